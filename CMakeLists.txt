@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(grapevine VERSION 0.1.0 LANGUAGES C CXX)
+project(grapevine VERSION 0.2.0 LANGUAGES C CXX)
 
 # One static library per folder of src/. Each links only the folders below it, so that an upward
 # call does not link. The table in ARCHITECTURE.md and this file say the same thing.
@@ -30,12 +30,20 @@ pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl)
 pkg_check_modules(SODIUM REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(PROTOBUF_C REQUIRED IMPORTED_TARGET libprotobuf-c)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
+pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
 pkg_check_modules(SIMDJSON REQUIRED IMPORTED_TARGET simdjson)
 pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
 pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
+pkg_check_modules(ZMQ REQUIRED IMPORTED_TARGET libzmq)
+pkg_search_module(MSGPACK REQUIRED IMPORTED_TARGET msgpack-c msgpack) # for the simulated engines only
+# The msgpack-c.pc of Debian 13 names a relative folder, which CMake refuses.
+list(FILTER MSGPACK_INCLUDE_DIRS INCLUDE REGEX "^/")
+set_target_properties(PkgConfig::MSGPACK PROPERTIES INTERFACE_INCLUDE_DIRECTORIES "${MSGPACK_INCLUDE_DIRS}")
 pkg_check_modules(CUNIT IMPORTED_TARGET cunit) # for the tests only
+include(CheckLibraryExists)
 include(cmake/llhttp.cmake)
 include(cmake/house.cmake)
+include(cmake/embed.cmake)
 
 add_library(gv_flags INTERFACE)
 target_include_directories(gv_flags INTERFACE ${CMAKE_SOURCE_DIR}/include)
@@ -44,7 +52,7 @@ target_compile_definitions(gv_flags INTERFACE _POSIX_C_SOURCE=200809L _DEFAULT_S
 target_compile_options(gv_flags INTERFACE
   -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wvla -Wformat=2
   $<$<COMPILE_LANGUAGE:C>:-Wstrict-prototypes -Wmissing-prototypes -Wswitch-enum>
-  -fstack-protector-strong -fPIE -fno-omit-frame-pointer)
+  -fstack-protector-strong -fPIE -fno-plt -fno-omit-frame-pointer)
 if(GV_WERROR)
   target_compile_options(gv_flags INTERFACE -Werror)
 endif()
@@ -73,30 +81,43 @@ target_link_options(gv_flags INTERFACE -pie -Wl,-z,relro -Wl,-z,now)
 gv_layer(base    Threads::Threads)
 gv_layer(crypto  gv_base PkgConfig::SODIUM)
 gv_layer(gossip  gv_base PkgConfig::PROTOBUF_C)
-gv_layer(http    gv_base gv_llhttp PkgConfig::SIMDJSON)
+gv_layer(http    gv_base gv_llhttp PkgConfig::SIMDJSON PkgConfig::NGHTTP2)
+check_library_exists(nghttp2 nghttp2_option_set_max_continuations "${NGHTTP2_LIBRARY_DIRS}" NGHTTP2_HAS_FLOOD_LIMITS)
+if(NGHTTP2_HAS_FLOOD_LIMITS) # no version tells: Debian has added them to older ones
+  target_compile_definitions(gv_http PRIVATE GV_NGHTTP2_HAS_FLOOD_LIMITS=1)
+endif()
 gv_layer(routing gv_base PkgConfig::XXHASH m)
 target_compile_definitions(gv_routing PRIVATE XXH_INLINE_ALL) # half the time for blocks and entries
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "^(x86_64|AMD64)$") # asked for at run time, see the file
   set_source_files_properties(src/routing/fingerprint_avx2.c PROPERTIES COMPILE_OPTIONS -mavx2)
 endif()
 gv_layer(net     gv_base PkgConfig::UV PkgConfig::CARES PkgConfig::OPENSSL)
+# What c-ares 1.28 offers in place of the calls that it deprecates, Debian 12 does not have yet.
+target_compile_definitions(gv_net PRIVATE CARES_NO_DEPRECATED)
 gv_layer(config  gv_crypto gv_gossip gv_http gv_routing gv_net gv_base PkgConfig::YAML)
-gv_layer(mesh    gv_gossip gv_crypto gv_routing gv_net gv_config gv_base)
+gv_layer(kvevents gv_http gv_routing gv_net gv_base PkgConfig::ZMQ)
+gv_layer(mesh    gv_gossip gv_crypto gv_routing gv_net gv_config gv_base PkgConfig::JANSSON)
 gv_layer(proxy   gv_routing gv_http gv_net gv_crypto gv_config gv_base PkgConfig::JANSSON)
 gv_layer(admin   gv_proxy gv_mesh gv_config gv_http gv_routing gv_net gv_crypto gv_base PkgConfig::JANSSON)
 
 gv_protobuf(gossip proto/mesh.proto)
+gv_embed(gv_admin src/admin/dashboard/page)
 
 # The default target is what users run. `tests` is everything else: tests, benches and their tools.
 add_custom_target(tests)
-gv_program(grapevine src/main gv_admin)
-set(GV_TOOL_USES_replay gv_tool_vinesim gv_tool_mockworker)
+gv_program(grapevine src/main gv_admin gv_kvevents)
+set(GV_TOOL_USES_mockworker PkgConfig::ZMQ PkgConfig::MSGPACK)
+set(GV_TOOL_USES_replay gv_tool_vinesim gv_tool_mockworker gv_kvevents)
 set(GV_TOOL_USES_idle gv_tool_storm)
 gv_programs_under(tools)
 set_target_properties(vinectl PROPERTIES EXCLUDE_FROM_ALL OFF)
-install(TARGETS grapevine vinectl)
+include(cmake/install.cmake)
+include(cmake/package.cmake)
 
 if(CUNIT_FOUND)
   enable_testing()
   gv_tests_under(tests)
+  if(TARGET manual)
+    add_dependencies(test_integration.install manual)
+  endif()
 endif()

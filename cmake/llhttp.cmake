@@ -11,7 +11,7 @@ else()
   set(LLHTTP_SOURCES /usr/share/llhttp CACHE PATH "Where the generated llhttp sources lie")
   set(LLHTTP_INCLUDES /usr/share/include/llhttp CACHE PATH "Where llhttp.h lies")
   if(NOT EXISTS ${LLHTTP_SOURCES}/llhttp.c)
-    message(FATAL_ERROR "llhttp not found at ${LLHTTP_SOURCES}: apt-get install node-llhttp")
+    message(FATAL_ERROR "llhttp not found: tools/setup installs it (libllhttp-dev; on Debian 12 node-llhttp)")
   endif()
   add_library(gv_llhttp STATIC
     ${LLHTTP_SOURCES}/api.c ${LLHTTP_SOURCES}/http.c ${LLHTTP_SOURCES}/llhttp.c)

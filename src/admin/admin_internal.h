@@ -104,6 +104,12 @@ void gv_info_api_alive(const struct gv_admin_parts *, const struct gv_admin_requ
                        struct gv_response *);
 void gv_info_api_readiness(const struct gv_admin_parts *, const struct gv_admin_request *,
                            struct gv_response *);
+/* engine_metrics_api.c */
+struct gv_fan_out *gv_engine_metrics_api_get(const struct gv_admin_parts *,
+                                             const struct gv_admin_request *, struct gv_response *);
+/* loads_summary.c */
+/** The answer of /get_loads. `workers` is moved into it: one object for each reply of `fan_out`. */
+json_t *gv_loads_summary(const struct gv_fan_out *fan_out, json_t *workers);
 /* engine_api.c */
 struct gv_fan_out *gv_engine_api_model_info(const struct gv_admin_parts *,
                                             const struct gv_admin_request *, struct gv_response *);
@@ -116,6 +122,12 @@ struct gv_fan_out *gv_engine_api_flush(const struct gv_admin_parts *,
                                        const struct gv_admin_request *, struct gv_response *);
 struct gv_fan_out *gv_engine_api_loads(const struct gv_admin_parts *,
                                        const struct gv_admin_request *, struct gv_response *);
+/** The engine has dropped its KV cache: drop the entries of this worker on every node. */
+void gv_engine_api_forget_cache(const struct gv_proxy_shared *shared,
+                                const struct gv_worker *worker);
+/* all_workers_api.c */
+struct gv_fan_out *gv_all_workers_api_ask(const struct gv_admin_parts *,
+                                          const struct gv_admin_request *, struct gv_response *);
 /* cluster_api.c */
 void gv_cluster_api_status(const struct gv_admin_parts *, const struct gv_admin_request *,
                            struct gv_response *);
@@ -127,6 +139,11 @@ void gv_cluster_api_trees(const struct gv_admin_parts *, const struct gv_admin_r
                           struct gv_response *);
 void gv_cluster_api_digest(const struct gv_admin_parts *, const struct gv_admin_request *,
                            struct gv_response *);
+/* config_api.c */
+void gv_config_api_get(const struct gv_admin_parts *, const struct gv_admin_request *,
+                       struct gv_response *);
+void gv_config_api_reload(const struct gv_admin_parts *, const struct gv_admin_request *,
+                          struct gv_response *);
 /* explain_api.c */
 void gv_explain_api_run(const struct gv_admin_parts *, const struct gv_admin_request *,
                         struct gv_response *);
@@ -147,6 +164,10 @@ void gv_settings_api_put(const struct gv_admin_parts *, const struct gv_admin_re
 void gv_settings_api_delete(const struct gv_admin_parts *, const struct gv_admin_request *,
                             struct gv_response *);
 /* metrics_api.c */
+#define GV_METRICS_UNSCRAPED_MS 300000u
+/** A scrape drops the metrics of removed workers. Call this often; it does so where nobody scrapes.
+ */
+void gv_metrics_api_sweep(const struct gv_admin_parts *parts, uint64_t now_ms);
 void gv_metrics_api_get(const struct gv_admin_parts *, const struct gv_admin_request *,
                         struct gv_response *);
 /* workers_api.c */
@@ -162,6 +183,13 @@ void gv_workers_api_change(const struct gv_admin_parts *, const struct gv_admin_
                            struct gv_response *);
 void gv_workers_api_remove(const struct gv_admin_parts *, const struct gv_admin_request *,
                            struct gv_response *);
+/** PUT drains the worker, DELETE undrains it. */
+void gv_workers_api_drain(const struct gv_admin_parts *, const struct gv_admin_request *,
+                          struct gv_response *);
+/** Remove a worker from all nodes; one that is gone already counts as removed. Errors: as
+ * gv_mesh_delete_worker(). */
+GV_MUST_USE enum gv_err gv_workers_api_take_out(const struct gv_admin_parts *parts,
+                                                const struct gv_worker *worker);
 
 /** Register the metric families of this folder. Errors: GV_EFULL, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_admin_metrics_register(void);

@@ -27,13 +27,15 @@ static bool is_client_key(const struct gv_config *config, struct gv_slice given)
 
 static bool is_tenant_key(const struct gv_admin_parts *parts, struct gv_slice given)
 {
-    return parts->shared->tenants != NULL && gv_tenants_find(parts->shared->tenants, given) != NULL;
+    const struct gv_tenants *tenants = parts->shared->tenants;
+    return tenants != NULL && gv_tenants_find(tenants, given) != NULL;
 }
 
 /* Do clients need a key for inference? */
 static bool are_clients_checked(const struct gv_admin_parts *parts)
 {
-    return parts->shared->config->api_keys.count > 0 || parts->shared->tenants != NULL;
+    const struct gv_proxy_shared *shared = parts->shared;
+    return shared->config->api_keys.count > 0 || shared->tenants != NULL;
 }
 
 static void refuse_without_key(struct gv_response *response)
@@ -83,11 +85,12 @@ static void refuse_bearer(const struct gv_admin_request *request, struct gv_resp
 static bool admit_to_models(const struct gv_admin_parts *parts,
                             const struct gv_admin_request *request, struct gv_response *response)
 {
+    const struct gv_config *config = parts->shared->config;
     struct gv_slice given;
     struct gv_control_key key;
     if (!are_clients_checked(parts) || !read_bearer(request, &given) ||
-        is_client_key(parts->shared->config, given) || is_tenant_key(parts, given) ||
-        gv_control_key_find(&parts->shared->config->control_keys, given, &key)) {
+        is_client_key(config, given) || is_tenant_key(parts, given) ||
+        gv_control_key_find(&config->control_keys, given, &key)) {
         return true;
     }
     gv_response_problem(response, GV_PROBLEM_UNAUTHORIZED, "%.200s", request->path);
@@ -98,8 +101,9 @@ static bool admit_to_metrics(const struct gv_admin_parts *parts,
                              const struct gv_admin_request *request, struct gv_response *response)
 {
     const struct gv_config *config = parts->shared->config;
-    bool needs_key = request->is_from_data_port ? are_clients_checked(parts)
-                                                : config->prometheus_require_key != 0;
+    bool needs_key = request->is_from_data_port
+                         ? are_clients_checked(parts)
+                         : parts->shared->config->prometheus_require_key != 0;
     struct gv_slice given;
     struct gv_control_key key;
     if (!needs_key) {
@@ -141,7 +145,7 @@ bool gv_auth_admit(const struct gv_admin_parts *parts, const struct gv_admin_req
         return admit_operator(config, request, need, caller, response);
     }
     if (!are_clients_checked(parts)) {
-        return need != GV_AUTH_CHANGE || gv_csrf_admit(config, request, response);
+        return need != GV_AUTH_CHANGE || gv_csrf_admit(parts->shared->config, request, response);
     }
     struct gv_slice given;
     if (read_bearer(request, &given) && is_client_key(config, given)) {

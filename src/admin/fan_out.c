@@ -17,7 +17,10 @@ static void free_fan_out(struct gv_fan_out *fan_out)
         gv_buf_deinit(&fan_out->replies[i].body);
     }
     gv_registry_release(fan_out->parts->shared->registry, fan_out->view);
+    gv_mem_free(GV_MEM_GENERAL, fan_out->path);
+    gv_buf_deinit(&fan_out->body);
     gv_mem_free(GV_MEM_GENERAL, fan_out->replies);
+    gv_mem_free(GV_MEM_GENERAL, fan_out->plan.state);
     gv_mem_free(GV_MEM_GENERAL, fan_out);
 }
 
@@ -27,13 +30,17 @@ static bool ask(struct gv_fan_out_reply *reply)
     const struct gv_fan_out *fan_out = reply->fan_out;
     const struct gv_http_call_request request = {
         .worker = reply->worker,
-        .method = fan_out->plan->method,
-        .path = reply->is_second ? fan_out->plan->second_path : fan_out->plan->path,
+        .api_key = fan_out->plan.api_key,
+        .method = fan_out->plan.method,
+        .path = reply->is_second ? fan_out->plan.second_path : fan_out->plan.path,
+        .json = fan_out->plan.body,
         .body_max_bytes = GV_HTTP_CALL_BODY_MAX,
-        .timeout_ms = fan_out->plan->timeout_ms,
+        .timeout_ms = fan_out->plan.timeout_ms,
         .on_done = on_answer,
         .owner = reply};
-    if (gv_http_client_call(fan_out->parts->fan_outs->client, &request) != GV_OK) {
+    const struct gv_fan_outs *all = fan_out->parts->fan_outs;
+    if (gv_http_client_call(fan_out->plan.asks_nodes ? all->node_client : all->client, &request) !=
+        GV_OK) {
         reply->cause = GV_CAUSE_CONNECT;
         return false;
     }
@@ -53,7 +60,7 @@ static void finish(struct gv_fan_out *fan_out)
 {
     struct gv_response response;
     gv_response_init(&response);
-    fan_out->plan->finish(fan_out, &response);
+    fan_out->plan.finish(fan_out, &response);
     if (fan_out->on_done != NULL) {
         fan_out->on_done(fan_out->owner, &response);
     }
@@ -69,7 +76,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     reply->cause = response->is_truncated ? GV_CAUSE_BAD : response->cause;
     reply->status = response->status;
     if (reply->cause == GV_CAUSE_NONE && response->status == 404 && !reply->is_second &&
-        fan_out->plan->second_path != NULL) {
+        fan_out->plan.second_path != NULL) {
         reply->is_second = true;
         fan_out->pending_count += ask(reply) ? 1 : 0;
     } else {
@@ -85,12 +92,29 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     }
 }
 
-static struct gv_fan_out *make(const struct gv_admin_parts *parts, uint32_t count)
+/* Copy what `plan` points to. */
+static bool copy_plan(struct gv_fan_out *fan_out, const struct gv_fan_out_plan *plan)
+{
+    fan_out->plan = *plan;
+    fan_out->path = gv_mem_copy_text(GV_MEM_GENERAL, plan->path);
+    fan_out->plan.path = fan_out->path;
+    gv_buf_init(&fan_out->body, GV_MEM_GENERAL, plan->body.len + 1);
+    bool copied = fan_out->path != NULL && gv_buf_append(&fan_out->body, plan->body) == GV_OK;
+    fan_out->plan.body = gv_buf_slice(&fan_out->body);
+    if (!copied) {
+        gv_mem_free(GV_MEM_GENERAL, fan_out->path);
+        gv_buf_deinit(&fan_out->body);
+    }
+    return copied;
+}
+
+static struct gv_fan_out *make(const struct gv_admin_parts *parts,
+                               const struct gv_fan_out_plan *plan, uint32_t count)
 {
     struct gv_fan_out *fan_out = gv_mem_new(GV_MEM_GENERAL, sizeof *fan_out);
     struct gv_fan_out_reply *replies =
         gv_mem_new(GV_MEM_GENERAL, (count == 0 ? 1 : count) * sizeof *replies);
-    if (fan_out == NULL || replies == NULL) {
+    if (fan_out == NULL || replies == NULL || !copy_plan(fan_out, plan)) {
         gv_mem_free(GV_MEM_GENERAL, fan_out);
         gv_mem_free(GV_MEM_GENERAL, replies);
         return NULL;
@@ -109,13 +133,13 @@ struct gv_fan_out *gv_fan_out_new(const struct gv_admin_parts *parts,
                                   const struct gv_worker *const *workers, uint32_t count,
                                   struct gv_response *response)
 {
-    struct gv_fan_out *fan_out = make(parts, count);
+    struct gv_fan_out *fan_out = make(parts, plan, count);
     if (fan_out == NULL) {
+        gv_mem_free(GV_MEM_GENERAL, plan->state);
         gv_registry_release(parts->shared->registry, view);
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
         return NULL;
     }
-    fan_out->plan = plan;
     fan_out->view = view;
     for (uint32_t i = 0; i < count; i++) {
         fan_out->replies[i].fan_out = fan_out;
@@ -154,19 +178,26 @@ enum gv_err gv_fan_outs_open(struct gv_fan_outs *fan_outs, struct gv_loop *loop,
                              const struct gv_proxy_shared *shared)
 {
     gv_list_init(&fan_outs->list);
-    return gv_http_client_open(loop, shared->config, shared->worker_tls, &fan_outs->client);
+    enum gv_err err =
+        gv_http_client_open(loop, shared->config, shared->worker_tls, &fan_outs->client);
+    if (err != GV_OK) {
+        return err;
+    }
+    return gv_http_client_open(loop, shared->config, shared->worker_tls, &fan_outs->node_client);
 }
 
 void gv_fan_outs_close(struct gv_fan_outs *fan_outs)
 {
     gv_http_client_close(fan_outs->client);
     fan_outs->client = NULL;
+    gv_http_client_close(fan_outs->node_client);
+    fan_outs->node_client = NULL;
     struct gv_list *first;
     while ((first = gv_list_first(&fan_outs->list)) != NULL) {
         struct gv_fan_out *fan_out = GV_CONTAINER(first, struct gv_fan_out, link);
         struct gv_response response;
         gv_response_init(&response);
-        gv_response_problem(&response, GV_PROBLEM_DRAINING, "%s", fan_out->plan->path);
+        gv_response_problem(&response, GV_PROBLEM_DRAINING, "%s", fan_out->plan.path);
         if (fan_out->on_done != NULL) {
             fan_out->on_done(fan_out->owner, &response);
         }

@@ -27,16 +27,22 @@ struct gv_fan_out_reply {
 
 struct gv_fan_out_plan {
     const char *method;
-    const char *path;
+    const char *path;        /* with query; copied */
     const char *second_path; /* tried after a 404 for `path`; NULL: none */
     uint64_t timeout_ms;
     void (*finish)(struct gv_fan_out *fan_out, struct gv_response *response);
+    struct gv_slice body; /* JSON, copied; may be empty */
+    bool asks_nodes;      /* the targets are other nodes, numbered by the caller */
+    const char *api_key;  /* in place of those of the targets, or NULL; may point into `state` */
+    void *state;          /* for `finish`; moved, GV_MEM_GENERAL; may be NULL */
 };
 
 struct gv_fan_out {
     struct gv_list link; /* in gv_fan_outs.list */
     const struct gv_admin_parts *parts;
-    const struct gv_fan_out_plan *plan;
+    struct gv_fan_out_plan plan;
+    char *path; /* owned, as the next one: what `plan` points to */
+    struct gv_buf body;
     const struct gv_registry_view *view; /* a reference, owned */
     struct gv_fan_out_reply *replies;    /* owned */
     uint32_t reply_count;
@@ -47,8 +53,9 @@ struct gv_fan_out {
 };
 
 struct gv_fan_outs {
-    struct gv_http_client *client; /* owned */
-    struct gv_list list;           /* of struct gv_fan_out; owned */
+    struct gv_http_client *client;      /* owned */
+    struct gv_http_client *node_client; /* owned; a client tells its targets apart by number */
+    struct gv_list list;                /* of struct gv_fan_out; owned */
 };
 
 /**

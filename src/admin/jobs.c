@@ -60,7 +60,8 @@ json_t *gv_jobs_status(const struct gv_admin_parts *parts, const struct gv_worke
         [GV_WORKER_REFUSED] = {"AddWorker", "failed", "refused"},
     };
     const struct gv_job *job = find(parts->jobs, worker->id);
-    if (by_state[worker->state].type == NULL) {
+    if (by_state[worker->state].type == NULL ||
+        strcmp(worker->reason, GV_MESH_REASON_DRAINED) == 0) {
         return NULL;
     }
     uint64_t at_ms = job != NULL ? job->at_wall_ms : parts->started_wall_ms;

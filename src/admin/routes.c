@@ -3,7 +3,10 @@
  * caller; and access to the parameters of a request.
  */
 #include "admin/auth.h"
+#include "admin/dashboard/dashboard.h"
 #include "grapevine/admin/server.h"
+#include "grapevine/http/form.h"
+#include "grapevine/http/path.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -37,6 +40,7 @@ static const struct route routes[] = {
     FAN_OUT(GET, "/health_generate", NO_WRONG, gv_engine_api_health_generate),
     FAN_OUT(POST, "/flush_cache", CHANGE, gv_engine_api_flush),
     FAN_OUT(GET, "/get_loads", READ, gv_engine_api_loads),
+    FAN_OUT(GET, "/engine_metrics", METRICS, gv_engine_metrics_api_get),
     LOCAL(GET, "/workers", READ, gv_workers_api_list),
     LOCAL(POST, "/workers", CHANGE, gv_workers_api_add),
     LOCAL(GET, "/workers/{id}", READ, gv_workers_api_get),
@@ -46,17 +50,29 @@ static const struct route routes[] = {
     LOCAL(GET, "/grapevine/v1/status", READ, gv_cluster_api_status),
     LOCAL(GET, "/grapevine/v1/nodes", READ, gv_cluster_api_nodes),
     LOCAL(GET, "/grapevine/v1/workers", READ, gv_cluster_api_workers),
+    LOCAL(PUT, "/grapevine/v1/drained/{id}", CHANGE, gv_workers_api_drain),
+    LOCAL(DELETE, "/grapevine/v1/drained/{id}", CHANGE, gv_workers_api_drain),
     LOCAL(GET, "/grapevine/v1/trees", READ, gv_cluster_api_trees),
     LOCAL(GET, "/grapevine/v1/digest", READ, gv_cluster_api_digest),
     LOCAL(GET, "/grapevine/v1/keys", READ, gv_keys_api_list),
     LOCAL(POST, "/grapevine/v1/keys/install", CHANGE, gv_keys_api_install),
     LOCAL(POST, "/grapevine/v1/keys/use", CHANGE, gv_keys_api_use),
     LOCAL(POST, "/grapevine/v1/keys/retire", CHANGE, gv_keys_api_retire),
+    LOCAL(GET, "/grapevine/v1/config", READ, gv_config_api_get),
+    LOCAL(POST, "/grapevine/v1/reload", CHANGE, gv_config_api_reload),
     LOCAL(GET, "/grapevine/v1/settings", READ, gv_settings_api_list),
     LOCAL(PUT, "/grapevine/v1/settings/{id}", CHANGE, gv_settings_api_put),
     LOCAL(DELETE, "/grapevine/v1/settings/{id}", CHANGE, gv_settings_api_delete),
     LOCAL(POST, "/grapevine/v1/explain", READ, gv_explain_api_run),
+    FAN_OUT(GET, "/grapevine/v1/overview", READ, gv_dashboard_overview),
+    LOCAL(GET, GV_LOCAL_REPORT_PATH, READ, gv_dashboard_report),
+    LOCAL(GET, "/grapevine/dashboard", NOTHING, gv_dashboard_file),
+    LOCAL(GET, "/grapevine/dashboard.css", NOTHING, gv_dashboard_file),
+    LOCAL(GET, "/grapevine/dashboard.js", NOTHING, gv_dashboard_file),
 };
+
+/* Any path of engines that goes to all workers. */
+static const struct route all_workers = FAN_OUT(POST, "", CHANGE, gv_all_workers_api_ask);
 
 static bool matches(const struct route *route, const char *path)
 {
@@ -97,12 +113,27 @@ static const struct route *find_route(enum gv_method method, const char *path, b
     return NULL;
 }
 
+/* The same, with paths that only engines have. */
+static const struct route *find_any_route(enum gv_method method, const char *path, bool *is_known)
+{
+    char normal[GV_PATH_BYTES_MAX];
+    const struct route *route = find_route(method, path, is_known);
+    if (*is_known || !gv_path_normalise(gv_slice_text(path), normal) ||
+        gv_path_reach(method, normal) == GV_PATH_ONE) {
+        return route;
+    }
+    return &all_workers;
+}
+
 struct gv_fan_out *gv_routes_handle(const struct gv_admin_parts *parts,
                                     const struct gv_admin_request *request,
                                     struct gv_response *response)
 {
     bool is_known;
-    const struct route *route = find_route(request->method, request->path, &is_known);
+    const struct route *route = find_any_route(request->method, request->path, &is_known);
+    if (gv_dashboard_redirect(request, response)) {
+        return NULL;
+    }
     if (route == NULL) {
         gv_response_problem(response, is_known ? GV_PROBLEM_BAD_METHOD : GV_PROBLEM_NO_ROUTE,
                             "%.200s", request->path);
@@ -118,11 +149,27 @@ struct gv_fan_out *gv_routes_handle(const struct gv_admin_parts *parts,
     return NULL;
 }
 
+/* Paths below the router's own are its own, too, so that a mistyped one never reaches an engine. */
+bool gv_admin_has_route(const char *path)
+{
+    bool is_known;
+    (void)find_route(GV_METHOD_GET, path, &is_known);
+    return is_known || strncmp(path, "/grapevine/", 11) == 0 || strncmp(path, "/workers/", 9) == 0;
+}
+
 bool gv_admin_takes_body(enum gv_method method, const char *path)
 {
     bool is_known;
-    const struct route *route = find_route(method, path, &is_known);
+    const struct route *route = find_any_route(method, path, &is_known);
     return route != NULL && route->method != GV_METHOD_GET;
+}
+
+bool gv_admin_asks_workers(enum gv_method method, const char *path)
+{
+    bool is_known;
+    const struct route *route = find_route(method, path, &is_known);
+    return route != NULL && (route->fan_out != NULL || route->handle == gv_info_api_models ||
+                             route->handle == gv_info_api_model);
 }
 
 bool gv_routes_reads_body(const struct gv_admin_parts *parts,
@@ -135,7 +182,7 @@ bool gv_routes_reads_body(const struct gv_admin_parts *parts,
     struct gv_auth_caller caller;
     struct gv_response refusal;
     gv_response_init(&refusal);
-    const struct route *route = find_route(request->method, request->path, &is_known);
+    const struct route *route = find_any_route(request->method, request->path, &is_known);
     bool is_admitted = gv_auth_admit(parts, request, route->need, &caller, &refusal);
     gv_response_deinit(&refusal);
     return is_admitted;
@@ -147,51 +194,10 @@ bool gv_routes_is_probe(const char *path)
            strcmp(path, "/readiness") == 0;
 }
 
-static int hex(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    c = (char)(c | 0x20);
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
-/* Percent-decode from..end into value; false when it does not fit or is malformed. */
-static bool decode(const char *from, const char *end, char *value, size_t size)
-{
-    size_t len = 0;
-    while (from < end) {
-        char c = *from++;
-        if (c == '+') {
-            c = ' ';
-        } else if (c == '%') {
-            if (end - from < 2 || hex(from[0]) < 0 || hex(from[1]) < 0) {
-                return false;
-            }
-            c = (char)(hex(from[0]) * 16 + hex(from[1]));
-            from += 2;
-        }
-        if (c == '\0' || len + 1 >= size) {
-            return false;
-        }
-        value[len++] = c;
-    }
-    value[len] = '\0';
-    return true;
-}
-
 bool gv_request_parameter(const struct gv_admin_request *request, const char *name, char *value,
                           size_t size)
 {
-    size_t name_len = strlen(name);
-    for (const char *at = request->query; *at != '\0';) {
-        const char *end = at + strcspn(at, "&");
-        if (strncmp(at, name, name_len) == 0 && at[name_len] == '=') {
-            return decode(at + name_len + 1, end, value, size);
-        }
-        at = *end == '&' ? end + 1 : end;
-    }
-    return false;
+    return gv_query_find(gv_slice_text(request->query), name, value, size);
 }
 
 const char *gv_request_id(const struct gv_admin_request *request)

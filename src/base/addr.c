@@ -2,6 +2,7 @@
  * addr.c - parses and formats addresses by inet_pton() and inet_ntop().
  */
 #include "grapevine/base/addr.h"
+#include "grapevine/base/text.h"
 #include <arpa/inet.h>
 #include <stdio.h>
 
@@ -79,8 +80,13 @@ enum gv_err gv_addr_parse(struct gv_slice text, uint16_t default_port, struct gv
 const char *gv_addr_format(const struct gv_addr *addr, char text[GV_ADDR_TEXT_BYTES])
 {
     char ip[INET6_ADDRSTRLEN] = "";
-    if (addr->family == 4 && inet_ntop(AF_INET, addr->ip, ip, sizeof ip) != NULL) {
-        (void)snprintf(text, GV_ADDR_TEXT_BYTES, "%s:%u", ip, (unsigned)addr->port);
+    if (addr->family == 4) { /* for each line of the access log, so without printf() */
+        char *at = text;
+        for (size_t i = 0; i < 4; i++) {
+            at += gv_text_decimal(addr->ip[i], at);
+            *at++ = i < 3 ? '.' : ':';
+        }
+        at[gv_text_decimal(addr->port, at)] = '\0';
     } else if (addr->family == 6 && inet_ntop(AF_INET6, addr->ip, ip, sizeof ip) != NULL) {
         (void)snprintf(text, GV_ADDR_TEXT_BYTES, "[%s]:%u", ip, (unsigned)addr->port);
     } else {

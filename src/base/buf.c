@@ -3,6 +3,7 @@
  */
 #include "grapevine/base/buf.h"
 #include "grapevine/base/assert.h"
+#include "grapevine/base/text.h"
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -94,14 +95,8 @@ enum gv_err gv_buf_append_grown(struct gv_buf *buf, struct gv_slice bytes)
 
 enum gv_err gv_buf_append_u64(struct gv_buf *buf, uint64_t value)
 {
-    char digits[20]; /* of UINT64_MAX */
-    size_t at = sizeof digits;
-    do {
-        at -= 1;
-        digits[at] = (char)('0' + value % 10);
-        value /= 10;
-    } while (value > 0);
-    return gv_buf_append(buf, gv_slice_of(digits + at, sizeof digits - at));
+    char digits[GV_TEXT_DECIMAL_BYTES];
+    return gv_buf_append(buf, gv_slice_of(digits, gv_text_decimal(value, digits)));
 }
 
 enum gv_err gv_buf_append_format(struct gv_buf *buf, const char *format, ...)

@@ -1,61 +1,18 @@
 /*
- * log.c - formats log lines in the calling thread and writes them in a writer thread.
- *
- * The caller formats the line on its stack and holds the mutex only while it copies the line into
- * the current buffer. The writer swaps this buffer for an empty one and writes without the mutex.
- * Lines that do not fit into the buffer are counted, and the writer logs their number as soon as it
- * can write again.
+ * log.c - formats log lines in the calling thread and hands them to a writer thread.
  */
 #include "grapevine/base/log.h"
-#include "base/log_line.h"
+#include "base/log_writer.h"
 #include "grapevine/base/assert.h"
-#include "grapevine/base/lock.h"
-#include <errno.h>
-#include <poll.h>
-#include <pthread.h>
 #include <stdatomic.h>
-#include <stdio.h>
-#include <string.h>
 #include <strings.h>
 #include <time.h>
-#include <unistd.h>
 
-#define WAITING_MAX_BYTES (256 * 1024)
-
-/* Protected by `lock`. `options` changes only while no writer thread runs. */
-static struct {
-    struct gv_mutex lock;
-    pthread_cond_t wake;
-    pthread_t writer;
-    struct gv_log_options options;
-    char node[128];
-    char buffers[2][WAITING_MAX_BYTES];
-    unsigned waiting;    /* index of the buffer that receives new lines */
-    size_t waiting_len;  /* bytes in this buffer */
-    uint64_t lost_count; /* dropped lines that are not reported yet */
-    bool is_open;
-    bool is_stopping;
-} logger = {.lock = {PTHREAD_MUTEX_INITIALIZER},
-            .wake = PTHREAD_COND_INITIALIZER,
-            .options = {.fd = STDERR_FILENO}};
-
+static struct gv_log_writer writer = GV_LOG_WRITER_INIT;
+static char node_text[128];
+static _Atomic(const char *) node; /* node_text, or NULL */
+static _Atomic enum gv_log_line_form form = GV_LOG_LINE_TEXT;
 static _Atomic int lowest_level = GV_LOG_INFO;
-
-static void write_all(int fd, const char *bytes, size_t len)
-{
-    while (len > 0) {
-        ssize_t wrote = write(fd, bytes, len);
-        if (wrote >= 0) {
-            bytes += wrote;
-            len -= (size_t)wrote;
-        } else if (errno == EAGAIN) {
-            struct pollfd ready = {.fd = fd, .events = POLLOUT};
-            (void)poll(&ready, 1, 1000);
-        } else if (errno != EINTR) {
-            return; /* the log itself cannot be written, so the error cannot be reported */
-        }
-    }
-}
 
 static uint64_t wall_ms(void)
 {
@@ -64,82 +21,50 @@ static uint64_t wall_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
-static void report_lost(uint64_t lost_count)
+void gv_log_format(struct gv_log_line *line, enum gv_log_level level, const char *event,
+                   const struct gv_log_field *fields)
 {
-    struct gv_log_line line;
-    const struct gv_log_field fields[] = {GV_UINT("lines", lost_count), {.key = NULL}};
-    gv_log_line_make(&line, wall_ms(), GV_LOG_WARN, "log.lost", fields,
-                     logger.options.json ? GV_LOG_LINE_JSON : GV_LOG_LINE_TEXT,
-                     logger.options.node);
-    write_all(logger.options.fd, line.bytes, line.len);
+    gv_log_line_make(line, wall_ms(), level, event, fields, atomic_load(&form), atomic_load(&node));
 }
 
-static void *run_writer(void *unused)
+/* The line does not go through the buffer, which may be full again. */
+static void on_lost(uint64_t line_count, int error)
 {
-    (void)unused;
-    gv_mutex_lock(&logger.lock);
-    while (!logger.is_stopping || logger.waiting_len > 0 || logger.lost_count > 0) {
-        if (logger.waiting_len == 0 && logger.lost_count == 0) {
-            (void)pthread_cond_wait(&logger.wake, &logger.lock.inner);
-            continue;
-        }
-        const char *bytes = logger.buffers[logger.waiting];
-        size_t len = logger.waiting_len;
-        uint64_t lost_count = logger.lost_count;
-        logger.waiting = 1 - logger.waiting;
-        logger.waiting_len = 0;
-        logger.lost_count = 0;
-        gv_mutex_unlock(&logger.lock);
-        write_all(logger.options.fd, bytes, len);
-        if (lost_count > 0) {
-            report_lost(lost_count);
-        }
-        gv_mutex_lock(&logger.lock);
-    }
-    gv_mutex_unlock(&logger.lock);
-    return NULL;
+    (void)error;
+    struct gv_log_line line;
+    const struct gv_log_field fields[] = {GV_UINT("lines", line_count), {.key = NULL}};
+    gv_log_format(&line, GV_LOG_WARN, "log.lost", fields);
+    (void)gv_log_write_all(writer.fd, line.bytes, line.len);
 }
 
 enum gv_err gv_log_open(struct gv_log_options options)
 {
-    gv_mutex_lock(&logger.lock);
-    GV_ASSERT(!logger.is_open);
-    logger.options = options;
+    enum gv_err err = gv_log_writer_start(&writer, options.fd, on_lost);
+    if (err != GV_OK) {
+        return err;
+    }
     if (options.node != NULL) {
-        (void)gv_slice_copy_text(gv_slice_text(options.node), logger.node, sizeof logger.node);
-        logger.options.node = logger.node;
+        (void)gv_slice_copy_text(gv_slice_text(options.node), node_text, sizeof node_text);
     }
-    logger.is_stopping = false;
-    logger.is_open = pthread_create(&logger.writer, NULL, run_writer, NULL) == 0;
-    bool is_open = logger.is_open;
-    if (!is_open) {
-        logger.options = (struct gv_log_options){.fd = STDERR_FILENO};
-    }
-    gv_mutex_unlock(&logger.lock);
-    if (is_open) {
-        gv_log_set_level(options.level);
-    }
-    return is_open ? GV_OK : GV_EIO;
+    atomic_store(&node, options.node != NULL ? node_text : NULL);
+    gv_log_set_json(options.json);
+    gv_log_set_level(options.level);
+    return GV_OK;
 }
 
 void gv_log_close(void)
 {
-    gv_mutex_lock(&logger.lock);
-    if (!logger.is_open) {
-        gv_mutex_unlock(&logger.lock);
-        return;
-    }
-    logger.is_stopping = true;
-    (void)pthread_cond_signal(&logger.wake);
-    gv_mutex_unlock(&logger.lock);
-    GV_ASSERT(pthread_join(logger.writer, NULL) == 0);
-    gv_mutex_lock(&logger.lock);
-    logger.is_open = false;
-    /* Lines that were logged after the writer thread had finished. */
-    write_all(logger.options.fd, logger.buffers[logger.waiting], logger.waiting_len);
-    logger.waiting_len = 0;
-    logger.options.fd = STDERR_FILENO;
-    gv_mutex_unlock(&logger.lock);
+    gv_log_writer_stop(&writer);
+}
+
+struct gv_log_writer *gv_log_main_writer(void)
+{
+    return &writer;
+}
+
+void gv_log_set_json(bool is_json)
+{
+    atomic_store(&form, is_json ? GV_LOG_LINE_JSON : GV_LOG_LINE_TEXT);
 }
 
 void gv_log_set_level(enum gv_log_level level)
@@ -173,23 +98,7 @@ bool gv_log_level_parse(const char *text, enum gv_log_level *level)
 
 void gv_log_write(enum gv_log_level level, const char *event, const struct gv_log_field *fields)
 {
-    gv_mutex_lock(&logger.lock);
-    enum gv_log_line_form form = logger.options.json ? GV_LOG_LINE_JSON : GV_LOG_LINE_TEXT;
-    const char *node = logger.options.node;
-    gv_mutex_unlock(&logger.lock);
-
     struct gv_log_line line;
-    gv_log_line_make(&line, wall_ms(), level, event, fields, form, node);
-
-    gv_mutex_lock(&logger.lock);
-    if (!logger.is_open) {
-        write_all(STDERR_FILENO, line.bytes, line.len);
-    } else if (line.len > WAITING_MAX_BYTES - logger.waiting_len) {
-        logger.lost_count += 1;
-    } else {
-        memcpy(logger.buffers[logger.waiting] + logger.waiting_len, line.bytes, line.len);
-        logger.waiting_len += line.len;
-        (void)pthread_cond_signal(&logger.wake);
-    }
-    gv_mutex_unlock(&logger.lock);
+    gv_log_format(&line, level, event, fields);
+    gv_log_writer_add(&writer, &line, true);
 }

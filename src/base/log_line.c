@@ -1,37 +1,55 @@
 /*
  * log_line.c - formats log lines as text and as JSON.
+ *
+ * Each request leaves a line of thirty fields, so the usual values are written without printf().
+ *
+ * The put functions write at `at` and return the end. They need no bounds: behind the longest line
+ * there is room for the longest field, which is taken back if it ends there.
  */
 #include "base/log_line.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/text.h"
-#include <inttypes.h>
 #include <math.h>
 #include <stdio.h>
 #include <time.h>
 
-#define TAIL_BYTES 32 /* reserved for `,"cut":true}` and the newline */
+#define TAIL_BYTES   32 /* reserved for `,"cut":true}` and the newline */
+#define NUMBER_BYTES 40
+#define VECTOR_BYTES 16
 
-/* Appends to a fixed buffer. After the first piece that does not fit, nothing more is appended. */
-struct output {
-    char *bytes;
-    size_t at;    /* bytes written */
-    size_t room;  /* size of `bytes` */
-    bool is_over; /* something did not fit */
-};
-
-static void put(struct output *output, const char *bytes, size_t len)
+static inline char *put(char *at, const void *bytes, size_t len)
 {
-    if (output->is_over || len > output->room - output->at) {
-        output->is_over = true;
-        return;
-    }
-    memcpy(output->bytes + output->at, bytes, len);
-    output->at += len;
+    memcpy(at, bytes, len);
+    return at + len;
 }
 
-static void put_text(struct output *output, const char *text)
+static inline char *put_text(char *at, const char *text)
 {
-    put(output, text, strlen(text));
+    return put(at, text, strlen(text));
+}
+
+static char *put_name(char *at, const char *name)
+{
+    return put(at, name, strnlen(name, GV_LOG_VALUE_MAX_BYTES));
+}
+
+static char *put_unsigned(char *at, uint64_t value)
+{
+    return at + gv_text_decimal(value, at);
+}
+
+/* Copy `value`. Is it visible ASCII that needs neither quotes nor an escape? The copy is padded and
+ * the loop has no early exit, so that the compiler makes vector instructions of it. */
+static bool copy_if_plain(char *at, struct gv_slice value)
+{
+    uint8_t special = 0;
+    memset(put(at, value.data, value.len), 'x', VECTOR_BYTES);
+    size_t padded_len = (value.len + VECTOR_BYTES - 1) / VECTOR_BYTES * VECTOR_BYTES;
+    for (size_t i = 0; i < padded_len; i++) {
+        uint8_t c = (uint8_t)at[i];
+        special |= (uint8_t)((c <= '"') | (c > '~') | (c == '=') | (c == '\\'));
+    }
+    return special == 0;
 }
 
 static bool needs_quotes(struct gv_slice value)
@@ -44,51 +62,29 @@ static bool needs_quotes(struct gv_slice value)
         }
         i += len;
     }
-    return value.len == 0;
+    return false;
 }
 
-static void put_escaped_byte(struct output *output, uint8_t byte)
+/* Write a character, escaped if necessary. `len` 0: a byte that is not valid UTF-8. */
+static char *put_character(char *at, const uint8_t *data, size_t len, enum gv_log_line_form form)
 {
-    char escape[8];
-    int printed = snprintf(escape, sizeof escape, "\\x%02x", (unsigned)byte);
-    put(output, escape, (size_t)printed);
-}
-
-static void put_json_escape(struct output *output, const uint8_t *data, size_t len)
-{
-    char escape[8];
-    unsigned code = len == 2 ? data[1] : data[0]; /* in U+0080..9F the second byte is the code */
-    int printed = snprintf(escape, sizeof escape, "\\u%04x", code);
-    put(output, escape, (size_t)printed);
-}
-
-/* Append the first character of `rest`, escaped if necessary. Returns the number of bytes read,
- * which is 1 for a byte that is not valid UTF-8. */
-static size_t put_character(struct output *output, struct gv_slice rest, enum gv_log_line_form form)
-{
-    size_t len = gv_text_character(rest.data, rest.len);
-    if (len == 0 && form == GV_LOG_LINE_JSON) {
-        put_text(output, "\\ufffd");
-        return 1;
+    if (data[0] == '"' || data[0] == '\\') {
+        return put(put_text(at, "\\"), data, 1);
     }
-    if (len == 0) {
-        put_escaped_byte(output, rest.data[0]);
-        return 1;
+    if (data[0] == '\n') {
+        return put_text(at, "\\n");
     }
-    if (rest.data[0] == '"' || rest.data[0] == '\\') {
-        put_text(output, rest.data[0] == '"' ? "\\\"" : "\\\\");
-    } else if (rest.data[0] == '\n') {
-        put_text(output, "\\n");
-    } else if (!gv_text_is_control(rest.data, len)) {
-        put(output, (const char *)rest.data, len);
-    } else if (form == GV_LOG_LINE_JSON) {
-        put_json_escape(output, rest.data, len);
-    } else {
-        for (size_t i = 0; i < len; i++) {
-            put_escaped_byte(output, rest.data[i]);
-        }
+    if (len > 0 && !gv_text_is_control(data, len)) {
+        return put(at, data, len);
     }
-    return len;
+    if (form == GV_LOG_LINE_JSON) {
+        unsigned code = len == 0 ? 0xfffd : data[len - 1]; /* in U+0080..9F the second byte */
+        return at + snprintf(at, NUMBER_BYTES, "\\u%04x", code);
+    }
+    for (size_t i = 0; i == 0 || i < len; i++) {
+        at += snprintf(at, NUMBER_BYTES, "\\x%02x", (unsigned)data[i]);
+    }
+    return at;
 }
 
 /* Cut at the limit, but not inside a UTF-8 character. */
@@ -103,125 +99,145 @@ static struct gv_slice cut(struct gv_slice value)
     return value;
 }
 
-static void put_bytes(struct output *output, struct gv_slice value, enum gv_log_line_form form)
+static char *put_escaped(char *at, struct gv_slice value, enum gv_log_line_form form)
+{
+    const char *quote = form == GV_LOG_LINE_JSON || needs_quotes(value) ? "\"" : "";
+    at = put_text(at, quote);
+    for (size_t i = 0; i < value.len;) {
+        size_t len = gv_text_character(value.data + i, value.len - i);
+        at = put_character(at, value.data + i, len, form);
+        i += len > 0 ? len : 1;
+    }
+    return put_text(at, quote);
+}
+
+static char *put_bytes(char *at, struct gv_slice value, enum gv_log_line_form form)
 {
     value = cut(value);
-    bool is_quoted = form == GV_LOG_LINE_JSON || needs_quotes(value);
-    if (is_quoted) {
-        put_text(output, "\"");
+    if (value.len == 0) {
+        return put_text(at, "\"\"");
     }
-    for (size_t i = 0; i < value.len;) {
-        i += put_character(output, gv_slice_of(value.data + i, value.len - i), form);
+    char *start = form == GV_LOG_LINE_JSON ? put_text(at, "\"") : at;
+    if (!copy_if_plain(start, value)) {
+        return put_escaped(at, value, form);
     }
-    if (is_quoted) {
-        put_text(output, "\"");
-    }
+    return form == GV_LOG_LINE_JSON ? put_text(start + value.len, "\"") : start + value.len;
 }
 
-static void put_double(struct output *output, double value, enum gv_log_line_form form)
+/* A point and three digits. */
+static char *put_fraction(char *at, unsigned thousandths)
 {
-    char number[40];
+    const char text[] = {'.', (char)('0' + thousandths / 100), (char)('0' + thousandths / 10 % 10),
+                         (char)('0' + thousandths % 10)};
+    return put(at, text, sizeof text);
+}
+
+/* As "%.6g". Most are times, which are milliseconds with three decimals. */
+static char *put_double(char *at, double value, enum gv_log_line_form form)
+{
+    bool is_small = value < 1000 && !signbit(value);
+    unsigned thousandths = is_small ? (unsigned)(value * 1000 + 0.5) : 0;
+    if (is_small && thousandths / 1e3 == value) {
+        at = put_fraction(put_unsigned(at, thousandths / 1000), thousandths % 1000);
+        while (at[-1] == '0') {
+            at -= 1;
+        }
+        return at[-1] == '.' ? at - 1 : at;
+    }
     if (form == GV_LOG_LINE_JSON && !isfinite(value)) {
-        put_text(output, "null"); /* JSON has no infinity and no NaN */
-        return;
+        return put_text(at, "null"); /* JSON has no infinity and no NaN */
     }
-    int printed = snprintf(number, sizeof number, "%.6g", value);
-    put(output, number, (size_t)printed);
+    return at + snprintf(at, NUMBER_BYTES, "%.6g", value);
 }
 
-static void put_value(struct output *output, const struct gv_log_field *field,
-                      enum gv_log_line_form form)
+static char *put_value(char *at, const struct gv_log_field *field, enum gv_log_line_form form)
 {
-    char number[24];
-    int printed = 0;
     switch (field->type) {
+    case GV_LOG_TEXT:
+        return put_bytes(at, gv_slice_text(field->as.text == NULL ? "-" : field->as.text), form);
+    case GV_LOG_SLICE:
+        return put_bytes(at, field->as.slice, form);
+    case GV_LOG_SIGNED:
+        return field->as.i < 0 ? put_unsigned(put_text(at, "-"), 0 - (uint64_t)field->as.i)
+                               : put_unsigned(at, (uint64_t)field->as.i);
+    case GV_LOG_UNSIGNED:
+        return put_unsigned(at, field->as.u);
+    case GV_LOG_DOUBLE:
+        return put_double(at, field->as.d, form);
+    case GV_LOG_BOOL:
+        return put_text(at, field->as.b ? "true" : "false");
     case GV_LOG_END:
         break;
-    case GV_LOG_TEXT:
-        put_bytes(output, gv_slice_text(field->as.text == NULL ? "-" : field->as.text), form);
-        break;
-    case GV_LOG_SLICE:
-        put_bytes(output, field->as.slice, form);
-        break;
-    case GV_LOG_SIGNED:
-        printed = snprintf(number, sizeof number, "%" PRId64, field->as.i);
-        put(output, number, (size_t)printed);
-        break;
-    case GV_LOG_UNSIGNED:
-        printed = snprintf(number, sizeof number, "%" PRIu64, field->as.u);
-        put(output, number, (size_t)printed);
-        break;
-    case GV_LOG_DOUBLE:
-        put_double(output, field->as.d, form);
-        break;
-    case GV_LOG_BOOL:
-        put_text(output, field->as.b ? "true" : "false");
-        break;
     }
+    return at;
 }
 
-static void put_field(struct output *output, const struct gv_log_field *field,
-                      enum gv_log_line_form form)
+static char *put_field(char *at, const struct gv_log_field *field, enum gv_log_line_form form)
 {
-    size_t before = output->at;
-    put_text(output, form == GV_LOG_LINE_JSON ? ",\"" : " ");
-    put_text(output, field->key);
-    put_text(output, form == GV_LOG_LINE_JSON ? "\":" : "=");
-    put_value(output, field, form);
-    if (output->is_over) {
-        output->at = before;
-    }
+    bool is_json = form == GV_LOG_LINE_JSON;
+    at = is_json ? put_text(at, ",\"") : put_text(at, " ");
+    at = put_name(at, field->key);
+    at = is_json ? put_text(at, "\":") : put_text(at, "=");
+    return put_value(at, field, form);
 }
 
-static void put_head(struct output *output, uint64_t wall_ms, enum gv_log_level level,
-                     const char *event, enum gv_log_line_form form)
+/* gmtime_r() takes a lock of the process, so each thread keeps the text of its last second. */
+static char *put_time(char *at, uint64_t wall_ms)
+{
+    static _Thread_local time_t last_second = -1;
+    static _Thread_local char text[40];
+    time_t second = (time_t)(wall_ms / 1000);
+    if (second != last_second) {
+        struct tm day;
+        GV_ASSERT(gmtime_r(&second, &day) != NULL);
+        (void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &day);
+        last_second = second;
+    }
+    at = put_text(at, text);
+    at = put_fraction(at, (unsigned)(wall_ms % 1000));
+    return put_text(at, "Z");
+}
+
+static char *put_head(char *at, uint64_t wall_ms, enum gv_log_level level, const char *event,
+                      enum gv_log_line_form form)
 {
     static const char *const names[] = {"DEBUG", "INFO", "WARN", "ERROR"};
     static const char *const small_names[] = {"debug", "info", "warn", "error"};
     GV_ASSERT((unsigned)level < GV_LOG_LEVEL_COUNT);
-    time_t seconds = (time_t)(wall_ms / 1000);
-    struct tm day;
-    char stamp[40];
-    GV_ASSERT(gmtime_r(&seconds, &day) != NULL);
-    size_t len = strftime(stamp, sizeof stamp, "%Y-%m-%dT%H:%M:%S", &day);
-    (void)snprintf(stamp + len, sizeof stamp - len, ".%03uZ", (unsigned)(wall_ms % 1000));
     if (form == GV_LOG_LINE_JSON) {
-        put_text(output, "{\"time\":\"");
-        put_text(output, stamp);
-        put_text(output, "\",\"level\":\"");
-        put_text(output, small_names[level]);
-        put_text(output, "\",\"event\":\"");
-        put_text(output, event);
-        put_text(output, "\"");
+        at = put_text(at, "{\"time\":\"");
+        at = put_time(at, wall_ms);
+        at = put_text(at, "\",\"level\":\"");
+        at = put_text(at, small_names[level]);
+        at = put_text(at, "\",\"event\":\"");
+        at = put_name(at, event);
+        at = put_text(at, "\"");
     } else {
-        put_text(output, stamp);
-        put_text(output, " ");
-        put_text(output, names[level]);
-        put_text(output, " ");
-        put_text(output, event);
+        at = put_time(at, wall_ms);
+        at = put_text(at, " ");
+        at = put_text(at, names[level]);
+        at = put_text(at, " ");
+        at = put_name(at, event);
     }
+    return at;
 }
 
 void gv_log_line_make(struct gv_log_line *line, uint64_t wall_ms, enum gv_log_level level,
                       const char *event, const struct gv_log_field *fields,
                       enum gv_log_line_form form, const char *node)
 {
-    struct output output = {.bytes = line->bytes, .room = sizeof line->bytes - TAIL_BYTES};
-    put_head(&output, wall_ms, level, event, form);
+    char *at = put_head(line->bytes, wall_ms, level, event, form);
     if (node != NULL) {
-        struct gv_log_field field = GV_STR("node", node);
-        put_field(&output, &field, form);
+        at = put_field(at, &GV_STR("node", node), form);
     }
-    for (size_t i = 0; fields[i].key != NULL && !output.is_over; i++) {
-        put_field(&output, &fields[i], form);
+    for (size_t i = 0; fields[i].key != NULL; i++) {
+        char *end = put_field(at, &fields[i], form);
+        if (end - line->bytes > GV_LOG_LINE_MAX_BYTES - TAIL_BYTES) {
+            at = put_text(at, form == GV_LOG_LINE_JSON ? ",\"cut\":true" : " cut=true");
+            break;
+        }
+        at = end;
     }
-    bool was_cut = output.is_over;
-    output.is_over = false;
-    output.room = sizeof line->bytes;
-    if (was_cut) {
-        put_text(&output, form == GV_LOG_LINE_JSON ? ",\"cut\":true" : " cut=true");
-    }
-    put_text(&output, form == GV_LOG_LINE_JSON ? "}\n" : "\n");
-    GV_ASSERT(!output.is_over);
-    line->len = output.at;
+    at = put_text(at, form == GV_LOG_LINE_JSON ? "}\n" : "\n");
+    line->len = (size_t)(at - line->bytes);
 }

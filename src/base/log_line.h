@@ -14,13 +14,16 @@
 #define GV_LOG_VALUE_MAX_BYTES 512  /* length of a value before escaping */
 #define GV_LOG_LINE_MAX_BYTES  8192 /* length of a line; fields that do not fit are left out */
 
+/* A key, a value whose every byte becomes `\u0000`, and punctuation. */
+#define GV_LOG_FIELD_MAX_BYTES (GV_LOG_VALUE_MAX_BYTES + 6 * GV_LOG_VALUE_MAX_BYTES + 64)
+
 enum gv_log_line_form {
     GV_LOG_LINE_TEXT = 0,
     GV_LOG_LINE_JSON
 };
 
 struct gv_log_line {
-    char bytes[GV_LOG_LINE_MAX_BYTES]; /* ends with a newline and has no NUL */
+    char bytes[GV_LOG_LINE_MAX_BYTES + GV_LOG_FIELD_MAX_BYTES]; /* ends with \n; has no NUL */
     size_t len;
 };
 

@@ -117,6 +117,17 @@ void gv_mem_free_pages(enum gv_mem_kind kind, void *memory, size_t bytes)
     }
 }
 
+void gv_mem_discard_pages(enum gv_mem_kind kind, void *memory, size_t bytes)
+{
+    GV_ASSERT(madvise(memory, bytes, MADV_DONTNEED) == 0);
+    subtract_used(kind, bytes);
+}
+
+void gv_mem_reuse_pages(enum gv_mem_kind kind, size_t bytes)
+{
+    add_used(kind, bytes);
+}
+
 void *gv_mem_resize(enum gv_mem_kind kind, void *old, size_t bytes)
 {
     GV_ASSERT((unsigned)kind < GV_MEM_KIND_COUNT);

@@ -1,16 +1,18 @@
 /*
  * metric.c - the registry of metric families and their cells.
  *
- * One mutex protects the lists and lookup tables. Updating a cell uses only the atomics in it.
+ * `lock` protects the lists and lookup tables, and is held for one step at a time, so that a data
+ * loop never waits for a whole scrape. Whoever iterates over cells or drops them holds `walk_lock`
+ * throughout, and takes it first. Updating a cell uses only the atomics in it.
  */
 #include "grapevine/base/metric.h"
+#include "base/metric_internal.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/list.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/base/map.h"
 #include <math.h>
 #include <stdatomic.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #define FAMILIES_MAX  512
@@ -41,6 +43,8 @@ struct entry {
 };
 
 static struct gv_mutex lock = {PTHREAD_MUTEX_INITIALIZER};
+static struct gv_mutex walk_lock = {PTHREAD_MUTEX_INITIALIZER};
+static _Atomic uint64_t drop_count;
 static struct entry entries[FAMILIES_MAX];
 static size_t entry_count;
 /* The cell returned when the family could not be registered. Never exported. */
@@ -107,14 +111,14 @@ static struct entry *find_entry(const struct gv_metric_family *family)
     return NULL;
 }
 
-static bool is_name_taken(const char *name)
+static struct entry *find_named(const char *name)
 {
     for (size_t i = 0; i < entry_count; i++) {
         if (strcmp(entries[i].family->name, name) == 0) {
-            return true;
+            return &entries[i];
         }
     }
-    return false;
+    return NULL;
 }
 
 /* The caller holds the mutex. */
@@ -123,7 +127,7 @@ static enum gv_err add_entry(const struct gv_metric_family *family)
     if (find_entry(family) != NULL) {
         return GV_OK;
     }
-    if (is_name_taken(family->name)) {
+    if (find_named(family->name) != NULL) {
         return GV_EEXISTS;
     }
     if (entry_count == FAMILIES_MAX) {
@@ -248,42 +252,145 @@ struct gv_metric *gv_metric_get(const struct gv_metric_family *family, const cha
     return cell;
 }
 
-static void drop_cells(struct entry *entry, bool (*is_wanted)(const void *owner, const char *value),
-                       const void *owner)
+struct gv_metric *gv_metric_find(const struct gv_metric_family *family, const char *const *values)
 {
-    GV_LIST_EACH(&entry->cells, at, following)
-    {
-        struct gv_metric *cell = GV_CONTAINER(at, struct gv_metric, cells);
-        if (is_wanted(owner, cell->key)) {
-            continue;
-        }
-        size_t len = 0;
-        for (size_t i = 0; i < entry->label_count; i++) {
-            len += strlen(cell->key + len) + 1;
-        }
-        (void)gv_map_take(&entry->by_key, gv_slice_of(cell->key, len));
-        gv_list_remove(&cell->cells);
-        gv_list_add(&entry->dropped, &cell->cells);
+    char key[KEY_MAX_BYTES];
+    size_t len;
+    struct gv_metric *cell = NULL;
+    gv_mutex_lock(&lock);
+    const struct entry *entry = find_entry(family);
+    if (entry != NULL && make_key(entry->label_count, values, key, &len)) {
+        cell = gv_map_find(&entry->by_key, gv_slice_of(key, len));
     }
+    gv_mutex_unlock(&lock);
+    return cell;
+}
+
+size_t gv_metric_cell_count(const struct gv_metric_family *family)
+{
+    gv_mutex_lock(&lock);
+    const struct entry *entry = find_entry(family);
+    size_t count = entry != NULL ? entry->by_key.count : 0;
+    gv_mutex_unlock(&lock);
+    return count;
+}
+
+/* ---- iterating and dropping ---- */
+
+const struct gv_metric_family *gv_metric_family_at(size_t index)
+{
+    gv_mutex_lock(&lock);
+    const struct gv_metric_family *family = index < entry_count ? entries[index].family : NULL;
+    gv_mutex_unlock(&lock);
+    return family;
+}
+
+/* The cell behind `cell`, or the first for NULL. The caller holds `walk_lock`. */
+static struct gv_metric *next_cell(struct entry *entry, const struct gv_metric *cell)
+{
+    gv_mutex_lock(&lock);
+    struct gv_list *next = cell != NULL ? cell->cells.next : entry->cells.next;
+    gv_mutex_unlock(&lock);
+    return next == &entry->cells ? NULL : GV_CONTAINER(next, struct gv_metric, cells);
+}
+
+/* Point `values` at the label values in the key of `cell`. Returns the length of the key. */
+static size_t split_key(const struct gv_metric *cell, const char *values[GV_METRIC_LABELS_MAX])
+{
+    size_t len = 0;
+    for (size_t i = 0; i < count_labels(cell->family); i++) {
+        values[i] = cell->key + len;
+        len += strlen(values[i]) + 1;
+    }
+    return len;
+}
+
+void gv_metric_each(const char *name, gv_metric_cell_fn on_cell, void *owner)
+{
+    gv_mutex_lock(&lock);
+    struct entry *entry = find_named(name);
+    bool is_other_used = entry != NULL && entry->is_other_used;
+    gv_mutex_unlock(&lock);
+    if (entry == NULL) {
+        return;
+    }
+    const char *values[GV_METRIC_LABELS_MAX] = {NULL};
+    gv_mutex_lock(&walk_lock);
+    for (struct gv_metric *at = next_cell(entry, NULL); at != NULL; at = next_cell(entry, at)) {
+        (void)split_key(at, values);
+        on_cell(owner, values, at);
+    }
+    if (is_other_used) {
+        (void)split_key(entry->other, values);
+        on_cell(owner, values, entry->other);
+    }
+    gv_mutex_unlock(&walk_lock);
+}
+
+void gv_metric_retain(const struct gv_metric_family *family,
+                      bool (*is_wanted)(const void *owner, const char *const *values),
+                      const void *owner)
+{
+    gv_mutex_lock(&lock);
+    struct entry *entry = find_entry(family);
+    gv_mutex_unlock(&lock);
+    gv_mutex_lock(&walk_lock);
+    struct gv_metric *cell = entry != NULL ? next_cell(entry, NULL) : NULL;
+    while (cell != NULL) {
+        struct gv_metric *following = next_cell(entry, cell);
+        const char *values[GV_METRIC_LABELS_MAX] = {NULL};
+        size_t len = split_key(cell, values);
+        if (!is_wanted(owner, values)) {
+            gv_mutex_lock(&lock);
+            (void)gv_map_take(&entry->by_key, gv_slice_of(cell->key, len));
+            gv_list_remove(&cell->cells);
+            gv_list_add(&entry->dropped, &cell->cells);
+            atomic_fetch_add(&drop_count, 1);
+            gv_mutex_unlock(&lock);
+        }
+        cell = following;
+    }
+    gv_mutex_unlock(&walk_lock);
+}
+
+struct label_filter {
+    bool (*is_wanted)(const void *owner, const char *value);
+    const void *owner;
+};
+
+static bool is_first_label_wanted(const void *owner, const char *const *values)
+{
+    const struct label_filter *filter = owner;
+    return filter->is_wanted(filter->owner, values[0]);
 }
 
 void gv_metric_drop(const char *label, enum gv_metric_type type,
                     bool (*is_wanted)(const void *owner, const char *value), const void *owner)
 {
-    gv_mutex_lock(&lock);
-    for (size_t i = 0; i < entry_count; i++) {
-        const struct gv_metric_family *family = entries[i].family;
+    struct label_filter filter = {is_wanted, owner};
+    const struct gv_metric_family *family;
+    for (size_t i = 0; (family = gv_metric_family_at(i)) != NULL; i++) {
         if (family->type == type && family->labels[0] != NULL &&
             strcmp(family->labels[0], label) == 0) {
-            drop_cells(&entries[i], is_wanted, owner);
+            gv_metric_retain(family, is_first_label_wanted, &filter);
         }
     }
-    gv_mutex_unlock(&lock);
 }
 
+uint64_t gv_metric_drop_count(void)
+{
+    return atomic_load(&drop_count);
+}
+
+/* ---- values ---- */
+
+/* How the value is stored. */
 static enum gv_metric_type type_of(const struct gv_metric *metric)
 {
-    return metric->family == NULL ? GV_METRIC_COUNTER : metric->family->type;
+    if (metric->family == NULL) {
+        return GV_METRIC_COUNTER;
+    }
+    return metric->family->is_fractional ? GV_METRIC_GAUGE : metric->family->type;
 }
 
 static void add_double(_Atomic uint64_t *cell, double value)
@@ -344,160 +451,20 @@ double gv_metric_value(const struct gv_metric *metric)
     return 0;
 }
 
-/* The output. After the first error nothing more is appended. */
-struct output {
-    struct gv_buf *out;
-    enum gv_err err;
-};
-
-static void put(struct output *output, struct gv_slice bytes)
+uint64_t gv_metric_bucket(const struct gv_metric *metric, size_t index)
 {
-    if (output->err == GV_OK) {
-        output->err = gv_buf_append(output->out, bytes);
-    }
+    GV_ASSERT(type_of(metric) == GV_METRIC_HISTOGRAM && index <= metric->family->bound_count);
+    return atomic_load_explicit(&metric->buckets[index], memory_order_relaxed);
 }
 
-static void put_text(struct output *output, const char *text)
+uint64_t gv_metric_whole_value(const struct gv_metric *metric)
 {
-    put(output, gv_slice_text(text));
+    GV_ASSERT(type_of(metric) == GV_METRIC_COUNTER);
+    return atomic_load_explicit(&metric->value, memory_order_relaxed);
 }
 
-static void put_count(struct output *output, uint64_t count)
+double gv_metric_sum(const struct gv_metric *metric)
 {
-    if (output->err == GV_OK) {
-        output->err = gv_buf_append_format(output->out, "%llu", (unsigned long long)count);
-    }
-}
-
-/* Use the fewest digits that are parsed back to the same value. */
-static void put_double(struct output *output, double value)
-{
-    char text[40];
-    if (isnan(value)) {
-        put_text(output, "NaN");
-    } else if (isinf(value)) {
-        put_text(output, value > 0 ? "+Inf" : "-Inf");
-    } else {
-        double back = 0;
-        for (int digits = 6; digits <= 17; digits++) {
-            (void)snprintf(text, sizeof text, "%.*g", digits, value);
-            if (sscanf(text, "%lf", &back) == 1 && bits_of(back) == bits_of(value)) {
-                break;
-            }
-        }
-        put_text(output, text);
-    }
-}
-
-/* In help texts backslash and newline are escaped, in label values also the quote. */
-static void put_escaped(struct output *output, const char *text, bool is_label)
-{
-    for (; *text != '\0'; text++) {
-        if (*text == '\\') {
-            put_text(output, "\\\\");
-        } else if (*text == '\n') {
-            put_text(output, "\\n");
-        } else if (*text == '"' && is_label) {
-            put_text(output, "\\\"");
-        } else {
-            put(output, gv_slice_of(text, 1));
-        }
-    }
-}
-
-static void put_head(struct output *output, const struct gv_metric_family *family)
-{
-    static const char *const types[] = {"counter", "gauge", "histogram"};
-    put_text(output, "# HELP ");
-    put_text(output, family->name);
-    put_text(output, " ");
-    put_escaped(output, family->help, false);
-    put_text(output, "\n# TYPE ");
-    put_text(output, family->name);
-    put_text(output, " ");
-    put_text(output, types[family->type]);
-    put_text(output, "\n");
-}
-
-/* Append `name_suffix{label="value",...,le="bound"} `; `le` may be NULL. */
-static void put_series(struct output *output, const struct gv_metric *cell, const char *suffix,
-                       const double *le)
-{
-    const struct gv_metric_family *family = cell->family;
-    put_text(output, family->name);
-    put_text(output, suffix);
-    size_t label_count = count_labels(family);
-    const char *value = cell->key;
-    for (size_t i = 0; i < label_count; i++) {
-        put_text(output, i == 0 ? "{" : ",");
-        put_text(output, family->labels[i]);
-        put_text(output, "=\"");
-        put_escaped(output, value, true);
-        put_text(output, "\"");
-        value += strlen(value) + 1;
-    }
-    if (le != NULL) {
-        put_text(output, label_count == 0 ? "{le=\"" : ",le=\"");
-        put_double(output, *le);
-        put_text(output, "\"");
-    }
-    put_text(output, label_count > 0 || le != NULL ? "} " : " ");
-}
-
-static void put_histogram(struct output *output, const struct gv_metric *cell)
-{
-    const double infinity = HUGE_VAL;
-    uint64_t below = 0;
-    for (size_t i = 0; i <= cell->family->bound_count; i++) {
-        below += atomic_load_explicit(&cell->buckets[i], memory_order_relaxed);
-        put_series(output, cell, "_bucket",
-                   i == cell->family->bound_count ? &infinity : &cell->family->bounds[i]);
-        put_count(output, below);
-        put_text(output, "\n");
-    }
-    put_series(output, cell, "_sum", NULL);
-    put_double(output, double_of(atomic_load_explicit(&cell->value, memory_order_relaxed)));
-    put_text(output, "\n");
-    put_series(output, cell, "_count", NULL);
-    put_count(output, below);
-    put_text(output, "\n");
-}
-
-static void put_cell(struct output *output, const struct gv_metric *cell)
-{
-    uint64_t value = atomic_load_explicit(&cell->value, memory_order_relaxed);
-    switch (cell->family->type) {
-    case GV_METRIC_COUNTER:
-        put_series(output, cell, "", NULL);
-        put_count(output, value);
-        put_text(output, "\n");
-        break;
-    case GV_METRIC_GAUGE:
-        put_series(output, cell, "", NULL);
-        put_double(output, double_of(value));
-        put_text(output, "\n");
-        break;
-    case GV_METRIC_HISTOGRAM:
-        put_histogram(output, cell);
-        break;
-    }
-}
-
-enum gv_err gv_metric_render(struct gv_buf *out)
-{
-    struct output output = {.out = out, .err = GV_OK};
-    gv_mutex_lock(&lock);
-    for (size_t i = 0; i < entry_count && output.err == GV_OK; i++) {
-        struct entry *entry = &entries[i];
-        put_head(&output, entry->family);
-        GV_LIST_EACH(&entry->cells, at, following)
-        {
-            put_cell(&output, GV_CONTAINER(at, struct gv_metric, cells));
-        }
-        if (entry->is_other_used) {
-            put_cell(&output, entry->other);
-        }
-    }
-    gv_mutex_unlock(&lock);
-    return output.err;
+    GV_ASSERT(type_of(metric) == GV_METRIC_HISTOGRAM);
+    return double_of(atomic_load_explicit(&metric->value, memory_order_relaxed));
 }

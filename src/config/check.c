@@ -9,7 +9,9 @@
 #include "grapevine/base/map.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/config/tenant.h"
+#include "grapevine/http/path.h"
 #include "grapevine/http/uri.h"
+#include "grapevine/routing/kv_ports.h"
 #include "grapevine/routing/policy.h"
 #include <stdio.h>
 #include <string.h>
@@ -79,6 +81,27 @@ static void check_urls(struct gv_loading *loading, const char *flag,
     gv_map_deinit(&seen);
 }
 
+static bool discovers_workers(const struct gv_config *config)
+{
+    return is_given(config->discovery_file) || gv_config_selects_workers(config);
+}
+
+/* Where the workers of a node come from that was given none. */
+static void note_missing_workers(struct gv_loading *loading)
+{
+    const struct gv_config *config = loading->config;
+    if (discovers_workers(config)) {
+        return;
+    }
+    if (config->seeds.count > 0 || config->enable_mesh != 0 || is_given(config->mesh_keyring)) {
+        gv_config_notice(loading, "no workers were given; this node learns them from the other "
+                                  "nodes of its mesh");
+    } else {
+        gv_config_notice(loading, "WARNING: no workers were given; every request gets 503 until "
+                                  "one is added by POST /workers (or given by --worker-urls)");
+    }
+}
+
 static void check_workers(struct gv_loading *loading)
 {
     const struct gv_config *config = loading->config;
@@ -95,20 +118,27 @@ static void check_workers(struct gv_loading *loading)
     } else if (config->pd_disaggregation != 0 && config->worker_urls.count > 0) {
         gv_config_error(loading, "--worker-urls means nothing with --pd-disaggregation; say "
                                  "--prefill URL or --decode URL");
-    } else if (config->pd_disaggregation != 0 &&
+    } else if (config->pd_disaggregation != 0 && !discovers_workers(config) &&
                (config->prefill_count == 0 || config->decode_urls.count == 0)) {
         gv_config_error(loading,
                         "--pd-disaggregation needs at least one --prefill URL and one "
                         "--decode URL; %s is missing",
                         config->prefill_count == 0 ? "--prefill" : "--decode");
-    } else if (config->pd_disaggregation == 0 && config->worker_urls.count == 0 &&
-               (config->seeds.count > 0 || config->enable_mesh != 0 ||
-                is_given(config->mesh_keyring))) {
-        gv_config_notice(loading, "no workers were given; this node learns them from the other "
-                                  "nodes of its mesh");
     } else if (config->pd_disaggregation == 0 && config->worker_urls.count == 0) {
-        gv_config_notice(loading, "WARNING: no workers were given; every request gets 503 until "
-                                  "one is added by POST /workers (or given by --worker-urls)");
+        note_missing_workers(loading);
+    }
+}
+
+static void check_kv_events(struct gv_loading *loading)
+{
+    const char *text = loading->config->kv_events;
+    struct gv_kv_ports ports;
+    if (strcmp(text, "auto") != 0 && strcmp(text, "off") != 0 &&
+        !gv_kv_ports_parse(gv_slice_text(text), &ports)) {
+        gv_config_error(loading,
+                        "--kv-events: '%s' is none of auto, off, PORT and PORT/REPLAY_PORT (1 to "
+                        "65535), e.g. 5557/5558",
+                        text);
     }
 }
 
@@ -145,9 +175,22 @@ static void check_policies(struct gv_loading *loading)
     }
 }
 
+/* For these times 0 means the most that the option allows. */
+static void lift_limits(struct gv_config *config)
+{
+    static const char *const names[] = {"client-idle-timeout-secs", "client-head-timeout-secs",
+                                        "client-body-timeout-secs", "pool-idle-timeout-secs"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        const struct gv_option *option = gv_option_find(gv_slice_text(names[i]));
+        uint64_t *field = (void *)((char *)config + option->offset);
+        *field = *field > 0 ? *field : (uint64_t)option->most * 1000;
+    }
+}
+
 static void check_times(struct gv_loading *loading)
 {
     const struct gv_config *config = loading->config;
+    lift_limits(loading->config);
     if (config->retry_initial_backoff_ms > config->retry_max_backoff_ms) {
         gv_config_error(loading, "--retry-initial-backoff-ms is larger than "
                                  "--retry-max-backoff-ms");
@@ -228,6 +271,22 @@ static void check_tenants(struct gv_loading *loading)
     }
 }
 
+/* "*" means any origin, which is what happens without a list. */
+static void check_origins(struct gv_loading *loading)
+{
+    const struct gv_config_list *origins = &loading->config->cors_allowed_origins;
+    for (size_t i = 0; i < origins->count; i++) {
+        if (strcmp(origins->items[i], "*") == 0 && origins->count > 1) {
+            gv_config_error(loading, "--cors-allowed-origins: '*' allows any origin; remove it, or "
+                                     "the others");
+            return;
+        }
+    }
+    if (origins->count == 1 && strcmp(origins->items[0], "*") == 0) {
+        gv_config_clear(loading, gv_option_find(gv_slice_text("cors-allowed-origins")));
+    }
+}
+
 static void check_headers(struct gv_loading *loading)
 {
     struct gv_config *config = loading->config;
@@ -236,10 +295,33 @@ static void check_headers(struct gv_loading *loading)
         gv_config_error(loading, "--header-policy: '%s' is not pass or strict",
                         config->header_policy);
     }
+    check_origins(loading);
     if (strcmp(config->unknown_model, "pass") != 0 &&
         strcmp(config->unknown_model, "refuse") != 0) {
         gv_config_error(loading, "--unknown-model: '%s' is neither pass nor refuse",
                         config->unknown_model);
+    }
+    if (strcmp(config->stream_continuation, "on") != 0 &&
+        strcmp(config->stream_continuation, "off") != 0) {
+        gv_config_error(loading, "--stream-continuation: '%s' is neither on nor off",
+                        config->stream_continuation);
+    }
+}
+
+static void check_paths(struct gv_loading *loading)
+{
+    const struct gv_config *config = loading->config;
+    if (strcmp(config->forward_paths, "all") != 0 && strcmp(config->forward_paths, "known") != 0) {
+        gv_config_error(loading, "--forward-paths: '%s' is neither all nor known",
+                        config->forward_paths);
+    }
+    for (size_t i = 0; i < config->open_engine_paths.count; i++) {
+        char normal[GV_PATH_BYTES_MAX];
+        const char *path = config->open_engine_paths.items[i];
+        if (!gv_path_normalise(gv_slice_text(path), normal)) {
+            gv_config_error(loading, "--open-engine-paths: '%s' is no path such as /start_profile",
+                            path);
+        }
     }
 }
 
@@ -368,8 +450,18 @@ static void check_mesh(struct gv_loading *loading)
     static const char mend[] = "make a key ring and give it to every node with --mesh-keyring "
                                "FILE, or trust everybody who reaches the port: --mesh-insecure";
     const char *distant = distant_seed(config);
-    if (is_given(config->mesh_host) && !is_loopback(config->mesh_host)) {
+    if (is_given(config->mesh_advertise_host) && !is_loopback(config->mesh_advertise_host)) {
+        gv_config_error(loading,
+                        "--mesh-advertise-host %s tells other hosts to come here, and without keys "
+                        "the mesh stays on 127.0.0.1: %s",
+                        config->mesh_advertise_host, mend);
+    } else if (is_given(config->mesh_host) && !is_loopback(config->mesh_host)) {
         gv_config_error(loading, "--mesh-host %s without keys: %s", config->mesh_host, mend);
+    } else if (config->router_selector.count > 0 && !is_given(config->mesh_host)) {
+        gv_config_error(
+            loading,
+            "--router-selector finds other hosts, and without keys the mesh stays on 127.0.0.1: %s",
+            mend);
     } else if (distant != NULL) {
         gv_config_error(loading,
                         "--seeds %s is another host, and without keys the mesh stays "
@@ -390,14 +482,18 @@ static void check_metrics(struct gv_loading *loading)
 
 void gv_config_check(struct gv_loading *loading)
 {
+    gv_config_check_discovery(loading);
     check_workers(loading);
     check_policies(loading);
+    check_kv_events(loading);
     gv_config_check_roles(loading);
     check_times(loading);
     check_mesh(loading);
     check_ports(loading);
     check_metrics(loading);
+    gv_config_check_trace(loading);
     check_headers(loading);
+    check_paths(loading);
     check_tenants(loading);
     check_tls(loading);
 }

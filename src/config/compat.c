@@ -1,87 +1,337 @@
 /*
- * compat.c - flags of the SMG router that Grapevine does not support, with an alternative for each.
+ * compat.c - the command lines of SMG, sglang-router and vllm-router, where they differ from ours.
  *
- * A flag without consequences is ignored with a note. The others are errors, because the user
- * relies on their effect; --compat=warn turns these errors into notes.
+ * A flag of theirs is one of these:
+ *   - another name of an option: renames[]. It also works as a key of the configuration file.
+ *   - without a counterpart: flags[]. It is ignored with a note if nothing is lost. It is an error
+ *     that says what to do instead if the user relies on it; --compat=warn makes it a note.
+ *   - a short form for several settings: flags[], too.
+ *
+ * words[] has values that have another name here.
  */
 #include "config/config_internal.h"
+
+#include <stddef.h>
 #include <string.h>
 
-#define NOTE(flag, advice)                                                                         \
-    {                                                                                              \
-        flag, true, false, advice                                                                  \
+/* ---- other names of options ---- */
+
+static const struct {
+    const char *names; /* separated by spaces */
+    const char *option;
+} renames[] = {
+    {"ca-cert-paths", "ca-cert-path"},
+    {"cache-match-threshold", "cache-threshold"},
+    {"header-read-timeout-secs", "client-head-timeout-secs"},
+    {"idle-connection-timeout-secs", "client-idle-timeout-secs"},
+    {"kv-connector", "pd-protocol"},
+    {"least-load-max-waiting-requests", "worker-overload-waiting-requests"},
+    {"runtime-worker-threads", "threads"},
+    {"spill-abs-threshold", "balance-abs-threshold"},
+    {"spill-rel-threshold", "balance-rel-threshold"},
+    {"sticky-key-idle-secs sticky-least-loaded-session-ttl-secs", "manual-max-idle-secs"},
+    {"sticky-sessions", "routing-key-override"},
+    {"stream-body-stall-timeout-secs", "client-body-timeout-secs"},
+    {"tenant-api-key", "tenant-api-keys"},
+    {"upstream-pool-idle-timeout-secs", "pool-idle-timeout-secs"},
+    {"worker-overload-token-usage", "overload-token-usage-threshold"},
+};
+
+static bool has_name(const char *names, struct gv_slice name)
+{
+    struct gv_slice one;
+    while (gv_option_next_word(&names, &one)) {
+        if (gv_option_is_name(name, (const char *)one.data, one.len)) {
+            return true;
+        }
     }
-#define NOTE_SWITCH(flag, advice)                                                                  \
-    {                                                                                              \
-        flag, true, true, advice                                                                   \
+    return false;
+}
+
+const struct gv_option *gv_compat_option(struct gv_slice name)
+{
+    for (size_t i = 0; i < sizeof renames / sizeof renames[0]; i++) {
+        if (has_name(renames[i].names, name)) {
+            return gv_option_find(gv_slice_text(renames[i].option));
+        }
     }
-#define ERROR(flag, advice)                                                                        \
-    {                                                                                              \
-        flag, false, false, advice                                                                 \
+    return NULL;
+}
+
+/* ---- other names of values ---- */
+
+#define POLICIES     "policy prefill-policy decode-policy"
+#define SESSION_KEYS "routing-key-headers=x-smg-routing-key x-session-id x-user-id x-tenant-id"
+
+static const struct {
+    const char *options; /* separated by spaces */
+    const char *word;
+    const char *means;
+    const char *settings; /* as in struct gv_compat */
+} words[] = {
+    {POLICIES, "consistent_hash", "consistent_hashing", SESSION_KEYS},
+    {POLICIES, "rendezvous_hash", "consistent_hashing", SESSION_KEYS},
+    {POLICIES, "sticky_least_loaded", "manual", SESSION_KEYS ";assignment-mode=min_group"},
+    {POLICIES, "kv_aware", "prefix_cost", NULL},
+    {"assignment-mode", "delegate", "min_load", NULL},
+    {"pd-protocol", "nixl", "vllm", NULL},
+    {"pd-protocol", "mooncake", "vllm-mooncake", NULL},
+    {"log-level", "critical", "error", NULL},
+};
+
+const char *gv_compat_translate(struct gv_loading *loading, const struct gv_option *option,
+                                struct gv_slice value, const char *named)
+{
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (gv_slice_equal_nocase(value, gv_slice_text(words[i].word)) &&
+            has_name(words[i].options, gv_slice_text(option->name))) {
+            gv_config_notice(loading, "%s: '%s' is taken as %s", named, words[i].word,
+                             words[i].means);
+            gv_compat_apply(loading, words[i].settings);
+            return words[i].means;
+        }
     }
-#define ERROR_SWITCH(flag, advice)                                                                 \
+    return NULL;
+}
+
+/* ---- settings that follow from a flag or value ---- */
+
+static void apply(struct gv_loading *loading, const char *name, size_t name_len, const char *value)
+{
+    size_t count;
+    const struct gv_option *option = gv_option_find(gv_slice_of(name, name_len));
+    size_t index = (size_t)(option - gv_option_table(&count));
+    if (loading->origins[index] == GV_ORIGIN_DEFAULT) { /* the user has not said otherwise */
+        gv_config_clear(loading, option);
+        gv_config_set(loading, option, value, GV_ORIGIN_DEFAULT, option->name);
+    }
+}
+
+void gv_compat_apply(struct gv_loading *loading, const char *settings)
+{
+    while (settings != NULL && *settings != '\0') {
+        char value[128];
+        size_t name_len = strcspn(settings, "=");
+        const char *text = settings + name_len + 1;
+        size_t len = strcspn(text, ";");
+        (void)gv_slice_copy_text(gv_slice_of(text, len), value, sizeof value);
+        apply(loading, settings, name_len, value);
+        settings = text + len + (text[len] == ';' ? 1 : 0);
+    }
+}
+
+/* ---- flags without a counterpart ---- */
+
+#define NOTE(flags, why)                                                                           \
     {                                                                                              \
-        flag, false, true, advice                                                                  \
+        .names = (flags), .kind = GV_COMPAT_NOTE, .text = (why)                                    \
+    }
+#define NOTE_SWITCH(flags, why)                                                                    \
+    {                                                                                              \
+        .names = (flags), .kind = GV_COMPAT_NOTE, .is_switch = true, .text = (why)                 \
+    }
+#define ERROR(flags, advice)                                                                       \
+    {                                                                                              \
+        .names = (flags), .kind = GV_COMPAT_ERROR, .text = (advice)                                \
+    }
+#define ERROR_SWITCH(flags, advice)                                                                \
+    {                                                                                              \
+        .names = (flags), .kind = GV_COMPAT_ERROR, .is_switch = true, .text = (advice)             \
+    }
+/* An error unless the value is one of `values`, which ask for what happens here anyway. */
+#define ERROR_UNLESS(flags, values, advice)                                                        \
+    {                                                                                              \
+        .names = (flags), .kind = GV_COMPAT_ERROR, .harmless = (values), .text = (advice)          \
     }
 
-static const char no_discovery[] =
-    "give worker URLs with --worker-urls, or let your controller call POST /workers";
 static const char no_roles[] =
     "use --api-key for clients and --control-plane-api-keys for operators";
 static const char no_tokens[] = "prompts are compared as bytes; no tokenizer is needed";
+static const char no_parser[] = "the engine parses what its model says; set its own parsers";
 static const char no_history[] = "stored conversations are the worker's business";
-static const char no_tracing[] =
-    "trace headers are passed on to workers; spans of the router itself are not recorded";
+static const char no_media[] = "images and other media are fetched and prepared by the engine";
+static const char no_plugins[] = "there are no plug-ins; let a proxy in front do this";
+static const char no_encode_pool[] = "there is no pool for encoding; prefill workers do it";
+static const char no_training[] = "call the engines themselves";
+static const char no_scheduler[] =
+    "all requests are equal; limit tenants with --tenant-rate-limit NAME=RATE";
+static const char no_tenant_file[] = "limit each tenant with --tenant-rate-limit NAME=RATE";
+static const char no_mesh_tls[] = "nodes know each other by the keys of --mesh-keyring FILE";
+static const char own_prediction[] =
+    "what engines have cached follows from the requests that they were given";
+static const char own_costs[] = "the speed and load of engines are measured";
+static const char own_limits[] = "workers are added and removed at once; there is no queue";
+static const char always_watched[] =
+    "engines that stop answering are left out; see --worker-silence-timeout-secs";
+static const char always_probed[] = "workers may come up at any time; they are probed until they "
+                                    "are ready";
+static const char always_polled[] = "set how often with --load-monitor-interval; 0 means never";
+static const char always_recovers[] =
+    "unready workers get no requests, and get them again when they are ready";
 
-static const struct gv_compat table[] = {
-    NOTE("eviction-interval", "tries are kept under --trie-memory-bytes all the time"),
+static const struct gv_compat flags[] = {
+    /* short forms */
+    {.names = "vllm-pd-disaggregation",
+     .kind = GV_COMPAT_SETTINGS,
+     .is_switch = true,
+     .text = "pd-disaggregation=true;pd-protocol=vllm"},
+    {.names = "intra-node-data-parallel-size",
+     .kind = GV_COMPAT_SETTINGS,
+     .harmless = "1 0",
+     .text = "dp-aware=true"},
+    {.names = "worker-overload-protection",
+     .kind = GV_COMPAT_SETTINGS,
+     .is_switch = true,
+     .text = "worker-overload-waiting-requests=8;overload-token-usage-threshold=0.8"},
+
+    /* choosing a worker */
+    NOTE("eviction-interval eviction-interval-secs",
+         "tries are kept under --trie-memory-bytes all the time"),
     NOTE("block-size", "prompts are compared in blocks of --block-bytes bytes"),
-    NOTE("worker-startup-timeout-secs", "workers may come up at any time; they are probed until "
-                                        "they are ready"),
-    NOTE("worker-startup-check-interval", "workers that are not ready are probed each second"),
-    NOTE("worker-startup-delay-secs", "workers may come up at any time"),
-    NOTE("prometheus-duration-buckets", "the buckets are fixed, from 1 ms to 600 s"),
-    NOTE("log-dir", "lines go to stderr; let the supervisor keep them"),
-    NOTE("model-path", no_tokens),
-    NOTE("tokenizer-path", no_tokens),
-    NOTE("chat-template", no_tokens),
-    NOTE("backend", "the kind of a worker is found by asking it"),
-    NOTE("history-backend", no_history),
+    NOTE("cache-boundaries cache-index cache-ttl-secs kv-index overlap-decay selection-policy "
+         "selection-temperature selection-accounting-ttl-ms router-temperature",
+         own_prediction),
+    NOTE("kv-event-source kv-event-replay-source kv-event-block-size kv-event-model pd-kv-events",
+         "engines are asked for the ports of their KV cache events; --kv-events names others"),
+    NOTE("kv-penalty-host kv-penalty-external kv-penalty-disk",
+         "the time to load a prefix from each tier is measured"),
+    NOTE("kv-aware-session-affinity-ttl-secs", own_prediction),
+    NOTE("least-load-kv-pressure-weight least-load-default-throughput "
+         "least-load-mean-prefill-tokens power-of-two-load-metric worker-warmup-secs "
+         "worker-warmup-share worker-warmup-blocks worker-warmup-thin-ratio "
+         "worker-warmup-divert-every program-scheduling-config-json",
+         own_costs),
+    NOTE_SWITCH("enable-program-scheduling", own_costs),
+    NOTE("prefix-hash-balance-abs-threshold", "--prefix-hash-load-factor alone bounds the load"),
+    NOTE("bucket-adjust-interval-secs", "the buckets follow the lengths of prompts at once"),
+    NOTE_SWITCH("dp-minimum-tokens-scheduler",
+                "with --dp-aware each rank is a worker, and the policy looks at its load"),
     NOTE_SWITCH("enable-igw", "several models at once need no switch"),
+    NOTE_SWITCH("mini-lb", "there is one kind of router"),
+    ERROR("model-alias served-model-name",
+          "give the worker the other name, too (vLLM: --served-model-name A B), or rewrite it in "
+          "front of grapevine"),
 
-    ERROR("model-alias", "give the worker the other name, or rewrite it in front of grapevine"),
-    ERROR_SWITCH("disable-health-check", "make --health-failure-threshold large instead"),
-    ERROR_SWITCH("remove-unhealthy-workers",
-                 "unready workers get no requests; remove them by DELETE /workers/{id}"),
+    /* workers */
+    NOTE("worker-startup-timeout-secs worker-startup-delay-secs worker-startup-delay",
+         always_probed),
+    NOTE("worker-startup-check-interval", "workers that are not ready are probed each second"),
+    NOTE("worker-stall-secs worker-wedge-secs worker-stale-secs", always_watched),
+    NOTE_SWITCH("disable-worker-overload-protection",
+                "it is off without --worker-overload-waiting-requests"),
+    NOTE_SWITCH("disable-load-monitoring", always_polled),
+    NOTE_SWITCH("remove-unhealthy-workers no-remove-unhealthy-workers worker-auto-recovery "
+                "no-worker-auto-recovery",
+                always_recovers),
+    NOTE("job-queue-capacity job-queue-concurrency", own_limits),
+    NOTE_SWITCH("upstream-http2", "workers are asked over HTTP/1.1, on connections that are kept"),
+    NOTE("backend runtime", "the kind of a worker is found by asking it"),
+    NOTE("zmq-engine-count", "workers are asked over HTTP"),
+    ERROR_SWITCH("worker-overload-shed",
+                 "the least loaded worker gets the request; --max-concurrent-requests refuses more "
+                 "than that many"),
     ERROR_SWITCH("engine-metrics",
                  "let Prometheus read the engines' own /metrics; what the router asks them is in "
                  "/get_loads"),
-    ERROR_SWITCH("service-discovery", no_discovery),
-    ERROR("selector", no_discovery),
-    ERROR("service-discovery-port", no_discovery),
-    ERROR("service-discovery-namespace", no_discovery),
-    ERROR("prefill-selector", no_discovery),
-    ERROR("decode-selector", no_discovery),
-    ERROR_SWITCH("dp-minimum-tokens-scheduler",
-                 "give each rank as its own worker: http://host:port@RANK"),
-    ERROR("jwt-issuer", no_roles),
-    ERROR("jwt-audience", no_roles),
-    ERROR("jwt-jwks-uri", no_roles),
-    ERROR("tenant-header-name", no_roles),
-    ERROR("reasoning-parser", "let the worker parse what its model says"),
-    ERROR("tool-call-parser", "let the worker parse what its model says"),
+    NOTE("discovery-check-interval-secs",
+         "pods are watched, and --discovery-file is looked at every second"),
+    NOTE("kv-connector-annotation kv-engine-id-annotation",
+         "--pd-protocol names the connector of all workers"),
+
+    /* prefill and decode */
+    ERROR_SWITCH("epd-disaggregation", no_encode_pool),
+    ERROR("encode encode-policy encode-selector", no_encode_pool),
+    ERROR("vllm-discovery-address",
+          "workers do not announce themselves: give them with --prefill URL and --decode URL, and "
+          "start them with NixlConnector or MooncakeConnector in place of P2pNcclConnector"),
+    NOTE("pd-admission-wait-secs prefill-queue-size prefill-queue-timeout-secs",
+         "requests wait in the queues of their engines"),
+    ERROR_UNLESS("prefill-max-inflight-requests-per-worker", "-1 0",
+                 "limit the requests of all workers with --max-concurrent-requests"),
+
+    /* requests */
+    NOTE("max-buffered-request-bytes", "bodies are kept for retries within --max-buffer-memory"),
+    ERROR_UNLESS("sse-keepalive-secs", "0",
+                 "nothing is sent while an engine is silent; let proxies in front wait as long as "
+                 "a prefill may take"),
+    NOTE("model-path tokenizer-path chat-template tokenizer-cache-l0-max-entries "
+         "tokenizer-cache-l0-max-memory tokenizer-cache-l1-max-memory",
+         no_tokens),
+    NOTE_SWITCH("disable-tokenizer-autoload tokenizer-cache-enable-l0 tokenizer-cache-enable-l1",
+                no_tokens),
+    NOTE("parser reasoning-parser tool-call-parser", no_parser),
+    NOTE("multimodal-tensor-transport multimodal-shm-min-bytes multimodal-max-inflight-bytes "
+         "mm-processing mm-pixel-cache-mb rdma-listen-ip rdma-slot-ttl-s webrtc-bind-addr "
+         "webrtc-stun-server",
+         no_media),
+    NOTE_SWITCH("mm-pixel-rdma mm-allow-private-media-hosts log-mm-timing", no_media),
+    ERROR("mm-allowed-media-domains",
+          "engines fetch media themselves; limit them (vLLM: --allowed-media-domains)"),
+    ERROR("mm-per-request-image-limit",
+          "engines count images themselves; limit them (vLLM: --limit-mm-per-prompt)"),
+    NOTE("history-backend history-memory-max-responses history-memory-max-items "
+         "history-memory-retention-secs max-background-responses schema-config "
+         "storage-context-headers",
+         no_history),
+    NOTE("oracle-wallet-path oracle-tns-alias oracle-connect-descriptor oracle-dsn oracle-username "
+         "oracle-user oracle-password oracle-pool-min oracle-pool-max oracle-pool-timeout-secs "
+         "postgres-db-url postgres-pool-max postgres-pool-max-size postgres-op-timeout-secs "
+         "redis-url redis-pool-max redis-pool-max-size redis-retention-days redis-op-timeout-secs",
+         no_history),
+    NOTE_SWITCH("oracle-external-auth", no_history),
     ERROR("mcp-config-path", "let an agent in front of grapevine call tools"),
-    ERROR_SWITCH("enable-wasm", "there are no plug-ins"),
-    ERROR_SWITCH("enable-trace", no_tracing),
-    ERROR("otlp-traces-endpoint", no_tracing),
+    ERROR_SWITCH("enable-wasm", no_plugins),
+    ERROR("storage-hook-wasm-path wasm-middleware wasm-middleware-sha256 wasm-middleware-route",
+          no_plugins),
+    ERROR_SWITCH("enable-rl", no_training),
+    NOTE("rl-control-timeout-secs rl-fanout-concurrency", no_training),
+
+    /* keys, tenants and the mesh */
+    ERROR("jwt-issuer jwt-audience jwt-jwks-uri jwt-role-mapping jwt-role-claim", no_roles),
+    ERROR("api-key-validation-urls", "give the keys themselves, with --api-key-file FILE"),
+    ERROR_SWITCH("trust-tenant-header", "tell tenants by their keys: --tenant-api-keys NAME:KEY"),
+    ERROR("tenant-header-name", "tell tenants by their keys: --tenant-api-keys NAME:KEY"),
+    ERROR_SWITCH("tenant-rate-limit-enabled", no_tenant_file),
+    ERROR("tenant-rate-limit-config", no_tenant_file),
+    ERROR_SWITCH("priority-scheduler-enabled", no_scheduler),
+    NOTE("priority-scheduler-default-max-class priority-scheduler-config "
+         "priority-scheduler-tenant-metric-top-n",
+         no_scheduler),
+    NOTE_SWITCH("control-plane-audit-enabled disable-audit-logging",
+                "changes by operators are always logged, as admin.audit"),
+    ERROR("mesh-tls-ca-cert mesh-tls-cert mesh-tls-key", no_mesh_tls),
+
+    /* watching */
+    NOTE("prometheus-duration-buckets", "the buckets are fixed, from 1 ms to 600 s"),
+    NOTE("log-dir", "lines go to stderr; let the supervisor keep them"),
+    NOTE("jemalloc-prof-dir", "gv_memory_bytes in /metrics shows what memory is used for"),
+    NOTE_SWITCH("profile", "the engines have their own profilers"),
+    NOTE("otel-excluded-paths", "only requests for workers are traced, never probes or metrics"),
 };
 
 const struct gv_compat *gv_compat_find(struct gv_slice name)
 {
-    for (size_t i = 0; i < sizeof table / sizeof table[0]; i++) {
-        if (gv_slice_is(name, table[i].name)) {
-            return &table[i];
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
+        if (has_name(flags[i].names, name)) {
+            return &flags[i];
         }
     }
     return NULL;
+}
+
+bool gv_compat_is_harmless(const struct gv_compat *compat, const char *value)
+{
+    return compat->harmless != NULL && has_name(compat->harmless, gv_slice_text(value));
+}
+
+/* ---- commands and variables ---- */
+
+bool gv_compat_is_start(const char *word)
+{
+    return strcmp(word, "launch") == 0 || strcmp(word, "start") == 0;
+}
+
+bool gv_compat_starts_engines(const char *word)
+{
+    return strcmp(word, "serve") == 0 || strcmp(word, "server") == 0;
 }

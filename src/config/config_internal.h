@@ -12,6 +12,8 @@
 #include "grapevine/base/buf.h"
 #include "grapevine/config/config.h"
 #include "grapevine/config/option.h"
+#include "grapevine/config/reload.h"
+#include "grapevine/config/text_file.h"
 #include <stdio.h>
 
 #define GV_CONFIG_FILE_BYTES_MAX (1024 * 1024)
@@ -38,11 +40,6 @@ struct gv_loading {
     bool has_full_list;                /* there was an error about too many values */
 };
 
-/** As gv_config_load(), but the output is appended to `out` and `err` instead of being printed. */
-enum gv_config_outcome gv_config_load_into(int argc, char **argv, char **environment,
-                                           struct gv_config *config, struct gv_buf *out,
-                                           struct gv_buf *err);
-
 /** Add an error message of one line. The configuration is invalid then. */
 void gv_config_error(struct gv_loading *loading, const char *format, ...) GV_PRINTF(2, 3);
 
@@ -65,18 +62,6 @@ void gv_config_set(struct gv_loading *loading, const struct gv_option *option, c
  */
 bool gv_config_reject_blank(struct gv_loading *loading, const struct gv_option *option,
                             const char *value, const char *named);
-
-#define GV_CONFIG_WHY_BYTES 256 /* of an error message, with its NUL */
-
-/**
- * Read a file that a user wrote, as UTF-8 (see base/encoding.h) with a NUL behind it. The caller
- * frees it with gv_config_wipe_text(). false: nothing is to be freed, and `why` is the reason.
- */
-bool gv_config_read_text(const char *path, size_t bytes_max, struct gv_buf *text,
-                         char why[GV_CONFIG_WHY_BYTES]);
-
-/** Overwrite the text, which may hold keys, and free it. */
-void gv_config_wipe_text(struct gv_buf *text);
 
 /**
  * Check a key for workers. Workers decide what a key may look like, so that only quotes and the
@@ -119,9 +104,15 @@ void gv_config_add_text(struct gv_loading *loading, struct gv_config_list *list,
 /** Report keys that stand for more than one role: client, tenant, user, administrator. */
 void gv_config_check_roles(struct gv_loading *loading);
 
+/** With --enable-trace, check the endpoint and make it a whole URL. */
+void gv_config_check_trace(struct gv_loading *loading);
+
 /** Clear a list when `origin` is a new source, so that its values replace those of earlier ones. */
 void gv_config_begin_list(struct gv_loading *loading, const struct gv_option *option,
                           enum gv_option_origin origin);
+
+/** Set a list back to empty; other options stay as they are. */
+void gv_config_clear(struct gv_loading *loading, const struct gv_option *option);
 
 /** Add one item to a list; commas and spaces do not separate it. */
 void gv_config_add_item(struct gv_loading *loading, const struct gv_option *option,
@@ -129,6 +120,9 @@ void gv_config_add_item(struct gv_loading *loading, const struct gv_option *opti
 
 /** Read a YAML file. Errors are reported with file, line and column. */
 void gv_config_read_file(struct gv_loading *loading, const char *path);
+
+/** Validate the options of service discovery, and clear the selectors that have no effect. */
+void gv_config_check_discovery(struct gv_loading *loading);
 
 /** Validate the configuration as a whole. Also derives enable_mesh and mesh_host. */
 void gv_config_check(struct gv_loading *loading);
@@ -149,15 +143,44 @@ void gv_config_format(const struct gv_config *config, const struct gv_option *op
 /** Append `text` as a YAML string in double quotes. */
 void gv_config_quote(struct gv_buf *out, const char *text);
 
-/* A flag of the SMG router that Grapevine does not support. */
+/* ---- compat.c: the command lines of other routers ---- */
+
+enum gv_compat_kind {
+    GV_COMPAT_NOTE = 0, /* nothing is lost: the flag is ignored with a notice */
+    GV_COMPAT_ERROR,    /* the user relies on it */
+    GV_COMPAT_SETTINGS  /* it stands for several settings */
+};
+
+/* Flags that are no options here. */
 struct gv_compat {
-    const char *name;
-    bool is_harmless;   /* ignoring it has no consequences: a notice, not an error */
-    bool is_switch;     /* takes no value */
-    const char *advice; /* the alternative */
+    const char *names; /* without dashes, separated by spaces */
+    enum gv_compat_kind kind;
+    bool is_switch; /* takes no value */
+    const char
+        *harmless;    /* values that ask for what happens anyway, separated by spaces; or NULL */
+    const char *text; /* why, or what to do instead; or settings: "dp-aware=true;threads=2" */
 };
 
 /** Find such a flag by its name without dashes; NULL: there is none. */
 const struct gv_compat *gv_compat_find(struct gv_slice name);
+
+/** Does `value` ask for nothing that is missing here? */
+bool gv_compat_is_harmless(const struct gv_compat *compat, const char *value);
+
+/** The option that another router calls `name`; NULL: there is none. */
+const struct gv_option *gv_compat_option(struct gv_slice name);
+
+/** Our word for a value that another router calls `value`, with a notice; NULL: it has no other. */
+const char *gv_compat_translate(struct gv_loading *loading, const struct gv_option *option,
+                                struct gv_slice value, const char *named);
+
+/** Make these settings, written as in struct gv_compat, where the user has not set the option. */
+void gv_compat_apply(struct gv_loading *loading, const char *settings);
+
+/** Is it a first argument that means "start", as in "smg launch --port 1"? */
+bool gv_compat_is_start(const char *word);
+
+/** Is it a first argument that would start engines, too, as in "smg serve"? */
+bool gv_compat_starts_engines(const char *word);
 
 #endif

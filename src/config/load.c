@@ -5,6 +5,7 @@
 #include "grapevine/base/encoding.h"
 #include "grapevine/base/mem.h"
 #include <stdarg.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -90,6 +91,7 @@ static bool read_command(const char *arg, enum command *command)
         {"--help-markdown", COMMAND_MARKDOWN},
         {"--version", COMMAND_VERSION},
         {"-V", COMMAND_VERSION},
+        {"--version-verbose", COMMAND_VERSION}, /* of sglang-router */
         {"--config-test", COMMAND_TEST},
         {"--print-config", COMMAND_PRINT},
     };
@@ -149,9 +151,12 @@ static void find_commands(struct gv_loading *loading, struct command_line *line)
     }
 }
 
+/* Of an --api-key with a blank the second part must not become a key of its own. */
 static bool takes_many(const struct gv_option *option)
 {
-    return option->type == GV_OPTION_LIST;
+    return option->type == GV_OPTION_LIST ||
+           (option->type == GV_OPTION_KEYS &&
+            option->offset != offsetof(struct gv_config, api_keys));
 }
 
 /* Set an option from the arguments behind its flag. Returns the index of the last one used. */
@@ -196,12 +201,19 @@ static int skip_values(const struct command_line *line, int at, bool has_value)
     return at;
 }
 
-/* A limit of -1 means no limit, which is what a router without this option does. */
-static bool is_no_limit(const struct command_line *line, int at)
+/* The value of an unsupported flag; "": it has none. */
+static const char *value_at(const struct command_line *line, int at)
 {
     const char *equals = strchr(line->argv[at], '=');
-    const char *value = equals != NULL ? equals + 1 : at + 1 < line->argc ? line->argv[at + 1] : "";
-    return strcmp(value, "-1") == 0;
+    return equals != NULL ? equals + 1 : at + 1 < line->argc ? line->argv[at + 1] : "";
+}
+
+static void report_unknown(struct gv_loading *loading, struct gv_slice name)
+{
+    const char *nearest = gv_option_nearest(name);
+    gv_config_error(loading, "--%.*s: no such flag%s%s%s", (int)name.len, (const char *)name.data,
+                    nearest == NULL ? "; see --help" : "; did you mean --",
+                    nearest == NULL ? "" : nearest, nearest == NULL ? "" : "?");
 }
 
 static int read_unsupported(struct gv_loading *loading, const struct command_line *line, int at,
@@ -211,20 +223,24 @@ static int read_unsupported(struct gv_loading *loading, const struct command_lin
     const char *text = (const char *)name.data;
     const struct gv_compat *compat = gv_compat_find(name);
     if (compat == NULL) {
-        const char *nearest = gv_option_nearest(name);
-        gv_config_error(loading, "--%.*s: no such flag%s%s%s", width, text,
-                        nearest == NULL ? "; see --help" : "; did you mean --",
-                        nearest == NULL ? "" : nearest, nearest == NULL ? "" : "?");
-    } else if (compat->is_harmless || is_no_limit(line, at)) {
-        gv_config_notice(loading, "--%.*s has no effect: %s", width, text, compat->advice);
+        report_unknown(loading, name);
+        return skip_values(line, at, has_value);
+    }
+    /* A limit of -1 means no limit, which is what a router without this option does. */
+    const char *value = compat->is_switch ? "" : value_at(line, at);
+    bool is_harmless = strcmp(value, "-1") == 0 || gv_compat_is_harmless(compat, value);
+    if (compat->kind == GV_COMPAT_SETTINGS) {
+        gv_compat_apply(loading, is_harmless ? NULL : compat->text);
+    } else if (compat->kind == GV_COMPAT_NOTE || is_harmless) {
+        gv_config_notice(loading, "--%.*s has no effect: %s", width, text, compat->text);
     } else if (loading->compat_warns) {
         gv_config_notice(loading, "--%.*s is not supported and is ignored: %s", width, text,
-                         compat->advice);
+                         compat->text);
     } else {
         gv_config_error(loading, "--%.*s is not supported: %s (--compat=warn ignores it)", width,
-                        text, compat->advice);
+                        text, compat->text);
     }
-    return compat != NULL && compat->is_switch ? at : skip_values(line, at, has_value);
+    return compat->is_switch ? at : skip_values(line, at, has_value);
 }
 
 static int read_flag(struct gv_loading *loading, const struct command_line *line, int at)
@@ -257,9 +273,24 @@ static int read_flag(struct gv_loading *loading, const struct command_line *line
     return read_unsupported(loading, line, at, name, equals != NULL);
 }
 
+/* The first argument may be a command of another router: "smg launch --port 1". Returns the index
+ * of the first flag. */
+static int read_first(struct gv_loading *loading, const struct command_line *line)
+{
+    const char *first = line->argc > 1 ? line->argv[1] : "";
+    if (gv_compat_starts_engines(first)) {
+        gv_config_error(loading,
+                        "'%s': engines are not started here; start them on their own, and give "
+                        "their URLs with --worker-urls",
+                        first);
+        return line->argc; /* the other flags are those of an engine */
+    }
+    return gv_compat_is_start(first) ? 2 : 1;
+}
+
 static void read_flags(struct gv_loading *loading, const struct command_line *line)
 {
-    for (int i = 1; i < line->argc; i++) {
+    for (int i = read_first(loading, line); i < line->argc; i++) {
         enum command ignored;
         if (read_command(line->argv[i], &ignored) || value_of(line, &i, "--compat") != NULL ||
             value_of(line, &i, "--config") != NULL) {
@@ -286,8 +317,32 @@ static const char *variable(char **environment, const char *name)
     return NULL;
 }
 
+/* SMG and vllm-router protect themselves by these variables. Somebody who replaces one of them must
+ * not get an open node without a word. */
+static void read_foreign_variables(struct gv_loading *loading, char **environment)
+{
+    static const char *const unread[] = {"JWT_ISSUER", "API_KEY_VALIDATION_URLS"};
+    static const char keys[] = "CONTROL_PLANE_API_KEYS";
+    const char *value = variable(environment, keys);
+    if (value != NULL && value[0] != '\0' &&
+        variable(environment, "GRAPEVINE_CONTROL_PLANE_API_KEYS") == NULL) {
+        gv_config_set(loading, gv_option_find(gv_slice_text("control-plane-api-keys")), value,
+                      GV_ORIGIN_ENVIRONMENT, keys);
+    }
+    for (size_t i = 0; i < sizeof unread / sizeof unread[0]; i++) {
+        value = variable(environment, unread[i]);
+        if (value != NULL && value[0] != '\0') {
+            gv_config_notice(loading,
+                             "WARNING: %s is set but has no effect: use --api-key-file for clients "
+                             "and --control-plane-api-keys-file for operators",
+                             unread[i]);
+        }
+    }
+}
+
 static void read_environment(struct gv_loading *loading, char **environment)
 {
+    read_foreign_variables(loading, environment);
     size_t count;
     const struct gv_option *table = gv_option_table(&count);
     for (size_t i = 0; i < count; i++) {
@@ -379,6 +434,9 @@ enum gv_config_outcome gv_config_load_into(int argc, char **argv, char **environ
     struct gv_loading loading = {.config = config, .out = out, .err = err};
     struct command_line line = {.argc = argc, .argv = argv};
     enum gv_config_outcome outcome = load(&loading, &line, environment);
+    for (size_t i = 0; i < GV_OPTION_MAX; i++) {
+        config->origins[i] = (uint8_t)loading.origins[i];
+    }
     if (outcome != GV_CONFIG_RUN && outcome != GV_CONFIG_TEST) {
         gv_config_deinit(config);
     }

@@ -1,5 +1,5 @@
 /*
- * value.c - converts the value of an option from text to its field in struct gv_config, and back.
+ * value.c - converts the value of an option from text to its field in struct gv_config.
  */
 #include "config/config_internal.h"
 #include "grapevine/base/assert.h"
@@ -14,11 +14,6 @@
 static void *field_of(struct gv_config *config, const struct gv_option *option)
 {
     return (char *)config + option->offset;
-}
-
-static const void *field_in(const struct gv_config *config, const struct gv_option *option)
-{
-    return (const char *)config + option->offset;
 }
 
 static size_t index_of(const struct gv_option *option)
@@ -108,6 +103,9 @@ static bool store_number(struct gv_config *config, const struct gv_option *optio
         return is_whole(number);
     case GV_OPTION_SECONDS:
         *(uint64_t *)field = (uint64_t)llround(number * 1000);
+        if (number > 0 && *(uint64_t *)field == 0) {
+            *(uint64_t *)field = 1; /* 0 has a meaning of its own */
+        }
         return true;
     case GV_OPTION_REAL:
         *(double *)field = number;
@@ -302,7 +300,7 @@ static void add_prefill(struct gv_loading *loading, const char *value, const cha
     }
     const char *port_text = value + len + strspn(value + len, " ");
     uint64_t port = 0;
-    bool has_port = *port_text != '\0' && strcmp(port_text, "none") != 0;
+    bool has_port = *port_text != '\0' && strcasecmp(port_text, "none") != 0;
     if (has_port &&
         (!gv_slice_to_u64(gv_slice_text(port_text), &port) || port < 1 || port > 65535)) {
         gv_config_error(loading, "%s: bootstrap port '%s' is not 1..65535 or none", named,
@@ -348,6 +346,15 @@ static void add_prefills(struct gv_loading *loading, const char *value, const ch
 
 /* ---- any option ---- */
 
+void gv_config_clear(struct gv_loading *loading, const struct gv_option *option)
+{
+    if (option->type == GV_OPTION_PREFILLS) {
+        clear_prefills(loading->config);
+    } else if (option->type == GV_OPTION_LIST || option->type == GV_OPTION_KEYS) {
+        clear_list(field_of(loading->config, option));
+    }
+}
+
 void gv_config_begin_list(struct gv_loading *loading, const struct gv_option *option,
                           enum gv_option_origin origin)
 {
@@ -356,11 +363,7 @@ void gv_config_begin_list(struct gv_loading *loading, const struct gv_option *op
     }
     loading->origins[index_of(option)] = origin;
     gv_config_forget_placeholder(loading, option);
-    if (option->type == GV_OPTION_PREFILLS) {
-        clear_prefills(loading->config);
-    } else if (option->type == GV_OPTION_LIST || option->type == GV_OPTION_KEYS) {
-        clear_list(field_of(loading->config, option));
-    }
+    gv_config_clear(loading, option);
 }
 
 void gv_config_add_item(struct gv_loading *loading, const struct gv_option *option,
@@ -466,6 +469,11 @@ void gv_config_set(struct gv_loading *loading, const struct gv_option *option, c
                    enum gv_option_origin origin, const char *named)
 {
     struct gv_slice trimmed = trim(option, value, origin);
+    const char *meant = gv_compat_translate(loading, option, trimmed, named);
+    if (meant != NULL) {
+        set_value(loading, option, meant, origin, named);
+        return;
+    }
     if (trimmed.len == strlen(value)) {
         set_value(loading, option, value, origin, named);
         return;
@@ -510,84 +518,4 @@ void gv_config_deinit(struct gv_config *config)
     clear_prefills(config);
     gv_mem_free(GV_MEM_GENERAL, config->config_file);
     config->config_file = NULL;
-}
-
-/* ---- conversion to text ---- */
-
-static void append(struct gv_buf *out, enum gv_err *err, struct gv_slice text)
-{
-    *err = *err == GV_OK ? gv_buf_append(out, text) : *err;
-}
-
-/* Control characters cannot occur, so that only quotes and backslashes need escapes. */
-void gv_config_quote(struct gv_buf *out, const char *text)
-{
-    enum gv_err err = GV_OK;
-    append(out, &err, gv_slice_text("\""));
-    for (; *text != '\0'; text++) {
-        if (*text == '"' || *text == '\\') {
-            append(out, &err, gv_slice_text("\\"));
-        }
-        append(out, &err, gv_slice_of(text, 1));
-    }
-    append(out, &err, gv_slice_text("\""));
-}
-
-static void print_number(struct gv_buf *out, double number)
-{
-    char text[48];
-    for (int digits = 6; digits <= 17; digits++) {
-        (void)snprintf(text, sizeof text, "%.*g", digits, number);
-        if (strtod(text, NULL) == number && strchr(text, 'e') == NULL) {
-            break;
-        }
-    }
-    enum gv_err err = GV_OK;
-    append(out, &err, gv_slice_text(text));
-}
-
-void gv_config_format(const struct gv_config *config, const struct gv_option *option,
-                      struct gv_buf *out)
-{
-    static const char *const levels[GV_LOG_LEVEL_COUNT] = {"debug", "info", "warn", "error"};
-    const void *field = field_in(config, option);
-    enum gv_err err = GV_OK;
-    switch (option->type) {
-    case GV_OPTION_SWITCH:
-        append(out, &err, gv_slice_text(*(const uint32_t *)field != 0 ? "true" : "false"));
-        return;
-    case GV_OPTION_TEXT:
-        gv_config_quote(out, *(char *const *)field == NULL ? "" : *(char *const *)field);
-        return;
-    case GV_OPTION_PORT:
-        print_number(out, (double)*(const uint16_t *)field);
-        return;
-    case GV_OPTION_LIMIT: {
-        uint32_t most = *(const uint32_t *)field;
-        print_number(out, most == 0 ? -1 : (double)most);
-        return;
-    }
-    case GV_OPTION_COUNT:
-    case GV_OPTION_SIZE32:
-        print_number(out, (double)*(const uint32_t *)field);
-        return;
-    case GV_OPTION_SIZE:
-    case GV_OPTION_MILLIS:
-        print_number(out, (double)*(const uint64_t *)field);
-        return;
-    case GV_OPTION_SECONDS:
-        print_number(out, (double)*(const uint64_t *)field / 1000);
-        return;
-    case GV_OPTION_REAL:
-        print_number(out, *(const double *)field);
-        return;
-    case GV_OPTION_LEVEL:
-        append(out, &err, gv_slice_text(levels[*(const enum gv_log_level *)field]));
-        return;
-    case GV_OPTION_LIST:
-    case GV_OPTION_KEYS:
-    case GV_OPTION_PREFILLS:
-    case GV_OPTION_KEY_FILE:
-        return;
-    }
 }

@@ -454,6 +454,7 @@ Mesh__Worker *gv_codec_worker_out(struct gv_arena *arena, const struct gv_gossip
     message->health_failures = worker->health_failures;
     message->drain_settle_ms = worker->drain_settle_ms;
     message->unprobed = worker->unprobed;
+    message->by_operator = worker->by_operator;
     message->deleted = worker->deleted;
     message->version_ms = worker->version_ms;
     message->pool = worker->pool;
@@ -493,6 +494,7 @@ void gv_codec_worker_in(const Mesh__Worker *message, struct gv_gossip_worker *wo
                                         .health_failures = message->health_failures,
                                         .drain_settle_ms = message->drain_settle_ms,
                                         .unprobed = message->unprobed != 0,
+                                        .by_operator = message->by_operator != 0,
                                         .model_count = (uint32_t)message->n_models,
                                         .more_models = (const char *const *)message->more_models,
                                         .more_model_count = (uint32_t)message->n_more_models};

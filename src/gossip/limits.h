@@ -40,9 +40,15 @@
 
 /* ---- tables ---- */
 
-#define GV_VECTOR_MAX        4096  /* positions: one for each (node, boot) */
-#define GV_RECORDS_MAX       16384 /* worker records; and rows in the state of one node */
-#define GV_GOSSIP_MODELS_MAX 16    /* of one worker */
+#define GV_VECTOR_MAX 4096 /* positions: one for each (node, boot) */
+#define GV_RECORDS_MAX                                                                             \
+    16384 /* records of workers that exist; and rows in the state of one node                      \
+           */
+#define GV_GOSSIP_MODELS_MAX 16 /* of one worker */
+
+/* Deleted worker records; the oldest is forgotten first. It is no option, because nodes that keep
+ * different numbers would have different digests. */
+#define GV_TOMBSTONES_MAX 4096
 
 /* All worker records together, as they travel. A new session is sent all of them at once, so they
  * must fit into its queue. */

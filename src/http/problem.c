@@ -27,6 +27,18 @@ static const struct row {
 #undef GV_PROBLEM_ROW
 };
 
+/* SDKs show their users little more than the message, so it says what comes next. */
+static const char *const advices[GV_PROBLEM_COUNT] = {
+    [GV_PROBLEM_NO_MODEL] = "GET /v1/models lists those that are served",
+    [GV_PROBLEM_BODY_TOO_BIG] = "send less, or have that limit raised",
+    [GV_PROBLEM_NO_AVAILABLE] = "try again later; GET /workers on the router says what is wrong",
+    [GV_PROBLEM_NO_PAIR] = "try again later; GET /workers on the router says what is wrong",
+    [GV_PROBLEM_UPSTREAM_CONNECT] = "try again",
+    [GV_PROBLEM_UPSTREAM_CLOSED] = "try again",
+    [GV_PROBLEM_UPSTREAM_TIMEOUT] =
+        "try again, or have --request-timeout-secs or --first-byte-timeout-secs raised",
+};
+
 static const struct row *row_of(enum gv_problem problem)
 {
     GV_ASSERT(problem >= 0 && problem < GV_PROBLEM_COUNT);
@@ -43,9 +55,29 @@ const char *gv_problem_code(enum gv_problem problem)
     return row_of(problem)->code;
 }
 
+const char *gv_problem_client_code(enum gv_problem problem)
+{
+    static const char *const codes[GV_PROBLEM_COUNT] = {
+        [GV_PROBLEM_BAD_JSON] = "invalid_json",
+        [GV_PROBLEM_BAD_FIELD] = "invalid_type",
+        [GV_PROBLEM_NO_ROUTE] = "unknown_url",
+        [GV_PROBLEM_QUEUE_TIMEOUT] = "admission_queue_timeout",
+        [GV_PROBLEM_BODY_TOO_BIG] = "request_body_too_large",
+        [GV_PROBLEM_TOO_MANY] = "admission_queue_full",
+    };
+    const char *code = gv_problem_code(problem);
+    return codes[problem] != NULL ? codes[problem] : code;
+}
+
 const char *gv_problem_text(enum gv_problem problem)
 {
     return row_of(problem)->text;
+}
+
+const char *gv_problem_advice(enum gv_problem problem)
+{
+    GV_ASSERT(problem >= 0 && problem < GV_PROBLEM_COUNT);
+    return advices[problem] == NULL ? "" : advices[problem];
 }
 
 /* Append `text` as the content of a JSON string. A byte that is not valid UTF-8 becomes '?'. */
@@ -78,21 +110,30 @@ enum gv_err gv_problem_body(enum gv_problem problem, const char *detail, struct 
         TRY(gv_buf_append_text(out, ": "));
         TRY(append_escaped(out, detail));
     }
+    if (advices[problem] != NULL) {
+        TRY(gv_buf_append_format(out, "; %s", advices[problem]));
+    }
     return gv_buf_append_format(out, "\",\"type\":\"%s\",\"code\":\"%s\",\"param\":null}}",
-                                row->type, row->code);
+                                row->type, gv_problem_client_code(problem));
+}
+
+enum gv_err gv_problem_lines(enum gv_problem problem, struct gv_buf *out)
+{
+    TRY(gv_writer_header(out, gv_slice_text("Content-Type"), gv_slice_text("application/json")));
+    TRY(gv_writer_header(out, gv_slice_text("X-SMG-Error-Code"),
+                         gv_slice_text(gv_problem_client_code(problem))));
+    if (problem == GV_PROBLEM_TOO_MANY || problem == GV_PROBLEM_QUEUE_TIMEOUT ||
+        problem == GV_PROBLEM_STARTING || problem == GV_PROBLEM_DRAINING) {
+        TRY(gv_writer_header(out, gv_slice_text("Retry-After"), gv_slice_text(RETRY_AFTER_S)));
+    }
+    return GV_OK;
 }
 
 static enum gv_err append_head(enum gv_problem problem, struct gv_slice headers, size_t body_bytes,
                                bool close, struct gv_buf *out)
 {
     TRY(gv_writer_status(out, gv_problem_status(problem)));
-    TRY(gv_writer_header(out, gv_slice_text("Content-Type"), gv_slice_text("application/json")));
-    TRY(gv_writer_header(out, gv_slice_text("X-SMG-Error-Code"),
-                         gv_slice_text(gv_problem_code(problem))));
-    if (problem == GV_PROBLEM_TOO_MANY || problem == GV_PROBLEM_QUEUE_TIMEOUT ||
-        problem == GV_PROBLEM_STARTING || problem == GV_PROBLEM_DRAINING) {
-        TRY(gv_writer_header(out, gv_slice_text("Retry-After"), gv_slice_text(RETRY_AFTER_S)));
-    }
+    TRY(gv_problem_lines(problem, out));
     TRY(gv_buf_append(out, headers));
     return gv_writer_end_head(out, body_bytes, close);
 }

@@ -129,3 +129,19 @@ enum gv_err gv_uri_format(const struct gv_uri *uri, char text[GV_URI_BYTES_MAX])
     memcpy(text, whole, (size_t)len + 1);
     return GV_OK;
 }
+
+bool gv_uri_names_service(const struct gv_uri *uri)
+{
+    return uri->host[0] == '_' && strstr(uri->host, "._tcp.") != NULL;
+}
+
+bool gv_uri_set_host(struct gv_uri *uri, struct gv_slice name)
+{
+    struct gv_authority authority;
+    if (!gv_authority_parse(name, &authority) || authority.host.len != name.len) {
+        return false;
+    }
+    (void)gv_slice_copy_text(name, uri->host, sizeof uri->host);
+    write_authority(uri, false);
+    return true;
+}

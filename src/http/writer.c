@@ -3,6 +3,7 @@
  */
 #include "grapevine/http/writer.h"
 #include "grapevine/base/assert.h"
+#include "grapevine/base/text.h"
 #include "grapevine/http/status.h"
 #include "http/parser/token.h"
 #include <string.h>
@@ -86,16 +87,12 @@ enum gv_err gv_writer_end_head(struct gv_buf *out, uint64_t body_bytes, bool clo
 
 size_t gv_writer_chunk_line(char line[20], size_t bytes)
 {
-    static const char digits[] = "0123456789abcdef";
     GV_ASSERT(bytes > 0);
     size_t len = 0;
     for (size_t rest = bytes; rest > 0; rest >>= 4) {
         len += 1;
     }
-    for (size_t i = len; i > 0; i--) {
-        line[i - 1] = digits[bytes & 15];
-        bytes >>= 4;
-    }
+    gv_text_hex(bytes, len, line);
     line[len] = '\r';
     line[len + 1] = '\n';
     return len + 2;

@@ -2,11 +2,12 @@
  * certs.c - the TLS certificates of a node: read at the start, and again when their files change.
  *
  * Changed files are noticed within RELOAD_MS, or at once after a SIGHUP. Open connections keep the
- * certificates that they began with.
+ * certificates that they began with. The key ring of the mesh is read again at the same times.
  */
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/problem.h"
+#include "grapevine/mesh/keys.h"
 #include "main/node_internal.h"
 #include <signal.h>
 #include <string.h>
@@ -25,6 +26,9 @@ static void reload_all(struct gv_node *node, bool forced)
             gv_tls_reload(all[i], forced);
         }
     }
+    if (node->mesh != NULL) {
+        gv_mesh_keys_reload(node->mesh);
+    }
 }
 
 static void on_reload_time(void *owner)
@@ -32,10 +36,17 @@ static void on_reload_time(void *owner)
     reload_all(owner, false);
 }
 
+void gv_certs_reload(struct gv_node *node)
+{
+    reload_all(node, true);
+}
+
 static void on_hangup(void *owner, int signum)
 {
     gv_log(GV_LOG_INFO, "node.reload", GV_INT("signal", signum));
-    reload_all(owner, true);
+    struct gv_reload_report report;
+    (void)gv_reload(owner, &report); /* it logs the outcome */
+    gv_reload_report_deinit(&report);
 }
 
 static enum gv_err open_one(const struct gv_tls_options *options, struct gv_tls **tls)
@@ -80,7 +91,8 @@ static enum gv_err read_clients(struct gv_node *node)
         .handshake_timeout_ms = config->tls_handshake_timeout_ms,
         .handshakes_max = config->tls_max_handshakes,
         .handshakes_per_address_max = config->tls_max_handshakes_per_address,
-        .plain_answer = (const char *)node->plain_answer.data};
+        .plain_answer = (const char *)node->plain_answer.data,
+        .offers_http2 = config->http2_max_streams > 0};
     return config->tls_cert_path[0] == '\0' ? GV_OK : open_one(&options, &node->client_tls);
 }
 

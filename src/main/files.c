@@ -2,8 +2,9 @@
  * files.c - the key ring of a node, and the test of all files that a start reads.
  *
  * The configuration and the files with API keys are read by config/; a start also needs the key
- * ring of the mesh and the certificates. What is wrong with one of them is logged in the same way
- * by a start and by the test. The test also reads the names of --seeds, which only the mesh can.
+ * ring of the mesh, the certificates and the file of workers. What is wrong with one of them is
+ * logged in the same way by a start and by the test. The test also reads the names of --seeds,
+ * which only the mesh can.
  */
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
@@ -41,8 +42,9 @@ bool gv_node_test(const struct gv_config *config)
     bool has_keys = gv_files_open_keyring(node) == GV_OK;
     bool has_certs = gv_certs_read(node) == GV_OK;
     bool has_seeds = gv_mesh_check_seeds(config);
+    bool has_workers = gv_discovery_test(config);
     gv_certs_close(node);
     gv_keyring_free(node->keyring);
     gv_mem_free(GV_MEM_GENERAL, node);
-    return has_keys && has_certs && has_seeds;
+    return has_keys && has_certs && has_seeds && has_workers;
 }

@@ -6,10 +6,12 @@
  */
 #include "main/node_internal.h"
 
+#include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
 #include "grapevine/http/uri.h"
 #include "grapevine/proxy/readiness.h"
+#include "main/notify.h"
 
 #include <signal.h>
 #include <stdio.h>
@@ -17,9 +19,9 @@
 #include <unistd.h>
 
 #define READY_MS     25
-#define SETTLE_MS    2000 /* the longest wait for the first health check of each worker */
 #define CLOSE_MS     5000 /* for connections to close; a longer time is a fault */
 #define LEAVE_MS     2000
+#define SPARE_MS     2000 /* for what has no limit of its own: the last lines of the log */
 #define EVENTS_MAX   4096
 #define EXIT_TROUBLE 1
 
@@ -59,14 +61,13 @@ static bool is_ready(void *owner, char reason[GV_PROXY_REASON_BYTES])
     const char *why = NULL;
     gv_mutex_lock(&node->lock);
     bool draining = node->is_draining;
-    bool settled = node->is_settled;
     gv_mutex_unlock(&node->lock);
     if (draining) {
         why = "this node is shutting down";
     } else if (node->mesh == NULL || !gv_mesh_is_synced(node->mesh)) {
         why = "this node is not in step with the mesh yet";
-    } else if (!settled) {
-        why = "this node has not probed all workers yet";
+    } else if (!gv_start_is_over(node)) {
+        why = "the workers of this node have not passed their first health checks yet";
     }
     if (why != NULL) {
         (void)snprintf(reason, GV_PROXY_REASON_BYTES, "%s", why);
@@ -74,43 +75,13 @@ static bool is_ready(void *owner, char reason[GV_PROXY_REASON_BYTES])
     return why == NULL;
 }
 
-/* Were workers given by flags? Their records need a moment to reach the registry. */
-static bool awaits_workers(const struct gv_config *config)
-{
-    return config->worker_urls.count > 0 || config->prefill_count > 0 ||
-           config->decode_urls.count > 0;
-}
-
-/* A node that has just started would send everything to the first worker that passes its health
- * check. So it waits, for a limited time, until each worker was checked once. Workers that are
- * added later do not change this. Asked anew for each request until it is true, so that a worker
- * which the API calls healthy gets requests at once. */
 static bool has_started(void *owner)
 {
-    struct gv_node *node = owner;
-    gv_mutex_lock(&node->lock);
-    bool settled = node->is_settled;
-    uint64_t began_at_ms = node->began_at_ms;
-    gv_mutex_unlock(&node->lock);
-    if (settled || began_at_ms == 0 || !gv_mesh_is_synced(node->mesh)) {
-        return settled;
-    }
-    const struct gv_registry_view *view = gv_registry_acquire(node->registry);
-    uint32_t pending = view->count == 0 && awaits_workers(node->config) ? 1 : 0;
-    for (uint32_t i = 0; i < view->count; i++) {
-        pending += view->workers[i].state == GV_WORKER_PENDING ? 1 : 0;
-    }
-    gv_registry_release(node->registry, view);
-    settled = pending == 0 || gv_clock_us() / 1000 - began_at_ms >= SETTLE_MS;
-    gv_mutex_lock(&node->lock);
-    node->is_settled = node->is_settled || settled;
-    gv_mutex_unlock(&node->lock);
-    return settled;
+    return gv_start_is_over(owner);
 }
 
-static void answer_local(void *owner, struct gv_local_call *call)
+void gv_node_answer_local(struct gv_node *node, struct gv_local_call *call)
 {
-    struct gv_node *node = owner;
     gv_mutex_lock(&node->lock); /* keeps close_admin() from closing it during the call */
     bool has_admin = node->admin != NULL;
     if (has_admin) {
@@ -122,25 +93,24 @@ static void answer_local(void *owner, struct gv_local_call *call)
     }
 }
 
+static void answer_local(void *owner, struct gv_local_call *call)
+{
+    if (!gv_start_hold(owner, call)) {
+        gv_node_answer_local(owner, call);
+    }
+}
+
 const struct gv_proxy_events gv_node_proxy_events = {.publish = publish,
                                                      .is_ready = is_ready,
                                                      .has_started = has_started,
                                                      .local = answer_local,
+                                                     .has_route = gv_admin_has_route,
                                                      .takes_body = gv_admin_takes_body};
 
 static void on_opinion(void *owner, const struct gv_worker *worker)
 {
     struct gv_node *node = owner;
     gv_mesh_set_health(node->mesh, worker->url, worker->state, worker->reason);
-}
-
-static void on_removed(void *owner, const struct gv_worker *worker)
-{
-    struct gv_node *node = owner;
-    enum gv_err err = gv_mesh_delete_worker(node->mesh, worker->url);
-    if (err != GV_OK) {
-        gv_log(GV_LOG_WARN, "worker.undeleted", GV_STR("worker", worker->url), GV_ERR(err));
-    }
 }
 
 /* Replace a worker by one worker per rank of its engine. Every node may do this; the records are
@@ -166,8 +136,8 @@ static void on_ranks(void *owner, const struct gv_worker *worker, uint32_t count
     }
 }
 
-const struct gv_probe_events gv_node_probe_events = {
-    .on_opinion = on_opinion, .on_removed = on_removed, .on_ranks = on_ranks};
+const struct gv_probe_events gv_node_probe_events = {.on_opinion = on_opinion,
+                                                     .on_ranks = on_ranks};
 
 void gv_lifecycle_on_synced(void *owner)
 {
@@ -206,15 +176,33 @@ static bool has_workers(struct gv_node *node)
     return has;
 }
 
+/* The start is complete once requests are answered without a wait. It does not depend on workers:
+ * a supervisor would otherwise end the node while all engines are down. */
+static void announce_start(struct gv_node *node)
+{
+    if (!node->announced_started) {
+        node->announced_started = true;
+        gv_notify("READY=1\nSTATUS=running, but no worker is ready");
+    }
+}
+
 static void update_readiness(void *owner)
 {
     struct gv_node *node = owner;
-    bool ready = has_started(node) && node->phase == GV_NODE_RUNNING && has_workers(node);
+    if (gv_start_knows_workers(node)) {
+        gv_start_release(node);
+    }
+    bool started = gv_start_is_over(node) && node->phase == GV_NODE_RUNNING;
+    if (started) {
+        announce_start(node);
+    }
+    bool ready = started && has_workers(node);
     if (ready == node->announced_ready) {
         return;
     }
     node->announced_ready = ready;
     gv_mesh_set_ready(node->mesh, ready);
+    gv_notify(ready ? "STATUS=ready" : "STATUS=running, but no worker is ready");
     gv_log(GV_LOG_INFO, ready ? "node.ready" : "node.unready",
            GV_FLAG("synced", gv_mesh_is_synced(node->mesh)));
 }
@@ -248,6 +236,7 @@ static void close_admin(struct gv_node *node)
     struct gv_admin *admin = node->admin;
     node->admin = NULL;
     gv_mutex_unlock(&node->lock);
+    gv_start_release(node);
     gv_admin_close(admin);
 }
 
@@ -273,7 +262,7 @@ static void enter_leaving(struct gv_node *node)
 
 static void enter_draining(struct gv_node *node)
 {
-    const struct gv_config *config = node->config;
+    const struct gv_config *config = node->shared.config;
     uint64_t settle_ms = config->drain_settle_ms;
     enter(node, GV_NODE_DRAINING, settle_ms + config->shutdown_grace_ms + 1);
     gv_log(GV_LOG_INFO, "node.draining", GV_UINT("settle_ms", settle_ms),
@@ -282,6 +271,7 @@ static void enter_draining(struct gv_node *node)
     node->is_draining = true;
     gv_mutex_unlock(&node->lock);
     update_readiness(node);
+    gv_notify_stopping(settle_ms + config->shutdown_grace_ms + LEAVE_MS + CLOSE_MS + SPARE_MS);
     node->awaited = node->proxy_count;
     for (uint32_t i = 0; i < node->proxy_count; i++) {
         gv_proxy_drain(node->proxies[i], settle_ms, on_drained, node);
@@ -294,7 +284,7 @@ static void on_phase_time(void *owner)
     switch (node->phase) {
     case GV_NODE_DRAINING:
         gv_log(GV_LOG_WARN, "node.drain_cut", GV_UINT("loops_busy", node->awaited),
-               GV_UINT("grace_ms", node->config->shutdown_grace_ms));
+               GV_UINT("grace_ms", node->shared.config->shutdown_grace_ms));
         enter_leaving(node);
         break;
     case GV_NODE_LEAVING:
@@ -371,6 +361,14 @@ static void on_signal(void *owner, int signum)
     }
 }
 
+/* Apart from the reload, because a log is rotated also while the configuration has errors. */
+static void on_rotation(void *owner, int signum)
+{
+    (void)owner;
+    (void)signum;
+    gv_access_output_reopen();
+}
+
 /* ---- set-up ------------------------------------------------------------------------------------
  */
 
@@ -398,6 +396,9 @@ enum gv_err gv_lifecycle_open(struct gv_node *node)
     }
     if (err == GV_OK) {
         err = gv_signal_open(node->service, SIGINT, on_signal, node);
+    }
+    if (err == GV_OK) {
+        err = gv_signal_open(node->service, SIGHUP, on_rotation, NULL);
     }
     return err;
 }
@@ -449,8 +450,6 @@ void gv_lifecycle_begin(struct gv_node *node)
     (void)fflush(stdout);
     warn_of_open_ports(node, &http_addr, &metrics_addr);
     enter(node, GV_NODE_RUNNING, 0);
-    gv_mutex_lock(&node->lock);
-    node->began_at_ms = gv_clock_us() / 1000;
-    gv_mutex_unlock(&node->lock);
+    gv_start_begin(node);
     gv_timer_start(node->ready_timer, 0, READY_MS);
 }

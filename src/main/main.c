@@ -3,6 +3,7 @@
  */
 #include "main/node.h"
 
+#include "grapevine/base/access_output.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/gossip/engine.h"
@@ -29,18 +30,33 @@ static void hold_standard_files(void)
 static int test_files(const struct gv_config *config)
 {
     bool is_good = gv_node_test(config);
+    is_good = gv_access_output_test(config->access_log) && is_good;
     gv_log_close(); /* which writes what it still has */
     if (is_good) {
         (void)printf("the configuration is good\n");
     } else {
-        (void)fprintf(stderr, "grapevine: error: a start would fail, as the lines above say\n");
+        (void)fprintf(stderr,
+                      "grapevine: error: a file or name cannot be used, as the lines above say\n");
     }
     return is_good ? 0 : 2;
+}
+
+/* The command line, for a reload. */
+static struct {
+    int argc;
+    char **argv;
+} given;
+
+static enum gv_config_outcome load_config(struct gv_config *config, struct gv_buf *messages)
+{
+    return gv_config_load_into(given.argc, given.argv, environ, config, messages, messages);
 }
 
 int main(int argc, char **argv)
 {
     struct gv_config config;
+    given.argc = argc;
+    given.argv = argv;
     gv_mem_stay_warm();
     hold_standard_files();
     (void)signal(SIGPIPE, SIG_IGN); /* the reader of the log may close its end at any time */
@@ -71,10 +87,16 @@ int main(int argc, char **argv)
         gv_config_deinit(&config);
         return code;
     }
+    if (!gv_access_output_set(config.access_log, config.access_log_sample)) {
+        gv_log_close();
+        gv_config_deinit(&config);
+        return 2;
+    }
     uint64_t files = gv_raise_file_limit();
     gv_log(GV_LOG_INFO, "node.starting", GV_STR("version", GV_VERSION),
            GV_UINT("file_limit", files));
-    int code = gv_node_run(&config);
+    int code = gv_node_run(&config, load_config);
+    gv_access_output_close();
     gv_log(code == 0 ? GV_LOG_INFO : GV_LOG_ERROR, "node.ended", GV_INT("code", code));
     gv_log_close();
     gv_config_deinit(&config);

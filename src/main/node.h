@@ -13,13 +13,18 @@
 #ifndef GV_MAIN_NODE_H
 #define GV_MAIN_NODE_H
 
-#include "grapevine/config/config.h"
+#include "grapevine/config/reload.h"
+
+/** Load the configuration from where the process has it, as gv_config_load_into() does. */
+typedef enum gv_config_outcome (*gv_node_load_fn)(struct gv_config *config,
+                                                  struct gv_buf *messages);
 
 /**
- * Run a node until a signal ends it. The log must be open. Returns the exit code of the process: 0
- * after an orderly drain, 1 when the node could not start or had to stop.
+ * Run a node until a signal ends it. `load_config` serves a reload. The log must be open. Returns
+ * the exit code of the process: 0 after an orderly drain, 1 when the node could not start or had to
+ * stop.
  */
-int gv_node_run(const struct gv_config *config);
+int gv_node_run(const struct gv_config *config, gv_node_load_fn load_config);
 
 /** Can all files be read that gv_node_run() would read? Logs what is wrong. The log must be open.
  */

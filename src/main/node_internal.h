@@ -1,28 +1,35 @@
 /*
- * node_internal.h - struct gv_node, shared by node.c (opens and closes its parts), lifecycle.c
- * (runs it), certs.c (its TLS certificates) and files.c (its key ring).
+ * node_internal.h - struct gv_node, shared by node.c (opens and closes its parts), routing.c,
+ * data.c and mesh.c (make the larger parts), lifecycle.c (runs it), start.c (what waits for the
+ * start), certs.c (its TLS certificates) and files.c (its key ring).
  */
 #ifndef GV_MAIN_NODE_INTERNAL_H
 #define GV_MAIN_NODE_INTERNAL_H
 
+#include "grapevine/admin/discovery.h"
 #include "grapevine/admin/server.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/config/setting.h"
 #include "grapevine/crypto/keyring.h"
 #include "grapevine/gossip/engine.h"
+#include "grapevine/kvevents/listener.h"
 #include "grapevine/mesh/mesh.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/net/inbox.h"
 #include "grapevine/net/timer.h"
 #include "grapevine/net/tls.h"
 #include "grapevine/proxy/admission.h"
+#include "grapevine/proxy/latest.h"
 #include "grapevine/proxy/probe.h"
 #include "grapevine/proxy/proxy.h"
 #include "grapevine/proxy/tenants.h"
 #include "grapevine/routing/panic.h"
 #include "grapevine/routing/quota.h"
+#include "main/node.h"
+#include "main/watchdog.h"
 
 #define GV_NODE_LOOPS_MAX 256
+#define GV_START_HELD_MAX 256 /* questions about workers that wait for the start; more do not */
 
 enum gv_node_phase {
     GV_NODE_OPENING = 0,
@@ -34,7 +41,8 @@ enum gv_node_phase {
 };
 
 struct gv_node {
-    const struct gv_config *config; /* borrowed */
+    const struct gv_config *config; /* borrowed; of the start. `shared` has the one in force */
+    gv_node_load_fn load_config;    /* reads the configuration again */
     char name[GV_NODE_NAME_MAX];
     char http_url[128];
     struct gv_keyring *keyring; /* owned, as all pointers down to `admin`; NULL without keys */
@@ -43,12 +51,15 @@ struct gv_node {
     struct gv_load_table *load;
     struct gv_breakers *breakers;
     struct gv_activity *activity;
+    struct gv_recent *recent;
     struct gv_panic *panic;
     struct gv_policy *policies[GV_POOL_COUNT];
     struct gv_policy *keyed[GV_POOL_COUNT]; /* for requests with a routing key; may be NULL */
     struct gv_admission *admission;         /* NULL without limits */
     struct gv_quota *quota;                 /* NULL: no tenant has a limit */
     struct gv_tenants *tenants;             /* NULL: there are none */
+    struct gv_latest *latest;
+    struct gv_generation *generation; /* of the last reload; NULL: there was none */
     struct gv_fingerprint_secret secret;
     struct gv_tls *client_tls; /* NULL: the data port speaks plain HTTP */
     struct gv_tls *admin_tls;  /* NULL: the admin port speaks plain HTTP */
@@ -63,23 +74,94 @@ struct gv_node {
     struct gv_timer *ready_timer; /* updates readiness */
     struct gv_timer *phase_timer; /* the longest a phase may take */
     struct gv_mesh *mesh;
+    struct gv_kv_listener *kv_listener; /* owned; NULL: with --kv-events off */
+    struct gv_discovery *discovery;
     struct gv_probe *probe;
     struct gv_admin *admin;
-    struct gv_settings settings; /* in effect now; mesh thread */
-    struct gv_proxy_shared shared;
-    uint32_t proxy_count;  /* opened */
-    uint32_t loop_started; /* data loops that run */
+    struct gv_watchdog *watchdog;        /* owned; NULL: nobody asks for it */
+    struct gv_proxy_shared first_shared; /* what the proxies begin with; never changes */
+    struct gv_proxy_shared shared;       /* of the service thread, which replaces it under `lock` */
+    atomic_uint connection_count;        /* written by the proxies */
+    uint32_t proxy_count;                /* opened */
+    uint32_t loop_started;               /* data loops that run */
     bool mesh_started;
     uint32_t awaited; /* proxies whose drain or close is not reported yet */
     enum gv_node_phase phase;
+    bool announced_started; /* to the supervisor of the process */
     bool announced_ready;
     bool signaled;
     int exit_code;
-    struct gv_mutex lock; /* guards the next three, and admin against the data loops */
-    uint64_t began_at_ms; /* of the loops' clock; 0: not all parts are open yet */
+    struct gv_mutex lock;        /* guards all that follows, and admin against the data loops */
+    uint64_t began_at_ms;        /* of the loops' clock; 0: not all parts are open yet */
+    struct gv_settings settings; /* values of the cluster's settings that are set */
+    uint64_t set_settings;       /* a bit for each of gv_setting_names() */
     bool is_draining;
-    bool is_settled; /* each worker had a health check, or the time for it is over */
+    bool knows_workers; /* see start.c */
+    uint32_t held_count;
+    struct gv_local_call *held[GV_START_HELD_MAX]; /* owned */
 };
+
+/* Has an option a value? */
+static inline bool gv_node_is_given(const char *text)
+{
+    return text != NULL && text[0] != '\0';
+}
+
+/* ---- routing.c ---------------------------------------------------------------------------------
+ */
+
+/** Make what the data loops share to choose workers. Errors: those of its parts; the caller closes
+ * it then too. */
+GV_MUST_USE enum gv_err gv_node_open_routing(struct gv_node *node);
+
+/** The parts that a reload makes anew. What `config` does not need stays, or becomes, NULL. */
+GV_MUST_USE enum gv_err gv_node_make_policies(const struct gv_node *node,
+                                              const struct gv_config *config,
+                                              struct gv_policy *policies[GV_POOL_COUNT],
+                                              struct gv_policy *keyed[GV_POOL_COUNT]);
+GV_MUST_USE enum gv_err gv_node_make_admission(const struct gv_config *config,
+                                               struct gv_admission **admission);
+GV_MUST_USE enum gv_err gv_node_make_quota(const struct gv_config *config, struct gv_quota **quota);
+struct gv_admission_limits gv_node_admission_limits(const struct gv_config *config);
+
+/** Free it, and the key ring. No loop may run any more. */
+void gv_node_close_routing(struct gv_node *node);
+
+/* ---- data.c ------------------------------------------------------------------------------------
+ */
+
+/** Read the address that `option` names. Errors: as gv_source_read(); the cause is logged. */
+GV_MUST_USE enum gv_err gv_node_read_host(const char *option, const char *host, uint16_t port,
+                                          struct gv_addr *addr);
+
+/** Open the data port, with a loop for each thread. Errors: as gv_proxy_open(); the cause is
+ * logged. */
+GV_MUST_USE enum gv_err gv_node_open_data(struct gv_node *node);
+
+/** Find the URL of the data port, as other nodes can reach it. */
+void gv_node_find_url(struct gv_node *node);
+
+/* ---- mesh.c ------------------------------------------------------------------------------------
+ */
+
+/** Open the mesh, on a loop of its own. Errors: as gv_mesh_open(). */
+GV_MUST_USE enum gv_err gv_node_open_mesh(struct gv_node *node);
+
+/** Give log and policies the cluster's settings, or else the options in force. `lock` is held. */
+void gv_node_apply_settings(struct gv_node *node);
+
+/** For struct gv_reload_hooks. */
+bool gv_node_find_setting(void *owner, const char *name, char *value, size_t size);
+
+/* ---- workers.c ---- */
+
+/** Add and remove the workers in which the configuration in force differs from `old`. Errors: as
+ * gv_mesh_put_worker(). */
+GV_MUST_USE enum gv_err gv_node_change_workers(struct gv_node *node, const struct gv_config *old);
+
+/** Add the workers that the configuration names. Errors: as gv_mesh_put_worker(); the cause is
+ * logged. */
+GV_MUST_USE enum gv_err gv_node_put_workers(struct gv_node *node);
 
 /* ---- certs.c -----------------------------------------------------------------------------------
  */
@@ -90,8 +172,20 @@ GV_MUST_USE enum gv_err gv_certs_read(struct gv_node *node);
 /** Load the configured certificates and watch their files; SIGHUP reloads them. */
 GV_MUST_USE enum gv_err gv_certs_open(struct gv_node *node);
 
+/** Read their files again; one that cannot be used leaves the old certificate in force. */
+void gv_certs_reload(struct gv_node *node);
+
 /** Free the certificates. No loop may run any more. */
 void gv_certs_close(struct gv_node *node);
+
+/* ---- reload.c ----------------------------------------------------------------------------------
+ */
+
+/** For SIGHUP and struct gv_reload_hooks. The outcome is logged. */
+bool gv_reload(void *owner, struct gv_reload_report *report);
+
+/** Free what reloads have made. No loop may run any more. */
+void gv_reload_free(struct gv_node *node);
 
 /* ---- files.c -----------------------------------------------------------------------------------
  */
@@ -100,6 +194,27 @@ void gv_certs_close(struct gv_node *node);
  * gv_keyring_load(); the cause is logged. */
 GV_MUST_USE enum gv_err gv_files_open_keyring(struct gv_node *node);
 
+/* ---- start.c -----------------------------------------------------------------------------------
+ */
+
+/** All parts are open: the time limits of the start begin. */
+void gv_start_begin(struct gv_node *node);
+
+/** Has each worker had its first health check, and can they serve requests? Also true when the time
+ * for that is over. Once true, it stays true. Any thread. */
+bool gv_start_knows_workers(struct gv_node *node);
+
+/** Can the node choose workers for requests? It knows them, and what the other nodes know. Once
+ * true, it stays true. Any thread. */
+bool gv_start_is_over(struct gv_node *node);
+
+/** Take over a call that cannot be answered before the workers are known. false: it can be answered
+ * now, and stays the caller's. Any thread. */
+bool gv_start_hold(struct gv_node *node, struct gv_local_call *call);
+
+/** Answer the calls that gv_start_hold() took over. */
+void gv_start_release(struct gv_node *node);
+
 /* ---- lifecycle.c
  * ------------------------------------------------------------------------------------
  */
@@ -107,6 +222,9 @@ GV_MUST_USE enum gv_err gv_files_open_keyring(struct gv_node *node);
 /** What proxies and health checks call in the node; any thread. */
 extern const struct gv_proxy_events gv_node_proxy_events;
 extern const struct gv_probe_events gv_node_probe_events;
+
+/** Let admin answer a call of the data port. Any thread. */
+void gv_node_answer_local(struct gv_node *node, struct gv_local_call *call);
 
 /** Make the lock: before everything else is opened. */
 void gv_lifecycle_init(struct gv_node *node);

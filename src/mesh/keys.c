@@ -17,6 +17,7 @@ struct gv_keys {
     uint64_t applied_count;    /* those of them that `live` has */
     struct gv_keyring *live;   /* owned; mesh thread */
     const char *path;          /* borrowed from the configuration; "": changes are not saved */
+    const char *refusal; /* static: why the file was last not taken, or NULL; under `change` */
 };
 
 enum gv_err gv_keys_open(struct gv_mesh *mesh)
@@ -104,6 +105,14 @@ static enum gv_err begin(struct gv_keys *keys, struct gv_keyring **fresh)
     return *fresh == NULL ? GV_ENOMEM : GV_OK;
 }
 
+static void set_wanted(struct gv_keys *keys, const struct gv_keyring *fresh)
+{
+    gv_mutex_lock(&keys->lock);
+    gv_keyring_assign(keys->wanted, fresh);
+    keys->wanted_count += 1;
+    gv_mutex_unlock(&keys->lock);
+}
+
 /* Save `fresh` and make it the wanted ring, unless the change failed with `err`. Frees `fresh`. */
 static enum gv_err finish(struct gv_keys *keys, struct gv_keyring *fresh, enum gv_err err,
                           const char *event, struct gv_key_id id)
@@ -114,10 +123,7 @@ static enum gv_err finish(struct gv_keys *keys, struct gv_keyring *fresh, enum g
         err = gv_keyring_save(fresh, keys->path);
     }
     if (err == GV_OK) {
-        gv_mutex_lock(&keys->lock);
-        gv_keyring_assign(keys->wanted, fresh);
-        keys->wanted_count += 1;
-        gv_mutex_unlock(&keys->lock);
+        set_wanted(keys, fresh);
         gv_log(GV_LOG_INFO, event, GV_STR("key", gv_key_id_format(id, text)));
     } else if (err != GV_EEXISTS) {
         gv_log(GV_LOG_WARN, "key.unchanged", GV_STR("wanted", event),
@@ -160,4 +166,56 @@ enum gv_err gv_mesh_keys_retire(struct gv_mesh *mesh, struct gv_key_id id)
         err = gv_keyring_remove(fresh, id);
     }
     return finish(mesh->keys, fresh, err, "key.retired", id);
+}
+
+/* ---- changes that others make to the file ---- */
+
+static bool is_same(const struct gv_keyring *one, const struct gv_keyring *other)
+{
+    bool same = gv_keyring_count(one) == gv_keyring_count(other) &&
+                gv_key_id_equal(gv_keyring_active(one), gv_keyring_active(other));
+    for (size_t i = 0; same && i < gv_keyring_count(one); i++) {
+        same = gv_keyring_has(other, gv_keyring_id(one, i));
+    }
+    return same;
+}
+
+/* NULL: `fresh` may follow `present`. A node may miss one step, because kubelet merges updates. */
+static const char *find_refusal(const struct gv_keyring *present, const struct gv_keyring *fresh)
+{
+    if (!gv_key_id_equal(gv_keyring_fingerprint_id(present), gv_keyring_fingerprint_id(fresh))) {
+        return "it is the ring of another cluster, which takes a restart of all nodes";
+    }
+    if (!gv_keyring_has(fresh, gv_keyring_active(present)) &&
+        !gv_keyring_has(present, gv_keyring_active(fresh))) {
+        return "it shares no key in use with the present ring: it is outdated, or steps of a "
+               "rotation were skipped";
+    }
+    return NULL;
+}
+
+void gv_mesh_keys_reload(struct gv_mesh *mesh)
+{
+    struct gv_keys *keys = mesh->keys;
+    struct gv_keyring *fresh = NULL;
+    struct gv_keyring_fault fault = {.text = "it cannot be read"};
+    if (keys->wanted == NULL || keys->path[0] == '\0') {
+        return;
+    }
+    gv_mutex_lock(&keys->change); /* nobody writes `wanted` without it */
+    if (gv_keyring_load(keys->path, &fresh, &fault) == GV_OK) {
+        fault = (struct gv_keyring_fault){.text = find_refusal(keys->wanted, fresh)};
+    }
+    if (fault.text == NULL && !is_same(keys->wanted, fresh)) {
+        char id[GV_KEY_ID_TEXT_BYTES];
+        set_wanted(keys, fresh);
+        gv_log(GV_LOG_INFO, "keyring.reloaded", GV_UINT("keys", gv_keyring_count(fresh)),
+               GV_STR("active", gv_key_id_format(gv_keyring_active(fresh), id)));
+    } else if (fault.text != NULL && fault.text != keys->refusal) {
+        gv_log(GV_LOG_WARN, "keyring.kept", GV_STR("path", keys->path), GV_UINT("line", fault.line),
+               GV_STR("why", fault.text));
+    }
+    keys->refusal = fault.text;
+    gv_mutex_unlock(&keys->change);
+    gv_keyring_free(fresh);
 }

@@ -179,12 +179,14 @@ static void on_refresh_time(void *owner)
     }
     gv_keys_follow(mesh);
     gv_announcement_apply(mesh);
+    gv_worker_records_settle(mesh, gv_mesh_now().now_ms);
     gv_mesh_settle(mesh);
     gv_clock_check(mesh);
     gv_alarms_refresh(mesh);
     gv_view_refresh(mesh);
     gv_mesh_metrics_refresh(mesh);
     gv_saved_state_save(mesh);
+    gv_saved_workers_save(mesh);
 }
 
 /* ---- opening -----------------------------------------------------------------------------------
@@ -298,7 +300,8 @@ static enum gv_err open_engine(struct gv_mesh *mesh)
                                         .block_bytes = config->block_bytes,
                                         .fingerprint = fingerprint_key_id(mesh->options.keyring),
                                         .gossip_addr = mesh->advertised,
-                                        .expects_seeds = mesh->enabled && config->seeds.count > 0,
+                                        .expects_seeds =
+                                            mesh->enabled && gv_config_has_seeds(config),
                                         .sync_timeout_ms = (uint32_t)config->mesh_sync_timeout_ms};
     gv_random_bytes(&options.seed, sizeof options.seed);
     if (mesh->enabled) {
@@ -420,6 +423,7 @@ enum gv_err gv_mesh_open(struct gv_loop *loop, const struct gv_mesh_options *opt
         gv_mesh_close(made);
         return err;
     }
+    gv_saved_workers_restore(made);
     gv_mesh_settle(made);
     gv_view_refresh(made);
     gv_saved_state_save(made);
@@ -438,6 +442,7 @@ void gv_mesh_close(struct gv_mesh *mesh)
         return;
     }
     mesh->closing = true;
+    gv_saved_workers_save(mesh);
     gv_seeds_close(mesh->seeds);
     gv_publish_close(mesh);
     gv_commands_close(mesh);

@@ -18,10 +18,12 @@
  *       own_loads.c        loads of this node, to the engine
  *       apply.c            operations of other nodes, to the tries; settings and members
  *       worker_records.c   workers of all nodes, to the registry
+ *       worker_overrides.c workers that an operator has drained or removed
  *       remote_state.c     loads and health of workers, as other nodes report them
  *       capacity.c         each worker's share of a trie
  *       quota_sync.c       demands of tenants, over all nodes
  *       saved_state.c      what survives a restart
+ *       saved_workers.c    what operators did to workers, on disk
  *       reclaim.c          indexes and tries of workers and models that are gone
  *
  *     transport/         between the engine and the network
@@ -147,11 +149,12 @@ void gv_keys_follow(struct gv_mesh *mesh);
 
 struct gv_commands {
     struct gv_inbox *inbox;
-    struct gv_backlog backlog;      /* bytes of the commands in the inbox */
-    struct gv_lost_operations lost; /* operations that found no room there */
-    uint32_t handled_count;         /* since the last gv_commands_poll() */
-    bool is_polling;                /* commands do not wake this thread, see gv_commands_poll() */
-    bool is_batching;               /* gv_commands_handle_all() settles once, after all */
+    struct gv_backlog backlog;        /* bytes of the commands in the inbox */
+    struct gv_backlog worker_backlog; /* those of them that change workers */
+    struct gv_lost_operations lost;   /* operations that found no room there */
+    uint32_t handled_count;           /* since the last gv_commands_poll() */
+    bool is_polling;                  /* commands do not wake this thread, see gv_commands_poll() */
+    bool is_batching;                 /* gv_commands_handle_all() settles once, after all */
 };
 
 GV_MUST_USE enum gv_err gv_commands_open(struct gv_mesh *mesh);
@@ -174,7 +177,8 @@ bool gv_commands_poll(struct gv_mesh *mesh);
 struct gv_publish {
     struct gv_timer *round_timer;
     struct gv_timer *sweep_timer;
-    bool is_republishing; /* lost operations are published again, from the tries */
+    struct gv_timer *behind_timer; /* owned; more sweeps while many entries are dead */
+    bool is_republishing;          /* lost operations are published again, from the tries */
     uint32_t republish_since_stamp;
     struct gv_tries_cursor republish_cursor;
 };
@@ -190,8 +194,9 @@ void gv_publish_operation(struct gv_mesh *mesh, const struct gv_operation *opera
 struct gv_published_load {
     uint32_t count;
     uint64_t bytes;
-    uint64_t report_ms; /* the report's at_ms */
-    uint32_t trust;     /* permille; 0: not sent */
+    uint64_t report_ms;    /* the report's at_ms */
+    uint32_t trust;        /* permille; 0: not sent */
+    uint32_t cache_digest; /* of what is known of its cache */
 };
 
 struct gv_own_loads {
@@ -225,6 +230,9 @@ void gv_apply_put_setting(struct gv_mesh *mesh, const char *name, const char *va
 struct gv_worker_records {
     struct gv_map by_url;    /* what this node knows beside the record; owned */
     bool has_stale_opinions; /* of workers that were removed */
+    bool has_new_removal;    /* a GV_OVERRIDE_REMOVED has changed */
+    bool is_unsettled;       /* gv_worker_records_settle() has work */
+    char default_key[sizeof((struct gv_worker *)NULL)->api_key]; /* for workers without their own */
 };
 
 void gv_worker_records_open(struct gv_mesh *mesh);
@@ -238,8 +246,57 @@ void gv_worker_records_change(void *owner, const struct gv_gossip_worker *from);
 bool gv_worker_records_is_removed(const struct gv_mesh *mesh, struct gv_slice url);
 /** Tell the others that this node has no opinion any more of workers that were removed. */
 void gv_worker_records_withdraw_opinions(struct gv_mesh *mesh);
-/** Forget workers that were removed GV_RECLAIM_AFTER_MS ago. */
-void gv_worker_records_expire(struct gv_mesh *mesh, uint64_t now_ms);
+/** Forget workers that were removed `after_ms` ago. */
+void gv_worker_records_expire(struct gv_mesh *mesh, uint64_t now_ms, uint64_t after_ms);
+/** See gv_mesh_act_on_worker() and gv_mesh_set_worker_key(). */
+void gv_worker_records_act(struct gv_mesh *mesh, const char *url, enum gv_worker_action action);
+void gv_worker_records_set_key(struct gv_mesh *mesh, const char *key);
+/** Do what had to wait: drop removed workers that are empty, add those for which there was no
+ * room, take back configured ones that an operator had removed. Not from inside the engine. */
+void gv_worker_records_settle(struct gv_mesh *mesh, uint64_t now_ms);
+/** Does this node's configuration name the worker, or its engine? */
+bool gv_worker_records_is_configured(const struct gv_mesh *mesh, const char *url);
+/** The key with which the worker was added over this node's API; NULL: it was not. */
+const char *gv_worker_records_own_key(const struct gv_mesh *mesh, struct gv_slice url);
+/** Merge a saved record, with that key. Errors: as gv_gossip_restore_worker(). */
+GV_MUST_USE enum gv_err gv_worker_records_restore(struct gv_mesh *mesh,
+                                                  const struct gv_gossip_worker *saved,
+                                                  const char *api_key);
+
+/* ---- sync/worker_overrides.c ---- */
+
+#define GV_OVERRIDE_LEASE_MS (UINT64_C(7) * 86400 * 1000)
+
+enum gv_override {
+    GV_OVERRIDE_DRAINED = 0,
+    GV_OVERRIDE_REMOVED,
+    GV_OVERRIDE_COUNT
+};
+
+/** Is the record an override? Then `url` is that of its worker, and points into it. */
+bool gv_overrides_parse(const struct gv_gossip_worker *record, enum gv_override *kind,
+                        struct gv_slice *url);
+bool gv_overrides_has(const struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url);
+void gv_overrides_set(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url,
+                      bool is_set);
+/** Unset GV_OVERRIDE_REMOVED of the worker and its ranks. */
+void gv_overrides_readmit(struct gv_mesh *mesh, const char *url);
+/** Renew the leases that this node needs; with `may_expire`, delete those that have run out. */
+void gv_overrides_renew(struct gv_mesh *mesh, struct gv_now now, bool may_expire);
+
+/* ---- sync/saved_workers.c ---- */
+
+struct gv_saved_workers {
+    bool is_dirty;       /* the file lacks a change */
+    uint64_t next_at_ms; /* the earliest next write */
+};
+
+/** Give the engine the records of the file. One that cannot be used is logged and set aside. */
+void gv_saved_workers_restore(struct gv_mesh *mesh);
+/** A record has changed that is in the file, or belongs there. */
+void gv_saved_workers_touch(struct gv_mesh *mesh);
+/** Write the file after a change: once a second at most, and at once while the mesh closes. */
+void gv_saved_workers_save(struct gv_mesh *mesh);
 
 /* ---- sync/remote_state.c -----------------------------------------------------------------------
  */
@@ -265,17 +322,15 @@ void gv_remote_state_remove_node(struct gv_mesh *mesh, const char *node);
 void gv_remote_state_remove_worker(struct gv_mesh *mesh, struct gv_slice url);
 /** Forget the loads that other nodes report of these workers; `is_gone` has `end` elements. */
 void gv_remote_state_remove_indexes(struct gv_mesh *mesh, const bool *is_gone, uint32_t end);
-/** How much of its capacity `node` trusts this worker with, in permille; 0: unknown. */
-uint32_t gv_remote_state_trust(const struct gv_mesh *mesh, const char *node, const char *url);
 
 /* ---- sync/capacity.c ---------------------------------------------------------------------------
  */
 
 struct gv_capacity {
-    struct gv_trust *trusts;   /* owned; by worker index */
-    bool decides_trust;        /* this node does, for the cluster */
-    uint64_t registry_version; /* for which shares were set last */
-    uint64_t set_at_ms;        /* when */
+    struct gv_cache_size *sizes; /* owned; this node's estimates, by worker index */
+    uint32_t *digests;           /* owned; each changes when other nodes should be told */
+    uint64_t registry_version;   /* for which shares were set last */
+    uint64_t set_at_ms;          /* when */
 };
 
 GV_MUST_USE enum gv_err gv_capacity_open(struct gv_mesh *mesh);
@@ -291,7 +346,7 @@ void gv_capacity_set(struct gv_mesh *mesh);
 
 struct gv_quota_sync {
     struct gv_map demands; /* "node\ntenant" -> the demand at that node; owned */
-    uint64_t *sums;        /* owned; of all other nodes, by the quota's tenant; NULL: no quota */
+    uint64_t *sums;        /* owned; of all other nodes, by the quota's tenant */
 };
 
 GV_MUST_USE enum gv_err gv_quota_sync_open(struct gv_mesh *mesh);
@@ -299,21 +354,28 @@ void gv_quota_sync_free(struct gv_mesh *mesh);
 /** Take a load record that is a tenant's demand; false when it is not one. */
 bool gv_quota_sync_receive(struct gv_mesh *mesh, const char *node,
                            const struct gv_gossip_load *load);
+/** See gv_mesh_set_quota(). */
+void gv_quota_sync_replace(struct gv_mesh *mesh, struct gv_quota *quota);
 /** Publish this node's demands, and give the quota those of the others. */
 void gv_quota_sync_exchange(struct gv_mesh *mesh);
 
 /* ---- sync/reclaim.c ----------------------------------------------------------------------------
  */
 
-#define GV_RECLAIM_AFTER_MS                                                                        \
-    600000 /* after which the index of a removed worker may be used again                          \
-            */
+#define GV_RECLAIM_AFTER_MS 600000 /* until the index of a removed worker may be used again */
+#define GV_RECLAIM_SOON_MS  10000  /* the same while more than GV_RECLAIM_IDLE_MAX wait for that */
+#define GV_RECLAIM_IDLE_MAX 1024
 
 struct gv_reclaim {
     uint64_t *idle_since_ms; /* owned; by worker index: since when no worker has it; 0: one does */
     bool *is_gone;           /* owned; by worker index; scratch memory of one call */
     uint32_t next_key;       /* the number of the trie with which the next call starts */
+    uint32_t key_count;      /* tries when they were last counted */
+    uint32_t freed_count;    /* indexes and tries, since the heap was trimmed */
+    uint64_t freed_at_ms;    /* the last of them */
     uint64_t looked_at_ms;
+    uint64_t after_ms;            /* which of the two times holds now */
+    uint64_t leases_expire_at_ms; /* 0: the mesh was not synchronised yet */
 };
 
 GV_MUST_USE enum gv_err gv_reclaim_open(struct gv_mesh *mesh);
@@ -324,7 +386,12 @@ void gv_reclaim_look(struct gv_mesh *mesh, struct gv_now now);
 /* ---- sync/saved_state.c ------------------------------------------------------------------------
  */
 
+#define GV_STATE_PATH_BYTES 1024
+
 struct gv_saved_state;
+
+/** Replace a file as a whole, with mode 0600. false: errno has the reason. */
+bool gv_saved_state_replace_file(const char *path, struct gv_slice text);
 
 /** Read what was saved; without a state directory everything is empty. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_saved_state_open(struct gv_mesh *mesh);
@@ -425,6 +492,7 @@ struct gv_mesh {
     struct gv_own_loads own_loads;
     struct gv_apply apply;
     struct gv_worker_records worker_records;
+    struct gv_saved_workers saved_workers;
     struct gv_remote_state remote_state;
     struct gv_capacity capacity;
     struct gv_quota_sync quota_sync;

@@ -230,6 +230,23 @@ static enum gv_err copy_array(void **to, const void *from, size_t count, size_t 
     return GV_OK;
 }
 
+/* Rendezvous hashing: the chosen node keeps `what` until it dies, whoever else comes or goes. */
+bool gv_mesh_is_chosen(struct gv_mesh *mesh, struct gv_slice what)
+{
+    static const uint64_t secret[2] = {0, 0}; /* the same on every node */
+    uint64_t seed[2] = {gv_siphash(secret, what), 0};
+    uint64_t own = gv_siphash(seed, gv_slice_text(mesh->node));
+    struct gv_view_picture *picture = acquire(&mesh->view);
+    bool is_chosen = true;
+    for (uint32_t i = 0; i < picture->view.member_count && is_chosen; i++) {
+        const struct gv_member *member = &picture->view.members[i];
+        bool is_alive = member->status == GV_MEMBER_ALIVE || member->status == GV_MEMBER_SUSPECT;
+        is_chosen = !is_alive || gv_siphash(seed, gv_slice_text(member->name)) <= own;
+    }
+    release(&mesh->view, picture);
+    return is_chosen;
+}
+
 enum gv_err gv_mesh_view_get(struct gv_mesh *mesh, struct gv_mesh_view *view)
 {
     struct gv_view_picture *picture = acquire(&mesh->view);

@@ -108,6 +108,15 @@ static const struct gv_metric_family pauses_family = {
     .type = GV_METRIC_COUNTER,
     .labels = {"loop"},
 };
+static const double turn_bounds[] = {100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 10e-3, 100e-3};
+static const struct gv_metric_family turns_family = {
+    .name = "gv_loop_turn_seconds",
+    .help = "Time in which an event loop handled what was ready; new events wait for that long.",
+    .type = GV_METRIC_HISTOGRAM,
+    .labels = {"loop"},
+    .bounds = turn_bounds,
+    .bound_count = sizeof turn_bounds / sizeof turn_bounds[0],
+};
 static const struct gv_metric_family lookups_family = {
     .name = "gv_resolve_lookups_total",
     .help = "Name lookups finished, by outcome.",
@@ -134,6 +143,11 @@ struct gv_net_metrics gv_net_metrics_of(const struct gv_loop *loop)
         .accepted = cell(&accepted_family, loop->name),
         .accept_pauses = cell(&pauses_family, loop->name),
     };
+}
+
+struct gv_metric *gv_net_turn_seconds_of(const struct gv_loop *loop)
+{
+    return cell(&turns_family, loop->name);
 }
 
 void gv_net_count_lookup(enum gv_err outcome, size_t cut_count)

@@ -9,16 +9,9 @@
 
 #include "grapevine/base/err.h"
 #include "grapevine/base/slice.h"
+#include "grapevine/net/resolve.h"
 
-#define GV_SRV_MAX        64  /* records per message; further ones are ignored */
-#define GV_SRV_NAME_BYTES 256 /* of a target, with its NUL */
-
-struct gv_srv_record {
-    uint16_t priority; /* lower values are tried first */
-    uint16_t weight;   /* among equal priorities, higher values are tried first */
-    uint16_t port;
-    char target[GV_SRV_NAME_BYTES];
-};
+#define GV_SRV_MAX GV_RESOLVE_MAX /* records per message; further ones are ignored */
 
 /**
  * Parse the SRV records of `message`, sorted in the order in which they are to be tried. The target

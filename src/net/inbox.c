@@ -64,7 +64,9 @@ void gv_inbox_take_in(struct gv_inbox *inbox)
 
 static void on_wake(uv_async_t *async)
 {
-    gv_inbox_take_in(async->data);
+    struct gv_inbox *inbox = async->data;
+    gv_loop_begin_turn(inbox->resource.loop);
+    gv_inbox_take_in(inbox);
 }
 
 void gv_inbox_attend(struct gv_inbox *inbox, bool is_polled)

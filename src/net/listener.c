@@ -119,7 +119,9 @@ static void on_ready(uv_poll_t *poll, int status, int events)
 {
     (void)status; /* accept4() returns the exact error */
     (void)events;
-    accept_some(poll->data, ACCEPTS_PER_TURN);
+    struct gv_listener *listener = poll->data;
+    gv_loop_begin_turn(listener->resource.loop);
+    accept_some(listener, ACCEPTS_PER_TURN);
 }
 
 /* A socket filter that drops every SYN without ACK. For a TCP socket the filtered data begins with
@@ -202,7 +204,8 @@ static enum gv_err listen_on(const struct gv_listener_options *options, int *lis
         failed |= setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &only_v6, sizeof only_v6);
     }
     if (failed != 0 || bind(fd, (const struct sockaddr *)&at, len) != 0 ||
-        listen(fd, options->backlog > 0 ? options->backlog : BACKLOG_DEFAULT) != 0) {
+        (!options->is_late &&
+         listen(fd, options->backlog > 0 ? options->backlog : BACKLOG_DEFAULT) != 0)) {
         enum gv_err err = gv_net_err(-errno);
         (void)close(fd);
         return err == GV_EEXISTS || err == GV_EAUTH || err == GV_EINVAL ? err : GV_EIO;
@@ -269,7 +272,18 @@ enum gv_err gv_listener_open(struct gv_loop *loop, struct gv_listener_options op
     int failed = uv_timer_init(&loop->uv, &made->pause);
     GV_ASSERT(failed == 0);
     gv_resource_add_handle(&made->resource, &made->pause);
-    watch(made);
+    if (!options.is_late) {
+        watch(made);
+    }
     *listener = made;
+    return GV_OK;
+}
+
+enum gv_err gv_listener_begin(struct gv_listener *listener)
+{
+    if (!listener->is_inherited && listen(listener->fd, BACKLOG_DEFAULT) != 0) {
+        return errno == EADDRINUSE ? GV_EEXISTS : GV_EIO;
+    }
+    watch(listener);
     return GV_OK;
 }

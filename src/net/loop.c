@@ -10,6 +10,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/base/metric.h"
 #include "net/net_internal.h"
 #include <signal.h>
 #include <stdio.h>
@@ -111,7 +112,27 @@ void gv_loop_defer(struct gv_loop *loop, struct gv_deferral *deferral,
     GV_ASSERT(failed == 0);
 }
 
-/* ---- the end of a turn ---- */
+/* ---- turns ---- */
+
+void gv_loop_begin_turn(struct gv_loop *loop)
+{
+    if (loop->turn_began_us == 0) {
+        loop->turn_began_us = gv_clock_us();
+    }
+}
+
+static void end_turn(struct gv_loop *loop)
+{
+    if (loop->turn_seconds != NULL && loop->turn_began_us > 0) {
+        gv_metric_observe(loop->turn_seconds, (double)(gv_clock_us() - loop->turn_began_us) / 1e6);
+    }
+    loop->turn_began_us = 0;
+}
+
+void gv_loop_measure_turns(struct gv_loop *loop)
+{
+    loop->turn_seconds = gv_net_turn_seconds_of(loop);
+}
 
 void gv_loop_add_turn_hook(struct gv_loop *loop, struct gv_turn_hook *hook)
 {
@@ -160,6 +181,7 @@ static void on_before(uv_prepare_t *prepare)
         struct gv_turn_hook *hook = GV_CONTAINER(at, struct gv_turn_hook, link);
         hook->run(hook->owner);
     }
+    end_turn(loop);
     loop->clock->phase += 1;
     if (loop->spin_us > 0) {
         spin(loop);
@@ -169,6 +191,8 @@ static void on_before(uv_prepare_t *prepare)
 static void on_after(uv_check_t *check)
 {
     struct gv_loop *loop = check->data;
+    gv_loop_begin_turn(loop); /* timers follow */
+    gv_streams_send_held(loop);
     loop->clock->phase += 1;
 }
 
@@ -357,6 +381,11 @@ static void close_signal(struct gv_resource *resource)
 
 enum gv_err gv_signal_open(struct gv_loop *loop, int signum, gv_signal_fn on_signal, void *owner)
 {
+#ifdef __SANITIZE_THREAD__
+    /* The sanitizer of gcc 12 loses a signal that arrives during the first blocking call of a
+     * thread. So that call is made before anybody is told that signals are handled. */
+    uv_sleep(0);
+#endif
     struct gv_signal *made = gv_mem_new(GV_MEM_NET, sizeof *made);
     if (made == NULL) {
         return GV_ENOMEM;

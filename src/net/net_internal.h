@@ -66,10 +66,14 @@ struct gv_loop {
     struct gv_list
         closed_resources; /* struct gv_resource; closed ones, while gv_loop_free() runs */
     struct gv_list deferred;
-    struct gv_list turn_hooks;   /* struct gv_turn_hook */
-    struct gv_list paused;       /* struct gv_stream by paused_link */
-    struct gv_list held;         /* struct gv_stream by held_link; empty between callbacks */
-    uint64_t read_number;        /* counts the on_data callbacks */
+    struct gv_list turn_hooks; /* struct gv_turn_hook */
+    struct gv_list paused;     /* struct gv_stream by paused_link */
+    struct gv_list held;       /* struct gv_stream by held_link; empty while it waits */
+    uint32_t batch_read_count; /* reads since held data was last sent */
+    size_t batch_read_bytes;
+    uint64_t turn_began_us;         /* 0 while the loop waits */
+    struct gv_metric *turn_seconds; /* borrowed; NULL: turns are not measured */
+    uint64_t read_number;           /* counts the on_data callbacks */
     struct gv_loop_clock *clock; /* &clock_space; a pointer, so that a const loop can update it */
     struct gv_loop_clock clock_space;
     uint8_t *read_buffer;     /* owned; GV_LOOP_READ_BYTES, counted as GV_MEM_BUFFER */
@@ -99,6 +103,9 @@ void gv_resource_close_handle(struct gv_resource *resource, void *handle);
 /** Free a resource that has no handle because initialising it failed. */
 void gv_resource_discard(struct gv_resource *resource);
 
+/** An event has arrived. The first one after a wait starts the time of gv_loop_turn_seconds. */
+void gv_loop_begin_turn(struct gv_loop *loop);
+
 /** Call `run` in the next iteration of the loop. Does nothing when the call is pending already. */
 void gv_loop_defer(struct gv_loop *loop, struct gv_deferral *deferral,
                    void (*run)(struct gv_deferral *deferral));
@@ -106,6 +113,9 @@ void gv_loop_defer(struct gv_loop *loop, struct gv_deferral *deferral,
 /** Make a stream from an accepted socket. Errors: GV_ENOMEM, GV_EIO; `fd` is closed then. */
 GV_MUST_USE enum gv_err gv_stream_accept(struct gv_loop *loop, int fd, const struct gv_addr *peer,
                                          struct gv_stream **stream);
+
+/** Send what the streams of the loop have held back. */
+void gv_streams_send_held(struct gv_loop *loop);
 
 /** Was gv_stream_adopt() or gv_stream_close() called? */
 bool gv_stream_is_adopted(const struct gv_stream *stream);
@@ -125,6 +135,9 @@ struct gv_net_metrics {
     struct gv_metric *accept_pauses; /* pauses for lack of file descriptors */
 };
 struct gv_net_metrics gv_net_metrics_of(const struct gv_loop *loop);
+
+/** The histogram of the turns of a loop. */
+struct gv_metric *gv_net_turn_seconds_of(const struct gv_loop *loop);
 
 /** Count a finished lookup by its outcome, and the addresses dropped from its result. */
 void gv_net_count_lookup(enum gv_err outcome, size_t cut_count);

@@ -1,11 +1,15 @@
 /*
  * work_queue.c - work for libuv's pool of threads.
  */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* SCHED_BATCH */
+#endif
 #include "grapevine/net/work_queue.h"
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "net/net_internal.h"
+#include <sched.h>
 
 struct work {
     struct gv_resource resource;
@@ -21,8 +25,20 @@ static void wait_for_work(struct gv_resource *resource)
     (void)resource;
 }
 
+/* A thread that is woken would often take the core from the loop that wakes it. A batch thread has
+ * the same share of the CPU, but waits for its turn. */
+static void become_batch_thread(void)
+{
+    static _Thread_local bool has_tried;
+    if (!has_tried) {
+        has_tried = true;
+        (void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){0}); /* this thread */
+    }
+}
+
 static void run_work(uv_work_t *request)
 {
+    become_batch_thread();
     struct work *work = request->data;
     work->run(work->owner);
 }
@@ -31,6 +47,7 @@ static void end_work(uv_work_t *request, int status)
 {
     struct work *work = request->data;
     GV_ASSERT(status == 0); /* it is never cancelled */
+    gv_loop_begin_turn(work->resource.loop);
     gv_work_fn on_done = work->on_done;
     void *owner = work->owner;
     gv_resource_discard(&work->resource);

@@ -6,7 +6,9 @@ bool gv_heap_trim_is_due(struct gv_heap_trim *trim, size_t used_bytes, uint64_t 
     if (used_bytes > trim->peak_bytes) {
         trim->peak_bytes = used_bytes;
     }
-    if (trim->peak_bytes - used_bytes < GV_HEAP_TRIM_BYTES) {
+    size_t drop = trim->peak_bytes - used_bytes;
+    bool is_halved = drop >= GV_HEAP_TRIM_HALVED_BYTES && drop >= used_bytes;
+    if (drop < GV_HEAP_TRIM_BYTES && !is_halved) {
         trim->low_since_ms = 0;
         return false;
     }

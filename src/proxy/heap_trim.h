@@ -7,7 +7,7 @@
  *
  *     used
  *       |   /\ peak
- *       |  /  \___  at least GV_HEAP_TRIM_BYTES lower for GV_HEAP_TRIM_AFTER_MS: due
+ *       |  /  \___  at least GV_HEAP_TRIM_BYTES lower, or halved, for GV_HEAP_TRIM_AFTER_MS: due
  *       | /
  *       +---------- time
  *
@@ -20,8 +20,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define GV_HEAP_TRIM_BYTES    (16u * 1024 * 1024)
-#define GV_HEAP_TRIM_AFTER_MS 5000u
+#define GV_HEAP_TRIM_BYTES        (16u * 1024 * 1024)
+#define GV_HEAP_TRIM_HALVED_BYTES (1024u * 1024) /* a smaller half is not worth it */
+#define GV_HEAP_TRIM_AFTER_MS     5000u
 
 struct gv_heap_trim {
     size_t peak_bytes;     /* since the last time it was due */

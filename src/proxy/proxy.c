@@ -4,11 +4,15 @@
 #include "grapevine/proxy/proxy.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/proxy/admission.h"
+#include "grapevine/proxy/latest.h"
 #include "proxy/pd/mooncake.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/request/free_list.h"
+#include "proxy/response/continuation.h"
+#include "proxy/telemetry/exporter.h"
 #include "proxy/upstream/abort.h"
 #include <stdio.h>
 
@@ -30,6 +34,25 @@ const struct gv_registry_view *gv_proxy_view(struct gv_proxy *proxy)
     return proxy->view;
 }
 
+static uint64_t buffer_budget(const struct gv_config *config)
+{
+    return config->max_buffer_bytes > 0 ? config->max_buffer_bytes : gv_memory_limit() / 2;
+}
+
+void gv_proxy_follow_reload(struct gv_proxy *proxy)
+{
+    const struct gv_proxy_shared *shared = gv_latest_find(proxy->shared->latest);
+    if (shared == NULL || shared == proxy->shared) {
+        return;
+    }
+    proxy->shared = shared;
+    proxy->buffer_budget_bytes = buffer_budget(shared->config);
+    /* It only grows, because open connections keep their limit. */
+    if (proxy->prompt_text.max_bytes < shared->config->max_payload_bytes * 2) {
+        proxy->prompt_text.max_bytes = shared->config->max_payload_bytes * 2;
+    }
+}
+
 static void free_proxy(struct gv_proxy *proxy)
 {
     gv_loop_remove_turn_hook(&proxy->turn_end);
@@ -39,10 +62,12 @@ static void free_proxy(struct gv_proxy *proxy)
     gv_prompt_reader_free(proxy->reader);
     gv_buf_deinit(&proxy->prompt_text);
     gv_buf_deinit(&proxy->scratch);
+    gv_buf_deinit(&proxy->frames);
     gv_buf_deinit(&proxy->corrected);
     gv_buf_deinit(&proxy->header_lines);
     gv_mem_free(GV_MEM_NET, proxy->eligible);
     gv_free_list_deinit(proxy);
+    gv_series_cache_deinit(&proxy->series);
     gv_mem_free(GV_MEM_NET, proxy);
 }
 
@@ -53,7 +78,7 @@ static void set_gauges(struct gv_proxy *proxy)
     gv_metric_set(proxy->gauges[2], (double)proxy->request_count);
     gv_metric_set(proxy->gauges[3],
                   proxy->endpoints == NULL ? 0 : gv_endpoints_idle_count(proxy->endpoints));
-    gv_metric_set(proxy->gauges[4], (double)proxy->queued_bytes);
+    gv_metric_set(proxy->gauges[5], proxy->http2_count);
 }
 
 /* ---- the end of the loop's turn ---- */
@@ -72,7 +97,8 @@ static void finish_close(struct gv_proxy *proxy)
 static void on_turn_end(void *owner)
 {
     struct gv_proxy *proxy = owner;
-    gv_clients_resume(proxy);
+    gv_http1_resume(proxy);
+    gv_http2_flush(proxy);
     gv_free_list_reap(proxy);
     if (proxy->client_count > 0 || proxy->call_count > 0 || proxy->wait_count > 0 ||
         proxy->planning_count > 0) {
@@ -82,7 +108,8 @@ static void on_turn_end(void *owner)
         if (proxy->endpoints == NULL) {
             finish_close(proxy);
         }
-    } else if (proxy->draining && proxy->listener == NULL && !proxy->drained) {
+    } else if (proxy->draining && proxy->listener == NULL && !proxy->drained &&
+               gv_exporter_flush(proxy->exporter)) {
         proxy->drained = true;
         proxy->on_drained(proxy->drain_owner);
     }
@@ -141,17 +168,22 @@ static void begin_close(struct gv_proxy *proxy, const struct command *command)
     proxy->listener = NULL;
     gv_timer_close(proxy->drain_timer);
     gv_timer_close(proxy->tick);
+    gv_timer_close(proxy->tick_slice);
+    gv_timer_close(proxy->sweep_slice);
+    gv_list_walk_stop(&proxy->tick_walk);
     proxy->drain_timer = NULL;
     proxy->tick = NULL;
-    GV_LIST_EACH(&proxy->clients, at, following)
+    proxy->tick_slice = NULL;
+    proxy->sweep_slice = NULL;
+    GV_LIST_EACH(&proxy->connections, at, following)
     {
-        struct gv_client *client = GV_CONTAINER(at, struct gv_client, link);
-        if (client->request != NULL) {
-            gv_request_client_gone(client->request);
-        }
-        gv_client_close(client);
+        struct gv_client_connection *connection =
+            GV_CONTAINER(at, struct gv_client_connection, link);
+        connection->protocol->shut(connection);
     }
     gv_aborts_end(proxy);
+    gv_exporter_close(proxy->exporter);
+    proxy->exporter = NULL;
     gv_mooncake_close(proxy->mooncake);
     proxy->mooncake = NULL;
     gv_endpoints_close(proxy->endpoints, on_endpoints_closed, proxy);
@@ -212,26 +244,80 @@ static size_t used_by_requests(void)
     return gv_mem_used(GV_MEM_BUFFER) + gv_mem_used(GV_MEM_REQUEST) + gv_mem_used(GV_MEM_NET);
 }
 
+/* Another process may serve the port, or may yet inherit it. So this one takes no connection before
+ * it can serve it: until then, its start may fail. */
+static void open_port(struct gv_proxy *proxy)
+{
+    const struct gv_proxy_shared *shared = proxy->shared;
+    if (proxy->listener == NULL || shared->events->has_started == NULL ||
+        !shared->events->has_started(shared->owner)) {
+        return;
+    }
+    enum gv_err err = gv_listener_begin(proxy->listener);
+    proxy->awaits_port = err != GV_OK;
+    if (err != GV_OK) { /* the next tick tries again */
+        gv_log(GV_LOG_WARN, "listener.unopened", GV_ERR(err));
+    }
+}
+
+/* A connection takes half a microsecond, so ten thousand of them would hold the loop for 5 ms. They
+ * are visited in slices, a millisecond apart. */
+#define TICK_SLICE_MIN  256u
+#define TICK_SLICES_MAX 64u
+
+static void tick_connections(void *owner)
+{
+    struct gv_proxy *proxy = owner;
+    uint64_t now_ms = gv_loop_now_ms(proxy->loop);
+    for (uint32_t i = 0; i < TICK_SLICE_MIN + proxy->client_count / TICK_SLICES_MAX; i++) {
+        struct gv_list *at = gv_list_walk_next(&proxy->tick_walk);
+        if (at == NULL) { /* the sums over all connections are complete */
+            gv_metric_set(proxy->gauges[4], (double)proxy->queued_bytes);
+            gv_metric_set(proxy->continuation_gauge, (double)proxy->continuation_bytes);
+            return;
+        }
+        struct gv_client_connection *connection =
+            GV_CONTAINER(at, struct gv_client_connection, link);
+        connection->protocol->tick(connection, now_ms);
+    }
+    gv_timer_start(proxy->tick_slice, 1, 0);
+}
+
+static void sweep_endpoints(void *owner)
+{
+    struct gv_proxy *proxy = owner;
+    if (!gv_endpoints_sweep(proxy->endpoints, gv_proxy_view(proxy))) {
+        gv_timer_start(proxy->sweep_slice, 1, 0);
+    }
+}
+
 static void on_tick(void *owner)
 {
     struct gv_proxy *proxy = owner;
+    gv_proxy_follow_reload(proxy);
+    if (proxy->awaits_port) {
+        open_port(proxy);
+    }
     uint64_t now_ms = gv_loop_now_ms(proxy->loop);
     if (proxy->trims_heap &&
         gv_heap_trim_is_due(&proxy->heap_trim, used_by_requests(), now_ms + 1)) {
         gv_mem_trim();
     }
-    proxy->queued_bytes = 0;
-    GV_LIST_EACH(&proxy->clients, at, following)
-    {
-        struct gv_client *client = GV_CONTAINER(at, struct gv_client, link);
-        proxy->queued_bytes += gv_stream_queued_bytes(client->stream);
-        gv_client_tick(client, now_ms);
+    if (proxy->tick_walk.list == NULL) {
+        proxy->queued_bytes = 0;
+        proxy->continuation_bytes = 0;
+        gv_list_walk_start(&proxy->tick_walk, &proxy->connections);
+        tick_connections(proxy);
     }
     if (proxy->shared->admission != NULL) {
         gv_admission_tick(proxy->shared->admission, gv_clock_us());
     }
     gv_aborts_tick(proxy, now_ms);
-    gv_endpoints_sweep(proxy->endpoints, gv_proxy_view(proxy));
+    gv_exporter_tick(proxy->exporter);
+    sweep_endpoints(proxy);
+    if (proxy->active_count == 0 && proxy->aborts.count == 0 && proxy->mooncake == NULL) {
+        gv_endpoints_shrink(proxy->endpoints, proxy->view); /* nothing holds an endpoint */
+    }
     set_gauges(proxy);
 }
 
@@ -251,7 +337,8 @@ struct gv_breaker_limits gv_proxy_breaker_limits(const struct gv_config *config)
 
 static void on_accept(void *owner, struct gv_stream *stream)
 {
-    gv_client_open(owner, stream);
+    gv_proxy_follow_reload(owner);
+    gv_http1_open(owner, stream);
 }
 
 static enum gv_err open_parts(struct gv_proxy *proxy)
@@ -262,12 +349,16 @@ static enum gv_err open_parts(struct gv_proxy *proxy)
         err = gv_endpoints_open(proxy->loop, proxy->shared->config, proxy->shared->worker_tls,
                                 proxy->shared->activity, &proxy->endpoints);
     }
+    if (err == GV_OK && proxy->shared->config->enable_trace) {
+        err = gv_exporter_open(proxy->loop, proxy->shared, &proxy->exporter);
+    }
     if (err == GV_OK && gv_mooncake_is_used(proxy->shared->config)) {
         err = gv_mooncake_open(proxy, &proxy->mooncake);
     }
     if (err == GV_OK) {
         /* One place each for the registry's message, a drain and a close. */
-        uint32_t most = GV_LOCAL_CALLS_MAX + gv_admission_waits_max(proxy->shared->config) + 3;
+        uint32_t most =
+            GV_LOCAL_CALLS_MAX + GV_ADMISSION_WAITING_MAX + GV_ADMISSION_WAITS_EXTRA + 3;
         err = gv_inbox_open(proxy->loop, most, on_message, proxy, &proxy->inbox);
     }
     if (err == GV_OK) {
@@ -275,6 +366,12 @@ static enum gv_err open_parts(struct gv_proxy *proxy)
         gv_registry_watcher_open(&proxy->watcher, proxy->shared->registry, proxy->inbox,
                                  &proxy->registry_message);
         err = gv_timer_open(proxy->loop, on_tick, proxy, &proxy->tick);
+    }
+    if (err == GV_OK) {
+        err = gv_timer_open(proxy->loop, tick_connections, proxy, &proxy->tick_slice);
+    }
+    if (err == GV_OK) {
+        err = gv_timer_open(proxy->loop, sweep_endpoints, proxy, &proxy->sweep_slice);
     }
     return err;
 }
@@ -289,11 +386,14 @@ static void abandon(struct gv_proxy *proxy)
 {
     gv_listener_close(proxy->listener);
     gv_timer_close(proxy->tick);
+    gv_timer_close(proxy->tick_slice);
+    gv_timer_close(proxy->sweep_slice);
     gv_registry_watcher_close(&proxy->watcher);
     if (proxy->inbox != NULL) {
         gv_inbox_close(proxy->inbox);
     }
     gv_mooncake_close(proxy->mooncake);
+    gv_exporter_close(proxy->exporter);
     if (proxy->endpoints != NULL) {
         gv_endpoints_close(proxy->endpoints, ignore, NULL);
     }
@@ -305,17 +405,19 @@ static void init(struct gv_proxy *proxy, struct gv_loop *loop, const struct gv_p
     const struct gv_config *config = shared->config;
     proxy->loop = loop;
     proxy->shared = shared;
-    gv_list_init(&proxy->clients);
+    gv_list_init(&proxy->connections);
     gv_list_init(&proxy->resuming);
+    gv_list_init(&proxy->writing);
     gv_list_init(&proxy->backing_off);
     gv_list_init(&proxy->ended);
     gv_http_calls_init(&proxy->aborts);
+    gv_series_cache_init(&proxy->series, config->metrics_max_pairs);
     gv_buf_init(&proxy->prompt_text, GV_MEM_REQUEST, config->max_payload_bytes * 2);
     gv_buf_init(&proxy->scratch, GV_MEM_REQUEST, GV_PROXY_SCRATCH_BYTES);
+    gv_buf_init(&proxy->frames, GV_MEM_REQUEST, GV_PROXY_SCRATCH_BYTES);
     gv_buf_init(&proxy->corrected, GV_MEM_REQUEST, GV_PROXY_SCRATCH_BYTES);
     gv_buf_init(&proxy->header_lines, GV_MEM_REQUEST, GV_PROXY_HEADER_LINES_BYTES);
-    proxy->buffer_budget_bytes =
-        config->max_buffer_bytes > 0 ? config->max_buffer_bytes : gv_memory_limit() / 2;
+    proxy->buffer_budget_bytes = buffer_budget(config);
     proxy->view = gv_registry_acquire(shared->registry);
     uint64_t seed;
     gv_random_bytes(&seed, sizeof seed);
@@ -337,6 +439,8 @@ enum gv_err gv_proxy_open(struct gv_loop *loop, const struct gv_proxy_shared *sh
     static unsigned opened_count; /* the label of the loop in metrics; proxies open one by one */
     GV_ASSERT(shared->loop_count >= 1);
     enum gv_err err = gv_access_register();
+    err = err == GV_OK ? gv_worker_series_register() : err;
+    err = err == GV_OK ? gv_continuation_register() : err;
     struct gv_proxy *proxy = err == GV_OK ? gv_mem_new(GV_MEM_NET, sizeof *proxy) : NULL;
     if (proxy == NULL) {
         return err == GV_OK ? GV_ENOMEM : err;
@@ -346,9 +450,13 @@ enum gv_err gv_proxy_open(struct gv_loop *loop, const struct gv_proxy_shared *sh
     proxy->trims_heap = opened_count == 0;
     snprintf(name, sizeof name, "%u", opened_count++);
     gv_access_gauges(name, proxy->gauges);
+    proxy->continuation_gauge = gv_continuation_gauge(name);
     err = open_parts(proxy);
     if (err == GV_OK) {
+        bool is_shared = shared->config->reuse_port || shared->inherited_fd > 0;
+        proxy->awaits_port = is_shared && shared->events->has_started != NULL;
         struct gv_listener_options options = {.addr = *addr,
+                                              .is_late = proxy->awaits_port,
                                               .share_port = shared->loop_count > 1 ||
                                                             shared->config->reuse_port,
                                               .tls = shared->client_tls,
@@ -378,5 +486,6 @@ void gv_proxy_stats(const struct gv_proxy *proxy, struct gv_proxy_stats *stats)
         .requests = (uint64_t)gv_metric_value(proxy->gauges[2]),
         .idle_upstreams = (uint64_t)gv_metric_value(proxy->gauges[3]),
         .queued_bytes = (uint64_t)gv_metric_value(proxy->gauges[4]),
+        .http2_connections = (uint64_t)gv_metric_value(proxy->gauges[5]),
     };
 }

@@ -1,13 +1,15 @@
 /*
  * proxy_internal.h - what the files of one proxy share: the proxy, its clients, their requests.
  *
- * proxy.c owns the proxy, client.c the clients, request.c the requests, local.c the calls that the
- * admin API answers. Everything here belongs to one loop and its thread.
+ * proxy.c owns the proxy, http1.c and http2.c the connections with their clients, request.c the
+ * requests, local.c the calls that the admin API answers. Everything here belongs to one loop and
+ * its thread.
  *
- *     proxy ---owns---> client ---owns---> request ---owns---> one or two upstreams
+ *     proxy -owns-> connection -owns-> client -owns-> request -owns-> one or two upstreams
  *
  * An object that ends inside a callback is taken out of its lists at once. Its memory is freed when
- * no callback is on the stack any more: that of a client in the last event of its stream, that of
+ * no callback is on the stack any more: that of a client in the last event of its connection or
+ * HTTP/2 stream, that of
  * requests and of the proxy at the end of the loop's turn (on_turn_end() in proxy.c). So a function
  * may use its arguments until it returns, whatever it has called.
  */
@@ -25,9 +27,11 @@
 #include "grapevine/proxy/dispatch.h"
 #include "grapevine/routing/budget.h"
 #include "proxy/client/access_log.h"
-#include "proxy/client/minimum_rate.h"
+#include "proxy/client/client.h"
 #include "proxy/heap_trim.h"
+#include "proxy/list_walk.h"
 #include "proxy/registry_watch.h"
+#include "proxy/telemetry/worker_series.h"
 #include "proxy/upstream/connection.h"
 #include "proxy/upstream/http_call.h"
 
@@ -36,24 +40,17 @@
 #define GV_PROXY_SCRATCH_BYTES      (8u * 1024 * 1024)
 #define GV_PROXY_HEADER_LINES_BYTES (256u * 1024)
 #define GV_PROXY_SHUT_MS            100u /* connections that have begun get this long to arrive */
-/* Queued for a client. With the last read from a worker and one TLS record that makes 64 KiB. */
-#define GV_CLIENT_HIGH_BYTES     (24u * 1024)
-#define GV_CLIENT_LOW_BYTES      (8u * 1024)
-#define GV_CLIENT_BODY_GROWTH    4u    /* memory for a body: at most this often what has arrived */
-#define GV_CLIENT_LINGER_MS      2000u /* for the last bytes of a response to be sent */
-#define GV_CLIENT_DRAIN_IDLE_MS  1000u /* idle clients are closed after this, while draining */
-#define GV_REQUEST_ID_BYTES      128
-#define GV_FREE_LIST_MAX         64u   /* requests whose memory a loop keeps for reuse */
-#define GV_ADMISSION_WAITS_EXTRA 1024u /* admitted, but not yet delivered to the loop */
-#define GV_RETRY_RESERVE         10u   /* retries of a loop before any traffic */
-#define GV_RETRY_BURST           100u  /* retries that a loop may save up */
-#define GV_RETRY_FLOOR_PER_S     3u    /* retries that a loop may always send */
+#define GV_CLIENT_BODY_GROWTH       4u /* memory for a body: at most this often what has arrived */
+#define GV_CLIENT_LINGER_MS         2000u /* for the last bytes of a response to be sent */
+#define GV_CLIENT_DRAIN_IDLE_MS     1000u /* in a drain, for requests that are on their way */
+#define GV_CLIENT_WORKER_WAIT_MS    2000u /* for the first health check of the only workers */
+#define GV_FREE_LIST_MAX            64u   /* requests whose memory a loop keeps for reuse */
+#define GV_ADMISSION_WAITS_EXTRA    1024u /* admitted, but not yet delivered to the loop */
+#define GV_RETRY_RESERVE            10u   /* retries of a loop before any traffic */
+#define GV_RETRY_BURST              100u  /* retries that a loop may save up */
+#define GV_RETRY_FLOOR_PER_S        3u    /* retries that a loop may always send */
 
-struct gv_client;
 struct gv_mooncake;
-struct gv_request;
-struct gv_pending_call;
-struct gv_admission_wait;
 
 /* Every message to a proxy's inbox begins with struct gv_proxy_message. */
 enum gv_proxy_message_kind {
@@ -78,33 +75,41 @@ struct gv_proxy {
     struct gv_prompt_reader *reader; /* owned */
     struct gv_buf prompt_text;       /* owned: the canonical prompt of the request being planned */
     struct gv_buf scratch;           /* owned: bytes being written to a client */
+    struct gv_buf frames;            /* owned: frames being written to an HTTP/2 client */
     struct gv_buf corrected;         /* owned: bytes of a response, see cached_tokens.h */
     struct gv_buf header_lines;      /* owned: header lines of the router being written */
     const struct gv_worker **eligible; /* owned: working memory of gv_dispatch_decide() */
     struct gv_request *free_requests[GV_FREE_LIST_MAX]; /* owned; see free_list.h */
     uint32_t free_count;
     struct gv_inbox *inbox;              /* owned */
+    struct gv_list_walk tick_walk;       /* through `connections` */
+    struct gv_timer *tick_slice;         /* owned: continues the walk */
+    struct gv_timer *sweep_slice;        /* owned: closes the next idle connections to workers */
     struct gv_timer *tick;               /* owned */
     struct gv_timer *drain_timer;        /* owned; NULL unless draining */
     const struct gv_registry_view *view; /* a reference; see gv_proxy_view() */
-    struct gv_list clients;              /* owned */
-    struct gv_list resuming;             /* clients whose pipelined bytes are parsed next */
+    struct gv_list connections;          /* owned: those of clients */
+    struct gv_list resuming;             /* HTTP/1.1 connections whose pipelined bytes are next */
+    struct gv_list writing;              /* HTTP/2 connections with frames to send */
     struct gv_list backing_off;          /* requests in BACKOFF */
     struct gv_list ended;                /* owned: requests that ended in this turn of the loop */
     struct gv_turn_hook turn_end;
     struct gv_registry_watcher watcher;
     struct gv_proxy_message registry_message; /* posted by `watcher` */
-    struct gv_http_calls aborts;              /* owned, see abort.h */
-    uint32_t client_count;
-    uint32_t active_count;   /* requests and pending calls */
-    uint32_t call_count;     /* pending calls */
-    uint32_t wait_count;     /* requests that wait for admission */
-    uint32_t planning_count; /* bodies that are read on another thread, see planning.h */
+    struct gv_http_calls aborts; /* owned, see abort.h; and questions of stored_response.h */
+    uint32_t client_count;       /* connections */
+    uint32_t http2_count;        /* of them, those that speak HTTP/2 */
+    uint32_t active_count;       /* requests and pending calls */
+    uint32_t call_count;         /* pending calls */
+    uint32_t wait_count;         /* requests that wait for admission */
+    uint32_t planning_count;     /* bodies that are read on another thread, see planning.h */
     uint64_t request_count;
     uint64_t serial; /* of the last request */
     struct gv_prng prng;
     struct gv_budget budget; /* of retries */
     struct gv_access access;
+    struct gv_series_cache series;
+    struct gv_exporter *exporter;  /* owned; NULL without --enable-trace */
     struct gv_heap_trim heap_trim; /* of the first proxy of the process */
     bool trims_heap;
     uint64_t queued_bytes;         /* for all clients, at the last tick */
@@ -112,9 +117,12 @@ struct gv_proxy {
     char date[GV_DATE_TEXT_BYTES]; /* see gv_request_head_date() */
     uint64_t buffer_budget_bytes;  /* of all loops, see --max-buffer-memory */
     struct gv_metric *gauges[GV_ACCESS_GAUGES];
+    struct gv_metric *continuation_gauge;
+    size_t continuation_bytes;   /* kept to continue answers, at the last tick */
     bool warned_of_lost_prefill; /* vLLM's connector does not fit --pd-protocol; logged once */
     bool warned_of_idle_workers; /* policy passthrough uses one worker only; logged once */
     bool started;                /* the node is ready for its first requests */
+    bool awaits_port;            /* the listener takes connections only once the node has started */
     bool draining;
     bool is_port_shut; /* the port accepts no new connections */
     bool drained;      /* on_drained was called */
@@ -125,90 +133,11 @@ struct gv_proxy {
     void *close_owner;
 };
 
+/** Change over to the options of the last reload, see latest.h. */
+void gv_proxy_follow_reload(struct gv_proxy *proxy);
+
 /** The current registry view; borrowed until the next call. */
 const struct gv_registry_view *gv_proxy_view(struct gv_proxy *proxy);
-
-/* ---- client.c ---- */
-
-enum gv_client_state {
-    GV_CLIENT_READING = 0, /* between requests, or while one arrives */
-    GV_CLIENT_BUSY,        /* its request is being answered */
-    GV_CLIENT_LINGERING,   /* the last response was sent; what arrives is discarded */
-    GV_CLIENT_CLOSED       /* the stream is closing; its on_closed follows */
-};
-
-enum gv_client_route {
-    GV_ROUTE_WORKER = 0, /* an inference endpoint */
-    GV_ROUTE_PROBE,      /* /health, /liveness, /readiness */
-    GV_ROUTE_LOCAL,      /* answered by the admin API */
-    GV_ROUTE_OPTIONS     /* any path: a CORS preflight */
-};
-
-struct gv_client {
-    struct gv_list link;            /* in proxy->clients */
-    struct gv_list resume_link;     /* in proxy->resuming, or in no list */
-    struct gv_proxy *proxy;         /* borrowed */
-    struct gv_stream *stream;       /* owned */
-    struct gv_parser *parser;       /* owned */
-    struct gv_request *request;     /* owned; NULL: none */
-    struct gv_pending_call *call;   /* borrowed; NULL: none */
-    struct gv_admission_wait *wait; /* borrowed; NULL: none */
-    struct gv_buf pipelined;        /* owned: bytes behind the current request */
-    struct gv_buf body;             /* owned: of the request that arrives */
-    const uint8_t *data_end;        /* end of the bytes in stream_data(); NULL outside of it */
-    struct gv_minimum_rate body_rate;
-    struct gv_head head; /* of the current request; its slices are valid until the next one */
-    enum gv_client_state state;
-    enum gv_client_route route;
-    enum gv_api api;
-    const struct gv_tenant *tenant;  /* borrowed: the owner of the API key; NULL: not a tenant's */
-    uint32_t retry_after_s;          /* sent with TENANT_LIMIT */
-    enum gv_problem request_problem; /* why the request that arrives is refused; NONE: it is not */
-    const char *problem_detail;      /* static; what request_problem leaves open; NULL: nothing */
-    uint64_t since_ms;               /* when the state began, or a request head last progressed */
-    uint64_t started_us;             /* when the last byte of the request arrived */
-    bool awaits_start;               /* the request waits until the node is ready for its first */
-    char request_id[GV_REQUEST_ID_BYTES];
-    bool has_head;
-    bool keeps_body;  /* a handler will read the body; else it is dropped as it arrives */
-    bool is_complete; /* the whole request has arrived */
-    bool is_paused;   /* the stream is: too many bytes are pipelined */
-};
-
-/** Serve an accepted connection. */
-void gv_client_open(struct gv_proxy *proxy, struct gv_stream *stream);
-
-/** Send `problem` as the response to the current request. gv_client_done() must follow. */
-void gv_client_answer(struct gv_client *client, enum gv_problem problem, const char *detail);
-
-/** The whole response was sent: go on to the next request, or, if the response said
- * Connection: close (`close`), end the connection. */
-void gv_client_done(struct gv_client *client, bool close);
-
-/** The response cannot be completed: send what is queued, then close, so that the client notices.
- */
-void gv_client_cut(struct gv_client *client);
-
-/** The same for a response that is delimited by the end of the connection: only a reset tells the
- * client that it is incomplete. */
-void gv_client_reset(struct gv_client *client);
-
-/** Must this connection end with the current response? */
-bool gv_client_must_close(const struct gv_client *client);
-
-/** Close at once. */
-void gv_client_close(struct gv_client *client);
-
-void gv_client_tick(struct gv_client *client, uint64_t now_ms);
-
-/** Parse the pipelined bytes of all clients in proxy->resuming. At the end of the loop's turn. */
-void gv_clients_resume(struct gv_proxy *proxy);
-
-/* ---- client_body.c ---- */
-
-/** Add the next bytes of the body to client->body. Errors: GV_EREFUSED, GV_ETOOBIG, GV_ENOMEM;
- * client->request_problem then has the error for the client. */
-GV_MUST_USE enum gv_err gv_client_store_body(struct gv_client *client, struct gv_slice bytes);
 
 /* ---- request_head.c ---- */
 
@@ -270,9 +199,6 @@ void gv_admission_wait_cancel(struct gv_admission_wait *wait);
 /** The request has waited for `age_ms`: answer it when that is too long. */
 void gv_admission_wait_tick(struct gv_admission_wait *wait, uint64_t age_ms);
 
-/** How many requests of one loop may wait. */
-uint32_t gv_admission_waits_max(const struct gv_config *config);
-
 /* ---- readiness.c ---- */
 
 /** Answer /health, /liveness and /readiness. */
@@ -288,9 +214,5 @@ void gv_pending_call_detach(struct gv_pending_call *pending);
 
 /** The answer has arrived. Frees the call. */
 void gv_pending_call_deliver(struct gv_pending_call *pending);
-
-/** Send a whole response; `headers` are lines with CRLF, may be empty. */
-void gv_client_reply(struct gv_client *client, uint16_t status, const char *content_type,
-                     struct gv_slice headers, struct gv_slice body);
 
 #endif

@@ -3,16 +3,20 @@
  * process.
  *
  *     bench_load --port P [--connections N] [--seconds S] [--rate R] [--body-bytes B]
- *                [--stream EVENTS] [--pid PID]
+ *                [--stream EVENTS] [--pid PID] [--warm-up S] [--prefixes N] [--requests N]
+ *                [--read-events N]
  *
  * Each connection is kept alive and has one chat request at a time. Without --rate a connection
  * sends the next request as soon as it has the answer. With it, requests are due at even
  * intervals, and their latency counts from the time they were due. The first three quarters of
- * each prompt are common to all, as in conversations. After a warm-up of half a second it measures
- * for S seconds, then prints one line of key=value: streams (under way at the end), requests,
- * events, failed, rate, p50_us and p99_us of whole answers, and with --pid the CPU time of that
- * process (cpu_us, all threads) and the growth of its memory since before the first connection
- * (rss_kb). Plain epoll, one thread.
+ * each prompt are one of N prefixes (1), as in conversations. After a warm-up (half a second) it
+ * measures for S seconds, or until --requests are answered. Then it prints one line of key=value:
+ * streams (under way at the end), requests, events, failed, rate, p50_us, p99_us and p999_us of
+ * whole answers, and with --pid the CPU time of that process (cpu_us, all threads) and the growth
+ * of its memory since before the first connection (rss_kb). Plain epoll, one thread.
+ *
+ * With --read-events a stream is read only when N events have gathered in its socket. The server
+ * still writes each on its own, but this program leaves more of its core to the engines.
  */
 #define _GNU_SOURCE
 #include "grapevine/net/loop.h"
@@ -38,21 +42,24 @@
 #define CONNECTIONS_MAX 60000
 #define PER_ADDRESS_MAX                                                                            \
     20000 /* connections from one address: the range of local ports is limited */
-#define SAMPLES_MAX (4 * 1024 * 1024)
-#define BODY_MAX    (128 * 1024)
-#define TURN_MAX    256
-#define READ_BYTES  (64 * 1024)
-#define WARM_UP_NS  UINT64_C(500000000)
-#define MARK_DIGITS 16
-#define SECOND_NS   UINT64_C(1000000000)
+#define SAMPLES_MAX  (4 * 1024 * 1024)
+#define BODY_MAX     (1024 * 1024)
+#define TURN_MAX     256
+#define READ_BYTES   (64 * 1024)
+#define GOLDEN_RATIO UINT64_C(0x9E3779B97F4A7C15) /* spreads numbers over all digits */
+#define EVENT_BYTES  220                          /* of bench_origin */
+#define MARK_DIGITS  16
+#define SECOND_NS    UINT64_C(1000000000)
 
 struct connection {
     int fd;
     bool is_busy;
-    uint64_t began_ns; /* when this request was sent, or was due */
-    uint64_t mark;     /* number in the prompt that makes it unique */
-    size_t sent;       /* bytes of the request */
-    size_t left;       /* bytes of the answer's body still to come */
+    uint64_t began_ns;    /* when this request was sent, or was due */
+    uint64_t mark;        /* number in the prompt that makes it unique */
+    size_t sent;          /* bytes of the request */
+    size_t left;          /* bytes of the answer's body still to come */
+    uint32_t event_count; /* of this answer */
+    bool gathers;         /* SO_RCVLOWAT is set */
     bool has_head, is_chunked;
     uint8_t last[5]; /* last bytes of a chunked answer */
 };
@@ -62,15 +69,24 @@ static struct {
     uint32_t connections;
     uint32_t body_bytes;
     uint32_t events; /* 0: not streamed */
+    uint32_t read_events;
+    uint32_t prefixes;
+    uint64_t requests;
+    double warm_up_s;
     double seconds;
     double rate; /* 0: as fast as it goes */
     long pid;
-} options = {.connections = 32, .body_bytes = 2048, .seconds = 3};
+} options = {.connections = 32,
+             .body_bytes = 2048,
+             .prefixes = 1,
+             .requests = UINT64_MAX,
+             .warm_up_s = 0.5,
+             .seconds = 3};
 
 static struct connection connections[CONNECTIONS_MAX];
 static char request[BODY_MAX + 1024];
 static size_t request_len;
-static size_t mark_at;
+static size_t prefix_mark_at, mark_at;
 static uint32_t samples[SAMPLES_MAX]; /* tenths of a microsecond */
 static uint64_t sample_count, request_count, event_count, failed_count;
 static uint64_t next_mark;
@@ -159,7 +175,8 @@ static void make_request(void)
     char *at = request + head;
     memcpy(at, begin, sizeof begin - 1);
     at += sizeof begin - 1;
-    write_text(at, text / 2, 1);
+    prefix_mark_at = (size_t)(at - request);
+    write_text(at + MARK_DIGITS, text / 2 - MARK_DIGITS, 1);
     at += text / 2;
     memcpy(at, between, sizeof between - 1);
     at += sizeof between - 1;
@@ -174,12 +191,12 @@ static void make_request(void)
     }
 }
 
-/* All connections use the same buffer; only the mark is written anew for each request. */
-static void put_mark(uint64_t mark)
+/* All connections use the same buffer; only the marks are written anew for each request. */
+static void put_mark(size_t at, uint64_t mark)
 {
     static const char digits[] = "0123456789abcdef";
     for (size_t i = 0; i < MARK_DIGITS; i++) {
-        request[mark_at + i] = digits[(mark >> (60 - 4 * i)) & 15];
+        request[at + i] = digits[(mark >> (60 - 4 * i)) & 15];
     }
 }
 
@@ -193,7 +210,8 @@ static void watch(struct connection *c, uint32_t events)
 
 static void send_rest(struct connection *c)
 {
-    put_mark(c->mark);
+    put_mark(prefix_mark_at, (c->mark >> 32) % options.prefixes * GOLDEN_RATIO);
+    put_mark(mark_at, c->mark);
     size_t before = c->sent;
     ssize_t took =
         send(c->fd, request + c->sent, request_len - c->sent, MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -214,8 +232,9 @@ static void ask(struct connection *c, uint64_t began_ns)
     c->has_head = false;
     c->is_chunked = false;
     c->sent = 0;
+    c->event_count = 0;
     c->began_ns = began_ns;
-    c->mark = next_mark++ * UINT64_C(0x9E3779B97F4A7C15);
+    c->mark = next_mark++ * GOLDEN_RATIO;
     send_rest(c);
 }
 
@@ -273,11 +292,18 @@ static bool is_end_of_chunks(struct connection *c, const char *bytes, size_t len
     return memcmp(c->last, "0\r\n\r\n", 5) == 0;
 }
 
-static void count_events(const char *bytes, size_t len)
+static void count_events(struct connection *c, const char *bytes, size_t len)
 {
     const char *end = bytes + len;
     for (const char *at = bytes; (at = memchr(at, '~', (size_t)(end - at))) != NULL; at++) {
-        event_count++;
+        c->event_count++;
+        event_count += is_counting ? 1 : 0;
+    }
+    bool gathers = options.read_events > 0 && c->event_count + options.read_events < options.events;
+    if (gathers != c->gathers) {
+        int least = gathers ? (int)options.read_events * EVENT_BYTES : 1;
+        setsockopt(c->fd, SOL_SOCKET, SO_RCVLOWAT, &least, sizeof least);
+        c->gathers = gathers;
     }
 }
 
@@ -300,9 +326,7 @@ static void take(struct connection *c)
     const char *body = bytes + head_len;
     len -= head_len;
     if (c->is_chunked) {
-        if (is_counting) {
-            count_events(body, len);
-        }
+        count_events(c, body, len);
         if (len > 0 && is_end_of_chunks(c, body, len)) {
             on_answered(c);
         }
@@ -342,16 +366,17 @@ static void open_connections(void)
 }
 
 /* One timer starts requests that are due, and wakes epoll_wait() when there are no events. */
-static int open_rate_timer(void)
+static int open_rate_timer(uint64_t first_ns)
 {
     uint64_t gap_ns = options.rate > 0 ? (uint64_t)(1e9 / options.rate) : 10000000;
     gap_ns = gap_ns < 20000 ? 20000 : gap_ns;
     int fd = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
     struct itimerspec rate_timer = {.it_interval = {.tv_sec = (time_t)(gap_ns / SECOND_NS),
                                                     .tv_nsec = (long)(gap_ns % SECOND_NS)},
-                                    .it_value = {.tv_nsec = 1000}};
+                                    .it_value = {.tv_sec = (time_t)(first_ns / SECOND_NS),
+                                                 .tv_nsec = (long)(first_ns % SECOND_NS)}};
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = NULL};
-    if (fd < 0 || timerfd_settime(fd, 0, &rate_timer, NULL) != 0 ||
+    if (fd < 0 || timerfd_settime(fd, TFD_TIMER_ABSTIME, &rate_timer, NULL) != 0 ||
         epoll_ctl(poller, EPOLL_CTL_ADD, fd, &event) != 0) {
         fail("timer");
     }
@@ -402,20 +427,21 @@ static void run(void)
 {
     long rss_before = rss_kb_of(options.pid);
     open_connections();
-    int rate_timer = open_rate_timer();
     uint64_t due_ns = now_ns();
+    int rate_timer = open_rate_timer(due_ns);
     if (options.rate <= 0) {
         for (uint32_t i = 0; i < options.connections; i++) {
             ask(&connections[i], due_ns);
         }
     }
-    for (uint64_t until = now_ns() + WARM_UP_NS; now_ns() < until;) {
+    for (uint64_t until = now_ns() + (uint64_t)(options.warm_up_s * 1e9); now_ns() < until;) {
         turn(rate_timer, &due_ns);
     }
     is_counting = true;
     uint64_t began = now_ns();
     uint64_t cpu = cpu_ns_of(options.pid);
-    for (uint64_t until = began + (uint64_t)(options.seconds * 1e9); now_ns() < until;) {
+    for (uint64_t until = began + (uint64_t)(options.seconds * 1e9);
+         now_ns() < until && request_count < options.requests;) {
         turn(rate_timer, &due_ns);
     }
     cpu = cpu_ns_of(options.pid) - cpu;
@@ -428,25 +454,33 @@ static void run(void)
     qsort(samples, sample_count, sizeof samples[0], by_value);
     uint32_t p50 = sample_count > 0 ? samples[sample_count / 2] : 0;
     uint32_t p99 = sample_count > 0 ? samples[sample_count - 1 - sample_count / 100] : 0;
+    uint32_t p999 = sample_count > 0 ? samples[sample_count - 1 - sample_count / 1000] : 0;
     uint32_t streams = 0;
     for (uint32_t i = 0; i < options.connections; i++) {
         streams += connections[i].is_busy && connections[i].has_head ? 1 : 0;
     }
     printf("streams=%u requests=%" PRIu64 " events=%" PRIu64 " failed=%" PRIu64
-           " rate=%.0f event_rate=%.0f "
-           "p50_us=%.1f p99_us=%.1f cpu_us=%.0f rss_kb=%ld share=%.3f\n",
+           " rate=%.1f event_rate=%.0f "
+           "p50_us=%.1f p99_us=%.1f p999_us=%.1f cpu_us=%.0f rss_kb=%ld share=%.3f\n",
            streams, request_count, event_count, failed_count, (double)request_count / seconds,
-           (double)event_count / seconds, p50 / 10.0, p99 / 10.0, (double)cpu / 1e3,
+           (double)event_count / seconds, p50 / 10.0, p99 / 10.0, p999 / 10.0, (double)cpu / 1e3,
            rss_after - rss_before, (double)cpu / 1e9 / seconds);
 }
 
 int main(int argc, char **argv)
 {
-    static const struct option names[] = {
-        {"port", required_argument, NULL, 'p'},       {"connections", required_argument, NULL, 'c'},
-        {"seconds", required_argument, NULL, 's'},    {"rate", required_argument, NULL, 'r'},
-        {"body-bytes", required_argument, NULL, 'b'}, {"stream", required_argument, NULL, 'e'},
-        {"pid", required_argument, NULL, 'i'},        {NULL, 0, NULL, 0}};
+    static const struct option names[] = {{"port", required_argument, NULL, 'p'},
+                                          {"connections", required_argument, NULL, 'c'},
+                                          {"seconds", required_argument, NULL, 's'},
+                                          {"rate", required_argument, NULL, 'r'},
+                                          {"body-bytes", required_argument, NULL, 'b'},
+                                          {"stream", required_argument, NULL, 'e'},
+                                          {"pid", required_argument, NULL, 'i'},
+                                          {"warm-up", required_argument, NULL, 'w'},
+                                          {"prefixes", required_argument, NULL, 'x'},
+                                          {"requests", required_argument, NULL, 'n'},
+                                          {"read-events", required_argument, NULL, 'g'},
+                                          {NULL, 0, NULL, 0}};
     for (int name; (name = getopt_long(argc, argv, "", names, NULL)) != -1;) {
         double value = name != '?' ? strtod(optarg, NULL) : 0;
         switch (name) {
@@ -470,6 +504,18 @@ int main(int argc, char **argv)
             break;
         case 'i':
             options.pid = (long)value;
+            break;
+        case 'w':
+            options.warm_up_s = value;
+            break;
+        case 'x':
+            options.prefixes = value < 1 ? 1 : (uint32_t)value;
+            break;
+        case 'n':
+            options.requests = (uint64_t)value;
+            break;
+        case 'g':
+            options.read_events = (uint32_t)value;
             break;
         default:
             return 2;

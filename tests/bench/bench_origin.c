@@ -1,13 +1,14 @@
 /*
  * bench_origin - an engine that answers without delay: the backend for `tools/bench proxy`.
  *
- *     bench_origin --ports N [--gap-us G] [--batch B]
+ *     bench_origin --ports N [--gap-us G] [--batch B] [--token-us T]
  *
  * Listens on N ports that the kernel chooses and prints one line, "bench_origin: ready on P1 P2
  * ..". A chat request gets a fixed answer; with "stream":true it gets "max_tokens" events of 220
  * bytes, chunked. Every G microseconds the next stream in turn gets B events in one write. With G
  * 0 every stream gets B events whenever its socket accepts them. With B 1 and many streams no two
- * events of a stream can be coalesced.
+ * events of a stream can be coalesced. With T, each stream gets its events every T microseconds,
+ * however many streams there are; those that are due are written every G microseconds.
  *
  * It is not mockworker, because it must cost much less CPU time than the router that it measures.
  * Plain epoll, one thread.
@@ -32,13 +33,13 @@
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-#define PORTS_MAX    16
-#define REQUEST_MAX  (160 * 1024) /* head and body */
+#define PORTS_MAX    2000
+#define REQUEST_MAX  (1040 * 1024) /* head and body */
 #define BATCH_MAX    64
 #define EVENT_BYTES  220 /* of payload: "data: {...}\n\n" */
 #define CHUNK_BYTES  (4 + EVENT_BYTES + 2)
-#define EVENTS_MAX   64 /* events per epoll_wait() */
-#define TAIL_BYTES   128
+#define EVENTS_MAX   64  /* events per epoll_wait() */
+#define TAIL_BYTES   512 /* of a body, where its parameters are looked for */
 #define ANSWER_BYTES 1024
 #define LISTEN_QUEUE 4096
 
@@ -64,6 +65,8 @@ static struct connection ring; /* all streams in a ring; this is only its anchor
 static struct connection *turn = &ring;
 static uint32_t batch = 1;
 static uint32_t gap_us = 50;
+static uint32_t token_us; /* 0: one stream in each gap */
+static uint64_t stream_count;
 static int poller;
 
 static void fail(const char *what)
@@ -74,13 +77,11 @@ static void fail(const char *what)
 
 static void make_texts(void)
 {
-    char payload[EVENT_BYTES + 1];
-    int head =
-        snprintf(payload, sizeof payload,
-                 "data: {\"id\":\"chatcmpl-1\",\"object\":\"chat.completion.chunk\","
-                 "\"created\":1700000000,\"model\":\"bench-model\",\"choices\":[{\"index\":0,"
-                 "\"delta\":{\"content\":\"~");
-    const char end[] = "\"},\"finish_reason\":null}]}\n\n";
+    char payload[EVENT_BYTES + 1]; /* one token, as vLLM writes it; the id fills the event */
+    int head = snprintf(payload, sizeof payload, "data: {\"id\":\"chatcmpl-");
+    const char end[] = "\",\"object\":\"chat.completion.chunk\",\"created\":1700000000,"
+                       "\"model\":\"bench-model\",\"choices\":[{\"index\":0,\"delta\":{\"content\":"
+                       "\"~vine\"},\"logprobs\":null,\"finish_reason\":null}]}\n\n";
     size_t end_len = sizeof end - 1;
     memset(payload + head, 'a', EVENT_BYTES - (size_t)head - end_len);
     memcpy(payload + EVENT_BYTES - end_len, end, end_len);
@@ -111,6 +112,7 @@ static void leave_ring(struct connection *c)
         c->next->previous = c->previous;
         c->previous->next = c->next;
         c->next = NULL;
+        stream_count -= 1;
     }
     c->streams = false;
 }
@@ -173,6 +175,21 @@ static void feed_next(void)
     }
 }
 
+/* `beats` gaps have passed. A process that has fallen far behind does not catch up. */
+static void feed_due(uint64_t beats)
+{
+    static uint64_t owed_us; /* summed over all streams */
+    uint64_t count = beats > EVENTS_MAX ? EVENTS_MAX : beats;
+    if (token_us > 0) {
+        owed_us += count * gap_us * stream_count;
+        count = owed_us / token_us;
+        owed_us %= token_us;
+    }
+    for (; count > 0; count--) {
+        feed_next();
+    }
+}
+
 static void begin_stream(struct connection *c, uint64_t events)
 {
     c->sent = 0;
@@ -180,6 +197,7 @@ static void begin_stream(struct connection *c, uint64_t events)
     c->closing = 0;
     c->total = events * CHUNK_BYTES;
     c->streams = true;
+    stream_count += 1;
     c->previous = ring.previous; /* at the end */
     c->next = &ring;
     c->previous->next = c;
@@ -214,7 +232,8 @@ static void answer_text(struct connection *c, const char *text)
 
 static void answer(struct connection *c, const char *head, const char *body, size_t body_len)
 {
-    if (strncmp(head, "POST /v1/chat/completions", 25) == 0) {
+    if (strncmp(head, "POST /v1/chat/completions ", 26) == 0 ||
+        strncmp(head, "POST /v1/completions ", 21) == 0) {
         size_t skip = body_len > TAIL_BYTES ? body_len - TAIL_BYTES : 0;
         char tail[TAIL_BYTES + 1];
         memcpy(tail, body + skip, body_len - skip);
@@ -348,9 +367,7 @@ static void serve(int rate_timer)
             uint64_t beats = 0;
             if (c == NULL) {
                 (void)!read(rate_timer, &beats, sizeof beats);
-                for (beats = beats > EVENTS_MAX ? EVENTS_MAX : beats; beats > 0; beats--) {
-                    feed_next();
-                }
+                feed_due(beats);
             } else if (c->listens) {
                 accept_one(c);
             } else if ((ready[i].events & EPOLLOUT) != 0 && c->streams &&
@@ -368,6 +385,7 @@ int main(int argc, char **argv)
     static const struct option options[] = {{"ports", required_argument, NULL, 'p'},
                                             {"gap-us", required_argument, NULL, 'g'},
                                             {"batch", required_argument, NULL, 'b'},
+                                            {"token-us", required_argument, NULL, 't'},
                                             {NULL, 0, NULL, 0}};
     uint32_t ports = 1;
     for (int name; (name = getopt_long(argc, argv, "", options, NULL)) != -1;) {
@@ -381,6 +399,9 @@ int main(int argc, char **argv)
             break;
         case 'b':
             batch = value;
+            break;
+        case 't':
+            token_us = value;
             break;
         default:
             return 2;

@@ -3,6 +3,7 @@
  *
  *     bench_tries readers [seconds]
  *     bench_tries churn MINUTES CAP_MIB
+ *     bench_tries slices [PROMPTS]
  *
  * readers: one thread matches long prompts that stay held, 598,000 blocks in total. In turns of 100
  * ms the other threads pause, or write as fast as they can: they extend and branch these prompts
@@ -13,6 +14,11 @@
  * churn: conversations at full rate against a memory limit, so that eviction never pauses. The
  * budget is compared with the limit after every operation. A line every ten seconds has bytes,
  * entries and resident memory.
+ *
+ * slices: for how long does housekeeping keep a core from other work? PROMPTS (100,000) prompts of
+ * 2 KB and then of 64 KB are recorded at 10,000 a second of simulated time, for four workers, with
+ * a sweep every 50 ms; then the node is idle for 30 seconds. A line for each kind of call has the
+ * CPU time of the longest ones in microseconds.
  */
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/tries.h"
@@ -341,14 +347,97 @@ static int churn(double minutes, size_t cap)
     return over == 0 ? 0 : 1;
 }
 
+/* ---- slices ---- */
+
+#define USUAL_CAPACITY 262144u /* blocks: --max-tree-size by default */
+
+static uint64_t cpu_ns(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
+    return (uint64_t)now.tv_sec * UINT64_C(1000000000) + (uint64_t)now.tv_nsec;
+}
+
+static void print_longest(const char *when, const char *what, struct samples *samples)
+{
+    qsort(samples->ns, samples->count, sizeof samples->ns[0], by_value);
+    uint32_t n = samples->count;
+    printf("%s %s count %u p99 %u p999 %u worst", when, what, n,
+           samples->ns[n - 1 - n / 100] / 1000, samples->ns[n - 1 - n / 1000] / 1000);
+    for (uint32_t i = 1; i <= 5 && i <= n; i++) {
+        printf(" %u", samples->ns[n - i] / 1000);
+    }
+    printf("\n");
+    samples->count = 0;
+}
+
+static void sweep_once(struct samples *sweeps, uint64_t wall_ms)
+{
+    struct gv_operation made[16];
+    uint64_t began = cpu_ns();
+    (void)gv_tries_sweep(tries, wall_ms, made, 16);
+    keep(sweeps, cpu_ns() - began);
+}
+
+static int slices(uint32_t prompt_max)
+{
+    static const uint32_t blocks[] = {8, 256};
+    static const char *const names[] = {"2KB", "64KB"};
+    static uint64_t chain[BLOCKS_MAX];
+    struct samples records = {.ns = calloc(SAMPLES_MAX, sizeof(uint32_t))};
+    struct samples sweeps = {.ns = calloc(SAMPLES_MAX, sizeof(uint32_t))};
+    struct gv_prng prng;
+    uint64_t wall_ms = WALL;
+    if (records.ns == NULL || sweeps.ns == NULL) {
+        abort();
+    }
+    tries = tries_of((size_t)1 << 30);
+    gv_prng_init(&prng, 11);
+    for (uint32_t i = 0; i < 4; i++) {
+        gv_tries_set_capacity(tries, i, USUAL_CAPACITY);
+    }
+    for (int kind = 0; kind < 2; kind++) {
+        for (uint32_t i = 0; i < prompt_max; i++) {
+            struct gv_operation op;
+            for (uint32_t j = 0; j < blocks[kind]; j++) {
+                bool is_common = j < blocks[kind] / 4 * 3;
+                chain[j] =
+                    is_common ? (uint64_t)(kind + 1) << 32 | (j + 1) : gv_prng_next(&prng) | 1;
+            }
+            wall_ms += i % 10 == 0 ? 1 : 0;
+            uint64_t began = cpu_ns();
+            (void)gv_tries_record(tries, KEY, chain, blocks[kind], i % 4, wall_ms, &op);
+            keep(&records, cpu_ns() - began);
+            if (i % 500 == 0) {
+                sweep_once(&sweeps, wall_ms);
+            }
+        }
+        print_longest(names[kind], "record", &records);
+        print_longest(names[kind], "sweep", &sweeps);
+        for (uint32_t i = 0; i < 600; i++) {
+            wall_ms += 50;
+            sweep_once(&sweeps, wall_ms);
+        }
+        print_longest(names[kind], "idle_sweep", &sweeps);
+    }
+    gv_tries_free(tries);
+    free(records.ns);
+    free(sweeps.ns);
+    return 0;
+}
+
 int main(int argc, char **argv)
 {
+    if (argc >= 2 && strcmp(argv[1], "slices") == 0) {
+        return slices(argc > 2 ? (uint32_t)atoi(argv[2]) : 100000);
+    }
     if (argc >= 2 && strcmp(argv[1], "readers") == 0) {
         return readers(argc > 2 ? atof(argv[2]) : 12);
     }
     if (argc == 4 && strcmp(argv[1], "churn") == 0) {
         return churn(atof(argv[2]), (size_t)(atof(argv[3]) * 1048576.0));
     }
-    fprintf(stderr, "usage: bench_tries readers [SECONDS] | churn MINUTES CAP_MIB\n");
+    fprintf(stderr,
+            "usage: bench_tries readers [SECONDS] | churn MINUTES CAP_MIB | slices [PROMPTS]\n");
     return 2;
 }

@@ -87,13 +87,20 @@ static void each_kind_of_engine_is_known_by_its_answers(void)
     }
 }
 
+/* For gv_test_await(): the engine may report a request before the node that sent it has. */
+static bool runs_one_request_of_the_cluster(void *node)
+{
+    return gv_world_number(node, workers_path, "\"engine\"", "running") == 1 &&
+           gv_world_number(node, workers_path, "\"engine\"", "foreign") == 0;
+}
+
 /* Requests that did not come from the cluster count as load on every node, though only one node
  * polls the engine. */
 static void requests_from_elsewhere_count_as_load_on_all_nodes(void)
 {
     static const char *const kinds[][3] = {{"--kind", "sglang", NULL}, {"--kind", "vllm", NULL}};
     static const char *const often[] = {"--load-monitor-interval", "0.2", NULL};
-    static const char *const slow[] = {"--decode-ms", "1000", "--speed", "1", "--kind", "", NULL};
+    static const char *const slow[] = {"--decode-ms", "60000", "--speed", "1", "--kind", "", NULL};
     for (size_t i = 0; i < 2; i++) {
         const char *flags[7];
         memcpy(flags, slow, sizeof flags);
@@ -112,8 +119,7 @@ static void requests_from_elsewhere_count_as_load_on_all_nodes(void)
         close(fd);
         CU_ASSERT_TRUE(await_number(two, workers_path, "\"engine\"", "foreign", 0));
         int own = gv_world_send_chat(one, "a request of the cluster", true);
-        CU_ASSERT_TRUE(await_number(two, workers_path, "\"engine\"", "running", 1));
-        CU_ASSERT_EQUAL(gv_world_number(two, workers_path, "\"engine\"", "foreign"), 0);
+        CU_ASSERT_TRUE(gv_test_await(runs_one_request_of_the_cluster, two, 0));
         close(own);
         gv_world_end(&world);
     }

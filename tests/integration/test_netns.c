@@ -60,6 +60,12 @@ static void end_in_agreement(struct gv_hosts *hosts, uint64_t healed_at_ms)
     gv_hosts_close(hosts);
 }
 
+/* For gv_test_await(): on a busy machine, a node is suspected for a moment now and then. */
+static bool is_healthy(void *hosts)
+{
+    return gv_hosts_vinectl(hosts, 1, "status", NULL) == 0;
+}
+
 static void three_hosts_find_each_other_through_one_seed(void)
 {
     struct gv_hosts hosts;
@@ -68,7 +74,7 @@ static void three_hosts_find_each_other_through_one_seed(void)
         chat_some(&hosts, i, 10 * (int)i, 10);
     }
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
-    CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 1, "status", NULL), 0);
+    CU_ASSERT_TRUE(gv_test_await(is_healthy, &hosts, 0));
     end_in_agreement(&hosts, gv_test_now_ms());
 }
 

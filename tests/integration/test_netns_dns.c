@@ -159,7 +159,7 @@ static void a_cluster_survives_the_loss_of_its_dns_server(void)
     CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, 2, NAME, NULL));
     CU_ASSERT_TRUE_FATAL(gv_hosts_await_ready(&hosts, 2));
     CU_ASSERT_EQUAL(gv_hosts_chat(&hosts, 2, 1), 200);
-    CU_ASSERT_EQUAL(gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "suspicions"), 0);
+    CU_ASSERT_EQUAL(gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "deaths"), 0);
     start_dns(&hosts, &dns, "10.77.0.1 " NAME "\n10.77.0.2 " NAME "\n", NULL);
     await_alive(&hosts, 0, 2, 3);
     end(&hosts, &dns);

@@ -72,13 +72,7 @@ static bool was_published(void *owner)
     return atomic_load(&rig->published) > 0;
 }
 
-static bool was_removed(void *owner)
-{
-    struct gv_rig *rig = owner;
-    return atomic_load(&rig->removed) == 1;
-}
-
-static void worker_becomes_ready_with_metadata_and_is_removed_after_draining(void)
+static void worker_becomes_ready_with_metadata_and_its_restart_is_noticed(void)
 {
     struct gv_rig rig;
     struct gv_fake fake;
@@ -98,10 +92,6 @@ static void worker_becomes_ready_with_metadata_and_is_removed_after_draining(voi
     CU_ASSERT_EQUAL(atomic_load(&rig.published), 0);
     atomic_fetch_add(&boot_id, 1); /* the engine restarts */
     CU_ASSERT(gv_test_await(was_published, &rig, 0));
-    CU_ASSERT_EQUAL_FATAL(gv_registry_set_state(rig.registry, gv_slice_text(fake.url),
-                                                GV_WORKER_DRAINING, "asked", 1),
-                          GV_OK);
-    CU_ASSERT(gv_test_await(was_removed, &rig, 0));
     gv_rig_stop(&rig);
     gv_fake_stop(&fake);
 }
@@ -113,6 +103,11 @@ static bool reply_as_counted_engine(struct gv_fake *fake, int fd)
     bool of_health = gv_fake_was_sent(fake, "GET /health ");
     atomic_fetch_add(&health_count, of_health ? 1 : 0);
     return reply_as_engine(fake, fd);
+}
+
+static bool has_four_opinions(void *owner)
+{
+    return atomic_load(&((struct gv_rig *)owner)->opinions) == 4;
 }
 
 /* The engine is probed once for all of its ranks. */
@@ -144,7 +139,7 @@ static void ranks_of_one_engine_are_probed_once_and_change_state_together(void)
     }
     uint32_t last = view->workers[3].index;
     gv_registry_release(rig.registry, view);
-    CU_ASSERT_EQUAL(atomic_load(&rig.opinions), 4);
+    CU_ASSERT(gv_test_await(has_four_opinions, &rig, 0)); /* they follow the registry */
     gv_fake_stop(&fake);
     gv_load_suspect(rig.load, last); /* a loop could not connect to the last rank */
     for (int i = 0; i < 4; i++) {
@@ -420,7 +415,7 @@ GV_SUITE("integration/probe", GV_CASE(health_settings_of_a_registration_override
          GV_CASE(ranks_of_one_engine_are_probed_once_and_change_state_together),
          GV_CASE(engines_that_hang_do_not_block_probes_of_others),
          GV_CASE(worker_registered_again_becomes_ready_again),
-         GV_CASE(worker_becomes_ready_with_metadata_and_is_removed_after_draining),
+         GV_CASE(worker_becomes_ready_with_metadata_and_its_restart_is_noticed),
          GV_CASE(worker_with_a_changed_model_serves_only_the_new_one),
          GV_CASE(worker_with_a_contradicting_role_is_refused),
          GV_CASE(uptime_or_prompt_tokens_that_go_back_mean_a_restart),

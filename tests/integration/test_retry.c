@@ -276,6 +276,72 @@ static void request_that_crashes_workers_crashes_three_of_five(void)
     }
 }
 
+/* ---- an answer that is not streamed breaks after its head ---- */
+
+static atomic_int answer_count;
+static size_t answer_bytes;
+static size_t sent_bytes; /* before the first answer breaks */
+
+static bool reply_in_part_first(struct gv_fake *fake, int fd)
+{
+    static const char letters[] = "abcdefghijklmnopqrstuvwxyz012345";
+    char head[128];
+    bool is_first = atomic_fetch_add(&answer_count, 1) == 0;
+    size_t left = is_first ? sent_bytes : answer_bytes;
+    (void)fake;
+    snprintf(head, sizeof head,
+             "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %zu\r\n\r\n",
+             answer_bytes);
+    gv_fake_say(fd, head);
+    while (left > 0) {
+        size_t len = left < sizeof letters - 1 ? left : sizeof letters - 1;
+        if (!gv_talk_send(fd, letters, len)) {
+            return false;
+        }
+        left -= len;
+    }
+    return !is_first;
+}
+
+/* The first answer, of `bytes` bytes, breaks after `sent`. Does the client get a whole one? */
+static bool is_asked_again(struct gv_rig *rig, size_t bytes, size_t sent)
+{
+    struct gv_reply reply;
+    atomic_store(&answer_count, 0);
+    answer_bytes = bytes;
+    sent_bytes = sent;
+    ask_new(rig, &reply);
+    bool is_whole = reply.whole && reply.body_len == bytes;
+    CU_ASSERT_EQUAL(reply.status, 200);
+    CU_ASSERT_EQUAL(atomic_load(&answer_count), is_whole ? 2 : 1);
+    gv_reply_deinit(&reply);
+    return is_whole;
+}
+
+/* The client gets the first byte of an answer of up to --max-held-response-size with its last. */
+static void answer_that_breaks_in_its_body_is_asked_for_again(void)
+{
+    struct gv_rig rig;
+    struct gv_fake fakes[2];
+    size_t most = 300000;
+    gv_rig_init(&rig);
+    rig.config.held_response_bytes = most;
+    for (int i = 0; i < 2; i++) {
+        gv_fake_start(&fakes[i], reply_in_part_first);
+        gv_rig_add_worker(&rig, fakes[i].url, GV_POOL_REGULAR, GV_WORKER_READY);
+    }
+    rig.config.cb_failure_threshold = 100;
+    gv_rig_start(&rig);
+    CU_ASSERT_TRUE(is_asked_again(&rig, 100, 0));
+    CU_ASSERT_TRUE(is_asked_again(&rig, 100, 1));
+    CU_ASSERT_TRUE(is_asked_again(&rig, 100, 99));
+    CU_ASSERT_TRUE(is_asked_again(&rig, most, most - 1));
+    CU_ASSERT_FALSE(is_asked_again(&rig, most + 1, most));
+    gv_rig_stop(&rig);
+    gv_fake_stop(&fakes[0]);
+    gv_fake_stop(&fakes[1]);
+}
+
 struct recovery {
     struct gv_rig *rig;
     struct gv_fake *closing;
@@ -345,7 +411,8 @@ static void refused_connection_to_one_rank_counts_for_all_ranks_of_the_engine(vo
     gv_rig_stop(&rig);
 }
 
-GV_SUITE("integration/retry", GV_CASE(only_worker_is_asked_again_after_429),
+GV_SUITE("integration/retry", GV_CASE(answer_that_breaks_in_its_body_is_asked_for_again),
+         GV_CASE(only_worker_is_asked_again_after_429),
          GV_CASE(throttling_worker_is_asked_again_and_a_failed_one_is_not),
          GV_CASE(request_that_crashes_workers_crashes_three_of_five),
          GV_CASE(worker_that_recovers_during_backoff_gets_the_request_at_once),

@@ -80,6 +80,9 @@ static inline void step(struct scenario *scenario, uint64_t after_ms, struct gv_
     if (effects.relay) {
         append(scenario, "relay %u; ", effects.relay_leg);
     }
+    if (effects.resume) {
+        append(scenario, "resume %u; ", effects.relay_leg);
+    }
     if (effects.finish) {
         append(scenario, "finish; ");
     }

@@ -20,7 +20,10 @@ static const char script[] =
     "-days $3 -extfile $1.ext -out $1.pem; }\n"
     "authority ca; authority other_ca\n"
     "here=DNS:localhost,IP:127.0.0.1,IP:::1\n"
-    "leaf server ca 36500 $here; leaf renewed ca 36500 $here; leaf expired ca -1 $here\n"
+    "leaf server ca 36500 $here; leaf renewed ca 36500 $here\n"
+    /* OpenSSL takes dates from 3.4 on, and negative days only before that. */
+    "leaf expired ca '1 -not_before 20200101000000Z -not_after 20200102000000Z' $here ||\n"
+    "  leaf expired ca -1 $here\n"
     "leaf elsewhere ca 36500 DNS:elsewhere.test; leaf client ca 36500 DNS:client.test\n"
     "leaf stranger other_ca 36500 $here\n"
     "openssl ec -in server.key -aes128 -passout pass:secret -out locked.key\n"

@@ -1,9 +1,10 @@
 /*
- * log_capture.c - see log_capture.h. The log has a thread of its own: tests must wait for a line.
+ * log_capture.c - see log_capture.h.
  */
 #include "support/log_capture.h"
 
 #include "grapevine/base/log.h"
+#include "support/process.h"
 #include "support/suite.h"
 
 #include <stdio.h>
@@ -30,7 +31,7 @@ void gv_capture_close(void)
     (void)unlink(path);
 }
 
-int gv_capture_lines(const char *one, const char *two, const char *three)
+static int count_lines(const char *one, const char *two, const char *three)
 {
     FILE *file = fopen(path, "r");
     CU_ASSERT_PTR_NOT_NULL_FATAL(file);
@@ -42,4 +43,21 @@ int gv_capture_lines(const char *one, const char *two, const char *three)
     }
     (void)fclose(file);
     return count;
+}
+
+static bool has_mark(void *mark)
+{
+    return count_lines("capture.mark", mark, "") > 0;
+}
+
+/* The log is written by a thread of its own, in order. So all earlier lines are in the file when a
+ * new one is. */
+int gv_capture_lines(const char *one, const char *two, const char *three)
+{
+    static unsigned mark_count;
+    char mark[32];
+    (void)snprintf(mark, sizeof mark, "m%um", ++mark_count);
+    gv_log(GV_LOG_INFO, "capture.mark", GV_STR("mark", mark));
+    CU_ASSERT_TRUE(gv_test_await(has_mark, mark, 0));
+    return count_lines(one, two, three);
 }

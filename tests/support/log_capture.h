@@ -11,7 +11,7 @@ void gv_capture_open(void);
 /** Stop the capture and delete the file. */
 void gv_capture_close(void);
 
-/** The number of lines that contain all three texts. */
+/** The number of lines logged so far that contain all three texts. */
 int gv_capture_lines(const char *one, const char *two, const char *three);
 
 #endif

@@ -13,8 +13,13 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#define GV_PROCESS_DEADLINE_MS 60000u /* enough for sanitizers on a busy machine */
-#define GV_PROCESS_ARGS_MAX    64
+/* Ends a wait that would never end; far above what a busy machine needs. */
+#ifdef GV_SANITIZED
+#define GV_PROCESS_DEADLINE_MS 240000u
+#else
+#define GV_PROCESS_DEADLINE_MS 60000u
+#endif
+#define GV_PROCESS_ARGS_MAX 64
 
 struct gv_process {
     pid_t pid;     /* 0: not running */

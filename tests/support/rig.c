@@ -54,6 +54,9 @@ static void set_config(struct gv_config *config)
     config->pool_idle_per_worker = 10;
     config->pool_idle_timeout_ms = 50000;
     config->block_bytes = 16;
+    config->continuation_stream_bytes = 32u << 20;
+    config->continuation_node_bytes = 1u << 30;
+    config->held_response_bytes = 1u << 20;
     config->retry_max = 3;
     config->retry_initial_backoff_ms = 1;
     config->retry_max_backoff_ms = 5;
@@ -122,6 +125,7 @@ void gv_rig_init(struct gv_rig *rig)
     rig->shared.secret = &rig->secret;
     rig->shared.node_name = "n1";
     rig->shared.loop_count = 1;
+    rig->shared.connection_count = &rig->connection_count;
     rig->shared.events = &events;
     rig->shared.owner = rig;
     CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &rig->loop), GV_OK);
@@ -134,15 +138,7 @@ static void on_opinion(void *owner, const struct gv_worker *worker)
     atomic_fetch_add(&rig->opinions, 1);
 }
 
-static void on_removed(void *owner, const struct gv_worker *worker)
-{
-    struct gv_rig *rig = owner;
-    CU_ASSERT(worker->url[0] != '\0');
-    atomic_fetch_add(&rig->removed, 1);
-}
-
-static const struct gv_probe_events probe_events = {.on_opinion = on_opinion,
-                                                    .on_removed = on_removed};
+static const struct gv_probe_events probe_events = {.on_opinion = on_opinion};
 
 void gv_rig_probe(struct gv_rig *rig)
 {

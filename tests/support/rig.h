@@ -25,9 +25,9 @@ struct gv_rig {
     struct gv_proxy *proxy;
     struct gv_probe *probe;
     uint16_t port;
+    atomic_uint connection_count;
     atomic_int published;
     atomic_int opinions;
-    atomic_int removed;
     atomic_bool drained;
     atomic_bool closed;
 };
@@ -39,7 +39,7 @@ void gv_rig_init(struct gv_rig *rig);
 void gv_rig_add_worker(struct gv_rig *rig, const char *url, enum gv_pool pool,
                        enum gv_worker_state state);
 
-/** Start health checks; opinions and removals are counted. Between init and start. */
+/** Start health checks; opinions are counted. Between init and start. */
 void gv_rig_probe(struct gv_rig *rig);
 
 /** Open the proxy and run the loop on a thread of its own. */

@@ -66,13 +66,6 @@ static bool send_request(int fd, long number)
     return sent;
 }
 
-static bool is_node_unavailable(const struct gv_reply *reply)
-{
-    char code[32] = "";
-    return reply->status == 503 && gv_reply_text(reply, "code", code, sizeof code) &&
-           (strcmp(code, "draining") == 0 || strcmp(code, "starting") == 0);
-}
-
 static void count_lost(struct client *client, const struct gv_reply *reply, long number,
                        bool had_stopped)
 {
@@ -97,37 +90,31 @@ static void check_worker(struct gv_traffic *traffic, const struct gv_reply *repl
     }
 }
 
-/* Send a request, again at the next node while nodes are unavailable, until it is answered or lost.
- */
-static void send_until_answered(struct client *client, long number)
+/* Send a request once, to the first node that accepts a connection. */
+static void send_one(struct client *client, long number)
 {
     struct gv_traffic *traffic = client->traffic;
-    for (bool again = true; again;) {
-        struct gv_reply reply;
-        char connection[32] = "";
-        connect_somewhere(client);
-        int removed_at = atomic_load(&traffic->removed_at);
-        bool had_stopped = atomic_load(&traffic->has_stopped);
-        (void)send_request(client->fd, number); /* after a failure there is no answer */
-        gv_talk_read(client->fd, &reply);
-        bool served = reply.status == 200 && reply.whole;
-        again = is_node_unavailable(&reply);
-        if (served) {
-            check_worker(traffic, &reply, removed_at, client->node);
-            atomic_fetch_add(&traffic->answered, 1);
-        } else if (!again) {
-            count_lost(client, &reply, number, had_stopped);
-        } else {
-            atomic_fetch_add(&traffic->failovers, 1);
-        }
-        (void)gv_reply_header(&reply, "connection", connection, sizeof connection);
-        client->requests += 1;
-        if (!served || strcmp(connection, "close") == 0 ||
-            client->requests == GV_TRAFFIC_PER_CONNECTION) {
-            change_node(client);
-        }
-        gv_reply_deinit(&reply);
+    struct gv_reply reply;
+    char connection[32] = "";
+    connect_somewhere(client);
+    int removed_at = atomic_load(&traffic->removed_at);
+    bool had_stopped = atomic_load(&traffic->has_stopped);
+    (void)send_request(client->fd, number); /* after a failure there is no answer */
+    gv_talk_read(client->fd, &reply);
+    bool served = reply.status == 200 && reply.whole;
+    if (served) {
+        check_worker(traffic, &reply, removed_at, client->node);
+        atomic_fetch_add(&traffic->answered, 1);
+    } else {
+        count_lost(client, &reply, number, had_stopped);
     }
+    (void)gv_reply_header(&reply, "connection", connection, sizeof connection);
+    client->requests += 1;
+    if (!served || strcmp(connection, "close") == 0 ||
+        client->requests == GV_TRAFFIC_PER_CONNECTION) {
+        change_node(client);
+    }
+    gv_reply_deinit(&reply);
 }
 
 static void *run(void *owner)
@@ -140,7 +127,7 @@ static void *run(void *owner)
             break;
         }
         if (atomic_compare_exchange_strong(&traffic->next, &number, number + 1)) {
-            send_until_answered(client, number);
+            send_one(client, number);
         }
     }
     if (client->fd >= 0) {

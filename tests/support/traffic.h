@@ -4,8 +4,7 @@
  *
  * A client uses a connection for a few requests, or until an answer has "Connection: close" or the
  * node closes it. Then it connects to the next node. It also does that if a connection is refused,
- * or if a node answers 503 because it is starting or draining. Any other answer that is not a
- * complete 200 is a lost request.
+ * and that is all it does: any answer that is not a complete 200 is a lost request.
  *
  * The clients run in threads of their own. Counters can be read at any time, and are final after
  * gv_traffic_await().
@@ -32,7 +31,7 @@ struct gv_traffic {
     atomic_long next;      /* number of the next request */
     atomic_long limit;     /* requests from this number on are not sent */
     atomic_long answered;  /* complete answers with status 200 */
-    atomic_long failovers; /* times that a client went to another node because of a refusal */
+    atomic_long failovers; /* times that a node refused a connection */
     atomic_long lost;
 
     /* For checks during a change of the cluster; -1: not active. */

@@ -1,5 +1,6 @@
 #include "support/world.h"
 
+#include "support/ports.h"
 #include "support/suite.h"
 
 #include <stdio.h>
@@ -80,6 +81,7 @@ struct gv_world_worker *gv_world_add_worker(struct gv_world *world, const char *
     struct gv_world_worker *worker = &world->workers[world->worker_count++];
     memset(worker, 0, sizeof *worker);
     snprintf(worker->role, sizeof worker->role, "%s", role);
+    worker->port = gv_test_reserve_port(); /* it may be stopped or restarted */
     start_worker(world, worker);
     return worker;
 }
@@ -175,6 +177,9 @@ struct gv_world_node *gv_world_add_node(struct gv_world *world, const char *cons
 {
     struct gv_world_node *node = &world->nodes[world->node_count++];
     memset(node, 0, sizeof *node);
+    node->port = gv_test_reserve_port();
+    node->metrics_port = gv_test_reserve_port();
+    node->mesh_port = gv_test_reserve_port();
     snprintf(node->name, sizeof node->name, "node-%c", (char)('a' + world->node_count - 1));
     if (!start_node(world, node, flags)) {
         exit(2);

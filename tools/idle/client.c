@@ -19,8 +19,7 @@
 #define PER_ADDRESS_MAX                                                                            \
     20000 /* connections from one address: the range of local ports is limited */
 
-/* Connect to the router from 127.0.0.(1 + source). */
-static int connect_from(uint32_t source)
+int idle_connect_from(uint32_t source)
 {
     struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     struct sockaddr_in from = {.sin_family = AF_INET,
@@ -37,7 +36,7 @@ static int connect_from(uint32_t source)
     return fd;
 }
 
-static void mark_lost(struct idle_stream *stream, const char *why)
+void idle_mark_lost(struct idle_stream *stream, const char *why)
 {
     if (stream->phase != IDLE_LOST) {
         idle_fail_check(why, (uint32_t)(stream - idle_streams));
@@ -48,8 +47,7 @@ static void mark_lost(struct idle_stream *stream, const char *why)
     }
 }
 
-/* Are these the next expected bytes of the payload? */
-static bool check_payload(struct idle_stream *stream, const char *bytes, size_t len)
+bool idle_check_payload(struct idle_stream *stream, const char *bytes, size_t len)
 {
     char event[IDLE_EVENT_BYTES + 1];
     for (size_t done = 0; done < len;) {
@@ -76,6 +74,12 @@ static bool check_payload(struct idle_stream *stream, const char *bytes, size_t 
     return true;
 }
 
+bool idle_has_all(const struct idle_stream *stream)
+{
+    return stream->is_ended &&
+           stream->received == stream->sent * IDLE_EVENT_BYTES + sizeof IDLE_DONE_TEXT - 1;
+}
+
 /* Read one line of the framing, or bytes of one chunk. Returns how many bytes that was; 0: they are
  * invalid or not the expected ones. */
 static size_t read_part(struct idle_stream *stream, const char *bytes, size_t len)
@@ -97,18 +101,14 @@ static size_t read_part(struct idle_stream *stream, const char *bytes, size_t le
     case IDLE_CHUNK_DATA:
         stream->chunk -= (uint32_t)part;
         stream->phase = stream->chunk > 0 ? IDLE_CHUNK_DATA : IDLE_CHUNK_END;
-        return check_payload(stream, bytes, part) ? part : 0;
+        return idle_check_payload(stream, bytes, part) ? part : 0;
     case IDLE_CHUNK_END:
         stream->phase = IDLE_CHUNK_SIZE;
         return line_len == 2 ? 2 : 0;
     case IDLE_LAST_LINE:
         stream->phase = IDLE_COMPLETE;
         idle_counts.complete++;
-        return line_len == 2 && stream->is_ended &&
-                       stream->received ==
-                           stream->sent * IDLE_EVENT_BYTES + sizeof IDLE_DONE_TEXT - 1
-                   ? 2
-                   : 0;
+        return line_len == 2 && idle_has_all(stream) ? 2 : 0;
     case IDLE_COMPLETE:
     case IDLE_LOST:
         break;
@@ -130,7 +130,7 @@ static void on_bytes(struct source *source, uint32_t events)
         return;
     }
     if (got <= 0) {
-        mark_lost(stream, "a stream broke off");
+        idle_mark_lost(stream, "a stream broke off");
         return;
     }
     bytes[got] = '\0';
@@ -138,29 +138,35 @@ static void on_bytes(struct source *source, uint32_t events)
         size_t part = read_part(stream, bytes + at, (size_t)got - at);
         at += part;
         if (part == 0) {
-            mark_lost(stream, "an answer is not as it was sent, or no 200");
+            idle_mark_lost(stream, "an answer is not as it was sent, or no 200");
         }
     }
 }
 
-void idle_begin(struct idle_stream *stream)
+const char *idle_body(const struct idle_stream *stream)
 {
-    uint32_t number = (uint32_t)(stream - idle_streams);
-    char text[IDLE_BODY_BYTES + 512], body[IDLE_BODY_BYTES + 1];
+    static char body[IDLE_BODY_BYTES_MAX + 1];
     int len =
         snprintf(body, sizeof body,
                  "{\"model\":\"bench-model\",\"stream\":true,\"messages\":[{\"role\":\"user\","
                  "\"content\":\"stream number %u: ",
-                 number);
-    memset(body + len, 'w', IDLE_BODY_BYTES - (size_t)len);
-    memcpy(body + IDLE_BODY_BYTES - 4, "\"}]}", 5);
-    len = snprintf(
+                 (uint32_t)(stream - idle_streams));
+    memset(body + len, 'w', idle_options.body_bytes - (size_t)len);
+    memcpy(body + idle_options.body_bytes - 4, "\"}]}", 5);
+    return body;
+}
+
+void idle_begin(struct idle_stream *stream)
+{
+    static char text[IDLE_BODY_BYTES_MAX + 512];
+    uint32_t number = (uint32_t)(stream - idle_streams);
+    int len = snprintf(
         text, sizeof text,
         "POST /v1/chat/completions HTTP/1.1\r\nHost: bench\r\nContent-Type: application/json\r\n"
-        "Content-Length: %d\r\n\r\n%s",
-        IDLE_BODY_BYTES, body);
+        "Content-Length: %u\r\n\r\n%s",
+        idle_options.body_bytes, idle_body(stream));
     *stream = (struct idle_stream){.source = {.on_ready = on_bytes}, .engine = stream->engine};
-    stream->source.fd = connect_from(number / PER_ADDRESS_MAX);
+    stream->source.fd = idle_connect_from(number / PER_ADDRESS_MAX);
     if (send(stream->source.fd, text, (size_t)len, MSG_NOSIGNAL) != len) {
         harness_fail("send");
     }

@@ -27,9 +27,9 @@ void idle_write_event(char *into, uint32_t stream, uint32_t number)
         snprintf(into, IDLE_EVENT_BYTES + 1,
                  "data: {\"id\":\"chatcmpl-%u\",\"object\":\"chat.completion.chunk\",\"created\":"
                  "1700000000,\"model\":\"bench-model\",\"choices\":[{\"index\":0,\"delta\":"
-                 "{\"content\":\"event %u ",
+                 "{\"content\":\" %04u\"},\"padding\":\"",
                  stream, number);
-    const char close[] = "\"},\"finish_reason\":null}]}\n\n";
+    const char close[] = "\",\"finish_reason\":null}]}\n\n";
     size_t close_at = IDLE_EVENT_BYTES - (sizeof close - 1);
     memset(into + len, 'a', close_at - (size_t)len);
     memcpy(into + close_at, close, sizeof close);

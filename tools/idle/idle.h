@@ -13,11 +13,13 @@
 
 #include <stddef.h>
 
-#define IDLE_COUNT_MAX   200000
-#define IDLE_ENGINES     4
-#define IDLE_EVENT_BYTES 220 /* of payload: "data: {...}\n\n" */
-#define IDLE_BODY_BYTES  2048
-#define IDLE_DONE_TEXT   "data: [DONE]\n\n"
+#define IDLE_COUNT_MAX      200000
+#define IDLE_ENGINES        4
+#define IDLE_EVENT_BYTES    220 /* of payload: "data: {...}\n\n" */
+#define IDLE_BODY_BYTES_MIN 128
+#define IDLE_BODY_BYTES_MAX 500000
+#define IDLE_HTTP2_STREAMS  100 /* of a connection */
+#define IDLE_DONE_TEXT      "data: [DONE]\n\n"
 
 /* What the client of a stream reads next. */
 enum idle_phase {
@@ -36,15 +38,17 @@ struct idle_stream {
     struct source source;       /* the client's connection */
     struct idle_engine *engine; /* borrowed: the connection that answers; NULL: none (any more) */
     enum idle_phase phase;
-    uint32_t sent;     /* events that the engine has sent */
-    bool is_ended;     /* the engine has sent [DONE] */
-    uint32_t received; /* bytes of payload, all as expected */
-    uint32_t chunk;    /* bytes of the present chunk still to come */
+    uint32_t sent;      /* events that the engine has sent */
+    bool is_ended;      /* the engine has sent [DONE] */
+    uint32_t received;  /* bytes of payload, all as expected */
+    uint32_t body_sent; /* HTTP/2: bytes of the request */
+    uint32_t chunk;     /* bytes of the present chunk still to come */
 };
 
 struct idle_options {
-    uint32_t count, window;
-    double idle_secs, every_secs, wait_secs;
+    uint32_t count, window, body_bytes;
+    bool is_http2;
+    double idle_secs, every_secs, wait_secs, rest_secs;
     const char *meanwhile; /* a shell command; NULL: none */
 };
 
@@ -87,6 +91,26 @@ void idle_send_end(struct idle_stream *stream);
 /** Connect and send the request of a stream. */
 void idle_begin(struct idle_stream *stream);
 
+/** Connect to the router from 127.0.0.(1 + source). */
+int idle_connect_from(uint32_t source);
+
+/** The body of the request of a stream. Static, until the next call. */
+const char *idle_body(const struct idle_stream *stream);
+
+/** Are these the next expected bytes of the payload? */
+bool idle_check_payload(struct idle_stream *stream, const char *bytes, size_t len);
+
+/** Has the stream received all of its payload? */
+bool idle_has_all(const struct idle_stream *stream);
+
+void idle_mark_lost(struct idle_stream *stream, const char *why);
+
+/* ---- client_http2.c ---- */
+
+/** As idle_begin(); for one stream after the other. */
+void idle_http2_begin(struct idle_stream *stream);
+void idle_http2_close(void);
+
 /* ---- router.c ---- */
 
 bool idle_router_is_ready(void);
@@ -100,7 +124,6 @@ double idle_router_metric(const char *name, const char *label);
 
 long idle_router_rss_kb(void);
 uint32_t idle_router_descriptors(void);
-double idle_router_cpu_s(void);
 
 /** Start a shell command with GV_HTTP and GV_METRICS set; its process id. */
 pid_t idle_start_command(const char *command);

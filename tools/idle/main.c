@@ -3,14 +3,16 @@
  * delivered completely.
  *
  *     idle --count N [--idle-secs S] [--every-secs E] [--wait-secs W] [--window K]
- *          [--meanwhile COMMAND] -- GRAPEVINE [OPTION]...
+ *          [--http2] [--body-bytes B] [--rest-secs R] [--meanwhile COMMAND]
+ *          -- GRAPEVINE [OPTION]...
  *
  * Starts this router with four engines of this process as --worker-urls and opens N streams through
  * it, at most K of them without a first event at a time. After its first event a stream gets
  * nothing for S seconds (or an event every E seconds), then its last event, [DONE] and the end.
  * Every event contains the stream and its number, so missing, repeated and misdirected bytes are
  * found. Halfway through the silence the router is asked for readiness and gauges, and COMMAND runs
- * with GV_HTTP and GV_METRICS (host:port) set.
+ * with GV_HTTP and GV_METRICS (host:port) set. Memory is measured before the streams, with them,
+ * and R seconds after the clients have left.
  *
  * Prints lines of key=value. The last one is "verdict=good", or "verdict=BAD" with exit code 1 and
  * the reasons on standard error. --wait-secs limits the opening, the ending and COMMAND; nothing
@@ -29,7 +31,8 @@
 
 #define ENDS_PER_POLL 64 /* streams that get their end between two polls of the sockets */
 
-struct idle_options idle_options = {.count = 1000, .window = 200, .idle_secs = 10, .wait_secs = 60};
+struct idle_options idle_options = {
+    .count = 1000, .window = 200, .body_bytes = 2048, .idle_secs = 10, .wait_secs = 60};
 struct idle_counts idle_counts;
 struct idle_stream *idle_streams;
 
@@ -51,6 +54,15 @@ void idle_fail_check(const char *why, uint32_t stream)
 
 /* ---- the run ---- */
 
+/* Resident memory, and what the router counts itself. */
+static void print_memory(const char *when)
+{
+    printf("%s_rss_kb=%ld\n", when, idle_router_rss_kb());
+    printf("%s_counted_kb=%.0f\n", when, idle_router_metric("gv_memory_bytes", "") / 1024);
+    printf("%s_kept_kb=%.0f\n", when,
+           idle_router_metric("gv_stream_continuation_bytes", "") / 1024);
+}
+
 static void progress(const char *what, uint32_t count)
 {
     static double next;
@@ -66,7 +78,8 @@ static void establish(void)
          idle_counts.first + idle_counts.lost < idle_options.count;) {
         while (idle_counts.begun < idle_options.count &&
                idle_counts.begun - idle_counts.first - idle_counts.lost < idle_options.window) {
-            idle_begin(&idle_streams[idle_counts.begun++]);
+            (idle_options.is_http2 ? idle_http2_begin
+                                   : idle_begin)(&idle_streams[idle_counts.begun++]);
         }
         harness_poll(100);
         progress("established", idle_counts.first);
@@ -127,7 +140,7 @@ static uint64_t send_due_events(uint64_t sent, double past)
 
 static void stay_idle(void)
 {
-    double began = idle_now_s(), cpu = idle_router_cpu_s(), past = 0;
+    double began = idle_now_s(), cpu = router_cpu_s(), past = 0;
     uint64_t sent = 0;
     pid_t command = 0; /* 0: not started, -1: ended */
     while (past < idle_options.idle_secs || command > 0) {
@@ -137,18 +150,17 @@ static void stay_idle(void)
             sent = send_due_events(sent, past);
         }
         if (command == 0 && past > idle_options.idle_secs / 2) {
-            double before = idle_router_cpu_s();
+            double before = router_cpu_s();
             command = check_router_while_idle();
-            cpu += idle_router_cpu_s() - before;
+            cpu += router_cpu_s() - before;
         }
         if (command > 0 &&
             has_command_ended(command, began + idle_options.idle_secs + idle_options.wait_secs)) {
             command = -1;
         }
     }
-    printf("idle_s=%.1f\nidle_cpu_s=%.2f\nidle_events=%llu\nalive=%u\n", past,
-           idle_router_cpu_s() - cpu, (unsigned long long)sent,
-           idle_options.count - idle_counts.lost);
+    printf("idle_s=%.1f\nidle_cpu_s=%.2f\nidle_events=%llu\nalive=%u\n", past, router_cpu_s() - cpu,
+           (unsigned long long)sent, idle_options.count - idle_counts.lost);
     fflush(stdout);
 }
 
@@ -189,6 +201,11 @@ static void finish_router(uint32_t descriptors_before)
     for (uint32_t i = 0; i < idle_options.count; i++) {
         harness_close(&idle_streams[i].source, false);
     }
+    idle_http2_close();
+    for (double until = idle_now_s() + idle_options.rest_secs; idle_now_s() < until;) {
+        harness_poll(100);
+    }
+    print_memory("rest");
     /* The router may keep connections to engines, but none to clients; one is this request's. */
     double until = idle_now_s() + idle_options.wait_secs;
     while (idle_router_metric("gv_proxy_active", "\"connections\"") > 1 && idle_now_s() < until) {
@@ -215,18 +232,20 @@ static int run(void)
             harness_fail("the router is not ready");
         }
     }
+    print_memory("start");
     long rss_before = idle_router_rss_kb();
     uint32_t descriptors_before = idle_router_descriptors();
-    double began = idle_now_s(), cpu = idle_router_cpu_s();
+    double began = idle_now_s(), cpu = router_cpu_s();
     establish();
     long rss = idle_router_rss_kb();
     printf("asked=%u\nestablished=%u\nestablish_s=%.1f\nestablish_cpu_s=%.2f\ndescriptors=%u\n",
-           idle_options.count, idle_counts.first, idle_now_s() - began, idle_router_cpu_s() - cpu,
+           idle_options.count, idle_counts.first, idle_now_s() - began, router_cpu_s() - cpu,
            idle_router_descriptors());
     printf("rss_before_kb=%ld\nrss_kb=%ld\nper_stream_kb=%.2f\n", rss_before, rss,
            (double)(rss - rss_before) / idle_options.count);
     fflush(stdout);
     stay_idle();
+    print_memory("load");
     finish_streams();
     finish_router(descriptors_before);
     printf("verdict=%s\n", is_bad ? "BAD" : "good");
@@ -254,13 +273,12 @@ static void start_router(char **given, int count)
 
 static bool read_options(int argc, char **argv)
 {
-    static const struct option names[] = {{"count", required_argument, NULL, 'c'},
-                                          {"idle-secs", required_argument, NULL, 'i'},
-                                          {"every-secs", required_argument, NULL, 'e'},
-                                          {"wait-secs", required_argument, NULL, 'w'},
-                                          {"window", required_argument, NULL, 'k'},
-                                          {"meanwhile", required_argument, NULL, 'm'},
-                                          {NULL, 0, NULL, 0}};
+    static const struct option names[] = {
+        {"count", required_argument, NULL, 'c'},      {"idle-secs", required_argument, NULL, 'i'},
+        {"every-secs", required_argument, NULL, 'e'}, {"wait-secs", required_argument, NULL, 'w'},
+        {"window", required_argument, NULL, 'k'},     {"http2", no_argument, NULL, '2'},
+        {"body-bytes", required_argument, NULL, 'b'}, {"rest-secs", required_argument, NULL, 'r'},
+        {"meanwhile", required_argument, NULL, 'm'},  {NULL, 0, NULL, 0}};
     for (int name; (name = getopt_long(argc, argv, "+", names, NULL)) != -1;) {
         switch (name) {
         case 'c':
@@ -278,6 +296,15 @@ static bool read_options(int argc, char **argv)
         case 'k':
             idle_options.window = (uint32_t)strtoul(optarg, NULL, 10);
             break;
+        case '2':
+            idle_options.is_http2 = true;
+            break;
+        case 'b':
+            idle_options.body_bytes = (uint32_t)strtoul(optarg, NULL, 10);
+            break;
+        case 'r':
+            idle_options.rest_secs = strtod(optarg, NULL);
+            break;
         case 'm':
             idle_options.meanwhile = optarg;
             break;
@@ -286,15 +313,17 @@ static bool read_options(int argc, char **argv)
         }
     }
     return idle_options.count > 0 && idle_options.count < IDLE_COUNT_MAX &&
-           idle_options.window > 0 && optind < argc;
+           idle_options.window > 0 && idle_options.body_bytes >= IDLE_BODY_BYTES_MIN &&
+           idle_options.body_bytes <= IDLE_BODY_BYTES_MAX && optind < argc;
 }
 
 int main(int argc, char **argv)
 {
-
     if (!read_options(argc, argv)) {
-        fprintf(stderr, "idle: 1 to %d streams, a window of at least 1, and -- a router\n",
-                IDLE_COUNT_MAX - 1);
+        fprintf(stderr,
+                "idle: 1 to %d streams, bodies of %d to %d bytes, a window of at least 1, and -- a "
+                "router\n",
+                IDLE_COUNT_MAX - 1, IDLE_BODY_BYTES_MIN, IDLE_BODY_BYTES_MAX);
         return 2;
     }
     harness_open();

@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #define READINESS_REQUESTS 20
@@ -63,16 +62,6 @@ uint32_t idle_router_descriptors(void)
     }
     closedir(folder);
     return count;
-}
-
-double idle_router_cpu_s(void)
-{
-    clockid_t clock;
-    struct timespec spent;
-    if (clock_getcpuclockid(router_pid, &clock) != 0 || clock_gettime(clock, &spent) != 0) {
-        harness_fail("clock of the router");
-    }
-    return (double)spent.tv_sec + (double)spent.tv_nsec / 1e9;
 }
 
 pid_t idle_start_command(const char *command)

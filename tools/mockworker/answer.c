@@ -5,9 +5,6 @@
 #include "job.h"
 #include <stdlib.h>
 
-#define PUT(out, ...) GV_ASSERT(gv_buf_append_format((out), __VA_ARGS__) == GV_OK)
-#define ULL(value)    ((unsigned long long)(value))
-
 #define EMBEDDING_COUNT 8 /* dimensions of an embedding */
 
 static const char *const token_texts[] = {" the", " vine",  " climbs", " along", " a",      " wall",
@@ -19,7 +16,12 @@ static const char *token_text(uint32_t index)
     return token_texts[index % (sizeof token_texts / sizeof token_texts[0])];
 }
 
-static void put_text(struct gv_buf *out, uint32_t from, uint32_t to)
+const char *answer_word(size_t number)
+{
+    return number < sizeof token_texts / sizeof token_texts[0] ? token_texts[number] : NULL;
+}
+
+void answer_put_text(struct gv_buf *out, uint32_t from, uint32_t to)
 {
     for (uint32_t i = from; i < to; i++) {
         PUT(out, "%s", token_text(i));
@@ -29,7 +31,7 @@ static void put_text(struct gv_buf *out, uint32_t from, uint32_t to)
 enum gv_err answer_as_history(const struct job *job, uint32_t tokens, struct gv_buf *out)
 {
     enum gv_err err = GV_OK;
-    if (job->endpoint == GV_API_CHAT) {
+    if (job->endpoint != GV_API_COMPLETIONS && job->endpoint != GV_API_GENERATE) {
         err = gv_buf_append(out, gv_buf_slice(&job->worker->mock->history_prefix));
     }
     for (uint32_t i = 0; i < tokens && err == GV_OK; i++) {
@@ -84,7 +86,7 @@ static void put_logprobs(struct gv_buf *out, const struct job *job, uint32_t mad
 static void put_generated(struct gv_buf *out, const struct job *job, uint32_t item, uint32_t made)
 {
     PUT(out, "{\"text\":\"");
-    put_text(out, 0, made);
+    answer_put_text(out, 0, made);
     PUT(out, "\",\"output_ids\":[");
     for (uint32_t i = 0; i < made; i++) {
         PUT(out, "%s%u", i == 0 ? "" : ",", 300 + i);
@@ -155,6 +157,13 @@ static void send_event(struct job *job, struct gv_buf *event)
 
 void answer_tokens(struct job *job, uint32_t from, uint32_t to)
 {
+    if (tool_call_is_wanted(job)) {
+        return;
+    }
+    if (dialog_is_meant(job)) {
+        dialog_tokens(job, from, to);
+        return;
+    }
     struct gv_buf event;
     gv_buf_init(&event, GV_MEM_BUFFER, MOCK_REPLY_BYTES_MAX);
     for (uint32_t item = 0; from == 0 && is_chat(job) && item < job->item_count; item++) {
@@ -203,7 +212,7 @@ static void put_completion(struct gv_buf *out, const struct job *job)
     for (uint32_t item = 0; item < job->item_count; item++) {
         PUT(out, "%s{\"index\":%u,%s", item == 0 ? "" : ",", item,
             is_chat(job) ? "\"message\":{\"role\":\"assistant\",\"content\":\"" : "\"text\":\"");
-        put_text(out, 0, job->work.request.output_tokens);
+        answer_put_text(out, 0, job->work.request.output_tokens);
         PUT(out, "%s,\"logprobs\":null,\"finish_reason\":\"%s\",\"matched_stop\":null}",
             is_chat(job) ? "\",\"tool_calls\":null}" : "\"", finish_reason(job));
     }
@@ -295,6 +304,11 @@ static void put_whole(struct gv_buf *out, const struct job *job)
     case GV_API_CLASSIFY:
         put_classes(out, job);
         break;
+    case GV_API_RESPONSES:
+    case GV_API_MESSAGES:
+        dialog_put_whole(out, job);
+        break;
+    case GV_API_OTHER:
     case GV_API_COUNT:
         break;
     }
@@ -302,9 +316,15 @@ static void put_whole(struct gv_buf *out, const struct job *job)
 
 void answer_end(struct job *job)
 {
+    if (tool_call_is_wanted(job)) {
+        tool_call_end(job);
+        return;
+    }
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_BUFFER, MOCK_REPLY_BYTES_MAX);
-    if (job->stream) {
+    if (job->stream && dialog_is_meant(job)) {
+        dialog_end_stream(job, &out);
+    } else if (job->stream) {
         end_stream(job, &out);
     } else {
         put_whole(&out, job);

@@ -25,6 +25,14 @@ static void reply_models(struct conn *conn)
                             "owned_by", owners[options->kind], "root", options->models[i], "parent",
                             "max_model_len", (json_int_t)131072));
     }
+    const char *name;
+    json_t *path;
+    json_object_foreach(conn->worker->adapters, name, path)
+    {
+        json_array_append_new(data, json_pack("{s:s,s:s,s:s,s:O,s:s}", "id", name, "object",
+                                              "model", "owned_by", owners[options->kind], "root",
+                                              path, "parent", options->models[0]));
+    }
     conn_reply_json(conn, 200, json_pack("{s:s,s:o}", "object", "list", "data", data));
 }
 
@@ -70,6 +78,26 @@ static uint64_t reported_tokens(const struct mock_options *options)
     return options->reported_tokens > 0 ? options->reported_tokens : options->kv_tokens;
 }
 
+/* The value of --kv-events-config, as a text. */
+static json_t *events_config(const struct mock_worker *worker)
+{
+    return json_sprintf("{\"publisher\":\"zmq\",\"endpoint\":\"tcp://*:%u\","
+                        "\"replay_endpoint\":\"tcp://*:%u\"}",
+                        kv_events_port(worker->kv_events),
+                        kv_events_replay_port(worker->kv_events));
+}
+
+static void reply_event_sources(struct conn *conn)
+{
+    json_t *json = json_object();
+    if (conn->worker->kv_events != NULL) {
+        json_t *config = events_config(conn->worker);
+        json_object_set_new(json, "0", json_loads(json_string_value(config), 0, NULL));
+        json_decref(config);
+    }
+    conn_reply_json(conn, 200, json);
+}
+
 static void reply_server_info(struct conn *conn)
 {
     const struct mock_worker *worker = conn->worker;
@@ -89,6 +117,14 @@ static void reply_server_info(struct conn *conn)
     if (options->role == MOCK_PREFILL) {
         json_object_set_new(json, "disaggregation_bootstrap_port",
                             json_integer(worker->bootstrap_port));
+    }
+    if (worker->kv_events != NULL) {
+        json_object_set_new(json, "kv_events_config", events_config(worker));
+    }
+    if (options->engine.host_tokens > 0) {
+        json_object_set_new(json, "enable_hierarchical_cache", json_true());
+        json_object_set_new(json, "hicache_ratio",
+                            json_real(share(options->engine.host_tokens, options->kv_tokens)));
     }
     json_object_set_new(json, "internal_states",
                         json_pack("[{s:I,s:I}]", "max_total_num_tokens",
@@ -207,6 +243,7 @@ static void reply_health(struct conn *conn)
 static void flush_cache(struct conn *conn)
 {
     engine_flush(&conn->worker->engine);
+    kv_events_clear(conn->worker->kv_events);
     conn_reply(conn, 200, "text/plain; charset=utf-8", gv_slice_text("Cache flushed.\n"));
 }
 
@@ -232,30 +269,95 @@ static void abort_request(struct conn *conn)
 #define LLAMACPP (1u << MOCK_LLAMACPP)
 #define ALL      (SGLANG | VLLM | 1u << MOCK_OPENAI | TRTLLM | LLAMACPP)
 
+#define CLASSIC (SGLANG | VLLM) /* the kinds that have most of what follows */
+
 struct route {
-    const char *path;
-    bool post; /* else GET */
+    const char *path; /* with a slash at its end: all paths below it */
+    enum gv_method method;
     void (*reply)(struct conn *conn);
     unsigned kinds; /* bits of the kinds of engine that have it */
+    bool serves;    /* it counts as a request of a client, to which faults apply */
 };
 
+/* The path below /v1/responses/. */
+static void reply_stored(struct conn *conn)
+{
+    struct gv_slice query;
+    struct gv_slice path = path_of(conn->target, &query);
+    size_t folder = strlen("/v1/responses/");
+    store_handle(conn, gv_slice_of(path.data + folder, path.len - folder));
+}
+
+#define GET    GV_METHOD_GET
+#define POST   GV_METHOD_POST
+#define DELETE GV_METHOD_DELETE
+
 static const struct route routes[] = {
-    {"/health", false, reply_health, ALL},
-    {"/health_generate", false, reply_health, SGLANG},
-    {"/v1/models", false, reply_models, ALL},
-    {"/version", false, reply_version, VLLM | TRTLLM},
-    {"/get_model_info", false, reply_model_info, SGLANG},
-    {"/model_info", false, reply_model_info, SGLANG},
-    {"/get_server_info", false, reply_server_info, SGLANG},
-    {"/server_info", false, reply_server_info, SGLANG},
-    {"/v1/loads", false, reply_loads, SGLANG},
-    {"/metrics", false, reply_metrics, SGLANG | VLLM},
-    {"/metrics", false, kinds_reply_statistics, TRTLLM},
-    {"/props", false, kinds_reply_props, LLAMACPP},
-    {"/slots", false, kinds_reply_slots, LLAMACPP},
-    {"/flush_cache", true, flush_cache, SGLANG},
-    {"/abort_request", true, abort_request, SGLANG},
+    {"/health", GET, reply_health, ALL, false},
+    {"/health_generate", GET, reply_health, SGLANG, false},
+    {"/v1/models", GET, reply_models, ALL, false},
+    {"/version", GET, reply_version, VLLM | TRTLLM, false},
+    {"/get_model_info", GET, reply_model_info, SGLANG, false},
+    {"/model_info", GET, reply_model_info, SGLANG, false},
+    {"/get_server_info", GET, reply_server_info, SGLANG, false},
+    {"/server_info", GET, reply_server_info, SGLANG, false},
+    {"/v1/loads", GET, reply_loads, SGLANG, false},
+    {"/metrics", GET, reply_metrics, SGLANG | VLLM, false},
+    {"/metrics", GET, kinds_reply_statistics, TRTLLM, false},
+    {"/kv_event_sources", GET, reply_event_sources, VLLM, false},
+    {"/props", GET, kinds_reply_props, LLAMACPP, false},
+    {"/slots", GET, kinds_reply_slots, LLAMACPP, false},
+    {"/flush_cache", POST, flush_cache, SGLANG, false},
+    {"/reset_prefix_cache", POST, flush_cache, VLLM, false},
+    {"/abort_request", POST, abort_request, SGLANG, false},
+    {"/ping", GET, services_reply_empty, CLASSIC, true},
+    {"/v1/responses/", GET, reply_stored, CLASSIC | TRTLLM, false},
+    {"/v1/responses/", POST, reply_stored, CLASSIC, false},
+    {"/v1/responses/", DELETE, reply_stored, TRTLLM, false},
+    {"/v1/messages/count_tokens", POST, services_count_tokens, CLASSIC | LLAMACPP, true},
+    {"/tokenize", POST, services_tokenize, CLASSIC | LLAMACPP, true},
+    {"/detokenize", POST, services_detokenize, CLASSIC | LLAMACPP, true},
+    {"/apply-template", POST, services_apply_template, LLAMACPP, true},
+    {"/score", POST, services_score, VLLM, true},
+    {"/v1/score", POST, services_score, CLASSIC, true},
+    {"/pooling", POST, services_pool, VLLM, true},
+    {"/v2/embed", POST, services_embed, VLLM, true},
+    {"/v1/audio/transcriptions", POST, services_transcribe, CLASSIC, true},
+    {"/v1/audio/translations", POST, services_transcribe, VLLM, true},
+    {"/v1/load_lora_adapter", POST, services_change_adapters, VLLM, true},
+    {"/v1/unload_lora_adapter", POST, services_change_adapters, VLLM, true},
+    {"/load_lora_adapter", POST, services_change_adapters, SGLANG, true},
+    {"/unload_lora_adapter", POST, services_change_adapters, SGLANG, true},
+    {"/start_profile", POST, services_reply_empty, CLASSIC, true},
+    {"/stop_profile", POST, services_reply_empty, CLASSIC, true},
+    {"/sleep", POST, services_reply_empty, VLLM, true},
 };
+
+/* The route of a request; NULL: none. `*is_known`: the path has one for another method. */
+static const struct route *find_route(const struct conn *conn, struct gv_slice path, bool *is_known)
+{
+    *is_known = false;
+    enum gv_method method = conn->method == GV_METHOD_HEAD ? GV_METHOD_GET : conn->method;
+    for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
+        const struct route *route = &routes[i];
+        bool is_folder = route->path[strlen(route->path) - 1] == '/';
+        bool matches =
+            is_folder ? gv_slice_starts_with(path, route->path) : gv_slice_is(path, route->path);
+        if (matches && (route->kinds & 1u << conn->worker->mock->options.kind) != 0) {
+            *is_known = true;
+            if (route->method == method) {
+                return route;
+            }
+        }
+    }
+    return NULL;
+}
+
+/* Does this path generate, or at least compute a prompt? */
+static bool is_job(struct gv_slice path, enum gv_api *endpoint)
+{
+    return gv_api_find(path, endpoint) && *endpoint != GV_API_OTHER;
+}
 
 static bool key_is_good(const struct conn *conn)
 {
@@ -285,10 +387,14 @@ static void record_request(struct conn *conn)
 static void start(struct conn *conn)
 {
     struct gv_slice query;
+    struct gv_slice path = path_of(conn->target, &query);
     enum gv_api endpoint;
-    bool found = gv_api_find(path_of(conn->target, &query), &endpoint);
-    GV_ASSERT(found); /* api_handle() has checked it */
-    job_start(conn, endpoint);
+    bool is_known;
+    if (!is_job(path, &endpoint)) {
+        find_route(conn, path, &is_known)->reply(conn);
+    } else if (endpoint != GV_API_RESPONSES || !store_takes(conn)) {
+        job_start(conn, endpoint);
+    }
 }
 
 /* Apply a fault that acts before the answer begins. The others act in conn.c, while it is sent. */
@@ -349,24 +455,18 @@ void api_handle(struct conn *conn)
         return;
     }
     enum gv_api endpoint;
-    bool serves = gv_api_find(path, &endpoint);
-    if (serves && conn->method == GV_METHOD_POST) {
+    bool is_known;
+    const struct route *route = find_route(conn, path, &is_known);
+    bool computes = is_job(path, &endpoint);
+    if ((computes && conn->method == GV_METHOD_POST) || (route != NULL && route->serves)) {
         record_request(conn);
         conn->fault = control_take_fault(conn->worker, false);
         apply_fault(conn);
-        return;
+    } else if (route != NULL) {
+        route->reply(conn);
+    } else if (is_known || computes) {
+        conn_error(conn, 405, "Method Not Allowed");
+    } else {
+        conn_error(conn, 404, "Not Found");
     }
-    for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
-        if (!gv_slice_is(path, routes[i].path) ||
-            (routes[i].kinds & 1u << conn->worker->mock->options.kind) == 0) {
-            continue;
-        }
-        if (routes[i].post && conn->method != GV_METHOD_POST) {
-            conn_error(conn, 405, "Method Not Allowed");
-        } else {
-            routes[i].reply(conn);
-        }
-        return;
-    }
-    conn_error(conn, serves ? 405 : 404, serves ? "Method Not Allowed" : "Not Found");
 }

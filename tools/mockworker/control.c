@@ -5,6 +5,9 @@
  *    GET  /_mock/stats                                           counters, the last request
  *    POST /_mock/reset                                           no faults, counters at zero
  *    POST /_mock/restart                                         behave like a restarted engine
+ *    POST /_mock/lose-events {"count":3,"replay":true}           the next three batches of KV cache
+ *                                                                events are lost; can they be had
+ *                                                                again?
  *
  * "?port=N" addresses another engine of the process; an engine that refuses connections is reached
  * only like this. Faults are a queue, and each generating request consumes one count of the first;
@@ -126,18 +129,28 @@ static json_t *stats_of(const struct mock_worker *worker)
     for (uint32_t i = 0; i < worker->mock->options.dp_size; i++) {
         json_array_append_new(ranks, json_integer((json_int_t)stats->rank_requests[i]));
     }
-    return json_pack(
-        "{s:s,s:i,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:o,s:o,s:o}", "worker",
-        worker->name, "port", (int)worker->port, "generation", (json_int_t)worker->generation,
-        "start_time_ms", (json_int_t)worker->started_wall_ms, "requests",
-        (json_int_t)stats->requests, "finished", (json_int_t)stats->finished, "aborted",
+    json_t *json = json_pack(
+        "{s:s,s:i,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:I,s:o,s:o,s:o}",
+        "worker", worker->name, "port", (int)worker->port, "generation",
+        (json_int_t)worker->generation, "start_time_ms", (json_int_t)worker->started_wall_ms,
+        "requests", (json_int_t)stats->requests, "finished", (json_int_t)stats->finished, "aborted",
         (json_int_t)stats->aborted, "in_flight", (json_int_t)stats->in_flight, "prompt_tokens",
         (json_int_t)stats->prompt_tokens, "cached_tokens", (json_int_t)stats->cached_tokens,
         "output_tokens", (json_int_t)stats->output_tokens, "health_requests",
         (json_int_t)stats->health_requests, "connections", (json_int_t)stats->connections,
         "cache_tokens_held", (json_int_t)engine_cached_tokens(&worker->engine), "preemptions",
         (json_int_t)worker->engine.sched.preemption_count, "aborts", (json_int_t)stats->aborts,
-        "rank_requests", ranks, "faults", faults, "last_request", last);
+        "stored_requests", (json_int_t)stats->stored_requests, "rank_requests", ranks, "faults",
+        faults, "last_request", last);
+    if (worker->kv_events != NULL) {
+        json_object_set_new(json, "kv_events_port",
+                            json_integer(kv_events_port(worker->kv_events)));
+        json_object_set_new(json, "kv_replay_port",
+                            json_integer(kv_events_replay_port(worker->kv_events)));
+        json_object_set_new(json, "kv_event_batches",
+                            json_integer((json_int_t)kv_events_count(worker->kv_events)));
+    }
+    return json;
 }
 
 static void reset(struct mock_worker *worker)
@@ -175,6 +188,20 @@ static struct mock_worker *find_engine(struct conn *conn, struct gv_slice query)
     return NULL;
 }
 
+static void lose_events(struct conn *conn, struct mock_worker *worker)
+{
+    struct gv_slice body = gv_buf_slice(&conn->body);
+    json_t *json = json_loadb((const char *)body.data, body.len, 0, NULL);
+    if (worker->kv_events == NULL) {
+        conn_error(conn, 409, "it publishes no events; start it with --kv-events");
+    } else {
+        kv_events_lose(worker->kv_events, field(json, "count", 1),
+                       !json_is_false(json_object_get(json, "replay")));
+        reply_done(conn);
+    }
+    json_decref(json);
+}
+
 void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice query)
 {
     struct mock_worker *worker = find_engine(conn, query);
@@ -193,6 +220,8 @@ void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice que
     } else if (gv_slice_is(path, "/_mock/reset")) {
         reset(worker);
         reply_done(conn);
+    } else if (gv_slice_is(path, "/_mock/lose-events")) {
+        lose_events(conn, worker);
     } else if (gv_slice_is(path, "/_mock/restart")) {
         conn->keep_alive = false;
         reply_done(conn);

@@ -31,12 +31,30 @@ static void trim_blocks(struct engine *engine, uint64_t most)
         void *held = gv_map_take(&engine->cache, key_of(&block->hash));
         GV_ASSERT(held == block);
         gv_list_remove(&block->link);
+        if (engine->watcher.removed != NULL) {
+            engine->watcher.removed(engine->watcher.owner, block->hash);
+        }
         gv_mem_free(GV_MEM_GENERAL, block);
     }
 }
 
-/* Find or add a block. NULL: out of memory; then it is not cached. */
-static struct engine_block *put(struct engine *engine, uint64_t hash)
+static void report_offloaded(const struct engine *engine, uint64_t hash, bool is_stored)
+{
+    if (engine->watcher.offloaded != NULL) {
+        engine->watcher.offloaded(engine->watcher.owner, hash, is_stored);
+    }
+}
+
+static void trim_host(struct engine *engine, uint64_t tokens)
+{
+    uint64_t hash;
+    while (host_cache_drop(&engine->host, tokens / engine->limits.block_tokens, &hash)) {
+        report_offloaded(engine, hash, false);
+    }
+}
+
+/* Find or add a block that follows `parent`. NULL: out of memory; then it is not cached. */
+static struct engine_block *put(struct engine *engine, uint64_t hash, uint64_t parent)
 {
     struct engine_block *block = gv_map_find(&engine->cache, key_of(&hash));
     if (block != NULL) {
@@ -52,13 +70,17 @@ static struct engine_block *put(struct engine *engine, uint64_t hash)
         gv_mem_free(GV_MEM_GENERAL, block);
         return NULL;
     }
+    if (engine->watcher.stored != NULL) {
+        engine->watcher.stored(engine->watcher.owner, hash, parent);
+    }
     return block;
 }
 
 static uint64_t hold_blocks(struct engine *engine, struct engine_job *job, uint64_t count)
 {
     while (job->held_blocks < count) {
-        struct engine_block *block = put(engine, job->blocks[job->held_blocks]);
+        uint64_t parent = job->held_blocks > 0 ? job->blocks[job->held_blocks - 1] : 0;
+        struct engine_block *block = put(engine, job->blocks[job->held_blocks], parent);
         if (block == NULL) {
             break;
         }
@@ -93,6 +115,10 @@ static uint64_t hold(void *cache, struct sched_request *request)
     while (there < most && gv_map_find(&engine->cache, key_of(&job->blocks[there])) != NULL) {
         there += 1;
     }
+    while (there < most && host_cache_has(&engine->host, job->blocks[there])) {
+        there += 1;
+        request->loaded_tokens += engine->limits.block_tokens;
+    }
     return hold_blocks(engine, job, there);
 }
 
@@ -117,7 +143,11 @@ static void release(void *cache, struct sched_request *request)
             engine->held_blocks -= 1;
             gv_list_add(&engine->lru, &block->link);
         }
+        if (engine->limits.host_tokens > 0 && host_cache_use(&engine->host, block->hash)) {
+            report_offloaded(engine, block->hash, true);
+        }
     }
+    trim_host(engine, engine->limits.host_tokens);
 }
 
 static uint64_t held_tokens(const void *cache)
@@ -143,6 +173,7 @@ void engine_init(struct engine *engine, struct engine_limits limits)
     *engine = (struct engine){.limits = limits};
     gv_map_init(&engine->cache, GV_MEM_GENERAL, SIZE_MAX / 2, NULL);
     gv_list_init(&engine->lru);
+    host_cache_init(&engine->host);
     sched_init(&engine->sched, limits.batch, &cache_ops, engine);
     check(engine);
 }
@@ -150,6 +181,7 @@ void engine_init(struct engine *engine, struct engine_limits limits)
 void engine_flush(struct engine *engine)
 {
     sched_flush(&engine->sched);
+    trim_host(engine, 0);
     check(engine);
 }
 
@@ -158,6 +190,7 @@ void engine_deinit(struct engine *engine)
     sched_deinit(&engine->sched);
     GV_ASSERT(engine->held_blocks == 0);
     trim_blocks(engine, 0);
+    host_cache_deinit(&engine->host);
     gv_map_deinit(&engine->cache);
 }
 

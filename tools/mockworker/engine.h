@@ -12,6 +12,7 @@
 
 #include "grapevine/base/map.h"
 #include "grapevine/base/slice.h"
+#include "host_cache.h"
 #include "scheduler.h"
 
 #define ENGINE_BYTES_PER_TOKEN 4 /* of text, about */
@@ -21,6 +22,7 @@ struct engine_limits {
     uint32_t block_tokens;    /* tokens per cached block; at least 1 */
     uint32_t bytes_per_token; /* 0: ENGINE_BYTES_PER_TOKEN */
     struct sched_limits batch;
+    uint64_t host_tokens; /* of the second tier; 0: there is none */
 };
 
 struct engine_job {
@@ -31,11 +33,21 @@ struct engine_job {
     uint32_t held_blocks;   /* leading ones that it holds in the cache */
 };
 
+/* What wants to know which blocks the cache has. All NULL: nobody. */
+struct engine_watcher {
+    void (*stored)(void *owner, uint64_t hash, uint64_t parent); /* 0: it has no parent */
+    void (*removed)(void *owner, uint64_t hash);
+    void (*offloaded)(void *owner, uint64_t hash, bool is_stored); /* or removed from the host */
+    void *owner;
+};
+
 struct engine {
     struct engine_limits limits;
+    struct engine_watcher watcher;
     struct gv_map cache;  /* block hash -> struct engine_block, owned */
     struct gv_list lru;   /* blocks that no job holds, used longest ago first */
     uint64_t held_blocks; /* that a job holds */
+    struct host_cache host;
     struct sched sched;
 };
 

@@ -75,7 +75,9 @@ static void set_names(struct job *job, struct mock *mock)
 /* Embedding, rerank and classify requests are answered after the prefill, without output tokens. */
 static bool makes_tokens(enum gv_api endpoint)
 {
-    return endpoint == GV_API_CHAT || endpoint == GV_API_COMPLETIONS || endpoint == GV_API_GENERATE;
+    return endpoint == GV_API_CHAT || endpoint == GV_API_COMPLETIONS ||
+           endpoint == GV_API_GENERATE || endpoint == GV_API_RESPONSES ||
+           endpoint == GV_API_MESSAGES;
 }
 
 static uint32_t output_tokens_of(struct job *job, const struct gv_prompt *prompt)
@@ -125,7 +127,7 @@ static enum gv_err read_request(struct job *job)
         (void)snprintf(job->error, sizeof job->error, "%s", gv_problem_text(problem));
         return err;
     }
-    job->body = json_loadb((const char *)body.data, body.len, 0, NULL);
+    job->body = json_loadb((const char *)body.data, body.len, JSON_ALLOW_NUL, NULL);
     if (!json_is_object(job->body)) {
         (void)snprintf(job->error, sizeof job->error, "the body is no JSON object");
         return GV_EINVAL;

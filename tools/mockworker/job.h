@@ -34,7 +34,14 @@ struct job {
     char error[512];     /* with this text */
 };
 
+#define PUT(out, ...) GV_ASSERT(gv_buf_append_format((out), __VA_ARGS__) == GV_OK)
+#define ULL(value)    ((unsigned long long)(value))
+
 /* answer.c: the text of answers. */
+/** The word with this number among those that answers consist of; NULL behind the last. */
+const char *answer_word(size_t number);
+/** Write the tokens from `from` up to `to` (excluded). */
+void answer_put_text(struct gv_buf *out, uint32_t from, uint32_t to);
 /** Append the answer as a client will repeat it in the prompt of its next turn. */
 GV_MUST_USE enum gv_err answer_as_history(const struct job *job, uint32_t tokens,
                                           struct gv_buf *out);
@@ -42,5 +49,15 @@ GV_MUST_USE enum gv_err answer_as_history(const struct job *job, uint32_t tokens
 void answer_tokens(struct job *job, uint32_t from, uint32_t to);
 /** Send the end of the stream, or the whole answer. */
 void answer_end(struct job *job);
+
+/* dialog.c: the answers of /v1/responses and /v1/messages. */
+bool dialog_is_meant(const struct job *job);
+void dialog_put_whole(struct gv_buf *out, const struct job *job);
+void dialog_tokens(struct job *job, uint32_t from, uint32_t to);
+void dialog_end_stream(struct job *job, struct gv_buf *event);
+
+/* tool_call.c: answers that call a tool; all of a stream is sent at its end. */
+bool tool_call_is_wanted(const struct job *job);
+void tool_call_end(struct job *job);
 
 #endif

@@ -28,6 +28,8 @@ static const char help[] =
     "                           request that came last is preempted (as --capacity-tokens; 0: no\n"
     "                           limit)\n"
     "  --told-tokens N          tokens it says that its KV memory holds (as many as it does)\n"
+    "  --host-tokens N          tokens that it keeps in the host's memory, as a second tier (0)\n"
+    "  --load-tps N             tokens a second that it loads from there; 0: at once (50000)\n"
     "  --max-running N          requests that run at once, per rank; others wait (256)\n"
     "  --decode-ms X            an iteration takes so long: one token for each of them (6.5)\n"
     "  --per-running-ms X       and so much longer for each request in it (0.75)\n"
@@ -40,6 +42,9 @@ static const char help[] =
     "  --role R                 regular, prefill or decode (regular)\n"
     "  --bootstrap-port N       prefill: port of the first engine's rooms; 0: the kernel chooses "
     "(8998)\n"
+    "  --kv-events N            publish KV cache events on port N and replay them on N+1, the "
+    "next\n"
+    "                           engine on N+2 ...; 0: the kernel chooses (none are published)\n"
     "  --pd-timeout-ms N        how long a leg waits for its other leg (5000)\n"
     "  --pd-protocol P          sglang (rooms) or vllm (kv_transfer_params) (sglang)\n"
     "  --kind K                 whose API it has: sglang, vllm, trtllm, llamacpp or openai\n"
@@ -63,6 +68,8 @@ enum option_name {
     OPT_BLOCK_TOKENS,
     OPT_CAPACITY_TOKENS,
     OPT_REPORTED_TOKENS,
+    OPT_HOST_TOKENS,
+    OPT_LOAD_TPS,
     OPT_PREFILL_TPS,
     OPT_DECODE_MS,
     OPT_SPEED,
@@ -84,6 +91,7 @@ enum option_name {
     OPT_TLS_KEY,
     OPT_TLS_CLIENT_CA,
     OPT_BYTES_PER_TOKEN,
+    OPT_KV_EVENTS,
     OPT_HELP
 };
 
@@ -95,6 +103,8 @@ static const struct option long_options[] = {
     {"strict-model", no_argument, NULL, OPT_STRICT_MODEL},
     {"block-tokens", required_argument, NULL, OPT_BLOCK_TOKENS},
     {"capacity-tokens", required_argument, NULL, OPT_CAPACITY_TOKENS},
+    {"host-tokens", required_argument, NULL, OPT_HOST_TOKENS},
+    {"load-tps", required_argument, NULL, OPT_LOAD_TPS},
     {"told-tokens", required_argument, NULL, OPT_REPORTED_TOKENS},
     {"prefill-tps", required_argument, NULL, OPT_PREFILL_TPS},
     {"decode-ms", required_argument, NULL, OPT_DECODE_MS},
@@ -117,6 +127,7 @@ static const struct option long_options[] = {
     {"tls-key", required_argument, NULL, OPT_TLS_KEY},
     {"tls-client-ca", required_argument, NULL, OPT_TLS_CLIENT_CA},
     {"bytes-per-token", required_argument, NULL, OPT_BYTES_PER_TOKEN},
+    {"kv-events", required_argument, NULL, OPT_KV_EVENTS},
     {"help", no_argument, NULL, OPT_HELP},
     {NULL, 0, NULL, 0},
 };
@@ -124,6 +135,7 @@ static const struct option long_options[] = {
 /* Timing options as given. set_batch() converts them to limits of the scheduler. */
 struct timing {
     double prefill_tps;
+    double load_tps;
     double decode_ms;
     double per_running_ms;
     double speed;
@@ -210,6 +222,9 @@ static void read_batch_option(struct mock_options *options, struct timing *timin
     case OPT_PREFILL_TPS:
         timing->prefill_tps = real(optarg, "--prefill-tps");
         break;
+    case OPT_LOAD_TPS:
+        timing->load_tps = real(optarg, "--load-tps");
+        break;
     case OPT_DECODE_MS:
         timing->decode_ms = real(optarg, "--decode-ms");
         break;
@@ -245,6 +260,13 @@ static void read_engine_option(struct mock_options *options, struct timing *timi
         break;
     case OPT_CAPACITY_TOKENS:
         options->engine.batch.cache_tokens = number(optarg, 0, 1ULL << 40, "--capacity-tokens");
+        break;
+    case OPT_KV_EVENTS:
+        options->has_kv_events = true;
+        options->kv_events_port = (uint16_t)number(optarg, 0, UINT16_MAX - 1, "--kv-events");
+        break;
+    case OPT_HOST_TOKENS:
+        options->engine.host_tokens = number(optarg, 0, 1ULL << 40, "--host-tokens");
         break;
     case OPT_REPORTED_TOKENS:
         options->reported_tokens = number(optarg, 1, 1ULL << 40, "--told-tokens");
@@ -333,6 +355,9 @@ static void set_batch(struct mock_options *options, const struct timing *timing)
     if (timing->speed > 0 && timing->prefill_tps > 0) {
         batch->prefill_us_per_token = 1e6 / timing->prefill_tps / timing->speed;
     }
+    if (timing->speed > 0 && timing->load_tps > 0) {
+        batch->load_us_per_token = 1e6 / timing->load_tps / timing->speed;
+    }
     if (timing->speed > 0) {
         batch->step_us = timing->decode_ms * 1000 / timing->speed;
         batch->per_running_us = timing->per_running_ms * 1000 / timing->speed;
@@ -366,8 +391,11 @@ static struct mock_options options_of(int argc, char **argv)
      * ms a step and 0.75 ms for each running request, 0.2 ms for a prompt token (up to a length of
      * about 1,000 tokens; attention makes it 0.38 ms at 4,096 and 0.64 ms at 8,000), and 2,048
      * tokens in a step. A model twice as wide and deep: 16 ms and 2.3 ms. */
-    struct timing timing = {
-        .prefill_tps = 5000, .decode_ms = 6.5, .per_running_ms = 0.75, .speed = 1};
+    struct timing timing = {.prefill_tps = 5000,
+                            .load_tps = 50000,
+                            .decode_ms = 6.5,
+                            .per_running_ms = 0.75,
+                            .speed = 1};
     read_options(&options, &timing, argc, argv);
     set_batch(&options, &timing);
     if ((options.port != 0 && options.port + options.worker_count - 1 > UINT16_MAX) ||

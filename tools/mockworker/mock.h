@@ -18,6 +18,7 @@
 #include "grapevine/net/loop.h"
 #include "grapevine/net/resolve.h"
 #include "grapevine/net/timer.h"
+#include "kv_events.h"
 #include <jansson.h>
 
 #define MOCK_WORKERS_MAX     256
@@ -83,6 +84,8 @@ struct mock_options {
     enum mock_kind kind;
     uint32_t dp_size;        /* data-parallel ranks in its metadata */
     uint16_t bootstrap_port; /* of the first worker; 0: the kernel chooses */
+    bool has_kv_events;
+    uint16_t kv_events_port; /* of the first worker, two for each; 0: the kernel chooses */
     uint64_t pd_timeout_ms;
     bool vllm;            /* prefill and decode use kv_transfer_params instead of bootstrap rooms */
     const char *api_key;  /* NULL: none needed */
@@ -112,8 +115,9 @@ struct mock_stats {
     uint64_t cached_tokens;
     uint64_t output_tokens;
     uint64_t health_requests;
-    uint64_t connections; /* accepted */
-    uint64_t aborts;      /* requests to /abort_request */
+    uint64_t connections;     /* accepted */
+    uint64_t aborts;          /* requests to /abort_request */
+    uint64_t stored_requests; /* to /v1/responses/ID */
     uint64_t rank_requests[MOCK_RANKS_MAX];
 };
 
@@ -126,9 +130,10 @@ struct mock_worker {
     uint16_t bootstrap_port;
     char name[72]; /* "127.0.0.1:9001" */
     struct engine engine;
-    struct gv_list conns; /* struct conn by `link`, owned by their streams */
-    struct gv_list jobs;  /* struct job by `link` */
-    struct gv_list rooms; /* struct room by `link`: announced by prefill requests */
+    struct kv_events *kv_events; /* owned; NULL: none are published */
+    struct gv_list conns;        /* struct conn by `link`, owned by their streams */
+    struct gv_list jobs;         /* struct job by `link` */
+    struct gv_list rooms;        /* struct room by `link`: announced by prefill requests */
     struct mock_fault faults[MOCK_FAULTS_MAX];
     size_t fault_count;
     uint64_t refuse_until_us; /* ENGINE_NEVER: until reset */
@@ -137,6 +142,8 @@ struct mock_worker {
     uint64_t generation;     /* grows with each restart */
     char *last_head;         /* owned: JSON text of the last serving request; NULL: none */
     struct gv_buf last_body; /* owned */
+    json_t *responses;       /* owned: what /v1/responses has stored, by id; NULL: nothing */
+    json_t *adapters;        /* owned: paths of LoRA adapters by name; NULL: none was loaded */
 };
 
 enum conn_state {
@@ -207,6 +214,31 @@ void api_resume(struct conn *conn);
 void kinds_reply_props(struct conn *conn);
 void kinds_reply_slots(struct conn *conn);
 void kinds_reply_statistics(struct conn *conn);
+
+/* store.c: stored responses. */
+/** Store a response, which is JSON text. `ready_at_ms`: when one in the background is complete. */
+void store_put(struct mock_worker *worker, const char *id, struct gv_slice response,
+               uint64_t ready_at_ms);
+bool store_has(struct mock_worker *worker, const char *id);
+void store_clear(struct mock_worker *worker);
+void store_reply_missing(struct conn *conn, const char *id);
+/** Answer a request for a stored response; `path` is what follows /v1/responses/. */
+void store_handle(struct conn *conn, struct gv_slice path);
+/** Answer a new request to /v1/responses that runs in the background, or continues a response that
+ * is not here. false: it is an ordinary one. */
+bool store_takes(struct conn *conn);
+
+/* services.c: paths that generate no text. */
+void services_tokenize(struct conn *conn);
+void services_detokenize(struct conn *conn);
+void services_count_tokens(struct conn *conn);
+void services_apply_template(struct conn *conn);
+void services_score(struct conn *conn);
+void services_pool(struct conn *conn);
+void services_embed(struct conn *conn);
+void services_transcribe(struct conn *conn);
+void services_change_adapters(struct conn *conn);
+void services_reply_empty(struct conn *conn);
 
 /* control.c: the control API, /_mock/. */
 void control_handle(struct conn *conn, struct gv_slice path, struct gv_slice query);

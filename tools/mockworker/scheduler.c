@@ -14,6 +14,7 @@ struct iteration {
     uint64_t private_tokens; /* KV memory of running requests that is not in the cache */
     uint64_t prompt_tokens;  /* in this iteration */
     uint64_t tokens;         /* decoded ones included */
+    uint64_t loaded_tokens;  /* from the host */
     bool has_preempted;
 };
 
@@ -127,6 +128,7 @@ static void add_running(struct sched *sched, struct sched_request *request)
 static bool admit(struct sched *sched, struct iteration *iteration, struct sched_request *request)
 {
     uint64_t text = request->prompt_tokens + request->made_tokens;
+    request->loaded_tokens = 0;
     uint64_t held = sched->ops->hold(sched->cache, request);
     GV_ASSERT(held < text);
     if (sched->running_count > 0 && !fits_in_memory(sched, iteration, text - held)) {
@@ -145,6 +147,7 @@ static bool admit(struct sched *sched, struct iteration *iteration, struct sched
     sched->waiting_count -= 1;
     request->state = SCHED_RUNNING;
     add_running(sched, request);
+    iteration->loaded_tokens += request->loaded_tokens;
     iteration->private_tokens += private_tokens(request);
     assign_tokens(iteration, request, (uint32_t)min_u64(missing(request), iteration->budget));
     return true;
@@ -165,7 +168,7 @@ static void admit_waiting(struct sched *sched, struct iteration *iteration)
  * memory is full. */
 static uint64_t equal_count(const struct sched *sched, const struct iteration *iteration)
 {
-    uint64_t count = UINT64_MAX;
+    uint64_t count = iteration->loaded_tokens > 0 ? 1 : UINT64_MAX;
     for (uint32_t i = 0; i < sched->running_count; i++) {
         const struct sched_request *request = sched->running[i];
         uint64_t wanted = missing(request);
@@ -216,7 +219,8 @@ static void plan(struct sched *sched, uint64_t at_us)
     }
     GV_ASSERT(iteration.tokens > 0);
     double step_us = limits->step_us + limits->per_running_us * sched->running_count +
-                     limits->prefill_us_per_token * (double)iteration.prompt_tokens;
+                     limits->prefill_us_per_token * (double)iteration.prompt_tokens +
+                     limits->load_us_per_token * (double)iteration.loaded_tokens;
     sched->plan_at_us = at_us > sched->stalled_until_us ? at_us : sched->stalled_until_us;
     sched->plan_step_us = (uint64_t)(step_us + 0.5);
     sched->plan_count = equal_count(sched, &iteration);

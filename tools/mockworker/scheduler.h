@@ -42,6 +42,7 @@ struct sched_limits {
     uint64_t memory_tokens;      /* KV memory; a request that runs alone may exceed it */
     uint64_t cache_tokens;       /* part of it that the prefix cache may use */
     bool prefill_first;          /* SGLang: no request decodes while a prompt can be computed */
+    double load_us_per_token;    /* added for each token that the cache loads from the host */
 };
 
 enum sched_state {
@@ -63,8 +64,9 @@ struct sched_request {
     uint64_t computed_tokens; /* of prompt and answer, in memory */
     uint64_t held_tokens;     /* of these in the prefix cache, shared with other requests */
     uint64_t cached_tokens;   /* found when it was first admitted; below prompt_tokens */
-    uint32_t made_tokens;     /* of the answer, before the iterations under way */
-    uint32_t chunk_tokens;    /* computed in each iteration under way */
+    uint64_t loaded_tokens; /* from the host, by the last sched_cache_ops.hold(), which adds them */
+    uint32_t made_tokens;   /* of the answer, before the iterations under way */
+    uint32_t chunk_tokens;  /* computed in each iteration under way */
     uint32_t preemptions;
     uint64_t first_at_us; /* when the first token existed; meaningful when made_tokens > 0 */
     uint64_t last_at_us;  /* meaningful when ENDED */

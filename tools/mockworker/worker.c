@@ -88,6 +88,13 @@ enum gv_err worker_open(struct mock_worker *worker, uint32_t index)
         err = listen_at(worker, port_at(options->bootstrap_port, index), on_bootstrap_accept,
                         &worker->bootstrap_listener);
     }
+    if (err == GV_OK && options->has_kv_events) {
+        struct kv_events_options events = {.host = options->host,
+                                           .port = port_at(options->kv_events_port, 2 * index),
+                                           .block_tokens = options->engine.block_tokens,
+                                           .has_maps = options->kind != MOCK_SGLANG};
+        err = kv_events_open(worker->mock->loop, events, &worker->engine, &worker->kv_events);
+    }
     if (err != GV_OK) {
         return err;
     }
@@ -105,6 +112,8 @@ void worker_close(struct mock_worker *worker)
     gv_listener_close(worker->listener);
     gv_listener_close(worker->bootstrap_listener);
     gv_timer_close(worker->timer);
+    kv_events_close(worker->kv_events);
+    worker->kv_events = NULL;
     worker->listener = NULL;
     worker->bootstrap_listener = NULL;
     worker->timer = NULL;
@@ -117,6 +126,8 @@ void worker_deinit(struct mock_worker *worker)
     }
     GV_ASSERT(gv_list_is_empty(&worker->jobs) && gv_list_is_empty(&worker->rooms));
     engine_deinit(&worker->engine);
+    store_clear(worker);
+    json_decref(worker->adapters);
     gv_mem_free(GV_MEM_GENERAL, worker->last_head);
     gv_buf_deinit(&worker->last_body);
 }
@@ -135,6 +146,10 @@ void worker_restart(struct mock_worker *worker)
     conn_reset_all(worker);
     job_stop_all(worker);
     engine_flush(&worker->engine);
+    store_clear(worker);
+    json_decref(worker->adapters);
+    worker->adapters = NULL;
+    kv_events_restart(worker->kv_events);
     worker->started_wall_ms = gv_clock_wall_ms();
     worker->generation += 1;
 }

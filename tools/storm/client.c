@@ -437,6 +437,9 @@ static void tick(struct client *client)
             disconnect(client);
             return;
         }
+        if (client->stream->held_ns > client->since_ns) {
+            client->since_ns = client->stream->held_ns;
+        }
         break;
     case READS:
         if (client->wake_ns != 0 && harness_now_ns >= client->wake_ns) {

@@ -234,6 +234,10 @@ static void send_some(struct storm_answer *answer)
         answer->wake_ns = took < 0 ? harness_now_ns + MS : 0; /* the router reads no more for now */
         answer->sent += took > 0 ? (size_t)took : 0;
         answer->out_from += took > 0 ? (size_t)took : 0;
+        struct storm_stream *stream = stream_of(answer);
+        if (took > 0 && answer->framing == LENGTH && stream != NULL) {
+            stream->held_ns = harness_now_ns; /* until it is whole, so that it can be retried */
+        }
     }
     if (apply_faults(answer) && answer->is_encoded && answer->out_from == answer->out_to) {
         finish(answer);

@@ -13,7 +13,7 @@
 #include <sys/epoll.h>
 #include <sys/socket.h>
 
-#define REQUEST_MAX (16 * 1024)
+#define REQUEST_MAX (512 * 1024)
 
 struct listener {
     struct source source;
@@ -21,7 +21,8 @@ struct listener {
     struct listener *next;
 };
 
-static struct listener *listeners; /* owned, until the program ends */
+static struct listener *listeners;                    /* owned, until the program ends */
+static struct gv_list sockets = {&sockets, &sockets}; /* owned; some may be open at the end */
 
 /* Length of the head, and of the whole request; false: it is not complete yet. */
 static bool find_request(const char *bytes, size_t held, size_t *head, size_t *whole)
@@ -94,6 +95,8 @@ static void on_accept(struct source *source, uint32_t events)
         (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &one, sizeof one);
         socket->source = (struct source){.on_ready = on_bytes, .fd = fd};
         socket->events = engine;
+        gv_list_init(&socket->link);
+        gv_list_add(&sockets, &socket->link);
         harness_watch(&socket->source, EPOLLIN | EPOLLRDHUP);
     }
     if (errno != EAGAIN && errno != ECONNABORTED) {
@@ -103,10 +106,18 @@ static void on_accept(struct source *source, uint32_t events)
 
 uint16_t engine_listen(const struct engine_events *events)
 {
+    return engine_listen_at(events, 0);
+}
+
+uint16_t engine_listen_at(const struct engine_events *events, uint16_t port)
+{
+    int one = 1;
     struct listener *listener = calloc(1, sizeof *listener);
     struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t len = sizeof addr;
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    addr.sin_port = htons(port);
+    (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof one);
     if (listener == NULL || fd < 0 || bind(fd, (struct sockaddr *)&addr, sizeof addr) != 0 ||
         listen(fd, 4096) != 0 || getsockname(fd, (struct sockaddr *)&addr, &len) != 0) {
         harness_fail("listen");
@@ -121,6 +132,7 @@ uint16_t engine_listen(const struct engine_events *events)
 
 void engine_socket_free(struct engine_socket *socket)
 {
+    gv_list_remove(&socket->link);
     free(socket->request);
     free(socket);
 }

@@ -10,6 +10,7 @@
 #ifndef STORM_ENGINE_SOCKET_H
 #define STORM_ENGINE_SOCKET_H
 
+#include "grapevine/base/list.h"
 #include "harness.h"
 
 #include <stddef.h>
@@ -31,6 +32,7 @@ struct engine_events {
 /* One connection of the router. */
 struct engine_socket {
     struct source source;
+    struct gv_list link;                /* in the list of all */
     const struct engine_events *events; /* static */
     char *request;                      /* owned; NULL while there are no bytes of a request */
     size_t held;                        /* bytes in `request` */
@@ -39,6 +41,9 @@ struct engine_socket {
 
 /** Listen on a free port of 127.0.0.1 until the program ends; the port. */
 uint16_t engine_listen(const struct engine_events *events);
+
+/** The same on this port, which another process may have had. */
+uint16_t engine_listen_at(const struct engine_events *events, uint16_t port);
 
 /** Free the memory; the source is closed. */
 void engine_socket_free(struct engine_socket *socket);

@@ -137,14 +137,21 @@ void router_start(char *const *argv)
 
 const char *router_get(const char *target, const char *path)
 {
+    return router_ask(target, "GET", path, "");
+}
+
+const char *router_ask(const char *target, const char *method, const char *path, const char *body)
+{
     static char response[RESPONSE_BYTES];
-    char request[256];
+    char request[1024];
     struct timeval timeout = {.tv_sec = 60};
     struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     addr.sin_port = htons((uint16_t)strtoul(strrchr(target, ':') + 1, NULL, 10));
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     int len = snprintf(request, sizeof request,
-                       "GET %s HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n", path, target);
+                       "%s %s HTTP/1.1\r\nHost: %s\r\nConnection: close\r\nContent-Length: %zu\r\n"
+                       "\r\n%s",
+                       method, path, target, strlen(body), body);
     (void)setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
     if (fd < 0 || connect(fd, (struct sockaddr *)&addr, sizeof addr) != 0 ||
         send(fd, request, (size_t)len, MSG_NOSIGNAL) != len) {
@@ -175,4 +182,14 @@ double router_metric(const char *text, const char *name, const char *label)
         }
     }
     return sum;
+}
+
+double router_cpu_s(void)
+{
+    clockid_t clock;
+    struct timespec spent;
+    if (clock_getcpuclockid(router_pid, &clock) != 0 || clock_gettime(clock, &spent) != 0) {
+        harness_fail("clock of the router");
+    }
+    return (double)spent.tv_sec + (double)spent.tv_nsec / 1e9;
 }

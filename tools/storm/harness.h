@@ -55,7 +55,13 @@ void router_start(char *const *argv);
  * until the next call. */
 const char *router_get(const char *target, const char *path);
 
+/** The same with another method and a body. */
+const char *router_ask(const char *target, const char *method, const char *path, const char *body);
+
 /** The sum of a metric in the text of /metrics, over the lines that contain `label`; -1: none. */
 double router_metric(const char *text, const char *name, const char *label);
+
+/** The CPU time of the router so far. */
+double router_cpu_s(void);
 
 #endif

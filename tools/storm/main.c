@@ -15,9 +15,12 @@
  * connection stays open after its client has disconnected. In the end the router must have no load,
  * admission or request left.
  *
+ * storm continue: streams that are continued when their engines fail, see continue.c.
+ *
  * --calm: no faults, but with --pace-ms half of the clients disconnect. It measures how long the
  * router takes to close the connection of an engine that is silent.
  */
+#include "continue.h"
 #include "storm.h"
 
 #include <errno.h>
@@ -304,6 +307,9 @@ static void read_options(int argc, char **argv)
 
 int main(int argc, char **argv)
 {
+    if (argc > 1 && strcmp(argv[1], "continue") == 0) {
+        return continue_main(argc - 1, argv + 1);
+    }
     read_options(argc, argv);
     harness_open();
     run();

@@ -35,8 +35,9 @@ struct storm_stream {
     uint64_t id;
     struct storm_answer *answer; /* borrowed: the engine connection that answers; NULL: none */
     uint64_t left_ns;            /* when the client disconnected; 0: it has not */
-    uint32_t attempts;           /* requests for this stream that reached an engine */
-    bool was_cut;                /* an engine broke off its answer */
+    uint64_t held_ns;  /* when an engine last added to an answer that the router holds back */
+    uint32_t attempts; /* requests for this stream that reached an engine */
+    bool was_cut;      /* an engine broke off its answer */
 };
 
 struct storm_counts {

@@ -60,10 +60,16 @@ static json_t *read_reply(struct fetch *fetch, char *error, size_t size, enum ou
         return NULL;
     }
     json_t *json = bytes.len == 0 ? NULL : json_loadb((const char *)bytes.data, bytes.len, 0, NULL);
-    if (fetch->status != 200 || json == NULL) {
+    bool is_report = fetch->status == 409 && json_object_get(json, "reasons") != NULL; /* reload */
+    if ((fetch->status != 200 && fetch->status != 202 && !is_report) || json == NULL) {
         const char *message = text_of(json_object_get(json, "error"), "message");
-        snprintf(error, size, "%s: answered %u %.200s", fetch->url, (unsigned)fetch->status,
-                 message[0] != '\0' ? message : "(is this a grapevine node?)");
+        message = message[0] != '\0' ? message : text_of(json, "error"); /* as /workers has it */
+        snprintf(error, size, "%s%.*s: answered %u %.200s%s", fetch->url,
+                 (int)strcspn(fetch->path, "?"), fetch->path, (unsigned)fetch->status,
+                 message[0] != '\0' ? message : "(is this a grapevine node?)",
+                 fetch->status == 404 && message[0] != '\0' && fetch->method == NULL
+                     ? "; is this a grapevine node, and as new as vinectl " GV_VERSION "?"
+                     : "");
         json_decref(json);
         *outcome =
             fetch->status == 400 && fetch->method != NULL ? OUTCOME_USAGE : OUTCOME_UNREACHABLE;
@@ -87,7 +93,8 @@ json_t *ask_to(const struct context *context, const char *method, const char *pa
     fetch_all(&fetch, 1, &options);
     json_t *json = read_reply(&fetch, error, sizeof error, outcome);
     if (json == NULL && !context->quiet) {
-        print_error("%s", error);
+        print_error("%s%s", error,
+                    fetch.err == GV_EREFUSED ? " Name another with --endpoint HOST:PORT" : "");
     }
     fetch_deinit(&fetch);
     return json;

@@ -6,7 +6,9 @@
  * the exit code is 0 only if that is good (vinectl.h lists the others).
  */
 #include "help.h"
+#include "terminal.h"
 #include "visible.h"
+#include "watch.h"
 
 #include "grapevine/base/log.h"
 #include "grapevine/config/key_file.h"
@@ -19,9 +21,13 @@
 #include <strings.h>
 #include <unistd.h>
 
+#define USUAL_PORT "30000"
+
+static size_t json_format = JSON_INDENT(2);
+
 void print_json(json_t *json)
 {
-    char *text = json_dumps(json, JSON_INDENT(2));
+    char *text = json_dumps(json, json_format);
     char *shown = visible_text(text == NULL ? "null" : text, GV_ENCODING_LINES);
     puts(shown);
     free(shown);
@@ -59,9 +65,18 @@ GV_PRINTF(1, 2) static enum outcome usage(const char *format, ...)
     return OUTCOME_USAGE;
 }
 
-/* The first key of a file, which may be the one that the router reads. Owned by the caller. NULL: a
- * message was printed. */
-static char *read_key(const char *path)
+/* `kind` is "command" or "flag". */
+static enum outcome refuse_unknown(const char *kind, const char *word)
+{
+    char nearest[HELP_WORD_BYTES];
+    if (!help_find_nearest(word, nearest)) {
+        return usage("there is no %s '%s'", kind, word);
+    }
+    print_error("there is no %s '%s'; did you mean %s?", kind, word, nearest);
+    return OUTCOME_USAGE;
+}
+
+char *read_key(const char *path)
 {
     struct gv_key_file file;
     char why[GV_KEY_WHY_BYTES];
@@ -102,6 +117,10 @@ struct values {
     const char *ca;
     const char *cert;
     const char *key;
+    const char *interval;
+    const char *color;
+    const char *width;
+    char url[GV_URI_BYTES_MAX]; /* `endpoint` with scheme and port */
 };
 
 /* If argv[*at] is a flag with a value, store the value and return 1. 0: it is not; -1: the value is
@@ -144,28 +163,71 @@ static enum outcome apply_wait(const struct values *values, const char *command,
     return OUTCOME_OK;
 }
 
-/* Is it the URL of a node? Only those of workers may name a rank. */
-static bool is_endpoint(const char *text)
+/* An endpoint without a scheme is HOST:PORT, HOST or :PORT. */
+static enum outcome apply_endpoint(struct values *values, struct context *context)
 {
+    const char *text = values->endpoint;
+    const char *colon = strrchr(text, ':');
+    bool has_scheme = strstr(text, "://") != NULL;
+    bool needs_port = !has_scheme && (colon == NULL || strchr(colon, ']') != NULL);
+    int len = snprintf(values->url, sizeof values->url, "%s%s%s%s", has_scheme ? "" : "http://",
+                       text[0] == ':' ? "127.0.0.1" : "", text, needs_port ? ":" USUAL_PORT : "");
     struct gv_uri uri;
-    return gv_uri_parse(gv_slice_text(text), &uri) == GV_OK && uri.dp_rank < 0;
+    /* Only URLs of workers may name a rank. A number alone is more likely a port than a host. */
+    if ((size_t)len >= sizeof values->url || (needs_port && strchr(text, '/') != NULL) ||
+        text[strspn(text, "0123456789")] == '\0' ||
+        gv_uri_parse(gv_slice_text(values->url), &uri) != GV_OK || uri.dp_rank >= 0) {
+        return usage("--endpoint '%.200s' is not HOST:PORT, http://HOST:PORT or https://HOST:PORT",
+                     text);
+    }
+    context->endpoint = values->url;
+    return OUTCOME_OK;
 }
 
-static enum outcome apply(const struct values *values, struct context *context)
+/* false: a message was printed. */
+static bool read_seconds(const char *flag, const char *text, uint64_t *ms)
 {
     char *end = NULL;
-    double seconds = strtod(values->timeout, &end);
-    if (end == values->timeout || *end != '\0' || !(seconds >= 0.1 && seconds <= 600)) {
-        return usage("--timeout '%s' is not a number of seconds from 0.1 to 600", values->timeout);
+    double seconds = strtod(text, &end);
+    if (end == text || *end != '\0' || !(seconds >= 0.1 && seconds <= 600)) {
+        (void)usage("%s '%s' is not a number of seconds from 0.1 to 600", flag, text);
+        return false;
+    }
+    *ms = (uint64_t)(seconds * 1000);
+    return true;
+}
+
+static enum outcome apply_terminal(const struct values *values, const struct context *context)
+{
+    struct terminal_options options = {.color = values->color,
+                                       .has_width = context->wide || values->width != NULL};
+    if (strcmp(options.color, "auto") != 0 && strcmp(options.color, "always") != 0 &&
+        strcmp(options.color, "never") != 0) {
+        return usage("--color '%s' is not auto, always or never", options.color);
+    }
+    if (values->width != NULL) {
+        char *end = NULL;
+        options.width = strtoul(values->width, &end, 10);
+        if (*end != '\0' || options.width < 20 || options.width > 10000) {
+            return usage("--width '%s' is not a number from 20 to 10000", values->width);
+        }
+    }
+    terminal_init(options);
+    return OUTCOME_OK;
+}
+
+static enum outcome apply(struct values *values, struct context *context)
+{
+    if (!read_seconds("--timeout", values->timeout, &context->timeout_ms) ||
+        !read_seconds("--interval", values->interval, &context->interval_ms)) {
+        return OUTCOME_USAGE;
     }
     context->wide = strcasecmp(values->output, "wide") == 0;
     if (strcasecmp(values->output, "json") != 0 && strcasecmp(values->output, "table") != 0 &&
         !context->wide) {
         return usage("--output '%s' is not table, wide or json", values->output);
     }
-    context->timeout_ms = (uint64_t)(seconds * 1000);
     context->json = strcasecmp(values->output, "json") == 0;
-    context->endpoint = values->endpoint;
     context->path = values->path;
     context->keyring = values->keyring;
     context->routing_key = values->routing_key;
@@ -173,9 +235,9 @@ static enum outcome apply(const struct values *values, struct context *context)
     context->ca = values->ca;
     context->cert = values->cert;
     context->key = values->key;
-    if (!is_endpoint(values->endpoint)) {
-        return usage("--endpoint '%s' is not http://HOST:PORT or https://HOST:PORT",
-                     values->endpoint);
+    if (apply_endpoint(values, context) != OUTCOME_OK ||
+        apply_terminal(values, context) != OUTCOME_OK) {
+        return OUTCOME_USAGE;
     }
     if ((values->cert == NULL) != (values->key == NULL)) {
         return usage("--cert and --key go together");
@@ -193,12 +255,22 @@ static enum outcome run(const struct context *context, const char *name)
 {
     const struct command *command = command_of(name);
     if (command == NULL) {
-        return usage("there is no command '%s'", name);
+        return refuse_unknown("command", name);
     }
     if (context->arg_count > 0 && !command->takes_words) {
         return usage("%s takes no argument: '%s'", name, context->args[0]);
     }
-    return command->run(context);
+    bool is_live = command->run == top_command && terminal_is_screen() && !context->json;
+    if (!context->watch && !is_live) {
+        return command->run(context);
+    }
+    if (!watch_is_allowed(context, name)) {
+        return usage("--watch repeats only commands that show a state, as status does; run this %s "
+                     "command without it",
+                     name);
+    }
+    json_format = JSON_COMPACT;
+    return watch_command(context, command->run);
 }
 
 static const char *setting(const char *variable, const char *otherwise)
@@ -215,7 +287,12 @@ static bool take_switch(const char *arg, struct context *context)
     } else if (strcmp(arg, "--one-node") == 0) {
         context->one_node = true;
     } else if (strcmp(arg, "--all-nodes") == 0) {
-        context->one_node = false; /* the default */
+        context->one_node = false;
+        context->all_nodes = true;
+    } else if (strcmp(arg, "--watch") == 0 || strcmp(arg, "-w") == 0) {
+        context->watch = true;
+    } else if (strcmp(arg, "--no-wait") == 0) {
+        context->no_wait = true;
     } else if (strcmp(arg, "--no-headers") == 0) {
         context->headers = false;
     } else {
@@ -241,7 +318,9 @@ static enum outcome carry_out(struct values *values, struct context *context, co
         return OUTCOME_USAGE;
     }
     if (values->timeout == NULL) {
-        values->timeout = strcmp(command, "wait") == 0 ? "60" : "5";
+        bool is_slow = strcmp(command, "wait") == 0 || strcmp(command, "reload") == 0;
+        bool moves_worker = strcmp(command, "workers") == 0 && context->arg_count > 0;
+        values->timeout = moves_worker ? "600" : is_slow ? "60" : "5";
     }
     enum outcome outcome = apply(values, context);
     if (outcome == OUTCOME_OK) {
@@ -257,12 +336,14 @@ static enum outcome carry_out(struct values *values, struct context *context, co
 int main(int argc, char **argv)
 {
     struct values values = {
-        .endpoint = setting("GRAPEVINE_ENDPOINT", "http://127.0.0.1:30000"),
+        .endpoint = setting("GRAPEVINE_ENDPOINT", "127.0.0.1"),
         .key_file = setting("VINECTL_API_KEY_FILE", setting("GRAPEVINE_API_KEY_FILE", NULL)),
         .ca = setting("GRAPEVINE_CACERT", NULL),
         .cert = setting("GRAPEVINE_CERT", NULL),
         .key = setting("GRAPEVINE_KEY", NULL),
         .output = "table",
+        .interval = "2",
+        .color = "auto",
         .nodes = "1",
         .path = "/v1/chat/completions"};
     const struct flag flags[] = {{"--endpoint", &values.endpoint},
@@ -270,6 +351,9 @@ int main(int argc, char **argv)
                                  {"--timeout", &values.timeout},
                                  {"--output", &values.output},
                                  {"-o", &values.output},
+                                 {"--interval", &values.interval},
+                                 {"--color", &values.color},
+                                 {"--width", &values.width},
                                  {"--request-path", &values.path},
                                  {"--routing-key", &values.routing_key},
                                  {"--target-worker", &values.target},
@@ -304,7 +388,7 @@ int main(int argc, char **argv)
             continue;
         }
         if (arg[0] == '-' && arg[1] != '\0') {
-            return (int)usage("unknown flag '%s'", arg);
+            return (int)refuse_unknown("flag", arg);
         } else if (command == NULL) {
             command = arg;
         } else {

@@ -16,8 +16,9 @@ void table_init(struct table *table, const char *const *names)
     while (names[table->columns] != NULL && table->columns < TABLE_COLUMNS_MAX) {
         const char *name = names[table->columns];
         table->is_number[table->columns] = name[0] == '#';
+        table->is_sentence[table->columns] = name[0] == '>';
         table->titles[table->columns] =
-            visible_text(name[0] == '#' ? name + 1 : name, GV_ENCODING_LINE);
+            visible_text(name[0] == '#' || name[0] == '>' ? name + 1 : name, GV_ENCODING_LINE);
         table->columns += 1;
     }
 }
@@ -85,46 +86,4 @@ void table_age(struct table *table, uint64_t seconds)
         snprintf(text, sizeof text, "%" PRIu64 "s", seconds);
     }
     table_text(table, text);
-}
-
-/* The number of characters: printf() pads by bytes. */
-static size_t width_of(const char *text)
-{
-    size_t width = 0;
-    for (; *text != '\0'; text++) {
-        width += ((unsigned char)*text & 0xc0) != 0x80;
-    }
-    return width;
-}
-
-static void print_cell(const struct table *table, size_t column, const char *text, size_t width)
-{
-    int blanks = (int)(width - width_of(text));
-    if (table->is_number[column]) {
-        printf("%*s%s", blanks, "", text);
-    } else if (column + 1 == table->columns) {
-        fputs(text, stdout);
-    } else {
-        printf("%s%*s", text, blanks, "");
-    }
-    fputs(column + 1 == table->columns ? "\n" : "  ", stdout);
-}
-
-void table_print(const struct table *table, bool headers)
-{
-    size_t width[TABLE_COLUMNS_MAX] = {0};
-    for (size_t column = 0; column < table->columns; column++) {
-        width[column] = headers ? width_of(table->titles[column]) : 1;
-    }
-    for (size_t i = 0; i < table->cell_count; i++) {
-        size_t len = width_of(table->cells[i]);
-        size_t column = i % table->columns;
-        width[column] = len > width[column] ? len : width[column];
-    }
-    for (size_t column = 0; headers && column < table->columns; column++) {
-        print_cell(table, column, table->titles[column], width[column]);
-    }
-    for (size_t i = 0; i < table->cell_count; i++) {
-        print_cell(table, i % table->columns, table->cells[i], width[i % table->columns]);
-    }
 }

@@ -1,6 +1,10 @@
 /*
  * table.h - text tables with aligned columns. Titles and cells are copied, with escapes for what a
  * terminal would obey; numbers are aligned to the right.
+ *
+ * A table that is wider than the terminal is made to fit, in as many of these steps as it takes:
+ * sentences move below their rows, optional columns are left out, and the widest texts are wrapped.
+ * No text is cut.
  */
 #ifndef GV_VINECTL_TABLE_H
 #define GV_VINECTL_TABLE_H
@@ -14,13 +18,16 @@
 struct table {
     char *titles[TABLE_COLUMNS_MAX];   /* owned */
     bool is_number[TABLE_COLUMNS_MAX]; /* aligned to the right */
+    bool is_sentence[TABLE_COLUMNS_MAX];
+    const char *const *optional; /* borrowed; titles, the least useful first, then NULL; or NULL */
     size_t columns;
     char **cells; /* owned; row by row */
     size_t cell_count;
     size_t cell_capacity;
 };
 
-/** `names` is NULL-terminated; a name that begins with '#' is a column of numbers. */
+/** `names` is NULL-terminated; '#' before a name marks a column of numbers, '>' one of sentences.
+ */
 void table_init(struct table *table, const char *const *names);
 void table_deinit(struct table *table);
 

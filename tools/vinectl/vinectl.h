@@ -26,9 +26,13 @@ struct context {
     const char *cert;        /* --cert, the client certificate; NULL: none */
     const char *key;         /* --key of --cert */
     uint64_t timeout_ms;     /* for all requests of the command together */
+    uint64_t interval_ms;    /* between the runs of --watch */
+    bool watch;              /* --watch */
     bool json;               /* -o json */
     bool wide;               /* -o wide: more columns */
     bool deep;               /* --deep */
+    bool no_wait;            /* --no-wait of workers */
+    bool all_nodes;          /* --all-nodes of reload */
     bool one_node;           /* --one-node of explain: only the endpoint's node */
     bool headers;            /* tables begin with the names of their columns */
     const char *keyring;     /* --mesh-keyring of keys install; NULL: none */
@@ -46,6 +50,7 @@ struct context {
 typedef enum outcome (*command_fn)(const struct context *context);
 
 enum outcome status_command(const struct context *context);
+enum outcome top_command(const struct context *context);
 enum outcome nodes_command(const struct context *context);
 enum outcome workers_command(const struct context *context);
 enum outcome tree_command(const struct context *context);
@@ -56,9 +61,15 @@ enum outcome reachability_command(const struct context *context);
 enum outcome wait_command(const struct context *context);
 enum outcome keys_command(const struct context *context);
 enum outcome settings_command(const struct context *context);
+enum outcome config_command(const struct context *context);
+enum outcome reload_command(const struct context *context);
 
-/** Print `json` to stdout as one indented document and free it. */
+/** Print `json` to stdout and free it: indented, or with --watch as one line. */
 void print_json(json_t *json);
+
+/** The first key of a file, which may be the one that the router reads. Owned by the caller. NULL:
+ * a message was printed. */
+char *read_key(const char *path);
 
 /** The text of a member, "" when absent or no string. Borrowed from `json`. */
 const char *text_of(const json_t *json, const char *name);

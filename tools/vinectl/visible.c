@@ -3,6 +3,8 @@
  */
 #include "visible.h"
 
+#include "terminal.h"
+
 #include <stdarg.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -30,6 +32,18 @@ char *visible_text(const char *text, enum gv_encoding_form form)
     return copy;
 }
 
+/* Wrapped; a verdict at the beginning, such as "healthy:", gets its colour. */
+static void print_styled(const char *line)
+{
+    size_t len = terminal_line_bytes(line, terminal_width());
+    size_t verdict_len = strcspn(line, ":");
+    verdict_len = verdict_len < len ? verdict_len : 0;
+    terminal_print(terminal_style_of(line, verdict_len), line, verdict_len);
+    terminal_print(STYLE_PLAIN, line + verdict_len, len - verdict_len);
+    putchar('\n');
+    terminal_print_indented(STYLE_PLAIN, line + len);
+}
+
 static void print(FILE *out, const char *before, const char *format, va_list args)
 {
     va_list again;
@@ -42,7 +56,11 @@ static void print(FILE *out, const char *before, const char *format, va_list arg
     }
     (void)vsnprintf(line, (size_t)len + 1, format, args);
     char *shown = visible_text(line, GV_ENCODING_LINE);
-    fprintf(out, "%s%s\n", before, shown);
+    if (out == stdout) {
+        print_styled(shown);
+    } else {
+        fprintf(out, "%s%s\n", before, shown);
+    }
     free(shown);
     free(line);
 }

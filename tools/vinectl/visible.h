@@ -15,7 +15,7 @@
 /** A copy of `text` with escapes as in base/encoding.h; owned by the caller, free(). Never NULL. */
 char *visible_text(const char *text, enum gv_encoding_form form);
 
-/** Print one line, with escapes; the newline is added. */
+/** Print one line, with escapes; the newline is added. On stdout it is fitted to the terminal. */
 void print_line(FILE *out, const char *format, ...) GV_PRINTF(2, 3);
 
 /** Print one line to stderr, with "vinectl: " in front. */

@@ -11,8 +11,10 @@
  *     POST /flush_cache
  *     GET POST /workers, GET PUT PATCH DELETE /workers/{id}
  *     GET  /grapevine/v1/status nodes workers trees digest, POST /grapevine/v1/explain
+ *     GET  /grapevine/v1/overview report, /grapevine/dashboard (the page: admin port only)
  *     GET  /grapevine/v1/keys, POST /grapevine/v1/keys/install use retire
  *     GET  /grapevine/v1/settings, PUT DELETE /grapevine/v1/settings/{name}
+ *     GET  /grapevine/v1/config, POST /grapevine/v1/reload, PUT DELETE /grapevine/v1/drained/{id}
  *
  * A third port (--health-check-port) answers the three probes and nothing else, always in plain
  * HTTP. When API keys are configured, /workers, /flush_cache, /get_loads and /grapevine need one;
@@ -24,6 +26,7 @@
 #ifndef GV_ADMIN_SERVER_H
 #define GV_ADMIN_SERVER_H
 
+#include "grapevine/admin/reload.h"
 #include "grapevine/mesh/mesh.h"
 #include "grapevine/proxy/probe.h"
 #include "grapevine/proxy/proxy.h"
@@ -37,21 +40,24 @@ struct gv_admin;
 struct gv_jobs;
 struct gv_fan_outs;
 struct gv_setting_writes;
+struct gv_window;
 
 /* The parts of the node that admin shows and changes. Borrowed; they must outlive it. */
 struct gv_admin_parts {
     const struct gv_proxy_shared *shared;
     struct gv_mesh *mesh;
-    struct gv_probe *probe;          /* woken when a worker is added; may be NULL */
-    struct gv_proxy *const *proxies; /* shared->loop_count of them, for metrics */
-    const char *http_url;            /* of the data port, as others reach it */
+    struct gv_probe *probe;              /* woken when a worker is added; may be NULL */
+    struct gv_proxy *const *proxies;     /* shared->loop_count of them, for metrics */
+    const char *http_url;                /* of the data port, as others reach it */
+    struct gv_reload_hooks reload_hooks; /* zeros: there are no reloads */
     uint64_t started_wall_ms;
     uint64_t started_at_ms;       /* of the loops' clock */
     struct gv_tls *tls;           /* of the admin port; NULL: plain HTTP */
     struct gv_addr probe_addr;    /* of the port for probes only; family 0: none */
-    struct gv_fan_outs *fan_outs; /* set by gv_admin_open(), as the next two; leave NULL */
+    struct gv_fan_outs *fan_outs; /* set by gv_admin_open(), as the next three; leave NULL */
     struct gv_jobs *jobs;
     struct gv_setting_writes *setting_writes;
+    struct gv_window *window;
 };
 
 /** Listen on `addr`. Errors: as gv_listener_open(); GV_ENOMEM. */
@@ -61,8 +67,14 @@ GV_MUST_USE enum gv_err gv_admin_open(struct gv_loop *loop, const struct gv_admi
 /** The address bound, with the real port. */
 struct gv_addr gv_admin_address(const struct gv_admin *admin);
 
+/** Is there a handler for this path, with any method? Any thread. */
+bool gv_admin_has_route(const char *path);
+
 /** Does a request with this method and path have a body that is read? Any thread. */
 bool gv_admin_takes_body(enum gv_method method, const char *path);
+
+/** Does the answer to such a request depend on what workers say? Any thread. */
+bool gv_admin_asks_workers(enum gv_method method, const char *path);
 
 /** Respond to a call of the data port; it is moved. Any thread. When too many wait, it gets a
  * 503. */

@@ -74,6 +74,9 @@ void gv_log_close(void);
 /** Change the level while running. */
 void gv_log_set_level(enum gv_log_level level);
 
+/** Change the form of the lines while running. */
+void gv_log_set_json(bool is_json);
+
 /** Are lines of `level` written? */
 bool gv_log_is_on(enum gv_log_level level);
 

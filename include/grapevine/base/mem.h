@@ -42,6 +42,14 @@ void gv_mem_free_pages(enum gv_mem_kind kind, void *memory, size_t bytes);
  */
 void gv_mem_warm_pages(void *memory, size_t bytes);
 
+/**
+ * Give back the memory of some pages of gv_mem_new_pages(), but keep their addresses. They are not
+ * in use until gv_mem_reuse_pages() counts them again, and then are zeroed. All pages must be
+ * counted when they are unmapped.
+ */
+void gv_mem_discard_pages(enum gv_mem_kind kind, void *memory, size_t bytes);
+void gv_mem_reuse_pages(enum gv_mem_kind kind, size_t bytes);
+
 /** Like realloc(): new bytes are not zeroed, `old` may be NULL and stays valid on failure. */
 GV_MUST_USE void *gv_mem_resize(enum gv_mem_kind kind, void *old, size_t bytes);
 

@@ -30,6 +30,7 @@ struct gv_metric_family {
     const char *labels[GV_METRIC_LABELS_MAX]; /* names, NULL-terminated when fewer */
     const double *bounds;                     /* histogram: ascending upper bounds, without +Inf */
     size_t bound_count;
+    bool is_fractional; /* counter: not a whole number, and changed by gv_metric_set() alone */
 };
 
 struct gv_metric; /* a cell */
@@ -47,6 +48,20 @@ GV_MUST_USE enum gv_err gv_metric_register(const struct gv_metric_family *family
  */
 struct gv_metric *gv_metric_get(const struct gv_metric_family *family, const char *const *values);
 
+/** The same, but no cell is made: NULL when there is none. */
+struct gv_metric *gv_metric_find(const struct gv_metric_family *family, const char *const *values);
+
+/** How many cells the family has. */
+size_t gv_metric_cell_count(const struct gv_metric_family *family);
+
+/** `values` are the label values of `cell`, borrowed for the call. */
+typedef void (*gv_metric_cell_fn)(void *owner, const char *const *values,
+                                  const struct gv_metric *cell);
+
+/** Call `on_cell` for each cell of the family with this name. It may look up and read cells, but
+ * neither iterate over them nor drop them. */
+void gv_metric_each(const char *name, gv_metric_cell_fn on_cell, void *owner);
+
 /**
  * Stop exporting what is gone: every cell of a family of this type whose first label is `label`,
  * and for whose value `is_wanted` is false. Its memory is used for another cell later, so a pointer
@@ -55,6 +70,15 @@ struct gv_metric *gv_metric_get(const struct gv_metric_family *family, const cha
  */
 void gv_metric_drop(const char *label, enum gv_metric_type type,
                     bool (*is_wanted)(const void *owner, const char *value), const void *owner);
+
+/** The same for the cells of one family, which are judged by all their label values. */
+void gv_metric_retain(const struct gv_metric_family *family,
+                      bool (*is_wanted)(const void *owner, const char *const *values),
+                      const void *owner);
+
+/** Cells dropped so far. Whoever keeps cells that may be dropped looks them up again when this
+ * number has changed. */
+uint64_t gv_metric_drop_count(void);
 
 /** Increase a counter. */
 void gv_metric_add(struct gv_metric *metric, uint64_t n);
@@ -67,6 +91,10 @@ void gv_metric_observe(struct gv_metric *metric, double value);
 
 /** The value of a counter or gauge; the number of values in a histogram. */
 double gv_metric_value(const struct gv_metric *metric);
+
+/** The number of values in one bucket of a histogram, without those of lower buckets. The last
+ * index is the family's bound_count. */
+uint64_t gv_metric_bucket(const struct gv_metric *metric, size_t index);
 
 /** Append all families as text. Errors as gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_metric_render(struct gv_buf *out);

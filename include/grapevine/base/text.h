@@ -37,6 +37,29 @@ static inline size_t gv_text_encode(uint32_t point, uint8_t out[4])
     return 4;
 }
 
+#define GV_TEXT_DECIMAL_BYTES 20 /* the digits of UINT64_MAX */
+
+/** Write the decimal digits of `value`, without a NUL. Returns their number. */
+static inline size_t gv_text_decimal(uint64_t value, char *out)
+{
+    size_t len = 1;
+    for (uint64_t rest = value; rest >= 10; rest /= 10) {
+        len += 1;
+    }
+    for (size_t at = len; at > 0; value /= 10) {
+        out[--at] = (char)('0' + value % 10);
+    }
+    return len;
+}
+
+/** Write the last `count` hexadecimal digits of `value`, in lower case and without a NUL. */
+static inline void gv_text_hex(uint64_t value, size_t count, char *out)
+{
+    for (size_t at = count; at > 0; value >>= 4) {
+        out[--at] = "0123456789abcdef"[value & 15];
+    }
+}
+
 /** Is the character of `len` bytes at `data` a control character (C0, DEL or C1)? */
 bool gv_text_is_control(const uint8_t *data, size_t len);
 

@@ -1,9 +1,9 @@
 /*
  * config.h - the validated configuration of a node, from flags, environment and file.
  *
- * gv_config_load() fills the struct once at start; afterwards it is read-only and any thread may
- * read it. The option table (option.h) defines flag, type, unit, default and range of every field.
- * The comments below repeat the default.
+ * gv_config_load() fills the struct once; a reload makes another one. Afterwards it is read-only
+ * and any thread may read it. The option table (option.h) defines flag, type, unit, default and
+ * range of every field. The comments below repeat the default.
  */
 #ifndef GV_CONFIG_CONFIG_H
 #define GV_CONFIG_CONFIG_H
@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 #define GV_CONFIG_LIST_MAX 16384 /* items of one repeatable option */
+#define GV_OPTION_MAX      256   /* rows of the option table */
 
 struct gv_config_list {
     char **items; /* owned */
@@ -57,6 +58,8 @@ struct gv_config {
     struct gv_config_list cors_allowed_origins; /* empty: any */
     struct gv_config_list request_id_headers;   /* empty: the four common ones */
     char *unknown_model;                        /* "pass" or "refuse" */
+    char *forward_paths;                        /* "all" or "known" */
+    struct gv_config_list open_engine_paths;    /* closed otherwise, see http/path.h */
     char *header_policy;                        /* "pass", or "strict", see http/forward.h */
     uint32_t header_policy_strict;              /* derived from header_policy; not an option */
     uint32_t max_head_bytes;                    /* 64 KiB */
@@ -67,6 +70,22 @@ struct gv_config {
     uint32_t max_pipelined_bytes;               /* buffered behind the current request; 64 KiB */
     uint32_t pool_idle_per_worker;              /* idle connections per worker and loop; 500 */
     uint64_t pool_idle_timeout_ms;              /* 50 s */
+    /* service discovery */
+    char *discovery_file;         /* "": none */
+    char *discovery_provider;     /* "kubernetes" sets service_discovery */
+    uint64_t discovery_settle_ms; /* 30 s */
+    char *dns_discovery;          /* "ipv4", "ipv6" or "off" */
+    uint64_t dns_refresh_ms;      /* 5 s */
+    uint32_t service_discovery;
+    /* A selector that has no effect is empty. */
+    struct gv_config_list selector, prefill_selector, decode_selector, router_selector;
+    uint16_t service_discovery_port;   /* 80 */
+    char *service_discovery_namespace; /* "": all */
+    char *model_id_from;               /* "", "namespace", "label:KEY" or "annotation:KEY" */
+    char *kubernetes_api_url;          /* "": that of the pod */
+    char *kubernetes_token_path;
+    char *kubernetes_ca_path;
+    uint64_t kubernetes_watch_ms; /* 60 s */
     /* TLS */
     char *tls_cert_path; /* of the data port; "": plain HTTP */
     char *tls_key_path;
@@ -82,25 +101,31 @@ struct gv_config {
     char *client_cert_path;              /* presented to workers; "": none */
     char *client_key_path;
     /* routing */
-    char *policy;                          /* "prefix_cost" */
-    char *prefill_policy;                  /* "": as policy */
-    char *decode_policy;                   /* "": as policy */
-    double cache_threshold;                /* 0.3 */
-    uint32_t balance_abs_threshold;        /* 64 */
-    double balance_rel_threshold;          /* 1.5 */
-    double balance_token_usage_threshold;  /* share of KV tokens; 1.0: off */
-    double overload_token_usage_threshold; /* the same */
-    uint32_t prefix_token_count;           /* prefix_hash: hashed tokens of 4 bytes each; 256 */
-    double prefix_hash_load_factor;        /* load limit of consistent hashing; 1.25 */
-    char *assignment_mode;                 /* manual: "random", "min_load", "min_group" */
-    uint64_t manual_idle_ms;               /* manual: a key unused for longer is forgotten; 4 h */
+    char *policy;                              /* "prefix_cost" */
+    char *prefill_policy;                      /* "": as policy */
+    char *decode_policy;                       /* "": as policy */
+    double cache_threshold;                    /* 0.3 */
+    uint32_t balance_abs_threshold;            /* 64 */
+    double balance_rel_threshold;              /* 1.5 */
+    double balance_token_usage_threshold;      /* share of KV tokens; 1.0: off */
+    double overload_token_usage_threshold;     /* the same */
+    uint32_t overload_waiting_requests;        /* reported by an engine; 0: off */
+    struct gv_config_list routing_key_headers; /* empty: x-smg-routing-key */
+    uint32_t prefix_token_count;               /* prefix_hash: hashed tokens of 4 bytes each; 256 */
+    double prefix_hash_load_factor;            /* load limit of consistent hashing; 1.25 */
+    char *assignment_mode;                     /* manual: "random", "min_load", "min_group" */
+    uint64_t manual_idle_ms;    /* manual: a key unused for longer is forgotten; 4 h */
     uint64_t max_tree_bytes;    /* --max-tree-size: bytes of prompt per worker; 67108864 */
     uint64_t trie_memory_bytes; /* node's budget for all tries; 1 GiB */
     uint32_t block_bytes;       /* 256 */
     uint32_t retry_max;         /* attempts in total; 5 */
     uint64_t retry_initial_backoff_ms, retry_max_backoff_ms; /* 50, 30000 */
     double retry_backoff_multiplier, retry_jitter_factor;    /* 1.5, 0.2 */
-    double retry_budget_ratio; /* retries per first attempt at most; 0.2 */
+    double retry_budget_ratio;          /* retries per first attempt at most; 0.2 */
+    char *stream_continuation;          /* "on", "off" */
+    uint64_t continuation_stream_bytes; /* kept to continue one answer; 32 MiB */
+    uint64_t continuation_node_bytes;   /* the same of all answers; 1 GiB */
+    uint64_t held_response_bytes;       /* of an answer that is not streamed; 1 MiB */
     uint32_t disable_retries;
     uint32_t cb_failure_threshold; /* 10 */
     uint32_t cb_success_threshold; /* 3 */
@@ -122,14 +147,17 @@ struct gv_config {
     uint32_t health_failure_threshold; /* 3 */
     uint32_t health_success_threshold; /* 2 */
     char *health_endpoint;             /* "/health" */
+    uint32_t disable_health_check;     /* of workers given by flags */
     uint64_t worker_silence_ms; /* 7 s without any response: the requests are retried; 0: off */
     uint64_t worker_busy_ms;    /* 120 s in which a busy worker may miss probes; 0: none */
     uint64_t load_monitor_interval_ms; /* 10 s; 0: engines are not polled */
+    char *kv_events;                   /* "auto", "off", "5557" or "5557/5558" */
     uint32_t abort_requests;           /* send a request id (rid), so that it can be aborted */
     uint32_t dp_aware;                 /* one worker per data-parallel rank of an engine */
     /* shutdown */
     uint64_t shutdown_grace_ms; /* 180 s */
     uint64_t drain_settle_ms;   /* 5 s */
+    uint64_t drain_timeout_ms;  /* 120 s */
     /* mesh */
     char *node_name;  /* "": host name and port */
     char *cluster_id; /* "grapevine" */
@@ -150,11 +178,32 @@ struct gv_config {
     uint16_t prometheus_port;   /* 29000; 0: the kernel chooses */
     enum gv_log_level log_level;
     uint32_t log_json;
+    char *access_log;                /* "stderr", "stdout", "off", or a path */
+    double access_log_sample;        /* share of the successful requests, 0 to 1 */
     uint32_t reuse_port;             /* another process may listen on `port`, too */
     uint32_t prometheus_require_key; /* for GET /metrics on the admin port */
     uint32_t routing_key_override;   /* routing keys are sticky under every policy */
     uint32_t decision_headers; /* report the chosen worker and the reason in response headers */
     char *config_file;         /* "": none */
+    /* the dashboard */
+    uint64_t dashboard_window_ms;
+    uint64_t dashboard_timeout_ms;
+    uint32_t dashboard_decisions;
+    uint32_t dashboard_max_peers;
+    uint32_t metrics_max_pairs; /* of worker and model with series of their own; 2048 */
+    /* traces */
+    uint32_t enable_trace;
+    char *otlp_endpoint;          /* with enable_trace, a whole URL */
+    char *otlp_api_key;           /* "": none */
+    char *trace_service_name;     /* "grapevine" */
+    double trace_sampling_ratio;  /* of requests that decide nothing by a traceparent; 0..1 */
+    uint32_t trace_ignore_parent; /* the ratio applies to all requests */
+    uint64_t trace_queue_bytes;   /* of spans that wait, over all loops */
+    /* HTTP/2 of clients */
+    uint32_t http2_max_streams; /* 1000, per connection; 0: HTTP/2 is not spoken */
+    uint32_t http2_max_resets;  /* 1000, per connection and 10 s */
+    /* where each value is from, by the index of its option; see gv_option_source() */
+    uint8_t origins[GV_OPTION_MAX];
 };
 
 enum gv_config_outcome {
@@ -179,5 +228,11 @@ void gv_config_deinit(struct gv_config *config);
 /** The key for workers that were registered without one: --worker-api-key, or else the --api-key if
  * there is exactly one, which clients show to such workers anyway. "": none. Borrowed. */
 const char *gv_config_worker_key(const struct gv_config *config);
+
+/** Are workers looked for in Kubernetes? */
+bool gv_config_selects_workers(const struct gv_config *config);
+
+/** Are other nodes looked for, by --seeds or --router-selector? */
+bool gv_config_has_seeds(const struct gv_config *config);
 
 #endif

@@ -2,7 +2,8 @@
  * option.h - the table of all options.
  *
  * Parsing, --help, the names in environment and file, --print-config and docs/options.md are all
- * derived from this table. To add an option, add a field to struct gv_config and a row in option.c.
+ * derived from this table. To add an option, add a field to struct gv_config and a row in
+ * option_table.c.
  *
  *     flag:         --mesh-port 39527
  *     environment:  GRAPEVINE_MESH_PORT=39527
@@ -35,6 +36,7 @@ enum gv_option_type {
 
 enum gv_option_group {
     GV_OPTION_SERVING = 0,
+    GV_OPTION_DISCOVERY,
     GV_OPTION_TLS,
     GV_OPTION_ROUTING,
     GV_OPTION_RETRYING,
@@ -60,20 +62,30 @@ struct gv_option {
     const char *help;         /* one sentence */
 };
 
-#define GV_OPTION_MAX        128
 #define GV_OPTION_NAME_BYTES 64
 
 /** The table. */
 const struct gv_option *gv_option_table(size_t *count);
 
-/** Find an option by name or alias; '_' and '-' are equal. NULL: there is none. */
+/** Find an option by its name, an alias, or the name that another router has for it; '_' and '-'
+ * are equal. NULL: there is none. */
 const struct gv_option *gv_option_find(struct gv_slice name);
+
+/** Is `name` the flag `flag` of so many bytes? '_' and '-' are equal. */
+bool gv_option_is_name(struct gv_slice name, const char *flag, size_t flag_len);
+
+/** Read the next of several words at `*at` and advance `*at` behind it. false: there is none. */
+bool gv_option_next_word(const char **at, struct gv_slice *word);
 
 /**
  * Is an empty value an error? It is for options that restrict access: an unset template variable
  * would otherwise disable the protection silently.
  */
 bool gv_option_needs_value(const struct gv_option *option);
+
+/** The Damerau-Levenshtein distance of two names: how many characters must be inserted, deleted,
+ * replaced or swapped with their neighbour to make one of the other. */
+size_t gv_option_distance(struct gv_slice a, const char *b);
 
 /** The name most similar to `name`, for "did you mean"; NULL: none is similar. Static storage. */
 const char *gv_option_nearest(struct gv_slice name);

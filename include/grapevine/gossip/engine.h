@@ -73,7 +73,8 @@ struct gv_gossip_worker {
     uint32_t health_successes;
     uint32_t health_failures;
     uint32_t drain_settle_ms;
-    bool unprobed; /* ready without health checks */
+    bool unprobed;    /* ready without health checks */
+    bool by_operator; /* it was added over the API; a deleted record keeps this */
     struct gv_slice models[16];
     uint32_t model_count;
     const char *const *more_models; /* borrowed; those after the first 16 */
@@ -105,12 +106,18 @@ struct gv_gossip_report {
 };
 
 #define GV_GOSSIP_SERVICE_COUNT 6
+#define GV_GOSSIP_TIERS_COUNT   9
 
 /* What that node measured of the engine's speed and cache; see routing/load.h. */
 struct gv_gossip_learned {
     uint64_t prefill_bytes, prefill_us;
     uint64_t forecasts, predicted, reported;
     uint32_t trust; /* permille; 0: that node does not decide it. A change is sent at once. */
+    uint32_t cache_weight; /* an estimate of the engine's cache; routing/engine_cache.h */
+    uint32_t cache_level;
+    uint32_t events;       /* the state of the engine's KV cache events at that node */
+    uint32_t cache_digest; /* not sent; when it changes, the record is sent at once */
+    uint64_t tiers[GV_GOSSIP_TIERS_COUNT];     /* three sums for each; routing/cache_tiers.h */
     uint64_t service[GV_GOSSIP_SERVICE_COUNT]; /* sums over answers; routing/service_time.h */
 };
 
@@ -443,6 +450,20 @@ GV_MUST_USE enum gv_err gv_gossip_put_setting(struct gv_gossip *gossip, const ch
 /** Copy the settings that are set; returns how many. */
 uint32_t gv_gossip_settings(const struct gv_gossip *gossip,
                             struct gv_gossip_setting settings[GV_SETTINGS_MAX]);
+
+/** Merge a record that was saved, with its version and origin; a version in the future counts as
+ * now. Errors: GV_ESTALE it has expired, or a newer one is known; GV_EINVAL; GV_EFULL; GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_gossip_restore_worker(struct gv_gossip *gossip,
+                                                 const struct gv_gossip_worker *worker,
+                                                 struct gv_now now);
+
+/** The record of `url`; and the one that follows `url` in byte order. It may be a deleted one, and
+ * is borrowed until the engine changes. NULL: there is none. The store may call these. */
+const struct gv_gossip_worker *gv_gossip_find_worker(const struct gv_gossip *gossip,
+                                                     struct gv_slice url);
+const struct gv_gossip_worker *gv_gossip_next_worker(const struct gv_gossip *gossip,
+                                                     struct gv_slice url);
 
 /** The worker was removed long ago: forget what any node, this one included, has said of it. */
 void gv_gossip_forget_worker(struct gv_gossip *gossip, struct gv_slice url, struct gv_now now);

@@ -37,7 +37,8 @@ struct gv_head {
     uint16_t status;        /* responses */
     uint8_t version_minor;  /* HTTP/1.x */
     bool keep_alive;        /* the connection persists after this message */
-    bool chunked;           /* Transfer-Encoding: chunked */
+    bool chunked; /* a body whose length only its end tells: Transfer-Encoding: chunked, or
+                     DATA frames without Content-Length */
     bool has_content_length;
     bool expect_continue;            /* requests: Expect: 100-continue */
     uint64_t content_length;         /* bytes, when has_content_length */
@@ -67,5 +68,8 @@ struct gv_slice gv_head_bearer(struct gv_slice authorization);
 
 /** "POST" for GV_METHOD_POST. */
 const char *gv_method_name(enum gv_method method);
+
+/** GV_METHOD_POST for "POST"; GV_METHOD_OTHER for a method that the router does not serve. */
+enum gv_method gv_method_find(struct gv_slice text);
 
 #endif

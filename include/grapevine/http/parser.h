@@ -71,6 +71,13 @@ GV_MUST_USE enum gv_err gv_parser_end(struct gv_parser *parser);
 /** Is the parser between two messages, with no byte of the next one received? */
 bool gv_parser_is_idle(const struct gv_parser *parser);
 
+/** The first bytes of the preface of HTTP/2: all that gv_parser_feed() consumes of it. */
+#define GV_PARSER_PREFACE "PRI * HTTP/2.0\r\n\r\n"
+
+/** After GV_EUNSUPPORTED: was GV_PARSER_PREFACE the only thing received? Then the client speaks
+ * HTTP/2 (h2.h). */
+bool gv_parser_has_preface(const struct gv_parser *parser);
+
 /** The problem to report to the client; valid after an error of gv_parser_feed() or _end(). */
 enum gv_problem gv_parser_problem(const struct gv_parser *parser);
 

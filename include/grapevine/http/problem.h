@@ -34,8 +34,11 @@
       "a field of the body has a value that cannot be served")                                     \
     X(MISSING_MODEL, 400, "invalid_request_error", "missing_model", "the body names no model")     \
     X(UNAUTHORIZED, 401, "authentication_error", "invalid_api_key",                                \
-      "the Authorization header holds no accepted key")                                            \
+      "no accepted key came as 'Authorization: Bearer KEY' or 'x-api-key: KEY'")                   \
     X(FORBIDDEN, 403, "permission_error", "forbidden", "this key may not do that")                 \
+    X(CLOSED_PATH, 403, "permission_error", "closed_path",                                         \
+      "this path administers engines; this router forwards it to them only when "                  \
+      "--open-engine-paths lists it")                                                              \
     X(NO_ROUTE, 404, "invalid_request_error", "unknown_path", "there is no such path")             \
     X(NO_MODEL, 404, "invalid_request_error", "model_not_found", "no worker serves this model")    \
     X(NO_WORKER_ID, 404, "invalid_request_error", "WORKER_NOT_FOUND", "no worker has this id")     \
@@ -76,6 +79,8 @@
     X(UPSTREAM_BAD, 502, "server_error", "upstream_bad_response",                                  \
       "the worker's answer is not valid HTTP/1.1")                                                 \
     X(PREFILL_FAILED, 502, "server_error", "prefill_failed", "the prefill worker failed")          \
+    X(NO_MODELS, 503, "server_error", "no_models_available", "no worker has told its model yet")   \
+    X(NO_WORKERS, 503, "server_error", "no_workers", "no worker is ready")                         \
     X(NO_AVAILABLE, 503, "server_error", "no_available_workers",                                   \
       "no worker of this pool and model is available now")                                         \
     X(NO_PAIR, 503, "server_error", "server_selection_failed",                                     \
@@ -99,13 +104,24 @@ enum gv_problem {
     GV_PROBLEM_COUNT
 };
 
+/** The code that clients get: that of gv_problem_code(), which is for logs, or the name that SMG
+ * has given it since. Static. */
+const char *gv_problem_client_code(enum gv_problem problem);
+
 uint16_t gv_problem_status(enum gv_problem problem);
 const char *gv_problem_code(enum gv_problem problem); /* static */
 const char *gv_problem_text(enum gv_problem problem); /* static */
 
-/** Append the JSON body. `detail` (may be NULL) is escaped and added to the message. */
+/** What the client can do about it, where the text does not say so; "" without. Static. */
+const char *gv_problem_advice(enum gv_problem problem);
+
+/** Append the JSON body. Its message is the text, `detail` (may be NULL; it is escaped) and the
+ * advice. */
 GV_MUST_USE enum gv_err gv_problem_body(enum gv_problem problem, const char *detail,
                                         struct gv_buf *out);
+
+/** Append the header lines that describe `problem`, each with its CRLF. */
+GV_MUST_USE enum gv_err gv_problem_lines(enum gv_problem problem, struct gv_buf *out);
 
 /**
  * Append a complete HTTP/1.1 response. It has an x-request-id header when `request_id` is not NULL,

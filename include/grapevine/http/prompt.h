@@ -23,14 +23,19 @@ enum gv_api {
     GV_API_EMBEDDINGS,  /* /v1/embeddings */
     GV_API_RERANK,      /* /rerank and /v1/rerank */
     GV_API_CLASSIFY,    /* /v1/classify */
+    GV_API_RESPONSES,   /* /v1/responses */
+    GV_API_MESSAGES,    /* /v1/messages */
+    GV_API_OTHER,       /* any other path of an engine; its body may be anything */
     GV_API_COUNT
 };
 
 struct gv_prompt {
     struct gv_slice model; /* empty when there is none. Borrowed from the body or, when its escapes
                               had to be decoded, from the reader until its next use */
-    bool stream;           /* the response is to be streamed */
-    bool records;  /* the engine keeps the prompt in its KV cache: chat, completions, generate */
+    struct gv_slice previous; /* id of a stored response that the engine continues; empty: none.
+                                 Borrowed from the body */
+    bool stream;              /* the response is to be streamed */
+    bool records;  /* the engine keeps the prompt in its KV cache, and it is known as a whole */
     bool logprobs; /* asks for log-probabilities, which prefill and decode each have a part of */
     uint32_t batch_size;    /* 0: a single prompt; n: n items, each needs its own bootstrap room */
     bool several_answers;   /* to one prompt: "n" is above 1 */
@@ -67,7 +72,8 @@ void gv_prompt_reader_lend(struct gv_prompt_reader *reader, struct gv_buf *buf);
 /**
  * Read the `body` of a request to `api`. The canonical prompt replaces the content of `text` and is
  * cut at the limit of this buffer. When a key occurs twice, the last one counts, as in the engines.
- * Fields are not validated; that is the task of the engine. Only "model" must be a string.
+ * Fields are not validated; that is the task of the engine. Only "model" must be a string. For
+ * GV_API_OTHER not even that: a body that cannot be read gives an empty prompt without a model.
  *
  * Errors: GV_EINVAL with `*problem` GV_PROBLEM_BAD_JSON or GV_PROBLEM_BAD_FIELD, and more in
  *         gv_prompt_reader_detail(); GV_ENOMEM.
@@ -85,7 +91,8 @@ const char *gv_prompt_reader_detail(const struct gv_prompt_reader *reader);
 /** The label of `api` in metrics and logs: "chat" for GV_API_CHAT. */
 const char *gv_api_name(enum gv_api api);
 
-/** Find the API that a path such as "/v1/chat/completions" belongs to. false: none. */
+/** Find the API that a path such as "/v1/chat/completions" belongs to. GV_API_OTHER: engines are
+ * known to serve it. false: none is known to. */
 bool gv_api_find(struct gv_slice path, enum gv_api *api);
 
 #endif

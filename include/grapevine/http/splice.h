@@ -60,4 +60,10 @@ size_t gv_splice_error(struct gv_slice text);
  */
 bool gv_splice_next(struct gv_slice *array, struct gv_slice *element);
 
+/**
+ * The same for a raw JSON object: `name` is the inside of the name's string, `value` raw JSON. So
+ * several members of a small object are found in one pass.
+ */
+bool gv_splice_next_member(struct gv_slice *object, struct gv_slice *name, struct gv_slice *value);
+
 #endif

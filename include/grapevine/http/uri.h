@@ -31,4 +31,10 @@ GV_MUST_USE enum gv_err gv_uri_parse(struct gv_slice text, struct gv_uri *uri);
  */
 GV_MUST_USE enum gv_err gv_uri_format(const struct gv_uri *uri, char text[GV_URI_BYTES_MAX]);
 
+/** Is the host the name of SRV records, such as "_http._tcp.example" (RFC 2782)? */
+bool gv_uri_names_service(const struct gv_uri *uri);
+
+/** Replace the host, in `authority` too. false: `name` is no host name; nothing has changed. */
+bool gv_uri_set_host(struct gv_uri *uri, struct gv_slice name);
+
 #endif

@@ -39,4 +39,10 @@ GV_MUST_USE enum gv_err gv_mesh_keys_use(struct gv_mesh *mesh, struct gv_key_id 
 /** Remove a key that is not in use. Errors: GV_ENOTFOUND; GV_EREFUSED it is in use; as above. */
 GV_MUST_USE enum gv_err gv_mesh_keys_retire(struct gv_mesh *mesh, struct gv_key_id id);
 
+/**
+ * Take the ring of the file, if somebody else has changed it. A ring that cannot be read, or that
+ * would cut this node off from nodes with the present one, is logged once and not taken.
+ */
+void gv_mesh_keys_reload(struct gv_mesh *mesh);
+
 #endif

@@ -94,10 +94,32 @@ void gv_mesh_publish(struct gv_mesh *mesh, const struct gv_operation *operation)
 GV_MUST_USE enum gv_err gv_mesh_put_worker(struct gv_mesh *mesh, const struct gv_worker *worker);
 
 /**
- * Remove a worker on every node; its tries are forgotten everywhere. Any thread. A URL that no node
- * knows is ignored. Errors as gv_mesh_put_worker().
+ * Remove a worker on every node; its tries are forgotten everywhere. Registries keep it as draining
+ * while any node has a request there. Any thread. A URL that no node knows is ignored. Errors as
+ * gv_mesh_put_worker().
  */
 GV_MUST_USE enum gv_err gv_mesh_delete_worker(struct gv_mesh *mesh, const char *url);
+
+/* The reasons for which a worker of the registry is draining. */
+#define GV_MESH_REASON_DRAINED "drained" /* it stays, until an operator undrains or removes it */
+#define GV_MESH_REASON_REMOVED "removed" /* it goes when its requests have ended */
+
+enum gv_worker_action {
+    GV_ACTION_DRAIN = 0, /* no node gives it new requests, whoever writes its record again */
+    GV_ACTION_UNDRAIN,
+    GV_ACTION_REMOVE,     /* with its ranks; it stays removed although a configuration names it */
+    GV_ACTION_READMIT,    /* a configuration may add it again */
+    GV_ACTION_UNCONFIGURE /* this node's configuration no longer names it: remove it and its ranks
+                           */
+};
+
+/** Do on every node what an operator has asked for. Any thread. Errors as gv_mesh_put_worker(). */
+GV_MUST_USE enum gv_err gv_mesh_act_on_worker(struct gv_mesh *mesh, const char *url,
+                                              enum gv_worker_action action);
+
+/** Replace this node's key for workers that have none of their own. Any thread. Errors: GV_EFULL.
+ */
+GV_MUST_USE enum gv_err gv_mesh_set_worker_key(struct gv_mesh *mesh, const char *key);
 
 /**
  * Set `name` on every node, now and later ones; `value` NULL: unset it. The caller has checked that
@@ -106,6 +128,9 @@ GV_MUST_USE enum gv_err gv_mesh_delete_worker(struct gv_mesh *mesh, const char *
  */
 GV_MUST_USE enum gv_err gv_mesh_put_setting(struct gv_mesh *mesh, const char *name,
                                             const char *value);
+
+/** Replace options.quota; the old one stays borrowed. Any thread. Errors: GV_EFULL. */
+GV_MUST_USE enum gv_err gv_mesh_set_quota(struct gv_mesh *mesh, struct gv_quota *quota);
 
 /** Publish this node's opinion of a worker's health. Any thread; dropped when too much waits. */
 void gv_mesh_set_health(struct gv_mesh *mesh, const char *url, enum gv_worker_state state,

@@ -107,8 +107,18 @@ struct gv_mesh_view {
 GV_MUST_USE enum gv_err gv_mesh_view_get(struct gv_mesh *mesh, struct gv_mesh_view *view);
 void gv_mesh_view_deinit(struct gv_mesh_view *view);
 
+/** Has the mesh thread handled every change of a worker that this node asked for? Any thread. */
+bool gv_mesh_has_applied_workers(struct gv_mesh *mesh);
+
 /** Is the first synchronisation over? Cheap; any thread. */
 bool gv_mesh_is_synced(struct gv_mesh *mesh);
+
+/**
+ * Is this node the one that does for `what` (a worker's URL) what only one node needs to do? All
+ * nodes that know the same members agree, and when the chosen one dies another takes its place. Any
+ * thread.
+ */
+bool gv_mesh_is_chosen(struct gv_mesh *mesh, struct gv_slice what);
 
 /** The settings of the cluster as this node knows them; returns how many. Any thread. */
 uint32_t gv_mesh_settings(struct gv_mesh *mesh, struct gv_gossip_setting settings[GV_SETTINGS_MAX]);

@@ -20,6 +20,8 @@ struct gv_listener_options {
     bool share_port;     /* set SO_REUSEPORT */
     int backlog;         /* of listen(); 0: 1024 */
     struct gv_tls *tls;  /* borrowed; accepted streams use TLS; NULL: plain TCP */
+    bool is_late;        /* take no connection before gv_listener_begin(). Others that listen on the
+                            port, or wait to inherit the socket, get them until then */
     int inherited_fd;    /* above 0: use this listening socket instead of opening one on `addr`. It
                             is duplicated, so that several loops can share it */
 };
@@ -32,6 +34,9 @@ struct gv_listener_options {
 GV_MUST_USE enum gv_err gv_listener_open(struct gv_loop *loop, struct gv_listener_options options,
                                          gv_accept_fn on_accept, void *owner,
                                          struct gv_listener **listener);
+
+/** Start accepting, once, when `is_late` was set. Errors: GV_EEXISTS, GV_EIO. */
+GV_MUST_USE enum gv_err gv_listener_begin(struct gv_listener *listener);
 
 /** The bound address, with the port that the kernel chose for port 0. */
 struct gv_addr gv_listener_addr(const struct gv_listener *listener);

@@ -29,6 +29,9 @@ GV_MUST_USE enum gv_err gv_loop_new(const char *name, struct gv_loop **loop);
  */
 void gv_loop_set_spin(struct gv_loop *loop, uint32_t spin_us);
 
+/** Export the time of each turn as gv_loop_turn_seconds. Before the loop runs. */
+void gv_loop_measure_turns(struct gv_loop *loop);
+
 #define GV_KEEPALIVE_S 30 /* default of gv_loop_set_keepalive() */
 
 /**

@@ -37,4 +37,21 @@ void gv_resolver_close(struct gv_resolver *resolver);
 GV_MUST_USE enum gv_err gv_resolve(struct gv_resolver *resolver, const char *name, uint16_t port,
                                    gv_resolve_fn on_resolved, void *owner);
 
+#define GV_SRV_NAME_BYTES 256 /* of a target, with its NUL */
+
+struct gv_srv_record {
+    uint16_t priority; /* lower values are tried first */
+    uint16_t weight;   /* among equal priorities, higher values are tried first */
+    uint16_t port;
+    char target[GV_SRV_NAME_BYTES];
+};
+
+/** As gv_resolve_fn, with the records in the order in which they are to be tried. */
+typedef void (*gv_resolve_srv_fn)(void *owner, enum gv_err err, const struct gv_srv_record *records,
+                                  size_t count, uint32_t ttl_s);
+
+/** Look up the SRV records of `name`, but not their targets. Otherwise as gv_resolve(). */
+GV_MUST_USE enum gv_err gv_resolve_srv(struct gv_resolver *resolver, const char *name,
+                                       gv_resolve_srv_fn on_records, void *owner);
+
 #endif

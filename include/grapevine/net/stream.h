@@ -51,6 +51,10 @@ GV_MUST_USE enum gv_err gv_stream_connect(struct gv_loop *loop, const struct gv_
 void gv_stream_adopt(struct gv_stream *stream, const struct gv_stream_events *events, void *owner,
                      struct gv_stream_limits limits);
 
+/** Give the stream another owner, which gets all further events. Inside an event of the old one. */
+void gv_stream_hand_over(struct gv_stream *stream, const struct gv_stream_events *events,
+                         void *owner);
+
 /**
  * Use TLS on the stream. On the connecting side it is called right after gv_stream_connect(), with
  * the `host` that the certificate of the peer must be valid for; on the accepting side before
@@ -65,13 +69,16 @@ void gv_stream_adopt(struct gv_stream *stream, const struct gv_stream_events *ev
 GV_MUST_USE enum gv_err gv_stream_secure(struct gv_stream *stream, struct gv_tls *tls,
                                          const char *host);
 
+/** Has TLS agreed on HTTP/2 with the client? Valid once data has arrived. */
+bool gv_stream_speaks_http2(const struct gv_stream *stream);
+
 /** Inside on_closed: the reason why TLS failed, as text; "" when `why` says everything. */
 const char *gv_stream_trouble(const struct gv_stream *stream);
 
 /**
  * Send `bytes`. What the kernel accepts is written immediately, the rest is copied and queued.
- * During an on_data callback only the first write is immediate; further small ones are combined
- * into one write when the callback returns. Never calls back from inside.
+ * During an on_data callback small pieces are queued, too, and written together before the loop
+ * waits again, or when the stream is closed. Never calls back from inside.
  *
  * Errors: GV_EFULL    the queue is above its high mark, or the stream has sent its share of this
  *                     turn of the loop. THE BYTES WERE ACCEPTED nevertheless; the caller should

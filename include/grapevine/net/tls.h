@@ -4,7 +4,7 @@
  * A stream takes the current context when its handshake begins (gv_stream_secure(),
  * gv_listener_options.tls). gv_tls_reload() reads the files again; established connections keep
  * their context. TLS 1.2 and newer with forward secrecy, without renegotiation and compression,
- * ALPN "http/1.1".
+ * ALPN "http/1.1", and "h2" where the accepting side offers it.
  *
  * The accepting side issues session tickets, except when it asks for client certificates. Each
  * reload replaces the ticket keys, which happens at least twice a day.
@@ -49,6 +49,7 @@ struct gv_tls_options {
     uint32_t handshakes_max;             /* concurrent handshakes; more are reset; 0: no limit */
     uint32_t handshakes_per_address_max; /* the same per IPv4 address or IPv6 /64 */
     const char *plain_answer;            /* accepting side: the answer to plain HTTP; NULL: none */
+    bool offers_http2;                   /* accepting side */
 };
 
 /**

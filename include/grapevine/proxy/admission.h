@@ -22,6 +22,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define GV_ADMISSION_WAITING_MAX 1000000u /* the highest waiting_max, and so --queue-size */
+
 struct gv_admission;
 
 struct gv_admission_limits {
@@ -57,6 +59,10 @@ GV_MUST_USE enum gv_err gv_admission_new(struct gv_admission_limits limits, uint
 
 /** No request may run or wait any more. NULL is fine. */
 void gv_admission_free(struct gv_admission *admission);
+
+/** Change the limits. Requests that run or wait beyond the new ones go on doing so. */
+void gv_admission_set_limits(struct gv_admission *admission, struct gv_admission_limits limits,
+                             uint64_t now_us);
 
 /** Ask for a permit; `waiter->on_admitted` is set. */
 GV_MUST_USE enum gv_admission_verdict gv_admission_enter(struct gv_admission *admission,

@@ -18,7 +18,7 @@
 /* The pool and the trie key of one leg. */
 struct gv_plan_leg {
     enum gv_pool pool;
-    char key[GV_KEY_MAX]; /* "pool::model" */
+    char *key;       /* owned: "pool::model" */
     uint64_t *chain; /* owned: block fingerprints of the prompt; NULL when the pool's policy does
                         not use prefixes */
     uint32_t count;  /* of chain */
@@ -31,8 +31,13 @@ struct gv_plan {
     enum gv_api api;
     struct gv_slice model; /* as workers list it; empty: any worker will do. Borrowed from the body
                               or `model_text` */
-    char *model_text;      /* owned: a name whose escapes were decoded; NULL: it has none */
-    bool is_unlisted;      /* the body names a model that no worker lists */
+    struct gv_slice previous; /* id of a stored response that the request continues; empty: none.
+                                 Borrowed from the body */
+    char *model_text;         /* owned: a name whose escapes were decoded; NULL: it has none */
+    bool is_unlisted;         /* the request names a model that no worker lists */
+    bool is_repeatable;       /* another worker may get the request after one had it and broke */
+    bool has_holder;          /* only the engine `holder` can answer, see stored_response.h */
+    uint32_t holder;          /* index of an engine */
     bool stream;
     bool records;            /* the engine will keep the KV cache of this prompt */
     bool logprobs;           /* the input log-probabilities of prefill and decode must be merged */
@@ -59,7 +64,20 @@ GV_MUST_USE enum gv_err gv_plan_init(struct gv_plan *plan, const struct gv_proxy
                                      struct gv_prompt_reader *reader, struct gv_buf *text,
                                      enum gv_api api, struct gv_slice body,
                                      enum gv_problem *problem);
+
+/** The same for a request whose `prompt` is known already. Its slices are borrowed; the canonical
+ * prompt and a model outside of `body` for the call only. */
+GV_MUST_USE enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *shared,
+                                     const struct gv_registry_view *view, enum gv_api api,
+                                     const struct gv_prompt *prompt, struct gv_slice body,
+                                     enum gv_problem *problem);
+
 void gv_plan_deinit(struct gv_plan *plan);
+
+/** Do the workers serve different models, so that a request must name one? */
+bool gv_dispatch_needs_model(const struct gv_registry_view *view);
+/** Copy the name of the model, so that the body can be freed before the plan. Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_plan_own_model(struct gv_plan *plan);
 
 struct gv_dispatch_question {
     const struct gv_plan *plan;

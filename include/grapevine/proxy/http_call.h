@@ -37,9 +37,9 @@ typedef void (*gv_http_call_fn)(void *owner, const struct gv_http_call_response 
 struct gv_http_call_request {
     const struct gv_worker *worker; /* its URL and API key are used; borrowed for the call */
     const char *api_key;            /* in place of the worker's; NULL: the worker's */
-    const char *method;             /* "GET" or "POST" */
+    const char *method;             /* "GET", "POST", ... */
     const char *path;               /* below the worker's URL, with query; at most 1 KiB */
-    struct gv_slice json;           /* the body of a POST, copied; may be empty */
+    struct gv_slice json;           /* the body, copied; empty: none, as it must be for a GET */
     size_t body_max_bytes;          /* of the answer; at most GV_HTTP_CALL_BODY_MAX */
     uint64_t timeout_ms;            /* for the whole call */
     gv_http_call_fn on_done;        /* comes once, never from inside the function that starts */

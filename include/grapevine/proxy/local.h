@@ -1,11 +1,12 @@
 /*
  * local.h - requests that the router answers itself, on their way to the admin API and back.
  *
- * A call is made on a data loop for every path that is not an inference endpoint (/workers,
- * /grapevine, /v1/models, /get_model_info, /get_server_info, /metrics, ...), once its body is
- * complete. /health, /liveness and /readiness are answered on the loop and never come here. The
- * call is moved to gv_proxy_events.local, whose owner answers it exactly once with
- * gv_local_reply(), on any thread, at once or later, even if the client has disconnected.
+ * A call is made on a data loop for every path that the router answers itself (/workers,
+ * /grapevine, /v1/models, /metrics, ...) or that goes to all workers (/flush_cache,
+ * /v1/load_lora_adapter, ...), once its body is complete. /health, /liveness and /readiness are
+ * answered on the loop and never come here. The call is moved to gv_proxy_events.local, whose owner
+ * answers it exactly once with gv_local_reply(), on any thread, at once or later, even if the
+ * client has disconnected.
  *
  * Who may call: the proxy makes calls, admin answers them.
  */
@@ -20,6 +21,9 @@
 #define GV_LOCAL_ROUTE_BYTES 1024               /* longer paths have no route */
 #define GV_LOCAL_HEADERS_MAX 8                  /* additional header fields of an answer */
 #define GV_LOCAL_CALLS_MAX   1024               /* unanswered calls of a loop; more get 503 */
+
+/* Other nodes poll this path while a dashboard is open. The access log treats it as a probe. */
+#define GV_LOCAL_REPORT_PATH "/grapevine/v1/report"
 
 /* The call owns all its texts. They are NUL-terminated and never NULL. */
 struct gv_local_call {

@@ -13,8 +13,7 @@
  * An engine that has restarted has lost its KV cache. Its watermark is then raised and published.
  * Ready engines are asked for their load every --load-monitor-interval, by one node of the cluster.
  *
- * A DRAINING worker is removed from the registry when this node has nothing in flight there, or
- * after --shutdown-grace-period-secs.
+ * A DRAINING worker is not checked, since its engine may be stopped.
  *
  * Thread: the service loop, for all functions and callbacks.
  */
@@ -29,8 +28,6 @@ struct gv_probe_events {
     /** The state of a worker, as this node sees it, has changed. The registry has it already;
      * the owner publishes it to the mesh. `worker` is borrowed for the call. */
     void (*on_opinion)(void *owner, const struct gv_worker *worker);
-    /** A draining worker was removed from the registry. `worker` is borrowed for the call. */
-    void (*on_removed)(void *owner, const struct gv_worker *worker);
     /** With --dp-aware: the engine of `worker` has `count` ranks, 2 or more, and the worker is to
      * be replaced by one for each. Comes again until that is done. `worker` is borrowed for the
      * call. NULL: workers are not replaced. */

@@ -27,12 +27,14 @@
 #include "grapevine/routing/policy.h"
 #include "grapevine/routing/registry.h"
 #include "grapevine/routing/tries.h"
+#include <stdatomic.h>
 
 #define GV_PROXY_REASON_BYTES 160
 
 struct gv_admission;
 struct gv_panic;
 struct gv_quota;
+struct gv_recent;
 struct gv_tenants;
 
 /* Callbacks to the owner of the proxies. Called on the thread of any loop; must not block. */
@@ -47,6 +49,9 @@ struct gv_proxy_events {
     bool (*is_ready)(void *owner, char reason[GV_PROXY_REASON_BYTES]);
     /** Answer a request that is not for a worker; `call` is moved, see local.h. */
     void (*local)(void *owner, struct gv_local_call *call);
+    /** Does the router answer this path itself, with any method? NULL: every path that engines are
+     * not known to serve. */
+    bool (*has_route)(const char *path);
     /** Does the answer to such a request depend on its body? Others are not stored. NULL: always.
      */
     bool (*takes_body)(enum gv_method method, const char *path);
@@ -68,13 +73,16 @@ struct gv_proxy_shared {
         *keyed[GV_POOL_COUNT]; /* for requests with a routing key; NULL: as `policies` */
     const struct gv_fingerprint_secret *secret;
     const char *node_name;
-    struct gv_admission *admission; /* NULL: no limit */
-    struct gv_tenants *tenants;     /* NULL: there are none */
-    struct gv_quota *quota;         /* NULL: no tenant has a rate limit */
-    struct gv_tls *client_tls;      /* for the port; NULL: plain HTTP */
-    struct gv_tls *worker_tls;      /* for https:// workers; NULL: there are none */
-    int inherited_fd;               /* a listening socket in place of the address; 0: none */
-    uint32_t loop_count; /* proxies that share the port and --max-connections; at least 1 */
+    struct gv_admission *admission;       /* NULL: no limit */
+    struct gv_tenants *tenants;           /* NULL: there are none */
+    struct gv_latest *latest;             /* NULL: there are no reloads. See latest.h */
+    struct gv_quota *quota;               /* NULL: no tenant has a rate limit */
+    struct gv_recent *recent;             /* NULL: no requests are kept for the dashboard */
+    struct gv_tls *client_tls;            /* for the port; NULL: plain HTTP */
+    struct gv_tls *worker_tls;            /* for https:// workers; NULL: there are none */
+    int inherited_fd;                     /* a listening socket in place of the address; 0: none */
+    uint32_t loop_count;                  /* proxies that share the port; at least 1 */
+    atomic_uint *connection_count;        /* of all proxies, for --max-connections */
     const struct gv_proxy_events *events; /* static */
     void *owner;                          /* first argument of the events */
 };
@@ -116,7 +124,8 @@ struct gv_proxy_stats {
     uint64_t exchanges;   /* requests that run now */
     uint64_t requests;    /* since the start */
     uint64_t idle_upstreams;
-    uint64_t queued_bytes; /* waiting for clients to read them */
+    uint64_t queued_bytes;      /* waiting for clients to read them */
+    uint64_t http2_connections; /* of `connections` */
 };
 /** Numbers of this loop, at most about 100 ms old. */
 void gv_proxy_stats(const struct gv_proxy *proxy, struct gv_proxy_stats *stats);

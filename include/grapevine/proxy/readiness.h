@@ -16,6 +16,12 @@
 /** Can the ready workers of `view` serve requests? */
 bool gv_readiness_has_workers(const struct gv_config *config, const struct gv_registry_view *view);
 
+/** Is no worker of `view` able to serve requests, and one about to have its first health check?
+ * Then a request can wait for it: a worker that was just added may be called healthy by another
+ * node. */
+bool gv_readiness_awaits_worker(const struct gv_config *config,
+                                const struct gv_registry_view *view);
+
 /**
  * Is this node ready? Writes the JSON body of the response into `text`: the number of workers, or
  * the reason. `draining`: the port that was asked accepts no new requests.

@@ -3,13 +3,16 @@
  *
  *               picked                    first body byte
  *    CHOOSING ----------> WAITING ----------------------------> RELAYING
- *      ^   |                |  |                                   |
- *      |   | no worker      |  | failed, no other worker yet       |
- *      |   v                |  v                                   |
- *      | ENDED <------------|-BACKOFF                              |
- *      |   ^                |    |                                 |
- *      +---|----------------+----+ failed, another worker is there |
- *          +-------------------------------------------------------+ end, cut, client gone
+ *      ^   |                |  |                                 |  |
+ *      |   | no worker      |  | failed, no other worker yet     |  |
+ *      |   v                |  v                                 |  |
+ *      | ENDED <------------|-BACKOFF <--------------------------+  |
+ *      |   ^                |    |                               |  |
+ *      +---|----------------+----+ failed, another worker is     |  |
+ *      |   |                       there                         |  |
+ *      +---|-----------------------------------------------------+  |
+ *          |                         broken, and can be continued   |
+ *          +--------------------------------------------------------+ end, cut, client gone
  *
  * A worker that failed a request is excluded from its further attempts. When no other worker is
  * eligible, BACKOFF waits until one becomes so (a worker recovers, a circuit breaker admits a trial
@@ -28,10 +31,17 @@
  * part of its body, for a bounded time). When no attempt is left, the client gets that response
  * instead of an error of the router.
  *
+ * An answer that breaks while it is relayed goes on at another worker if the caller can continue it
+ * (`can_continue`). From then on a response of a worker is never the client's as it is: it resumes
+ * the answer, or the answer is cut. Attempts and crashes are counted anew from each break, because
+ * the client has got something in between. The retry budget does not limit these attempts: they
+ * replace a request that was admitted, and a dying engine breaks hundreds of answers at once.
+ *
  * A leg is the upstream attempt of one request at one worker. A prefill/decode request has two:
  * leg 0 goes to the prefill worker, leg 1 to the decode worker, whose response is the client's.
  * The client gets nothing before the first body byte (or the end) of the response, so every failure
- * before that can be retried. This file decides; src/proxy/request/request.c carries it out.
+ * before that can be retried as a whole. This file decides; src/proxy/request/request.c carries it
+ * out.
  *
  * Pure: no input or output, no clock, no random number, no allocation.
  */
@@ -66,6 +76,7 @@ enum gv_cause {
     GV_CAUSE_BAD,     /* the response is not valid HTTP */
     GV_CAUSE_SILENT,  /* the engine sends nothing to any request */
     GV_CAUSE_STATUS,  /* the response has a retryable status */
+    GV_CAUSE_DRAINED, /* the worker is being removed; no failure */
     GV_CAUSE_COUNT
 };
 
@@ -86,6 +97,8 @@ enum gv_retry_event_kind {
     GV_RETRY_END,         /* the response of `leg` is complete */
     GV_RETRY_FAILED,      /* `leg` failed by `cause` */
     GV_RETRY_SILENT,      /* the engine of `leg` sends nothing to any request */
+    GV_RETRY_MOVE,        /* the answer of `leg` should go on elsewhere because of `cause`; if that
+                             is impossible, it stays */
     GV_RETRY_BUFFER_FULL, /* the response of `leg` is too large to be buffered */
     GV_RETRY_REFUSED,     /* no worker can serve this request; `problem` says why */
     GV_RETRY_CLIENT_GONE,
@@ -94,15 +107,17 @@ enum gv_retry_event_kind {
 
 struct gv_retry_event {
     enum gv_retry_event_kind kind;
-    uint32_t leg;            /* HEAD, BODY, END, FAILED, SILENT, BUFFER_FULL */
+    uint32_t leg;            /* HEAD, BODY, END, FAILED, SILENT, MOVE, BUFFER_FULL */
     uint32_t leg_count;      /* PICKED */
     uint16_t status;         /* HEAD */
-    enum gv_cause cause;     /* FAILED */
+    enum gv_cause cause;     /* FAILED, MOVE */
     bool was_sent;           /* FAILED: the worker had received the whole request */
+    bool can_continue;       /* FAILED, MOVE: what the client has of the answer can be continued */
     enum gv_problem problem; /* NOT_PICKED, REFUSED */
     bool is_throttled;       /* HEAD: see gv_retry_is_throttled() */
     uint64_t retry_after_ms; /* HEAD, when is_throttled: the time that the worker asks for */
-    /* Of every event that may lead to a retry (HEAD, END, FAILED, SILENT, BUFFER_FULL, TICK): */
+    /* Of every event that may lead to a retry (HEAD, END, FAILED, SILENT, MOVE, BUFFER_FULL,
+     * TICK): */
     bool has_another;  /* a worker is eligible that is not excluded */
     bool may_recover;  /* no such worker is eligible now, but one may become so */
     bool budget_spent; /* the retry budget allows no retry */
@@ -121,6 +136,7 @@ struct gv_retry_effects {
     bool pick;                      /* choose workers */
     bool back_off;                  /* send TICK at wake_at_ms, and when the workers change */
     bool relay;                     /* send the response of relay_leg to the client, head first */
+    bool resume; /* the response of relay_leg continues the answer that the client has in part */
     uint32_t relay_leg;
     bool finish;             /* the response is complete */
     bool cut;                /* the response cannot be completed: close the client's connection */
@@ -140,6 +156,8 @@ struct gv_retry {
     uint64_t started_at_ms;
     uint64_t wake_at_ms; /* end of the backoff; meaningful in BACKOFF */
     uint32_t attempt;    /* 1 with the first pick; backoffs without a worker count */
+    uint32_t past_count; /* attempts before the last break of an answer, which count no more */
+    bool has_begun;      /* the client has got a part of the answer */
     uint32_t crash_count;
     uint32_t leg_count;
     uint32_t answer_leg;          /* whose response is the client's */

@@ -16,7 +16,8 @@ struct gv_tenants;
 
 struct gv_tenant {
     char name[GV_TENANT_NAME_MAX];
-    uint32_t quota; /* index in gv_quota; GV_QUOTA_NONE: no limit */
+    struct gv_quota *limits; /* borrowed; may be NULL */
+    uint32_t quota;          /* index in `limits`; GV_QUOTA_NONE: no limit */
 };
 
 /** Write the limits of `config` for gv_quota_new(), and return their number. They point into
@@ -26,9 +27,9 @@ uint32_t gv_tenants_limits(const struct gv_config *config,
                            char names[GV_TENANT_LIMITS_MAX][GV_TENANT_NAME_MAX],
                            struct gv_quota_limit limits[GV_TENANT_LIMITS_MAX]);
 
-/** Make the tenants of `config`, which is valid; `quota` (may be NULL) is borrowed for the call.
+/** Make the tenants of `config`, which is valid; `quota` (may be NULL) is borrowed.
  * Errors: GV_ENOMEM. */
-GV_MUST_USE enum gv_err gv_tenants_new(const struct gv_config *config, const struct gv_quota *quota,
+GV_MUST_USE enum gv_err gv_tenants_new(const struct gv_config *config, struct gv_quota *quota,
                                        struct gv_tenants **tenants);
 void gv_tenants_free(struct gv_tenants *tenants); /* NULL is fine */
 

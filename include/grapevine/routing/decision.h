@@ -5,6 +5,7 @@
 #ifndef GV_ROUTING_DECISION_H
 #define GV_ROUTING_DECISION_H
 
+#include "grapevine/routing/cache_tiers.h"
 #include "grapevine/routing/worker.h"
 
 #define GV_CANDIDATES_MAX 512 /* listed by explain; routing has no such limit */
@@ -49,6 +50,7 @@ struct gv_decision {
     uint64_t held_bytes;   /* prompt bytes that its KV cache should hold */
     uint32_t load;         /* requests in flight there, without this one */
     uint64_t queued_bytes; /* uncached prompt bytes that were queued there */
+    uint64_t tier_bytes[GV_TIER_COUNT]; /* held_bytes by where they should be */
     uint32_t eligible_count;
     uint32_t candidate_count;        /* filled in, at most candidate_room */
     struct gv_candidate *candidates; /* borrowed from the caller; NULL: not wanted */

@@ -11,6 +11,7 @@
 #define GV_ROUTING_LOAD_H
 
 #include "grapevine/routing/cache_accuracy.h"
+#include "grapevine/routing/engine_cache.h"
 #include "grapevine/routing/service_time.h"
 #include "grapevine/routing/worker.h"
 
@@ -48,7 +49,10 @@ struct gv_load_prompts {
     uint64_t prefill_bytes; /* prefills on an otherwise idle engine: their bytes ... */
     uint64_t prefill_us;    /* ... and the time until the first byte */
     struct gv_cache_accuracy cache_accuracy;
+    struct gv_cache_size cache_size; /* of other nodes' estimates */
     struct gv_service_sums service;
+    struct gv_tier_sums tiers[GV_TIER_COUNT];
+    uint32_t listeners[GV_EVENTS_STATE_COUNT]; /* nodes by the state of the engine's events there */
 };
 
 /* The measurements of one response. */
@@ -60,6 +64,7 @@ struct gv_load_served {
     uint64_t first_us;      /* time from sending the request to the first byte of the response */
     uint64_t total_us;      /* time to the last byte */
     uint64_t tokens; /* tokens in the response; 0: unknown, or the client was slow to read it */
+    uint64_t tier_bytes[GV_TIER_COUNT]; /* cached bytes of its prompt, by where they were */
 };
 
 /* What the cluster concludes from the sums of all nodes. Except for updates in transit it is the
@@ -69,6 +74,20 @@ struct gv_load_belief {
     double bytes_per_token;  /* average of the prompts of its model */
     uint32_t trust_permille; /* the share of its cache capacity to rely on; see cache_accuracy.h */
     bool is_uncached;        /* prefix caching is disabled in its engine */
+    enum gv_events_state events;      /* at the node that listens to its engine */
+    double tier_costs[GV_TIER_COUNT]; /* gv_tier_cost() */
+};
+
+/* What a decision needs to know of all workers at once: arrays with an element for each, which the
+ * caller owns. */
+struct gv_load_survey {
+    uint32_t *load;  /* requests in flight, also those that did not come from this cluster */
+    uint32_t *slots; /* gv_load_slots() */
+    uint32_t *usage_permille;               /* from a fresh report, else GV_LOAD_USAGE_UNKNOWN */
+    uint64_t *queued_bytes;                 /* uncached prompt bytes that wait for prefill */
+    const struct gv_service_time **service; /* points into `speeds`, which has one for each run of
+                                               workers that are equally fast */
+    struct gv_service_time *speeds;
 };
 
 GV_MUST_USE enum gv_err gv_load_new(struct gv_load_table **table);
@@ -122,6 +141,9 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
  * cache. Any thread. */
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker);
 
+/** What is known of the worker's KV cache. Any thread. */
+struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t worker);
+
 /** The worker's detector of flushed caches. Any thread. */
 struct gv_watch *gv_load_watch(struct gv_load_table *table, uint32_t worker);
 
@@ -134,6 +156,11 @@ bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind
 void gv_load_suspect(struct gv_load_table *table, uint32_t worker);
 /** Has a connection failed since the last call? */
 bool gv_load_take_suspicion(struct gv_load_table *table, uint32_t worker);
+
+/** Fill the arrays of `survey` for the `count` worker indexes. Reports from before `oldest_ms` are
+ * ignored. Any thread. */
+void gv_load_survey(const struct gv_load_table *table, const uint32_t *workers, uint32_t count,
+                    uint64_t oldest_ms, const struct gv_load_survey *survey);
 
 struct gv_load gv_load_get(const struct gv_load_table *table, uint32_t worker);
 

@@ -31,9 +31,11 @@ struct gv_policy_options {
                                hit, 0 to 1 */
     uint32_t balance_abs_threshold;
     double balance_rel_threshold;
-    double usage_spread; /* a KV cache that is fuller than the emptiest by more than this share is
-                            avoided; 1: off */
-    double usage_most;   /* a KV cache above this share is avoided if another is below; 1: off */
+    double usage_spread;   /* a KV cache that is fuller than the emptiest by more than this share is
+                              avoided; 1: off */
+    double usage_most;     /* a KV cache above this share is avoided if another is below; 1: off */
+    uint32_t waiting_most; /* an engine that reports so many waiting requests is avoided if
+                              another is below; 0: off */
     uint64_t report_stale_ms; /* older reports of engines are ignored; 0: all are */
     double load_bound;    /* for hashing: a worker's load stays within this times the mean, plus 1;
                              e.g. 1.25 */
@@ -53,7 +55,9 @@ struct gv_policy_request {
     uint32_t asked_count;
     uint64_t answered_bytes; /* prompt bytes up to the end of that message */
     uint64_t prompt_bytes;
-    uint32_t max_tokens;                     /* limit for the answer; 0: not given */
+    const uint32_t *held; /* leading blocks that each eligible worker holds, for a simulation that
+                             knows them; NULL: as the tries say */
+    uint32_t max_tokens;  /* limit for the answer; 0: not given */
     const struct gv_worker *const *eligible; /* sorted by url */
     uint32_t eligible_count;
     struct gv_slice target; /* X-SMG-Target-Worker, or empty */

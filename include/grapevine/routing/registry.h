@@ -72,12 +72,14 @@ bool gv_registry_free_index(struct gv_registry *registry, uint32_t index);
  * Add a worker, or replace the one with the same URL. The names of its models are copied. index,
  * engine and id are set here. A worker
  * that is there already keeps its state, reason and ready_since, unless its pool or models change:
- * then it is PENDING. Errors: GV_EFULL, GV_ENOMEM, GV_EINVAL.
+ * then it is PENDING. The state DRAINING is always taken; any other one replaces a draining worker
+ * as if it were new. Errors: GV_EFULL, GV_ENOMEM, GV_EINVAL.
  */
 GV_MUST_USE enum gv_err gv_registry_put(struct gv_registry *registry,
                                         const struct gv_worker *worker);
 
-/** Set a worker's state, reason and ready_since. Errors: GV_ENOTFOUND, GV_ENOMEM. */
+/** Set a worker's state, reason and ready_since. Errors: GV_ESTALE it is draining, which only
+ * gv_registry_put() ends; GV_ENOTFOUND, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_registry_set_state(struct gv_registry *registry, struct gv_slice url,
                                               enum gv_worker_state state, const char *reason,
                                               uint64_t wall_ms);

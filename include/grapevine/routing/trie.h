@@ -23,6 +23,7 @@
 #ifndef GV_ROUTING_TRIE_H
 #define GV_ROUTING_TRIE_H
 
+#include "grapevine/routing/cache_tiers.h"
 #include "grapevine/routing/operation.h"
 #include "grapevine/routing/watermark.h"
 
@@ -40,6 +41,13 @@ void gv_trie_free(struct gv_trie *trie);
 const char *gv_trie_key(const struct gv_trie *trie);
 const struct gv_watermarks *gv_trie_watermarks(const struct gv_trie *trie);
 
+/** As gv_watermarks_set_ghosts(). */
+void gv_trie_set_ghosts(struct gv_trie *trie, uint32_t worker, uint32_t upto);
+
+/** As gv_watermarks_set_tiers(). */
+void gv_trie_set_tiers(struct gv_trie *trie, uint32_t worker, struct gv_tier_ends ends,
+                       uint32_t newest);
+
 /* The workers that a match looks for. */
 struct gv_trie_workers {
     const uint32_t *indexes; /* borrowed; each worker once */
@@ -48,16 +56,30 @@ struct gv_trie_workers {
      * All zero before and after the match. */
     uint32_t *positions;
     uint32_t position_count; /* above every index in `indexes` */
+    uint32_t skipped_tiers;  /* entries in so many of the farthest tiers do not count */
+};
+
+/* The longest match among the entries that do not count, but are live. */
+struct gv_trie_ghost {
+    uint32_t position; /* of its worker in `indexes`; the first of equal ones */
+    uint32_t depth;    /* 0: there is none */
 };
 
 /** As gv_tries_match(): the blocks that worker indexes[i] holds go to depths[i]. */
-void gv_trie_match(const struct gv_trie *trie, const uint64_t *chain, uint32_t count,
-                   const struct gv_trie_workers *workers, uint32_t *depths);
+struct gv_trie_ghost gv_trie_match(const struct gv_trie *trie, const uint64_t *chain,
+                                   uint32_t count, const struct gv_trie_workers *workers,
+                                   uint32_t *depths);
 
-/** The number of leading blocks of `chain` that `worker` holds live. `*stamp` is the stamp of the
- * deepest one. */
-uint32_t gv_trie_held(const struct gv_trie *trie, const uint64_t *chain, uint32_t count,
-                      uint32_t worker, uint32_t *stamp);
+/* The leading blocks of a prompt that a worker has. */
+struct gv_trie_hold {
+    uint32_t count;
+    uint32_t stamp; /* of the deepest one */
+    uint32_t from;  /* the first block with that stamp; those before it are newer */
+};
+
+/** What `worker` has of `chain` with a stamp above `watermark`. */
+struct gv_trie_hold gv_trie_held(const struct gv_trie *trie, const uint64_t *chain, uint32_t count,
+                                 uint32_t worker, uint32_t watermark);
 
 /**
  * Apply an insert or a touch whose shape has been checked. Errors: GV_EFULL no budget; GV_EINVAL an
@@ -72,11 +94,12 @@ GV_MUST_USE enum gv_err gv_trie_raise_watermark(struct gv_trie *trie, uint32_t w
                                                 uint32_t stamp, bool for_all, uint32_t now_s);
 
 /**
- * Free entries that have been dead since `dead_since_s`. Visits at most `max_runs` runs, from where
- * the last call stopped. Returns the number of blocks that were freed. `*wrapped`: all runs have
- * been visited.
+ * Free entries that have been dead since `dead_since_s`, from where the last call stopped, until
+ * `max_steps` are used up: each run that is visited is one, and so is each entry of the index that
+ * is removed. A step takes less than 0.1 us on average. Returns the number of blocks that were
+ * freed. `*wrapped`: all runs have been visited.
  */
-uint64_t gv_trie_sweep(struct gv_trie *trie, uint32_t dead_since_s, uint32_t max_runs,
+uint64_t gv_trie_sweep(struct gv_trie *trie, uint32_t dead_since_s, uint32_t max_steps,
                        bool *wrapped);
 
 uint64_t gv_trie_blocks(const struct gv_trie *trie); /* fingerprints, including dead ones */

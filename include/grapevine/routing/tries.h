@@ -11,6 +11,7 @@
 #ifndef GV_ROUTING_TRIES_H
 #define GV_ROUTING_TRIES_H
 
+#include "grapevine/routing/cache_tiers.h"
 #include "grapevine/routing/operation.h"
 
 struct gv_tries;
@@ -20,8 +21,12 @@ struct gv_tries_limits {
     uint32_t touch_interval_s; /* more recent paths are not touched again; default 5 */
     uint32_t max_keys;         /* number of tries; default 1024; see gv_tries_sweep() */
     uint64_t worker_blocks;    /* default capacity of a worker per key, in blocks */
+    uint32_t ghost_percent;    /* entries beyond the capacity that are remembered, as a share of it;
+                                  see gv_tries_recall(); default 100 */
     uint32_t min_age_s;        /* capacity never evicts entries that are younger; default 10 */
     uint32_t max_ahead_s;      /* stamps further in the future are refused; default 60 */
+    uint32_t sweep_blocks; /* a sweep ends once it has freed as many, unless memory is short; 0: no
+                              limit */
 };
 
 GV_MUST_USE enum gv_err gv_tries_new(struct gv_tries_limits limits, struct gv_tries **tries);
@@ -35,6 +40,52 @@ void gv_tries_free(struct gv_tries *tries);
  */
 void gv_tries_match(struct gv_tries *tries, const char *key, const uint64_t *chain, uint32_t count,
                     const uint32_t *workers, uint32_t worker_count, uint32_t *depths);
+
+/* The arguments of gv_tries_match(), all borrowed. */
+struct gv_tries_query {
+    const char *key;
+    const uint64_t *chain;
+    uint32_t count;
+    const uint32_t *workers;
+    uint32_t worker_count;
+};
+
+/* The worker that would hold most of a prompt if its ghosts counted; see gv_tries_recall(). */
+struct gv_tries_ghost {
+    uint32_t place; /* in `workers` */
+    uint32_t depth; /* 0: no worker has a ghost of it */
+};
+
+/** Like gv_tries_match(), but count only blocks that are in `tier` or nearer to the device. All
+ * others are taken for ghosts. */
+struct gv_tries_ghost gv_tries_match_tier(struct gv_tries *tries,
+                                          const struct gv_tries_query *query, enum gv_tier tier,
+                                          uint32_t *depths);
+
+/** Set where the tiers of a worker end, per key. Sweeps apply it within a second. Without memory,
+ * all stays on the device. Only one thread may call this. */
+void gv_tries_set_tiers(struct gv_tries *tries, uint32_t worker, struct gv_tier_ends ends);
+struct gv_tier_ends gv_tries_tiers(const struct gv_tries *tries, uint32_t worker);
+/** Has any worker ever had more than one tier? */
+bool gv_tries_have_tiers(const struct gv_tries *tries);
+
+/** The stamp at which a worker's entries were last evicted under all keys; 0: never. */
+uint32_t gv_tries_emptied_at(const struct gv_tries *tries, uint32_t worker);
+
+/* The part of a prompt that a worker was given longest ago, and still may have. */
+struct gv_tries_recall {
+    uint32_t from, upto; /* blocks; those before `from` were used more recently */
+    uint64_t newer;      /* other blocks that the worker was given or used since */
+};
+
+/**
+ * Find how long ago a worker was given this prompt, also if that is more than its capacity. Such
+ * entries are ghosts: gv_tries_match() does not count them, but if an engine turns out to have
+ * them, its capacity is larger than assumed, and gv_tries_set_capacity() makes them live again.
+ * false: it was never given a block of it, or that is forgotten.
+ */
+bool gv_tries_recall(struct gv_tries *tries, const char *key, const uint64_t *chain, uint32_t count,
+                     uint32_t worker, struct gv_tries_recall *recall);
 
 /**
  * Record that the worker was given this prompt: make the operation, apply it, and return it to be
@@ -51,6 +102,14 @@ bool gv_tries_record(struct gv_tries *tries, const char *key, const uint64_t *ch
 void gv_tries_forget(struct gv_tries *tries, const char *key, uint32_t worker,
                      enum gv_watermark_reason reason, uint64_t wall_ms,
                      struct gv_operation *operation);
+
+/**
+ * Evict what a worker was last given at `stamp` or before, under all keys: its engine has dropped
+ * it. The watermarks, at most `max_operations`, are already applied and must be published. Returns
+ * how many there are; 0 if nothing was that old.
+ */
+uint32_t gv_tries_evict(struct gv_tries *tries, uint32_t worker, uint32_t stamp, uint64_t wall_ms,
+                        struct gv_operation *operations, uint32_t max_operations);
 
 /**
  * Apply an operation, whatever its origin. It may arrive repeatedly and in any order. Errors:
@@ -76,10 +135,11 @@ uint64_t gv_tries_worker_capacity(const struct gv_tries *tries, uint32_t worker)
 /**
  * Estimate what each worker would evict if it were given `blocks` more blocks under `key`.
  * ages_s[i] is the age of the youngest entry that it would evict, in seconds before the newest
- * entry of any of these workers. GV_TRIES_NO_EVICTION: it has room.
+ * entry of any of these workers. GV_TRIES_NO_EVICTION: it has room. Returns whether one that has
+ * room holds less than half of its capacity.
  */
 #define GV_TRIES_NO_EVICTION UINT32_MAX
-void gv_tries_eviction_ages(struct gv_tries *tries, const char *key, uint64_t blocks,
+bool gv_tries_eviction_ages(struct gv_tries *tries, const char *key, uint64_t blocks,
                             const uint32_t *workers, uint32_t worker_count, uint32_t *ages_s);
 
 /**
@@ -101,6 +161,9 @@ void gv_tries_set_served(struct gv_tries *tries, const char *key, bool is_served
 #define GV_TRIES_UNUSED_S   60u
 uint32_t gv_tries_sweep(struct gv_tries *tries, uint64_t wall_ms, struct gv_operation *operations,
                         uint32_t max_operations);
+
+/** Did the last sweep end in the middle of dead entries? Then the next one should follow soon. */
+bool gv_tries_sweep_is_behind(const struct gv_tries *tries);
 
 struct gv_tries_stats {
     uint64_t bytes;                              /* memory of all tries */
@@ -127,8 +190,10 @@ bool gv_tries_key(struct gv_tries *tries, uint32_t number, char key[GV_KEY_MAX])
 bool gv_tries_has_key(struct gv_tries *tries, const char *key);
 /** How often a key got no trie, because max_keys had one. */
 uint64_t gv_tries_refused_keys(struct gv_tries *tries);
-/** The number of live blocks of a worker under one key. */
+/** The number of live blocks of a worker under one key, without ghosts. */
 uint64_t gv_tries_worker_blocks(struct gv_tries *tries, const char *key, uint32_t worker);
+/** The same with ghosts. */
+uint64_t gv_tries_live_blocks(struct gv_tries *tries, const char *key, uint32_t worker);
 
 /* Iteration, for snapshots and anti-entropy. */
 struct gv_tries_cursor {

@@ -9,6 +9,10 @@
  * slots of 2^shift seconds, and the slots become wider when the stamps spread. A proposed watermark
  * is always the last second of a slot, so nodes propose equal ones.
  *
+ * Entries that exceed a worker's capacity by less than a certain share stay as ghosts. Their limit
+ * may fall again. It follows from capacity and histogram, so nodes need not exchange it. The same
+ * holds for the limits between the tiers of a cache.
+ *
  * Memory comes from the byte budget of the tries. The trie's lock guards everything except the
  * array of watermarks, which matches read without a lock.
  */
@@ -16,6 +20,7 @@
 #define GV_ROUTING_WATERMARK_H
 
 #include "grapevine/base/err.h"
+#include "grapevine/routing/cache_tiers.h"
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -37,18 +42,28 @@ struct gv_watermark_past {
 struct gv_watermark {
     uint32_t own;         /* the worker's watermark for this key */
     uint32_t all;         /* the worker's watermark for all keys ("*") */
+    uint32_t ghosts_upto; /* live entries up to this stamp are ghosts; 0: none are */
     uint32_t raised_at_s; /* wall clock as a stamp, when the higher of the two last rose */
     struct gv_watermark_past past[2]; /* newest first; see gv_watermarks_at() */
     uint32_t base;   /* number of the first slot, which begins at stamp base << shift */
     uint32_t shift;  /* a slot covers 2^shift seconds */
+    uint32_t first;  /* the first used slot; `end` if there is none */
+    uint32_t end;    /* all slots from here on are 0 */
+    uint32_t newest; /* no live block has a higher stamp */
+    uint32_t oldest; /* blocks in the first used slot; most evictions need no other */
     uint64_t live;   /* live blocks: the sum of all slots */
     uint32_t *slots; /* owned; NULL until the worker holds something */
+    uint32_t offloaded_upto[GV_TIER_DISK]; /* entries up to this stamp have left the tier */
 };
 
-/* A dense copy of all watermarks, which matches read without a lock. */
+/* A dense copy of the stamps above which a worker's entries count, which matches read without a
+ * lock. Each level is an array by worker index. The level of a tier is for entries in it or nearer
+ * to the device; the last one is for all live entries, so it has the watermarks themselves. */
+#define GV_WATERMARK_GHOSTS GV_TIER_COUNT
+#define GV_WATERMARK_LEVELS (GV_TIER_COUNT + 1)
 struct gv_watermark_array {
     uint32_t room;
-    _Atomic uint32_t stamps[]; /* by worker index; 0: no watermark */
+    _Atomic uint32_t stamps[]; /* `room` for each level; 0: no watermark */
 };
 
 struct gv_watermarks {
@@ -77,12 +92,18 @@ gv_watermarks_array(const struct gv_watermarks *watermarks)
 {
     return atomic_load_explicit(&watermarks->array, memory_order_acquire);
 }
+static inline uint32_t gv_watermark_array_at(const struct gv_watermark_array *array,
+                                             uint32_t worker, uint32_t level)
+{
+    return array != NULL && worker < array->room
+               ? atomic_load_explicit(&array->stamps[level * array->room + worker],
+                                      memory_order_relaxed)
+               : 0;
+}
 static inline uint32_t gv_watermark_array_get(const struct gv_watermark_array *array,
                                               uint32_t worker)
 {
-    return array != NULL && worker < array->room
-               ? atomic_load_explicit(&array->stamps[worker], memory_order_relaxed)
-               : 0;
+    return gv_watermark_array_at(array, worker, GV_TIER_DISK);
 }
 
 /** The highest watermark that was in force at `since_s`, as far as is known. Entries below it have
@@ -104,8 +125,9 @@ void gv_watermarks_remove(struct gv_watermarks *watermarks, uint32_t worker, uin
 
 /**
  * Raise the worker's watermark for this key, or (`for_all`) for all keys. `*recount` is set if the
- * watermark is inside of a slot. The caller must then rebuild the histogram: gv_watermarks_clear(),
- * and gv_watermarks_add() for everything that the worker holds. Errors: GV_EFULL.
+ * watermark is inside of a slot, or if the slots could be much narrower. The caller must then
+ * rebuild the histogram: gv_watermarks_clear(), and gv_watermarks_add() for everything that the
+ * worker holds. Errors: GV_EFULL.
  */
 GV_MUST_USE enum gv_err gv_watermarks_raise(struct gv_watermarks *watermarks, uint32_t worker,
                                             uint32_t stamp, bool for_all, uint32_t now_s,
@@ -129,6 +151,25 @@ bool gv_watermarks_cut_below(const struct gv_watermarks *watermarks, uint32_t wo
  */
 bool gv_watermarks_cut_near(const struct gv_watermarks *watermarks, uint32_t worker, uint64_t keep,
                             uint32_t newest, uint32_t *stamp);
+
+/**
+ * Find the watermark that evicts what is not newer than `newest`, as far as whole slots go. false:
+ * there is nothing. So eviction never needs a recount.
+ */
+bool gv_watermarks_cut_at(const struct gv_watermarks *watermarks, uint32_t worker, uint32_t newest,
+                          uint32_t *stamp);
+
+/** Set the limits between a worker's tiers; entries above `newest` stay on the device. It must have
+ * a row. */
+void gv_watermarks_set_tiers(struct gv_watermarks *watermarks, uint32_t worker,
+                             struct gv_tier_ends ends, uint32_t newest);
+
+/** Set up to which stamp a worker's entries are ghosts. It must have a row. */
+void gv_watermarks_set_ghosts(struct gv_watermarks *watermarks, uint32_t worker, uint32_t upto);
+
+/** Count the live blocks with a stamp above `stamp`. If it is inside of a slot, half of that slot
+ * is counted. */
+uint64_t gv_watermark_newer(const struct gv_watermark *row, uint32_t stamp);
 
 /** An upper bound for the stamps of the worker's live blocks: the end of the last used slot. 0:
  * there is none. */

@@ -40,7 +40,7 @@ enum gv_worker_state {
     GV_WORKER_PENDING = 0, /* known, but it has not passed enough health checks yet */
     GV_WORKER_READY,       /* healthy; only these workers get requests */
     GV_WORKER_NOT_READY,   /* its health checks fail */
-    GV_WORKER_DRAINING,    /* no new requests; it is removed when the others have ended */
+    GV_WORKER_DRAINING,    /* no new requests: it was drained or removed */
     GV_WORKER_REFUSED,     /* its metadata or its API key contradict its registration */
     GV_WORKER_STATE_COUNT
 };
@@ -63,25 +63,27 @@ struct gv_worker_health {
 };
 
 struct gv_worker {
-    char url[GV_WORKER_URL_MAX]; /* canonical form, see http/uri.h */
-    char id[40];                 /* a UUID derived from the URL, so it is the same on all nodes */
-    uint32_t url_hash; /* tells workers apart that have the same index one after another */
+    /* Every decision reads these of every worker, so they are together. */
     enum gv_pool pool;
     enum gv_worker_state state;
-    enum gv_worker_source source;
     uint32_t index;  /* in this process; below GV_WORKERS_MAX */
     uint32_t engine; /* the index of its engine's URL; it differs from `index` if the worker is one
                         rank of an engine ("url@3") */
-    uint32_t model_count;         /* 0: any model */
     const char *const *models;    /* borrowed; in a view: valid while the view is held */
     const uint32_t *model_hashes; /* borrowed; gv_model_hash() of each, or NULL */
-    int32_t bootstrap_port;       /* prefill workers; -1: none */
-    int32_t priority;             /* GV_WORKER_PRIORITY_USUAL by default */
-    double cost;                  /* GV_WORKER_COST_USUAL by default */
-    char api_key[256];            /* "": none; never shown, logged or gossiped */
-    char runtime[16];             /* "sglang", "vllm", "openai", or "" */
-    uint64_t capacity_tokens;     /* size of its KV cache, from its metadata; 0: unknown */
-    uint64_t ready_since_ms;      /* wall clock when it became ready; 0: it is not */
+    uint32_t model_count;         /* 0: any model */
+    uint32_t url_hash; /* tells workers apart that have the same index one after another */
+    char url[GV_WORKER_URL_MAX]; /* canonical form, see http/uri.h */
+
+    char id[40]; /* a UUID derived from the URL, so it is the same on all nodes */
+    enum gv_worker_source source;
+    int32_t bootstrap_port;   /* prefill workers; -1: none */
+    int32_t priority;         /* GV_WORKER_PRIORITY_USUAL by default */
+    double cost;              /* GV_WORKER_COST_USUAL by default */
+    char api_key[256];        /* "": none; never shown, logged or gossiped */
+    char runtime[16];         /* "sglang", "vllm", "openai", or "" */
+    uint64_t capacity_tokens; /* size of its KV cache, from its metadata; 0: unknown */
+    uint64_t ready_since_ms;  /* wall clock when it became ready; 0: it is not */
     struct gv_worker_health health;
     char labels[GV_WORKER_LABELS_MAX]; /* a JSON object of strings; "": none */
     char reason[160];                  /* why it is in this state, for operators */

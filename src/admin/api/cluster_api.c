@@ -5,6 +5,7 @@
  * never renamed.
  */
 #include "admin/admin_internal.h"
+#include "admin/api/cache_state.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/routing/panic.h"
 
@@ -152,14 +153,30 @@ static json_t *workers_summary(const struct gv_registry_view *view)
     json_t *json = json_object();
     for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
         uint32_t total = 0;
+        uint32_t draining = 0;
         for (uint32_t i = 0; i < view->count; i++) {
             total += (int)view->workers[i].pool == pool;
+            draining +=
+                (int)view->workers[i].pool == pool && view->workers[i].state == GV_WORKER_DRAINING;
         }
-        json_object_set_new(
-            json, gv_pool_name((enum gv_pool)pool),
-            json_pack("{s:i, s:i}", "total", (int)total, "ready", (int)view->ready_count[pool]));
+        json_object_set_new(json, gv_pool_name((enum gv_pool)pool),
+                            json_pack("{s:i, s:i, s:i}", "total", (int)total, "ready",
+                                      (int)view->ready_count[pool], "draining", (int)draining));
     }
     return json;
+}
+
+static json_t *clients_json(const struct gv_admin_parts *parts)
+{
+    uint64_t connections = 0;
+    uint64_t http2 = 0;
+    for (uint32_t i = 0; parts->proxies != NULL && i < parts->shared->loop_count; i++) {
+        struct gv_proxy_stats stats;
+        gv_proxy_stats(parts->proxies[i], &stats);
+        connections += stats.connections;
+        http2 += stats.http2_connections;
+    }
+    return json_pack("{s:o, s:o}", "connections", number(connections), "http2", number(http2));
 }
 
 void gv_cluster_api_status(const struct gv_admin_parts *parts,
@@ -193,6 +210,7 @@ void gv_cluster_api_status(const struct gv_admin_parts *parts,
         json_object_set_new(json, "in_flight", number(gv_load_own_total(shared->load)));
         json_object_set_new(json, "forest", tries_json(shared->tries));
         json_object_set_new(json, "counters", counters_json(&view));
+        json_object_set_new(json, "clients", clients_json(parts));
     }
     gv_registry_release(shared->registry, registry);
     gv_mesh_view_deinit(&view);
@@ -223,14 +241,6 @@ static uint64_t blocks_of(struct gv_tries *tries, const struct gv_tries_tree *tr
         blocks += gv_tries_worker_blocks(tries, trees[i].key, worker->index);
     }
     return blocks;
-}
-
-static void set_cache_state(json_t *json, struct gv_load_belief belief)
-{
-    json_object_set_new(json, "trust", json_real((double)belief.trust_permille / GV_TRUST_FULL));
-    json_object_set_new(json, "prefix_caching", json_boolean(!belief.is_uncached));
-    json_object_set_new(json, "prefill_bytes_per_s",
-                        number((uint64_t)(belief.service.prefill_bytes_per_ms * 1000)));
 }
 
 /* Are requests sent to unfit workers, because there are no others? See routing/panic.h. */
@@ -273,7 +283,7 @@ void gv_cluster_api_workers(const struct gv_admin_parts *parts,
             json_object_set_new(json, "capacity_tokens", number(worker->capacity_tokens));
             json_object_set_new(json, "capacity_blocks",
                                 number(gv_tries_worker_capacity(shared->tries, worker->index)));
-            set_cache_state(json, gv_load_belief(shared->load, worker->index));
+            gv_cache_state_add(json, shared, worker);
             json_t *report = gv_engine_report_json(parts, worker);
             if (report != NULL) {
                 json_object_set_new(json, "engine", report);
@@ -285,7 +295,9 @@ void gv_cluster_api_workers(const struct gv_admin_parts *parts,
     }
     gv_registry_release(shared->registry, view);
     gv_mem_free(GV_MEM_GENERAL, trees);
-    json_t *json = json_pack("{s:s, s:o}", "node", shared->node_name, "workers", workers);
+    const char *state_dir = shared->config->state_dir;
+    json_t *json = json_pack("{s:s, s:o, s:b}", "node", shared->node_name, "workers", workers,
+                             "saves_workers", state_dir != NULL && state_dir[0] != '\0');
     if (json != NULL && shared->panic != NULL) {
         json_object_set_new(json, "panic", panic_json(shared));
     }

@@ -32,7 +32,7 @@ static void log_failure(const struct gv_fan_out_reply *reply)
     char what[64];
     gv_fan_out_reply_describe(reply, what);
     gv_log(GV_LOG_WARN, "engine.unanswered", GV_STR("worker", reply->worker->url),
-           GV_STR("id", reply->worker->id), GV_STR("path", reply->fan_out->plan->path),
+           GV_STR("id", reply->worker->id), GV_STR("path", reply->fan_out->plan.path),
            GV_STR("why", what));
 }
 
@@ -90,8 +90,7 @@ static struct gv_fan_out *ask_one(const struct gv_admin_parts *parts,
     const struct gv_worker *worker = first_ready(
         view, parts->shared->config->pd_disaggregation ? GV_POOL_PREFILL : GV_POOL_REGULAR);
     if (worker == NULL) {
-        gv_response_problem(response, GV_PROBLEM_NO_AVAILABLE, "no worker is ready, %u are known",
-                            view->count);
+        gv_response_problem(response, GV_PROBLEM_NO_WORKERS, "%u are known", view->count);
         gv_registry_release(registry, view);
         return NULL;
     }
@@ -103,8 +102,11 @@ struct gv_fan_out *gv_engine_api_model_info(const struct gv_admin_parts *parts,
                                             struct gv_response *response)
 {
     /* SGLang logs a warning when it is asked by the old name. */
-    static const struct gv_fan_out_plan plan = {"GET", "/model_info", "/get_model_info",
-                                                READ_TIMEOUT_MS, finish_model_info};
+    static const struct gv_fan_out_plan plan = {.method = "GET",
+                                                .path = "/model_info",
+                                                .second_path = "/get_model_info",
+                                                .timeout_ms = READ_TIMEOUT_MS,
+                                                .finish = finish_model_info};
     (void)request;
     return ask_one(parts, &plan, response);
 }
@@ -113,8 +115,11 @@ struct gv_fan_out *gv_engine_api_server_info(const struct gv_admin_parts *parts,
                                              const struct gv_admin_request *request,
                                              struct gv_response *response)
 {
-    static const struct gv_fan_out_plan plan = {"GET", "/server_info", "/get_server_info",
-                                                READ_TIMEOUT_MS, finish_server_info};
+    static const struct gv_fan_out_plan plan = {.method = "GET",
+                                                .path = "/server_info",
+                                                .second_path = "/get_server_info",
+                                                .timeout_ms = READ_TIMEOUT_MS,
+                                                .finish = finish_server_info};
     (void)request;
     return ask_one(parts, &plan, response);
 }
@@ -145,8 +150,10 @@ struct gv_fan_out *gv_engine_api_health_generate(const struct gv_admin_parts *pa
                                                  const struct gv_admin_request *request,
                                                  struct gv_response *response)
 {
-    static const struct gv_fan_out_plan plan = {"GET", "/health_generate", NULL,
-                                                GENERATE_TIMEOUT_MS, finish_generate};
+    static const struct gv_fan_out_plan plan = {.method = "GET",
+                                                .path = "/health_generate",
+                                                .timeout_ms = GENERATE_TIMEOUT_MS,
+                                                .finish = finish_generate};
     (void)request;
     if (!parts->shared->config->pd_disaggregation) {
         return ask_one(parts, &plan, response);
@@ -186,8 +193,8 @@ static struct gv_fan_out *ask_all(const struct gv_admin_parts *parts,
 
 /* ---- /flush_cache ---- */
 
-/* The engine has dropped its cache, so the entries of the worker are dropped on every node. */
-static void drop_entries(const struct gv_proxy_shared *shared, const struct gv_worker *worker)
+void gv_engine_api_forget_cache(const struct gv_proxy_shared *shared,
+                                const struct gv_worker *worker)
 {
     struct gv_operation operation;
     gv_tries_forget(shared->tries, "*", worker->index, GV_WATERMARK_RESTARTED, gv_clock_wall_ms(),
@@ -203,7 +210,7 @@ static void finish_flush(struct gv_fan_out *fan_out, struct gv_response *respons
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
         const struct gv_fan_out_reply *reply = &fan_out->replies[i];
         if (gv_fan_out_reply_is_ok(reply)) {
-            drop_entries(fan_out->parts->shared, reply->worker);
+            gv_engine_api_forget_cache(fan_out->parts->shared, reply->worker);
             json_array_append_new(flushed_workers, json_string(reply->worker->url));
         } else {
             char what[64];
@@ -235,8 +242,10 @@ struct gv_fan_out *gv_engine_api_flush(const struct gv_admin_parts *parts,
                                        const struct gv_admin_request *request,
                                        struct gv_response *response)
 {
-    static const struct gv_fan_out_plan plan = {"POST", "/flush_cache", NULL, FLUSH_TIMEOUT_MS,
-                                                finish_flush};
+    static const struct gv_fan_out_plan plan = {.method = "POST",
+                                                .path = "/flush_cache",
+                                                .timeout_ms = FLUSH_TIMEOUT_MS,
+                                                .finish = finish_flush};
     (void)request;
     return ask_all(parts, &plan, response);
 }
@@ -291,15 +300,18 @@ static void finish_loads(struct gv_fan_out *fan_out, struct gv_response *respons
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
         json_array_append_new(workers, load_of(&fan_out->replies[i]));
     }
-    gv_response_json(response, 200, json_pack("{s:o}", "workers", workers));
+    gv_response_json(response, 200, gv_loads_summary(fan_out, workers));
 }
 
 struct gv_fan_out *gv_engine_api_loads(const struct gv_admin_parts *parts,
                                        const struct gv_admin_request *request,
                                        struct gv_response *response)
 {
-    static const struct gv_fan_out_plan plan = {"GET", "/v1/loads", "/get_load", READ_TIMEOUT_MS,
-                                                finish_loads};
+    static const struct gv_fan_out_plan plan = {.method = "GET",
+                                                .path = "/v1/loads",
+                                                .second_path = "/get_load",
+                                                .timeout_ms = READ_TIMEOUT_MS,
+                                                .finish = finish_loads};
     (void)request;
     return ask_all(parts, &plan, response);
 }

@@ -77,8 +77,7 @@ void gv_info_api_models(const struct gv_admin_parts *parts, const struct gv_admi
     gv_registry_release(registry, view);
     if (json_array_size(models) == 0) {
         json_decref(models);
-        gv_response_problem(response, GV_PROBLEM_NO_AVAILABLE,
-                            "No models available: no worker has told its model yet");
+        gv_response_problem(response, GV_PROBLEM_NO_MODELS, "%s", "");
         return;
     }
     gv_response_json(response, 200, json_pack("{s:s, s:o}", "object", "list", "data", models));

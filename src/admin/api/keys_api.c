@@ -76,8 +76,10 @@ static void respond(struct gv_response *response, enum gv_err err, struct gv_key
     } else if (err == GV_EINVAL || err == GV_EAUTH) {
         gv_response_problem(response, GV_PROBLEM_KEY_STEP, "this is no key sealed for this node");
     } else { /* GV_EIO, GV_ENOMEM */
-        gv_response_problem(response, GV_PROBLEM_INTERNAL, "the key ring file was not written: %s",
-                            gv_err_text(err));
+        gv_response_problem(
+            response, GV_PROBLEM_INTERNAL,
+            "the key ring file was not written: %s; rotate a read-only one by 'vinectl keys edit'",
+            gv_err_text(err));
     }
 }
 

@@ -4,29 +4,23 @@
  * Tries, loads, registry and memory count in their own structs; each scrape copies these numbers
  * into the metrics. Mesh and proxy register and set their own families.
  *
- * Workers and tries that are gone are not exported any more. The counters of a worker are exported
- * once more, with their last values.
+ * Workers, models and tries that are gone are not exported any more. Their counters and histograms
+ * are exported once more, with their last values.
  */
 #include "admin/admin_internal.h"
+#include "admin/api/process_metrics.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/metric.h"
+#include "grapevine/proxy/worker_metrics.h"
 #include "grapevine/routing/panic.h"
 
-#include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 static const struct gv_metric_family info = {.name = "gv_info",
                                              .help = "Always 1; its labels tell the version.",
                                              .type = GV_METRIC_GAUGE,
                                              .labels = {"version", "node", "cluster"}};
-static const struct gv_metric_family started = {.name = "gv_start_time_seconds",
-                                                .help = "When the process started, Unix time.",
-                                                .type = GV_METRIC_GAUGE};
-static const struct gv_metric_family resident = {.name = "gv_resident_memory_bytes",
-                                                 .help = "Resident memory of the process.",
-                                                 .type = GV_METRIC_GAUGE};
 static const struct gv_metric_family memory = {.name = "gv_memory_bytes",
                                                .help = "Allocated memory by kind.",
                                                .type = GV_METRIC_GAUGE,
@@ -35,6 +29,21 @@ static const struct gv_metric_family worker_state = {.name = "gv_workers",
                                                      .help = "Workers by pool and state.",
                                                      .type = GV_METRIC_GAUGE,
                                                      .labels = {"pool", "state"}};
+static const struct gv_metric_family worker_ready = {
+    .name = "gv_worker_ready",
+    .help = "1: the worker gets requests; 0: it is pending, unhealthy or refused; -1: it drains.",
+    .type = GV_METRIC_GAUGE,
+    .labels = {"worker"}};
+static const struct gv_metric_family model_workers = {
+    .name = "gv_model_workers_ready",
+    .help = "Ready workers of a pool that list a model.",
+    .type = GV_METRIC_GAUGE,
+    .labels = {"pool", "model"}};
+static const struct gv_metric_family worker_queued = {
+    .name = "gv_worker_queued_prompt_bytes",
+    .help = "Uncached bytes of the cluster's prompts that wait for their first token at a worker.",
+    .type = GV_METRIC_GAUGE,
+    .labels = {"worker"}};
 static const struct gv_metric_family worker_requests = {
     .name = "gv_worker_requests_active",
     .help = "Requests in flight at a worker, from this node or from the whole cluster.",
@@ -118,14 +127,11 @@ static const struct gv_metric_family never = {
     .type = GV_METRIC_COUNTER};
 
 static const struct gv_metric_family *const families[] = {
-    &info,           &started,         &resident,
-    &memory,         &worker_state,    &worker_requests,
-    &worker_breaker, &engine_requests, &engine_usage,
-    &engine_age,     &tree_blocks,     &tree_entries,
-    &tries_bytes,    &tries_evictions, &tries_refused,
-    &proxy_now,      &worker_trust,    &worker_caching,
-    &worker_prefill, &panic_on,        &panic_requests,
-    &never};
+    &info,          &worker_ready,    &worker_queued,  &model_workers,   &memory,
+    &worker_state,  &worker_requests, &worker_breaker, &engine_requests, &engine_usage,
+    &engine_age,    &tree_blocks,     &tree_entries,   &tries_bytes,     &tries_evictions,
+    &tries_refused, &proxy_now,       &worker_trust,   &worker_caching,  &worker_prefill,
+    &panic_on,      &panic_requests,  &never};
 
 enum gv_err gv_admin_metrics_register(void)
 {
@@ -142,20 +148,6 @@ static void set(const struct gv_metric_family *family, const char *a, const char
 {
     const char *const values[] = {a, b};
     gv_metric_set(gv_metric_get(family, a == NULL ? NULL : values), value);
-}
-
-static double resident_bytes(void)
-{
-    FILE *file = fopen("/proc/self/statm", "re");
-    unsigned long total = 0;
-    unsigned long pages = 0;
-    if (file != NULL) {
-        if (fscanf(file, "%lu %lu", &total, &pages) != 2) {
-            pages = 0;
-        }
-        fclose(file);
-    }
-    return (double)pages * (double)sysconf(_SC_PAGESIZE);
 }
 
 static void copy_report(const struct gv_admin_parts *parts, const struct gv_worker *worker)
@@ -178,14 +170,56 @@ static void copy_report(const struct gv_admin_parts *parts, const struct gv_work
 /* For gv_metric_drop(). */
 static bool is_known_worker(const void *owner, const char *url)
 {
-    return gv_registry_find(owner, gv_slice_text(url)) != NULL;
+    return gv_registry_find(owner, gv_slice_text(url)) != NULL ||
+           strcmp(url, GV_WORKER_METRICS_OTHER) == 0;
 }
+
+static uint64_t dropped_at_ms; /* of the process, as the metrics are */
 
 static void drop_workers(const struct gv_admin_parts *parts, enum gv_metric_type type)
 {
     const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
     gv_metric_drop("worker", type, is_known_worker, view);
+    if (type == GV_METRIC_COUNTER) {
+        gv_worker_metrics_prune(view);
+        dropped_at_ms = gv_clock_us() / 1000;
+    }
     gv_registry_release(parts->shared->registry, view);
+}
+
+/* For gv_metric_retain(): does a worker of the pool list the model? */
+static bool is_listed_model(const void *owner, const char *const *values)
+{
+    const struct gv_registry_view *view = owner;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->model_count > 0 && strcmp(gv_pool_name(worker->pool), values[0]) == 0 &&
+            gv_worker_serves(worker, gv_slice_text(values[1]))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void reset_model(void *owner, const char *const *values, const struct gv_metric *cell)
+{
+    (void)owner;
+    (void)cell;
+    set(&model_workers, values[0], values[1], 0);
+}
+
+static void copy_models(const struct gv_registry_view *view)
+{
+    gv_metric_retain(&model_workers, is_listed_model, view);
+    gv_metric_each(model_workers.name, reset_model, NULL);
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        for (uint32_t m = 0; m < worker->model_count; m++) {
+            const char *const values[] = {gv_pool_name(worker->pool), worker->models[m]};
+            struct gv_metric *cell = gv_metric_get(&model_workers, values);
+            gv_metric_set(cell, gv_metric_value(cell) + (worker->state == GV_WORKER_READY ? 1 : 0));
+        }
+    }
 }
 
 static void copy_workers(const struct gv_admin_parts *parts)
@@ -206,7 +240,11 @@ static void copy_workers(const struct gv_admin_parts *parts)
         set(&worker_prefill, worker->url, NULL, belief.service.prefill_bytes_per_ms * 1000);
         set(&worker_requests, worker->url, "node", load.own_count);
         set(&worker_requests, worker->url, "cluster", (double)load.own_count + load.remote_count);
+        set(&worker_queued, worker->url, NULL, (double)(load.own_bytes + load.remote_bytes));
+        set(&worker_ready, worker->url, NULL,
+            worker->state == GV_WORKER_READY ? 1 : (worker->state == GV_WORKER_DRAINING ? -1 : 0));
     }
+    copy_models(view);
     gv_registry_release(parts->shared->registry, view);
     for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
         for (int state = 0; state < GV_WORKER_STATE_COUNT; state++) {
@@ -283,6 +321,14 @@ static void copy_proxies(const struct gv_admin_parts *parts)
     set(&proxy_now, "idle_worker_connections", NULL, (double)sum.idle_upstreams);
 }
 
+void gv_metrics_api_sweep(const struct gv_admin_parts *parts, uint64_t now_ms)
+{
+    uint64_t since_ms = dropped_at_ms > 0 ? dropped_at_ms : parts->started_at_ms;
+    if (now_ms >= since_ms + GV_METRICS_UNSCRAPED_MS) {
+        drop_workers(parts, GV_METRIC_COUNTER);
+    }
+}
+
 void gv_metrics_api_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                         struct gv_response *response)
 {
@@ -290,8 +336,7 @@ void gv_metrics_api_get(const struct gv_admin_parts *parts, const struct gv_admi
     const char *const labels[] = {GV_VERSION, parts->shared->node_name,
                                   parts->shared->config->cluster_id};
     gv_metric_set(gv_metric_get(&info, labels), 1);
-    set(&started, NULL, NULL, (double)parts->started_wall_ms / 1000);
-    set(&resident, NULL, NULL, resident_bytes());
+    gv_process_metrics_update(parts->started_wall_ms);
     set(&never, NULL, NULL, (double)gv_never_count());
     for (int kind = 0; kind < GV_MEM_KIND_COUNT; kind++) {
         set(&memory, gv_mem_kind_name((enum gv_mem_kind)kind), NULL,

@@ -6,6 +6,7 @@
 #include "admin/api/worker_spec.h"
 
 #include "grapevine/http/uri.h"
+#include "grapevine/routing/kv_ports.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -151,6 +152,10 @@ static const char *read_labels(const json_t *spec, struct gv_worker *worker)
     json_t *given = field(spec, "labels");
     if (given == NULL) {
         return NULL;
+    }
+    const char *events = json_string_value(json_object_get(given, GV_KV_PORTS_LABEL));
+    if (events != NULL && !gv_kv_ports_parse(gv_slice_text(events), &(struct gv_kv_ports){0})) {
+        return "label '" GV_KV_PORTS_LABEL "' must be PORT, PORT/REPLAY_PORT or off";
     }
     json_t *labels = json_loads(worker->labels[0] != '\0' ? worker->labels : "{}", 0, NULL);
     const char *name;

@@ -184,6 +184,36 @@ static bool find(const struct gv_admin_parts *parts, const struct gv_admin_reque
     return selection->count > 0;
 }
 
+/* It is listed only until its requests have ended. */
+static bool is_removed(const struct gv_worker *worker)
+{
+    return worker->state == GV_WORKER_DRAINING &&
+           strcmp(worker->reason, GV_MESH_REASON_REMOVED) == 0;
+}
+
+/* As find(), without removed workers, which a change would bring back. */
+static bool find_present(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
+                         struct gv_response *response, struct selection *selection)
+{
+    if (!find(parts, request, response, selection)) {
+        return false;
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < selection->count; i++) {
+        if (!is_removed(&selection->workers[i])) {
+            selection->workers[kept++] = selection->workers[i];
+        }
+    }
+    selection->count = kept;
+    if (kept == 0) {
+        free_selection(parts, selection);
+        gv_response_error(response, 404, "WORKER_NOT_FOUND",
+                          "worker %s was removed and only finishes its requests; add it again",
+                          gv_request_id(request));
+    }
+    return kept > 0;
+}
+
 /* An engine as one worker, as it was added, though the registry has its ranks. */
 static json_t *engine_json(const struct gv_admin_parts *parts, const struct selection *selection)
 {
@@ -291,10 +321,10 @@ static bool is_active(const struct gv_admin_parts *parts, const char *url)
 {
     const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
     const struct gv_worker *known = gv_registry_find(view, gv_slice_text(url));
-    bool active = known != NULL && known->state != GV_WORKER_DRAINING;
+    bool active = known != NULL && !is_removed(known);
     for (uint32_t i = 0; i < view->count && !active; i++) { /* or a rank of this engine is active */
         active = gv_slice_is(gv_worker_engine_url(view->workers[i].url), url) &&
-                 view->workers[i].state != GV_WORKER_DRAINING;
+                 !is_removed(&view->workers[i]);
     }
     gv_registry_release(parts->shared->registry, view);
     return active;
@@ -321,7 +351,7 @@ void gv_workers_api_replace(const struct gv_admin_parts *parts,
 {
     struct selection selection;
     struct gv_worker worker;
-    if (!find(parts, request, response, &selection)) {
+    if (!find_present(parts, request, response, &selection)) {
         return;
     }
     if (selection.is_engine || selection.workers[0].engine != selection.workers[0].index) {
@@ -379,7 +409,7 @@ void gv_workers_api_change(const struct gv_admin_parts *parts,
                            const struct gv_admin_request *request, struct gv_response *response)
 {
     struct selection selection;
-    if (!find(parts, request, response, &selection)) {
+    if (!find_present(parts, request, response, &selection)) {
         return;
     }
     json_t *patch = read_body(request, response);
@@ -390,54 +420,104 @@ void gv_workers_api_change(const struct gv_admin_parts *parts,
     free_selection(parts, &selection);
 }
 
-/* Once the response is sent, this node gives the worker no new requests; the mesh thread does the
- * rest. The state is set before the mesh removes the worker, because a worker that is added again
- * in between must not be marked as draining. */
-static enum gv_err remove_worker(const struct gv_admin_parts *parts, const struct gv_worker *worker)
+/* Once the response is sent, this node gives the workers no new requests; the mesh thread does the
+ * rest. The state is set before the mesh is told, because a worker that is added again in between
+ * must not be marked as draining. */
+static void mark_draining(const struct gv_admin_parts *parts, const struct gv_worker *workers,
+                          uint32_t count)
 {
-    struct gv_registry *registry = parts->shared->registry;
-    struct gv_slice url = gv_slice_text(worker->url);
-    uint64_t now_ms = gv_clock_wall_ms();
-    enum gv_err err = gv_registry_set_state(registry, url, GV_WORKER_DRAINING, "removed", now_ms);
+    for (uint32_t i = 0; i < count; i++) {
+        enum gv_err err =
+            gv_registry_set_state(parts->shared->registry, gv_slice_text(workers[i].url),
+                                  GV_WORKER_DRAINING, GV_MESH_REASON_REMOVED, gv_clock_wall_ms());
+        (void)err; /* it is gone already, or the mesh thread marks it a moment later */
+    }
+}
+
+/* The mesh could not be told: undo mark_draining(). */
+static void unmark(const struct gv_admin_parts *parts, const struct gv_worker *workers,
+                   uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        enum gv_err err =
+            is_removed(&workers[i]) ? GV_OK : gv_registry_put(parts->shared->registry, &workers[i]);
+        (void)err; /* the caller reports the first error */
+    }
+}
+
+enum gv_err gv_workers_api_take_out(const struct gv_admin_parts *parts,
+                                    const struct gv_worker *worker)
+{
+    mark_draining(parts, worker, 1);
+    enum gv_err err = gv_mesh_delete_worker(parts->mesh, worker->url);
     if (err != GV_OK) {
-        return err == GV_ENOTFOUND ? GV_OK : err; /* removed already */
+        unmark(parts, worker, 1);
     }
-    err = gv_mesh_delete_worker(parts->mesh, worker->url);
-    if (err == GV_OK) {
-        return GV_OK;
-    }
-    enum gv_err restored =
-        gv_registry_set_state(registry, url, worker->state, worker->reason, now_ms);
-    return restored == GV_OK ? err
-                             : GV_OK; /* it is gone from the registry, so it counts as removed */
+    return err;
+}
+
+static void copy_url(const struct selection *selection, char url[GV_WORKER_URL_MAX])
+{
+    const char *first = selection->workers[0].url;
+    gv_slice_copy_text(selection->is_engine ? gv_worker_engine_url(first) : gv_slice_text(first),
+                       url, GV_WORKER_URL_MAX);
+}
+
+static void respond_accepted(const struct gv_admin_request *request, const char *url,
+                             const char *message, struct gv_response *response)
+{
+    gv_response_json(response, 202,
+                     json_pack("{s:s, s:s, s:s, s:s}", "status", "accepted", "worker_id",
+                               gv_request_id(request), "url", url, "message", message));
 }
 
 void gv_workers_api_remove(const struct gv_admin_parts *parts,
                            const struct gv_admin_request *request, struct gv_response *response)
 {
     struct selection selection;
+    char url[GV_WORKER_URL_MAX];
     if (!find(parts, request, response, &selection)) {
         return;
     }
-    enum gv_err err = GV_OK;
-    const struct gv_worker *at = &selection.workers[0];
-    for (uint32_t i = 0; i < selection.count && err == GV_OK; i++) {
-        at = &selection.workers[i];
-        err = remove_worker(parts, at);
-        if (err == GV_OK) {
-            gv_jobs_add(parts->jobs, "RemoveWorker", at);
-        }
-    }
+    copy_url(&selection, url);
+    mark_draining(parts, selection.workers, selection.count);
+    enum gv_err err = gv_mesh_act_on_worker(parts->mesh, url, GV_ACTION_REMOVE);
     if (err != GV_OK) {
+        unmark(parts, selection.workers, selection.count);
         gv_response_error(response, 500, "INTERNAL_SERVER_ERROR", "worker %s was not removed: %s",
-                          at->url, gv_err_text(err));
+                          url, gv_err_text(err));
     } else {
-        struct gv_slice url =
-            selection.is_engine ? gv_worker_engine_url(at->url) : gv_slice_text(at->url);
-        gv_response_json(response, 202,
-                         json_pack("{s:s, s:s, s:s%, s:s}", "status", "accepted", "worker_id",
-                                   gv_request_id(request), "url", (const char *)url.data, url.len,
-                                   "message", "Worker removal queued for background processing"));
+        for (uint32_t i = 0; i < selection.count; i++) {
+            gv_jobs_add(parts->jobs, "RemoveWorker", &selection.workers[i]);
+        }
+        respond_accepted(request, url, "Worker removal queued for background processing", response);
+    }
+    free_selection(parts, &selection);
+}
+
+void gv_workers_api_drain(const struct gv_admin_parts *parts,
+                          const struct gv_admin_request *request, struct gv_response *response)
+{
+    struct selection selection;
+    char url[GV_WORKER_URL_MAX];
+    if (!find_present(parts, request, response, &selection)) {
+        return;
+    }
+    bool drains = request->method == GV_METHOD_PUT;
+    enum gv_err err = GV_OK;
+    for (uint32_t i = 0; i < selection.count && err == GV_OK; i++) {
+        err = gv_mesh_act_on_worker(parts->mesh, selection.workers[i].url,
+                                    drains ? GV_ACTION_DRAIN : GV_ACTION_UNDRAIN);
+    }
+    copy_url(&selection, url);
+    if (err != GV_OK) {
+        gv_response_error(response, 500, "INTERNAL_SERVER_ERROR",
+                          "worker %s was not changed: %s; try again", url, gv_err_text(err));
+    } else {
+        respond_accepted(request, url,
+                         drains ? "the worker finishes its requests and gets no new ones"
+                                : "the worker gets requests once it has passed its health checks",
+                         response);
     }
     free_selection(parts, &selection);
 }

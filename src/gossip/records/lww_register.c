@@ -38,6 +38,7 @@ void gv_worker_table_deinit(struct gv_worker_table *table)
         gv_mem_free(GV_MEM_GOSSIP, table->entries[i]);
     }
     gv_mem_free(GV_MEM_GOSSIP, table->entries);
+    gv_mem_free(GV_MEM_GOSSIP, table->tombstones);
     *table = (struct gv_worker_table){0};
 }
 
@@ -74,6 +75,15 @@ const struct gv_gossip_worker *gv_worker_table_find(const struct gv_worker_table
     bool found;
     uint32_t at = search(table, url, &found);
     return found ? &table->entries[at]->record : NULL;
+}
+
+const struct gv_gossip_worker *gv_worker_table_next(const struct gv_worker_table *table,
+                                                    struct gv_slice url)
+{
+    bool found;
+    uint32_t at = search(table, url, &found);
+    at += found;
+    return at < table->count ? &table->entries[at]->record : NULL;
 }
 
 static size_t more_models_bytes(const struct gv_gossip_worker *worker)
@@ -199,7 +209,120 @@ static struct gv_gossip_worker without_details(const struct gv_gossip_worker *wo
                                      .version_ms = worker->version_ms,
                                      .origin = worker->origin,
                                      .pool = worker->pool,
+                                     .by_operator = worker->by_operator,
                                      .bootstrap_port = -1};
+}
+
+/* The number of tombstones that are older than `record`. */
+static uint32_t older_tombstones(const struct gv_worker_table *table,
+                                 const struct gv_gossip_worker *record)
+{
+    uint32_t low = 0, high = table->tombstone_count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        const struct gv_gossip_worker *there = &table->tombstones[middle]->record;
+        if (there->version_ms < record->version_ms ||
+            (there->version_ms == record->version_ms && compare(there->url, record->url) < 0)) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static void insert_at(struct gv_worker_entry **array, uint32_t *count, uint32_t at,
+                      struct gv_worker_entry *entry)
+{
+    memmove(array + at + 1, array + at, (*count - at) * sizeof(struct gv_worker_entry *));
+    array[at] = entry;
+    *count += 1;
+}
+
+static void remove_at(struct gv_worker_entry **array, uint32_t *count, uint32_t at)
+{
+    *count -= 1;
+    memmove(array + at, array + at + 1, (*count - at) * sizeof(struct gv_worker_entry *));
+}
+
+static void link_entry(struct gv_worker_table *table, struct gv_worker_entry *entry)
+{
+    bool found;
+    uint32_t at = search(table, entry->record.url, &found);
+    GV_ASSERT(!found && table->count < table->room);
+    insert_at(table->entries, &table->count, at, entry);
+    if (entry->record.deleted) {
+        insert_at(table->tombstones, &table->tombstone_count,
+                  older_tombstones(table, &entry->record), entry);
+    }
+    table->bytes += entry->bytes;
+    table->hash_sum += entry->hash;
+}
+
+static void unlink_entry(struct gv_worker_table *table, const struct gv_worker_entry *entry)
+{
+    bool found;
+    uint32_t at = search(table, entry->record.url, &found);
+    GV_ASSERT(found);
+    remove_at(table->entries, &table->count, at);
+    if (entry->record.deleted) {
+        remove_at(table->tombstones, &table->tombstone_count,
+                  older_tombstones(table, &entry->record));
+    }
+    table->bytes -= entry->bytes;
+    table->hash_sum -= entry->hash;
+}
+
+static void drop(struct gv_worker_table *table, struct gv_worker_entry *entry)
+{
+    unlink_entry(table, entry);
+    gv_mem_free(GV_MEM_GOSSIP, entry);
+}
+
+static bool grow(struct gv_worker_table *table)
+{
+    uint32_t room = table->room == 0 ? 16 : table->room * 2;
+    struct gv_worker_entry **grown =
+        gv_mem_resize(GV_MEM_GOSSIP, table->entries, room * sizeof *grown);
+    if (grown == NULL) {
+        return false;
+    }
+    table->entries = grown;
+    grown = gv_mem_resize(GV_MEM_GOSSIP, table->tombstones, room * sizeof *grown);
+    if (grown == NULL) {
+        return false;
+    }
+    table->tombstones = grown;
+    table->room = room;
+    return true;
+}
+
+/* May `worker` replace `old`, which is NULL for a new URL? */
+static enum gv_err admit(const struct gv_worker_table *table, const struct gv_gossip_worker *worker,
+                         const struct gv_worker_entry *old)
+{
+    if (old != NULL && !is_newer(worker, &old->record)) {
+        return GV_ESTALE;
+    }
+    if (old != NULL && worker->deleted) {
+        return GV_OK;
+    }
+    size_t bytes = table->bytes + text_bytes(worker) + GV_RECORD_OVERHEAD;
+    if (worker->deleted) {
+        if (table->tombstone_count - older_tombstones(table, worker) >= GV_TOMBSTONES_MAX) {
+            return GV_ESTALE;
+        }
+    } else {
+        if (old != NULL && !old->record.deleted) {
+            bytes -= old->bytes;
+        } else if (table->count - table->tombstone_count == GV_RECORDS_MAX) {
+            return GV_EFULL;
+        }
+        for (uint32_t i = 0; i < table->tombstone_count && bytes > GV_RECORDS_BYTES; i++) {
+            bytes -= table->tombstones[i]->bytes;
+        }
+    }
+    return bytes > GV_RECORDS_BYTES ? GV_EFULL : GV_OK;
 }
 
 enum gv_err gv_worker_table_put(struct gv_worker_table *table,
@@ -215,74 +338,55 @@ enum gv_err gv_worker_table_put(struct gv_worker_table *table,
         worker = &tombstone;
     }
     uint32_t at = search(table, worker->url, &found);
-    if (found && !is_newer(worker, &table->entries[at]->record)) {
-        return GV_ESTALE;
+    struct gv_worker_entry *old = found ? table->entries[at] : NULL;
+    enum gv_err err = admit(table, worker, old);
+    if (err != GV_OK) {
+        return err;
     }
-    size_t others = table->bytes - (found ? table->entries[at]->bytes : 0);
-    size_t bytes = text_bytes(worker) + GV_RECORD_OVERHEAD;
-    bool is_over = others + bytes > GV_RECORDS_BYTES && !(found && worker->deleted);
-    if (is_over || (!found && table->count == GV_RECORDS_MAX)) {
-        return GV_EFULL;
-    }
-    if (!found && table->count == table->room) {
-        uint32_t room = table->room == 0 ? 16 : table->room * 2;
-        struct gv_worker_entry **grown =
-            gv_mem_resize(GV_MEM_GOSSIP, table->entries, room * sizeof *grown);
-        if (grown == NULL) {
-            return GV_ENOMEM;
-        }
-        table->entries = grown;
-        table->room = room;
-    }
-    struct gv_worker_entry *entry = copy(worker);
+    struct gv_worker_entry *entry =
+        found || table->count < table->room || grow(table) ? copy(worker) : NULL;
     if (entry == NULL) {
         return GV_ENOMEM;
     }
     if (found) {
-        gv_mem_free(GV_MEM_GOSSIP, table->entries[at]);
-    } else {
-        memmove(table->entries + at + 1, table->entries + at,
-                (table->count - at) * sizeof(struct gv_worker_entry *));
-        table->count += 1;
+        drop(table, old);
     }
-    table->entries[at] = entry;
-    table->bytes = others + bytes;
+    link_entry(table, entry);
+    while (!entry->record.deleted && table->bytes > GV_RECORDS_BYTES) {
+        drop(table, table->tombstones[0]);
+    }
     return GV_OK;
 }
 
 void gv_worker_table_redate(struct gv_worker_table *table, uint32_t i, uint64_t version_ms)
 {
     GV_ASSERT(i < table->count);
-    table->entries[i]->record.version_ms = version_ms;
-    table->entries[i]->hash = hash_of(&table->entries[i]->record);
+    struct gv_worker_entry *entry = table->entries[i];
+    unlink_entry(table, entry);
+    entry->record.version_ms = version_ms;
+    entry->hash = hash_of(&entry->record);
+    link_entry(table, entry);
 }
 
-static bool is_expired(const struct gv_worker_entry *entry, uint64_t before_ms)
+/* Is there a tombstone `i`, and is it to be forgotten? */
+static bool is_expired(const struct gv_worker_table *table, uint32_t i, uint64_t before_ms)
 {
-    return entry->record.deleted && entry->record.version_ms < before_ms;
+    return i < table->tombstone_count && (table->tombstone_count - i > GV_TOMBSTONES_MAX ||
+                                          table->tombstones[i]->record.version_ms < before_ms);
 }
 
 void gv_worker_table_expire(struct gv_worker_table *table, uint64_t before_ms)
 {
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < table->count; i++) {
-        if (is_expired(table->entries[i], before_ms)) {
-            table->bytes -= table->entries[i]->bytes;
-            gv_mem_free(GV_MEM_GOSSIP, table->entries[i]);
-        } else {
-            table->entries[kept++] = table->entries[i];
-        }
+    while (is_expired(table, 0, before_ms)) {
+        drop(table, table->tombstones[0]);
     }
-    table->count = kept;
 }
 
 uint64_t gv_worker_table_digest(const struct gv_worker_table *table, uint64_t before_ms)
 {
-    uint64_t sum = 0;
-    for (uint32_t i = 0; i < table->count; i++) {
-        if (!is_expired(table->entries[i], before_ms)) {
-            sum += table->entries[i]->hash;
-        }
+    uint64_t sum = table->hash_sum;
+    for (uint32_t i = 0; is_expired(table, i, before_ms); i++) {
+        sum -= table->tombstones[i]->hash;
     }
     return sum;
 }

@@ -180,7 +180,7 @@ static struct gv_gossip_report decode_report(const Mesh__EngineReport *from, uin
 static bool has_learned(const struct gv_gossip_learned *learned)
 {
     return learned->prefill_bytes > 0 || learned->forecasts > 0 || learned->trust > 0 ||
-           learned->service[0] > 0;
+           learned->cache_weight > 0 || learned->events > 0 || learned->service[0] > 0;
 }
 
 /* NULL: nothing was learned, or no memory for it. */
@@ -197,6 +197,13 @@ static Mesh__Learned *encode_learned(struct gv_arena *arena, struct gv_gossip_le
     learned->predicted = from->predicted;
     learned->reported = from->reported;
     learned->trust = from->trust;
+    learned->cache_weight = from->cache_weight;
+    learned->cache_level = from->cache_level;
+    learned->events = from->events;
+    learned->tiers = from->tiers;
+    for (size_t i = 0; i < GV_GOSSIP_TIERS_COUNT; i++) {
+        learned->n_tiers = from->tiers[i] > 0 ? i + 1 : learned->n_tiers;
+    }
     if (from->service[0] > 0) {
         learned->service = from->service;
         learned->n_service = GV_GOSSIP_SERVICE_COUNT;
@@ -214,7 +221,13 @@ static struct gv_gossip_learned decode_learned(const Mesh__Learned *from)
                                         .forecasts = from->forecasts,
                                         .predicted = from->predicted,
                                         .reported = from->reported,
-                                        .trust = from->trust};
+                                        .trust = from->trust,
+                                        .cache_weight = from->cache_weight,
+                                        .cache_level = from->cache_level,
+                                        .events = from->events};
+    for (size_t i = 0; i < GV_GOSSIP_TIERS_COUNT && i < from->n_tiers; i++) {
+        learned.tiers[i] = from->tiers[i];
+    }
     for (size_t i = 0; i < GV_GOSSIP_SERVICE_COUNT && from->n_service >= GV_GOSSIP_SERVICE_COUNT;
          i++) {
         learned.service[i] = from->service[i];

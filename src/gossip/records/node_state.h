@@ -33,6 +33,7 @@ struct gv_node_state_row {
     uint64_t sent_bytes;
     uint64_t sent_report_ms; /* report.at_ms */
     uint32_t sent_trust;
+    uint32_t sent_cache_digest;
 };
 
 struct gv_node_state {

@@ -63,8 +63,9 @@ static bool begin_message(struct gv_gossip *gossip, Mesh__NodeState *state)
 {
     gv_arena_reset(&gossip->scratch);
     mesh__node_state__init(state);
-    state->loads = gv_arena_take(&gossip->scratch, GV_NODE_STATE_MAX * sizeof(Mesh__Load *));
-    state->healths = gv_arena_take(&gossip->scratch, GV_NODE_STATE_MAX * sizeof(Mesh__Health *));
+    state->loads = gv_arena_take_raw(&gossip->scratch, GV_NODE_STATE_MAX * sizeof(Mesh__Load *));
+    state->healths =
+        gv_arena_take_raw(&gossip->scratch, GV_NODE_STATE_MAX * sizeof(Mesh__Health *));
     return state->loads != NULL && state->healths != NULL;
 }
 
@@ -83,7 +84,7 @@ static bool add_load(struct gv_gossip *gossip, Mesh__NodeState *state,
         return false;
     }
     state->loads[state->n_loads++] = load;
-    *bytes += strlen(row->url) + (load->learned != NULL ? 140 : 80);
+    *bytes += strlen(row->url) + (load->learned != NULL ? 180 : 80);
     return true;
 }
 
@@ -111,7 +112,8 @@ static bool is_busy(const struct gv_node_state_row *row)
 static bool differs_enough(const struct gv_node_state_row *row)
 {
     if (row->count != row->sent_count || row->report.at_ms != row->sent_report_ms ||
-        row->learned.trust != row->sent_trust) {
+        row->learned.trust != row->sent_trust ||
+        row->learned.cache_digest != row->sent_cache_digest) {
         return true;
     }
     uint64_t low = row->bytes < row->sent_bytes ? row->bytes : row->sent_bytes;
@@ -126,6 +128,7 @@ static void note_load_sent(struct gv_node_state_row *row)
     row->sent_bytes = row->bytes;
     row->sent_report_ms = row->report.at_ms;
     row->sent_trust = row->learned.trust;
+    row->sent_cache_digest = row->learned.cache_digest;
 }
 
 /*

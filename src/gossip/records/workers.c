@@ -88,6 +88,19 @@ static void publish(struct gv_gossip *gossip, struct gv_slice url,
     }
 }
 
+/* `from` is NULL for a record that no peer has sent. */
+static enum gv_err merge(struct gv_gossip *gossip, const struct gv_gossip_worker *record,
+                         const struct gv_peer_session *from)
+{
+    bool is_expired = record->deleted && record->version_ms < gv_records_expiry_ms(gossip);
+    enum gv_err err = is_expired ? GV_ESTALE : gv_worker_table_put(&gossip->workers, record);
+    if (err == GV_OK) {
+        publish(gossip, record->url, from);
+        gv_workers_expire(gossip);
+    }
+    return err;
+}
+
 void gv_workers_on_workers(struct gv_gossip *gossip, struct gv_peer_session *session,
                            const Mesh__Workers *workers)
 {
@@ -98,11 +111,8 @@ void gv_workers_on_workers(struct gv_gossip *gossip, struct gv_peer_session *ses
             gossip->counters.refused_stamps += 1;
             continue;
         }
-        bool is_expired = record.deleted && record.version_ms < gv_records_expiry_ms(gossip);
-        enum gv_err err = is_expired ? GV_ESTALE : gv_worker_table_put(&gossip->workers, &record);
-        if (err == GV_OK) {
-            publish(gossip, record.url, session);
-        } else if (err != GV_ESTALE) {
+        enum gv_err err = merge(gossip, &record, session);
+        if (err != GV_OK && err != GV_ESTALE) {
             gossip->counters.records_refused += 1;
         }
     }
@@ -119,11 +129,28 @@ enum gv_err gv_gossip_put_worker(struct gv_gossip *gossip, const struct gv_gossi
         record.version_ms = known->version_ms + 1;
     }
     record.origin = gv_slice_text(gossip->self->member.name);
-    enum gv_err err = gv_worker_table_put(&gossip->workers, &record);
-    if (err == GV_OK) {
-        publish(gossip, worker->url, NULL);
-    }
-    return err;
+    return merge(gossip, &record, NULL);
+}
+
+enum gv_err gv_gossip_restore_worker(struct gv_gossip *gossip,
+                                     const struct gv_gossip_worker *worker, struct gv_now now)
+{
+    gv_wire_begin(gossip, now);
+    struct gv_gossip_worker record = *worker;
+    record.version_ms = record.version_ms < now.wall_ms ? record.version_ms : now.wall_ms;
+    return merge(gossip, &record, NULL);
+}
+
+const struct gv_gossip_worker *gv_gossip_find_worker(const struct gv_gossip *gossip,
+                                                     struct gv_slice url)
+{
+    return gv_worker_table_find(&gossip->workers, url);
+}
+
+const struct gv_gossip_worker *gv_gossip_next_worker(const struct gv_gossip *gossip,
+                                                     struct gv_slice url)
+{
+    return gv_worker_table_next(&gossip->workers, url);
 }
 
 void gv_workers_redate(struct gv_gossip *gossip, uint64_t back_ms)

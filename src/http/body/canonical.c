@@ -2,18 +2,36 @@
 #include "http/body/canonical.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/base/map.h"
 #include "http/body/escape.h"
 
-size_t gv_canonical_bytes(struct gv_slice piece)
+/* Is the piece a JSON value, which may have spaces between its tokens, or the inside of a string?
+ * Behind the latter there is a quote, behind a value never. */
+static bool is_value(enum gv_tag tag, struct gv_slice piece)
 {
-    return 1 + gv_escape_normalise(piece, NULL, 0);
+    if (tag == GV_TAG_TOKENS || tag == GV_TAG_PROMPT || tag == GV_TAG_PART) {
+        return tag == GV_TAG_TOKENS;
+    }
+    return piece.len > 0 && (piece.data[0] == '[' || piece.data[0] == '{') &&
+           piece.data[piece.len] != '"';
+}
+
+static size_t normalise(enum gv_tag tag, struct gv_slice piece, uint8_t *out, size_t room)
+{
+    return is_value(tag, piece) ? gv_escape_normalise_value(piece, out, room)
+                                : gv_escape_normalise(piece, out, room);
+}
+
+size_t gv_canonical_bytes(enum gv_tag tag, struct gv_slice piece)
+{
+    return 1 + normalise(tag, piece, NULL, 0);
 }
 
 /* Write a piece with its tag to `where`. Returns its length, at most `room`. */
 static size_t write_piece(uint8_t *where, size_t room, enum gv_tag tag, struct gv_slice piece)
 {
     where[0] = (uint8_t)tag;
-    size_t bytes = 1 + gv_escape_normalise(piece, where + 1, room - 1);
+    size_t bytes = 1 + normalise(tag, piece, where + 1, room - 1);
     return bytes < room ? bytes : room;
 }
 
@@ -34,6 +52,29 @@ enum gv_err gv_canonical_append(struct gv_buf *text, enum gv_tag tag, struct gv_
     return err;
 }
 
+/* Write `bytes` of text that follow from `digest` alone. */
+static void write_digest(uint8_t *where, size_t bytes, uint64_t digest)
+{
+    static const char digits[] = "0123456789abcdef";
+    for (size_t i = 0; i < bytes; i++) {
+        where[i] = (uint8_t)digits[digest >> (i % 16 * 4) & 0xf];
+    }
+}
+
+enum gv_err gv_canonical_append_media(struct gv_buf *text, enum gv_tag tag, struct gv_slice piece)
+{
+    static const uint64_t secret[2] = {0x6d65646961, 0x70726f6d7074}; /* equal on all nodes */
+    size_t from = text->len + 1;
+    enum gv_err err = gv_canonical_append(text, tag, piece);
+    if (err == GV_OK && text->len > from + GV_CANONICAL_MEDIA_BYTES) {
+        uint8_t *media = text->data + text->start + from;
+        uint64_t digest = gv_siphash(secret, gv_slice_of(media, text->len - from));
+        write_digest(media, GV_CANONICAL_MEDIA_BYTES, digest);
+        text->len = from + GV_CANONICAL_MEDIA_BYTES;
+    }
+    return err;
+}
+
 enum gv_err gv_canonical_insert(struct gv_buf *text, size_t at, enum gv_tag tag,
                                 struct gv_slice piece)
 {
@@ -41,7 +82,7 @@ enum gv_err gv_canonical_insert(struct gv_buf *text, size_t at, enum gv_tag tag,
         return GV_OK; /* the text was cut off before this offset */
     }
     GV_ASSERT(at <= text->len);
-    size_t bytes = gv_canonical_bytes(piece);
+    size_t bytes = gv_canonical_bytes(tag, piece);
     if (bytes > text->max_bytes - at) {
         bytes = text->max_bytes - at;
     }

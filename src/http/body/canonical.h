@@ -2,8 +2,8 @@
  * canonical.h - writes the pieces of a canonical prompt (prompt.h) into a buffer.
  *
  * Each piece begins with a tag, a byte below 0x20, which cannot occur in a JSON string. Its text is
- * raw JSON with the escapes in their normal form (escape.h), so that one prompt has one canonical
- * text however it was escaped. Pure. Private to http/.
+ * raw JSON in its normal form (escape.h), so that one prompt has one canonical text however it was
+ * escaped and spaced. Pure. Private to http/.
  */
 #ifndef GV_HTTP_CANONICAL_H
 #define GV_HTTP_CANONICAL_H
@@ -49,7 +49,18 @@ GV_MUST_USE enum gv_err gv_canonical_insert(struct gv_buf *text, size_t at, enum
 GV_MUST_USE enum gv_err gv_canonical_append(struct gv_buf *text, enum gv_tag tag,
                                             struct gv_slice piece);
 
+/** An image of a common size takes about 1000 tokens of an engine's KV cache, as much as 4 KiB of
+ * text, however long its file is. */
+#define GV_CANONICAL_MEDIA_BYTES 4096
+
+/**
+ * Append an image, a sound or a video. Where `piece` is the content itself and not its address, it
+ * is long, and as many bytes as above that follow from its hash stand for it. Errors: GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_canonical_append_media(struct gv_buf *text, enum gv_tag tag,
+                                                  struct gv_slice piece);
+
 /** The length of `piece` with its tag. */
-size_t gv_canonical_bytes(struct gv_slice piece);
+size_t gv_canonical_bytes(enum gv_tag tag, struct gv_slice piece);
 
 #endif

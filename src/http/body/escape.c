@@ -8,7 +8,7 @@
 #define UNIT_BYTES 6  /* of \uXXXX */
 #define NO_UNIT    -1 /* not a valid \uXXXX */
 
-#define BLOCK_BYTES 64 /* searched at a time */
+#define TEXT_BYTES 256 /* of a string, searched at a time */
 
 enum escape_kind {
     ESCAPE_CHARACTER = 0,
@@ -82,12 +82,9 @@ static struct escape read_escape(const uint8_t *at, size_t left)
 /* Write \uXXXX with lower-case digits. Returns its length, as all functions that write. */
 static size_t write_unit(uint32_t unit, uint8_t *out)
 {
-    static const char digits[] = "0123456789abcdef";
     out[0] = '\\';
     out[1] = 'u';
-    for (size_t i = 0; i < 4; i++) {
-        out[2 + i] = (uint8_t)digits[unit >> (12 - 4 * i) & 0xf];
-    }
+    gv_text_hex(unit, 4, (char *)out + 2);
     return UNIT_BYTES;
 }
 
@@ -114,12 +111,12 @@ static bool is_abnormal(const uint8_t *at)
     return at[0] == '\\' && (at[1] == 'u' || at[1] == '/');
 }
 
-/* Is there such an escape, or what looks like one, in the BLOCK_BYTES from `at` on? One byte more
+/* Is there such an escape, or what looks like one, in the TEXT_BYTES from `at` on? One byte more
  * is read. The compiler makes vector instructions of a loop of constant length. */
 static bool may_be_abnormal(const uint8_t *at)
 {
     uint8_t found = 0;
-    for (size_t i = 0; i < BLOCK_BYTES; i++) {
+    for (size_t i = 0; i < TEXT_BYTES; i++) {
         found |= (uint8_t)((at[i] == '\\') & ((at[i + 1] == 'u') | (at[i + 1] == '/')));
     }
     return found != 0;
@@ -140,17 +137,18 @@ static const uint8_t *find_abnormal(const uint8_t *from, const uint8_t *end)
 {
     const uint8_t *at = from;
     while (end - at > 1) {
-        bool is_block = end - at > BLOCK_BYTES;
+        bool is_block = end - at > TEXT_BYTES;
         if (is_block && !may_be_abnormal(at)) {
-            at += BLOCK_BYTES;
+            at += TEXT_BYTES;
             continue;
         }
-        const uint8_t *to = is_block ? at + BLOCK_BYTES : end - 1;
-        for (; at < to; at++) {
+        const uint8_t *to = is_block ? at + TEXT_BYTES : end - 1;
+        for (; (at = memchr(at, '\\', (size_t)(to - at))) != NULL; at++) {
             if (is_abnormal(at) && !is_escaped(from, at)) {
                 return at;
             }
         }
+        at = to;
     }
     return end;
 }
@@ -200,6 +198,64 @@ size_t gv_escape_normalise(struct gv_slice raw, uint8_t *out, size_t room)
     GV_ASSERT(len <= raw.len);
     return len;
 }
+
+/* ---- values ---- */
+
+/* As put(), for what stands between two strings, and without its spaces. Returns the length without
+ * them. No branch depends on a byte, because arrays of token ids are long and irregular. */
+static size_t put_without_spaces(uint8_t *out, size_t room, size_t at, struct gv_slice raw)
+{
+    uint8_t lowest = UINT8_MAX;
+    for (size_t i = 0; i < raw.len; i++) {
+        lowest = raw.data[i] < lowest ? raw.data[i] : lowest;
+    }
+    if (lowest > ' ') {
+        put(out, room, at, raw.data, raw.len);
+        return raw.len;
+    }
+    size_t len = 0;
+    for (size_t i = 0; i < raw.len; i++) {
+        if (at + len < room) {
+            out[at + len] = raw.data[i];
+        }
+        len += raw.data[i] > ' ' ? 1 : 0;
+    }
+    return len;
+}
+
+size_t gv_escape_string_len(struct gv_slice raw)
+{
+    const uint8_t *end = raw.data + raw.len;
+    const uint8_t *inside = raw.data + 1;
+    const uint8_t *quote = memchr(inside, '"', raw.len - 1);
+    while (quote != NULL && is_escaped(inside, quote)) {
+        quote = memchr(quote + 1, '"', (size_t)(end - quote) - 1);
+    }
+    return quote == NULL ? raw.len : (size_t)(quote - raw.data) + 1;
+}
+
+size_t gv_escape_normalise_value(struct gv_slice raw, uint8_t *out, size_t room)
+{
+    size_t len = 0;
+    for (size_t at = 0; at < raw.len;) {
+        struct gv_slice rest = gv_slice_of(raw.data + at, raw.len - at);
+        if (rest.data[0] == '"') {
+            struct gv_slice string = gv_slice_of(rest.data, gv_escape_string_len(rest));
+            bool fits = len < room;
+            len += gv_escape_normalise(string, fits ? out + len : NULL, fits ? room - len : 0);
+            at += string.len;
+            continue;
+        }
+        const uint8_t *quote = memchr(rest.data, '"', rest.len);
+        rest.len = quote == NULL ? rest.len : (size_t)(quote - rest.data);
+        len += put_without_spaces(out, room, len, rest);
+        at += rest.len;
+    }
+    GV_ASSERT(len <= raw.len);
+    return len;
+}
+
+/* ---- names ---- */
 
 size_t gv_escape_decode(struct gv_slice raw, uint8_t *out)
 {

@@ -21,6 +21,15 @@
  */
 size_t gv_escape_normalise(struct gv_slice raw, uint8_t *out, size_t room);
 
+/**
+ * The same for a value that may have spaces between its tokens, as Python's encoder writes them.
+ * They are left out: [1, 2] is [1,2].
+ */
+size_t gv_escape_normalise_value(struct gv_slice raw, uint8_t *out, size_t room);
+
+/** The length of the string that `raw` begins with, with its quotes. */
+size_t gv_escape_string_len(struct gv_slice raw);
+
 /** Are both the same text in JSON? `raw` is the inside of a string; `text` is ASCII. */
 bool gv_escape_equals(struct gv_slice raw, const char *text);
 

@@ -7,15 +7,12 @@
  */
 #include "grapevine/http/prompt.h"
 #include "grapevine/base/assert.h"
-#include "grapevine/base/text.h"
-#include "grapevine/http/splice.h"
 #include "http/body/canonical.h"
 #include "http/body/escape.h"
 #include "http/body/json.h"
+#include "http/body/media.h"
 #include "http/body/message.h"
-#include <stdio.h>
-
-#define SHOWN_BYTES_MAX 64 /* of a value in an error message */
+#include "http/body/refusal.h"
 
 /* The fields that come before everything else in the canonical prompt, in this order. Each changes
  * the tokens at the start of the prompt, or the part of the KV cache that the engine looks in. */
@@ -32,9 +29,6 @@ enum leading {
     LEADING_MEDIA_ARGS,
     LEADING_TOOLS,
     LEADING_FUNCTIONS,
-    LEADING_IMAGES,
-    LEADING_AUDIO,
-    LEADING_VIDEO,
     LEADING_COUNT
 };
 
@@ -51,6 +45,7 @@ struct reading {
     struct gv_prompt_reader *reader;
     enum gv_problem problem;
     struct gv_slice model;                  /* raw, in the text of the JSON parser */
+    struct gv_slice previous;               /* the same */
     struct gv_slice leading[LEADING_COUNT]; /* raw JSON values; empty when absent */
     bool stream;
     bool logprobs;
@@ -62,45 +57,28 @@ struct reading {
     struct gv_messages messages; /* with the canonical prompt */
     struct gv_slice prompt;      /* of a batch the longest one */
     size_t prompt_bytes;         /* of its normal form */
+    uint32_t prompt_index;       /* in the batch */
     enum gv_tag prompt_tag;
+    struct gv_slice media[GV_MEDIA_COUNT]; /* beside the prompt; raw, for all prompts of a batch */
 };
 
 /* Sets of APIs. */
-#define ON(api)     (1u << (api))
-#define ON_ANY      ((1u << GV_API_COUNT) - 1)
-#define ON_CHAT     ON(GV_API_CHAT)
-#define ON_GENERATE ON(GV_API_GENERATE)
-#define ON_OPENAI   (ON_CHAT | ON(GV_API_COMPLETIONS))
-#define ON_TEXT     (ON_OPENAI | ON_GENERATE)
-
-/* The beginning of a raw value for an error message, at most SHOWN_BYTES_MAX bytes of it. */
-static int shown_bytes(struct gv_slice raw)
-{
-    size_t len = 0;
-    while (len < raw.len && len < SHOWN_BYTES_MAX) {
-        size_t next = gv_text_character(raw.data + len, raw.len - len);
-        if (next == 0 || len + next > SHOWN_BYTES_MAX) {
-            break;
-        }
-        len += next;
-    }
-    return (int)len;
-}
+#define ON(api)      (1u << (api))
+#define ON_ANY       ((1u << GV_API_COUNT) - 1)
+#define ON_CHAT      ON(GV_API_CHAT)
+#define ON_GENERATE  ON(GV_API_GENERATE)
+#define ON_RESPONSES ON(GV_API_RESPONSES)
+#define ON_MESSAGES  ON(GV_API_MESSAGES)
+#define ON_OTHER     ON(GV_API_OTHER)
+#define ON_OPENAI    (ON_CHAT | ON(GV_API_COMPLETIONS))
+#define ON_TEXT      (ON_OPENAI | ON_GENERATE)
+#define ON_DIALOG    (ON_CHAT | ON_RESPONSES | ON_MESSAGES | ON_OTHER)
 
 /* Refuse a value by which the router cannot route. `what` is the place of the value. */
 static enum gv_err refuse(struct reading *reading, const char *what, enum gv_json_kind kind,
                           struct gv_slice raw, const char *wanted)
 {
-    static const char *const kinds[] = {
-        [GV_JSON_NULL] = "null",         [GV_JSON_BOOL] = "the boolean",
-        [GV_JSON_NUMBER] = "the number", [GV_JSON_STRING] = "the string",
-        [GV_JSON_ARRAY] = "the array",   [GV_JSON_OBJECT] = "the object",
-    };
-    GV_ASSERT(kind != GV_JSON_BROKEN);
-    int len = kind == GV_JSON_NULL ? 0 : shown_bytes(raw);
-    snprintf(reading->reader->detail, GV_PROMPT_DETAIL_BYTES, "%s is %s%s%.*s%s, not %s", what,
-             kinds[kind], len > 0 ? " " : "", len, (const char *)raw.data,
-             len > 0 && (size_t)len < raw.len ? "..." : "", wanted);
+    gv_refusal_value(reading->reader->detail, what, kind, raw, wanted);
     reading->problem = GV_PROBLEM_BAD_FIELD;
     return GV_EINVAL;
 }
@@ -144,12 +122,6 @@ static enum gv_err read_count(struct gv_json_value *value, uint32_t *count)
     return GV_OK;
 }
 
-static enum gv_err read_messages(struct reading *reading, struct gv_json_value *value)
-{
-    gv_buf_clear(reading->messages.text); /* of two members "messages" the last one counts */
-    return gv_messages_read(&reading->messages, value);
-}
-
 static enum gv_tag tag_of(enum gv_json_kind kind)
 {
     return kind == GV_JSON_STRING ? GV_TAG_PROMPT : GV_TAG_TOKENS;
@@ -166,11 +138,12 @@ static enum gv_err on_prompt(void *owner, struct gv_json_value *value)
     if (err != GV_OK) {
         return err;
     }
-    reading->item_count += 1;
-    size_t bytes = gv_escape_normalise(raw, NULL, 0);
+    uint32_t index = reading->item_count++;
+    size_t bytes = gv_canonical_bytes(tag_of(kind), raw);
     if (reading->prompt.data == NULL || bytes > reading->prompt_bytes) {
         reading->prompt = raw;
         reading->prompt_bytes = bytes;
+        reading->prompt_index = index;
         reading->prompt_tag = tag_of(kind);
     }
     return GV_OK;
@@ -220,18 +193,33 @@ static enum gv_err on_sampling_member(void *owner, struct gv_slice name,
     return GV_OK;
 }
 
+/* "reasoning": {"effort": "high"}; in a chat it is a member of its own. */
+static enum gv_err on_effort_member(void *owner, struct gv_slice name, struct gv_json_value *value)
+{
+    struct reading *reading = owner;
+    return gv_slice_is(name, "effort") ? gv_message_value(value, &reading->leading[LEADING_EFFORT])
+                                       : GV_OK;
+}
+
 /* The top-level members that routing uses. */
 enum field {
     FIELD_NONE = 0,
     FIELD_MODEL,
     FIELD_STREAM,
     FIELD_MESSAGES,
+    FIELD_INPUT,    /* messages, or the text of one */
+    FIELD_SYSTEM,   /* a system prompt beside the messages */
+    FIELD_EFFORT,   /* an object that has the reasoning effort */
+    FIELD_PREVIOUS, /* see gv_prompt.previous */
     FIELD_PROMPT,
     FIELD_N,
     FIELD_MAX_TOKENS,
     FIELD_SAMPLING,
     FIELD_LOGPROBS,
     FIELD_ROUTER, /* see gv_prompt.has_router_fields */
+    FIELD_IMAGES, /* this and the next two are beside a plain prompt */
+    FIELD_AUDIO,
+    FIELD_VIDEO,
     FIELD_LEADING /* the first of the leading fields: FIELD_LEADING + enum leading */
 };
 
@@ -241,16 +229,28 @@ static const struct {
     int field;
 } fields[] = {
     {GV_SLICE("model"), ON_ANY, FIELD_MODEL},
-    {GV_SLICE("stream"), ON_TEXT, FIELD_STREAM},
-    {GV_SLICE("messages"), ON_CHAT, FIELD_MESSAGES},
-    {GV_SLICE("prompt"), ON(GV_API_COMPLETIONS), FIELD_PROMPT},
-    {GV_SLICE("text"), ON_GENERATE | ON(GV_API_CLASSIFY), FIELD_PROMPT},
-    {GV_SLICE("input_ids"), ON_GENERATE | ON_CHAT | ON(GV_API_CLASSIFY), FIELD_PROMPT},
-    {GV_SLICE("input"), ON(GV_API_EMBEDDINGS) | ON(GV_API_CLASSIFY), FIELD_PROMPT},
-    {GV_SLICE("query"), ON(GV_API_RERANK), FIELD_PROMPT},
+    {GV_SLICE("stream"), ON_TEXT | ON_DIALOG, FIELD_STREAM},
+    {GV_SLICE("messages"), ON_CHAT | ON_MESSAGES | ON_OTHER, FIELD_MESSAGES},
+    {GV_SLICE("input"), ON_RESPONSES, FIELD_INPUT},
+    {GV_SLICE("system"), ON_MESSAGES | ON_OTHER, FIELD_SYSTEM},
+    {GV_SLICE("instructions"), ON_RESPONSES | ON_OTHER, FIELD_SYSTEM},
+    {GV_SLICE("previous_response_id"), ON_RESPONSES, FIELD_PREVIOUS},
+    {GV_SLICE("prompt"), ON(GV_API_COMPLETIONS) | ON_OTHER, FIELD_PROMPT},
+    {GV_SLICE("text"), ON_GENERATE | ON(GV_API_CLASSIFY) | ON_OTHER, FIELD_PROMPT},
+    {GV_SLICE("input_ids"), ON_GENERATE | ON_CHAT | ON(GV_API_CLASSIFY) | ON_OTHER, FIELD_PROMPT},
+    {GV_SLICE("input"), ON(GV_API_EMBEDDINGS) | ON(GV_API_CLASSIFY) | ON_OTHER, FIELD_PROMPT},
+    {GV_SLICE("query"), ON(GV_API_RERANK) | ON_OTHER, FIELD_PROMPT},
+    {GV_SLICE("queries"), ON_OTHER, FIELD_PROMPT}, /* this and the next two: scores */
+    {GV_SLICE("text_1"), ON_OTHER, FIELD_PROMPT},
+    {GV_SLICE("data_1"), ON_OTHER, FIELD_PROMPT},
+    {GV_SLICE("texts"), ON_OTHER, FIELD_PROMPT},   /* /v2/embed */
+    {GV_SLICE("content"), ON_OTHER, FIELD_PROMPT}, /* /tokenize of llama.cpp */
+    {GV_SLICE("tokens"), ON_OTHER, FIELD_PROMPT},  /* /detokenize */
     {GV_SLICE("n"), ON_OPENAI, FIELD_N},
-    {GV_SLICE("max_tokens"), ON_OPENAI, FIELD_MAX_TOKENS},
+    {GV_SLICE("max_tokens"), ON_OPENAI | ON_MESSAGES, FIELD_MAX_TOKENS},
     {GV_SLICE("max_completion_tokens"), ON_OPENAI, FIELD_MAX_TOKENS},
+    {GV_SLICE("max_output_tokens"), ON_RESPONSES, FIELD_MAX_TOKENS},
+    {GV_SLICE("n_predict"), ON(GV_API_COMPLETIONS), FIELD_MAX_TOKENS},
     {GV_SLICE("sampling_params"), ON_TEXT, FIELD_SAMPLING},
     {GV_SLICE("logprobs"), ON_OPENAI, FIELD_LOGPROBS},
     {GV_SLICE("return_logprob"), ON_TEXT, FIELD_LOGPROBS},
@@ -263,19 +263,21 @@ static const struct {
     {GV_SLICE("bootstrap_room"), ON_ANY, FIELD_ROUTER},
     {GV_SLICE("lora_path"), ON_ANY, FIELD_LEADING + LEADING_LORA},
     {GV_SLICE("cache_salt"), ON_ANY, FIELD_LEADING + LEADING_SALT},
-    {GV_SLICE("extra_key"), ON_TEXT, FIELD_LEADING + LEADING_EXTRA_KEY},
-    {GV_SLICE("reasoning_effort"), ON_CHAT, FIELD_LEADING + LEADING_EFFORT},
-    {GV_SLICE("chat_template"), ON_CHAT, FIELD_LEADING + LEADING_TEMPLATE},
-    {GV_SLICE("chat_template_kwargs"), ON_CHAT, FIELD_LEADING + LEADING_TEMPLATE_ARGS},
+    {GV_SLICE("extra_key"), ON_TEXT | ON_RESPONSES, FIELD_LEADING + LEADING_EXTRA_KEY},
+    {GV_SLICE("reasoning_effort"), ON_CHAT | ON_OTHER, FIELD_LEADING + LEADING_EFFORT},
+    {GV_SLICE("reasoning"), ON_RESPONSES, FIELD_EFFORT},
+    {GV_SLICE("output_config"), ON_MESSAGES, FIELD_EFFORT},
+    {GV_SLICE("chat_template"), ON_CHAT | ON_OTHER, FIELD_LEADING + LEADING_TEMPLATE},
+    {GV_SLICE("chat_template_kwargs"), ON_DIALOG, FIELD_LEADING + LEADING_TEMPLATE_ARGS},
     {GV_SLICE("documents"), ON_CHAT, FIELD_LEADING + LEADING_DOCUMENTS},
     {GV_SLICE("add_special_tokens"), ON_OPENAI, FIELD_LEADING + LEADING_SPECIAL_TOKENS},
     {GV_SLICE("truncate_prompt_tokens"), ON_OPENAI, FIELD_LEADING + LEADING_TRUNCATION},
     {GV_SLICE("mm_processor_kwargs"), ON_OPENAI, FIELD_LEADING + LEADING_MEDIA_ARGS},
-    {GV_SLICE("tools"), ON_CHAT, FIELD_LEADING + LEADING_TOOLS},
+    {GV_SLICE("tools"), ON_DIALOG, FIELD_LEADING + LEADING_TOOLS},
     {GV_SLICE("functions"), ON_CHAT, FIELD_LEADING + LEADING_FUNCTIONS},
-    {GV_SLICE("image_data"), ON_GENERATE, FIELD_LEADING + LEADING_IMAGES},
-    {GV_SLICE("audio_data"), ON_GENERATE, FIELD_LEADING + LEADING_AUDIO},
-    {GV_SLICE("video_data"), ON_GENERATE, FIELD_LEADING + LEADING_VIDEO},
+    {GV_SLICE("image_data"), ON_GENERATE, FIELD_IMAGES},
+    {GV_SLICE("audio_data"), ON_GENERATE, FIELD_AUDIO},
+    {GV_SLICE("video_data"), ON_GENERATE, FIELD_VIDEO},
 };
 
 static int field_of(struct gv_slice name, enum gv_api api)
@@ -294,6 +296,9 @@ static enum gv_err read_model(struct reading *reading, struct gv_json_value *val
     struct gv_slice raw;
     enum gv_err err = gv_message_value(value, &raw);
     if (err == GV_OK && kind != GV_JSON_STRING && kind != GV_JSON_NULL) {
+        if (reading->api == GV_API_OTHER) {
+            return GV_OK; /* whatever it means there */
+        }
         return refuse(reading, "\"model\"", kind, raw, "a string");
     }
     reading->model = raw;
@@ -317,7 +322,17 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
     case FIELD_STREAM:
         return read_flag(value, &reading->stream);
     case FIELD_MESSAGES:
-        return read_messages(reading, value);
+        return gv_messages_read(&reading->messages, value);
+    case FIELD_INPUT:
+        return gv_messages_read_input(&reading->messages, value);
+    case FIELD_SYSTEM:
+        return gv_messages_read_system(&reading->messages, value);
+    case FIELD_EFFORT:
+        return gv_json_kind(value) == GV_JSON_OBJECT
+                   ? gv_json_members(value, on_effort_member, reading)
+                   : GV_OK;
+    case FIELD_PREVIOUS:
+        return gv_message_value(value, &reading->previous);
     case FIELD_PROMPT:
         return read_prompt(reading, value);
     case FIELD_LOGPROBS:
@@ -335,6 +350,12 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
         return GV_OK;
     case FIELD_MAX_TOKENS:
         return read_count(value, &reading->max_tokens);
+    case FIELD_IMAGES:
+        return gv_message_value(value, &reading->media[GV_MEDIA_IMAGE]);
+    case FIELD_AUDIO:
+        return gv_message_value(value, &reading->media[GV_MEDIA_AUDIO]);
+    case FIELD_VIDEO:
+        return gv_message_value(value, &reading->media[GV_MEDIA_VIDEO]);
     case FIELD_NONE:
     case FIELD_LEADING:
         break;
@@ -358,9 +379,6 @@ static enum gv_err write_leading(struct reading *reading)
         [LEADING_MEDIA_ARGS] = GV_TAG_MEDIA_ARGS,
         [LEADING_TOOLS] = GV_TAG_TOOLS,
         [LEADING_FUNCTIONS] = GV_TAG_TOOLS,
-        [LEADING_IMAGES] = GV_TAG_MEDIA,
-        [LEADING_AUDIO] = GV_TAG_MEDIA,
-        [LEADING_VIDEO] = GV_TAG_MEDIA,
     };
     struct gv_messages *messages = &reading->messages;
     for (int leading = LEADING_COUNT; leading-- > 0;) {
@@ -372,60 +390,24 @@ static enum gv_err write_leading(struct reading *reading)
         if (err != GV_OK) {
             return err;
         }
-        size_t bytes = gv_canonical_bytes(piece);
+        size_t bytes = gv_canonical_bytes(tags[leading], piece);
         messages->answer_from += bytes;
         messages->answer_to += bytes;
     }
     return GV_OK;
 }
 
-/* A JSON text without the whitespace around it. */
-static struct gv_slice trim(struct gv_slice text)
+/* A plain prompt comes behind the messages, if there are any. */
+static enum gv_err write_prompt(struct reading *reading)
 {
-    static const char blanks[] = " \t\r\n";
-    while (text.len > 0 && memchr(blanks, text.data[0], sizeof blanks - 1) != NULL) {
-        text = gv_slice_of(text.data + 1, text.len - 1);
+    struct gv_slice media[GV_MEDIA_COUNT];
+    for (uint32_t kind = 0; kind < GV_MEDIA_COUNT; kind++) {
+        media[kind] = reading->item_count > 0
+                          ? gv_media_of_prompt(reading->media[kind], reading->prompt_index)
+                          : reading->media[kind];
     }
-    while (text.len > 0 && memchr(blanks, text.data[text.len - 1], sizeof blanks - 1) != NULL) {
-        text.len -= 1;
-    }
-    return text;
-}
-
-/* Valid JSON, but not an object: it has no fields at all. */
-static enum gv_err refuse_body(struct reading *reading, struct gv_slice body)
-{
-    struct gv_slice raw = trim(body);
-    return refuse(reading, "it", gv_json_kind_of(raw), raw, "an object");
-}
-
-/* Describe the byte at the offset `at` by its line, and show what follows. */
-static void describe_place(struct gv_slice body, size_t at, char detail[GV_PROMPT_DETAIL_BYTES])
-{
-    size_t line = 1;
-    size_t line_at = 0;
-    for (size_t i = 0; i < at; i++) {
-        if (body.data[i] == '\n') {
-            line += 1;
-            line_at = i + 1;
-        }
-    }
-    struct gv_slice rest = gv_slice_of(body.data + at, body.len - at);
-    snprintf(detail, GV_PROMPT_DETAIL_BYTES, "line %zu, byte %zu: %.*s", line, at - line_at + 1,
-             shown_bytes(rest), (const char *)rest.data);
-}
-
-/* Say in reader->detail what is wrong, or at least where. */
-static void explain_bad_json(struct gv_prompt_reader *reader, struct gv_slice body)
-{
-    const char *trouble = gv_json_trouble(reader->json);
-    size_t at = trouble[0] == '\0' ? gv_splice_error(body) : SIZE_MAX;
-    if (at < body.len) {
-        describe_place(body, at, reader->detail);
-        return;
-    }
-    snprintf(reader->detail, GV_PROMPT_DETAIL_BYTES, "%s",
-             at == body.len ? "it ends too early" : trouble);
+    return gv_media_append_prompt(reading->messages.text, reading->prompt_tag, reading->prompt,
+                                  media);
 }
 
 static enum gv_err read_body(struct reading *reading, struct gv_slice body, size_t spare)
@@ -433,13 +415,15 @@ static enum gv_err read_body(struct reading *reading, struct gv_slice body, size
     struct gv_json *json = reading->reader->json;
     enum gv_err err = gv_json_read(json, body, spare, on_member, reading);
     if (err == GV_EMISMATCH) {
-        return refuse_body(reading, body);
+        reading->problem = GV_PROBLEM_BAD_FIELD;
+        gv_refusal_body(reading->reader->detail, body);
+        return GV_EINVAL;
     }
     if (err == GV_EINVAL && reading->problem == GV_PROBLEM_BAD_JSON) {
-        explain_bad_json(reading->reader, body);
+        gv_refusal_json(reading->reader->detail, json, body);
     }
     if (err == GV_OK) {
-        err = gv_canonical_append(reading->messages.text, reading->prompt_tag, reading->prompt);
+        err = write_prompt(reading);
     }
     return err == GV_OK ? write_leading(reading) : err;
 }
@@ -483,6 +467,14 @@ const char *gv_prompt_reader_detail(const struct gv_prompt_reader *reader)
     return reader->detail;
 }
 
+/* A raw value of the JSON text at its place in the body. */
+static struct gv_slice in_body(const struct reading *reading, struct gv_slice raw,
+                               struct gv_slice body)
+{
+    size_t at = raw.len > 0 ? gv_json_offset(reading->reader->json, raw) : 0;
+    return gv_slice_of(body.data + at, raw.len);
+}
+
 /* The name of the model: in the body, or with its escapes decoded in the reader. A longer name than
  * the reader has room for stays escaped. It is too long for any worker. */
 static struct gv_slice model_of(const struct reading *reading, struct gv_slice body)
@@ -493,9 +485,39 @@ static struct gv_slice model_of(const struct reading *reading, struct gv_slice b
         return model;
     }
     if (model.len > sizeof reader->model || memchr(model.data, '\\', model.len) == NULL) {
-        return gv_slice_of(body.data + gv_json_offset(reader->json, model), model.len);
+        return in_body(reading, model, body);
     }
     return gv_slice_of(reader->model, gv_escape_decode(model, reader->model));
+}
+
+static uint32_t batch_size_of(const struct reading *reading)
+{
+    uint32_t items = reading->item_count > 0 ? reading->item_count : reading->messages.batch_size;
+    return items > 0 ? items : (reading->n > 1 ? reading->n : 0);
+}
+
+static void set_prompt(const struct reading *reading, struct gv_slice body,
+                       struct gv_prompt *prompt)
+{
+    const struct gv_buf *text = reading->messages.text;
+    size_t asked = reading->messages.answer_from;
+    size_t answered = reading->messages.answer_to;
+    bool is_answered = answered > asked && answered <= text->len;
+    bool keeps = (ON(reading->api) & (ON_TEXT | ON_RESPONSES | ON_MESSAGES)) != 0;
+    *prompt = (struct gv_prompt){
+        .model = model_of(reading, body),
+        .previous = in_body(reading, reading->previous, body),
+        .stream = reading->stream,
+        .records = keeps && reading->previous.len == 0,
+        .logprobs = reading->logprobs,
+        .several_answers = reading->several_answers,
+        .has_router_fields = reading->has_router_fields,
+        .batch_size = batch_size_of(reading),
+        .max_tokens = reading->max_tokens,
+        .canonical = gv_buf_slice(text),
+        .asked_bytes = is_answered ? asked : 0,
+        .answered_bytes = is_answered ? answered : 0,
+    };
 }
 
 enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api, struct gv_slice body,
@@ -509,28 +531,17 @@ enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api, str
     size_t spare = body.data != NULL && body.data == reader->padded ? GV_PROMPT_SPARE_BYTES : 0;
     reader->padded = NULL;
     enum gv_err err = read_body(&reading, body, spare);
-    if (err != GV_OK) {
-        gv_buf_clear(text);
-        if (err == GV_EINVAL) {
-            *problem = reading.problem;
-        }
-        return err;
+    if (err == GV_OK) {
+        set_prompt(&reading, body, prompt);
+        return GV_OK;
     }
-    size_t asked = reading.messages.answer_from;
-    size_t answered = reading.messages.answer_to;
-    bool is_answered = answered > asked && answered <= text->len;
-    *prompt = (struct gv_prompt){
-        .model = model_of(&reading, body),
-        .stream = reading.stream,
-        .records = (ON(api) & ON_TEXT) != 0,
-        .logprobs = reading.logprobs,
-        .several_answers = reading.several_answers,
-        .has_router_fields = reading.has_router_fields,
-        .batch_size = reading.item_count > 0 ? reading.item_count : (reading.n > 1 ? reading.n : 0),
-        .max_tokens = reading.max_tokens,
-        .canonical = gv_buf_slice(text),
-        .asked_bytes = is_answered ? asked : 0,
-        .answered_bytes = is_answered ? answered : 0,
-    };
-    return GV_OK;
+    gv_buf_clear(text);
+    if (err == GV_EINVAL && api == GV_API_OTHER) {
+        *prompt = (struct gv_prompt){.canonical = gv_buf_slice(text)};
+        return GV_OK;
+    }
+    if (err == GV_EINVAL) {
+        *problem = reading.problem;
+    }
+    return err;
 }

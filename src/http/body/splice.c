@@ -517,3 +517,25 @@ bool gv_splice_next(struct gv_slice *array, struct gv_slice *element)
     *array = gv_slice_of(scanner.at, (size_t)(scanner.end - scanner.at));
     return true;
 }
+
+bool gv_splice_next_member(struct gv_slice *object, struct gv_slice *name, struct gv_slice *value)
+{
+    struct scanner scanner = {.at = object->data, .end = object->data + object->len};
+    skip_blanks(&scanner);
+    if (object->len == 0 || !(match(&scanner, '{') || match(&scanner, ','))) {
+        return false;
+    }
+    struct gv_slice found;
+    if (!skip_name(&scanner, &found)) {
+        return false;
+    }
+    skip_blanks(&scanner);
+    const uint8_t *from = scanner.at;
+    if (!skip_value(&scanner)) {
+        return false;
+    }
+    *name = found;
+    *value = gv_slice_of(from, (size_t)(scanner.at - from));
+    *object = gv_slice_of(scanner.at, (size_t)(scanner.end - scanner.at));
+    return true;
+}

@@ -8,7 +8,7 @@
 #include "http/parser/token.h"
 
 #define CHUNK_SIZE_DIGITS_MAX 16
-#define HEADER_ROOM_STEP      16 /* grows slowly, because idle connections keep this memory */
+#define HEADER_ROOM_STEP      8 /* grows slowly, because idle connections keep this memory */
 
 void gv_guard_init(struct gv_guard *guard, enum gv_parser_kind kind, struct gv_parser_limits limits)
 {

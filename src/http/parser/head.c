@@ -41,3 +41,13 @@ const char *gv_method_name(enum gv_method method)
     GV_ASSERT(method >= 0 && method < GV_METHOD_COUNT);
     return names[method];
 }
+
+enum gv_method gv_method_find(struct gv_slice text)
+{
+    for (int method = 0; method < GV_METHOD_OTHER; method++) {
+        if (gv_slice_is(text, gv_method_name((enum gv_method)method))) {
+            return (enum gv_method)method;
+        }
+    }
+    return GV_METHOD_OTHER;
+}

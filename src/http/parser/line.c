@@ -24,16 +24,6 @@ static enum gv_parse_error read_version(struct gv_slice text, uint8_t *minor)
     return GV_PARSE_OK;
 }
 
-static enum gv_method method_of(struct gv_slice text)
-{
-    for (int method = 0; method < GV_METHOD_OTHER; method++) {
-        if (gv_slice_is(text, gv_method_name((enum gv_method)method))) {
-            return (enum gv_method)method;
-        }
-    }
-    return GV_METHOD_OTHER;
-}
-
 /* Remove the next word and the space behind it from `*rest`. false: there is no space. */
 static bool take_word(struct gv_slice *rest, struct gv_slice *word)
 {
@@ -53,6 +43,10 @@ enum gv_parse_error gv_line_request(struct gv_slice line, size_t uri_bytes, stru
     }
     struct gv_slice method;
     struct gv_slice target;
+    if (gv_slice_is(line, "PRI * HTTP/2.0")) {
+        head->version_minor = GV_LINE_PREFACE_MINOR;
+        return GV_PARSE_OK;
+    }
     if (!take_word(&line, &method) || !gv_token_is(method) ||
         method.len > GV_LINE_METHOD_BYTES_MAX || !take_word(&line, &target) || target.len == 0) {
         return GV_PARSE_FIRST_LINE;
@@ -67,7 +61,7 @@ enum gv_parse_error gv_line_request(struct gv_slice line, size_t uri_bytes, stru
     if (gv_slice_is(method, "CONNECT")) {
         return GV_PARSE_METHOD;
     }
-    head->method = method_of(method);
+    head->method = gv_method_find(method);
     head->method_text = method;
     head->target = target;
     return GV_PARSE_OK;

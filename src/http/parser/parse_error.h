@@ -19,6 +19,7 @@
     X(VERSION_TEXT, BAD_SYNTAX, "the HTTP version is malformed")                                   \
     X(STATUS, BAD_SYNTAX, "the status is not a number from 100 to 599")                            \
     X(VERSION, BAD_VERSION, "")                                                                    \
+    X(PREFACE, BAD_VERSION, "")                                                                    \
     X(METHOD, NOT_IMPLEMENTED, "this method is not supported")                                     \
     X(TARGET_BYTES, URI_TOO_LONG, "")                                                              \
     X(TARGET, BAD_TARGET, "")                                                                      \

@@ -9,6 +9,7 @@
 #include "grapevine/base/assert.h"
 #include "http/parser/framing.h"
 #include "http/parser/guard.h"
+#include "http/parser/line.h"
 #include <llhttp.h>
 
 #if LLHTTP_VERSION_MAJOR < 9 && !LLHTTP_STRICT_MODE
@@ -142,6 +143,11 @@ const char *gv_parser_rule(const struct gv_parser *parser)
     return gv_parse_error_rule(parser->guard.error);
 }
 
+bool gv_parser_has_preface(const struct gv_parser *parser)
+{
+    return parser->guard.error == GV_PARSE_PREFACE && !parser->guard.blank_line_used;
+}
+
 /* The rule to report when llhttp rejects a message that the guard has accepted. */
 static enum gv_parse_error error_of(llhttp_errno_t code, bool in_head)
 {
@@ -192,6 +198,10 @@ static enum gv_guard_state framing_of(struct gv_parser *parser)
 static enum gv_err check_head(struct gv_parser *parser)
 {
     gv_guard_fill_head(&parser->guard, &parser->head);
+    if (parser->head.version_minor == GV_LINE_PREFACE_MINOR) {
+        bool is_preface = parser->head.header_count == 0;
+        return gv_guard_refuse(&parser->guard, is_preface ? GV_PARSE_PREFACE : GV_PARSE_VERSION);
+    }
     enum gv_parse_error error = parser->guard.kind == GV_PARSER_REQUEST
                                     ? gv_framing_read_request(&parser->head)
                                     : gv_framing_read_response(&parser->head);

@@ -8,13 +8,11 @@
  * is rounded so that it rarely depends on a record that has not arrived yet. While two nodes differ
  * the lower share wins, because a watermark that one node raises holds on all.
  *
- * A worker without a reported capacity has --max-tree-size, and no worker has more.
+ * A worker without a reported capacity has --max-tree-size, and no worker is taken to report more.
  *
- * An engine also serves others and evicts by its own rules, so it may hold less of our prompts than
- * its capacity. The trust, a share of the capacity, is learned from how predictions of cached
- * tokens came true on all nodes (routing/cache_accuracy.h). Its value depends on when it is
- * computed, so one node decides it for all: the first by name of those that are alive. It publishes
- * the trust with its loads, and a successor starts from the last published value.
+ * What an engine really holds of our prompts may be less or more. All nodes estimate it from its
+ * answers, and the one that listens to its KV cache events from these (routing/engine_cache.h).
+ * They publish their estimates with their loads, and use the same mean.
  */
 #include "mesh/mesh_internal.h"
 
@@ -25,14 +23,19 @@
 #define MOST_BYTES_PER_TOKEN  16.0
 #define STEPS_PER_BYTE        8.0            /* bytes per token are rounded to an eighth */
 #define COUNTED_TOKENS_MIN    UINT64_C(2000) /* below, GV_LOAD_BYTES_PER_TOKEN is used */
-#define MODELS_MAX            128            /* workers of further models use the sum of all */
+/* What an engine holds, against what it reports: at least 1 / LEAST_SHARE, at most MOST_SHARE times
+ * as much. */
+#define LEAST_SHARE   50
+#define MOST_SHARE    (GV_TRUST_MOST / GV_TRUST_FULL)
+#define LOGGED_CHANGE 4   /* a change by more than this part is logged */
+#define MODELS_MAX    128 /* workers of further models use the sum of all */
 
 struct model {
     const char *name; /* borrowed from the view */
     struct gv_load_prompts prompts;
 };
 
-/* Add everything but the predictions, which count for one worker only. */
+/* Add everything but the sizes of caches, which are each worker's own. */
 static void add(struct gv_load_prompts *sum, const struct gv_load_prompts *more)
 {
     sum->bytes += more->bytes;
@@ -40,6 +43,14 @@ static void add(struct gv_load_prompts *sum, const struct gv_load_prompts *more)
     sum->prefill_bytes += more->prefill_bytes;
     sum->prefill_us += more->prefill_us;
     gv_service_add(&sum->service, &more->service);
+    for (int i = 0; i < GV_TIER_COUNT; i++) {
+        sum->tiers[i].loaded_bytes += more->tiers[i].loaded_bytes;
+        sum->tiers[i].loaded_us += more->tiers[i].loaded_us;
+        sum->tiers[i].held_tokens += more->tiers[i].held_tokens;
+    }
+    for (int i = 0; i < GV_EVENTS_STATE_COUNT; i++) {
+        sum->listeners[i] += more->listeners[i];
+    }
 }
 
 static struct gv_load_prompts prompts_of(struct gv_mesh *mesh, uint32_t index)
@@ -47,9 +58,7 @@ static struct gv_load_prompts prompts_of(struct gv_mesh *mesh, uint32_t index)
     struct gv_load_prompts sum = gv_load_own_prompts(mesh->options.load, index);
     const struct gv_load_prompts *others = &mesh->remote_state.prompts[index];
     add(&sum, others);
-    sum.cache_accuracy.count += others->cache_accuracy.count;
-    sum.cache_accuracy.predicted += others->cache_accuracy.predicted;
-    sum.cache_accuracy.reported += others->cache_accuracy.reported;
+    sum.cache_size = others->cache_size; /* this node's own is in mesh->capacity */
     return sum;
 }
 
@@ -79,26 +88,7 @@ static double bytes_per_token(struct gv_load_prompts prompts)
     return (double)(uint64_t)(ratio * STEPS_PER_BYTE + 0.5) / STEPS_PER_BYTE;
 }
 
-/* ---- trust ---- */
-
-/* The first by name of the nodes that are alive. The nodes agree on it once they agree on
- * members. */
-static const char *find_decider(const struct gv_mesh *mesh)
-{
-    if (!mesh->enabled) {
-        return mesh->node;
-    }
-    const struct gv_mesh_view *view = gv_view_last(mesh);
-    const char *first = mesh->node;
-    for (uint32_t i = 0; i < view->member_count; i++) {
-        const struct gv_member *member = &view->members[i];
-        bool is_alive = member->status == GV_MEMBER_ALIVE || member->status == GV_MEMBER_SUSPECT;
-        if (is_alive && strcmp(member->name, first) < 0) {
-            first = member->name;
-        }
-    }
-    return first;
-}
+/* ---- the size of a cache ---- */
 
 /* Live blocks of a worker in the trie where it has most: a share is the limit of one trie. */
 static uint64_t largest_trie(struct gv_mesh *mesh, uint32_t index)
@@ -107,51 +97,62 @@ static uint64_t largest_trie(struct gv_mesh *mesh, uint32_t index)
     uint64_t most = 0;
     char key[GV_KEY_MAX];
     for (uint32_t i = 0; gv_tries_key(tries, i, key); i++) {
-        uint64_t blocks = gv_tries_worker_blocks(tries, key, index);
+        uint64_t blocks = gv_tries_live_blocks(tries, key, index);
         most = blocks > most ? blocks : most;
     }
     return most;
 }
 
-static void decide_trust(struct gv_mesh *mesh, const struct gv_worker *worker,
-                         struct gv_trust *trust, enum gv_trust_verdict verdict, uint64_t capacity)
+/* This node's estimate. */
+static struct gv_cache_size estimate_size(struct gv_mesh *mesh, const struct gv_worker *worker,
+                                          uint64_t told, double blocks_per_token)
 {
-    uint32_t before = trust->permille;
-    uint64_t held = verdict == GV_TRUST_SINK ? largest_trie(mesh, worker->index) : 0;
-    if (gv_trust_move(trust, verdict, held, capacity, gv_mesh_now().now_ms)) {
-        gv_log(GV_LOG_INFO, "worker.trust", GV_STR("worker", worker->url),
-               GV_UINT("permille", trust->permille), GV_UINT("before", before),
-               GV_UINT("held_blocks", held), GV_UINT("capacity_blocks", capacity));
+    struct gv_engine_cache *cache = gv_load_cache(mesh->options.load, worker->index);
+    struct gv_cache_events events = gv_engine_cache_events(cache);
+    if (events.state != GV_EVENTS_DECISIVE) {
+        return gv_engine_cache_size(cache, told);
     }
+    return gv_engine_cache_size_heard(cache, &events, blocks_per_token, told,
+                                      largest_trie(mesh, worker->index));
 }
 
-/* Update one worker's trust; `capacity` is what its engine reports, in blocks. */
-static const struct gv_trust *update_trust(struct gv_mesh *mesh, const struct gv_worker *worker,
-                                           struct gv_cache_accuracy cache_accuracy,
-                                           uint64_t capacity, const char *decider)
+/* A hash of what this node knows of a cache, with sizes rounded to levels; 0: it knows nothing. */
+static uint32_t digest_of(struct gv_cache_size size, struct gv_cache_events events)
 {
-    struct gv_trust *trust = &mesh->capacity.trusts[worker->index];
-    bool was_off = gv_trust_is_off(trust);
-    uint32_t silent_count = trust->silent_count;
-    enum gv_trust_verdict verdict = gv_trust_judge(trust, cache_accuracy, gv_mesh_now().now_ms);
-    if (trust->silent_count > silent_count) {
-        gv_trust_excuse(trust, largest_trie(mesh, worker->index), capacity);
+    uint64_t digest = size.weight > 0 ? size.level / size.weight + 1 : 0;
+    for (int i = 0; i < GV_TIER_COUNT && events.state == GV_EVENTS_DECISIVE; i++) {
+        digest = digest * (GV_CACHE_LEVEL_MAX + 1) + gv_cache_size_of(events.tokens[i], 1).level;
     }
-    if (gv_trust_is_off(trust) != was_off) {
+    return (uint32_t)(digest * GV_EVENTS_STATE_COUNT + events.state);
+}
+
+/* While members change, two nodes may listen to an engine. The one that knows more counts. */
+static enum gv_events_state events_state(const struct gv_load_prompts *sums)
+{
+    enum gv_events_state state = GV_EVENTS_DECISIVE;
+    while (state != GV_EVENTS_NONE && sums->listeners[state] == 0) {
+        state--;
+    }
+    return state;
+}
+
+static void log_change(const struct gv_worker *worker, const struct gv_load_belief *before,
+                       uint32_t permille, bool is_off, uint64_t told)
+{
+    bool was_off = before->is_uncached;
+    if (is_off != was_off) {
         gv_log(GV_LOG_WARN, "worker.caching", GV_STR("worker", worker->url), GV_FLAG("on", was_off),
                GV_STR("advice", was_off ? ""
                                         : "it reports no cached token of prompts that it was given "
                                           "before; is its prefix caching off?"));
     }
-    if (mesh->capacity.decides_trust) {
-        decide_trust(mesh, worker, trust, verdict, capacity);
-        return trust;
+    uint32_t last = before->trust_permille;
+    uint32_t change = permille > last ? permille - last : last - permille;
+    if (change > last / LOGGED_CHANGE) {
+        gv_log(GV_LOG_INFO, "worker.trust", GV_STR("worker", worker->url),
+               GV_UINT("permille", permille), GV_UINT("before", last),
+               GV_UINT("capacity_blocks", told));
     }
-    uint32_t published = gv_remote_state_trust(mesh, decider, worker->url);
-    if (published >= GV_TRUST_LEAST && published <= GV_TRUST_FULL) {
-        trust->permille = published;
-    }
-    return trust;
 }
 
 /* ---- shares ---- */
@@ -180,28 +181,59 @@ static struct gv_service_time service_of(const struct gv_load_prompts *own,
     return gv_service_time_own(&kind, &own->service);
 }
 
-static void set_worker(struct gv_mesh *mesh, const struct gv_worker *worker,
-                       const struct gv_load_prompts *model, const char *decider)
+/* The blocks that `tokens` amount to, at most `limit`; 0 only for none. */
+static uint64_t blocks_of(uint64_t tokens, double blocks_per_token, uint64_t limit)
+{
+    double blocks = (double)tokens * blocks_per_token;
+    uint64_t whole = blocks < (double)limit ? (uint64_t)blocks : limit;
+    return tokens > 0 && whole == 0 ? 1 : whole;
+}
+
+/* Set the capacity and the tiers of a worker in the tries, and add the conclusions to `belief`. */
+static void set_cache(struct gv_mesh *mesh, const struct gv_worker *worker,
+                      const struct gv_load_prompts *sums, struct gv_load_belief *belief)
 {
     const struct gv_config *config = mesh->options.config;
+    struct gv_engine_cache *cache = gv_load_cache(mesh->options.load, worker->index);
     uint64_t limit = config->max_tree_bytes / config->block_bytes;
+    double blocks_per_token = belief->bytes_per_token / (double)config->block_bytes;
+    uint64_t device = blocks_of(worker->capacity_tokens, blocks_per_token, limit);
+    uint64_t host = blocks_of(gv_engine_cache_told(cache).host_tokens, blocks_per_token, limit);
+    uint64_t told = device == 0 ? limit : host > device ? host : device;
+    told = told == 0 ? 1 : told;
+    struct gv_cache_size *size = &mesh->capacity.sizes[worker->index];
+    *size = estimate_size(mesh, worker, told, blocks_per_token);
+    mesh->capacity.digests[worker->index] = digest_of(*size, gv_engine_cache_events(cache));
+    struct gv_cache_size sum = {.weight = size->weight + sums->cache_size.weight,
+                                .level = size->level + sums->cache_size.level};
+    uint64_t capacity = gv_cache_size_blocks(sum, told);
+    capacity = capacity < told / LEAST_SHARE + 1 ? told / LEAST_SHARE + 1 : capacity;
+    capacity = capacity > told * MOST_SHARE ? told * MOST_SHARE : capacity;
+    belief->trust_permille = (uint32_t)((double)capacity * GV_TRUST_FULL / (double)told + 0.5);
+    belief->is_uncached = gv_cache_size_is_off(sum);
+    struct gv_load_belief before = gv_load_belief(mesh->options.load, worker->index);
+    log_change(worker, &before, belief->trust_permille, belief->is_uncached, told);
+    bool is_default = device == 0 && capacity == told;
+    uint32_t listeners = sums->listeners[GV_EVENTS_DECISIVE];
+    gv_tries_set_capacity(mesh->options.tries, worker->index, is_default ? 0 : capacity);
+    gv_tries_set_tiers(mesh->options.tries, worker->index,
+                       listeners > 0 ? gv_tier_ends_heard(sums->tiers, blocks_per_token / listeners)
+                                     : gv_tier_ends_told(device, host, capacity));
+}
+
+static void set_worker(struct gv_mesh *mesh, const struct gv_worker *worker,
+                       const struct gv_load_prompts *model)
+{
     struct gv_load_prompts own = prompts_of(mesh, worker->index);
-    bool is_reported = worker->capacity_tokens > 0;
-    double blocks =
-        (double)worker->capacity_tokens * bytes_per_token(*model) / (double)config->block_bytes;
-    uint64_t capacity = is_reported && blocks < (double)limit ? (uint64_t)blocks : limit;
-    capacity = capacity == 0 ? 1 : capacity; /* 0 means the default of the tries */
-    const struct gv_trust *trust =
-        update_trust(mesh, worker, own.cache_accuracy, capacity, decider);
-    bool is_default = !is_reported && trust->permille == GV_TRUST_FULL;
-    uint64_t share = (uint64_t)((double)capacity * trust->permille / GV_TRUST_FULL);
-    share = share == 0 ? 1 : share;
-    gv_tries_set_capacity(mesh->options.tries, worker->index, is_default ? 0 : share);
-    gv_load_believe(mesh->options.load, worker->index,
-                    (struct gv_load_belief){.service = service_of(&own, model),
-                                            .bytes_per_token = bytes_per_token(*model),
-                                            .trust_permille = trust->permille,
-                                            .is_uncached = gv_trust_is_off(trust)});
+    struct gv_load_belief belief = {.service = service_of(&own, model),
+                                    .bytes_per_token = bytes_per_token(*model),
+                                    .events = events_state(&own)};
+    for (enum gv_tier tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {
+        belief.tier_costs[tier] =
+            gv_tier_cost(tier, &model->tiers[tier], belief.service.prefill_bytes_per_ms);
+    }
+    set_cache(mesh, worker, &own, &belief);
+    gv_load_believe(mesh->options.load, worker->index, belief);
 }
 
 static void set_all(struct gv_mesh *mesh, const struct gv_registry_view *view)
@@ -209,12 +241,9 @@ static void set_all(struct gv_mesh *mesh, const struct gv_registry_view *view)
     struct model models[MODELS_MAX];
     uint32_t count = 0;
     struct model all = sum_models(mesh, view, models, &count);
-    const char *decider = find_decider(mesh);
-    mesh->capacity.decides_trust = strcmp(decider, mesh->node) == 0;
     for (uint32_t i = 0; i < view->count; i++) {
         const struct model *model = model_of(models, &count, &view->workers[i]);
-        set_worker(mesh, &view->workers[i], model != NULL ? &model->prompts : &all.prompts,
-                   decider);
+        set_worker(mesh, &view->workers[i], model != NULL ? &model->prompts : &all.prompts);
     }
 }
 
@@ -222,17 +251,17 @@ enum gv_err gv_capacity_open(struct gv_mesh *mesh)
 {
     struct gv_capacity *capacity = &mesh->capacity;
     capacity->registry_version = UINT64_MAX; /* none: the first call sets all */
-    capacity->trusts = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof capacity->trusts[0]);
-    for (uint32_t i = 0; capacity->trusts != NULL && i < GV_WORKERS_MAX; i++) {
-        gv_trust_init(&capacity->trusts[i]);
-    }
-    return capacity->trusts != NULL ? GV_OK : GV_ENOMEM;
+    capacity->sizes = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof capacity->sizes[0]);
+    capacity->digests = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof capacity->digests[0]);
+    return capacity->sizes != NULL && capacity->digests != NULL ? GV_OK : GV_ENOMEM;
 }
 
 void gv_capacity_free(struct gv_mesh *mesh)
 {
-    gv_mem_free(GV_MEM_GOSSIP, mesh->capacity.trusts);
-    mesh->capacity.trusts = NULL;
+    gv_mem_free(GV_MEM_GOSSIP, mesh->capacity.sizes);
+    gv_mem_free(GV_MEM_GOSSIP, mesh->capacity.digests);
+    mesh->capacity.sizes = NULL;
+    mesh->capacity.digests = NULL;
 }
 
 void gv_capacity_set(struct gv_mesh *mesh)

@@ -21,6 +21,9 @@ enum command_kind {
     COMMAND_OPERATION = 0,
     COMMAND_PUT,
     COMMAND_DELETE,
+    COMMAND_ACTION,
+    COMMAND_WORKER_KEY,
+    COMMAND_QUOTA,
     COMMAND_HEALTH,
     COMMAND_SETTING,
     COMMAND_COMPARE,
@@ -42,8 +45,14 @@ struct operation_command {
 
 struct worker_command {
     struct command head;
-    struct gv_worker worker; /* DELETE: only the URL */
-    const char *models[];    /* PUT: the names of its models, followed by their texts */
+    enum gv_worker_action action; /* of ACTION */
+    struct gv_worker worker;      /* DELETE, ACTION: only the URL; WORKER_KEY: only the key */
+    const char *models[];         /* PUT: the names of its models, followed by their texts */
+};
+
+struct quota_command {
+    struct command head;
+    struct gv_quota *quota;
 };
 
 struct health_command {
@@ -60,6 +69,11 @@ struct setting_command {
     bool is_unset;
 };
 
+static bool changes_workers(enum command_kind kind)
+{
+    return kind == COMMAND_PUT || kind == COMMAND_DELETE || kind == COMMAND_ACTION;
+}
+
 static void *write_command(struct gv_mesh *mesh, enum command_kind kind, size_t size)
 {
     if (!gv_backlog_reserve(&mesh->commands.backlog, size)) {
@@ -72,12 +86,18 @@ static void *write_command(struct gv_mesh *mesh, enum command_kind kind, size_t 
     }
     command->kind = kind;
     command->bytes = size;
+    if (changes_workers(kind)) {
+        (void)gv_backlog_reserve(&mesh->commands.worker_backlog, size); /* it has no limit */
+    }
     return command;
 }
 
 static void free_command(struct gv_mesh *mesh, struct command *command)
 {
     gv_backlog_release(&mesh->commands.backlog, command->bytes);
+    if (changes_workers(command->kind)) {
+        gv_backlog_release(&mesh->commands.worker_backlog, command->bytes);
+    }
     gv_mem_free(GV_MEM_GOSSIP, command);
 }
 
@@ -154,18 +174,56 @@ enum gv_err gv_mesh_put_worker(struct gv_mesh *mesh, const struct gv_worker *wor
     return post(mesh, command);
 }
 
-enum gv_err gv_mesh_delete_worker(struct gv_mesh *mesh, const char *url)
+static enum gv_err post_url(struct gv_mesh *mesh, enum command_kind kind, const char *url,
+                            enum gv_worker_action action)
 {
     struct gv_slice text = gv_slice_text(url);
     if (text.len == 0 || text.len >= GV_WORKER_URL_MAX) {
         return GV_EINVAL;
     }
-    struct worker_command *command = write_command(mesh, COMMAND_DELETE, sizeof *command);
+    struct worker_command *command = write_command(mesh, kind, sizeof *command);
     if (command == NULL) {
         return GV_EFULL;
     }
+    command->action = action;
     gv_slice_copy_text(text, command->worker.url, sizeof command->worker.url);
     return post(mesh, command);
+}
+
+enum gv_err gv_mesh_delete_worker(struct gv_mesh *mesh, const char *url)
+{
+    return post_url(mesh, COMMAND_DELETE, url, GV_ACTION_REMOVE);
+}
+
+enum gv_err gv_mesh_act_on_worker(struct gv_mesh *mesh, const char *url,
+                                  enum gv_worker_action action)
+{
+    return post_url(mesh, COMMAND_ACTION, url, action);
+}
+
+enum gv_err gv_mesh_set_worker_key(struct gv_mesh *mesh, const char *key)
+{
+    struct worker_command *command = write_command(mesh, COMMAND_WORKER_KEY, sizeof *command);
+    if (command == NULL) {
+        return GV_EFULL;
+    }
+    gv_slice_copy_text(gv_slice_text(key), command->worker.api_key, sizeof command->worker.api_key);
+    return post(mesh, command);
+}
+
+enum gv_err gv_mesh_set_quota(struct gv_mesh *mesh, struct gv_quota *quota)
+{
+    struct quota_command *command = write_command(mesh, COMMAND_QUOTA, sizeof *command);
+    if (command == NULL) {
+        return GV_EFULL;
+    }
+    command->quota = quota;
+    return post(mesh, command);
+}
+
+bool gv_mesh_has_applied_workers(struct gv_mesh *mesh)
+{
+    return gv_backlog_is_empty(&mesh->commands.worker_backlog);
 }
 
 void gv_mesh_set_health(struct gv_mesh *mesh, const char *url, enum gv_worker_state state,
@@ -248,6 +306,17 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
     case COMMAND_DELETE:
         gv_worker_records_delete(mesh, ((const struct worker_command *)command)->worker.url);
         break;
+    case COMMAND_ACTION: {
+        const struct worker_command *about = command;
+        gv_worker_records_act(mesh, about->worker.url, about->action);
+        break;
+    }
+    case COMMAND_WORKER_KEY:
+        gv_worker_records_set_key(mesh, ((const struct worker_command *)command)->worker.api_key);
+        break;
+    case COMMAND_QUOTA:
+        gv_quota_sync_replace(mesh, ((const struct quota_command *)command)->quota);
+        break;
     case COMMAND_HEALTH:
         set_health(mesh, command);
         break;
@@ -307,6 +376,7 @@ enum gv_err gv_commands_open(struct gv_mesh *mesh)
 {
     struct gv_commands *commands = &mesh->commands;
     gv_backlog_init(&commands->backlog, BACKLOG_BYTES);
+    gv_backlog_init(&commands->worker_backlog, SIZE_MAX);
     gv_lost_operations_init(&commands->lost);
     return gv_inbox_open(mesh->loop, INBOX_MAX, on_command, mesh, &commands->inbox);
 }

@@ -26,16 +26,18 @@ static struct gv_gossip_report own_report(const struct gv_mesh *mesh, uint32_t i
                                      .used_tokens = report.used_tokens};
 }
 
-/* The trust that this node decided for the worker; 0: not to be sent. Full trust is what the others
- * assume, so it is only sent to replace a lower one. */
+/* What nodes of earlier versions evict by, if this node decides for them: a share of at most all.
+ * 0: not to be sent. Full trust is what they assume, so it is only sent to replace a lower one. */
 static uint32_t trust_to_publish(const struct gv_mesh *mesh, uint32_t index)
 {
-    uint32_t permille = mesh->capacity.trusts[index].permille;
+    uint32_t permille = gv_load_belief(mesh->options.load, index).trust_permille;
+    permille = permille < GV_TRUST_FULL ? permille : GV_TRUST_FULL;
     bool is_lowered = permille < GV_TRUST_FULL || mesh->own_loads.published[index].trust > 0;
-    return mesh->capacity.decides_trust && is_lowered ? permille : 0;
+    return is_lowered ? permille : 0;
 }
 
 _Static_assert(GV_GOSSIP_SERVICE_COUNT == GV_SERVICE_SUM_COUNT, "the same sums, in order");
+_Static_assert(GV_GOSSIP_TIERS_COUNT == 3 * GV_TIER_COUNT, "three sums for each tier");
 
 /* Publish one worker's load when it has changed. true: this node has requests in flight there. */
 static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now)
@@ -44,13 +46,18 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     struct gv_gossip_report report = own_report(mesh, index);
     struct gv_published_load *published = &mesh->own_loads.published[index];
     uint32_t trust = trust_to_publish(mesh, index);
+    struct gv_cache_size size = mesh->capacity.sizes[index];
+    uint64_t cache_level = size.weight > 0 ? size.level / size.weight : 0;
+    uint32_t cache_digest = mesh->capacity.digests[index];
     char url[GV_WORKER_URL_MAX];
     bool is_same = load.own_count == published->count && load.own_bytes == published->bytes &&
-                   report.at_ms == published->report_ms && trust == published->trust;
+                   report.at_ms == published->report_ms && trust == published->trust &&
+                   cache_digest == published->cache_digest;
     if (is_same || !gv_registry_url(mesh->options.registry, index, url)) {
         return load.own_count > 0;
     }
-    *published = (struct gv_published_load){load.own_count, load.own_bytes, report.at_ms, trust};
+    *published = (struct gv_published_load){load.own_count, load.own_bytes, report.at_ms, trust,
+                                            cache_digest};
     struct gv_load_prompts prompts = gv_load_own_prompts(mesh->options.load, index);
     struct gv_gossip_load record = {.worker = gv_slice_text(url),
                                     .count = load.own_count,
@@ -63,7 +70,16 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
                                                 .forecasts = prompts.cache_accuracy.count,
                                                 .predicted = prompts.cache_accuracy.predicted,
                                                 .reported = prompts.cache_accuracy.reported,
-                                                .trust = trust}};
+                                                .trust = trust,
+                                                .cache_weight = (uint32_t)size.weight,
+                                                .cache_level = (uint32_t)cache_level,
+                                                .cache_digest = cache_digest}};
+    record.learned.events = gv_engine_cache_events(gv_load_cache(mesh->options.load, index)).state;
+    for (size_t i = 0; i < GV_TIER_COUNT; i++) {
+        record.learned.tiers[3 * i] = prompts.tiers[i].loaded_bytes;
+        record.learned.tiers[3 * i + 1] = prompts.tiers[i].loaded_us;
+        record.learned.tiers[3 * i + 2] = prompts.tiers[i].held_tokens;
+    }
     memcpy(record.learned.service, prompts.service.of, sizeof record.learned.service);
     gv_gossip_set_load(mesh->gossip, &record, now);
     return load.own_count > 0;

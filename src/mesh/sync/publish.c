@@ -13,6 +13,7 @@
 
 #define IDLE_ROUND_MS          25   /* without requests in flight */
 #define SWEEP_MS               50   /* between two slices of the tries' housekeeping */
+#define SWEEP_BEHIND_MS        1    /* the same while many entries are dead */
 #define SWEEP_WATERMARKS       16   /* that one slice may raise */
 #define REPUBLISH_SLICE        64   /* lost operations published again between two sweeps */
 #define REPUBLISH_FINGERPRINTS 1024 /* of one operation that is read from the tries */
@@ -60,6 +61,9 @@ static void on_round_time(void *owner)
     gv_commands_handle_all(mesh);
     gv_own_loads_publish(mesh);
     gv_quota_sync_exchange(mesh);
+    if (mesh->worker_records.has_new_removal) { /* before the worker passes its health checks */
+        gv_worker_records_settle(mesh, gv_mesh_now().now_ms);
+    }
     gv_worker_records_withdraw_opinions(mesh);
     gv_gossip_release(mesh->gossip, gv_mesh_now());
     gv_capacity_set(mesh);
@@ -104,18 +108,36 @@ static void republish(struct gv_mesh *mesh)
     }
 }
 
-static void on_sweep_time(void *owner)
+/* One slice of the tries' housekeeping. While many entries are dead, the next one follows soon. */
+static void sweep(struct gv_mesh *mesh)
 {
-    struct gv_mesh *mesh = owner;
     struct gv_operation watermarks[SWEEP_WATERMARKS];
     uint32_t count =
         gv_tries_sweep(mesh->options.tries, gv_clock_wall_ms(), watermarks, SWEEP_WATERMARKS);
+    for (uint32_t i = 0; i < count && mesh->enabled; i++) {
+        gv_publish_operation(mesh, &watermarks[i]);
+    }
+    if (gv_tries_sweep_is_behind(mesh->options.tries)) {
+        gv_timer_start(mesh->publish.behind_timer, SWEEP_BEHIND_MS, 0);
+    }
+}
+
+static void on_behind_time(void *owner)
+{
+    struct gv_mesh *mesh = owner;
+    sweep(mesh);
+    if (mesh->enabled) {
+        gv_mesh_settle(mesh);
+    }
+}
+
+static void on_sweep_time(void *owner)
+{
+    struct gv_mesh *mesh = owner;
+    sweep(mesh);
     gv_reclaim_look(mesh, gv_mesh_now());
     if (!mesh->enabled) {
         return;
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        gv_publish_operation(mesh, &watermarks[i]);
     }
     take_losses(mesh);
     republish(mesh);
@@ -130,6 +152,9 @@ enum gv_err gv_publish_open(struct gv_mesh *mesh)
         err = gv_timer_open(mesh->loop, on_sweep_time, mesh, &publish->sweep_timer);
     }
     if (err == GV_OK) {
+        err = gv_timer_open(mesh->loop, on_behind_time, mesh, &publish->behind_timer);
+    }
+    if (err == GV_OK) {
         gv_timer_start(publish->round_timer, IDLE_ROUND_MS, 0);
         gv_timer_start(publish->sweep_timer, SWEEP_MS, SWEEP_MS);
     }
@@ -140,6 +165,8 @@ void gv_publish_close(struct gv_mesh *mesh)
 {
     gv_timer_close(mesh->publish.round_timer);
     gv_timer_close(mesh->publish.sweep_timer);
+    gv_timer_close(mesh->publish.behind_timer);
     mesh->publish.round_timer = NULL;
     mesh->publish.sweep_timer = NULL;
+    mesh->publish.behind_timer = NULL;
 }

@@ -24,11 +24,24 @@ static const struct gv_metric_family share_family = {
     .labels = {"tenant"},
 };
 
-/* The demand of one tenant at one other node. */
+/* The demand of one tenant at one other node. It is kept even if the tenant has no limit here: a
+ * reload may bring one, and a demand that stays the same is not reported again. */
 struct demand {
-    uint32_t tenant;
-    uint64_t milli;
+    char tenant[GV_TENANT_NAME_MAX];
+    uint64_t milli;         /* as reported */
+    uint64_t counted_milli; /* its part of the tenant's sum */
 };
+
+static void count_demand(struct gv_mesh *mesh, struct demand *demand)
+{
+    struct gv_quota *quota = mesh->options.quota;
+    uint32_t tenant = quota != NULL ? gv_quota_find(quota, demand->tenant) : GV_QUOTA_NONE;
+    if (tenant != GV_QUOTA_NONE) {
+        uint64_t milli = gv_quota_believe(quota, tenant, demand->milli);
+        mesh->quota_sync.sums[tenant] += milli - demand->counted_milli; /* may wrap; it is right */
+        demand->counted_milli = milli;
+    }
+}
 
 bool gv_quota_sync_receive(struct gv_mesh *mesh, const char *node,
                            const struct gv_gossip_load *load)
@@ -36,17 +49,11 @@ bool gv_quota_sync_receive(struct gv_mesh *mesh, const char *node,
     if (!gv_slice_starts_with(load->worker, SUBJECT)) {
         return false;
     }
-    struct gv_quota *quota = mesh->options.quota;
     char name[GV_TENANT_NAME_MAX];
     struct gv_slice given =
         gv_slice_of(load->worker.data + SUBJECT_LEN, load->worker.len - SUBJECT_LEN);
-    if (quota == NULL || given.len >= sizeof name) {
-        return true; /* the node has tenants that this one has not */
-    }
-    (void)gv_slice_copy_text(given, name, sizeof name);
-    uint32_t tenant = gv_quota_find(quota, name);
-    if (tenant == GV_QUOTA_NONE) {
-        return true;
+    if (!gv_slice_copy_text(given, name, sizeof name)) {
+        return true; /* no tenant has such a name */
     }
     char text[KEY_ROOM];
     int len = snprintf(text, sizeof text, "%s\n%s", node, name);
@@ -61,17 +68,44 @@ bool gv_quota_sync_receive(struct gv_mesh *mesh, const char *node,
             mesh->counters.loads_dropped += 1;
             return true;
         }
-        demand->tenant = tenant;
+        memcpy(demand->tenant, name, strlen(name) + 1);
     }
     if (demand != NULL) {
-        uint64_t milli = gv_quota_believe(quota, tenant, load->bytes);
-        mesh->quota_sync.sums[tenant] += milli - demand->milli; /* may wrap; the sum is right */
-        demand->milli = milli;
+        demand->milli = load->bytes;
+        count_demand(mesh, demand);
     }
     if (demand != NULL && load->bytes == 0) {
         gv_mem_free(GV_MEM_GOSSIP, gv_map_take(demands, key));
     }
     return true;
+}
+
+static void publish_demand(struct gv_mesh *mesh, const char *tenant, uint64_t milli,
+                           struct gv_now now)
+{
+    char subject[SUBJECT_ROOM];
+    (void)snprintf(subject, sizeof subject, SUBJECT "%s", tenant);
+    struct gv_gossip_load record = {.worker = gv_slice_text(subject), .bytes = milli};
+    gv_gossip_set_load(mesh->gossip, &record, now);
+}
+
+void gv_quota_sync_replace(struct gv_mesh *mesh, struct gv_quota *quota)
+{
+    const struct gv_quota *old = mesh->options.quota;
+    for (uint32_t i = 0; old != NULL && i < gv_quota_count(old); i++) {
+        const char *name = gv_quota_name(old, i);
+        publish_demand(mesh, name, 0, gv_mesh_now());
+        gv_metric_set(gv_metric_get(&share_family, &name), 0);
+        mesh->quota_sync.sums[i] = 0;
+    }
+    mesh->options.quota = quota;
+    struct gv_slice key;
+    void *value;
+    for (size_t at = 0; gv_map_next(&mesh->quota_sync.demands, &at, &key, &value);) {
+        struct demand *demand = value;
+        demand->counted_milli = 0;
+        count_demand(mesh, demand);
+    }
 }
 
 void gv_quota_sync_exchange(struct gv_mesh *mesh)
@@ -83,12 +117,9 @@ void gv_quota_sync_exchange(struct gv_mesh *mesh)
     struct gv_now now = gv_mesh_now();
     uint64_t now_us = gv_clock_us();
     uint32_t nodes = gv_gossip_active(mesh->gossip);
+    nodes = nodes > 0 ? nodes : 1; /* the last node does not count itself once it leaves */
     for (uint32_t i = 0; i < gv_quota_count(quota); i++) {
-        char subject[SUBJECT_ROOM];
-        (void)snprintf(subject, sizeof subject, SUBJECT "%s", gv_quota_name(quota, i));
-        struct gv_gossip_load record = {.worker = gv_slice_text(subject),
-                                        .bytes = gv_quota_demand(quota, i, now_us)};
-        gv_gossip_set_load(mesh->gossip, &record, now);
+        publish_demand(mesh, gv_quota_name(quota, i), gv_quota_demand(quota, i, now_us), now);
         gv_quota_set_others(quota, i, mesh->quota_sync.sums[i], nodes, now_us);
         const char *name = gv_quota_name(quota, i);
         gv_metric_set(gv_metric_get(&share_family, &name), gv_quota_share(quota, i, now_us));
@@ -98,17 +129,15 @@ void gv_quota_sync_exchange(struct gv_mesh *mesh)
 enum gv_err gv_quota_sync_open(struct gv_mesh *mesh)
 {
     uint64_t secret[2];
-    uint32_t count = mesh->options.quota == NULL ? 0 : gv_quota_count(mesh->options.quota);
     gv_random_bytes(secret, sizeof secret);
     gv_map_init(&mesh->quota_sync.demands, GV_MEM_GOSSIP, GV_MESH_REMOTE_MAX, secret);
     enum gv_err err = gv_metric_register(&share_family);
     if (err != GV_OK) {
         return err;
     }
-    if (count > 0) {
-        mesh->quota_sync.sums = gv_mem_new(GV_MEM_GOSSIP, count * sizeof mesh->quota_sync.sums[0]);
-    }
-    return count > 0 && mesh->quota_sync.sums == NULL ? GV_ENOMEM : GV_OK;
+    mesh->quota_sync.sums =
+        gv_mem_new(GV_MEM_GOSSIP, GV_TENANT_LIMITS_MAX * sizeof mesh->quota_sync.sums[0]);
+    return mesh->quota_sync.sums == NULL ? GV_ENOMEM : GV_OK;
 }
 
 void gv_quota_sync_free(struct gv_mesh *mesh)

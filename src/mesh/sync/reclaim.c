@@ -6,11 +6,14 @@
  * addresses, LoRA adapters are loaded and unloaded. An index is given back only after
  * GV_RECLAIM_AFTER_MS, because much refers to it for a while: requests that are retried, operations
  * that arrive late, views of the registry. With requests in flight it is never given back.
+ * When many workers go at once, the time is GV_RECLAIM_SOON_MS, so that new ones get an index.
  */
 #include "mesh/mesh_internal.h"
 
 #define INTERVAL_MS   1000
 #define KEYS_PER_LOOK 32 /* a model that nobody serves is compared with those of all workers */
+#define TRIM_COUNT    64 /* freed indexes and tries that make it worth trimming the heap */
+#define TRIM_QUIET_MS 30000
 
 /* ---- workers ---- */
 
@@ -28,11 +31,25 @@ static void find_idle(struct gv_reclaim *reclaim, const struct gv_registry_view 
     }
 }
 
+static uint64_t choose_delay(struct gv_mesh *mesh, uint32_t end)
+{
+    char url[GV_WORKER_URL_MAX];
+    uint32_t idle_count = 0;
+    for (uint32_t i = 0; end > GV_RECLAIM_IDLE_MAX && i < end; i++) {
+        if (mesh->reclaim.idle_since_ms[i] != 0 &&
+            !gv_registry_url(mesh->options.registry, i, url)) {
+            mesh->reclaim.idle_since_ms[i] = 0; /* free: the time of its next worker starts anew */
+        }
+        idle_count += mesh->reclaim.idle_since_ms[i] != 0;
+    }
+    return idle_count > GV_RECLAIM_IDLE_MAX ? GV_RECLAIM_SOON_MS : GV_RECLAIM_AFTER_MS;
+}
+
 static bool is_reclaimable(struct gv_mesh *mesh, uint32_t index, uint64_t now_ms)
 {
     uint64_t since_ms = mesh->reclaim.idle_since_ms[index];
     char url[GV_WORKER_URL_MAX];
-    return since_ms != 0 && now_ms >= since_ms + GV_RECLAIM_AFTER_MS &&
+    return since_ms != 0 && now_ms >= since_ms + mesh->reclaim.after_ms &&
            gv_load_get(mesh->options.load, index).own_count == 0 &&
            gv_registry_url(mesh->options.registry, index, url);
 }
@@ -42,12 +59,12 @@ static bool is_reclaimable(struct gv_mesh *mesh, uint32_t index, uint64_t now_ms
  * worker, and below those of the next one, even if another node whose clock is behind made them. */
 static enum gv_err evict(struct gv_mesh *mesh, uint32_t index, uint64_t wall_ms)
 {
-    struct gv_operation watermark = {.kind = GV_OPERATION_REMOVE,
-                                     .key = "*",
-                                     .worker = index,
-                                     .stamp =
-                                         gv_stamp_from_wall_ms(wall_ms - GV_RECLAIM_AFTER_MS / 2),
-                                     .reason = GV_WATERMARK_REMOVED};
+    struct gv_operation watermark = {
+        .kind = GV_OPERATION_REMOVE,
+        .key = "*",
+        .worker = index,
+        .stamp = gv_stamp_from_wall_ms(wall_ms - mesh->reclaim.after_ms / 2),
+        .reason = GV_WATERMARK_REMOVED};
     return gv_tries_apply(mesh->options.tries, &watermark, wall_ms);
 }
 
@@ -61,7 +78,7 @@ static void give_back(struct gv_mesh *mesh, uint32_t index, struct gv_now now)
     }
     gv_tries_set_capacity(mesh->options.tries, index, 0);
     gv_load_reset(mesh->options.load, index);
-    gv_trust_init(&mesh->capacity.trusts[index]);
+    mesh->capacity.sizes[index] = (struct gv_cache_size){.weight = 0};
     mesh->own_loads.published[index] = (struct gv_published_load){.count = 0};
     mesh->reclaim.idle_since_ms[index] = 0;
     if (mesh->gossip != NULL) {
@@ -86,6 +103,8 @@ static void reclaim_indexes(struct gv_mesh *mesh, uint32_t end, struct gv_now no
     for (uint32_t i = end; i > 0; i--) {
         if (is_gone[i - 1]) {
             give_back(mesh, i - 1, now);
+            mesh->reclaim.freed_count += 1;
+            mesh->reclaim.freed_at_ms = now.now_ms;
         }
     }
 }
@@ -107,21 +126,54 @@ static bool is_served(const struct gv_registry_view *view, const char *key)
     return false;
 }
 
+/* All tries were visited, so `next_key` is about their number. */
+static void count_keys(struct gv_reclaim *reclaim, uint64_t now_ms)
+{
+    if (reclaim->next_key < reclaim->key_count) {
+        reclaim->freed_count += reclaim->key_count - reclaim->next_key;
+        reclaim->freed_at_ms = now_ms;
+    }
+    reclaim->key_count = reclaim->next_key;
+}
+
 /* Tell the tries whose models nobody serves, a few in each call. */
-static void check_keys(struct gv_mesh *mesh, const struct gv_registry_view *view, uint64_t wall_ms)
+static void check_keys(struct gv_mesh *mesh, const struct gv_registry_view *view, struct gv_now now)
 {
     char key[GV_KEY_MAX];
     for (uint32_t i = 0; i < KEYS_PER_LOOK; i++) {
         if (!gv_tries_key(mesh->options.tries, mesh->reclaim.next_key, key)) {
+            count_keys(&mesh->reclaim, now.now_ms);
             mesh->reclaim.next_key = 0;
             return;
         }
-        gv_tries_set_served(mesh->options.tries, key, is_served(view, key), wall_ms);
+        gv_tries_set_served(mesh->options.tries, key, is_served(view, key), now.wall_ms);
         mesh->reclaim.next_key += 1;
     }
 }
 
-/* ---- both ---- */
+/* ---- overrides ---- */
+
+/* After a start, other nodes and service discovery get time to show that a lease is needed. */
+static void look_at_leases(struct gv_mesh *mesh, struct gv_now now)
+{
+    uint64_t due_ms = mesh->reclaim.leases_expire_at_ms;
+    if (now.now_ms >= due_ms) {
+        mesh->reclaim.leases_expire_at_ms = now.now_ms + GV_RECLAIM_AFTER_MS;
+        gv_overrides_renew(mesh, now, due_ms != 0);
+    }
+}
+
+/* ---- all ---- */
+
+/* The C library keeps freed pages that lie between live ones. Giving them back takes milliseconds,
+ * so it is done once, when a wave of removals is over. */
+static void trim_heap(struct gv_reclaim *reclaim, uint64_t now_ms)
+{
+    if (reclaim->freed_count >= TRIM_COUNT && now_ms >= reclaim->freed_at_ms + TRIM_QUIET_MS) {
+        reclaim->freed_count = 0;
+        gv_mem_trim();
+    }
+}
 
 void gv_reclaim_look(struct gv_mesh *mesh, struct gv_now now)
 {
@@ -132,10 +184,15 @@ void gv_reclaim_look(struct gv_mesh *mesh, struct gv_now now)
     uint32_t end = gv_registry_index_end(mesh->options.registry);
     const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
     find_idle(&mesh->reclaim, view, end, now.now_ms);
-    check_keys(mesh, view, now.wall_ms);
+    check_keys(mesh, view, now);
     gv_registry_release(mesh->options.registry, view);
+    mesh->reclaim.after_ms = choose_delay(mesh, end);
     reclaim_indexes(mesh, end, now);
-    gv_worker_records_expire(mesh, now.now_ms);
+    gv_worker_records_expire(mesh, now.now_ms, mesh->reclaim.after_ms);
+    trim_heap(&mesh->reclaim, now.now_ms);
+    if (mesh->synced) {
+        look_at_leases(mesh, now);
+    }
 }
 
 enum gv_err gv_reclaim_open(struct gv_mesh *mesh)

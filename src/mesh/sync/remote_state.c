@@ -23,7 +23,6 @@ struct remote_load {
     uint32_t count;
     uint64_t bytes;
     struct gv_load_prompts prompts;
-    uint32_t trust; /* permille; 0: not reported */
 };
 
 static struct gv_slice pair(char text[PAIR_BYTES], const char *node, struct gv_slice url)
@@ -50,10 +49,16 @@ static void add_prompts(struct gv_load_prompts *sum, const struct gv_load_prompt
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         sum->service.of[i] += now->service.of[i] - before->service.of[i];
     }
-    sum->cache_accuracy.count += now->cache_accuracy.count - before->cache_accuracy.count;
-    sum->cache_accuracy.predicted +=
-        now->cache_accuracy.predicted - before->cache_accuracy.predicted;
-    sum->cache_accuracy.reported += now->cache_accuracy.reported - before->cache_accuracy.reported;
+    for (int i = 0; i < GV_TIER_COUNT; i++) {
+        sum->tiers[i].loaded_bytes += now->tiers[i].loaded_bytes - before->tiers[i].loaded_bytes;
+        sum->tiers[i].loaded_us += now->tiers[i].loaded_us - before->tiers[i].loaded_us;
+        sum->tiers[i].held_tokens += now->tiers[i].held_tokens - before->tiers[i].held_tokens;
+    }
+    for (int i = 0; i < GV_EVENTS_STATE_COUNT; i++) {
+        sum->listeners[i] += now->listeners[i] - before->listeners[i];
+    }
+    sum->cache_size.weight += now->cache_size.weight - before->cache_size.weight;
+    sum->cache_size.level += now->cache_size.level - before->cache_size.level;
 }
 
 static uint64_t limit_sum(uint64_t value)
@@ -114,6 +119,15 @@ static struct remote_load *load_of(struct gv_mesh *mesh, struct gv_slice key, st
     return load;
 }
 
+/* A node that lies counts at most as one that hears the engine's events. */
+static struct gv_cache_size size_of(const struct gv_gossip_learned *learned)
+{
+    uint64_t weight = learned->cache_weight < GV_CACHE_SURE ? learned->cache_weight : GV_CACHE_SURE;
+    uint64_t level =
+        learned->cache_level < GV_CACHE_LEVEL_MAX ? learned->cache_level : GV_CACHE_LEVEL_MAX;
+    return (struct gv_cache_size){.weight = weight, .level = weight * level};
+}
+
 void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_load *from)
 {
     struct gv_mesh *mesh = owner;
@@ -128,7 +142,8 @@ void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_
     const struct gv_gossip_learned *learned = &from->learned;
     bool is_empty = from->count == 0 && from->bytes == 0 && from->prompt_tokens == 0 &&
                     from->report.at_ms == 0 && learned->prefill_bytes == 0 &&
-                    learned->forecasts == 0 && learned->trust == 0 && learned->service[0] == 0;
+                    learned->forecasts == 0 && learned->trust == 0 && learned->cache_weight == 0 &&
+                    learned->events == 0 && learned->service[0] == 0;
     if (is_empty) {
         struct remote_load *known = gv_map_find(&mesh->remote_state.loads, key);
         if (known != NULL) {
@@ -145,24 +160,22 @@ void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_
                                       .tokens = limit_sum(from->prompt_tokens),
                                       .prefill_bytes = limit_sum(learned->prefill_bytes),
                                       .prefill_us = limit_sum(learned->prefill_us),
-                                      .cache_accuracy = {.count = limit_sum(learned->forecasts),
-                                                         .predicted = limit_sum(learned->predicted),
-                                                         .reported = limit_sum(learned->reported)}};
+                                      .cache_size = size_of(learned)};
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         prompts.service.of[i] = limit_sum(learned->service[i]);
     }
+    for (size_t i = 0; i < GV_TIER_COUNT; i++) {
+        prompts.tiers[i] =
+            (struct gv_tier_sums){.loaded_bytes = limit_sum(learned->tiers[3 * i]),
+                                  .loaded_us = limit_sum(learned->tiers[3 * i + 1]),
+                                  .held_tokens = limit_sum(learned->tiers[3 * i + 2])};
+    }
+    if (learned->events < GV_EVENTS_STATE_COUNT) {
+        prompts.listeners[learned->events] = 1;
+    }
     uint32_t count = from->count < BELIEVED_COUNT_MAX ? from->count : BELIEVED_COUNT_MAX;
-    load->trust = learned->trust;
     add_load(mesh, load, count, limit_sum(from->bytes), prompts);
     forward_report(mesh, load->index, &from->report);
-}
-
-uint32_t gv_remote_state_trust(const struct gv_mesh *mesh, const char *node, const char *url)
-{
-    char text[PAIR_BYTES];
-    const struct remote_load *load =
-        gv_map_find(&mesh->remote_state.loads, pair(text, node, gv_slice_text(url)));
-    return load != NULL ? load->trust : 0;
 }
 
 /* ---- opinions of a worker's health -------------------------------------------------------------

@@ -22,13 +22,12 @@
 
 #define STATE_BYTES_MAX   (256 * 1024)
 #define STATE_MEMBERS_MAX 256
-#define STATE_PATH_BYTES  1024
 #define STATE_PAUSE_MS    5000 /* between two writes */
 static const char state_head[] = "grapevine-mesh 1";
 
 struct gv_saved_state {
-    char path[STATE_PATH_BYTES]; /* "": nothing is saved */
-    uint64_t incarnation;        /* last saved */
+    char path[GV_STATE_PATH_BYTES]; /* "": nothing is saved */
+    uint64_t incarnation;           /* last saved */
     struct gv_addr members[STATE_MEMBERS_MAX];
     size_t member_count;
     uint64_t saved_hash; /* of what the file holds */
@@ -137,9 +136,9 @@ static bool write_all(int fd, struct gv_slice text)
     return true;
 }
 
-static bool replace_file(const char *path, struct gv_slice text)
+bool gv_saved_state_replace_file(const char *path, struct gv_slice text)
 {
-    char fresh[STATE_PATH_BYTES + 8];
+    char fresh[GV_STATE_PATH_BYTES + 8];
     (void)snprintf(fresh, sizeof fresh, "%s.new", path);
     int fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0) {
@@ -194,7 +193,7 @@ static void write_state(struct gv_mesh *mesh, uint64_t now_ms)
         uint64_t hash = gv_siphash(any, gv_buf_slice(&text));
         if (hash != state->saved_hash) {
             state->saved_at_ms = now_ms;
-            if (replace_file(state->path, gv_buf_slice(&text))) {
+            if (gv_saved_state_replace_file(state->path, gv_buf_slice(&text))) {
                 state->saved_hash = hash;
             } else {
                 mesh->counters.state_failed += 1;

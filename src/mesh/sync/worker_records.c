@@ -7,16 +7,29 @@
  *
  * The node that removes a worker also raises its watermark, so that no entry of the worker is live
  * on any node. A worker that is added again starts above that watermark.
+ *
+ * A worker whose record is deleted stays in the registry as draining until no node has a request
+ * there, so that operators see when its engine may be stopped.
  */
+#include "grapevine/routing/labels.h"
 #include "mesh/mesh_internal.h"
 
+#include <stdio.h>
 #include <string.h>
+
+#define LEAVE_MIN_MS                                                                               \
+    100 /* by then, requests that chose the worker before its removal are counted */
+#define RECORDS_MAX (4 * GV_WORKERS_MAX) /* with those of workers that were removed lately */
 
 /* What this node knows of a worker beside its record in the mesh. */
 struct record {
     bool alive;             /* the record is not deleted */
     bool names_models;      /* it has models; else the engine is asked for them */
     bool has_stale_opinion; /* removed, but the others still have this node's opinion of it */
+    bool is_configured;     /* this node's configuration names it, even if it was removed */
+    bool is_saved;          /* saved_workers.c has it */
+    bool is_unplaced;       /* alive, but the registry had no room */
+    uint64_t leaves_at_ms;  /* removed, and in the registry at least until then; 0: it is not */
     uint64_t removed_at_ms; /* meaningful unless `alive` */
     bool is_ours;           /* written by this process: the next two are meaningful */
     enum gv_worker_source source;
@@ -94,7 +107,7 @@ static enum gv_err put_with_models(struct gv_mesh *mesh, struct gv_worker *worke
 }
 
 static void add_worker(struct gv_mesh *mesh, const struct gv_gossip_worker *from,
-                       const struct record *record)
+                       struct record *record)
 {
     struct gv_worker worker = {.state = GV_WORKER_PENDING, .source = GV_SOURCE_MESH};
     read_record(&worker, from);
@@ -110,14 +123,20 @@ static void add_worker(struct gv_mesh *mesh, const struct gv_gossip_worker *from
         worker.source = record->source;
         memcpy(worker.api_key, record->api_key, sizeof worker.api_key);
     } else {
-        gv_slice_copy_text(gv_slice_text(gv_config_worker_key(mesh->options.config)),
-                           worker.api_key, sizeof worker.api_key);
+        memcpy(worker.api_key, mesh->worker_records.default_key, sizeof worker.api_key);
+    }
+    if (gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, from->url)) {
+        worker.state = GV_WORKER_DRAINING;
+        memcpy(worker.reason, GV_MESH_REASON_DRAINED, sizeof GV_MESH_REASON_DRAINED);
     }
     enum gv_err err = put_with_models(mesh, &worker, from);
-    if (err != GV_OK) {
+    bool was_unplaced = record->is_unplaced;
+    record->is_unplaced = err != GV_OK;
+    mesh->worker_records.is_unsettled |= record->is_unplaced;
+    if (err != GV_OK && !was_unplaced) {
         mesh->counters.apply_refused += 1;
         gv_log(GV_LOG_ERROR, "worker.unplaced", GV_STR("worker", worker.url), GV_ERR(err));
-    } else if (!record->alive) {
+    } else if (err == GV_OK && (!record->alive || was_unplaced)) {
         gv_log(GV_LOG_INFO, "worker.added", GV_STR("worker", worker.url),
                GV_STR("pool", gv_pool_name(worker.pool)),
                GV_STR("source", gv_worker_source_name(worker.source)),
@@ -125,9 +144,70 @@ static void add_worker(struct gv_mesh *mesh, const struct gv_gossip_worker *from
     }
 }
 
+/* Something that add_worker() depends on has changed. false: there is no such worker. */
+static bool add_again(struct gv_mesh *mesh, struct gv_slice url)
+{
+    struct record *record = gv_map_find(&mesh->worker_records.by_url, url);
+    const struct gv_gossip_worker *from = gv_gossip_find_worker(mesh->gossip, url);
+    if (record == NULL || !record->alive || from == NULL || from->deleted) {
+        return false;
+    }
+    add_worker(mesh, from, record);
+    return true;
+}
+
+static bool has_requests(struct gv_mesh *mesh, struct gv_slice url)
+{
+    uint32_t index;
+    if (gv_registry_index(mesh->options.registry, url, &index) != GV_OK) {
+        return false;
+    }
+    struct gv_load load = gv_load_get(mesh->options.load, index);
+    return load.own_count > 0 || load.remote_count > 0;
+}
+
+/* The record of a worker was deleted. One that was not in use goes at once. */
+static void begin_leave(struct gv_mesh *mesh, struct gv_slice url, struct record *record)
+{
+    struct gv_registry *registry = mesh->options.registry;
+    struct gv_now now = gv_mesh_now();
+    const struct gv_registry_view *view = gv_registry_acquire(registry);
+    const struct gv_worker *worker = gv_registry_find(view, url);
+    bool was_in_use =
+        worker != NULL && (worker->state == GV_WORKER_READY ||
+                           worker->state == GV_WORKER_DRAINING || has_requests(mesh, url));
+    gv_registry_release(registry, view);
+    enum gv_err err = was_in_use ? gv_registry_set_state(registry, url, GV_WORKER_DRAINING,
+                                                         GV_MESH_REASON_REMOVED, now.wall_ms)
+                                 : gv_registry_remove(registry, url);
+    if (was_in_use || err == GV_ENOMEM) {
+        record->leaves_at_ms = now.now_ms + LEAVE_MIN_MS;
+        mesh->worker_records.is_unsettled = true;
+    }
+}
+
+static void on_override(struct gv_mesh *mesh, const struct gv_gossip_worker *from,
+                        enum gv_override kind, struct gv_slice url)
+{
+    gv_saved_workers_touch(mesh);
+    if (kind == GV_OVERRIDE_REMOVED) {
+        mesh->worker_records.has_new_removal = true;
+        mesh->worker_records.is_unsettled = true;
+    } else if (add_again(mesh, url)) {
+        gv_log(GV_LOG_INFO, from->deleted ? "worker.undrained" : "worker.drained",
+               GV_BYTES("worker", url), GV_BYTES("origin", from->origin));
+    }
+}
+
 void gv_worker_records_change(void *owner, const struct gv_gossip_worker *from)
 {
     struct gv_mesh *mesh = owner;
+    enum gv_override kind;
+    struct gv_slice url;
+    if (gv_overrides_parse(from, &kind, &url)) {
+        on_override(mesh, from, kind, url);
+        return;
+    }
     if (from->url.len == 0 || from->url.len >= GV_WORKER_URL_MAX || from->pool >= GV_POOL_COUNT) {
         return;
     }
@@ -136,9 +216,14 @@ void gv_worker_records_change(void *owner, const struct gv_gossip_worker *from)
         gv_log(GV_LOG_ERROR, "worker.unrecorded", GV_BYTES("worker", from->url));
         return;
     }
+    if (record->is_saved || from->by_operator) {
+        gv_saved_workers_touch(mesh);
+    }
+    record->is_saved = from->by_operator;
     if (!from->deleted) {
         add_worker(mesh, from, record);
         record->alive = true;
+        record->leaves_at_ms = 0;
         record->names_models = from->model_count > 0;
         record->has_stale_opinion = false;
         return;
@@ -147,11 +232,13 @@ void gv_worker_records_change(void *owner, const struct gv_gossip_worker *from)
     record->has_stale_opinion = record->alive;
     mesh->worker_records.has_stale_opinions =
         mesh->worker_records.has_stale_opinions || record->alive;
-    if (gv_registry_remove(mesh->options.registry, from->url) == GV_OK || record->alive) {
+    if (record->alive) {
+        begin_leave(mesh, from->url, record);
         gv_log(GV_LOG_INFO, "worker.gone", GV_BYTES("worker", from->url),
                GV_BYTES("origin", from->origin));
     }
     record->alive = false;
+    record->is_unplaced = false;
     record->removed_at_ms = gv_mesh_now().now_ms;
     record->is_ours = false;
     memset(record->api_key, 0, sizeof record->api_key);
@@ -180,14 +267,15 @@ void gv_worker_records_withdraw_opinions(struct gv_mesh *mesh)
     records->has_stale_opinions = false;
 }
 
-void gv_worker_records_expire(struct gv_mesh *mesh, uint64_t now_ms)
+void gv_worker_records_expire(struct gv_mesh *mesh, uint64_t now_ms, uint64_t after_ms)
 {
     struct gv_map *by_url = &mesh->worker_records.by_url;
     struct gv_slice url;
     void *value;
     for (size_t at = 0; gv_map_next(by_url, &at, &url, &value);) {
         const struct record *record = value;
-        if (!record->alive && now_ms >= record->removed_at_ms + GV_RECLAIM_AFTER_MS) {
+        bool is_needed = record->alive || record->is_configured || record->leaves_at_ms != 0;
+        if (!is_needed && now_ms >= record->removed_at_ms + after_ms) {
             gv_mem_free(GV_MEM_GOSSIP, gv_map_take(by_url, url));
         }
     }
@@ -227,11 +315,26 @@ static bool is_learned_from_engine(struct gv_mesh *mesh, const struct gv_worker 
     return is_same;
 }
 
+/* A change to another node's worker, a deletion, and the ranks of an engine inherit this. */
+static bool is_by_operator(const struct gv_mesh *mesh, const struct gv_worker *worker, bool deleted)
+{
+    if (!deleted && (worker->source != GV_SOURCE_MESH || gv_worker_is_discovered(worker))) {
+        return worker->source == GV_SOURCE_API && !gv_worker_is_discovered(worker);
+    }
+    const struct gv_gossip_worker *known =
+        gv_gossip_find_worker(mesh->gossip, gv_slice_text(worker->url));
+    if (known == NULL || known->deleted) {
+        known = gv_gossip_find_worker(mesh->gossip, gv_worker_engine_url(worker->url));
+    }
+    return known != NULL && known->by_operator;
+}
+
 static enum gv_err write_record(struct gv_mesh *mesh, const struct gv_worker *worker, bool deleted,
                                 bool is_learned)
 {
     struct gv_gossip_worker record = {.url = gv_slice_text(worker->url),
                                       .deleted = deleted,
+                                      .by_operator = is_by_operator(mesh, worker, deleted),
                                       .pool = (uint8_t)worker->pool,
                                       .bootstrap_port = worker->bootstrap_port,
                                       .priority = worker->priority,
@@ -263,6 +366,27 @@ static enum gv_err write_record(struct gv_mesh *mesh, const struct gv_worker *wo
     return err;
 }
 
+bool gv_worker_records_is_configured(const struct gv_mesh *mesh, const char *url)
+{
+    const struct record *own = gv_map_find(&mesh->worker_records.by_url, gv_slice_text(url));
+    const struct record *engine =
+        gv_map_find(&mesh->worker_records.by_url, gv_worker_engine_url(url));
+    return (own != NULL && own->is_configured) || (engine != NULL && engine->is_configured);
+}
+
+/* Has an operator removed this worker of the configuration? That is logged. */
+static bool stays_removed(const struct gv_mesh *mesh, const char *url)
+{
+    bool is_removed = gv_overrides_has(mesh, GV_OVERRIDE_REMOVED, gv_slice_text(url)) ||
+                      gv_overrides_has(mesh, GV_OVERRIDE_REMOVED, gv_worker_engine_url(url));
+    if (is_removed) {
+        gv_log(GV_LOG_WARN, "worker.stays_removed", GV_STR("worker", url),
+               GV_STR("advice", "an operator has removed it: take it out of the configuration, or "
+                                "bring it back with `vinectl workers add`"));
+    }
+    return is_removed;
+}
+
 void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *worker)
 {
     struct gv_slice url = gv_slice_text(worker->url);
@@ -275,6 +399,19 @@ void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *worker)
     }
     if (record == NULL) {
         gv_log(GV_LOG_ERROR, "worker.refused", GV_STR("worker", worker->url), GV_ERR(GV_EFULL));
+        return;
+    }
+    bool is_discovered = gv_worker_is_discovered(worker);
+    if (worker->source == GV_SOURCE_FLAG && !is_discovered) {
+        record->is_configured |= !gv_worker_records_is_configured(mesh, worker->url);
+    }
+    if (worker->source == GV_SOURCE_API) {
+        gv_overrides_readmit(mesh, worker->url);
+        if (!record->alive) { /* a node of an earlier version may have removed it while drained */
+            gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, url, false);
+        }
+    } else if (!record->alive && !is_discovered && !is_by_operator(mesh, worker, false) &&
+               stays_removed(mesh, worker->url)) {
         return;
     }
     record->is_ours = true;
@@ -303,14 +440,147 @@ void gv_worker_records_delete(struct gv_mesh *mesh, const char *url)
     gv_registry_release(mesh->options.registry, view);
     if (err == GV_OK) {
         forget(mesh, url);
+        gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, gv_slice_text(url), false);
     }
+}
+
+/* ---- operators ---- */
+
+/* Delete the worker, or all ranks of the engine. true: a configuration may name it. */
+static bool delete_with_ranks(struct gv_mesh *mesh, const char *url)
+{
+    char ranks[GV_WORKER_URL_MAX + 1];
+    struct gv_worker worker;
+    bool may_be_configured = gv_worker_records_is_configured(mesh, url);
+    (void)snprintf(ranks, sizeof ranks, "%s@", url);
+    const struct gv_gossip_worker *from = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
+    from = from != NULL ? from : gv_gossip_next_worker(mesh->gossip, gv_slice_text(ranks));
+    while (from != NULL &&
+           (gv_slice_is(from->url, url) || gv_slice_starts_with(from->url, ranks))) {
+        read_record(&worker, from);
+        may_be_configured |=
+            !from->deleted && !from->by_operator && !gv_worker_is_discovered(&worker);
+        gv_worker_records_delete(mesh, worker.url);
+        from = gv_gossip_next_worker(
+            mesh->gossip, gv_slice_text(strcmp(worker.url, url) == 0 ? ranks : worker.url));
+    }
+    return may_be_configured;
+}
+
+void gv_worker_records_act(struct gv_mesh *mesh, const char *url, enum gv_worker_action action)
+{
+    struct gv_slice key = gv_slice_text(url);
+    struct record *record = gv_map_find(&mesh->worker_records.by_url, key);
+    switch (action) {
+    case GV_ACTION_DRAIN:
+        gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, key, record != NULL && record->alive);
+        break;
+    case GV_ACTION_UNDRAIN:
+        if (gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, key)) {
+            forget(mesh, url); /* no health check would have noticed a restart of its engine */
+            gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, key, false);
+        }
+        break;
+    case GV_ACTION_REMOVE:
+        if (delete_with_ranks(mesh, url)) {
+            gv_overrides_set(mesh, GV_OVERRIDE_REMOVED, key, true);
+        }
+        break;
+    case GV_ACTION_READMIT:
+        gv_overrides_readmit(mesh, url);
+        break;
+    case GV_ACTION_UNCONFIGURE:
+        if (record != NULL) {
+            record->is_configured = false;
+        }
+        (void)delete_with_ranks(mesh, url);
+        break;
+    }
+}
+
+void gv_worker_records_set_key(struct gv_mesh *mesh, const char *key)
+{
+    struct gv_worker_records *records = &mesh->worker_records;
+    char old_key[sizeof records->default_key];
+    struct gv_slice url;
+    void *value;
+    memcpy(old_key, records->default_key, sizeof old_key);
+    gv_slice_copy_text(gv_slice_text(key), records->default_key, sizeof records->default_key);
+    for (size_t at = 0; gv_map_next(&records->by_url, &at, &url, &value);) {
+        struct record *record = value;
+        if (record->is_ours && record->source != GV_SOURCE_API &&
+            strcmp(record->api_key, old_key) == 0) {
+            memcpy(record->api_key, records->default_key, sizeof record->api_key);
+        }
+        (void)add_again(mesh, url);
+    }
+}
+
+/* A node without saved state adds its configured workers before it hears that one was removed. */
+static void take_back_if_removed(struct gv_mesh *mesh, struct gv_slice url)
+{
+    const struct gv_gossip_worker *from = gv_gossip_find_worker(mesh->gossip, url);
+    char text[GV_WORKER_URL_MAX];
+    gv_slice_copy_text(url, text, sizeof text);
+    if (from != NULL && !from->by_operator && gv_slice_is(from->origin, mesh->node) &&
+        gv_worker_records_is_configured(mesh, text) && stays_removed(mesh, text)) {
+        gv_worker_records_delete(mesh, text);
+    }
+}
+
+void gv_worker_records_settle(struct gv_mesh *mesh, uint64_t now_ms)
+{
+    struct gv_worker_records *records = &mesh->worker_records;
+    struct gv_slice url;
+    void *value;
+    bool has_work = records->is_unsettled;
+    records->is_unsettled = false;
+    for (size_t at = 0; has_work && gv_map_next(&records->by_url, &at, &url, &value);) {
+        struct record *record = value;
+        if (record->is_unplaced) {
+            (void)add_again(mesh, url);
+        } else if (record->alive && record->is_ours && records->has_new_removal) {
+            take_back_if_removed(mesh, url);
+        } else if (record->leaves_at_ms != 0 && now_ms >= record->leaves_at_ms &&
+                   !has_requests(mesh, url) &&
+                   gv_registry_remove(mesh->options.registry, url) != GV_ENOMEM) {
+            record->leaves_at_ms = 0;
+            gv_log(GV_LOG_INFO, "worker.removed", GV_BYTES("worker", url), GV_FLAG("quiet", true));
+        }
+        records->is_unsettled |= record->leaves_at_ms != 0;
+    }
+    records->has_new_removal = false;
+}
+
+/* ---- start and end ---- */
+
+const char *gv_worker_records_own_key(const struct gv_mesh *mesh, struct gv_slice url)
+{
+    const struct record *record = gv_map_find(&mesh->worker_records.by_url, url);
+    return record != NULL && record->is_ours && record->source == GV_SOURCE_API ? record->api_key
+                                                                                : NULL;
+}
+
+enum gv_err gv_worker_records_restore(struct gv_mesh *mesh, const struct gv_gossip_worker *saved,
+                                      const char *api_key)
+{
+    struct record *record = api_key != NULL ? record_of(mesh, saved->url) : NULL;
+    if (record != NULL) {
+        record->is_ours = true;
+        record->source = GV_SOURCE_API;
+        gv_slice_copy_text(gv_slice_text(api_key), record->api_key, sizeof record->api_key);
+    }
+    return gv_gossip_restore_worker(mesh->gossip, saved, gv_mesh_now());
 }
 
 void gv_worker_records_open(struct gv_mesh *mesh)
 {
     uint64_t secret[2];
     gv_random_bytes(secret, sizeof secret);
-    gv_map_init(&mesh->worker_records.by_url, GV_MEM_GOSSIP, GV_WORKERS_MAX, secret);
+    gv_map_init(&mesh->worker_records.by_url, GV_MEM_GOSSIP, RECORDS_MAX, secret);
+    if (mesh->options.config != NULL) {
+        gv_worker_records_set_key(mesh, gv_config_worker_key(mesh->options.config));
+    }
 }
 
 void gv_worker_records_free(struct gv_mesh *mesh)

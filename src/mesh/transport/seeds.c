@@ -6,6 +6,8 @@
  * cluster behind DNS is found whenever it appears. A successful answer replaces the last one of the
  * same seed; after a failure the last one stays. The engine recognises the addresses of this node.
  */
+#include "grapevine/mesh/seeds.h"
+
 #include "mesh/mesh_internal.h"
 
 #include <stdio.h>
@@ -15,6 +17,12 @@
 #define SEED_WAIT_MAX_MS 30000
 #define SEED_SAVED_MAX   64   /* members known before the last restart */
 #define SEED_ADDRS_MAX   1024 /* addresses handed to the engine */
+#define SEED_UPDATES_MAX 1024 /* calls of gv_mesh_set_seeds() that wait */
+
+struct discovered {
+    size_t count;
+    struct gv_addr addrs[];
+};
 
 struct seed {
     struct gv_seeds *seeds; /* borrowed */
@@ -28,9 +36,11 @@ struct seed {
 struct gv_seeds {
     struct gv_mesh *mesh; /* borrowed */
     struct gv_resolver *resolver;
-    struct seed *items; /* owned */
-    size_t count;       /* parsed */
-    size_t room;        /* allocated */
+    struct gv_inbox *inbox;        /* owned; of struct discovered */
+    struct discovered *discovered; /* owned; NULL: none so far */
+    struct seed *items;            /* owned */
+    size_t count;                  /* parsed */
+    size_t room;                   /* allocated */
     struct gv_addr saved[SEED_SAVED_MAX];
     size_t saved_count;
     uint32_t lookup_count; /* under way; the last one frees the struct when it is closing */
@@ -130,9 +140,35 @@ static void publish_addresses(struct gv_seeds *seeds)
     for (size_t i = 0; i < seeds->count; i++) {
         count = add_addrs(all, count, seeds->items[i].addrs, seeds->items[i].addr_count);
     }
+    if (seeds->discovered != NULL) {
+        count = add_addrs(all, count, seeds->discovered->addrs, seeds->discovered->count);
+    }
     count = add_addrs(all, count, seeds->saved, seeds->saved_count);
     gv_gossip_seeds(seeds->mesh->gossip, all, count, gv_mesh_now());
     gv_mesh_settle(seeds->mesh);
+}
+
+static void on_discovered(void *owner, void *message)
+{
+    struct gv_seeds *seeds = owner;
+    gv_mem_free(GV_MEM_GOSSIP, seeds->discovered);
+    seeds->discovered = message;
+    if (!seeds->closing) {
+        publish_addresses(seeds);
+    }
+}
+
+void gv_mesh_set_seeds(struct gv_mesh *mesh, const struct gv_addr *addrs, size_t count)
+{
+    struct discovered *copy = gv_mem_new(GV_MEM_GOSSIP, sizeof *copy + count * sizeof *addrs);
+    if (copy == NULL) {
+        return;
+    }
+    copy->count = count;
+    memcpy(copy->addrs, addrs, count * sizeof *addrs);
+    if (gv_inbox_post(mesh->seeds->inbox, copy) != GV_OK) {
+        gv_mem_free(GV_MEM_GOSSIP, copy);
+    }
 }
 
 static void set_addresses(struct seed *seed, const struct gv_addr *addrs, size_t count)
@@ -157,6 +193,7 @@ static void release(struct gv_seeds *seeds)
         gv_mem_free(GV_MEM_GOSSIP, seeds->items[i].addrs);
     }
     gv_mem_free(GV_MEM_GOSSIP, seeds->items);
+    gv_mem_free(GV_MEM_GOSSIP, seeds->discovered);
     gv_mem_free(GV_MEM_GOSSIP, seeds);
 }
 
@@ -260,6 +297,9 @@ enum gv_err gv_seeds_open(struct gv_mesh *mesh)
     seeds->mesh = mesh;
     seeds->saved_count = gv_saved_state_members(mesh, seeds->saved, SEED_SAVED_MAX);
     enum gv_err err = gv_resolver_open(mesh->loop, &seeds->resolver);
+    if (err == GV_OK) {
+        err = gv_inbox_open(mesh->loop, SEED_UPDATES_MAX, on_discovered, seeds, &seeds->inbox);
+    }
     if (err == GV_OK && config->seeds.count > 0) {
         seeds->items = gv_mem_new(GV_MEM_GOSSIP, config->seeds.count * sizeof seeds->items[0]);
         seeds->room = seeds->items == NULL ? 0 : config->seeds.count;
@@ -270,7 +310,7 @@ enum gv_err gv_seeds_open(struct gv_mesh *mesh)
         for (size_t i = 0; i < seeds->count; i++) {
             known += seeds->items[i].addr_count;
         }
-        if (known > 0 || seeds->count == 0) {
+        if (known > 0 || !gv_config_has_seeds(config)) {
             publish_addresses(seeds);
         }
     }
@@ -287,6 +327,7 @@ void gv_seeds_close(struct gv_seeds *seeds)
         gv_timer_close(seeds->items[i].timer);
         seeds->items[i].timer = NULL;
     }
+    gv_inbox_close(seeds->inbox);
     gv_resolver_close(seeds->resolver);
     release(seeds);
 }

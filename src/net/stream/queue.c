@@ -1,13 +1,15 @@
 /*
- * queue.c - a list of chunks of 16 to 64 KiB.
+ * queue.c - a list of chunks of up to 64 KiB.
  */
 #include "net/stream/queue.h"
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 
-#define CHUNK_BYTES_MIN (16 * 1024)
-#define CHUNK_BYTES_MAX (64 * 1024)
+/* Most queues hold one token for a moment. Below 1 KiB, malloc() needs neither lock nor search. */
+#define FIRST_CHUNK_BYTES_MIN 960
+#define CHUNK_BYTES_MIN       (16 * 1024)
+#define CHUNK_BYTES_MAX       (64 * 1024)
 
 struct chunk {
     struct gv_list link;
@@ -43,7 +45,8 @@ void gv_queue_drop(struct gv_queue *queue, bool keep_first)
 
 static struct chunk *add_chunk(struct gv_queue *queue, size_t wanted_bytes)
 {
-    size_t room = wanted_bytes < CHUNK_BYTES_MIN ? CHUNK_BYTES_MIN : wanted_bytes;
+    size_t least = queue->bytes == 0 ? FIRST_CHUNK_BYTES_MIN : CHUNK_BYTES_MIN;
+    size_t room = wanted_bytes < least ? least : wanted_bytes;
     room = room > CHUNK_BYTES_MAX ? CHUNK_BYTES_MAX : room;
     struct chunk *chunk = gv_mem_resize(GV_MEM_BUFFER, NULL, sizeof *chunk + room);
     if (chunk != NULL) {
@@ -54,7 +57,8 @@ static struct chunk *add_chunk(struct gv_queue *queue, size_t wanted_bytes)
     return chunk;
 }
 
-enum gv_err gv_queue_add(struct gv_queue *queue, struct gv_slice bytes, bool first_is_held)
+enum gv_err gv_queue_add(struct gv_queue *queue, struct gv_slice bytes, struct gv_slice more,
+                         bool first_is_held)
 {
     struct gv_list *last = queue->chunks.prev;
     bool is_first = last == queue->chunks.next;
@@ -62,19 +66,20 @@ enum gv_err gv_queue_add(struct gv_queue *queue, struct gv_slice bytes, bool fir
     if (last != &queue->chunks && !(first_is_held && is_first)) {
         chunk = chunk_at(last);
     }
-    while (bytes.len > 0) {
+    while (bytes.len + more.len > 0) {
+        struct gv_slice *next = bytes.len > 0 ? &bytes : &more;
         if (chunk == NULL || chunk->start + chunk->len == chunk->room) {
-            chunk = add_chunk(queue, bytes.len);
+            chunk = add_chunk(queue, bytes.len + more.len);
             if (chunk == NULL) {
                 return GV_ENOMEM;
             }
         }
         size_t free_bytes = chunk->room - chunk->start - chunk->len;
-        size_t part = bytes.len < free_bytes ? bytes.len : free_bytes;
-        memcpy(chunk->data + chunk->start + chunk->len, bytes.data, part);
+        size_t part = next->len < free_bytes ? next->len : free_bytes;
+        memcpy(chunk->data + chunk->start + chunk->len, next->data, part);
         chunk->len += part;
         queue->bytes += part;
-        bytes = gv_slice_of(bytes.data + part, bytes.len - part);
+        *next = gv_slice_of(next->data + part, next->len - part);
     }
     return GV_OK;
 }

@@ -24,11 +24,11 @@ void gv_queue_init(struct gv_queue *queue);
 void gv_queue_drop(struct gv_queue *queue, bool keep_first);
 
 /**
- * Append a copy of `bytes`. `first_is_held`: libuv holds the first chunk, which must not change.
- * Errors: GV_ENOMEM; a part of `bytes` may have been appended then.
+ * Append a copy of `bytes` and of `more`. `first_is_held`: libuv holds the first chunk, which must
+ * not change. Errors: GV_ENOMEM; a part may have been appended then.
  */
 GV_MUST_USE enum gv_err gv_queue_add(struct gv_queue *queue, struct gv_slice bytes,
-                                     bool first_is_held);
+                                     struct gv_slice more, bool first_is_held);
 
 /** Describe up to `max_count` chunks from the front in `buffers`. Returns their number. */
 unsigned gv_queue_peek(const struct gv_queue *queue, uv_buf_t *buffers, unsigned max_count,

@@ -22,6 +22,14 @@
 #define KEEPALIVE_COUNT   3
 #define END_WAIT_MS       500 /* how long to wait for the FIN of the peer after our own */
 
+/* What gv_stream_finish() needs. It would be a quarter of each stream. */
+struct gv_stream_linger {
+    uv_timer_t timer;
+    uv_shutdown_t shutdown;
+    uint64_t until_ms;
+    bool has_shut_down; /* uv_shutdown() was called */
+};
+
 /* ---- closing ---- */
 
 static void on_handles_closed(struct gv_resource *resource)
@@ -34,6 +42,7 @@ static void on_handles_closed(struct gv_resource *resource)
         stream->events->on_closed(stream->owner, why);
     }
     gv_stream_tls_free(stream);
+    gv_mem_free(GV_MEM_NET, stream->linger);
 }
 
 void gv_stream_close_with(struct gv_stream *stream, enum gv_err why)
@@ -47,8 +56,8 @@ void gv_stream_close_with(struct gv_stream *stream, enum gv_err why)
     gv_list_remove(&stream->held_link);
     gv_list_remove(&stream->next_turn.link);
     gv_resource_close_handle(&stream->resource, &stream->tcp);
-    if (stream->has_linger) {
-        gv_resource_close_handle(&stream->resource, &stream->linger);
+    if (stream->linger != NULL) {
+        gv_resource_close_handle(&stream->resource, &stream->linger->timer);
     }
     if (stream->tls != NULL) {
         gv_stream_tls_close(stream);
@@ -72,6 +81,7 @@ void gv_stream_close(struct gv_stream *stream)
 void gv_stream_reset(struct gv_stream *stream)
 {
     uv_os_fd_t fd;
+    gv_stream_send_held(stream);
     if (!stream->resource.closed && uv_fileno((uv_handle_t *)&stream->tcp, &fd) == 0) {
         struct linger at_once = {.l_onoff = 1, .l_linger = 0};
         (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
@@ -89,7 +99,7 @@ static void on_linger_over(uv_timer_t *timer)
 
 static void wait_at_most(struct gv_stream *stream, uint64_t delay_ms)
 {
-    int failed = uv_timer_start(&stream->linger, on_linger_over, delay_ms, 0);
+    int failed = uv_timer_start(&stream->linger->timer, on_linger_over, delay_ms, 0);
     GV_ASSERT(failed == 0);
 }
 
@@ -106,7 +116,7 @@ static void on_shutdown(uv_shutdown_t *request, int status)
         return;
     }
     uint64_t now_ms = gv_loop_now_ms(stream->resource.loop);
-    uint64_t left_ms = stream->finish_by_ms > now_ms ? stream->finish_by_ms - now_ms : 0;
+    uint64_t left_ms = stream->linger->until_ms > now_ms ? stream->linger->until_ms - now_ms : 0;
     wait_at_most(stream, left_ms < END_WAIT_MS ? left_ms : END_WAIT_MS);
 }
 
@@ -116,9 +126,10 @@ void gv_stream_finish_if_sent(struct gv_stream *stream)
         (stream->tls != NULL && gv_stream_tls_is_in_handshake(stream))) {
         return;
     }
-    if (!stream->has_shut_down) {
-        stream->has_shut_down = true;
-        int failed = uv_shutdown(&stream->shutdown, (uv_stream_t *)&stream->tcp, on_shutdown);
+    if (!stream->linger->has_shut_down) {
+        stream->linger->has_shut_down = true;
+        int failed =
+            uv_shutdown(&stream->linger->shutdown, (uv_stream_t *)&stream->tcp, on_shutdown);
         if (failed != 0) {
             gv_stream_close_with(stream, GV_OK);
         }
@@ -144,12 +155,16 @@ void gv_stream_finish(struct gv_stream *stream, uint64_t linger_ms)
             return;
         }
     }
+    stream->linger = gv_mem_new(GV_MEM_NET, sizeof *stream->linger);
+    if (stream->linger == NULL) {
+        gv_stream_close_with(stream, GV_ENOMEM);
+        return;
+    }
     stream->is_finishing = true;
-    stream->finish_by_ms = gv_loop_now_ms(loop) + linger_ms;
-    int failed = uv_timer_init(&loop->uv, &stream->linger);
+    stream->linger->until_ms = gv_loop_now_ms(loop) + linger_ms;
+    int failed = uv_timer_init(&loop->uv, &stream->linger->timer);
     GV_ASSERT(failed == 0);
-    stream->has_linger = true;
-    gv_resource_add_handle(&stream->resource, &stream->linger);
+    gv_resource_add_handle(&stream->resource, &stream->linger->timer);
     wait_at_most(stream, linger_ms);
     gv_stream_resume(stream);
     gv_stream_finish_if_sent(stream);
@@ -207,6 +222,7 @@ static void on_connected(uv_connect_t *request, int status)
         gv_stream_close_with(stream, err == GV_EREFUSED || err == GV_ETIMEOUT ? err : GV_EIO);
         return;
     }
+    gv_loop_begin_turn(stream->resource.loop);
     stream->is_open = true;
     gv_stream_start_reading(stream);
     if (stream->tls != NULL) {
@@ -286,6 +302,14 @@ void gv_stream_adopt(struct gv_stream *stream, const struct gv_stream_events *ev
     stream->owner = owner;
     stream->limits = limits;
     gv_stream_start_reading(stream);
+}
+
+void gv_stream_hand_over(struct gv_stream *stream, const struct gv_stream_events *events,
+                         void *owner)
+{
+    GV_ASSERT(stream->events != NULL);
+    stream->events = events;
+    stream->owner = owner;
 }
 
 struct gv_addr gv_stream_peer(const struct gv_stream *stream)

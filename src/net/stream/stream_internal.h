@@ -8,6 +8,7 @@
 #include "net/net_internal.h"
 #include "net/stream/queue.h"
 
+struct gv_stream_linger;
 struct gv_stream_tls;
 
 /* Received by one stream in a turn of the loop, so that other streams wait a millisecond at most.
@@ -20,37 +21,32 @@ struct gv_stream_tls;
 struct gv_stream {
     struct gv_resource resource;
     uv_tcp_t tcp;
-    uv_timer_t linger; /* limits gv_stream_finish(); initialised when has_linger */
     uv_connect_t connect;
     uv_write_t write;
-    uv_shutdown_t shutdown;
     const struct gv_stream_events *events; /* borrowed; NULL until adopted */
     void *owner;                           /* borrowed */
     struct gv_stream_limits limits;
     struct gv_addr peer;
     struct gv_queue queue;
-    struct gv_stream_tls *tls;  /* owned; NULL: plain TCP */
-    struct gv_list paused_link; /* in loop->paused while paused */
-    struct gv_list held_link;   /* in loop->gathered while is_held */
-    uint64_t read_phase;        /* phase of the loop's clock at the last read */
-    size_t phase_bytes;         /* received in this phase */
-    uint64_t send_phase;        /* the same for sending */
+    struct gv_stream_tls *tls;       /* owned; NULL: plain TCP */
+    struct gv_stream_linger *linger; /* owned; NULL unless is_finishing */
+    struct gv_list paused_link;      /* in loop->paused while paused */
+    struct gv_list held_link;        /* in loop->held while is_held */
+    uint64_t read_phase;             /* phase of the loop's clock at the last read */
+    size_t phase_bytes;              /* received in this phase */
+    uint64_t send_phase;             /* the same for sending */
     size_t phase_sent_bytes;
     struct gv_deferral next_turn; /* on_drain, when the stream has sent its share of a turn */
-    uint64_t sent_in_read;        /* the loop's read_number at the last send */
-    uint64_t finish_by_ms;        /* deadline of gv_stream_finish() */
     enum gv_err why;              /* the argument of on_closed */
     enum gv_err write_failure;    /* of the first failed write; GV_OK: none */
     bool is_open;                 /* connected */
     bool is_paused;
-    bool has_ended;     /* the peer sends no more */
-    bool is_writing;    /* libuv holds the first chunk of the queue */
-    bool is_held;       /* queued data is sent when the current on_data returns */
-    bool wants_drain;   /* on_drain is to be called */
-    bool is_finishing;  /* gv_stream_finish() was called */
-    bool has_shut_down; /* uv_shutdown() was called */
-    bool has_linger;    /* `linger` is initialised */
-    bool is_silent;     /* no on_closed, because the call that opened the stream failed */
+    bool has_ended;    /* the peer sends no more */
+    bool is_writing;   /* libuv holds the first chunk of the queue */
+    bool is_held;      /* queued data is sent at the end of the batch of reads */
+    bool wants_drain;  /* on_drain is to be called */
+    bool is_finishing; /* gv_stream_finish() was called */
+    bool is_silent;    /* no on_closed, because the call that opened the stream failed */
 };
 
 /** Close now, with `why` as the argument of on_closed. Does nothing when it is closed already. */
@@ -59,7 +55,7 @@ void gv_stream_close_with(struct gv_stream *stream, enum gv_err why);
 /** While finishing: send the FIN when all queued data is sent. Does nothing before. */
 void gv_stream_finish_if_sent(struct gv_stream *stream);
 
-/** Call on_data, then send the data that the callback has queued. */
+/** Call on_data. What the callback sends may be held back, see stream_send.c. */
 void gv_stream_deliver(struct gv_stream *stream, struct gv_slice bytes);
 
 /** The peer sends no more: call on_end, or close. */

@@ -14,6 +14,10 @@
 #define PAUSED_BATCH    64
 #define END_LINGER_MS   5000 /* to send the queue after the peer's end, without on_end */
 
+/* Held data waits for no more reads than these: a fraction of a millisecond. */
+#define BATCH_READ_COUNT 32
+#define BATCH_READ_BYTES (64 * 1024)
+
 /* Has the stream received its share of this turn of the loop? */
 static bool has_had_its_turn(struct gv_stream *stream)
 {
@@ -31,6 +35,7 @@ static void lend_buffer(uv_handle_t *handle, size_t suggested, uv_buf_t *buffer)
 {
     (void)suggested;
     struct gv_stream *stream = handle->data;
+    gv_loop_begin_turn(stream->resource.loop);
     if (has_had_its_turn(stream)) {
         *buffer = uv_buf_init(NULL, 0);
         return;
@@ -67,10 +72,6 @@ void gv_stream_deliver(struct gv_stream *stream, struct gv_slice bytes)
     loop->is_reading = true;
     stream->events->on_data(stream->owner, bytes);
     loop->is_reading = false;
-    struct gv_list *at;
-    while ((at = gv_list_first(&loop->held)) != NULL) {
-        gv_stream_send_held(GV_CONTAINER(at, struct gv_stream, held_link));
-    }
 }
 
 bool gv_stream_keep(struct gv_stream *stream, struct gv_slice tail, struct gv_buf *buf)
@@ -121,9 +122,27 @@ static enum gv_err why_ended(const struct gv_stream *stream)
     return gv_net_err(-why);
 }
 
+/* `bytes` are about to be processed. Held data is sent first, if it would wait too long. */
+static void join_batch(const struct gv_stream *stream, size_t bytes)
+{
+    struct gv_loop *loop = stream->resource.loop;
+    bool is_handshake = stream->tls != NULL && gv_stream_tls_is_in_handshake(stream);
+    if (is_handshake || loop->batch_read_count == BATCH_READ_COUNT ||
+        loop->batch_read_bytes + bytes > BATCH_READ_BYTES) {
+        gv_streams_send_held(loop);
+    }
+    loop->batch_read_count += 1;
+    loop->batch_read_bytes += bytes;
+}
+
 static void on_read(uv_stream_t *handle, ssize_t count, const uv_buf_t *buffer)
 {
     struct gv_stream *stream = handle->data;
+    if (count > 0) {
+        join_batch(stream, (size_t)count);
+    } else if (count < 0) {
+        gv_stream_send_held(stream); /* before the stream may be closed */
+    }
     if (stream->resource.closed || count == 0 || count == UV_ENOBUFS) {
         return;
     }

@@ -5,15 +5,18 @@
  * queue is not empty, one uv_write() of the first chunk waits for space in the socket buffer, and
  * its callback sends as many further chunks as fit. So the number of queued bytes is always exact.
  *
- * When one on_data callback sends many small pieces to a stream, they take two system calls: the
- * first piece is sent immediately, the others together when the callback returns. Otherwise each
- * event in a packet from a worker would cause a write to the client.
+ * Small pieces that on_data callbacks send are held back until the loop has read what is ready, or
+ * a batch of it (stream_read.c). All events in a packet from a worker then take one write. And
+ * writes to different streams follow each other directly: each costs less, because the code is in
+ * the cache and receivers on this host are still awake. Nothing is held while the loop waits.
  */
 #include "grapevine/base/assert.h"
 #include "net/stream/stream_internal.h"
+#include <errno.h>
+#include <sys/socket.h>
 
 #define WRITE_BUFS_MAX 16
-#define HELD_BYTES_MAX (16 * 1024) /* held back per stream during an on_data */
+#define HELD_BYTES_MAX (32 * 1024) /* held back per stream */
 
 static void on_written(uv_write_t *request, int status);
 
@@ -24,6 +27,25 @@ static void fail_write(struct gv_stream *stream, enum gv_err err)
     if (stream->is_paused || stream->has_ended || stream->is_finishing) {
         gv_stream_close_with(stream, err);
     }
+}
+
+/* As uv_try_write(), which calls write(). send() spares the checks of the kernel's file layer. */
+static int try_send(struct gv_stream *stream, uv_buf_t *buffers, unsigned count)
+{
+    GV_ASSERT(!stream->is_writing);
+    uv_os_fd_t fd;
+    int failed = uv_fileno((uv_handle_t *)&stream->tcp, &fd);
+    if (failed != 0) {
+        return failed;
+    }
+    /* libuv guarantees that uv_buf_t has the layout of struct iovec. */
+    struct msghdr message = {.msg_iov = (struct iovec *)(void *)buffers, .msg_iovlen = count};
+    ssize_t taken = count == 1 ? send(fd, buffers[0].base, buffers[0].len, MSG_NOSIGNAL)
+                               : sendmsg(fd, &message, MSG_NOSIGNAL);
+    if (taken >= 0) {
+        return (int)taken;
+    }
+    return errno == EINTR || errno == ENOBUFS ? UV_EAGAIN : uv_translate_sys_error(errno);
 }
 
 /* Pass the first chunk to libuv, which writes it when the socket buffer has space. */
@@ -46,7 +68,7 @@ void gv_stream_flush(struct gv_stream *stream)
         uv_buf_t buffers[WRITE_BUFS_MAX];
         size_t offered;
         unsigned count = gv_queue_peek(&stream->queue, buffers, WRITE_BUFS_MAX, &offered);
-        int taken = uv_try_write((uv_stream_t *)&stream->tcp, buffers, count);
+        int taken = try_send(stream, buffers, count);
         if (taken < 0 && taken != UV_EAGAIN) {
             fail_write(stream, gv_net_err(taken));
             return;
@@ -73,21 +95,27 @@ void gv_stream_send_held(struct gv_stream *stream)
     }
 }
 
-/* Can these bytes be held back until on_data returns? */
-static bool can_hold(struct gv_stream *stream, size_t bytes)
+void gv_streams_send_held(struct gv_loop *loop)
 {
-    struct gv_loop *loop = stream->resource.loop;
-    bool is_first = stream->sent_in_read != loop->read_number;
-    stream->sent_in_read = loop->read_number;
+    struct gv_list *at;
+    while ((at = gv_list_first(&loop->held)) != NULL) {
+        gv_stream_send_held(GV_CONTAINER(at, struct gv_stream, held_link));
+    }
+    loop->batch_read_count = 0;
+    loop->batch_read_bytes = 0;
+}
+
+static bool can_hold(const struct gv_stream *stream, size_t bytes)
+{
+    const struct gv_loop *loop = stream->resource.loop;
     size_t total = stream->queue.bytes + bytes;
-    return loop->is_reading && !is_first && stream->is_open && !stream->is_writing &&
-           total <= HELD_BYTES_MAX && total <= stream->limits.high_mark_bytes;
+    return loop->is_reading && stream->is_open && !stream->is_writing && total <= HELD_BYTES_MAX &&
+           total <= stream->limits.high_mark_bytes;
 }
 
 static enum gv_err queue_both(struct gv_stream *stream, struct gv_slice bytes, struct gv_slice more)
 {
-    if (gv_queue_add(&stream->queue, bytes, stream->is_writing) != GV_OK ||
-        gv_queue_add(&stream->queue, more, stream->is_writing) != GV_OK) {
+    if (gv_queue_add(&stream->queue, bytes, more, stream->is_writing) != GV_OK) {
         gv_stream_close_with(stream, GV_ENOMEM);
         return GV_ENOMEM;
     }
@@ -117,6 +145,7 @@ void gv_stream_notify_drain(struct gv_stream *stream)
 static void on_written(uv_write_t *request, int status)
 {
     struct gv_stream *stream = ((uv_handle_t *)request->handle)->data;
+    gv_loop_begin_turn(stream->resource.loop);
     stream->is_writing = false;
     if (stream->resource.closed) {
         return;
@@ -189,7 +218,7 @@ enum gv_err gv_stream_send_raw(struct gv_stream *stream, struct gv_slice bytes,
         if (more.len > 0) {
             buffers[count++] = (uv_buf_t){.base = (char *)(uintptr_t)more.data, .len = more.len};
         }
-        int taken = uv_try_write((uv_stream_t *)&stream->tcp, buffers, count);
+        int taken = try_send(stream, buffers, count);
         if (taken < 0 && taken != UV_EAGAIN) {
             fail_write(stream, gv_net_err(taken));
             return GV_ECLOSED;

@@ -45,6 +45,11 @@ size_t gv_stream_tls_buffered_bytes(const struct gv_stream *stream)
     return stream->tls->buffered.len;
 }
 
+bool gv_stream_speaks_http2(const struct gv_stream *stream)
+{
+    return stream->tls != NULL && gv_tls_session_speaks_http2(stream->tls->session);
+}
+
 const char *gv_stream_trouble(const struct gv_stream *stream)
 {
     return stream->tls == NULL ? "" : gv_tls_session_trouble(stream->tls->session);

@@ -270,15 +270,18 @@ static enum gv_err load_authorities(const struct gv_tls *tls, SSL_CTX *context,
 /* ---- the context ---- */
 
 static const unsigned char alpn_http_1_1[] = "\x08http/1.1";
+static const unsigned char alpn_both[] = "\x02h2\x08http/1.1"; /* the first that the client knows */
 
 static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *out_len,
                            const unsigned char *in, unsigned in_len, void *owner)
 {
     (void)ssl;
-    (void)owner;
+    const struct gv_tls *tls = owner;
+    const unsigned char *ours = tls->options.offers_http2 ? alpn_both : alpn_http_1_1;
+    size_t len = tls->options.offers_http2 ? sizeof alpn_both : sizeof alpn_http_1_1;
     unsigned char *chosen;
-    if (SSL_select_next_proto(&chosen, out_len, alpn_http_1_1, sizeof alpn_http_1_1 - 1, in,
-                              in_len) != OPENSSL_NPN_NEGOTIATED) {
+    if (SSL_select_next_proto(&chosen, out_len, ours, (unsigned)len - 1, in, in_len) !=
+        OPENSSL_NPN_NEGOTIATED) {
         return SSL_TLSEXT_ERR_ALERT_FATAL;
     }
     *out = chosen;
@@ -287,7 +290,7 @@ static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *o
 
 static void set_accepting_rules(const struct gv_tls *tls, SSL_CTX *context)
 {
-    SSL_CTX_set_alpn_select_cb(context, choose_protocol, NULL);
+    SSL_CTX_set_alpn_select_cb(context, choose_protocol, (void *)(uintptr_t)tls);
     (void)SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
     SSL_CTX_set_timeout(context, TICKET_LIFE_S);
     switch (tls->options.proof) {

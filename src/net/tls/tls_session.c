@@ -382,6 +382,14 @@ enum gv_tls_phase gv_tls_session_phase(const struct gv_tls_session *session)
     return session->phase;
 }
 
+bool gv_tls_session_speaks_http2(const struct gv_tls_session *session)
+{
+    const unsigned char *name;
+    unsigned len;
+    SSL_get0_alpn_selected(session->ssl, &name, &len);
+    return gv_slice_is(gv_slice_of(name, len), "h2");
+}
+
 bool gv_tls_session_has_partial_record(const struct gv_tls_session *session)
 {
     return SSL_has_pending(session->ssl) == 1;

@@ -84,6 +84,9 @@ void gv_tls_session_abort(struct gv_tls_session *session, enum gv_tls_outcome ou
 
 enum gv_tls_phase gv_tls_session_phase(const struct gv_tls_session *session);
 
+/** Has the handshake agreed on HTTP/2 (ALPN "h2")? */
+bool gv_tls_session_speaks_http2(const struct gv_tls_session *session);
+
 /** Was a part of a TLS record received that is not complete yet? */
 bool gv_tls_session_has_partial_record(const struct gv_tls_session *session);
 

@@ -1,6 +1,7 @@
 /* access_log.c - see access_log.h. */
 #include "proxy/client/access_log.h"
 
+#include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
 #include <stdio.h>
@@ -66,23 +67,23 @@ static const struct gv_metric_family matched_family = {
     .type = GV_METRIC_COUNTER,
     .labels = {"pool"},
 };
-static const struct gv_metric_family predicted_family = {
-    .name = "gv_cached_tokens_predicted_total",
-    .help = "Cached prompt tokens as the trie predicted, of answers whose engine reports them.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"worker"},
-};
-static const struct gv_metric_family reported_family = {
-    .name = "gv_cached_tokens_reported_total",
-    .help = "Cached prompt tokens as the engines reported.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"worker"},
-};
 static const struct gv_metric_family tenants_family = {
     .name = "gv_tenant_requests_total",
     .help = "Requests of tenants with a limit, by what became of them here.",
     .type = GV_METRIC_COUNTER,
     .labels = {"tenant", "result"},
+};
+static const struct gv_metric_family protocols_family = {
+    .name = "gv_http_protocol_requests_total",
+    .help = "Requests answered, by the protocol that the client speaks.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"protocol"},
+};
+static const struct gv_metric_family http2_ends_family = {
+    .name = "gv_http2_connections_refused_total",
+    .help = "HTTP/2 connections that the router ended, by what the client did.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"why"},
 };
 static const struct gv_metric_family gauge_families[GV_ACCESS_GAUGES] = {
     {.name = "gv_client_connections",
@@ -105,6 +106,10 @@ static const struct gv_metric_family gauge_families[GV_ACCESS_GAUGES] = {
      .help = "Bytes of answers held here because clients do not take them.",
      .type = GV_METRIC_GAUGE,
      .labels = {"loop"}},
+    {.name = "gv_http2_connections",
+     .help = "Clients connected by HTTP/2; gv_client_connections counts them, too.",
+     .type = GV_METRIC_GAUGE,
+     .labels = {"loop"}},
 };
 
 enum gv_err gv_access_register(void)
@@ -116,9 +121,9 @@ enum gv_err gv_access_register(void)
     const struct gv_metric_family *const families[] = {
         &requests_family,   &duration_family,   &first_byte_family, &retries_family,
         &errors_family,     &decisions_family,  &blocks_family,     &matched_family,
-        &predicted_family,  &reported_family,   &gauge_families[0], &gauge_families[1],
-        &gauge_families[2], &gauge_families[3], &gauge_families[4], &tenants_family,
-        &delays_family,
+        &gauge_families[0], &gauge_families[1], &gauge_families[2], &gauge_families[3],
+        &gauge_families[4], &gauge_families[5], &tenants_family,    &delays_family,
+        &protocols_family,  &http2_ends_family,
     };
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
         enum gv_err err = gv_metric_register(families[i]);
@@ -140,6 +145,13 @@ static struct gv_metric *metric_at(struct gv_metric **slot, const struct gv_metr
     return *slot;
 }
 
+static const char *protocol_name(enum gv_access_protocol protocol)
+{
+    static const char *const names[GV_ACCESS_PROTOCOL_COUNT] = {"HTTP/1.0", "HTTP/1.1", "HTTP/2"};
+    GV_ASSERT((unsigned)protocol < GV_ACCESS_PROTOCOL_COUNT);
+    return names[protocol];
+}
+
 static const char *api_label(uint32_t api)
 {
     return api == GV_ACCESS_LOCAL ? "local" : gv_api_name((enum gv_api)api);
@@ -157,6 +169,9 @@ static void count(struct gv_access *access, const struct gv_access_record *recor
     gv_metric_add(metric_at(requests, &requests_family, api, status), 1);
     gv_metric_observe(metric_at(&access->duration[record->api], &duration_family, api, NULL),
                       (double)record->total_us / 1e6);
+    gv_metric_add(metric_at(&access->protocols[record->protocol], &protocols_family,
+                            protocol_name(record->protocol), NULL),
+                  1);
     if (record->first_byte_us > 0) {
         gv_metric_observe(
             metric_at(&access->first_byte[record->api], &first_byte_family, api, NULL),
@@ -187,29 +202,50 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
     char client[GV_ADDR_TEXT_BYTES] = "";
     count(access, record);
     observe_delays(access, delays);
-    if (gv_log_is_on(level)) {
-        (void)gv_addr_format(&record->client, client);
+    bool has_failed =
+        record->status >= 400 || record->retry_count > 0 || strcmp(record->outcome, "ok") != 0;
+    if (!gv_access_output_wants(level, has_failed)) {
+        return;
     }
-    gv_log(level, "access", GV_STR("client", client), GV_BYTES("method", record->method),
-           GV_BYTES("path", record->path), GV_UINT("status", record->status),
-           GV_STR("outcome", record->outcome), GV_STR("worker", record->worker),
-           GV_STR("prefill", record->prefill),
-           GV_STR("key", record->key != NULL ? record->key : ""),
-           GV_STR("policy", decision->policy),
-           GV_STR("rule", decision->rule != GV_RULE_NONE ? gv_rule_name(decision->rule) : ""),
-           GV_UINT("depth", decision->depth), GV_UINT("blocks", decision->block_count),
-           GV_UINT("load", decision->load), GV_UINT("eligible", decision->eligible_count),
-           GV_STR("prefill_rule", prefill->rule != GV_RULE_NONE ? gv_rule_name(prefill->rule) : ""),
-           GV_UINT("prefill_depth", prefill->depth), GV_UINT("prefill_load", prefill->load),
-           GV_UINT("predicted_tokens", record->predicted_tokens),
-           GV_INT("cached_tokens", record->has_cached ? (int64_t)record->cached_tokens : -1),
-           GV_REAL("wait_ms", (double)delays->wait_us / 1e3),
-           GV_REAL("decide_ms", (double)delays->decide_us / 1e3),
-           GV_REAL("connect_ms", (double)delays->connect_us / 1e3),
-           GV_REAL("ttft_ms", (double)record->first_byte_us / 1e3),
-           GV_REAL("total_ms", (double)record->total_us / 1e3),
-           GV_UINT("bytes", record->body_bytes), GV_UINT("retries", record->retry_count),
-           GV_STR("tenant", record->tenant), GV_STR("request_id", record->request_id));
+    const struct gv_log_field fields[] = {
+        GV_STR("client", gv_addr_format(&record->client, client)),
+        GV_BYTES("method", record->method),
+        GV_BYTES("path", record->path),
+        GV_UINT("status", record->status),
+        GV_STR("outcome", record->outcome),
+        GV_STR("worker", record->worker),
+        GV_STR("prefill", record->prefill),
+        GV_STR("key", record->key != NULL ? record->key : ""),
+        GV_STR("policy", decision->policy),
+        GV_STR("rule", decision->rule != GV_RULE_NONE ? gv_rule_name(decision->rule) : ""),
+        GV_UINT("depth", decision->depth),
+        GV_UINT("blocks", decision->block_count),
+        GV_UINT("load", decision->load),
+        GV_UINT("eligible", decision->eligible_count),
+        GV_STR("prefill_rule", prefill->rule != GV_RULE_NONE ? gv_rule_name(prefill->rule) : ""),
+        GV_UINT("prefill_depth", prefill->depth),
+        GV_UINT("prefill_load", prefill->load),
+        GV_UINT("predicted_tokens", record->predicted_tokens),
+        GV_INT("cached_tokens", record->has_cached ? (int64_t)record->cached_tokens : -1),
+        GV_REAL("wait_ms", (double)delays->wait_us / 1e3),
+        GV_REAL("decide_ms", (double)delays->decide_us / 1e3),
+        GV_REAL("connect_ms", (double)delays->connect_us / 1e3),
+        GV_REAL("ttft_ms", (double)record->first_byte_us / 1e3),
+        GV_REAL("total_ms", (double)record->total_us / 1e3),
+        GV_UINT("bytes", record->body_bytes),
+        GV_UINT("retries", record->retry_count),
+        GV_STR("tenant", record->tenant),
+        GV_STR("request_id", record->request_id),
+        GV_STR("protocol", protocol_name(record->protocol)),
+        {.key = NULL},
+    };
+    gv_access_output_write(level, fields);
+}
+
+void gv_access_http2_end(const char *why)
+{
+    const char *values[1] = {why};
+    gv_metric_add(gv_metric_get(&http2_ends_family, values), 1);
 }
 
 void gv_access_upstream_error(const char *worker, enum gv_cause cause)
@@ -240,13 +276,6 @@ void gv_access_decision(struct gv_access *access, enum gv_pool pool,
     gv_metric_add(metric_at(&access->blocks[pool], &blocks_family, name, NULL),
                   decision->block_count);
     gv_metric_add(metric_at(&access->matched[pool], &matched_family, name, NULL), decision->depth);
-}
-
-void gv_access_cached(const char *worker, uint64_t predicted, uint64_t reported)
-{
-    const char *values[1] = {worker};
-    gv_metric_add(gv_metric_get(&predicted_family, values), predicted);
-    gv_metric_add(gv_metric_get(&reported_family, values), reported);
 }
 
 void gv_access_gauges(const char *loop, struct gv_metric *gauges[GV_ACCESS_GAUGES])

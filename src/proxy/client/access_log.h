@@ -26,6 +26,14 @@ enum gv_access_stage {
     GV_STAGE_COUNT
 };
 
+/* What a client speaks. */
+enum gv_access_protocol {
+    GV_ACCESS_HTTP_1_0 = 0,
+    GV_ACCESS_HTTP_1_1,
+    GV_ACCESS_HTTP_2,
+    GV_ACCESS_PROTOCOL_COUNT
+};
+
 struct gv_access {
     struct gv_metric *requests[GV_API_COUNT + 1][GV_ACCESS_STATUS_COUNT];
     struct gv_metric *duration[GV_API_COUNT + 1];
@@ -35,6 +43,7 @@ struct gv_access {
     struct gv_metric *blocks[GV_POOL_COUNT];
     struct gv_metric *matched[GV_POOL_COUNT];
     struct gv_metric *delays[GV_STAGE_COUNT];
+    struct gv_metric *protocols[GV_ACCESS_PROTOCOL_COUNT];
 };
 
 /* See enum gv_access_stage. */
@@ -70,6 +79,7 @@ struct gv_access_record {
     const char *request_id;
     const char *tenant; /* owner of the API key; "" none */
     struct gv_addr client;
+    enum gv_access_protocol protocol;
     bool is_routine; /* a successful readiness probe: logged at debug level only */
 };
 
@@ -89,15 +99,15 @@ void gv_access_retry(struct gv_access *access, enum gv_cause cause);
 void gv_access_decision(struct gv_access *access, enum gv_pool pool,
                         const struct gv_decision *decision);
 
-/** Count cached prompt tokens of `worker`, as the trie predicted and as the engine reported. */
-void gv_access_cached(const char *worker, uint64_t predicted, uint64_t reported);
-
 /** Count a request of a tenant that has a rate limit. */
 void gv_access_tenant(const char *tenant, bool is_admitted);
 
+/** Count an HTTP/2 connection that ended because of what its client sent; `why` is static. */
+void gv_access_http2_end(const char *why);
+
 /** Gauges of one loop: [0] connections, [1] requests, [2] requests, [3] idle upstreams,
- * [4] bytes queued for clients. */
-#define GV_ACCESS_GAUGES 5
+ * [4] bytes queued for clients, [5] those of the connections that speak HTTP/2. */
+#define GV_ACCESS_GAUGES 6
 void gv_access_gauges(const char *loop, struct gv_metric *gauges[GV_ACCESS_GAUGES]);
 
 #endif

@@ -38,7 +38,7 @@ static const struct gv_metric_family waiting_family = {
 };
 
 struct gv_admission {
-    struct gv_mutex lock; /* guards everything below but the limits */
+    struct gv_mutex lock; /* guards everything below */
     struct gv_admission_limits limits;
     struct gv_list waiting; /* oldest first */
     uint32_t running_count;
@@ -58,9 +58,7 @@ static double bucket_size(const struct gv_admission *admission)
 
 static void check(const struct gv_admission *admission)
 {
-    const struct gv_admission_limits *limits = &admission->limits;
-    GV_ASSERT(limits->running_max == 0 || admission->running_count <= limits->running_max);
-    GV_ASSERT(admission->waiting_count <= limits->waiting_max);
+    GV_ASSERT(admission->limits.waiting_max <= GV_ADMISSION_WAITING_MAX);
     GV_ASSERT((admission->waiting_count == 0) == gv_list_is_empty(&admission->waiting));
     GV_ASSERT(admission->tokens >= 0 && admission->tokens <= bucket_size(admission));
 }
@@ -219,6 +217,20 @@ bool gv_admission_withdraw(struct gv_admission *admission, struct gv_waiter *wai
     }
     unlock(admission);
     return was_queued;
+}
+
+void gv_admission_set_limits(struct gv_admission *admission, struct gv_admission_limits limits,
+                             uint64_t now_us)
+{
+    gv_mutex_lock(&admission->lock);
+    fill(admission, now_us);
+    bool had_rate = admission->limits.per_second > 0;
+    admission->limits = limits;
+    if (!had_rate || admission->tokens > bucket_size(admission)) {
+        admission->tokens = bucket_size(admission);
+    }
+    admit_waiting(admission);
+    unlock(admission);
 }
 
 void gv_admission_tick(struct gv_admission *admission, uint64_t now_us)

@@ -11,6 +11,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/proxy/admission.h"
+#include "grapevine/proxy/readiness.h"
 #include "grapevine/proxy/tenants.h"
 #include "grapevine/routing/quota.h"
 #include "proxy/proxy_internal.h"
@@ -32,15 +33,10 @@ static void on_admitted(struct gv_waiter *waiter)
               GV_OK); /* the inbox has room for every wait, and is closed after the last one */
 }
 
-uint32_t gv_admission_waits_max(const struct gv_config *config)
-{
-    return config->queue_size + GV_ADMISSION_WAITS_EXTRA;
-}
-
 static struct gv_admission_wait *new_wait(struct gv_client *client)
 {
     struct gv_proxy *proxy = client->proxy;
-    if (proxy->wait_count >= gv_admission_waits_max(proxy->shared->config)) {
+    if (proxy->wait_count >= proxy->shared->config->queue_size + GV_ADMISSION_WAITS_EXTRA) {
         return NULL;
     }
     struct gv_admission_wait *wait = gv_mem_new(GV_MEM_REQUEST, sizeof *wait);
@@ -95,8 +91,8 @@ static void answer_queue_full(struct gv_client *client)
 /* Check the rate limit of the tenant. false: the request was answered. */
 static bool is_within_quota(struct gv_client *client)
 {
-    struct gv_quota *quota = client->proxy->shared->quota;
-    if (quota == NULL || client->tenant == NULL || client->tenant->quota == GV_QUOTA_NONE) {
+    struct gv_quota *quota = client->tenant != NULL ? client->tenant->limits : NULL;
+    if (quota == NULL || client->tenant->quota == GV_QUOTA_NONE) {
         return true;
     }
     bool is_admitted =
@@ -113,22 +109,27 @@ static bool is_within_quota(struct gv_client *client)
 }
 
 /* A node that has just started does not know the tries and the workers yet, and would choose the
- * wrong ones. It needs a fraction of a second, so its first requests wait; each tick asks again.
+ * wrong ones. It needs a fraction of a second, so its first requests wait; each tick asks again. So
+ * do requests while the only workers were just added, for one health check.
  * false: the request waits, or was answered. */
 static bool has_started(struct gv_client *client)
 {
     struct gv_proxy *proxy = client->proxy;
-    const struct gv_proxy_events *events = proxy->shared->events;
+    const struct gv_proxy_shared *shared = proxy->shared;
+    const struct gv_proxy_events *events = shared->events;
     if (!proxy->started) {
-        proxy->started = events->has_started == NULL || events->has_started(proxy->shared->owner);
+        proxy->started = events->has_started == NULL || events->has_started(shared->owner);
     }
     uint64_t age_ms = gv_loop_now_ms(proxy->loop) - client->since_ms;
-    client->awaits_start =
-        !proxy->started && age_ms < proxy->shared->config->queue_timeout_ms && !proxy->draining;
+    bool awaits_worker = proxy->started && age_ms < GV_CLIENT_WORKER_WAIT_MS &&
+                         gv_readiness_awaits_worker(shared->config, gv_proxy_view(proxy));
+    bool awaits_node =
+        !proxy->started && age_ms < shared->config->queue_timeout_ms && !proxy->draining;
+    client->awaits_start = awaits_node || awaits_worker;
     if (!proxy->started && !client->awaits_start) {
         answer(client, GV_PROBLEM_STARTING);
     }
-    return proxy->started;
+    return proxy->started && !awaits_worker;
 }
 
 void gv_admission_wait_start(struct gv_client *client)

@@ -5,7 +5,8 @@
  * or not at all when one read brings the whole body. All requests of the node share one budget.
  */
 #include "grapevine/base/mem.h"
-#include "proxy/proxy_internal.h"
+#include "grapevine/http/form.h"
+#include "proxy/request/upload.h"
 
 /* Allocate memory for the whole body at once, so that it is not copied as it grows. A
  * Content-Length alone reserves nothing: a part of the body must have arrived. `arrived` are the
@@ -39,6 +40,47 @@ static bool is_memory_full(const struct gv_client *client)
            used - client->body.room >= client->proxy->buffer_budget_bytes;
 }
 
+bool gv_client_can_start(const struct gv_client *client)
+{
+    struct gv_slice body = gv_buf_slice(&client->body);
+    struct gv_slice model;
+    bool is_beginning = body.len >= GV_UPLOAD_FIRST_BYTES && body.len < 4 * GV_UPLOAD_FIRST_BYTES;
+    return is_beginning && client->route == GV_ROUTE_WORKER && client->api == GV_API_OTHER &&
+           client->request_problem == GV_PROBLEM_NONE && body.data[0] != '{' &&
+           (!gv_dispatch_needs_model(gv_proxy_view(client->proxy)) ||
+            gv_form_find(gv_head_find(&client->head, "content-type"), body, "model", &model));
+}
+
+void gv_client_pause_body(struct gv_client *client)
+{
+    if (!client->is_paused && !client->is_complete) {
+        client->is_paused = true;
+        client->protocol->pause(client);
+    }
+}
+
+void gv_client_resume_body(struct gv_client *client)
+{
+    if (client->is_paused && !client->is_complete) {
+        client->is_paused = false;
+        gv_minimum_rate_begin(&client->body_rate, gv_loop_now_ms(client->proxy->loop));
+        client->protocol->resume(client);
+    }
+}
+
+/* The request is under way already. */
+static enum gv_err send_on(struct gv_client *client, struct gv_slice bytes)
+{
+    if (client->request != NULL) {
+        return gv_upload_add(client->request, bytes);
+    }
+    enum gv_err err = gv_buf_append(&client->body, bytes); /* it waits for admission */
+    if (client->body.len > GV_UPLOAD_HIGH_BYTES) {
+        gv_client_pause_body(client);
+    }
+    return err;
+}
+
 enum gv_err gv_client_store_body(struct gv_client *client, struct gv_slice bytes)
 {
     if (client->route != GV_ROUTE_WORKER && client->body.len + bytes.len > GV_LOCAL_BODY_MAX) {
@@ -49,6 +91,9 @@ enum gv_err gv_client_store_body(struct gv_client *client, struct gv_slice bytes
         client->request_problem = GV_PROBLEM_OVERLOADED;
         client->problem_detail = "the requests under way use all of --max-buffer-memory";
         return GV_EREFUSED;
+    }
+    if (client->state == GV_CLIENT_BUSY) {
+        return send_on(client, bytes);
     }
     if (is_whole_body(client, bytes) && gv_stream_keep(client->stream, bytes, &client->body)) {
         return GV_OK;

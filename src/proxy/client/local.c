@@ -164,7 +164,7 @@ void gv_local_reply_problem(struct gv_local_call *call, enum gv_problem problem,
 {
     struct gv_buf body;
     gv_buf_init(&body, GV_MEM_REQUEST, 64 * 1024);
-    struct gv_local_header header = {"X-SMG-Error-Code", gv_problem_code(problem)};
+    struct gv_local_header header = {"X-SMG-Error-Code", gv_problem_client_code(problem)};
     struct gv_local_answer answer = {
         .status = gv_problem_status(problem),
         .content_type = "application/json",

@@ -12,6 +12,17 @@ bool gv_readiness_has_workers(const struct gv_config *config, const struct gv_re
     return pairs || (alone && !config->pd_disaggregation);
 }
 
+bool gv_readiness_awaits_worker(const struct gv_config *config, const struct gv_registry_view *view)
+{
+    bool awaits = false;
+    if (!gv_readiness_has_workers(config, view)) {
+        for (uint32_t i = 0; i < view->count && !awaits; i++) {
+            awaits = view->workers[i].state == GV_WORKER_PENDING;
+        }
+    }
+    return awaits;
+}
+
 bool gv_readiness_judge(const struct gv_proxy_shared *shared, const struct gv_registry_view *view,
                         bool draining, char text[GV_READINESS_BYTES])
 {

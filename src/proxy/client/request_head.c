@@ -6,6 +6,7 @@
 #include "grapevine/config/control.h"
 #include "grapevine/crypto/token.h"
 #include "grapevine/http/cors.h"
+#include "grapevine/http/path.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/proxy/tenants.h"
 #include "proxy/proxy_internal.h"
@@ -32,14 +33,17 @@ static bool checks_operator_keys(const struct gv_client *client, struct gv_slice
            client->proxy->shared->config->control_keys.count > 0;
 }
 
+/* The client's key. Clients of /v1/messages have a header of their own for it. */
 static struct gv_slice read_bearer(const struct gv_head *head)
 {
-    return gv_head_bearer(gv_head_find(head, "authorization"));
+    struct gv_slice key = gv_head_bearer(gv_head_find(head, "authorization"));
+    return key.len > 0 ? key : gv_head_find(head, "x-api-key");
 }
 
-static bool is_operator_key(const struct gv_config *config, struct gv_slice given)
+static bool is_operator_key(const struct gv_client *client, struct gv_slice given)
 {
     struct gv_control_key key;
+    const struct gv_config *config = client->proxy->shared->config;
     return gv_control_key_find(&config->control_keys, given, &key);
 }
 
@@ -82,39 +86,100 @@ static bool needs_body(const struct gv_client *client, const struct gv_head *hea
     return head->method != GV_METHOD_GET && head->method != GV_METHOD_HEAD &&
            is_taken_locally(client, head) &&
            (!checks_operator_keys(client, head->path) ||
-            is_operator_key(client->proxy->shared->config, read_bearer(head)));
+            is_operator_key(client, read_bearer(head)));
 }
 
-static enum gv_client_route route_of(struct gv_client *client, const struct gv_head *head)
+/* Does the router answer this path itself? */
+static bool has_route(const struct gv_client *client, struct gv_slice path)
 {
-    if (head->method == GV_METHOD_OPTIONS) {
-        return GV_ROUTE_OPTIONS;
+    char text[GV_LOCAL_ROUTE_BYTES];
+    const struct gv_proxy_events *events = client->proxy->shared->events;
+    return events->has_route == NULL ||
+           (gv_slice_copy_text(path, text, sizeof text) && events->has_route(text));
+}
+
+/*
+ * The route of a path that only engines may have: one worker, or the admin API, which asks all. A
+ * path that is one of the router's own in another spelling is refused, because engines clean a path
+ * before they use it and would answer it without an operator's key.
+ */
+static enum gv_problem find_engine_route(struct gv_client *client, const struct gv_head *head,
+                                         bool is_known)
+{
+    const struct gv_config *config = client->proxy->shared->config;
+    char normal[GV_PATH_BYTES_MAX];
+    client->route = GV_ROUTE_LOCAL;
+    if (!gv_path_normalise(head->path, normal)) {
+        return GV_PROBLEM_NO_ROUTE;
     }
-    if (gv_api_find(head->path, &client->api)) {
-        return GV_ROUTE_WORKER;
+    switch (gv_path_reach(head->method, normal)) {
+    case GV_PATH_ALL:
+        return GV_PROBLEM_NONE;
+    case GV_PATH_CLOSED:
+        return gv_path_is_any(normal, config->open_engine_paths.items,
+                              config->open_engine_paths.count)
+                   ? GV_PROBLEM_NONE
+                   : GV_PROBLEM_CLOSED_PATH;
+    case GV_PATH_ONE:
+        break;
     }
+    if (!is_known && has_route(client, gv_slice_text(normal))) {
+        return GV_PROBLEM_NO_ROUTE;
+    }
+    if (!is_known && config->forward_paths != NULL && strcmp(config->forward_paths, "all") != 0) {
+        client->problem_detail = "workers get only known paths, see --forward-paths";
+        return GV_PROBLEM_NO_ROUTE;
+    }
+    client->route = GV_ROUTE_WORKER;
+    return GV_PROBLEM_NONE;
+}
+
+/* Set client->route and client->api. Returns why the path is refused, or GV_PROBLEM_NONE. */
+static enum gv_problem find_route(struct gv_client *client, const struct gv_head *head)
+{
+    client->api = GV_API_OTHER;
+    bool is_known = gv_api_find(head->path, &client->api);
     bool is_probe = gv_slice_is(head->path, "/health") || gv_slice_is(head->path, "/liveness") ||
                     gv_slice_is(head->path, "/readiness");
-    return is_probe ? GV_ROUTE_PROBE : GV_ROUTE_LOCAL;
+    if (head->method == GV_METHOD_OPTIONS) {
+        client->route = GV_ROUTE_OPTIONS;
+    } else if (client->api != GV_API_OTHER) {
+        client->route = GV_ROUTE_WORKER;
+    } else if (is_probe) {
+        client->route = GV_ROUTE_PROBE;
+    } else if (!is_known && has_route(client, head->path)) {
+        client->route = GV_ROUTE_LOCAL;
+    } else {
+        return find_engine_route(client, head, is_known);
+    }
+    return GV_PROBLEM_NONE;
 }
 
-/* The router has to read the body, and no engine would decompress it either. */
-static bool is_compressed(const struct gv_head *head)
+/* The router has to read the body, and no engine would decompress it either. Bodies of unknown form
+ * are the engine's to judge. */
+static bool is_compressed(const struct gv_client *client, const struct gv_head *head)
 {
     struct gv_slice coding = gv_head_find(head, "content-encoding");
     bool has_body = head->chunked || head->content_length > 0;
-    return has_body && coding.len > 0 && !gv_slice_equal_nocase(coding, gv_slice_text("identity"));
+    bool is_read = client->route != GV_ROUTE_WORKER || client->api != GV_API_OTHER;
+    return has_body && is_read && coding.len > 0 &&
+           !gv_slice_equal_nocase(coding, gv_slice_text("identity"));
 }
 
 enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_head *head)
 {
-    client->route = route_of(client, head);
+    client->problem_detail = NULL;
+    enum gv_problem problem = find_route(client, head);
     client->keeps_body = needs_body(client, head);
     bool is_preflight = client->route == GV_ROUTE_OPTIONS; /* browsers send it without the key */
     if (!is_preflight && !is_authorized(client, head)) {
         return GV_PROBLEM_UNAUTHORIZED;
     }
-    if (client->route == GV_ROUTE_WORKER && head->method != GV_METHOD_POST) {
+    if (problem != GV_PROBLEM_NONE) {
+        return problem;
+    }
+    if (client->route == GV_ROUTE_WORKER && client->api != GV_API_OTHER &&
+        head->method != GV_METHOD_POST) {
         return GV_PROBLEM_BAD_METHOD;
     }
     if (client->route == GV_ROUTE_PROBE && head->method != GV_METHOD_GET &&
@@ -128,13 +193,12 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
         head->content_length > GV_LOCAL_BODY_MAX) {
         return GV_PROBLEM_BODY_TOO_BIG;
     }
-    return is_compressed(head) ? GV_PROBLEM_COMPRESSED : GV_PROBLEM_NONE;
+    return is_compressed(client, head) ? GV_PROBLEM_COMPRESSED : GV_PROBLEM_NONE;
 }
 
 bool gv_request_head_hides_key(const struct gv_client *client)
 {
-    return client->tenant != NULL ||
-           is_operator_key(client->proxy->shared->config, read_bearer(&client->head));
+    return client->tenant != NULL || is_operator_key(client, read_bearer(&client->head));
 }
 
 const char *gv_request_head_tenant(const struct gv_client *client)
@@ -158,9 +222,14 @@ static const char *id_prefix(const struct gv_client *client)
         return "cmpl-";
     case GV_API_GENERATE:
         return "gnt-";
+    case GV_API_RESPONSES:
+        return "resp-";
+    case GV_API_MESSAGES:
+        return "msg_";
     case GV_API_EMBEDDINGS:
     case GV_API_RERANK:
     case GV_API_CLASSIFY:
+    case GV_API_OTHER:
     case GV_API_COUNT:
         break;
     }
@@ -226,7 +295,8 @@ static const char *allowed_methods(const struct gv_client *client)
 {
     switch (client->route) {
     case GV_ROUTE_WORKER:
-        return "POST, OPTIONS";
+        return client->api != GV_API_OTHER ? "POST, OPTIONS"
+                                           : "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS";
     case GV_ROUTE_PROBE:
         return "GET, HEAD, OPTIONS";
     case GV_ROUTE_LOCAL:

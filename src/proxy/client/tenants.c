@@ -30,7 +30,7 @@ uint32_t gv_tenants_limits(const struct gv_config *config,
     return (uint32_t)list->count;
 }
 
-enum gv_err gv_tenants_new(const struct gv_config *config, const struct gv_quota *quota,
+enum gv_err gv_tenants_new(const struct gv_config *config, struct gv_quota *quota,
                            struct gv_tenants **tenants)
 {
     const struct gv_config_list *keys = &config->tenant_api_keys;
@@ -45,6 +45,7 @@ enum gv_err gv_tenants_new(const struct gv_config *config, const struct gv_quota
         bool is_key = gv_tenant_key_parse(keys->items[i], entry->tenant.name, &key);
         GV_ASSERT(is_key);
         entry->key = gv_token_hash(key);
+        entry->tenant.limits = quota;
         entry->tenant.quota =
             quota == NULL ? GV_QUOTA_NONE : gv_quota_find(quota, entry->tenant.name);
     }

@@ -202,6 +202,9 @@ void gv_engine_info_apply(struct gv_health_check *check)
         return;
     }
     check_restart(check);
+    struct gv_cache_told told =
+        gv_engine_info_cache(&check->info, check->endpoint->uri.dp_rank, worker->pool);
+    gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, worker->index), &told);
     if (!check->is_described) {
         describe(check, worker);
     } else {

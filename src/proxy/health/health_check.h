@@ -78,13 +78,12 @@ struct gv_health_check {
     uint32_t question;
     bool is_understood; /* the answer to the question before, or none came */
 
-    uint64_t due_at_ms;         /* of the next probe */
-    uint64_t probed_at_ms;      /* the last probe was sent */
-    uint32_t success_count;     /* in a row */
-    uint32_t failure_count;     /* in a row */
-    uint64_t busy_since_ms;     /* probes time out, other requests are answered; 0: not so */
-    uint64_t draining_since_ms; /* 0: it does not drain */
-    bool was_ready;             /* when it was last looked at */
+    uint64_t due_at_ms;     /* of the next probe */
+    uint64_t probed_at_ms;  /* the last probe was sent */
+    uint32_t success_count; /* in a row */
+    uint32_t failure_count; /* in a row */
+    uint64_t busy_since_ms; /* probes time out, other requests are answered; 0: not so */
+    bool was_ready;         /* when it was last looked at */
 
     struct gv_engine_info info;
     struct gv_engine_run last_run; /* at the check before */

@@ -9,9 +9,13 @@
 /* Is this unhealthy worker worth an attempt? */
 static bool may_try(void *owner, const struct gv_worker *worker)
 {
-    const struct gv_proxy *proxy = owner;
+    const struct gv_request *request = owner;
+    const struct gv_proxy *proxy = request->proxy;
     const struct gv_activity *activity = proxy->shared->activity;
     uint64_t since_ms = 0;
+    if (!gv_continuation_allows(request, worker)) {
+        return false;
+    }
     if (worker->state != GV_WORKER_READY && !gv_activity_was_ready(activity, worker->engine)) {
         return false;
     }

@@ -9,8 +9,7 @@
 #include <string.h>
 
 #define TICK_MS      100u
-#define FULL_TICK_MS 20u  /* while workers wait for their turn, e.g. all of them after the start */
-#define DRAIN_MIN_MS 500u /* by then every loop has seen that the worker drains */
+#define FULL_TICK_MS 20u /* while workers wait for their turn, e.g. all of them after the start */
 
 /* ---- one check ---- */
 
@@ -53,45 +52,10 @@ static struct gv_health_check *add_check(struct gv_probe *probe, const struct gv
     return check;
 }
 
-/* Remove a draining worker when this node has nothing in flight there, or after the grace period.
- */
-static void drain(struct gv_health_check *check, const struct gv_worker *worker)
-{
-    struct gv_probe *probe = check->probe;
-    const struct gv_proxy_shared *shared = probe->shared;
-    uint64_t now_ms = gv_health_check_now_ms(check);
-    if (check->draining_since_ms == 0) {
-        check->draining_since_ms = now_ms;
-    }
-    uint64_t age_ms = now_ms - check->draining_since_ms;
-    bool is_quiet = gv_load_get(shared->load, check->index).own_count == 0;
-    uint64_t least_ms = worker->health.drain_settle_ms > DRAIN_MIN_MS
-                            ? worker->health.drain_settle_ms
-                            : DRAIN_MIN_MS;
-    if (age_ms < least_ms || (!is_quiet && age_ms < shared->config->shutdown_grace_ms)) {
-        return;
-    }
-    struct gv_worker removed = *worker;
-    if (gv_registry_remove(shared->registry, gv_slice_text(check->url)) != GV_OK) {
-        return;
-    }
-    if (removed.source != GV_SOURCE_MESH) {
-        gv_health_check_forget_cache(check, GV_WATERMARK_REMOVED, gv_clock_wall_ms());
-    }
-    gv_log(GV_LOG_INFO, "worker.removed", GV_STR("worker", removed.url),
-           GV_FLAG("quiet", is_quiet));
-    probe->events->on_removed(probe->owner, &removed);
-}
-
 static void tick_check(struct gv_health_check *check, const struct gv_worker *worker,
                        const struct gv_registry_view *view)
 {
     check->sweep = check->probe->sweep;
-    if (worker->state == GV_WORKER_DRAINING) {
-        drain(check, worker);
-        return;
-    }
-    check->draining_since_ms = 0;
     if (worker->state == GV_WORKER_PENDING && check->was_ready) {
         gv_health_check_restart(check, worker); /* removed and registered anew between two ticks */
     }
@@ -121,6 +85,10 @@ static bool tick_all(struct gv_probe *probe, const struct gv_registry_view *view
             probe->first = position;
         }
         struct gv_health_check *check = probe->by_index[worker->index];
+        if (worker->state == GV_WORKER_DRAINING ||
+            (check != NULL && strcmp(check->url, worker->url) != 0)) {
+            continue; /* its check is freed, so that it starts anew when it is needed again */
+        }
         if (check == NULL) {
             check = add_check(probe, worker);
         }
@@ -152,7 +120,8 @@ static void on_tick(void *owner)
             free_check(check);
         }
     }
-    gv_endpoints_sweep(probe->endpoints, view);
+    (void)gv_endpoints_sweep(probe->endpoints, view); /* the next tick goes on */
+    gv_endpoints_shrink(probe->endpoints, view);
     gv_registry_release(registry, view);
 }
 

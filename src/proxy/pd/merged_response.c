@@ -30,7 +30,7 @@ static void send_merged(struct gv_request *request, struct gv_slice bytes)
         struct gv_slice piece =
             gv_slice_of(bytes.data, bytes.len < PIECE_BYTES ? bytes.len : PIECE_BYTES);
         if (request->relay.started) {
-            gv_reply_sent(request, gv_relay_body(&request->relay, piece, &request->proxy->scratch));
+            gv_reply_sent(request, gv_relay_body(&request->relay, piece));
         } else {
             gv_request_run(request,
                            (struct gv_retry_event){.kind = GV_RETRY_BODY, .leg = GV_LEG_DECODE},

@@ -5,7 +5,6 @@
 #include "proxy/pd/mooncake.h"
 #include "proxy/pd/pair.h"
 #include "proxy/request/legs.h"
-#include <stdio.h>
 
 /* SGLang makes n samples of a prompt under one room number, where all but one would wait forever
  * for their KV cache. */
@@ -15,17 +14,18 @@ enum gv_problem gv_pair_check_request(struct gv_request *request)
         return GV_PROBLEM_NONE;
     }
     if (!gv_legs_are_sequential(request) && request->plan.several_answers) {
-        snprintf(
-            request->detail, sizeof request->detail,
+        gv_request_set_detail(
+            request,
             "'n' must be 1 with separate prefill and decode workers; send one request for each "
             "sample");
         return GV_PROBLEM_BAD_VALUE;
     }
     if (request->plan.batch_size > GV_PAIR_BATCH_MAX) {
-        snprintf(request->detail, sizeof request->detail,
-                 "%u prompts in one request; with separate prefill and decode workers there may be "
-                 "%u",
-                 request->plan.batch_size, GV_PAIR_BATCH_MAX);
+        gv_request_set_detail(
+            request,
+            "%u prompts in one request; with separate prefill and decode workers there may be "
+            "%u",
+            request->plan.batch_size, GV_PAIR_BATCH_MAX);
         return GV_PROBLEM_BAD_VALUE;
     }
     return GV_PROBLEM_NONE;

@@ -2,25 +2,33 @@
  * completion.c - see completion.h.
  *
  * The number of cached tokens that engines report is compared with the prediction of the trie
- * (routing/cache_accuracy.h). The metrics include every response. Conclusions about a worker's
- * cache are drawn only when it had no prefill queued, because blocks that are still being computed
- * are predicted, but not cached yet.
+ * (routing/cache_accuracy.h). The metrics include every response. Blocks that are still being
+ * computed are predicted, but not cached yet. So conclusions about a worker's cache are drawn only
+ * from entries that are older than the prompts that were queued there.
  */
 #include "proxy/request/completion.h"
 
 #include "grapevine/base/log.h"
+#include "grapevine/proxy/recent.h"
 #include "proxy/request/legs.h"
+#include "proxy/telemetry/leg_metrics.h"
+#include "proxy/telemetry/trace.h"
 
 uint64_t gv_completion_predicted(const struct gv_request *request, const struct gv_leg *leg)
 {
     const struct gv_usage *usage = &request->usage;
+    const struct gv_proxy_shared *shared = request->proxy->shared;
     double bytes = (double)leg->decision.held_bytes;
-    if (usage->found[GV_USAGE_PROMPT] && request->plan.text_bytes > 0) {
-        return (uint64_t)(bytes * (double)usage->tokens[GV_USAGE_PROMPT] /
-                          (double)request->plan.text_bytes);
+    if (!usage->found[GV_USAGE_PROMPT] || request->plan.text_bytes == 0) {
+        return (uint64_t)(bytes / gv_load_belief(shared->load, leg->worker).bytes_per_token);
     }
-    return (uint64_t)(bytes /
-                      gv_load_belief(request->proxy->shared->load, leg->worker).bytes_per_token);
+    uint64_t tokens = (uint64_t)(bytes * (double)usage->tokens[GV_USAGE_PROMPT] /
+                                 (double)request->plan.text_bytes);
+    /* Engines cache whole blocks. A match that ends with a block of the trie is rounded already. */
+    uint32_t block_tokens =
+        gv_engine_cache_told(gv_load_cache(shared->load, leg->worker)).block_tokens;
+    bool is_rounded = leg->decision.held_bytes % shared->config->block_bytes == 0;
+    return is_rounded || block_tokens == 0 ? tokens : tokens - tokens % block_tokens;
 }
 
 /* ---- the load table ---- */
@@ -62,6 +70,25 @@ static void check_for_lost_cache(struct gv_request *request, const struct counts
                             "forgotten"));
 }
 
+/* Engines cache whole blocks, and always compute the last one. */
+#define UNCACHED_TOKENS 32
+
+/* Record how much the engine still had of the part that it was given longest ago. */
+static void note_recall(const struct gv_request *request, const struct counts *counts)
+{
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    const struct gv_tries_recall *recall = &counts->leg->recall;
+    double block_tokens = (double)shared->config->block_bytes * (double)counts->prompt_tokens /
+                          (double)request->plan.text_bytes;
+    double from = recall->from * block_tokens;
+    double upto = recall->upto * block_tokens;
+    upto = upto < (double)counts->prompt_tokens ? upto : (double)counts->prompt_tokens;
+    double cached = counts->cached > 0 ? (double)counts->cached + UNCACHED_TOKENS : 0;
+    double found = cached >= upto ? 1 : cached > from ? (cached - from) / (upto - from) : 0;
+    gv_engine_cache_note(gv_load_cache(shared->load, counts->leg->worker), recall->newer,
+                         recall->upto - recall->from, found);
+}
+
 /* Bytes of the prompt that were cached: as the engine reported, or else as the trie predicted. */
 static uint64_t cached_bytes(const struct gv_request *request, const struct gv_leg *leg)
 {
@@ -72,6 +99,16 @@ static uint64_t cached_bytes(const struct gv_request *request, const struct gv_l
                    prompt_tokens > 0 && cached_tokens <= prompt_tokens;
     return is_told ? request->plan.text_bytes * cached_tokens / prompt_tokens
                    : leg->decision.held_bytes;
+}
+
+/* A prompt begins in the nearest tier, so what was not cached is missing from the farthest. */
+static void divide_by_tier(struct gv_load_served *served, const struct gv_decision *decision,
+                           uint64_t cached)
+{
+    for (int i = 0; i < GV_TIER_COUNT; i++) {
+        served->tier_bytes[i] = decision->tier_bytes[i] < cached ? decision->tier_bytes[i] : cached;
+        cached -= served->tier_bytes[i];
+    }
 }
 
 /*
@@ -105,6 +142,9 @@ static void update_service_times(struct gv_request *request)
             .total_us = gv_clock_us() - leg->upstream.sent_us,
             .tokens = answers ? tokens : 0,
         };
+        if (computes) {
+            divide_by_tier(&served, &leg->decision, plan->text_bytes - served.missing_bytes);
+        }
         gv_load_note_served(request->proxy->shared->load, leg->worker, &served);
     }
 }
@@ -128,6 +168,9 @@ static void update_predictions(struct gv_request *request, const struct gv_leg *
                                       usage->found[GV_USAGE_CACHED]),
     };
     gv_load_note_prompt(shared->load, leg->worker, plan->text_bytes, prompt_tokens);
+    if (counts.has_cached && leg->has_recall) {
+        note_recall(request, &counts);
+    }
     if (counts.has_cached && leg->is_checkable && counts.predicted > 0) {
         gv_load_note_prediction(shared->load, leg->worker, counts.predicted, counts.cached);
         check_for_lost_cache(request, &counts);
@@ -140,6 +183,9 @@ static uint16_t status_of(const struct gv_request *request)
 {
     if (request->sent_buffered) {
         return request->buffered.answer.status;
+    }
+    if (request->continuation.state == GV_CONTINUATION_RESUMING) {
+        return 200; /* the head of a later attempt is not the client's */
     }
     if (request->relay.started) {
         return request->legs[request->retry.answer_leg].answer.status;
@@ -197,15 +243,19 @@ void gv_completion_record(struct gv_request *request)
         .request_id = client->request_id,
         .tenant = gv_request_head_tenant(client),
         .client = gv_stream_peer(client->stream),
+        .protocol = gv_client_protocol(client),
     };
     gv_access_write(&request->proxy->access, &record);
+    gv_recent_add(request->proxy->shared->recent, &record, gv_loop_now_ms(request->proxy->loop));
+    if (request->trace != NULL) {
+        gv_trace_end(request, &record);
+    }
     if (leg->endpoint == NULL || prompt_leg->endpoint == NULL) {
         return;
     }
-    if (record.has_cached) {
-        gv_access_cached(prompt_leg->endpoint->url, record.predicted_tokens, record.cached_tokens);
-    }
-    if (record.status == 200) {
+    /* The counts of an answer that moved are not those of its last worker. */
+    if (record.status == 200 && request->continuation.count == 0) {
+        gv_leg_metrics_count_tokens(request, record.predicted_tokens);
         update_predictions(request, prompt_leg);
         update_service_times(request);
     }

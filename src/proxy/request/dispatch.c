@@ -4,6 +4,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "proxy/health/engines/engine.h"
+#include "proxy/pd/pair.h"
 #include <stdio.h>
 
 /* ---- the plan ---- */
@@ -41,6 +42,12 @@ static bool find_default_model(const struct gv_registry_view *view, const char *
     return true;
 }
 
+bool gv_dispatch_needs_model(const struct gv_registry_view *view)
+{
+    const char *model;
+    return !find_default_model(view, &model);
+}
+
 /* ---- the name of the model ---- */
 
 /* Which workers serve the request, and what its fingerprints are made for. */
@@ -53,7 +60,10 @@ struct named_model {
 static bool is_served(const struct gv_registry_view *view, struct gv_slice model)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        if (gv_worker_serves(&view->workers[i], model)) {
+        const struct gv_worker *worker = &view->workers[i];
+        /* Its engine is not asked for models while it drains. */
+        bool is_unknown = worker->state == GV_WORKER_DRAINING && worker->model_count == 0;
+        if (!is_unknown && gv_worker_serves(worker, model)) {
             return true;
         }
     }
@@ -121,20 +131,34 @@ static bool wants_pair(const struct gv_proxy_shared *shared, const struct gv_reg
     return !alone && serves_pairs(view, model);
 }
 
-static bool api_takes_pair(enum gv_api api)
+/* How requests of an API are served where there are only pairs of prefill and decode workers. */
+enum pair_use {
+    PAIR_BOTH = 0, /* by a pair */
+    PAIR_ONE,      /* by one of them alone */
+    PAIR_NONE      /* not at all */
+};
+
+/* Of vLLM, only these APIs hand a KV cache over. Its decode workers compute a prompt themselves
+ * when none was handed over. */
+static enum pair_use pair_use_of(enum gv_api api, bool is_sequential)
 {
     switch (api) {
     case GV_API_CHAT:
     case GV_API_COMPLETIONS:
     case GV_API_GENERATE:
     case GV_API_RERANK:
-        return true;
+        return PAIR_BOTH;
+    case GV_API_RESPONSES:
+    case GV_API_MESSAGES:
+        return is_sequential ? PAIR_ONE : PAIR_BOTH;
+    case GV_API_OTHER:
+        return PAIR_ONE;
     case GV_API_EMBEDDINGS:
     case GV_API_CLASSIFY:
     case GV_API_COUNT:
         break;
     }
-    return false;
+    return PAIR_NONE;
 }
 
 /* Fingerprints of the prompt up to the last answer in it: a number of whole blocks, which are those
@@ -183,22 +207,25 @@ static enum gv_err hash_leg(struct gv_plan_leg *leg, const struct gv_proxy_share
     return hash_asked(leg, shared, hash_key, gv_slice_of(canonical.data, prompt->asked_bytes));
 }
 
-/* `model` is that of the request, or the default model. */
+/* `model` is that of the request, or the default model; `single` the pool of a plan with one leg.
+ */
 static enum gv_err plan_legs(struct gv_plan *plan, const struct gv_proxy_shared *shared,
-                             struct named_model model, const struct gv_prompt *prompt,
-                             enum gv_problem *problem)
+                             enum gv_pool single, struct named_model model,
+                             const struct gv_prompt *prompt, enum gv_problem *problem)
 {
     static const enum gv_pool pair[] = {GV_POOL_PREFILL, GV_POOL_DECODE};
     for (uint32_t i = 0; i < plan->leg_count; i++) {
         struct gv_plan_leg *leg = &plan->legs[i];
-        leg->pool = plan->leg_count == 2 ? pair[i] : GV_POOL_REGULAR;
+        leg->pool = plan->leg_count == 2 ? pair[i] : single;
+        char key[GV_KEY_MAX];
         char hash_key[GV_KEY_MAX];
-        if (gv_key_compose(leg->pool, model.routed, leg->key) != GV_OK ||
+        if (gv_key_compose(leg->pool, model.routed, key) != GV_OK ||
             gv_key_compose(leg->pool, model.hashed, hash_key) != GV_OK) {
             *problem = GV_PROBLEM_NO_MODEL;
             return GV_EINVAL;
         }
-        enum gv_err err = hash_leg(leg, shared, hash_key, prompt);
+        leg->key = gv_mem_copy_text(GV_MEM_REQUEST, key);
+        enum gv_err err = leg->key == NULL ? GV_ENOMEM : hash_leg(leg, shared, hash_key, prompt);
         if (err != GV_OK) {
             return err;
         }
@@ -211,7 +238,12 @@ static enum gv_err keep_model(struct gv_plan *plan, struct gv_slice body)
 {
     uintptr_t at = (uintptr_t)plan->model.data;
     bool is_in_body = at >= (uintptr_t)body.data && at < (uintptr_t)body.data + body.len;
-    if (plan->model.len == 0 || is_in_body) {
+    return is_in_body ? GV_OK : gv_plan_own_model(plan);
+}
+
+enum gv_err gv_plan_own_model(struct gv_plan *plan)
+{
+    if (plan->model.len == 0 || plan->model_text != NULL) {
         return GV_OK;
     }
     plan->model_text = gv_mem_new(GV_MEM_REQUEST, plan->model.len);
@@ -230,38 +262,59 @@ enum gv_err gv_plan_init(struct gv_plan *plan, const struct gv_proxy_shared *sha
 {
     struct gv_prompt prompt;
     enum gv_err err = gv_prompt_read(reader, api, body, text, &prompt, problem);
-    if (err != GV_OK) {
-        return err;
-    }
+    return err == GV_OK ? gv_plan_make(plan, shared, view, api, &prompt, body, problem) : err;
+}
+
+enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *shared,
+                         const struct gv_registry_view *view, enum gv_api api,
+                         const struct gv_prompt *prompt, struct gv_slice body,
+                         enum gv_problem *problem)
+{
     const char *default_model = "";
-    struct named_model model = resolve_model(shared, view, prompt.model);
+    struct named_model model = resolve_model(shared, view, prompt->model);
     if (model.routed.len == 0 && !find_default_model(view, &default_model)) {
-        *problem = GV_PROBLEM_MISSING_MODEL;
-        return GV_EINVAL;
+        if (api != GV_API_OTHER) {
+            *problem = GV_PROBLEM_MISSING_MODEL;
+            return GV_EINVAL;
+        }
+        default_model = ""; /* such as GET /version: any worker can answer */
     }
+    bool is_sequential = gv_pair_is_sequential(shared->config->pd_protocol);
+    enum gv_pool single = GV_POOL_REGULAR;
     memset(plan, 0, sizeof *plan);
     plan->api = api;
     plan->model = model.routed;
+    plan->previous = prompt->previous;
     plan->is_unlisted = model.is_unlisted;
-    plan->stream = prompt.stream;
-    plan->records = prompt.records;
-    plan->logprobs = prompt.logprobs;
-    plan->several_answers = prompt.several_answers;
-    plan->has_router_fields = prompt.has_router_fields;
-    plan->batch_size = prompt.batch_size;
-    plan->text_bytes = prompt.canonical.len;
-    plan->answered_bytes = prompt.answered_bytes;
-    plan->max_tokens = prompt.max_tokens;
-    plan->leg_count = wants_pair(shared, view, model.routed) ? 2 : 1;
-    if (plan->leg_count == 2 && !api_takes_pair(api)) {
-        *problem = GV_PROBLEM_NOT_IMPLEMENTED;
-        return GV_EINVAL;
+    plan->stream = prompt->stream;
+    plan->records = prompt->records;
+    plan->logprobs = prompt->logprobs;
+    plan->several_answers = prompt->several_answers;
+    plan->has_router_fields = prompt->has_router_fields;
+    plan->batch_size = prompt->batch_size;
+    plan->text_bytes = prompt->canonical.len;
+    plan->answered_bytes = prompt->answered_bytes;
+    plan->max_tokens = prompt->max_tokens;
+    plan->is_repeatable = api != GV_API_OTHER;
+    plan->leg_count = 1;
+    if (wants_pair(shared, view, model.routed)) {
+        switch (pair_use_of(api, is_sequential)) {
+        case PAIR_BOTH:
+            plan->leg_count = 2;
+            break;
+        case PAIR_ONE:
+            single = is_sequential ? GV_POOL_DECODE : GV_POOL_PREFILL;
+            break;
+        case PAIR_NONE:
+            *problem = GV_PROBLEM_NOT_IMPLEMENTED;
+            return GV_EINVAL;
+        }
     }
     if (model.routed.len == 0) {
         model.routed = gv_slice_text(default_model);
         model.hashed = model.routed;
     }
-    err = plan_legs(plan, shared, model, &prompt, problem);
+    enum gv_err err = plan_legs(plan, shared, single, model, prompt, problem);
     if (err == GV_OK) {
         err = keep_model(plan, body);
     }
@@ -277,15 +330,18 @@ void gv_plan_deinit(struct gv_plan *plan)
     plan->model_text = NULL;
     for (uint32_t i = 0; i < GV_RETRY_LEGS_MAX; i++) {
         gv_mem_free(GV_MEM_REQUEST, plan->legs[i].chain);
-        plan->legs[i].chain = NULL;
-        plan->legs[i].count = 0;
+        gv_mem_free(GV_MEM_REQUEST, plan->legs[i].key);
         gv_mem_free(GV_MEM_REQUEST, plan->legs[i].asked);
-        plan->legs[i].asked = NULL;
-        plan->legs[i].asked_count = 0;
+        plan->legs[i] = (struct gv_plan_leg){.pool = plan->legs[i].pool};
     }
 }
 
 /* ---- the decision ---- */
+
+/* A view of thousands of workers does not fit into the caches near the core, so its memory is
+ * prefetched: the first part of this many workers ahead, with as much of their URLs. */
+#define FETCH_AHEAD     8u
+#define FETCH_URL_BYTES 24u
 
 static bool is_excluded(const struct gv_dispatch_question *question, const struct gv_worker *worker)
 {
@@ -297,25 +353,45 @@ static bool is_excluded(const struct gv_dispatch_question *question, const struc
     return false;
 }
 
-static bool is_eligible(const struct gv_dispatch_question *question, const struct gv_worker *worker)
+/* May the worker get this request, if it serves the model? */
+static bool is_available(const struct gv_dispatch_question *question,
+                         const struct gv_worker *worker)
 {
     bool is_fit = worker->state == GV_WORKER_READY ||
                   (question->panics && worker->state == GV_WORKER_NOT_READY);
-    return is_fit && worker->pool == question->plan->legs[question->leg].pool &&
-           gv_worker_serves(worker, question->plan->model) &&
+    bool is_holder = !question->plan->has_holder || worker->engine == question->plan->holder;
+    return is_fit && is_holder && worker->pool == question->plan->legs[question->leg].pool &&
            (question->allows == NULL || question->allows(question->owner, worker));
 }
 
-/* Write the eligible workers to question->eligible, in the order of the view, which is by URL. */
+static bool is_eligible(const struct gv_dispatch_question *question, const struct gv_worker *worker)
+{
+    return is_available(question, worker) && gv_worker_serves(worker, question->plan->model);
+}
+
+/* Write the eligible workers to question->eligible, in the order of the view, which is by URL.
+ * Neighbours mostly share one list of models, and then the last answer holds for all of them. */
 static uint32_t gather(const struct gv_registry_view *view,
                        const struct gv_dispatch_question *question, bool excluding)
 {
     uint32_t count = 0;
+    const char *const *served = NULL; /* the last list with the model */
     for (uint32_t i = 0; i < view->count && count < GV_WORKERS_MAX; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        if (is_eligible(question, worker) && !(excluding && is_excluded(question, worker))) {
-            question->eligible[count++] = worker;
+        const struct gv_worker *later =
+            i + FETCH_AHEAD < view->count ? worker + FETCH_AHEAD : worker;
+        __builtin_prefetch(later);
+        __builtin_prefetch(later->url + FETCH_URL_BYTES);
+        if (!is_available(question, worker) || (excluding && is_excluded(question, worker))) {
+            continue;
         }
+        if (served == NULL || worker->models != served) {
+            if (!gv_worker_serves(worker, question->plan->model)) {
+                continue;
+            }
+            served = worker->models;
+        }
+        question->eligible[count++] = worker;
     }
     return count;
 }
@@ -442,6 +518,7 @@ bool gv_dispatch_may_recover(const struct gv_proxy_shared *shared,
         const struct gv_worker *worker = &view->workers[i];
         found = worker->pool == pool && gv_worker_serves(worker, question->plan->model) &&
                 worker->state != GV_WORKER_DRAINING && worker->state != GV_WORKER_REFUSED &&
+                (!question->plan->has_holder || worker->engine == question->plan->holder) &&
                 !is_excluded(question, worker);
     }
     return found;

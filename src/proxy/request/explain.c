@@ -19,7 +19,7 @@ static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_proxy
     leg_result->decision.candidates = candidates;
     leg_result->decision.candidate_room = GV_CANDIDATES_MAX;
     leg_result->pool = plan->legs[leg].pool;
-    memcpy(leg_result->key, plan->legs[leg].key, sizeof leg_result->key);
+    snprintf(leg_result->key, sizeof leg_result->key, "%s", plan->legs[leg].key);
     explain->leg_count = leg + 1;
     struct gv_dispatch_question question = {.plan = plan,
                                             .leg = leg,

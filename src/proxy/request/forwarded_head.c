@@ -1,10 +1,12 @@
 /* forwarded_head.c - see forwarded_head.h. */
 #include "proxy/request/forwarded_head.h"
 
+#include "grapevine/base/text.h"
 #include "grapevine/http/forward.h"
 #include "grapevine/http/writer.h"
 #include "proxy/health/engines/engine.h"
-#include <inttypes.h>
+#include "proxy/request/upload.h"
+#include "proxy/telemetry/trace.h"
 #include <stdio.h>
 
 /* Selects a data-parallel rank of an engine. Sent to every kind of engine; most understand it. */
@@ -19,8 +21,10 @@ void gv_forwarded_head_begin(struct gv_request *request)
         size_t len = strlen(prefixes[i]);
         id += strncmp(id, prefixes[i], len) == 0 ? len : 0;
     }
-    snprintf(request->attempt_id, sizeof request->attempt_id, "%s-%016" PRIx64, id,
-             gv_prng_next(&request->proxy->prng));
+    _Static_assert(sizeof request->attempt_id >= GV_REQUEST_ID_BYTES + 17, "a dash and 16 digits");
+    char *at = stpcpy(stpcpy(request->attempt_id, id), "-");
+    gv_text_hex(gv_prng_next(&request->proxy->prng), 16, at);
+    at[16] = '\0';
 }
 
 /* The path that the engine has for this API, where there is only one. */
@@ -77,16 +81,19 @@ static enum gv_err append_forwarded(const struct gv_request *request,
     bool hides_key = worker->api_key[0] != '\0' || gv_request_head_hides_key(request->client);
     bool strict = request->proxy->shared->config->header_policy_strict != 0;
     enum gv_err err = GV_OK;
-    if (strict) {
-        err =
-            gv_writer_header(out, gv_slice_text("Content-Type"), gv_slice_text("application/json"));
+    struct gv_slice type = request->plan.api == GV_API_OTHER ? gv_head_find(head, "content-type")
+                                                             : gv_slice_text("application/json");
+    if (strict && type.len > 0) {
+        err = gv_writer_header(out, gv_slice_text("Content-Type"), type);
     }
     for (size_t i = 0; i < head->header_count && err == GV_OK; i++) {
         struct gv_slice name = head->headers[i].name;
         bool is_replaced =
             gv_slice_equal_nocase(name, gv_slice_text("x-request-id")) ||
+            (request->trace != NULL && gv_trace_replaces_header(request->trace, name)) ||
             (has_rank && gv_slice_equal_nocase(name, gv_slice_text(rank_header))) ||
-            (hides_key && gv_slice_equal_nocase(name, gv_slice_text("authorization")));
+            (hides_key && (gv_slice_equal_nocase(name, gv_slice_text("authorization")) ||
+                           gv_slice_equal_nocase(name, gv_slice_text("x-api-key"))));
         bool is_forwarded =
             strict ? gv_forward_request_header_strict(head, i) : gv_forward_request_header(head, i);
         if (is_forwarded && !is_replaced) {
@@ -117,6 +124,18 @@ static enum gv_err append_own(const struct gv_request *request, const struct gv_
     return err;
 }
 
+/* The length of the body for the framing header. A GET without a body has no such header. */
+static uint64_t body_bytes_of(const struct gv_request *request, const struct gv_leg *leg)
+{
+    const struct gv_head *head = &request->client->head;
+    bool may_lack = head->method == GV_METHOD_GET || head->method == GV_METHOD_HEAD;
+    uint64_t bytes = leg->front.len + leg->body.len;
+    if (request->upload.is_open || request->upload.is_chunked) {
+        return gv_upload_framing(request);
+    }
+    return bytes == 0 && may_lack ? GV_WRITER_NO_BODY : bytes;
+}
+
 enum gv_err gv_forwarded_head_write(struct gv_request *request, struct gv_leg *leg,
                                     const struct gv_worker *worker)
 {
@@ -129,8 +148,11 @@ enum gv_err gv_forwarded_head_write(struct gv_request *request, struct gv_leg *l
     if (err == GV_OK) {
         err = append_own(request, worker, uri->dp_rank, &leg->head);
     }
+    if (err == GV_OK && request->trace != NULL) {
+        err = gv_trace_append_header(request, leg);
+    }
     if (err == GV_OK) {
-        err = gv_writer_end_head(&leg->head, leg->front.len + leg->body.len, false);
+        err = gv_writer_end_head(&leg->head, body_bytes_of(request, leg), false);
     }
     return err == GV_OK ? gv_buf_append(&leg->head, leg->front) : err;
 }

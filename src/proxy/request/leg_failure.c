@@ -3,7 +3,6 @@
 
 #include "grapevine/base/log.h"
 #include "grapevine/routing/fingerprint.h"
-#include <stdio.h>
 
 #define KIND_CAUSE 1000u /* added to a cause; above every status */
 
@@ -22,6 +21,7 @@ static uint32_t kind_of(const struct gv_leg *leg, enum gv_cause cause)
     case GV_CAUSE_CONNECT:
     case GV_CAUSE_TLS:
     case GV_CAUSE_SILENT:
+    case GV_CAUSE_DRAINED:
     case GV_CAUSE_COUNT:
         break;
     }
@@ -38,12 +38,12 @@ uint64_t gv_leg_failure_fingerprint(const struct gv_fingerprint_secret *secret,
     return fingerprint;
 }
 
-static uint64_t fingerprint_of(const struct gv_request *request)
+void gv_leg_failure_remember_body(struct gv_request *request)
 {
-    return request->body_fingerprint != 0
-               ? request->body_fingerprint
-               : gv_leg_failure_fingerprint(request->proxy->shared->secret,
-                                            gv_buf_slice(&request->body));
+    if (request->body_fingerprint == 0) {
+        request->body_fingerprint = gv_leg_failure_fingerprint(request->proxy->shared->secret,
+                                                               gv_buf_slice(&request->body));
+    }
 }
 
 /* Log the new state of a breaker, if a revised failure has changed it. */
@@ -92,6 +92,7 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
         cause ==
             GV_CAUSE_SILENT || /* handled by health checks: ready again when the engine sends */
         (cause == GV_CAUSE_STATUS && gv_leg_outcome(leg->answer.status) != GV_BREAKER_FAILED);
+    leg->cause = cause;
     if (!leg->admitted || is_neutral) {
         gv_leg_report(request, leg, GV_BREAKER_NEUTRAL);
         return;
@@ -104,7 +105,8 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
     }
     /* A failure is not counted when the same request has failed at this worker before, or when no
      * retry is left that could show whose fault it is. */
-    bool is_known = gv_breakers_know_failure(breakers, leg->worker, fingerprint_of(request),
+    gv_leg_failure_remember_body(request);
+    bool is_known = gv_breakers_know_failure(breakers, leg->worker, request->body_fingerprint,
                                              gv_request_now_ms(request));
     bool can_retry = gv_budget_left(&request->proxy->budget) > 0;
     latest.is_counted = !discount_alike(request, &latest) && !is_known && can_retry;
@@ -154,8 +156,8 @@ void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effe
     const char *why = is_explained ? leg->endpoint->trouble : "";
     if (!request->panics) {
         bool is_known = effects->cause == GV_CAUSE_BAD && why[0] != '\0';
-        snprintf(request->detail, sizeof request->detail, "worker %s: %s", leg->endpoint->id,
-                 is_known ? why : gv_cause_name(effects->cause));
+        gv_request_set_detail(request, "worker %s: %s", leg->endpoint->id,
+                              is_known ? why : gv_cause_name(effects->cause));
     }
     gv_log(GV_LOG_WARN, "exchange.leg_failed", GV_STR("worker", leg->endpoint->url),
            GV_STR("cause", gv_cause_name(effects->cause)), GV_STR("why", why),

@@ -18,6 +18,9 @@
 uint64_t gv_leg_failure_fingerprint(const struct gv_fingerprint_secret *secret,
                                     struct gv_slice body);
 
+/** Compute the fingerprint of request->body, if that was not done, before the body changes. */
+void gv_leg_failure_remember_body(struct gv_request *request);
+
 /** Report the failure of leg `i` by `cause` to the breaker of its worker, unless that was done. */
 void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause cause);
 

@@ -1,11 +1,15 @@
 /* legs.c - see legs.h. */
 #include "proxy/request/legs.h"
+#include "proxy/request/routing_key.h"
 
 #include "proxy/pd/pair.h"
 
 #include "proxy/health/panic.h"
 #include "proxy/request/forwarded_head.h"
 #include "proxy/request/request_body.h"
+#include "proxy/request/upload.h"
+#include "proxy/telemetry/leg_metrics.h"
+#include "proxy/telemetry/trace.h"
 #include "proxy/upstream/abort.h"
 
 #include "grapevine/base/assert.h"
@@ -108,6 +112,13 @@ void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
 {
     bool is_unfinished =
         leg->upstream.phase == GV_UPSTREAM_WAITING || leg->upstream.phase == GV_UPSTREAM_ANSWERING;
+    bool was_tried = leg->upstream.begun_us > 0 || leg->cause != GV_CAUSE_NONE;
+    if (leg->has_load && was_tried) {
+        gv_leg_metrics_count(request, leg);
+        if (request->trace != NULL) {
+            gv_trace_end_leg(request, leg);
+        }
+    }
     gv_upstream_cancel(&leg->upstream);
     if (is_unfinished) {
         gv_abort_send(request->proxy, leg->endpoint, leg->worker, leg->rid);
@@ -129,8 +140,10 @@ void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
 
 static bool allows(void *owner, const struct gv_worker *worker)
 {
-    struct gv_proxy *proxy = owner;
-    return gv_breakers_can_admit(proxy->shared->breakers, worker->index,
+    const struct gv_request *request = owner;
+    const struct gv_proxy *proxy = request->proxy;
+    return gv_continuation_allows(request, worker) &&
+           gv_breakers_can_admit(proxy->shared->breakers, worker->index,
                                  gv_loop_now_ms(proxy->loop));
 }
 
@@ -151,7 +164,7 @@ static struct gv_dispatch_question question_of(struct gv_request *request, uint3
     return (struct gv_dispatch_question){
         .plan = &request->plan,
         .leg = leg,
-        .routing_key = gv_head_find(head, "x-smg-routing-key"),
+        .routing_key = gv_routing_key_of(request->proxy->shared->config, head),
         .client = client_of(head),
         .target = gv_head_find(head, "x-smg-target-worker"),
         .random = gv_prng_next(&request->proxy->prng),
@@ -160,9 +173,20 @@ static struct gv_dispatch_question question_of(struct gv_request *request, uint3
         .excluded = request->excluded,
         .excluded_count = request->excluded_count,
         .allows = allows,
-        .owner = request->proxy,
+        .owner = request,
         .eligible = request->proxy->eligible,
     };
+}
+
+/* May another worker get the request? Not when its body is no longer kept, nor when it may do
+ * something that must not be done twice, and the last worker has received it, unless that one says
+ * that it did nothing. */
+static bool may_repeat(const struct gv_request *request)
+{
+    const struct gv_leg *leg = &request->legs[0];
+    bool was_sent = leg->upstream.sent_us > 0 && leg->upstream.body_sent == leg->body.len;
+    bool was_refused = leg->has_head && (leg->answer.status == 503 || leg->answer.status == 429);
+    return !request->upload.is_partial && (request->plan.is_repeatable || !was_sent || was_refused);
 }
 
 /* Every leg needs a worker: has_another and may_recover hold for the whole attempt. */
@@ -173,10 +197,12 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
     const struct gv_proxy_shared *shared = request->proxy->shared;
     const struct gv_registry_view *view = gv_proxy_view(request->proxy);
     uint32_t excluded[GV_REQUEST_EXCLUDED_MAX + 1];
-    memcpy(excluded, request->excluded, request->excluded_count * sizeof excluded[0]);
+    for (uint32_t i = 0; i < request->excluded_count; i++) {
+        excluded[i] = request->excluded[i];
+    }
     excluded[request->excluded_count] = but;
     event->has_another = true;
-    event->may_recover = true;
+    event->may_recover = may_repeat(request);
     for (uint32_t i = 0; i < request->plan.leg_count && event->may_recover; i++) {
         struct gv_dispatch_question question = question_of(request, i);
         question.excluded = excluded;
@@ -207,7 +233,10 @@ void gv_legs_exclude(struct gv_request *request, uint32_t index)
             return;
         }
     }
-    if (request->excluded_count < GV_REQUEST_EXCLUDED_MAX) {
+    if (request->excluded == NULL) { /* without memory, a worker may be tried twice */
+        request->excluded = gv_mem_new(GV_MEM_REQUEST, GV_REQUEST_EXCLUDED_MAX * sizeof index);
+    }
+    if (request->excluded != NULL && request->excluded_count < GV_REQUEST_EXCLUDED_MAX) {
         request->excluded[request->excluded_count++] = index;
     }
 }
@@ -241,7 +270,9 @@ static enum gv_problem decide_leg(struct gv_request *request, uint32_t i)
     leg->panics = false;
     enum gv_problem problem = gv_dispatch_decide(proxy->shared, view, &question, &leg->decision);
     if (problem != GV_PROBLEM_NONE) {
-        gv_dispatch_detail(view, &question, request->detail);
+        char detail[GV_DISPATCH_DETAIL_BYTES];
+        gv_dispatch_detail(view, &question, detail);
+        gv_request_set_detail(request, "%s", detail);
         problem = gv_panic_decide(request, i, view, &question, problem);
     }
     if (problem != GV_PROBLEM_NONE) {
@@ -271,18 +302,15 @@ static enum gv_problem choose_leg(struct gv_request *request, uint32_t i)
     return request->plan.leg_count == 2 ? GV_PROBLEM_NO_PAIR : GV_PROBLEM_NO_AVAILABLE;
 }
 
-static enum gv_problem choose(struct gv_request *request)
+enum gv_err gv_legs_write(struct gv_request *request)
 {
     uint32_t count = request->plan.leg_count;
-    const struct gv_registry_view *view = gv_proxy_view(request->proxy);
     const struct gv_worker *workers[GV_RETRY_LEGS_MAX] = {NULL};
     for (uint32_t i = 0; i < count; i++) {
-        enum gv_problem problem = choose_leg(request, i);
-        if (problem != GV_PROBLEM_NONE) {
-            return problem;
+        workers[i] = find_worker(request->proxy->view, request->legs[i].worker);
+        if (workers[i] == NULL) {
+            return GV_ECLOSED;
         }
-        workers[i] = find_worker(view, request->legs[i].worker);
-        GV_ASSERT(workers[i] != NULL);
     }
     bool is_sequential = gv_legs_are_sequential(request);
     gv_forwarded_head_begin(request);
@@ -290,6 +318,19 @@ static enum gv_problem choose(struct gv_request *request)
     for (uint32_t i = 0; i < (is_sequential ? 1 : count) && err == GV_OK; i++) {
         err = gv_forwarded_head_write(request, &request->legs[i], workers[i]);
     }
+    return err;
+}
+
+static enum gv_problem choose(struct gv_request *request)
+{
+    (void)gv_proxy_view(request->proxy); /* brings proxy->view up to date */
+    for (uint32_t i = 0; i < request->plan.leg_count; i++) {
+        enum gv_problem problem = choose_leg(request, i);
+        if (problem != GV_PROBLEM_NONE) {
+            return problem;
+        }
+    }
+    enum gv_err err = gv_legs_write(request);
     if (err != GV_OK) {
         return err == GV_ENOMEM ? GV_PROBLEM_OVERLOADED : GV_PROBLEM_BAD_FIELD;
     }
@@ -339,7 +380,7 @@ static void record_decision(struct gv_request *request, uint32_t i)
     const struct gv_leg *leg = &request->legs[i];
     uint64_t entry = 0;
     if (gv_dispatch_key_entry(shared, planned->pool,
-                              gv_head_find(&request->client->head, "x-smg-routing-key"),
+                              gv_routing_key_of(shared->config, &request->client->head),
                               leg->sent_wall_ms, &entry)) {
         record(shared, leg, planned->key, &entry, 1);
     }
@@ -360,11 +401,19 @@ static void commit(struct gv_request *request, uint32_t i)
     leg->is_checkable = load.own_bytes + load.remote_bytes == 0;
     leg->sent_wall_ms = gv_clock_wall_ms();
     leg->first_byte_us = 0;
+    leg->upstream.begun_us = 0;
+    leg->upstream.sent_us = 0;
+    leg->cause = GV_CAUSE_NONE;
     leg->uncached_bytes = gv_dispatch_uncached_bytes(&request->plan, i, &leg->decision);
     gv_load_take(shared->load, leg->worker, leg->uncached_bytes);
     leg->has_load = true;
     gv_access_decision(&proxy->access, planned->pool, &leg->decision);
     warn_of_idle_workers(proxy, planned->pool, &leg->decision);
+    /* An entry that may itself be among the queued prompts says nothing about the cache. */
+    leg->has_recall = request->plan.records && planned->count > 0 &&
+                      gv_tries_recall(shared->tries, planned->key, planned->chain, planned->count,
+                                      leg->worker, &leg->recall) &&
+                      leg->recall.newer * shared->config->block_bytes >= leg->decision.queued_bytes;
     leg->is_unrecorded = !is_model_known(proxy, planned->key, leg->worker);
     if (!leg->is_unrecorded) {
         record_decision(request, i);
@@ -412,11 +461,19 @@ static bool start_leg(struct gv_request *request, uint32_t i,
                       const struct gv_upstream_events *events)
 {
     struct gv_leg *leg = &request->legs[i];
-    struct gv_upstream_request sent = {.head = gv_buf_slice(&leg->head), .body = leg->body};
+    struct gv_upstream_request sent = {
+        .head = gv_buf_slice(&leg->head),
+        .body = leg->body,
+        .head_only = request->client->head.method == GV_METHOD_HEAD,
+        .is_open = request->upload.is_open,
+        .on_drained = gv_upload_drained,
+    };
     enum gv_err err = gv_upstream_start(&leg->upstream, leg->endpoint, sent, limits_of(request, i),
                                         events, request, i);
     if (err == GV_EFULL || err == GV_ENOMEM) {
         gv_leg_report(request, leg, GV_BREAKER_NEUTRAL); /* the router lacks resources */
+    } else if (err != GV_OK) {
+        leg->cause = GV_CAUSE_CONNECT;
     }
     return err == GV_OK;
 }

@@ -57,6 +57,10 @@ void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg);
  */
 enum gv_problem gv_legs_choose(struct gv_request *request);
 
+/** Write the requests to the chosen workers again, because request->body has changed.
+ * Errors: GV_ECLOSED a worker was removed; GV_EINVAL, GV_ENOMEM, GV_ETOOBIG. */
+GV_MUST_USE enum gv_err gv_legs_write(struct gv_request *request);
+
 /** Is decode asked only after prefill has answered (--pd-protocol vllm)? */
 bool gv_legs_are_sequential(const struct gv_request *request);
 

@@ -3,9 +3,13 @@
 
 #include "grapevine/base/mem.h"
 #include "grapevine/http/charset.h"
+#include "grapevine/http/effort.h"
+#include "grapevine/http/form.h"
 #include "grapevine/net/work_queue.h"
 #include "proxy/pd/pair.h"
+#include "proxy/request/free_list.h"
 #include "proxy/request/leg_failure.h"
+#include "proxy/request/stored_response.h"
 #include <stdio.h>
 
 /* What one reading needs, and its result. */
@@ -63,14 +67,42 @@ static enum gv_problem read_body(const struct reading *reading)
     return split_for_pair(reading);
 }
 
+/* ---- the end; on the loop ---- */
+
+/* The plan is made, or `problem` and `detail` say why not. What only the request head tells is
+ * added here. */
+static void finish(struct gv_request *request, enum gv_problem problem, const char *detail)
+{
+    const struct gv_head *head = &request->client->head;
+    enum gv_api api;
+    if (problem == GV_PROBLEM_NONE &&
+        gv_free_list_reserve_legs(request, request->plan.leg_count) != GV_OK) {
+        gv_plan_deinit(&request->plan);
+        problem = GV_PROBLEM_OVERLOADED;
+    }
+    if (problem != GV_PROBLEM_NONE) {
+        request->plan.leg_count = 0;
+        gv_request_set_detail(request, "%s", detail);
+        gv_request_planned(request, problem);
+        return;
+    }
+    /* An unknown path may do something that must not be done twice. */
+    request->plan.is_repeatable = head->method == GV_METHOD_GET || head->method == GV_METHOD_HEAD ||
+                                  gv_api_find(head->path, &api);
+    if (!gv_stored_response_find(request)) {
+        gv_request_planned(request, GV_PROBLEM_NONE);
+    }
+}
+
 /* ---- on another thread ---- */
 
 struct gv_planning {
-    struct gv_proxy *proxy;              /* borrowed; closes after the last planning */
-    struct gv_request *request;          /* borrowed; NULL once it has ended; used by the loop */
-    const struct gv_registry_view *view; /* a reference */
-    struct gv_buf body;                  /* owned: that of the request, until it is read */
-    struct gv_buf pair_members;          /* owned: the same */
+    struct gv_proxy *proxy;               /* borrowed; closes after the last planning */
+    struct gv_request *request;           /* borrowed; NULL once it has ended; used by the loop */
+    const struct gv_proxy_shared *shared; /* borrowed; a reload may replace that of the proxy */
+    const struct gv_registry_view *view;  /* a reference */
+    struct gv_buf body;                   /* owned: that of the request, until it is read */
+    struct gv_buf pair_members;           /* owned: the same */
     enum gv_api api;
     enum gv_problem problem;
     struct gv_plan plan;
@@ -81,7 +113,7 @@ struct gv_planning {
 static void run(void *owner)
 {
     struct gv_planning *planning = owner;
-    const struct gv_proxy_shared *shared = planning->proxy->shared;
+    const struct gv_proxy_shared *shared = planning->shared;
     struct gv_prompt_reader *reader;
     struct gv_buf text;
     if (gv_prompt_reader_new(&reader) != GV_OK) {
@@ -119,7 +151,7 @@ static void on_done(void *owner)
         request->pair_members = planning->pair_members;
         request->plan = planning->plan;
         request->body_fingerprint = planning->body_fingerprint;
-        memcpy(request->detail, planning->detail, sizeof planning->detail);
+        finish(request, problem, planning->detail);
     } else {
         if (problem == GV_PROBLEM_NONE) {
             gv_plan_deinit(&planning->plan);
@@ -128,9 +160,6 @@ static void on_done(void *owner)
         gv_buf_deinit(&planning->pair_members);
     }
     gv_mem_free(GV_MEM_REQUEST, planning);
-    if (request != NULL) {
-        gv_request_planned(request, problem);
-    }
 }
 
 /* false: memory is short, and nothing has changed. */
@@ -142,6 +171,7 @@ static bool start_elsewhere(struct gv_request *request)
         return false;
     }
     planning->proxy = proxy;
+    planning->shared = proxy->shared;
     planning->request = request;
     planning->api = request->client->api;
     planning->body = request->body;
@@ -160,12 +190,51 @@ static bool start_elsewhere(struct gv_request *request)
 
 /* ---- on the loop ---- */
 
+/* Is the body JSON that a prompt is looked for in? For the APIs that have one it must be; elsewhere
+ * it may be anything, also compressed, and passes as it is. */
+static bool is_json(const struct gv_request *request)
+{
+    const struct gv_head *head = &request->client->head;
+    struct gv_slice body = gv_buf_slice(&request->body);
+    size_t at = 0;
+    while (at < body.len && memchr(" \t\r\n", body.data[at], 4) != NULL) {
+        at += 1;
+    }
+    return request->client->api != GV_API_OTHER ||
+           (at < body.len && body.data[at] == '{' &&
+            gv_head_find(head, "content-encoding").len == 0);
+}
+
+/* Make the plan of a request without JSON. Its model may be a field of a form, or a parameter of
+ * the query. */
+static enum gv_problem plan_without_prompt(struct gv_request *request)
+{
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    const struct gv_head *head = &request->client->head;
+    struct gv_slice body = gv_buf_slice(&request->body);
+    struct gv_prompt prompt = {.model = gv_slice_of(NULL, 0)};
+    char text[GV_WORKER_MODEL_MAX];
+    enum gv_problem problem = GV_PROBLEM_OVERLOADED;
+    if (!gv_form_find(gv_head_find(head, "content-type"), body, "model", &prompt.model) &&
+        gv_query_find(head->query, "model", text, sizeof text)) {
+        prompt.model = gv_slice_text(text);
+    }
+    enum gv_err err = gv_plan_make(&request->plan, shared, gv_proxy_view(request->proxy),
+                                   request->client->api, &prompt, body, &problem);
+    return err == GV_OK ? GV_PROBLEM_NONE : problem_of(err, problem);
+}
+
 void gv_planning_start(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
-    if (request->body.len > GV_PLANNING_LOOP_BYTES && start_elsewhere(request)) {
+    if (!is_json(request)) {
+        finish(request, plan_without_prompt(request), "");
         return;
     }
+    if (!gv_effort_is_low(gv_buf_slice(&request->body)) && start_elsewhere(request)) {
+        return;
+    }
+    char detail[GV_PROMPT_DETAIL_BYTES];
     struct reading reading = {.shared = proxy->shared,
                               .view = gv_proxy_view(proxy),
                               .reader = proxy->reader,
@@ -174,12 +243,12 @@ void gv_planning_start(struct gv_request *request)
                               .body = &request->body,
                               .pair_members = &request->pair_members,
                               .plan = &request->plan,
-                              .detail = request->detail};
+                              .detail = detail};
     enum gv_problem problem = read_body(&reading);
     if (proxy->prompt_text.room > GV_PROXY_TEXT_KEEP_BYTES) {
         gv_buf_reset(&proxy->prompt_text);
     }
-    gv_request_planned(request, problem);
+    finish(request, problem, detail);
 }
 
 void gv_planning_cancel(struct gv_request *request)
@@ -188,4 +257,5 @@ void gv_planning_cancel(struct gv_request *request)
         request->planning->request = NULL;
         request->planning = NULL;
     }
+    gv_stored_response_cancel(request);
 }

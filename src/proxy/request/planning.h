@@ -2,7 +2,7 @@
  * planning.h - reads the body of a request and makes its plan (dispatch.h).
  *
  * Reading and hashing takes milliseconds per megabyte. So that one client with a large body does
- * not hold up the others of the loop, such a body is read on another thread (net/work_queue.h).
+ * not hold up the others of the loop, such a body (http/effort.h) is read on another thread.
  * Until then the request waits in the state CHOOSING, and its body belongs to that thread.
  *
  * Who may call: request.c.
@@ -11,8 +11,6 @@
 #define GV_PROXY_PLANNING_H
 
 #include "proxy/request/request_internal.h"
-
-#define GV_PLANNING_LOOP_BYTES (1024u * 1024) /* the largest body that is read on the loop */
 
 /** Read request->body and set request->plan. Calls gv_request_planned(): at once, or later for a
  * large body. */

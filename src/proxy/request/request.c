@@ -2,7 +2,7 @@
  * request.c - runs one proxied request: passes events to the retry state machine (retry.h) and
  * carries out the effects.
  *
- * Events come from the client, the upstreams, a timer and the tick. All go through
+ * Events come from the client, the upstreams (leg_events.c), a timer and the tick. All go through
  * gv_request_run(), which carries out effects in one place (apply()). When an effect fails at once
  * (no worker, no memory for a connection), that is the next event of the same loop, so there is no
  * recursion.
@@ -23,22 +23,37 @@
 #include "proxy/pd/mooncake.h"
 #include "proxy/pd/pair_check.h"
 #include "proxy/request/backoff.h"
+#include "proxy/request/broken_answer.h"
 #include "proxy/request/completion.h"
 #include "proxy/request/free_list.h"
+#include "proxy/request/leg_events.h"
 #include "proxy/request/leg_failure.h"
 #include "proxy/request/planning.h"
+#include "proxy/request/stored_response.h"
+#include "proxy/request/token_count.h"
+#include "proxy/request/upload.h"
 #include "proxy/response/reply.h"
 #include "proxy/response/rerank.h"
 #include "proxy/response/reranked_response.h"
+#include "proxy/telemetry/trace.h"
 #include "proxy/upstream/abort.h"
-
-#define RETRY_AFTER_MAX_S UINT64_C(86400)
-
-static const struct gv_upstream_events upstream_events;
+#include <stdarg.h>
+#include <stdio.h>
 
 uint64_t gv_request_now_ms(const struct gv_request *request)
 {
     return gv_loop_now_ms(request->proxy->loop);
+}
+
+void gv_request_set_detail(struct gv_request *request, const char *format, ...)
+{
+    char text[GV_DISPATCH_DETAIL_BYTES];
+    va_list args;
+    va_start(args, format);
+    int len = vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    gv_mem_free(GV_MEM_REQUEST, request->detail);
+    request->detail = len > 0 ? gv_mem_copy_text(GV_MEM_REQUEST, text) : NULL;
 }
 
 static void run(struct gv_request *request, struct gv_retry_event event)
@@ -64,12 +79,16 @@ static void finish(struct gv_request *request)
     gv_mooncake_forget(request);
     gv_completion_record(request);
     gv_backoff_end(request);
-    for (uint32_t i = 0; i < GV_RETRY_LEGS_MAX; i++) {
+    for (uint32_t i = 0; i < request->leg_room; i++) {
         if (request->legs[i].endpoint != NULL) {
             gv_leg_release(request, &request->legs[i]);
         }
     }
+    gv_mem_free(GV_MEM_REQUEST, request->trace);
+    request->trace = NULL;
     gv_planning_cancel(request);
+    gv_continuation_drop(request, GV_CUT_NONE);
+    gv_held_response_deinit(&request->held);
     if (request->planned) {
         gv_plan_deinit(&request->plan);
     }
@@ -83,8 +102,21 @@ static void finish(struct gv_request *request)
     gv_merge_deinit(&request->merge);
     gv_buf_deinit(&request->rerank);
     proxy->active_count -= 1;
-    release_permit(proxy);
+    if (request->holds_permit) {
+        release_permit(proxy);
+    }
     gv_list_add(&proxy->ended, &request->link);
+}
+
+/* The answer cannot be completed. The client gets what has arrived of it. */
+static void cut(struct gv_request *request)
+{
+    struct gv_slice rest = gv_continuation_rest(request);
+    request->outcome = "cut";
+    gv_continuation_cut(request);
+    if (rest.len > 0) {
+        gv_reply_sent(request, gv_relay_body(&request->relay, rest));
+    }
 }
 
 /* Send the client what is left of its response, end the request, and let the client go on. */
@@ -92,19 +124,19 @@ static void apply_end(struct gv_request *request, const struct gv_retry_effects 
 {
     struct gv_client *client = request->client;
     bool close = gv_client_must_close(client);
-    request->outcome = "client_gone";
+    bool is_refused = request->problem != GV_PROBLEM_NONE; /* see gv_client_refuse() */
+    request->outcome = is_refused ? gv_problem_code(request->problem) : "client_gone";
     if (effects->problem != GV_PROBLEM_NONE) {
         request->problem = gv_panic_problem(request, effects->problem);
         request->outcome = gv_problem_code(request->problem);
-        gv_client_answer(client, request->problem,
-                         request->detail[0] != '\0' ? request->detail : NULL);
+        gv_client_answer(client, request->problem, request->detail);
     } else if (effects->send_buffered) {
         request->sent_buffered = true;
         request->outcome = "ok";
         gv_reply_buffered(request);
         close = request->relay.close;
     } else if (effects->cut) {
-        request->outcome = "cut";
+        cut(request);
     } else if (effects->finish) {
         request->outcome = "ok";
         close = request->relay.close;
@@ -125,17 +157,6 @@ static void apply_end(struct gv_request *request, const struct gv_retry_effects 
 
 /* ---- attempts ---- */
 
-/* Leg `i` could not be sent. Returns the event that says so. */
-static struct gv_retry_event fail_to_send(struct gv_request *request, uint32_t i)
-{
-    struct gv_leg *leg = &request->legs[i];
-    struct gv_retry_event event = {.kind = GV_RETRY_FAILED, .leg = i, .cause = GV_CAUSE_CONNECT};
-    gv_leg_report(request, leg, GV_BREAKER_FAILED);
-    gv_leg_release(request, leg);
-    gv_legs_find_alternatives(request, gv_leg_exclusion(request, leg, GV_CAUSE_CONNECT), &event);
-    return event;
-}
-
 /* Choose workers and send them the request. false: all legs are on their way; true: `*next` says
  * what failed. */
 static bool start_attempt(struct gv_request *request, struct gv_retry_event *next)
@@ -146,7 +167,14 @@ static bool start_attempt(struct gv_request *request, struct gv_retry_event *nex
     request->prefill_done = false;
     request->decode_done = false;
     request->cached_tokens = (struct gv_cached_tokens){.digits = ""};
-    enum gv_problem problem = gv_legs_choose(request);
+    bool can_begin = true;
+    if (request->retry.has_begun) {
+        can_begin = gv_continuation_prepare(request) == GV_OK;
+    } else if (request->retry.attempt > 0) { /* forget the answer of the last attempt */
+        gv_continuation_drop(request, GV_CUT_NONE);
+        gv_held_response_deinit(&request->held);
+    }
+    enum gv_problem problem = can_begin ? gv_legs_choose(request) : GV_PROBLEM_OVERLOADED;
     if (request->decided_us == 0) {
         request->decided_us = gv_clock_us();
     }
@@ -158,10 +186,10 @@ static bool start_attempt(struct gv_request *request, struct gv_retry_event *nex
     struct gv_retry_effects none;
     gv_retry_step(&request->retry, &picked, gv_request_now_ms(request), &none);
     uint32_t broken = 0;
-    if (gv_legs_start(request, &upstream_events, &broken)) {
+    if (gv_token_count_start(request) || gv_legs_start(request, &gv_leg_events, &broken)) {
         return false;
     }
-    *next = fail_to_send(request, broken);
+    *next = gv_leg_events_not_sent(request, broken);
     return true;
 }
 
@@ -169,7 +197,7 @@ static bool start_attempt(struct gv_request *request, struct gv_retry_event *nex
 
 static void cancel_legs(struct gv_request *request, const struct gv_retry_effects *effects)
 {
-    for (uint32_t i = 0; i < GV_RETRY_LEGS_MAX; i++) {
+    for (uint32_t i = 0; i < request->leg_room; i++) {
         if (!effects->cancel[i]) {
             continue;
         }
@@ -212,7 +240,9 @@ static bool apply(struct gv_request *request, const struct gv_retry_effects *eff
         gv_leg_failure_apply(request, effects);
     }
     if (effects->retry) {
-        (void)gv_budget_spend(&request->proxy->budget);
+        if (!request->retry.has_begun) {
+            (void)gv_budget_spend(&request->proxy->budget);
+        }
         gv_access_retry(&request->proxy->access, effects->cause);
     }
     if (effects->buffer &&
@@ -231,6 +261,9 @@ static bool apply(struct gv_request *request, const struct gv_retry_effects *eff
     }
     if (effects->relay) {
         apply_relay(request, effects, first);
+    } else if (effects->resume) {
+        gv_continuation_resumed(request);
+        gv_reply_sent(request, gv_relay_body(&request->relay, first));
     }
     if (effects->ended) {
         apply_end(request, effects);
@@ -249,207 +282,6 @@ void gv_request_run(struct gv_request *request, struct gv_retry_event event, str
     }
 }
 
-/* ---- events of the upstreams ---- */
-
-static void read_retry_after(const struct gv_head *head, struct gv_retry_event *event)
-{
-    uint64_t seconds = 0;
-    bool has_retry_after =
-        gv_date_retry_after(gv_head_find(head, "retry-after"), gv_clock_wall_ms() / 1000, &seconds);
-    event->is_throttled = gv_retry_is_throttled(head->status, has_retry_after);
-    event->retry_after_ms = (seconds < RETRY_AFTER_MAX_S ? seconds : RETRY_AFTER_MAX_S) * 1000;
-}
-
-static void on_head(void *owner, uint32_t i, const struct gv_head *head)
-{
-    struct gv_request *request = owner;
-    struct gv_leg *leg = &request->legs[i];
-    leg->answer = *head;
-    leg->has_head = true;
-    struct gv_retry_event event = {
-        .kind = GV_RETRY_HEAD,
-        .leg = i,
-        .status = head->status,
-    };
-    if (gv_leg_outcome(head->status) == GV_BREAKER_GOOD) {
-        gv_leg_failure_revise(request, i);
-    }
-    if (head->status / 100 == 2) {
-        gv_leg_on_success(request, i);
-    }
-    if (gv_retry_is_retryable(head->status)) {
-        read_retry_after(head, &event);
-        gv_legs_find_alternatives(request, leg->worker, &event);
-    }
-    if (gv_merged_response_is_wanted(request) && i == GV_LEG_DECODE && head->status / 100 == 2) {
-        gv_merged_response_begin(request, head);
-    } else if (request->plan.api == GV_API_RERANK && head->status == 200 &&
-               i == request->retry.answer_leg) {
-        gv_reranked_response_begin(request, head);
-    }
-    run(request, event);
-}
-
-static void on_broke(void *owner, uint32_t i, enum gv_cause cause)
-{
-    struct gv_request *request = owner;
-    struct gv_leg *leg = &request->legs[i];
-    struct gv_retry_event event = {.kind = GV_RETRY_FAILED, .leg = i, .cause = cause};
-    event.was_sent = leg->upstream.sent_us > 0 && leg->upstream.body_sent == leg->body.len;
-    if (cause == GV_CAUSE_TIMEOUT && leg->upstream.body_sent > 0) {
-        /* The engine may still be computing. */
-        gv_abort_send(request->proxy, leg->endpoint, leg->worker, leg->rid);
-    }
-    gv_leg_failure_report(request, i, cause); /* before gv_leg_release() reports by the status */
-    gv_leg_release(request, leg);
-    gv_legs_find_alternatives(request, gv_leg_exclusion(request, leg, cause), &event);
-    run(request, event);
-}
-
-/* Bytes of a response with a retryable status. */
-static void buffer_body(struct gv_request *request, uint32_t i, struct gv_slice bytes)
-{
-    struct gv_buffered_response *buffered = &request->buffered;
-    if (buffered->headers == NULL || gv_buf_append(&buffered->body, bytes) != GV_OK) {
-        struct gv_retry_event event = {.kind = GV_RETRY_BUFFER_FULL, .leg = i};
-        gv_legs_find_alternatives(request, request->legs[i].worker, &event);
-        run(request, event);
-    }
-}
-
-/* Bytes of the response that the client gets. */
-static void relay_body(struct gv_request *request, uint32_t i, struct gv_slice bytes)
-{
-    bytes = gv_cached_tokens_correct(&request->cached_tokens, bytes, &request->proxy->corrected);
-    gv_usage_feed(&request->usage, bytes);
-    if (request->is_merging && i == GV_LEG_DECODE) {
-        gv_merged_response_body(request, bytes);
-    } else if (request->is_reranking) {
-        if (gv_reranked_response_body(request, bytes) != GV_OK) {
-            on_broke(request, i, GV_CAUSE_BAD); /* larger than any engine's response */
-        }
-    } else if (request->relay.started) {
-        gv_reply_sent(request, gv_relay_body(&request->relay, bytes, &request->proxy->scratch));
-    } else {
-        gv_request_run(request, (struct gv_retry_event){.kind = GV_RETRY_BODY, .leg = i}, bytes);
-    }
-}
-
-static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
-{
-    struct gv_request *request = owner;
-    struct gv_leg *leg = &request->legs[i];
-    gv_activity_serve(request->proxy->shared->activity, leg->endpoint->engine,
-                      gv_request_now_ms(request));
-    gv_leg_first_byte(request, leg);
-    if (request->retry.is_buffering) {
-        buffer_body(request, i, bytes);
-    } else if (i == request->retry.answer_leg) {
-        relay_body(request, i, bytes);
-    } else if (gv_merged_response_is_wanted(request) || gv_legs_are_sequential(request)) {
-        gv_merge_prefill(&request->merge, bytes);
-    }
-}
-
-/* vLLM: decode cannot get the KV cache; request->detail says why. */
-static void refuse_handover(struct gv_request *request)
-{
-    run(request,
-        (struct gv_retry_event){.kind = GV_RETRY_REFUSED, .problem = GV_PROBLEM_PREFILL_FAILED});
-}
-
-/* vLLM: `answer` says where decode finds the KV cache. */
-static void start_decode(struct gv_request *request, struct gv_slice answer)
-{
-    if (!gv_legs_start_decode(request, answer, &upstream_events)) {
-        run(request, fail_to_send(request, GV_LEG_DECODE));
-    }
-}
-
-static void on_mooncake_answer(struct gv_request *request, struct gv_slice answer)
-{
-    if (answer.len > 0) {
-        start_decode(request, answer);
-    } else {
-        refuse_handover(request);
-    }
-}
-
-/* vLLM: prefill has answered, and decode is asked next. */
-static void hand_over(struct gv_request *request)
-{
-    struct gv_slice answer = gv_slice_trim(gv_buf_slice(&request->merge.prefill));
-    switch (gv_pair_check_handover(request, answer)) {
-    case GV_HANDOVER_READY:
-        start_decode(request, answer);
-        return;
-    case GV_HANDOVER_ASK:
-        if (!gv_mooncake_ask(request, on_mooncake_answer)) {
-            refuse_handover(request);
-        }
-        return;
-    }
-}
-
-/* The response of prefill is complete. */
-static void end_prefill(struct gv_request *request)
-{
-    if (gv_merged_response_is_wanted(request)) {
-        gv_merged_response_prefill_end(request);
-    } else if (gv_legs_are_sequential(request)) {
-        hand_over(request);
-    }
-}
-
-/* The scores of the engine are complete: send the client the response that is made of them. */
-static void end_reranking(struct gv_request *request, uint32_t i)
-{
-    struct gv_buf out;
-    gv_buf_init(&out, GV_MEM_BUFFER, SIZE_MAX / 2);
-    if (gv_reranked_response_end(request, &out) != GV_OK) {
-        on_broke(request, i, GV_CAUSE_BAD);
-    } else {
-        gv_leg_release(request, &request->legs[i]);
-        gv_request_run(request, (struct gv_retry_event){.kind = GV_RETRY_BODY, .leg = i},
-                       gv_buf_slice(&out));
-        run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i});
-    }
-    gv_buf_deinit(&out);
-}
-
-static void on_end(void *owner, uint32_t i)
-{
-    struct gv_request *request = owner;
-    struct gv_leg *leg = &request->legs[i];
-    gv_activity_serve(request->proxy->shared->activity, leg->endpoint->engine,
-                      gv_request_now_ms(request));
-    gv_leg_first_byte(request, leg);
-    if (request->is_reranking && i == request->retry.answer_leg) {
-        end_reranking(request, i);
-        return;
-    }
-    gv_leg_release(request, leg);
-    struct gv_retry_event event = {.kind = GV_RETRY_END, .leg = i};
-    if (request->retry.is_buffering) {
-        event.kind = request->buffered.headers != NULL ? GV_RETRY_END : GV_RETRY_BUFFER_FULL;
-        gv_legs_find_alternatives(request, leg->worker, &event);
-        run(request, event);
-    } else if (request->is_merging && i == GV_LEG_DECODE) {
-        request->decode_done = true;
-        if (request->prefill_done) {
-            gv_merged_response_forward(request, (struct gv_slice){.data = NULL, .len = 0}, true);
-        }
-    } else {
-        bool is_prefill = i != request->retry.answer_leg;
-        run(request, event);
-        if (is_prefill) {
-            end_prefill(request);
-        }
-    }
-}
-
-static const struct gv_upstream_events upstream_events = {on_head, on_body, on_end, on_broke};
-
 /* ---- events of the client ---- */
 
 static struct gv_request *new_request(struct gv_client *client)
@@ -465,13 +297,15 @@ static struct gv_request *new_request(struct gv_client *client)
     request->proxy = proxy;
     request->outcome = "ok";
     request->body = client->body; /* moved */
-    gv_buf_init(&client->body, GV_MEM_BUFFER, config->max_payload_bytes);
+    gv_buf_init(&client->body, GV_MEM_BUFFER, request->body.max_bytes);
+    gv_upload_begin(request);
     gv_buf_init(&request->pair_members, GV_MEM_BUFFER, SIZE_MAX / 2);
     gv_buf_init(&request->pair_body, GV_MEM_BUFFER, SIZE_MAX / 2);
     gv_buf_init(&request->decode_body, GV_MEM_BUFFER, SIZE_MAX / 2);
     gv_merge_init(&request->merge);
     gv_buffered_response_init(&request->rewritten);
     gv_buf_init(&request->rerank, GV_MEM_BUFFER, GV_RERANK_BYTES_MAX);
+    gv_held_response_init(&request->held, config->held_response_bytes);
     gv_buffered_response_init(&request->buffered);
     uint32_t attempts = config->disable_retries ? 1 : config->retry_max;
     struct gv_retry_limits limits = {
@@ -497,8 +331,9 @@ void gv_request_start(struct gv_client *client)
         gv_client_done(client, gv_client_must_close(client));
         return;
     }
-    bool may_have_waited = request->proxy->shared->admission != NULL;
-    request->admitted_us = may_have_waited ? gv_clock_us() : client->started_us;
+    request->holds_permit = request->proxy->shared->admission != NULL;
+    request->admitted_us = request->holds_permit ? gv_clock_us() : client->started_us;
+    gv_trace_begin(request);
     gv_budget_earn(&request->proxy->budget);
     gv_planning_start(request);
 }
@@ -542,6 +377,10 @@ void gv_request_client_drained(struct gv_request *request)
 static void check_silence(struct gv_request *request, uint64_t now_ms)
 {
     struct gv_activity *activity = request->proxy->shared->activity;
+    if (request->upload.is_open) {
+        gv_upload_drained(request);
+        return; /* the engine waits for the client */
+    }
     for (uint32_t i = 0; i < request->plan.leg_count; i++) {
         struct gv_leg *leg = &request->legs[i];
         if (leg->upstream.phase != GV_UPSTREAM_CONNECTING &&
@@ -551,7 +390,7 @@ static void check_silence(struct gv_request *request, uint64_t now_ms)
         gv_activity_await(activity, leg->endpoint->engine, now_ms);
         if (gv_panic_is_in_vain(request, leg, now_ms)) {
             gv_upstream_cancel(&leg->upstream);
-            on_broke(request, i, GV_CAUSE_TIMEOUT);
+            gv_leg_events_broke(request, i, GV_CAUSE_TIMEOUT);
             return;
         }
         if (gv_activity_is_silent(activity, leg->endpoint->engine)) {
@@ -575,6 +414,12 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
         gv_upstream_tick(&request->legs[i].upstream, now_ms);
     }
     check_silence(request, now_ms);
+    gv_token_count_tick(request, now_ms);
+    gv_broken_answer_tick(request);
+    if (gv_continuation_must_move(request, now_ms) &&
+        !gv_broken_answer_move(request, GV_CAUSE_DRAINED)) {
+        gv_continuation_stay(request, now_ms);
+    }
     struct gv_retry_event event = {.kind = GV_RETRY_TICK};
     if (request->retry.is_buffering) {
         gv_legs_find_alternatives(request, request->legs[request->retry.buffer_leg].worker, &event);

@@ -45,9 +45,11 @@ static void add_rank(struct additions *additions, uint32_t place, const char *na
     }
 }
 
+/* /v1/responses and /v1/messages have no field for it. */
 static bool takes_rid(const struct gv_request *request, const struct gv_engine *engine)
 {
-    return engine->abort_path != NULL && request->plan.batch_size == 0;
+    bool has_field = request->plan.api != GV_API_RESPONSES && request->plan.api != GV_API_MESSAGES;
+    return has_field && engine->abort_path != NULL && request->plan.batch_size == 0;
 }
 
 /* Add a new request id by which the engine can abort the request. An id that the client has set is
@@ -107,8 +109,12 @@ static enum gv_err make_single(struct gv_request *request, const struct gv_worke
     const struct gv_engine *engine = gv_engine_find(worker->runtime);
     struct additions additions = {.count = 0};
     leg->body = gv_buf_slice(&request->body);
+    if (request->plan.api == GV_API_OTHER) {
+        return GV_OK; /* its fields are not known; it need not even be JSON */
+    }
     if (engine->takes_rank_field) {
-        add_rank(&additions, 0, "data_parallel_rank", rank_of(leg));
+        bool is_new = request->plan.api == GV_API_MESSAGES; /* younger than the first name */
+        add_rank(&additions, 0, is_new ? "routed_dp_rank" : "data_parallel_rank", rank_of(leg));
     }
     bool wanted = additions.count > 0 || request->proxy->shared->config->abort_requests;
     if (wanted && takes_rid(request, engine)) {
@@ -204,7 +210,7 @@ enum gv_err gv_request_body_make(struct gv_request *request, const struct gv_wor
                                  bool in_turn)
 {
     request->own_rid[0] = '\0'; /* every attempt has an id of its own */
-    for (uint32_t i = 0; i < GV_RETRY_LEGS_MAX; i++) {
+    for (uint32_t i = 0; i < request->leg_room; i++) {
         request->legs[i].rid = gv_slice_of(NULL, 0);
         request->legs[i].front = gv_slice_of(NULL, 0);
     }

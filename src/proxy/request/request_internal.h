@@ -16,6 +16,8 @@
 #include "proxy/pd/merge.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/response/buffered_response.h"
+#include "proxy/response/continuation.h"
+#include "proxy/response/held_response.h"
 #include "proxy/response/relay.h"
 #include "proxy/response/usage.h"
 #include "proxy/upstream/upstream.h"
@@ -44,10 +46,13 @@ struct gv_leg {
     bool has_load;           /* the leg is counted in the load table */
     bool is_unrecorded;      /* its decision is recorded once the worker has answered */
     bool panics;             /* its worker is not eligible, see panic.h */
-    bool is_checkable;     /* no prefill was queued at the worker, so the predicted number of cached
-                              tokens can be checked */
-    uint64_t sent_wall_ms; /* when the worker was chosen */
-    uint64_t first_byte_us; /* since the request was sent; 0: none yet */
+    bool is_checkable; /* no prefill was queued at the worker, so the predicted number of cached
+                          tokens can be checked */
+    bool has_recall;   /* the worker was given a part of the prompt before */
+    struct gv_tries_recall recall; /* which, and how long ago */
+    uint64_t sent_wall_ms;         /* when the worker was chosen */
+    uint64_t first_byte_us;        /* since the request was sent; 0: none yet */
+    enum gv_cause cause;           /* of its failure; NONE: it has not failed */
     bool has_head;
     struct gv_head answer; /* the response head; its slices are valid until the leg ends */
     struct gv_buf head;    /* owned: the head of the upstream request */
@@ -56,38 +61,65 @@ struct gv_leg {
     struct gv_slice rid;   /* raw JSON: the request id at the engine; empty: none */
 };
 
+/* The id of a response that the engine stores, while it arrives; see stored_response.h. */
+struct gv_new_id {
+    char text[128];
+    uint8_t len;
+    uint8_t matched;     /* characters of what precedes the id */
+    uint16_t seen_bytes; /* of the response */
+    bool is_read;        /* nothing more is looked for */
+};
+
+/* A body that is sent while it arrives, see upload.h. All zero: it arrived before. */
+struct gv_upload {
+    bool is_open;        /* more of it will arrive */
+    bool is_chunked;     /* its length is unknown */
+    bool is_partial;     /* its beginning was sent and dropped: it cannot be sent again */
+    uint64_t body_bytes; /* announced, unless chunked */
+};
+
 struct gv_request {
     struct gv_client *client; /* borrowed; may be used until the request has ended */
     struct gv_proxy *proxy;   /* borrowed */
     struct gv_retry retry;
     struct gv_plan plan;
     struct gv_planning
-        *planning;              /* borrowed: makes the plan on another thread; NULL: it does not */
+        *planning; /* borrowed: makes the plan on another thread; NULL: it does not */
+    struct gv_stored_lookup *lookup; /* owned: asks who has a stored response; NULL: nobody does */
+    struct gv_trace *trace;          /* owned; NULL: the request is not traced */
+    struct gv_new_id new_id;
+    struct gv_upload upload;
     uint64_t body_fingerprint;  /* of a large body, see gv_leg_failure_fingerprint(); 0: unknown */
-    struct gv_buf body;         /* owned: as the client sent it */
+    struct gv_buf body;         /* owned: as the client sent it, or as another worker gets it to
+                                   continue the answer; empty when no attempt can follow */
     struct gv_buf pair_members; /* owned: vLLM pairs: what was taken out of `body`, see pair.h */
     struct gv_buf pair_body;    /* owned: with added fields; of both legs, or of prefill alone */
     struct gv_buf decode_body;  /* owned: the body of the decode leg, where it differs */
     char attempt_id[GV_REQUEST_ID_BYTES + 24]; /* x-request-id of this attempt at the engines */
-    char own_rid[48]; /* raw JSON: the request id made for this attempt; "" none */
-    struct gv_leg legs[GV_RETRY_LEGS_MAX];
+    char own_rid[48];    /* raw JSON: the request id made for this attempt; "" none */
+    struct gv_leg *legs; /* owned */
+    uint32_t leg_room;   /* of `legs`: at least 1, and at least plan.leg_count */
     struct gv_relay relay;
     struct gv_buffered_response buffered;  /* a response with a retryable status */
     struct gv_buffered_response rewritten; /* the head of a merged or reranked response */
     struct gv_merge merge;
-    struct gv_buf rerank; /* owned: the engine's response to a rerank request */
-    bool is_reranking;    /* the response is collected in `rerank` */
-    bool is_merging;      /* the response of decode passes through `merge` */
-    bool prefill_done;    /* the response of prefill is complete and was read by `merge` */
-    bool decode_done;     /* the response of decode is complete and waits for that of prefill */
+    struct gv_continuation continuation; /* of a streamed answer */
+    struct gv_held_response held;        /* an answer that is not streamed */
+    struct gv_buf rerank;                /* owned: the engine's response to a rerank request */
+    bool is_reranking;                   /* the response is collected in `rerank` */
+    bool is_merging;                     /* the response of decode passes through `merge` */
+    bool prefill_done; /* the response of prefill is complete and was read by `merge` */
+    bool decode_done;  /* the response of decode is complete and waits for that of prefill */
     struct gv_mooncake_query *query;       /* borrowed; NULL: none is under way */
     struct gv_cached_tokens cached_tokens; /* corrects the response of decode */
     struct gv_timer *timer;                /* owned; NULL until a backoff is needed */
     struct gv_list link; /* in proxy->backing_off while in BACKOFF, in proxy->ended at the end */
     struct gv_leg_failure failures[GV_REQUEST_FAILURES_MAX];
     uint32_t failure_count;
+    uint32_t *excluded; /* owned: indexes of workers, or of engines; NULL until one has failed */
     uint32_t excluded_count;
     uint32_t throttled_worker; /* the worker that throttled last */
+    bool holds_permit;         /* not if admission was unlimited at its start */
     uint64_t admitted_us;      /* when admission let the request through */
     uint64_t decided_us;       /* when the first worker was chosen */
     uint64_t first_byte_us;    /* since the last byte of the client's request; 0: none yet */
@@ -98,9 +130,11 @@ struct gv_request {
     bool panics;               /* a worker that is not eligible was tried, see panic.h */
     enum gv_problem problem;   /* the error that the client got; NONE: none */
     const char *outcome;
-    char detail[GV_DISPATCH_DETAIL_BYTES];
-    uint32_t excluded[GV_REQUEST_EXCLUDED_MAX]; /* indexes of workers, or of engines */
+    char *detail; /* owned: explains an error to the client; NULL: nothing does */
 };
+
+/** Replace request->detail. Without memory for it, the client gets the error alone. */
+void gv_request_set_detail(struct gv_request *request, const char *format, ...) GV_PRINTF(2, 3);
 
 /** The body was read: choose workers, or answer with `problem` and request->detail. */
 void gv_request_planned(struct gv_request *request, enum gv_problem problem);

@@ -1,9 +1,9 @@
-/* retry.c - see retry.h. Every decision about retries, timeouts and the end of a request is here.
- */
+/* retry.c - see retry.h. Every decision about retries, timeouts and the end of a request is here;
+ * retry_rules.c has the conditions. */
 #include "grapevine/proxy/retry.h"
 
 #include "grapevine/base/assert.h"
-#include <math.h>
+#include "proxy/request/retry_rules.h"
 #include <string.h>
 
 static const struct gv_sm_state states[GV_RETRY_STATE_COUNT] = {
@@ -11,14 +11,16 @@ static const struct gv_sm_state states[GV_RETRY_STATE_COUNT] = {
     [GV_RETRY_WAITING] = {"WAITING", GV_SM_TO(GV_RETRY_CHOOSING) | GV_SM_TO(GV_RETRY_BACKOFF) |
                                          GV_SM_TO(GV_RETRY_RELAYING) | GV_SM_TO(GV_RETRY_ENDED)},
     [GV_RETRY_BACKOFF] = {"BACKOFF", GV_SM_TO(GV_RETRY_CHOOSING) | GV_SM_TO(GV_RETRY_ENDED)},
-    [GV_RETRY_RELAYING] = {"RELAYING", GV_SM_TO(GV_RETRY_ENDED)},
+    [GV_RETRY_RELAYING] = {"RELAYING", GV_SM_TO(GV_RETRY_CHOOSING) | GV_SM_TO(GV_RETRY_BACKOFF) |
+                                           GV_SM_TO(GV_RETRY_ENDED)},
     [GV_RETRY_ENDED] = {"ENDED", 0},
 };
 
 static void check(const struct gv_retry *retry)
 {
     GV_ASSERT(retry->limits.max_attempts >= 1);
-    GV_ASSERT(retry->attempt <= retry->limits.max_attempts);
+    GV_ASSERT(retry->past_count <= retry->attempt);
+    GV_ASSERT(gv_retry_attempts(retry) <= retry->limits.max_attempts);
     GV_ASSERT(retry->leg_count <= GV_RETRY_LEGS_MAX);
     for (uint32_t i = retry->leg_count; i < GV_RETRY_LEGS_MAX; i++) {
         GV_ASSERT(!retry->legs[i].is_active);
@@ -57,8 +59,8 @@ bool gv_retry_is_retryable(uint16_t status)
 
 const char *gv_cause_name(enum gv_cause cause)
 {
-    static const char *const names[GV_CAUSE_COUNT] = {"none",   "connect", "tls",    "timeout",
-                                                      "closed", "bad",     "silent", "status"};
+    static const char *const names[GV_CAUSE_COUNT] = {
+        "none", "connect", "tls", "timeout", "closed", "bad", "silent", "status", "drained"};
     GV_ASSERT(cause < GV_CAUSE_COUNT);
     return names[cause];
 }
@@ -107,11 +109,14 @@ static void end(struct gv_retry *retry, struct gv_retry_effects *effects)
     effects->ended = true;
 }
 
-/* No retry is possible. The client gets the buffered response of a worker, or else `problem`. */
+/* No retry is possible. The client gets the buffered response of a worker, or else `problem`. If it
+ * has a part of an answer, that is all it gets. */
 static void give_up(struct gv_retry *retry, enum gv_problem problem,
                     struct gv_retry_effects *effects)
 {
-    if (retry->has_buffered) {
+    if (retry->has_begun) {
+        effects->cut = true;
+    } else if (retry->has_buffered) {
         effects->send_buffered = true;
     } else {
         effects->problem = problem;
@@ -119,82 +124,7 @@ static void give_up(struct gv_retry *retry, enum gv_problem problem,
     end(retry, effects);
 }
 
-/* The error for the client when no attempt follows the failure of `leg`. */
-static enum gv_problem problem_of(const struct gv_retry *retry, uint32_t leg, enum gv_cause cause)
-{
-    if (retry->leg_count == 2 && leg == GV_LEG_PREFILL && cause != GV_CAUSE_TIMEOUT &&
-        cause != GV_CAUSE_SILENT) {
-        return GV_PROBLEM_PREFILL_FAILED;
-    }
-    switch (cause) {
-    case GV_CAUSE_CONNECT:
-    case GV_CAUSE_TLS:
-        return GV_PROBLEM_UPSTREAM_CONNECT;
-    case GV_CAUSE_TIMEOUT:
-    case GV_CAUSE_SILENT:
-        return GV_PROBLEM_UPSTREAM_TIMEOUT;
-    case GV_CAUSE_BAD:
-        return GV_PROBLEM_UPSTREAM_BAD;
-    case GV_CAUSE_CLOSED:
-    case GV_CAUSE_STATUS:
-        return GV_PROBLEM_UPSTREAM_CLOSED;
-    case GV_CAUSE_NONE:
-    case GV_CAUSE_COUNT:
-        break;
-    }
-    GV_ASSERT(!"a failed leg has a cause");
-    return GV_PROBLEM_INTERNAL;
-}
-
-/* ---- is a retry possible, and when? ---- */
-
-/* The backoff before attempt n + 1, where `attempt` is n; at most the maximum. `jitter` is in
- * [0, 1). */
-static uint64_t backoff_ms(const struct gv_retry_limits *limits, uint32_t attempt, double jitter)
-{
-    double base =
-        (double)limits->initial_backoff_ms * pow(limits->backoff_multiplier, (double)(attempt - 1));
-    double max = (double)limits->max_backoff_ms;
-    double factor = 1.0 + limits->jitter_factor * (2.0 * jitter - 1.0);
-    double backoff = fmin(fmin(base, max) * factor, max);
-    return backoff <= 0.0 ? 0 : (uint64_t)backoff;
-}
-
-static bool is_past_deadline(const struct gv_retry *retry, uint64_t at_ms)
-{
-    return retry->limits.total_ms > 0 && at_ms >= retry->started_at_ms + retry->limits.total_ms;
-}
-
-/* Can the worker that throttled last be asked again within the longest backoff? */
-static bool can_wait_for_throttled(const struct gv_retry *retry, uint64_t now_ms)
-{
-    return retry->throttled_until_ms > 0 &&
-           (retry->throttled_until_ms <= now_ms ||
-            retry->throttled_until_ms - now_ms <= retry->limits.max_backoff_ms);
-}
-
-/* When a backoff that begins now ends: not before a throttling worker can be asked again. */
-static uint64_t wake_at_ms(const struct gv_retry *retry, const struct gv_retry_event *event,
-                           uint64_t now_ms)
-{
-    uint64_t at_ms = now_ms + backoff_ms(&retry->limits, retry->attempt, event->jitter);
-    return can_wait_for_throttled(retry, now_ms) && at_ms < retry->throttled_until_ms
-               ? retry->throttled_until_ms
-               : at_ms;
-}
-
-/* A retry needs an attempt, a token of the retry budget, and a worker, now or before the deadline.
- */
-static bool can_retry(const struct gv_retry *retry, const struct gv_retry_event *event,
-                      uint64_t now_ms)
-{
-    if (retry->attempt >= retry->limits.max_attempts || event->budget_spent ||
-        retry->crash_count >= GV_RETRY_CRASHES_MAX) {
-        return false;
-    }
-    return event->has_another || ((event->may_recover || can_wait_for_throttled(retry, now_ms)) &&
-                                  !is_past_deadline(retry, wake_at_ms(retry, event, now_ms)));
-}
+/* ---- another attempt ---- */
 
 static void pick_again(struct gv_retry *retry, struct gv_retry_effects *effects)
 {
@@ -207,7 +137,7 @@ static void pick_again(struct gv_retry *retry, struct gv_retry_effects *effects)
 static void back_off(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
                      struct gv_retry_effects *effects)
 {
-    retry->wake_at_ms = wake_at_ms(retry, event, now_ms);
+    retry->wake_at_ms = gv_retry_wake_at_ms(retry, event, now_ms);
     effects->back_off = true;
 }
 
@@ -215,7 +145,7 @@ static void back_off(struct gv_retry *retry, const struct gv_retry_event *event,
 static bool try_again(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
                       struct gv_retry_effects *effects)
 {
-    if (!can_retry(retry, event, now_ms)) {
+    if (!gv_retry_is_possible(retry, event, now_ms)) {
         return false;
     }
     retry->is_buffering = false;
@@ -291,7 +221,7 @@ static bool retry_status(struct gv_retry *retry, const struct gv_retry_event *ev
         retry->throttled_until_ms = now_ms + event->retry_after_ms;
         effects->is_throttled = true;
     }
-    if (!can_retry(retry, event, now_ms)) {
+    if (!gv_retry_is_possible(retry, event, now_ms)) {
         return false;
     }
     if (is_for_client(retry, event)) {
@@ -299,6 +229,20 @@ static bool retry_status(struct gv_retry *retry, const struct gv_retry_event *ev
         return true;
     }
     return try_again(retry, event, now_ms, effects);
+}
+
+/* The worker does not continue the answer: it is overloaded, or it refuses the request. Whatever it
+ * says, the client cannot get it any more. */
+static void refuse_to_resume(struct gv_retry *retry, const struct gv_retry_event *event,
+                             uint64_t now_ms, struct gv_retry_effects *effects)
+{
+    if (event->is_throttled) {
+        retry->throttled_until_ms = now_ms + event->retry_after_ms;
+        effects->is_throttled = true;
+    }
+    if (!gv_retry_is_retryable(event->status) || !try_again(retry, event, now_ms, effects)) {
+        give_up(retry, GV_PROBLEM_UPSTREAM_CLOSED, effects);
+    }
 }
 
 static void on_head(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
@@ -311,6 +255,10 @@ static void on_head(struct gv_retry *retry, const struct gv_retry_event *event, 
     bool is_retryable = gv_retry_is_retryable(event->status);
     if (is_retryable) {
         report_failure(retry, event->leg, GV_CAUSE_STATUS, effects);
+    }
+    if (retry->has_begun && gv_retry_state(retry) == GV_RETRY_WAITING) {
+        refuse_to_resume(retry, event, now_ms, effects);
+        return;
     }
     if (gv_retry_state(retry) == GV_RETRY_RELAYING) {
         /* Decode has begun to answer, so it has the KV cache: the failure of prefill is too late to
@@ -336,8 +284,10 @@ static void on_head(struct gv_retry *retry, const struct gv_retry_event *event, 
 
 static void begin_relaying(struct gv_retry *retry, struct gv_retry_effects *effects)
 {
-    effects->relay = true;
+    effects->relay = !retry->has_begun;
+    effects->resume = retry->has_begun;
     effects->relay_leg = retry->answer_leg;
+    retry->has_begun = true;
     gv_sm_move(&retry->sm, GV_RETRY_RELAYING);
 }
 
@@ -368,7 +318,25 @@ static void on_end(struct gv_retry *retry, const struct gv_retry_event *event, u
     end(retry, effects);
 }
 
-/* ---- FAILED, SILENT, BUFFER_FULL ---- */
+/* ---- FAILED, SILENT, MOVE, BUFFER_FULL ---- */
+
+/* The client has got something since the last break, so that this one is the first failure of a new
+ * count. */
+static void count_anew(struct gv_retry *retry, bool is_crash)
+{
+    retry->past_count = retry->attempt - 1;
+    retry->crash_count = is_crash ? 1 : 0;
+}
+
+/* The answer that is being relayed has broken. */
+static void on_break(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
+                     struct gv_retry_effects *effects)
+{
+    count_anew(retry, event->cause == GV_CAUSE_CLOSED);
+    if (!event->can_continue || !try_again(retry, event, now_ms, effects)) {
+        give_up(retry, GV_PROBLEM_UPSTREAM_CLOSED, effects);
+    }
+}
 
 static void on_failed(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
                       struct gv_retry_effects *effects)
@@ -381,12 +349,11 @@ static void on_failed(struct gv_retry *retry, const struct gv_retry_event *event
     report_failure(retry, event->leg, event->cause, effects);
     if (gv_retry_state(retry) == GV_RETRY_RELAYING) {
         if (event->leg == retry->answer_leg) {
-            effects->cut = true;
-            end(retry, effects);
+            on_break(retry, event, now_ms, effects);
         }
         return;
     }
-    retry->last_problem = problem_of(retry, event->leg, event->cause);
+    retry->last_problem = gv_retry_problem(retry, event->leg, event->cause);
     if (event->cause == GV_CAUSE_CLOSED && event->was_sent) {
         retry->crash_count += 1;
     }
@@ -400,13 +367,31 @@ static void on_silent(struct gv_retry *retry, const struct gv_retry_event *event
                       struct gv_retry_effects *effects)
 {
     if (gv_retry_state(retry) != GV_RETRY_WAITING || retry->is_buffering || !event->has_another ||
-        !can_retry(retry, event, now_ms)) {
+        !gv_retry_is_possible(retry, event, now_ms)) {
         return;
     }
     report_failure(retry, event->leg, GV_CAUSE_SILENT, effects);
-    retry->last_problem = problem_of(retry, event->leg, GV_CAUSE_SILENT);
+    retry->last_problem = gv_retry_problem(retry, event->leg, GV_CAUSE_SILENT);
     bool is_retried = try_again(retry, event, now_ms, effects);
     GV_ASSERT(is_retried);
+}
+
+/* The worker still answers, so the answer moves only if another worker takes it now. */
+static void on_move(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
+                    struct gv_retry_effects *effects)
+{
+    if (gv_retry_state(retry) != GV_RETRY_RELAYING || event->leg != retry->answer_leg ||
+        !event->can_continue || !event->has_another || retry->limits.max_attempts == 1) {
+        return;
+    }
+    count_anew(retry, false);
+    if (event->cause == GV_CAUSE_DRAINED) {
+        retry->last_cause = event->cause;
+    } else {
+        report_failure(retry, event->leg, event->cause, effects);
+    }
+    bool is_moved = try_again(retry, event, now_ms, effects);
+    GV_ASSERT(is_moved);
 }
 
 static void on_buffer_full(struct gv_retry *retry, const struct gv_retry_event *event,
@@ -421,7 +406,7 @@ static void on_buffer_full(struct gv_retry *retry, const struct gv_retry_event *
 
 static void on_deadline(struct gv_retry *retry, struct gv_retry_effects *effects)
 {
-    if (gv_retry_state(retry) == GV_RETRY_RELAYING) {
+    if (retry->has_begun) {
         effects->cut = true;
     } else {
         effects->problem = GV_PROBLEM_UPSTREAM_TIMEOUT;
@@ -445,7 +430,7 @@ static void tick_backoff(struct gv_retry *retry, const struct gv_retry_event *ev
 {
     bool is_over = now_ms >= retry->wake_at_ms;
     bool readmits = is_over && retry->throttled_until_ms > 0 && now_ms >= retry->throttled_until_ms;
-    if ((event->has_another || readmits) && !event->budget_spent) {
+    if ((event->has_another || readmits) && !gv_retry_is_budget_spent(retry, event)) {
         effects->readmit = readmits;
         retry->throttled_until_ms = readmits ? 0 : retry->throttled_until_ms;
         pick_again(retry, effects);
@@ -456,7 +441,7 @@ static void tick_backoff(struct gv_retry *retry, const struct gv_retry_event *ev
         return;
     }
     retry->attempt += 1;
-    if (can_retry(retry, event, now_ms)) {
+    if (gv_retry_is_possible(retry, event, now_ms)) {
         back_off(retry, event, now_ms, effects);
         return;
     }
@@ -469,7 +454,7 @@ static void tick_backoff(struct gv_retry *retry, const struct gv_retry_event *ev
 static void on_tick(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
                     struct gv_retry_effects *effects)
 {
-    if (is_past_deadline(retry, now_ms)) {
+    if (gv_retry_is_late(retry, now_ms)) {
         on_deadline(retry, effects);
     } else if (retry->is_buffering && now_ms >= retry->buffer_until_ms) {
         cancel_leg(retry, retry->buffer_leg, effects);
@@ -504,6 +489,9 @@ static void step_leg(struct gv_retry *retry, const struct gv_retry_event *event,
     case GV_RETRY_SILENT:
         on_silent(retry, event, now_ms, effects);
         return;
+    case GV_RETRY_MOVE:
+        on_move(retry, event, now_ms, effects);
+        return;
     case GV_RETRY_BUFFER_FULL:
         on_buffer_full(retry, event, now_ms, effects);
         return;
@@ -537,12 +525,14 @@ void gv_retry_step(struct gv_retry *retry, const struct gv_retry_event *event, u
     case GV_RETRY_END:
     case GV_RETRY_FAILED:
     case GV_RETRY_SILENT:
+    case GV_RETRY_MOVE:
     case GV_RETRY_BUFFER_FULL:
         step_leg(retry, event, now_ms, effects);
         break;
     case GV_RETRY_REFUSED:
         GV_ASSERT(gv_retry_state(retry) == GV_RETRY_WAITING);
-        effects->problem = event->problem;
+        effects->cut = retry->has_begun;
+        effects->problem = retry->has_begun ? GV_PROBLEM_NONE : event->problem;
         end(retry, effects);
         break;
     case GV_RETRY_CLIENT_GONE:

@@ -89,13 +89,8 @@ void gv_reply_start(struct gv_request *request, const struct gv_head *answer, st
     }
     if (err == GV_OK) {
         struct gv_relay_start start = {
-            .request = &client->head,
-            .answer = answer,
-            .extra = gv_buf_slice(extra),
-            .first = first,
-            .close = gv_client_must_close(client),
-        };
-        err = gv_relay_start(&request->relay, client->stream, &start, &request->proxy->scratch);
+            .answer = answer, .extra = gv_buf_slice(extra), .first = first};
+        err = gv_relay_start(&request->relay, client, &start);
     }
     gv_reply_sent(request, err);
 }

@@ -295,7 +295,7 @@ static enum gv_err connect_connection(struct gv_connection *connection)
         return err;
     }
     if (endpoint->is_secure &&
-        gv_stream_secure(connection->stream, endpoints->tls, endpoint->uri.host) != GV_OK) {
+        gv_stream_secure(connection->stream, endpoints->tls, endpoint->name) != GV_OK) {
         gv_stream_close(connection->stream); /* on_lost comes later, as for a refused connection */
     }
     connection->addr = endpoint->addrs[endpoint->addr_at];
@@ -330,17 +330,24 @@ void gv_connections_close_moved(struct gv_endpoint *endpoint)
 
 /* ---- closing ---- */
 
-void gv_connections_close_idle(struct gv_endpoint *endpoint, uint64_t idle_ms)
+uint32_t gv_connections_expire(struct gv_endpoint *endpoint, uint64_t idle_ms, uint32_t most)
 {
     uint64_t now_ms = gv_endpoint_now_ms(endpoint);
     struct gv_list *first;
-    while ((first = gv_list_first(&endpoint->idle)) != NULL) {
+    uint32_t count = 0;
+    for (; count < most && (first = gv_list_first(&endpoint->idle)) != NULL; count++) {
         struct gv_connection *connection = GV_CONTAINER(first, struct gv_connection, link);
         if (now_ms - connection->idle_since_ms < idle_ms) {
-            return;
+            break;
         }
         drop(connection);
     }
+    return count;
+}
+
+void gv_connections_close_idle(struct gv_endpoint *endpoint)
+{
+    (void)gv_connections_expire(endpoint, 0, UINT32_MAX);
 }
 
 void gv_connections_close(struct gv_endpoints *endpoints)
@@ -350,7 +357,7 @@ void gv_connections_close(struct gv_endpoints *endpoints)
         if (endpoint == NULL) {
             continue;
         }
-        gv_connections_close_idle(endpoint, 0);
+        gv_connections_close_idle(endpoint);
         struct gv_list *first;
         while ((first = gv_list_first(&endpoint->waiting)) != NULL) {
             drop(GV_CONTAINER(first, struct gv_connection, link));

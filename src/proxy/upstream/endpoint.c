@@ -2,7 +2,9 @@
 #include "proxy/upstream/endpoint.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/labels.h"
 #include <stdio.h>
 
 /* Bounds for the time to live that DNS gives. */
@@ -20,6 +22,18 @@ void gv_endpoints_free(struct gv_endpoints *endpoints)
 
 /* ---- addresses ---- */
 
+static void warn_of_several_hosts(struct gv_endpoint *endpoint)
+{
+    const struct gv_addr *addrs = endpoint->addrs; /* sorted by family */
+    if (endpoint->expects_one_host && endpoint->addr_count > 1 &&
+        addrs[0].family == addrs[1].family) {
+        endpoint->expects_one_host = false;
+        gv_log(GV_LOG_WARN, "worker.several_addresses", GV_STR("worker", endpoint->url),
+               GV_STR("advice", "if they are several engines, their caches cannot be told apart: "
+                                "give the name in --worker-urls, or add each address"));
+    }
+}
+
 static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addrs, size_t count,
                         uint32_t ttl_s)
 {
@@ -35,6 +49,7 @@ static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addr
         ttl_ms = ttl_ms < TTL_MIN_MS ? TTL_MIN_MS : ttl_ms;
         ttl_ms = ttl_ms > TTL_MAX_MS ? TTL_MAX_MS : ttl_ms;
         endpoint->addrs_until_ms = gv_loop_now_ms(endpoints->loop) + ttl_ms;
+        warn_of_several_hosts(endpoint);
         gv_connections_close_moved(endpoint);
     } else if (endpoint->addr_count > 0) {
         /* Old addresses are better than none. They count as good for a moment, so that not every
@@ -136,6 +151,7 @@ static enum gv_err describe(struct gv_endpoints *endpoints, const struct gv_work
     endpoint->engine = worker->engine;
     endpoint->uri = uri;
     endpoint->is_secure = is_secure;
+    endpoint->expects_one_host = worker->source == GV_SOURCE_API || gv_worker_is_discovered(worker);
     memcpy(endpoint->url, worker->url, sizeof endpoint->url);
     memcpy(endpoint->id, worker->id, sizeof endpoint->id);
     gv_list_init(&endpoint->idle);
@@ -173,7 +189,7 @@ static enum gv_err reuse_endpoint(struct gv_endpoints *endpoints, const struct g
 {
     struct gv_endpoint *endpoint = endpoints->by_index[worker->index];
     struct gv_endpoint fresh = {.index = worker->index};
-    gv_connections_close_idle(endpoint, 0);
+    gv_connections_close_idle(endpoint);
     if (endpoint->is_resolving || !gv_list_is_empty(&endpoint->waiting)) {
         return GV_EREFUSED;
     }
@@ -184,6 +200,23 @@ static enum gv_err reuse_endpoint(struct gv_endpoints *endpoints, const struct g
         gv_list_init(&endpoint->waiting);
     }
     return err;
+}
+
+/* An address may pass from one name to another while the endpoint lives. */
+static void update_name(struct gv_endpoint *endpoint, const struct gv_worker *worker)
+{
+    struct gv_slice label = gv_worker_label(worker, GV_LABEL_HOST);
+    struct gv_uri named;
+    if (gv_slice_is(label.len > 0 ? label : gv_slice_text(endpoint->uri.host), endpoint->name) ||
+        gv_uri_parse(gv_slice_text(endpoint->url), &named) != GV_OK) {
+        return;
+    }
+    (void)gv_uri_set_host(&named, label); /* or the host of the URL stays */
+    if (strcmp(named.host, endpoint->name) != 0) {
+        memcpy(endpoint->name, named.host, sizeof endpoint->name);
+        memcpy(endpoint->uri.authority, named.authority, sizeof named.authority);
+        gv_connections_close_idle(endpoint);
+    }
 }
 
 enum gv_err gv_endpoint_get(struct gv_endpoints *endpoints, const struct gv_worker *worker,
@@ -215,6 +248,7 @@ enum gv_err gv_endpoint_get(struct gv_endpoints *endpoints, const struct gv_work
     }
     if (err == GV_OK) {
         *endpoint = endpoints->by_index[worker->index];
+        update_name(*endpoint, worker);
     }
     return err;
 }
@@ -237,18 +271,40 @@ void gv_endpoint_note_activity(const struct gv_endpoint *endpoint)
     }
 }
 
-void gv_endpoints_sweep(struct gv_endpoints *endpoints, const struct gv_registry_view *view)
+/* Closing a connection takes about 20 us, and those of a burst expire together. */
+#define SWEEP_CLOSES_MAX 16u
+
+bool gv_endpoints_sweep(struct gv_endpoints *endpoints, const struct gv_registry_view *view)
 {
-    for (uint32_t i = 0; i < endpoints->room; i++) {
+    uint32_t left = SWEEP_CLOSES_MAX;
+    for (uint32_t i = 0; i < endpoints->room && left > 0; i++) {
         struct gv_endpoint *endpoint = endpoints->by_index[i];
         if (endpoint == NULL || endpoint->idle_count == 0) {
             continue;
         }
-        if (gv_registry_find(view, gv_slice_text(endpoint->url)) == NULL) {
-            gv_connections_close_idle(endpoint, 0);
-        } else {
-            gv_connections_close_idle(endpoint, endpoints->config->pool_idle_timeout_ms);
+        bool is_removed = gv_registry_find(view, gv_slice_text(endpoint->url)) == NULL;
+        uint64_t idle_ms = is_removed ? 0 : endpoints->config->pool_idle_timeout_ms;
+        left -= gv_connections_expire(endpoint, idle_ms, left);
+    }
+    return left > 0;
+}
+
+void gv_endpoints_shrink(struct gv_endpoints *endpoints, const struct gv_registry_view *view)
+{
+    if (endpoints->room / 2 <= view->count || endpoints->connection_count > endpoints->idle_count) {
+        return;
+    }
+    uint32_t end = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        end = view->workers[i].index >= end ? view->workers[i].index + 1 : end;
+    }
+    for (; endpoints->room > end; endpoints->room--) {
+        struct gv_endpoint *last = endpoints->by_index[endpoints->room - 1];
+        if (last != NULL &&
+            (last->idle_count > 0 || last->is_resolving || !gv_list_is_empty(&last->waiting))) {
+            return;
         }
+        gv_mem_free(GV_MEM_NET, last);
     }
 }
 

@@ -3,7 +3,7 @@
  *
  * An endpoint is made when its worker is first used, and lives as long as the set it belongs to; or
  * until the index of its worker is given to another one, which happens long after the worker has
- * gone.
+ * gone; or until gv_endpoints_shrink().
  * This header has the addresses; connection.h has the connections.
  *
  * Who may call: the files of src/proxy/. One thread.
@@ -28,13 +28,15 @@ struct gv_endpoint {
     uint32_t index;                 /* of the worker */
     uint32_t engine;                /* index of its engine; shared by the ranks of one engine */
     char url[GV_WORKER_URL_MAX];
-    char id[sizeof((struct gv_worker *)NULL)->id]; /* for clients, who are not told the URL */
-    struct gv_uri uri;
+    char id[sizeof((struct gv_worker *)NULL)->id];  /* for clients, who are not told the URL */
+    struct gv_uri uri;                              /* its authority has `name` */
+    char name[sizeof((struct gv_uri *)NULL)->host]; /* for Host and TLS; see GV_LABEL_HOST */
     struct gv_addr addrs[GV_ENDPOINT_ADDRS_MAX];
-    uint32_t addr_count; /* 0: to be resolved */
-    uint32_t addr_at;    /* the one in use; a failed connection moves to the next */
-    bool is_secure;      /* https:// */
-    bool is_numeric;     /* the URL holds an address, so nothing is resolved */
+    uint32_t addr_count;   /* 0: to be resolved */
+    uint32_t addr_at;      /* the one in use; a failed connection moves to the next */
+    bool is_secure;        /* https:// */
+    bool is_numeric;       /* the URL holds an address, so nothing is resolved */
+    bool expects_one_host; /* service discovery does not expand its name; false once warned */
     bool is_resolving;
     uint64_t addrs_until_ms; /* then they are resolved again */
     struct gv_list idle;     /* connections, the one that is idle longest first */
@@ -67,6 +69,10 @@ GV_MUST_USE enum gv_err gv_endpoints_open(struct gv_loop *loop, const struct gv_
                                           struct gv_tls *tls, struct gv_activity *activity,
                                           struct gv_endpoints **endpoints);
 
+/** After many workers have gone, free the endpoints above all indexes of `view`. The caller holds
+ * none of those. Does nothing while a connection is in use. */
+void gv_endpoints_shrink(struct gv_endpoints *endpoints, const struct gv_registry_view *view);
+
 /**
  * Close every connection without a callback to its user. `on_closed` comes when the last one is
  * gone, perhaps from inside; the endpoints are freed when it returns.
@@ -94,8 +100,8 @@ uint64_t gv_endpoint_now_ms(const struct gv_endpoint *endpoint);
 void gv_endpoint_note_activity(const struct gv_endpoint *endpoint);
 
 /** Close connections that were idle for too long, and all idle ones of workers that are not in
- * `view`. */
-void gv_endpoints_sweep(struct gv_endpoints *endpoints, const struct gv_registry_view *view);
+ * `view`. Only a few at a time; false: more may be due. */
+bool gv_endpoints_sweep(struct gv_endpoints *endpoints, const struct gv_registry_view *view);
 
 /** Idle connections over all endpoints. */
 uint32_t gv_endpoints_idle_count(const struct gv_endpoints *endpoints);
@@ -126,8 +132,11 @@ void gv_connections_connect(struct gv_endpoint *endpoint);
 /** Close idle connections to addresses that the endpoint no longer has. */
 void gv_connections_close_moved(struct gv_endpoint *endpoint);
 
-/** Close connections that are idle for `idle_ms` or longer. */
-void gv_connections_close_idle(struct gv_endpoint *endpoint, uint64_t idle_ms);
+/** Close up to `most` connections that are idle for `idle_ms` or longer. Returns their number. */
+uint32_t gv_connections_expire(struct gv_endpoint *endpoint, uint64_t idle_ms, uint32_t most);
+
+/** Close all idle connections. */
+void gv_connections_close_idle(struct gv_endpoint *endpoint);
 
 /** Close every connection without a callback to its user. */
 void gv_connections_close(struct gv_endpoints *endpoints);

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #define TICK_MS       100u
-#define REQUEST_BYTES (16u * 1024) /* a whole request, with its body */
+#define REQUEST_BYTES (16u * 1024) /* a whole request, without its body */
 #define PATH_BYTES    1024u
 #define API_KEY_MAX   4096u /* bytes, as the options allow */
 
@@ -147,7 +147,7 @@ enum gv_err gv_http_call_start(struct gv_http_calls *calls, struct gv_endpoint *
     if (call == NULL) {
         return GV_ENOMEM;
     }
-    gv_buf_init(&call->request, GV_MEM_NET, REQUEST_BYTES);
+    gv_buf_init(&call->request, GV_MEM_NET, REQUEST_BYTES + request->json.len);
     gv_buf_init(&call->body, GV_MEM_NET, request->body_max_bytes);
     enum gv_err err = write_request(&call->request, &endpoint->uri, request);
     if (err == GV_OK) {

@@ -4,7 +4,7 @@
  * See grapevine/proxy/http_call.h for what a call is. Calls are kept in a set whose owner passes
  * the time in and can bound how many are in progress.
  *
- * Who may call: proxy/health, abort.c. One thread.
+ * Who may call: proxy/health, abort.c, token_count.c. One thread.
  */
 #ifndef GV_PROXY_UPSTREAM_HTTP_CALL_H
 #define GV_PROXY_UPSTREAM_HTTP_CALL_H

@@ -35,7 +35,8 @@ static void send_more(struct gv_upstream *upstream, struct gv_slice head)
         head.len = 0;
         upstream->body_sent += piece;
     } while (err == GV_OK && upstream->body_sent < upstream->body.len);
-    if (upstream->body_sent == upstream->body.len) {
+    upstream->is_full = err == GV_EFULL;
+    if (upstream->body_sent == upstream->body.len && !upstream->is_open) {
         gv_connection_sent(upstream->connection);
     }
 }
@@ -55,9 +56,17 @@ static void send_all(struct gv_upstream *upstream)
 
 /* ---- events of the connection ---- */
 
+static void ask_for_more(const struct gv_upstream *upstream)
+{
+    if (upstream->is_open && upstream->on_drained != NULL) {
+        upstream->on_drained(upstream->owner);
+    }
+}
+
 static void connection_ready(void *user)
 {
     send_all(user);
+    ask_for_more(user); /* an upload may have been paused while the connection was made */
 }
 
 static void connection_head(void *user, const struct gv_head *head)
@@ -85,8 +94,33 @@ static void connection_end(void *user)
 static void connection_drain(void *user)
 {
     struct gv_upstream *upstream = user;
+    upstream->is_full = false;
     if (upstream->body_sent < upstream->body.len) {
         send_more(upstream, (struct gv_slice){.data = NULL, .len = 0});
+    } else if (!upstream->is_open) {
+        gv_connection_sent(upstream->connection);
+    }
+    ask_for_more(upstream);
+}
+
+void gv_upstream_extend(struct gv_upstream *upstream, struct gv_slice body, size_t dropped,
+                        bool is_open)
+{
+    GV_ASSERT(dropped <= upstream->body_sent && upstream->body_sent - dropped <= body.len);
+    bool is_sending =
+        upstream->phase == GV_UPSTREAM_WAITING || upstream->phase == GV_UPSTREAM_ANSWERING;
+    upstream->body = body;
+    upstream->body_sent -= dropped;
+    upstream->is_partial = upstream->is_partial || dropped > 0;
+    upstream->is_open = is_open;
+    if (!is_sending || upstream->is_full) {
+        return; /* on_ready or on_drain follows */
+    }
+    upstream->since_ms = now_of(upstream); /* the worker cannot answer before it has it all */
+    if (upstream->body_sent < body.len) {
+        send_more(upstream, (struct gv_slice){.data = NULL, .len = 0});
+    } else if (!is_open) {
+        gv_connection_sent(upstream->connection);
     }
 }
 
@@ -108,7 +142,7 @@ static void connection_lost(void *user, enum gv_cause cause, bool replaceable)
 {
     struct gv_upstream *upstream = user;
     upstream->connection = NULL;
-    if (replaceable && !upstream->replaced) {
+    if (replaceable && !upstream->replaced && !upstream->is_partial) {
         upstream->replaced = true;
         if (take_connection(upstream, true) == GV_OK) {
             return;
@@ -157,6 +191,8 @@ enum gv_err gv_upstream_start(struct gv_upstream *upstream, struct gv_endpoint *
         .head = request.head,
         .body = request.body,
         .head_only = request.head_only,
+        .is_open = request.is_open,
+        .on_drained = request.on_drained,
         .limits = limits,
     };
     return take_connection(upstream, false);

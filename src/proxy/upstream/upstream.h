@@ -59,13 +59,19 @@ struct gv_upstream {
     uint32_t address_count; /* addresses that failed */
     bool replaced;          /* the one retry over a new connection was used */
     bool paused;
-    bool was_paused; /* at any time */
+    bool was_paused;                 /* at any time */
+    bool is_open;                    /* more of the body will come, see gv_upstream_extend() */
+    bool is_partial;                 /* the beginning of the body is no longer there */
+    bool is_full;                    /* the connection takes no more for now */
+    void (*on_drained)(void *owner); /* see struct gv_upstream_request */
 };
 
 struct gv_upstream_request {
     struct gv_slice head; /* borrowed until the last callback */
     struct gv_slice body; /* borrowed until the last callback */
     bool head_only;       /* the method is HEAD */
+    bool is_open;         /* `body` is only its beginning: gv_upstream_extend() brings the rest */
+    void (*on_drained)(void *owner); /* more of an open body can be sent; NULL: it is complete */
 };
 
 /** Start a request. `upstream` must be OFF. Errors: as gv_connection_take(); then no callback
@@ -74,6 +80,14 @@ GV_MUST_USE enum gv_err
 gv_upstream_start(struct gv_upstream *upstream, struct gv_endpoint *endpoint,
                   struct gv_upstream_request request, struct gv_upstream_limits limits,
                   const struct gv_upstream_events *events, void *owner, uint32_t leg);
+
+/**
+ * The body has grown, or moved in memory: it is `body` now. The caller has dropped the first
+ * `dropped` bytes of what it was, which were sent; then the request cannot be sent again.
+ * `is_open`: still more will come. Never calls back.
+ */
+void gv_upstream_extend(struct gv_upstream *upstream, struct gv_slice body, size_t dropped,
+                        bool is_open);
 
 /** End it without a callback; harmless while OFF. */
 void gv_upstream_cancel(struct gv_upstream *upstream);

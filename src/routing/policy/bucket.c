@@ -118,7 +118,7 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     uint32_t best_distance = UINT32_MAX;
     for (uint32_t i = 0; i < count; i++) {
         uint32_t distance = i < wanted ? wanted - i : i - wanted;
-        if ((double)facts->workers[i].load <= limit && distance < best_distance) {
+        if ((double)facts->load[i] <= limit && distance < best_distance) {
             best = i;
             best_distance = distance;
         }

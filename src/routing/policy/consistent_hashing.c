@@ -51,6 +51,11 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
 
 const struct gv_policy_row gv_policy_consistent_hashing = {
     .name = "consistent_hashing",
+    .uses_prefix = true, /* not for the choice, but to predict cached tokens */
+    .uses_trie = true,
     .obeys_target = true,
+    /* In an idle fleet a single request is above any multiple of the mean load, though an engine
+     * computes a few about as fast as one. */
+    .key_load_limit_min = 3,
     .choose = choose,
 };

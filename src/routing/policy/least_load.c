@@ -16,30 +16,26 @@
 #define HALF_FULL_MS       150.0  /* the penalty for a half-full KV cache */
 #define USAGE_MAX_PERMILLE 999    /* keeps k below 1 */
 
-static double score_of(const struct gv_worker_facts *worker)
+static double score_of(const struct gv_policy_facts *facts, uint32_t place)
 {
-    double queued_bytes = (double)worker->queued_bytes;
-    double bytes_per_ms = worker->service.prefill_bytes_per_ms;
-    uint32_t usage = worker->usage_permille;
+    double queued_bytes = (double)facts->queued_bytes[place];
+    double bytes_per_ms = facts->service[place]->prefill_bytes_per_ms;
+    uint32_t usage = facts->usage_permille[place];
     if (usage == GV_LOAD_USAGE_UNKNOWN) {
-        return (queued_bytes + USUAL_PROMPT_BYTES * (double)worker->load) / bytes_per_ms;
+        return (queued_bytes + USUAL_PROMPT_BYTES * (double)facts->load[place]) / bytes_per_ms;
     }
     double share = (double)(usage < USAGE_MAX_PERMILLE ? usage : USAGE_MAX_PERMILLE) / 1000;
     return queued_bytes / bytes_per_ms + HALF_FULL_MS * share / (1 - share);
 }
 
-static bool is_better(const struct gv_policy_request *request, const struct gv_policy_facts *facts,
-                      uint32_t a, uint32_t b)
+/* Compare the workers at places `a` and `b`: a lower score, then a lower load. Above 0: `a` is
+ * better; 0: they are equal. */
+static int compare(const struct gv_policy_facts *facts, uint32_t a, uint32_t b)
 {
-    const struct gv_worker_facts *workers = facts->workers;
-    if (workers[a].score != workers[b].score) {
-        return workers[a].score < workers[b].score;
+    if (facts->score[a] != facts->score[b]) {
+        return facts->score[a] < facts->score[b] ? 1 : -1;
     }
-    if (workers[a].load != workers[b].load) {
-        return workers[a].load < workers[b].load;
-    }
-    return gv_policy_weight(request, a, request->random) >
-           gv_policy_weight(request, b, request->random);
+    return (facts->load[a] < facts->load[b]) - (facts->load[a] > facts->load[b]);
 }
 
 static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request *request,
@@ -48,10 +44,17 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     (void)policy;
     *rule = GV_RULE_LEAST;
     uint32_t best = 0;
+    uint64_t best_weight = 0;
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        facts->workers[i].score = score_of(&facts->workers[i]);
-        if (i > 0 && is_better(request, facts, i, best)) {
+        facts->score[i] = score_of(facts, i);
+        int order = i == 0 ? 1 : compare(facts, i, best);
+        if (order < 0) {
+            continue;
+        }
+        uint64_t weight = gv_policy_weight(request, i, request->random);
+        if (order > 0 || weight > best_weight) {
             best = i;
+            best_weight = weight;
         }
     }
     return best;

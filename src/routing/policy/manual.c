@@ -174,11 +174,12 @@ static void add_worker(struct entry *entry, const struct gv_worker *worker)
 }
 
 /* Make key_counts large enough for all eligible workers. false: out of memory. */
-static bool reserve_counts(struct state *state, const struct gv_policy_request *request)
+static bool reserve_counts(struct state *state, const struct gv_policy_request *request,
+                           const struct gv_policy_facts *facts)
 {
     uint32_t needed = 0;
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        uint32_t index = request->eligible[i]->index;
+        uint32_t index = facts->index[i];
         needed = index >= needed ? index + 1 : needed;
     }
     if (needed <= state->worker_count) {
@@ -198,21 +199,22 @@ static bool reserve_counts(struct state *state, const struct gv_policy_request *
 
 /* ---- assignments of this node ---- */
 
-static uint32_t place_of(const struct gv_policy_request *request, struct assigned worker)
+static uint32_t place_of(const struct gv_policy_request *request,
+                         const struct gv_policy_facts *facts, struct assigned worker)
 {
     for (uint32_t i = 0; worker.index != NONE && i < request->eligible_count; i++) {
-        if (request->eligible[i]->index == worker.index &&
-            request->eligible[i]->url_hash == worker.url_hash) {
+        if (facts->index[i] == worker.index && request->eligible[i]->url_hash == worker.url_hash) {
             return i;
         }
     }
     return GV_POLICY_NONE;
 }
 
-static uint32_t find_stored(const struct entry *entry, const struct gv_policy_request *request)
+static uint32_t find_stored(const struct entry *entry, const struct gv_policy_request *request,
+                            const struct gv_policy_facts *facts)
 {
-    uint32_t place = place_of(request, entry->workers[0]);
-    return place != GV_POLICY_NONE ? place : place_of(request, entry->workers[1]);
+    uint32_t place = place_of(request, facts, entry->workers[0]);
+    return place != GV_POLICY_NONE ? place : place_of(request, facts, entry->workers[1]);
 }
 
 /* ---- assignments of all nodes ---- */
@@ -250,24 +252,23 @@ bool gv_policy_key_entry(const struct gv_policy *policy, uint64_t routing_key, u
 static uint32_t find_shared(const struct gv_policy *policy, const struct gv_policy_request *request,
                             const struct gv_policy_facts *facts)
 {
-    uint32_t *indexes = facts->scratch[0];
-    uint32_t *depths = facts->scratch[1]; /* 1 for the workers that have the key, else 0 */
+    uint32_t *depths = facts->scratch[0]; /* 1 for the workers that have the key, else 0 */
     uint32_t best = GV_POLICY_NONE;
     if (request->wall_ms == 0 || request->key == NULL) {
         return best;
-    }
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        indexes[i] = request->eligible[i]->index;
     }
     uint64_t now = quarter_at(policy, request->wall_ms);
     for (uint64_t back = 0; back <= QUARTERS && back <= now && best == GV_POLICY_NONE; back++) {
         uint64_t fingerprint = fingerprint_of(request->routing_key, now - back);
         uint64_t best_weight = 0;
-        gv_tries_match(policy->tries, request->key, &fingerprint, 1, indexes,
+        gv_tries_match(policy->tries, request->key, &fingerprint, 1, facts->index,
                        request->eligible_count, depths);
         for (uint32_t i = 0; i < request->eligible_count; i++) {
+            if (depths[i] == 0) {
+                continue;
+            }
             uint64_t weight = gv_policy_weight(request, i, request->routing_key);
-            if (depths[i] > 0 && (best == GV_POLICY_NONE || weight > best_weight)) {
+            if (best == GV_POLICY_NONE || weight > best_weight) {
                 best = i;
                 best_weight = weight;
             }
@@ -279,15 +280,15 @@ static uint32_t find_shared(const struct gv_policy *policy, const struct gv_poli
 /* ---- new assignments ---- */
 
 /* What the assignment mode minimises. */
-static uint32_t measure_of(const struct gv_policy *policy, const struct gv_policy_request *request,
-                           const struct gv_policy_facts *facts, uint32_t place)
+static uint32_t measure_of(const struct gv_policy *policy, const struct gv_policy_facts *facts,
+                           uint32_t place)
 {
     const struct state *state = policy->state;
     switch (policy->options.assignment) {
     case GV_ASSIGN_MIN_LOAD:
-        return facts->workers[place].load;
+        return facts->load[place];
     case GV_ASSIGN_MIN_GROUP:
-        return state->key_counts[request->eligible[place]->index];
+        return state->key_counts[facts->index[place]];
     case GV_ASSIGN_RANDOM:
     case GV_ASSIGN_COUNT:
         break;
@@ -310,7 +311,10 @@ static uint32_t assign(const struct gv_policy *policy, const struct gv_policy_re
         if (!gv_policy_has_room(facts, i, load_limit)) {
             continue;
         }
-        uint32_t measure = measure_of(policy, request, facts, i);
+        uint32_t measure = measure_of(policy, facts, i);
+        if (best != GV_POLICY_NONE && measure > best_measure) {
+            continue;
+        }
         uint64_t weight = gv_policy_weight(request, i, seed);
         if (best == GV_POLICY_NONE || measure < best_measure ||
             (measure == best_measure && weight > best_weight)) {
@@ -348,7 +352,8 @@ static uint32_t choose_by_key(struct gv_policy *policy, const struct gv_policy_r
     }
     struct entry *entry = find(state, request->routing_key);
     bool expired = entry != NULL && is_expired(policy, entry, request->now_ms);
-    uint32_t place = entry != NULL && !expired ? find_stored(entry, request) : GV_POLICY_NONE;
+    uint32_t place =
+        entry != NULL && !expired ? find_stored(entry, request, facts) : GV_POLICY_NONE;
     bool is_new = place == GV_POLICY_NONE;
     if (is_new) {
         place = find_shared(policy, request, facts);
@@ -378,7 +383,7 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     struct state *state = policy->state;
     uint32_t place;
     gv_mutex_lock(&state->lock);
-    if (!reserve_counts(state, request)) {
+    if (!reserve_counts(state, request, facts)) {
         /* Out of memory: the assignment can not be stored, so it follows from a hash. */
         uint64_t seed = request->routing_key != 0 ? request->routing_key : request->random;
         place = gv_policy_rendezvous(policy, request, facts, seed);

@@ -34,25 +34,29 @@
 #define GV_POLICY_NONE          UINT32_MAX /* instead of a place: no worker */
 #define GV_POLICY_SCRATCH_COUNT 3          /* arrays that a policy may use while it chooses */
 
-/* What is known of one eligible worker when a request comes. Loads are those of the whole cluster.
+/*
+ * What is known of the eligible workers when a request comes: arrays with an element for each. A
+ * worker's *place* is its position in them, which is also that in request->eligible. Loads are
+ * those of the whole cluster.
+ *
+ * A decision looks at every worker, and there may be thousands. So each array holds one fact only,
+ * and a loop reads just the memory that it needs.
  */
-struct gv_worker_facts {
-    uint32_t depth;          /* leading blocks of the prompt in its cache; 0 unless uses_trie */
-    uint32_t load;           /* requests in flight */
-    uint32_t slots;          /* requests that its engine runs at a time; GV_LOAD_SLOTS_UNKNOWN */
-    uint32_t usage_permille; /* of its KV cache; GV_LOAD_USAGE_UNKNOWN */
-    uint64_t held_bytes;     /* of the prompt that its KV cache should hold */
-    uint64_t queued_bytes;   /* of uncached prompt that wait there for prefill */
-    struct gv_service_time service; /* how fast its engine is */
-    double score;                   /* 0; a policy that has a measure of its own stores it here,
-                                       for `explain`; lower is better */
-    bool is_full; /* its KV cache is nearly full, and that of another eligible worker is not */
-};
-
-/* A worker's *place* is its position in `workers`, which is also that in request->eligible. */
 struct gv_policy_facts {
-    struct gv_worker_facts *workers; /* request->eligible_count */
-    bool any_full;                   /* some workers are full; never all */
+    uint32_t *index;          /* in this process */
+    uint32_t *depth;          /* leading blocks of the prompt in its cache; 0 unless uses_trie */
+    uint32_t *load;           /* requests in flight */
+    uint32_t *slots;          /* requests that its engine runs at a time; GV_LOAD_SLOTS_UNKNOWN */
+    uint32_t *usage_permille; /* of its KV cache; GV_LOAD_USAGE_UNKNOWN */
+    uint64_t *held_bytes;     /* of the prompt that its KV cache should hold */
+    uint64_t *saved_bytes;    /* the same, less what could be computed while they are loaded */
+    uint64_t *queued_bytes;   /* of uncached prompt that wait there for prefill */
+    const struct gv_service_time **service; /* how fast its engine is */
+    double *score; /* 0; a policy that has a measure of its own stores it here, for `explain`; lower
+                      is better */
+    bool *is_full; /* its KV cache is nearly full, and that of another eligible worker is not */
+    bool any_full; /* some workers are full; never all */
+    struct gv_tries_ghost ghost; /* only for policies that see all workers */
     /* For the policy's own use: arrays of eligible_count numbers, not initialised. */
     uint32_t *scratch[GV_POLICY_SCRATCH_COUNT];
 };
@@ -64,6 +68,7 @@ struct gv_policy_row {
     bool uses_prefix;  /* fingerprints: the caller must hash the prompt */
     bool uses_trie;    /* what workers hold: the caller must record decisions in the tries */
     bool obeys_target; /* request->target; choose() then runs even with one eligible worker */
+    uint32_t key_load_limit_min; /* up to this load, a routing key never leaves its worker */
 
     /* When it is called, and with which workers. */
     bool is_always_asked; /* also with one eligible worker, because the policy keeps state */
@@ -139,11 +144,16 @@ double gv_policy_load_limit(const struct gv_policy *policy, const struct gv_poli
 bool gv_policy_is_uneven(const struct gv_policy *policy, const struct gv_policy_request *request,
                          const struct gv_policy_facts *facts, uint64_t *load_limit);
 
+/** waiting.c: mark workers whose engines report long queues as full, too. Returns whether any
+ * worker is full then; never all. */
+bool gv_policy_mark_waiting(const struct gv_policy *policy, const struct gv_policy_request *request,
+                            const struct gv_policy_facts *facts);
+
 /* Is the worker at `place` neither full nor above `load_limit`? */
 static inline bool gv_policy_has_room(const struct gv_policy_facts *facts, uint32_t place,
                                       uint64_t load_limit)
 {
-    return facts->workers[place].load <= load_limit && !facts->workers[place].is_full;
+    return facts->load[place] <= load_limit && !facts->is_full[place];
 }
 
 /* cache_aware: the share of the prompt that a worker must hold to be chosen for its prefix. */

@@ -16,7 +16,7 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     if (second >= first) {
         second += 1; /* the two always differ */
     }
-    return facts->workers[second].load < facts->workers[first].load ? second : first;
+    return facts->load[second] < facts->load[first] ? second : first;
 }
 
 const struct gv_policy_row gv_policy_power_of_two = {.name = "power_of_two", .choose = choose};

@@ -13,7 +13,8 @@
  *            the larger batch delays the answers that are being generated already.
  *   compute  Prefill time for the part of the prompt that is not in the worker's KV cache, times
  *            the number of requests that it delays: prefill interrupts all running requests and
- *            holds up those behind.
+ *            holds up those behind. What must be loaded from the host's memory or from disk counts
+ *            with the measured share of its prefill time (grapevine/routing/cache_tiers.h).
  *
  * The KV cache entries of the prompt may also evict others, which costs a recomputation later
  * (add_eviction_cost()).
@@ -30,7 +31,6 @@
  */
 #include "grapevine/base/assert.h"
 #include "routing/policy/policy_internal.h"
-#include "routing/tries/tries_internal.h"
 
 /*
  * How many future requests a prefill delays, besides those that run at the worker now. For a new
@@ -54,54 +54,97 @@
 #define NEAR_REQUESTS        1.0
 #define NEAR_REQUESTS_DECODE 5.0
 
-/* The inputs of one decision. */
+/* Blocks beyond a worker's assumed capacity count with this share. They may still be cached, and
+ * only a request that goes there can show that the capacity is larger. */
+#define GHOST_WEIGHT 0.5
+
+#define TERMS_KEPT 16u
+
+/* The terms of a worker's score except for the queue, and what they follow from. */
+struct terms {
+    const struct gv_service_time *service; /* NULL: not computed yet */
+    uint32_t load;
+    uint32_t slots;
+    uint64_t saved_bytes;
+    double wait_ms;
+    double decode_ms;
+    double compute_ms;
+};
+
+/* One decision. */
 struct choice {
     const struct gv_policy *policy;
     const struct gv_policy_request *request;
     const struct gv_policy_facts *facts;
     double delayed_later; /* future requests that a prefill delays */
+    /* Most workers are equally fast, hold nothing of the prompt and have few requests. So the terms
+     * of one are often those of another. They are kept by load. */
+    struct terms known[TERMS_KEPT];
 };
 
-/* Requests in the engine's current batch. The others wait for a slot. */
-static double running_at(const struct gv_worker_facts *worker)
+/* Compute the terms for a worker of which the first part of `terms` is set. */
+static void compute_terms(const struct choice *choice, struct terms *terms)
 {
-    return worker->load < worker->slots ? worker->load : worker->slots;
-}
-
-/* The compute term: prefill time of the uncached part, times the requests that it delays. */
-static double compute_ms(const struct choice *choice, uint32_t place)
-{
-    if (choice->request->pool == GV_POOL_DECODE) {
-        return 0; /* the prefill worker of the pair computes the prompt */
-    }
-    const struct gv_worker_facts *worker = &choice->facts->workers[place];
-    uint64_t uncached_bytes = choice->request->prompt_bytes - worker->held_bytes;
-    double prefill_ms = (double)uncached_bytes / worker->service.prefill_bytes_per_ms;
-    return prefill_ms * (running_at(worker) + choice->delayed_later);
-}
-
-/* The sum of the four terms, without the cost of evictions. */
-static double score_of(const struct choice *choice, uint32_t place)
-{
-    const struct gv_worker_facts *worker = &choice->facts->workers[place];
-    const struct gv_service_time *service = &worker->service;
-    double load = worker->load;
-    double slots = worker->slots;
-    double running = running_at(worker);
+    const struct gv_policy_request *request = choice->request;
+    const struct gv_service_time *service = terms->service;
+    double load = terms->load;
+    double slots = terms->slots;
+    double running = load < slots ? load : slots; /* the others wait for a slot */
     /* A prefill worker generates one token; the decode worker of the pair generates the others. */
-    double usual_tokens = choice->request->pool == GV_POOL_PREFILL ? 1 : service->answer_tokens;
-    double max_tokens = choice->request->max_tokens;
+    double usual_tokens = request->pool == GV_POOL_PREFILL ? 1 : service->answer_tokens;
+    double max_tokens = request->max_tokens;
     double tokens = max_tokens > 0 && max_tokens < usual_tokens ? max_tokens : usual_tokens;
     double token_ms = service->token_ms + service->crowd_ms * running;
 
     /* `slots` requests finish in the time of one answer. */
     double ahead = load + 1 > slots ? load + 1 - slots : 0;
-    double wait_ms = ahead * usual_tokens * token_ms / slots;
-    double queue_ms = (double)worker->queued_bytes / service->prefill_bytes_per_ms;
+    terms->wait_ms = ahead * usual_tokens * token_ms / slots;
     /* Each running request has half of its answer left on average, and each token of it takes
      * crowd_ms longer in the larger batch. */
-    double decode_ms = tokens * token_ms + running * service->crowd_ms * usual_tokens / 2;
-    return wait_ms + queue_ms + decode_ms + compute_ms(choice, place);
+    terms->decode_ms = tokens * token_ms + running * service->crowd_ms * usual_tokens / 2;
+    /* The decode worker of a pair does not compute the prompt. */
+    double uncached_bytes = (double)(request->prompt_bytes - terms->saved_bytes);
+    double prefill_ms = uncached_bytes / service->prefill_bytes_per_ms;
+    terms->compute_ms =
+        request->pool == GV_POOL_DECODE ? 0 : prefill_ms * (running + choice->delayed_later);
+}
+
+/* The bytes of the prompt that a worker is expected not to spend time on. */
+static uint64_t saved_at(const struct choice *choice, uint32_t place)
+{
+    const struct gv_policy_facts *facts = choice->facts;
+    if (place != facts->ghost.place) {
+        return facts->saved_bytes[place];
+    }
+    uint64_t bytes = (uint64_t)facts->ghost.depth * choice->policy->options.block_bytes;
+    bytes = bytes < choice->request->prompt_bytes ? bytes : choice->request->prompt_bytes;
+    uint64_t ghost_bytes = bytes > facts->held_bytes[place] ? bytes - facts->held_bytes[place] : 0;
+    return facts->saved_bytes[place] + (uint64_t)((double)ghost_bytes * GHOST_WEIGHT);
+}
+
+static const struct terms *terms_of(struct choice *choice, uint32_t place)
+{
+    const struct gv_policy_facts *facts = choice->facts;
+    struct terms *known = &choice->known[facts->load[place] % TERMS_KEPT];
+    uint64_t saved_bytes = saved_at(choice, place);
+    if (known->service != facts->service[place] || known->load != facts->load[place] ||
+        known->slots != facts->slots[place] || known->saved_bytes != saved_bytes) {
+        known->service = facts->service[place];
+        known->load = facts->load[place];
+        known->slots = facts->slots[place];
+        known->saved_bytes = saved_bytes;
+        compute_terms(choice, known);
+    }
+    return known;
+}
+
+/* The sum of the four terms, without the cost of evictions. */
+static double score_of(struct choice *choice, uint32_t place)
+{
+    const struct terms *terms = terms_of(choice, place);
+    double queue_ms =
+        (double)choice->facts->queued_bytes[place] / terms->service->prefill_bytes_per_ms;
+    return terms->wait_ms + queue_ms + terms->decode_ms + terms->compute_ms;
 }
 
 /* Is the request the next turn of a conversation that an eligible worker holds? */
@@ -109,7 +152,7 @@ static bool is_next_turn(const struct gv_policy_request *request,
                          const struct gv_policy_facts *facts)
 {
     for (uint32_t i = 0; i < request->eligible_count && request->answered_bytes > 0; i++) {
-        if (facts->workers[i].held_bytes >= request->answered_bytes) {
+        if (facts->held_bytes[i] >= request->answered_bytes) {
             return true;
         }
     }
@@ -128,7 +171,7 @@ static double shortest_queue(const struct gv_policy_request *request,
 {
     uint64_t lowest_bytes = UINT64_MAX;
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        uint64_t queued_bytes = facts->workers[i].queued_bytes;
+        uint64_t queued_bytes = facts->queued_bytes[i];
         lowest_bytes = queued_bytes < lowest_bytes ? queued_bytes : lowest_bytes;
     }
     return (double)lowest_bytes * QUEUED_PROMPT_SHARE / ((double)request->prompt_bytes + 1);
@@ -137,11 +180,11 @@ static double shortest_queue(const struct gv_policy_request *request,
 /* The place with the lowest score among the workers that are not full. */
 static uint32_t find_lowest(const struct choice *choice)
 {
-    const struct gv_worker_facts *workers = choice->facts->workers;
+    const struct gv_policy_facts *facts = choice->facts;
     uint32_t lowest = GV_POLICY_NONE;
     for (uint32_t i = 0; i < choice->request->eligible_count; i++) {
-        if (!workers[i].is_full &&
-            (lowest == GV_POLICY_NONE || workers[i].score < workers[lowest].score)) {
+        if (!facts->is_full[i] &&
+            (lowest == GV_POLICY_NONE || facts->score[i] < facts->score[lowest])) {
             lowest = i;
         }
     }
@@ -158,20 +201,13 @@ static uint32_t find_lowest(const struct choice *choice)
  */
 static double near_ms(const struct choice *choice, uint32_t place)
 {
-    const struct gv_service_time *service = &choice->facts->workers[place].service;
+    const struct gv_service_time *service = choice->facts->service[place];
     bool is_decode = choice->request->pool == GV_POOL_DECODE;
     return (is_decode ? NEAR_REQUESTS_DECODE : NEAR_REQUESTS) * service->crowd_ms *
            service->answer_tokens;
 }
 
 /* ---- evictions ---- */
-
-static bool is_half_empty(const struct choice *choice, uint32_t worker)
-{
-    struct gv_tries *tries = choice->policy->tries;
-    return gv_tries_worker_blocks(tries, choice->request->key, worker) <
-           gv_tries_capacity(tries, worker) / 2;
-}
 
 /* The workers that may still have the lowest score after the cost of evictions is added. The arrays
  * are the policy's scratch arrays. */
@@ -183,23 +219,24 @@ struct contenders {
     uint32_t missing_blocks; /* that each of them has to make room for, at least */
 };
 
-static struct contenders find_contenders(const struct choice *choice, uint32_t lowest)
+static struct contenders find_contenders(struct choice *choice, uint32_t lowest)
 {
     const struct gv_policy_request *request = choice->request;
-    const struct gv_worker_facts *workers = choice->facts->workers;
-    struct contenders contenders = {.places = choice->facts->scratch[0],
-                                    .indexes = choice->facts->scratch[1],
-                                    .ages_s = choice->facts->scratch[2],
+    const struct gv_policy_facts *facts = choice->facts;
+    struct contenders contenders = {.places = facts->scratch[0],
+                                    .indexes = facts->scratch[1],
+                                    .ages_s = facts->scratch[2],
                                     .missing_blocks = request->count};
     /* An eviction costs less than the compute term, so workers above this score can not win. */
-    double limit = workers[lowest].score + compute_ms(choice, lowest) + near_ms(choice, lowest);
+    double limit =
+        facts->score[lowest] + terms_of(choice, lowest)->compute_ms + near_ms(choice, lowest);
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        if (workers[i].score <= limit) {
-            uint32_t missing = request->count - workers[i].depth;
+        if (facts->score[i] <= limit) {
+            uint32_t missing = request->count - facts->depth[i];
             contenders.missing_blocks =
                 missing < contenders.missing_blocks ? missing : contenders.missing_blocks;
             contenders.places[contenders.count] = i;
-            contenders.indexes[contenders.count] = request->eligible[i]->index;
+            contenders.indexes[contenders.count] = facts->index[i];
             contenders.count += 1;
         }
     }
@@ -212,28 +249,26 @@ static struct contenders find_contenders(const struct choice *choice, uint32_t l
  * cache. While one of the contenders has a half-empty cache, every eviction elsewhere has the full
  * cost, because it can be avoided.
  */
-static void add_eviction_cost(const struct choice *choice, uint32_t lowest)
+static void add_eviction_cost(struct choice *choice, uint32_t lowest)
 {
     struct contenders contenders = find_contenders(choice, lowest);
     if (contenders.count < 2) {
         return;
     }
     const uint32_t *ages_s = contenders.ages_s;
-    gv_tries_eviction_ages(choice->policy->tries, choice->request->key, contenders.missing_blocks,
-                           contenders.indexes, contenders.count, contenders.ages_s);
+    bool any_half_empty = gv_tries_eviction_ages(choice->policy->tries, choice->request->key,
+                                                 contenders.missing_blocks, contenders.indexes,
+                                                 contenders.count, contenders.ages_s);
     uint32_t youngest_s = GV_TRIES_NO_EVICTION;
-    bool any_half_empty = false;
     for (uint32_t i = 0; i < contenders.count; i++) {
         youngest_s = ages_s[i] < youngest_s ? ages_s[i] : youngest_s;
-        any_half_empty = any_half_empty || (ages_s[i] == GV_TRIES_NO_EVICTION &&
-                                            is_half_empty(choice, contenders.indexes[i]));
     }
     for (uint32_t i = 0; i < contenders.count; i++) {
         if (ages_s[i] != GV_TRIES_NO_EVICTION) {
             uint32_t place = contenders.places[i];
             double youth = ((double)youngest_s + 1) / ((double)ages_s[i] + 1); /* 0 to 1 */
-            choice->facts->workers[place].score +=
-                EVICTION_WEIGHT * (any_half_empty ? 1 : youth) * compute_ms(choice, place);
+            choice->facts->score[place] += EVICTION_WEIGHT * (any_half_empty ? 1 : youth) *
+                                           terms_of(choice, place)->compute_ms;
         }
     }
 }
@@ -249,22 +284,22 @@ static void add_eviction_cost(const struct choice *choice, uint32_t lowest)
 static uint32_t choose_among_near(const struct choice *choice, uint32_t best)
 {
     const struct gv_policy_request *request = choice->request;
-    const struct gv_worker_facts *workers = choice->facts->workers;
-    double limit = workers[best].score + near_ms(choice, best);
-    uint64_t seed = gv_policy_seed(request, choice->facts);
-    uint64_t held_bytes = workers[best].held_bytes;
+    const struct gv_policy_facts *facts = choice->facts;
+    double limit = facts->score[best] + near_ms(choice, best);
+    uint64_t seed = gv_policy_seed(request, facts);
+    uint64_t held_bytes = facts->held_bytes[best];
     uint64_t best_weight = 0;
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        if (workers[i].is_full || workers[i].score > limit || workers[i].held_bytes < held_bytes) {
+        if (facts->is_full[i] || facts->score[i] > limit || facts->held_bytes[i] < held_bytes) {
             continue;
         }
-        bool holds_more = workers[i].held_bytes > held_bytes && request->pool == GV_POOL_DECODE;
+        bool holds_more = facts->held_bytes[i] > held_bytes && request->pool == GV_POOL_DECODE;
         uint64_t weight = gv_policy_weight(request, i, seed);
         if (best_weight == 0 || weight > best_weight || holds_more) {
             best = i;
             best_weight = weight;
         }
-        held_bytes = holds_more ? workers[i].held_bytes : held_bytes;
+        held_bytes = holds_more ? facts->held_bytes[i] : held_bytes;
     }
     return best;
 }
@@ -278,7 +313,7 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
         shortest_queue(request, facts) +
         (is_next_turn(request, facts) ? DELAYED_BY_NEXT_TURN : DELAYED_BY_NEW_CONVERSATION);
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        facts->workers[i].score = score_of(&choice, i);
+        facts->score[i] = score_of(&choice, i);
     }
     uint32_t best = find_lowest(&choice);
     if (request->pool != GV_POOL_DECODE) {

@@ -6,12 +6,16 @@
 #include "routing/trie/trie_internal.h"
 #include <string.h>
 
-/* Index entries that are moved for each one added, so a rebuild ends long before the new table
- * is full. */
-#define MOVE_FACTOR 8u
-#define MOVE_MIN    64u /* and at least this many with each write */
-#define FETCH_RUNS  8u  /* runs are prefetched this many steps ahead */
-#define TABLE_FIRST 8u  /* pages */
+/*
+ * Index entries that are moved for each one added, and the least with each write. A rebuild must
+ * end before the new table is full, which 2 would do. A higher number would hold up the requests
+ * that write first: each of their entries touches a new page, and the kernel takes up to 2 us for
+ * it.
+ */
+#define MOVE_FACTOR 4u
+#define MOVE_MIN    16u
+#define FETCH_RUNS  8u /* runs are prefetched this many steps ahead */
+#define TABLE_FIRST 8u /* pages */
 
 /* ---- index entries ---- */
 

@@ -1,5 +1,9 @@
 /*
  * slabs.c - see slabs.h. A size class takes chunks of 8 KiB from slabs, and cuts each into arrays.
+ *
+ * A few free chunks stay warm: they keep their memory. The others are cold: their slab has only the
+ * addresses, and the memory is given back to the system and to the budget. Otherwise one chunk in
+ * use would keep the memory of a whole slab, and after a change of the sizes most of the budget.
  */
 #include "routing/trie/slabs.h"
 
@@ -15,23 +19,24 @@
 /* Up to this size all pages are faulted in at once, which takes 0.1 ms. */
 #define WARM_BYTES      ((size_t)1 << 20)
 #define SLAB_CHUNKS_MIN 4u
-#define SLAB_CHUNKS_MAX 128u
-/* A new slab adds 1/32 to the memory, so at most about that much is unused. */
+#define SLAB_CHUNKS_MAX 32u /* to fault in a slab takes 0.1 ms, which a request waits for */
+/* A new slab adds 1/32 to the memory, and as much may be in warm free chunks. */
 #define SLAB_SHARE 32u
 
 struct slab {
     uint8_t *memory; /* owned; the memory of the chunks */
     struct gv_list all;
-    struct gv_list partial;
-    struct chunk *free_chunks; /* linked through next_free */
+    struct gv_list with_cold;
+    uint32_t cold; /* a bit for each cold chunk */
     uint32_t chunk_count;
     uint32_t out_count; /* chunks that belong to a size class */
 };
 
+_Static_assert(SLAB_CHUNKS_MAX <= 32, "slab.cold has a bit for each chunk");
+
 struct chunk {
-    struct gv_list list; /* in with_room or full of its size class */
-    struct slab *slab;   /* borrowed: the slab outlives its chunks */
-    struct chunk *next_free;
+    struct gv_list list;   /* in with_room or full of its size class, or in warm_chunks */
+    struct slab *slab;     /* borrowed: the slab outlives its chunks */
     uint64_t *free_arrays; /* free list, linked through the first word of each array */
     uint32_t class;
     uint32_t out_count;       /* arrays in use */
@@ -93,6 +98,16 @@ void gv_mem_budget_free(struct gv_mem_budget *budget, void *memory, size_t bytes
     gv_mem_budget_give(budget, bytes);
 }
 
+size_t gv_mem_budget_free_end(struct gv_mem_budget *budget, void *memory, size_t bytes,
+                              size_t piece)
+{
+    GV_ASSERT(piece >= LARGE_BYTES && piece % LARGE_BYTES == 0 && bytes >= 2 * piece);
+    size_t left = pages_of(bytes) - piece;
+    gv_mem_free_pages(GV_MEM_TRIE, (uint8_t *)memory + left, piece);
+    gv_mem_budget_give(budget, piece);
+    return left;
+}
+
 /* Size classes are 1 word apart up to 16 words, 2 up to 32 and 4 up to 64, so at most an eighth is
  * wasted. The larger sizes are chosen to fill a chunk with little left over. */
 static const uint32_t large_words[] = {72, 84, 100, 112, 127};
@@ -138,7 +153,8 @@ void gv_slabs_init(struct gv_slabs *slabs, struct gv_mem_budget *budget)
         gv_list_init(&slabs->full[i]);
     }
     gv_list_init(&slabs->slabs);
-    gv_list_init(&slabs->partial_slabs);
+    gv_list_init(&slabs->cold_slabs);
+    gv_list_init(&slabs->warm_chunks);
 }
 
 static size_t slab_bytes(uint32_t chunk_count)
@@ -146,13 +162,20 @@ static size_t slab_bytes(uint32_t chunk_count)
     return sizeof(struct slab) + (size_t)chunk_count * CHUNK_BYTES;
 }
 
+static uint32_t cold_count(const struct slab *slab)
+{
+    return (uint32_t)__builtin_popcount(slab->cold);
+}
+
+/* Free a slab whose chunks are in no list, or in lists that are not used any more. */
 static void slab_free(struct gv_slabs *slabs, struct slab *slab)
 {
-    size_t bytes = slab_bytes(slab->chunk_count);
+    size_t bytes = slab_bytes(slab->chunk_count - cold_count(slab));
     gv_list_remove(&slab->all);
-    gv_list_remove(&slab->partial);
+    gv_list_remove(&slab->with_cold);
     slabs->bytes -= bytes;
-    slabs->slab_chunks -= slab->chunk_count;
+    slabs->chunk_count -= slab->chunk_count - cold_count(slab);
+    gv_mem_reuse_pages(GV_MEM_TRIE, (size_t)cold_count(slab) * CHUNK_BYTES);
     gv_mem_free_pages(GV_MEM_TRIE, slab->memory, (size_t)slab->chunk_count * CHUNK_BYTES);
     gv_mem_free(GV_MEM_TRIE, slab);
     gv_mem_budget_give(slabs->budget, bytes);
@@ -188,11 +211,30 @@ static struct slab *slab_of(struct gv_slabs *slabs, uint32_t chunk_count)
     return slab;
 }
 
-static struct slab *slab_new(struct gv_slabs *slabs)
+static struct chunk *chunk_at(const struct slab *slab, uint32_t number)
 {
-    uint32_t count = slabs->slab_chunks / SLAB_SHARE;
+    return (struct chunk *)(void *)(slab->memory + (size_t)number * CHUNK_BYTES);
+}
+
+static void add_warm(struct gv_slabs *slabs, struct chunk *chunk)
+{
+    gv_list_init(&chunk->list);
+    gv_list_add(&slabs->warm_chunks, &chunk->list);
+    slabs->warm_count += 1;
+}
+
+static void remove_warm(struct gv_slabs *slabs, struct chunk *chunk)
+{
+    gv_list_remove(&chunk->list);
+    slabs->warm_count -= 1;
+}
+
+/* Add a slab with warm chunks. false: the budget or the heap refused. */
+static bool slab_new(struct gv_slabs *slabs)
+{
+    uint32_t count = slabs->chunk_count / SLAB_SHARE;
     /* A trie of a few prompts, as there may be a thousand of, starts with one chunk. */
-    uint32_t least = slabs->slab_chunks < SLAB_CHUNKS_MIN ? 1 : SLAB_CHUNKS_MIN;
+    uint32_t least = slabs->chunk_count < SLAB_CHUNKS_MIN ? 1 : SLAB_CHUNKS_MIN;
     count = count > least ? count : least;
     count = count < SLAB_CHUNKS_MAX ? count : SLAB_CHUNKS_MAX;
     struct slab *slab = slab_of(slabs, count);
@@ -201,38 +243,80 @@ static struct slab *slab_new(struct gv_slabs *slabs)
             slabs, SLAB_CHUNKS_MIN); /* near the limit of the budget a small slab may still fit */
     }
     if (slab == NULL) {
-        return NULL;
+        return false;
     }
     slabs->bytes += slab_bytes(slab->chunk_count);
-    slabs->slab_chunks += slab->chunk_count;
-    for (uint32_t i = slab->chunk_count; i > 0; i--) {
-        struct chunk *chunk =
-            (struct chunk *)(void *)(slab->memory + (size_t)(i - 1) * CHUNK_BYTES);
+    slabs->chunk_count += slab->chunk_count;
+    for (uint32_t i = 0; i < slab->chunk_count; i++) {
+        struct chunk *chunk = chunk_at(slab, i);
         chunk->slab = slab;
-        chunk->next_free = slab->free_chunks;
-        slab->free_chunks = chunk;
+        add_warm(slabs, chunk);
     }
+    gv_list_init(&slab->with_cold);
     gv_list_add(&slabs->slabs, &slab->all);
-    gv_list_add(&slabs->partial_slabs, &slab->partial);
-    return slab;
+    return true;
+}
+
+/* Give the memory of a free chunk back. */
+static void cool(struct gv_slabs *slabs, struct chunk *chunk)
+{
+    struct slab *slab = chunk->slab;
+    uint32_t number = (uint32_t)(((uint8_t *)chunk - slab->memory) / CHUNK_BYTES);
+    if (slab->cold == 0) {
+        gv_list_init(&slab->with_cold);
+        gv_list_add(&slabs->cold_slabs, &slab->with_cold);
+    }
+    slab->cold |= UINT32_C(1) << number;
+    slabs->bytes -= CHUNK_BYTES;
+    slabs->chunk_count -= 1;
+    gv_mem_discard_pages(GV_MEM_TRIE, chunk, CHUNK_BYTES);
+    gv_mem_budget_give(slabs->budget, CHUNK_BYTES);
+}
+
+/* Take a cold chunk of a slab. NULL: the budget refused. */
+static struct chunk *reheat(struct gv_slabs *slabs, struct slab *slab)
+{
+    if (!gv_mem_budget_take(slabs->budget, CHUNK_BYTES)) {
+        return NULL;
+    }
+    uint32_t number = (uint32_t)__builtin_ctz(slab->cold);
+    struct chunk *chunk = chunk_at(slab, number);
+    gv_mem_reuse_pages(GV_MEM_TRIE, CHUNK_BYTES);
+    slab->cold &= slab->cold - 1;
+    if (slab->cold == 0) {
+        gv_list_remove(&slab->with_cold);
+    }
+    slabs->bytes += CHUNK_BYTES;
+    slabs->chunk_count += 1;
+    chunk->slab = slab;
+    return chunk;
+}
+
+/* Find a free chunk: warm, cold, or in a new slab. NULL: the budget or the heap refused. */
+static struct chunk *free_chunk(struct gv_slabs *slabs)
+{
+    struct gv_list *cold = gv_list_first(&slabs->cold_slabs);
+    if (gv_list_first(&slabs->warm_chunks) == NULL) {
+        if (cold != NULL) {
+            return reheat(slabs, GV_CONTAINER(cold, struct slab, with_cold));
+        }
+        if (!slab_new(slabs)) {
+            return NULL;
+        }
+    }
+    struct chunk *chunk = GV_CONTAINER(gv_list_first(&slabs->warm_chunks), struct chunk, list);
+    remove_warm(slabs, chunk);
+    return chunk;
 }
 
 static struct chunk *chunk_new(struct gv_slabs *slabs, uint32_t class)
 {
-    struct gv_list *partial = gv_list_first(&slabs->partial_slabs);
-    struct slab *slab =
-        partial != NULL ? GV_CONTAINER(partial, struct slab, partial) : slab_new(slabs);
-    if (slab == NULL) {
+    struct chunk *chunk = free_chunk(slabs);
+    if (chunk == NULL) {
         return NULL;
     }
-    struct chunk *chunk = slab->free_chunks;
-    slab->free_chunks = chunk->next_free;
-    slab->out_count += 1;
-    if (slab->free_chunks == NULL) {
-        gv_list_remove(&slab->partial);
-    }
+    chunk->slab->out_count += 1;
     gv_list_init(&chunk->list);
-    chunk->next_free = NULL;
     chunk->free_arrays = NULL;
     chunk->class = class;
     chunk->out_count = 0;
@@ -246,16 +330,20 @@ static struct chunk *chunk_new(struct gv_slabs *slabs, uint32_t class)
 static void chunk_free(struct gv_slabs *slabs, struct chunk *chunk)
 {
     struct slab *slab = chunk->slab;
+    uint32_t share = slabs->chunk_count / SLAB_SHARE;
     gv_list_remove(&chunk->list);
-    if (slab->free_chunks == NULL) {
-        gv_list_init(&slab->partial);
-        gv_list_add(&slabs->partial_slabs, &slab->partial);
-    }
-    chunk->next_free = slab->free_chunks;
-    slab->free_chunks = chunk;
+    add_warm(slabs, chunk);
     slab->out_count -= 1;
     if (slab->out_count == 0) {
+        for (uint32_t i = 0; i < slab->chunk_count; i++) {
+            if ((slab->cold >> i & 1) == 0) {
+                remove_warm(slabs, chunk_at(slab, i));
+            }
+        }
         slab_free(slabs, slab);
+    } else if (slabs->warm_count > (share > SLAB_CHUNKS_MIN ? share : SLAB_CHUNKS_MIN)) {
+        remove_warm(slabs, chunk);
+        cool(slabs, chunk);
     }
 }
 

@@ -2,9 +2,10 @@
  * slabs.h - a slab allocator for small arrays of 8-byte words, within a shared byte budget.
  *
  * Runs and spans are allocated and freed by the million, in sizes of a few words. Each size class
- * has free lists over chunks. A chunk whose last array is freed returns to its slab, and a slab
- * whose last chunk is free returns to the system, so memory use follows the live data even when the
- * mix of sizes changes. Arrays above GV_SLAB_WORDS_MAX are allocated individually.
+ * has free lists over chunks. A chunk whose last array is freed can be used for any size, and
+ * except for a few its memory returns to the system and to the budget. So memory use follows the
+ * live data even when the mix of sizes changes. Arrays above GV_SLAB_WORDS_MAX are allocated
+ * individually.
  *
  * All tries of a node share one budget, and every byte is taken from it before it is allocated. So
  * the limit holds at every moment.
@@ -39,6 +40,10 @@ void gv_mem_budget_give(struct gv_mem_budget *budget, size_t bytes);
 /* Allocate zeroed memory and count it in the budget; large sizes are rounded up to whole pages.
  * NULL: the budget or the heap refused. Free it with the same `bytes`. */
 void *gv_mem_budget_new(struct gv_mem_budget *budget, size_t bytes);
+/* Give back the last `piece` bytes of memory that is at least twice as large; `piece` is a multiple
+ * of 64 KiB. Returns how many bytes are left, which are then freed like all memory. */
+size_t gv_mem_budget_free_end(struct gv_mem_budget *budget, void *memory, size_t bytes,
+                              size_t piece);
 void gv_mem_budget_free(struct gv_mem_budget *budget, void *memory, size_t bytes);
 
 struct gv_slabs {
@@ -46,9 +51,11 @@ struct gv_slabs {
     struct gv_list with_room[GV_SLAB_CLASSES]; /* chunks with a free array, by size class */
     struct gv_list full[GV_SLAB_CLASSES];      /* chunks without one */
     struct gv_list slabs;                      /* all slabs */
-    struct gv_list partial_slabs;              /* slabs with a free chunk */
-    uint32_t slab_chunks;                      /* chunks in all slabs */
-    size_t bytes;                              /* in all slabs and large arrays */
+    struct gv_list cold_slabs;                 /* slabs with free chunks that have no memory */
+    struct gv_list warm_chunks;                /* free chunks that have memory */
+    uint32_t warm_count;
+    uint32_t chunk_count; /* chunks that have memory */
+    size_t bytes;         /* in all slabs and large arrays */
 };
 
 void gv_slabs_init(struct gv_slabs *slabs, struct gv_mem_budget *budget);

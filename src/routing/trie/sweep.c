@@ -74,7 +74,7 @@ static void sweep_run(struct gv_trie *trie, uint32_t number, uint32_t dead_since
 
 /* The sweep goes from the last run to the first: most children are younger than their parents, so
  * they are freed before them. */
-uint64_t gv_trie_sweep(struct gv_trie *trie, uint32_t dead_since_s, uint32_t max_runs,
+uint64_t gv_trie_sweep(struct gv_trie *trie, uint32_t dead_since_s, uint32_t max_steps,
                        bool *wrapped)
 {
     uint64_t before = trie->block_count;
@@ -82,15 +82,17 @@ uint64_t gv_trie_sweep(struct gv_trie *trie, uint32_t dead_since_s, uint32_t max
     if (trie->sweep_left == 0) {
         trie->sweep_left = gv_trie_run_room(trie);
     }
-    for (uint32_t i = 0; i < max_runs && trie->sweep_left > 0; i++) {
+    for (uint64_t steps = 0; steps < max_steps && trie->sweep_left > 0; steps++) {
+        uint64_t blocks = trie->block_count;
         trie->sweep_left -= 1;
         sweep_run(trie, trie->sweep_left, dead_since_s);
+        steps += (blocks - trie->block_count) / GV_ANCHOR_BLOCKS;
     }
     *wrapped = trie->sweep_left == 0;
     if (*wrapped) {
         gv_index_shrink(&trie->index);
     }
-    gv_run_reindex_some(trie, (uint64_t)max_runs * 8);
+    gv_run_reindex_some(trie, max_steps / 2); /* a new table costs page faults, too */
     gv_trie_end_write(trie);
     return before - trie->block_count;
 }

@@ -53,6 +53,17 @@ const struct gv_watermarks *gv_trie_watermarks(const struct gv_trie *trie)
     return &trie->watermarks;
 }
 
+void gv_trie_set_tiers(struct gv_trie *trie, uint32_t worker, struct gv_tier_ends ends,
+                       uint32_t newest)
+{
+    gv_watermarks_set_tiers(&trie->watermarks, worker, ends, newest);
+}
+
+void gv_trie_set_ghosts(struct gv_trie *trie, uint32_t worker, uint32_t upto)
+{
+    gv_watermarks_set_ghosts(&trie->watermarks, worker, upto);
+}
+
 uint64_t gv_trie_blocks(const struct gv_trie *trie)
 {
     return trie->block_count;

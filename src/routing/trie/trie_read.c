@@ -90,7 +90,8 @@ struct match {
 /* Raise the depths of all workers that hold everything above this run and at least its first block.
  */
 static void credit_holders(struct match at, const struct gv_watermark_array *watermarks,
-                           const struct gv_trie_workers *workers, uint32_t *depths)
+                           const struct gv_trie_workers *workers, uint32_t *depths,
+                           struct gv_trie_ghost *ghost)
 {
     if (at.run == NULL) {
         return;
@@ -106,9 +107,16 @@ static void credit_holders(struct match at, const struct gv_watermark_array *wat
         }
         uint32_t *depth = &depths[position - 1];
         uint32_t held = begin + (span.upto < at.agreed ? span.upto : at.agreed);
-        if (*depth >= begin && held > *depth &&
-            span.stamp > gv_watermark_array_get(watermarks, span.worker)) {
-            *depth = held;
+        if (held <= *depth) {
+            continue;
+        }
+        if (span.stamp >
+            gv_watermark_array_at(watermarks, span.worker, GV_TIER_DISK - workers->skipped_tiers)) {
+            *depth = *depth >= begin ? held : *depth;
+        } else if ((held > ghost->depth || (held == ghost->depth && position <= ghost->position)) &&
+                   span.stamp >
+                       gv_watermark_array_at(watermarks, span.worker, GV_WATERMARK_GHOSTS)) {
+            *ghost = (struct gv_trie_ghost){.position = position - 1, .depth = held};
         }
     }
 }
@@ -164,8 +172,9 @@ static struct walk begin(const struct gv_trie *trie, const uint64_t *chain, uint
         .trie = trie, .view = gv_index_snapshot(&trie->index), .chain = chain, .count = count};
 }
 
-void gv_trie_match(const struct gv_trie *trie, const uint64_t *chain, uint32_t count,
-                   const struct gv_trie_workers *workers, uint32_t *depths)
+struct gv_trie_ghost gv_trie_match(const struct gv_trie *trie, const uint64_t *chain,
+                                   uint32_t count, const struct gv_trie_workers *workers,
+                                   uint32_t *depths)
 {
     struct walk walk = begin(trie, chain, count);
     for (uint32_t i = 0; i < count && i < FETCH_FIRST; i++) {
@@ -173,30 +182,30 @@ void gv_trie_match(const struct gv_trie *trie, const uint64_t *chain, uint32_t c
     }
     const struct gv_watermark_array *watermarks = gv_watermarks_array(&trie->watermarks);
     struct match last = {.run = NULL};
+    struct gv_trie_ghost ghost = {.depth = 0};
     memset(depths, 0, workers->count * sizeof *depths);
     mark_positions(workers, true);
     while (walk.at < count) {
         struct gv_index_probe probe;
         const struct gv_run *run = find_candidate(&walk, &probe);
         /* Meanwhile the next run is fetched from memory. */
-        credit_holders(last, watermarks, workers, depths);
+        credit_holders(last, watermarks, workers, depths, &ghost);
         last = enter_run(&walk, &probe, run);
         if (last.run == NULL) {
             break;
         }
     }
-    credit_holders(last, watermarks, workers, depths);
+    credit_holders(last, watermarks, workers, depths, &ghost);
     mark_positions(workers, false);
+    return ghost;
 }
 
-uint32_t gv_trie_held(const struct gv_trie *trie, const uint64_t *chain, uint32_t count,
-                      uint32_t worker, uint32_t *stamp)
+struct gv_trie_hold gv_trie_held(const struct gv_trie *trie, const uint64_t *chain, uint32_t count,
+                                 uint32_t worker, uint32_t watermark)
 {
     struct walk walk = begin(trie, chain, count);
-    uint32_t watermark = gv_watermark_array_get(gv_watermarks_array(&trie->watermarks), worker);
-    uint32_t held = 0;
-    *stamp = 0;
-    while (walk.at < count && held == walk.at) {
+    struct gv_trie_hold hold = {.count = 0};
+    while (walk.at < count && hold.count == walk.at) {
         uint32_t at = walk.at;
         struct gv_index_probe probe;
         const struct gv_run *run = find_candidate(&walk, &probe);
@@ -210,11 +219,12 @@ uint32_t gv_trie_held(const struct gv_trie *trie, const uint64_t *chain, uint32_
             if (span.worker != worker) {
                 break;
             }
-            if (span.stamp > watermark && held < at + next.agreed) {
-                held = at + (span.upto < next.agreed ? span.upto : next.agreed);
-                *stamp = span.stamp; /* the stamp of the span that reaches `held` */
+            if (span.stamp > watermark && hold.count < at + next.agreed) {
+                hold.from = span.stamp != hold.stamp ? hold.count : hold.from;
+                hold.count = at + (span.upto < next.agreed ? span.upto : next.agreed);
+                hold.stamp = span.stamp;
             }
         }
     }
-    return held;
+    return hold;
 }

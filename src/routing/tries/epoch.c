@@ -9,6 +9,8 @@
 
 #define ROOM_FIRST 16u
 #define ROOM_MAX   (1u << 20)
+#define PIECE_BYTES                                                                                \
+    ((size_t)1 << 20) /* of large memory that one write may unmap: less than 0.1 ms */
 
 static _Atomic uint32_t thread_count;     /* threads that have a number */
 static _Thread_local uint32_t own_number; /* the thread's number plus one; 0: it has none yet */
@@ -100,9 +102,15 @@ enum gv_err gv_limbo_init(struct gv_limbo *limbo, struct gv_epochs *epochs, stru
     return limbo->items != NULL ? GV_OK : GV_EFULL;
 }
 
-static void free_first(struct gv_limbo *limbo)
+/* Free the first item. Of a large one only the last PIECE_BYTES are freed, because to unmap a whole
+ * index would take milliseconds. Returns whether the item is gone. */
+static bool free_first(struct gv_limbo *limbo)
 {
     struct gv_limbo_item *item = &limbo->items[limbo->first];
+    if (item->words == 0 && item->bytes >= 2 * PIECE_BYTES) {
+        item->bytes = gv_mem_budget_free_end(limbo->budget, item->memory, item->bytes, PIECE_BYTES);
+        return false;
+    }
     if (item->words > 0) {
         gv_slabs_give(limbo->slabs, item->memory, item->words);
     } else {
@@ -110,12 +118,13 @@ static void free_first(struct gv_limbo *limbo)
     }
     limbo->first = (limbo->first + 1) % limbo->room;
     limbo->count -= 1;
+    return true;
 }
 
 void gv_limbo_deinit(struct gv_limbo *limbo)
 {
     while (limbo->count > 0) {
-        free_first(limbo);
+        (void)free_first(limbo);
     }
     gv_mem_budget_free(limbo->budget, limbo->items, limbo->room * sizeof *limbo->items);
 }
@@ -135,8 +144,9 @@ void gv_limbo_settle(struct gv_limbo *limbo)
         }
     }
     uint64_t epoch = advance(limbo->epochs);
-    while (limbo->count > 0 && limbo->items[limbo->first].epoch + 2 <= epoch) {
-        free_first(limbo);
+    bool goes_on = true;
+    while (goes_on && limbo->count > 0 && limbo->items[limbo->first].epoch + 2 <= epoch) {
+        goes_on = free_first(limbo);
     }
 }
 

@@ -12,6 +12,8 @@
 #include "routing/tries/tries_internal.h"
 #include <string.h>
 
+#define FETCH_AHEAD 8u /* workers whose watermarks are prefetched */
+
 static _Atomic uint64_t tries_made;
 
 static enum gv_err make_tables(struct gv_tries *tries)
@@ -56,6 +58,7 @@ void gv_tries_free(struct gv_tries *tries)
     gv_mem_budget_free(budget, (void *)tries->star_watermarks,
                        GV_WORKERS_MAX * sizeof *tries->star_watermarks);
     gv_mem_budget_free(budget, (void *)tries->capacity, GV_WORKERS_MAX * sizeof *tries->capacity);
+    gv_mem_budget_free(budget, tries->tiers, sizeof(struct gv_tries_tier_table));
     GV_ASSERT(atomic_load(&budget->used) == 0);
     gv_scratch_pool_deinit(&tries->scratch);
     gv_mutex_deinit(&tries->sweep_lock);
@@ -87,76 +90,136 @@ void gv_tries_match(struct gv_tries *tries, const char *key, const uint64_t *cha
                     uint32_t chain_count, const uint32_t *workers, uint32_t worker_count,
                     uint32_t *depths)
 {
-    struct gv_trie_workers asked = {.indexes = workers, .count = worker_count};
+    struct gv_tries_query query = {key, chain, chain_count, workers, worker_count};
+    (void)gv_tries_match_tier(tries, &query, GV_TIER_DISK, depths);
+}
+
+struct gv_tries_ghost gv_tries_match_tier(struct gv_tries *tries,
+                                          const struct gv_tries_query *query, enum gv_tier tier,
+                                          uint32_t *depths)
+{
+    const uint32_t *workers = query->workers;
+    uint32_t worker_count = query->worker_count;
+    struct gv_trie_ghost ghost = {.depth = 0};
+    struct gv_trie_workers asked = {
+        .indexes = workers, .count = worker_count, .skipped_tiers = GV_TIER_DISK - tier};
     for (uint32_t i = 0; i < worker_count; i++) {
         GV_ASSERT(workers[i] < GV_WORKERS_MAX);
         asked.position_count =
             workers[i] >= asked.position_count ? workers[i] + 1 : asked.position_count;
     }
     uint32_t token = gv_epochs_enter(&tries->epochs);
-    const struct gv_trie *trie = gv_tries_find_inside(tries, key);
+    const struct gv_trie *trie = gv_tries_find_inside(tries, query->key);
     if (trie != NULL) {
         asked.positions =
             gv_scratch_take(&tries->scratch, asked.position_count * sizeof *asked.positions);
     }
     if (asked.positions != NULL) {
-        gv_trie_match(trie, chain, chain_count, &asked, depths);
+        ghost = gv_trie_match(trie, query->chain, query->count, &asked, depths);
         gv_scratch_give(&tries->scratch, asked.positions);
     } else {
         memset(depths, 0, worker_count * sizeof *depths);
     }
     gv_epochs_leave(&tries->epochs, token);
+    return (struct gv_tries_ghost){.place = ghost.position, .depth = ghost.depth};
 }
 
-uint64_t gv_tries_worker_blocks(struct gv_tries *tries, const char *key, uint32_t worker)
+static uint64_t count_blocks(struct gv_tries *tries, const char *key, uint32_t worker,
+                             bool with_ghosts)
 {
     struct gv_keyed_trie *keyed = gv_tries_find(tries, key);
+    uint64_t blocks = 0;
     if (keyed == NULL) {
         return 0;
     }
     gv_rwlock_read(&keyed->lock);
     const struct gv_watermark *row =
         gv_watermarks_find(gv_trie_watermarks(gv_keyed_trie_get(keyed)), worker);
-    uint64_t live = row != NULL ? row->live : 0;
-    gv_rwlock_unlock(&keyed->lock);
-    return live;
-}
-
-/* The newest entry of any of these workers. It takes a look at each histogram. */
-static uint32_t find_newest(const struct gv_watermarks *watermarks, const uint32_t *workers,
-                            uint32_t worker_count)
-{
-    uint32_t newest = 0;
-    for (uint32_t i = 0; i < worker_count; i++) {
-        uint32_t own = gv_watermarks_newest(watermarks, workers[i]);
-        newest = own > newest ? own : newest;
+    if (row != NULL) {
+        blocks = with_ghosts || row->ghosts_upto == 0 ? row->live
+                                                      : gv_watermark_newer(row, row->ghosts_upto);
     }
-    return newest;
+    gv_rwlock_unlock(&keyed->lock);
+    return blocks;
 }
 
-void gv_tries_eviction_ages(struct gv_tries *tries, const char *key, uint64_t blocks,
-                            const uint32_t *workers, uint32_t worker_count, uint32_t *ages_s)
+uint64_t gv_tries_worker_blocks(struct gv_tries *tries, const char *key, uint32_t worker)
+{
+    return count_blocks(tries, key, worker, false);
+}
+
+uint64_t gv_tries_live_blocks(struct gv_tries *tries, const char *key, uint32_t worker)
+{
+    return count_blocks(tries, key, worker, true);
+}
+
+bool gv_tries_recall(struct gv_tries *tries, const char *key, const uint64_t *chain,
+                     uint32_t chain_count, uint32_t worker, struct gv_tries_recall *recall)
 {
     struct gv_keyed_trie *keyed = gv_tries_find(tries, key);
-    for (uint32_t i = 0; i < worker_count; i++) {
-        ages_s[i] = GV_TRIES_NO_EVICTION;
-    }
     if (keyed == NULL) {
-        return;
+        return false;
     }
     gv_rwlock_read(&keyed->lock);
-    const struct gv_watermarks *watermarks = gv_trie_watermarks(gv_keyed_trie_get(keyed));
-    uint32_t newest = 0; /* 0: no worker has needed it yet */
-    for (uint32_t i = 0; i < worker_count; i++) {
-        uint64_t capacity = gv_tries_capacity(tries, workers[i]);
-        uint64_t keep = capacity > blocks ? capacity - blocks : 0;
-        uint32_t stamp;
-        if (gv_watermarks_cut_below(watermarks, workers[i], keep, UINT32_MAX, &stamp)) {
-            newest = newest == 0 ? find_newest(watermarks, workers, worker_count) : newest;
-            ages_s[i] = newest - stamp;
-        }
+    const struct gv_trie *trie = gv_keyed_trie_get(keyed);
+    const struct gv_watermark *row = gv_watermarks_find(gv_trie_watermarks(trie), worker);
+    struct gv_trie_hold hold = {.count = 0};
+    if (row != NULL && row->slots != NULL) {
+        uint32_t watermark = row->own > row->all ? row->own : row->all;
+        hold = gv_trie_held(trie, chain, chain_count, worker, watermark);
+    }
+    if (hold.count > 0) {
+        /* Of what else it was given in the same second, half is taken to be newer. */
+        uint64_t newer = gv_watermark_newer(row, hold.stamp);
+        uint64_t same = gv_watermark_newer(row, hold.stamp - 1) - newer;
+        uint32_t own = hold.count - hold.from;
+        *recall = (struct gv_tries_recall){.from = hold.from,
+                                           .upto = hold.count,
+                                           .newer = newer + (same > own ? (same - own) / 2 : 0)};
     }
     gv_rwlock_unlock(&keyed->lock);
+    return hold.count > 0;
+}
+
+/* Prefetch the row of a worker. */
+static void fetch_row(const struct gv_watermarks *watermarks, uint32_t worker)
+{
+    if (worker < watermarks->room) {
+        __builtin_prefetch(watermarks->rows[worker]);
+    }
+}
+
+bool gv_tries_eviction_ages(struct gv_tries *tries, const char *key, uint64_t blocks,
+                            const uint32_t *workers, uint32_t worker_count, uint32_t *ages_s)
+{
+    static const struct gv_watermarks nothing;
+    struct gv_keyed_trie *keyed = gv_tries_find(tries, key);
+    const struct gv_watermarks *watermarks = &nothing;
+    if (keyed != NULL) {
+        gv_rwlock_read(&keyed->lock);
+        watermarks = gv_trie_watermarks(gv_keyed_trie_get(keyed));
+    }
+    uint32_t newest = 0;
+    bool any_half_empty = false;
+    for (uint32_t i = 0; i < worker_count; i++) {
+        fetch_row(watermarks, workers[i + FETCH_AHEAD < worker_count ? i + FETCH_AHEAD : i]);
+        const struct gv_watermark *row = gv_watermarks_find(watermarks, workers[i]);
+        uint64_t capacity = gv_tries_capacity(tries, workers[i]);
+        uint64_t keep = capacity > blocks ? capacity - blocks : 0;
+        uint32_t own_newest = gv_watermarks_newest(watermarks, workers[i]);
+        newest = own_newest > newest ? own_newest : newest;
+        if (!gv_watermarks_cut_below(watermarks, workers[i], keep, UINT32_MAX, &ages_s[i])) {
+            ages_s[i] = GV_TRIES_NO_EVICTION;
+            any_half_empty = any_half_empty || (row != NULL ? row->live : 0) < capacity / 2;
+        }
+    }
+    if (keyed != NULL) {
+        gv_rwlock_unlock(&keyed->lock);
+    }
+    for (uint32_t i = 0; i < worker_count; i++) {
+        ages_s[i] = ages_s[i] != GV_TRIES_NO_EVICTION ? newest - ages_s[i] : GV_TRIES_NO_EVICTION;
+    }
+    return any_half_empty;
 }
 
 /* ---- changes ---- */
@@ -291,12 +354,13 @@ static bool make_operation(struct gv_tries *tries, const struct gv_trie *trie,
                            struct gv_operation *operation)
 {
     uint32_t worker = operation->worker;
-    uint32_t stamp;
-    uint32_t held = gv_trie_held(trie, chain, chain_count, worker, &stamp);
     uint32_t watermark =
         gv_watermark_array_get(gv_watermarks_array(gv_trie_watermarks(trie)), worker);
     uint32_t star = gv_tries_star_watermark(tries, worker);
     watermark = watermark > star ? watermark : star;
+    struct gv_trie_hold hold = gv_trie_held(trie, chain, chain_count, worker, watermark);
+    uint32_t held = hold.count;
+    uint32_t stamp = hold.stamp;
     uint32_t now = hybrid_now(tries, wall_ms);
     now = now > watermark ? now : watermark + 1;
     bool is_fresh = held > 0 && (now <= stamp || now - stamp <= tries->limits.touch_interval_s);
@@ -382,4 +446,44 @@ void gv_tries_set_capacity(struct gv_tries *tries, uint32_t worker, uint64_t blo
         blocks) {
         gv_tries_count(&tries->capacity_changes, 1);
     }
+}
+
+uint32_t gv_tries_emptied_at(const struct gv_tries *tries, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    return gv_tries_star_watermark(tries, worker);
+}
+
+/* ---- tiers ---- */
+
+bool gv_tries_have_tiers(const struct gv_tries *tries)
+{
+    return atomic_load_explicit(&tries->tiers, memory_order_relaxed) != NULL;
+}
+
+void gv_tries_set_tiers(struct gv_tries *tries, uint32_t worker, struct gv_tier_ends ends)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    struct gv_tries_tier_table *table = atomic_load_explicit(&tries->tiers, memory_order_acquire);
+    if (table == NULL && ends.blocks[GV_TIER_DEVICE] > 0) {
+        table = gv_mem_budget_new(&tries->budget, sizeof *table);
+        atomic_store_explicit(&tries->tiers, table, memory_order_release);
+    }
+    for (int tier = 0; table != NULL && tier < GV_TIER_DISK; tier++) {
+        uint32_t blocks = ends.blocks[tier] < UINT32_MAX ? (uint32_t)ends.blocks[tier] : UINT32_MAX;
+        atomic_store_explicit(&table->blocks[worker][tier], blocks, memory_order_relaxed);
+    }
+}
+
+struct gv_tier_ends gv_tries_tiers(const struct gv_tries *tries, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    const struct gv_tries_tier_table *table =
+        atomic_load_explicit(&tries->tiers, memory_order_acquire);
+    struct gv_tier_ends ends = {.blocks = {0}};
+    for (int tier = 0; table != NULL && tier < GV_TIER_DISK; tier++) {
+        ends.blocks[tier] =
+            atomic_load_explicit(&table->blocks[worker][tier], memory_order_relaxed);
+    }
+    return ends;
 }

@@ -19,13 +19,15 @@
 #include "routing/tries/epoch.h"
 #include <stdatomic.h>
 
-#define GV_TRIES_RUNS_PER_LOCK 256u /* runs that are visited without releasing the lock */
+#define GV_TRIES_RUNS_PER_LOCK  256u /* runs that are read without releasing the lock */
+#define GV_TRIES_STEPS_PER_LOCK 128u /* the same for steps of gv_trie_sweep() */
 
 /* What the sweep knows of a trie, so that it need not look at one that has not changed. */
 struct gv_sweep_state {
     uint64_t version;         /* of the trie after the last visit */
     uint64_t checked_version; /* when no worker had more than its capacity; 0: never */
     uint64_t checked_capacities;
+    uint32_t ghosts_at_s;  /* when the limits of ghosts were set */
     uint32_t changed_at_s; /* when a visit last found another version */
     uint32_t round_began_at_s;
     bool is_clean; /* no dead entry is left, as of `version` */
@@ -46,6 +48,11 @@ struct gv_keyed_trie {
     struct gv_keyed_trie *next_free; /* guarded by `lock` of the set */
 };
 
+/* struct gv_tier_ends by worker index. */
+struct gv_tries_tier_table {
+    _Atomic uint32_t blocks[GV_WORKERS_MAX][GV_TIER_DISK];
+};
+
 struct gv_tries {
     /* Constant. */
     uint64_t number; /* from 1 up; never used for another set of tries in this process */
@@ -59,6 +66,7 @@ struct gv_tries {
                                           written with `lock` held. A trie takes one over when it
                                           first hears of the worker. */
     _Atomic uint64_t *capacity;        /* owned; blocks by worker index; 0: limits.worker_blocks */
+    struct gv_tries_tier_table *_Atomic tiers; /* owned; NULL until a worker has tiers */
     uint8_t apart[120];
     /* Variable. */
     struct gv_mem_budget budget;
@@ -69,7 +77,9 @@ struct gv_tries {
     _Atomic uint32_t highest; /* the highest stamp seen: the hybrid clock never goes below it */
     struct gv_mutex lock;
     struct gv_mutex sweep_lock;
-    uint32_t sweep_at;   /* the trie with which the next sweep starts; guarded by `sweep_lock` */
+    uint32_t sweep_at; /* the trie with which the next sweep starts; guarded by `sweep_lock` */
+    uint32_t check_at; /* the trie whose capacity is checked next; the same */
+    _Atomic bool is_behind;
     uint32_t sweeps_due; /* tries to sweep completely before memory pressure may raise watermarks
                             again */
     _Atomic uint64_t applied, refused, refused_keys, swept, evictions;

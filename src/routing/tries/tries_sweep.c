@@ -9,7 +9,10 @@
 #include "routing/tries/tries_internal.h"
 #include <string.h>
 
-#define RUNS_PER_SWEEP 4096u /* runs of a trie that one sweep visits */
+/* One sweep takes less than a millisecond of CPU time, because a data loop may share its core. So
+ * its work is counted: steps of gv_trie_sweep(), and workers whose capacity is checked. */
+#define STEPS_PER_SWEEP 2048u
+#define ROWS_PER_SWEEP  16384u
 /* Dead entries are kept this long, because a touch may have been sent before the watermark
  * arrived. */
 #define GRACE_S          5u
@@ -22,6 +25,9 @@ struct sweep {
     struct gv_operation *operations;
     uint32_t max;
     uint32_t made;
+    uint32_t steps_left;
+    uint32_t rows_left;
+    uint64_t freed; /* blocks */
 };
 
 uint64_t gv_tries_worker_capacity(const struct gv_tries *tries, uint32_t worker)
@@ -29,45 +35,109 @@ uint64_t gv_tries_worker_capacity(const struct gv_tries *tries, uint32_t worker)
     return gv_tries_capacity(tries, worker);
 }
 
-/* Raise the watermark of `worker` so that it keeps about `keep` blocks of this trie; for memory
- * pressure, at most `keep`; of a retired trie, nothing. Returns how many blocks were evicted. */
-static uint64_t evict(struct gv_tries *tries, struct gv_keyed_trie *keyed, uint32_t worker,
-                      uint64_t keep, enum gv_watermark_reason reason, struct sweep *sweep)
+/* Raise the watermark of `worker` to `stamp` in a trie whose lock is held, and write the operation.
+ * Returns how many blocks were evicted. */
+static uint64_t raise(struct gv_tries *tries, struct gv_keyed_trie *keyed, uint32_t worker,
+                      uint32_t stamp, enum gv_watermark_reason reason, struct sweep *sweep)
 {
     GV_ASSERT(sweep->made < sweep->max);
-    uint32_t min_age_s = reason == GV_WATERMARK_REMOVED ? 0 : tries->limits.min_age_s;
-    uint32_t newest = sweep->wall_s > min_age_s ? sweep->wall_s - min_age_s : 0;
-    struct gv_operation *operation = &sweep->operations[sweep->made];
-    uint64_t evicted = 0;
-    uint32_t stamp;
-    gv_rwlock_write(&keyed->lock);
-    const struct gv_watermarks *watermarks = gv_trie_watermarks(gv_keyed_trie_get(keyed));
-    bool found = reason == GV_WATERMARK_CAPACITY
-                     ? gv_watermarks_cut_near(watermarks, worker, keep, newest, &stamp)
-                     : gv_watermarks_cut_below(watermarks, worker, keep, newest, &stamp);
-    if (found) {
-        uint64_t before = gv_watermarks_find(watermarks, worker)->live;
-        if (gv_trie_raise_watermark(gv_keyed_trie_get(keyed), worker, stamp, false,
-                                    sweep->wall_s) == GV_OK) {
-            evicted = before - gv_watermarks_find(watermarks, worker)->live;
-            *operation = (struct gv_operation){
-                .kind = GV_OPERATION_REMOVE, .worker = worker, .stamp = stamp, .reason = reason};
-            gv_slice_copy_text(gv_slice_text(keyed->key), operation->key, sizeof operation->key);
-        }
+    struct gv_trie *trie = gv_keyed_trie_get(keyed);
+    const struct gv_watermarks *watermarks = gv_trie_watermarks(trie);
+    uint64_t before = gv_watermarks_find(watermarks, worker)->live;
+    if (gv_trie_raise_watermark(trie, worker, stamp, false, sweep->wall_s) != GV_OK) {
+        return 0;
     }
-    gv_rwlock_unlock(&keyed->lock);
+    uint64_t evicted = before - gv_watermarks_find(watermarks, worker)->live;
     if (evicted > 0) {
-        sweep->made += 1;
+        struct gv_operation *operation = &sweep->operations[sweep->made++];
+        *operation = (struct gv_operation){
+            .kind = GV_OPERATION_REMOVE, .worker = worker, .stamp = stamp, .reason = reason};
+        gv_slice_copy_text(gv_slice_text(keyed->key), operation->key, sizeof operation->key);
         gv_tries_count(&tries->evictions, 1);
         gv_tries_count(&tries->applied, 1);
     }
     return evicted;
 }
 
-/* The blocks that a worker may hold in this trie. */
+/* Raise the watermark of `worker` so that it keeps about `keep` blocks of this trie; for memory
+ * pressure, at most `keep`; of a retired trie, nothing. Returns how many blocks were evicted. */
+static uint64_t evict(struct gv_tries *tries, struct gv_keyed_trie *keyed, uint32_t worker,
+                      uint64_t keep, enum gv_watermark_reason reason, struct sweep *sweep)
+{
+    uint32_t min_age_s = reason == GV_WATERMARK_REMOVED ? 0 : tries->limits.min_age_s;
+    uint32_t newest = sweep->wall_s > min_age_s ? sweep->wall_s - min_age_s : 0;
+    uint32_t stamp;
+    gv_rwlock_write(&keyed->lock);
+    const struct gv_watermarks *watermarks = gv_trie_watermarks(gv_keyed_trie_get(keyed));
+    bool found = reason == GV_WATERMARK_CAPACITY
+                     ? gv_watermarks_cut_near(watermarks, worker, keep, newest, &stamp)
+                     : gv_watermarks_cut_below(watermarks, worker, keep, newest, &stamp);
+    uint64_t evicted = found ? raise(tries, keyed, worker, stamp, reason, sweep) : 0;
+    gv_rwlock_unlock(&keyed->lock);
+    return evicted;
+}
+
+uint32_t gv_tries_evict(struct gv_tries *tries, uint32_t worker, uint32_t stamp, uint64_t wall_ms,
+                        struct gv_operation *operations, uint32_t max_operations)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    struct sweep sweep = {.wall_ms = wall_ms,
+                          .wall_s = gv_stamp_from_wall_ms(wall_ms),
+                          .operations = operations,
+                          .max = max_operations};
+    for (uint32_t i = 0; i < gv_tries_trie_count(tries) && sweep.made < sweep.max; i++) {
+        struct gv_keyed_trie *keyed = gv_tries_at(tries, i);
+        uint32_t cut;
+        gv_rwlock_write(&keyed->lock);
+        if (gv_watermarks_cut_at(gv_trie_watermarks(gv_keyed_trie_get(keyed)), worker, stamp,
+                                 &cut)) {
+            (void)raise(tries, keyed, worker, cut, GV_WATERMARK_CAPACITY, &sweep);
+        }
+        gv_rwlock_unlock(&keyed->lock);
+    }
+    return sweep.made;
+}
+
+/* The blocks that a worker may have in this trie, ghosts included. */
 static uint64_t allowed_blocks(const struct gv_tries *tries, bool is_retired, uint32_t worker)
 {
-    return is_retired ? 0 : gv_tries_capacity(tries, worker);
+    uint64_t capacity = gv_tries_capacity(tries, worker);
+    uint32_t percent = tries->limits.ghost_percent;
+    uint64_t ghosts = capacity / 100 * percent + capacity % 100 * percent / 100;
+    uint64_t allowed = capacity + ghosts < capacity ? UINT64_MAX : capacity + ghosts;
+    return is_retired ? 0 : allowed;
+}
+
+/* Decide which entries are in which tier, and which are ghosts: those that the capacity has no room
+ * for. Once a second. */
+static void limit_ghosts(struct gv_tries *tries, struct gv_keyed_trie *keyed, struct sweep *sweep)
+{
+    if (tries->limits.ghost_percent == 0 || keyed->sweep.ghosts_at_s == sweep->wall_s) {
+        return;
+    }
+    uint32_t min_age_s = tries->limits.min_age_s;
+    uint32_t newest = sweep->wall_s > min_age_s ? sweep->wall_s - min_age_s : 0;
+    keyed->sweep.ghosts_at_s = sweep->wall_s;
+    gv_rwlock_write(&keyed->lock);
+    struct gv_trie *trie = gv_keyed_trie_get(keyed);
+    const struct gv_watermarks *watermarks = gv_trie_watermarks(trie);
+    sweep->rows_left -= watermarks->room < sweep->rows_left ? watermarks->room : sweep->rows_left;
+    for (uint32_t i = 0; i < watermarks->room; i++) {
+        const struct gv_watermark *row = watermarks->rows[i];
+        uint64_t capacity = gv_tries_capacity(tries, i);
+        uint32_t upto = 0;
+        if (row != NULL && gv_tries_have_tiers(tries)) {
+            gv_trie_set_tiers(trie, i, gv_tries_tiers(tries, i), sweep->wall_s - 1);
+        }
+        if (row == NULL || (row->live <= capacity && row->ghosts_upto == 0)) {
+            continue;
+        }
+        if (!gv_watermarks_cut_near(watermarks, i, capacity, newest, &upto)) {
+            upto = 0;
+        }
+        gv_trie_set_ghosts(trie, i, upto);
+    }
+    gv_rwlock_unlock(&keyed->lock);
 }
 
 /* Find the next worker from `*worker` on that holds more than it may. */
@@ -98,6 +168,10 @@ static void enforce_capacity(struct gv_tries *tries, struct gv_keyed_trie *keyed
     }
     bool has_excess = false;
     uint32_t worker = 0;
+    gv_rwlock_read(&keyed->lock);
+    uint32_t rows = gv_trie_watermarks(gv_keyed_trie_get(keyed))->room;
+    gv_rwlock_unlock(&keyed->lock);
+    sweep->rows_left -= rows < sweep->rows_left ? rows : sweep->rows_left;
     for (; sweep->made < sweep->max && find_excess(tries, keyed, is_retired, &worker); worker++) {
         evict(tries, keyed, worker, allowed_blocks(tries, is_retired, worker),
               is_retired ? GV_WATERMARK_REMOVED : GV_WATERMARK_CAPACITY, sweep);
@@ -180,9 +254,10 @@ static void note_change(struct gv_sweep_state *state, uint64_t version, uint32_t
     }
 }
 
-/* Visit some runs of a trie. Returns whether the round through all of them has ended. */
+/* Visit some runs of a trie, which takes GV_TRIES_STEPS_PER_LOCK. Returns whether the round through
+ * all of them has ended. */
 static bool reclaim_some(struct gv_tries *tries, struct gv_keyed_trie *keyed, uint32_t grace_s,
-                         const struct sweep *sweep)
+                         struct sweep *sweep)
 {
     struct gv_sweep_state *state = &keyed->sweep;
     uint32_t since = sweep->wall_s > grace_s ? sweep->wall_s - grace_s : 0;
@@ -192,7 +267,10 @@ static bool reclaim_some(struct gv_tries *tries, struct gv_keyed_trie *keyed, ui
     note_change(state, gv_trie_version(trie), sweep->wall_s);
     state->round_began_at_s =
         state->round_began_at_s == 0 ? sweep->wall_s : state->round_began_at_s;
-    gv_tries_count(&tries->swept, gv_trie_sweep(trie, since, GV_TRIES_RUNS_PER_LOCK, &wrapped));
+    uint64_t freed = gv_trie_sweep(trie, since, GV_TRIES_STEPS_PER_LOCK, &wrapped);
+    gv_tries_count(&tries->swept, freed);
+    sweep->freed += freed;
+    sweep->steps_left -= GV_TRIES_STEPS_PER_LOCK;
     state->version = gv_trie_version(trie);
     state->is_empty = gv_trie_runs(trie) == 0;
     if (wrapped) {
@@ -211,15 +289,19 @@ static bool is_clean(const struct gv_keyed_trie *keyed)
            keyed->sweep.version == gv_trie_version(gv_keyed_trie_get(keyed));
 }
 
-static void reclaim(struct gv_tries *tries, struct gv_keyed_trie *keyed, const struct sweep *sweep)
+static void reclaim(struct gv_tries *tries, struct gv_keyed_trie *keyed, struct sweep *sweep)
 {
     uint64_t used = atomic_load_explicit(&tries->budget.used, memory_order_relaxed);
     bool under_pressure =
         used > tries->limits.max_bytes / 100 * RELIEF_PERCENT || tries->sweeps_due > 0;
     uint32_t grace_s = under_pressure ? 0 : GRACE_S;
     bool wrapped = is_clean(keyed);
-    for (uint32_t i = 0; i < RUNS_PER_SWEEP / GV_TRIES_RUNS_PER_LOCK && !wrapped; i++) {
+    while (!wrapped && sweep->steps_left > 0) {
         wrapped = reclaim_some(tries, keyed, grace_s, sweep);
+        uint32_t enough = tries->limits.sweep_blocks;
+        if (!under_pressure && enough > 0 && sweep->freed >= enough) {
+            sweep->steps_left = 0;
+        }
     }
     if (wrapped) {
         tries->sweep_at += 1;
@@ -286,15 +368,20 @@ uint32_t gv_tries_sweep(struct gv_tries *tries, uint64_t wall_ms, struct gv_oper
     struct sweep sweep = {.wall_ms = wall_ms,
                           .wall_s = gv_stamp_from_wall_ms(wall_ms),
                           .operations = operations,
-                          .max = max_operations};
+                          .max = max_operations,
+                          .steps_left = STEPS_PER_SWEEP,
+                          .rows_left = ROWS_PER_SWEEP};
     gv_mutex_lock(&tries->sweep_lock);
     retire_unused(tries, &sweep);
     uint32_t count = gv_tries_trie_count(tries);
-    for (uint32_t i = 0; i < count; i++) {
-        enforce_capacity(tries, gv_tries_at(tries, i), &sweep);
+    for (uint32_t i = 0; i < count && sweep.rows_left > 0; i++) {
+        struct gv_keyed_trie *keyed = gv_tries_at(tries, tries->check_at % count);
+        enforce_capacity(tries, keyed, &sweep);
+        limit_ghosts(tries, keyed, &sweep);
+        tries->check_at += 1;
     }
     relieve_memory(tries, &sweep);
-    /* Small tries are swept completely in one call. A large one is continued in the next call. */
+    /* Several small tries are swept in one call. A large one is continued in the next call. */
     for (uint32_t i = 0; i < count; i++) {
         uint32_t at = tries->sweep_at % count;
         reclaim(tries, gv_tries_at(tries, at), &sweep);
@@ -303,6 +390,13 @@ uint32_t gv_tries_sweep(struct gv_tries *tries, uint64_t wall_ms, struct gv_oper
         }
     }
     remove_empty(tries, &sweep);
+    bool is_behind = sweep.steps_left == 0 && sweep.freed > 0;
+    atomic_store_explicit(&tries->is_behind, is_behind, memory_order_relaxed);
     gv_mutex_unlock(&tries->sweep_lock);
     return sweep.made;
+}
+
+bool gv_tries_sweep_is_behind(const struct gv_tries *tries)
+{
+    return atomic_load_explicit(&tries->is_behind, memory_order_relaxed);
 }

@@ -10,8 +10,10 @@
 #include "routing/tries/epoch.h"
 #include <string.h>
 
-#define ROWS_FIRST  16u
-#define SLOTS_BYTES (GV_WATERMARK_SLOTS * sizeof(uint32_t))
+#define ROWS_FIRST 16u
+/* A watermark is the end of a slot, so evictions are exact to this part of what a worker holds. */
+#define USED_SLOTS_MIN (GV_WATERMARK_SLOTS / 4)
+#define SLOTS_BYTES    (GV_WATERMARK_SLOTS * sizeof(uint32_t))
 
 void gv_watermarks_init(struct gv_watermarks *watermarks, struct gv_mem_budget *budget,
                         struct gv_limbo *limbo)
@@ -23,7 +25,8 @@ void gv_watermarks_init(struct gv_watermarks *watermarks, struct gv_mem_budget *
 
 static size_t array_bytes(uint32_t room)
 {
-    return sizeof(struct gv_watermark_array) + room * sizeof(uint32_t);
+    return sizeof(struct gv_watermark_array) +
+           (size_t)room * GV_WATERMARK_LEVELS * sizeof(uint32_t);
 }
 
 void gv_watermarks_deinit(struct gv_watermarks *watermarks)
@@ -99,8 +102,10 @@ static enum gv_err widen(struct gv_watermarks *watermarks, uint32_t worker)
     array->room = room;
     if (watermarks->room > 0) {
         memcpy(rows, watermarks->rows, watermarks->room * sizeof *rows);
+    }
+    for (uint32_t level = 0; level < GV_WATERMARK_LEVELS; level++) {
         for (uint32_t i = 0; i < watermarks->room; i++) {
-            array->stamps[i] = gv_watermark_array_get(watermarks->array, i);
+            array->stamps[level * room + i] = gv_watermark_array_at(watermarks->array, i, level);
         }
     }
     gv_mem_budget_free(watermarks->budget, watermarks->rows, watermarks->room * sizeof *rows);
@@ -140,6 +145,20 @@ enum gv_err gv_watermarks_open(struct gv_watermarks *watermarks, uint32_t worker
     return err;
 }
 
+/* Find the range of used slots again, after slots were moved or have become 0. */
+static void find_range(struct gv_watermark *row)
+{
+    row->first = 0;
+    row->end = GV_WATERMARK_SLOTS;
+    while (row->end > 0 && row->slots[row->end - 1] == 0) {
+        row->end -= 1;
+    }
+    while (row->first < row->end && row->slots[row->first] == 0) {
+        row->first += 1;
+    }
+    row->oldest = row->first < row->end ? row->slots[row->first] : 0;
+}
+
 /* Double the width of the slots: each pair is merged, and the number of the first slot is halved.
  */
 static void coarsen(struct gv_watermark *row)
@@ -154,6 +173,7 @@ static void coarsen(struct gv_watermark *row)
     memcpy(row->slots, wide, sizeof wide);
     row->base = base;
     row->shift += 1;
+    find_range(row);
 }
 
 /* Move the window of the histogram so that it starts at slot number `base`. */
@@ -168,20 +188,7 @@ static void slide(struct gv_watermark *row, uint32_t base)
     }
     memcpy(row->slots, moved, sizeof moved);
     row->base = base;
-}
-
-/* Find the first and last slot numbers that are in use. false: all slots are empty. */
-static bool extent(const struct gv_watermark *row, uint32_t *first, uint32_t *last)
-{
-    bool any = false;
-    for (uint32_t i = 0; i < GV_WATERMARK_SLOTS; i++) {
-        if (row->slots[i] != 0) {
-            *first = any ? *first : row->base + i;
-            *last = row->base + i;
-            any = true;
-        }
-    }
-    return any;
+    find_range(row);
 }
 
 /* The slot for `stamp`. The window is moved or the slots are widened if necessary. */
@@ -196,9 +203,9 @@ static uint32_t *slot_for(struct gv_watermark *row, uint32_t stamp)
         if (number >= row->base && number - row->base < GV_WATERMARK_SLOTS) {
             return &row->slots[number - row->base];
         }
-        uint32_t first = number;
-        uint32_t last = number;
-        GV_ASSERT(extent(row, &first, &last));
+        GV_ASSERT(row->first < row->end);
+        uint32_t first = row->base + row->first;
+        uint32_t last = row->base + row->end - 1;
         first = first < number ? first : number;
         last = last > number ? last : number;
         if (last - first < GV_WATERMARK_SLOTS) {
@@ -217,7 +224,13 @@ void gv_watermarks_add(struct gv_watermarks *watermarks, uint32_t worker, uint32
     if (stamp <= watermark_of(row) || count == 0) {
         return;
     }
-    *slot_for(row, stamp) += count;
+    uint32_t *slot = slot_for(row, stamp);
+    uint32_t at = (uint32_t)(slot - row->slots);
+    *slot += count;
+    row->first = row->live == 0 || at < row->first ? at : row->first;
+    row->end = row->live == 0 || at >= row->end ? at + 1 : row->end;
+    row->oldest = row->slots[row->first];
+    row->newest = row->live == 0 || stamp > row->newest ? stamp : row->newest;
     row->live += count;
     watermarks->live += count;
 }
@@ -234,6 +247,10 @@ void gv_watermarks_remove(struct gv_watermarks *watermarks, uint32_t worker, uin
     GV_ASSERT(number >= row->base && number - row->base < GV_WATERMARK_SLOTS);
     GV_ASSERT(row->slots[number - row->base] >= count);
     row->slots[number - row->base] -= count;
+    if (row->slots[number - row->base] == 0) {
+        find_range(row);
+    }
+    row->oldest = row->first < row->end ? row->slots[row->first] : 0;
     row->live -= count;
     watermarks->live -= count;
 }
@@ -243,6 +260,9 @@ void gv_watermarks_clear(struct gv_watermarks *watermarks, uint32_t worker)
     struct gv_watermark *row = watermarks->rows[worker];
     watermarks->live -= row->live;
     row->live = 0;
+    row->first = 0;
+    row->end = 0;
+    row->oldest = 0;
     if (row->slots != NULL) {
         memset(row->slots, 0, SLOTS_BYTES);
     }
@@ -267,7 +287,51 @@ static bool empty_below(struct gv_watermarks *watermarks, struct gv_watermark *r
         watermarks->live -= row->slots[i];
         row->slots[i] = 0;
     }
+    find_range(row);
     return cut;
+}
+
+/* Are the slots much wider than necessary? They only become narrower when the histogram is rebuilt.
+ */
+static bool is_coarse(const struct gv_watermark *row)
+{
+    return row->shift > 0 && row->first < row->end && row->end - row->first <= USED_SLOTS_MIN;
+}
+
+/* Let matches see the watermark, or the limits of ghosts and tiers where these are higher. */
+static void show(struct gv_watermarks *watermarks, uint32_t worker)
+{
+    const struct gv_watermark *row = watermarks->rows[worker];
+    const uint32_t limits[GV_WATERMARK_LEVELS] = {row->offloaded_upto[GV_TIER_DEVICE],
+                                                  row->offloaded_upto[GV_TIER_HOST],
+                                                  row->ghosts_upto, watermark_of(row)};
+    uint32_t stamp = 0;
+    for (uint32_t level = GV_WATERMARK_LEVELS; level-- > 0;) {
+        stamp = limits[level] > stamp ? limits[level] : stamp;
+        atomic_store_explicit(&watermarks->array->stamps[level * watermarks->room + worker], stamp,
+                              memory_order_relaxed);
+    }
+}
+
+void gv_watermarks_set_tiers(struct gv_watermarks *watermarks, uint32_t worker,
+                             struct gv_tier_ends ends, uint32_t newest)
+{
+    GV_ASSERT(worker < watermarks->room && watermarks->rows[worker] != NULL);
+    for (int tier = 0; tier < GV_TIER_DISK; tier++) {
+        uint32_t *upto = &watermarks->rows[worker]->offloaded_upto[tier];
+        if (ends.blocks[tier] == 0 ||
+            !gv_watermarks_cut_near(watermarks, worker, ends.blocks[tier], newest, upto)) {
+            *upto = 0;
+        }
+    }
+    show(watermarks, worker);
+}
+
+void gv_watermarks_set_ghosts(struct gv_watermarks *watermarks, uint32_t worker, uint32_t upto)
+{
+    GV_ASSERT(worker < watermarks->room && watermarks->rows[worker] != NULL);
+    watermarks->rows[worker]->ghosts_upto = upto;
+    show(watermarks, worker);
 }
 
 enum gv_err gv_watermarks_raise(struct gv_watermarks *watermarks, uint32_t worker, uint32_t stamp,
@@ -289,9 +353,12 @@ enum gv_err gv_watermarks_raise(struct gv_watermarks *watermarks, uint32_t worke
     }
     *watermark = stamp;
     if (rises) {
-        atomic_store_explicit(&watermarks->array->stamps[worker], stamp, memory_order_relaxed);
+        show(watermarks, worker);
         row->raised_at_s = now_s;
-        *recount = row->slots != NULL && empty_below(watermarks, row, stamp);
+        if (row->live > 0 && stamp >= row->newest) {
+            gv_watermarks_clear(watermarks, worker); /* all are dead, wherever the slots end */
+        }
+        *recount = row->live > 0 && (empty_below(watermarks, row, stamp) || is_coarse(row));
     }
     return GV_OK;
 }
@@ -307,14 +374,15 @@ static uint32_t cut(const struct gv_watermark *row, uint64_t keep, uint32_t newe
 {
     uint32_t end = 0;
     *kept = row->live;
-    for (uint32_t i = 0; i<GV_WATERMARK_SLOTS && * kept> keep; i++) {
-        if (row->slots[i] == 0) {
+    for (uint32_t i = row->first; i < row->end && keep < *kept; i++) {
+        uint32_t count = i == row->first ? row->oldest : row->slots[i];
+        if (count == 0) {
             continue;
         }
         if (last_of(row, i) > newest) {
             break;
         }
-        *kept -= row->slots[i];
+        *kept -= count;
         end = i + 1;
     }
     return end;
@@ -356,13 +424,33 @@ bool gv_watermarks_cut_near(const struct gv_watermarks *watermarks, uint32_t wor
     return end > 0;
 }
 
+bool gv_watermarks_cut_at(const struct gv_watermarks *watermarks, uint32_t worker, uint32_t newest,
+                          uint32_t *stamp)
+{
+    const struct gv_watermark *row = gv_watermarks_find(watermarks, worker);
+    if (row == NULL || row->slots == NULL || row->live == 0) {
+        return false;
+    }
+    uint64_t kept;
+    uint32_t end = cut(row, 0, newest, &kept);
+    if (end > 0) {
+        *stamp = (uint32_t)last_of(row, end - 1);
+    }
+    return end > 0;
+}
+
+uint64_t gv_watermark_newer(const struct gv_watermark *row, uint32_t stamp)
+{
+    uint64_t newer = 0;
+    for (uint32_t i = row->end; i-- > row->first && last_of(row, i) > stamp;) {
+        uint64_t first = (uint64_t)(row->base + i) << row->shift;
+        newer += first > stamp ? row->slots[i] : row->slots[i] / 2;
+    }
+    return newer;
+}
+
 uint32_t gv_watermarks_newest(const struct gv_watermarks *watermarks, uint32_t worker)
 {
     const struct gv_watermark *row = gv_watermarks_find(watermarks, worker);
-    for (uint32_t i = GV_WATERMARK_SLOTS; row != NULL && row->slots != NULL && i > 0; i--) {
-        if (row->slots[i - 1] != 0) {
-            return (uint32_t)last_of(row, i - 1);
-        }
-    }
-    return 0;
+    return row != NULL && row->end > 0 ? (uint32_t)last_of(row, row->end - 1) : 0;
 }

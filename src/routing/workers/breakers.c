@@ -24,7 +24,6 @@
 #define WORKER_SPREAD  UINT64_C(0x9e3779b97f4a7c15)
 
 struct cell {
-    _Atomic uint64_t word; /* written with the lock held */
     struct gv_breaker breaker;
     bool is_open_for_use; /* `breaker` has been initialised */
 };
@@ -33,6 +32,8 @@ struct gv_breakers {
     struct gv_breaker_limits limits;
     struct gv_mutex locks[LOCK_COUNT];
     _Atomic uint64_t failures[FAILURES_KEPT];
+    _Atomic uint64_t words[GV_WORKERS_MAX]; /* written with the lock held; every decision reads
+                                               those of all workers, so they are dense */
     struct cell cells[GV_WORKERS_MAX];
 };
 
@@ -64,7 +65,7 @@ void gv_breakers_free(struct gv_breakers *breakers)
 static uint64_t word_at(const struct gv_breakers *breakers, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
-    return atomic_load_explicit(&breakers->cells[worker].word, memory_order_acquire);
+    return atomic_load_explicit(&breakers->words[worker], memory_order_acquire);
 }
 
 static enum gv_breaker_state state_in(uint64_t word)
@@ -92,7 +93,7 @@ static struct gv_breaker_turn unlock(struct gv_breakers *breakers, uint32_t work
     struct gv_breaker_turn turn = {from, breaker->state};
     uint64_t word = (uint64_t)breaker->epoch << EPOCH_SHIFT | (uint64_t)breaker->state |
                     (gv_breaker_remembers(breaker) ? TAINTED_BIT : 0);
-    atomic_store_explicit(&cell->word, word, memory_order_release);
+    atomic_store_explicit(&breakers->words[worker], word, memory_order_release);
     gv_mutex_unlock(&breakers->locks[worker % LOCK_COUNT]);
     return turn;
 }

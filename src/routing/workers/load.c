@@ -1,5 +1,5 @@
 /*
- * load.c - see load.h. Each worker has a cell of relaxed atomic counters.
+ * load.c - see load.h. Each worker has relaxed atomic counters: a line and a cell.
  */
 #include "grapevine/routing/load.h"
 
@@ -19,49 +19,71 @@
 /* Shorter prefills measure other overhead more than speed. */
 #define PREFILL_SAMPLE_BYTES UINT64_C(4096)
 
+#define PAGE_BYTES  4096u
+#define FETCH_AHEAD 12u /* lines that gv_load_survey() prefetches */
+
 /* Every access is relaxed: each number is correct by itself, and a decision may use one that is a
  * microsecond old. */
-struct cell {
-    /* Read by every decision for every worker, so they are together. */
+
+/* What every decision reads of every worker: one cache line. */
+struct line {
     _Atomic uint64_t own_bytes;
     _Atomic uint64_t remote_bytes;
     _Atomic uint32_t own_count;
     _Atomic uint32_t remote_count;
-    _Atomic uint64_t heard_at;     /* time in ms << MOMENT_SHIFT | is_own | usage: one word, so they
-                                      belong together */
-    _Atomic uint64_t heard_counts; /* running << 32 | waiting */
-    _Atomic uint64_t heard_tokens;
+    _Atomic uint64_t heard_at; /* time in ms << MOMENT_SHIFT | is_own | usage: one word, so they
+                                  belong together */
     _Atomic uint32_t heard_foreign;
     _Atomic uint32_t slots;       /* 0: unknown */
-    _Atomic double prefill_speed; /* 0: no conclusion yet, for the next three fields neither */
+    _Atomic double prefill_speed; /* 0: no conclusion yet; nor for the other speeds */
     _Atomic double token_ms;
     _Atomic double crowd_ms;
-    _Atomic double answer_tokens;
+};
+_Static_assert(sizeof(struct line) == 64, "a decision reads one cache line per worker");
+
+struct cell {
+    _Atomic uint64_t heard_counts; /* running << 32 | waiting */
+    _Atomic uint64_t heard_tokens;
     _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
     _Atomic bool is_uncached;
+    _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;
     _Atomic uint8_t reporting; /* one bit per kind of request */
+    _Atomic double tier_costs[GV_TIER_COUNT];
     /* Sums over completed requests. */
     _Atomic uint64_t prompt_bytes;
     _Atomic uint64_t prompt_tokens;
     _Atomic uint64_t prefill_bytes;
     _Atomic uint64_t prefill_us;
+    _Atomic uint64_t loaded_bytes[GV_TIER_COUNT];
+    _Atomic uint64_t loaded_us[GV_TIER_COUNT];
     _Atomic uint64_t service[GV_SERVICE_SUM_COUNT];
     _Atomic uint64_t cache_accuracy_count;
     _Atomic uint64_t cache_accuracy_predicted;
     _Atomic uint64_t cache_accuracy_reported;
     struct gv_watch watch;
+    struct gv_engine_cache cache;
 };
 
+/* All arrays are by worker index. */
 struct gv_load_table {
-    _Atomic uint64_t own_total;
+    struct line lines[GV_WORKERS_MAX];
+    _Atomic double
+        answer_tokens[GV_WORKERS_MAX]; /* for decisions too; there is no room in a line */
     struct cell cells[GV_WORKERS_MAX];
+    _Atomic uint64_t own_total;
 };
+
+/* Whole pages, so that lines are aligned. */
+static size_t table_bytes(void)
+{
+    return (sizeof(struct gv_load_table) + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
+}
 
 enum gv_err gv_load_new(struct gv_load_table **table)
 {
-    struct gv_load_table *made = gv_mem_new(GV_MEM_REGISTRY, sizeof *made);
+    struct gv_load_table *made = gv_mem_new_pages(GV_MEM_REGISTRY, PAGE_BYTES, table_bytes());
     if (made == NULL) {
         return GV_ENOMEM;
     }
@@ -71,7 +93,13 @@ enum gv_err gv_load_new(struct gv_load_table **table)
 
 void gv_load_free(struct gv_load_table *table)
 {
-    gv_mem_free(GV_MEM_REGISTRY, table);
+    gv_mem_free_pages(GV_MEM_REGISTRY, table, table_bytes());
+}
+
+static struct line *line_at(struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    return &table->lines[worker];
 }
 
 static struct cell *cell_at(struct gv_load_table *table, uint32_t worker)
@@ -82,35 +110,37 @@ static struct cell *cell_at(struct gv_load_table *table, uint32_t worker)
 
 void gv_load_reset(struct gv_load_table *table, uint32_t worker)
 {
-    struct cell *cell = cell_at(table, worker);
-    GV_ASSERT(atomic_load_explicit(&cell->own_count, memory_order_relaxed) == 0);
-    memset((void *)cell, 0, sizeof *cell); /* nobody uses it now */
+    struct line *line = line_at(table, worker);
+    GV_ASSERT(atomic_load_explicit(&line->own_count, memory_order_relaxed) == 0);
+    memset((void *)line, 0, sizeof *line); /* nobody uses it now */
+    memset((void *)cell_at(table, worker), 0, sizeof(struct cell));
+    atomic_store_explicit(&table->answer_tokens[worker], 0, memory_order_relaxed);
 }
 
 void gv_load_take(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
-    struct cell *cell = cell_at(table, worker);
-    atomic_fetch_add_explicit(&cell->own_count, 1, memory_order_relaxed);
-    atomic_fetch_add_explicit(&cell->own_bytes, bytes, memory_order_relaxed);
+    struct line *line = line_at(table, worker);
+    atomic_fetch_add_explicit(&line->own_count, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&line->own_bytes, bytes, memory_order_relaxed);
     atomic_fetch_add_explicit(&table->own_total, 1, memory_order_relaxed);
 }
 
-static void drop_bytes(struct cell *cell, uint64_t bytes)
+static void drop_bytes(struct line *line, uint64_t bytes)
 {
-    uint64_t before = atomic_fetch_sub_explicit(&cell->own_bytes, bytes, memory_order_relaxed);
+    uint64_t before = atomic_fetch_sub_explicit(&line->own_bytes, bytes, memory_order_relaxed);
     GV_ASSERT(before >= bytes);
 }
 
 void gv_load_first_byte(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
-    drop_bytes(cell_at(table, worker), bytes);
+    drop_bytes(line_at(table, worker), bytes);
 }
 
 void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
-    struct cell *cell = cell_at(table, worker);
-    drop_bytes(cell, bytes);
-    uint32_t before = atomic_fetch_sub_explicit(&cell->own_count, 1, memory_order_relaxed);
+    struct line *line = line_at(table, worker);
+    drop_bytes(line, bytes);
+    uint32_t before = atomic_fetch_sub_explicit(&line->own_count, 1, memory_order_relaxed);
     GV_ASSERT(before >= 1); /* a request ends only once */
     atomic_fetch_sub_explicit(&table->own_total, 1, memory_order_relaxed);
 }
@@ -118,20 +148,20 @@ void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t count,
                         uint64_t bytes)
 {
-    struct cell *cell = cell_at(table, worker);
-    atomic_store_explicit(&cell->remote_count, count, memory_order_relaxed);
-    atomic_store_explicit(&cell->remote_bytes, bytes, memory_order_relaxed);
+    struct line *line = line_at(table, worker);
+    atomic_store_explicit(&line->remote_count, count, memory_order_relaxed);
+    atomic_store_explicit(&line->remote_bytes, bytes, memory_order_relaxed);
 }
 
 /* An engine lets requests wait only when its batch is as large as it can be, because of its own
  * limit or of the space in its KV cache. If none waits, the maximum may be higher than anything
  * seen so far. */
-static void update_slots(struct cell *cell, const struct gv_load_report *report)
+static void update_slots(struct line *line, const struct gv_load_report *report)
 {
-    uint32_t known = atomic_load_explicit(&cell->slots, memory_order_relaxed);
+    uint32_t known = atomic_load_explicit(&line->slots, memory_order_relaxed);
     bool is_full = report->waiting > 0 && report->running > 0;
     if (is_full || (known > 0 && report->running > known)) {
-        atomic_store_explicit(&cell->slots, report->running, memory_order_relaxed);
+        atomic_store_explicit(&line->slots, report->running, memory_order_relaxed);
     }
 }
 
@@ -139,28 +169,29 @@ static void update_slots(struct cell *cell, const struct gv_load_report *report)
  * fields may be mixed, which does no harm. */
 void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_load_report *report)
 {
+    struct line *line = line_at(table, worker);
     struct cell *cell = cell_at(table, worker);
     uint32_t usage = report->usage_permille <= 1000 ? report->usage_permille : USAGE_NONE;
     uint64_t own = report->is_own ? OWN_BIT : 0;
     uint64_t now = report->at_ms << MOMENT_SHIFT | own | usage;
-    uint64_t before = atomic_load_explicit(&cell->heard_at, memory_order_relaxed);
+    uint64_t before = atomic_load_explicit(&line->heard_at, memory_order_relaxed);
     do {
         if (before >> MOMENT_SHIFT >= report->at_ms) {
             return;
         }
-    } while (!atomic_compare_exchange_weak_explicit(&cell->heard_at, &before, now,
+    } while (!atomic_compare_exchange_weak_explicit(&line->heard_at, &before, now,
                                                     memory_order_relaxed, memory_order_relaxed));
     atomic_store_explicit(&cell->heard_counts, (uint64_t)report->running << 32 | report->waiting,
                           memory_order_relaxed);
     atomic_store_explicit(&cell->heard_tokens, report->used_tokens, memory_order_relaxed);
-    atomic_store_explicit(&cell->heard_foreign, report->foreign, memory_order_relaxed);
-    update_slots(cell, report);
+    atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
+    update_slots(line, report);
 }
 
 uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
-    uint32_t slots = atomic_load_explicit(&table->cells[worker].slots, memory_order_relaxed);
+    uint32_t slots = atomic_load_explicit(&table->lines[worker].slots, memory_order_relaxed);
     return slots > 0 ? slots : GV_LOAD_SLOTS_UNKNOWN;
 }
 
@@ -168,8 +199,9 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
                    struct gv_load_report *report)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
+    const struct line *line = &table->lines[worker];
     const struct cell *cell = &table->cells[worker];
-    uint64_t at = atomic_load_explicit(&cell->heard_at, memory_order_relaxed);
+    uint64_t at = atomic_load_explicit(&line->heard_at, memory_order_relaxed);
     if (at == 0) {
         return false;
     }
@@ -180,7 +212,7 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
         .is_own = (at & OWN_BIT) != 0,
         .running = (uint32_t)(counts >> 32),
         .waiting = (uint32_t)(counts & UINT32_MAX),
-        .foreign = atomic_load_explicit(&cell->heard_foreign, memory_order_relaxed),
+        .foreign = atomic_load_explicit(&line->heard_foreign, memory_order_relaxed),
         .usage_permille = usage == USAGE_NONE ? GV_LOAD_USAGE_UNKNOWN : usage,
         .used_tokens = atomic_load_explicit(&cell->heard_tokens, memory_order_relaxed),
     };
@@ -203,10 +235,9 @@ void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t 
  * the first byte. Only if the request entered the batch at once, and if the queue was no longer
  * than its own prompt, because a part of the queue had been computed already.
  */
-static void record_prefill(struct cell *cell, const struct gv_load_served *served, uint32_t slots)
+static void record_prefill(struct cell *cell, const struct gv_load_served *served)
 {
-    if (!served->is_stream || served->load >= slots || served->first_us == 0 ||
-        served->first_us > PREFILL_US_MAX || served->missing_bytes < PREFILL_SAMPLE_BYTES ||
+    if (served->missing_bytes < PREFILL_SAMPLE_BYTES ||
         served->queued_bytes > served->missing_bytes) {
         return;
     }
@@ -215,12 +246,38 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
     atomic_fetch_add_explicit(&cell->prefill_us, served->first_us, memory_order_relaxed);
 }
 
+/* Measure how fast the farthest tier of a prompt loads: the time to the first byte, without one
+ * iteration and what the rest of the prompt should have taken. That rest must be the smaller part.
+ */
+static void record_loading(struct cell *cell, const struct gv_load_served *served,
+                           struct gv_load_belief belief)
+{
+    enum gv_tier tier = served->tier_bytes[GV_TIER_DISK] > 0 ? GV_TIER_DISK : GV_TIER_HOST;
+    uint64_t bytes = served->tier_bytes[tier];
+    double rest_bytes = (double)served->missing_bytes +
+                        (double)served->tier_bytes[tier - 1] * belief.tier_costs[tier - 1];
+    if (bytes < PREFILL_SAMPLE_BYTES || served->queued_bytes > 0 || rest_bytes > (double)bytes) {
+        return;
+    }
+    double rest_ms = rest_bytes / belief.service.prefill_bytes_per_ms + belief.service.token_ms;
+    double us = (double)served->first_us - rest_ms * 1000;
+    atomic_fetch_add_explicit(&cell->loaded_bytes[tier], bytes, memory_order_relaxed);
+    atomic_fetch_add_explicit(&cell->loaded_us[tier], us > 0 ? (uint64_t)us : 0,
+                              memory_order_relaxed);
+}
+
 void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
                          const struct gv_load_served *served)
 {
     struct cell *cell = cell_at(table, worker);
     uint32_t slots = gv_load_slots(table, worker);
-    record_prefill(cell, served, slots);
+    bool is_timed = served->is_stream && served->load < slots && served->first_us > 0 &&
+                    served->first_us <= PREFILL_US_MAX;
+    if (is_timed && served->tier_bytes[GV_TIER_HOST] + served->tier_bytes[GV_TIER_DISK] > 0) {
+        record_loading(cell, served, gv_load_belief(table, worker));
+    } else if (is_timed) {
+        record_prefill(cell, served);
+    }
     uint64_t prefill_us = served->first_us;
     if (!served->is_stream) { /* an estimate: the first byte came with the last */
         double speed = gv_load_belief(table, worker).service.prefill_bytes_per_ms;
@@ -290,6 +347,20 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
     if (prompts.prefill_bytes > PREFILL_MEMORY) {
         halve(&cell->prefill_bytes, &cell->prefill_us, &prompts.prefill_bytes, &prompts.prefill_us);
     }
+    for (int i = GV_TIER_HOST; i < GV_TIER_COUNT; i++) {
+        struct gv_tier_sums *tier = &prompts.tiers[i];
+        tier->loaded_bytes = load_of(&cell->loaded_bytes[i]);
+        tier->loaded_us = load_of(&cell->loaded_us[i]);
+        if (tier->loaded_bytes > PREFILL_MEMORY) {
+            halve(&cell->loaded_bytes[i], &cell->loaded_us[i], &tier->loaded_bytes,
+                  &tier->loaded_us);
+        }
+    }
+    struct gv_cache_events events = gv_engine_cache_events(&cell->cache);
+    prompts.listeners[events.state] = 1;
+    for (int i = 0; i < GV_TIER_COUNT && events.state == GV_EVENTS_DECISIVE; i++) {
+        prompts.tiers[i].held_tokens = events.tokens[i];
+    }
     bool is_long = load_of(&cell->service[GV_SERVICE_TOKENS]) > GV_SERVICE_MEMORY;
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         uint64_t sum = load_of(&cell->service[i]);
@@ -302,41 +373,119 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
 
 void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_load_belief belief)
 {
-    GV_ASSERT(belief.trust_permille <= GV_TRUST_FULL);
+    GV_ASSERT(belief.trust_permille <= GV_TRUST_MOST);
+    struct line *line = line_at(table, worker);
     struct cell *cell = cell_at(table, worker);
     const struct gv_service_time *service = &belief.service;
-    atomic_store_explicit(&cell->prefill_speed, service->prefill_bytes_per_ms,
+    atomic_store_explicit(&line->prefill_speed, service->prefill_bytes_per_ms,
                           memory_order_relaxed);
-    atomic_store_explicit(&cell->token_ms, service->token_ms, memory_order_relaxed);
-    atomic_store_explicit(&cell->crowd_ms, service->crowd_ms, memory_order_relaxed);
-    atomic_store_explicit(&cell->answer_tokens, service->answer_tokens, memory_order_relaxed);
+    atomic_store_explicit(&line->token_ms, service->token_ms, memory_order_relaxed);
+    atomic_store_explicit(&line->crowd_ms, service->crowd_ms, memory_order_relaxed);
+    atomic_store_explicit(&table->answer_tokens[worker], service->answer_tokens,
+                          memory_order_relaxed);
     atomic_store_explicit(&cell->bytes_per_token, belief.bytes_per_token, memory_order_relaxed);
     atomic_store_explicit(&cell->trust_gap, GV_TRUST_FULL - belief.trust_permille,
                           memory_order_relaxed);
     atomic_store_explicit(&cell->is_uncached, belief.is_uncached, memory_order_relaxed);
+    atomic_store_explicit(&cell->events, (uint8_t)belief.events, memory_order_relaxed);
+    for (int i = 0; i < GV_TIER_COUNT; i++) {
+        atomic_store_explicit(&cell->tier_costs[i], belief.tier_costs[i], memory_order_relaxed);
+    }
+}
+
+/* The speeds of a worker of which nothing is known yet. */
+static struct gv_service_time usual_service(void)
+{
+    return gv_service_time_of(&(struct gv_service_sums){.of = {0}}, GV_PREFILL_USUAL);
+}
+
+static struct gv_service_time service_of(const struct gv_load_table *table, uint32_t worker)
+{
+    const struct line *line = &table->lines[worker];
+    return (struct gv_service_time){
+        .prefill_bytes_per_ms = atomic_load_explicit(&line->prefill_speed, memory_order_relaxed),
+        .token_ms = atomic_load_explicit(&line->token_ms, memory_order_relaxed),
+        .crowd_ms = atomic_load_explicit(&line->crowd_ms, memory_order_relaxed),
+        .answer_tokens = atomic_load_explicit(&table->answer_tokens[worker], memory_order_relaxed),
+    };
 }
 
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
     const struct cell *cell = &table->cells[worker];
-    struct gv_service_time service = {
-        .prefill_bytes_per_ms = atomic_load_explicit(&cell->prefill_speed, memory_order_relaxed),
-        .token_ms = atomic_load_explicit(&cell->token_ms, memory_order_relaxed),
-        .crowd_ms = atomic_load_explicit(&cell->crowd_ms, memory_order_relaxed),
-        .answer_tokens = atomic_load_explicit(&cell->answer_tokens, memory_order_relaxed),
-    };
-    if (service.prefill_bytes_per_ms <= 0) {
-        service = gv_service_time_of(&(struct gv_service_sums){.of = {0}}, GV_PREFILL_USUAL);
-    }
+    struct gv_service_time service = service_of(table, worker);
     double bytes = atomic_load_explicit(&cell->bytes_per_token, memory_order_relaxed);
-    return (struct gv_load_belief){
-        .service = service,
+    struct gv_load_belief belief = {
+        .service = service.prefill_bytes_per_ms > 0 ? service : usual_service(),
         .bytes_per_token = bytes > 0 ? bytes : GV_LOAD_BYTES_PER_TOKEN,
         .trust_permille =
             GV_TRUST_FULL - atomic_load_explicit(&cell->trust_gap, memory_order_relaxed),
         .is_uncached = atomic_load_explicit(&cell->is_uncached, memory_order_relaxed),
+        .events = (enum gv_events_state)atomic_load_explicit(&cell->events, memory_order_relaxed),
     };
+    for (int i = 0; i < GV_TIER_COUNT; i++) {
+        belief.tier_costs[i] = atomic_load_explicit(&cell->tier_costs[i], memory_order_relaxed);
+    }
+    return belief;
+}
+
+/* ---- the survey ---- */
+
+static uint32_t capped(uint64_t count)
+{
+    return count < UINT32_MAX ? (uint32_t)count : UINT32_MAX;
+}
+
+static bool is_equal(const struct gv_service_time *a, const struct gv_service_time *b)
+{
+    return a->prefill_bytes_per_ms == b->prefill_bytes_per_ms && a->token_ms == b->token_ms &&
+           a->crowd_ms == b->crowd_ms && a->answer_tokens == b->answer_tokens;
+}
+
+static void survey_load(const struct line *line, uint64_t oldest_ms, uint32_t i,
+                        const struct gv_load_survey *survey)
+{
+    uint64_t count = (uint64_t)atomic_load_explicit(&line->own_count, memory_order_relaxed) +
+                     atomic_load_explicit(&line->remote_count, memory_order_relaxed);
+    uint64_t heard_at = atomic_load_explicit(&line->heard_at, memory_order_relaxed);
+    uint32_t slots = atomic_load_explicit(&line->slots, memory_order_relaxed);
+    uint32_t usage = USAGE_NONE;
+    count = capped(count);
+    if (heard_at != 0 && heard_at >> MOMENT_SHIFT >= oldest_ms) {
+        count += atomic_load_explicit(&line->heard_foreign, memory_order_relaxed);
+        usage = (uint32_t)(heard_at & USAGE_MASK);
+    }
+    survey->load[i] = capped(count);
+    survey->slots[i] = slots > 0 ? slots : GV_LOAD_SLOTS_UNKNOWN;
+    survey->usage_permille[i] = usage != USAGE_NONE ? usage : GV_LOAD_USAGE_UNKNOWN;
+    survey->queued_bytes[i] = atomic_load_explicit(&line->own_bytes, memory_order_relaxed) +
+                              atomic_load_explicit(&line->remote_bytes, memory_order_relaxed);
+}
+
+void gv_load_survey(const struct gv_load_table *table, const uint32_t *workers, uint32_t count,
+                    uint64_t oldest_ms, const struct gv_load_survey *survey)
+{
+    const struct gv_service_time usual = usual_service();
+    struct gv_service_time *speeds = survey->speeds;
+    for (uint32_t i = 0; i < count; i++) {
+        GV_ASSERT(workers[i] < GV_WORKERS_MAX);
+        __builtin_prefetch(&table->lines[workers[i + FETCH_AHEAD < count ? i + FETCH_AHEAD : i]]);
+        survey_load(&table->lines[workers[i]], oldest_ms, i, survey);
+        /* Engines of one kind are equally fast: most workers share the speeds of the one before. */
+        struct gv_service_time own = service_of(table, workers[i]);
+        own = own.prefill_bytes_per_ms > 0 ? own : usual;
+        if (i == 0 || !is_equal(speeds, &own)) {
+            speeds += i == 0 ? 0 : 1;
+            *speeds = own;
+        }
+        survey->service[i] = speeds;
+    }
+}
+
+struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t worker)
+{
+    return &cell_at(table, worker)->cache;
 }
 
 struct gv_watch *gv_load_watch(struct gv_load_table *table, uint32_t worker)
@@ -371,12 +520,12 @@ bool gv_load_take_suspicion(struct gv_load_table *table, uint32_t worker)
 struct gv_load gv_load_get(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
-    const struct cell *cell = &table->cells[worker];
+    const struct line *line = &table->lines[worker];
     return (struct gv_load){
-        .own_count = atomic_load_explicit(&cell->own_count, memory_order_relaxed),
-        .own_bytes = atomic_load_explicit(&cell->own_bytes, memory_order_relaxed),
-        .remote_count = atomic_load_explicit(&cell->remote_count, memory_order_relaxed),
-        .remote_bytes = atomic_load_explicit(&cell->remote_bytes, memory_order_relaxed),
+        .own_count = atomic_load_explicit(&line->own_count, memory_order_relaxed),
+        .own_bytes = atomic_load_explicit(&line->own_bytes, memory_order_relaxed),
+        .remote_count = atomic_load_explicit(&line->remote_count, memory_order_relaxed),
+        .remote_bytes = atomic_load_explicit(&line->remote_bytes, memory_order_relaxed),
     };
 }
 

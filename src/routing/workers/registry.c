@@ -248,16 +248,19 @@ static bool is_same_service(const struct gv_worker *old, const struct gv_worker 
 /* When a worker is registered again, keep what has been learnt about it. */
 static void keep_learnt(struct gv_worker *worker, const struct gv_worker *old)
 {
-    if (!is_same_service(old, worker)) {
+    bool drains = worker->state == GV_WORKER_DRAINING;
+    if (!drains && !is_same_service(old, worker)) {
         worker->state = GV_WORKER_PENDING;
         worker->ready_since_ms = 0;
         gv_slice_copy_text(gv_slice_text("pool or models changed"), worker->reason,
                            sizeof worker->reason);
         return;
     }
-    worker->state = old->state;
-    worker->ready_since_ms = old->ready_since_ms;
-    memcpy(worker->reason, old->reason, sizeof worker->reason);
+    if (!drains) {
+        worker->state = old->state;
+        worker->ready_since_ms = old->ready_since_ms;
+        memcpy(worker->reason, old->reason, sizeof worker->reason);
+    }
     if (worker->capacity_tokens == 0) {
         worker->capacity_tokens = old->capacity_tokens;
     }
@@ -281,9 +284,14 @@ static enum gv_err put_at(struct gv_registry *registry, const struct gv_worker *
     *at = *worker;
     if (found) {
         count_ready(next, &old, -1);
+    }
+    /* After draining, another engine may be behind the URL. */
+    bool continues =
+        found && (old.state != GV_WORKER_DRAINING || worker->state == GV_WORKER_DRAINING);
+    if (continues) {
         keep_learnt(at, &old);
     }
-    if (found && worker->model_count == 0 && old.pool == worker->pool) {
+    if (continues && worker->model_count == 0 && old.pool == worker->pool) {
         gv_model_list_set(at, gv_model_list_of(&old));
     } else {
         gv_model_list_set(at, models);
@@ -341,7 +349,10 @@ enum gv_err gv_registry_set_state(struct gv_registry *registry, struct gv_slice 
     struct gv_registry_snapshot *next;
     struct gv_worker *worker;
     gv_mutex_lock(&registry->lock);
-    enum gv_err err = begin_change(registry, url, &next, &worker);
+    const struct gv_worker *known = gv_registry_find(&registry->snapshots.current->view, url);
+    bool is_late =
+        known != NULL && known->state == GV_WORKER_DRAINING && state != GV_WORKER_DRAINING;
+    enum gv_err err = is_late ? GV_ESTALE : begin_change(registry, url, &next, &worker);
     if (err == GV_OK) {
         if (state != GV_WORKER_READY) {
             worker->ready_since_ms = 0;

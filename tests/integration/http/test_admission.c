@@ -154,7 +154,7 @@ static void requests_over_the_limit_wait_and_over_the_queue_get_429(void)
     int second = ask();
     CU_ASSERT(gv_test_await(one_waits, NULL, 0));
     int third = ask();
-    expect(third, 429, "too_many_requests");
+    expect(third, 429, "admission_queue_full");
     struct gv_reply reply; /* requests that go to no worker are not limited */
     gv_talk_ask(fixture.rig.port, "GET", "/v1/models", NULL, NULL, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
@@ -179,7 +179,7 @@ static void a_queue_timeout_is_408_and_keeps_the_connection(void)
     int first = ask();
     CU_ASSERT(gv_test_await(one_runs, NULL, 0));
     int second = ask();
-    expect(second, 408, "queue_timeout");
+    expect(second, 408, "admission_queue_timeout");
     CU_ASSERT_EQUAL(stats().waiting, 0);
     CU_ASSERT(gv_talk_send_text(second, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n"));
     expect(second, 200, NULL);

@@ -299,13 +299,13 @@ static void check_every_byte(const char *whole, size_t head, enum ending ending)
 
 static void a_connection_closed_at_any_byte_gives_an_error_or_a_cut_answer(void)
 {
-    check_every_byte(SIZED, sizeof SIZED - 1 - 4, CLOSES);
+    check_every_byte(SIZED, sizeof SIZED - 1, CLOSES); /* it is held until it is whole */
     check_every_byte(CHUNKED, sizeof OK200 TE "\r\n4\r\n" - 1, CLOSES);
 }
 
 static void a_reset_at_any_byte_gives_an_error_or_a_cut_answer(void)
 {
-    check_every_byte(SIZED, sizeof SIZED - 1 - 4, RESETS);
+    check_every_byte(SIZED, sizeof SIZED - 1, RESETS);
     check_every_byte(CHUNKED, sizeof OK200 TE "\r\n4\r\n" - 1, RESETS);
 }
 

@@ -425,7 +425,8 @@ static void pipelined_bytes_are_buffered_up_to_their_limit(void)
         bool is_below = i == 2;
         size_t sent = send_without_reading(fd, is_below ? limits[i] : 64u << 20);
         if (is_below) {
-            atomic_store(&wanted_bytes, before + sent);
+            /* `before` may include the chunk of the send queue that the event has just left. */
+            atomic_store(&wanted_bytes, before + sent - 17 * 1024);
             CU_ASSERT_EQUAL(sent, limits[i]);
             CU_ASSERT(gv_test_await(has_buffered, NULL, 0));
         } else {
@@ -440,13 +441,23 @@ static void pipelined_bytes_are_buffered_up_to_their_limit(void)
 
 /* ---- too many connections ---- */
 
+/* A client that tries again before it closes the connection on which it was refused. */
+struct retrying {
+    uint16_t port;
+    int fd;
+};
+
 static bool is_served(void *owner)
 {
-    const struct gv_rig *rig = owner;
+    struct retrying *client = owner;
     struct gv_reply reply;
-    gv_talk_ask(rig->port, "GET", "/liveness", NULL, NULL, &reply);
+    int fd = gv_talk_connect(client->port);
+    (void)gv_talk_send_text(fd, REQUEST);
+    gv_talk_read(fd, &reply);
     int status = reply.status;
     gv_reply_deinit(&reply);
+    close(client->fd);
+    client->fd = fd;
     return status == 200;
 }
 
@@ -466,15 +477,15 @@ static void a_connection_over_the_limit_is_503_and_the_others_continue(void)
         CU_ASSERT_EQUAL(reply.status, 200);
         gv_reply_deinit(&reply);
     }
-    int fd = gv_talk_connect(rig.port);
-    CU_ASSERT_EQUAL(last_status(fd), 503);
-    close(fd);
+    struct retrying fifth = {.port = rig.port, .fd = gv_talk_connect(rig.port)};
+    CU_ASSERT_EQUAL(last_status(fifth.fd), 503);
     CU_ASSERT(gv_talk_send_text(fds[0], REQUEST));
     gv_talk_read(fds[0], &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
     gv_reply_deinit(&reply);
     close(fds[0]);
-    CU_ASSERT(gv_test_await(is_served, &rig, 0)); /* below the limit again */
+    CU_ASSERT(gv_test_await(is_served, &fifth, 0)); /* refused connections take no place */
+    close(fifth.fd);
     for (size_t i = 1; i < 4; i++) {
         close(fds[i]);
     }

@@ -2,7 +2,7 @@
  * test_large_bodies.c - bodies that are read on another thread, on both sides of the size from
  * which that is done.
  */
-#include "proxy/request/planning.h"
+#include "grapevine/http/effort.h"
 #include "support/rig.h"
 #include "support/suite.h"
 #include "support/talk.h"
@@ -106,8 +106,8 @@ static char *body_of(size_t len)
 
 static void body_reaches_the_worker_whole_wherever_it_was_read(void)
 {
-    static const size_t lengths[] = {GV_PLANNING_LOOP_BYTES, GV_PLANNING_LOOP_BYTES + 1,
-                                     9 * GV_PLANNING_LOOP_BYTES};
+    static const size_t lengths[] = {GV_EFFORT_LOW_BYTES, GV_EFFORT_LOW_BYTES + 1,
+                                     18 * GV_EFFORT_LOW_BYTES};
     struct gv_rig rig;
     struct worker worker;
     begin(&rig, &worker);
@@ -135,7 +135,7 @@ static void large_body_that_is_invalid_is_refused_with_the_reason(void)
     struct worker worker;
     struct gv_reply reply;
     begin(&rig, &worker);
-    char *body = body_of(GV_PLANNING_LOOP_BYTES + 1);
+    char *body = body_of(GV_EFFORT_LOW_BYTES + 1);
     body[100] = '\xff';
     gv_talk_ask(rig.port, "POST", CHAT, NULL, body, &reply);
     CU_ASSERT_EQUAL(reply.status, 400);

@@ -323,7 +323,9 @@ static void after_sigterm_a_stream_under_way_is_completed(void)
 {
     static const char *const leisurely[] = {"--speed", "1", "--decode-ms", "400", NULL};
     world.worker_flags = leisurely;
-    struct gv_world_node *node = start(1, NULL);
+    gv_world_add_worker(&world, "regular");
+    struct gv_world_node *node = gv_world_add_node(&world, NULL);
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     char seen[8192];
     int fd = gv_world_send_chat(node, "tell me", true);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "{\"content\":", seen, sizeof seen));
@@ -342,15 +344,15 @@ static void after_sigterm_a_stream_under_way_is_completed(void)
 static void the_admin_port_answers_while_the_data_port_is_full(void)
 {
     enum {
-        CLIENTS = 60 /* three times the limit */
+        CLIENTS = 60 /* three times the limit, which is that of all threads together */
     };
-    static const char *const flags[] = {"--max-connections", "20", NULL};
-    struct gv_world_node *node = start(1, flags);
+    static const char *const flags[] = {"--max-connections", "20", "--threads", "3", NULL};
+    gv_world_add_worker(&world, "regular");
+    struct gv_world_node *node = gv_world_add_node(&world, flags);
+    /* Not on the data port, where this connection would count until the node has seen it close. */
+    CU_ASSERT_TRUE_FATAL(await_answer(node->metrics_port, "/readiness", 200, NULL));
     int fds[CLIENTS];
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_before_head\",\"count\":0}");
-    /* A connection that is still closing counts, too. */
-    CU_ASSERT_TRUE(await_answer(node->metrics_port, "/metrics", 200,
-                                "gv_proxy_active{what=\"connections\"} 0\n"));
     for (int i = 0; i < CLIENTS; i++) {
         fds[i] = gv_talk_connect(node->port);
         CU_ASSERT_TRUE_FATAL(fds[i] >= 0);

@@ -236,7 +236,7 @@ static void a_stream_of_a_pair_is_passed_on_token_by_token(void)
     gv_reply_deinit(&reply);
     close(fd);
 
-    gv_world_fault(decode, "{\"kind\":\"hang_mid_stream\",\"after_bytes\":500}");
+    gv_world_fault(decode, "{\"kind\":\"hang_mid_stream\",\"after_bytes\":600}");
     fd = gv_world_send_chat(node, "tell me", true);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "{\"content\":\" the\"}", seen, sizeof seen));
     CU_ASSERT_PTR_NULL(strstr(seen, "[DONE]"));

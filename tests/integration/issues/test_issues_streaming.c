@@ -22,7 +22,7 @@ static struct gv_world_node *start(int workers, const char *const *flags)
 static void the_first_token_arrives_before_the_last_is_generated(void)
 {
     struct gv_world_node *node = start(1, NULL);
-    gv_world_fault(&world.workers[0], "{\"kind\":\"hang_mid_stream\",\"after_bytes\":500}");
+    gv_world_fault(&world.workers[0], "{\"kind\":\"hang_mid_stream\",\"after_bytes\":800}");
     char seen[8192];
     int fd = gv_world_send_chat(node, "tell me", true);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "{\"content\":\" the\"}", seen, sizeof seen));
@@ -33,10 +33,12 @@ static void the_first_token_arrives_before_the_last_is_generated(void)
     gv_world_end(&world);
 }
 
-/* The same within one event: bytes are passed on before the event is complete. */
+/* The same within one event: unless another worker may have to continue the answer, bytes are
+ * passed on before the event is complete. */
 static void a_partial_event_is_passed_on_at_once(void)
 {
-    struct gv_world_node *node = start(1, NULL);
+    static const char *const flags[] = {"--stream-continuation", "off", NULL};
+    struct gv_world_node *node = start(1, flags);
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_mid_stream\",\"after_bytes\":10}");
     char seen[8192];
     int fd = gv_world_send_chat(node, "tell me", true);
@@ -56,8 +58,8 @@ static void a_disconnect_at_any_time_ends_the_engines_request(void)
     } points[] = {
         {"{\"kind\":\"hang_before_head\"}", NULL},
         {"{\"kind\":\"hang_mid_stream\",\"after_bytes\":0}", NULL},
-        {"{\"kind\":\"hang_mid_stream\",\"after_bytes\":10}", "data: "},
-        {"{\"kind\":\"hang_mid_stream\",\"after_bytes\":500}", "\" the\""},
+        {"{\"kind\":\"hang_mid_stream\",\"after_bytes\":10}", NULL},
+        {"{\"kind\":\"hang_mid_stream\",\"after_bytes\":800}", "\" the\""},
         {"{\"kind\":\"hang_mid_stream\",\"after_bytes\":1000000}", "[DONE]"},
     };
     struct gv_world_node *node = start(1, NULL);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define PROMPT_BYTES 900
 
@@ -84,6 +85,30 @@ static void an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes(vo
         CU_ASSERT_FALSE(all_nodes_report(i, "\"trust\":1.0"));
         CU_ASSERT_TRUE(all_nodes_report(i, "\"prefix_caching\":true"));
     }
+    gv_world_end(&world);
+}
+
+static bool is_trusted_more(void *owner)
+{
+    return of_worker(0, "capacity_blocks") >= *(const long *)owner;
+}
+
+/* It says that it has room for 12 prompts, but has room for all. The first 8 of 23 are ghosts. */
+static void an_engine_that_caches_more_than_reported_gets_a_larger_share(void)
+{
+    static const char *const flags[] = {"--capacity-tokens", "200000", "--told-tokens", "3200",
+                                        NULL};
+    start(flags);
+    long wanted = 23 * 4;
+    for (int i = 0; i < 23 + 8; i++) {
+        if (i == 8) {
+            sleep(1); /* stamps are seconds */
+        }
+        chat(1, i % 23);
+    }
+    CU_ASSERT_TRUE(gv_test_await(is_trusted_more, &wanted, 0));
+    CU_ASSERT_TRUE(gv_world_await_agreement(&world));
+    CU_ASSERT_TRUE(all_nodes_report(0, "\"capacity_source\":\"answers\""));
     gv_world_end(&world);
 }
 
@@ -239,6 +264,7 @@ static void every_answer_has_its_decision_and_metrics_count_latency(void)
 
 GV_SUITE("integration/cache_accuracy",
          GV_CASE(an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes),
+         GV_CASE(an_engine_that_caches_more_than_reported_gets_a_larger_share),
          GV_CASE(a_flushed_cache_is_noticed_after_three_prompts),
          GV_CASE(a_cache_that_is_too_small_does_not_count_as_disabled),
          GV_CASE(a_disabled_prefix_cache_is_noticed_and_the_engine_keeps_its_share),

@@ -3,6 +3,7 @@
  * as they are; flags only override addresses and ports for this machine.
  */
 #include "support/certs.h"
+#include "support/ports.h"
 #include "support/suite.h"
 #include "support/world.h"
 
@@ -269,12 +270,6 @@ static bool start_dns(struct gv_process *dns, uint16_t port)
     return false;
 }
 
-/* An unused port below the kernel's range for outgoing connections. */
-static uint16_t unused_port(int nth)
-{
-    return (uint16_t)(20000 + (getpid() * 7 + nth * 1013) % 10000);
-}
-
 static void start_behind_dns(struct gv_process *node, int i, uint16_t dns, uint16_t mesh,
                              char http[64])
 {
@@ -327,8 +322,8 @@ static void the_dns_config_lets_routers_find_each_other(void)
     char http[3][64];
     make_keys();
     expect_valid("behind-dns/node.yaml");
-    uint16_t dns_port = unused_port(1);
-    uint16_t mesh_port = unused_port(2);
+    uint16_t dns_port = gv_test_reserve_port();
+    uint16_t mesh_port = gv_test_reserve_port();
     CU_ASSERT_TRUE_FATAL(start_dns(&dns, dns_port));
     for (int i = 0; i < 3; i++) {
         start_behind_dns(&nodes[i], i, dns_port, mesh_port, http[i]);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 static struct gv_world world;
 
@@ -42,6 +43,15 @@ static void a_configuration_test_reads_every_file_of_a_start(void)
                                  "--seeds",   "127.0.0.1:99999", NULL};
     CU_ASSERT_EQUAL(run(&process, seeds), 2);
     CU_ASSERT_TRUE(gv_process_has_said(&process, "seed.unusable"));
+    const char *const workers[] = {"grapevine", "--config-test", "--discovery-file", missing, NULL};
+    CU_ASSERT_EQUAL(run(&process, workers), 0); /* it may appear later */
+    CU_ASSERT_TRUE(gv_process_has_said(&process, "worker_file.unusable"));
+    FILE *file = fopen(missing, "we");
+    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
+    CU_ASSERT(fputs("{\"workers\":[{\"url\":\"ftp://x\"}]}", file) >= 0);
+    CU_ASSERT_EQUAL(fclose(file), 0);
+    CU_ASSERT_EQUAL(run(&process, workers), 2);
+    CU_ASSERT_TRUE(gv_process_has_said(&process, "worker 1: field 'url' is not of the form"));
     const char *const good[] = {"grapevine", "--config-test", NULL};
     CU_ASSERT_EQUAL(run(&process, good), 0);
     CU_ASSERT_TRUE(gv_process_has_said(&process, "the configuration is good"));
@@ -117,6 +127,43 @@ static void a_request_right_after_the_start_waits_and_is_served(void)
     gv_world_end(&world);
 }
 
+/* Send `path` to the node before anything else comes to it; the status. */
+static int ask_first(const char *path)
+{
+    struct gv_reply reply;
+    memset(&world, 0, sizeof world);
+    gv_world_add_worker(&world, "regular");
+    gv_talk_ask(gv_world_add_node(&world, NULL)->port, "GET", path, NULL, NULL, &reply);
+    int status = reply.status;
+    gv_reply_deinit(&reply);
+    gv_world_end(&world);
+    return status;
+}
+
+static void questions_about_models_wait_for_the_first_health_checks(void)
+{
+    CU_ASSERT_EQUAL(ask_first("/v1/models"), 200);
+    CU_ASSERT_EQUAL(ask_first("/v1/models/mock-model"), 200);
+    CU_ASSERT_EQUAL(ask_first("/get_model_info"), 200);
+}
+
+static void an_engine_that_starts_after_the_node_serves_its_first_request(void)
+{
+    struct gv_reply reply;
+    memset(&world, 0, sizeof world);
+    struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
+    gv_process_kill(&worker->process);
+    struct gv_world_node *node = gv_world_add_node(&world, NULL);
+    int fd = gv_world_send_chat(node, "hello", false);
+    CU_ASSERT_TRUE(gv_process_await(&node->process, "state=not_ready", NULL, 0));
+    gv_world_restart_worker(&world, worker);
+    gv_talk_read(fd, &reply);
+    CU_ASSERT_EQUAL(reply.status, 200);
+    gv_reply_deinit(&reply);
+    (void)close(fd);
+    gv_world_end(&world);
+}
+
 struct wanted {
     struct gv_world_node *node;
     const char *path;
@@ -132,8 +179,10 @@ static bool is_healthy(void *owner)
     return healthy;
 }
 
-static void a_worker_that_is_called_healthy_gets_requests_at_once(void)
+/* The other node has heard of the worker, but its own health checks are still under way. */
+static void a_worker_that_one_node_calls_healthy_gets_requests_of_all(void)
 {
+    const char *const careful[] = {"--health-success-threshold", "4", NULL};
     char id[64] = "";
     char spec[200];
     char path[100];
@@ -141,6 +190,8 @@ static void a_worker_that_is_called_healthy_gets_requests_at_once(void)
         struct gv_reply reply;
         memset(&world, 0, sizeof world);
         struct gv_world_node *node = gv_world_add_node(&world, NULL);
+        struct gv_world_node *other = gv_world_add_node(&world, careful);
+        CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
         struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
         (void)snprintf(spec, sizeof spec, "{\"url\":\"%s\"}", worker->url);
         gv_talk_ask(node->port, "POST", "/workers", NULL, spec, &reply);
@@ -150,6 +201,7 @@ static void a_worker_that_is_called_healthy_gets_requests_at_once(void)
         (void)snprintf(path, sizeof path, "/workers/%s", id);
         struct wanted wanted = {.node = node, .path = path};
         CU_ASSERT_TRUE_FATAL(gv_test_await(is_healthy, &wanted, 0));
+        CU_ASSERT_EQUAL(gv_world_chat(other, "hello", NULL, 0), 200);
         CU_ASSERT_EQUAL(gv_world_chat(node, "hello", NULL, 0), 200);
         gv_world_end(&world);
     }
@@ -190,5 +242,7 @@ GV_SUITE("integration/node_start", GV_CASE(a_configuration_test_reads_every_file
          GV_CASE(a_node_whose_name_is_taken_stops_whichever_seed_it_has),
          GV_CASE(a_node_that_was_replaced_takes_its_name_again),
          GV_CASE(a_request_right_after_the_start_waits_and_is_served),
-         GV_CASE(a_worker_that_is_called_healthy_gets_requests_at_once),
+         GV_CASE(questions_about_models_wait_for_the_first_health_checks),
+         GV_CASE(an_engine_that_starts_after_the_node_serves_its_first_request),
+         GV_CASE(a_worker_that_one_node_calls_healthy_gets_requests_of_all),
          GV_CASE(one_warning_says_that_a_port_is_open_to_everybody))

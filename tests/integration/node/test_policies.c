@@ -13,6 +13,10 @@
 
 #define WORKERS 3
 
+/* Longer than a block of the engines, which cache nothing shorter. */
+static const char question[] =
+    "Why do vines climb along walls and trees, and how do their tendrils find a hold there?";
+
 static struct gv_world world;
 
 static struct gv_world_node *start_with(const char *policy, const char *role, const char *flag)
@@ -42,7 +46,7 @@ static int chat(struct gv_world_node *node, const char *headers, char *worker, s
 {
     struct gv_reply reply;
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
-    char *body = gv_world_chat_body("the same question", false);
+    char *body = gv_world_chat_body(question, false);
     gv_talk_ask(node->port, "POST", "/v1/chat/completions", headers, body, &reply);
     int status = reply.status;
     if (!gv_reply_header(&reply, "x-grapevine-worker", worker, size)) {
@@ -155,7 +159,7 @@ static void a_routing_key_overrides_policies_that_ignore_keys(void)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_world_node *node =
             start_with(rows[i].policy, "regular", "--routing-key-override");
-        char *body = gv_world_chat_body("the same question", false);
+        char *body = gv_world_chat_body(question, false);
         char first[128];
         char worker[128];
         char found[128];
@@ -202,13 +206,12 @@ static void a_routing_key_has_the_same_worker_on_all_nodes(void)
     struct gv_world_worker *busy = gv_world_worker_at(&world, home);
     CU_ASSERT_PTR_NOT_NULL_FATAL(busy);
     gv_world_fault(busy, "{\"kind\":\"hang_before_head\",\"count\":1}");
-    int fd = gv_world_send_chat(other, "the same question",
-                                false); /* without a key the prefix decides */
+    int fd = gv_world_send_chat(other, question, false); /* without a key the prefix decides */
     CU_ASSERT_TRUE_FATAL(gv_world_await_load(other, home, 1));
 
     struct gv_reply reply;
     char predicted[32] = "0";
-    char *body = gv_world_chat_body("the same question", false);
+    char *body = gv_world_chat_body(question, false);
     gv_talk_ask(other->port, "POST", "/v1/chat/completions", key, body, &reply);
     free(body);
     CU_ASSERT_EQUAL(reply.status, 200);
@@ -225,7 +228,7 @@ static void a_routing_key_has_the_same_worker_on_all_nodes(void)
 static void explain_accepts_the_headers_as_parameters(void)
 {
     struct gv_world_node *node = start("consistent_hashing", "regular");
-    char *body = gv_world_chat_body("the same question", false);
+    char *body = gv_world_chat_body(question, false);
     char path[200];
     char found[128];
     char worker[128];

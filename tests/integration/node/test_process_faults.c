@@ -6,6 +6,7 @@
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* prlimit() */
 #endif
+#include "support/ports.h"
 #include "support/suite.h"
 #include "support/world.h"
 
@@ -90,17 +91,6 @@ static void without_descriptors_a_node_waits_without_using_cpu(void)
 
 /* ---- standard files ---- */
 
-static uint16_t free_port(void)
-{
-    struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof addr;
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    CU_ASSERT_EQUAL_FATAL(bind(fd, (struct sockaddr *)&addr, len), 0);
-    CU_ASSERT_EQUAL_FATAL(getsockname(fd, (struct sockaddr *)&addr, &len), 0);
-    close(fd);
-    return ntohs(addr.sin_port);
-}
-
 static bool is_alive(void *owner)
 {
     struct gv_reply reply;
@@ -122,7 +112,7 @@ static void has_only_the_answer(uint16_t port)
         len += (size_t)more;
     }
     got[len] = '\0';
-    CU_ASSERT_EQUAL(strncmp(got, "HTTP/1.1 404 ", 13), 0);
+    CU_ASSERT_EQUAL(strncmp(got, "HTTP/1.1 503 ", 13), 0); /* there are no workers */
     CU_ASSERT_PTR_NOT_NULL(strstr(got, "}}HTTP/1.1 200 OK\r\n"));
     CU_ASSERT_PTR_NULL(strstr(got, "access"));
     close(fd);
@@ -133,7 +123,7 @@ static void serves_with_files(const char *files)
 {
     char command[1024];
     const char *bin = getenv("GV_BIN");
-    uint16_t port = free_port();
+    uint16_t port = gv_test_reserve_port();
     snprintf(command, sizeof command,
              "exec %s/grapevine --host 127.0.0.1 --port %u --prometheus-host 127.0.0.1 "
              "--prometheus-port 0 --threads 1 --log-level debug %s",

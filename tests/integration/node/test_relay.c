@@ -3,6 +3,7 @@
  * flushes; and the port that answers only probes. Real processes.
  */
 #include "support/fake.h"
+#include "support/ports.h"
 #include "support/suite.h"
 #include "support/world.h"
 
@@ -62,7 +63,7 @@ static void without_a_ready_worker_metadata_is_unavailable(void)
     gv_reply_deinit(&reply);
     gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT_STRING_EQUAL(reply.body, "{\"workers\":[]}");
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "{\"workers\":[],"));
     gv_reply_deinit(&reply);
     gv_talk_ask(node->port, "POST", "/flush_cache", NULL, "", &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
@@ -251,17 +252,6 @@ static void a_node_stops_while_a_worker_has_not_answered(void)
 
 /* ---- the port for probes ---- */
 
-static uint16_t free_port(void)
-{
-    struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-    socklen_t len = sizeof addr;
-    int fd = socket(AF_INET, SOCK_STREAM, 0);
-    CU_ASSERT_EQUAL_FATAL(bind(fd, (struct sockaddr *)&addr, len), 0);
-    CU_ASSERT_EQUAL_FATAL(getsockname(fd, (struct sockaddr *)&addr, &len), 0);
-    close(fd);
-    return ntohs(addr.sin_port);
-}
-
 static int status_of(uint16_t port, const char *path)
 {
     struct gv_reply reply;
@@ -294,7 +284,7 @@ static int hold(uint16_t port)
 static void the_probe_port_answers_only_probes_even_at_the_connection_limit(void)
 {
     char port[16];
-    uint16_t number = free_port();
+    uint16_t number = gv_test_reserve_port();
     (void)snprintf(port, sizeof port, "%u", number);
     const char *flags[] = {"--health-check-port",
                            port,

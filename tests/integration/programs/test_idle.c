@@ -47,7 +47,14 @@ static void slow_streams_on_two_loops_are_delivered_completely(void)
     run_idle(argv, "verdict=good", 0);
 }
 
-/* Shows that the checks of the two tests above can fail. */
+static void streams_over_http2_are_delivered_completely(void)
+{
+    const char *const argv[] = {"idle", "--count",     "150",  "--idle-secs", "0.5", "--http2",
+                                "--",   router_path(), ROUTER, "1",           NULL};
+    run_idle(argv, "verdict=good", 0);
+}
+
+/* Shows that the checks of the tests above can fail. */
 static void streams_ended_by_a_timeout_are_reported(void)
 {
     const char *const argv[] = {"idle",        "--count",     "50", "--idle-secs",
@@ -59,4 +66,5 @@ static void streams_ended_by_a_timeout_are_reported(void)
 
 GV_SUITE("integration/idle", GV_CASE(silent_streams_are_delivered_completely),
          GV_CASE(slow_streams_on_two_loops_are_delivered_completely),
+         GV_CASE(streams_over_http2_are_delivered_completely),
          GV_CASE(streams_ended_by_a_timeout_are_reported))

@@ -512,12 +512,25 @@ static void a_leg_without_its_partner_fails_and_names_the_room(void)
     stop(&engines[1]);
 }
 
+/* Load tools make prompts of random tokens, and vocabularies have one for this character. */
+static void a_prompt_may_hold_a_nul(void)
+{
+    struct engines engines;
+    struct gv_reply reply;
+    start(&engines, (const char *const[]){"--speed", "0", NULL});
+    gv_talk_ask(engines.ports[0], "POST", "/generate", NULL, "{\"text\":\"a\\u0000b\"}", &reply);
+    CU_ASSERT_EQUAL(reply.status, 200);
+    gv_reply_deinit(&reply);
+    CU_ASSERT(gv_process_end(&engines.process));
+}
+
 GV_SUITE("mockworker", GV_CASE(a_repeated_prompt_is_cached_until_a_flush),
          GV_CASE(a_stream_has_chunks_then_usage_then_done),
          GV_CASE(every_endpoint_of_an_engine_answers),
          GV_CASE(a_fault_applies_to_its_count_of_requests),
          GV_CASE(faults_break_the_answer_at_their_byte), GV_CASE(a_disconnect_is_counted_at_once),
          GV_CASE(a_refusing_engine_is_controlled_through_another_port),
+         GV_CASE(a_prompt_may_hold_a_nul),
          GV_CASE(a_restart_empties_the_cache_and_changes_the_start_time),
          GV_CASE(the_api_key_is_needed_except_for_health_and_control),
          GV_CASE(requests_over_max_running_wait_for_a_slot),

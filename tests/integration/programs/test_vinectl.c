@@ -68,6 +68,24 @@ static void any_node_shows_the_whole_cluster_with_a_verdict(void)
     gv_world_end(&world);
 }
 
+/* Its health checks are good, but its answers are errors. */
+static void a_worker_with_an_open_breaker_is_no_healthy_one(void)
+{
+    static const char *const flags[] = {"--cb-failure-threshold", "2", "--policy", "round_robin",
+                                        NULL};
+    struct gv_world world = {.node_count = 0};
+    struct gv_world_node *node = gv_world_start(&world, 2, flags);
+    CU_ASSERT_EQUAL(run(node->port, ARGS("workers")), 0);
+    gv_world_fault(&world.workers[0], "{\"kind\":\"error\",\"status\":500,\"count\":0}");
+    for (int i = 0; i < 50 && !gv_process_has_said(&node->process, "to=open"); i++) {
+        CU_ASSERT_EQUAL(gv_world_chat(node, "hello", NULL, 0), 200);
+    }
+    CU_ASSERT_EQUAL(run(node->port, ARGS("workers")), 1);
+    CU_ASSERT_TRUE(printed("breaker open: its requests failed"));
+    CU_ASSERT_TRUE(printed("DEGRADED: 2 of 2 workers ready"));
+    gv_world_end(&world);
+}
+
 static void explain_accepts_routing_headers(void)
 {
     static const char *const flags[] = {"--policy", "consistent_hashing", NULL};
@@ -158,10 +176,10 @@ static void reachability_compares_the_views_of_all_nodes(void)
     CU_ASSERT_TRUE(printed("0 of 2 alive; node-a: dead; node-b: dead"));
     /* The two remaining nodes agree; "ready" would need all three. */
     CU_ASSERT_EQUAL(run(port, ARGS("wait", "--for", "converged")), 0);
-    CU_ASSERT_EQUAL(run(port, ARGS("wait", "--for", "ready", "--timeout", "0.3")), 124);
+    CU_ASSERT_EQUAL(run(port, ARGS("wait", "--for", "ready", "--timeout", "3")), 124);
     CU_ASSERT_TRUE(said("TIMEOUT: not ready after"));
-    CU_ASSERT_EQUAL(
-        run(port, ARGS("wait", "--for", "converged", "--nodes", "3", "--timeout", "0.3")), 124);
+    CU_ASSERT_EQUAL(run(port, ARGS("wait", "--for", "converged", "--nodes", "3", "--timeout", "3")),
+                    124);
     CU_ASSERT_TRUE(said("3 nodes, 2 alive, 2 ready, 0 silent, all in one state; --nodes wants 3"));
     gv_world_end(&world);
 }
@@ -220,7 +238,7 @@ static void a_usage_error_is_named_and_exits_with_2(void)
     CU_ASSERT_EQUAL(run(1, ARGS("stats")), 2);
     CU_ASSERT_TRUE(said("there is no command 'stats'"));
     CU_ASSERT_EQUAL(run(1, ARGS("--colour", "status")), 2);
-    CU_ASSERT_TRUE(said("unknown flag '--colour'"));
+    CU_ASSERT_TRUE(said("there is no flag '--colour'; did you mean --color?"));
     CU_ASSERT_EQUAL(run(1, ARGS("--timeout", "0.09", "status")), 2);
     CU_ASSERT_TRUE(said("0.1 to 600"));
     CU_ASSERT_EQUAL(run(1, ARGS("--timeout", "601", "status")), 2);
@@ -233,8 +251,8 @@ static void a_usage_error_is_named_and_exits_with_2(void)
     CU_ASSERT_EQUAL(run(1, ARGS("-o", "xml", "nodes")), 2);
     CU_ASSERT_EQUAL(run(1, ARGS("nodes", "wide")), 2);
     CU_ASSERT_TRUE(said("nodes takes no argument: 'wide'"));
-    CU_ASSERT_EQUAL(run(1, ARGS("--endpoint", "router-1:30000", "nodes")), 2);
-    CU_ASSERT_TRUE(said("'router-1:30000' is not http://HOST:PORT"));
+    CU_ASSERT_EQUAL(run(1, ARGS("--endpoint", "ftp://127.0.0.1:1", "nodes")), 2);
+    CU_ASSERT_TRUE(said("'ftp://127.0.0.1:1' is not HOST:PORT, http://HOST:PORT"));
     CU_ASSERT_EQUAL(run(1, ARGS("keys", "generate", "/nowhere/at/all")), 1);
     CU_ASSERT_TRUE(said("cannot write /nowhere/at/all: No such file or directory"));
     CU_ASSERT_EQUAL(run(1, ARGS("keys", "install", "/nowhere", "--mesh-keyring", "/nowhere")), 2);
@@ -353,6 +371,27 @@ static void verdicts_about_rare_situations_are_right(void)
     gv_fake_stop(&fake);
 }
 
+/* Its second status takes longer than the client waits. */
+static bool reply_status_once(struct gv_fake *fake, int fd)
+{
+    static atomic_int asked;
+    if (gv_fake_was_sent(fake, "/grapevine/v1/status") && atomic_fetch_add(&asked, 1) > 0) {
+        (void)gv_talk_read_end(fd);
+        return false;
+    }
+    return reply_fake_node(fake, fd);
+}
+
+static void wait_reports_its_last_whole_round(void)
+{
+    static struct gv_fake fake;
+    gv_fake_start(&fake, reply_status_once);
+    fake_members = 1;
+    CU_ASSERT_EQUAL(run(fake.port, ARGS("wait", "--for", "ready", "--timeout", "3")), 124);
+    CU_ASSERT_TRUE(said("1 alive, 0 ready, 0 silent"));
+    gv_fake_stop(&fake);
+}
+
 /* The id of the first key in a key ring file. */
 static void read_id(const char *path, char id[64])
 {
@@ -440,6 +479,7 @@ static void keys_are_rotated_on_all_nodes_step_by_step(void)
 }
 
 GV_SUITE("integration/vinectl", GV_CASE(any_node_shows_the_whole_cluster_with_a_verdict),
+         GV_CASE(a_worker_with_an_open_breaker_is_no_healthy_one),
          GV_CASE(explain_accepts_routing_headers),
          GV_CASE(reachability_compares_the_views_of_all_nodes),
          GV_CASE(gossip_shows_refusals_and_alarms),
@@ -448,6 +488,6 @@ GV_SUITE("integration/vinectl", GV_CASE(any_node_shows_the_whole_cluster_with_a_
          GV_CASE(a_usage_error_is_named_and_exits_with_2), GV_CASE(each_command_has_a_help_text),
          GV_CASE(an_unreachable_node_exits_with_3),
          GV_CASE(verdicts_about_rare_situations_are_right),
-         GV_CASE(a_cluster_with_an_api_key_requires_it),
+         GV_CASE(wait_reports_its_last_whole_round), GV_CASE(a_cluster_with_an_api_key_requires_it),
          GV_CASE(key_rings_have_mode_0600_and_are_never_overwritten),
          GV_CASE(keys_are_rotated_on_all_nodes_step_by_step))

@@ -48,6 +48,7 @@ static void names_are_printed_with_escapes_by_every_command(void)
 {
     static struct gv_fake fake;
     static const char *const commands[][5] = {{"status"},
+                                              {"top"},
                                               {"nodes"},
                                               {"tree"},
                                               {"workers"},
@@ -71,6 +72,25 @@ static void names_are_printed_with_escapes_by_every_command(void)
         CU_ASSERT_PTR_NULL(strstr(all, "\xe2\x80\xae"));
         CU_ASSERT_PTR_NULL(strstr(all, "\nhealthy: 1 of 1 workers ready\n"));
     }
+    gv_fake_stop(&fake);
+}
+
+static bool reply_dead_member(struct gv_fake *fake, int fd)
+{
+    (void)fake;
+    say_json(fd, "{\"worker\":\"w\",\"nodes\":[{\"name\":\"a\",\"status\":\"alive\",\"self\":true},"
+                 "{\"name\":\"b\",\"status\":\"dead\",\"ready\":true}]}");
+    return false;
+}
+
+static void a_dead_node_is_not_ready_and_has_not_answered(void)
+{
+    static struct gv_fake fake;
+    gv_fake_start(&fake, reply_dead_member);
+    CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes")), 1);
+    CU_ASSERT_TRUE(printed("dead    no"));
+    CU_ASSERT_EQUAL(run(fake.port, ARGS("explain", "/proc/self/cmdline")), 0);
+    CU_ASSERT_TRUE(said("all 1 nodes that answered"));
     gv_fake_stop(&fake);
 }
 
@@ -154,4 +174,5 @@ static void a_key_file_serves_router_and_vinectl(void)
 }
 
 GV_SUITE("integration/vinectl_text", GV_CASE(names_are_printed_with_escapes_by_every_command),
+         GV_CASE(a_dead_node_is_not_ready_and_has_not_answered),
          GV_CASE(a_host_that_is_not_found_is_named), GV_CASE(a_key_file_serves_router_and_vinectl))

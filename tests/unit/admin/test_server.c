@@ -12,7 +12,7 @@ static void unknown_paths_are_404_and_wrong_methods_405(void)
     char words[1000];
     set_up(&fixture, NULL);
     CU_ASSERT_EQUAL(ask(&fixture, "GET", "/nothing", NULL, NULL, words, sizeof words), 404);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"unknown_path\""));
+    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"unknown_url\""));
     CU_ASSERT_EQUAL(ask(&fixture, "DELETE", "/workers", NULL, NULL, words, sizeof words), 405);
     CU_ASSERT_EQUAL(ask(&fixture, "POST", "/metrics", NULL, "{}", words, sizeof words), 405);
     CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers/a/b", NULL, NULL, words, sizeof words), 404);

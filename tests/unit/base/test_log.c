@@ -69,6 +69,24 @@ static void a_json_line_has_the_same_fields(void)
            "\"worker\":\"http://w:1\",\"probes\":3,\"ok\":false,\"load\":0}\n");
 }
 
+static void numbers_are_written_as_printf_writes_them(void)
+{
+    static const double reals[] = {0,        -0.0,   0.001,    0.01,   0.1,
+                                   0.101,    0.0004, 1.0 / 3,  12.05,  999.999,
+                                   999.9999, 1000,   1234.567, -0.125, 1e300};
+    for (size_t i = 0; i < sizeof reals / sizeof reals[0]; i++) {
+        char wanted[80];
+        snprintf(wanted, sizeof wanted, " INFO number.real value=%.6g\n", reals[i]);
+        start(false, NULL);
+        gv_log(GV_LOG_INFO, "number.real", GV_REAL("value", reals[i]));
+        expect(wanted);
+    }
+    start(false, NULL);
+    gv_log(GV_LOG_INFO, "number.whole", GV_INT("a", INT64_MIN), GV_UINT("b", UINT64_MAX),
+           GV_INT("c", 0), GV_UINT("d", 10));
+    expect(" INFO number.whole a=-9223372036854775808 b=18446744073709551615 c=0 d=10\n");
+}
+
 static void values_are_quoted_only_when_necessary(void)
 {
     start(false, NULL);
@@ -207,7 +225,7 @@ static void *drain(void *fd)
     return NULL;
 }
 
-/* The pipe is not read while 3,000 long lines are logged. */
+/* The pipe is not read while 6,000 long lines are logged. */
 static void logging_never_blocks_and_lost_lines_are_counted(void)
 {
     static char value[401];
@@ -219,7 +237,7 @@ static void logging_never_blocks_and_lost_lines_are_counted(void)
     CU_ASSERT_EQUAL(
         gv_log_open((struct gv_log_options){.level = GV_LOG_INFO, .json = false, .fd = ends[1]}),
         GV_OK);
-    for (int i = 0; i < 3000; i++) {
+    for (int i = 0; i < 6000; i++) {
         gv_log(GV_LOG_INFO, "flood.line", GV_STR("value", value));
     }
     CU_ASSERT_EQUAL(pthread_create(&reader, NULL, drain, &ends[0]), 0);
@@ -236,12 +254,13 @@ static void logging_never_blocks_and_lost_lines_are_counted(void)
         lost += notice == NULL ? 0 : strtoul(notice + 21, NULL, 10);
     }
     CU_ASSERT_TRUE(lost > 0);
-    CU_ASSERT_EQUAL(written + lost, 3000);
+    CU_ASSERT_EQUAL(written + lost, 6000);
     gv_buf_deinit(&drained);
 }
 
 GV_SUITE("base/log", GV_CASE(a_text_line_has_time_level_event_and_fields),
          GV_CASE(a_json_line_has_the_same_fields), GV_CASE(values_are_quoted_only_when_necessary),
+         GV_CASE(numbers_are_written_as_printf_writes_them),
          GV_CASE(control_characters_in_values_are_escaped),
          GV_CASE(a_value_is_cut_at_512_bytes_and_not_inside_a_character),
          GV_CASE(a_line_that_is_too_long_is_cut_and_marked),

@@ -75,6 +75,22 @@ static void pages_are_aligned_zeroed_and_counted(void)
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before);
 }
 
+static void discarded_pages_are_not_counted_until_they_are_used_again(void)
+{
+    size_t before = gv_mem_used(GV_MEM_TRIE);
+    uint8_t *memory = gv_mem_new_pages(GV_MEM_TRIE, 8192, 2 * 8192);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(memory);
+    memory[8191] = 1;
+    memory[8192] = 2;
+    gv_mem_discard_pages(GV_MEM_TRIE, memory + 8192, 8192);
+    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before + 8192);
+    CU_ASSERT_EQUAL(memory[8191], 1);
+    gv_mem_reuse_pages(GV_MEM_TRIE, 8192);
+    CU_ASSERT_EQUAL(memory[8192], 0);
+    gv_mem_free_pages(GV_MEM_TRIE, memory, 2 * 8192);
+    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_TRIE), before);
+}
+
 static void only_the_nth_allocation_fails(void)
 {
     void *taken[3] = {NULL, NULL, NULL};
@@ -118,5 +134,6 @@ static void every_kind_of_memory_has_a_unique_name(void)
 GV_SUITE("base/mem", GV_CASE(allocated_memory_is_counted_until_it_is_freed),
          GV_CASE(new_memory_is_zeroed_and_resizing_keeps_the_content),
          GV_CASE(allocations_of_zero_bytes_succeed), GV_CASE(pages_are_aligned_zeroed_and_counted),
+         GV_CASE(discarded_pages_are_not_counted_until_they_are_used_again),
          GV_CASE(only_the_nth_allocation_fails), GV_CASE(an_impossible_size_returns_null),
          GV_CASE(every_kind_of_memory_has_a_unique_name))

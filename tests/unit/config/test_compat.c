@@ -1,26 +1,267 @@
 /*
- * Flags of the SMG router that are not supported.
+ * The command lines of SMG, sglang-router and vllm-router.
  */
+#include "foreign_flags.h"
 #include "run.h"
 
-static void unsupported_flags_of_the_smg_router_are_explained(void)
+static bool is_known(struct gv_slice name)
+{
+    char flag[96];
+    struct run run;
+    (void)snprintf(flag, sizeof flag, "--%.*s", (int)name.len, (const char *)name.data);
+    load(&run, FLAGS(flag, "1"), NULL);
+    bool known = strstr(text_of(&run.err), "no such flag") == NULL;
+    done(&run);
+    if (!known) {
+        printf("\n%s is unknown\n", flag);
+    }
+    return known;
+}
+
+static void no_flag_of_the_three_routers_is_unknown(void)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < sizeof foreign_flags / sizeof foreign_flags[0]; i++) {
+        const char *at = foreign_flags[i];
+        struct gv_slice name;
+        while (gv_option_next_word(&at, &name)) {
+            CU_ASSERT(is_known(name));
+            count += 1;
+        }
+    }
+    CU_ASSERT_EQUAL(count, 241);
+}
+
+static void flags_that_other_routers_call_otherwise_set_our_options(void)
 {
     struct run run;
-    load(&run, FLAGS("--eviction-interval", "5", "--max-concurrent-requests", "-1", "--log-json"),
+    load(&run,
+         FLAGS("--ca-cert-paths", "/a.pem", "/b.pem", "--cache-match-threshold=0.5",
+               "--spill-abs-threshold", "7", "--spill-rel-threshold", "2", "--tenant-api-key",
+               "red:1234567890", "--tenant-api-key=blue:0987654321", "--sticky-sessions",
+               "--sticky-key-idle-secs", "60", "--worker-overload-waiting-requests", "3",
+               "--worker-overload-token-usage", "0.7", "--upstream-pool-idle-timeout-secs", "4"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    const struct gv_config *c = &run.config;
+    CU_ASSERT_EQUAL(c->ca_cert_paths.count, 2);
+    CU_ASSERT_EQUAL(c->cache_threshold, 0.5);
+    CU_ASSERT_EQUAL(c->balance_abs_threshold, 7);
+    CU_ASSERT_EQUAL(c->balance_rel_threshold, 2);
+    CU_ASSERT_EQUAL(c->tenant_api_keys.count, 2);
+    CU_ASSERT_EQUAL(c->routing_key_override, 1);
+    CU_ASSERT_EQUAL(c->manual_idle_ms, 60000);
+    CU_ASSERT_EQUAL(c->overload_waiting_requests, 3);
+    CU_ASSERT_EQUAL(c->overload_token_usage_threshold, 0.7);
+    CU_ASSERT_EQUAL(c->pool_idle_timeout_ms, 4000);
+    done(&run);
+}
+
+/* As keys of a file, with values as people save them. */
+static void their_names_work_in_files_too(void)
+{
+    struct run run;
+    load(&run,
+         FLAGS("--config",
+               write_file("sticky_sessions: True\r\npolicy: \"Consistent_Hash\"\r\n"
+                          "cache-match-threshold: '0.4'\r\nca_cert_paths: [/a.pem, /b.pem]\r\n")),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.routing_key_override, 1);
+    CU_ASSERT_STRING_EQUAL(run.config.policy, "consistent_hashing");
+    CU_ASSERT_EQUAL(run.config.cache_threshold, 0.4);
+    CU_ASSERT_EQUAL(run.config.ca_cert_paths.count, 2);
+    done(&run);
+    (void)unlink(path);
+}
+
+static void zero_means_no_limit_for_times_of_clients_and_connections(void)
+{
+    struct run run;
+    load(&run,
+         FLAGS("--header-read-timeout-secs", "0", "--idle-connection-timeout-secs", "0",
+               "--stream-body-stall-timeout-secs", "0", "--upstream-pool-idle-timeout-secs", "0"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.client_head_timeout_ms, 3600000);
+    CU_ASSERT_EQUAL(run.config.client_body_timeout_ms, 3600000);
+    CU_ASSERT_EQUAL(run.config.pool_idle_timeout_ms, 3600000);
+    CU_ASSERT_EQUAL(run.config.client_idle_timeout_ms, 604800000);
+    done(&run);
+    load(&run, FLAGS("--header-read-timeout-secs", "0.0001"), NULL); /* a time, if a short one */
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.client_head_timeout_ms, 1);
+    done(&run);
+}
+
+static void policies_of_vllm_router_have_a_counterpart(void)
+{
+    struct run run;
+    load(&run, FLAGS("--policy", "consistent_hash"), NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_STRING_EQUAL(run.config.policy, "consistent_hashing");
+    CU_ASSERT_EQUAL(run.config.routing_key_headers.count, 4);
+    CU_ASSERT_STRING_EQUAL(run.config.routing_key_headers.items[1], "x-session-id");
+    CU_ASSERT(has_message(&run, "--policy: 'consistent_hash' is taken as consistent_hashing"));
+    done(&run);
+    load(&run, FLAGS("--policy=Sticky_Least_Loaded", "--routing-key-headers", "x-trajectory"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_STRING_EQUAL(run.config.policy, "manual");
+    CU_ASSERT_STRING_EQUAL(run.config.assignment_mode, "min_group");
+    CU_ASSERT_EQUAL(run.config.routing_key_headers.count, 1); /* what the user says, wins */
+    done(&run);
+    load(&run, FLAGS("--policy", "kv_aware"), NULL);
+    CU_ASSERT_STRING_EQUAL(run.config.policy, "prefix_cost");
+    done(&run);
+}
+
+static void vllm_pairs_and_ranks_need_no_other_flags(void)
+{
+    struct run run;
+    load(&run,
+         FLAGS("--policy", "consistent_hash", "--vllm-pd-disaggregation", "--prefill",
+               "http://127.0.0.1:8081", "--prefill", "http://127.0.0.1:8082", "None", "--decode",
+               "http://127.0.0.1:8083", "--intra-node-data-parallel-size", "1"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.pd_disaggregation, 1);
+    CU_ASSERT_STRING_EQUAL(run.config.pd_protocol, "vllm");
+    CU_ASSERT_EQUAL(run.config.prefill_count, 2);
+    CU_ASSERT_EQUAL(run.config.dp_aware, 0);
+    done(&run);
+    load(&run,
+         FLAGS("--kv-connector", "mooncake", "--vllm-pd-disaggregation", "--prefill",
+               "http://127.0.0.1:8081", "8998", "--decode", "http://127.0.0.1:8083",
+               "--intra-node-data-parallel-size=8"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_STRING_EQUAL(run.config.pd_protocol, "vllm-mooncake"); /* whichever flag is first */
+    CU_ASSERT_EQUAL(run.config.dp_aware, 1);
+    done(&run);
+    refuses(FLAGS("--kv-connector", "moriio"), "--pd-protocol: 'moriio' is none of sglang");
+}
+
+/* What SMG's Helm chart passes with its default values and two workers. */
+static void the_arguments_of_the_helm_chart_start_a_node(void)
+{
+    struct run run;
+    load(&run,
+         FLAGS("--host", "0.0.0.0", "--port", "30000", "--policy", "cache_aware", "--worker-urls",
+               "http://smg-worker-a:8000", "http://smg-worker-b:8000", "--cache-threshold", "0.3",
+               "--eviction-interval", "120", "--max-tree-size", "67108864", "--block-size", "16",
+               "--max-concurrent-requests", "-1", "--disable-health-check", "--prometheus-port",
+               "29000", "--log-level", "info", "--api-key", "secret123"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.worker_urls.count, 2);
+    CU_ASSERT_EQUAL(run.config.disable_health_check, 1);
+    done(&run);
+    refuses(FLAGS("--worker-urls", "grpc://smg-worker-a:8001"), "only http:// and https://");
+}
+
+static void missing_features_are_notes_or_errors_that_say_what_to_do(void)
+{
+    struct run run;
+    load(&run,
+         FLAGS("--eviction-interval", "5", "--max-concurrent-requests", "-1", "--log-json",
+               "--disable-tokenizer-autoload", "--sse-keepalive-secs", "0"),
          NULL);
     CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
     CU_ASSERT(has_message(&run, "--eviction-interval has no effect"));
+    CU_ASSERT(has_message(&run, "--disable-tokenizer-autoload has no effect"));
+    CU_ASSERT(has_message(&run, "--sse-keepalive-secs has no effect"));
     CU_ASSERT_EQUAL(run.config.log_json, 1);
     done(&run);
+    refuses(FLAGS("--sse-keepalive-secs=15"), "--sse-keepalive-secs is not supported");
     refuses(FLAGS("--model-alias", "a=b"), "give the worker the other name");
-    refuses(FLAGS("--otlp-traces-endpoint", "localhost:4317"), "is not supported");
-    load(&run, FLAGS("--service-discovery", "--model-alias", "x", "--compat=warn", "--log-json"),
-         NULL);
+    load(&run, FLAGS("--enable-wasm", "--model-alias", "x", "--compat=warn", "--log-json"), NULL);
     CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
-    CU_ASSERT(has_message(&run, "--service-discovery is not supported and is ignored"));
+    CU_ASSERT(has_message(&run, "--enable-wasm is not supported and is ignored"));
     CU_ASSERT_EQUAL(run.config.log_json, 1);
     done(&run);
     refuses(FLAGS("--compat", "maybe"), "--compat: 'maybe' is not strict or warn");
 }
 
-GV_SUITE("config/compat", GV_CASE(unsupported_flags_of_the_smg_router_are_explained))
+static void the_command_launch_may_stay_and_serve_is_explained(void)
+{
+    struct run run;
+    load(&run, FLAGS("launch", "--port", "1234"), NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.port, 1234);
+    done(&run);
+    refuses(FLAGS("serve", "--model", "m", "--tp", "2"), "'serve': engines are not started here");
+    refuses(FLAGS("--port", "1", "launch"), "'launch': a value without a flag");
+}
+
+static void several_operators_may_follow_one_flag(void)
+{
+    struct run run;
+    load(&run,
+         FLAGS("--control-plane-api-keys", "key1:Service Account:admin:secret123",
+               "key2:Read Only:user:secret456", "--log-json"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.control_keys.count, 2);
+    done(&run);
+    refuses(FLAGS("--api-key", "my", "key"), "'key': a value without a flag");
+}
+
+static void variables_that_protected_another_router_are_not_dropped_silently(void)
+{
+    struct run run;
+    load(&run, NULL,
+         FLAGS("CONTROL_PLANE_API_KEYS=k1:Ops:admin:secret123", "JWT_ISSUER=https://x"));
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.control_keys.count, 1);
+    CU_ASSERT(has_message(&run, "JWT_ISSUER is set but has no effect"));
+    done(&run);
+    load(&run, NULL,
+         FLAGS("CONTROL_PLANE_API_KEYS=nonsense",
+               "GRAPEVINE_CONTROL_PLANE_API_KEYS=k2:Ops:user:secret456"));
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN); /* our own variable goes first */
+    CU_ASSERT_EQUAL(run.config.control_keys.count, 1);
+    done(&run);
+}
+
+static void an_asterisk_allows_any_origin(void)
+{
+    struct run run;
+    load(&run, FLAGS("--cors-allowed-origins", "*"), NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.cors_allowed_origins.count, 0);
+    done(&run);
+    refuses(FLAGS("--cors-allowed-origins", "*", "https://a"), "'*' allows any origin");
+}
+
+/* The lines of SMG's manual. There the mesh is open to everybody who reaches the port. */
+static void a_mesh_line_that_could_not_work_is_an_error_at_the_start(void)
+{
+    refuses(FLAGS("--enable-mesh", "--mesh-server-name", "router-1", "--mesh-advertise-host",
+                  "192.0.2.10", "--mesh-port", "39527"),
+            "--mesh-advertise-host 192.0.2.10 tells other hosts to come here");
+    refuses(FLAGS("--enable-mesh", "--mesh-peer-urls", "router-2:39527"),
+            "--seeds router-2:39527 is another host");
+    struct run run;
+    load(&run,
+         FLAGS("--enable-mesh", "--mesh-server-name", "router-1", "--mesh-advertise-host",
+               "192.0.2.10", "--mesh-peer-urls", "192.0.2.11:39527", "--mesh-insecure"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_STRING_EQUAL(run.config.mesh_host, "0.0.0.0");
+    done(&run);
+}
+
+GV_SUITE("config/compat", GV_CASE(no_flag_of_the_three_routers_is_unknown),
+         GV_CASE(flags_that_other_routers_call_otherwise_set_our_options),
+         GV_CASE(their_names_work_in_files_too),
+         GV_CASE(zero_means_no_limit_for_times_of_clients_and_connections),
+         GV_CASE(policies_of_vllm_router_have_a_counterpart),
+         GV_CASE(vllm_pairs_and_ranks_need_no_other_flags),
+         GV_CASE(the_arguments_of_the_helm_chart_start_a_node),
+         GV_CASE(missing_features_are_notes_or_errors_that_say_what_to_do),
+         GV_CASE(the_command_launch_may_stay_and_serve_is_explained),
+         GV_CASE(several_operators_may_follow_one_flag),
+         GV_CASE(variables_that_protected_another_router_are_not_dropped_silently),
+         GV_CASE(an_asterisk_allows_any_origin),
+         GV_CASE(a_mesh_line_that_could_not_work_is_an_error_at_the_start))

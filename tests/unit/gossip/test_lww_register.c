@@ -237,10 +237,59 @@ static void a_record_can_be_deleted_when_the_table_is_full_to_the_byte(void)
     CU_ASSERT_EQUAL(gv_worker_table_put(&table, &at), GV_OK);
     at.url = gv_slice_text("http://another");
     CU_ASSERT_EQUAL(gv_worker_table_put(&table, &at), GV_EFULL);
+    at.deleted = false;
+    CU_ASSERT_EQUAL(gv_worker_table_put(&table, &at), GV_OK); /* the tombstone makes room */
+    CU_ASSERT_EQUAL(table.tombstone_count, 0);
     gv_worker_table_deinit(&table);
 }
 
-GV_SUITE("gossip/lww_register",
+/* Its version is its number, and one more when it is deleted. */
+static enum gv_err put_numbered(struct gv_worker_table *table, uint32_t number, bool is_deleted)
+{
+    char url[32];
+    (void)snprintf(url, sizeof url, "http://%06u", (unsigned)number);
+    struct gv_gossip_worker at = record(url, number + is_deleted, "a");
+    at.deleted = is_deleted;
+    enum gv_err err = gv_worker_table_put(table, &at);
+    gv_worker_table_expire(table, 0);
+    return err;
+}
+
+static void removed_workers_do_not_count_towards_the_limit(void)
+{
+    struct gv_worker_table table;
+    uint32_t number = 0;
+    gv_worker_table_init(&table);
+    for (; number <= GV_RECORDS_MAX; number++) {
+        CU_ASSERT_EQUAL_FATAL(put_numbered(&table, number, false), GV_OK);
+        CU_ASSERT_EQUAL_FATAL(put_numbered(&table, number, true), GV_OK);
+    }
+    CU_ASSERT_EQUAL(table.count, GV_TOMBSTONES_MAX);
+    for (uint32_t i = 0; i < GV_RECORDS_MAX; i++) {
+        CU_ASSERT_EQUAL_FATAL(put_numbered(&table, number++, false), GV_OK);
+    }
+    CU_ASSERT_EQUAL(put_numbered(&table, number, false), GV_EFULL);
+    gv_worker_table_deinit(&table);
+}
+
+static void nodes_keep_the_same_tombstones_in_any_order(void)
+{
+    struct gv_worker_table rising, falling;
+    gv_worker_table_init(&rising);
+    gv_worker_table_init(&falling);
+    for (uint32_t i = 0; i <= GV_TOMBSTONES_MAX; i++) {
+        CU_ASSERT_EQUAL(put_numbered(&rising, i, true), GV_OK);
+        CU_ASSERT_EQUAL(put_numbered(&falling, GV_TOMBSTONES_MAX - i, true),
+                        i < GV_TOMBSTONES_MAX ? GV_OK : GV_ESTALE);
+    }
+    CU_ASSERT_EQUAL(gv_worker_table_digest(&rising, 0), gv_worker_table_digest(&falling, 0));
+    CU_ASSERT_PTR_NULL(gv_worker_table_find(&rising, gv_slice_text("http://000000")));
+    gv_worker_table_deinit(&rising);
+    gv_worker_table_deinit(&falling);
+}
+
+GV_SUITE("gossip/lww_register", GV_CASE(removed_workers_do_not_count_towards_the_limit),
+         GV_CASE(nodes_keep_the_same_tombstones_in_any_order),
          GV_CASE(a_record_with_more_than_16_models_is_stored_and_travels_whole),
          GV_CASE(the_table_has_a_limit_in_bytes_that_deletions_may_exceed),
          GV_CASE(a_record_can_be_deleted_when_the_table_is_full_to_the_byte),

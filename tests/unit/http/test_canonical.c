@@ -37,6 +37,22 @@ static void what_cannot_be_decoded_stays_escaped_in_one_way(void)
     fixture_free(&f);
 }
 
+/* Strings are searched in blocks, and an escape may lie across the end of one. */
+static void an_escape_is_found_at_every_offset_of_a_long_string(void)
+{
+    struct fixture f = fixture_new(4096);
+    for (int offset = 0; offset <= 500; offset++) {
+        char body[1100];
+        char wanted[1100];
+        snprintf(body, sizeof body, "{\"prompt\":\"%*s\\\\u\\/%*s\"}", offset, "", 500 - offset,
+                 "");
+        snprintf(wanted, sizeof wanted, "E%*s\\\\u/%*s", offset, "", 500 - offset, "");
+        read_text(&f, GV_API_COMPLETIONS, body);
+        expect(&f, wanted);
+    }
+    fixture_free(&f);
+}
+
 static void escapes_in_tools_and_options_do_not_matter(void)
 {
     struct fixture f = fixture_new(4096);
@@ -125,8 +141,65 @@ static void past_reasoning_comes_before_the_answer_under_both_its_names(void)
     fixture_free(&f);
 }
 
-GV_SUITE("http/canonical", GV_CASE(one_prompt_has_one_canonical_text_however_it_is_escaped),
+/* Python's encoder writes spaces, most others none. Within a string a space counts. */
+static void spaces_between_json_tokens_do_not_matter(void)
+{
+    static const char *const rows[][3] = {
+        {"{\"prompt\":[1,2,-3.5]}", "{\"prompt\" : [ 1, 2,\t-3.5\r\n]}", "F[1,2,-3.5]"},
+        {"{\"prompt\":\"\",\"chat_template_kwargs\":{}}", "{ \"prompt\":\"\"}", "E"},
+        {"{\"prompt\":\"[1, 2]\"}", "{\"prompt\": \"[1, 2]\"}", "E[1, 2]"},
+    };
+    struct fixture f = fixture_new(4096);
+    for (size_t i = 0; i < 3; i++) {
+        for (size_t k = 0; k < 2; k++) {
+            read_text(&f, GV_API_COMPLETIONS, rows[i][k]);
+            expect(&f, rows[i][2]);
+        }
+    }
+    read_text(&f, GV_API_COMPLETIONS, "{\"prompt\":[[1 ,\n\n\n\n\n\n\n\n\n 1],[2000, 3000]]}");
+    expect(&f, "F[2000,3000]"); /* the longest of a batch, without its spaces */
+    static const char *const tools[] = {
+        "{\"tools\":[{\"name\":\"a b\\\" [ c\",\"n\":[1,true]}],\"messages\":[]}",
+        "{\"tools\": [ {\"name\" : \"a b\\\" [ c\", \"n\": [1, true] } ], \"messages\": []}",
+        "{\"tools\": [{\"name\": \"\\u0061 b\\u0022 [ c\", \"n\": [1, true]}], \"messages\": []}",
+    };
+    for (size_t i = 0; i < sizeof tools / sizeof tools[0]; i++) {
+        read_text(&f, GV_API_CHAT, tools[i]);
+        expect(&f, "C[{\"name\":\"a b\\\" [ c\",\"n\":[1,true]}]");
+    }
+    fixture_free(&f);
+}
+
+/* The loop that skips numbers looks at 64 bytes at a time. */
+static void long_token_lists_are_equal_with_and_without_spaces(void)
+{
+    char spaced[2048] = "{\"prompt\":[";
+    char dense[2048] = "{\"prompt\":[";
+    for (int i = 0; i < 200; i++) {
+        char token[16];
+        snprintf(token, sizeof token, "%s%d", i > 0 ? "," : "", i * 7);
+        strcat(dense, token);
+        strcat(spaced, token);
+        strcat(spaced, i % 31 == 30 ? " " : "");
+    }
+    strcat(dense, "]}");
+    strcat(spaced, "]}");
+    struct fixture f = fixture_new(4096);
+    uint8_t first[2048];
+    read_text(&f, GV_API_COMPLETIONS, dense);
+    size_t len = f.prompt.canonical.len;
+    CU_ASSERT_FATAL(len > 600 && len < sizeof first);
+    memcpy(first, f.prompt.canonical.data, len);
+    read_text(&f, GV_API_COMPLETIONS, spaced);
+    CU_ASSERT(gv_slice_equal(f.prompt.canonical, gv_slice_of(first, len)));
+    fixture_free(&f);
+}
+
+GV_SUITE("http/canonical", GV_CASE(spaces_between_json_tokens_do_not_matter),
+         GV_CASE(long_token_lists_are_equal_with_and_without_spaces),
+         GV_CASE(one_prompt_has_one_canonical_text_however_it_is_escaped),
          GV_CASE(what_cannot_be_decoded_stays_escaped_in_one_way),
+         GV_CASE(an_escape_is_found_at_every_offset_of_a_long_string),
          GV_CASE(escapes_in_tools_and_options_do_not_matter),
          GV_CASE(of_a_batch_the_longest_prompt_is_found_without_its_escapes),
          GV_CASE(a_model_name_with_escapes_is_decoded),

@@ -28,11 +28,11 @@ static void the_body_has_the_format_of_openai(void)
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_BUFFER, 1024);
     CU_ASSERT_EQUAL(gv_problem_body(GV_PROBLEM_NO_MODEL, "pool p, model m", &out), GV_OK);
-    CU_ASSERT(
-        gv_slice_is(gv_buf_slice(&out),
-                    "{\"error\":{\"message\":\"no worker serves this model: pool p, model m\","
-                    "\"type\":\"invalid_request_error\",\"code\":\"model_not_found\","
-                    "\"param\":null}}"));
+    CU_ASSERT(gv_slice_is(gv_buf_slice(&out),
+                          "{\"error\":{\"message\":\"no worker serves this model: pool p, model m; "
+                          "GET /v1/models lists those that are served\","
+                          "\"type\":\"invalid_request_error\",\"code\":\"model_not_found\","
+                          "\"param\":null}}"));
     gv_buf_deinit(&out);
 }
 
@@ -42,15 +42,15 @@ static void the_detail_is_escaped_and_valid_utf8(void)
         const char *detail;
         const char *inside;
     } rows[] = {
-        {"a\"b\\c", ": a\\\"b\\\\c\""},
-        {"a\nb\x01", ": a\\u000ab\\u0001\""},
-        {"\xc3\xa4\xe2\x82\xac\xf0\x9f\x8d\x87", ": \xc3\xa4\xe2\x82\xac\xf0\x9f\x8d\x87\""},
-        {"\xff\xc3", ": ??\""},
-        {"\xc0\xaf", ": ??\""},
-        {"\xed\xa0\x80", ": ???\""},
-        {"\xf4\x90\x80\x80", ": ????\""},
-        {"\xe2\x82", ": ??\""},
-        {"", "model\""},
+        {"a\"b\\c", ": a\\\"b\\\\c; "},
+        {"a\nb\x01", ": a\\u000ab\\u0001; "},
+        {"\xc3\xa4\xe2\x82\xac\xf0\x9f\x8d\x87", ": \xc3\xa4\xe2\x82\xac\xf0\x9f\x8d\x87; "},
+        {"\xff\xc3", ": ??; "},
+        {"\xc0\xaf", ": ??; "},
+        {"\xed\xa0\x80", ": ???; "},
+        {"\xf4\x90\x80\x80", ": ????; "},
+        {"\xe2\x82", ": ??; "},
+        {"", "model; "},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_buf out;

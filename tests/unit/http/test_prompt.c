@@ -37,7 +37,7 @@ static void the_order_of_fields_does_not_matter(void)
 {
     static const char canonical[] = "A/l"
                                     "Bs"
-                                    "C[{\"t\": 1}]"
+                                    "C[{\"t\":1}]"
                                     "GuserNhi"
                                     "GassistantShmNyo"
                                     "T[1]";
@@ -134,7 +134,7 @@ static void a_plain_prompt_is_text_or_tokens(void)
     CU_ASSERT(f.prompt.logprobs);
     CU_ASSERT_EQUAL(f.prompt.batch_size, 0);
     read_text(&f, GV_API_COMPLETIONS, "{\"prompt\":[1, 2,3] ,\"n\":1}");
-    expect(&f, "F[1, 2,3]");
+    expect(&f, "F[1,2,3]");
     CU_ASSERT_EQUAL(f.prompt.batch_size, 0);
     read_text(&f, GV_API_GENERATE,
               "{\"text\":\"once\",\"sampling_params\":{\"max_new_tokens\":9},"
@@ -143,7 +143,7 @@ static void a_plain_prompt_is_text_or_tokens(void)
     CU_ASSERT_EQUAL(f.prompt.max_tokens, 9);
     CU_ASSERT(f.prompt.logprobs);
     read_text(&f, GV_API_GENERATE, "{\"text\":null,\"input_ids\":[7],\"image_data\":\"i\"}");
-    expect(&f, "DiF[7]");
+    expect(&f, "F[DiF7]");
     fixture_free(&f);
 }
 
@@ -514,6 +514,16 @@ static void every_engine_path_has_its_api(void)
         {"/rerank", GV_API_RERANK, "rerank"},
         {"/v1/rerank", GV_API_RERANK, "rerank"},
         {"/v1/classify", GV_API_CLASSIFY, "classify"},
+        {"/v1/responses", GV_API_RESPONSES, "responses"},
+        {"/v1/responses/resp_1", GV_API_OTHER, "other"},
+        {"/v1/responses/resp_1/cancel", GV_API_OTHER, "other"},
+        {"/v1/messages", GV_API_MESSAGES, "messages"},
+        {"/v1/messages/count_tokens", GV_API_OTHER, "other"},
+        {"/v1/chat/completions/batch", GV_API_CHAT, "chat"},
+        {"/v2/rerank", GV_API_RERANK, "rerank"},
+        {"/completion", GV_API_COMPLETIONS, "completions"},
+        {"/v1/audio/transcriptions", GV_API_OTHER, "other"},
+        {"/version", GV_API_OTHER, "other"},
     };
     enum gv_api api;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

@@ -2,11 +2,13 @@
  * The way of a command to the mesh thread: its limits, and that the data loops, which publish
  * operations, never wait for a lock that the mesh thread holds while it works.
  */
+#include "grapevine/routing/quota.h"
 #include "mesh/mesh_internal.h"
 #include "support/test_mesh.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdio.h>
 
 #define WORKER     "http://10.1.1.1:8000"
 #define PUBLISHERS 3
@@ -159,7 +161,43 @@ static void operations_are_published_while_views_are_made_and_read(void)
     gv_test_mesh_kill(&node);
 }
 
-GV_SUITE("mesh/commands", GV_CASE(the_backlog_takes_bytes_up_to_its_limit),
+static void last_node_with_tenant_limits_can_leave(void)
+{
+    static struct gv_test_mesh_node node;
+    struct gv_quota_limit limit = {"acme", 10};
+    struct gv_quota *quota;
+    CU_ASSERT_EQUAL_FATAL(gv_quota_new(&limit, 1, gv_clock_us(), &quota), GV_OK);
+    gv_quota_set_others(quota, 0, 10000, 2, gv_clock_us());
+    gv_test_mesh_prepare(&node, "a");
+    gv_test_mesh_start(&node);
+    gv_mesh_leave(node.mesh, NULL, NULL);
+    CU_ASSERT_EQUAL(gv_mesh_set_quota(node.mesh, quota), GV_OK);
+    GV_TEST_MESH_AWAIT(gv_quota_share(quota, 0, gv_clock_us()) > 9); /* demands were exchanged */
+    gv_test_mesh_kill(&node);
+    gv_quota_free(quota);
+}
+
+static void applied_workers_are_in_the_registry(void)
+{
+    static struct gv_test_mesh_node node;
+    struct gv_worker worker;
+    gv_worker_blank(&worker);
+    gv_test_mesh_prepare(&node, "a");
+    gv_test_mesh_start(&node);
+    for (int port = 1; port <= 100; port++) {
+        (void)snprintf(worker.url, sizeof worker.url, "http://10.1.1.1:%d", port);
+        CU_ASSERT_EQUAL(gv_mesh_put_worker(node.mesh, &worker), GV_OK);
+    }
+    GV_TEST_MESH_AWAIT(gv_mesh_has_applied_workers(node.mesh));
+    const struct gv_registry_view *view = gv_registry_acquire(node.registry);
+    CU_ASSERT_EQUAL(view->count, 100);
+    gv_registry_release(node.registry, view);
+    gv_test_mesh_kill(&node);
+}
+
+GV_SUITE("mesh/commands", GV_CASE(applied_workers_are_in_the_registry),
+         GV_CASE(last_node_with_tenant_limits_can_leave),
+         GV_CASE(the_backlog_takes_bytes_up_to_its_limit),
          GV_CASE(the_lowest_stamp_of_lost_operations_is_taken_once),
          GV_CASE(publishing_takes_no_lock_of_the_view_or_the_announcement),
          GV_CASE(operations_are_published_while_views_are_made_and_read))

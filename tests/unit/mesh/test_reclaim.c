@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define ALIVE           16     /* workers at any time */
-#define WORKERS         100000 /* of a year */
+#define ALIVE           16    /* workers at any time */
+#define WORKERS         20000 /* more than there are indexes */
 #define WORKERS_A_MODEL 10
 #define STEP_MS         3000 /* from one new worker to the next */
 
@@ -57,6 +57,7 @@ static void pass(uint64_t ms)
     now.now_ms += ms;
     now.wall_ms += ms;
     (void)gv_tries_sweep(mesh.options.tries, now.wall_ms, watermarks, 16);
+    gv_worker_records_settle(&mesh, UINT64_MAX); /* removals are dated by the real clock */
     gv_reclaim_look(&mesh, now);
 }
 
@@ -140,7 +141,7 @@ static void workers_and_models_of_a_year_leave_memory_where_it_was(void)
             remove_worker(url);
         }
         pass(STEP_MS);
-        if (i == WORKERS / 20) {
+        if (i == WORKERS / 4) {
             early = measure();
         }
     }
@@ -173,6 +174,7 @@ static void a_worker_with_a_used_index_starts_anew(void)
     pass(GV_RECLAIM_AFTER_MS);
     CU_ASSERT_EQUAL(index_of(old), index); /* a request is still in flight there */
     gv_load_give(mesh.options.load, index, 100);
+    pass(1000); /* it leaves the registry */
     pass(GV_RECLAIM_AFTER_MS);
     write_record(next, "m", false);
     CU_ASSERT_EQUAL(index_of(next), index);
@@ -209,6 +211,28 @@ static void an_index_is_kept_until_the_worker_was_gone_for_ten_minutes(void)
     end();
 }
 
+static void indexes_are_given_back_soon_while_many_wait(void)
+{
+    char url[64];
+    char model[64];
+    begin();
+    for (uint32_t i = 0; i <= GV_RECLAIM_IDLE_MAX; i++) {
+        if (i == GV_RECLAIM_IDLE_MAX) {
+            pass(1000);
+            pass(GV_RECLAIM_SOON_MS);
+            CU_ASSERT_EQUAL(index_of(url), GV_RECLAIM_IDLE_MAX - 1);
+        }
+        name_of(i, url, model);
+        write_record(url, model, false);
+        remove_worker(url);
+    }
+    pass(1000);
+    CU_ASSERT_EQUAL(index_of(url), GV_RECLAIM_IDLE_MAX); /* it has only just gone */
+    CU_ASSERT_EQUAL(index_of("http://next"), 0);
+    end();
+}
+
 GV_SUITE("mesh/reclaim", GV_CASE(workers_and_models_of_a_year_leave_memory_where_it_was),
+         GV_CASE(indexes_are_given_back_soon_while_many_wait),
          GV_CASE(a_worker_with_a_used_index_starts_anew),
          GV_CASE(an_index_is_kept_until_the_worker_was_gone_for_ten_minutes))

@@ -191,9 +191,11 @@ static void tenant_demands_are_limited_per_node_and_removed_with_it(void)
 {
     struct gv_quota_limit limit = {"acme", 10};
     begin();
-    CU_ASSERT_EQUAL_FATAL(gv_quota_new(&limit, 1, 0, &mesh.options.quota), GV_OK);
+    struct gv_quota *quota;
+    CU_ASSERT_EQUAL_FATAL(gv_quota_new(&limit, 1, 0, &quota), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_quota_sync_open(&mesh), GV_OK);
     say_demand("x", 10000);
+    gv_quota_sync_replace(&mesh, quota); /* this node is reloaded after that one */
     CU_ASSERT_EQUAL(mesh.quota_sync.sums[0], 10000);
     say_demand("y", 10001);
     CU_ASSERT_EQUAL(mesh.quota_sync.sums[0], 20000);

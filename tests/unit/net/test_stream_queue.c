@@ -4,7 +4,7 @@
 #include "ends.h"
 
 #define PIECE_BYTES 1000
-#define PIECE_COUNT 40 /* more than the 16 KiB that are held back at most */
+#define PIECE_COUNT 40 /* more than the 32 KiB that are held back at most */
 
 /* The data is a counter, so that its order can be checked. */
 static size_t order_sent, order_got;
@@ -21,8 +21,8 @@ static void on_data_send_pieces(void *owner, struct gv_slice bytes)
             piece[j] = (uint8_t)(order_sent++ % 251);
         }
         CU_ASSERT_EQUAL(gv_stream_send(side->stream, gv_slice_of(piece, sizeof piece)), GV_OK);
-        /* The first is sent immediately, the next 16 are held back, and the next sends all. */
-        CU_ASSERT_EQUAL(gv_stream_queued_bytes(side->stream), i % 17 * PIECE_BYTES);
+        /* 32 are held back, and the next sends all. */
+        CU_ASSERT_EQUAL(gv_stream_queued_bytes(side->stream), (i + 1) % 33 * PIECE_BYTES);
     }
     if (after_pieces != NULL) {
         after_pieces(side);
@@ -101,6 +101,46 @@ static void combined_writes_are_sent_before_close_and_finish(void)
     end(&fixture);
 }
 
+static void reset_server(struct side *side)
+{
+    gv_stream_reset(side->stream);
+    CU_ASSERT_EQUAL(gv_stream_queued_bytes(side->stream), 0);
+}
+
+static void combined_writes_are_sent_before_a_reset(void)
+{
+    struct fixture fixture;
+    send_pieces(&fixture, reset_server);
+    run_until(&fixture, client_closed);
+    CU_ASSERT_FALSE(order_broken);
+    CU_ASSERT_NOT_EQUAL(fixture.client.why, GV_OK);
+    end(&fixture);
+}
+
+static void expect_nothing_held(void *owner)
+{
+    struct side *side = owner;
+    CU_ASSERT_EQUAL(gv_stream_queued_bytes(side->stream), 0);
+}
+
+static bool client_got_echo(struct fixture *fixture)
+{
+    return fixture->client.got_bytes == 4;
+}
+
+static void nothing_is_held_back_while_the_loop_waits(void)
+{
+    struct fixture fixture;
+    struct gv_turn_hook hook = {.run = expect_nothing_held, .owner = &fixture.server};
+    begin_connected(&fixture);
+    fixture.server.echoes = true;
+    gv_loop_add_turn_hook(fixture.loop, &hook);
+    CU_ASSERT_EQUAL(gv_stream_send(fixture.client.stream, gv_slice_text("ping")), GV_OK);
+    run_until(&fixture, client_got_echo);
+    gv_loop_remove_turn_hook(&hook);
+    end(&fixture);
+}
+
 static bool client_drained(struct fixture *fixture)
 {
     return fixture->client.drained > 0;
@@ -147,6 +187,8 @@ static void a_stream_closes_when_its_queue_runs_out_of_memory(void)
 }
 
 GV_SUITE("net/stream_queue", GV_CASE(small_writes_during_on_data_are_combined_in_order),
+         GV_CASE(combined_writes_are_sent_before_a_reset),
+         GV_CASE(nothing_is_held_back_while_the_loop_waits),
          GV_CASE(combined_writes_are_sent_before_close_and_finish),
          GV_CASE(a_full_queue_reports_once_when_it_has_drained),
          GV_CASE(a_stream_closes_when_its_queue_runs_out_of_memory))

@@ -43,6 +43,7 @@ struct fixture {
 static void look(struct fixture *fixture)
 {
     if (fixture->is_done != NULL && fixture->is_done(fixture)) {
+        fixture->is_done = NULL; /* a second stop would end the next run */
         gv_loop_stop(fixture->loop);
     }
 }
@@ -168,7 +169,6 @@ static void run_until(struct fixture *fixture, bool (*is_done)(struct fixture *f
 {
     fixture->is_done = is_done;
     gv_loop_run(fixture->loop);
-    fixture->is_done = NULL;
 }
 
 static bool client_open(struct fixture *fixture)

@@ -2,7 +2,9 @@
  * test_turn_hook.c - functions that run at the end of every turn of a loop.
  */
 #include "grapevine/base/mem.h"
+#include "grapevine/base/metric.h"
 #include "grapevine/net/timer.h"
+#include "net/net_internal.h"
 #include "support/suite.h"
 
 struct owner {
@@ -83,5 +85,31 @@ static void hook_may_free_its_own_memory(void)
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GENERAL), 0);
 }
 
+static void hold_the_loop_once(void *argument)
+{
+    struct owner *owner = argument;
+    owner->timer_count += 1;
+    if (owner->timer_count == 3) {
+        uv_sleep(101);
+    } else if (owner->timer_count == 5) {
+        gv_loop_stop(owner->loop);
+    }
+}
+
+static void long_turn_is_counted_above_the_highest_bound(void)
+{
+    const size_t above_100_ms = 7;
+    struct owner owner = {.loop = NULL};
+    CU_ASSERT_EQUAL_FATAL(gv_loop_new("held", &owner.loop), GV_OK);
+    gv_loop_measure_turns(owner.loop);
+    CU_ASSERT_EQUAL_FATAL(gv_timer_open(owner.loop, hold_the_loop_once, &owner, &owner.timer),
+                          GV_OK);
+    gv_timer_start(owner.timer, 1, 1);
+    gv_loop_run(owner.loop);
+    CU_ASSERT(gv_metric_bucket(gv_net_turn_seconds_of(owner.loop), above_100_ms) >= 1);
+    gv_loop_free(owner.loop);
+}
+
 GV_SUITE("net/turn_hook", GV_CASE(hook_runs_after_the_callbacks_of_each_turn_until_it_is_removed),
-         GV_CASE(hook_may_free_its_own_memory))
+         GV_CASE(hook_may_free_its_own_memory),
+         GV_CASE(long_turn_is_counted_above_the_highest_bound))

@@ -52,6 +52,7 @@ static void worker_data(void *owner, struct gv_slice bytes)
         gv_stream_finish(world->worker, 5000);
         break;
     case TRUNCATED:
+        gv_stream_send_held(world->worker);
         gv_stream_close_with(world->worker, GV_OK);
         break;
     case PARTIAL_RECORD:

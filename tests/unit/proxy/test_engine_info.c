@@ -279,6 +279,66 @@ static void an_engine_without_a_known_owner_is_identified_by_its_answers(void)
     gv_engine_info_clear_models(&info);
 }
 
+static struct gv_cache_told told_by(const char *runtime, const char *path, int32_t rank,
+                                    const char *answer)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT(read_as(runtime, path, &info, answer));
+    return gv_engine_info_cache(&info, rank, GV_POOL_REGULAR);
+}
+
+static void sglang_tells_its_tiers_by_ratio_or_by_size(void)
+{
+    const char *ratio = "{\"max_total_num_tokens\":1000,\"dp_size\":2,"
+                        "\"enable_hierarchical_cache\":true,\"hicache_ratio\":2.5}";
+    const char *size = "{\"enable_hierarchical_cache\":true,\"hicache_ratio\":2.0,"
+                       "\"hicache_size\":100,\"hicache_storage_backend\":\"file\","
+                       "\"internal_states\":[{\"memory_usage\":"
+                       "{\"kvcache\":10.0,\"token_capacity\":1000}}]}";
+    const char *off = "{\"max_total_num_tokens\":1000,\"hicache_ratio\":2.0}";
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", 1, ratio).host_tokens, 2500);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, ratio).host_tokens, 5000);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, ratio).farthest, GV_TIER_HOST);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, size).host_tokens, 9313);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, size).farthest, GV_TIER_DISK);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, off).host_tokens, 0);
+}
+
+static void vllm_tells_that_it_offloads_and_sometimes_how_much(void)
+{
+    const char *sized = "vllm:cache_config_info{kv_cache_size_tokens=\"1000\","
+                        "kv_cache_memory_bytes=\"1073741824\",kv_offloading_size=\"4.0\"} 1\n";
+    const char *unsized = "vllm:cache_config_info{kv_cache_size_tokens=\"1000\","
+                          "kv_cache_memory_bytes=\"None\",kv_offloading_size=\"4.0\"} 1\n";
+    const char *off = "vllm:cache_config_info{kv_cache_size_tokens=\"1000\","
+                      "kv_offloading_size=\"None\"} 1\n"
+                      "vllm:external_prefix_cache_hits_total 0.0\n";
+    const char *connector = "vllm:cache_config_info{block_size=\"32\",num_gpu_blocks=\"9\"} 1\n"
+                            "vllm:external_prefix_cache_hits_total 64.0\n";
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, sized).host_tokens, 4000);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, unsized).host_tokens, 0);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, unsized).farthest, GV_TIER_HOST);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, off).farthest, GV_TIER_DEVICE);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, connector).farthest, GV_TIER_HOST);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, connector).block_tokens, 32);
+}
+
+static void engines_tell_the_ports_of_the_events_of_each_rank(void)
+{
+    const char *vllm = "{\"0\":{\"publisher\":\"zmq\",\"endpoint\":\"ipc://events:1\"},"
+                       "\"1\":{\"publisher\":\"zmq\",\"endpoint\":\"tcp://*:40463\","
+                       "\"replay_endpoint\":\"tcp://*:35145\"}}";
+    const char *sglang = "{\"kv_events_config\":"
+                         "\"{\\\"publisher\\\":\\\"zmq\\\","
+                         "\\\"endpoint\\\":\\\"tcp://*:65534\\\"}\"}";
+    CU_ASSERT_EQUAL(told_by("vllm", "/kv_event_sources", 0, vllm).ports.events, 0);
+    CU_ASSERT_EQUAL(told_by("vllm", "/kv_event_sources", 1, vllm).ports.events, 40463);
+    CU_ASSERT_EQUAL(told_by("vllm", "/kv_event_sources", -1, vllm).ports.replay, 35145);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", 1, sglang).ports.events, 65535);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", 1, sglang).ports.replay, 0);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", 2, sglang).ports.events, 0);
+}
+
 GV_SUITE("proxy/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_and_run),
          GV_CASE(answers_that_are_not_understood_change_nothing),
          GV_CASE(process_start_time_in_metrics_identifies_the_run),
@@ -293,4 +353,7 @@ GV_SUITE("proxy/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_and
          GV_CASE(sglang_metrics_give_the_load_of_each_rank),
          GV_CASE(llamacpp_props_give_slots_and_a_nonce_of_the_run),
          GV_CASE(llamacpp_gives_its_load_in_metrics_and_in_slots),
-         GV_CASE(an_engine_without_a_known_owner_is_identified_by_its_answers))
+         GV_CASE(an_engine_without_a_known_owner_is_identified_by_its_answers),
+         GV_CASE(sglang_tells_its_tiers_by_ratio_or_by_size),
+         GV_CASE(vllm_tells_that_it_offloads_and_sometimes_how_much),
+         GV_CASE(engines_tell_the_ports_of_the_events_of_each_rank))

@@ -42,6 +42,20 @@ static void node_is_ready_when_its_ready_workers_can_serve_requests(void)
     }
 }
 
+static void a_request_can_wait_for_the_first_health_check_of_the_only_workers(void)
+{
+    struct gv_config config = {.pd_disaggregation = 0};
+    struct gv_worker workers[2] = {{.state = GV_WORKER_NOT_READY}, {.state = GV_WORKER_PENDING}};
+    struct gv_registry_view view = {.count = 2, .workers = workers};
+    CU_ASSERT_TRUE(gv_readiness_awaits_worker(&config, &view));
+    view.count = 1;
+    CU_ASSERT_FALSE(gv_readiness_awaits_worker(&config, &view));
+    view.count = 2;
+    workers[0].state = GV_WORKER_READY;
+    view.ready_count[GV_POOL_REGULAR] = 1;
+    CU_ASSERT_FALSE(gv_readiness_awaits_worker(&config, &view));
+}
+
 static void response_gives_the_reason_when_not_ready(void)
 {
     struct gv_config config = {.pd_disaggregation = 0};
@@ -64,4 +78,5 @@ static void response_gives_the_reason_when_not_ready(void)
 }
 
 GV_SUITE("proxy/readiness", GV_CASE(node_is_ready_when_its_ready_workers_can_serve_requests),
+         GV_CASE(a_request_can_wait_for_the_first_health_check_of_the_only_workers),
          GV_CASE(response_gives_the_reason_when_not_ready))

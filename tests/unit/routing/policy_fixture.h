@@ -44,6 +44,7 @@ static inline struct fixture fixture_with(const char *name, uint32_t count,
                                      .touch_interval_s = 5,
                                      .max_keys = 8,
                                      .worker_blocks = UINT64_MAX,
+                                     .ghost_percent = 100,
                                      .min_age_s = 10,
                                      .max_ahead_s = 60};
     CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &fixture.tries), GV_OK);

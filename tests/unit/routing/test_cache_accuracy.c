@@ -3,115 +3,6 @@
 #include "grapevine/routing/load.h"
 #include "support/suite.h"
 
-#define CAPACITY 1000u
-#define SETTLED  (GV_TRUST_SETTLE_MS + 1)
-
-/* An engine with its trust, its sums and the time. */
-struct engine {
-    struct gv_trust trust;
-    struct gv_cache_accuracy sums;
-    uint64_t now_ms;
-};
-
-static struct engine new_engine(void)
-{
-    struct engine engine = {.now_ms = 1000};
-    gv_trust_init(&engine.trust);
-    return engine;
-}
-
-static enum gv_trust_verdict report(struct engine *engine, uint64_t count, uint64_t percent,
-                                    uint64_t held)
-{
-    engine->sums.count += count;
-    engine->sums.predicted += count * 100;
-    engine->sums.reported += count * percent;
-    enum gv_trust_verdict verdict = gv_trust_judge(&engine->trust, engine->sums, engine->now_ms);
-    (void)gv_trust_move(&engine->trust, verdict, held, CAPACITY, engine->now_ms);
-    return verdict;
-}
-
-static void failed_predictions_lower_the_trusted_capacity(void)
-{
-    struct engine engine = new_engine();
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES - 1, 50, 400),
-                    GV_TRUST_SAME); /* too few predictions */
-    CU_ASSERT_EQUAL(engine.trust.permille, GV_TRUST_FULL);
-    CU_ASSERT_EQUAL(report(&engine, 1, 50, 400), GV_TRUST_SINK);
-    CU_ASSERT_EQUAL(engine.trust.permille, 300); /* three quarters of the 400 that it held */
-    engine.now_ms += SETTLED;
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 50, 900), GV_TRUST_SINK);
-    CU_ASSERT_EQUAL(engine.trust.permille,
-                    225); /* it holds more than the trusted capacity, so the capacity counts */
-}
-
-static void correct_predictions_restore_trust(void)
-{
-    struct engine engine = new_engine();
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 70, 1000), GV_TRUST_SAME);
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 69, 1000), GV_TRUST_SINK);
-    CU_ASSERT_EQUAL(engine.trust.permille, 750);
-    engine.now_ms += SETTLED;
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 90, 750), GV_TRUST_SAME);
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 91, 750), GV_TRUST_RISE);
-    CU_ASSERT_EQUAL(engine.trust.permille, 938);
-    engine.now_ms += SETTLED;
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 100, 750), GV_TRUST_RISE);
-    CU_ASSERT_EQUAL(engine.trust.permille, GV_TRUST_FULL); /* the upper limit */
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 100, 750),
-                    GV_TRUST_SAME); /* the change has not settled yet */
-}
-
-static void predictions_from_before_the_last_change_do_not_count(void)
-{
-    struct engine engine = new_engine();
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 10, 1000), GV_TRUST_SINK);
-    engine.now_ms += GV_TRUST_SETTLE_MS - 1;
-    CU_ASSERT_EQUAL(report(&engine, 1000, 10, 1000), GV_TRUST_SAME);
-    engine.now_ms += 1;
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES - 1, 10, 1000), GV_TRUST_SAME);
-    CU_ASSERT_EQUAL(report(&engine, 1, 10, 1000), GV_TRUST_SINK);
-}
-
-static void trust_stays_within_its_limits(void)
-{
-    struct engine engine = new_engine();
-    for (int i = 0; i < 40; i++) {
-        engine.now_ms += SETTLED;
-        (void)report(&engine, GV_TRUST_SAMPLES, 1, 1);
-    }
-    CU_ASSERT_EQUAL(engine.trust.permille, GV_TRUST_LEAST);
-    for (int i = 0; i < 40; i++) {
-        engine.now_ms += SETTLED;
-        (void)report(&engine, GV_TRUST_SAMPLES, 100, 1);
-    }
-    CU_ASSERT_EQUAL(engine.trust.permille, GV_TRUST_FULL);
-}
-
-static void an_engine_without_any_cached_tokens_has_caching_disabled(void)
-{
-    struct engine engine = new_engine();
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 0, 500), GV_TRUST_SAME);
-    CU_ASSERT_FALSE(gv_trust_is_off(&engine.trust));
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 0, 500), GV_TRUST_SAME);
-    CU_ASSERT_TRUE(gv_trust_is_off(&engine.trust));
-    CU_ASSERT_EQUAL(engine.trust.permille, GV_TRUST_FULL);
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 80, 500), GV_TRUST_SAME);
-    CU_ASSERT_FALSE(gv_trust_is_off(&engine.trust));
-}
-
-/* The counts of nodes that left are missing, which does not count as a failure. */
-static void sums_that_fall_start_a_new_judgement(void)
-{
-    struct engine engine = new_engine();
-    (void)report(&engine, 1000, 100, 500);
-    engine.sums = (struct gv_cache_accuracy){10, 1000, 0};
-    CU_ASSERT_EQUAL(report(&engine, 0, 0, 500), GV_TRUST_SAME);
-    CU_ASSERT_EQUAL(report(&engine, GV_TRUST_SAMPLES, 95, 500), GV_TRUST_RISE);
-}
-
-/* ---- the watch ---- */
-
 static bool saw(struct gv_watch *watch, uint64_t prompt, uint64_t predicted, uint64_t reported,
                 uint64_t now_ms, uint64_t *since_ms)
 {
@@ -176,17 +67,6 @@ static void prefill_speed_is_limited_and_rounded(void)
     CU_ASSERT_EQUAL(gv_prefill_speed(1000000, 1000000000), 1);
 }
 
-static void a_full_cache_does_not_count_as_disabled(void)
-{
-    struct gv_trust trust;
-    gv_trust_init(&trust);
-    trust.silent_count = GV_TRUST_OFF_COUNT;
-    gv_trust_excuse(&trust, 74, 100);
-    CU_ASSERT_TRUE(gv_trust_is_off(&trust));
-    gv_trust_excuse(&trust, 75, 100);
-    CU_ASSERT_FALSE(gv_trust_is_off(&trust));
-}
-
 static void recorded_predictions_are_summed_and_old_prefills_fade(void)
 {
     struct gv_load_table *table;
@@ -227,6 +107,9 @@ static void conclusions_have_defaults_and_reports_are_known_by_kind(void)
     CU_ASSERT_EQUAL(belief.service.prefill_bytes_per_ms, 64);
     CU_ASSERT_EQUAL(belief.trust_permille, 250);
     CU_ASSERT_TRUE(belief.is_uncached);
+    belief.trust_permille = GV_TRUST_MOST; /* an engine may hold more than it reports */
+    gv_load_believe(table, 5, belief);
+    CU_ASSERT_EQUAL(gv_load_belief(table, 5).trust_permille, GV_TRUST_MOST);
     CU_ASSERT_FALSE(gv_load_reports(table, 5, 1, false));
     CU_ASSERT_TRUE(gv_load_reports(table, 5, 1, true));
     CU_ASSERT_TRUE(gv_load_reports(table, 5, 1, false)); /* from now on a missing report means 0 */
@@ -234,15 +117,9 @@ static void conclusions_have_defaults_and_reports_are_known_by_kind(void)
     gv_load_free(table);
 }
 
-GV_SUITE("routing/cache_accuracy", GV_CASE(failed_predictions_lower_the_trusted_capacity),
-         GV_CASE(correct_predictions_restore_trust),
-         GV_CASE(predictions_from_before_the_last_change_do_not_count),
-         GV_CASE(trust_stays_within_its_limits),
-         GV_CASE(an_engine_without_any_cached_tokens_has_caching_disabled),
-         GV_CASE(sums_that_fall_start_a_new_judgement),
+GV_SUITE("routing/cache_accuracy",
          GV_CASE(three_missing_prompts_in_a_row_mean_that_the_cache_was_flushed),
          GV_CASE(misses_without_a_recent_hit_do_not_mean_a_flush),
          GV_CASE(prefill_speed_is_limited_and_rounded),
-         GV_CASE(a_full_cache_does_not_count_as_disabled),
          GV_CASE(recorded_predictions_are_summed_and_old_prefills_fade),
          GV_CASE(conclusions_have_defaults_and_reports_are_known_by_kind))

@@ -9,7 +9,8 @@ static void a_policy_is_created_by_its_name(void)
     for (const char *const *name = gv_policy_names(); *name != NULL; name++) {
         CU_ASSERT_EQUAL_FATAL(gv_policy_new(*name, default_options, NULL, NULL, &policy), GV_OK);
         CU_ASSERT_STRING_EQUAL(gv_policy_name(policy), *name);
-        bool by_trie = strcmp(*name, "cache_aware") == 0 || strcmp(*name, "prefix_cost") == 0 ||
+        bool by_trie = strcmp(*name, "consistent_hashing") == 0 ||
+                       strcmp(*name, "cache_aware") == 0 || strcmp(*name, "prefix_cost") == 0 ||
                        strcmp(*name, "manual") == 0;
         CU_ASSERT_EQUAL(gv_policy_uses_trie(policy), by_trie);
         CU_ASSERT_EQUAL(gv_policy_uses_prefix(policy),

@@ -62,10 +62,10 @@ static void a_busy_key_leaves_its_worker_only_beyond_the_load_bound(void)
     uint32_t home = ask(&fixture, 77).worker;
     for (uint32_t sent = 0; sent < 400; sent++) {
         struct gv_decision decision = ask(&fixture, 77);
-        double mean = (double)sent / 4;
-        bool home_may = (double)given[home] <= 1.25 * mean;
+        double limit = sent < 10 ? 3 : 1.25 * (double)sent / 4; /* a few requests move no key */
+        bool home_may = (double)given[home] <= limit;
         CU_ASSERT_EQUAL(decision.worker == home, home_may);
-        CU_ASSERT_TRUE((double)decision.load + 1 <= 1.25 * mean + 1);
+        CU_ASSERT_TRUE((double)decision.load <= limit);
         take(&fixture, decision.worker, 1);
         given[decision.worker] += 1;
     }

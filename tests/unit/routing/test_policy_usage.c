@@ -82,6 +82,31 @@ static void a_spread_of_kv_cache_usage_counts_as_imbalance(void)
     fixture_free(&fixture);
 }
 
+static void report_queue(struct fixture *fixture, uint32_t worker, uint32_t waiting, uint64_t at_ms)
+{
+    struct gv_load_report said = {
+        .at_ms = at_ms, .waiting = waiting, .usage_permille = GV_LOAD_USAGE_UNKNOWN};
+    gv_load_hear(fixture->load, worker, &said);
+}
+
+static void an_engine_with_a_long_queue_is_avoided_while_another_has_a_short_one(void)
+{
+    static const char *const names[] = {"cache_aware", "prefix_cost"};
+    for (size_t i = 0; i < 2; i++) {
+        struct gv_policy_options options = with_usage(1.0, 1.0);
+        options.waiting_most = 8;
+        struct fixture fixture = holding(names[i], options);
+        report_queue(&fixture, 0, 7, NOW);
+        CU_ASSERT_EQUAL(decide_now(&fixture).worker, 0);
+        report_queue(&fixture, 0, 8, NOW + 1);
+        CU_ASSERT_NOT_EQUAL(decide_now(&fixture).worker, 0);
+        report_queue(&fixture, 1, 9, NOW + 1);
+        report_queue(&fixture, 2, 9, NOW + 1);
+        CU_ASSERT_EQUAL(decide_now(&fixture).worker, 0); /* all have one, so none is avoided */
+        fixture_free(&fixture);
+    }
+}
+
 static void stale_reports_and_disabled_limits_have_no_effect(void)
 {
     struct fixture fixture = holding("cache_aware", with_usage(0.3, 0.9));
@@ -143,6 +168,7 @@ static void least_load_compares_completely_full_kv_caches(void)
 GV_SUITE("routing/policy usage", GV_CASE(a_full_kv_cache_is_avoided_while_another_has_room),
          GV_CASE(every_policy_except_passthrough_avoids_a_full_kv_cache),
          GV_CASE(a_spread_of_kv_cache_usage_counts_as_imbalance),
+         GV_CASE(an_engine_with_a_long_queue_is_avoided_while_another_has_a_short_one),
          GV_CASE(stale_reports_and_disabled_limits_have_no_effect),
          GV_CASE(requests_from_outside_the_cluster_count_as_load),
          GV_CASE(least_load_weighs_queued_bytes_speed_and_kv_cache_usage),

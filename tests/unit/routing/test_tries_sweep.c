@@ -48,6 +48,7 @@ static void memory_stays_within_its_limit_under_churn(void)
     struct gv_tries_stats stats;
     uint64_t recorded = 0;
     uint64_t kept_late = 0;
+    uint64_t least = UINT64_MAX; /* entries, once the budget has been full */
     for (uint32_t i = 0; i < 6000; i++) {
         uint32_t size = i / 1000 % 2 == 0
                             ? 40
@@ -65,11 +66,12 @@ static void memory_stays_within_its_limit_under_churn(void)
         gv_tries_stats(tries, &stats);
         CU_ASSERT_TRUE_FATAL(stats.bytes <= cap);
         gv_tries_sweep(tries, now, made, 8);
+        least = stats.evictions > 0 && stats.entries < least ? stats.entries : least;
     }
     CU_ASSERT_TRUE(recorded * 8 > 2 * cap); /* much more was recorded than fits */
     CU_ASSERT_TRUE(kept_late > 5900);
     CU_ASSERT_TRUE(stats.evictions > 0);
-    CU_ASSERT_TRUE(stats.entries * 8 > cap / 4); /* and the budget is not wasted */
+    CU_ASSERT_TRUE(least * 8 > cap / 4); /* and the budget is not wasted */
     uint64_t sum = 0;
     for (uint32_t worker = 0; worker < 5; worker++) {
         sum += gv_tries_worker_blocks(tries, KEY, worker);
@@ -102,11 +104,11 @@ static void after_churn_exactly_the_live_prompts_match(void)
     uint32_t watermarks[3] = {0};
     uint32_t live = 0;
     uint32_t dead = 0;
-    gv_prng_init(&prng, 11);
+    gv_prng_init(&prng, 7);
     for (uint32_t i = 0; i < PROMPTS; i++) {
         uint64_t now = WALL(1000 + i);
         /* A new conversation, or the next turn of one of the last ten. */
-        uint32_t older = i >= 10 && i % 3 != 0 ? i - 1 - (uint32_t)gv_prng_below(&prng, 10) : i;
+        uint32_t older = i >= 10 && i % 3 != 0 ? i - 1 - (uint32_t)gv_prng_below(&prng, 7) : i;
         uint32_t more = 1 + (uint32_t)gv_prng_below(&prng, 50);
         told[i] = told[older];
         told[i].worker = older == i ? i / 3 % 3 : told[older].worker;

@@ -30,11 +30,21 @@ void lab_cache_init(struct lab_cache *cache, const struct corpus *corpus)
     gv_list_init(&cache->lru);
 }
 
+static void report(const struct lab_cache *cache, struct lab_cache_change change)
+{
+    if (cache->watcher.on_change != NULL && change.count != change.before) {
+        cache->watcher.on_change(cache->watcher.owner, &change);
+    }
+}
+
 static void trim_blocks(struct lab_cache *cache, uint64_t most)
 {
     while (cache->blocks > most && !gv_list_is_empty(&cache->lru)) {
         struct held *oldest = GV_CONTAINER(gv_list_first(&cache->lru), struct held, link);
         uint64_t over = cache->blocks - most;
+        uint32_t left = over < oldest->count ? oldest->count - (uint32_t)over : 0;
+        report(cache, (struct lab_cache_change){
+                          .segment = oldest->segment, .count = left, .before = oldest->count});
         if (over < oldest->count) {
             oldest->count -= (uint32_t)over;
             cache->blocks -= over;
@@ -126,10 +136,19 @@ static uint64_t store_blocks(struct lab_cache *cache, struct lab_job *job, uint3
         uint32_t segment = cache->corpus->paths[prompt->path + i];
         uint32_t count = cache->corpus->segments[segment].count;
         uint32_t wanted = blocks - at < count ? (uint32_t)(blocks - at) : count;
+        const struct held *present = find(cache, segment);
+        uint32_t before = present != NULL ? present->count : 0;
         struct held *held = put(cache, segment, wanted);
         if (held == NULL) {
             break;
         }
+        uint32_t parent = i > 0 ? cache->corpus->paths[prompt->path + i - 1] : 0;
+        report(cache, (struct lab_cache_change){
+                          .segment = segment,
+                          .count = held->count,
+                          .before = before,
+                          .parent = parent,
+                          .parent_count = i > 0 ? cache->corpus->segments[parent].count : 0});
         if (i >= job->held_segments) {
             hold_one(cache, held);
             job->held_segments = i + 1;
@@ -252,6 +271,9 @@ void lab_engine_remove(struct lab_engine *engine, struct lab_job *job, uint64_t 
 void lab_engine_flush(struct lab_engine *engine)
 {
     sched_flush(&engine->sched);
+    if (engine->cache.watcher.on_clear != NULL) {
+        engine->cache.watcher.on_clear(engine->cache.watcher.owner);
+    }
 }
 
 uint64_t lab_engine_cached(const struct lab_engine *engine, const struct corpus_prompt *prompt)

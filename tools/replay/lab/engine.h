@@ -28,8 +28,24 @@ struct lab_job {
     uint32_t number;        /* for the owner's use */
 };
 
+/* A segment has `count` blocks in the cache now, and had `before`. */
+struct lab_cache_change {
+    uint32_t segment;
+    uint32_t count, before;
+    uint32_t parent; /* the segment before it, and its blocks; meaningful when it grows */
+    uint32_t parent_count;
+};
+
+/* Who wants to know what the cache has. All NULL: nobody. */
+struct lab_cache_watcher {
+    void (*on_change)(void *owner, const struct lab_cache_change *change);
+    void (*on_clear)(void *owner); /* it is empty */
+    void *owner;
+};
+
 /* Segments in the order of their last use. */
 struct lab_cache {
+    struct lab_cache_watcher watcher;
     const struct corpus *corpus; /* borrowed */
     struct gv_map segments;      /* segment -> struct held, owned */
     struct gv_list lru;          /* held by no job; used longest ago first */

@@ -43,6 +43,12 @@ void faults_plan(struct fault_plan *plan, enum lab_situation situation, uint32_t
         add(plan, third_us, FAULT_PARTITION, 0);
         add(plan, 2 * third_us, FAULT_PARTITION_END, 0);
         return;
+    case LAB_FOREIGN:
+        for (uint32_t i = 0; i < engines; i++) {
+            add(plan, third_us, FAULT_ENGINE_SHARED, i);
+            add(plan, 2 * third_us, FAULT_ENGINE_ALONE, i);
+        }
+        return;
     case LAB_STALL:
     case LAB_RESTART:
         for (uint32_t i = 0; i < engines; i += 2) {

@@ -16,6 +16,8 @@ enum fault_kind {
     FAULT_ENGINE_DOWN,
     FAULT_ENGINE_FLUSH,
     FAULT_ENGINE_STALL,
+    FAULT_ENGINE_SHARED, /* others use half of its cache */
+    FAULT_ENGINE_ALONE,
     FAULT_ROUTER_UP,
     FAULT_ROUTER_DOWN,
     FAULT_PARTITION,

@@ -7,7 +7,7 @@
  * in small steps.
  */
 #include "grapevine/routing/policy.h"
-#include "lab.h"
+#include "knowledge.h"
 #include "vinesim/world.h"
 
 #define KEY            "regular::lab"
@@ -27,6 +27,7 @@
 struct sent {
     struct gv_load_served served;
     uint64_t missing_tokens; /* that its engine had to compute */
+    struct lab_recall recall;
 };
 
 /* The loads that the other routers report for one engine. */
@@ -56,9 +57,13 @@ struct grapevine {
     const struct gv_worker *eligible[LAB_ENGINES_MAX];
     uint64_t bytes_before; /* sent before the trace began */
     uint64_t share_at_us;
-    struct sent *sent;    /* owned; by prompt */
-    uint32_t *last_turns; /* owned; by prompt: the one before it in its session; LAB_NONE */
-    uint64_t *asked;      /* owned: room for the chain of that one */
+    uint64_t wall_ms;                               /* the time of the routers */
+    struct lab_listener listeners[LAB_ENGINES_MAX]; /* of LAB_EVENTS */
+    struct sent *sent;                              /* owned; by prompt */
+    uint32_t *last_turns;       /* owned; by prompt: the one before it in its session; LAB_NONE */
+    uint64_t *asked;            /* owned: room for the chain of that one */
+    struct lab_pending pending; /* of LAB_TRUTH */
+    uint32_t held[LAB_ENGINES_MAX]; /* the same, of the present prompt */
 };
 
 /* The load of another router has arrived over the mesh. */
@@ -119,6 +124,12 @@ static void refresh_view(struct router_node *router)
     router->view = gv_registry_acquire(router->registry);
 }
 
+static uint64_t told_blocks(const struct lab_options *options)
+{
+    double tokens = (double)options->engine.cache_tokens * options->told;
+    return (uint64_t)(tokens / LAB_BLOCK_TOKENS) + 1;
+}
+
 /* Create what a running node has besides the mesh. Engines get the same index in all routers. */
 static bool open_router(struct grapevine *grapevine, uint32_t number)
 {
@@ -137,7 +148,7 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
             index != i || (grapevine->engine_up[i] && !put_engine(router, i))) {
             return false;
         }
-        gv_tries_set_capacity(tries, i, context->options->engine.cache_tokens / LAB_BLOCK_TOKENS);
+        gv_tries_set_capacity(tries, i, told_blocks(context->options));
     }
     refresh_view(router);
     return true;
@@ -236,6 +247,76 @@ static void share_service_times(struct grapevine *grapevine)
     }
 }
 
+/* The first router that is up, and `engine` or later in turn, listens to it. */
+static uint32_t listener_of(const struct grapevine *grapevine, uint32_t engine)
+{
+    uint32_t routers = grapevine->context.contender->routers;
+    uint32_t router = engine % routers;
+    while (grapevine->routers[router].registry == NULL) {
+        router = (router + 1) % routers;
+    }
+    return router;
+}
+
+static void follow_events(struct grapevine *grapevine, uint32_t engine)
+{
+    struct gv_operation operations[WATERMARKS_MAX];
+    uint32_t router = listener_of(grapevine, engine);
+    uint32_t count =
+        lab_listener_conclude(&grapevine->listeners[engine], grapevine->world->nodes[router].tries,
+                              KEY, engine, operations, WATERMARKS_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        publish(grapevine, router, &operations[i]);
+    }
+}
+
+/* What an engine has room for: at this moment, since others may use a part of its cache. */
+static void set_true_sizes(struct grapevine *grapevine)
+{
+    for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
+        uint64_t tokens = grapevine->context.engines[i].sched.limits.cache_tokens;
+        for (uint32_t j = 0; j < grapevine->context.contender->routers; j++) {
+            if (grapevine->routers[j].registry != NULL) {
+                gv_tries_set_capacity(grapevine->world->nodes[j].tries, i,
+                                      tokens / LAB_BLOCK_TOKENS + 1);
+            }
+        }
+    }
+}
+
+/* As mesh/sync/capacity.c: what an engine holds, by the estimates of all routers. */
+static void share_cache_sizes(struct grapevine *grapevine)
+{
+    const struct lab_options *options = grapevine->context.options;
+    uint64_t told = told_blocks(options);
+    uint32_t routers = grapevine->context.contender->routers;
+    for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
+        struct gv_cache_size sum = {.weight = 0};
+        if (options->knowledge == LAB_EVENTS) {
+            follow_events(grapevine, i);
+            uint32_t router = listener_of(grapevine, i);
+            uint64_t live = gv_tries_live_blocks(grapevine->world->nodes[router].tries, KEY, i);
+            sum = gv_engine_cache_size_heard(gv_load_cache(grapevine->routers[router].load, i),
+                                             &grapevine->listeners[i].events,
+                                             1.0 / LAB_BLOCK_TOKENS, told, live);
+        }
+        for (uint32_t j = 0; j < routers; j++) {
+            if (grapevine->routers[j].load != NULL) {
+                struct gv_cache_size own =
+                    gv_engine_cache_size(gv_load_cache(grapevine->routers[j].load, i), told);
+                sum.weight += own.weight;
+                sum.level += own.level;
+            }
+        }
+        for (uint32_t j = 0; j < routers; j++) {
+            if (grapevine->routers[j].registry != NULL) {
+                gv_tries_set_capacity(grapevine->world->nodes[j].tries, i,
+                                      gv_cache_size_blocks(sum, told));
+            }
+        }
+    }
+}
+
 static void advance(void *state, uint64_t now_us)
 {
     struct grapevine *grapevine = state;
@@ -257,7 +338,14 @@ static void advance(void *state, uint64_t now_us)
             }
         }
         if (grapevine->share_at_us <= grapevine->step_at_us) {
+            grapevine->wall_ms = world_now(grapevine->world, 0).wall_ms;
             share_service_times(grapevine);
+            enum lab_knowledge knowledge = grapevine->context.options->knowledge;
+            if (knowledge == LAB_TRUTH) {
+                set_true_sizes(grapevine);
+            } else if (knowledge != LAB_TOLD) {
+                share_cache_sizes(grapevine);
+            }
             grapevine->share_at_us = grapevine->step_at_us + SHARE_US;
         }
         grapevine->sweep_at_us += sweeps ? SWEEP_US : 0;
@@ -312,6 +400,24 @@ static void add_turn(struct grapevine *grapevine, const struct lab_query *query,
     }
 }
 
+/* What each eligible engine has of the prompt. */
+static void tell_truth(struct grapevine *grapevine, const struct lab_query *query,
+                       struct gv_policy_request *request)
+{
+    if (grapevine->context.options->knowledge != LAB_TRUTH || request->count == 0) {
+        return;
+    }
+    for (uint32_t i = 0; i < request->eligible_count; i++) {
+        uint32_t engine = request->eligible[i]->index;
+        grapevine->held[i] = lab_truth(&grapevine->pending, &grapevine->context.engines[engine],
+                                       engine, query->prompt);
+    }
+    request->held = grapevine->held;
+    /* As for the others, a request is a next turn if an engine has the prompt before it. */
+    request->answered_bytes =
+        request->asked_count > 1 ? (uint64_t)(request->asked_count - 1) * LAB_BLOCK_BYTES : 0;
+}
+
 static uint32_t choose(void *state, const struct lab_query *query, uint64_t *bytes)
 {
     struct grapevine *grapevine = state;
@@ -331,15 +437,29 @@ static uint32_t choose(void *state, const struct lab_query *query, uint64_t *byt
         .random = query->random,
         .now_ms = query->now_us / 1000 + 1};
     add_turn(grapevine, query, &request);
+    tell_truth(grapevine, query, &request);
     struct gv_decision decision = {.candidates = NULL};
     gv_policy_decide(router->policy, &request, &decision);
     if (decision.rule == GV_RULE_NONE) {
         return LAB_NONE;
     }
+    lab_pending_add(&grapevine->pending, decision.worker, prompt);
     *bytes = request.prompt_bytes - decision.held_bytes;
     grapevine->sent[prompt - grapevine->context.corpus->prompts] =
         (struct sent){.served = {.load = decision.load, .queued_bytes = decision.queued_bytes},
                       .missing_tokens = 0};
+    struct gv_load load = gv_load_get(router->load, decision.worker);
+    struct lab_recall *recall =
+        &grapevine->sent[prompt - grapevine->context.corpus->prompts].recall;
+    *recall = (struct lab_recall){
+        .is_checkable = load.own_bytes + load.remote_bytes == 0 && request.count > 0,
+        .prompt = request.count > 0 ? request.chain[request.count - 1] : 0,
+        .predicted_tokens = decision.held_bytes * LAB_BLOCK_TOKENS / LAB_BLOCK_BYTES,
+        .sent_wall_ms = world_now(world, query->router).wall_ms};
+    recall->is_known = request.count > 0 &&
+                       gv_tries_recall(world->nodes[query->router].tries, KEY, request.chain,
+                                       request.count, decision.worker, &recall->part) &&
+                       recall->part.newer * LAB_BLOCK_BYTES >= decision.queued_bytes;
     gv_load_take(router->load, decision.worker, *bytes);
     mark_load_changed(router, decision.worker);
     struct gv_operation operation;
@@ -357,6 +477,15 @@ static void on_first_token(void *state, const struct lab_progress *answer)
     struct router_node *router = &grapevine->routers[answer->router];
     grapevine->sent[answer->prompt - grapevine->context.corpus->prompts].missing_tokens =
         answer->prompt_tokens - answer->cached_tokens;
+    lab_pending_remove(&grapevine->pending, answer->engine, answer->prompt);
+    struct gv_operation operation;
+    const struct sent *sent = &grapevine->sent[answer->prompt - grapevine->context.corpus->prompts];
+    enum lab_knowledge knowledge = grapevine->context.options->knowledge;
+    if (knowledge != LAB_TOLD && knowledge != LAB_TRUTH &&
+        lab_recall_compare(&sent->recall, answer, router->load,
+                           grapevine->world->nodes[answer->router].tries, &operation)) {
+        publish(grapevine, answer->router, &operation);
+    }
     if (answer->bytes > 0) {
         gv_load_first_byte(router->load, answer->engine, answer->bytes);
         mark_load_changed(router, answer->engine);
@@ -368,6 +497,7 @@ static void handle_end(void *state, const struct lab_progress *answer)
     struct grapevine *grapevine = state;
     struct router_node *router = &grapevine->routers[answer->router];
     struct sent *sent = &grapevine->sent[answer->prompt - grapevine->context.corpus->prompts];
+    lab_pending_remove(&grapevine->pending, answer->engine, answer->prompt);
     gv_load_give(router->load, answer->engine, answer->bytes);
     mark_load_changed(router, answer->engine);
     if (answer->is_broken || answer->first_us == 0) {
@@ -385,6 +515,7 @@ static void handle_end(void *state, const struct lab_progress *answer)
 static void on_engine_load(void *state, const struct lab_engine_load *received)
 {
     struct grapevine *grapevine = state;
+    grapevine->listeners[received->engine].has_queue = received->waiting > 0;
     for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
         struct router_node *router = &grapevine->routers[i];
         if (router->load == NULL) {
@@ -492,9 +623,13 @@ static void free_state(void *state)
     for (uint32_t i = 0; i < LAB_ROUTERS_MAX; i++) {
         close_router(&grapevine->routers[i]);
     }
+    for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
+        lab_listener_close(&grapevine->listeners[i], &grapevine->context.engines[i]);
+    }
     if (grapevine->world != NULL) {
         world_free(grapevine->world);
     }
+    lab_pending_deinit(&grapevine->pending);
     gv_mem_free(GV_MEM_GENERAL, grapevine->sent);
     gv_mem_free(GV_MEM_GENERAL, grapevine->last_turns);
     gv_mem_free(GV_MEM_GENERAL, grapevine->asked);
@@ -511,7 +646,8 @@ static struct world_options world_options(struct grapevine *grapevine)
         .limits = {.max_bytes = TRIE_BYTES,
                    .touch_interval_s = TOUCH_S,
                    .max_keys = 16,
-                   .worker_blocks = options->engine.cache_tokens / LAB_BLOCK_TOKENS,
+                   .worker_blocks = told_blocks(options),
+                   .ghost_percent = options->knowledge == LAB_TOLD ? 0 : 100,
                    .min_age_s = MIN_AGE_S,
                    .max_ahead_s = AHEAD_S},
         .load_changed = load_changed};
@@ -565,7 +701,8 @@ void *lab_grapevine_new(const struct lab_context *context)
     }
     struct world_options options = world_options(grapevine);
     grapevine->world = world_new(&options);
-    if (grapevine->world == NULL || !find_turns(grapevine)) {
+    if (grapevine->world == NULL || !find_turns(grapevine) ||
+        !lab_pending_init(&grapevine->pending, context->corpus)) {
         free_state(grapevine);
         return NULL;
     }
@@ -577,6 +714,11 @@ void *lab_grapevine_new(const struct lab_context *context)
             return NULL;
         }
     }
+    for (uint32_t i = 0; i < context->engine_count && context->options->knowledge == LAB_EVENTS;
+         i++) {
+        lab_listener_open(&grapevine->listeners[i], &context->engines[i], &grapevine->wall_ms);
+    }
+    grapevine->wall_ms = world_now(grapevine->world, 0).wall_ms;
     grapevine->start_us = grapevine->world->now_us;
     grapevine->step_at_us = grapevine->start_us + PUBLISH_US;
     grapevine->publish_at_us = grapevine->step_at_us;

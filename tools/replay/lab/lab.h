@@ -35,6 +35,7 @@
     X(PARTITION, "partition", "the routers are cut into halves for the middle third")              \
     X(STALL, "stall", "half the engines stand still for 30 s, from the middle on")                 \
     X(RESTART, "restart", "half the engines lose their caches in the middle, unnoticed")           \
+    X(FOREIGN, "foreign", "others use half of each cache in the middle third")                     \
     X(SLOW, "slow", "half the engines compute at half speed")
 
 enum lab_situation {
@@ -42,6 +43,15 @@ enum lab_situation {
     LAB_SITUATION_LIST(LAB_SITUATION_ENUM)
 #undef LAB_SITUATION_ENUM
     LAB_SITUATION_COUNT
+};
+
+/* What routers know of the engines' caches; see knowledge.h. */
+enum lab_knowledge {
+    LAB_ANSWERS = 0,
+    LAB_TOLD,
+    LAB_EVENTS,
+    LAB_TRUTH,
+    LAB_KNOWLEDGE_COUNT
 };
 
 enum lab_router_kind {
@@ -67,6 +77,8 @@ struct lab_options {
     uint32_t routers;
     uint32_t engines;
     struct sched_limits engine;
+    double told; /* engines report so many times their capacity */
+    enum lab_knowledge knowledge;
     enum lab_situation situation;
     double end_s;      /* no request is sent later; 0: no limit */
     uint32_t clients;  /* per engine, of a load with a closed loop */
@@ -185,7 +197,8 @@ struct lab_context {
     const struct lab_options *options;
     const struct lab_contender *contender;
     const struct corpus *corpus;
-    const struct lab_engine *engines; /* also those that start later; only smg-events reads them */
+    struct lab_engine
+        *engines; /* also those that start later; only smg-events reads their caches */
     uint32_t engine_count;
     uint32_t engines_at_first; /* engines below this number run from the beginning */
 };

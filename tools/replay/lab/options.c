@@ -30,6 +30,7 @@ static const char help[] =
     "  --engines N              4 to 240 (16)\n"
     "An engine; the loads published and shared bring their own:\n"
     "  --cache-tokens N         KV memory, for running requests and cached prefixes (524288)\n"
+    "  --told X                 an engine reports X times as much (1)\n"
     "  --slots N                requests that it runs at once (256)\n"
     "  --decode-ms X            an iteration takes so long: one token for each of them (12)\n"
     "  --per-running-ms X       and so much longer for each request in it (0.1)\n"
@@ -40,7 +41,12 @@ static const char help[] =
     "\n"
     "  --contenders A,B,...     NAME[:BLOCKS][@ROUTERS]: a policy of ours, smg, smg-mesh or\n"
     "                           smg-events; BLOCKS hashed by prefix_hash (a usual choice)\n"
-    "  --situation S            calm, worker-churn, router-churn, partition, stall, restart, slow\n"
+    "  --situation S            calm, worker-churn, router-churn, partition, stall, restart,\n"
+    "                           foreign, slow\n"
+    "  --knowledge K            what our routers go by: the capacity that engines have \"told\", "
+    "also\n"
+    "                           their \"answers\", also their cache \"events\"; or the \"truth\",\n"
+    "                           to measure the others by (answers)\n"
     "  --no-prefix-sync         routers do not tell each other who holds what\n"
     "  --no-load-sync           nor how busy engines are\n"
     "  --load-age-ms N          loads are told only so often\n"
@@ -71,6 +77,8 @@ enum option_name {
     OPT_ROUTERS,
     OPT_ENGINES,
     OPT_CACHE_TOKENS,
+    OPT_TOLD,
+    OPT_KNOWLEDGE,
     OPT_PREFILL,
     OPT_DECODE_MS,
     OPT_SLOTS,
@@ -108,6 +116,8 @@ static const struct option long_options[] = {
     {"routers", required_argument, NULL, OPT_ROUTERS},
     {"engines", required_argument, NULL, OPT_ENGINES},
     {"cache-tokens", required_argument, NULL, OPT_CACHE_TOKENS},
+    {"told", required_argument, NULL, OPT_TOLD},
+    {"knowledge", required_argument, NULL, OPT_KNOWLEDGE},
     {"prefill", required_argument, NULL, OPT_PREFILL},
     {"decode-ms", required_argument, NULL, OPT_DECODE_MS},
     {"slots", required_argument, NULL, OPT_SLOTS},
@@ -253,6 +263,7 @@ void lab_options_init(struct lab_options *options)
                    .max_batched_tokens = 2048,
                    .memory_tokens = 524288,
                    .cache_tokens = 524288},
+        .told = 1,
         .poll_ms = 10000,
         .cache_threshold = 0.3,
         .balance_abs = 64,
@@ -268,6 +279,20 @@ static enum lab_situation read_situation(void)
         }
     }
     bad("no such situation", optarg);
+}
+
+static enum lab_knowledge read_knowledge(void)
+{
+    static const char *const names[LAB_KNOWLEDGE_COUNT] = {[LAB_ANSWERS] = "answers",
+                                                           [LAB_TOLD] = "told",
+                                                           [LAB_EVENTS] = "events",
+                                                           [LAB_TRUTH] = "truth"};
+    for (int i = 0; i < LAB_KNOWLEDGE_COUNT; i++) {
+        if (strcmp(names[i], optarg) == 0) {
+            return (enum lab_knowledge)i;
+        }
+    }
+    bad("no such knowledge", optarg);
 }
 
 static void read_policy_option(struct lab_options *options, int name)
@@ -332,6 +357,12 @@ static void read_engine_option(struct lab_options *options, int name)
     case OPT_CACHE_TOKENS:
         engine->memory_tokens = whole("--cache-tokens", LAB_BLOCK_TOKENS, UINT64_MAX);
         engine->cache_tokens = engine->memory_tokens;
+        break;
+    case OPT_TOLD:
+        options->told = real("--told", 0.01, 100);
+        break;
+    case OPT_KNOWLEDGE:
+        options->knowledge = read_knowledge();
         break;
     case OPT_PREFILL:
         engine->prefill_us_per_token = 1e6 / real("--prefill", 1, 1e9);

@@ -334,6 +334,13 @@ static void inject(struct lab *lab, const struct fault *fault)
     case FAULT_ENGINE_FLUSH:
         lab_engine_flush(&lab->engines[fault->target]);
         return;
+    case FAULT_ENGINE_SHARED:
+        lab->engines[fault->target].sched.limits.cache_tokens =
+            lab->options->engine.cache_tokens / 2;
+        return;
+    case FAULT_ENGINE_ALONE:
+        lab->engines[fault->target].sched.limits.cache_tokens = lab->options->engine.cache_tokens;
+        return;
     case FAULT_ENGINE_STALL:
         lab_engine_stall(&lab->engines[fault->target], lab->now_us, lab->now_us + STALL_US);
         lab->due_us[fault->target] = lab_engine_due(&lab->engines[fault->target]);

@@ -4,6 +4,7 @@
 #include "diff.h"
 
 #include "table.h"
+#include "visible.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -81,6 +82,8 @@ enum outcome diff_command(const struct context *context)
         static const char *const names[] = {"NODE", "STATUS", "DIGEST", "TRIES", NULL};
         struct table table;
         table_init(&table, names);
+        static const char *const optional[] = {"STATUS", NULL};
+        table.optional = optional;
         for (size_t i = 0; i < answers.count; i++) {
             table_text(&table, answers.items[i].node);
             table_text(&table, answers.items[i].status);
@@ -90,11 +93,13 @@ enum outcome diff_command(const struct context *context)
         table_print(&table, context->headers);
         table_deinit(&table);
         if (groups != 1) {
-            printf("DEGRADED: %zu nodes hold %zu different states\n", answers.answered, groups);
+            print_line(stdout, "DEGRADED: %zu nodes hold %zu different states", answers.answered,
+                       groups);
         } else {
-            printf("%s: all %zu nodes that answered hold the same state", verdict_word(&answers),
-                   answers.answered);
-            printf(answers.silent > 0 ? ", %zu did not answer\n" : "\n", answers.silent);
+            char silent[48];
+            snprintf(silent, sizeof silent, ", %zu did not answer", answers.silent);
+            print_line(stdout, "%s: all %zu nodes that answered hold the same state%s",
+                       verdict_word(&answers), answers.answered, answers.silent > 0 ? silent : "");
         }
     }
     outcome = groups != 1 ? OUTCOME_DEGRADED : answers.silent > 0 ? OUTCOME_PARTIAL : OUTCOME_OK;

@@ -95,6 +95,8 @@ static void print_candidates(const struct context *context, const struct answers
                                         "#SCORE", "CHOSEN", "DIFFERS",   NULL};
     struct table table;
     table_init(&table, names);
+    static const char *const optional[] = {"KEY", NULL};
+    table.optional = optional;
     for (size_t l = 0; leg_at(first, l) != NULL; l++) {
         for (size_t i = 0; i < answers->count; i++) {
             const json_t *json = answers->items[i].json;
@@ -123,9 +125,11 @@ static size_t print_nodes(const struct context *context, const struct answers *a
                           const json_t *first)
 {
     static const char *const names[] = {"NODE", "KEY",    "WORKER", "#DEPTH",  "#LOAD",
-                                        "RULE", "POLICY", "WHY",    "DIFFERS", NULL};
+                                        "RULE", "POLICY", ">WHY",   "DIFFERS", NULL};
     struct table table;
     table_init(&table, names);
+    static const char *const optional[] = {"POLICY", "KEY", NULL};
+    table.optional = optional;
     size_t different = 0;
     for (size_t i = 0; i < answers->count; i++) {
         const json_t *json = answers->items[i].json;
@@ -179,14 +183,15 @@ static enum outcome print_verdict(const struct context *context, const struct an
         putchar('\n');
     }
     size_t different = print_nodes(context, answers, first);
-    size_t asked = answers->count - answers->silent;
+    size_t asked = answers->answered;
     if (context->json) {
         print_all_json(answers, worker, different == 0);
     } else if (worker[0] == '\0') {
         print_line(stdout, "DEGRADED: no worker would take it: %s %s", text_of(first, "problem"),
                    text_of(first, "detail"));
     } else if (different > 0) {
-        printf("DEGRADED: %zu of %zu nodes would choose another worker\n", different, asked);
+        print_line(stdout, "DEGRADED: %zu of %zu nodes would choose another worker", different,
+                   asked);
     } else {
         print_line(stdout, "%s: all %zu nodes that answered choose %s", verdict_word(answers),
                    asked, worker);

@@ -220,13 +220,16 @@ static enum outcome print_verdict(const struct answers *answers, const struct pr
 {
     bool good = problems->clocks == 0 && problems->refusing == 0 && problems->overflowing == 0;
     if (!json && good) {
-        printf("%s: %zu nodes answered; clocks within %d s, no queue overflowed in the last "
-               "second\n",
-               verdict_word(answers), answers->answered, CLOCK_BOUND_MS / 1000);
+        print_line(stdout,
+                   "%s: %zu nodes answered; clocks within %d s, no queue overflowed in the last "
+                   "second",
+                   verdict_word(answers), answers->answered, CLOCK_BOUND_MS / 1000);
     } else if (!json) {
-        printf("DEGRADED: %zu nodes with a clock more than %d s off, %zu refused stamps in the "
-               "last second, %zu had a queue overflow\n",
-               problems->clocks, CLOCK_BOUND_MS / 1000, problems->refusing, problems->overflowing);
+        print_line(stdout,
+                   "DEGRADED: %zu nodes with a clock more than %d s off, %zu refused stamps in the "
+                   "last second, %zu had a queue overflow",
+                   problems->clocks, CLOCK_BOUND_MS / 1000, problems->refusing,
+                   problems->overflowing);
     }
     return !good ? OUTCOME_DEGRADED : answers->silent > 0 ? OUTCOME_PARTIAL : OUTCOME_OK;
 }
@@ -261,6 +264,9 @@ static enum outcome print_comparison(const struct context *context, const struct
     uint64_t median_ms = median_clock(after);
     json_t *list = json_array();
     table_init(&table, names);
+    static const char *const optional[] = {"DUP/s",  "PACKETS/s", "KiB-IN/s", "KiB-OUT/s",
+                                           "QUEUED", "OPS-IN/s",  NULL};
+    table.optional = optional;
     for (size_t i = 0; i < after->count; i++) {
         const struct answer *now = &after->items[i];
         struct sample sample = {.first = find(before, now->node), .second = now};

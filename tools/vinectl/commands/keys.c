@@ -8,10 +8,12 @@
  *                        active key of the ring PRESENT, which every node has already
  *     use ID             make all nodes encrypt with this key
  *     retire ID          make all nodes delete this key
+ *     edit FILE STEP     see keys_edit.c
  *
  * A step is refused until the one before it is complete on all nodes.
  */
 #include "ask.h"
+#include "commands/keys_edit.h"
 #include "grapevine/crypto/keyring.h"
 #include "table.h"
 #include "visible.h"
@@ -238,12 +240,13 @@ static enum outcome list(const struct context *context)
         print_json(as_json(&answers));
     } else {
         print_table(context, &answers);
-        printf("%s: %zu nodes %s, %zu did not answer%s\n",
-               !same              ? "DEGRADED"
-               : silent_count > 0 ? "PARTIAL"
-                                  : "healthy",
-               count_members(&answers, true), same ? "have the same keys" : "differ", silent_count,
-               same ? "" : "; end the rotation: keys use and keys retire may be taken again");
+        print_line(stdout, "%s: %zu nodes %s, %zu did not answer%s",
+                   !same              ? "DEGRADED"
+                   : silent_count > 0 ? "PARTIAL"
+                                      : "healthy",
+                   count_members(&answers, true), same ? "have the same keys" : "differ",
+                   silent_count,
+                   same ? "" : "; end the rotation: keys use and keys retire may be taken again");
     }
     answers_deinit(&answers);
     return outcome;
@@ -409,6 +412,12 @@ enum outcome keys_command(const struct context *context)
     if (strcmp(verb, "generate") == 0 && context->arg_count <= 2) {
         return generate(context);
     }
+    if (strcmp(verb, "edit") == 0 && context->arg_count >= 3) {
+        struct gv_keyring *ring = load(context->args[1]);
+        enum outcome outcome = ring == NULL ? OUTCOME_USAGE : keys_edit(context, ring);
+        gv_keyring_free(ring);
+        return outcome;
+    }
     if (strcmp(verb, "list") == 0 && context->arg_count == 1) {
         return list(context);
     }
@@ -422,7 +431,7 @@ enum outcome keys_command(const struct context *context)
         return change_use(context, PATH "/retire", does_not_use, "still uses", lacks);
     }
     fputs("vinectl: usage: vinectl keys generate [FILE] | list | install FILE --mesh-keyring "
-          "PRESENT | use ID | retire ID\n",
+          "PRESENT | use ID | retire ID | edit FILE STEP\n",
           stderr);
     return OUTCOME_USAGE;
 }

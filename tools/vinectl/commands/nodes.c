@@ -70,7 +70,9 @@ static void add_row(struct table *table, const json_t *node)
     }
     table_text(table, name);
     table_text(table, text_of(node, "status"));
-    table_text(table, flag_of(node, "ready") ? "yes" : "no");
+    bool is_dead =
+        strcmp(text_of(node, "status"), "dead") == 0; /* its record is what it said last */
+    table_text(table, flag_of(node, "ready") && !is_dead ? "yes" : "no");
     table_text(table, self ? "-" : flag_of(node, "connected") ? "open" : "none");
     table_text(table, self ? "-" : rtt);
     table_number(table, number_of(node, "incarnation"));
@@ -128,6 +130,8 @@ enum outcome nodes_command(const struct context *context)
         return outcome;
     }
     table_init(&table, context->wide ? wide_names : names);
+    static const char *const optional[] = {"INCARNATION", "MESH", "RTT", "HTTP", NULL};
+    table.optional = optional;
     struct counts counts = {.expected = 0};
     size_t at;
     json_t *node;

@@ -183,10 +183,10 @@ static enum outcome report(const struct context *context, const struct answers *
                              (int)findings.silent, "matrix", matrix_json(answers, names), "pairs",
                              findings.list));
     } else if (good) {
-        printf("healthy: all %zu nodes reach each other\n", answers->answered);
+        print_line(stdout, "healthy: all %zu nodes reach each other", answers->answered);
     } else {
-        printf("DEGRADED: %zu one-sided pairs, %zu pairs apart, %zu nodes silent\n",
-               findings.one_sided, findings.disconnected, findings.silent);
+        print_line(stdout, "DEGRADED: %zu one-sided pairs, %zu pairs apart, %zu nodes silent",
+                   findings.one_sided, findings.disconnected, findings.silent);
     }
     json_decref(findings.list);
     return good ? OUTCOME_OK : OUTCOME_DEGRADED;

@@ -72,6 +72,8 @@ static enum outcome list(const struct context *context)
     size_t at;
     json_t *setting;
     table_init(&table, names);
+    static const char *const optional[] = {"STARTED-WITH", "RANGE", "SET BY", NULL};
+    table.optional = optional;
     json_array_foreach(json_object_get(own, "settings"), at, setting)
     {
         size_t others = add_row(&table, &answers, setting);

@@ -22,6 +22,17 @@ struct summary {
     char alarms[120]; /* "node-a: queue_overflowed, ..." */
 };
 
+/* The connections of clients: "12, 3 by HTTP/2"; "" from a node that does not say it. */
+static void add_clients(struct table *table, const json_t *clients)
+{
+    char text[64] = "";
+    if (clients != NULL) {
+        snprintf(text, sizeof text, "%" PRIu64 ", %" PRIu64 " by HTTP/2",
+                 number_of(clients, "connections"), number_of(clients, "http2"));
+    }
+    table_text(table, text);
+}
+
 static void add_node(struct table *table, const struct answer *answer, struct summary *summary)
 {
     const json_t *json = answer->json;
@@ -40,6 +51,7 @@ static void add_node(struct table *table, const struct answer *answer, struct su
             table_text(table, "");
         }
         table_text(table, answer->url);
+        table_text(table, "");
         return;
     }
     char digest[16];
@@ -52,6 +64,7 @@ static void add_node(struct table *table, const struct answer *answer, struct su
     table_bytes(table, number_of(tries, "bytes"));
     table_text(table, digest);
     table_text(table, ready ? text_of(json, "http_url") : text_of(json, "reason"));
+    add_clients(table, json_object_get(json, "clients"));
 }
 
 static void add_pools(const json_t *workers, struct table *table, struct summary *summary)
@@ -67,7 +80,7 @@ static void add_pools(const json_t *workers, struct table *table, struct summary
         table_text(table, pool);
         table_number(table, total);
         table_number(table, number_of(counts, "ready"));
-        summary->workers += total;
+        summary->workers += total - number_of(counts, "draining"); /* which is no fault */
         summary->workers_ready += number_of(counts, "ready");
     }
 }
@@ -153,12 +166,15 @@ static const char *find_problem(const struct summary *summary, char text[200])
 static void print_tables(const struct context *context, const struct answers *answers,
                          const json_t *workers, struct summary *summary)
 {
-    static const char *const node_names[] = {"NODE",     "STATUS", "READY",  "#UP",  "#IN-FLIGHT",
-                                             "#ENTRIES", "#TRIES", "DIGEST", "HTTP", NULL};
+    static const char *const node_names[] = {"NODE",       "STATUS",   "READY",  "#UP",
+                                             "#IN-FLIGHT", "#ENTRIES", "#TRIES", "DIGEST",
+                                             "HTTP",       "CLIENTS",  NULL};
     static const char *const pool_names[] = {"POOL", "#WORKERS", "#READY", NULL};
     struct table nodes;
     struct table pools;
     table_init(&nodes, node_names);
+    static const char *const optional[] = {"CLIENTS", "TRIES", "ENTRIES", "DIGEST", "UP", NULL};
+    nodes.optional = optional;
     table_init(&pools, pool_names);
     for (size_t i = 0; i < answers->count; i++) {
         add_node(&nodes, &answers->items[i], summary);

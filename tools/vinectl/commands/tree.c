@@ -38,6 +38,8 @@ enum outcome tree_command(const struct context *context)
     static const char *const names[] = {"KEY", "WORKER", "#BLOCKS", "#PROMPT", "#MEMORY", NULL};
     struct table table;
     table_init(&table, names);
+    static const char *const optional[] = {"PROMPT", "MEMORY", NULL};
+    table.optional = optional;
     uint64_t block_bytes = number_of(json, "block_bytes");
     const json_t *trees = json_object_get(json, "trees");
     size_t at;

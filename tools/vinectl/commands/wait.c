@@ -81,12 +81,16 @@ static enum outcome verdict(const struct context *context, const struct state *s
     } else if (!was_answered) {
         print_line(stdout, "TIMEOUT: %s did not answer for %.1f s", context->endpoint, seconds);
     } else {
-        printf("%s: %s%s after %.1f s: %zu nodes, %zu alive, %zu ready, %zu silent, ",
-               is_true ? "healthy" : "TIMEOUT", is_true ? "" : "not ", context->until, seconds,
-               state->expected, state->alive, state->ready, state->silent);
-        printf(state->groups == 1 ? "all in one state" : "%zu different states", state->groups);
-        printf(state->alive < context->node_count ? "; --nodes wants %zu alive\n" : "\n",
-               (size_t)context->node_count);
+        char states[48];
+        char wanted[48];
+        snprintf(states, sizeof states, "%zu different states", state->groups);
+        snprintf(wanted, sizeof wanted, "; --nodes wants %zu alive", (size_t)context->node_count);
+        print_line(stdout,
+                   "%s: %s%s after %.1f s: %zu nodes, %zu alive, %zu ready, %zu silent, %s%s",
+                   is_true ? "healthy" : "TIMEOUT", is_true ? "" : "not ", context->until, seconds,
+                   state->expected, state->alive, state->ready, state->silent,
+                   state->groups == 1 ? "all in one state" : states,
+                   state->alive < context->node_count ? wanted : "");
     }
     return is_true ? OUTCOME_OK : OUTCOME_TIMEOUT;
 }
@@ -114,10 +118,14 @@ enum outcome wait_command(const struct context *context)
             return outcome;
         }
         bool is_true = is_answered && is_reached(context, &state);
-        last = is_answered ? state : last;
-        was_answered = was_answered || is_answered;
         passed_ms = gv_clock_us() / 1000 - began_ms;
-        if (is_true || passed_ms >= context->timeout_ms) {
+        bool is_late = passed_ms >= context->timeout_ms;
+        /* In a round that the timeout has cut short, healthy nodes seem silent. */
+        if (is_answered && (is_true || !is_late || !was_answered)) {
+            last = state;
+        }
+        was_answered = was_answered || is_answered;
+        if (is_true || is_late) {
             return verdict(context, &last, is_true, was_answered, (double)passed_ms / 1000);
         }
         const struct timespec pause = {.tv_nsec = PAUSE_MS * 1000000L};

@@ -68,3 +68,50 @@ uint64_t gv_json_uint(const json_t *object, const char *name)
     json_int_t number = json_is_integer(value) ? json_integer_value(value) : 0;
     return number > 0 ? (uint64_t)number : 0;
 }
+
+/* ---- the KV cache ---- */
+
+#define DEFAULT_EVENTS_PORT 5557 /* if a configuration names no endpoint */
+
+struct gv_cache_told gv_engine_info_cache(const struct gv_engine_info *info, int32_t rank,
+                                          enum gv_pool pool)
+{
+    uint32_t rank_count = rank < 0 && info->dp_size > 1 ? info->dp_size : 1;
+    struct gv_cache_told told = {.host_tokens = info->host_tokens * rank_count,
+                                 .farthest = info->farthest,
+                                 .block_tokens = info->block_tokens,
+                                 .rank_count = rank_count};
+    if (told.farthest == GV_TIER_DEVICE && info->has_connector_hits && pool != GV_POOL_DECODE) {
+        told.farthest = GV_TIER_HOST;
+    }
+    /* A process may serve one rank of a larger engine, so its first rank need not be 0. */
+    for (int32_t i = 0; i < GV_ENGINE_RANKS_MAX && told.ports.events == 0; i++) {
+        if (rank < 0 || rank == i) {
+            told.ports = info->kv_ports[i];
+        }
+    }
+    return told;
+}
+
+/* The port of a TCP address of ZeroMQ; 0: it is none. Its host is never used: an engine must not
+ * make routers connect to other hosts. */
+static uint16_t port_of(const json_t *endpoint)
+{
+    const char *text = json_string_value(endpoint);
+    uint64_t port = 0;
+    bool is_port = text != NULL && gv_slice_starts_with(gv_slice_text(text), "tcp://") &&
+                   gv_slice_to_u64(gv_slice_text(strrchr(text, ':') + 1), &port);
+    return is_port && port <= UINT16_MAX ? (uint16_t)port : 0;
+}
+
+struct gv_kv_ports gv_json_kv_ports(const json_t *config)
+{
+    const char *publisher = json_string_value(json_object_get(config, "publisher"));
+    const json_t *endpoint = json_object_get(config, "endpoint");
+    if (publisher == NULL || strcmp(publisher, "zmq") != 0) {
+        return (struct gv_kv_ports){.events = 0};
+    }
+    return (struct gv_kv_ports){.events =
+                                    endpoint != NULL ? port_of(endpoint) : DEFAULT_EVENTS_PORT,
+                                .replay = port_of(json_object_get(config, "replay_endpoint"))};
+}

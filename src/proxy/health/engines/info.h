@@ -9,11 +9,13 @@
 #ifndef GV_PROXY_HEALTH_INFO_H
 #define GV_PROXY_HEALTH_INFO_H
 
-#include "grapevine/routing/worker.h"
+#include "grapevine/routing/engine_cache.h"
 #include <jansson.h>
 
 #define GV_ENGINE_RUN_ID_BYTES 64
-#define GV_ENGINE_RANKS_MAX    64 /* data-parallel ranks of one engine */
+#define GV_ENGINE_RANKS_MAX    64   /* data-parallel ranks of one engine */
+#define GV_ENGINE_TOKENS_MAX   1e15 /* of a KV cache; a larger number is ignored */
+#define GV_ENGINE_GIB          1073741824.0
 
 /* Tells one run of an engine's process from the next: a new run has an empty KV cache. */
 struct gv_engine_run {
@@ -34,7 +36,12 @@ struct gv_engine_info {
     bool has_role;
     enum gv_pool role; /* meaningful when has_role */
     struct gv_engine_run run;
-    uint32_t dp_size; /* data-parallel ranks; 0: unknown */
+    uint32_t dp_size;        /* data-parallel ranks; 0: unknown */
+    uint64_t host_tokens;    /* of the KV cache in the host's memory, of one rank; 0: unknown */
+    enum gv_tier farthest;   /* the last tier of the KV cache that it is known to have */
+    bool has_connector_hits; /* it has taken prefixes from a store, or from a prefill engine */
+    uint16_t block_tokens;   /* of a block of the KV cache; 0: unknown */
+    struct gv_kv_ports kv_ports[GV_ENGINE_RANKS_MAX]; /* of KV cache events by rank; zeros: none */
 };
 
 /* The load of one rank. */
@@ -59,6 +66,14 @@ void gv_engine_info_copy(struct gv_engine_info *info, const struct gv_engine_inf
 
 /** Set the kind, unless it is known already. */
 void gv_engine_info_set_runtime(struct gv_engine_info *info, const char *runtime);
+
+/** What the engine tells of the cache of a worker: one of its ranks, or with -1 all. */
+struct gv_cache_told gv_engine_info_cache(const struct gv_engine_info *info, int32_t rank,
+                                          enum gv_pool pool);
+
+/** The ports in a configuration of KV cache events, which vLLM and SGLang write alike; zeros: none
+ * are published over TCP. */
+struct gv_kv_ports gv_json_kv_ports(const json_t *config);
 
 /** Parse an answer; NULL: it is no JSON. The caller releases it with json_decref(). */
 json_t *gv_json_parse(struct gv_slice text);

@@ -73,4 +73,8 @@ const struct gv_engine gv_engine_llamacpp = {
     .loads = {{"/metrics", read_load_metrics}, {"/slots", read_slots}},
     .lists_without_key = true,
     .takes_any_model = true,
+    .continues_chat = true,
+    .continues_reasoning = true,
+    .has_no_default_limit = true,
+    .tokenize_member = "content",
 };

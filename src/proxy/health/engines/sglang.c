@@ -88,6 +88,50 @@ static void read_capacity(struct gv_engine_info *info, const json_t *json)
     }
 }
 
+/* With HiCache the host's memory holds `hicache_ratio` times as much as the device, unless
+ * `hicache_size` gives it in GB. The size on the device is told in GiB. */
+static void read_tiers(struct gv_engine_info *info, const json_t *json)
+{
+    info->farthest = GV_TIER_DEVICE;
+    info->host_tokens = 0;
+    if (json_is_true(json_object_get(json, "enable_lmcache"))) {
+        info->farthest = GV_TIER_HOST;
+    }
+    if (!json_is_true(json_object_get(json, "enable_hierarchical_cache"))) {
+        return;
+    }
+    const json_t *state = json_array_get(json_object_get(json, "internal_states"), 0);
+    double device_gib =
+        json_number_value(json_object_get(json_object_get(state, "memory_usage"), "kvcache"));
+    double host_gb = json_number_value(json_object_get(json, "hicache_size"));
+    double ratio = json_number_value(json_object_get(json, "hicache_ratio"));
+    if (host_gb > 0) {
+        ratio = device_gib > 0 ? host_gb * 1e9 / (device_gib * GV_ENGINE_GIB) : 0;
+    }
+    double tokens = ratio * (double)info->capacity_tokens / (info->dp_size > 1 ? info->dp_size : 1);
+    bool has_storage = json_is_string(json_object_get(json, "hicache_storage_backend"));
+    info->host_tokens = tokens > 0 && tokens <= GV_ENGINE_TOKENS_MAX ? (uint64_t)tokens : 0;
+    info->farthest = has_storage ? GV_TIER_DISK : GV_TIER_HOST;
+}
+
+static uint16_t port_of_rank(uint16_t first, uint32_t rank)
+{
+    return first != 0 && first + rank <= UINT16_MAX ? (uint16_t)(first + rank) : 0;
+}
+
+/* The value of --kv-events-config: a JSON object inside of a text. */
+static void read_kv_events(struct gv_engine_info *info, const json_t *json)
+{
+    const char *text = json_string_value(json_object_get(json, "kv_events_config"));
+    json_t *config = text != NULL ? gv_json_parse(gv_slice_text(text)) : NULL;
+    struct gv_kv_ports first = gv_json_kv_ports(config);
+    for (uint32_t rank = 0; rank < GV_ENGINE_RANKS_MAX; rank++) {
+        info->kv_ports[rank] = (struct gv_kv_ports){.events = port_of_rank(first.events, rank),
+                                                    .replay = port_of_rank(first.replay, rank)};
+    }
+    json_decref(config);
+}
+
 /* vLLM has a path /server_info for its developers, with other fields. */
 static void identify(struct gv_engine_info *info, const json_t *json)
 {
@@ -119,6 +163,10 @@ bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice bod
         uint64_t dp_size = gv_json_uint(json, "dp_size");
         info->dp_size = dp_size <= GV_ENGINE_RANKS_MAX ? (uint32_t)dp_size : 0;
         read_capacity(info, json);
+        read_tiers(info, json);
+        uint64_t page_size = gv_json_uint(json, "page_size");
+        info->block_tokens = page_size <= UINT16_MAX ? (uint16_t)page_size : 0;
+        read_kv_events(info, json);
         read_run(&info->run, json);
         identify(info, json);
     }
@@ -227,5 +275,7 @@ const struct gv_engine gv_engine_sglang = {
               {"/get_load", read_loads},
               {"/metrics", read_load_metrics}},
     .abort_path = "/abort_request",
+    .continues_chat = true,
+    .tokenize_member = "prompt",
     .takes_rank_field = true,
 };

@@ -1,0 +1,60 @@
+/*
+ * cache_tiers.h - the tiers of an engine's KV cache, and what it costs to load a prefix from each.
+ *
+ * An engine that offloads keeps the most recently used blocks on the device, older ones in the
+ * memory of the host, and the oldest on disk. So the tier of an entry in the tries follows from its
+ * stamp and the sizes of the tiers (gv_tries_set_tiers()).
+ *
+ * Loading is measured like prefill, by the time to the first token. Only sums are stored, so the
+ * samples of several workers and nodes can be added.
+ *
+ * Pure.
+ */
+#ifndef GV_ROUTING_CACHE_TIERS_H
+#define GV_ROUTING_CACHE_TIERS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum gv_tier {
+    GV_TIER_DEVICE = 0,
+    GV_TIER_HOST,
+    GV_TIER_DISK, /* and everything that is farther away */
+    GV_TIER_COUNT
+};
+
+/** "device", "host" or "disk". */
+const char *gv_tier_name(enum gv_tier tier);
+
+/* What nodes add up about one tier of a worker. */
+struct gv_tier_sums {
+    uint64_t loaded_bytes; /* of prompts that were loaded from it, and ... */
+    uint64_t loaded_us;    /* ... the time that this took */
+    uint64_t held_tokens;  /* in it and in no nearer tier, by KV cache events */
+};
+
+/* Loading counts as measured from so many bytes on. */
+#define GV_TIER_TRUSTED_BYTES UINT64_C(65536)
+
+/** The time to load a prefix from `tier`, as a share of the time to compute it: 0 to 1, in steps of
+ * 1/64 so that nodes agree. Until it is measured, it is that of a typical engine. */
+double gv_tier_cost(enum gv_tier tier, const struct gv_tier_sums *sums,
+                    double prefill_bytes_per_ms);
+
+/* Where the tiers of a worker end, counted from its most recently used block. */
+struct gv_tier_ends {
+    uint64_t blocks[GV_TIER_DISK]; /* 0: the tier has all the rest, as the disk always does */
+};
+
+/**
+ * Divide a cache of `capacity` blocks, of which the device is reported to hold `device` and the
+ * host `host` (0: not reported; the host has copies of what the device has). A cache that is
+ * clearly larger than the last reported tier has a further one.
+ */
+struct gv_tier_ends gv_tier_ends_told(uint64_t device, uint64_t host, uint64_t capacity);
+
+/** Divide a cache by the tokens that its events have put into each tier. */
+struct gv_tier_ends gv_tier_ends_heard(const struct gv_tier_sums sums[GV_TIER_COUNT],
+                                       double blocks_per_token);
+
+#endif

@@ -1,0 +1,22 @@
+/*
+ * labels.h - the labels of a worker that mean something to the router. Pure.
+ *
+ * Labels are part of a worker's record, and nodes pass on those that they do not know. So they
+ * carry facts through a cluster of mixed versions.
+ */
+#ifndef GV_ROUTING_LABELS_H
+#define GV_ROUTING_LABELS_H
+
+#include "grapevine/routing/worker.h"
+
+#define GV_LABEL_DISCOVERY "grapevine/discovery" /* the source: "file", "dns" or "kubernetes" */
+#define GV_LABEL_OWNER     "grapevine/owner"     /* a node whose source lists the worker */
+#define GV_LABEL_HOST      "grapevine/host" /* for Host and TLS, where the URL has an address */
+
+/** The value of a label, borrowed; empty: there is none. For values without JSON escapes. */
+struct gv_slice gv_worker_label(const struct gv_worker *worker, const char *name);
+
+/** Was it added by service discovery, on any node? */
+bool gv_worker_is_discovered(const struct gv_worker *worker);
+
+#endif

@@ -1,0 +1,88 @@
+{{- $config := .Values.config -}}
+# A StatefulSet, so that a pod that replaces a dead one has its name in the mesh.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {{- include "grapevine.metadata" . | nindent 2 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ include "grapevine.name" . }}-mesh
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "grapevine.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- merge (include "grapevine.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      annotations:
+        {{- $checksum := dict "checksum/config" (include "grapevine.config" . | sha256sum) }}
+        {{- merge $checksum .Values.podAnnotations | toYaml | nindent 8 }}
+    spec:
+      serviceAccountName: {{ .Values.serviceAccountName | default (include "grapevine.name" .) }}
+      automountServiceAccountToken: {{ not (empty (include "grapevine.config" . | fromYaml).service_discovery) }}
+      enableServiceLinks: false # they would set GRAPEVINE_PORT and GRAPEVINE_MESH_PORT
+      terminationGracePeriodSeconds: {{ add $config.drain_settle_secs $config.shutdown_grace_period_secs 10 }}
+      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
+      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+      priorityClassName: {{ quote .Values.priorityClassName }}
+      nodeSelector: {{ toJson .Values.nodeSelector }}
+      tolerations: {{ toJson .Values.tolerations }}
+      affinity:
+        {{- with .Values.affinity }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "grapevine.selector" . | nindent 20 }}
+        {{- end }}
+      containers:
+        - name: grapevine
+          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args: [--config, /run/grapevine/config/grapevine.yaml]
+          env:
+            - name: GRAPEVINE_NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: GRAPEVINE_MESH_ADVERTISE_HOST
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          ports:
+            - {name: http, containerPort: {{ $config.port }}}
+            - {name: admin, containerPort: {{ $config.prometheus_port }}}
+            - {name: probes, containerPort: {{ $config.health_check_port }}}
+            - {name: mesh, containerPort: {{ $config.mesh_port }}}
+            - {name: mesh-udp, containerPort: {{ $config.mesh_port }}, protocol: UDP}
+          # The port for probes has neither TLS nor keys. Liveness does not depend on workers.
+          startupProbe:
+            httpGet: {path: /liveness, port: probes}
+            periodSeconds: 1
+            failureThreshold: 60
+          livenessProbe:
+            httpGet: {path: /liveness, port: probes}
+            timeoutSeconds: 5
+          readinessProbe:
+            httpGet: {path: /readiness, port: probes}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          resources: {{- toYaml .Values.resources | nindent 12 }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: config, mountPath: /run/grapevine/config, readOnly: true}
+            {{- range $name, $secret := .Values.secrets }}{{ if $secret }}
+            - {name: {{ kebabcase $name }}, mountPath: /run/grapevine/{{ kebabcase $name }}, readOnly: true}
+            {{- end }}{{ end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      volumes:
+        - name: config
+          configMap: {name: {{ include "grapevine.name" . }}}
+        {{- range $name, $secret := .Values.secrets }}{{ if $secret }}
+        - name: {{ kebabcase $name }}
+          secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
+        {{- end }}{{ end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}

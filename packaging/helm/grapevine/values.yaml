@@ -1,0 +1,73 @@
+image:
+  repository: grapevine # build it from packaging/Containerfile and push it to your registry
+  tag: "" # empty: the chart's appVersion
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+replicas: 3
+
+# The engines: pods with these labels, or URLs, or both.
+workers:
+  selector: {} # e.g. {app: vllm}
+  prefillSelector: {} # these two instead of `selector`
+  decodeSelector: {}
+  port: 8000
+  namespace: "" # empty: that of the release
+  allNamespaces: false
+  urls: [] # a headless Service is a worker for each of its pods
+
+# Secrets that you have created. The three with API keys have an entry `keys`, with one key per line.
+secrets:
+  meshKeyring: "" # with the entry `mesh.keys`; needed for more than one node
+  apiKeys: "" # of clients; without any keys, whoever reaches the Service may add workers
+  controlPlaneApiKeys: "" # of operators
+  workerApiKey: ""
+
+# Any option of docs/options.md, by its key in the configuration file. A change replaces the pods one by one.
+config:
+  threads: 2
+  port: 30000
+  prometheus_port: 29000
+  health_check_port: 29001
+  mesh_port: 39527
+  # The pods' grace period is the sum of these two and 10 seconds.
+  drain_settle_secs: 5
+  shutdown_grace_period_secs: 180
+
+service:
+  type: ClusterIP
+  port: 80
+  annotations: {}
+
+serviceAccountName: "" # empty: the chart creates one, which may list and watch the workers' pods
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+serviceMonitor: # needs the Prometheus Operator
+  enabled: false
+  labels: {}
+  endpoint: # further fields, such as `authorization` or `tlsConfig`
+    interval: 15s
+
+resources:
+  requests: {cpu: 500m, memory: 1536Mi} # the tries take up to 1 GiB
+  limits: {memory: 3Gi}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  seccompProfile: {type: RuntimeDefault}
+
+podAnnotations: {}
+podLabels: {}
+priorityClassName: ""
+nodeSelector: {}
+tolerations: []
+affinity: {} # empty: the pods prefer different machines
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

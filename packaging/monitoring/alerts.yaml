@@ -1,0 +1,140 @@
+# Alert rules for Prometheus. A job (in Kubernetes: a job in a namespace) is taken to be one cluster.
+groups:
+  - name: grapevine
+    rules:
+      - alert: GrapevineNodeDown
+        expr: up == 0 and on (job, instance) max_over_time(gv_info[1d])
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} does not answer."
+          description: "Read its log, and ask another node with `vinectl status`."
+
+      - alert: GrapevineNoWorkers
+        expr: sum without (pool, state) (gv_workers{state="ready"}) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.instance }} has no ready worker."
+          description: "`vinectl workers` shows each worker's state and the reason."
+
+      - alert: GrapevineModelUnavailable
+        expr: max by (namespace, job, pool, model) (gv_model_workers_ready) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No {{ $labels.pool }} worker of model {{ $labels.model }} is ready."
+          description: "`vinectl workers` shows each worker's state and the reason."
+
+      - alert: GrapevineHighErrorRate
+        expr: |
+          sum by (namespace, job) (rate(gv_http_requests_total{endpoint!="local", status=~"5.."}[5m]))
+          / sum by (namespace, job) (rate(gv_http_requests_total{endpoint!="local"}[5m])) > 0.05
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of requests end with a 5xx status."
+          description: "The access log has the outcome and the worker of each."
+
+      - alert: GrapevineWorkerNotReady
+        expr: count by (namespace, job, worker) (gv_worker_ready == 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Worker {{ $labels.worker }} is not ready on {{ $value }} nodes."
+          description: "`vinectl workers` shows the reason. Repair or remove the worker."
+
+      - alert: GrapevineWorkerErrors
+        expr: |
+          sum by (namespace, job, worker) (rate(gv_worker_requests_total{outcome="error"}[5m]))
+          / sum by (namespace, job, worker) (rate(gv_worker_requests_total[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of attempts at {{ $labels.worker }} fail."
+          description: "Retries may hide this from clients. gv_upstream_errors_total has the causes."
+
+      - alert: GrapevineStreamsCut
+        expr: sum by (namespace, job, reason) (rate(gv_stream_cuts_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Answers break and are not continued ({{ $labels.reason }})."
+          description: "The log event exchange.leg_failed names the workers."
+
+      - alert: GrapevineRequestsQueued
+        expr: gv_admission_waiting > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} requests wait for admission at {{ $labels.instance }}."
+          description: "Add workers, or raise --max-concurrent-requests or the rate limit if they have room."
+
+      - alert: GrapevineEngineSaturated
+        expr: |
+          max by (namespace, job, worker) (
+            gv_engine_requests{what="waiting"} and ignoring (what) gv_worker_ready == 1
+          ) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} requests wait inside {{ $labels.worker }}."
+          description: "Add workers for its model, or raise the engine's batch size."
+
+      - alert: GrapevinePrefixCachingOff
+        expr: max by (namespace, job, worker) (gv_worker_prefix_caching) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Worker {{ $labels.worker }} finds no prompt in its cache."
+          description: "Enable prefix caching in its engine."
+
+      - alert: GrapevineMeshSplit
+        expr: |
+          min by (namespace, job) (gv_mesh_members{status="alive"})
+          < count by (namespace, job) (gv_mesh_members{status="alive"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node sees only {{ $value }} of the nodes that run."
+          description: "Cache hits suffer. Check --seeds, the key ring and `vinectl reachability`."
+
+      - alert: GrapevineMeshAlarm
+        expr: gv_mesh_alarm > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} reports {{ $labels.alarm }}."
+          description: "`vinectl gossip -o wide` explains the alarm."
+
+      - alert: GrapevineFileDescriptorsLow
+        expr: process_open_fds / process_max_fds > 0.8 and on (job, instance) gv_info
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
+          description: "Raise LimitNOFILE, or add nodes."
+
+      - alert: GrapevineCertificateExpires
+        expr: gv_tls_certificate_expires_seconds - time() < 7 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} for {{ $labels.of }} has less than a week left."
+          description: "Replace its files. The node reads them again by itself."
+
+      - alert: GrapevineCertificateFilesBad
+        expr: gv_tls_files_bad > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot use its new certificate for {{ $labels.of }}."
+          description: "It goes on with the old one, but would not start again. Its log says what is wrong."
+
+      - alert: GrapevineTracesLost
+        expr: sum without (result) (rate(gv_trace_spans_total{result!="sent"}[5m])) > 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "Node {{ $labels.instance }} loses spans."
+          description: "Check the collector (log event trace.export_failed), or lower --otel-sampling-ratio."

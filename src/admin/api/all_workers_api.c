@@ -1,0 +1,229 @@
+/*
+ * all_workers_api.c - paths of engines that concern all workers of a model: adapters to load,
+ * caches to empty, requests to abort, and the administration that --open-engine-paths opens.
+ *
+ * The request goes to every engine as it came. The answer says what each one did. When all have
+ * done it and answered with the same JSON object, its members are in the answer, too, so that
+ * programs written for one engine find what they look for.
+ */
+#include "admin/fan_out.h"
+
+#include "grapevine/http/path.h"
+#include <stdio.h>
+#include <string.h>
+
+/* ---- what the workers did ---- */
+
+/* A worker's answer as JSON, or as text if it is none. A new reference, NULL: it is empty. */
+static json_t *answer_of(const struct gv_fan_out_reply *reply)
+{
+    struct gv_slice body = gv_buf_slice(&reply->body);
+    if (body.len == 0) {
+        return NULL;
+    }
+    json_t *json = json_loadb((const char *)body.data, body.len, JSON_DECODE_ANY, NULL);
+    return json != NULL ? json : json_stringn((const char *)body.data, body.len);
+}
+
+static json_t *describe(const struct gv_fan_out_reply *reply, json_t *answer)
+{
+    json_t *worker = json_pack("{s:s, s:s}", "worker", reply->worker->url, "id", reply->worker->id);
+    if (reply->cause == GV_CAUSE_NONE) {
+        json_object_set_new(worker, "status", json_integer(reply->status));
+    } else {
+        json_object_set_new(worker, "error", json_string(gv_cause_name(reply->cause)));
+    }
+    if (answer != NULL) {
+        json_object_set(worker, "answer", answer);
+    }
+    return worker;
+}
+
+/* Does an engine lose its KV cache when it has served this path? */
+static bool empties_cache(const char *path)
+{
+    static const char *const words[] = {"flush_cache", "prefix_cache", "sleep", "memory", "weight"};
+    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
+        if (strstr(path, words[i]) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The engine did it: what the router knows of all its ranks may have changed. */
+static void note_change(const struct gv_fan_out *fan_out, const struct gv_worker *worker)
+{
+    const struct gv_proxy_shared *shared = fan_out->parts->shared;
+    for (uint32_t i = 0; i < fan_out->view->count && empties_cache(fan_out->plan.path); i++) {
+        if (fan_out->view->workers[i].engine == worker->engine) {
+            gv_engine_api_forget_cache(shared, &fan_out->view->workers[i]);
+        }
+    }
+    if (strstr(fan_out->plan.path, "adapter") != NULL) { /* ask engines for their models at once */
+        gv_activity_miss_model(shared->activity, gv_clock_us() / 1000);
+    }
+}
+
+/* 200: all did it. The status of the workers, if all refused with the same. Else 502. */
+static uint16_t status_of(const struct gv_fan_out *fan_out, uint32_t done)
+{
+    uint16_t first = fan_out->replies[0].status;
+    bool alike = done == 0 && first >= 400;
+    for (uint32_t i = 0; i < fan_out->reply_count; i++) {
+        alike = alike && fan_out->replies[i].cause == GV_CAUSE_NONE &&
+                fan_out->replies[i].status == first;
+    }
+    return done == fan_out->reply_count ? 200 : alike ? first : 502;
+}
+
+/* Add the error in the form that clients of OpenAI's API look for. */
+static void add_error(const struct gv_fan_out *fan_out, const char *message, json_t *json)
+{
+    char text[320];
+    const struct gv_fan_out_reply *failed = fan_out->replies;
+    while (gv_fan_out_reply_is_ok(failed)) {
+        failed += 1;
+    }
+    char what[64];
+    gv_fan_out_reply_describe(failed, what);
+    (void)snprintf(text, sizeof text, "%s; the first that did not: worker %s, %s", message,
+                   failed->worker->id, what);
+    json_object_set_new(json, "error",
+                        json_pack("{s:s, s:s, s:s, s:n}", "message", text, "type", "server_error",
+                                  "code", "workers_failed", "param"));
+}
+
+static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
+{
+    json_t *workers = json_array();
+    json_t *common = NULL;
+    bool has_common = true;
+    uint32_t done = 0;
+    for (uint32_t i = 0; i < fan_out->reply_count; i++) {
+        const struct gv_fan_out_reply *reply = &fan_out->replies[i];
+        json_t *answer = answer_of(reply);
+        if (gv_fan_out_reply_is_ok(reply)) {
+            done += 1;
+            note_change(fan_out, reply->worker);
+        }
+        has_common =
+            has_common && json_is_object(answer) && (common == NULL || json_equal(common, answer));
+        common = common == NULL ? json_incref(answer) : common;
+        json_array_append_new(workers, describe(reply, answer));
+        json_decref(answer);
+    }
+    char message[128];
+    bool is_complete = done == fan_out->reply_count;
+    (void)snprintf(message, sizeof message, "%u of %u workers did it", (unsigned)done,
+                   (unsigned)fan_out->reply_count);
+    json_t *json = is_complete && has_common ? json_copy(common) : json_object();
+    if (!is_complete) {
+        add_error(fan_out, message, json);
+    }
+    json_object_set_new(json, "message", json_string(message));
+    json_object_set_new(json, "workers", workers);
+    json_decref(common);
+    gv_response_json(response, status_of(fan_out, done), json);
+}
+
+/* ---- which workers ---- */
+
+/* The model whose workers are meant: from the query, else from the body. false: all are. */
+static bool find_model(const struct gv_admin_request *request, char model[GV_WORKER_MODEL_MAX])
+{
+    static const char *const names[] = {"model", "base_model_name"};
+    if (gv_request_parameter(request, "model", model, GV_WORKER_MODEL_MAX)) {
+        return true;
+    }
+    json_t *json = json_loadb((const char *)request->body.data, request->body.len, 0, NULL);
+    const char *found = NULL;
+    for (size_t i = 0; i < sizeof names / sizeof names[0] && found == NULL; i++) {
+        found = json_string_value(json_object_get(json, names[i]));
+    }
+    if (found != NULL) {
+        (void)snprintf(model, GV_WORKER_MODEL_MAX, "%s", found);
+    }
+    json_decref(json);
+    return found != NULL;
+}
+
+/* One worker of each engine that serves `model`, or of every engine if that is NULL: the ranks of
+ * an engine share everything that these paths change. */
+static uint32_t gather(const struct gv_registry_view *view, const char *model,
+                       const struct gv_worker **workers)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        bool is_meant = model == NULL || gv_worker_serves(worker, gv_slice_text(model));
+        for (uint32_t j = 0; j < count && is_meant; j++) {
+            is_meant = workers[j]->engine != worker->engine;
+        }
+        if (is_meant) {
+            workers[count++] = worker;
+        }
+    }
+    return count;
+}
+
+static struct gv_fan_out *ask(const struct gv_admin_parts *parts,
+                              const struct gv_fan_out_plan *plan, const char *model,
+                              struct gv_response *response)
+{
+    struct gv_registry *registry = parts->shared->registry;
+    const struct gv_registry_view *view = gv_registry_acquire(registry);
+    const struct gv_worker **workers =
+        gv_mem_new(GV_MEM_GENERAL, (view->count == 0 ? 1 : view->count) * sizeof *workers);
+    uint32_t count = workers == NULL ? 0 : gather(view, model, workers);
+    struct gv_fan_out *fan_out = NULL;
+    if (count > 0) {
+        fan_out = gv_fan_out_new(parts, plan, view, workers, count, response);
+    } else {
+        if (workers == NULL) {
+            gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
+        } else if (model != NULL && view->count > 0) {
+            gv_response_problem(response, GV_PROBLEM_NO_MODEL, "%.128s", model);
+        } else {
+            gv_response_problem(response, GV_PROBLEM_NO_AVAILABLE, "no worker is known");
+        }
+        gv_registry_release(registry, view);
+    }
+    gv_mem_free(GV_MEM_GENERAL, workers);
+    return fan_out;
+}
+
+/* The path comes from the client as it is written, so the admin port checks it here, too. */
+struct gv_fan_out *gv_all_workers_api_ask(const struct gv_admin_parts *parts,
+                                          const struct gv_admin_request *request,
+                                          struct gv_response *response)
+{
+    const struct gv_config *config = parts->shared->config;
+    char normal[GV_PATH_BYTES_MAX];
+    char model[GV_WORKER_MODEL_MAX];
+    char target[GV_PATH_BYTES_MAX];
+    if (!gv_path_normalise(gv_slice_text(request->path), normal) ||
+        (gv_path_reach(request->method, normal) == GV_PATH_CLOSED &&
+         !gv_path_is_any(normal, config->open_engine_paths.items,
+                         config->open_engine_paths.count))) {
+        gv_response_problem(response, GV_PROBLEM_CLOSED_PATH, "%.200s", request->path);
+        return NULL;
+    }
+    int len = snprintf(target, sizeof target, "%s%s%s", request->path,
+                       request->query[0] != '\0' ? "?" : "", request->query);
+    if (len < 0 || (size_t)len >= sizeof target) {
+        gv_response_problem(response, GV_PROBLEM_URI_TOO_LONG,
+                            "paths that go to all workers may have %d bytes",
+                            GV_PATH_BYTES_MAX - 1);
+        return NULL;
+    }
+    bool has_body = request->method != GV_METHOD_GET && request->method != GV_METHOD_HEAD;
+    const struct gv_fan_out_plan plan = {
+        .method = gv_method_name(request->method),
+        .path = target,
+        .timeout_ms = config->request_timeout_ms,
+        .finish = finish,
+        .body = has_body ? request->body : gv_slice_of(NULL, 0),
+    };
+    return ask(parts, &plan, find_model(request, model) ? model : NULL, response);
+}

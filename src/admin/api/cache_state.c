@@ -1,0 +1,112 @@
+/* cache_state.c - see cache_state.h. */
+#include "admin/api/cache_state.h"
+
+#include <stdio.h>
+
+#define EMPTIED_SHOWN_S 600u /* so long an emptied cache is a part of the reason */
+
+static const struct {
+    const char *name;
+    const char *remark; /* why they do not decide */
+} event_states[GV_EVENTS_STATE_COUNT] = {
+    [GV_EVENTS_NONE] = {"none", ""},
+    [GV_EVENTS_SILENT] = {"silent", "; no KV cache events arrive"},
+    [GV_EVENTS_INCOMPLETE] = {"incomplete", "; earlier KV cache events are missing"},
+    [GV_EVENTS_PARTIAL] = {"partial", "; its KV cache events leave out what it offloads"},
+    [GV_EVENTS_DECISIVE] = {"decisive", ""},
+};
+
+static void set_number(json_t *json, const char *name, uint64_t value)
+{
+    json_object_set_new(json, name,
+                        json_integer(value < INT64_MAX ? (json_int_t)value : INT64_MAX));
+}
+
+static uint32_t age_s(uint32_t stamp)
+{
+    uint32_t now_s = gv_stamp_from_wall_ms(gv_clock_wall_ms());
+    return now_s > stamp ? now_s - stamp : 0;
+}
+
+/* What the worker's KV cache events say. Only the node that listens to it knows that. */
+static json_t *events_json(const struct gv_cache_events *events)
+{
+    uint64_t now_ms = gv_clock_us() / 1000;
+    json_t *json = json_object();
+    set_number(json, "age_ms", now_ms > events->heard_at_ms ? now_ms - events->heard_at_ms : 0);
+    set_number(json, "device_tokens", events->tokens[GV_TIER_DEVICE]);
+    set_number(json, "host_tokens", events->tokens[GV_TIER_HOST]);
+    set_number(json, "disk_tokens", events->tokens[GV_TIER_DISK]);
+    json_object_set_new(json, "backlogged", json_boolean(events->is_backlogged));
+    if (events->watermark != 0) {
+        set_number(json, "forgets_after_s", age_s(events->watermark));
+    }
+    return json;
+}
+
+/* Where the size of a cache is known from, and in words, what follows from that. */
+static void set_reason(json_t *json, const struct gv_load_belief *belief, uint32_t emptied_at)
+{
+    const char *source = "answers";
+    const char *reason;
+    char emptied[80] = "";
+    if (belief->events == GV_EVENTS_DECISIVE) {
+        source = "events";
+        reason = "the engine's KV cache events say what it holds";
+    } else if (belief->is_uncached) {
+        reason = "no answer has cached tokens, though prompts were sent again";
+    } else if (belief->trust_permille < GV_TRUST_FULL) {
+        reason = "answers have fewer cached tokens than the reported capacity has room for";
+    } else if (belief->trust_permille > GV_TRUST_FULL) {
+        reason = "answers have more cached tokens than the reported capacity has room for";
+    } else {
+        source = "told";
+        reason = "nothing contradicts what the engine reports";
+    }
+    if (emptied_at != 0 && age_s(emptied_at) < EMPTIED_SHOWN_S) {
+        (void)snprintf(emptied, sizeof emptied, "; emptied %u s ago by a flush, restart or removal",
+                       (unsigned)age_s(emptied_at));
+    }
+    json_object_set_new(json, "capacity_source", json_string(source));
+    json_object_set_new(
+        json, "capacity_reason",
+        json_sprintf("%s%s%s", reason, event_states[belief->events].remark, emptied));
+}
+
+static json_t *tiers_json(struct gv_tier_ends ends, uint64_t capacity,
+                          const struct gv_load_belief *belief)
+{
+    json_t *json = json_array();
+    uint64_t begin = 0;
+    for (enum gv_tier tier = GV_TIER_DEVICE; tier < GV_TIER_COUNT; tier++) {
+        uint64_t end = tier < GV_TIER_DISK ? ends.blocks[tier] : 0;
+        end = end > 0 && end < capacity ? end : capacity;
+        if (end > begin) {
+            json_t *one = json_pack("{s:s, s:f}", "tier", gv_tier_name(tier), "load_cost",
+                                    belief->tier_costs[tier]);
+            set_number(one, "size_blocks", end - begin);
+            json_array_append_new(json, one);
+            begin = end;
+        }
+    }
+    return json;
+}
+
+void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
+                        const struct gv_worker *worker)
+{
+    uint32_t index = worker->index;
+    struct gv_load_belief belief = gv_load_belief(shared->load, index);
+    struct gv_cache_events events = gv_engine_cache_events(gv_load_cache(shared->load, index));
+    json_object_set_new(json, "trust", json_real((double)belief.trust_permille / GV_TRUST_FULL));
+    set_reason(json, &belief, gv_tries_emptied_at(shared->tries, index));
+    json_object_set_new(json, "prefix_caching", json_boolean(!belief.is_uncached));
+    set_number(json, "prefill_bytes_per_s", (uint64_t)(belief.service.prefill_bytes_per_ms * 1000));
+    json_object_set_new(json, "cache_tiers",
+                        tiers_json(gv_tries_tiers(shared->tries, index),
+                                   gv_tries_worker_capacity(shared->tries, index), &belief));
+    json_object_set_new(json, "kv_events_state", json_string(event_states[belief.events].name));
+    if (events.heard_at_ms > 0) {
+        json_object_set_new(json, "kv_events", events_json(&events));
+    }
+}

@@ -1,0 +1,15 @@
+/*
+ * cache_state.h - what the cluster concludes about a worker's KV cache, and why, as JSON.
+ *
+ * Who may call: the files of admin/api, on the service thread.
+ */
+#ifndef GV_ADMIN_CACHE_STATE_H
+#define GV_ADMIN_CACHE_STATE_H
+
+#include "admin/admin_internal.h"
+
+/** Add the fields that docs/kv-cache.md describes to the object of a worker. */
+void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
+                        const struct gv_worker *worker);
+
+#endif

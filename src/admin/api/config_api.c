@@ -1,0 +1,93 @@
+/*
+ * config_api.c - GET /grapevine/v1/config, the options in force on this node, and
+ * POST /grapevine/v1/reload.
+ */
+#include "admin/admin_internal.h"
+#include "grapevine/base/encoding.h"
+#include "grapevine/config/reload.h"
+
+#include <string.h>
+
+/* Paths and other values need not be UTF-8. */
+static json_t *visible_json(struct gv_slice text)
+{
+    struct gv_buf visible;
+    json_t *json = NULL;
+    gv_buf_init(&visible, GV_MEM_GENERAL, GV_RESPONSE_BYTES_MAX);
+    if (gv_encoding_append_visible(&visible, text, GV_ENCODING_LINE) == GV_OK) {
+        text = gv_buf_slice(&visible);
+        json = json_stringn(text.len > 0 ? (const char *)text.data : "", text.len);
+    }
+    gv_buf_deinit(&visible);
+    return json;
+}
+
+static json_t *option_json(const struct gv_admin_parts *parts, const struct gv_option *option)
+{
+    const struct gv_reload_hooks *hooks = &parts->reload_hooks;
+    const struct gv_config *config = parts->shared->config;
+    char setting[64];
+    bool is_set = hooks->find_setting != NULL &&
+                  hooks->find_setting(hooks->owner, option->name, setting, sizeof setting);
+    struct gv_buf value;
+    gv_buf_init(&value, GV_MEM_GENERAL, GV_RESPONSE_BYTES_MAX);
+    enum gv_err err =
+        is_set ? gv_buf_append_text(&value, setting) : gv_option_show(option, config, &value);
+    json_t *json = json_pack("{s:s, s:o?, s:s, s:b, s:b}", "name", option->name, "value",
+                             err == GV_OK ? visible_json(gv_buf_slice(&value)) : NULL, "source",
+                             is_set ? "setting" : gv_option_source(option, config), "reloadable",
+                             gv_option_reload_part(option) != GV_RELOAD_RESTART, "secret",
+                             (int)option->is_secret);
+    gv_buf_deinit(&value);
+    return json;
+}
+
+void gv_config_api_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
+                       struct gv_response *response)
+{
+    (void)request;
+    size_t count;
+    const struct gv_option *table = gv_option_table(&count);
+    const char *file = parts->shared->config->config_file;
+    json_t *options = json_array();
+    for (size_t i = 0; i < count; i++) {
+        if (table[i].type != GV_OPTION_KEY_FILE) {
+            json_array_append_new(options, option_json(parts, &table[i]));
+        }
+    }
+    gv_response_json(response, 200,
+                     json_pack("{s:s, s:o, s:o}", "node", parts->shared->node_name, "file",
+                               visible_json(gv_slice_text(file != NULL ? file : "")), "options",
+                               options));
+}
+
+static json_t *lines_json(const struct gv_buf *lines)
+{
+    json_t *json = json_array();
+    struct gv_slice text = gv_buf_slice(lines);
+    for (size_t start = 0, end = 0; end < text.len; end++) {
+        if (text.data[end] == '\n') {
+            json_array_append_new(json, visible_json(gv_slice_of(text.data + start, end - start)));
+            start = end + 1;
+        }
+    }
+    return json;
+}
+
+void gv_config_api_reload(const struct gv_admin_parts *parts,
+                          const struct gv_admin_request *request, struct gv_response *response)
+{
+    struct gv_reload_report report;
+    if (parts->reload_hooks.reload == NULL) {
+        gv_response_problem(response, GV_PROBLEM_NO_ROUTE, "%s", request->path);
+        return;
+    }
+    bool is_done = parts->reload_hooks.reload(parts->reload_hooks.owner, &report);
+    const char *status = !is_done ? "refused" : report.changed.len > 0 ? "reloaded" : "unchanged";
+    gv_response_json(response, is_done ? 200 : 409,
+                     json_pack("{s:s, s:s, s:o, s:o, s:o}", "node", parts->shared->node_name,
+                               "status", status, "changed", lines_json(&report.changed), "reasons",
+                               lines_json(&report.reasons), "warnings",
+                               lines_json(&report.warnings)));
+    gv_reload_report_deinit(&report);
+}

@@ -1,0 +1,35 @@
+/*
+ * dashboard.h - the dashboard, and the two paths that it and `vinectl top` need.
+ *
+ *     browser --GET overview--> any node --GET report--> every other node
+ *
+ * A report (report.c) is what only one node knows: its traffic (window.h), its decisions and its
+ * alarms. The overview (overview.h) adds up the reports, so the browser needs to reach one node
+ * only. Nodes exchange nothing for it while nobody looks. The files of the page are in page/.
+ *
+ * Service thread.
+ */
+#ifndef GV_ADMIN_DASHBOARD_DASHBOARD_H
+#define GV_ADMIN_DASHBOARD_DASHBOARD_H
+
+#include "admin/admin_internal.h"
+
+/* page.c */
+void gv_dashboard_file(const struct gv_admin_parts *, const struct gv_admin_request *,
+                       struct gv_response *);
+/** Redirect / of the admin port to the page. false: this is another request. */
+bool gv_dashboard_redirect(const struct gv_admin_request *, struct gv_response *);
+
+/* report.c */
+void gv_dashboard_report(const struct gv_admin_parts *, const struct gv_admin_request *,
+                         struct gv_response *);
+/** The report of this node. A new reference, or NULL. */
+json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts);
+/** A JSON string of any bytes, with escapes for invalid and invisible ones. A new reference. */
+json_t *gv_dashboard_text(const char *text);
+
+/* peers.c */
+struct gv_fan_out *gv_dashboard_overview(const struct gv_admin_parts *,
+                                         const struct gv_admin_request *, struct gv_response *);
+
+#endif

@@ -1,0 +1,109 @@
+/* figures.c - see figures.h. */
+#include "admin/dashboard/figures.h"
+
+#include "grapevine/base/metric.h"
+
+/* A bucket is named by its upper bound. */
+static const char *const names[] = {"requests",
+                                    "failed",
+                                    "limited",
+                                    "input_tokens",
+                                    "output_tokens",
+                                    "cacheable_tokens",
+                                    "cached_tokens",
+                                    "blocks",
+                                    "matched_blocks",
+                                    "1ms",
+                                    "2ms",
+                                    "5ms",
+                                    "10ms",
+                                    "20ms",
+                                    "50ms",
+                                    "100ms",
+                                    "200ms",
+                                    "500ms",
+                                    "1s",
+                                    "2s",
+                                    "5s",
+                                    "10s",
+                                    "20s",
+                                    "30s",
+                                    "60s",
+                                    "120s",
+                                    "300s",
+                                    "600s",
+                                    "longer"};
+_Static_assert(sizeof names / sizeof names[0] == GV_FIGURE_COUNT, "one name for each figure");
+
+void gv_figures_add(struct gv_figures *figures, const struct gv_figures *more, double factor)
+{
+    for (size_t i = 0; i < GV_FIGURE_COUNT; i++) {
+        figures->of[i] += factor * more->of[i];
+    }
+}
+
+json_t *gv_figures_encode(const struct gv_figures *counts)
+{
+    json_t *json = json_object();
+    for (size_t i = 0; i < GV_FIGURE_COUNT; i++) {
+        if (counts->of[i] > 0 && counts->of[i] < 0x1p63) {
+            json_object_set_new(json, names[i], json_integer((json_int_t)counts->of[i]));
+        }
+    }
+    return json;
+}
+
+struct gv_figures gv_figures_decode(const json_t *json)
+{
+    struct gv_figures counts;
+    for (size_t i = 0; i < GV_FIGURE_COUNT; i++) {
+        json_int_t count = json_integer_value(json_object_get(json, names[i]));
+        counts.of[i] = count > 0 ? (double)count : 0;
+    }
+    return counts;
+}
+
+/* Interpolated within the bucket, as Prometheus's histogram_quantile() does. */
+static double quantile_ms(const double *buckets, double rank)
+{
+    double lower = 0;
+    for (size_t i = 0; i < gv_metric_seconds_bound_count; i++) {
+        double upper = 1000 * gv_metric_seconds_bounds[i];
+        if (buckets[i] >= rank) {
+            return lower + (upper - lower) * rank / buckets[i];
+        }
+        rank -= buckets[i];
+        lower = upper;
+    }
+    return lower;
+}
+
+static void set_share(json_t *json, const char *name, double part, double whole)
+{
+    if (whole > 0) {
+        json_object_set_new(json, name, json_real(part < whole ? part / whole : 1));
+    }
+}
+
+json_t *gv_figures_describe(const struct gv_figures *per_second)
+{
+    const double *of = per_second->of;
+    const double *buckets = of + GV_FIGURE_FIRST_TOKEN;
+    json_t *json =
+        json_pack("{s:f, s:f, s:f}", "requests_per_s", of[GV_FIGURE_REQUESTS], "input_tokens_per_s",
+                  of[GV_FIGURE_INPUT_TOKENS], "output_tokens_per_s", of[GV_FIGURE_OUTPUT_TOKENS]);
+    set_share(json, "failed_share", of[GV_FIGURE_FAILED], of[GV_FIGURE_REQUESTS]);
+    set_share(json, "hit_rate", of[GV_FIGURE_CACHED_TOKENS], of[GV_FIGURE_CACHEABLE_TOKENS]);
+    set_share(json, "predicted_hit_rate", of[GV_FIGURE_MATCHED_BLOCKS], of[GV_FIGURE_BLOCKS]);
+    double answers = 0;
+    for (size_t i = 0; i < GV_WORKER_METRICS_BUCKETS; i++) {
+        answers += buckets[i];
+    }
+    if (answers > 0) {
+        json_object_set_new(json, "first_token_p50_ms",
+                            json_real(quantile_ms(buckets, 0.5 * answers)));
+        json_object_set_new(json, "first_token_p95_ms",
+                            json_real(quantile_ms(buckets, 0.95 * answers)));
+    }
+    return json;
+}

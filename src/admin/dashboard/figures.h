@@ -1,0 +1,45 @@
+/*
+ * figures.h - the amount of traffic of a worker, a node or the cluster.
+ *
+ * Every figure can be added up, so first-token times are the buckets of a histogram, and the hit
+ * rate is two sums. Percentiles and ratios are computed last. Pure.
+ */
+#ifndef GV_ADMIN_DASHBOARD_FIGURES_H
+#define GV_ADMIN_DASHBOARD_FIGURES_H
+
+#include "grapevine/proxy/worker_metrics.h"
+
+#include <jansson.h>
+
+enum gv_figure {
+    GV_FIGURE_REQUESTS = 0,
+    GV_FIGURE_FAILED,  /* of a node: 5xx; of a worker: attempts that ended with an error */
+    GV_FIGURE_LIMITED, /* 429 */
+    GV_FIGURE_INPUT_TOKENS,
+    GV_FIGURE_OUTPUT_TOKENS,
+    GV_FIGURE_CACHEABLE_TOKENS, /* input tokens reported by engines that also report cached ones */
+    GV_FIGURE_CACHED_TOKENS,
+    GV_FIGURE_BLOCKS, /* of routed prompts */
+    GV_FIGURE_MATCHED_BLOCKS,
+    GV_FIGURE_FIRST_TOKEN, /* the first of the buckets of gv_metric_seconds_bounds */
+    GV_FIGURE_COUNT = GV_FIGURE_FIRST_TOKEN + GV_WORKER_METRICS_BUCKETS
+};
+
+/* Counts, or counts per second. */
+struct gv_figures {
+    double of[GV_FIGURE_COUNT];
+};
+
+/** Add `factor` times `more`. */
+void gv_figures_add(struct gv_figures *figures, const struct gv_figures *more, double factor);
+
+/** The counts that are not 0, by name: the form in which nodes exchange them. A new reference. */
+json_t *gv_figures_encode(const struct gv_figures *counts);
+
+/** Unknown names and values that are no counts are ignored. `json` may be NULL. */
+struct gv_figures gv_figures_decode(const json_t *json);
+
+/** Rates, ratios and percentiles for display; unknown ones are absent. A new reference. */
+json_t *gv_figures_describe(const struct gv_figures *per_second);
+
+#endif

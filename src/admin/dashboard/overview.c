@@ -1,0 +1,235 @@
+/* overview.c - see overview.h. */
+#include "admin/dashboard/overview.h"
+
+#include "admin/dashboard/dashboard.h"
+#include "admin/dashboard/verdict.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define WINDOW_MS_MIN 1000.0 /* the first request of a new node is no rate of hundreds */
+
+struct gv_overview_worker {
+    struct gv_figures per_second;
+    uint32_t avoiding_count; /* nodes */
+};
+
+enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin_parts *parts,
+                             const struct gv_registry_view *view)
+{
+    *overview = (struct gv_overview){.parts = parts, .view = view};
+    overview->workers = gv_mem_new(GV_MEM_GENERAL, (view->count + 1) * sizeof *overview->workers);
+    if (overview->workers == NULL) {
+        return GV_ENOMEM;
+    }
+    overview->nodes = json_array();
+    overview->decisions = json_array();
+    overview->failures = json_array();
+    return GV_OK;
+}
+
+void gv_overview_deinit(struct gv_overview *overview)
+{
+    json_decref(overview->failures);
+    json_decref(overview->decisions);
+    json_decref(overview->nodes);
+    gv_mem_free(GV_MEM_GENERAL, overview->workers);
+}
+
+/* ---- nodes ---- */
+
+static struct gv_overview_worker *find_worker(const struct gv_overview *overview, const char *url)
+{
+    const struct gv_worker *worker =
+        url != NULL ? gv_registry_find(overview->view, gv_slice_text(url)) : NULL;
+    return worker != NULL ? &overview->workers[worker - overview->view->workers] : NULL;
+}
+
+static void add_to_workers(struct gv_overview *overview, json_t *report, double per_window)
+{
+    const char *url;
+    size_t at;
+    json_t *value;
+    json_object_foreach(json_object_get(report, "workers"), url, value)
+    {
+        struct gv_overview_worker *worker = find_worker(overview, url);
+        if (worker != NULL) {
+            struct gv_figures counts = gv_figures_decode(value);
+            gv_figures_add(&worker->per_second, &counts, per_window);
+        }
+    }
+    json_array_foreach(json_object_get(report, "avoided"), at, value)
+    {
+        struct gv_overview_worker *worker = find_worker(overview, json_string_value(value));
+        if (worker != NULL) {
+            worker->avoiding_count += 1;
+        }
+    }
+}
+
+static json_int_t age_of(const json_t *request)
+{
+    return json_integer_value(json_object_get(request, "age_ms"));
+}
+
+/* Both lists have the newest request first. `merged` keeps the newest `room`. */
+static void merge_requests(json_t *merged, json_t *more, const char *node, size_t room)
+{
+    size_t place = 0;
+    for (size_t i = 0; json_is_object(json_array_get(more, i)) && place < room; i++) {
+        json_t *request = json_array_get(more, i);
+        while (place < json_array_size(merged) &&
+               age_of(json_array_get(merged, place)) <= age_of(request)) {
+            place += 1;
+        }
+        json_object_set_new(request, "node", gv_dashboard_text(node));
+        json_array_insert(merged, place++, request);
+        json_array_remove(merged, room);
+    }
+}
+
+static void add_report(struct gv_overview *overview, json_t *node, const char *name, json_t *report)
+{
+    static const char *const copied[] = {"reason", "uptime_s", "in_flight", "waiting", "alarms"};
+    size_t room = overview->parts->shared->config->dashboard_decisions;
+    double window_ms = json_number_value(json_object_get(report, "window_ms"));
+    double per_window = 1000 / (window_ms > WINDOW_MS_MIN ? window_ms : WINDOW_MS_MIN);
+    struct gv_figures counts = gv_figures_decode(json_object_get(report, "counts"));
+    struct gv_figures per_second = {{0}};
+    gv_figures_add(&per_second, &counts, per_window);
+    gv_figures_add(&overview->per_second, &per_second, 1);
+    json_object_set_new(node, "traffic", gv_figures_describe(&per_second));
+    for (size_t i = 0; i < sizeof copied / sizeof copied[0]; i++) {
+        json_object_set(node, copied[i], json_object_get(report, copied[i]));
+    }
+    add_to_workers(overview, report, per_window);
+    merge_requests(overview->decisions, json_object_get(report, "decisions"), name, room);
+    merge_requests(overview->failures, json_object_get(report, "failures"), name, room);
+    overview->report_count += 1;
+}
+
+void gv_overview_add(struct gv_overview *overview, const struct gv_member *member, json_t *report,
+                     const char *why_none)
+{
+    bool is_ready = report != NULL ? json_is_true(json_object_get(report, "ready")) : member->ready;
+    const char *state = member->status == GV_MEMBER_DEAD      ? "dead"
+                        : member->status == GV_MEMBER_SUSPECT ? "suspect"
+                        : is_ready                            ? "ready"
+                                                              : "not_ready";
+    json_t *node = json_pack("{s:o, s:s, s:o, s:o}", "name", gv_dashboard_text(member->name),
+                             "state", state, "version", gv_dashboard_text(member->version), "url",
+                             gv_dashboard_text(member->http_url));
+    if (report != NULL) {
+        add_report(overview, node, member->name, report);
+    } else if (why_none[0] != '\0') {
+        json_object_set_new(node, "no_report", gv_dashboard_text(why_none));
+    }
+    json_decref(report);
+    json_array_append_new(overview->nodes, node);
+}
+
+/* ---- workers ---- */
+
+static const struct gv_overview_worker *sums_of(const struct gv_overview *overview,
+                                                const struct gv_worker *worker)
+{
+    return &overview->workers[worker - overview->view->workers];
+}
+
+static json_t *worker_json(const struct gv_overview *overview, const struct gv_worker *worker)
+{
+    static const char *const states[GV_WORKER_STATE_COUNT] = {[GV_WORKER_PENDING] = "pending",
+                                                              [GV_WORKER_READY] = "ready",
+                                                              [GV_WORKER_NOT_READY] = "not_ready",
+                                                              [GV_WORKER_DRAINING] = "draining",
+                                                              [GV_WORKER_REFUSED] = "failed"};
+    const struct gv_overview_worker *sums = sums_of(overview, worker);
+    struct gv_load load = gv_load_get(overview->parts->shared->load, worker->index);
+    bool is_ready = worker->state == GV_WORKER_READY;
+    bool is_failing = is_ready && sums->avoiding_count > 0;
+    json_t *json = json_object();
+    json_object_set_new(json, "url", gv_dashboard_text(worker->url));
+    json_object_set_new(json, "state", json_string(is_failing ? "failing" : states[worker->state]));
+    json_object_set_new(json, "reason",
+                        is_failing
+                            ? json_sprintf("requests or health checks fail on %u of %u nodes",
+                                           sums->avoiding_count, overview->report_count)
+                            : gv_dashboard_text(is_ready ? "" : worker->reason));
+    json_object_set_new(json, "model_count", json_integer(worker->model_count));
+    json_object_set_new(json, "in_flight",
+                        json_integer((json_int_t)load.own_count + load.remote_count));
+    json_object_set_new(json, "engine", gv_engine_report_json(overview->parts, worker));
+    json_object_set_new(json, "traffic", gv_figures_describe(&sums->per_second));
+    return json;
+}
+
+/* Further models of a worker are usually LoRA adapters of the first. */
+static const char *model_of(const struct gv_worker *worker)
+{
+    return worker->model_count > 0 ? worker->models[0] : "";
+}
+
+static int compare_groups(const struct gv_worker *a, const struct gv_worker *b)
+{
+    int order = strcmp(model_of(a), model_of(b));
+    return order != 0 ? order : (int)a->pool - (int)b->pool;
+}
+
+static int by_group_and_url(const void *first, const void *second)
+{
+    const struct gv_worker *a = *(const struct gv_worker *const *)first;
+    const struct gv_worker *b = *(const struct gv_worker *const *)second;
+    int order = compare_groups(a, b);
+    return order != 0 ? order : strcmp(a->url, b->url);
+}
+
+static json_t *group_json(const struct gv_overview *overview,
+                          const struct gv_worker *const *workers, uint32_t count)
+{
+    struct gv_figures per_second = {{0}};
+    json_t *list = json_array();
+    for (uint32_t i = 0; i < count; i++) {
+        gv_figures_add(&per_second, &sums_of(overview, workers[i])->per_second, 1);
+        json_array_append_new(list, worker_json(overview, workers[i]));
+    }
+    return json_pack("{s:s, s:o, s:o, s:o}", "pool", gv_pool_name(workers[0]->pool), "model",
+                     gv_dashboard_text(model_of(workers[0])), "traffic",
+                     gv_figures_describe(&per_second), "workers", list);
+}
+
+static json_t *groups_json(const struct gv_overview *overview)
+{
+    uint32_t count = overview->view->count;
+    const struct gv_worker **sorted = gv_mem_new(GV_MEM_GENERAL, (count + 1) * sizeof *sorted);
+    if (sorted == NULL) {
+        return NULL;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        sorted[i] = &overview->view->workers[i];
+    }
+    qsort(sorted, count, sizeof *sorted, by_group_and_url);
+    json_t *groups = json_array();
+    for (uint32_t first = 0, end = 1; end <= count; end++) {
+        if (end == count || compare_groups(sorted[first], sorted[end]) != 0) {
+            json_array_append_new(groups, group_json(overview, sorted + first, end - first));
+            first = end;
+        }
+    }
+    gv_mem_free(GV_MEM_GENERAL, sorted);
+    return groups;
+}
+
+json_t *gv_overview_json(struct gv_overview *overview)
+{
+    const struct gv_proxy_shared *shared = overview->parts->shared;
+    json_t *json = json_pack(
+        "{s:o, s:o, s:f, s:o, s:O, s:o, s:O, s:O}", "node", gv_dashboard_text(shared->node_name),
+        "cluster_id", gv_dashboard_text(shared->config->cluster_id), "window_s",
+        (double)shared->config->dashboard_window_ms / 1000, "traffic",
+        gv_figures_describe(&overview->per_second), "nodes", overview->nodes, "groups",
+        groups_json(overview), "decisions", overview->decisions, "failures", overview->failures);
+    if (json != NULL) {
+        gv_verdict_set(json, &overview->per_second);
+    }
+    return json;
+}

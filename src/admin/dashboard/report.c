@@ -1,0 +1,167 @@
+/*
+ * report.c - GET /grapevine/v1/report: this node's part of the overview.
+ *
+ * Nodes of other versions read it: fields are added, never renamed. Times are ages, because clocks
+ * differ.
+ */
+#include "admin/dashboard/dashboard.h"
+#include "admin/dashboard/window.h"
+
+#include "grapevine/base/encoding.h"
+#include "grapevine/base/metric.h"
+#include "grapevine/mesh/view.h"
+#include "grapevine/proxy/readiness.h"
+#include "grapevine/proxy/recent.h"
+#include "grapevine/routing/panic.h"
+
+#include <string.h>
+
+#define REPORT_FORMAT 1
+
+json_t *gv_dashboard_text(const char *text)
+{
+    struct gv_buf visible;
+    gv_buf_init(&visible, GV_MEM_GENERAL, GV_RESPONSE_BYTES_MAX);
+    enum gv_err err = gv_encoding_append_visible(&visible, gv_slice_text(text), GV_ENCODING_LINE);
+    struct gv_slice bytes = gv_buf_slice(&visible);
+    json_t *json = err == GV_OK && bytes.len > 0 ? json_stringn((const char *)bytes.data, bytes.len)
+                                                 : json_string("");
+    gv_buf_deinit(&visible);
+    return json;
+}
+
+static json_t *request_json(const struct gv_recent_request *request, uint64_t now_ms)
+{
+    const struct gv_decision *decision = &request->decision;
+    const char *separator = strstr(request->key, "::");
+    uint64_t age_ms = now_ms > request->ended_at_ms ? now_ms - request->ended_at_ms : 0;
+    json_t *json = json_object();
+    json_object_set_new(json, "age_ms", json_integer((json_int_t)age_ms));
+    json_object_set_new(json, "request_id", gv_dashboard_text(request->request_id));
+    json_object_set_new(json, "model", gv_dashboard_text(separator != NULL ? separator + 2 : ""));
+    json_object_set_new(json, "worker", gv_dashboard_text(request->worker));
+    json_object_set_new(json, "prefill", gv_dashboard_text(request->prefill));
+    json_object_set_new(json, "status", json_integer(request->status));
+    json_object_set_new(json, "outcome", json_string(request->outcome));
+    json_object_set_new(json, "retries", json_integer(request->retry_count));
+    json_object_set_new(json, "total_ms", json_real((double)request->total_us / 1000));
+    if (request->first_byte_us > 0) {
+        json_object_set_new(json, "first_token_ms",
+                            json_real((double)request->first_byte_us / 1000));
+    }
+    if (decision->rule != GV_RULE_NONE) {
+        json_object_set_new(json, "rule", json_string(gv_rule_name(decision->rule)));
+        json_object_set_new(json, "why", json_string(gv_rule_meaning(decision->rule)));
+        json_object_set_new(json, "depth", json_integer(decision->depth));
+        json_object_set_new(json, "blocks", json_integer(decision->block_count));
+        json_object_set_new(json, "load", json_integer(decision->load));
+        json_object_set_new(json, "eligible", json_integer(decision->eligible_count));
+    }
+    return json;
+}
+
+static void set_requests(json_t *report, struct gv_recent *recent, uint64_t now_ms)
+{
+    uint32_t count;
+    struct gv_recent_request *requests = gv_recent_copy(recent, &count);
+    json_t *good = json_array();
+    json_t *failed = json_array();
+    for (uint32_t i = 0; i < count; i++) {
+        json_array_append_new(requests[i].has_failed ? failed : good,
+                              request_json(&requests[i], now_ms));
+    }
+    gv_mem_free(GV_MEM_GENERAL, requests);
+    json_object_set_new(report, "decisions", good);
+    json_object_set_new(report, "failures", failed);
+}
+
+static void add_cell(void *sum, const char *const *values, const struct gv_metric *cell)
+{
+    (void)values;
+    *(double *)sum += gv_metric_value(cell);
+}
+
+static json_int_t gauge(const char *name)
+{
+    double sum = 0;
+    gv_metric_each(name, add_cell, &sum);
+    return (json_int_t)sum;
+}
+
+static void add_alarm(json_t *alarms, const char *level, const char *text)
+{
+    json_array_append_new(alarms, json_pack("{s:s, s:s}", "level", level, "text", text));
+}
+
+static json_t *alarms_json(const struct gv_admin_parts *parts, uint64_t now_ms)
+{
+    json_t *alarms = json_array();
+    struct gv_mesh_view view;
+    if (parts->shared->panic != NULL && gv_panic_stats(parts->shared->panic, now_ms).is_on) {
+        add_alarm(alarms, "critical",
+                  "no worker is fit for some requests, so unfit ones are tried");
+    }
+    if (gauge("gv_tls_files_bad") > 0) {
+        add_alarm(alarms, "warning", "renewed certificate files cannot be used; the log says why");
+    }
+    if (gv_mesh_view_get(parts->mesh, &view) != GV_OK) {
+        return alarms;
+    }
+    for (enum gv_alarm alarm = 0; alarm < GV_ALARM_COUNT; alarm++) {
+        if (view.alarms[alarm]) { /* as for `vinectl status`, only wrong clocks degrade */
+            add_alarm(alarms, alarm == GV_ALARM_CLOCKS_DIFFER ? "warning" : "notice",
+                      gv_alarm_text(alarm));
+        }
+    }
+    gv_mesh_view_deinit(&view);
+    return alarms;
+}
+
+/* Each node has its own health checks and circuit breakers. */
+static json_t *avoided_json(const struct gv_proxy_shared *shared,
+                            const struct gv_registry_view *view)
+{
+    json_t *urls = json_array();
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->state == GV_WORKER_NOT_READY ||
+            gv_breakers_state(shared->breakers, worker->index) != GV_BREAKER_CLOSED) {
+            json_array_append_new(urls, json_string(worker->url));
+        }
+    }
+    return urls;
+}
+
+json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts)
+{
+    const struct gv_proxy_shared *shared = parts->shared;
+    const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
+    uint64_t now_ms = gv_clock_us() / 1000;
+    char reason[GV_PROXY_REASON_BYTES] = "";
+    const char *why_not = !shared->events->is_ready(shared->owner, reason) ? reason
+                          : !gv_readiness_has_workers(shared->config, view)
+                              ? "too few workers are ready"
+                              : NULL;
+    json_t *json = gv_window_json(parts->window, now_ms);
+    json_object_set_new(json, "format", json_integer(REPORT_FORMAT));
+    json_object_set_new(json, "node", json_string(shared->node_name));
+    json_object_set_new(json, "ready", json_boolean(why_not == NULL));
+    json_object_set_new(json, "reason", json_string(why_not != NULL ? why_not : ""));
+    json_object_set_new(json, "uptime_s",
+                        json_integer((json_int_t)(now_ms - parts->started_at_ms) / 1000));
+    json_object_set_new(json, "in_flight",
+                        json_integer((json_int_t)gv_load_own_total(shared->load)));
+    json_object_set_new(json, "waiting", json_integer(gauge("gv_admission_waiting")));
+    json_object_set_new(json, "alarms", alarms_json(parts, now_ms));
+    json_object_set_new(json, "avoided", avoided_json(shared, view));
+    set_requests(json, shared->recent, now_ms);
+    gv_registry_release(shared->registry, view);
+    return json;
+}
+
+void gv_dashboard_report(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
+                         struct gv_response *response)
+{
+    (void)request;
+    gv_response_json(response, 200, gv_dashboard_report_json(parts));
+}

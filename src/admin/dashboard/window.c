@@ -1,0 +1,186 @@
+/* window.c - see window.h. */
+#include "admin/dashboard/window.h"
+
+#include "grapevine/base/metric.h"
+#include "grapevine/net/loop.h"
+
+#include <string.h>
+
+#define SERIES_MAX (2 * GV_WORKERS_MAX) /* with removed workers whose metrics still exist */
+
+/* What a metric family adds to the figures. */
+struct family_rule {
+    const char *family;
+    bool is_of_worker; /* its first label is a worker; else it counts for the node */
+    enum gv_figure figure;
+    size_t label;       /* only cells in which this label ... */
+    const char *prefix; /* ... begins so */
+};
+
+static const struct family_rule rules[] = {
+    {"gv_http_requests_total", false, GV_FIGURE_REQUESTS, 0, ""},
+    {"gv_http_requests_total", false, GV_FIGURE_FAILED, 1, "5"},
+    {"gv_http_requests_total", false, GV_FIGURE_LIMITED, 1, "429"},
+    {"gv_time_to_first_token_seconds", false, GV_FIGURE_FIRST_TOKEN, 0, ""},
+    {"gv_prompt_blocks_total", false, GV_FIGURE_BLOCKS, 0, ""},
+    {"gv_prompt_blocks_matched_total", false, GV_FIGURE_MATCHED_BLOCKS, 0, ""},
+    {"gv_worker_requests_total", true, GV_FIGURE_REQUESTS, 0, ""},
+    {"gv_worker_requests_total", true, GV_FIGURE_FAILED, 2, "error"},
+    {"gv_worker_time_to_first_token_seconds", true, GV_FIGURE_FIRST_TOKEN, 0, ""},
+    {"gv_worker_input_tokens_total", true, GV_FIGURE_INPUT_TOKENS, 0, ""},
+    {"gv_worker_input_tokens_total", true, GV_FIGURE_CACHEABLE_TOKENS, 2, "reported"},
+    {"gv_worker_output_tokens_total", true, GV_FIGURE_OUTPUT_TOKENS, 0, ""},
+    {"gv_cached_tokens_reported_total", true, GV_FIGURE_CACHED_TOKENS, 0, ""},
+};
+
+void gv_window_init(struct gv_window *window, uint64_t now_ms)
+{
+    uint64_t secret[2];
+    gv_random_bytes(secret, sizeof secret);
+    *window = (struct gv_window){.oldest = 0};
+    gv_map_init(&window->workers, GV_MEM_GENERAL, SERIES_MAX, secret);
+    for (size_t i = 0; i < GV_WINDOW_STEPS; i++) {
+        window->read_at_ms[i] = now_ms;
+    }
+}
+
+void gv_window_deinit(struct gv_window *window)
+{
+    struct gv_slice url;
+    void *series;
+    for (size_t at = 0; gv_map_next(&window->workers, &at, &url, &series);) {
+        gv_mem_free(GV_MEM_GENERAL, series);
+    }
+    gv_map_deinit(&window->workers);
+}
+
+static struct gv_window_series *find_or_add(struct gv_window *window, const char *url)
+{
+    struct gv_window_series *series = gv_map_find(&window->workers, gv_slice_text(url));
+    if (series != NULL) {
+        return series;
+    }
+    series = gv_mem_new(GV_MEM_GENERAL, sizeof *series);
+    if (series != NULL && gv_map_put(&window->workers, gv_slice_text(url), series) != GV_OK) {
+        gv_mem_free(GV_MEM_GENERAL, series);
+        return NULL;
+    }
+    return series;
+}
+
+struct family_reader {
+    struct gv_window *window;
+    const struct family_rule *rule;
+};
+
+static void read_cell(void *owner, const char *const *values, const struct gv_metric *cell)
+{
+    const struct family_reader *reader = owner;
+    const struct family_rule *rule = reader->rule;
+    /* The endpoint "local" is probes and the admin API. The decode pool computes no prompt. */
+    if (strcmp(values[0], "local") == 0 || strcmp(values[0], "decode") == 0 ||
+        !gv_slice_starts_with(gv_slice_text(values[rule->label]), rule->prefix)) {
+        return;
+    }
+    struct gv_window_series *series =
+        rule->is_of_worker ? find_or_add(reader->window, values[0]) : &reader->window->node;
+    if (series == NULL) {
+        return;
+    }
+    series->has_metrics = true;
+    series->reports_cached = series->reports_cached || rule->figure == GV_FIGURE_CACHED_TOKENS;
+    if (rule->figure != GV_FIGURE_FIRST_TOKEN) {
+        series->now.of[rule->figure] += gv_metric_value(cell);
+        return;
+    }
+    for (size_t i = 0; i < GV_WORKER_METRICS_BUCKETS; i++) {
+        series->now.of[GV_FIGURE_FIRST_TOKEN + i] += (double)gv_metric_bucket(cell, i);
+    }
+}
+
+/* Set `now` of all series. */
+static void read_metrics(struct gv_window *window)
+{
+    struct gv_slice url;
+    void *value;
+    window->node.now = (struct gv_figures){{0}};
+    for (size_t at = 0; gv_map_next(&window->workers, &at, &url, &value);) {
+        struct gv_window_series *series = value;
+        series->now = (struct gv_figures){{0}};
+        series->has_metrics = false;
+    }
+    for (size_t i = 0; i < sizeof rules / sizeof rules[0]; i++) {
+        struct family_reader reader = {window, &rules[i]};
+        gv_metric_each(rules[i].family, read_cell, &reader);
+    }
+}
+
+static uint32_t newest_of(const struct gv_window *window)
+{
+    return (window->oldest + GV_WINDOW_STEPS - 1) % GV_WINDOW_STEPS;
+}
+
+/* The sum of the steps. A step in which a counter fell is left out: the metrics of one of the
+ * worker's models were dropped then. */
+static struct gv_figures increase_of(const struct gv_window *window,
+                                     const struct gv_window_series *series)
+{
+    struct gv_figures sum = {{0}};
+    for (uint32_t i = 0; i < GV_WINDOW_STEPS; i++) {
+        struct gv_figures step =
+            i == newest_of(window) ? series->now : series->readings[(i + 1) % GV_WINDOW_STEPS];
+        bool fell = false;
+        gv_figures_add(&step, &series->readings[i], -1);
+        for (size_t j = 0; j < GV_FIGURE_COUNT; j++) {
+            fell = fell || step.of[j] < 0;
+        }
+        gv_figures_add(&sum, &step, fell ? 0 : 1);
+    }
+    if (!series->reports_cached) {
+        sum.of[GV_FIGURE_CACHEABLE_TOKENS] = 0; /* its hit rate is unknown, not 0 */
+    }
+    return sum;
+}
+
+void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_ms)
+{
+    struct gv_slice url;
+    void *value;
+    if (now_ms < window->read_at_ms[newest_of(window)] + length_ms / GV_WINDOW_STEPS) {
+        return;
+    }
+    read_metrics(window);
+    for (size_t at = 0; gv_map_next(&window->workers, &at, &url, &value);) {
+        struct gv_window_series *series = value;
+        series->readings[window->oldest] = series->now;
+        if (!series->has_metrics) {
+            gv_mem_free(GV_MEM_GENERAL, gv_map_take(&window->workers, url));
+        }
+    }
+    window->node.readings[window->oldest] = window->node.now;
+    window->read_at_ms[window->oldest] = now_ms;
+    window->oldest = (window->oldest + 1) % GV_WINDOW_STEPS;
+}
+
+json_t *gv_window_json(struct gv_window *window, uint64_t now_ms)
+{
+    struct gv_slice url;
+    void *series;
+    read_metrics(window);
+    struct gv_figures total = increase_of(window, &window->node);
+    json_t *workers = json_object();
+    for (size_t at = 0; gv_map_next(&window->workers, &at, &url, &series);) {
+        struct gv_figures counts = increase_of(window, series);
+        /* Tokens are counted by worker only. */
+        for (size_t i = GV_FIGURE_INPUT_TOKENS; i <= GV_FIGURE_CACHED_TOKENS; i++) {
+            total.of[i] += counts.of[i];
+        }
+        if (counts.of[GV_FIGURE_REQUESTS] > 0) {
+            json_object_setn_new(workers, (const char *)url.data, url.len,
+                                 gv_figures_encode(&counts));
+        }
+    }
+    return json_pack("{s:I, s:o, s:o}", "window_ms",
+                     (json_int_t)(now_ms - window->read_at_ms[window->oldest]), "counts",
+                     gv_figures_encode(&total), "workers", workers);
+}

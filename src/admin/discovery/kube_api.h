@@ -1,0 +1,50 @@
+/*
+ * kube_api.h - GET requests to the Kubernetes API, whose answers are delivered as they arrive.
+ *
+ * In a pod the address is from the environment, and the token and the CA are those of the service
+ * account. With --kubernetes-api-url the service account is not used, so that its token cannot go
+ * to another address by accident. Both files are read for each request, because kubelet replaces
+ * them. Each request has a connection of its own.
+ *
+ * On the service thread.
+ */
+#ifndef GV_ADMIN_DISCOVERY_KUBE_API_H
+#define GV_ADMIN_DISCOVERY_KUBE_API_H
+
+#include "grapevine/config/config.h"
+#include "grapevine/config/text_file.h"
+#include "grapevine/net/resolve.h"
+
+struct gv_kube_api;
+struct gv_kube_call;
+
+/* The callbacks may cancel the call. */
+struct gv_kube_call_events {
+    void (*on_body)(void *owner, struct gv_slice bytes); /* only with status 200 */
+    /** The last callback. `why` is NULL after a complete answer with status 200. Otherwise it is
+     * the reason, and `status` is 0 if no answer came. */
+    void (*on_end)(void *owner, uint16_t status, const char *why);
+};
+
+/**
+ * Find the API and read its files; nothing is sent. All arguments are borrowed. `loop` and
+ * `resolver` may be NULL if no call is made. NULL: it cannot be used, and the reason was logged.
+ */
+struct gv_kube_api *gv_kube_api_new(const struct gv_config *config, struct gv_loop *loop,
+                                    struct gv_resolver *resolver);
+
+/** After the loop was freed, because streams use the TLS context until then. NULL is fine. */
+void gv_kube_api_free(struct gv_kube_api *api);
+
+/** The URL of the API, for messages. */
+const char *gv_kube_api_url(const struct gv_kube_api *api);
+
+/** Request `target`, a path with a query. The caller limits the time. NULL: `why` is the reason. */
+struct gv_kube_call *gv_kube_call_start(struct gv_kube_api *api, struct gv_slice target,
+                                        const struct gv_kube_call_events *events, void *owner,
+                                        char why[GV_CONFIG_WHY_BYTES]);
+
+/** End the call without a callback. NULL is fine. */
+void gv_kube_call_cancel(struct gv_kube_call *call);
+
+#endif

@@ -1,0 +1,265 @@
+/*
+ * kubernetes.c - see kubernetes.h.
+ */
+#include "admin/discovery/kubernetes.h"
+
+#include "admin/discovery/pod_cache.h"
+#include "grapevine/base/log.h"
+#include "grapevine/mesh/seeds.h"
+#include "grapevine/net/timer.h"
+
+#define BACKOFF_MIN_MS   200u
+#define BACKOFF_MAX_MS   30000u
+#define STEADY_MS        1000u /* a watch that lasted this long ends the backoff */
+#define TARGET_BYTES_MAX (32u * 1024)
+
+struct watch {
+    struct gv_pod_cache cache; /* owned */
+    struct gv_kube_call *call; /* owned; NULL between two requests */
+    struct gv_timer
+        *timer; /* owned: the deadline of `call`, or the next request; NULL: no selector */
+    struct gv_kubernetes *kubernetes; /* borrowed */
+    uint64_t started_at_ms;
+    uint64_t confirmed_at_ms;
+    uint64_t backoff_ms;
+};
+
+struct gv_kubernetes {
+    json_t *workers; /* owned: the last listing */
+    struct watch watches[GV_POD_ROLE_COUNT];
+    struct gv_kubernetes_options options;
+};
+
+static const char *role_name(const struct watch *watch)
+{
+    return watch->cache.role == GV_POD_ROUTER ? "router"
+                                              : gv_pool_name((enum gv_pool)watch->cache.role);
+}
+
+static void publish_seeds(const struct watch *watch)
+{
+    struct gv_addr addrs[GV_MESH_SEEDS_MAX];
+    size_t count = 0;
+    const char *name;
+    json_t *address;
+    json_object_foreach(watch->cache.pods, name, address)
+    {
+        if (count < GV_MESH_SEEDS_MAX &&
+            gv_addr_parse(gv_slice_text(json_string_value(address)), 0, &addrs[count]) == GV_OK) {
+            count += 1;
+        }
+    }
+    gv_mesh_set_seeds(watch->kubernetes->options.mesh, addrs, count);
+}
+
+/* The cache is up to date. */
+static void confirm(struct watch *watch)
+{
+    const struct gv_kubernetes_options *options = &watch->kubernetes->options;
+    watch->confirmed_at_ms = gv_loop_now_ms(options->loop);
+    if (watch->cache.role == GV_POD_ROUTER) {
+        publish_seeds(watch);
+    } else {
+        options->on_change(options->owner);
+    }
+}
+
+/* ---- failures ---- */
+
+/* The jitter keeps all nodes from returning at once to an API that has restarted. */
+static void back_off(struct watch *watch)
+{
+    uint32_t jitter;
+    gv_random_bytes(&jitter, sizeof jitter);
+    gv_kube_call_cancel(watch->call);
+    watch->call = NULL;
+    uint64_t wait_ms = watch->backoff_ms == 0 ? BACKOFF_MIN_MS : 2 * watch->backoff_ms;
+    watch->backoff_ms = wait_ms < BACKOFF_MAX_MS ? wait_ms : BACKOFF_MAX_MS;
+    gv_timer_start(watch->timer, watch->backoff_ms - jitter % (watch->backoff_ms / 2), 0);
+}
+
+static void fail(struct watch *watch, uint16_t status, const char *why)
+{
+    const char *advice = "the known pods stay in use, and the request is repeated";
+    if (status == 401) {
+        advice = "check the token of the service account, or --kubernetes-token-path";
+    } else if (status == 403) {
+        advice = "let the service account list and watch pods; without "
+                 "--service-discovery-namespace that takes a ClusterRole";
+    }
+    gv_log(GV_LOG_WARN, "kubernetes.failed",
+           GV_STR("api", gv_kube_api_url(watch->kubernetes->options.api)),
+           GV_STR("role", role_name(watch)), GV_UINT("status", status), GV_STR("why", why),
+           GV_STR("advice", advice));
+    back_off(watch);
+}
+
+/* `err` is one of the pod cache. An expired version is part of the protocol and no failure. */
+static void relist(struct watch *watch, enum gv_err err)
+{
+    gv_pod_cache_relist(&watch->cache);
+    if (err == GV_ESTALE) {
+        back_off(watch);
+    } else if (err == GV_EFULL || err == GV_ETOOBIG) {
+        fail(watch, 200, "more than 16384 pods match, or a page of them is larger than 32 MiB");
+    } else {
+        fail(watch, 200,
+             err == GV_EPROTO ? "the answer is neither a list of pods nor a change of one"
+                              : gv_err_text(err));
+    }
+}
+
+/* ---- requests ---- */
+
+static void on_body(void *owner, struct gv_slice bytes)
+{
+    struct watch *watch = owner;
+    enum gv_err err = gv_pod_cache_feed(&watch->cache, bytes);
+    if (err != GV_OK) {
+        relist(watch, err);
+    } else if (watch->cache.is_watching && watch->cache.input.len == 0) {
+        watch->backoff_ms = 0;
+        confirm(watch);
+    }
+}
+
+static void end_page(struct watch *watch)
+{
+    enum gv_err err = gv_pod_cache_end(&watch->cache);
+    if (err != GV_OK) {
+        relist(watch, err);
+        return;
+    }
+    if (watch->cache.is_watching) {
+        gv_log(GV_LOG_INFO, "kubernetes.listed", GV_STR("role", role_name(watch)),
+               GV_UINT("pods", json_object_size(watch->cache.pods)));
+        confirm(watch);
+    }
+    gv_timer_start(watch->timer, 0, 0);
+}
+
+static void on_end(void *owner, uint16_t status, const char *why)
+{
+    struct watch *watch = owner;
+    uint64_t lasted_ms = gv_loop_now_ms(watch->kubernetes->options.loop) - watch->started_at_ms;
+    watch->call = NULL;
+    if (status == 200 && watch->cache.is_watching && lasted_ms >= STEADY_MS) {
+        watch->backoff_ms = 0;
+    }
+    if (status == 410) {
+        relist(watch, GV_ESTALE);
+    } else if (why != NULL) {
+        /* The API may be back with an older state, restored from a backup. A watch from a version
+         * that it has not reached would then stay silent. */
+        gv_pod_cache_relist(&watch->cache);
+        fail(watch, status, why);
+    } else if (watch->cache.is_watching) {
+        confirm(watch);
+        back_off(watch);
+    } else {
+        end_page(watch);
+    }
+}
+
+/* The API is asked to end each watch after a time. So a connection that was lost without a sign is
+ * recognised by lasting longer. */
+static void on_time(void *owner)
+{
+    static const struct gv_kube_call_events events = {.on_body = on_body, .on_end = on_end};
+    struct watch *watch = owner;
+    const struct gv_kubernetes_options *options = &watch->kubernetes->options;
+    if (watch->call != NULL) {
+        gv_pod_cache_relist(&watch->cache);
+        fail(watch, 0,
+             "the answer did not end within --kubernetes-watch-secs and --connect-timeout-secs");
+        return;
+    }
+    char why[GV_CONFIG_WHY_BYTES] = "the selector is too long";
+    struct gv_buf target;
+    gv_buf_init(&target, GV_MEM_GENERAL, TARGET_BYTES_MAX);
+    if (gv_pod_cache_request(&watch->cache, options->config->kubernetes_watch_ms / 1000, &target) ==
+        GV_OK) {
+        watch->call = gv_kube_call_start(watch->kubernetes->options.api, gv_buf_slice(&target),
+                                         &events, watch, why);
+    }
+    gv_buf_deinit(&target);
+    if (watch->call == NULL) {
+        fail(watch, 0, why);
+        return;
+    }
+    watch->started_at_ms = gv_loop_now_ms(options->loop);
+    gv_timer_start(watch->timer,
+                   options->config->kubernetes_watch_ms + options->config->connect_timeout_ms, 0);
+}
+
+/* ---- all selectors ---- */
+
+struct gv_listing gv_kubernetes_list(struct gv_kubernetes *kubernetes)
+{
+    uint64_t oldest_ms = UINT64_MAX;
+    (void)json_object_clear(kubernetes->workers);
+    for (enum gv_pod_role role = 0; role < GV_POD_ROUTER; role++) {
+        const struct watch *watch = &kubernetes->watches[role];
+        const char *name;
+        json_t *workers;
+        json_object_foreach(watch->cache.pods, name, workers)
+        {
+            (void)json_object_update_missing(kubernetes->workers, workers);
+        }
+        if (watch->timer != NULL && watch->confirmed_at_ms < oldest_ms) {
+            oldest_ms = watch->confirmed_at_ms;
+        }
+    }
+    return (struct gv_listing){.workers = oldest_ms == UINT64_MAX ? NULL : kubernetes->workers,
+                               .confirmed_at_ms = oldest_ms == UINT64_MAX ? 0 : oldest_ms};
+}
+
+static enum gv_err open_watch(struct gv_kubernetes *kubernetes, enum gv_pod_role role)
+{
+    struct watch *watch = &kubernetes->watches[role];
+    if (gv_pod_selector(kubernetes->options.config, role)->count == 0) {
+        return GV_OK;
+    }
+    watch->kubernetes = kubernetes;
+    gv_pod_cache_init(&watch->cache, kubernetes->options.config, role);
+    enum gv_err err = gv_timer_open(kubernetes->options.loop, on_time, watch, &watch->timer);
+    if (err == GV_OK) {
+        gv_timer_start(watch->timer, 0, 0);
+    }
+    return err;
+}
+
+enum gv_err gv_kubernetes_open(const struct gv_kubernetes_options *options,
+                               struct gv_kubernetes **out)
+{
+    struct gv_kubernetes *kubernetes = gv_mem_new(GV_MEM_GENERAL, sizeof *kubernetes);
+    if (kubernetes == NULL) {
+        return GV_ENOMEM;
+    }
+    kubernetes->options = *options;
+    kubernetes->workers = json_object();
+    enum gv_err err = kubernetes->workers == NULL ? GV_ENOMEM : GV_OK;
+    for (enum gv_pod_role role = 0; err == GV_OK && role < GV_POD_ROLE_COUNT; role++) {
+        err = open_watch(kubernetes, role);
+    }
+    if (err != GV_OK) {
+        gv_kubernetes_close(kubernetes);
+        return err;
+    }
+    *out = kubernetes;
+    return GV_OK;
+}
+
+void gv_kubernetes_close(struct gv_kubernetes *kubernetes)
+{
+    if (kubernetes == NULL) {
+        return;
+    }
+    for (enum gv_pod_role role = 0; role < GV_POD_ROLE_COUNT; role++) {
+        gv_kube_call_cancel(kubernetes->watches[role].call);
+        gv_timer_close(kubernetes->watches[role].timer);
+        gv_pod_cache_deinit(&kubernetes->watches[role].cache);
+    }
+    json_decref(kubernetes->workers);
+    gv_mem_free(GV_MEM_GENERAL, kubernetes);
+}

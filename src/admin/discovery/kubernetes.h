@@ -1,0 +1,39 @@
+/*
+ * kubernetes.h - the workers and router nodes that --service-discovery finds.
+ *
+ * Each selector has a pod cache (pod_cache.h) and one request at a time. Failed requests are
+ * repeated with exponential backoff, and the pods stay as they were meanwhile. Router pods become
+ * seeds of the mesh, whose own failure detector decides who is a member.
+ *
+ * On the service thread.
+ */
+#ifndef GV_ADMIN_DISCOVERY_KUBERNETES_H
+#define GV_ADMIN_DISCOVERY_KUBERNETES_H
+
+#include "admin/discovery/kube_api.h"
+#include "admin/discovery/reconciler.h"
+#include "grapevine/mesh/mesh.h"
+
+struct gv_kubernetes;
+
+/* All borrowed. */
+struct gv_kubernetes_options {
+    const struct gv_config *config;
+    struct gv_loop *loop;
+    struct gv_kube_api *api;
+    struct gv_mesh *mesh;
+    void (*on_change)(void *owner); /* gv_kubernetes_list() may have another result */
+    void *owner;
+};
+
+/** Begin to watch. Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_kubernetes_open(const struct gv_kubernetes_options *options,
+                                           struct gv_kubernetes **kubernetes);
+
+/** NULL is fine. */
+void gv_kubernetes_close(struct gv_kubernetes *kubernetes);
+
+/** The workers of all ready pods; borrowed until the next call. */
+struct gv_listing gv_kubernetes_list(struct gv_kubernetes *kubernetes);
+
+#endif

@@ -1,0 +1,107 @@
+/*
+ * check_discovery.c - validates the options of service discovery as a whole.
+ */
+#include "config/config_internal.h"
+
+#include <string.h>
+#include <strings.h>
+
+#define LOWER_CASE  "abcdefghijklmnopqrstuvwxyz0123456789-"
+#define LABEL_VALUE LOWER_CASE "ABCDEFGHIJKLMNOPQRSTUVWXYZ_."
+
+/* Is it KEY=VALUE, KEY==VALUE or KEY!=VALUE? */
+static bool is_requirement(const char *text)
+{
+    size_t key_len = strspn(text, LABEL_VALUE "/");
+    const char *rest = text + key_len;
+    rest += strncmp(rest, "==", 2) == 0 || strncmp(rest, "!=", 2) == 0;
+    return key_len > 0 && rest[0] == '=' && rest[1 + strspn(rest + 1, LABEL_VALUE)] == '\0';
+}
+
+/* `unless` is why the selector has no effect, or NULL. Like SMG, such a selector is no error. */
+static void check_selector(struct gv_loading *loading, const char *name,
+                           const struct gv_config_list *selector, const char *unless)
+{
+    for (size_t i = 0; i < selector->count; i++) {
+        if (!is_requirement(selector->items[i])) {
+            gv_config_error(loading,
+                            "--%s: '%s' is neither KEY=VALUE nor KEY!=VALUE, e.g. app=vllm", name,
+                            selector->items[i]);
+        }
+    }
+    unless = loading->config->service_discovery == 0 ? "without --service-discovery" : unless;
+    if (selector->count > 0 && unless != NULL) {
+        gv_config_notice(loading, "WARNING: --%s has no effect %s", name, unless);
+        gv_config_clear(loading, gv_option_find(gv_slice_text(name)));
+    }
+}
+
+static void check_selectors(struct gv_loading *loading)
+{
+    struct gv_config *config = loading->config;
+    bool has_pairs = config->pd_disaggregation != 0;
+    const char *unless_pairs = has_pairs ? NULL : "without --pd-disaggregation";
+    check_selector(loading, "selector", &config->selector,
+                   has_pairs ? "with --pd-disaggregation" : NULL);
+    check_selector(loading, "prefill-selector", &config->prefill_selector, unless_pairs);
+    check_selector(loading, "decode-selector", &config->decode_selector, unless_pairs);
+    check_selector(loading, "router-selector", &config->router_selector, NULL);
+    if (config->router_selector.count > 0) {
+        config->enable_mesh = 1;
+    } else if (config->service_discovery != 0 && !gv_config_selects_workers(config)) {
+        gv_config_error(loading, "--service-discovery needs the labels of the pods: %s",
+                        has_pairs ? "--prefill-selector and --decode-selector"
+                                  : "--selector KEY=VALUE");
+    }
+}
+
+static bool is_model_source(const char *text)
+{
+    struct gv_slice source = gv_slice_text(text);
+    bool has_key =
+        gv_slice_starts_with(source, "label:") || gv_slice_starts_with(source, "annotation:");
+    return source.len == 0 || strcasecmp(text, "namespace") == 0 ||
+           (has_key && text[source.len - 1] != ':');
+}
+
+bool gv_config_selects_workers(const struct gv_config *config)
+{
+    return config->selector.count + config->prefill_selector.count + config->decode_selector.count >
+           0;
+}
+
+bool gv_config_has_seeds(const struct gv_config *config)
+{
+    return config->seeds.count + config->router_selector.count > 0;
+}
+
+void gv_config_check_discovery(struct gv_loading *loading)
+{
+    struct gv_config *config = loading->config;
+    const char *provider = config->discovery_provider;
+    if (strcmp(provider, "kubernetes") == 0) {
+        config->service_discovery = 1;
+    } else if (provider[0] != '\0' && strcmp(provider, "file") != 0) {
+        gv_config_error(loading,
+                        "--discovery-provider: '%s' is neither kubernetes nor file; let a script "
+                        "write a --discovery-file, or give a DNS name in --worker-urls",
+                        provider);
+    }
+    check_selectors(loading);
+    const char *space = config->service_discovery_namespace;
+    if (space[strspn(space, LOWER_CASE)] != '\0') {
+        gv_config_error(
+            loading,
+            "--service-discovery-namespace: '%s' may hold lower-case letters, digits and '-'",
+            space);
+    }
+    if (!is_model_source(config->model_id_from)) {
+        gv_config_error(loading,
+                        "--model-id-from: '%s' is none of namespace, label:KEY and annotation:KEY",
+                        config->model_id_from);
+    }
+    const char *family = config->dns_discovery;
+    if (strcmp(family, "ipv4") != 0 && strcmp(family, "ipv6") != 0 && strcmp(family, "off") != 0) {
+        gv_config_error(loading, "--dns-discovery: '%s' is none of ipv4, ipv6 and off", family);
+    }
+}

@@ -1,0 +1,162 @@
+/*
+ * reloadable.c - see reload.h. An option that is not listed here needs a restart. One may be listed
+ * as a plain value if all its readers get it from gv_proxy_shared.config each time.
+ */
+#include "config/config_internal.h"
+
+#include <string.h>
+
+static const char *const names[GV_RELOAD_PART_COUNT] = {
+    [GV_RELOAD_RESTART] = "",
+    [GV_RELOAD_KEYS] = "api-key api-key-file tenant-api-keys tenant-api-keys-file "
+                       "control-plane-api-keys control-plane-api-keys-file",
+    [GV_RELOAD_WORKER_KEY] = "worker-api-key worker-api-key-file",
+    [GV_RELOAD_WORKERS] = "worker-urls prefill decode discovery-file dns-refresh-secs",
+    [GV_RELOAD_POLICIES] =
+        "policy prefill-policy decode-policy balance-token-usage-threshold "
+        "overload-token-usage-threshold worker-overload-waiting-requests prefix-token-count "
+        "prefix-hash-load-factor assignment-mode manual-max-idle-secs routing-key-override",
+    [GV_RELOAD_ADMISSION] = "max-concurrent-requests queue-size rate-limit-tokens-per-second",
+    [GV_RELOAD_QUOTA] = "tenant-rate-limit",
+    [GV_RELOAD_ACCESS_LOG] = "access-log access-log-sample",
+    [GV_RELOAD_VALUE] =
+        /* limits */
+    "max-payload-size max-buffer-memory max-connections max-head-bytes max-header-count "
+    "max-uri-bytes max-chunk-ext-bytes max-trailer-bytes client-body-min-rate "
+    /* timeouts */
+    "request-timeout-secs connect-timeout-secs first-byte-timeout-secs stream-idle-timeout-secs "
+    "client-idle-timeout-secs client-head-timeout-secs client-body-timeout-secs queue-timeout-secs "
+    "prefill-first-byte-timeout-secs decode-first-byte-timeout-secs shutdown-grace-period-secs "
+    "drain-timeout-secs drain-settle-secs "
+    /* requests */
+    "unknown-model forward-paths open-engine-paths cors-allowed-origins request-id-headers "
+    "header-policy routing-key-headers decision-headers prometheus-require-key "
+    /* routing and retries */
+    "cache-threshold balance-abs-threshold balance-rel-threshold retry-max-retries "
+    "retry-initial-backoff-ms retry-max-backoff-ms retry-backoff-multiplier retry-jitter-factor "
+    "disable-retries "
+    /* health checks */
+    "health-check-interval-secs health-check-timeout-secs health-failure-threshold "
+    "health-success-threshold health-check-endpoint worker-busy-timeout-secs "
+    /* dashboard */
+    "dashboard-window-secs dashboard-timeout-secs dashboard-max-peers "
+    /* log */
+    "log-level log-json",
+};
+
+enum gv_reload_part gv_option_reload_part(const struct gv_option *option)
+{
+    for (unsigned part = 0; part < GV_RELOAD_PART_COUNT; part++) {
+        struct gv_slice name;
+        for (const char *at = names[part]; gv_option_next_word(&at, &name);) {
+            if (gv_slice_is(name, option->name)) {
+                return (enum gv_reload_part)part;
+            }
+        }
+    }
+    return GV_RELOAD_RESTART;
+}
+
+static const void *field_of(const struct gv_config *config, const struct gv_option *option)
+{
+    return (const char *)config + option->offset;
+}
+
+static const char *text_at(const void *field)
+{
+    const char *text = *(char *const *)field;
+    return text != NULL ? text : "";
+}
+
+static bool lists_differ(const struct gv_config_list *one, const struct gv_config_list *other)
+{
+    bool differ = one->count != other->count;
+    for (size_t i = 0; !differ && i < one->count; i++) {
+        differ = strcmp(one->items[i], other->items[i]) != 0;
+    }
+    return differ;
+}
+
+static bool prefills_differ(const struct gv_config *one, const struct gv_config *other)
+{
+    bool differ = one->prefill_count != other->prefill_count;
+    for (size_t i = 0; !differ && i < one->prefill_count; i++) {
+        differ = strcmp(one->prefills[i].url, other->prefills[i].url) != 0 ||
+                 one->prefills[i].bootstrap_port != other->prefills[i].bootstrap_port;
+    }
+    return differ;
+}
+
+bool gv_option_differs(const struct gv_option *option, const struct gv_config *one,
+                       const struct gv_config *other)
+{
+    const void *left = field_of(one, option);
+    const void *right = field_of(other, option);
+    switch (option->type) {
+    case GV_OPTION_TEXT:
+        return strcmp(text_at(left), text_at(right)) != 0;
+    case GV_OPTION_LIST:
+    case GV_OPTION_KEYS:
+        return lists_differ(left, right);
+    case GV_OPTION_PREFILLS:
+        return prefills_differ(one, other);
+    case GV_OPTION_PORT:
+        return memcmp(left, right, sizeof(uint16_t)) != 0;
+    case GV_OPTION_SWITCH:
+    case GV_OPTION_COUNT:
+    case GV_OPTION_LIMIT:
+    case GV_OPTION_SIZE32:
+        return memcmp(left, right, sizeof(uint32_t)) != 0;
+    case GV_OPTION_SIZE:
+    case GV_OPTION_SECONDS:
+    case GV_OPTION_MILLIS:
+        return memcmp(left, right, sizeof(uint64_t)) != 0;
+    case GV_OPTION_REAL:
+        return *(const double *)left != *(const double *)right;
+    case GV_OPTION_LEVEL:
+        return memcmp(left, right, sizeof(enum gv_log_level)) != 0;
+    case GV_OPTION_KEY_FILE:
+        break;
+    }
+    return false;
+}
+
+const char *gv_option_source(const struct gv_option *option, const struct gv_config *config)
+{
+    static const char *const sources[] = {[GV_ORIGIN_DEFAULT] = "default",
+                                          [GV_ORIGIN_FILE] = "file",
+                                          [GV_ORIGIN_ENVIRONMENT] = "environment",
+                                          [GV_ORIGIN_FLAG] = "flag"};
+    size_t count;
+    return sources[config->origins[option - gv_option_table(&count)]];
+}
+
+enum gv_err gv_option_show(const struct gv_option *option, const struct gv_config *config,
+                           struct gv_buf *out)
+{
+    const void *field = field_of(config, option);
+    enum gv_err err = GV_OK;
+    if (option->type == GV_OPTION_TEXT) {
+        bool hides = option->is_secret && text_at(field)[0] != '\0';
+        return gv_buf_append_text(out, hides ? "(1, not shown)" : text_at(field));
+    }
+    if (option->type == GV_OPTION_LIST || option->type == GV_OPTION_KEYS) {
+        const struct gv_config_list *list = field;
+        if ((option->is_secret || option->type == GV_OPTION_KEYS) && list->count > 0) {
+            return gv_buf_append_format(out, "(%zu, not shown)", list->count);
+        }
+        for (size_t i = 0; err == GV_OK && i < list->count; i++) {
+            err = gv_buf_append_format(out, "%s%s", i > 0 ? " " : "", list->items[i]);
+        }
+    } else if (option->type == GV_OPTION_PREFILLS) {
+        for (size_t i = 0; err == GV_OK && i < config->prefill_count; i++) {
+            err = gv_buf_append_format(out, "%s%s", i > 0 ? ", " : "", config->prefills[i].url);
+            if (err == GV_OK && config->prefills[i].bootstrap_port >= 0) {
+                err = gv_buf_append_format(out, " %d", config->prefills[i].bootstrap_port);
+            }
+        }
+    } else {
+        gv_config_format(config, option, out);
+    }
+    return err;
+}

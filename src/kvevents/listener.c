@@ -1,0 +1,353 @@
+/*
+ * listener.c - see listener.h. A timer reads all sockets ten times a second, since nothing is
+ * gained by earlier news, and a wake-up for every batch of every engine would cost more than the
+ * rest.
+ */
+#include "grapevine/kvevents/listener.h"
+
+#include "grapevine/base/log.h"
+#include "grapevine/base/mem.h"
+#include "grapevine/http/uri.h"
+#include "grapevine/net/loop.h"
+#include "grapevine/net/timer.h"
+#include "kvevents/kv_backlog.h"
+#include "kvevents/kv_stream.h"
+
+#include <string.h>
+#include <zmq.h>
+
+#define READ_MS        100
+#define CONCLUDE_MS    1000
+#define BATCHES_MAX    1000 /* of one engine in a row; the others then get their turn */
+#define SOCKETS_MAX    40000
+#define OPERATIONS_MAX 64
+/* Without a message for so long, an engine is silent. A replay socket answers every second; an idle
+ * publisher has nothing to tell. */
+#define SILENT_REPLAY_MS    15000
+#define SILENT_PUBLISHER_MS 600000
+#define NEWS_MS             5000 /* an event that is older was replayed from the engine's history */
+
+struct follower {
+    char url[GV_WORKER_URL_MAX];
+    uint32_t worker; /* index */
+    bool is_wanted;  /* scratch of update_followers() */
+    bool is_heard;   /* this and the next two: what was logged last */
+    bool is_silent;
+    uint64_t lost_count;
+    uint64_t opened_at_ms;
+    struct gv_kv_backlog backlog;
+    struct gv_kv_stream stream;
+};
+
+struct gv_kv_listener {
+    struct gv_kv_listener_options options;
+    struct gv_loop *loop; /* owned, as the next three */
+    struct gv_timer *timer;
+    void *context;               /* of libzmq */
+    struct follower **followers; /* by worker index; NULL: not listened to */
+    uint32_t end;                /* no follower from here on */
+    uint64_t concluded_at_ms;
+};
+
+/* ---- which engines -----------------------------------------------------------------------------
+ */
+
+/* Ports from the worker's label, from --kv-events, or as the engine told, in this order. */
+static bool find_address(const struct gv_kv_listener *listener, const struct gv_worker *worker,
+                         struct gv_kv_address *address)
+{
+    struct gv_kv_ports ports = listener->options.ports;
+    struct gv_uri uri;
+    bool is_given = gv_kv_ports_of(worker, &ports) || ports.events != 0; /* for rank 0 */
+    if (!is_given) {
+        ports = gv_engine_cache_told(gv_load_cache(listener->options.load, worker->index)).ports;
+    }
+    if (ports.events == 0 || gv_uri_parse(gv_slice_text(worker->url), &uri) != GV_OK) {
+        return false;
+    }
+    uint32_t rank = is_given && uri.dp_rank > 0 ? (uint32_t)uri.dp_rank : 0;
+    if (ports.events + rank > UINT16_MAX || ports.replay + rank > UINT16_MAX) {
+        return false;
+    }
+    *address = (struct gv_kv_address){.events_port = (uint16_t)(ports.events + rank),
+                                      .replay_port =
+                                          ports.replay != 0 ? (uint16_t)(ports.replay + rank) : 0};
+    gv_slice_copy_text(gv_slice_text(uri.host), address->host, sizeof address->host);
+    return true;
+}
+
+static void stop_following(struct gv_kv_listener *listener, uint32_t index)
+{
+    struct follower *follower = listener->followers[index];
+    gv_engine_cache_set_events(gv_load_cache(listener->options.load, index),
+                               &(struct gv_cache_events){.state = GV_EVENTS_NONE});
+    gv_kv_stream_close(&follower->stream);
+    gv_mem_free(GV_MEM_TRIE, follower);
+    listener->followers[index] = NULL;
+}
+
+static void follow(struct gv_kv_listener *listener, const struct gv_worker *worker,
+                   const struct gv_kv_address *address)
+{
+    struct follower *follower = gv_mem_new(GV_MEM_TRIE, sizeof *follower);
+    if (follower == NULL) {
+        return; /* the next call tries again */
+    }
+    gv_slice_copy_text(gv_slice_text(worker->url), follower->url, sizeof follower->url);
+    follower->worker = worker->index;
+    follower->opened_at_ms = gv_clock_us() / 1000;
+    enum gv_err err = gv_kv_stream_open(&follower->stream, listener->context, address);
+    if (err != GV_OK) {
+        gv_log(GV_LOG_WARN, "kv_events.unopened", GV_STR("worker", worker->url),
+               GV_UINT("port", address->events_port), GV_ERR(err));
+        gv_mem_free(GV_MEM_TRIE, follower);
+        return;
+    }
+    listener->followers[worker->index] = follower;
+    listener->end = worker->index >= listener->end ? worker->index + 1 : listener->end;
+}
+
+static bool is_same(const struct follower *follower, const struct gv_worker *worker,
+                    const struct gv_kv_address *address)
+{
+    const struct gv_kv_address *present = &follower->stream.address;
+    return strcmp(follower->url, worker->url) == 0 && strcmp(present->host, address->host) == 0 &&
+           present->events_port == address->events_port &&
+           present->replay_port == address->replay_port;
+}
+
+static void update_followers(struct gv_kv_listener *listener)
+{
+    const struct gv_kv_listener_options *options = &listener->options;
+    const struct gv_registry_view *view = gv_registry_acquire(options->registry);
+    for (uint32_t i = 0; i < listener->end; i++) {
+        if (listener->followers[i] != NULL) {
+            listener->followers[i]->is_wanted = false;
+        }
+    }
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        struct gv_kv_address address;
+        if (!find_address(listener, worker, &address) ||
+            !options->is_chosen(options->owner, worker->url)) {
+            continue;
+        }
+        struct follower *present = listener->followers[worker->index];
+        if (present != NULL && !is_same(present, worker, &address)) {
+            stop_following(listener, worker->index);
+            present = NULL;
+        }
+        if (present == NULL) {
+            follow(listener, worker, &address);
+        }
+        if (listener->followers[worker->index] != NULL) {
+            listener->followers[worker->index]->is_wanted = true;
+        }
+    }
+    gv_registry_release(options->registry, view);
+    for (uint32_t i = 0; i < listener->end; i++) {
+        if (listener->followers[i] != NULL && !listener->followers[i]->is_wanted) {
+            stop_following(listener, i);
+        }
+    }
+}
+
+/* ---- conclusions -------------------------------------------------------------------------------
+ */
+
+static void note_emptied(struct gv_kv_listener *listener, struct follower *follower)
+{
+    const struct gv_kv_listener_options *options = &listener->options;
+    struct gv_operation operation;
+    gv_tries_forget(options->tries, "*", follower->worker, GV_WATERMARK_RESTARTED,
+                    follower->stream.emptied_wall_ms, &operation);
+    options->publish(options->owner, &operation);
+    gv_log(GV_LOG_INFO, "worker.cleared", GV_STR("worker", follower->url),
+           GV_STR("reason", follower->stream.has_restarted ? "its events began again"
+                                                           : "it told that its cache was cleared"));
+}
+
+static void evict(struct gv_kv_listener *listener, const struct follower *follower, uint32_t stamp,
+                  uint64_t wall_ms)
+{
+    const struct gv_kv_listener_options *options = &listener->options;
+    struct gv_operation operations[OPERATIONS_MAX];
+    uint32_t count = gv_tries_evict(options->tries, follower->worker, stamp, wall_ms, operations,
+                                    OPERATIONS_MAX);
+    for (uint32_t i = 0; i < count; i++) {
+        options->publish(options->owner, &operations[i]);
+    }
+}
+
+static bool is_silent(const struct follower *follower, uint64_t now_ms)
+{
+    const struct gv_kv_stream *stream = &follower->stream;
+    uint64_t since_ms = stream->heard_at_ms != 0 ? stream->heard_at_ms : follower->opened_at_ms;
+    return now_ms >=
+           since_ms + (stream->address.replay_port != 0 ? SILENT_REPLAY_MS : SILENT_PUBLISHER_MS);
+}
+
+static struct gv_cache_events summarise(const struct follower *follower, struct gv_cache_told told,
+                                        uint64_t now_ms)
+{
+    const struct gv_kv_stream *stream = &follower->stream;
+    struct gv_cache_events events = {.state = GV_EVENTS_DECISIVE,
+                                     .heard_at_ms = stream->heard_at_ms};
+    /* Without --dp-aware, the first rank is a sample of all. */
+    uint32_t rank_count = told.rank_count > 1 ? told.rank_count : 1;
+    for (enum gv_tier tier = GV_TIER_DEVICE; tier < GV_TIER_COUNT; tier++) {
+        events.tokens[tier] = gv_kv_blocks_tokens(&stream->blocks, tier) * rank_count;
+    }
+    if (stream->counters.events == 0 || is_silent(follower, now_ms)) {
+        events.state = GV_EVENTS_SILENT;
+    } else if (stream->blocks.farthest < told.farthest) {
+        events.state = GV_EVENTS_PARTIAL;
+    } else if (!gv_kv_blocks_watermark(&stream->blocks, &events.watermark) &&
+               stream->is_incomplete) {
+        events.state = GV_EVENTS_INCOMPLETE;
+    }
+    return events;
+}
+
+static void log_changes(struct follower *follower, uint64_t now_ms)
+{
+    const struct gv_kv_stream *stream = &follower->stream;
+    const struct gv_kv_address *address = &stream->address;
+    uint16_t port = address->replay_port != 0 ? address->replay_port : address->events_port;
+    bool was_silent = follower->is_silent;
+    bool was_heard = follower->is_heard;
+    follower->is_silent = is_silent(follower, now_ms);
+    follower->is_heard = stream->heard_at_ms != 0 && !follower->is_silent;
+    if (follower->is_heard && !was_heard) {
+        gv_log(GV_LOG_INFO, "kv_events.heard", GV_STR("worker", follower->url),
+               GV_UINT("port", port),
+               GV_UINT("tokens", gv_kv_blocks_tokens(&stream->blocks, GV_TIER_DEVICE)));
+    }
+    if (follower->is_silent && !was_silent) {
+        gv_log(GV_LOG_WARN, "kv_events.silent", GV_STR("worker", follower->url),
+               GV_UINT("port", port), GV_UINT("unreadable", stream->counters.broken),
+               GV_STR("advice",
+                      "check that routers reach this port, and the engine's --kv-events-config"));
+    }
+    if (stream->counters.lost > 2 * follower->lost_count) { /* ever more rarely */
+        follower->lost_count = stream->counters.lost;
+        gv_log(GV_LOG_WARN, "kv_events.lost", GV_STR("worker", follower->url),
+               GV_UINT("gaps", stream->counters.lost),
+               GV_STR("advice", "give the engine a replay_endpoint, or more buffer_steps"));
+    }
+}
+
+static void conclude(struct gv_kv_listener *listener, struct follower *follower, uint64_t now_ms,
+                     uint64_t wall_ms)
+{
+    struct gv_engine_cache *cache = gv_load_cache(listener->options.load, follower->worker);
+    uint64_t emptied_ms = follower->stream.emptied_wall_ms;
+    if (emptied_ms != 0 && emptied_ms + NEWS_MS >= wall_ms) {
+        note_emptied(listener, follower);
+    } else if (emptied_ms != 0) { /* what the engine was given since then stays */
+        evict(listener, follower, gv_stamp_from_wall_ms(emptied_ms), wall_ms);
+    }
+    follower->stream.emptied_wall_ms = 0;
+    struct gv_cache_events events = summarise(follower, gv_engine_cache_told(cache), now_ms);
+    struct gv_load_report report;
+    bool has_queue =
+        gv_load_heard(listener->options.load, follower->worker, &report) && report.waiting > 0;
+    events.is_backlogged = gv_kv_backlog_note(&follower->backlog, has_queue, events.watermark,
+                                              gv_stamp_from_wall_ms(wall_ms));
+    if (events.watermark != 0 && !events.is_backlogged) {
+        evict(listener, follower, events.watermark, wall_ms);
+    }
+    gv_engine_cache_set_events(cache, &events);
+    log_changes(follower, now_ms);
+}
+
+static void on_time(void *owner)
+{
+    struct gv_kv_listener *listener = owner;
+    uint64_t now_ms = gv_clock_us() / 1000;
+    uint64_t wall_ms = gv_clock_wall_ms();
+    bool is_due = now_ms >= listener->concluded_at_ms + CONCLUDE_MS;
+    if (is_due) {
+        listener->concluded_at_ms = now_ms;
+        update_followers(listener);
+    }
+    for (uint32_t i = 0; i < listener->end; i++) {
+        struct follower *follower = listener->followers[i];
+        if (follower == NULL) {
+            continue;
+        }
+        struct gv_kv_stream *stream = &follower->stream;
+        bool has_read = gv_kv_stream_read(stream, now_ms, wall_ms, BATCHES_MAX) > 0;
+        /* What a replay says is up to a second old when it ends, and should not wait for another.
+         */
+        bool is_replaying = stream->address.replay_port != 0 && stream->heard_at_ms != 0 &&
+                            !is_silent(follower, now_ms);
+        if (is_replaying ? has_read && !stream->is_asking : is_due) {
+            conclude(listener, follower, now_ms, wall_ms);
+        }
+    }
+}
+
+/* ---- opening and closing -----------------------------------------------------------------------
+ */
+
+static enum gv_err open_parts(struct gv_kv_listener *listener)
+{
+    listener->followers = gv_mem_new(GV_MEM_TRIE, GV_WORKERS_MAX * sizeof(struct follower *));
+    listener->context = zmq_ctx_new();
+    if (listener->followers == NULL || listener->context == NULL) {
+        return GV_ENOMEM;
+    }
+    (void)zmq_ctx_set(listener->context, ZMQ_MAX_SOCKETS, SOCKETS_MAX);
+    enum gv_err err = gv_loop_new("gv-kv-events", &listener->loop);
+    if (err == GV_OK) {
+        err = gv_timer_open(listener->loop, on_time, listener, &listener->timer);
+    }
+    if (err == GV_OK) {
+        gv_timer_start(listener->timer, READ_MS, READ_MS);
+        err = gv_loop_start(listener->loop);
+    }
+    return err;
+}
+
+static void free_parts(struct gv_kv_listener *listener)
+{
+    for (uint32_t i = 0; i < listener->end; i++) {
+        if (listener->followers[i] != NULL) {
+            stop_following(listener, i);
+        }
+    }
+    gv_timer_close(listener->timer);
+    gv_loop_free(listener->loop);
+    if (listener->context != NULL) {
+        (void)zmq_ctx_term(listener->context);
+    }
+    gv_mem_free(GV_MEM_TRIE, listener->followers);
+    gv_mem_free(GV_MEM_TRIE, listener);
+}
+
+enum gv_err gv_kv_listener_open(const struct gv_kv_listener_options *options,
+                                struct gv_kv_listener **listener)
+{
+    struct gv_kv_listener *made = gv_mem_new(GV_MEM_TRIE, sizeof *made);
+    if (made == NULL) {
+        return GV_ENOMEM;
+    }
+    made->options = *options;
+    enum gv_err err = open_parts(made);
+    if (err != GV_OK) {
+        free_parts(made);
+        return err;
+    }
+    *listener = made;
+    return GV_OK;
+}
+
+void gv_kv_listener_close(struct gv_kv_listener *listener)
+{
+    if (listener != NULL) {
+        gv_loop_stop(listener->loop);
+        gv_loop_join(listener->loop);
+        free_parts(listener);
+    }
+}

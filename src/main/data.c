@@ -1,0 +1,147 @@
+/*
+ * data.c - the data port: one loop and one proxy for each thread, on a socket of their own or on
+ * the one that systemd passes.
+ */
+#include "grapevine/base/log.h"
+#include "grapevine/config/port.h"
+#include "grapevine/net/bind_test.h"
+#include "grapevine/net/source.h"
+#include "main/node_internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define FIRST_PASSED_FD 3 /* sd_listen_fds(3) */
+
+enum gv_err gv_node_read_host(const char *option, const char *host, uint16_t port,
+                              struct gv_addr *addr)
+{
+    enum gv_err err = gv_source_read(host, port, addr);
+    if (err != GV_OK) {
+        gv_log(GV_LOG_ERROR, "node.no_such_host", GV_STR("option", option), GV_STR("value", host),
+               GV_ERR(err), GV_STR("advice", "give an IP address of this host, or 0.0.0.0"));
+    }
+    return err;
+}
+
+/* The first socket that systemd's socket activation has passed to this process, or 0. */
+static int inherited_socket(void)
+{
+    const char *pid = getenv("LISTEN_PID");
+    const char *count = getenv("LISTEN_FDS");
+    if (pid == NULL || count == NULL || strtol(pid, NULL, 10) != (long)getpid() ||
+        strtol(count, NULL, 10) < 1) {
+        return 0;
+    }
+    gv_log(GV_LOG_INFO, "node.activated", GV_STR("sockets", count));
+    return FIRST_PASSED_FD;
+}
+
+static void fill_shared(struct gv_node *node, uint32_t loop_count)
+{
+    node->shared = (struct gv_proxy_shared){.config = node->config,
+                                            .registry = node->registry,
+                                            .tries = node->tries,
+                                            .load = node->load,
+                                            .breakers = node->breakers,
+                                            .activity = node->activity,
+                                            .recent = node->recent,
+                                            .panic = node->panic,
+                                            .secret = &node->secret,
+                                            .admission = node->admission,
+                                            .tenants = node->tenants,
+                                            .latest = node->latest,
+                                            .quota = node->quota,
+                                            .node_name = node->name,
+                                            .client_tls = node->client_tls,
+                                            .worker_tls = node->worker_tls,
+                                            .inherited_fd = inherited_socket(),
+                                            .loop_count = loop_count,
+                                            .connection_count = &node->connection_count,
+                                            .events = &gv_node_proxy_events,
+                                            .owner = node};
+    memcpy(node->shared.policies, node->policies, sizeof node->policies);
+    memcpy(node->shared.keyed, node->keyed, sizeof node->keyed);
+    node->first_shared = node->shared;
+}
+
+/* Log why the data port cannot be opened, and what to do. */
+static void log_unbound(const struct gv_addr *addr, enum gv_err err)
+{
+    char text[GV_ADDR_TEXT_BYTES];
+    const char *advice = err == GV_EEXISTS
+                             ? "another program has the port: stop it (ss -lntup shows it), choose "
+                               "another port, or give both --reuse-port for a hand-over"
+                             : gv_port_advice(err, addr->port);
+    gv_log(GV_LOG_ERROR, "node.unbound", GV_STR("option", err == GV_EINVAL ? "--host" : "--port"),
+           GV_STR("http", gv_addr_format(addr, text)), GV_ERR(err), GV_STR("advice", advice));
+}
+
+static enum gv_err open_data_loop(struct gv_node *node, struct gv_addr *addr)
+{
+    uint32_t i = node->proxy_count;
+    char name[16];
+    (void)snprintf(name, sizeof name, "gv-data-%u", (unsigned)(uint8_t)i);
+    enum gv_err err = gv_loop_new(name, &node->data[i]);
+    if (err == GV_OK) {
+        gv_loop_measure_turns(node->data[i]);
+        gv_loop_set_spin(node->data[i], node->config->spin_us);
+        gv_loop_set_keepalive(node->data[i], node->config->tcp_keepalive_s);
+        err = gv_proxy_open(node->data[i], &node->first_shared, addr, &node->proxies[i]);
+    }
+    if (err != GV_OK) {
+        log_unbound(addr, err);
+        return err;
+    }
+    *addr = gv_proxy_address(
+        node->proxies[i]); /* with port 0, the others use the port that the first one got */
+    node->proxy_count += 1;
+    return GV_OK;
+}
+
+enum gv_err gv_node_open_data(struct gv_node *node)
+{
+    const struct gv_config *config = node->config;
+    uint32_t count = config->threads != 0 ? config->threads : gv_loop_core_count();
+    count = count > GV_NODE_LOOPS_MAX ? GV_NODE_LOOPS_MAX : count;
+    fill_shared(node, count);
+    struct gv_addr addr;
+    enum gv_err err = gv_node_read_host("host", config->host, config->port, &addr);
+    bool is_ours_alone = config->reuse_port == 0 && node->shared.inherited_fd == 0;
+    if (err == GV_OK && addr.port != 0 && is_ours_alone) {
+        err = gv_bind_test(&addr);
+        if (err != GV_OK) {
+            log_unbound(&addr, err);
+        }
+    }
+    for (uint32_t i = 0; err == GV_OK && i < count; i++) {
+        err = open_data_loop(node, &addr);
+    }
+    return err;
+}
+
+void gv_node_find_url(struct gv_node *node)
+{
+    const struct gv_config *config = node->config;
+    if (gv_node_is_given(config->advertise_url)) {
+        (void)snprintf(node->http_url, sizeof node->http_url, "%s", config->advertise_url);
+        return;
+    }
+    struct gv_addr addr = gv_proxy_address(node->proxies[0]);
+    uint16_t port = addr.port;
+    bool known = !gv_addr_is_unspecified(&addr);
+    if (gv_node_is_given(config->mesh_advertise_host)) {
+        known = gv_source_read(config->mesh_advertise_host, port, &addr) == GV_OK || known;
+    } else if (!known) {
+        known = gv_source_find(NULL, &addr) == GV_OK;
+    }
+    if (!known) { /* a host without a network */
+        addr = (struct gv_addr){.family = 4, .ip = {127, 0, 0, 1}};
+    }
+    addr.port = port;
+    char text[GV_ADDR_TEXT_BYTES];
+    (void)snprintf(node->http_url, sizeof node->http_url, "%s://%s",
+                   node->client_tls == NULL ? "http" : "https", gv_addr_format(&addr, text));
+}

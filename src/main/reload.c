@@ -1,0 +1,306 @@
+/*
+ * reload.c - reads the configuration again, from all places that a start reads it from, and applies
+ * all of its changes or none.
+ *
+ *     load --> compare --> prepare what can fail --> commit
+ *
+ * The result is a new generation of what the loops share (proxy/latest.h). Requests under way refer
+ * to earlier ones, so these stay until the node ends, and their number has a limit. Service thread.
+ */
+#include "grapevine/config/reload.h"
+#include "grapevine/base/access_output.h"
+#include "grapevine/base/log.h"
+#include "grapevine/base/mem.h"
+#include "main/node_internal.h"
+#include "main/notify.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#define GENERATIONS_MAX  10000 /* of some KiB each; a change an hour for a year */
+#define REPORT_BYTES_MAX (64 * 1024)
+
+struct gv_generation {
+    struct gv_config config;
+    struct gv_proxy_shared shared;  /* owns the parts in which it differs from the one before */
+    struct gv_generation *previous; /* owned; NULL: the start came before */
+    uint32_t number;                /* from 1 */
+};
+
+struct reload {
+    struct gv_node *node;
+    struct gv_generation *next; /* owned until it is committed */
+    struct gv_reload_report *report;
+    bool changes[GV_RELOAD_PART_COUNT];
+    bool is_refused;
+};
+
+static void free_generation(struct gv_node *node, struct gv_generation *generation)
+{
+    const struct gv_proxy_shared *own = &generation->shared;
+    const struct gv_proxy_shared *before =
+        generation->previous != NULL ? &generation->previous->shared : &node->first_shared;
+    for (unsigned pool = 0; pool < GV_POOL_COUNT; pool++) {
+        gv_policy_free(own->policies[pool] != before->policies[pool] ? own->policies[pool] : NULL);
+        gv_policy_free(own->keyed[pool] != before->keyed[pool] ? own->keyed[pool] : NULL);
+    }
+    gv_admission_free(own->admission != before->admission ? own->admission : NULL);
+    gv_tenants_free(own->tenants != before->tenants ? own->tenants : NULL);
+    gv_quota_free(own->quota != before->quota ? own->quota : NULL);
+    gv_config_deinit(&generation->config);
+    gv_mem_free(GV_MEM_GENERAL, generation);
+}
+
+void gv_reload_free(struct gv_node *node)
+{
+    while (node->generation != NULL) {
+        struct gv_generation *newest = node->generation;
+        node->generation = newest->previous;
+        free_generation(node, newest);
+    }
+}
+
+static void add_line(struct gv_buf *lines, const char *line)
+{
+    enum gv_err err = gv_buf_append_format(lines, "%s\n", line);
+    (void)err; /* the log has it, too */
+}
+
+GV_PRINTF(2, 3) static void refuse(struct reload *reload, const char *format, ...)
+{
+    char why[1024];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(why, sizeof why, format, args);
+    va_end(args);
+    reload->is_refused = true;
+    add_line(&reload->report->reasons, why);
+    gv_log(GV_LOG_ERROR, "reload.refused", GV_STR("why", why));
+}
+
+/* ---- load and compare ---- */
+
+static void load(struct reload *reload)
+{
+    static const char prefix[] = "grapevine: error: ";
+    struct gv_buf messages;
+    gv_buf_init(&messages, GV_MEM_GENERAL, REPORT_BYTES_MAX);
+    bool is_good = reload->node->load_config(&reload->next->config, &messages) == GV_CONFIG_RUN;
+    struct gv_slice text = gv_buf_slice(&messages);
+    for (size_t start = 0, end = 0; end < text.len; end++) {
+        struct gv_slice line = gv_slice_of(text.data + start, end - start);
+        if (text.data[end] == '\n' && gv_slice_starts_with(line, prefix)) {
+            refuse(reload, "%.*s", (int)(line.len - strlen(prefix)),
+                   (const char *)line.data + strlen(prefix));
+        }
+        start = text.data[end] == '\n' ? end + 1 : start;
+    }
+    gv_buf_deinit(&messages);
+    if (!is_good) {
+        reload->next->config = (struct gv_config){.host = NULL}; /* it owns nothing */
+    }
+    if (!is_good && !reload->is_refused) {
+        refuse(reload, "the configuration cannot be read; grapevine --config-test says why");
+    }
+}
+
+static bool loses_all(const struct gv_config_list *old, const struct gv_config_list *fresh)
+{
+    return old->count > 0 && fresh->count == 0;
+}
+
+/* A file may be caught half written, or be a pipe that was read already. That must neither open the
+ * port to everybody nor remove all workers. */
+static void compare(struct reload *reload)
+{
+    const struct gv_config *old = reload->node->shared.config;
+    const struct gv_config *fresh = &reload->next->config;
+    bool had_file = false, has_file = false;
+    size_t count;
+    const struct gv_option *table = gv_option_table(&count);
+    for (const struct gv_option *option = table; option < table + count; option++) {
+        had_file |= strcmp(gv_option_source(option, old), "file") == 0;
+        has_file |= strcmp(gv_option_source(option, fresh), "file") == 0;
+        if (!gv_option_differs(option, old, fresh)) {
+            continue;
+        }
+        enum gv_reload_part part = gv_option_reload_part(option);
+        reload->changes[part] = true;
+        add_line(&reload->report->changed, option->name);
+        if (part == GV_RELOAD_RESTART) {
+            refuse(reload, "%s has changed, which needs a restart", option->name);
+        }
+    }
+    if (had_file && !has_file) {
+        refuse(reload, "%s sets no option any more; if that is meant, restart", fresh->config_file);
+    }
+    if (loses_all(&old->api_keys, &fresh->api_keys) ||
+        loses_all(&old->tenant_api_keys, &fresh->tenant_api_keys) ||
+        loses_all(&old->control_keys, &fresh->control_keys)) {
+        refuse(
+            reload,
+            "no key is left of clients, tenants or operators; only a restart takes away the last");
+    }
+}
+
+/* ---- prepare ---- */
+
+static enum gv_err make_parts(struct reload *reload)
+{
+    const struct gv_config *config = &reload->next->config;
+    struct gv_proxy_shared *shared = &reload->next->shared;
+    enum gv_err err = GV_OK;
+    if (reload->changes[GV_RELOAD_POLICIES]) {
+        memset(shared->keyed, 0, sizeof shared->keyed);
+        err = gv_node_make_policies(reload->node, config, shared->policies, shared->keyed);
+    }
+    if (err == GV_OK && shared->admission == NULL) {
+        err = gv_node_make_admission(config, &shared->admission);
+    }
+    if (err == GV_OK && reload->changes[GV_RELOAD_QUOTA]) {
+        err = gv_node_make_quota(config, &shared->quota);
+    }
+    if (err == GV_OK && config->tenant_api_keys.count > 0 &&
+        (reload->changes[GV_RELOAD_KEYS] || reload->changes[GV_RELOAD_QUOTA])) {
+        err = gv_tenants_new(config, shared->quota, &shared->tenants);
+    }
+    return err;
+}
+
+/* The access log comes last, because only opening it shows that it can be used. */
+static void prepare(struct reload *reload)
+{
+    const struct gv_config *config = &reload->next->config;
+    enum gv_err err = make_parts(reload);
+    if (reload->next->number > GENERATIONS_MAX) {
+        refuse(reload, "the configuration was changed %d times; restart the node", GENERATIONS_MAX);
+    } else if (err != GV_OK) {
+        refuse(reload, "policies or limits cannot be made: %s", gv_err_text(err));
+    } else if (reload->changes[GV_RELOAD_WORKERS] && !gv_discovery_test(config)) {
+        refuse(reload, "service discovery cannot use its files; the node's log says why");
+    } else if (reload->changes[GV_RELOAD_ACCESS_LOG] &&
+               !gv_access_output_set(config->access_log, config->access_log_sample)) {
+        refuse(reload, "access-log: %s cannot be opened; the node's log says why",
+               config->access_log);
+    }
+}
+
+/* ---- commit ---- */
+
+/* Fails only when memory, or the inbox of the mesh thread, has run out. */
+static enum gv_err tell_mesh(struct reload *reload, const struct gv_config *old)
+{
+    struct gv_node *node = reload->node;
+    const struct gv_config *config = node->shared.config;
+    enum gv_err err = GV_OK;
+    if (reload->changes[GV_RELOAD_QUOTA]) {
+        err = gv_mesh_set_quota(node->mesh, node->shared.quota);
+    }
+    if (err == GV_OK && reload->changes[GV_RELOAD_WORKER_KEY]) {
+        err = gv_mesh_set_worker_key(node->mesh, gv_config_worker_key(config));
+    }
+    if (err == GV_OK && reload->changes[GV_RELOAD_WORKERS]) {
+        err = gv_node_change_workers(node, old);
+    }
+    if (err == GV_OK &&
+        (reload->changes[GV_RELOAD_WORKERS] || reload->changes[GV_RELOAD_WORKER_KEY])) {
+        err = gv_discovery_reconfigure(node->discovery, config);
+    }
+    return err;
+}
+
+static void log_changes(const struct reload *reload, const struct gv_config *old)
+{
+    const struct gv_config *config = reload->node->shared.config;
+    size_t count;
+    const struct gv_option *table = gv_option_table(&count);
+    for (size_t i = 0; i < count; i++) {
+        if (gv_option_differs(&table[i], old, config)) {
+            gv_log(GV_LOG_INFO, "reload.changed", GV_STR("option", table[i].name));
+        }
+    }
+    if (reload->changes[GV_RELOAD_KEYS]) {
+        gv_log(GV_LOG_INFO, "keys.replaced", GV_UINT("clients", config->api_keys.count),
+               GV_UINT("tenants", config->tenant_api_keys.count),
+               GV_UINT("operators", config->control_keys.count));
+    }
+}
+
+static void commit(struct reload *reload)
+{
+    struct gv_node *node = reload->node;
+    const struct gv_config *old = node->shared.config;
+    const struct gv_proxy_shared *shared = &reload->next->shared;
+    node->generation = reload->next;
+    reload->next = NULL;
+    gv_mutex_lock(&node->lock);
+    node->shared = *shared;
+    gv_node_apply_settings(node);
+    gv_mutex_unlock(&node->lock);
+    gv_log_set_json(shared->config->log_json != 0);
+    if (shared->admission != NULL) {
+        gv_admission_set_limits(shared->admission, gv_node_admission_limits(shared->config),
+                                gv_clock_us());
+    }
+    gv_latest_set(node->latest, shared);
+    enum gv_err err = tell_mesh(reload, old);
+    if (err != GV_OK) {
+        const char *advice =
+            "not all changes to workers or tenants were passed on; restart the node";
+        add_line(&reload->report->warnings, advice);
+        gv_log(GV_LOG_ERROR, "reload.incomplete", GV_ERR(err), GV_STR("advice", advice));
+    }
+    log_changes(reload, old);
+}
+
+static void run(struct reload *reload)
+{
+    struct gv_node *node = reload->node;
+    struct gv_generation *next = reload->next;
+    next->previous = node->generation;
+    next->number = next->previous != NULL ? next->previous->number + 1 : 1;
+    next->shared = node->shared;
+    next->shared.config = &next->config;
+    load(reload);
+    if (!reload->is_refused) {
+        compare(reload);
+    }
+    bool is_new = reload->report->changed.len > 0 ||
+                  memcmp(next->config.origins, node->shared.config->origins,
+                         sizeof next->config.origins) != 0;
+    if (!reload->is_refused && is_new) {
+        prepare(reload);
+    }
+    if (!reload->is_refused && is_new) {
+        commit(reload);
+    } else {
+        gv_buf_clear(&reload->report->changed);
+        free_generation(node, next);
+    }
+}
+
+bool gv_reload(void *owner, struct gv_reload_report *report)
+{
+    struct reload reload = {.node = owner, .report = report};
+    gv_buf_init(&report->changed, GV_MEM_GENERAL, REPORT_BYTES_MAX);
+    gv_buf_init(&report->reasons, GV_MEM_GENERAL, REPORT_BYTES_MAX);
+    gv_buf_init(&report->warnings, GV_MEM_GENERAL, REPORT_BYTES_MAX);
+    gv_certs_reload(reload.node);
+    if (reload.node->phase != GV_NODE_RUNNING) {
+        refuse(&reload, "the node is shutting down");
+        return false;
+    }
+    gv_notify_reloading();
+    reload.next = gv_mem_new(GV_MEM_GENERAL, sizeof *reload.next);
+    if (reload.next == NULL) {
+        refuse(&reload, "out of memory");
+    } else {
+        run(&reload);
+    }
+    if (!reload.is_refused) {
+        gv_log(GV_LOG_INFO, "reload.done", GV_FLAG("changed", report->changed.len > 0));
+    }
+    gv_notify("READY=1");
+    return !reload.is_refused;
+}

@@ -1,0 +1,176 @@
+/*
+ * routing.c - the routing state that all data loops share: registry, tries, loads, policies, and
+ * the limits of clients and tenants, made from the configuration.
+ */
+#include "grapevine/base/assert.h"
+#include "grapevine/base/log.h"
+#include "grapevine/proxy/recent.h"
+#include "main/node_internal.h"
+
+#include <string.h>
+
+#define MANUAL_KEYS_MAX  262144 /* routing keys that a pool's policy remembers; 12 MiB */
+#define BYTES_PER_TOKEN  4      /* of English, for --prefix-token-count */
+#define TOUCH_INTERVAL_S 5      /* entries in use get a new stamp this often */
+#define TRIES_MAX        1024
+#define MIN_AGE_S        10   /* eviction for capacity spares younger entries */
+#define GHOST_PERCENT    100  /* as many entries as an engine holds are remembered beyond that */
+#define SWEEP_BLOCKS     768u /* take about as long as one request, which may wait for them */
+#define MAX_AHEAD_S      60   /* a stamp further in the future is refused */
+
+static enum gv_err make_policy(const struct gv_node *node, const char *name,
+                               struct gv_policy_options options, enum gv_pool pool,
+                               struct gv_policy **policy)
+{
+    enum gv_err err = gv_policy_new(name, options, node->tries, node->load, policy);
+    if (err != GV_OK) {
+        gv_log(GV_LOG_ERROR, "policy.unusable", GV_STR("policy", name),
+               GV_STR("pool", gv_pool_name(pool)), GV_ERR(err));
+    }
+    return err;
+}
+
+/* With --routing-key-override, requests with a routing key get the policy `manual`, unless the
+ * pool's own policy uses routing keys already. */
+enum gv_err gv_node_make_policies(const struct gv_node *node, const struct gv_config *config,
+                                  struct gv_policy *policies[GV_POOL_COUNT],
+                                  struct gv_policy *keyed[GV_POOL_COUNT])
+{
+    struct gv_policy_options options = {.cache_threshold = config->cache_threshold,
+                                        .balance_abs_threshold = config->balance_abs_threshold,
+                                        .balance_rel_threshold = config->balance_rel_threshold,
+                                        .usage_spread = config->balance_token_usage_threshold,
+                                        .usage_most = config->overload_token_usage_threshold,
+                                        .waiting_most = config->overload_waiting_requests,
+                                        .report_stale_ms = config->load_monitor_interval_ms *
+                                                           GV_LOAD_STALE_INTERVALS,
+                                        .load_bound = config->prefix_hash_load_factor,
+                                        .block_bytes = config->block_bytes,
+                                        .manual_idle_ms = config->manual_idle_ms,
+                                        .manual_key_max = MANUAL_KEYS_MAX};
+    uint64_t hash_bytes = (uint64_t)config->prefix_token_count * BYTES_PER_TOKEN;
+    options.hash_blocks = (uint32_t)((hash_bytes + config->block_bytes - 1) / config->block_bytes);
+    bool known = gv_assignment_parse(config->assignment_mode, &options.assignment);
+    GV_ASSERT(known); /* config checked it */
+    const char *names[GV_POOL_COUNT] = {
+        [GV_POOL_REGULAR] = config->policy,
+        [GV_POOL_PREFILL] =
+            gv_node_is_given(config->prefill_policy) ? config->prefill_policy : config->policy,
+        [GV_POOL_DECODE] =
+            gv_node_is_given(config->decode_policy) ? config->decode_policy : config->policy,
+    };
+    enum gv_err err = GV_OK;
+    for (unsigned pool = 0; err == GV_OK && pool < GV_POOL_COUNT; pool++) {
+        const char *name = names[pool];
+        err = make_policy(node, name, options, (enum gv_pool)pool, &policies[pool]);
+        bool uses_keys = strcmp(name, "manual") == 0 || strcmp(name, "consistent_hashing") == 0;
+        if (err == GV_OK && config->routing_key_override && !uses_keys) {
+            err = make_policy(node, "manual", options, (enum gv_pool)pool, &keyed[pool]);
+        }
+    }
+    return err;
+}
+
+struct gv_admission_limits gv_node_admission_limits(const struct gv_config *config)
+{
+    return (struct gv_admission_limits){.running_max = config->max_concurrent_requests,
+                                        .per_second = config->rate_per_second,
+                                        .waiting_max = config->queue_size};
+}
+
+enum gv_err gv_node_make_admission(const struct gv_config *config, struct gv_admission **admission)
+{
+    if (config->max_concurrent_requests == 0 && config->rate_per_second <= 0) {
+        return GV_OK;
+    }
+    return gv_admission_new(gv_node_admission_limits(config), gv_clock_us(), admission);
+}
+
+enum gv_err gv_node_make_quota(const struct gv_config *config, struct gv_quota **quota)
+{
+    char names[GV_TENANT_LIMITS_MAX][GV_TENANT_NAME_MAX];
+    struct gv_quota_limit limits[GV_TENANT_LIMITS_MAX];
+    uint32_t count = gv_tenants_limits(config, names, limits);
+    *quota = NULL;
+    return count > 0 ? gv_quota_new(limits, count, gv_clock_us(), quota) : GV_OK;
+}
+
+static enum gv_err open_tenants(struct gv_node *node)
+{
+    enum gv_err err = gv_node_make_quota(node->config, &node->quota);
+    if (err == GV_OK && node->config->tenant_api_keys.count > 0) {
+        err = gv_tenants_new(node->config, node->quota, &node->tenants);
+    }
+    return err;
+}
+
+enum gv_err gv_node_open_routing(struct gv_node *node)
+{
+    const struct gv_config *config = node->config;
+    struct gv_tries_limits limits = {.max_bytes = config->trie_memory_bytes,
+                                     .touch_interval_s = TOUCH_INTERVAL_S,
+                                     .max_keys = TRIES_MAX,
+                                     .worker_blocks = config->max_tree_bytes / config->block_bytes,
+                                     .ghost_percent = GHOST_PERCENT,
+                                     .min_age_s = MIN_AGE_S,
+                                     .max_ahead_s = MAX_AHEAD_S,
+                                     .sweep_blocks = SWEEP_BLOCKS};
+    enum gv_err err = gv_registry_new(&node->registry);
+    if (err == GV_OK) {
+        err = gv_tries_new(limits, &node->tries);
+    }
+    if (err == GV_OK) {
+        err = gv_load_new(&node->load);
+    }
+    if (err == GV_OK) {
+        err = gv_breakers_new(gv_proxy_breaker_limits(config), &node->breakers);
+    }
+    if (err == GV_OK) {
+        err = gv_activity_new(&node->activity);
+    }
+    if (err == GV_OK) {
+        err = gv_recent_new(node->config->dashboard_decisions, &node->recent);
+    }
+    if (err == GV_OK) {
+        err = gv_panic_new(config->panic_per_second, &node->panic);
+    }
+    if (err == GV_OK) {
+        err = gv_node_make_policies(node, config, node->policies, node->keyed);
+    }
+    if (err == GV_OK) {
+        err = gv_node_make_admission(config, &node->admission);
+    }
+    if (err == GV_OK) {
+        err = gv_latest_new(&node->latest);
+    }
+    if (err == GV_OK) {
+        err = open_tenants(node);
+    }
+    return err;
+}
+
+void gv_node_close_routing(struct gv_node *node)
+{
+    for (unsigned pool = 0; pool < GV_POOL_COUNT; pool++) {
+        gv_policy_free(node->policies[pool]);
+        gv_policy_free(node->keyed[pool]);
+    }
+    gv_admission_free(node->admission);
+    gv_tenants_free(node->tenants);
+    gv_latest_free(node->latest);
+    gv_quota_free(node->quota);
+    if (node->load != NULL) {
+        gv_load_free(node->load);
+    }
+    gv_breakers_free(node->breakers);
+    gv_activity_free(node->activity);
+    gv_recent_free(node->recent);
+    gv_panic_free(node->panic);
+    if (node->tries != NULL) {
+        gv_tries_free(node->tries);
+    }
+    if (node->registry != NULL) {
+        gv_registry_free(node->registry);
+    }
+    gv_keyring_free(node->keyring);
+}

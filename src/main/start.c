@@ -1,0 +1,110 @@
+/*
+ * start.c - the time between the start of a node and its first requests.
+ *
+ * The data port is open before the node can choose a worker well: the other nodes have not sent
+ * their tries yet, and no worker had its first health check. What comes in this time waits:
+ * requests for workers in the proxies, which ask gv_start_is_over(); questions about workers, such
+ * as GET /v1/models, here.
+ *
+ *     begin --------> workers known ------------> over
+ *             ^                          ^
+ *             each had a health check,   the mesh is synchronised
+ *             and one of them is ready
+ *
+ * Both steps have a time limit, and neither is taken back: what happens to workers later is not
+ * part of the start.
+ */
+#include "main/node_internal.h"
+
+#include "grapevine/base/assert.h"
+#include "grapevine/proxy/readiness.h"
+
+#include <unistd.h>
+
+#define CHECK_MS 2000  /* the longest wait for the first health check of each worker */
+#define READY_MS 10000 /* the longest wait for engines that were started together with the node */
+
+void gv_start_begin(struct gv_node *node)
+{
+    gv_mutex_lock(&node->lock);
+    node->began_at_ms = gv_clock_us() / 1000;
+    gv_mutex_unlock(&node->lock);
+}
+
+/* Were workers given by flags or discovery? Their records need a moment to reach the registry. */
+static bool awaits_workers(const struct gv_config *config)
+{
+    return config->worker_urls.count > 0 || config->prefill_count > 0 ||
+           config->decode_urls.count > 0 || gv_config_selects_workers(config) ||
+           access(config->discovery_file, F_OK) == 0;
+}
+
+/* Without this wait, the first worker that passes its health check would get all first requests. */
+static bool judge(const struct gv_config *config, const struct gv_registry_view *view,
+                  uint64_t age_ms)
+{
+    bool is_unchecked = view->count == 0 && awaits_workers(config);
+    bool may_become_ready = is_unchecked;
+    for (uint32_t i = 0; i < view->count; i++) {
+        enum gv_worker_state state = view->workers[i].state;
+        is_unchecked = is_unchecked || state == GV_WORKER_PENDING;
+        may_become_ready =
+            may_become_ready || state == GV_WORKER_PENDING || state == GV_WORKER_NOT_READY;
+    }
+    if (!gv_readiness_has_workers(config, view)) {
+        return !may_become_ready || age_ms >= READY_MS;
+    }
+    return !is_unchecked || age_ms >= CHECK_MS;
+}
+
+bool gv_start_knows_workers(struct gv_node *node)
+{
+    gv_mutex_lock(&node->lock);
+    bool knows = node->knows_workers;
+    uint64_t began_at_ms = node->began_at_ms;
+    gv_mutex_unlock(&node->lock);
+    if (knows || began_at_ms == 0) {
+        return knows;
+    }
+    const struct gv_registry_view *view = gv_registry_acquire(node->registry);
+    knows = judge(node->config, view, gv_clock_us() / 1000 - began_at_ms);
+    gv_registry_release(node->registry, view);
+    gv_mutex_lock(&node->lock);
+    node->knows_workers = node->knows_workers || knows;
+    gv_mutex_unlock(&node->lock);
+    return knows;
+}
+
+bool gv_start_is_over(struct gv_node *node)
+{
+    return gv_start_knows_workers(node) && gv_mesh_is_synced(node->mesh);
+}
+
+/* ---- questions about workers ---- */
+
+bool gv_start_hold(struct gv_node *node, struct gv_local_call *call)
+{
+    if (!gv_admin_asks_workers(call->method, call->path) || gv_start_knows_workers(node)) {
+        return false;
+    }
+    gv_mutex_lock(&node->lock);
+    bool has_room = node->admin != NULL && node->held_count < GV_START_HELD_MAX;
+    if (has_room) {
+        node->held[node->held_count++] = call;
+    }
+    gv_mutex_unlock(&node->lock);
+    return has_room;
+}
+
+void gv_start_release(struct gv_node *node)
+{
+    struct gv_local_call *released[GV_START_HELD_MAX];
+    gv_mutex_lock(&node->lock);
+    uint32_t count = node->held_count;
+    memcpy(released, node->held, count * sizeof released[0]);
+    node->held_count = 0;
+    gv_mutex_unlock(&node->lock);
+    for (uint32_t i = 0; i < count; i++) {
+        gv_node_answer_local(node, released[i]);
+    }
+}

@@ -1,0 +1,229 @@
+/*
+ * saved_workers.c - "<state-dir>/workers.json": the workers that operators have added, and their
+ * overrides (worker_overrides.c). Workers of the configuration and of discovery are not in it.
+ *
+ *     {"version": 1, "records": [{"url": ..., "version_ms": ..., "origin": ..., ...}]}
+ *
+ * Records are restored with the versions that they had, and tombstones are saved, too. So the file
+ * merges with what other nodes know as a peer's records do, and a newer change wins.
+ */
+#include "grapevine/config/text_file.h"
+#include "mesh/mesh_internal.h"
+
+#include <errno.h>
+#include <jansson.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#define FORMAT_VERSION 1
+#define FILE_BYTES_MAX ((size_t)64 * 1024 * 1024) /* a full table with keys and escapes fits */
+#define PAUSE_MS       1000                       /* between two writes */
+
+/* false: there is no state directory. */
+static bool find_path(const struct gv_mesh *mesh, char path[GV_STATE_PATH_BYTES])
+{
+    const char *dir = mesh->options.config->state_dir;
+    return dir != NULL && dir[0] != '\0' &&
+           snprintf(path, GV_STATE_PATH_BYTES, "%s/workers.json", dir) < GV_STATE_PATH_BYTES;
+}
+
+/* ---- writing ---- */
+
+static json_t *text_json(struct gv_slice text)
+{
+    return json_stringn(text.len > 0 ? (const char *)text.data : "", text.len);
+}
+
+static json_t *details_json(const struct gv_gossip_worker *record, const char *api_key)
+{
+    json_t *models = json_array();
+    for (uint32_t i = 0; i < record->model_count; i++) {
+        json_array_append_new(models, text_json(record->models[i]));
+    }
+    for (uint32_t i = 0; i < record->more_model_count; i++) {
+        json_array_append_new(models, json_string(record->more_models[i]));
+    }
+    return json_pack(
+        "{s:o, s:i, s:i, s:o*, s:I, s:o, s:o, s:I, s:I, s:I, s:I, s:I, s:b, s:s*}", "models",
+        models, "bootstrap_port", record->bootstrap_port, "priority", record->priority, "cost",
+        json_real(record->cost), "capacity_tokens", (json_int_t)record->capacity_tokens, "runtime",
+        text_json(record->runtime), "labels", text_json(record->labels), "health_timeout_ms",
+        (json_int_t)record->health_timeout_ms, "health_interval_ms",
+        (json_int_t)record->health_interval_ms, "health_successes",
+        (json_int_t)record->health_successes, "health_failures",
+        (json_int_t)record->health_failures, "drain_settle_ms", (json_int_t)record->drain_settle_ms,
+        "unprobed", (int)record->unprobed, "api_key", api_key);
+}
+
+static int append_text(const char *text, size_t len, void *buf)
+{
+    return gv_buf_append(buf, gv_slice_of(text, len)) == GV_OK ? 0 : -1;
+}
+
+static bool append_record(const struct gv_mesh *mesh, const struct gv_gossip_worker *record,
+                          struct gv_buf *text)
+{
+    json_t *json =
+        json_pack("{s:o, s:I, s:o, s:i, s:b}", "url", text_json(record->url), "version_ms",
+                  (json_int_t)record->version_ms, "origin", text_json(record->origin), "pool",
+                  (int)record->pool, "deleted", (int)record->deleted);
+    bool is_whole = json != NULL;
+    if (is_whole && !record->deleted && record->pool < GV_POOL_COUNT) {
+        const char *api_key = gv_worker_records_own_key(mesh, record->url);
+        is_whole = json_object_update_new(json, details_json(record, api_key)) == 0;
+    }
+    is_whole = is_whole && json_dump_callback(json, append_text, text, 0) == 0;
+    json_decref(json);
+    return is_whole;
+}
+
+/* One record a line. false: errno has the reason. */
+static bool write_file(const struct gv_mesh *mesh, const char *path)
+{
+    struct gv_buf text;
+    gv_buf_init(&text, GV_MEM_GOSSIP, FILE_BYTES_MAX);
+    bool is_whole =
+        gv_buf_append_format(&text, "{\"version\": %d, \"records\": [", FORMAT_VERSION) == GV_OK;
+    const char *separator = "\n";
+    const struct gv_gossip_worker *record = gv_gossip_next_worker(mesh->gossip, gv_slice_text(""));
+    for (; is_whole && record != NULL; record = gv_gossip_next_worker(mesh->gossip, record->url)) {
+        enum gv_override kind;
+        struct gv_slice url;
+        if (record->by_operator || gv_overrides_parse(record, &kind, &url)) {
+            is_whole =
+                gv_buf_append_text(&text, separator) == GV_OK && append_record(mesh, record, &text);
+            separator = ",\n";
+        }
+    }
+    is_whole = is_whole && gv_buf_append_text(&text, "\n]}\n") == GV_OK;
+    bool is_written = is_whole && gv_saved_state_replace_file(path, gv_buf_slice(&text));
+    int why = is_whole ? errno : ENOMEM;
+    gv_config_wipe_text(&text);
+    errno = why;
+    return is_written;
+}
+
+void gv_saved_workers_touch(struct gv_mesh *mesh)
+{
+    mesh->saved_workers.is_dirty = true;
+}
+
+void gv_saved_workers_save(struct gv_mesh *mesh)
+{
+    struct gv_saved_workers *saved = &mesh->saved_workers;
+    uint64_t now_ms = gv_mesh_now().now_ms;
+    char path[GV_STATE_PATH_BYTES];
+    if (!saved->is_dirty || (now_ms < saved->next_at_ms && !mesh->closing) ||
+        !find_path(mesh, path)) {
+        return;
+    }
+    saved->next_at_ms = now_ms + PAUSE_MS;
+    saved->is_dirty = !write_file(mesh, path);
+    if (saved->is_dirty) {
+        const char *why = strerror(errno);
+        mesh->counters.state_failed += 1;
+        if (gv_mesh_may_log(mesh, "workers.unsaved", "")) {
+            gv_log(GV_LOG_WARN, "workers.unsaved", GV_STR("path", path), GV_STR("why", why));
+        }
+    }
+}
+
+/* ---- reading ---- */
+
+static struct gv_slice text_of(const json_t *json)
+{
+    return gv_slice_text(json_is_string(json) ? json_string_value(json) : "");
+}
+
+static json_int_t number_of(const json_t *object, const char *name)
+{
+    return json_integer_value(json_object_get(object, name));
+}
+
+/* Texts and numbers are checked where those of a peer are. */
+static enum gv_err restore_record(struct gv_mesh *mesh, const json_t *json)
+{
+    const char *more_models[GV_GOSSIP_MORE_MODELS_MAX];
+    struct gv_gossip_worker record = {
+        .url = text_of(json_object_get(json, "url")),
+        .version_ms = (uint64_t)number_of(json, "version_ms"),
+        .origin = text_of(json_object_get(json, "origin")),
+        .pool = (uint8_t)number_of(json, "pool"),
+        .deleted = json_is_true(json_object_get(json, "deleted")),
+        .bootstrap_port = (int32_t)number_of(json, "bootstrap_port"),
+        .priority = (int32_t)number_of(json, "priority"),
+        .cost = json_number_value(json_object_get(json, "cost")),
+        .capacity_tokens = (uint64_t)number_of(json, "capacity_tokens"),
+        .runtime = text_of(json_object_get(json, "runtime")),
+        .labels = text_of(json_object_get(json, "labels")),
+        .health_timeout_ms = (uint32_t)number_of(json, "health_timeout_ms"),
+        .health_interval_ms = (uint32_t)number_of(json, "health_interval_ms"),
+        .health_successes = (uint32_t)number_of(json, "health_successes"),
+        .health_failures = (uint32_t)number_of(json, "health_failures"),
+        .drain_settle_ms = (uint32_t)number_of(json, "drain_settle_ms"),
+        .unprobed = json_is_true(json_object_get(json, "unprobed")),
+        .by_operator = true,
+        .more_models = more_models};
+    const json_t *models = json_object_get(json, "models");
+    for (size_t i = 0; i < json_array_size(models); i++) {
+        struct gv_slice model = text_of(json_array_get(models, i));
+        if (i < sizeof record.models / sizeof record.models[0]) {
+            record.models[record.model_count++] = model;
+        } else if (record.more_model_count < GV_GOSSIP_MORE_MODELS_MAX) {
+            more_models[record.more_model_count++] = (const char *)model.data;
+        }
+    }
+    return gv_worker_records_restore(mesh, &record,
+                                     json_string_value(json_object_get(json, "api_key")));
+}
+
+/* NULL: `why` has the reason. */
+static json_t *read_file(const char *path, char why[GV_CONFIG_WHY_BYTES])
+{
+    struct gv_buf text;
+    json_error_t error;
+    if (!gv_config_read_text(path, FILE_BYTES_MAX, &text, why)) {
+        return NULL;
+    }
+    json_t *whole = json_loads((const char *)gv_buf_slice(&text).data, 0, &error);
+    gv_config_wipe_text(&text);
+    if (whole == NULL) { /* the parser's message may quote a key */
+        (void)snprintf(why, GV_CONFIG_WHY_BYTES, "line %d is no JSON", error.line);
+    } else if (number_of(whole, "version") != FORMAT_VERSION ||
+               !json_is_array(json_object_get(whole, "records"))) {
+        (void)snprintf(why, GV_CONFIG_WHY_BYTES, "it has no records of version %d", FORMAT_VERSION);
+        json_decref(whole);
+        whole = NULL;
+    }
+    return whole;
+}
+
+void gv_saved_workers_restore(struct gv_mesh *mesh)
+{
+    char path[GV_STATE_PATH_BYTES];
+    char why[GV_CONFIG_WHY_BYTES];
+    if (!find_path(mesh, path) || access(path, F_OK) != 0) {
+        return;
+    }
+    json_t *whole = read_file(path, why);
+    if (whole == NULL) { /* the next write must not destroy what can be repaired */
+        char aside[GV_STATE_PATH_BYTES + sizeof ".unusable"];
+        (void)snprintf(aside, sizeof aside, "%s.unusable", path);
+        bool is_moved = rename(path, aside) == 0;
+        gv_log(GV_LOG_WARN, "workers.unrestored", GV_STR("path", is_moved ? aside : path),
+               GV_STR("why", why),
+               GV_STR("advice", "unless another node knows them, add and drain the workers again"));
+        return;
+    }
+    const json_t *records = json_object_get(whole, "records");
+    size_t refused_count = 0;
+    for (size_t i = 0; i < json_array_size(records); i++) {
+        enum gv_err err = restore_record(mesh, json_array_get(records, i));
+        refused_count += err != GV_OK && err != GV_ESTALE;
+    }
+    gv_log(refused_count == 0 ? GV_LOG_INFO : GV_LOG_WARN, "workers.restored", GV_STR("path", path),
+           GV_UINT("records", json_array_size(records)), GV_UINT("refused", refused_count));
+    json_decref(whole);
+    mesh->saved_workers.is_dirty = false;
+}

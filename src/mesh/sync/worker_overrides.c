@@ -1,0 +1,127 @@
+/*
+ * worker_overrides.c - what an operator has decided about a worker: it is drained, or it stays
+ * removed although a configuration names it.
+ *
+ * Every start of a node and service discovery write a worker's record anew, so these decisions
+ * cannot be part of it. Each is a record of its own in the same table, "drained:URL" or
+ * "removed:URL", and holds until that record is deleted. Its pool does not exist, so nodes of
+ * earlier versions pass it on without taking it for a worker.
+ *
+ * No node knows all configurations. So an override is a lease: nodes for which it has an effect
+ * renew it, and any node deletes one that was not renewed.
+ */
+#include "mesh/mesh_internal.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#define OVERRIDE_POOL UINT8_MAX
+#define RENEW_MS      (GV_OVERRIDE_LEASE_MS / 7)
+
+static const char *const prefixes[GV_OVERRIDE_COUNT] = {
+    [GV_OVERRIDE_DRAINED] = "drained:",
+    [GV_OVERRIDE_REMOVED] = "removed:",
+};
+
+/* false: the URL is too long. */
+static bool make_key(enum gv_override kind, struct gv_slice url, char key[GV_WORKER_URL_MAX])
+{
+    return snprintf(key, GV_WORKER_URL_MAX, "%s%.*s", prefixes[kind], (int)url.len,
+                    (const char *)url.data) < GV_WORKER_URL_MAX;
+}
+
+bool gv_overrides_parse(const struct gv_gossip_worker *record, enum gv_override *kind,
+                        struct gv_slice *url)
+{
+    for (unsigned i = 0; record->pool == OVERRIDE_POOL && i < GV_OVERRIDE_COUNT; i++) {
+        size_t len = strlen(prefixes[i]);
+        if (gv_slice_starts_with(record->url, prefixes[i])) {
+            *kind = (enum gv_override)i;
+            *url = gv_slice_of(record->url.data + len, record->url.len - len);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gv_overrides_has(const struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url)
+{
+    char key[GV_WORKER_URL_MAX];
+    if (mesh->gossip == NULL || !make_key(kind, url, key)) {
+        return false;
+    }
+    const struct gv_gossip_worker *record = gv_gossip_find_worker(mesh->gossip, gv_slice_text(key));
+    return record != NULL && !record->deleted;
+}
+
+/* `url` may point into a record of the table. */
+static void write_override(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url,
+                           bool is_set, struct gv_now now)
+{
+    char key[GV_WORKER_URL_MAX];
+    enum gv_err err = GV_ETOOBIG;
+    if (make_key(kind, url, key)) {
+        struct gv_gossip_worker record = {.url = gv_slice_text(key),
+                                          .deleted = !is_set,
+                                          .pool = OVERRIDE_POOL,
+                                          .bootstrap_port = -1};
+        err = gv_gossip_put_worker(mesh->gossip, &record, now);
+    }
+    if (err != GV_OK) {
+        mesh->counters.apply_refused += 1;
+        gv_log(GV_LOG_ERROR, "worker.override_unwritten", GV_STR("override", key), GV_ERR(err));
+    }
+}
+
+void gv_overrides_set(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url, bool is_set)
+{
+    if (gv_overrides_has(mesh, kind, url) != is_set) {
+        write_override(mesh, kind, url, is_set, gv_mesh_now());
+    }
+}
+
+void gv_overrides_readmit(struct gv_mesh *mesh, const char *url)
+{
+    char ranks[GV_WORKER_URL_MAX + 16];
+    (void)snprintf(ranks, sizeof ranks, "%s%s@", prefixes[GV_OVERRIDE_REMOVED], url);
+    gv_overrides_set(mesh, GV_OVERRIDE_REMOVED, gv_slice_text(url), false);
+    char after[GV_WORKER_URL_MAX];
+    const struct gv_gossip_worker *record =
+        gv_gossip_next_worker(mesh->gossip, gv_slice_text(ranks));
+    while (record != NULL && gv_slice_starts_with(record->url, ranks)) {
+        (void)gv_slice_copy_text(record->url, after, sizeof after);
+        gv_overrides_set(mesh, GV_OVERRIDE_REMOVED,
+                         gv_slice_text(after + strlen(prefixes[GV_OVERRIDE_REMOVED])), false);
+        record = gv_gossip_next_worker(mesh->gossip, gv_slice_text(after));
+    }
+}
+
+static bool has_effect(const struct gv_mesh *mesh, enum gv_override kind, const char *url)
+{
+    const struct gv_gossip_worker *worker = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
+    bool exists = worker != NULL && !worker->deleted;
+    return kind == GV_OVERRIDE_DRAINED ? exists
+                                       : !exists && gv_worker_records_is_configured(mesh, url);
+}
+
+void gv_overrides_renew(struct gv_mesh *mesh, struct gv_now now, bool may_expire)
+{
+    for (unsigned i = 0; i < GV_OVERRIDE_COUNT; i++) {
+        enum gv_override kind = (enum gv_override)i;
+        char key[GV_WORKER_URL_MAX];
+        const char *url = key + strlen(prefixes[kind]);
+        const struct gv_gossip_worker *record =
+            gv_gossip_next_worker(mesh->gossip, gv_slice_text(prefixes[kind]));
+        while (record != NULL && gv_slice_starts_with(record->url, prefixes[kind])) {
+            (void)gv_slice_copy_text(record->url, key, sizeof key);
+            bool is_due = !record->deleted && now.wall_ms >= record->version_ms + RENEW_MS;
+            bool is_over = may_expire && now.wall_ms >= record->version_ms + GV_OVERRIDE_LEASE_MS;
+            if (is_due && has_effect(mesh, kind, url)) {
+                write_override(mesh, kind, gv_slice_text(url), true, now);
+            } else if (is_due && is_over) {
+                write_override(mesh, kind, gv_slice_text(url), false, now);
+            }
+            record = gv_gossip_next_worker(mesh->gossip, gv_slice_text(key));
+        }
+    }
+}

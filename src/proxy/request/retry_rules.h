@@ -1,0 +1,33 @@
+/*
+ * retry_rules.h - the conditions of the retry state machine: is another attempt allowed, when does
+ * it begin, and what is the client told if there is none?
+ *
+ * Pure. Who may call: retry.c.
+ */
+#ifndef GV_PROXY_RETRY_RULES_H
+#define GV_PROXY_RETRY_RULES_H
+
+#include "grapevine/proxy/retry.h"
+
+/** Attempts that count against the limit. */
+uint32_t gv_retry_attempts(const struct gv_retry *retry);
+
+/** Is the time of the whole request over at `at_ms`? */
+bool gv_retry_is_late(const struct gv_retry *retry, uint64_t at_ms);
+
+/** Does the retry budget forbid a retry? It does not limit the attempts to continue an answer. */
+bool gv_retry_is_budget_spent(const struct gv_retry *retry, const struct gv_retry_event *event);
+
+/** When a backoff that begins now ends: not before a throttling worker can be asked again. */
+uint64_t gv_retry_wake_at_ms(const struct gv_retry *retry, const struct gv_retry_event *event,
+                             uint64_t now_ms);
+
+/** A retry needs an attempt, a token of the retry budget, and a worker, now or before the deadline.
+ */
+bool gv_retry_is_possible(const struct gv_retry *retry, const struct gv_retry_event *event,
+                          uint64_t now_ms);
+
+/** The error for the client when no attempt follows the failure of `leg`. */
+enum gv_problem gv_retry_problem(const struct gv_retry *retry, uint32_t leg, enum gv_cause cause);
+
+#endif

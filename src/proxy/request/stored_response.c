@@ -1,0 +1,351 @@
+/* stored_response.c - see stored_response.h. */
+#include "proxy/request/stored_response.h"
+
+#include "grapevine/base/mem.h"
+#include "proxy/upstream/abort.h"
+#include <ctype.h>
+#include <stdio.h>
+
+/* Collections of what engines store. */
+static const char *const folders[] = {"/v1/responses/", "/v1/videos/"};
+#define FOLDER_COUNT (sizeof folders / sizeof folders[0])
+
+/* ---- ids ---- */
+
+/* Does it look like an id that an engine has made? Those have digits, and words of the API, such as
+ * "input_tokens", have none. Its characters need no escapes in a path. */
+static bool is_id(struct gv_slice text)
+{
+    bool has_digit = false;
+    for (size_t i = 0; i < text.len; i++) {
+        uint8_t c = text.data[i];
+        has_digit = has_digit || isdigit(c);
+        if (!isalnum(c) && c != '_' && c != '-') {
+            return false;
+        }
+    }
+    return has_digit && text.len <= GV_STORED_ID_BYTES_MAX;
+}
+
+/* What the request names: the id, and the folder that it is in. false: nothing. */
+static bool find_named(const struct gv_request *request, struct gv_slice *id, const char **folder)
+{
+    struct gv_slice path = request->client->head.path;
+    *id = request->plan.previous;
+    *folder = folders[0];
+    for (size_t i = 0; i < FOLDER_COUNT && id->len == 0; i++) {
+        if (gv_slice_starts_with(path, folders[i])) {
+            size_t from = strlen(folders[i]);
+            const uint8_t *slash = memchr(path.data + from, '/', path.len - from);
+            size_t to = slash == NULL ? path.len : (size_t)(slash - path.data);
+            *id = gv_slice_of(path.data + from, to - from);
+            *folder = folders[i];
+        }
+    }
+    return id->len > 0 && is_id(*id);
+}
+
+/* The key of the fingerprint is none of a trie, so no prompt has the same one. */
+static uint64_t fingerprint_of(const struct gv_proxy_shared *shared, struct gv_slice id)
+{
+    uint64_t fingerprint = 0;
+    (void)gv_fingerprint_chain(shared->secret, "stored response", id, GV_STORED_ID_BYTES_MAX,
+                               &fingerprint, 1);
+    return fingerprint;
+}
+
+/* ---- in the tries ---- */
+
+static const struct gv_worker *find_worker(const struct gv_registry_view *view, uint32_t index)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (view->workers[i].index == index) {
+            return &view->workers[i];
+        }
+    }
+    return NULL;
+}
+
+/* The trie of a worker that its ids are recorded in: a request that names one may have no model. */
+static bool key_of(const struct gv_worker *worker, char key[GV_KEY_MAX])
+{
+    const char *model = worker->model_count > 0 ? worker->models[0] : "";
+    return gv_key_compose(worker->pool, gv_slice_text(model), key) == GV_OK;
+}
+
+static void record(struct gv_proxy *proxy, const struct gv_worker *worker, struct gv_slice id)
+{
+    const struct gv_proxy_shared *shared = proxy->shared;
+    uint64_t fingerprint = fingerprint_of(shared, id);
+    char key[GV_KEY_MAX];
+    struct gv_operation operation;
+    if (key_of(worker, key) && gv_tries_record(shared->tries, key, &fingerprint, 1, worker->index,
+                                               gv_clock_wall_ms(), &operation)) {
+        shared->events->publish(shared->owner, &operation);
+    }
+}
+
+static bool has_same_trie(const struct gv_worker *a, const struct gv_worker *b)
+{
+    const char *first = a->model_count > 0 ? a->models[0] : "";
+    const char *second = b->model_count > 0 ? b->models[0] : "";
+    return a->pool == b->pool && strcmp(first, second) == 0;
+}
+
+/* Search the trie of view->workers[from] for all workers that have the same. `indexes` and `depths`
+ * have room for all of the view. */
+static const struct gv_worker *search_trie(const struct gv_proxy_shared *shared,
+                                           const struct gv_registry_view *view, uint32_t from,
+                                           uint64_t fingerprint, uint32_t *indexes,
+                                           uint32_t *depths)
+{
+    char key[GV_KEY_MAX];
+    uint32_t count = 0;
+    for (uint32_t i = from; i < view->count; i++) {
+        if (has_same_trie(&view->workers[from], &view->workers[i])) {
+            indexes[count++] = view->workers[i].index;
+        }
+    }
+    if (!key_of(&view->workers[from], key)) {
+        return NULL;
+    }
+    gv_tries_match(shared->tries, key, &fingerprint, 1, indexes, count, depths);
+    for (uint32_t i = 0; i < count; i++) {
+        if (depths[i] > 0) {
+            return find_worker(view, indexes[i]);
+        }
+    }
+    return NULL;
+}
+
+/* The worker that an id is recorded for; NULL: none. */
+static const struct gv_worker *look_up(const struct gv_proxy_shared *shared,
+                                       const struct gv_registry_view *view, struct gv_slice id)
+{
+    uint32_t firsts[GV_STORED_MODELS_MAX]; /* places in the view: the first worker of each trie */
+    uint32_t first_count = 0;
+    uint64_t fingerprint = fingerprint_of(shared, id);
+    const struct gv_worker *found = NULL;
+    uint32_t *indexes = gv_mem_new(GV_MEM_REQUEST, (view->count + 1) * 2 * sizeof *indexes);
+    for (uint32_t i = 0;
+         i < view->count && indexes != NULL && found == NULL && first_count < GV_STORED_MODELS_MAX;
+         i++) {
+        bool is_searched = false;
+        for (uint32_t j = 0; j < first_count && !is_searched; j++) {
+            is_searched = has_same_trie(&view->workers[firsts[j]], &view->workers[i]);
+        }
+        if (!is_searched) {
+            firsts[first_count++] = i;
+            found = search_trie(shared, view, i, fingerprint, indexes, indexes + view->count + 1);
+        }
+    }
+    gv_mem_free(GV_MEM_REQUEST, indexes);
+    return found;
+}
+
+/* ---- the id of a new response ---- */
+
+bool gv_stored_response_is_made(const struct gv_request *request)
+{
+    const struct gv_head *head = &request->client->head;
+    bool is_made = gv_slice_is(head->path, "/v1/responses") ||
+                   (head->method == GV_METHOD_POST && gv_slice_is(head->path, "/v1/videos"));
+    return is_made && request->legs[request->retry.answer_leg].answer.status / 100 == 2;
+}
+
+/* Read one byte of the response. true: the id is complete. The id of the response is the value of
+ * its first member "id", also in the first event of a stream. */
+static bool read_id(struct gv_new_id *id, uint8_t byte)
+{
+    static const char name[] = "\"id\"";
+    const uint8_t name_end = sizeof name - 1;
+    if (id->matched < name_end) {
+        id->matched = byte == (uint8_t)name[id->matched] ? (uint8_t)(id->matched + 1)
+                                                         : (uint8_t)(byte == '"');
+    } else if (id->matched == name_end) { /* between the name and the quote of its value */
+        id->matched = byte == '"'                  ? (uint8_t)(name_end + 1)
+                      : byte == ':' || byte == ' ' ? name_end
+                                                   : 0;
+    } else if (byte == '"') {
+        return true;
+    } else if (id->len < sizeof id->text) {
+        id->text[id->len++] = (char)byte;
+    } else {
+        id->is_read = true; /* longer than any engine's */
+    }
+    return false;
+}
+
+void gv_stored_response_feed(struct gv_request *request, struct gv_slice bytes)
+{
+    struct gv_new_id *id = &request->new_id;
+    for (size_t i = 0; i < bytes.len && !id->is_read; i++) {
+        if (read_id(id, bytes.data[i])) {
+            const struct gv_leg *leg = &request->legs[request->retry.answer_leg];
+            const struct gv_worker *worker =
+                find_worker(gv_proxy_view(request->proxy), leg->worker);
+            struct gv_slice text = gv_slice_of(id->text, id->len);
+            id->is_read = true;
+            if (worker != NULL && is_id(text)) {
+                record(request->proxy, worker, text);
+            }
+        }
+        id->seen_bytes += 1;
+        id->is_read = id->is_read || id->seen_bytes >= GV_STORED_SCAN_BYTES;
+    }
+}
+
+/* ---- binding a plan to an engine ---- */
+
+static void bind(struct gv_request *request, const struct gv_worker *worker)
+{
+    struct gv_plan *plan = &request->plan;
+    plan->has_holder = true;
+    plan->holder = worker->engine;
+    char key[GV_KEY_MAX];
+    bool moves = plan->leg_count == 1 && plan->legs[0].pool != worker->pool && key_of(worker, key);
+    char *copy = moves ? gv_mem_copy_text(GV_MEM_REQUEST, key) : NULL;
+    if (copy != NULL) { /* without memory, no worker will be found */
+        gv_mem_free(GV_MEM_REQUEST, plan->legs[0].key);
+        plan->legs[0].key = copy;
+        plan->legs[0].pool = worker->pool;
+    }
+}
+
+/* ---- asking the engines ---- */
+
+/* One engine that is asked. */
+struct question {
+    struct gv_stored_lookup *lookup;
+    struct gv_http_call *call; /* NULL: none is under way */
+    uint32_t worker;           /* index */
+};
+
+struct gv_stored_lookup {
+    struct gv_request *request;          /* borrowed; owns the lookup */
+    const struct gv_registry_view *view; /* a reference */
+    uint32_t next;                       /* place in the view of the next worker to ask */
+    uint32_t pending_count;
+    char path[GV_STORED_ID_BYTES_MAX + 32];
+    struct question questions[GV_STORED_ASKED_MAX];
+};
+
+static void free_lookup(struct gv_stored_lookup *lookup)
+{
+    struct gv_request *request = lookup->request;
+    for (uint32_t i = 0; i < GV_STORED_ASKED_MAX; i++) {
+        gv_http_call_cancel(lookup->questions[i].call);
+    }
+    gv_registry_release(request->proxy->shared->registry, lookup->view);
+    request->lookup = NULL;
+    gv_mem_free(GV_MEM_REQUEST, lookup);
+}
+
+static void on_answer(void *owner, const struct gv_http_call_response *response);
+
+/* Can this worker have it? Of the ranks of an engine, only the first one is asked. */
+static bool may_have(const struct gv_stored_lookup *lookup, uint32_t place)
+{
+    const struct gv_worker *worker = &lookup->view->workers[place];
+    for (uint32_t i = 0; i < place; i++) {
+        if (lookup->view->workers[i].engine == worker->engine) {
+            return false;
+        }
+    }
+    return (worker->state == GV_WORKER_READY || worker->state == GV_WORKER_DRAINING) &&
+           gv_worker_serves(worker, lookup->request->plan.model);
+}
+
+static void ask(struct question *question, const struct gv_worker *worker)
+{
+    struct gv_stored_lookup *lookup = question->lookup;
+    struct gv_proxy *proxy = lookup->request->proxy;
+    struct gv_endpoint *endpoint;
+    const struct gv_http_call_request call = {.worker = worker,
+                                              .method = "GET",
+                                              .path = lookup->path,
+                                              .body_max_bytes = 1,
+                                              .timeout_ms = GV_STORED_ASK_LIMIT_MS,
+                                              .on_done = on_answer,
+                                              .owner = question};
+    question->worker = worker->index;
+    if (gv_endpoint_get(proxy->endpoints, worker, &endpoint) == GV_OK &&
+        gv_http_call_start(&proxy->aborts, endpoint, &call, &question->call) == GV_OK) {
+        lookup->pending_count += 1;
+    }
+}
+
+static void ask_more(struct gv_stored_lookup *lookup)
+{
+    for (uint32_t i = 0; i < GV_STORED_ASKED_MAX; i++) {
+        struct question *question = &lookup->questions[i];
+        while (question->call == NULL && lookup->next < lookup->view->count) {
+            uint32_t place = lookup->next++;
+            if (may_have(lookup, place)) {
+                ask(question, &lookup->view->workers[place]);
+            }
+        }
+    }
+}
+
+static void on_answer(void *owner, const struct gv_http_call_response *response)
+{
+    struct question *question = owner;
+    struct gv_stored_lookup *lookup = question->lookup;
+    struct gv_request *request = lookup->request;
+    bool has_it = response->cause == GV_CAUSE_NONE && response->status / 100 == 2;
+    lookup->pending_count -= 1;
+    if (has_it) {
+        const struct gv_worker *worker = find_worker(lookup->view, question->worker);
+        record(request->proxy, worker, gv_slice_text(strrchr(lookup->path, '/') + 1));
+        bind(request, worker);
+    } else {
+        ask_more(lookup);
+    }
+    if (has_it || lookup->pending_count == 0) {
+        free_lookup(lookup);
+        gv_request_planned(request, GV_PROBLEM_NONE);
+    }
+}
+
+bool gv_stored_response_find(struct gv_request *request)
+{
+    struct gv_proxy *proxy = request->proxy;
+    struct gv_slice id;
+    const char *folder;
+    if (!find_named(request, &id, &folder)) {
+        return false;
+    }
+    const struct gv_worker *worker = look_up(proxy->shared, gv_proxy_view(proxy), id);
+    if (worker != NULL) {
+        bind(request, worker);
+        return false;
+    }
+    bool is_busy = proxy->aborts.count >= GV_ABORTS_MAX / 2; /* leave room for what calls are for */
+    struct gv_stored_lookup *lookup = is_busy ? NULL : gv_mem_new(GV_MEM_REQUEST, sizeof *lookup);
+    if (lookup == NULL) {
+        return false;
+    }
+    lookup->request = request;
+    lookup->view = gv_registry_acquire(proxy->shared->registry);
+    snprintf(lookup->path, sizeof lookup->path, "%s%.*s", folder, (int)id.len,
+             (const char *)id.data);
+    for (uint32_t i = 0; i < GV_STORED_ASKED_MAX; i++) {
+        lookup->questions[i].lookup = lookup;
+    }
+    request->lookup = lookup;
+    ask_more(lookup);
+    if (lookup->pending_count == 0) {
+        free_lookup(lookup);
+        return false;
+    }
+    return true;
+}
+
+void gv_stored_response_cancel(struct gv_request *request)
+{
+    if (request->lookup != NULL) {
+        free_lookup(request->lookup);
+        gv_plan_deinit(&request->plan); /* it is the request's after gv_request_planned() only */
+    }
+}

@@ -1,0 +1,43 @@
+/*
+ * stored_response.h - which engine has stored a response?
+ *
+ * Engines keep the responses of /v1/responses in their own memory, under ids that they choose. A
+ * request that names such an id (GET /v1/responses/ID, "previous_response_id", ...) can be answered
+ * by that engine alone, whichever node the client asks.
+ *
+ * The node that relays a response records its id in the tries, like a prompt of one block that the
+ * worker holds. All nodes learn that by the operation that they apply for every prompt, and forget
+ * it as they forget prompts. A node that does not know an id, because the operation is on its way
+ * or the entry was evicted, asks all engines at once, and records who has it.
+ *
+ * Who may call: planning.c, request.c. One thread: the loop of the request.
+ */
+#ifndef GV_PROXY_STORED_RESPONSE_H
+#define GV_PROXY_STORED_RESPONSE_H
+
+#include "proxy/request/request_internal.h"
+
+#define GV_STORED_ID_BYTES_MAX 128   /* of an id; longer ones are not looked up */
+#define GV_STORED_SCAN_BYTES   4096u /* of a response: its id is among the first */
+#define GV_STORED_ASKED_MAX    64u   /* engines that are asked at a time for one request */
+#define GV_STORED_MODELS_MAX   256u  /* in whose tries an id is looked up */
+#define GV_STORED_ASK_LIMIT_MS 3000u /* for the answer of one engine */
+
+/** Does the answer to this request begin with the id of something that the engine stores? */
+bool gv_stored_response_is_made(const struct gv_request *request);
+
+/** Bytes of the response to such a request are about to be sent to the client: record its id once
+ * it is complete. */
+void gv_stored_response_feed(struct gv_request *request, struct gv_slice bytes);
+
+/**
+ * If the request names a stored response, bind its plan to the engine that has it. true: the
+ * engines are being asked, and gv_request_planned() follows. When no engine has it, the plan stays
+ * open, and any engine tells the client so.
+ */
+bool gv_stored_response_find(struct gv_request *request);
+
+/** The request has ended: ask no more, and free the plan. Harmless when nobody is asked. */
+void gv_stored_response_cancel(struct gv_request *request);
+
+#endif

@@ -1,0 +1,409 @@
+/* continuation.c - see continuation.h. */
+#include "proxy/response/continuation.h"
+
+#include "grapevine/base/log.h"
+#include "grapevine/net/work_queue.h"
+#include "proxy/health/engines/engine.h"
+#include "proxy/pd/pair.h"
+#include "proxy/request/leg_failure.h"
+#include "proxy/request/legs.h"
+
+#define STAY_MS 1000u /* between two tries to leave a worker that is being removed */
+
+static const char done[] = "data: [DONE]\n\n";
+
+/* ---- the beginning ---- */
+
+static bool is_stream(const struct gv_head *head)
+{
+    return head->status == 200 && gv_head_find(head, "content-encoding").data == NULL &&
+           gv_slice_starts_with(gv_head_find(head, "content-type"), "text/event-stream");
+}
+
+/* What the request itself excludes. The rest is seen when the answer breaks. */
+static enum gv_cut_reason judge_request(const struct gv_request *request)
+{
+    const struct gv_plan *plan = &request->plan;
+    bool is_known =
+        plan->api == GV_API_CHAT || plan->api == GV_API_COMPLETIONS || plan->api == GV_API_GENERATE;
+    bool is_batch = plan->batch_size > (plan->api == GV_API_COMPLETIONS ? 1 : 0);
+    const char *wanted = request->proxy->shared->config->stream_continuation;
+    if (wanted == NULL || strcmp(wanted, "on") != 0 || request->retry.limits.max_attempts == 1) {
+        return GV_CUT_OFF;
+    }
+    if (!is_known || !plan->stream) {
+        return GV_CUT_FORMAT;
+    }
+    if (plan->several_answers || is_batch) {
+        return GV_CUT_SAMPLES;
+    }
+    return plan->logprobs ? GV_CUT_LOGPROBS : GV_CUT_NONE;
+}
+
+/* The worker of the answer; NULL: it was removed. */
+static const struct gv_worker *find_worker(const struct gv_request *request)
+{
+    const char *url = request->legs[request->retry.answer_leg].endpoint->url;
+    return gv_registry_find(gv_proxy_view(request->proxy), gv_slice_text(url));
+}
+
+void gv_continuation_begin(struct gv_request *request, const struct gv_head *head)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    enum gv_cut_reason reason = is_stream(head) ? judge_request(request) : GV_CUT_FORMAT;
+    gv_transcript_deinit(&continuation->transcript); /* of an attempt that failed */
+    gv_transcript_init(&continuation->transcript, request->plan.api,
+                       request->proxy->shared->config->continuation_stream_bytes);
+    if (reason == GV_CUT_NONE && request->plan.api == GV_API_COMPLETIONS) {
+        const struct gv_worker *worker = find_worker(request);
+        continuation->has_no_default_limit =
+            worker != NULL && gv_engine_find(worker->runtime)->has_no_default_limit;
+    }
+    continuation->reason = reason;
+    continuation->state = reason == GV_CUT_NONE ? GV_CONTINUATION_KEEPING : GV_CONTINUATION_OFF;
+}
+
+bool gv_continuation_accepts(const struct gv_request *request, const struct gv_head *head)
+{
+    return request->continuation.state == GV_CONTINUATION_RESUMING && is_stream(head);
+}
+
+/* ---- relaying ---- */
+
+/* The answer cannot be continued any more. What was held back comes first. */
+static enum gv_err pass_held(struct gv_continuation *continuation, struct gv_slice *bytes)
+{
+    struct gv_transcript *transcript = &continuation->transcript;
+    continuation->state = GV_CONTINUATION_OFF;
+    continuation->reason = transcript->limit;
+    if (gv_transcript_rest(transcript).len == 0) {
+        gv_transcript_deinit(transcript);
+        return GV_OK;
+    }
+    gv_transcript_forget(transcript, transcript->limit);
+    enum gv_err err = gv_buf_append(&transcript->unread, *bytes);
+    *bytes = gv_transcript_pass(transcript); /* freed by the next call */
+    return err;
+}
+
+enum gv_err gv_continuation_pass(struct gv_request *request, struct gv_slice *bytes)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    struct gv_transcript *transcript = &continuation->transcript;
+    switch (continuation->state) {
+    case GV_CONTINUATION_OFF:
+        if (transcript->unread.room > 0) {
+            gv_transcript_deinit(transcript);
+        }
+        return GV_OK;
+    case GV_CONTINUATION_KEEPING:
+        return gv_transcript_add(transcript, *bytes, bytes) ? GV_OK
+                                                            : pass_held(continuation, bytes);
+    case GV_CONTINUATION_RESUMING:
+        break;
+    }
+    struct gv_buf *out = gv_transcript_open(transcript);
+    enum gv_err err = gv_resumed_stream_feed(&continuation->resumption->stream, *bytes, out);
+    if (err != GV_OK) {
+        gv_transcript_rewind(transcript);
+        return err;
+    }
+    *bytes = gv_transcript_pass(transcript);
+    return GV_OK;
+}
+
+struct gv_slice gv_continuation_rest(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    return continuation->state == GV_CONTINUATION_KEEPING
+               ? gv_transcript_pass(&continuation->transcript)
+               : gv_slice_of(NULL, 0);
+}
+
+/* ---- the break ---- */
+
+/* Keep the client's body apart from the one that is sent. */
+static enum gv_cut_reason keep_original(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    if (continuation->resumption != NULL) {
+        return GV_CUT_NONE;
+    }
+    struct gv_resumption *resumption = gv_mem_new(GV_MEM_REQUEST, sizeof *resumption);
+    if (resumption == NULL) {
+        return GV_CUT_MEMORY;
+    }
+    continuation->resumption = resumption;
+    gv_http_calls_init(&resumption->calls);
+    gv_leg_failure_remember_body(request);
+    enum gv_cut_reason reason =
+        gv_continued_body_init(&resumption->original, request->plan.api, &request->body,
+                               gv_buf_slice(&request->pair_members));
+    resumption->original.has_no_default_limit = continuation->has_no_default_limit;
+    return reason;
+}
+
+/* The body for the next worker. With the protocol of vLLM, some of its members differ between
+ * prefill and decode. */
+static enum gv_cut_reason write_body(struct gv_request *request)
+{
+    struct gv_resumption *resumption = request->continuation.resumption;
+    const struct gv_transcript *transcript = &request->continuation.transcript;
+    resumption->is_over =
+        transcript->has_finish || gv_continued_body_is_exhausted(&resumption->original, transcript);
+    gv_buf_reset(&request->body);
+    enum gv_err err = gv_continued_body_write(&resumption->original, transcript,
+                                              resumption->is_over, &request->body);
+    if (err == GV_OK && gv_legs_are_sequential(request)) {
+        gv_buf_clear(&request->pair_members);
+        err = gv_pair_split(&request->body, &request->pair_members);
+    }
+    return err == GV_OK       ? GV_CUT_NONE
+           : err == GV_EINVAL ? GV_CUT_PROMPT
+           : err == GV_ENOMEM ? GV_CUT_MEMORY
+                              : GV_CUT_SIZE;
+}
+
+static enum gv_cut_reason judge(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    struct gv_transcript *transcript = &continuation->transcript;
+    (void)gv_transcript_read(transcript);
+    enum gv_cut_reason reason = keep_original(request);
+    if (reason == GV_CUT_NONE) {
+        reason = transcript->limit;
+    }
+    if (reason == GV_CUT_NONE && transcript->names.len == 0) {
+        reason = GV_CUT_FORMAT;
+    }
+    return reason == GV_CUT_NONE ? write_body(request) : reason;
+}
+
+bool gv_continuation_is_possible(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    if (continuation->state == GV_CONTINUATION_OFF || continuation->reason != GV_CUT_NONE) {
+        return false;
+    }
+    for (uint32_t i = 0; i < request->plan.leg_count; i++) {
+        const struct gv_upstream *upstream = &request->legs[i].upstream;
+        if (upstream->phase != GV_UPSTREAM_OFF && upstream->body_sent < upstream->body.len) {
+            return false; /* the worker answers before it has the whole request, which is in use */
+        }
+    }
+    continuation->reason = judge(request);
+    return continuation->reason == GV_CUT_NONE;
+}
+
+bool gv_continuation_is_complete(const struct gv_request *request, struct gv_slice *end)
+{
+    const struct gv_continuation *continuation = &request->continuation;
+    const struct gv_transcript *transcript = &continuation->transcript;
+    if (continuation->state == GV_CONTINUATION_OFF || continuation->resumption == NULL) {
+        return false;
+    }
+    *end = gv_slice_text(transcript->is_done ? "" : done);
+    return transcript->is_done ||
+           (transcript->has_finish &&
+            (transcript->has_usage ||
+             !gv_continued_body_wants_usage(&continuation->resumption->original)));
+}
+
+bool gv_continuation_has_end(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    struct gv_transcript *transcript = &continuation->transcript;
+    struct gv_slice unread = gv_buf_slice(&transcript->unread);
+    size_t len = sizeof done - 1;
+    if (continuation->state == GV_CONTINUATION_OFF ||
+        (unread.len >= len && memcmp(unread.data + unread.len - len, done, len) == 0)) {
+        return true;
+    }
+    /* Not every engine sends [DONE], and what cannot be read is left as it is. */
+    return !gv_transcript_read(transcript) || transcript->is_done || transcript->has_finish ||
+           transcript->names.len == 0;
+}
+
+bool gv_continuation_allows(const struct gv_request *request, const struct gv_worker *worker)
+{
+    if (!request->retry.has_begun || request->plan.api != GV_API_CHAT) {
+        return true;
+    }
+    const struct gv_engine *engine = gv_engine_find(worker->runtime);
+    return gv_transcript_is_reasoning(&request->continuation.transcript)
+               ? engine->continues_reasoning
+               : engine->continues_chat;
+}
+
+enum gv_err gv_continuation_prepare(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    struct gv_resumption *resumption = continuation->resumption;
+    gv_resumed_stream_deinit(&resumption->stream);
+    gv_transcript_rewind(&continuation->transcript);
+    if (!resumption->is_over) {
+        continuation->transcript.pending_tokens = 0; /* they are made again */
+    }
+    continuation->state = GV_CONTINUATION_RESUMING;
+    continuation->leaving_since_ms = 0;
+    continuation->worker_version = 0;
+    continuation->doubt = GV_CUT_NONE;
+    return gv_resumed_stream_init(&resumption->stream, &continuation->transcript,
+                                  resumption->is_over);
+}
+
+enum gv_err gv_continuation_recount(struct gv_request *request, uint64_t tokens)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    gv_transcript_recount(&continuation->transcript, tokens);
+    continuation->reason = write_body(request);
+    return continuation->reason == GV_CUT_NONE ? gv_continuation_prepare(request) : GV_EINVAL;
+}
+
+/* ---- the end ---- */
+
+void gv_continuation_drop(struct gv_request *request, enum gv_cut_reason reason)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    struct gv_resumption *resumption = continuation->resumption;
+    if (resumption != NULL) {
+        gv_http_calls_cancel(&resumption->calls);
+        gv_resumed_stream_deinit(&resumption->stream);
+        gv_work_free_buf(request->proxy->loop, &resumption->original.base);
+        gv_continued_body_deinit(&resumption->original);
+        gv_mem_free(GV_MEM_REQUEST, resumption);
+    }
+    if (gv_transcript_room(&continuation->transcript) > 0) {
+        gv_transcript_deinit(&continuation->transcript);
+    }
+    continuation->resumption = NULL;
+    continuation->state = GV_CONTINUATION_OFF;
+    continuation->reason = reason;
+}
+
+/* The state stays: an event may be held in part, or must still be made to fit. */
+void gv_continuation_forget(struct gv_request *request, enum gv_cut_reason reason)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    continuation->reason = reason;
+    gv_transcript_forget(&continuation->transcript, reason);
+    if (continuation->resumption != NULL && gv_plan_own_model(&request->plan) == GV_OK) {
+        gv_work_free_buf(request->proxy->loop, &continuation->resumption->original.base);
+    }
+}
+
+bool gv_continuation_needs_body(const struct gv_request *request)
+{
+    const struct gv_continuation *continuation = &request->continuation;
+    return continuation->state == GV_CONTINUATION_KEEPING && continuation->reason == GV_CUT_NONE &&
+           continuation->resumption == NULL;
+}
+
+size_t gv_continuation_room(const struct gv_request *request)
+{
+    const struct gv_continuation *continuation = &request->continuation;
+    const struct gv_resumption *resumption = continuation->resumption;
+    if (continuation->state == GV_CONTINUATION_OFF ||
+        continuation->transcript.limit != GV_CUT_NONE) {
+        return 0;
+    }
+    return (resumption != NULL ? resumption->original.base.room : request->body.room) +
+           gv_transcript_room(&continuation->transcript);
+}
+
+/* ---- a worker that leaves ---- */
+
+/* The worker is looked up only when the registry has changed. */
+bool gv_continuation_must_move(struct gv_request *request, uint64_t now_ms)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    uint64_t version = gv_proxy_view(request->proxy)->version;
+    if (continuation->state == GV_CONTINUATION_OFF) {
+        return false;
+    }
+    if (continuation->worker_version != version) {
+        const struct gv_worker *worker = find_worker(request);
+        bool is_leaving = worker == NULL || worker->state == GV_WORKER_DRAINING;
+        uint64_t since_ms =
+            continuation->leaving_since_ms > 0 ? continuation->leaving_since_ms : now_ms;
+        continuation->worker_version = version;
+        continuation->leaving_since_ms = is_leaving ? since_ms : 0;
+    }
+    return continuation->leaving_since_ms > 0 && now_ms >= continuation->stays_until_ms &&
+           now_ms >=
+               continuation->leaving_since_ms + request->proxy->shared->config->drain_timeout_ms;
+}
+
+void gv_continuation_stay(struct gv_request *request, uint64_t now_ms)
+{
+    request->continuation.stays_until_ms = now_ms + STAY_MS;
+}
+
+/* ---- log and metrics ---- */
+
+static const struct gv_metric_family continued_family = {
+    .name = "gv_stream_continuations_total",
+    .help = "Streamed answers that went on at another worker, by what ended the first part.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"cause"},
+};
+
+static const struct gv_metric_family cut_family = {
+    .name = "gv_stream_cuts_total",
+    .help = "Answers that broke and were cut, by why they were not continued.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"reason"},
+};
+
+static const struct gv_metric_family bytes_family = {
+    .name = "gv_stream_continuation_bytes",
+    .help = "Memory that is kept to continue streamed answers: their requests, and what was sent.",
+    .type = GV_METRIC_GAUGE,
+    .labels = {"loop"},
+};
+
+enum gv_err gv_continuation_register(void)
+{
+    enum gv_err err = gv_metric_register(&continued_family);
+    err = err == GV_OK ? gv_metric_register(&cut_family) : err;
+    return err == GV_OK ? gv_metric_register(&bytes_family) : err;
+}
+
+struct gv_metric *gv_continuation_gauge(const char *loop)
+{
+    return gv_metric_get(&bytes_family, &loop);
+}
+
+void gv_continuation_resumed(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    const char *cause = gv_cause_name(request->retry.last_cause);
+    const struct gv_leg *leg = &request->legs[request->retry.answer_leg];
+    continuation->count += 1;
+    gv_metric_add(gv_metric_get(&continued_family, &cause), 1);
+    gv_log(GV_LOG_INFO, "stream.continued", GV_STR("worker", leg->endpoint->url),
+           GV_STR("cause", cause), GV_UINT("tokens", continuation->resumption->stream.text_tokens),
+           GV_UINT("count", continuation->count),
+           GV_STR("request_id", request->client->request_id));
+}
+
+void gv_continuation_cut(struct gv_request *request)
+{
+    const struct gv_retry *retry = &request->retry;
+    enum gv_cut_reason reason = request->continuation.reason;
+    if (request->continuation.is_cut) {
+        return;
+    }
+    request->continuation.is_cut = true;
+    uint64_t end_ms = retry->started_at_ms + retry->limits.total_ms;
+    if (retry->limits.total_ms > 0 && gv_request_now_ms(request) >= end_ms) {
+        reason = GV_CUT_LATE;
+    } else if (reason == GV_CUT_NONE) {
+        enum gv_cut_reason doubt = request->continuation.doubt;
+        reason = doubt == GV_CUT_NONE ? GV_CUT_REPEATED : doubt;
+    }
+    const char *name = gv_cut_reason_name(reason);
+    gv_metric_add(gv_metric_get(&cut_family, &name), 1);
+    gv_log(GV_LOG_WARN, "stream.cut", GV_STR("reason", name),
+           GV_STR("request_id", request->client->request_id));
+}

@@ -1,0 +1,123 @@
+/*
+ * continuation.h - continues a streamed answer at another worker when its own breaks, so that the
+ * client sees one answer.
+ *
+ *           first event                     broke                      first event
+ *     OFF -------------> KEEPING ------------------------> RESUMING <---------------+
+ *      ^                    |                                 |   |      broke       |
+ *      +--------------------+---------------------------------+   +------------------+
+ *        it turns out to be an answer that cannot be continued
+ *
+ * KEEPING costs the text of the answer (transcript.h) and the request's body. When the answer
+ * breaks, the next worker gets the prompt with the answer so far (continued_body.h), and its events
+ * are made to fit (resumed_stream.h). cut_reason.h lists what cannot be continued.
+ *
+ * request.c decides when, with the retry state machine. One thread.
+ */
+#ifndef GV_PROXY_CONTINUATION_H
+#define GV_PROXY_CONTINUATION_H
+
+#include "grapevine/http/head.h"
+#include "grapevine/routing/worker.h"
+#include "proxy/response/continued_body.h"
+#include "proxy/response/resumed_stream.h"
+#include "proxy/upstream/http_call.h"
+
+struct gv_request;
+
+enum gv_continuation_state {
+    GV_CONTINUATION_OFF = 0,
+    GV_CONTINUATION_KEEPING,
+    GV_CONTINUATION_RESUMING
+};
+
+/* What only an answer needs that has broken. */
+struct gv_resumption {
+    struct gv_continued_body original; /* the client's request */
+    struct gv_resumed_stream stream;   /* while RESUMING */
+    struct gv_http_calls calls;        /* at most one, see token_count.h */
+    uint64_t called_at_ms;
+    bool is_over; /* only the end of the answer is missing */
+};
+
+struct gv_continuation {
+    enum gv_continuation_state state;
+    enum gv_cut_reason reason; /* why the answer cannot be continued */
+    enum gv_cut_reason doubt;  /* why the present attempt to continue it may be the last one */
+    struct gv_transcript transcript;
+    struct gv_resumption *resumption; /* owned; NULL until the answer breaks */
+    bool has_no_default_limit;        /* of its first worker, see struct gv_engine */
+    bool is_cut;                      /* that was logged and counted */
+    uint32_t count;                   /* times that the answer has moved */
+    uint64_t worker_version;   /* of the registry view in which the worker was looked up last */
+    uint64_t stays_until_ms;   /* at a worker that is being removed, for want of another */
+    uint64_t leaving_since_ms; /* since when its worker is being removed; 0: it is not */
+};
+
+/** The worker answers with `head`. Is this the beginning of a stream that can be continued? */
+void gv_continuation_begin(struct gv_request *request, const struct gv_head *head);
+
+/** Does `head` promise the rest of the answer that the client has in part? */
+bool gv_continuation_accepts(const struct gv_request *request, const struct gv_head *head);
+
+/**
+ * Bytes of the answer have arrived: `*bytes` becomes what the client gets now, maybe nothing.
+ * Errors: GV_EINVAL the worker does not continue the answer; GV_ENOMEM, GV_ETOOBIG.
+ */
+GV_MUST_USE enum gv_err gv_continuation_pass(struct gv_request *request, struct gv_slice *bytes);
+
+/** What was held back of an incomplete event, when nothing continues it. */
+struct gv_slice gv_continuation_rest(struct gv_request *request);
+
+/** The answer has broken or should move. Can what the client has be continued? Then
+ * request->body is the one that continues it. */
+bool gv_continuation_is_possible(struct gv_request *request);
+
+/** After that: is nothing missing that a worker would have to make? `*end` is what the client still
+ * has to get. */
+bool gv_continuation_is_complete(const struct gv_request *request, struct gv_slice *end);
+
+/** The response of the worker is complete. Is the answer? */
+bool gv_continuation_has_end(struct gv_request *request);
+
+/** May this worker continue the answer? Not every kind of engine can. */
+bool gv_continuation_allows(const struct gv_request *request, const struct gv_worker *worker);
+
+/** Get ready for the events of the next worker. Errors: the answer must be cut. */
+GV_MUST_USE enum gv_err gv_continuation_prepare(struct gv_request *request);
+
+/** The next worker has counted the tokens of the answer so far: write request->body anew.
+ * Errors: the answer must be cut. */
+GV_MUST_USE enum gv_err gv_continuation_recount(struct gv_request *request, uint64_t tokens);
+
+/** Another worker has begun to continue the answer: log and count that. */
+void gv_continuation_resumed(struct gv_request *request);
+
+/** The answer is cut: log and count why. */
+void gv_continuation_cut(struct gv_request *request);
+
+/** Is the worker of the answer being removed, and has it had --drain-timeout-secs for the rest? */
+bool gv_continuation_must_move(struct gv_request *request, uint64_t now_ms);
+
+/** No other worker takes the answer now: let a second pass before the next try. */
+void gv_continuation_stay(struct gv_request *request, uint64_t now_ms);
+
+/** Continue nothing, and free the memory. */
+void gv_continuation_drop(struct gv_request *request, enum gv_cut_reason reason);
+
+/** The answer goes on, but is cut for `reason` when it breaks: free what can be freed. */
+void gv_continuation_forget(struct gv_request *request, enum gv_cut_reason reason);
+
+/** Is request->body needed to continue the answer that is being relayed? */
+bool gv_continuation_needs_body(const struct gv_request *request);
+
+/** Bytes of memory that are kept to continue the answer, with the request's body. */
+size_t gv_continuation_room(const struct gv_request *request);
+
+/** Register the metrics. Errors: as gv_metric_register(). */
+GV_MUST_USE enum gv_err gv_continuation_register(void);
+
+/** The gauge of the memory that one loop keeps to continue answers. */
+struct gv_metric *gv_continuation_gauge(const char *loop);
+
+#endif

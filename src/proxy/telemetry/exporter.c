@@ -1,0 +1,287 @@
+/* exporter.c - see exporter.h. */
+#include "proxy/telemetry/exporter.h"
+
+#include "grapevine/base/log.h"
+#include "grapevine/base/metric.h"
+#include "grapevine/proxy/http_call.h"
+#include <stdio.h>
+
+#define BATCH_BYTES    (128u * 1024) /* a batch of this size takes no further span */
+#define SPAN_BYTES     (64u * 1024)  /* more than all texts of a span take with their escapes */
+#define ANSWER_BYTES   4096u
+#define BATCH_DELAY_MS 500u
+#define TIMEOUT_MS     10000u /* the default of OpenTelemetry's exporters */
+#define BACKOFF_MIN_MS 250u
+#define BACKOFF_MAX_MS 16000u
+#define FLUSH_MS       2000u
+#define WARNING_GAP_MS 60000u
+
+enum result {
+    RESULT_SENT = 0,
+    RESULT_REJECTED,
+    RESULT_DROPPED,
+    RESULT_COUNT
+};
+
+static const struct gv_metric_family spans_family = {
+    .name = "gv_trace_spans_total",
+    .help =
+        "Spans that were sent, rejected by the collector, or dropped because the queue was full.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"result"}};
+static const struct gv_metric_family failures_family = {
+    .name = "gv_trace_export_failures_total",
+    .help = "Requests to the collector that failed.",
+    .type = GV_METRIC_COUNTER};
+
+struct batch {
+    struct gv_list link; /* in exporter->batches */
+    struct gv_buf json;  /* owned; a whole request once it is sealed */
+    uint64_t span_count;
+    size_t span_bytes;
+    uint64_t due_at_ms;
+};
+
+struct gv_exporter {
+    struct gv_http_client *client; /* owned */
+    struct gv_list batches;        /* owned, the oldest first */
+    struct gv_buf beginning;       /* owned: what precedes the spans in every batch */
+    struct gv_buf span;            /* owned: the span that is being encoded */
+    struct gv_loop *loop;          /* borrowed, as all that follows */
+    const char *api_key;
+    struct batch *filling; /* the last batch; NULL: all are sealed */
+    struct gv_metric *spans[RESULT_COUNT];
+    struct gv_metric *failures;
+    struct gv_worker collector; /* only its URL is set */
+    size_t queued_bytes;        /* of spans */
+    size_t queue_max_bytes;
+    bool is_sending; /* the first batch */
+    uint64_t backoff_ms;
+    uint64_t retry_at_ms;
+    uint64_t warn_at_ms;     /* no warning before */
+    uint64_t flush_until_ms; /* 0: gv_exporter_flush() was not called */
+};
+
+/* ---- the queue ---- */
+
+static struct batch *first_batch(struct gv_exporter *exporter)
+{
+    struct gv_list *first = gv_list_first(&exporter->batches);
+    return first != NULL ? GV_CONTAINER(first, struct batch, link) : NULL;
+}
+
+static void remove_batch(struct gv_exporter *exporter, struct batch *batch)
+{
+    exporter->queued_bytes -= batch->span_bytes;
+    gv_list_remove(&batch->link);
+    gv_buf_deinit(&batch->json);
+    gv_mem_free(GV_MEM_GENERAL, batch);
+}
+
+static void append_reserved(struct batch *batch, struct gv_slice bytes)
+{
+    enum gv_err err = gv_buf_append(&batch->json, bytes);
+    GV_ASSERT(err == GV_OK);
+}
+
+static void seal(struct gv_exporter *exporter)
+{
+    append_reserved(exporter->filling, gv_slice_text(GV_OTLP_END));
+    exporter->filling = NULL;
+}
+
+/* The batch that takes the next span, with room for it and for the end. NULL: out of memory. */
+static struct batch *reserve(struct gv_exporter *exporter, size_t span_bytes)
+{
+    uint8_t *where;
+    size_t bytes = 1 + span_bytes + sizeof GV_OTLP_END;
+    struct batch *batch = exporter->filling;
+    if (batch != NULL) {
+        return gv_buf_reserve(&batch->json, bytes, &where) == GV_OK ? batch : NULL;
+    }
+    batch = gv_mem_new(GV_MEM_GENERAL, sizeof *batch);
+    if (batch == NULL) {
+        return NULL;
+    }
+    gv_buf_init(&batch->json, GV_MEM_GENERAL, BATCH_BYTES + SPAN_BYTES);
+    gv_list_init(&batch->link);
+    gv_list_add(&exporter->batches, &batch->link);
+    if (gv_buf_reserve(&batch->json, exporter->beginning.len + bytes, &where) != GV_OK) {
+        remove_batch(exporter, batch);
+        return NULL;
+    }
+    append_reserved(batch, gv_buf_slice(&exporter->beginning));
+    batch->due_at_ms = gv_loop_now_ms(exporter->loop) + BATCH_DELAY_MS;
+    exporter->filling = batch;
+    return batch;
+}
+
+void gv_exporter_add(struct gv_exporter *exporter, const struct gv_otlp_span *span)
+{
+    gv_buf_clear(&exporter->span);
+    bool fits = exporter->queued_bytes < exporter->queue_max_bytes &&
+                gv_otlp_encode(&exporter->span, span) == GV_OK;
+    struct batch *batch = fits ? reserve(exporter, exporter->span.len) : NULL;
+    if (batch == NULL) {
+        gv_metric_add(exporter->spans[RESULT_DROPPED], 1);
+        return;
+    }
+    append_reserved(batch, gv_slice_text(batch->span_count > 0 ? "," : ""));
+    append_reserved(batch, gv_buf_slice(&exporter->span));
+    batch->span_count += 1;
+    batch->span_bytes += exporter->span.len;
+    exporter->queued_bytes += exporter->span.len;
+    if (batch->json.len >= BATCH_BYTES || batch->span_bytes >= exporter->queue_max_bytes / 2) {
+        seal(exporter);
+        gv_exporter_tick(exporter);
+    }
+}
+
+/* ---- sending ---- */
+
+static void note_failure(struct gv_exporter *exporter, enum gv_cause cause, uint16_t status)
+{
+    uint64_t now_ms = gv_loop_now_ms(exporter->loop);
+    gv_metric_add(exporter->failures, 1);
+    exporter->retry_at_ms = now_ms + exporter->backoff_ms;
+    exporter->backoff_ms *= exporter->backoff_ms < BACKOFF_MAX_MS ? 2 : 1;
+    if (now_ms >= exporter->warn_at_ms) {
+        exporter->warn_at_ms = now_ms + WARNING_GAP_MS;
+        gv_log(
+            GV_LOG_WARN, "trace.export_failed", GV_STR("endpoint", exporter->collector.url),
+            GV_STR("cause", gv_cause_name(status != 0 ? GV_CAUSE_STATUS : cause)),
+            GV_UINT("status", status),
+            GV_STR("advice", status == 401 || status == 403
+                                 ? "give the collector's key with --otlp-api-key-file"
+                                 : "check that a collector takes OTLP over HTTP there, not gRPC"));
+    }
+}
+
+/* As the specification of OTLP lists them; 0: there was no answer. */
+static bool is_retryable(uint16_t status)
+{
+    return status == 0 || status == 429 || (status >= 502 && status <= 504);
+}
+
+static void on_answer(void *owner, const struct gv_http_call_response *response)
+{
+    struct gv_exporter *exporter = owner;
+    struct batch *batch = first_batch(exporter);
+    uint64_t rejected = batch->span_count;
+    exporter->is_sending = false;
+    if (response->status / 100 == 2) {
+        uint64_t told = gv_otlp_rejected_count(response->body);
+        rejected = told < rejected ? told : rejected;
+        exporter->backoff_ms = BACKOFF_MIN_MS;
+    } else {
+        note_failure(exporter, response->cause, response->status);
+    }
+    if (!is_retryable(response->status)) {
+        gv_metric_add(exporter->spans[RESULT_SENT], batch->span_count - rejected);
+        gv_metric_add(exporter->spans[RESULT_REJECTED], rejected);
+        remove_batch(exporter, batch);
+        gv_exporter_tick(exporter);
+    }
+}
+
+void gv_exporter_tick(struct gv_exporter *exporter)
+{
+    struct batch *batch = exporter != NULL ? first_batch(exporter) : NULL;
+    if (batch == NULL || exporter->is_sending) {
+        return;
+    }
+    uint64_t now_ms = gv_loop_now_ms(exporter->loop);
+    if (batch == exporter->filling &&
+        (now_ms >= batch->due_at_ms || exporter->flush_until_ms > 0)) {
+        seal(exporter);
+    }
+    if (batch == exporter->filling || now_ms < exporter->retry_at_ms) {
+        return;
+    }
+    struct gv_http_call_request request = {.worker = &exporter->collector,
+                                           .api_key = exporter->api_key,
+                                           .method = "POST",
+                                           .path = "",
+                                           .json = gv_buf_slice(&batch->json),
+                                           .body_max_bytes = ANSWER_BYTES,
+                                           .timeout_ms = TIMEOUT_MS,
+                                           .on_done = on_answer,
+                                           .owner = exporter};
+    exporter->is_sending = gv_http_client_call(exporter->client, &request) == GV_OK;
+    if (!exporter->is_sending) {
+        note_failure(exporter, GV_CAUSE_CONNECT, 0);
+    }
+}
+
+bool gv_exporter_flush(struct gv_exporter *exporter)
+{
+    if (exporter == NULL || gv_list_is_empty(&exporter->batches)) {
+        return true;
+    }
+    uint64_t now_ms = gv_loop_now_ms(exporter->loop);
+    if (exporter->flush_until_ms == 0) {
+        exporter->flush_until_ms = now_ms + FLUSH_MS;
+        exporter->retry_at_ms = 0;
+        gv_exporter_tick(exporter);
+    }
+    return now_ms >= exporter->flush_until_ms;
+}
+
+/* ---- opening and closing ---- */
+
+static enum gv_err describe_node(const struct gv_proxy_shared *shared, struct gv_buf *out)
+{
+    struct gv_otlp_attributes resource = {.count = 0};
+    gv_otlp_add_text(&resource, "service.name", shared->config->trace_service_name);
+    gv_otlp_add_text(&resource, "service.version", GV_VERSION);
+    gv_otlp_add_text(&resource, "service.instance.id", shared->node_name);
+    gv_otlp_add_text(&resource, "grapevine.cluster", shared->config->cluster_id);
+    return gv_otlp_begin(out, &resource);
+}
+
+enum gv_err gv_exporter_open(struct gv_loop *loop, const struct gv_proxy_shared *shared,
+                             struct gv_exporter **out)
+{
+    static const char *const results[RESULT_COUNT] = {"sent", "rejected", "dropped"};
+    const struct gv_config *config = shared->config;
+    struct gv_exporter *exporter = gv_mem_new(GV_MEM_GENERAL, sizeof *exporter);
+    if (exporter == NULL) {
+        return GV_ENOMEM;
+    }
+    exporter->loop = loop;
+    exporter->api_key = config->otlp_api_key;
+    exporter->queue_max_bytes = config->trace_queue_bytes / shared->loop_count;
+    exporter->backoff_ms = BACKOFF_MIN_MS;
+    exporter->failures = gv_metric_get(&failures_family, NULL);
+    for (int i = 0; i < RESULT_COUNT; i++) {
+        exporter->spans[i] = gv_metric_get(&spans_family, &results[i]);
+    }
+    (void)snprintf(exporter->collector.url, GV_WORKER_URL_MAX, "%s", config->otlp_endpoint);
+    gv_list_init(&exporter->batches);
+    gv_buf_init(&exporter->beginning, GV_MEM_GENERAL, SPAN_BYTES);
+    gv_buf_init(&exporter->span, GV_MEM_GENERAL, SPAN_BYTES);
+    enum gv_err err = describe_node(shared, &exporter->beginning);
+    if (err == GV_OK) {
+        err = gv_http_client_open(loop, config, shared->worker_tls, &exporter->client);
+    }
+    if (err != GV_OK) {
+        gv_exporter_close(exporter);
+        return err;
+    }
+    *out = exporter;
+    return GV_OK;
+}
+
+void gv_exporter_close(struct gv_exporter *exporter)
+{
+    if (exporter == NULL) {
+        return;
+    }
+    gv_http_client_close(exporter->client);
+    while (!gv_list_is_empty(&exporter->batches)) {
+        remove_batch(exporter, first_batch(exporter));
+    }
+    gv_buf_deinit(&exporter->beginning);
+    gv_buf_deinit(&exporter->span);
+    gv_mem_free(GV_MEM_GENERAL, exporter);
+}

@@ -1,0 +1,23 @@
+/*
+ * leg_metrics.h - adds the legs of a request to the metrics of their workers.
+ *
+ * Who may call: the files of src/proxy/request/. One thread.
+ */
+#ifndef GV_PROXY_LEG_METRICS_H
+#define GV_PROXY_LEG_METRICS_H
+
+#include "proxy/request/request_internal.h"
+
+/** How a leg has ended. Call it before the upstream of the leg is cancelled. */
+enum gv_attempt_outcome gv_leg_metrics_outcome(const struct gv_leg *leg);
+
+/** Count a leg that has ended, with its times. Once per attempt, before its upstream is cancelled.
+ */
+void gv_leg_metrics_count(struct gv_request *request, const struct gv_leg *leg);
+
+/** The request was answered with 200: count the tokens of its prompt at the worker that computed
+ * it, and those of its answer at the worker that ended it. `predicted` tokens were expected to be
+ * cached. */
+void gv_leg_metrics_count_tokens(struct gv_request *request, uint64_t predicted);
+
+#endif

@@ -1,0 +1,228 @@
+/* worker_series.c - see worker_series.h and grapevine/proxy/worker_metrics.h. */
+#include "proxy/telemetry/worker_series.h"
+
+#include "grapevine/base/assert.h"
+#include "grapevine/net/loop.h"
+
+/* A full cache is emptied. It can fill with names that clients invent, where a worker takes any. */
+#define CACHED_PAIRS_MAX (2 * GV_WORKERS_MAX)
+
+static const struct gv_metric_family requests = {
+    .name = "gv_worker_requests_total",
+    .help = "Attempts at a worker, by how they ended: ok, rejected (4xx), error, cancelled.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"worker", "model", "outcome"}};
+static const struct gv_metric_family input_tokens = {
+    .name = "gv_worker_input_tokens_total",
+    .help = "Tokens of the prompts that a worker answered, as it reported or else estimated.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"worker", "model", "source"}};
+static const struct gv_metric_family output_tokens = {
+    .name = "gv_worker_output_tokens_total",
+    .help = "Tokens that a worker generated, as it reported or else estimated.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"worker", "model", "source"}};
+static const struct gv_metric_family first_token = {
+    .name = "gv_worker_time_to_first_token_seconds",
+    .help = "Time from sending a request to a worker to the first body byte of a good answer.",
+    .type = GV_METRIC_HISTOGRAM,
+    .labels = {"worker", "model"},
+    .bounds = gv_metric_seconds_bounds,
+    .bound_count = GV_WORKER_METRICS_BUCKETS - 1};
+static const struct gv_metric_family duration = {
+    .name = "gv_worker_request_seconds",
+    .help = "Time from sending a request to a worker to the last byte of a good answer.",
+    .type = GV_METRIC_HISTOGRAM,
+    .labels = {"worker", "model"},
+    .bounds = gv_metric_seconds_bounds,
+    .bound_count = GV_WORKER_METRICS_BUCKETS - 1};
+static const struct gv_metric_family predicted_tokens = {
+    .name = "gv_cached_tokens_predicted_total",
+    .help = "Cached prompt tokens as the trie predicted, of answers whose engine reports them.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"worker"}};
+static const struct gv_metric_family cached_tokens = {
+    .name = "gv_cached_tokens_reported_total",
+    .help = "Cached prompt tokens as the engines reported.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"worker"}};
+
+static const struct gv_metric_family *const pair_families[] = {
+    &requests, &input_tokens, &output_tokens, &first_token, &duration};
+#define PAIR_FAMILY_COUNT (sizeof pair_families / sizeof pair_families[0])
+
+const char *gv_attempt_outcome_name(enum gv_attempt_outcome outcome)
+{
+    static const char *const names[GV_ATTEMPT_OUTCOME_COUNT] = {"ok", "rejected", "error",
+                                                                "cancelled"};
+    GV_ASSERT((unsigned)outcome < GV_ATTEMPT_OUTCOME_COUNT);
+    return names[outcome];
+}
+
+enum gv_err gv_worker_series_register(void)
+{
+    GV_ASSERT(gv_metric_seconds_bound_count + 1 == GV_WORKER_METRICS_BUCKETS);
+    enum gv_err err = gv_metric_register(&predicted_tokens);
+    err = err == GV_OK ? gv_metric_register(&cached_tokens) : err;
+    for (size_t i = 0; i < PAIR_FAMILY_COUNT && err == GV_OK; i++) {
+        err = gv_metric_register(pair_families[i]);
+    }
+    return err;
+}
+
+/* All cells are made at once: Prometheus sees no increase in a series that begins with 1, so it
+ * would miss the first error. */
+static struct gv_worker_series look_up(const char *worker, const char *model)
+{
+    static const char *const sources[GV_TOKEN_SOURCE_COUNT] = {"reported", "estimated"};
+    const char *values[] = {worker, model, NULL};
+    struct gv_worker_series series = {.first_token = gv_metric_get(&first_token, values),
+                                      .duration = gv_metric_get(&duration, values)};
+    for (int i = 0; i < GV_ATTEMPT_OUTCOME_COUNT; i++) {
+        values[2] = gv_attempt_outcome_name((enum gv_attempt_outcome)i);
+        series.requests[i] = gv_metric_get(&requests, values);
+    }
+    for (int i = 0; i < GV_TOKEN_SOURCE_COUNT; i++) {
+        values[2] = sources[i];
+        series.input_tokens[i] = gv_metric_get(&input_tokens, values);
+        series.output_tokens[i] = gv_metric_get(&output_tokens, values);
+    }
+    return series;
+}
+
+static bool lists_model(const struct gv_worker *worker, const char *model)
+{
+    return worker != NULL && worker->model_count > 0 &&
+           gv_worker_serves(worker, gv_slice_text(model));
+}
+
+/* ---- the cache of a loop ---- */
+
+void gv_series_cache_init(struct gv_series_cache *cache, uint32_t pairs_max)
+{
+    uint64_t secret[2];
+    gv_random_bytes(secret, sizeof secret);
+    *cache = (struct gv_series_cache){.pairs_max = pairs_max};
+    gv_map_init(&cache->by_pair, GV_MEM_GENERAL, CACHED_PAIRS_MAX, secret);
+}
+
+void gv_series_cache_deinit(struct gv_series_cache *cache)
+{
+    struct gv_slice key;
+    void *series;
+    for (size_t cursor = 0; gv_map_next(&cache->by_pair, &cursor, &key, &series);) {
+        gv_mem_free(GV_MEM_GENERAL, series);
+    }
+    gv_map_deinit(&cache->by_pair);
+}
+
+static struct gv_worker_series series_of(const struct gv_registry_view *view,
+                                         struct gv_series_pair pair, uint32_t pairs_max)
+{
+    const char *separator = strstr(pair.key, "::");
+    const char *model = separator != NULL ? separator + 2 : GV_MODEL_UNKNOWN;
+    if (!lists_model(gv_registry_find(view, gv_slice_text(pair.url)), model)) {
+        model = GV_MODEL_UNKNOWN;
+    }
+    const char *const values[] = {pair.url, model};
+    const char *const others[] = {GV_WORKER_METRICS_OTHER, GV_WORKER_METRICS_OTHER};
+    size_t cells_max = pairs_max + (gv_metric_find(&duration, others) != NULL ? 1 : 0);
+    bool fits =
+        gv_metric_find(&duration, values) != NULL || gv_metric_cell_count(&duration) < cells_max;
+    return fits ? look_up(pair.url, model) : look_up(others[0], others[1]);
+}
+
+struct gv_worker_series *gv_series_cache_find(struct gv_series_cache *cache,
+                                              const struct gv_registry_view *view,
+                                              struct gv_series_pair pair)
+{
+    uint64_t drop_count = gv_metric_drop_count();
+    if (cache->view_version != view->version || cache->drop_count != drop_count ||
+        cache->by_pair.count == CACHED_PAIRS_MAX) {
+        gv_series_cache_deinit(cache);
+        gv_series_cache_init(cache, cache->pairs_max);
+        cache->view_version = view->version;
+        cache->drop_count = drop_count;
+    }
+    char bytes[sizeof pair.index + GV_KEY_MAX];
+    size_t key_len = strnlen(pair.key, GV_KEY_MAX);
+    memcpy(bytes, &pair.index, sizeof pair.index);
+    memcpy(bytes + sizeof pair.index, pair.key, key_len);
+    struct gv_slice key = gv_slice_of(bytes, sizeof pair.index + key_len);
+    struct gv_worker_series *series = gv_map_find(&cache->by_pair, key);
+    if (series != NULL) {
+        return series;
+    }
+    series = gv_mem_new(GV_MEM_GENERAL, sizeof *series);
+    if (series == NULL || gv_map_put(&cache->by_pair, key, series) != GV_OK) {
+        gv_mem_free(GV_MEM_GENERAL, series);
+        return NULL;
+    }
+    *series = series_of(view, pair, cache->pairs_max);
+    return series;
+}
+
+void gv_worker_series_add_cached(struct gv_worker_series *series, const char *url,
+                                 uint64_t predicted, uint64_t reported)
+{
+    if (series->cached_tokens == NULL) {
+        series->predicted_tokens = gv_metric_get(&predicted_tokens, &url);
+        series->cached_tokens = gv_metric_get(&cached_tokens, &url);
+    }
+    gv_metric_add(series->predicted_tokens, predicted);
+    gv_metric_add(series->cached_tokens, reported);
+}
+
+/* ---- reading and pruning ---- */
+
+static bool is_in_view(const void *view, const char *const *values)
+{
+    const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(values[0]));
+    if (worker == NULL) {
+        return strcmp(values[0], GV_WORKER_METRICS_OTHER) == 0;
+    }
+    return strcmp(values[1], GV_MODEL_UNKNOWN) == 0 || lists_model(worker, values[1]);
+}
+
+void gv_worker_metrics_prune(const struct gv_registry_view *view)
+{
+    for (size_t i = 0; i < PAIR_FAMILY_COUNT; i++) {
+        gv_metric_retain(pair_families[i], is_in_view, view);
+    }
+}
+
+struct reader {
+    const struct gv_registry_view *view;
+    gv_worker_figures_fn on_figures;
+    void *owner;
+};
+
+static void read_pair(void *owner, const char *const *values, const struct gv_metric *cell)
+{
+    (void)cell;
+    const struct reader *reader = owner;
+    if (!is_in_view(reader->view, values)) {
+        return;
+    }
+    struct gv_worker_series series = look_up(values[0], values[1]);
+    struct gv_worker_figures figures = {.worker = values[0], .model = values[1]};
+    for (int i = 0; i < GV_ATTEMPT_OUTCOME_COUNT; i++) {
+        figures.requests[i] = (uint64_t)gv_metric_value(series.requests[i]);
+    }
+    for (int i = 0; i < GV_TOKEN_SOURCE_COUNT; i++) {
+        figures.input_tokens += (uint64_t)gv_metric_value(series.input_tokens[i]);
+        figures.output_tokens += (uint64_t)gv_metric_value(series.output_tokens[i]);
+    }
+    for (size_t i = 0; i < GV_WORKER_METRICS_BUCKETS; i++) {
+        figures.first_token[i] = gv_metric_bucket(series.first_token, i);
+        figures.duration[i] = gv_metric_bucket(series.duration, i);
+    }
+    reader->on_figures(reader->owner, &figures);
+}
+
+void gv_worker_metrics_each(const struct gv_registry_view *view, gv_worker_figures_fn on_figures,
+                            void *owner)
+{
+    struct reader reader = {.view = view, .on_figures = on_figures, .owner = owner};
+    gv_metric_each(duration.name, read_pair, &reader);
+}

@@ -1,0 +1,55 @@
+/* cache_tiers.c - see cache_tiers.h. */
+#include "grapevine/routing/cache_tiers.h"
+
+#include "grapevine/base/assert.h"
+
+#define COST_STEPS 64.0
+/* Estimates of a size are too coarse to tell a further tier from a smaller excess than this. */
+#define CLEARLY_LARGER 1.5
+
+const char *gv_tier_name(enum gv_tier tier)
+{
+    static const char *const names[GV_TIER_COUNT] = {"device", "host", "disk"};
+    GV_ASSERT(tier < GV_TIER_COUNT);
+    return names[tier];
+}
+
+double gv_tier_cost(enum gv_tier tier, const struct gv_tier_sums *sums, double prefill_bytes_per_ms)
+{
+    /* Low guesses: a tier that requests avoid would never be measured. */
+    static const double usual[GV_TIER_COUNT] = {0, 0.125, 0.25};
+    GV_ASSERT(tier < GV_TIER_COUNT && prefill_bytes_per_ms > 0);
+    if (tier == GV_TIER_DEVICE || sums->loaded_bytes < GV_TIER_TRUSTED_BYTES) {
+        return usual[tier];
+    }
+    double compute_us = (double)sums->loaded_bytes * 1000 / prefill_bytes_per_ms;
+    double cost = (double)sums->loaded_us / compute_us;
+    return cost < 1 ? (double)(uint32_t)(cost * COST_STEPS + 0.5) / COST_STEPS : 1;
+}
+
+static uint64_t end_if_exceeded(uint64_t blocks, uint64_t capacity)
+{
+    return (double)capacity > (double)blocks * CLEARLY_LARGER ? blocks : 0;
+}
+
+struct gv_tier_ends gv_tier_ends_told(uint64_t device, uint64_t host, uint64_t capacity)
+{
+    if (device > 0 && host > device) {
+        return (struct gv_tier_ends){.blocks = {device, end_if_exceeded(host, capacity)}};
+    }
+    return (struct gv_tier_ends){.blocks = {end_if_exceeded(device, capacity), 0}};
+}
+
+struct gv_tier_ends gv_tier_ends_heard(const struct gv_tier_sums sums[GV_TIER_COUNT],
+                                       double blocks_per_token)
+{
+    struct gv_tier_ends ends = {.blocks = {0}};
+    double tokens = 0;
+    for (int tier = 0; tier < GV_TIER_DISK; tier++) {
+        tokens += (double)sums[tier].held_tokens;
+        if (sums[tier + 1].held_tokens > 0 || sums[GV_TIER_DISK].held_tokens > 0) {
+            ends.blocks[tier] = (uint64_t)(tokens * blocks_per_token) + 1;
+        }
+    }
+    return ends;
+}

@@ -1,0 +1,39 @@
+/* kv_ports.c - see kv_ports.h. */
+#include "grapevine/routing/kv_ports.h"
+
+#include "grapevine/routing/labels.h"
+
+#include <string.h>
+
+static bool parse_port(struct gv_slice text, uint16_t *port)
+{
+    uint64_t value;
+    if (!gv_slice_to_u64(text, &value) || value == 0 || value > UINT16_MAX) {
+        return false;
+    }
+    *port = (uint16_t)value;
+    return true;
+}
+
+bool gv_kv_ports_parse(struct gv_slice text, struct gv_kv_ports *ports)
+{
+    const uint8_t *slash = text.len > 0 ? memchr(text.data, '/', text.len) : NULL;
+    size_t len = slash != NULL ? (size_t)(slash - text.data) : text.len;
+    struct gv_kv_ports parsed = {.events = 0};
+    if (gv_slice_is(text, "off")) {
+        *ports = parsed;
+        return true;
+    }
+    if (!parse_port(gv_slice_of(text.data, len), &parsed.events) ||
+        (slash != NULL &&
+         !parse_port(gv_slice_of(slash + 1, text.len - len - 1), &parsed.replay))) {
+        return false;
+    }
+    *ports = parsed;
+    return true;
+}
+
+bool gv_kv_ports_of(const struct gv_worker *worker, struct gv_kv_ports *ports)
+{
+    return gv_kv_ports_parse(gv_worker_label(worker, GV_KV_PORTS_LABEL), ports);
+}

@@ -1,0 +1,369 @@
+/*
+ * test_kv_events.c - engines that publish KV cache events, and routers that follow them: what an
+ * engine drops is forgotten on all nodes, whatever happens to listeners, events and engines.
+ *
+ * An engine here has room for 256 blocks of 16 tokens, and says that it has fifty times as much. So
+ * only its events can tell that prompts were dropped.
+ */
+#include "support/suite.h"
+#include "support/world.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#define NODES        3
+#define PROMPT_BYTES 900 /* 13 or 14 blocks of the engine with the answer, 4 of the tries */
+#define TRIE_BLOCKS  4
+#define WORKERS      "/grapevine/v1/workers"
+#define BY_EVENTS    "\"capacity_source\":\"events\""
+
+static struct gv_world world;
+
+static const char *const small_flags[] = {
+    "--capacity-tokens", "4096", "--kv-tokens", "4096", "--told-tokens", "200000",
+    "--kv-events",       "0",    NULL};
+
+static void start(const char *const *worker_flags)
+{
+    memset(&world, 0, sizeof world);
+    world.worker_flags = worker_flags;
+    gv_world_add_worker(&world, "regular");
+    for (int i = 0; i < NODES; i++) {
+        gv_world_add_node(&world, NULL);
+    }
+    CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, NODES));
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+}
+
+static long of_worker(size_t node, const char *name)
+{
+    return gv_world_number(&world.nodes[node], WORKERS, world.workers[0].url, name);
+}
+
+static bool is_running(size_t node)
+{
+    return world.nodes[node].process.pid > 0;
+}
+
+/* The node that listens to the engine and has heard it; NODES: none. */
+static size_t find_listener(void)
+{
+    for (size_t i = 0; i < world.node_count; i++) {
+        if (is_running(i) && of_worker(i, "device_tokens") >= 0) {
+            return i;
+        }
+    }
+    return NODES;
+}
+
+/* `listener` may be NULL. */
+static bool is_heard(void *listener)
+{
+    size_t found = find_listener();
+    if (listener != NULL) {
+        *(size_t *)listener = found;
+    }
+    return found < NODES;
+}
+
+/* Stamps are seconds, so prompts of different ages are sent in different ones. */
+static void await_next_second(void)
+{
+    time_t now = time(NULL);
+    while (time(NULL) <= now) {
+        usleep(20000);
+    }
+}
+
+static void chat(int from, int count)
+{
+    for (int i = from; i < from + count; i++) {
+        char prompt[PROMPT_BYTES];
+        size_t node = (size_t)i % world.node_count;
+        gv_world_prompt(prompt, sizeof prompt, i);
+        node = is_running(node) ? node : (node + 1) % world.node_count;
+        CU_ASSERT_EQUAL(gv_world_chat(&world.nodes[node], prompt, NULL, 0), 200);
+    }
+}
+
+struct range {
+    long least, most;
+};
+
+/* For gv_test_await(): all nodes think that the engine has so many prompts. */
+static bool has_prompts(void *owner)
+{
+    const struct range *range = owner;
+    bool agrees = true;
+    for (size_t i = 0; i < world.node_count; i++) {
+        if (is_running(i)) {
+            long blocks = of_worker(i, "blocks");
+            agrees = agrees && blocks >= range->least * TRIE_BLOCKS &&
+                     blocks <= range->most * TRIE_BLOCKS;
+        }
+    }
+    return agrees;
+}
+
+static bool await_prompts(long least, long most)
+{
+    bool agrees = gv_test_await(has_prompts, &(struct range){least, most}, 0);
+    for (size_t i = 0; !agrees && i < world.node_count; i++) {
+        struct gv_reply reply;
+        gv_talk_ask(world.nodes[i].port, "GET", WORKERS, NULL, NULL, &reply);
+        printf("%s has %s\n", world.nodes[i].name, reply.body);
+        gv_reply_deinit(&reply);
+    }
+    return agrees;
+}
+
+/* Send 12 old and then 16 new prompts, of which 19.6 fit. The prompts of one second stay if most of
+ * them are cached. So the old ones all go, unless a second begins before one of the last seven. */
+static void expect_that_old_prompts_are_forgotten(int seed)
+{
+    chat(seed, 12);
+    await_next_second();
+    await_next_second();
+    chat(seed + 12, 16);
+    CU_ASSERT_TRUE(await_prompts(16, 16 + 7));
+}
+
+static bool all_show(void *owner)
+{
+    const char *const *text = owner;
+    bool all = true;
+    for (size_t i = 0; i < world.node_count; i++) {
+        struct gv_reply reply;
+        if (is_running(i)) {
+            gv_talk_ask(world.nodes[i].port, "GET", WORKERS, NULL, NULL, &reply);
+            all = all && strstr(reply.body, *text) != NULL;
+            gv_reply_deinit(&reply);
+        }
+    }
+    return all;
+}
+
+/* Wait until all nodes have this text in their list of workers. */
+static bool await_shown(const char *text)
+{
+    return gv_test_await(all_show, &text, 0);
+}
+
+static void what_an_engine_drops_is_forgotten_on_all_nodes(void)
+{
+    start(small_flags);
+    CU_ASSERT_TRUE(of_worker(0, "capacity_blocks") > 1000);
+    expect_that_old_prompts_are_forgotten(0);
+    CU_ASSERT_TRUE(await_shown(BY_EVENTS));
+    CU_ASSERT_TRUE(gv_world_await_agreement(&world));
+    gv_world_end(&world);
+}
+
+static void another_node_listens_when_the_listener_is_killed(void)
+{
+    start(small_flags);
+    chat(100, 3);
+    size_t listener = NODES;
+    CU_ASSERT_TRUE_FATAL(gv_test_await(is_heard, &listener, 0));
+    gv_process_kill(&world.nodes[listener].process);
+    CU_ASSERT_TRUE_FATAL(gv_test_await(is_heard, NULL, 0));
+    CU_ASSERT_NOT_EQUAL(find_listener(), listener);
+    await_next_second();
+    expect_that_old_prompts_are_forgotten(0);
+    CU_ASSERT_TRUE(gv_world_restart_node(&world, &world.nodes[listener], NULL));
+    CU_ASSERT_TRUE(gv_world_await_agreement(&world));
+    gv_world_end(&world);
+}
+
+static void order(const char *path, const char *body)
+{
+    struct gv_reply reply;
+    gv_talk_ask(world.workers[0].port, "POST", path, NULL, body, &reply);
+    CU_ASSERT_EQUAL(reply.status, 200);
+    gv_reply_deinit(&reply);
+}
+
+static bool has_published_more(void *count)
+{
+    return gv_world_stat(&world.workers[0], "kv_event_batches") > *(long *)count;
+}
+
+/* Lose a batch: that of this prompt, or one of earlier prompts that was still to be published. */
+static void lose(int seed, const char *body)
+{
+    order("/_mock/lose-events", body);
+    long published = gv_world_stat(&world.workers[0], "kv_event_batches");
+    chat(seed, 1);
+    CU_ASSERT_TRUE(gv_test_await(has_published_more, &published, 0));
+}
+
+static void lost_events_are_had_again(void)
+{
+    start(small_flags);
+    chat(100, 3);
+    CU_ASSERT_TRUE_FATAL(gv_test_await(is_heard, NULL, 0));
+    await_next_second();
+    lose(110, "{\"count\":1}");
+    expect_that_old_prompts_are_forgotten(0);
+    CU_ASSERT_TRUE(gv_world_await_agreement(&world));
+    gv_world_end(&world);
+}
+
+/* Until the listener knows the engine's blocks again, nothing is evicted by events. */
+static void after_a_gap_that_stays_the_nodes_still_agree(void)
+{
+    start(small_flags);
+    chat(100, 3);
+    CU_ASSERT_TRUE_FATAL(gv_test_await(is_heard, NULL, 0));
+    lose(110, "{\"count\":1,\"replay\":false}");
+    chat(111, 1);
+    CU_ASSERT_TRUE(await_shown("earlier KV cache events are missing"));
+    chat(200, 30);
+    await_next_second();
+    CU_ASSERT_TRUE(gv_world_await_agreement(&world));
+    expect_that_old_prompts_are_forgotten(0);
+    CU_ASSERT_TRUE(gv_world_await_agreement(&world));
+    gv_world_end(&world);
+}
+
+static void an_engine_that_restarts_is_known_to_be_empty(void)
+{
+    start(small_flags);
+    chat(100, 6);
+    CU_ASSERT_TRUE_FATAL(await_shown(BY_EVENTS));
+    order("/_mock/restart", "");
+    chat(200, 1); /* its first events */
+    CU_ASSERT_TRUE(await_prompts(0, 1));
+    await_next_second();
+    expect_that_old_prompts_are_forgotten(0);
+    CU_ASSERT_TRUE(gv_world_await_agreement(&world));
+    gv_world_end(&world);
+}
+
+static void a_cleared_cache_is_known_to_be_empty(void)
+{
+    start(small_flags);
+    chat(100, 6);
+    CU_ASSERT_TRUE_FATAL(await_shown(BY_EVENTS));
+    order("/flush_cache", "");
+    CU_ASSERT_TRUE(await_prompts(0, 0));
+    CU_ASSERT_TRUE(await_shown("; emptied "));
+    gv_world_end(&world);
+}
+
+/* Start an engine that does not tell its ports, and two nodes that learn of it from the
+ * operator: the worker's URL ends with `rank`, and its label has ports that are `lower` by so much.
+ */
+static void start_with_label(const char *rank, long lower)
+{
+    static const char *const flags[] = {"--capacity-tokens",
+                                        "4096",
+                                        "--kv-tokens",
+                                        "4096",
+                                        "--told-tokens",
+                                        "200000",
+                                        "--kv-events",
+                                        "0",
+                                        "--kind",
+                                        "openai",
+                                        NULL};
+    char body[300];
+    struct gv_reply reply;
+    memset(&world, 0, sizeof world);
+    for (int i = 0; i < 2; i++) {
+        gv_world_add_node(&world, NULL);
+    }
+    CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
+    world.worker_flags = flags;
+    struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
+    snprintf(body, sizeof body, "{\"url\":\"%s%s\",\"labels\":{\"kv_events\":\"%ld/%ld\"}}",
+             worker->url, rank, gv_world_stat(worker, "kv_events_port") - lower,
+             gv_world_stat(worker, "kv_replay_port") - lower);
+    gv_talk_ask(world.nodes[0].port, "POST", "/workers", NULL, body, &reply);
+    CU_ASSERT_EQUAL(reply.status, 202);
+    gv_reply_deinit(&reply);
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+}
+
+static void the_port_of_a_worker_can_be_given_with_it(void)
+{
+    start_with_label("", 0);
+    expect_that_old_prompts_are_forgotten(0);
+    gv_world_end(&world);
+}
+
+/* The label has the ports of rank 0; those of rank 1 are one higher. */
+static void each_rank_is_heard_on_a_port_of_its_own(void)
+{
+    start_with_label("@1", 1);
+    expect_that_old_prompts_are_forgotten(0);
+    CU_ASSERT_TRUE(await_shown(BY_EVENTS));
+    gv_world_end(&world);
+}
+
+/* The device has room for 19 prompts, the host for all. The engine tells its ports as vLLM does. */
+static void prompts_in_the_memory_of_the_host_stay_known(void)
+{
+    start((const char *const[]){"--capacity-tokens=4096", "--host-tokens=16384", "--kind=vllm",
+                                "--kv-events=0", NULL});
+    chat(0, 30);
+    CU_ASSERT_TRUE(await_shown("\"tier\":\"host\""));
+    CU_ASSERT_TRUE(await_shown(BY_EVENTS));
+    CU_ASSERT_TRUE(await_prompts(30, 30));
+    gv_world_end(&world);
+}
+
+static void a_host_tier_that_sglang_tells_is_known_without_events(void)
+{
+    start((const char *const[]){"--capacity-tokens=4096", "--host-tokens=16384", NULL});
+    CU_ASSERT_TRUE(await_shown("\"tier\":\"host\",\"load_cost\":0.125,\"size_blocks\":192"));
+    CU_ASSERT_EQUAL(of_worker(0, "capacity_tokens"), 4096);
+    gv_world_end(&world);
+}
+
+/* `value` is JSON. Returns the status. */
+static int set_label(const char *value)
+{
+    char id[64];
+    char path[80];
+    char body[80];
+    struct gv_reply reply;
+    gv_world_worker_id(&world.nodes[0], world.workers[0].url, id);
+    snprintf(path, sizeof path, "/workers/%s", id);
+    snprintf(body, sizeof body, "{\"labels\":{\"kv_events\":%s}}", value);
+    gv_talk_ask(world.nodes[0].port, "PATCH", path, NULL, body, &reply);
+    int status = reply.status;
+    gv_reply_deinit(&reply);
+    return status;
+}
+
+static void a_new_listener_keeps_what_came_after_an_old_flush(void)
+{
+    start(small_flags);
+    order("/flush_cache", "");
+    CU_ASSERT_TRUE(await_shown(BY_EVENTS));
+    CU_ASSERT_EQUAL(set_label("\"tcp://engine:5557\""), 400);
+    CU_ASSERT_EQUAL(set_label("\"off\""), 202);
+    CU_ASSERT_TRUE(await_shown("\"kv_events_state\":\"none\""));
+    for (int i = 0; i < 4; i++) {
+        await_next_second(); /* the flush becomes history */
+    }
+    chat(0, 6);
+    CU_ASSERT_EQUAL(set_label("null"), 202);
+    CU_ASSERT_TRUE(await_shown(BY_EVENTS));
+    CU_ASSERT_TRUE(await_prompts(6, 6));
+    gv_world_end(&world);
+}
+
+GV_SUITE("integration/kv_events", GV_CASE(what_an_engine_drops_is_forgotten_on_all_nodes),
+         GV_CASE(another_node_listens_when_the_listener_is_killed),
+         GV_CASE(lost_events_are_had_again), GV_CASE(after_a_gap_that_stays_the_nodes_still_agree),
+         GV_CASE(an_engine_that_restarts_is_known_to_be_empty),
+         GV_CASE(a_cleared_cache_is_known_to_be_empty),
+         GV_CASE(the_port_of_a_worker_can_be_given_with_it),
+         GV_CASE(each_rank_is_heard_on_a_port_of_its_own),
+         GV_CASE(prompts_in_the_memory_of_the_host_stay_known),
+         GV_CASE(a_host_tier_that_sglang_tells_is_known_without_events),
+         GV_CASE(a_new_listener_keeps_what_came_after_an_old_flush))

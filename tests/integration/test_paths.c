@@ -1,0 +1,455 @@
+/*
+ * test_paths.c - every path that engines serve, through the router: which worker answers it, and
+ * what is refused. docs/api.md has the same table.
+ */
+#include "support/suite.h"
+#include "support/world.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define JSON "Content-Type: application/json\r\n"
+#define FORM "Content-Type: multipart/form-data; boundary=xx\r\n"
+#define FORM_BODY                                                                                  \
+    "--xx\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\nmock-model\r\n--xx\r\n"         \
+    "Content-Disposition: form-data; name=\"file\"; filename=\"a.wav\"\r\n\r\nRIFF\r\n--xx--\r\n"
+
+static const char *const sglang[] = {"--kind", "sglang", NULL};
+static const char *const vllm[] = {"--kind", "vllm", NULL};
+static const char *const trtllm[] = {"--kind", "trtllm", NULL};
+static const char *const llamacpp[] = {"--kind", "llamacpp", NULL};
+
+/* `workers` engines of one kind and a node. */
+static struct gv_world_node *begin(struct gv_world *world, const char *const *kind, int workers,
+                                   const char *const *flags)
+{
+    memset(world, 0, sizeof *world);
+    world->worker_flags = kind;
+    for (int i = 0; i < workers; i++) {
+        gv_world_add_worker(world, "regular");
+    }
+    struct gv_world_node *node = gv_world_add_node(world, flags);
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
+    return node;
+}
+
+static int ask(uint16_t port, const char *method, const char *path, const char *body,
+               struct gv_reply *reply)
+{
+    bool is_form = body != NULL && strncmp(body, "--xx", 4) == 0;
+    gv_talk_ask(port, method, path, is_form ? FORM : JSON, body, reply);
+    return reply->status;
+}
+
+/* ---- the table ---- */
+
+#define USER  "\"messages\":[{\"role\":\"user\",\"content\":\"hi\"}]"
+#define MODEL "\"model\":\"mock-model\""
+
+struct row {
+    const char *const *kind;
+    const char *method;
+    const char *path;
+    const char *body;
+    const char *answer; /* a part of it */
+};
+
+#define LORA "{\"lora_name\":\"ada\",\"lora_path\":\"/a\"}"
+
+static const struct row rows[] = {
+    {sglang, "POST", "/v1/chat/completions", "{" MODEL "," USER "}", "chat.completion"},
+    {sglang, "POST", "/v1/completions", "{" MODEL ",\"prompt\":\"hi\"}", "text_completion"},
+    {sglang, "POST", "/generate", "{\"text\":\"hi\"}", "meta_info"},
+    {sglang, "POST", "/v1/embeddings", "{" MODEL ",\"input\":\"hi\"}", "embedding"},
+    {sglang, "POST", "/v1/classify", "{" MODEL ",\"input\":\"hi\"}", "LABEL_0"},
+    {sglang, "POST", "/v1/rerank", "{\"query\":\"a\",\"documents\":[\"b\"]}", "results"},
+    {sglang, "POST", "/rerank", "{\"query\":\"a\",\"documents\":[\"b\"]}", "results"},
+    {sglang, "POST", "/v1/responses", "{" MODEL ",\"input\":\"hi\"}", "\"object\":\"response\""},
+    {sglang, "POST", "/v1/messages", "{" MODEL ",\"max_tokens\":3," USER "}", "\"stop_reason\""},
+    {sglang, "POST", "/v1/messages/count_tokens", "{" MODEL "," USER "}", "input_tokens"},
+    {sglang, "POST", "/tokenize", "{" MODEL ",\"prompt\":\"hi\"}", "[104,105]"},
+    {sglang, "POST", "/detokenize", "{" MODEL ",\"tokens\":[104,105]}", "\"text\":\"hi\""},
+    {sglang, "POST", "/v1/score", "{" MODEL ",\"query\":\"a\",\"items\":[\"b\"]}", "scores"},
+    {sglang, "POST", "/v1/audio/transcriptions", FORM_BODY, "bytes, sum"},
+    {sglang, "GET", "/ping", NULL, ""},
+    {sglang, "GET", "/v1/loads", NULL, "num_running_reqs"},
+    {sglang, "GET", "/model_info", NULL, "model_path"},
+    {sglang, "GET", "/server_info", NULL, "max_total_num_tokens"},
+    {sglang, "POST", "/load_lora_adapter", LORA, "\"loaded_adapters\":{\"ada\""},
+    {sglang, "POST", "/unload_lora_adapter", LORA, "1 of 1 workers"},
+    {sglang, "POST", "/abort_request", "{\"rid\":\"a\"}", "1 of 1 workers"},
+    {sglang, "POST", "/flush_cache", NULL, "1 of 1 workers"},
+    {vllm, "POST", "/v1/responses", "{" MODEL ",\"input\":\"hi\"}", "\"object\":\"response\""},
+    {vllm, "POST", "/v1/chat/completions/batch", "{" MODEL ",\"messages\":[[],[]]}", "\"index\":1"},
+    {vllm, "POST", "/v2/rerank", "{\"query\":\"a\",\"documents\":[\"b\"]}", "results"},
+    {vllm, "POST", "/v2/embed", "{" MODEL ",\"texts\":[\"a\"]}", "embeddings"},
+    {vllm, "POST", "/score", "{" MODEL ",\"text_1\":\"a\",\"text_2\":\"b\"}", "\"score\""},
+    {vllm, "POST", "/pooling", "{" MODEL ",\"input\":\"a\"}", "pooling"},
+    {vllm, "POST", "/detokenize", "{" MODEL ",\"tokens\":[104,105]}", "\"prompt\":\"hi\""},
+    {vllm, "POST", "/v1/audio/translations", FORM_BODY, "bytes, sum"},
+    {vllm, "GET", "/version?x=1", NULL, "version"},
+    {vllm, "POST", "/v1/load_lora_adapter", LORA, "1 of 1 workers"},
+    {vllm, "POST", "/v1/unload_lora_adapter", LORA, "removed successfully"},
+    {vllm, "POST", "/reset_prefix_cache", NULL, "1 of 1 workers"},
+    {trtllm, "GET", "/version", NULL, "version"},
+    {llamacpp, "POST", "/completion", "{\"prompt\":\"hi\",\"n_predict\":2}", "text_completion"},
+    {llamacpp, "POST", "/apply-template", "{" USER "}", "prompt"},
+    {llamacpp, "POST", "/tokenize", "{\"content\":\"hi\"}", "[104,105]"},
+    {llamacpp, "GET", "/props", NULL, "total_slots"},
+};
+
+static void every_path_of_an_engine_is_answered_by_it(void)
+{
+    const size_t count = sizeof rows / sizeof rows[0];
+    for (size_t i = 0; i < count;) {
+        struct gv_world world;
+        const char *const *kind = rows[i].kind;
+        struct gv_world_node *node = begin(&world, kind, 1, NULL);
+        for (; i < count && rows[i].kind == kind; i++) {
+            struct gv_reply reply;
+            ask(node->port, rows[i].method, rows[i].path, rows[i].body, &reply);
+            bool is_right = reply.status == 200 && strstr(reply.body, rows[i].answer) != NULL;
+            if (!is_right) {
+                printf("%s %s %s: %d %.200s\n", kind[1], rows[i].method, rows[i].path, reply.status,
+                       reply.body);
+            }
+            CU_ASSERT_TRUE(is_right);
+            gv_reply_deinit(&reply);
+        }
+        gv_world_end(&world);
+    }
+}
+
+static bool is_tested(const char *path, size_t len)
+{
+    bool is_stored =
+        len > 3 && strncmp(path, "/v1/responses/ID", 16) == 0; /* test_paths_stored.c */
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0] && !is_stored; i++) {
+        if (strncmp(rows[i].path, path, len) == 0 && strchr("?", rows[i].path[len]) != NULL) {
+            return true;
+        }
+    }
+    return is_stored;
+}
+
+/* The paths stand in backquotes, in rows that begin with "| `/". */
+static void every_path_in_the_manual_is_in_the_table_above(void)
+{
+    char name[512];
+    char line[1024];
+    int count = 0;
+    snprintf(name, sizeof name, "%s/docs/api.md", getenv("GV_SOURCE"));
+    FILE *page = fopen(name, "r");
+    CU_ASSERT_PTR_NOT_NULL_FATAL(page);
+    while (fgets(line, sizeof line, page) != NULL) {
+        char *end = strncmp(line, "| `/", 4) == 0 ? strchr(line + 1, '|') : line;
+        for (char *at = line; (at = strstr(at, "`/")) != NULL && at < end;) {
+            size_t len = strcspn(at + 1, "`");
+            if (!is_tested(at + 1, len)) {
+                printf("not tested: %.*s\n", (int)len, at + 1);
+            }
+            CU_ASSERT(is_tested(at + 1, len));
+            count += 1;
+            at += len + 2;
+        }
+    }
+    fclose(page);
+    CU_ASSERT(count > 30);
+}
+
+/* ---- which paths pass ---- */
+
+static void a_path_that_nobody_knows_is_the_engines_to_judge(void)
+{
+    struct gv_world world;
+    struct gv_reply reply;
+    char worker[600];
+    struct gv_world_node *node = begin(&world, vllm, 1, NULL);
+    static const char *const methods[] = {"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"};
+    for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
+        CU_ASSERT_EQUAL(ask(node->port, methods[i], "/never/heard/of?a=b", NULL, &reply), 404);
+        CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
+        CU_ASSERT_EQUAL(reply.body_len > 0, i != 1);
+        gv_reply_deinit(&reply);
+    }
+    CU_ASSERT_EQUAL(ask(node->port, "GET", "/ping?deep=%31&b", NULL, &reply), 200);
+    CU_ASSERT(gv_world_was_sent(&world.workers[0], "/ping?deep=%31&b"));
+    gv_reply_deinit(&reply);
+    gv_world_end(&world);
+}
+
+static void only_known_paths_pass_if_that_is_configured(void)
+{
+    static const char *const flags[] = {"--forward-paths", "known", NULL};
+    struct gv_world world;
+    struct gv_reply reply;
+    struct gv_world_node *node = begin(&world, vllm, 1, flags);
+    CU_ASSERT_EQUAL(ask(node->port, "GET", "/version", NULL, &reply), 200);
+    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(ask(node->port, "GET", "/never/heard/of", NULL, &reply), 404);
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "--forward-paths"));
+    gv_reply_deinit(&reply);
+    gv_world_end(&world);
+}
+
+static void administration_of_engines_is_refused_however_it_is_written(void)
+{
+    static const char *const paths[] = {
+        "/start_profile",
+        "/START_profile",
+        "//start_profile/",
+        "/base/start_profile",
+        "/sleep",
+        "/%73tart%5Fprofile",
+        "/%2573tart_profile",
+        "/v1/update_weights",
+        "/collective_rpc?method=x",
+        "/release_memory_occupation",
+        "/start_profile%3fx",
+    };
+    struct gv_world world;
+    struct gv_reply reply;
+    struct gv_world_node *node = begin(&world, sglang, 1, NULL);
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        if (ask(node->port, "POST", paths[i], "{}", &reply) != 403) {
+            printf("%s: %d %s\n", paths[i], reply.status, reply.body);
+        }
+        CU_ASSERT_EQUAL(reply.status, 403);
+        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "closed_path"));
+        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "--open-engine-paths"));
+        gv_reply_deinit(&reply);
+    }
+    CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "requests"), 0);
+    gv_world_end(&world);
+}
+
+static void an_opened_path_reaches_all_workers_and_needs_an_operators_key(void)
+{
+    static const char *const flags[] = {"--open-engine-paths", "/Start_Profile/",
+                                        "--control-plane-api-keys", "1:ann:admin:secret", NULL};
+    struct gv_world world;
+    struct gv_reply reply;
+    struct gv_world_node *node = begin(&world, sglang, 2, flags);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/start_profile", "{}", &reply), 401);
+    gv_reply_deinit(&reply);
+    gv_talk_ask(node->port, "POST", "/start_profile", JSON "Authorization: Bearer secret\r\n",
+                "{\"num_steps\":3}", &reply);
+    CU_ASSERT_EQUAL(reply.status, 200);
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "2 of 2 workers"));
+    CU_ASSERT(gv_world_was_sent(&world.workers[0], "num_steps"));
+    CU_ASSERT(gv_world_was_sent(&world.workers[1], "num_steps"));
+    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/stop_profile", "{}", &reply), 403);
+    gv_reply_deinit(&reply);
+    gv_world_end(&world);
+}
+
+/* An engine would clean the path and answer it without an operator's key. */
+static void the_routers_own_paths_are_not_forwarded_in_another_spelling(void)
+{
+    static const char *const paths[] = {
+        "/%77orkers",  "//workers", "/Workers", "/v1/models/", "/grapevine/v1/nothing",
+        "/workers/a/b"};
+    struct gv_world world;
+    struct gv_reply reply;
+    struct gv_world_node *node = begin(&world, sglang, 1, NULL);
+    for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
+        char worker[600];
+        CU_ASSERT_EQUAL(ask(node->port, "GET", paths[i], NULL, &reply), 404);
+        CU_ASSERT_FALSE(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
+        gv_reply_deinit(&reply);
+    }
+    gv_world_end(&world);
+}
+
+/* Clients of /v1/messages have a header of their own for the key. */
+static void a_key_may_come_as_x_api_key(void)
+{
+    static const char *const flags[] = {"--api-key", "sesame", NULL};
+    static const char body[] = "{" MODEL ",\"max_tokens\":3," USER "}";
+    struct gv_world world;
+    struct gv_reply reply;
+    struct gv_world_node *node = begin(&world, sglang, 1, flags);
+    gv_talk_ask(node->port, "POST", "/v1/messages", "x-api-key: sesame\r\n", body, &reply);
+    CU_ASSERT_EQUAL(reply.status, 200);
+    gv_reply_deinit(&reply);
+    gv_talk_ask(node->port, "POST", "/v1/messages", "x-api-key: wrong\r\n", body, &reply);
+    CU_ASSERT_EQUAL(reply.status, 401);
+    gv_reply_deinit(&reply);
+    gv_talk_ask(node->port, "GET", "/version", NULL, NULL, &reply); /* every path needs the key */
+    CU_ASSERT_EQUAL(reply.status, 401);
+    gv_reply_deinit(&reply);
+    gv_world_end(&world);
+}
+
+/* ---- which worker ---- */
+
+/* Send a dialog whose system prompt is `prompt`. The answering worker, and how much of the prompt
+ * it was known to have, "match" as in x-grapevine-match. */
+static void send_dialog(uint16_t port, const char *path, const char *before, const char *prompt,
+                        const char *after, char worker[600], char match[32])
+{
+    char body[4096];
+    struct gv_reply reply;
+    snprintf(body, sizeof body, "%s%s%s", before, prompt, after);
+    CU_ASSERT_EQUAL(ask(port, "POST", path, body, &reply), 200);
+    CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, 600));
+    CU_ASSERT(gv_reply_header(&reply, "x-grapevine-match", match, 32));
+    gv_reply_deinit(&reply);
+}
+
+static void a_dialog_finds_its_worker_in_every_api(void)
+{
+    struct gv_world world;
+    struct gv_world_node *node = begin(&world, sglang, 4, NULL);
+    for (int i = 0; i < 12; i++) {
+        char prompt[2000];
+        char worker[3][600];
+        char match[3][32];
+        gv_world_prompt(prompt, sizeof prompt, i);
+        send_dialog(node->port, "/v1/chat/completions",
+                    "{" MODEL ",\"messages\":[{\"role\":\"system\",\"content\":\"", prompt,
+                    "\"},{\"role\":\"user\",\"content\":\"a\"}]}", worker[0], match[0]);
+        send_dialog(node->port, "/v1/messages",
+                    "{" MODEL ",\"max_tokens\":3,\"messages\":[{\"role\":\"user\",\"content\":"
+                    "\"b\"}],\"system\":[{\"type\":\"text\",\"text\":\"",
+                    prompt, "\"}]}", worker[1], match[1]);
+        send_dialog(node->port, "/v1/responses", "{" MODEL ",\"input\":\"c\",\"instructions\":\"",
+                    prompt, "\"}", worker[2], match[2]);
+        CU_ASSERT_STRING_EQUAL(worker[0], worker[1]);
+        CU_ASSERT_STRING_EQUAL(worker[0], worker[2]);
+        CU_ASSERT_EQUAL(atoi(match[0]), 0);
+        CU_ASSERT(atoi(match[1]) > 0);
+        CU_ASSERT(atoi(match[2]) > 0);
+    }
+    gv_world_end(&world);
+}
+
+static void a_request_without_a_model_is_answered_where_models_differ(void)
+{
+    static const char *const other[] = {"--kind", "vllm",           "--model",
+                                        "other",  "--strict-model", NULL};
+    struct gv_world world;
+    struct gv_reply reply;
+    memset(&world, 0, sizeof world);
+    world.worker_flags = vllm;
+    gv_world_add_worker(&world, "regular");
+    world.worker_flags = other;
+    gv_world_add_worker(&world, "regular");
+    struct gv_world_node *node = gv_world_add_node(&world, NULL);
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    CU_ASSERT_EQUAL(ask(node->port, "GET", "/version", NULL, &reply), 200);
+    gv_reply_deinit(&reply);
+    for (int i = 0; i < 6; i++) { /* the query names the model */
+        char worker[600];
+        CU_ASSERT_EQUAL(ask(node->port, "GET", "/ping?model=%6fther", NULL, &reply), 200);
+        CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
+        CU_ASSERT_STRING_EQUAL(worker, world.workers[1].url);
+        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/audio/transcriptions", FORM_BODY, &reply),
+                        200);
+        CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
+        CU_ASSERT_STRING_EQUAL(worker, world.workers[0].url);
+        gv_reply_deinit(&reply);
+    }
+    gv_world_end(&world);
+}
+
+static void one_worker_of_a_pair_answers_what_needs_no_pair(void)
+{
+    struct gv_world world;
+    struct gv_reply reply;
+    char worker[600];
+    memset(&world, 0, sizeof world);
+    gv_world_add_worker(&world, "prefill");
+    gv_world_add_worker(&world, "decode");
+    struct gv_world_node *node = gv_world_add_node(&world, NULL);
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/tokenize", "{\"prompt\":\"hi\"}", &reply), 200);
+    CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
+    CU_ASSERT_STRING_EQUAL(worker, world.workers[0].url);
+    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(
+        ask(node->port, "POST", "/v1/messages", "{" MODEL ",\"max_tokens\":3," USER "}", &reply),
+        200);
+    CU_ASSERT(gv_reply_header(&reply, "x-grapevine-prefill", worker, sizeof worker));
+    gv_reply_deinit(&reply);
+    gv_world_end(&world);
+}
+
+/* ---- all workers ---- */
+
+static void adapters_are_loaded_and_unloaded_at_all_workers(void)
+{
+    static const char load[] = "{\"lora_name\":\"ada\",\"lora_path\":\"/a\"}";
+    struct gv_world world;
+    struct gv_reply reply;
+    struct gv_world_node *node = begin(&world, vllm, 3, NULL);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/load_lora_adapter", load, &reply), 200);
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "3 of 3 workers"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "added successfully"));
+    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/load_lora_adapter", load, &reply), 400);
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "0 of 3 workers"));
+    gv_reply_deinit(&reply);
+    gv_world_order(&world.workers[1], "restart"); /* it has lost the adapter */
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/unload_lora_adapter", load, &reply), 502);
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "2 of 3 workers"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "cannot be found"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "workers_failed"));
+    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/load_lora_adapter?model=nobody", load, &reply),
+                    404);
+    gv_reply_deinit(&reply);
+    gv_world_end(&world);
+}
+
+static void what_all_workers_answer_alike_is_in_the_answer(void)
+{
+    static const char load[] = "{\"lora_name\":\"ada\",\"lora_path\":\"/a\"}";
+    struct gv_world world;
+    struct gv_reply reply;
+    struct gv_world_node *node = begin(&world, sglang, 2, NULL);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/load_lora_adapter", load, &reply), 200);
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "{\"success\":true"));
+    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/abort_request", "{\"rid\":\"x\"}", &reply), 200);
+    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_world_sum(&world, "aborts"), 2);
+    gv_world_end(&world);
+}
+
+static void an_emptied_cache_is_forgotten(void)
+{
+    struct gv_world world;
+    struct gv_reply reply;
+    char prompt[2000];
+    char worker[600];
+    char match[32];
+    static const char before[] = "{" MODEL ",\"input\":\"";
+    struct gv_world_node *node = begin(&world, vllm, 2, NULL);
+    gv_world_prompt(prompt, sizeof prompt, 1);
+    send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
+    send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
+    CU_ASSERT(atoi(match) > 0);
+    CU_ASSERT_EQUAL(ask(node->port, "POST", "/reset_prefix_cache", NULL, &reply), 200);
+    gv_reply_deinit(&reply);
+    send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
+    CU_ASSERT_EQUAL(atoi(match), 0);
+    gv_world_end(&world);
+}
+
+GV_SUITE("integration/paths", GV_CASE(every_path_of_an_engine_is_answered_by_it),
+         GV_CASE(every_path_in_the_manual_is_in_the_table_above),
+         GV_CASE(a_path_that_nobody_knows_is_the_engines_to_judge),
+         GV_CASE(only_known_paths_pass_if_that_is_configured),
+         GV_CASE(administration_of_engines_is_refused_however_it_is_written),
+         GV_CASE(an_opened_path_reaches_all_workers_and_needs_an_operators_key),
+         GV_CASE(the_routers_own_paths_are_not_forwarded_in_another_spelling),
+         GV_CASE(a_key_may_come_as_x_api_key), GV_CASE(a_dialog_finds_its_worker_in_every_api),
+         GV_CASE(a_request_without_a_model_is_answered_where_models_differ),
+         GV_CASE(one_worker_of_a_pair_answers_what_needs_no_pair),
+         GV_CASE(adapters_are_loaded_and_unloaded_at_all_workers),
+         GV_CASE(what_all_workers_answer_alike_is_in_the_answer),
+         GV_CASE(an_emptied_cache_is_forgotten))

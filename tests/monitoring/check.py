@@ -1,0 +1,212 @@
+"""Started by `run` beside it.
+
+No alert may fire while the cluster is healthy. Then real faults must make every alert fire, and every query of the
+dashboards must yield a number. The rules are those that are installed, with shorter times.
+"""
+
+import json
+import math
+import os
+import re
+import resource
+import sys
+import threading
+import time
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlencode
+
+from lib.routers import isolate
+from lib.run import BIN, Process, Processes, ask, build, output_of, processes
+
+FILES = Path("packaging/monitoring")
+WINDOW = "10s"
+DEADLINE_S = 180
+PROMETHEUS, COLLECTOR, ROUTER, ADMIN, MESH = 9090, 14318, 10000, 11000, 12000  # node N adds N to the last three
+# Each fault has an engine with a model of its own, so that all of them can happen at once.
+ENGINES = {
+    "good": (8000, "--speed 0"),
+    "dying": (8001, "--speed 0"),
+    "failing": (8002, "--speed 0"),
+    "spare,failing": (8006, "--speed 0"),  # takes the retries
+    "breaking": (8003, "--speed 1"),
+    "forgetful": (8004, "--speed 0 --capacity-tokens 0 --kv-tokens 500000"),
+    "slow": (8005, "--max-running 1 --decode-ms 50"),
+}
+Results = dict[str, bool]
+
+
+def chat(node: int, model: str, stream: bool = True) -> str | None:
+    # A prompt that is repeated would stay with the engine that has answered it.
+    prompt = f"{time.time() if model == 'failing' else ''} Why do vines climb?" * 200
+    body: dict[str, Any] = {"model": model, "messages": [{"role": "user", "content": prompt}]}
+    if stream:
+        body |= {"stream": True, "stream_options": {"include_usage": True}}
+    return ask(ROUTER + node, "/v1/chat/completions", json.dumps(body))
+
+
+def keep_asking(node: int, model: str) -> None:
+    def repeat() -> None:
+        while True:
+            chat(node, model)
+            time.sleep(0.2)
+
+    threading.Thread(target=repeat, daemon=True).start()
+
+
+class Cluster:
+    def __init__(self, group: Processes) -> None:
+        self.group = group
+        self.collector = self.start(f"build/collector 127.0.0.1:{COLLECTOR}")
+        self.collector.wait_until(lambda: "listening" in self.collector.log.read_text())
+        self.engines = {
+            model: self.start(f"{BIN}/mockworker --port {port} --model {model} {flags}")
+            for model, (port, flags) in ENGINES.items()
+        }
+        for engine in self.engines.values():
+            engine.ready_ports()
+        workers = "--worker-urls " + " ".join(f"http://127.0.0.1:{port}" for port, _ in ENGINES.values())
+        traces = f"--enable-trace --otlp-traces-endpoint 127.0.0.1:{COLLECTOR} --otel-queue-bytes 65536"
+        exposed = "--stream-continuation off --disable-circuit-breaker"  # so that faults last
+        self.nodes = [
+            self.start_node(0, f"{workers} {traces} {exposed}"),
+            self.start_node(1, f"{workers} --max-concurrent-requests 3"),
+            self.start_node(2, workers),
+        ]
+        self.nodes[0].wait_until(lambda: all(ask(ROUTER + node, "/readiness") for node in range(3)))
+
+    def start(self, command: str) -> Process:
+        return self.group.start(os.sched_getaffinity(0), *command.split())
+
+    def start_node(self, node: int, flags: str) -> Process:
+        return self.start(
+            f"{BIN}/grapevine --host 127.0.0.1 --port {ROUTER + node} --prometheus-port {ADMIN + node} --threads 1 "
+            f"--mesh-port {MESH + node} --seeds 127.0.0.1:{MESH} --load-monitor-interval 1 {flags}"
+        )
+
+    def start_prometheus(self) -> None:
+        folder = self.group.folder
+        rules = (FILES / "alerts.yaml").read_text().replace("[5m]", f"[{WINDOW}]")
+        (folder / "alerts.yaml").write_text(re.sub(r"for: \w+", "for: 3s", rules))
+        targets = [f"127.0.0.1:{ADMIN + node}" for node in range(4)]
+        config = {
+            "global": {"scrape_interval": "2s", "evaluation_interval": "1s"},
+            "rule_files": ["alerts.yaml"],
+            "scrape_configs": [{"job_name": "routers", "static_configs": [{"targets": targets}]}],
+        }
+        (folder / "prometheus.yaml").write_text(json.dumps(config))
+        self.start(
+            f"prometheus --config.file {folder}/prometheus.yaml --storage.tsdb.path {folder}/data "
+            f"--web.listen-address 127.0.0.1:{PROMETHEUS}"
+        ).wait_until(lambda: len(query("count_over_time(gv_info[1m]) >= 6")) == 3)
+
+    def start_misconfigured_node(self) -> None:
+        """It has another cluster's name, no worker, few descriptors, and a certificate whose renewal fails."""
+        cert = self.group.folder / "cert.pem"
+        output_of(
+            *f"openssl req -x509 -newkey ed25519 -nodes -days 1 -subj /CN=a -out {cert} -keyout {cert}.key".split()
+        )
+        node = self.start_node(3, f"--cluster-id other --tls-cert-path {cert} --tls-key-path {cert}.key")
+        node.wait_until(lambda: ask(ADMIN + 3, "/metrics"))
+        cert.write_text("")
+        limit = len(list(Path(f"/proc/{node.popen.pid}/fd").iterdir())) + 4
+        resource.prlimit(node.popen.pid, resource.RLIMIT_NOFILE, (limit, limit))
+
+    def cause_faults(self) -> None:
+        self.start_misconfigured_node()
+        for process in (self.nodes[2], self.engines["dying"], self.collector):
+            process.popen.kill()
+        ask(ENGINES["failing"][0], "/_mock/fault", '{"kind": "error", "count": 0}')
+        ask(ENGINES["breaking"][0], "/_mock/fault", '{"kind": "close_mid_stream", "count": 0, "after_bytes": 600}')
+        for model in ("dying", "failing", "breaking", "forgetful"):
+            keep_asking(0, model)
+        for _ in range(6):
+            keep_asking(1, "slow")
+
+
+def query(expression: str) -> list[Any]:
+    """The series that have a number. An invalid expression has none."""
+    answer = ask(PROMETHEUS, "/api/v1/query?" + urlencode({"query": expression}))
+    found = json.loads(answer)["data"]["result"] if answer else []
+    return [series for series in found if math.isfinite(float(series["value"][1]))]
+
+
+def dashboard_queries() -> dict[str, str]:
+    queries = {}
+    for path in sorted(FILES.glob("*.json")):
+        dashboard = json.loads(path.read_text())
+        values = {"$__rate_interval": WINDOW}
+        found = {}
+        for variable in dashboard["templating"]["list"]:
+            if match := re.fullmatch(r"label_values\((.*), (\w+)\)", variable["query"]):
+                found[f"variable {variable['name']}"] = f"{match[1]} unless on ({match[2]}) vector(1)"
+                values["$" + variable["name"]] = variable.get("allValue", "routers")
+        for panel in dashboard["panels"]:
+            found |= {f"{panel['title']} {target['refId']}": target["expr"] for target in panel.get("targets", [])}
+        for title, expression in found.items():
+            for name, value in values.items():
+                expression = expression.replace(name, value)
+            queries[f"{path.stem}: {title}"] = expression
+    return queries
+
+
+def alert_queries() -> dict[str, str]:
+    names = re.findall(r"alert: (\w+)", (FILES / "alerts.yaml").read_text())
+    return {f"{name} fires": f'ALERTS{{alertname="{name}", alertstate="firing"}}' for name in names}
+
+
+def await_numbers(queries: dict[str, str]) -> Results:
+    results = dict.fromkeys(queries, False)
+    deadline = time.monotonic() + DEADLINE_S
+    while not all(results.values()) and time.monotonic() < deadline:
+        results = {name: has_one or bool(query(queries[name])) for name, has_one in results.items()}
+        time.sleep(1)
+    return results
+
+
+def check_traces(collector: Process) -> Results:
+    def spans() -> dict[str, Any]:
+        batches = [json.loads(line) for line in re.findall(r"^(\{.*)\n", collector.log.read_text(), re.M)]
+        return {span["name"]: span for batch in batches for span in batch["resourceSpans"][0]["scopeSpans"][0]["spans"]}
+
+    root = "POST /v1/chat/completions"
+    parents = dict.fromkeys(("wait", "decide", "attempt"), root)
+    parents |= dict.fromkeys(("connect", "first_byte", "stream"), "attempt")
+    began_s = time.time()
+    usage = json.loads(chat(0, "good", stream=False) or "")["usage"]
+    collector.wait_until(lambda: set(spans()) == {root, *parents})
+    got = spans()
+    attributes = {item["key"]: next(iter(item["value"].values())) for item in got[root]["attributes"]}
+    return {
+        "spans form a tree": all(got[name]["parentSpanId"] == got[above]["spanId"] for name, above in parents.items()),
+        "spans have the time of day": began_s - 1 < int(got[root]["startTimeUnixNano"]) / 1e9 < time.time(),
+        "spans name the model": attributes["gen_ai.request.model"] == "good",
+        "spans count tokens": int(attributes["gen_ai.usage.input_tokens"]) == usage["prompt_tokens"],
+    }
+
+
+def main() -> None:
+    build("grapevine", "mockworker")
+    isolate()
+    with processes() as group:
+        cluster = Cluster(group)
+        results = check_traces(cluster.collector)
+        for node in range(3):
+            keep_asking(node, "good")
+        cluster.start_prometheus()
+        firing = [series["metric"] for series in query('ALERTS{alertstate="firing"}')]
+        results[f"no alert fires in a healthy cluster {firing or ''}"] = not firing
+        cluster.cause_faults()
+        results |= await_numbers(alert_queries() | dashboard_queries())
+        alerts = json.loads(ask(PROMETHEUS, "/api/v1/alerts") or "")["data"]["alerts"]
+        summaries = [alert["annotations"]["summary"] for alert in alerts]
+        results["summaries have all their values"] = not any(re.search(r"<|  | \.|\(\)", text) for text in summaries)
+    for name, is_good in results.items():
+        print("ok    " if is_good else "FAILED", name)
+    passed = sum(results.values())
+    print(f"{passed} passed, {len(results) - passed} failed")
+    sys.exit(passed != len(results))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,14 @@
+/*
+ * ports.h - ports that stay free while the program that uses them is restarted.
+ *
+ * A port that the kernel chose may be given to a program of another test meanwhile.
+ */
+#ifndef GV_TESTS_SUPPORT_PORTS_H
+#define GV_TESTS_SUPPORT_PORTS_H
+
+#include <stdint.h>
+
+/** A free port that no other test gets until this one ends. 0: there is none. */
+uint16_t gv_test_reserve_port(void);
+
+#endif

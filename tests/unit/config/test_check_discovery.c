@@ -1,0 +1,34 @@
+/*
+ * The options of service discovery as a whole.
+ */
+#include "run.h"
+
+static void selectors_are_taken_as_kubectl_and_smg_write_them(void)
+{
+    struct run run;
+    load(&run,
+         FLAGS("--service-discovery", "--selector", "a.io/b=c,d!=e", "f==g",
+               "--selector=h=", "--decode-selector", "role=decode"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.selector.count, 4);
+    CU_ASSERT_EQUAL(run.config.decode_selector.count, 0);
+    CU_ASSERT(has_message(&run, "--decode-selector has no effect without --pd-disaggregation"));
+    done(&run);
+}
+
+static void mistakes_are_refused_with_what_to_write(void)
+{
+    refuses(FLAGS("--service-discovery"), "--selector KEY=VALUE");
+    refuses(FLAGS("--service-discovery", "--pd-disaggregation", "--selector=a=b"),
+            "--prefill-selector and --decode-selector");
+    refuses(FLAGS("--service-discovery", "--selector", "app: vllm"), "'app:' is neither KEY=VALUE");
+    refuses(FLAGS("--service-discovery", "--router-selector=a=b"), "--mesh-keyring FILE");
+    refuses(FLAGS("--service-discovery-namespace", "a/b"), "lower-case letters");
+    refuses(FLAGS("--model-id-from", "label:"), "label:KEY");
+    refuses(FLAGS("--discovery-provider", "consul"), "write a --discovery-file");
+    refuses(FLAGS("--dns-discovery", "yes"), "ipv4, ipv6 and off");
+}
+
+GV_SUITE("config/check_discovery", GV_CASE(selectors_are_taken_as_kubectl_and_smg_write_them),
+         GV_CASE(mistakes_are_refused_with_what_to_write))
