@@ -71,10 +71,12 @@ test('an aborted stream reaches the engine', async () => {
     (await stats()).reduce((sum, s) => sum + s.aborted, 0) === before + 1);
 });
 
-test('an unknown path is an APIError with a code', async () => {
-  const response = await fetch(`${routers[0]}/v1/nothing`, { method: 'POST', body: '{}' });
-  assert.equal(response.status, 404);
-  assert.equal((await response.json()).error.code, 'unknown_path');
+test('a path that engines do not know is their 404; one that would harm them is closed', async () => {
+  const post = (path) => client().post(path, { body: {} }).then(() => null, (error) => error);
+  assert.ok(await post('/nothing') instanceof OpenAI.NotFoundError);
+  const closed = await post('/../start_profile');
+  assert.ok(closed instanceof OpenAI.PermissionDeniedError);
+  assert.equal(closed.code, 'closed_path');
 });
 
 test('a model that nobody lists is left to the engines, which serve only one', async () => {
@@ -87,7 +89,7 @@ test('a body that is not JSON is a 400 with a code', async () => {
     method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"model": ',
   });
   assert.equal(response.status, 400);
-  assert.equal((await response.json()).error.code, 'json_parse_error');
+  assert.equal((await response.json()).error.code, 'invalid_json');
 });
 
 test('the request id is taken, passed on and echoed', async () => {

@@ -1,0 +1,204 @@
+// --service-discovery against a mock of the Kubernetes API. packaging/helm/try uses the real one.
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import { describe, it } from 'node:test';
+import {
+  MESH, certificateFor, chat, expectWorkers, folder, launch, replaceFile, startNode, workersOf,
+} from './discovery.js';
+import { KubernetesMock } from './kubernetes_mock.js';
+import { startEngine, until } from './programs.js';
+
+const certificate = certificateFor('IP:127.0.0.1');
+const [a, b, c] = await Promise.all([startEngine(), startEngine(), startEngine()]);
+const portOf = (engine) => new URL(engine.url).port;
+const SELECTOR = ['--service-discovery', '--selector', 'app=engine'];
+
+const podOf = (engine, metadata = {}, ready = 'True') => ({
+  metadata: {
+    namespace: 'llm', labels: { app: 'engine' }, annotations: { 'smg.ai/worker-ports': portOf(engine) }, ...metadata,
+  },
+  status: { phase: 'Running', podIP: '127.0.0.1', conditions: [{ type: 'Ready', status: ready }] },
+});
+
+const startApi = async (t, pods = { a: podOf(a) }) => {
+  const api = new KubernetesMock();
+  await api.listen(certificate);
+  t.after(() => api.close());
+  Object.entries(pods).forEach(([name, pod]) => api.set(name, pod));
+  api.tokenPath = `${folder}/token-${api.port}`;
+  replaceFile(api.tokenPath, `${api.token}\n`);
+  api.flags = ['--kubernetes-token-path', api.tokenPath, '--kubernetes-ca-path', certificate.path];
+  api.env = { KUBERNETES_SERVICE_HOST: '127.0.0.1', KUBERNETES_SERVICE_PORT: api.port };
+  api.startNode = (...flags) => startNode(t, [...api.flags, ...flags], api.env);
+  api.watched = () => until('a watch', () => api.watches.size > 0);
+  api.lists = () => api.requests.filter((query) => !query.watch);
+  return api;
+};
+
+// What SMG's chart passes with router.mesh.enabled, apart from addresses and ports.
+const smgArguments = (name) => `--policy cache_aware --enable-igw --enable-mesh --mesh-port 0 --mesh-server-name ${name}
+  --service-discovery --selector app.kubernetes.io/instance=smg app.kubernetes.io/component=worker
+  --router-selector app.kubernetes.io/component=router --service-discovery-namespace llm
+  --service-discovery-port ${portOf(a)} --model-path org/model --cache-threshold 0.3 --balance-abs-threshold 64
+  --balance-rel-threshold 1.5 --eviction-interval-secs 120 --max-tree-size 67108864 --block-size 16
+  --max-payload-size 536870912 --request-timeout-secs 1800 --shutdown-grace-period-secs 180
+  --max-concurrent-requests -1 --queue-size 100 --queue-timeout-secs 60 --retry-max-retries 5
+  --retry-initial-backoff-ms 50 --retry-max-backoff-ms 30000 --retry-backoff-multiplier 1.5 --retry-jitter-factor 0.2
+  --cb-failure-threshold 10 --cb-success-threshold 3 --cb-timeout-duration-secs 60 --cb-window-duration-secs 120
+  --health-failure-threshold 3 --health-success-threshold 2 --health-check-timeout-secs 5
+  --health-check-interval-secs 60 --health-check-endpoint /health --log-level info --history-backend none
+  --rate-limit-tokens-per-second 0`.split(/\s+/);
+
+describe('Kubernetes', { concurrency: true }, () => {
+  it('a pod is a worker while it matches, is ready and is not terminating', async (t) => {
+    const api = await startApi(t, { a: podOf(a), b: podOf(b, {}, 'False'), c: podOf(c, { namespace: 'other' }) });
+    const node = await api.startNode(...SELECTOR, 'track!=canary', '--service-discovery-namespace', 'llm');
+    await expectWorkers(node, [a]);
+    assert.equal((await chat(node, 'hello')).status, 200);
+    assert.equal((await workersOf(node))[0].labels['smg.ai/pod-name'], 'a');
+    for (const unfit of [podOf(b, {}, 'False'), podOf(b, { deletionTimestamp: '2026-01-01T00:00:00Z' }),
+      podOf(b, { labels: { app: 'engine', track: 'canary' } }), undefined]) {
+      api.set('b', podOf(b));
+      await expectWorkers(node, [a, b]);
+      api.set('b', unfit);
+      await expectWorkers(node, [a]);
+    }
+    const metrics = async () => (await fetch(`${node.url}/metrics`)).text();
+    assert.match(await metrics(), /gv_discovery_workers\{source="kubernetes"\} 1\n/);
+  });
+
+  it('an expired watch resumes at its bookmark, and 410 leads to a new list', async (t) => {
+    const api = await startApi(t);
+    const node = await api.startNode(...SELECTOR);
+    await api.watched();
+    api.set('unrelated', podOf(c, { labels: {} }));
+    api.bookmark();
+    api.compact();
+    api.endWatches();
+    api.set('b', podOf(b));
+    await expectWorkers(node, [a, b]);
+    assert.equal(api.lists().length, 1);
+    await api.watched();
+    api.endWatches();
+    api.set('b', undefined);
+    api.set('c', podOf(c));
+    api.compact();
+    await expectWorkers(node, [a, c]);
+    assert.equal(api.lists().length, 2);
+    assert.doesNotMatch(node.log, new RegExp(`kubernetes.failed|worker.gone.*${a.url}\\b`));
+  });
+
+  it('a list is read in pages, from its start again when a page has expired', async (t) => {
+    const api = await startApi(t);
+    for (let i = 0; i < 200; i++) api.set(`starting-${i}`, podOf(c, {}, 'False'));
+    api.set('b', podOf(b));
+    api.expiredPages = 1;
+    await expectWorkers(await api.startNode(...SELECTOR), [a, b]);
+    assert.deepEqual(api.lists().map((query) => 'continue' in query), [false, true, false, true, true]);
+  });
+
+  it('workers stay while the token is refused, and a rotated token is used', async (t) => {
+    const api = await startApi(t);
+    const node = await api.startNode(...SELECTOR);
+    await api.watched();
+    api.token = 'second-token';
+    api.endWatches();
+    api.set('b', podOf(b));
+    await node.logged(/kubernetes.failed.*status=401/);
+    await expectWorkers(node, [a]);
+    replaceFile(api.tokenPath, api.token);
+    await expectWorkers(node, [a, b]);
+    assert.ok(!node.log.includes(api.token));
+  });
+
+  it('a watch that stays silent beyond its time is replaced', async (t) => {
+    const api = await startApi(t);
+    api.isSilent = true;
+    const node = await api.startNode(...SELECTOR, '--kubernetes-watch-secs', '1', '--connect-timeout-secs', '1');
+    await api.watched();
+    api.set('b', podOf(b));
+    await expectWorkers(node, [a, b]);
+  });
+
+  it('a missing right, a foreign certificate and a start outside of a pod are explained', async (t) => {
+    const api = await startApi(t);
+    const url = ['--kubernetes-api-url', `https://127.0.0.1:${api.port}`];
+    await launch(t, [...SELECTOR, ...url]).logged(/kubernetes.failed.*certificate/);
+    assert.deepEqual(api.requests, []);
+    api.isForbidden = true;
+    await (await api.startNode(...SELECTOR)).logged(/status=403.*cannot list resource.*ClusterRole/);
+    const outside = launch(t, [...SELECTOR, ...api.flags]);
+    assert.equal((await outside.ended)[0], 1);
+    assert.match(outside.log, /outside of a pod.*--kubernetes-api-url/);
+    const tested = launch(t, ['--config-test', ...SELECTOR, ...url, '--kubernetes-token-path', `${folder}/none`]);
+    assert.equal((await tested.ended)[0], 2);
+    assert.match(tested.log, /the token .*none/);
+  });
+
+  it('a node stops cleanly during a handshake with the API', async (t) => {
+    const silent = createServer().listen(0, '127.0.0.1').unref();
+    await once(silent, 'listening');
+    const node = launch(t, [...SELECTOR, '--kubernetes-api-url', `https://127.0.0.1:${silent.address().port}`]);
+    const [socket] = await once(silent, 'connection');
+    await once(socket.on('error', () => {}), 'data');
+    node.child.kill();
+    assert.equal((await node.ended)[0], 0);
+  });
+
+  it('prefill and decode pods form their pools', async (t) => {
+    const prefill = await startEngine('--role', 'prefill', '--bootstrap-port', '0');
+    const decode = await startEngine('--role', 'decode');
+    const annotations = { 'smg.ai/worker-ports': portOf(prefill), 'sglang.ai/bootstrap-port': portOf(prefill) };
+    const api = await startApi(t, {
+      p: podOf(prefill, { labels: { role: 'p' }, annotations }), d: podOf(decode, { labels: { role: 'd' } }),
+    });
+    const node = await api.startNode('--discovery-provider', 'kubernetes', '--pd-disaggregation',
+      '--prefill-selector', 'role=p', '--decode-selector', 'role=d');
+    await expectWorkers(node, [prefill, decode]);
+    assert.deepEqual((await workersOf(node)).map((worker) => [worker.worker_type, worker.bootstrap_port]).sort(),
+      [['decode', undefined], ['prefill', Number(portOf(prefill))]]);
+  });
+
+  it('a pod serves the model of --model-id-from, and its ranks go with it', async (t) => {
+    const engine = await startEngine('--dp-size', '2');
+    const api = await startApi(t, { ranks: podOf(engine) });
+    const node = await api.startNode(...SELECTOR, '--dp-aware', '--model-id-from', 'namespace');
+    await expectWorkers(node, [{ url: `${engine.url}@0` }, { url: `${engine.url}@1` }]);
+    assert.deepEqual((await workersOf(node)).map((worker) => worker.model_id), ['llm', 'llm']);
+    api.set('ranks', undefined);
+    await expectWorkers(node, []);
+  });
+
+  it('nodes with different lists share all workers, until the owner of some has gone', async (t) => {
+    const flags = [...SELECTOR, ...MESH, '--discovery-settle-secs', '1', '--kubernetes-watch-secs', '1'];
+    const one = await (await startApi(t)).startNode(...flags, '--node-name', 'one');
+    await expectWorkers(one, [a]);
+    const two = await (await startApi(t, { a: podOf(a), b: podOf(b) })).startNode(...flags, '--seeds', one.mesh);
+    await expectWorkers(one, [a, b]);
+    two.child.kill();
+    await expectWorkers(one, [a]);
+    await until('a new owner', async () => (await workersOf(one))[0].labels['grapevine/owner'] === 'one');
+    assert.doesNotMatch(one.log, new RegExp(`worker.gone.*${a.url}\\b`));
+  });
+
+  it("the arguments of SMG's chart start a cluster, or ask for a key ring", async (t) => {
+    const labels = (component) => ({ 'app.kubernetes.io/instance': 'smg', 'app.kubernetes.io/component': component });
+    const api = await startApi(t, { a: podOf(a, { labels: labels('worker'), annotations: {} }) });
+    const keyless = launch(t, ['--config-test', ...api.flags, ...smgArguments('r'), '--mesh-host', '192.0.2.1']);
+    assert.equal((await keyless.ended)[0], 2);
+    assert.match(keyless.log, /--mesh-keyring FILE.*--mesh-insecure/);
+    const nodes = await Promise.all(['r0', 'r1', 'r2'].map(async (name) => {
+      const node = await api.startNode(...smgArguments(name), '--mesh-host', '127.0.0.1', '--mesh-insecure');
+      const annotations = { 'sglang.ai/mesh-port': node.mesh.split(':')[1] };
+      api.set(name, podOf(a, { labels: labels('router'), annotations }, 'False'));
+      return node;
+    }));
+    for (const node of nodes) {
+      await until('three members', async () => /gv_mesh_members\{status="alive"\} 3\n/.test(
+        await (await fetch(`${node.url}/metrics`)).text()));
+      await expectWorkers(node, [a]);
+      assert.equal((await chat(node, 'hello')).status, 200);
+    }
+  });
+});

@@ -1,0 +1,138 @@
+// GET /grapevine/v1/overview, from which the dashboard and `vinectl top` take everything.
+import assert from 'node:assert/strict';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { test } from 'node:test';
+import { bearer, chat, fail, overviewOf, overviewWhen, startNode } from './cluster.js';
+import { startEngine, stop, until } from './programs.js';
+
+const engine = await startEngine('--speed', '0');
+const workers = ['--worker-urls', engine.url];
+const allReady = (count) => ({ nodes }) => nodes.filter(({ state }) => state === 'ready').length === count;
+const top = (endpoint, ...flags) =>
+  spawnSync(`${process.env.GV_BIN}/vinectl`, ['--endpoint', endpoint, '--timeout', '60', 'top', ...flags], { encoding: 'utf8' });
+const near = (actual, expected) => assert.ok(Math.abs(actual - expected) < 1e-9, `${actual} is not ${expected}`);
+
+// A member whose reports come from `answer`.
+const startImpostor = async (t, seed, answer) => {
+  const server = createServer(answer).listen(0, '127.0.0.1');
+  t.after(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  await startNode('b', seed, '--advertise-url', `http://127.0.0.1:${server.address().port}`);
+};
+
+test('any node shows the traffic of the others, as the engines reported it', async () => {
+  const a = await startNode('a', null, ...workers, '--dashboard-decisions', '3');
+  const b = await startNode('b', a, '--disable-retries');
+  await overviewWhen(a, allReady(2));
+  const ask = (node, id) => chat(node, { headers: { 'x-request-id': id } });
+  await ask(b, '1');
+  const { usage } = JSON.parse((await ask(b, '2')).text);
+  let seen = await overviewWhen(a, ({ decisions }) => decisions.length === 2);
+  assert.equal(seen.state, 'healthy');
+  assert.equal(seen.nodes[0].traffic.requests_per_s, 0);
+  for (const { traffic } of [seen, seen.nodes[1], seen.groups[0], seen.groups[0].workers[0]]) {
+    near(traffic.hit_rate, usage.prompt_tokens_details.cached_tokens / (2 * usage.prompt_tokens));
+    near(traffic.output_tokens_per_s / traffic.requests_per_s, 2);
+    assert.ok(traffic.first_token_p50_ms > 0);
+  }
+  assert.ok(seen.decisions[0].depth > 0 && seen.decisions[1].depth === 0);
+  assert.doesNotMatch(JSON.stringify(seen), /vine vine/);
+  assert.match(top(a.url).stdout, /cache hits (4\d|50)%[^]*\nhealthy: 2 of 2 nodes and 1 of 1 workers ready\n$/);
+
+  await ask(a, '3');
+  await ask(b, '4');
+  await fail(engine, 1);
+  await ask(b, '5');
+  seen = await overviewWhen(a, ({ failures }) => failures.length === 1);
+  assert.equal(seen.decisions.length, 3);
+  assert.deepEqual([seen.failures[0].request_id, seen.failures[0].node], ['5', 'b']);
+  near(seen.nodes[1].traffic.failed_share, 1 / 4);
+  assert.match(seen.alarms[0].text, /% of requests fail/);
+  assert.equal(top(a.url).status, 1);
+  await stop(b);
+  await overviewWhen(a, ({ state, nodes }) => state === 'healthy' && nodes.length === 1);
+});
+
+test('without cached tokens in the answers, the hit rate is a prediction', async () => {
+  const a = await startNode('a', null, ...workers);
+  await overviewWhen(a, allReady(1));
+  await chat(a, { stream: true });
+  await chat(a, { stream: true });
+  const { traffic } = await overviewWhen(a, ({ decisions }) => decisions.length === 2);
+  assert.equal(traffic.hit_rate, undefined);
+  assert.ok(traffic.predicted_hit_rate > 0.4);
+});
+
+test('each node checks the key, and no more nodes are asked than configured', async () => {
+  const a = await startNode('a', null, ...workers, '--api-key', 'ours', '--tenant-api-keys', 't:tenant',
+    '--dashboard-max-peers', '2');
+  await startNode('b', a, '--api-key', 'ours');
+  await startNode('c', a, '--api-key', 'theirs');
+  await startNode('d', a, '--api-key', 'ours');
+  const { nodes } = await overviewWhen(a, allReady(4), 'ours');
+  assert.ok(nodes[1].traffic);
+  assert.match(nodes[2].no_report, /does not accept this key/);
+  assert.match(nodes[3].no_report, /--dashboard-max-peers/);
+  for (const path of ['overview', 'report']) {
+    for (const key of ['', 'theirs', 'tenant']) {
+      assert.equal((await fetch(`${a.metrics}/grapevine/v1/${path}`, { headers: bearer(key) })).status, 401);
+    }
+  }
+  assert.match(await (await fetch(`${a.url}/grapevine/dashboard`, { headers: bearer('ours') })).text(), /is on the admin port/);
+});
+
+test('a key that came over TLS goes on over TLS only', async (t) => {
+  const folder = mkdtempSync(`${tmpdir()}/grapevine-overview-`);
+  t.after(() => rmSync(folder, { recursive: true }));
+  const [cert, key] = [`${folder}/node.pem`, `${folder}/node.key`];
+  execFileSync('openssl', ['req', '-x509', '-newkey', 'ed25519', '-noenc', '-subj', '/CN=node', '-addext',
+    'subjectAltName=IP:127.0.0.1', '-keyout', key, '-out', cert], { stdio: 'ignore' });
+  writeFileSync(`${folder}/api.keys`, 'ours\n');
+  const tls = ['--tls-cert-path', cert, '--tls-key-path', key, '--api-key', 'ours'];
+  const a = await startNode('a', null, ...workers, ...tls, '--ca-cert-path', cert);
+  const b = await startNode('b', a, ...tls);
+  await startNode('c', a, '--api-key', 'ours');
+  await overviewWhen(a, allReady(3), 'ours');
+  assert.match((await overviewOf(b, 'ours')).nodes[0].no_report, /--ca-cert-path/);
+  const { status, stdout } = top(a.url.replace('http', 'https'), '--cacert', cert, '--api-key-file', `${folder}/api.keys`, '-o', 'json');
+  const { nodes } = JSON.parse(stdout);
+  assert.ok(nodes[1].traffic);
+  assert.match(nodes[2].no_report, /the key came over TLS/);
+  assert.equal(status, 4);
+});
+
+test('a report that is none, or makes no sense, does no harm', async (t) => {
+  const a = await startNode('a', null, ...workers);
+  let reply = [404, '{}'];
+  await startImpostor(t, a, (request, response) => response.writeHead(reply[0]).end(reply[1]));
+  assert.match((await overviewWhen(a, allReady(2))).nodes[1].no_report, /its version has no dashboard/);
+  for (const body of ['', '<html>', '[]', '{"node":"a"}']) {
+    reply = [200, body];
+    assert.match((await overviewOf(a)).nodes[1].no_report, /another node or program answered/);
+  }
+  const fields = Object.keys(await (await fetch(`${a.url}/grapevine/v1/report`)).json());
+  for (const value of [null, -1, 1e308, 'text', [null, 1], [{}, []], { requests: -5, [engine.url]: [] }]) {
+    reply = [200, JSON.stringify({ ...Object.fromEntries(fields.map((field) => [field, value])), node: 'b' })];
+    assert.equal((await overviewOf(a)).traffic.requests_per_s, 0);
+  }
+  reply = [200, JSON.stringify({ node: 'b', window_ms: 4000, counts: { requests: 10 }, avoided: [engine.url] })];
+  const seen = await overviewOf(a);
+  assert.equal(seen.traffic.requests_per_s, 2.5);
+  assert.match(seen.alarms[0].text, /is failing: .* on 1 of 2 nodes/);
+});
+
+test('a node that hangs delays the overview until the timeout, and no stop', async (t) => {
+  const a = await startNode('a', null, ...workers, '--dashboard-timeout-secs', '0.2');
+  const c = await startNode('c', a);
+  let isAskedByC = false;
+  await startImpostor(t, a, (request) => { isAskedByC ||= request.headers.authorization === 'Bearer c'; });
+  assert.match((await overviewWhen(a, allReady(3))).nodes[1].no_report, /timeout/);
+  await until('c knows b', async () => (await (await fetch(`${c.url}/grapevine/v1/nodes`)).json()).nodes.length === 3);
+  overviewOf(c, 'c').catch(() => {});
+  await until('c waits for b', () => isAskedByC);
+  assert.equal(await stop(c), 0);
+});

@@ -1,0 +1,61 @@
+// Starts a mock engine, or a router with flags of its own. Both end with the test file.
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { createServer } from 'node:net';
+import { after } from 'node:test';
+
+const running = new Set();
+after(() => running.forEach((child) => child.kill('SIGKILL')));
+
+// The program's first line of output.
+const start = (program, flags, folder = process.env.GV_BIN) => new Promise((resolve, reject) => {
+  const child = spawn(`${folder}/${program}`, flags, { stdio: ['ignore', 'pipe', 'ignore'] });
+  let said = '';
+  running.add(child);
+  child.on('exit', (code) => {
+    running.delete(child);
+    reject(new Error(`${program} ${flags.join(' ')} ended with ${code}`));
+  });
+  child.stdout.on('data', (bytes) => {
+    said += bytes;
+    if (said.includes('\n')) resolve({ child, line: said });
+  });
+});
+
+export const startEngine = async (...flags) => {
+  const { child, line } = await start('mockworker', ['--port', '0', '--speed', '1', ...flags]);
+  return { child, url: `http://${/ready on (\S+)/.exec(line)[1]}` };
+};
+
+export const startRouter = (...flags) => startRouterOf(process.env.GV_BIN, ...flags);
+
+// A router of another build, whose programs are in `folder`.
+export const startRouterOf = async (folder, ...flags) => {
+  const { child, line } = await start('grapevine', [
+    '--host', '127.0.0.1', '--port', '0', '--prometheus-host', '127.0.0.1', '--prometheus-port', '0',
+    '--threads', '1', ...flags], folder);
+  const url = (name) => `http://${new RegExp(` ${name}=(\\S+)`).exec(line)[1]}`;
+  return { child, url: url('http'), metrics: url('metrics'), mesh: url('mesh').slice('http://'.length) };
+};
+
+// The end of a program that was told to stop; its exit code.
+export const stop = (program, signal = 'SIGTERM') => new Promise((resolve) => {
+  program.child.on('exit', resolve);
+  program.child.kill(signal);
+});
+
+export const until = async (what, condition, seconds = 60) => {
+  const deadline = Date.now() + seconds * 1000;
+  while (!(await condition())) {
+    assert.ok(Date.now() < deadline, `waited ${seconds} s for: ${what}`);
+    await new Promise((resolve) => setTimeout(resolve, 10));
+  }
+};
+
+// A port of this machine that was free a moment ago.
+export const freePort = () => new Promise((resolve) => {
+  const server = createServer().listen(0, '127.0.0.1', () => {
+    const { port } = server.address();
+    server.close(() => resolve(port));
+  });
+});
