@@ -12,7 +12,17 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness import cases_answers, cases_faults, cases_mock, cases_routing, cases_vllm, model
+from harness import (
+    cases_answers,
+    cases_continuation,
+    cases_events,
+    cases_faults,
+    cases_mock,
+    cases_paths,
+    cases_routing,
+    cases_vllm,
+    model,
+)
 from harness.case import Case, Report
 from harness.fleet import Fleet, Setup, llama, vllm
 from harness.process import NotReadyError
@@ -45,6 +55,7 @@ def two_llama(setup: Setup) -> Fleet:
 
 def groups(setup: Setup) -> list[Group]:
     adapter = cases_vllm.adapter_case(setup.cache / "model" / "adapter")
+    compared = [cases_events.other_version(setup.before)] if setup.before else []
     return [
         Group(
             [
@@ -57,9 +68,12 @@ def groups(setup: Setup) -> list[Group]:
         ),
         Group(cases_mock.CASES, lambda setup: Fleet(setup, "alone", [vllm(setup, "vllm-alone")])),
         Group(cases_routing.cases("vllm", has_room=False), two_small_caches),
+        Group(cases_events.CASES + compared, cases_events.small_cache_with_events),
         Group(cases_vllm.RANKS, cases_vllm.ranks),
         Group(cases_vllm.PAIR, cases_vllm.pair),
         Group([*cases_answers.cases("llama"), *cases_faults.cases("llama")], two_llama),
+        Group([*cases_paths.cases("vllm"), *cases_continuation.cases("vllm")], cases_continuation.two_vllm),
+        Group([*cases_paths.cases("llama"), *cases_continuation.cases("llama")], cases_continuation.two_llama),
     ]
 
 
@@ -83,6 +97,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="tests/engines/run")
     parser.add_argument("--cache", type=Path, required=True, help="folder with the installed engines")
     parser.add_argument("--programs", type=Path, default=ROOT / "build" / "dev" / "bin")
+    parser.add_argument("--before", type=Path, help="programs of another version, to compare predictions")
     parser.add_argument("--list", action="store_true", help="print the tests' names and end")
     parser.add_argument(
         "pattern", nargs="?", default="", help="run only tests whose name this regular expression finds"
@@ -90,7 +105,7 @@ def main() -> int:
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the engines end, too
     logs = Path(tempfile.mkdtemp(prefix="grapevine-engines-"))
-    setup = Setup(options.cache, options.programs, logs)
+    setup = Setup(options.cache, options.programs, logs, options.before)
     report = Report(options.pattern)
     if options.list:
         print("\n".join(case.name for group in groups(setup) for case in group.cases if report.is_wanted(case)))

@@ -136,4 +136,5 @@ STORIES = [
 
 
 def cases(kind: str) -> list[Case]:
-    return [leaving_reaches(kind)] + [Case(f"{kind}_{check.__name__}", check) for check in STORIES]
+    stories = [Case(f"{kind}_{check.__name__}", check) for check in STORIES]
+    return [leaving_reaches(kind), *stories]

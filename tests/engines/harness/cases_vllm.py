@@ -9,6 +9,7 @@ from typing import Any
 
 from harness import client
 from harness.case import Case, chat, expect, words
+from harness.cases_events import EVENTS, source_of
 from harness.cases_routing import converse
 from harness.fleet import MODEL, Engine, Fleet, Setup, vllm
 from harness.process import wait_for
@@ -64,11 +65,12 @@ def ranks_are_workers(fleet: Fleet) -> str:
     expect(len(used) == 2, f"one rank got all: {used}")
     hits = client.metric(fleet.engines[0].port, "vllm:prefix_cache_hits_total")
     expect(hits > 0, "no rank found anything in its cache")
+    wait_for("the events of both ranks are heard", lambda: source_of(fleet) == {"events"}, 60)
     return f"ranks {urls}, {hits:.0f} tokens from their caches"
 
 
 def ranks(setup: Setup) -> Fleet:
-    engine = vllm(setup, "vllm-ranks", "--data-parallel-size", "2")
+    engine = vllm(setup, "vllm-ranks", "--data-parallel-size", "2", "--kv-events-config", json.dumps(EVENTS))
     return Fleet(setup, "ranks", [engine], lambda engines: ["--dp-aware", "--worker-urls", engines[0].url])
 
 

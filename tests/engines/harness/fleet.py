@@ -24,6 +24,7 @@ class Setup:
     cache: Path  # installed engines and the model
     programs: Path  # grapevine
     logs: Path
+    before: Path | None = None  # grapevine of another version
 
 
 class Engine(Program):
@@ -55,6 +56,7 @@ def vllm(setup: Setup, name: str, *options: str, served: str = MODEL) -> Engine:
         "VLLM_CPU_OMP_THREADS_BIND": "nobind",
         "OMP_NUM_THREADS": "1",
         "VLLM_ALLOW_RUNTIME_LORA_UPDATING": "1",
+        "VLLM_HOST_IP": "127.0.0.1",
         "VLLM_NO_USAGE_STATS": "1",
         "HF_HUB_OFFLINE": "1",
     }

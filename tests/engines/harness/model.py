@@ -4,10 +4,13 @@ The weights are random, the tokenizer is not: it is trained on the documents of 
 token is a few bytes as with real models. Only whole words can be generated. Their text is cut into the
 same tokens again when it comes back in the next turn of a conversation, as the text of a real model
 mostly is; otherwise no engine could find an earlier answer in its cache.
+
+After the token `<think>`, which only a template for reasoning writes, the model recites a fixed passage first.
 """
 
 from __future__ import annotations
 
+import itertools
 import json
 import re
 from pathlib import Path
@@ -27,6 +30,7 @@ HEAD, HEADS, KV_HEADS = 64, 4, 2
 CONTEXT = 16384
 LORA_RANK = 8
 SPECIAL = ["<|endoftext|>", "<|im_start|>", "<|im_end|>"]
+MARKERS = ["<think>", "</think>"]  # the last tokens of the vocabulary
 END = SPECIAL.index("<|im_end|>")
 TEMPLATE = (
     "{% for message in messages %}<|im_start|>{{ message.role }}\n{{ message.content }}<|im_end|>\n"
@@ -40,12 +44,13 @@ def make_tokenizer(texts: list[str]) -> Tokenizer:
     tokenizer.pre_tokenizer = pre_tokenizers.ByteLevel(add_prefix_space=False)
     tokenizer.decoder = decoders.ByteLevel()
     trainer = trainers.BpeTrainer(
-        vocab_size=VOCABULARY,
+        vocab_size=VOCABULARY - len(MARKERS),
         special_tokens=SPECIAL,
         initial_alphabet=pre_tokenizers.ByteLevel.alphabet(),
         show_progress=False,
     )
     tokenizer.train_from_iterator(texts, trainer)
+    tokenizer.add_tokens(MARKERS)
     if tokenizer.get_vocab_size() != VOCABULARY:
         raise ValueError("the documents are too short for a vocabulary of this size")
     return tokenizer
@@ -92,6 +97,15 @@ def make_weights(words: list[int]) -> Weights:
             f"{name}.mlp.down_proj.weight": matrix(HIDDEN, INNER),
         }
     return weights
+
+
+def add_passage(tokenizer: Tokenizer, weights: Weights) -> None:
+    """Let each token of the passage decide the next one. The emoji is several tokens without a text of their own."""
+    passage = "<think>A worker request answer prompt engine router</think>B cache\N{GRAPES} block"
+    embedding, head = weights["model.embed_tokens.weight"], weights["lm_head.weight"]
+    for token, following in itertools.pairwise(tokenizer.encode(passage).ids):
+        head[following] = 3 * embedding[token] / np.linalg.norm(embedding[token])
+        embedding[token] *= 100  # so that the layers add next to nothing
 
 
 def write_json(path: Path, value: dict[str, Any]) -> None:
@@ -204,7 +218,8 @@ def write_gguf(path: Path, tokenizer: Tokenizer, weights: Weights) -> None:
     writer.add_file_type(gguf.LlamaFileType.ALL_F32)
     merges = json.loads(tokenizer.to_str())["model"]["merges"]
     kinds = [gguf.TokenType.CONTROL] * len(SPECIAL)
-    kinds += [gguf.TokenType.NORMAL] * (VOCABULARY - len(SPECIAL))
+    kinds += [gguf.TokenType.NORMAL] * (VOCABULARY - len(SPECIAL) - len(MARKERS))
+    kinds += [gguf.TokenType.USER_DEFINED] * len(MARKERS)
     writer.add_tokenizer_model("gpt2")
     writer.add_tokenizer_pre("gpt-2")
     writer.add_token_list([tokenizer.id_to_token(token) or "" for token in range(VOCABULARY)])
@@ -228,6 +243,7 @@ def write_all(folder: Path, documents: Path) -> None:
     texts = [path.read_text(encoding="utf-8") for path in sorted(sources)]
     tokenizer = make_tokenizer(texts)
     weights = make_weights(whole_words(tokenizer))
+    add_passage(tokenizer, weights)
     write_checkpoint(folder / "vllm", tokenizer, weights)
     write_adapter(folder / "adapter")
     write_gguf(folder / "tiny.gguf", tokenizer, weights)
