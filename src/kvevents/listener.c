@@ -155,13 +155,18 @@ static void update_followers(struct gv_kv_listener *listener)
 /* ---- conclusions -------------------------------------------------------------------------------
  */
 
-static void note_emptied(struct gv_kv_listener *listener, struct follower *follower)
+static void note_emptied(struct gv_kv_listener *listener, struct follower *follower,
+                         uint64_t wall_ms)
 {
     const struct gv_kv_listener_options *options = &listener->options;
     struct gv_operation operation;
-    gv_tries_forget(options->tries, "*", follower->worker, GV_WATERMARK_RESTARTED,
-                    follower->stream.emptied_wall_ms, &operation);
+    uint64_t emptied_ms = follower->stream.emptied_wall_ms;
+    follower->stream.emptied_wall_ms = 0;
+    gv_tries_note_emptied(options->tries, follower->worker, emptied_ms, wall_ms, &operation);
     options->publish(options->owner, &operation);
+    if (emptied_ms + NEWS_MS < wall_ms) {
+        return;
+    }
     gv_log(GV_LOG_INFO, "worker.cleared", GV_STR("worker", follower->url),
            GV_STR("reason", follower->stream.has_restarted ? "its events began again"
                                                            : "it told that its cache was cleared"));
@@ -241,13 +246,9 @@ static void conclude(struct gv_kv_listener *listener, struct follower *follower,
                      uint64_t wall_ms)
 {
     struct gv_engine_cache *cache = gv_load_cache(listener->options.load, follower->worker);
-    uint64_t emptied_ms = follower->stream.emptied_wall_ms;
-    if (emptied_ms != 0 && emptied_ms + NEWS_MS >= wall_ms) {
-        note_emptied(listener, follower);
-    } else if (emptied_ms != 0) { /* what the engine was given since then stays */
-        evict(listener, follower, gv_stamp_from_wall_ms(emptied_ms), wall_ms);
+    if (follower->stream.emptied_wall_ms != 0) {
+        note_emptied(listener, follower, wall_ms);
     }
-    follower->stream.emptied_wall_ms = 0;
     struct gv_cache_events events = summarise(follower, gv_engine_cache_told(cache), now_ms);
     struct gv_load_report report;
     bool has_queue =

@@ -5,12 +5,12 @@
  * An engine here has room for 256 blocks of 16 tokens, and says that it has fifty times as much. So
  * only its events can tell that prompts were dropped.
  */
+#include "grapevine/net/loop.h"
 #include "support/suite.h"
 #include "support/world.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #define NODES        3
@@ -25,16 +25,32 @@ static const char *const small_flags[] = {
     "--capacity-tokens", "4096", "--kv-tokens", "4096", "--told-tokens", "200000",
     "--kv-events",       "0",    NULL};
 
-static void start(const char *const *worker_flags)
+/* The nodes do not know of the engine yet. Otherwise its listener would change as they join. */
+static struct gv_world_worker *start_programs(const char *const *worker_flags)
 {
     memset(&world, 0, sizeof world);
-    world.worker_flags = worker_flags;
-    gv_world_add_worker(&world, "regular");
     for (int i = 0; i < NODES; i++) {
         gv_world_add_node(&world, NULL);
     }
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, NODES));
+    world.worker_flags = worker_flags;
+    return gv_world_add_worker(&world, "regular");
+}
+
+static void register_worker(const char *body)
+{
+    struct gv_reply reply;
+    gv_talk_ask(world.nodes[0].port, "POST", "/workers", NULL, body, &reply);
+    CU_ASSERT_EQUAL(reply.status, 202);
+    gv_reply_deinit(&reply);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+}
+
+static void start(const char *const *worker_flags)
+{
+    char body[300];
+    snprintf(body, sizeof body, "{\"url\":\"%s\"}", start_programs(worker_flags)->url);
+    register_worker(body);
 }
 
 static long of_worker(size_t node, const char *name)
@@ -68,11 +84,12 @@ static bool is_heard(void *listener)
     return found < NODES;
 }
 
-/* Stamps are seconds, so prompts of different ages are sent in different ones. */
+/* Stamps are seconds, so prompts of different ages are sent in different ones. time() will not do:
+ * it lags behind the routers' clock by a tick of the kernel. */
 static void await_next_second(void)
 {
-    time_t now = time(NULL);
-    while (time(NULL) <= now) {
+    uint64_t now_s = gv_clock_wall_ms() / 1000;
+    while (gv_clock_wall_ms() / 1000 <= now_s) {
         usleep(20000);
     }
 }
@@ -228,17 +245,44 @@ static void after_a_gap_that_stays_the_nodes_still_agree(void)
     gv_world_end(&world);
 }
 
+/* For gv_test_await(): the listener has heard of so many tokens. */
+static bool has_heard_tokens(void *owner)
+{
+    const struct range *range = owner;
+    size_t listener = find_listener();
+    long tokens = listener < NODES ? of_worker(listener, "device_tokens") : -1;
+    return tokens >= range->least && tokens <= range->most;
+}
+
 static void an_engine_that_restarts_is_known_to_be_empty(void)
 {
     start(small_flags);
     chat(100, 6);
-    CU_ASSERT_TRUE_FATAL(await_shown(BY_EVENTS));
+    CU_ASSERT_TRUE_FATAL(gv_test_await(has_heard_tokens, &(struct range){1000, 4096}, 0));
     order("/_mock/restart", "");
     chat(200, 1); /* its first events */
+    CU_ASSERT_TRUE(gv_test_await(has_heard_tokens, &(struct range){1, 300}, 0));
     CU_ASSERT_TRUE(await_prompts(0, 1));
+    await_next_second(); /* stamps may be a second ahead after a watermark */
     await_next_second();
     expect_that_old_prompts_are_forgotten(0);
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
+    gv_world_end(&world);
+}
+
+/* Without events, only a probe tells of the restart, on each node at another time. */
+static void a_late_probe_keeps_what_came_after_a_restart(void)
+{
+    char line[300];
+    struct gv_world_node *node =
+        gv_world_start(&world, 1, (const char *const[]){"--health-check-interval-secs=8", NULL});
+    chat(100, 3);
+    order("/_mock/restart", "");
+    await_next_second();
+    await_next_second();
+    chat(0, 6);
+    CU_ASSERT_TRUE(gv_process_await(&node->process, "worker.forgotten", line, sizeof line));
+    CU_ASSERT_EQUAL(of_worker(0, "blocks"), 6 * TRIE_BLOCKS);
     gv_world_end(&world);
 }
 
@@ -253,7 +297,7 @@ static void a_cleared_cache_is_known_to_be_empty(void)
     gv_world_end(&world);
 }
 
-/* Start an engine that does not tell its ports, and two nodes that learn of it from the
+/* Start an engine that does not tell its ports, and nodes that learn of it from the
  * operator: the worker's URL ends with `rank`, and its label has ports that are `lower` by so much.
  */
 static void start_with_label(const char *rank, long lower)
@@ -270,21 +314,11 @@ static void start_with_label(const char *rank, long lower)
                                         "openai",
                                         NULL};
     char body[300];
-    struct gv_reply reply;
-    memset(&world, 0, sizeof world);
-    for (int i = 0; i < 2; i++) {
-        gv_world_add_node(&world, NULL);
-    }
-    CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
-    world.worker_flags = flags;
-    struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
+    struct gv_world_worker *worker = start_programs(flags);
     snprintf(body, sizeof body, "{\"url\":\"%s%s\",\"labels\":{\"kv_events\":\"%ld/%ld\"}}",
              worker->url, rank, gv_world_stat(worker, "kv_events_port") - lower,
              gv_world_stat(worker, "kv_replay_port") - lower);
-    gv_talk_ask(world.nodes[0].port, "POST", "/workers", NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 202);
-    gv_reply_deinit(&reply);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    register_worker(body);
 }
 
 static void the_port_of_a_worker_can_be_given_with_it(void)
@@ -361,6 +395,7 @@ GV_SUITE("integration/kv_events", GV_CASE(what_an_engine_drops_is_forgotten_on_a
          GV_CASE(another_node_listens_when_the_listener_is_killed),
          GV_CASE(lost_events_are_had_again), GV_CASE(after_a_gap_that_stays_the_nodes_still_agree),
          GV_CASE(an_engine_that_restarts_is_known_to_be_empty),
+         GV_CASE(a_late_probe_keeps_what_came_after_a_restart),
          GV_CASE(a_cleared_cache_is_known_to_be_empty),
          GV_CASE(the_port_of_a_worker_can_be_given_with_it),
          GV_CASE(each_rank_is_heard_on_a_port_of_its_own),

@@ -104,6 +104,14 @@ void gv_tries_forget(struct gv_tries *tries, const char *key, uint32_t worker,
                      struct gv_operation *operation);
 
 /**
+ * The same under all keys, for an engine that lost its cache at `emptied_wall_ms`. What it was
+ * given in later seconds stays. Probes, events and answers on every node may each tell of one loss,
+ * up to a minute apart: only the first of them raises the watermark.
+ */
+void gv_tries_note_emptied(struct gv_tries *tries, uint32_t worker, uint64_t emptied_wall_ms,
+                           uint64_t wall_ms, struct gv_operation *operation);
+
+/**
  * Evict what a worker was last given at `stamp` or before, under all keys: its engine has dropped
  * it. The watermarks, at most `max_operations`, are already applied and must be published. Returns
  * how many there are; 0 if nothing was that old.

@@ -30,7 +30,6 @@ static bool has_restarted(const struct gv_health_check *check, uint64_t wall_ms,
         *at_wall_ms = wall_ms - (now->uptime_ms < wall_ms ? now->uptime_ms : 0);
         return now->uptime_ms < last->uptime_ms;
     }
-    *at_wall_ms = check->was_refused ? check->refused_wall_ms : 0;
     if (now->nonce[0] != '\0' && last->nonce[0] != '\0' && strcmp(now->nonce, last->nonce) != 0) {
         return true;
     }
@@ -48,6 +47,16 @@ static bool is_known(const struct gv_engine_run *run)
            run->has_prompt_tokens;
 }
 
+static void forget_cache(const struct gv_health_check *check, uint64_t at_ms, uint64_t wall_ms)
+{
+    const struct gv_proxy_shared *shared = check->probe->shared;
+    struct gv_operation operation;
+    gv_tries_note_emptied(shared->tries, check->index, at_ms, wall_ms, &operation);
+    shared->events->publish(shared->owner, &operation);
+    gv_log(GV_LOG_INFO, "worker.forgotten", GV_STR("worker", check->url),
+           GV_STR("reason", gv_watermark_reason_name(operation.reason)));
+}
+
 /* The watermark is raised to the moment of the restart, so that prefixes cached since then stay. A
  * moment that cannot be right is replaced by now. */
 static void check_restart(struct gv_health_check *check)
@@ -56,10 +65,13 @@ static void check_restart(struct gv_health_check *check)
     uint64_t at_ms;
     if (has_restarted(check, wall_ms, &at_ms)) {
         uint64_t oldest_ms = wall_ms - 2 * check->probe->shared->config->health_interval_ms;
+        if (check->was_refused && check->refused_wall_ms > at_ms) {
+            at_ms = check->refused_wall_ms; /* this does not depend on the engine's clock */
+        }
         if (at_ms == 0 || at_ms > wall_ms || at_ms < oldest_ms) {
             at_ms = wall_ms;
         }
-        gv_health_check_forget_cache(check, GV_WATERMARK_RESTARTED, at_ms);
+        forget_cache(check, at_ms, wall_ms);
     }
     check->was_refused = false;
     if (is_known(&check->info.run)) {

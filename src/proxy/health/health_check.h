@@ -171,10 +171,6 @@ void gv_health_check_retry(struct gv_health_check *check);
 /** The worker was registered anew: start over. */
 void gv_health_check_restart(struct gv_health_check *check, const struct gv_worker *worker);
 
-/** The worker's KV cache is empty as of `wall_ms`: raise its watermark, here and on all nodes. */
-void gv_health_check_forget_cache(struct gv_health_check *check, enum gv_watermark_reason reason,
-                                  uint64_t wall_ms);
-
 /* ---- engine_info.c ---- */
 
 /** All questions were asked and check->info holds the answers: update the registry, then end the

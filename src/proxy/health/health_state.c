@@ -41,17 +41,6 @@ void gv_health_check_set_state(struct gv_health_check *check, enum gv_worker_sta
     probe->events->on_opinion(probe->owner, worker);
 }
 
-void gv_health_check_forget_cache(struct gv_health_check *check, enum gv_watermark_reason reason,
-                                  uint64_t wall_ms)
-{
-    const struct gv_proxy_shared *shared = check->probe->shared;
-    struct gv_operation operation;
-    gv_tries_forget(shared->tries, "*", check->index, reason, wall_ms, &operation);
-    shared->events->publish(shared->owner, &operation);
-    gv_log(GV_LOG_INFO, "worker.forgotten", GV_STR("worker", check->url),
-           GV_STR("reason", gv_watermark_reason_name(reason)));
-}
-
 /* ---- when the next probe is due ---- */
 
 static uint64_t interval_ms(struct gv_health_check *check)

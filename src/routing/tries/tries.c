@@ -425,6 +425,13 @@ bool gv_tries_record(struct gv_tries *tries, const char *key, const uint64_t *ch
     return is_needed && count_result(tries, err) == GV_OK;
 }
 
+static void apply_own_watermark(struct gv_tries *tries, const struct gv_operation *operation,
+                                uint64_t wall_ms)
+{
+    note_stamp(tries, operation->stamp);
+    count_result(tries, apply_watermark(tries, operation, gv_stamp_from_wall_ms(wall_ms)));
+}
+
 void gv_tries_forget(struct gv_tries *tries, const char *key, uint32_t worker,
                      enum gv_watermark_reason reason, uint64_t wall_ms,
                      struct gv_operation *operation)
@@ -435,8 +442,23 @@ void gv_tries_forget(struct gv_tries *tries, const char *key, uint32_t worker,
                                        .reason = reason,
                                        .stamp = hybrid_now(tries, wall_ms)};
     gv_slice_copy_text(gv_slice_text(key), operation->key, sizeof operation->key);
-    note_stamp(tries, operation->stamp);
-    count_result(tries, apply_watermark(tries, operation, gv_stamp_from_wall_ms(wall_ms)));
+    apply_own_watermark(tries, operation, wall_ms);
+}
+
+void gv_tries_note_emptied(struct gv_tries *tries, uint32_t worker, uint64_t emptied_wall_ms,
+                           uint64_t wall_ms, struct gv_operation *operation)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    uint32_t emptied = gv_stamp_from_wall_ms(emptied_wall_ms < wall_ms ? emptied_wall_ms : wall_ms);
+    uint32_t known = gv_tries_star_watermark(tries, worker);
+    /* Stamps follow the fastest clock of the cluster. */
+    uint32_t lead = hybrid_now(tries, wall_ms) - gv_stamp_from_wall_ms(wall_ms);
+    *operation = (struct gv_operation){.kind = GV_OPERATION_REMOVE,
+                                       .key = "*",
+                                       .worker = worker,
+                                       .reason = GV_WATERMARK_RESTARTED,
+                                       .stamp = known >= emptied ? known : emptied + lead};
+    apply_own_watermark(tries, operation, wall_ms);
 }
 
 void gv_tries_set_capacity(struct gv_tries *tries, uint32_t worker, uint64_t blocks)

@@ -77,6 +77,41 @@ static void an_insert_contains_all_blocks_that_the_worker_lacks(void)
     gv_tries_free(tries);
 }
 
+static void a_loss_that_is_noticed_late_leaves_what_came_after_it(void)
+{
+    struct gv_tries *tries = tries_of(1 << 20);
+    struct gv_operation op;
+    CU_ASSERT_TRUE(gv_tries_record(tries, KEY, path, 8, 3, WALL(1000), &op));
+    CU_ASSERT_TRUE(gv_tries_record(tries, "decode::m", path, 8, 3, WALL(1001), &op));
+    gv_tries_note_emptied(tries, 3, WALL(1000), WALL(1060), &op);
+    CU_ASSERT_EQUAL(depth_of(tries, KEY, path, 8, 3), 0);
+    CU_ASSERT_EQUAL(depth_of(tries, "decode::m", path, 8, 3), 8);
+    gv_tries_free(tries);
+}
+
+static void a_loss_that_is_noticed_twice_counts_once(void)
+{
+    struct gv_tries *tries = tries_of(1 << 20);
+    struct gv_operation op;
+    gv_tries_note_emptied(tries, 3, WALL(1000), WALL(1000), &op);
+    CU_ASSERT_TRUE(gv_tries_record(tries, KEY, path, 8, 3, WALL(1000), &op));
+    gv_tries_note_emptied(tries, 3, WALL(1000), WALL(1000), &op);
+    CU_ASSERT_EQUAL(depth_of(tries, KEY, path, 8, 3), 8);
+    gv_tries_note_emptied(tries, 3, WALL(1001), WALL(1001), &op); /* another one */
+    CU_ASSERT_EQUAL(depth_of(tries, KEY, path, 8, 3), 0);
+    gv_tries_free(tries);
+}
+
+static void a_loss_includes_what_a_faster_clock_has_stamped(void)
+{
+    struct gv_tries *tries = tries_of(1 << 20);
+    struct gv_operation op;
+    CU_ASSERT_TRUE(gv_tries_record(tries, KEY, path, 8, 3, WALL(1005), &op));
+    gv_tries_note_emptied(tries, 3, WALL(1000), WALL(1000), &op);
+    CU_ASSERT_EQUAL(depth_of(tries, KEY, path, 8, 3), 0);
+    gv_tries_free(tries);
+}
+
 static void after_a_watermark_a_worker_holds_only_what_is_recorded_later(void)
 {
     struct gv_tries *tries = tries_of(1 << 20);
@@ -325,6 +360,9 @@ GV_SUITE("routing/tries", GV_CASE(an_unknown_key_matches_nothing),
          GV_CASE(a_path_is_recorded_again_only_after_the_touch_interval),
          GV_CASE(new_blocks_after_a_fresh_prefix_get_its_stamp),
          GV_CASE(an_insert_contains_all_blocks_that_the_worker_lacks),
+         GV_CASE(a_loss_that_is_noticed_late_leaves_what_came_after_it),
+         GV_CASE(a_loss_that_is_noticed_twice_counts_once),
+         GV_CASE(a_loss_includes_what_a_faster_clock_has_stamped),
          GV_CASE(after_a_watermark_a_worker_holds_only_what_is_recorded_later),
          GV_CASE(a_stamp_too_far_ahead_is_refused_and_counted),
          GV_CASE(stamps_of_a_fast_clock_are_lowered_after_its_correction),
