@@ -52,10 +52,14 @@ export const until = async (what, condition, seconds = 60) => {
   }
 };
 
-// A port of this machine that was free a moment ago.
-export const freePort = () => new Promise((resolve) => {
-  const server = createServer().listen(0, '127.0.0.1', () => {
-    const { port } = server.address();
-    server.close(() => resolve(port));
-  });
+const isFree = (port) => new Promise((resolve) => {
+  const server = createServer().on('error', () => resolve(false));
+  server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
 });
+
+// Another free port with each call. It is below those that the kernel chooses, so no connection takes it meanwhile.
+let lastPort = 12000 + (process.pid % 400) * 20;
+export const freePort = async () => {
+  const port = ++lastPort;
+  return (await isFree(port)) ? port : freePort();
+};
