@@ -105,7 +105,7 @@ void gv_tries_forget(struct gv_tries *tries, const char *key, uint32_t worker,
 
 /**
  * The same under all keys, for an engine that lost its cache at `emptied_wall_ms`. What it was
- * given in later seconds stays. Probes, events and answers on every node may each tell of one loss,
+ * given in later seconds stays. Events and the probes of all nodes may each tell of one loss,
  * up to a minute apart: only the first of them raises the watermark.
  */
 void gv_tries_note_emptied(struct gv_tries *tries, uint32_t worker, uint64_t emptied_wall_ms,

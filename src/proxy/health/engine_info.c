@@ -47,31 +47,32 @@ static bool is_known(const struct gv_engine_run *run)
            run->has_prompt_tokens;
 }
 
-static void forget_cache(const struct gv_health_check *check, uint64_t at_ms, uint64_t wall_ms)
+/* If the restart went unseen until now, prefixes that were cached since `at_ms` stay. Everything
+ * goes if the engine was seen to be down, or if that moment cannot be right. */
+static void forget_cache(const struct gv_health_check *check, const struct gv_worker *worker,
+                         uint64_t at_ms, uint64_t wall_ms)
 {
     const struct gv_proxy_shared *shared = check->probe->shared;
     struct gv_operation operation;
-    gv_tries_note_emptied(shared->tries, check->index, at_ms, wall_ms, &operation);
+    bool was_down = check->was_refused || worker->state != GV_WORKER_READY;
+    uint64_t oldest_ms = wall_ms - 2 * shared->config->health_interval_ms;
+    if (was_down || at_ms < oldest_ms || at_ms > wall_ms) {
+        gv_tries_forget(shared->tries, "*", check->index, GV_WATERMARK_RESTARTED, wall_ms,
+                        &operation);
+    } else {
+        gv_tries_note_emptied(shared->tries, check->index, at_ms, wall_ms, &operation);
+    }
     shared->events->publish(shared->owner, &operation);
     gv_log(GV_LOG_INFO, "worker.forgotten", GV_STR("worker", check->url),
            GV_STR("reason", gv_watermark_reason_name(operation.reason)));
 }
 
-/* The watermark is raised to the moment of the restart, so that prefixes cached since then stay. A
- * moment that cannot be right is replaced by now. */
-static void check_restart(struct gv_health_check *check)
+static void check_restart(struct gv_health_check *check, const struct gv_worker *worker)
 {
     uint64_t wall_ms = gv_clock_wall_ms();
     uint64_t at_ms;
     if (has_restarted(check, wall_ms, &at_ms)) {
-        uint64_t oldest_ms = wall_ms - 2 * check->probe->shared->config->health_interval_ms;
-        if (check->was_refused && check->refused_wall_ms > at_ms) {
-            at_ms = check->refused_wall_ms; /* this does not depend on the engine's clock */
-        }
-        if (at_ms == 0 || at_ms > wall_ms || at_ms < oldest_ms) {
-            at_ms = wall_ms;
-        }
-        forget_cache(check, at_ms, wall_ms);
+        forget_cache(check, worker, at_ms, wall_ms);
     }
     check->was_refused = false;
     if (is_known(&check->info.run)) {
@@ -213,7 +214,7 @@ void gv_engine_info_apply(struct gv_health_check *check)
         gv_health_check_retry(check);
         return;
     }
-    check_restart(check);
+    check_restart(check, worker);
     struct gv_cache_told told =
         gv_engine_info_cache(&check->info, check->endpoint->uri.dp_rank, worker->pool);
     gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, worker->index), &told);

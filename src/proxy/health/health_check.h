@@ -86,10 +86,9 @@ struct gv_health_check {
     bool was_ready;         /* when it was last looked at */
 
     struct gv_engine_info info;
-    struct gv_engine_run last_run; /* at the check before */
-    bool is_described;             /* the registry has `info` */
-    bool was_refused;              /* a connection was, since `info` was last read */
-    uint64_t refused_wall_ms;
+    struct gv_engine_run last_run;    /* at the check before */
+    bool is_described;                /* the registry has `info` */
+    bool was_refused;                 /* a connection was, since `info` was last read */
     const char *ready_reason;         /* static; what limits the use of a ready worker, or "" */
     bool uses_client_key;             /* it has no key of its own, and its engine takes --api-key */
     bool learns_models;               /* it was registered without models */

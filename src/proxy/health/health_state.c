@@ -123,7 +123,6 @@ static void fail_refused(struct gv_health_check *check, const struct gv_health_c
                          const char *reason)
 {
     check->was_refused = check->was_refused || check->is_described;
-    check->refused_wall_ms = gv_clock_wall_ms();
     fail(check, leader, reason);
 }
 

@@ -62,7 +62,7 @@ static void check_for_lost_cache(struct gv_request *request, const struct counts
         return;
     }
     struct gv_operation operation;
-    gv_tries_note_emptied(shared->tries, leg->worker, since_ms, gv_clock_wall_ms(), &operation);
+    gv_tries_forget(shared->tries, "*", leg->worker, GV_WATERMARK_RESTARTED, since_ms, &operation);
     shared->events->publish(shared->owner, &operation);
     gv_log(GV_LOG_WARN, "worker.emptied", GV_STR("worker", leg->endpoint->url),
            GV_UINT("prompts", GV_WATCH_FLUSHED),

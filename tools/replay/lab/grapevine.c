@@ -483,8 +483,7 @@ static void on_first_token(void *state, const struct lab_progress *answer)
     enum lab_knowledge knowledge = grapevine->context.options->knowledge;
     if (knowledge != LAB_TOLD && knowledge != LAB_TRUTH &&
         lab_recall_compare(&sent->recall, answer, router->load,
-                           grapevine->world->nodes[answer->router].tries,
-                           world_now(grapevine->world, answer->router).wall_ms, &operation)) {
+                           grapevine->world->nodes[answer->router].tries, &operation)) {
         publish(grapevine, answer->router, &operation);
     }
     if (answer->bytes > 0) {

@@ -86,7 +86,7 @@ uint32_t lab_listener_conclude(struct lab_listener *listener, struct gv_tries *t
 
 /* As proxy/request/completion.c. */
 bool lab_recall_compare(const struct lab_recall *recall, const struct lab_progress *answer,
-                        struct gv_load_table *load, struct gv_tries *tries, uint64_t wall_ms,
+                        struct gv_load_table *load, struct gv_tries *tries,
                         struct gv_operation *operation)
 {
     uint64_t since_ms;
@@ -109,7 +109,7 @@ bool lab_recall_compare(const struct lab_recall *recall, const struct lab_progre
         !gv_watch_note(gv_load_watch(load, answer->engine), &seen, &since_ms)) {
         return false;
     }
-    gv_tries_note_emptied(tries, answer->engine, since_ms, wall_ms, operation);
+    gv_tries_forget(tries, "*", answer->engine, GV_WATERMARK_RESTARTED, since_ms, operation);
     return true;
 }
 

@@ -49,7 +49,7 @@ uint32_t lab_listener_conclude(struct lab_listener *listener, struct gv_tries *t
 /** Compare an answer with what was expected. true: the engine has lost its cache; `operation` is
  * applied and to be published. */
 bool lab_recall_compare(const struct lab_recall *recall, const struct lab_progress *answer,
-                        struct gv_load_table *load, struct gv_tries *tries, uint64_t wall_ms,
+                        struct gv_load_table *load, struct gv_tries *tries,
                         struct gv_operation *operation);
 
 /* The prompts that each engine has been sent and has not computed yet. One that is sent again,
