@@ -147,12 +147,18 @@ static double score_of(struct choice *choice, uint32_t place)
     return terms->wait_ms + queue_ms + terms->decode_ms + terms->compute_ms;
 }
 
+/* Do `held_bytes` of the prompt include the last answer in it? */
+static bool holds_history(const struct gv_policy_request *request, uint64_t held_bytes)
+{
+    return request->answered_bytes > 0 && held_bytes >= request->answered_bytes;
+}
+
 /* Is the request the next turn of a conversation that an eligible worker holds? */
 static bool is_next_turn(const struct gv_policy_request *request,
                          const struct gv_policy_facts *facts)
 {
     for (uint32_t i = 0; i < request->eligible_count && request->answered_bytes > 0; i++) {
-        if (facts->held_bytes[i] >= request->answered_bytes) {
+        if (holds_history(request, facts->held_bytes[i])) {
             return true;
         }
     }
@@ -276,6 +282,23 @@ static void add_eviction_cost(struct choice *choice, uint32_t lowest)
 /* ---- the choice ---- */
 
 /*
+ * The bytes of the prompt for which a worker is preferred to others with nearly the same score.
+ *
+ * The score of a decode worker has no term for a missing prefix, so nothing weighs a short one
+ * against the wide range of near scores. If a system prompt counted, the first worker that got it
+ * would get every new conversation, and the others would be idle until a burst. So there only the
+ * history of this conversation counts, or most of the prompt.
+ */
+static uint64_t affinity_bytes(const struct choice *choice, uint32_t place)
+{
+    const struct gv_policy_request *request = choice->request;
+    uint64_t held_bytes = choice->facts->held_bytes[place];
+    bool counts = request->pool != GV_POOL_DECODE || holds_history(request, held_bytes) ||
+                  held_bytes > request->prompt_bytes / 2;
+    return counts ? held_bytes : 0;
+}
+
+/*
  * Choose among the best worker and those with nearly the same score, by rendezvous hashing. Loads
  * are estimates but cached prefixes are known exactly, so a worker that holds less of the prompt is
  * never an equal. A decode worker does not compute the prompt, so its score does not say what it
@@ -287,19 +310,20 @@ static uint32_t choose_among_near(const struct choice *choice, uint32_t best)
     const struct gv_policy_facts *facts = choice->facts;
     double limit = facts->score[best] + near_ms(choice, best);
     uint64_t seed = gv_policy_seed(request, facts);
-    uint64_t held_bytes = facts->held_bytes[best];
+    uint64_t best_bytes = affinity_bytes(choice, best);
     uint64_t best_weight = 0;
     for (uint32_t i = 0; i < request->eligible_count; i++) {
-        if (facts->is_full[i] || facts->score[i] > limit || facts->held_bytes[i] < held_bytes) {
+        uint64_t bytes = affinity_bytes(choice, i);
+        if (facts->is_full[i] || facts->score[i] > limit || bytes < best_bytes) {
             continue;
         }
-        bool holds_more = facts->held_bytes[i] > held_bytes && request->pool == GV_POOL_DECODE;
+        bool holds_more = bytes > best_bytes && request->pool == GV_POOL_DECODE;
         uint64_t weight = gv_policy_weight(request, i, seed);
         if (best_weight == 0 || weight > best_weight || holds_more) {
             best = i;
             best_weight = weight;
         }
-        held_bytes = holds_more ? facts->held_bytes[i] : held_bytes;
+        best_bytes = holds_more ? bytes : best_bytes;
     }
     return best;
 }

@@ -315,6 +315,44 @@ static void a_decode_worker_that_holds_the_prompt_is_kept_while_loads_are_near(v
     }
 }
 
+/* How many of 100 prompts of 20 blocks go to the one of four idle decode workers that holds their
+ * first `shared` blocks. */
+static uint32_t count_at_decode_holder(uint32_t shared, uint64_t answered_bytes)
+{
+    struct fixture fixture = fixture_of("prefix_cost", 4);
+    struct gv_prng prompts;
+    gv_prng_init(&prompts, 1);
+    uint64_t chain[20];
+    unique(&prompts, chain, shared, 20);
+    record(&fixture, "decode::m", chain, 20, 1);
+    uint32_t count = 0;
+    for (int i = 0; i < 100; i++) {
+        unique(&prompts, chain, shared, 20);
+        struct gv_policy_request request = {.key = "decode::m",
+                                            .pool = GV_POOL_DECODE,
+                                            .chain = chain,
+                                            .count = 20,
+                                            .prompt_bytes = 20 * BLOCK,
+                                            .answered_bytes = answered_bytes};
+        count += decide_on(&fixture, request).worker == 1;
+    }
+    fixture_free(&fixture);
+    return count;
+}
+
+static void a_system_prompt_does_not_draw_new_conversations_to_one_decode_worker(void)
+{
+    CU_ASSERT(count_at_decode_holder(2, 0) < 40);
+    CU_ASSERT(count_at_decode_holder(10, 0) < 40);
+    CU_ASSERT_EQUAL(count_at_decode_holder(11, 0), 100);
+}
+
+static void a_short_history_keeps_its_decode_worker(void)
+{
+    CU_ASSERT_EQUAL(count_at_decode_holder(2, 2 * BLOCK), 100);
+    CU_ASSERT(count_at_decode_holder(2, 3 * BLOCK) < 40);
+}
+
 /* Equal tries and loads, but different random bits. */
 static void prefix_cost_is_equal_on_all_nodes(void)
 {
@@ -352,4 +390,6 @@ GV_SUITE("routing/policy cost", GV_CASE(queued_prefill_is_weighed_against_uncach
          GV_CASE(for_decode_the_number_of_requests_decides),
          GV_CASE(a_decode_worker_is_kept_until_it_has_four_requests_more),
          GV_CASE(a_decode_worker_that_holds_the_prompt_is_kept_while_loads_are_near),
+         GV_CASE(a_system_prompt_does_not_draw_new_conversations_to_one_decode_worker),
+         GV_CASE(a_short_history_keeps_its_decode_worker),
          GV_CASE(prefix_cost_is_equal_on_all_nodes))
