@@ -8,6 +8,7 @@
 #include "support/suite.h"
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #define HOG_BYTES    (3u * 1024 * 1024) /* a body that uses the whole budget */
@@ -102,37 +103,32 @@ static void refused_request_that_arrived_whole_keeps_its_connection(void)
     gv_rig_stop(&rig);
 }
 
-/* How long a client waits for the end of the connection after its malformed request. */
-static uint64_t refuse_us(const struct gv_rig *rig, const char *request)
-{
-    struct gv_reply reply;
-    int fd = gv_talk_connect(rig->port);
-    CU_ASSERT(gv_talk_send_text(fd, request));
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 400);
-    gv_reply_deinit(&reply);
-    uint64_t from_us = gv_clock_us();
-    CU_ASSERT(gv_talk_read_end(fd));
-    uint64_t waited_us = gv_clock_us() - from_us;
-    close(fd);
-    return waited_us;
-}
-
-/* The router reads on for 500 ms, but closes its sending side before. A busy machine may delay some
- * attempts, not all. */
+/* The router reads on for 500 ms after a refusal, but closes its sending side before. No time is
+ * measured: the end is due by the next turn of the loop, and each further request takes one. */
 static void connection_ends_at_once_after_a_malformed_request(void)
 {
+    static const char *const requests[] = {"GET / HTTP/1.1\r\n\r\n",
+                                           "POST " GV_RIG_CHAT
+                                           " HTTP/1.1\r\nHost: x\r\nContent-Length: abc\r\n\r\n"};
     struct gv_rig rig;
     gv_rig_init(&rig);
     gv_rig_start(&rig);
-    uint64_t shortest_us = UINT64_MAX;
-    for (int i = 0; i < 20 && shortest_us > 250000; i++) {
-        uint64_t waited_us = refuse_us(&rig, i % 2 == 0 ? "GET / HTTP/1.1\r\n\r\n"
-                                                        : "POST " GV_RIG_CHAT " HTTP/1.1\r\n"
-                                                          "Host: x\r\nContent-Length: abc\r\n\r\n");
-        shortest_us = waited_us < shortest_us ? waited_us : shortest_us;
+    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
+        struct gv_reply reply;
+        char byte;
+        int fd = gv_talk_connect(rig.port);
+        CU_ASSERT(gv_talk_send_text(fd, requests[i]));
+        gv_talk_read(fd, &reply);
+        CU_ASSERT_EQUAL(reply.status, 400);
+        gv_reply_deinit(&reply);
+        for (int turn = 0; turn < 2; turn++) {
+            gv_talk_ask(rig.port, "GET", "/liveness", NULL, NULL, &reply);
+            CU_ASSERT_EQUAL(reply.status, 200);
+            gv_reply_deinit(&reply);
+        }
+        CU_ASSERT_EQUAL(recv(fd, &byte, 1, MSG_DONTWAIT), 0);
+        close(fd);
     }
-    CU_ASSERT(shortest_us <= 250000);
     gv_rig_stop(&rig);
 }
 
