@@ -15,6 +15,7 @@ import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { freePort } from './programs.js';
 
 const BIN = process.env.GV_BIN ?? path.resolve(import.meta.dirname ?? '.', '../../build/dev/bin');
 const DEADLINE_MS = 60_000;
@@ -36,14 +37,6 @@ async function until(what, condition) {
     await new Promise((done) => setTimeout(done, 10));
   }
   throw new Error(`${what}: not within ${DEADLINE_MS} ms`);
-}
-
-async function freePort() {
-  const server = net.createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address();
-  await new Promise((done) => server.close(done));
-  return port;
 }
 
 function accepts(port) {
