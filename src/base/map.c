@@ -9,6 +9,7 @@
 #include "grapevine/base/assert.h"
 
 #define FIRST_ROOM     8
+#define SPARSE_ROOM    8  /* slots for each key from which a table is worth shrinking */
 #define EMBEDDED_BYTES 16 /* keys of up to this length are stored in their slot */
 
 struct gv_map_slot {
@@ -108,7 +109,7 @@ static struct gv_map_slot *find_free(struct gv_map_slot *slots, size_t room, uin
 /* Rebuild the table without tombstones and with room for one more key. */
 static enum gv_err rebuild(struct gv_map *map)
 {
-    size_t room = map->room == 0 ? FIRST_ROOM : map->room;
+    size_t room = FIRST_ROOM;
     while ((map->count + 1) * 2 > room) {
         room *= 2;
     }
@@ -183,6 +184,14 @@ void *gv_map_take(struct gv_map *map, struct gv_slice key)
     map->count -= 1;
     map->dead_count += 1;
     return value;
+}
+
+void gv_map_shrink(struct gv_map *map)
+{
+    if (map->room > (map->count + 1) * SPARSE_ROOM) {
+        enum gv_err err = rebuild(map);
+        GV_ASSERT(err == GV_OK || err == GV_ENOMEM);
+    }
 }
 
 bool gv_map_next(const struct gv_map *map, size_t *cursor, struct gv_slice *key, void **value)

@@ -47,6 +47,12 @@ GV_MUST_USE enum gv_err gv_map_put(struct gv_map *map, struct gv_slice key, void
 void *gv_map_take(struct gv_map *map, struct gv_slice key);
 
 /**
+ * Give back the memory of a table that is mostly empty. gv_map_take() does not, since it may be
+ * called in an iteration; this may not. Without memory for a smaller table nothing changes.
+ */
+void gv_map_shrink(struct gv_map *map);
+
+/**
  * Iterate in no particular order: start with `*cursor` = 0 and call until it returns false. No key
  * may be added in the meantime; the current key may be removed.
  */

@@ -50,6 +50,7 @@ void gv_intern_give(struct gv_intern *table, struct gv_interned *interned)
     if (interned->refs == 0) {
         void *taken = gv_map_take(&table->map, gv_slice_of(interned->text, interned->len));
         GV_ASSERT(taken == interned);
+        gv_map_shrink(&table->map);
         gv_mem_free(GV_MEM_GOSSIP, interned);
     }
 }

@@ -295,6 +295,8 @@ void gv_remote_state_remove_indexes(struct gv_mesh *mesh, const bool *is_gone, u
             drop_load(mesh, key, value);
         }
     }
+    gv_map_shrink(&mesh->remote_state.loads);
+    gv_map_shrink(&mesh->remote_state.opinions);
 }
 
 enum gv_err gv_remote_state_open(struct gv_mesh *mesh)

@@ -279,6 +279,7 @@ void gv_worker_records_expire(struct gv_mesh *mesh, uint64_t now_ms, uint64_t af
             gv_mem_free(GV_MEM_GOSSIP, gv_map_take(by_url, url));
         }
     }
+    gv_map_shrink(by_url);
 }
 
 /* Drop all entries of a worker from the tries, here and on every node. */

@@ -67,6 +67,7 @@ void gv_worker_indexes_remove(struct gv_worker_indexes *indexes, uint32_t index)
     GV_ASSERT(index < indexes->end && indexes->urls[index] != NULL);
     const void *taken = gv_map_take(&indexes->by_url, gv_slice_text(indexes->urls[index]));
     GV_ASSERT(taken == index_value(index));
+    gv_map_shrink(&indexes->by_url);
     gv_mem_free(GV_MEM_REGISTRY, indexes->urls[index]);
     indexes->urls[index] = NULL;
     indexes->free_from = index < indexes->free_from ? index : indexes->free_from;

@@ -173,8 +173,34 @@ static void a_put_that_runs_out_of_memory_changes_nothing(void)
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_REGISTRY), before);
 }
 
+static void a_map_that_was_large_shrinks_and_keeps_its_keys(void)
+{
+    struct gv_map map;
+    int value = 1;
+    gv_map_init(&map, GV_MEM_GENERAL, 10000, NULL);
+    for (uint32_t i = 0; i < 10000; i++) {
+        CU_ASSERT_EQUAL(gv_map_put(&map, gv_slice_of(&i, sizeof i), &value), GV_OK);
+    }
+    size_t full_room = map.room;
+    gv_map_shrink(&map);
+    CU_ASSERT_EQUAL(map.room, full_room);
+    for (uint32_t i = 10; i < 10000; i++) {
+        (void)gv_map_take(&map, gv_slice_of(&i, sizeof i));
+    }
+    gv_mem_fail_nth(1);
+    gv_map_shrink(&map);
+    CU_ASSERT_EQUAL(map.room, full_room);
+    gv_map_shrink(&map);
+    CU_ASSERT_EQUAL(map.room, 32);
+    for (uint32_t i = 0; i < 20; i++) {
+        CU_ASSERT_PTR_EQUAL(gv_map_find(&map, gv_slice_of(&i, sizeof i)), i < 10 ? &value : NULL);
+    }
+    gv_map_deinit(&map);
+}
+
 GV_SUITE("base/map", GV_CASE(the_hash_is_siphash_2_4), GV_CASE(a_key_is_found_until_it_is_removed),
          GV_CASE(keys_of_all_lengths_are_distinguished), GV_CASE(the_limit_on_keys_is_exact),
          GV_CASE(keys_can_be_removed_during_an_iteration),
          GV_CASE(random_operations_agree_with_an_array),
-         GV_CASE(a_put_that_runs_out_of_memory_changes_nothing))
+         GV_CASE(a_put_that_runs_out_of_memory_changes_nothing),
+         GV_CASE(a_map_that_was_large_shrinks_and_keeps_its_keys))
