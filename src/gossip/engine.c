@@ -29,6 +29,7 @@ static void set_defaults(struct gv_gossip_options *options)
     default_u32(&options->reconnect_ms, 2000);
     default_u32(&options->sync_timeout_ms, 5000);
     default_u32(&options->log_operations, 65536);
+    default_u32(&options->log_keep_ms, 600000);
     default_u32(&options->member_max, 2048);
     if (options->batch_cache_bytes == 0) {
         options->batch_cache_bytes = 8 * 1024 * 1024;

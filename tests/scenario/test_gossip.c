@@ -134,6 +134,35 @@ static void a_node_that_lags_within_the_log_gets_the_missing_range(void)
     end(world);
 }
 
+/* Cut node 1 off for `ms`, in which it misses a prompt and the removal of a worker. Returns how
+ * many snapshots it takes to agree again. */
+static uint64_t snapshots_after_a_partition(uint64_t ms)
+{
+    struct world *world = started(2, 0);
+    uint64_t snapshots = world_counters(world, 0).snapshots_sent;
+    uint64_t old_print = world_publish(world, 1, 0, 1);
+    world_run(world, 100);
+    world_block(world, 0, 1, true);
+    world_block(world, 1, 0, true);
+    world_run(world, 4000);
+    world_forget(world, 0, 0);
+    uint64_t new_print = world_publish(world, 0, 2, 1);
+    world_run(world, ms);
+    world_heal(world);
+    expect_agreement(world, 40000);
+    CU_ASSERT_EQUAL(depth_at(world, 1, 0, old_print), 0);
+    CU_ASSERT_EQUAL(depth_at(world, 1, 2, new_print), 1);
+    snapshots = world_counters(world, 0).snapshots_sent - snapshots;
+    end(world);
+    return snapshots;
+}
+
+static void operations_are_kept_for_ten_minutes_and_then_come_by_snapshot(void)
+{
+    CU_ASSERT_EQUAL(snapshots_after_a_partition(550000), 0);
+    CU_ASSERT(snapshots_after_a_partition(610000) > 0);
+}
+
 static void a_killed_node_is_dead_within_a_second_and_its_loads_vanish(void)
 {
     struct world *world = started(3, 0);
@@ -521,4 +550,5 @@ GV_SUITE("scenario/gossip", GV_CASE(nodes_that_start_together_find_each_other_an
          GV_CASE(a_joining_node_takes_a_snapshot_from_several_donors),
          GV_CASE(a_donor_that_dies_midway_is_replaced),
          GV_CASE(live_sets_are_compared_and_repaired_on_demand),
-         GV_CASE(malformed_messages_are_refused_and_counted))
+         GV_CASE(malformed_messages_are_refused_and_counted),
+         GV_CASE(operations_are_kept_for_ten_minutes_and_then_come_by_snapshot))

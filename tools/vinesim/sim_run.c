@@ -143,6 +143,7 @@ static struct world *make_world(const struct sim_options *options, struct sim *s
         made.engine.log_operations = 16 + draw(sim, 200);
     }
     made.engine.log_bytes = made.engine.log_operations != 0 ? 64 * 1024 : 0;
+    made.engine.log_keep_ms = made.engine.log_operations % 2 != 0 ? 1000 : 0;
     bool may_seal = (has & (SIM_FAULT_CORRUPT | SIM_FAULT_HOSTILE)) != 0;
     made.is_sealed = may_seal && draw(sim, SEALED_ONE_IN) == 0;
     made.corrupt = (has & SIM_FAULT_CORRUPT) != 0 ? (double)draw(sim, 20) / 1000 : 0;

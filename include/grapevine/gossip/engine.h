@@ -319,6 +319,7 @@ struct gv_gossip_options {
     uint32_t log_operations;      /* [65536] own operations that are kept for peers that lag */
     size_t log_bytes;             /* [8 MiB] the same in bytes */
     size_t batch_cache_bytes;     /* [8 MiB] of other nodes' batches, kept for peers */
+    uint32_t log_keep_ms;         /* [600000] both; a peer that lags longer takes a snapshot */
     size_t session_queue_bytes;   /* [4 MiB] of one session; beyond it, ranges or a snapshot */
     uint32_t member_max;          /* [2048] */
     uint32_t node_state_rows_max; /* [262144] loads and opinions of all other nodes together */

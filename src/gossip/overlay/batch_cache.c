@@ -45,8 +45,15 @@ void gv_batch_cache_deinit(struct gv_batch_cache *cache)
     }
 }
 
+void gv_batch_cache_expire(struct gv_batch_cache *cache, uint64_t before_ms)
+{
+    while (cache->oldest != NULL && cache->oldest->kept_at_ms < before_ms) {
+        drop_oldest(cache);
+    }
+}
+
 void gv_batch_cache_keep(struct gv_batch_cache *cache, struct gv_origin *origin, uint64_t first,
-                         uint64_t last, struct gv_slice message)
+                         uint64_t last, struct gv_slice message, uint64_t now_ms)
 {
     size_t bytes = sizeof(struct gv_cached_batch) + message.len;
     if (bytes > cache->max_bytes) {
@@ -62,6 +69,7 @@ void gv_batch_cache_keep(struct gv_batch_cache *cache, struct gv_origin *origin,
     batch->origin = origin;
     batch->first = first;
     batch->last = last;
+    batch->kept_at_ms = now_ms;
     batch->len = message.len;
     memcpy(batch->bytes, message.data, message.len);
     if (cache->newest != NULL) {

@@ -58,7 +58,8 @@ void gv_relay_forward_batch(struct gv_gossip *gossip, struct gv_origin *origin,
 {
     origin->from_session = from->id;
     gv_batch_cache_keep(&gossip->relay.batch_cache, origin, batch->first,
-                        batch->first + batch->n_operations - 1, gossip->received);
+                        batch->first + batch->n_operations - 1, gossip->received,
+                        gossip->now.now_ms);
     if (gv_neighbours_is_relaying(gossip)) {
         gv_relay_forward(gossip, from);
     }
@@ -297,6 +298,11 @@ void gv_relay_on_range_request(struct gv_gossip *gossip, struct gv_peer_session 
     if (covered < available) {
         send_range_gone(gossip, session, request->boot_id);
     }
+}
+
+void gv_relay_expire(struct gv_gossip *gossip, uint64_t before_ms)
+{
+    gv_batch_cache_expire(&gossip->relay.batch_cache, before_ms);
 }
 
 void gv_relay_tick(struct gv_gossip *gossip)

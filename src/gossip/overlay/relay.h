@@ -32,6 +32,9 @@ void gv_relay_deinit(struct gv_gossip *gossip);
 void gv_relay_tick(struct gv_gossip *gossip);
 uint64_t gv_relay_wake_at(const struct gv_gossip *gossip);
 
+/** Drop the cached batches that came before `before_ms`. */
+void gv_relay_expire(struct gv_gossip *gossip, uint64_t before_ms);
+
 /**
  * May there be relaying nodes? True while this node relays, and when the mesh is nearly large
  * enough, so that others may have begun earlier. Then data of any node may come over any session.

@@ -145,6 +145,17 @@ static void sweep_logs(struct gv_gossip *gossip)
     }
 }
 
+/* Operations are kept for peers that lag by seconds. Old ones are mostly of entries and workers
+ * that are gone, and would stay for good in a node with little traffic. */
+static void expire_operations(struct gv_gossip *gossip)
+{
+    uint64_t now_ms = gossip->now.now_ms, keep_ms = gossip->options.log_keep_ms;
+    if (now_ms > keep_ms) {
+        gv_replication_expire(gossip, now_ms - keep_ms);
+        gv_relay_expire(gossip, now_ms - keep_ms);
+    }
+}
+
 void gv_log_gc_init(struct gv_gossip *gossip)
 {
     gossip->log_gc.sweep_at_ms = gossip->now.now_ms;
@@ -157,6 +168,7 @@ void gv_log_gc_tick(struct gv_gossip *gossip)
         gossip->log_gc.sweep_at_ms = now_ms + SWEEP_MS;
         gv_members_sweep(gossip);
         sweep_logs(gossip);
+        expire_operations(gossip);
     }
 }
 

@@ -18,7 +18,7 @@ struct gv_log_gc {
 
 void gv_log_gc_init(struct gv_gossip *gossip);
 
-/** Every few seconds: forget members and logs that have been gone for long. */
+/** Every few seconds: forget members and logs that have been gone for long, and old operations. */
 void gv_log_gc_tick(struct gv_gossip *gossip);
 uint64_t gv_log_gc_wake_at(const struct gv_gossip *gossip);
 

@@ -10,6 +10,7 @@ struct gv_oplog_entry {
     struct gv_gossip_operation
         operation; /* its texts are in key and worker, its fingerprints in prints */
     struct gv_interned *key, *worker; /* one reference each */
+    uint64_t appended_at_ms;
     uint64_t prints[];
 };
 
@@ -62,7 +63,8 @@ void gv_oplog_deinit(struct gv_oplog *log)
     log->ring = NULL;
 }
 
-enum gv_err gv_oplog_append(struct gv_oplog *log, const struct gv_gossip_operation *operation)
+enum gv_err gv_oplog_append(struct gv_oplog *log, const struct gv_gossip_operation *operation,
+                            uint64_t now_ms)
 {
     if (!gv_operation_is_valid(operation)) {
         return GV_EINVAL;
@@ -87,6 +89,7 @@ enum gv_err gv_oplog_append(struct gv_oplog *log, const struct gv_gossip_operati
     if (prints_bytes > 0) {
         memcpy(entry->prints, operation->fingerprints, prints_bytes);
     }
+    entry->appended_at_ms = now_ms;
     entry->operation = *operation;
     entry->operation.key = gv_slice_of(entry->key->text, entry->key->len);
     entry->operation.worker = gv_slice_of(entry->worker->text, entry->worker->len);
@@ -99,6 +102,13 @@ enum gv_err gv_oplog_append(struct gv_oplog *log, const struct gv_gossip_operati
     log->ring[log->last % log->room] = entry;
     log->bytes += entry_bytes(entry);
     return GV_OK;
+}
+
+void gv_oplog_expire(struct gv_oplog *log, uint64_t before_ms)
+{
+    while (log->oldest <= log->last && entry_at(log, log->oldest)->appended_at_ms < before_ms) {
+        drop_oldest(log);
+    }
 }
 
 size_t gv_oplog_bytes_from(const struct gv_oplog *log, uint64_t first, size_t enough)

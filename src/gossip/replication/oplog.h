@@ -1,8 +1,8 @@
 /*
  * oplog.h - this node's own operations, numbered from 1; the newest are kept for peers that lag.
  *
- * The log is a ring with a limit in operations and one in bytes. What has been dropped at its old
- * end can only be had by snapshot. Private to gossip.
+ * The log is a ring with limits in operations, in bytes and in age. What has been dropped at its
+ * old end can only be had by snapshot. Private to gossip.
  */
 #ifndef GV_GOSSIP_OPLOG_H
 #define GV_GOSSIP_OPLOG_H
@@ -26,8 +26,11 @@ GV_MUST_USE enum gv_err gv_oplog_init(struct gv_oplog *log, uint32_t room, size_
 void gv_oplog_deinit(struct gv_oplog *log);
 
 /** Append a copy as sequence last + 1. Errors: GV_EINVAL not valid; GV_ENOMEM. */
-GV_MUST_USE enum gv_err gv_oplog_append(struct gv_oplog *log,
-                                        const struct gv_gossip_operation *operation);
+GV_MUST_USE enum gv_err
+gv_oplog_append(struct gv_oplog *log, const struct gv_gossip_operation *operation, uint64_t now_ms);
+
+/** Drop the operations that were appended before `before_ms`. */
+void gv_oplog_expire(struct gv_oplog *log, uint64_t before_ms);
 
 /** The estimated size of a message with all from sequence `first` on, counted up to `enough`. */
 size_t gv_oplog_bytes_from(const struct gv_oplog *log, uint64_t first, size_t enough);

@@ -60,13 +60,18 @@ enum gv_err gv_replication_append(struct gv_gossip *gossip,
                                   const struct gv_gossip_operation *operation)
 {
     struct gv_oplog *log = &gossip->replication.log;
-    enum gv_err err = gv_oplog_append(log, operation);
+    enum gv_err err = gv_oplog_append(log, operation, gossip->now.now_ms);
     if (err == GV_OK) {
         gv_origin_raise(gossip->own_log, log->last);
         gv_origin_stamp(gossip->own_log, log->last, operation->stamp);
         gossip->counters.operations_published += 1;
     }
     return err;
+}
+
+void gv_replication_expire(struct gv_gossip *gossip, uint64_t before_ms)
+{
+    gv_oplog_expire(&gossip->replication.log, before_ms);
 }
 
 /* Pack operations from `first` on; returns the last sequence in the batch, 0: out of memory. */

@@ -35,6 +35,9 @@ void gv_replication_deinit(struct gv_gossip *gossip);
 GV_MUST_USE enum gv_err gv_replication_append(struct gv_gossip *gossip,
                                               const struct gv_gossip_operation *operation);
 
+/** Drop the operations that were appended before `before_ms`. */
+void gv_replication_expire(struct gv_gossip *gossip, uint64_t before_ms);
+
 /** Send new operations to all: when the interval is over, enough have gathered, or `at_once`. */
 void gv_replication_flush(struct gv_gossip *gossip, bool at_once);
 

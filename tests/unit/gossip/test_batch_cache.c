@@ -28,10 +28,11 @@ static void end(void)
     gv_vector_deinit(&vector);
 }
 
+/* The batch comes at `first` ms. */
 static void keep(struct gv_origin *origin, uint64_t first, uint64_t last)
 {
     uint8_t bytes[BATCH_BYTES] = {(uint8_t)first};
-    gv_batch_cache_keep(&batch_cache, origin, first, last, gv_slice_of(bytes, sizeof bytes));
+    gv_batch_cache_keep(&batch_cache, origin, first, last, gv_slice_of(bytes, sizeof bytes), first);
 }
 
 static void batches_are_cached_as_they_came(void)
@@ -120,9 +121,22 @@ static void a_search_looks_at_a_limited_number_of_batches(void)
     end();
 }
 
+static void old_batches_expire(void)
+{
+    begin(10 * CACHED_BYTES);
+    keep(one, 1, 3);
+    keep(one, 4, 4);
+    gv_batch_cache_expire(&batch_cache, 4);
+    CU_ASSERT_EQUAL(one->cached_oldest->first, 4);
+    gv_batch_cache_expire(&batch_cache, 5);
+    CU_ASSERT_PTR_NULL(one->cached_oldest);
+    CU_ASSERT_EQUAL(batch_cache.bytes, 0);
+    end();
+}
+
 GV_SUITE("gossip/batch_cache", GV_CASE(batches_are_cached_as_they_came),
          GV_CASE(the_oldest_batch_of_all_logs_is_dropped_first),
          GV_CASE(a_batch_larger_than_the_cache_is_not_cached),
          GV_CASE(a_log_can_be_removed_before_its_cached_batches),
          GV_CASE(a_range_is_found_oldest_batch_first),
-         GV_CASE(a_search_looks_at_a_limited_number_of_batches))
+         GV_CASE(a_search_looks_at_a_limited_number_of_batches), GV_CASE(old_batches_expire))

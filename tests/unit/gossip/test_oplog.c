@@ -3,6 +3,7 @@
 
 #include "gossip/limits.h"
 #include "gossip/replication/oplog.h"
+#include <stdio.h>
 
 static const uint64_t prints[3] = {1, 2, 3};
 
@@ -21,7 +22,7 @@ static void append(struct gv_oplog *log, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         struct gv_gossip_operation next =
             operation(i % 2 == 0 ? "regular::m" : "decode::m", "http://w", i);
-        CU_ASSERT_EQUAL(gv_oplog_append(log, &next), GV_OK);
+        CU_ASSERT_EQUAL(gv_oplog_append(log, &next, 0), GV_OK);
     }
 }
 
@@ -47,6 +48,27 @@ static void the_log_stays_within_its_limit_in_bytes(void)
     CU_ASSERT(log.oldest > 480 && log.oldest <= 500);
     gv_oplog_deinit(&log);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GOSSIP), 0);
+}
+
+static void expired_operations_leave_nothing_of_their_workers(void)
+{
+    struct gv_oplog log;
+    CU_ASSERT_EQUAL_FATAL(gv_oplog_init(&log, 10000, 1 << 22), GV_OK);
+    size_t empty_bytes = gv_mem_used(GV_MEM_GOSSIP);
+    for (uint32_t i = 1; i <= 10000; i++) {
+        char url[64];
+        (void)snprintf(url, sizeof url, "http://engine-%u:8000", i);
+        struct gv_gossip_operation next = operation("regular::m", url, i);
+        CU_ASSERT_EQUAL(gv_oplog_append(&log, &next, i), GV_OK);
+    }
+    gv_oplog_expire(&log, 10000);
+    CU_ASSERT_EQUAL(log.oldest, 10000);
+    gv_oplog_expire(&log, 10001);
+    CU_ASSERT_EQUAL(log.oldest, 10001);
+    CU_ASSERT(gv_mem_used(GV_MEM_GOSSIP) < empty_bytes + 1024);
+    append(&log, 1);
+    CU_ASSERT_EQUAL(log.last, 10001);
+    gv_oplog_deinit(&log);
 }
 
 static void a_batch_lists_each_key_and_worker_once(void)
@@ -100,28 +122,28 @@ static void operations_over_a_limit_of_the_wire_are_refused(void)
     at.worker = gv_slice_of(text, GV_GOSSIP_URL_MAX);
     at.fingerprints = many;
     at.count = GV_OPERATION_PRINTS_MAX;
-    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at), GV_OK);
+    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at, 0), GV_OK);
     at.count += 1;
-    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at), GV_EINVAL);
+    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at, 0), GV_EINVAL);
     at = operation("k", "w", 1);
     at.key = gv_slice_of(text, GV_GOSSIP_KEY_MAX + 1);
-    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at), GV_EINVAL);
+    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at, 0), GV_EINVAL);
     at = operation("k", "w", 1);
     at.worker = gv_slice_of(text, GV_GOSSIP_URL_MAX + 1);
-    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at), GV_EINVAL);
+    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at, 0), GV_EINVAL);
     at = operation("k", "", 1);
-    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at), GV_EINVAL);
+    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at, 0), GV_EINVAL);
     at = operation("k", "w", 1);
     at.kind = 1; /* a touch has one fingerprint */
-    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at), GV_EINVAL);
+    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at, 0), GV_EINVAL);
     at.count = 1;
-    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at), GV_OK);
+    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at, 0), GV_OK);
     at.kind = 2; /* a remove has none */
-    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at), GV_EINVAL);
+    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at, 0), GV_EINVAL);
     at.count = 0;
-    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at), GV_OK);
+    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at, 0), GV_OK);
     at.kind = 3;
-    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at), GV_EINVAL);
+    CU_ASSERT_EQUAL(gv_oplog_append(&log, &at, 0), GV_EINVAL);
     CU_ASSERT_EQUAL(log.last, 3);
     gv_oplog_deinit(&log);
 }
@@ -134,7 +156,7 @@ static void out_of_memory_leaves_the_log_unchanged(void)
     enum gv_err err = GV_ENOMEM;
     for (uint64_t nth = 1; err != GV_OK; nth++) {
         gv_mem_fail_nth(nth);
-        err = gv_oplog_append(&log, &next);
+        err = gv_oplog_append(&log, &next, 0);
         gv_mem_fail_nth(0);
         CU_ASSERT(err == GV_OK || (err == GV_ENOMEM && log.last == 0));
         CU_ASSERT_FATAL(nth < 50);
@@ -149,4 +171,5 @@ GV_SUITE("gossip/oplog", GV_CASE(the_log_keeps_the_newest_operations),
          GV_CASE(a_batch_lists_each_key_and_worker_once),
          GV_CASE(a_range_too_large_for_one_message_is_cut_but_never_empty),
          GV_CASE(operations_over_a_limit_of_the_wire_are_refused),
-         GV_CASE(out_of_memory_leaves_the_log_unchanged))
+         GV_CASE(out_of_memory_leaves_the_log_unchanged),
+         GV_CASE(expired_operations_leave_nothing_of_their_workers))
