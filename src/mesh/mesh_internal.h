@@ -197,6 +197,7 @@ struct gv_published_load {
     uint64_t report_ms;    /* the report's at_ms */
     uint32_t trust;        /* permille; 0: not sent */
     uint32_t cache_digest; /* of what is known of its cache */
+    bool has_faded;        /* the measurements of its speed, since then */
 };
 
 struct gv_own_loads {
@@ -331,6 +332,7 @@ struct gv_capacity {
     uint32_t *digests;           /* owned; each changes when other nodes should be told */
     uint64_t registry_version;   /* for which shares were set last */
     uint64_t set_at_ms;          /* when */
+    uint64_t fade_at_ms;         /* the measurements of slow workers are halved next */
 };
 
 GV_MUST_USE enum gv_err gv_capacity_open(struct gv_mesh *mesh);

@@ -134,6 +134,8 @@ void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint6
 /** Get the sums that this node has recorded. Sums beyond a limit are halved, so newer samples count
  * more; only the counts of predictions never fall. Only one thread may call this. */
 struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker);
+/** Halve this node's measurements of a worker's time per token. The same thread. */
+void gv_load_fade_service(struct gv_load_table *table, uint32_t worker);
 
 /** Store what the cluster concludes. Mesh thread. */
 void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_load_belief belief);

@@ -13,7 +13,8 @@
  *
  * Workers of the same kind (one model on one engine) share their samples and count as equally fast.
  * A single worker gets its own speed only if enough samples show a clear difference; otherwise
- * noise would move requests from one worker to another.
+ * noise would move requests from one worker to another. A slow worker may get no request at all,
+ * and so no sample that shows its recovery: its samples also fade with time.
  *
  * Pure.
  */
@@ -55,7 +56,8 @@ struct gv_service_time {
 #define GV_SERVICE_US_MAX     (UINT64_C(86400) * 1000000)
 /* Tokens; beyond this all sums are halved, so newer samples count more. */
 #define GV_SERVICE_MEMORY      UINT64_C(500000)
-#define GV_SERVICE_ANSWERS_MIN 32u /* responses that are needed for a model */
+#define GV_SERVICE_FADE_MS     300000u /* the sums of a slow worker are halved this often */
+#define GV_SERVICE_ANSWERS_MIN 32u     /* responses that are needed for a model */
 
 /** Add a response: `tokens` after the first one took `us`, with `beside` other requests in the
  * batch. Values out of range are ignored. */

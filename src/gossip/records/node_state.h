@@ -34,6 +34,7 @@ struct gv_node_state_row {
     uint64_t sent_report_ms; /* report.at_ms */
     uint32_t sent_trust;
     uint32_t sent_cache_digest;
+    uint64_t sent_answers; /* the first of the service sums */
 };
 
 struct gv_node_state {

@@ -108,12 +108,14 @@ static bool is_busy(const struct gv_node_state_row *row)
     return row->count > 0 || row->bytes > 0;
 }
 
-/* Has the load changed by more than 5 % since it was sent, or anything else at all? */
+/* Has the load changed by more than 5 % since it was sent, or anything else at all? Sums of
+ * measurements grow with requests, which change the load; only their fading needs a message. */
 static bool differs_enough(const struct gv_node_state_row *row)
 {
     if (row->count != row->sent_count || row->report.at_ms != row->sent_report_ms ||
         row->learned.trust != row->sent_trust ||
-        row->learned.cache_digest != row->sent_cache_digest) {
+        row->learned.cache_digest != row->sent_cache_digest ||
+        row->learned.service[0] < row->sent_answers) {
         return true;
     }
     uint64_t low = row->bytes < row->sent_bytes ? row->bytes : row->sent_bytes;
@@ -129,6 +131,7 @@ static void note_load_sent(struct gv_node_state_row *row)
     row->sent_report_ms = row->report.at_ms;
     row->sent_trust = row->learned.trust;
     row->sent_cache_digest = row->learned.cache_digest;
+    row->sent_answers = row->learned.service[0];
 }
 
 /*

@@ -172,13 +172,24 @@ static struct model sum_models(struct gv_mesh *mesh, const struct gv_registry_vi
     return all;
 }
 
+static bool is_time_to_fade(const struct gv_capacity *capacity)
+{
+    return capacity->set_at_ms >= capacity->fade_at_ms;
+}
+
 /* Workers of a model are taken to be equally fast, until counted prompts of one show otherwise. */
-static struct gv_service_time service_of(const struct gv_load_prompts *own,
+static struct gv_service_time service_of(struct gv_mesh *mesh, uint32_t index,
+                                         const struct gv_load_prompts *own,
                                          const struct gv_load_prompts *model)
 {
     struct gv_service_time kind = gv_service_time_of(
         &model->service, gv_prefill_speed(model->prefill_bytes, model->prefill_us));
-    return gv_service_time_own(&kind, &own->service);
+    struct gv_service_time service = gv_service_time_own(&kind, &own->service);
+    if (service.token_ms > kind.token_ms && is_time_to_fade(&mesh->capacity)) {
+        gv_load_fade_service(mesh->options.load, index);
+        mesh->own_loads.published[index].has_faded = true;
+    }
+    return service;
 }
 
 /* The blocks that `tokens` amount to, at most `limit`; 0 only for none. */
@@ -225,7 +236,7 @@ static void set_worker(struct gv_mesh *mesh, const struct gv_worker *worker,
                        const struct gv_load_prompts *model)
 {
     struct gv_load_prompts own = prompts_of(mesh, worker->index);
-    struct gv_load_belief belief = {.service = service_of(&own, model),
+    struct gv_load_belief belief = {.service = service_of(mesh, worker->index, &own, model),
                                     .bytes_per_token = bytes_per_token(*model),
                                     .events = events_state(&own)};
     for (enum gv_tier tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {
@@ -277,4 +288,7 @@ void gv_capacity_set(struct gv_mesh *mesh)
     const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
     set_all(mesh, view);
     gv_registry_release(mesh->options.registry, view);
+    if (is_time_to_fade(capacity)) {
+        capacity->fade_at_ms = now_ms + GV_SERVICE_FADE_MS;
+    }
 }

@@ -329,6 +329,18 @@ static uint64_t load_of(const _Atomic uint64_t *value)
     return atomic_load_explicit(value, memory_order_relaxed);
 }
 
+void gv_load_fade_service(struct gv_load_table *table, uint32_t worker)
+{
+    struct cell *cell = cell_at(table, worker);
+    /* Halves are rounded up, so a last answer is dropped: those of many nodes would add up. */
+    bool is_last = load_of(&cell->service[GV_SERVICE_ANSWERS]) == 1 &&
+                   load_of(&cell->service[GV_SERVICE_TOKENS]) <= GV_SERVICE_MEMORY;
+    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
+        uint64_t sum = load_of(&cell->service[i]);
+        atomic_fetch_sub_explicit(&cell->service[i], is_last ? sum : sum / 2, memory_order_relaxed);
+    }
+}
+
 struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker)
 {
     struct cell *cell = cell_at(table, worker);
@@ -361,12 +373,11 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
     for (int i = 0; i < GV_TIER_COUNT && events.state == GV_EVENTS_DECISIVE; i++) {
         prompts.tiers[i].held_tokens = events.tokens[i];
     }
-    bool is_long = load_of(&cell->service[GV_SERVICE_TOKENS]) > GV_SERVICE_MEMORY;
+    if (load_of(&cell->service[GV_SERVICE_TOKENS]) > GV_SERVICE_MEMORY) {
+        gv_load_fade_service(table, worker);
+    }
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        uint64_t sum = load_of(&cell->service[i]);
-        uint64_t gone = is_long ? sum / 2 : 0;
-        atomic_fetch_sub_explicit(&cell->service[i], gone, memory_order_relaxed);
-        prompts.service.of[i] = sum - gone;
+        prompts.service.of[i] = load_of(&cell->service[i]);
     }
     return prompts;
 }

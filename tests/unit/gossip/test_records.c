@@ -56,6 +56,24 @@ static void a_load_is_sent_when_it_changed_by_more_than_5_percent(void)
     end();
 }
 
+static void measurements_are_sent_with_the_next_load_or_when_they_fade(void)
+{
+    struct gv_gossip_load load = {.worker = gv_slice_text("http://w"), .learned.service = {64}};
+    begin_with_a_load(1000);
+    gv_gossip_set_load(here, &load, now);
+    advance(50);
+    CU_ASSERT_EQUAL(sent_bytes(), 0);
+    load.learned.service[0] = 65;
+    gv_gossip_set_load(here, &load, now);
+    advance(50);
+    CU_ASSERT_EQUAL(sent_bytes(), UINT64_MAX);
+    load.learned.service[0] = 33;
+    gv_gossip_set_load(here, &load, now);
+    advance(50);
+    CU_ASSERT_EQUAL(sent_bytes(), 0);
+    end();
+}
+
 /* Both sides of the second; and it stops when there is none. */
 static void an_unchanged_load_is_sent_again_every_second(void)
 {
@@ -401,4 +419,5 @@ GV_SUITE("gossip/records", GV_CASE(the_loads_of_a_forgotten_worker_leave_no_memo
          GV_CASE(an_unchanged_load_is_sent_again_every_second),
          GV_CASE(a_changed_load_is_sent_at_most_50_ms_after_the_last_one),
          GV_CASE(of_two_settings_with_one_version_the_greater_origin_wins),
-         GV_CASE(a_record_dated_over_a_day_ahead_is_refused_and_counted))
+         GV_CASE(a_record_dated_over_a_day_ahead_is_refused_and_counted),
+         GV_CASE(measurements_are_sent_with_the_next_load_or_when_they_fade))

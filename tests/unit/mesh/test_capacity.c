@@ -33,10 +33,12 @@ static void begin(void)
     gv_worker_records_open(&mesh);
     CU_ASSERT_EQUAL_FATAL(gv_remote_state_open(&mesh), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_capacity_open(&mesh), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_own_loads_open(&mesh), GV_OK);
 }
 
 static void end(void)
 {
+    gv_own_loads_free(&mesh);
     gv_capacity_free(&mesh);
     gv_remote_state_free(&mesh);
     gv_worker_records_free(&mesh);
@@ -113,6 +115,51 @@ static void bytes_per_token_are_learned_from_all_nodes_and_workers_of_a_model(vo
     end();
 }
 
+static void answer(uint32_t index, uint32_t count, uint64_t token_us)
+{
+    struct gv_load_served served = {
+        .is_stream = true, .tokens = 101, .first_us = 1000, .total_us = 1000 + 100 * token_us};
+    for (uint32_t i = 0; i < count; i++) {
+        gv_load_note_served(mesh.options.load, index, &served);
+    }
+}
+
+static double token_ms(uint32_t index)
+{
+    (void)share(index);
+    return gv_load_belief(mesh.options.load, index).service.token_ms;
+}
+
+static void let_samples_fade(void)
+{
+    mesh.capacity.fade_at_ms = 0;
+    (void)share(0);
+}
+
+/* With little load it gets no request, so nothing else would show that it has warmed up. */
+static void a_worker_that_was_slow_is_tried_again(void)
+{
+    begin();
+    uint32_t slow = put(WORKER, "m", 0);
+    uint32_t usual = put(OTHER, "m", 0);
+    (void)share(slow);
+    answer(slow, 2 * GV_SERVICE_ANSWERS_MIN, 50000);
+    answer(usual, 1000, 10000);
+    CU_ASSERT(token_ms(slow) > 3 * token_ms(usual));
+    CU_ASSERT_FALSE(mesh.own_loads.published[slow].has_faded);
+    let_samples_fade();
+    CU_ASSERT(token_ms(slow) > 3 * token_ms(usual));
+    CU_ASSERT_TRUE(mesh.own_loads.published[slow].has_faded);
+    let_samples_fade();
+    CU_ASSERT_EQUAL(token_ms(slow), token_ms(usual));
+    CU_ASSERT_EQUAL(gv_load_own_prompts(mesh.options.load, usual).service.of[GV_SERVICE_ANSWERS],
+                    1000);
+    answer(slow, GV_SERVICE_ANSWERS_MIN / 2, 50000); /* it is still slow */
+    CU_ASSERT(token_ms(slow) > 3 * token_ms(usual));
+    end();
+}
+
 GV_SUITE("mesh/capacity", GV_CASE(a_share_is_the_reported_capacity_up_to_max_tree_size),
          GV_CASE(bytes_per_token_follow_from_counted_prompts),
-         GV_CASE(bytes_per_token_are_learned_from_all_nodes_and_workers_of_a_model))
+         GV_CASE(bytes_per_token_are_learned_from_all_nodes_and_workers_of_a_model),
+         GV_CASE(a_worker_that_was_slow_is_tried_again))
