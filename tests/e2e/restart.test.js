@@ -3,6 +3,7 @@
 // whose name has several addresses; nothing else is forgiven.
 //
 // With GV_OLD_BIN, the folder of an older build's programs, a cluster of these is replaced node by node, too.
+// tools/check sets it.
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
