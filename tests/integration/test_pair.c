@@ -163,6 +163,9 @@ static void several_samples_of_a_prompt_are_refused_by_sglang_pairs(void)
     } rows[] = {
         {GV_RIG_CHAT, "{\"model\":\"m\",\"n\":2,\"messages\":[]}", 400},
         {"/generate", "{\"text\":\"a\",\"sampling_params\":{\"n\":3}}", 400},
+        {"/generate", "{\"text\":[\"a\",\"b\"],\"sampling_params\":[{\"n\":2},{\"n\":2}]}", 400},
+        {"/generate", "{\"text\":[\"a\",\"b\"],\"sampling_params\":[{\"n\":1},null]}", 200},
+        {"/v1/completions", "{\"prompt\":\"a\",\"n\":\"2\"}", 400},
         {GV_RIG_CHAT, "{\"model\":\"m\",\"n\":1,\"messages\":[]}", 200},
         {GV_RIG_CHAT, "{\"model\":\"m\",\"n\":null,\"messages\":[]}", 200},
     };

@@ -193,6 +193,13 @@ static enum gv_err on_sampling_member(void *owner, struct gv_slice name,
     return GV_OK;
 }
 
+/* "sampling_params" is an object, or a list with one for each prompt of a batch. */
+static enum gv_err on_sampling(void *owner, struct gv_json_value *value)
+{
+    return gv_json_kind(value) == GV_JSON_OBJECT ? gv_json_members(value, on_sampling_member, owner)
+                                                 : GV_OK;
+}
+
 /* "reasoning": {"effort": "high"}; in a chat it is a member of its own. */
 static enum gv_err on_effort_member(void *owner, struct gv_slice name, struct gv_json_value *value)
 {
@@ -338,9 +345,8 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
     case FIELD_LOGPROBS:
         return read_logprobs(reading, value);
     case FIELD_SAMPLING:
-        return gv_json_kind(value) == GV_JSON_OBJECT
-                   ? gv_json_members(value, on_sampling_member, reading)
-                   : GV_OK;
+        return gv_json_kind(value) == GV_JSON_ARRAY ? gv_json_items(value, on_sampling, reading)
+                                                    : on_sampling(reading, value);
     case FIELD_N:
         err = read_count(value, &reading->n);
         reading->several_answers |= reading->n > 1;
