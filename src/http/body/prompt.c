@@ -21,6 +21,7 @@ enum leading {
     LEADING_SALT,
     LEADING_EXTRA_KEY,
     LEADING_EFFORT,
+    LEADING_THINKING,
     LEADING_TEMPLATE,
     LEADING_TEMPLATE_ARGS,
     LEADING_DOCUMENTS,
@@ -200,12 +201,18 @@ static enum gv_err on_sampling(void *owner, struct gv_json_value *value)
                                                  : GV_OK;
 }
 
-/* "reasoning": {"effort": "high"}; in a chat it is a member of its own. */
+/* "reasoning": {"effort": "high", "enabled": true}. SGLang takes two names for each, and turns the
+ * second one into an argument of the chat template. */
 static enum gv_err on_effort_member(void *owner, struct gv_slice name, struct gv_json_value *value)
 {
     struct reading *reading = owner;
-    return gv_slice_is(name, "effort") ? gv_message_value(value, &reading->leading[LEADING_EFFORT])
-                                       : GV_OK;
+    if (gv_slice_is(name, "effort") || gv_slice_is(name, "reasoning_effort")) {
+        return gv_message_value(value, &reading->leading[LEADING_EFFORT]);
+    }
+    if (gv_slice_is(name, "enabled") || gv_slice_is(name, "enable")) {
+        return gv_message_value(value, &reading->leading[LEADING_THINKING]);
+    }
+    return GV_OK;
 }
 
 /* The top-level members that routing uses. */
@@ -272,7 +279,7 @@ static const struct {
     {GV_SLICE("cache_salt"), ON_ANY, FIELD_LEADING + LEADING_SALT},
     {GV_SLICE("extra_key"), ON_TEXT | ON_RESPONSES, FIELD_LEADING + LEADING_EXTRA_KEY},
     {GV_SLICE("reasoning_effort"), ON_CHAT | ON_OTHER, FIELD_LEADING + LEADING_EFFORT},
-    {GV_SLICE("reasoning"), ON_RESPONSES, FIELD_EFFORT},
+    {GV_SLICE("reasoning"), ON_CHAT | ON_RESPONSES, FIELD_EFFORT},
     {GV_SLICE("output_config"), ON_MESSAGES, FIELD_EFFORT},
     {GV_SLICE("chat_template"), ON_CHAT | ON_OTHER, FIELD_LEADING + LEADING_TEMPLATE},
     {GV_SLICE("chat_template_kwargs"), ON_DIALOG, FIELD_LEADING + LEADING_TEMPLATE_ARGS},
@@ -377,6 +384,7 @@ static enum gv_err write_leading(struct reading *reading)
         [LEADING_SALT] = GV_TAG_SALT,
         [LEADING_EXTRA_KEY] = GV_TAG_EXTRA_KEY,
         [LEADING_EFFORT] = GV_TAG_EFFORT,
+        [LEADING_THINKING] = GV_TAG_TEMPLATE_ARGS,
         [LEADING_TEMPLATE] = GV_TAG_TEMPLATE,
         [LEADING_TEMPLATE_ARGS] = GV_TAG_TEMPLATE_ARGS,
         [LEADING_DOCUMENTS] = GV_TAG_DOCUMENTS,

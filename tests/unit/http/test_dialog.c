@@ -101,6 +101,8 @@ static void the_reasoning_effort_is_found_in_every_api(void)
     struct fixture f = fixture_new(4096);
     read_text(&f, GV_API_CHAT, "{\"messages\":[],\"reasoning_effort\":\"low\"}");
     expect(&f, "Xlow");
+    read_text(&f, GV_API_CHAT, "{\"messages\":[],\"reasoning\":{\"effort\":\"low\"}}");
+    expect(&f, "Xlow");
     read_text(&f, GV_API_RESPONSES, "{\"input\":[],\"reasoning\":{\"effort\":\"low\"}}");
     expect(&f, "Xlow");
     read_text(&f, GV_API_MESSAGES, "{\"messages\":[],\"output_config\":{\"effort\":\"low\"}}");
