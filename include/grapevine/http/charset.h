@@ -10,6 +10,15 @@
 
 #include "grapevine/base/buf.h"
 
+/** Does this JSON text have neither a byte-order mark nor the NULs of UTF-16? */
+bool gv_charset_is_plain(struct gv_slice text);
+
+/** Is this JSON text in UTF-32? It is not converted, but an error can name it. */
+bool gv_charset_is_utf32(struct gv_slice text);
+
+/** Does `text` begin as a JSON object does, in UTF-8 or UTF-16, with or without a mark? */
+bool gv_charset_begins_object(struct gv_slice text);
+
 /**
  * Remove the byte-order mark of `body`, and convert it if it is UTF-16. Any other body stays as it
  * is and is not copied.

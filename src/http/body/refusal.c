@@ -3,6 +3,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/text.h"
+#include "grapevine/http/charset.h"
 #include "grapevine/http/splice.h"
 #include <stdio.h>
 
@@ -75,7 +76,8 @@ static void describe_place(struct gv_slice body, size_t at, char detail[GV_PROMP
 void gv_refusal_json(char detail[GV_PROMPT_DETAIL_BYTES], const struct gv_json *json,
                      struct gv_slice body)
 {
-    const char *trouble = gv_json_trouble(json);
+    const char *trouble =
+        gv_charset_is_utf32(body) ? "it is UTF-32; send UTF-8" : gv_json_trouble(json);
     size_t at = trouble[0] == '\0' ? gv_splice_error(body) : SIZE_MAX;
     if (at < body.len) {
         describe_place(body, at, detail);

@@ -191,18 +191,22 @@ static bool start_elsewhere(struct gv_request *request)
 /* ---- on the loop ---- */
 
 /* Is the body JSON that a prompt is looked for in? For the APIs that have one it must be; elsewhere
- * it may be anything, also compressed, and passes as it is. */
+ * it may be anything, also compressed, and passes as it is. Reading converts a body to UTF-8. So
+ * another encoding counts only at a known path, and not in an upload, whose end is still to come.
+ */
 static bool is_json(const struct gv_request *request)
 {
     const struct gv_head *head = &request->client->head;
     struct gv_slice body = gv_buf_slice(&request->body);
-    size_t at = 0;
-    while (at < body.len && memchr(" \t\r\n", body.data[at], 4) != NULL) {
-        at += 1;
+    enum gv_api api;
+    if (request->client->api != GV_API_OTHER) {
+        return true;
     }
-    return request->client->api != GV_API_OTHER ||
-           (at < body.len && body.data[at] == '{' &&
-            gv_head_find(head, "content-encoding").len == 0);
+    if (!request->client->is_complete || gv_head_find(head, "content-encoding").len > 0 ||
+        !gv_charset_begins_object(body)) {
+        return false;
+    }
+    return gv_charset_is_plain(body) || gv_api_find(head->path, &api);
 }
 
 /* Make the plan of a request without JSON. Its model may be a field of a form, or a parameter of

@@ -386,6 +386,76 @@ static void a_request_sent_byte_by_byte_is_the_same_request(void)
     end(&rig, &fake);
 }
 
+#define TEXT(text) gv_slice_of("" text, sizeof(text) - 1)
+
+static void body_in_utf32_is_refused_with_the_name_of_its_encoding(void)
+{
+    const struct gv_slice bodies[] = {
+        TEXT("{\0\0\0}\0\0\0"),
+        TEXT("\0\0\0{\0\0\0}"),
+        TEXT("\xff\xfe\0\0{\0\0\0}\0\0\0"),
+        TEXT("\0\0\xfe\xff\0\0\0{\0\0\0}"),
+    };
+    struct gv_rig rig;
+    struct gv_fake fake;
+    begin(&rig, &fake);
+    gv_rig_start(&rig);
+    int fd = gv_talk_connect(rig.port);
+    for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
+        struct gv_reply reply;
+        send_request(fd, CHAT, (const char *)bodies[i].data, bodies[i].len);
+        gv_talk_read(fd, &reply);
+        CU_ASSERT_EQUAL(reply.status, 400);
+        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "it is UTF-32"));
+        gv_reply_deinit(&reply);
+    }
+    close(fd);
+    end(&rig, &fake);
+}
+
+static bool has_no_route(const char *path)
+{
+    (void)path;
+    return false;
+}
+
+/* No worker has the model, so 404 shows that the body was read. What an unknown path gets may be a
+ * file, whose bytes must stay. */
+static void body_in_another_encoding_names_its_model_at_every_known_path(void)
+{
+    const struct gv_slice bodies[] = {
+        TEXT("\xef\xbb\xbf{\"model\":\"x\"}"),
+        TEXT("\xff\xfe{\0\"\0m\0o\0d\0e\0l\0\"\0:\0\"\0x\0\"\0}\0"),
+        TEXT("\0{\0\"\0m\0o\0d\0e\0l\0\"\0:\0\"\0x\0\"\0}"),
+    };
+    struct gv_rig rig;
+    struct gv_fake fake;
+    begin(&rig, &fake);
+    CU_ASSERT_EQUAL(gv_registry_set_metadata(rig.registry, gv_slice_text(fake.url), "m", NULL, 0),
+                    GV_OK);
+    struct gv_proxy_events events = *rig.shared.events;
+    events.has_route = has_no_route;
+    rig.shared.events = &events;
+    gv_rig_start(&rig);
+    int fd = gv_talk_connect(rig.port);
+    for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
+        struct gv_reply reply;
+        char length[64];
+        send_request(fd, "/tokenize", (const char *)bodies[i].data, bodies[i].len);
+        gv_talk_read(fd, &reply);
+        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "model_not_found"));
+        gv_reply_deinit(&reply);
+        send_request(fd, "/files", (const char *)bodies[i].data, bodies[i].len);
+        gv_talk_read(fd, &reply);
+        CU_ASSERT_EQUAL(reply.status, 200);
+        snprintf(length, sizeof length, "Content-Length: %zu\r\n", bodies[i].len);
+        CU_ASSERT(gv_fake_was_sent(&fake, length));
+        gv_reply_deinit(&reply);
+    }
+    close(fd);
+    end(&rig, &fake);
+}
+
 GV_SUITE("integration/bad_bodies", GV_CASE(invalid_json_is_refused_and_keeps_the_connection),
          GV_CASE(only_a_body_that_names_no_model_by_a_string_is_refused),
          GV_CASE(other_fields_of_the_wrong_type_are_left_to_the_engine),
@@ -397,4 +467,6 @@ GV_SUITE("integration/bad_bodies", GV_CASE(invalid_json_is_refused_and_keeps_the
          GV_CASE(a_body_over_the_limit_is_refused_by_its_length),
          GV_CASE(bodies_answered_by_the_router_are_limited_to_eight_megabytes),
          GV_CASE(a_chunked_body_arrives_complete_however_it_is_cut),
-         GV_CASE(a_request_sent_byte_by_byte_is_the_same_request))
+         GV_CASE(a_request_sent_byte_by_byte_is_the_same_request),
+         GV_CASE(body_in_utf32_is_refused_with_the_name_of_its_encoding),
+         GV_CASE(body_in_another_encoding_names_its_model_at_every_known_path))

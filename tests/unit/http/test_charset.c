@@ -59,5 +59,20 @@ static void text_that_grows_over_the_limit_changes_nothing(void)
     }
 }
 
+#define SLICE(text) gv_slice_of("" text, sizeof(text) - 1)
+
+static void an_object_is_recognized_in_each_encoding(void)
+{
+    CU_ASSERT_TRUE(gv_charset_begins_object(SLICE("\r\n {")));
+    CU_ASSERT_TRUE(gv_charset_begins_object(SLICE("\xef\xbb\xbf\n{")));
+    CU_ASSERT_TRUE(gv_charset_begins_object(SLICE(" \0" TEXT_16LE)));
+    CU_ASSERT_TRUE(gv_charset_begins_object(SLICE("\xfe\xff" TEXT_16BE)));
+    CU_ASSERT_FALSE(gv_charset_begins_object(SLICE("")));
+    CU_ASSERT_FALSE(gv_charset_begins_object(SLICE("\xff\xfe")));
+    CU_ASSERT_FALSE(gv_charset_begins_object(SLICE("\0\0{")));
+    CU_ASSERT_FALSE(gv_charset_begins_object(SLICE("\xef\xbb\xbf[")));
+}
+
 GV_SUITE("http/charset", GV_CASE(utf16_becomes_utf8), GV_CASE(byte_order_mark_is_removed),
-         GV_CASE(utf8_stays_as_it_is), GV_CASE(text_that_grows_over_the_limit_changes_nothing))
+         GV_CASE(utf8_stays_as_it_is), GV_CASE(text_that_grows_over_the_limit_changes_nothing),
+         GV_CASE(an_object_is_recognized_in_each_encoding))
