@@ -440,6 +440,31 @@ static void an_emptied_cache_is_forgotten(void)
     gv_world_end(&world);
 }
 
+/* Programs test their settings with the list of models, and send the key as they do for a chat. */
+static void the_list_of_models_refuses_a_wrong_key_in_either_header(void)
+{
+    static const char *const flags[] = {"--api-key", "sesame", "--control-plane-api-keys",
+                                        "1:ann:admin:sk-ann", NULL};
+    static const char *const paths[] = {"/v1/models", "/v1/models/mock-model"};
+    static const struct {
+        const char *header;
+        int status;
+    } keys[] = {
+        {"Authorization: Bearer wrong\r\n", 401},  {"x-api-key: wrong\r\n", 401},
+        {"Authorization: Bearer sesame\r\n", 200}, {"x-api-key: sesame\r\n", 200},
+        {"Authorization: Bearer sk-ann\r\n", 200}, {NULL, 200},
+    };
+    struct gv_world world;
+    struct gv_world_node *node = begin(&world, sglang, 1, flags);
+    for (size_t i = 0; i < 2 * (sizeof keys / sizeof keys[0]); i++) {
+        struct gv_reply reply;
+        gv_talk_ask(node->port, "GET", paths[i % 2], keys[i / 2].header, NULL, &reply);
+        CU_ASSERT_EQUAL(reply.status, keys[i / 2].status);
+        gv_reply_deinit(&reply);
+    }
+    gv_world_end(&world);
+}
+
 GV_SUITE("integration/paths", GV_CASE(every_path_of_an_engine_is_answered_by_it),
          GV_CASE(every_path_in_the_manual_is_in_the_table_above),
          GV_CASE(a_path_that_nobody_knows_is_the_engines_to_judge),
@@ -452,4 +477,5 @@ GV_SUITE("integration/paths", GV_CASE(every_path_of_an_engine_is_answered_by_it)
          GV_CASE(one_worker_of_a_pair_answers_what_needs_no_pair),
          GV_CASE(adapters_are_loaded_and_unloaded_at_all_workers),
          GV_CASE(what_all_workers_answer_alike_is_in_the_answer),
-         GV_CASE(an_emptied_cache_is_forgotten))
+         GV_CASE(an_emptied_cache_is_forgotten),
+         GV_CASE(the_list_of_models_refuses_a_wrong_key_in_either_header))

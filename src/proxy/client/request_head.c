@@ -11,18 +11,23 @@
 #include "grapevine/proxy/tenants.h"
 #include "proxy/proxy_internal.h"
 
-/* Paths that need no API key: probes of load balancers, and lists of models. */
+static bool is_about_models(struct gv_slice path)
+{
+    return gv_slice_is(path, "/v1/models") || gv_slice_starts_with(path, "/v1/models/");
+}
+
+/* Paths that take any API key or none: probes of load balancers, and what engines say of
+ * themselves. */
 static bool is_public(struct gv_slice path)
 {
-    static const char *const paths[] = {"/health",         "/liveness",       "/readiness",
-                                        "/v1/models",      "/get_model_info", "/get_server_info",
-                                        "/health_generate"};
+    static const char *const paths[] = {"/health",         "/liveness",        "/readiness",
+                                        "/get_model_info", "/get_server_info", "/health_generate"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         if (gv_slice_is(path, paths[i])) {
             return true;
         }
     }
-    return gv_slice_starts_with(path, "/v1/models/");
+    return false;
 }
 
 /* Where operators have keys of their own, the admin API checks those itself: a request can carry
@@ -53,10 +58,18 @@ static bool is_authorized(struct gv_client *client, const struct gv_head *head)
     const struct gv_config_list *keys = &shared->config->api_keys;
     bool is_open = keys->count == 0 && shared->tenants == NULL;
     client->tenant = NULL;
-    if (is_open || is_public(head->path) || checks_operator_keys(client, head->path)) {
+    if (is_open || is_public(head->path)) {
         return true;
     }
     struct gv_slice given = read_bearer(head);
+    if (is_about_models(head->path)) {
+        /* No key is needed, but a wrong one is refused: clients test their settings here. */
+        if (given.len == 0 || is_operator_key(client, given)) {
+            return true;
+        }
+    } else if (checks_operator_keys(client, head->path)) {
+        return true;
+    }
     if (given.len == 0) {
         return false;
     }
