@@ -41,14 +41,15 @@
 #define GV_PROXY_HEADER_LINES_BYTES (256u * 1024)
 #define GV_PROXY_SHUT_MS            100u /* connections that have begun get this long to arrive */
 #define GV_CLIENT_BODY_GROWTH       4u /* memory for a body: at most this often what has arrived */
-#define GV_CLIENT_LINGER_MS         2000u /* for the last bytes of a response to be sent */
-#define GV_CLIENT_DRAIN_IDLE_MS     1000u /* in a drain, for requests that are on their way */
-#define GV_CLIENT_WORKER_WAIT_MS    2000u /* for the first health check of the only workers */
-#define GV_FREE_LIST_MAX            64u   /* requests whose memory a loop keeps for reuse */
-#define GV_ADMISSION_WAITS_EXTRA    1024u /* admitted, but not yet delivered to the loop */
-#define GV_RETRY_RESERVE            10u   /* retries of a loop before any traffic */
-#define GV_RETRY_BURST              100u  /* retries that a loop may save up */
-#define GV_RETRY_FLOOR_PER_S        3u    /* retries that a loop may always send */
+#define GV_CLIENT_DROPPED_BYTES     65536u /* of a body behind a wrong method */
+#define GV_CLIENT_LINGER_MS         2000u  /* for the last bytes of a response to be sent */
+#define GV_CLIENT_DRAIN_IDLE_MS     1000u  /* in a drain, for requests that are on their way */
+#define GV_CLIENT_WORKER_WAIT_MS    2000u  /* for the first health check of the only workers */
+#define GV_FREE_LIST_MAX            64u    /* requests whose memory a loop keeps for reuse */
+#define GV_ADMISSION_WAITS_EXTRA    1024u  /* admitted, but not yet delivered to the loop */
+#define GV_RETRY_RESERVE            10u    /* retries of a loop before any traffic */
+#define GV_RETRY_BURST              100u   /* retries that a loop may save up */
+#define GV_RETRY_FLOOR_PER_S        3u     /* retries that a loop may always send */
 
 struct gv_mooncake;
 

@@ -204,6 +204,17 @@ static void refuse(struct gv_http1 *http1)
                      gv_parser_rule(http1->parser));
 }
 
+/* Is the request refused before its end has arrived? That ends the connection. Many clients send
+ * head and body apart, so after a wrong method a short body is awaited and dropped. */
+static bool is_refused_early(const struct gv_client *client)
+{
+    const struct gv_head *head = &client->head;
+    if (client->request_problem != GV_PROBLEM_BAD_METHOD) {
+        return client->request_problem != GV_PROBLEM_NONE;
+    }
+    return head->chunked || head->expect_continue || head->content_length > GV_CLIENT_DROPPED_BYTES;
+}
+
 /* Store pipelined bytes until they can be parsed. Above the limit, stop reading. */
 static void store_pipelined(struct gv_http1 *http1, struct gv_slice bytes)
 {
@@ -260,7 +271,7 @@ static struct gv_slice parse(struct gv_http1 *http1, struct gv_slice bytes)
         }
         if (err == GV_OK && (client->is_complete || gv_client_can_start(client))) {
             gv_client_serve(client);
-        } else if (err != GV_OK || client->request_problem != GV_PROBLEM_NONE) {
+        } else if (err != GV_OK || is_refused_early(client)) {
             bytes.len = 0;
             refuse(http1);
         }

@@ -235,9 +235,39 @@ static void bodies_share_one_budget_and_bodies_that_nobody_reads_need_none(void)
     gv_fake_stop(&fake);
 }
 
+/* The head is sent in one piece with another request, so it has been read alone when that one is
+ * answered. A body of more than 64 KiB is not awaited. */
+static void wrong_method_keeps_its_connection_if_a_short_body_follows_later(void)
+{
+    static char body[64 * 1024];
+    struct gv_rig rig;
+    gv_rig_init(&rig);
+    rig.config.max_payload_bytes = 2 * sizeof body;
+    gv_rig_start(&rig);
+    int fd = gv_talk_connect(rig.port);
+    for (size_t beyond = 0; beyond <= 1; beyond++) {
+        char text[2048];
+        snprintf(text, sizeof text,
+                 "GET /health HTTP/1.1\r\nHost: x\r\n\r\n"
+                 "PUT " GV_RIG_CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n",
+                 sizeof body + beyond);
+        CU_ASSERT_FATAL(gv_talk_send_text(fd, text));
+        if (beyond == 0) {
+            CU_ASSERT(gv_talk_read_until(fd, "\r\n\r\nOK", text, sizeof text));
+            CU_ASSERT(gv_talk_send(fd, body, sizeof body));
+        }
+        CU_ASSERT(gv_talk_read_until(fd, "}}", text, sizeof text));
+        CU_ASSERT_PTR_NOT_NULL(strstr(text, "HTTP/1.1 405 "));
+        CU_ASSERT_EQUAL(strstr(text, "Connection: close") != NULL, beyond == 1);
+    }
+    close(fd);
+    gv_rig_stop(&rig);
+}
+
 GV_SUITE("integration/clients", GV_CASE(scheme_of_a_key_ignores_case_and_takes_several_spaces),
          GV_CASE(key_of_an_operator_reaches_no_worker),
          GV_CASE(refused_request_that_arrived_whole_keeps_its_connection),
          GV_CASE(connection_ends_at_once_after_a_malformed_request),
          GV_CASE(every_response_has_one_date_and_that_of_an_engine_is_kept),
-         GV_CASE(bodies_share_one_budget_and_bodies_that_nobody_reads_need_none))
+         GV_CASE(bodies_share_one_budget_and_bodies_that_nobody_reads_need_none),
+         GV_CASE(wrong_method_keeps_its_connection_if_a_short_body_follows_later))
