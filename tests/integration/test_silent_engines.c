@@ -226,6 +226,74 @@ static void engine_that_is_busy_for_too_long_is_not_ready(void)
     gv_fake_stop(&fake);
 }
 
+/* ---- an engine that answers nothing but its clients ---- */
+
+static atomic_int probe_count;
+static atomic_int question_count; /* for the models */
+static atomic_bool has_served;
+static bool serves_late; /* only while the question after the probe is open */
+
+static bool is_set(void *flag)
+{
+    return atomic_load((atomic_bool *)flag);
+}
+
+static bool reply_to_clients_only(struct gv_fake *fake, int fd)
+{
+    if (gv_fake_was_sent(fake, "POST ")) {
+        return gv_fake_hello(fake, fd);
+    }
+    bool is_probe = gv_fake_was_sent(fake, "GET /health");
+    if (atomic_fetch_add(is_probe ? &probe_count : &question_count, 1) > 0) {
+        return gv_fake_never(fake, fd);
+    }
+    if (!is_probe || !serves_late) {
+        (void)gv_test_await(is_set, &has_served, 0);
+    }
+    if (is_probe) {
+        nanosleep(&(struct timespec){.tv_sec = 2, .tv_nsec = 100000000}, NULL);
+        gv_fake_say(fd, "HTTP/1.1 503 x\r\nContent-Length: 0\r\n\r\n");
+    }
+    return is_probe;
+}
+
+static bool is_positive(void *count)
+{
+    return atomic_load((atomic_int *)count) > 0;
+}
+
+static bool was_probed_again(void *owner)
+{
+    (void)owner;
+    return atomic_load(&probe_count) > 1;
+}
+
+/* The question after a probe has two seconds. An answer that came later proves nothing. */
+static void engine_that_answers_only_its_clients_stays_ready(void)
+{
+    for (int late = 0; late <= 1; late++) {
+        struct gv_rig rig;
+        struct gv_fake fake;
+        struct gv_reply reply;
+        uint64_t begun_ms = gv_test_now_ms();
+        serves_late = late == 1;
+        atomic_store(&probe_count, 0);
+        atomic_store(&question_count, 0);
+        atomic_store(&has_served, false);
+        start_busy(&rig, &fake, reply_to_clients_only, 3600000, 600000, GV_WORKER_READY);
+        CU_ASSERT_TRUE(gv_test_await(is_positive, serves_late ? &question_count : &probe_count, 0));
+        gv_test_pause(); /* the clock of the loop counts milliseconds */
+        gv_rig_chat(&rig, &reply);
+        bool is_in_time = !serves_late || gv_test_now_ms() < begun_ms + 4000;
+        atomic_store(&has_served, true);
+        CU_ASSERT_TRUE(gv_test_await(was_probed_again, NULL, 0));
+        CU_ASSERT_TRUE(!is_in_time || (reply.status == 200 && atomic_load(&rig.opinions) == 0));
+        gv_reply_deinit(&reply);
+        gv_rig_stop(&rig);
+        gv_fake_stop(&fake);
+    }
+}
+
 GV_SUITE("integration/silent_engines",
          GV_CASE(waiting_and_new_requests_move_away_from_a_stopped_engine),
          GV_CASE(prefill_moves_away_from_a_stopped_engine),
@@ -234,4 +302,5 @@ GV_SUITE("integration/silent_engines",
          GV_CASE(engine_that_answers_all_but_its_probe_stays_ready),
          GV_CASE(engine_whose_probe_fails_after_seconds_is_busy),
          GV_CASE(busy_engine_is_ready_for_a_router_that_has_just_started),
-         GV_CASE(engine_that_is_busy_for_too_long_is_not_ready))
+         GV_CASE(engine_that_is_busy_for_too_long_is_not_ready),
+         GV_CASE(engine_that_answers_only_its_clients_stays_ready))

@@ -183,6 +183,7 @@ static void on_timeout(struct gv_health_check *check, bool is_answering)
     uint64_t now_ms = gv_health_check_now_ms(check);
     const struct gv_worker *worker = gv_health_check_worker(check);
     if (is_serving(check)) {
+        is_answering = true;
         check->busy_since_ms = now_ms;
     } else if (is_answering && check->busy_since_ms == 0) {
         check->busy_since_ms = check->probed_at_ms;
