@@ -376,6 +376,76 @@ static void engine_with_an_unknown_key_is_ready_if_its_model_is_given(void)
     stop(&rig, &fake);
 }
 
+static bool reply_open(struct gv_fake *fake, int fd)
+{
+    (void)fake;
+    say(fd, 200, "{\"data\":[{\"id\":\"m\",\"owned_by\":\"vllm\"}]}");
+    return true;
+}
+
+struct wanted_counts {
+    struct gv_rig *rig;
+    uint32_t ready, refused;
+};
+
+static bool has_counts(void *owner)
+{
+    const struct wanted_counts *wanted = owner;
+    const struct gv_registry_view *view = gv_registry_acquire(wanted->rig->registry);
+    uint32_t counts[GV_WORKER_STATE_COUNT] = {0};
+    for (uint32_t i = 0; i < view->count; i++) {
+        counts[view->workers[i].state] += 1;
+    }
+    gv_registry_release(wanted->rig->registry, view);
+    return counts[GV_WORKER_READY] == wanted->ready && counts[GV_WORKER_REFUSED] == wanted->refused;
+}
+
+/* Its next regular health check is a quarter of an hour away. */
+static void engine_that_wants_an_unknown_key_is_refused_when_another_lists_its_models_later(void)
+{
+    struct gv_rig rig;
+    struct gv_fake fake;
+    struct gv_fake open;
+    struct gv_worker worker;
+    script = guarded;
+    engine_key = "secret";
+    counted_path = "";
+    start(&rig, &fake, NULL, GV_WORKER_READY, &worker);
+    gv_fake_start(&open, reply_open);
+    gv_rig_add_worker(&rig, open.url, GV_POOL_REGULAR, GV_WORKER_PENDING);
+    struct wanted_counts wanted = {&rig, .ready = 1, .refused = 1};
+    CU_ASSERT_TRUE(gv_test_await(has_counts, &wanted, 0));
+    CU_ASSERT_EQUAL(chat(&rig, "m"), 200);
+    stop(&rig, &fake);
+    gv_fake_stop(&open);
+}
+
+static bool reply_as_guarded_llamacpp(struct gv_fake *fake, int fd)
+{
+    bool is_open =
+        gv_fake_was_sent(fake, "GET /health ") || gv_fake_was_sent(fake, "GET /v1/models ");
+    say(fd, is_open ? 200 : 401, LLAMA_MODELS);
+    return true;
+}
+
+/* They list their models without the key, which clients may bring. */
+static void engines_that_all_list_their_models_and_want_a_key_are_ready(void)
+{
+    struct gv_rig rig;
+    struct gv_fake fakes[2];
+    gv_rig_init(&rig);
+    gv_rig_probe(&rig);
+    gv_rig_start(&rig);
+    for (uint32_t i = 0; i < 2; i++) {
+        gv_fake_start(&fakes[i], reply_as_guarded_llamacpp);
+        gv_rig_add_worker(&rig, fakes[i].url, GV_POOL_REGULAR, GV_WORKER_PENDING);
+        struct wanted_counts wanted = {&rig, .ready = i + 1, .refused = 0};
+        CU_ASSERT_TRUE(gv_test_await(has_counts, &wanted, 0));
+    }
+    stop(&rig, &fakes[0]);
+    gv_fake_stop(&fakes[1]);
+}
+
 GV_SUITE("integration/engine_kinds", GV_CASE(llamacpp_has_slots_and_takes_any_model_name),
          GV_CASE(llamacpp_that_wants_an_unknown_key_is_refused),
          GV_CASE(metrics_of_tensorrt_llm_are_never_asked_for),
@@ -384,4 +454,6 @@ GV_SUITE("integration/engine_kinds", GV_CASE(llamacpp_has_slots_and_takes_any_mo
          GV_CASE(engine_that_wants_an_unknown_key_has_a_reason_that_names_the_flag),
          GV_CASE(engine_that_wants_an_unknown_key_is_refused_beside_one_that_lists_its_models),
          GV_CASE(engine_that_takes_the_key_of_the_clients_is_ready),
-         GV_CASE(engine_with_an_unknown_key_is_ready_if_its_model_is_given))
+         GV_CASE(engine_with_an_unknown_key_is_ready_if_its_model_is_given),
+         GV_CASE(engine_that_wants_an_unknown_key_is_refused_when_another_lists_its_models_later),
+         GV_CASE(engines_that_all_list_their_models_and_want_a_key_are_ready))

@@ -107,6 +107,7 @@ static void describe(struct gv_health_check *check, const struct gv_worker *work
     enum gv_err err = GV_OK;
     gv_engine_info_set_runtime(info, gv_engine_openai.name);
     add_default_model(check, worker);
+    check->probe->listed_count += info->model_count > 0 || worker->model_count > 0 ? 1 : 0;
     if (check->learns_models && info->model_count > 0) {
         err = gv_registry_set_models(registry, url, (const char *const *)info->models,
                                      info->model_count);
@@ -127,11 +128,13 @@ static void update_models(struct gv_health_check *check, const struct gv_worker 
         is_same = strcmp(info->models[i], worker->models[i]) == 0;
     }
     bool is_untold = info->model_count == 0 || (check->has_ever_listed && !check->has_listed);
+    bool is_first = worker->model_count == 0;
     if (!check->learns_models || is_untold || is_same ||
         gv_registry_set_models(check->probe->shared->registry, gv_slice_text(check->url),
                                (const char *const *)info->models, info->model_count) != GV_OK) {
         return;
     }
+    check->probe->listed_count += is_first ? 1 : 0;
     gv_log(GV_LOG_INFO, "worker.models", GV_STR("worker", check->url),
            GV_STR("first", info->models[0]), GV_UINT("count", info->model_count));
 }

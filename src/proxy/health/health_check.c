@@ -111,6 +111,7 @@ static void apply_info(struct gv_health_check *check, const struct gv_health_che
         check->failure_count = 0;
         check->success_count += 1;
     }
+    check->lacks_key = check->ready_reason[0] != '\0';
     gv_engine_info_apply(check);
 }
 
@@ -254,12 +255,16 @@ static bool is_model_given(const struct gv_health_check *check, const struct gv_
            (worker->source == GV_SOURCE_FLAG && check->probe->shared->config->model[0] != '\0');
 }
 
-/* Does another worker list its models? */
-static bool is_model_known_elsewhere(const struct gv_health_check *check)
+/* Would this engine, which wants a key, take requests from another worker that lists its models?
+ * Among engines that all list their models and all want a key, none is better than the other. */
+static bool would_displace_another(const struct gv_health_check *check)
 {
     const struct gv_registry_view *view = check->probe->view;
     for (uint32_t i = 0; i < view->count; i++) {
-        if (view->workers[i].model_count > 0 && strcmp(view->workers[i].url, check->url) != 0) {
+        const struct gv_worker *worker = &view->workers[i];
+        const struct gv_health_check *other = check->probe->by_index[worker->index];
+        bool is_alike = check->info.model_count > 0 && other != NULL && other->lacks_key;
+        if (worker->model_count > 0 && other != check && !is_alike) {
             return true;
         }
     }
@@ -285,7 +290,8 @@ static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call
     }
     if (has_key) {
         gv_ranks_apply(check, refuse,
-                       "the worker does not take the API key that it was registered with");
+                       "the worker does not take the API key that it was registered with: set "
+                       "--worker-api-key, or 'api_key' in POST /workers");
         return true;
     }
     if (!check->uses_client_key && check->probe->shared->config->api_keys.count > 0) {
@@ -298,7 +304,8 @@ static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call
     if (is_model_given(check, worker)) {
         return false;
     }
-    if (is_open && !is_model_known_elsewhere(check)) {
+    check->lacks_key = true;
+    if (is_open && !would_displace_another(check)) {
         check->ready_reason = "the engine wants an API key: clients must bring it, or set "
                               "--worker-api-key";
         return false;
@@ -398,8 +405,12 @@ void gv_health_check_tick(struct gv_health_check *check)
     }
     bool is_suspected = now_ms >= check->probed_at_ms + SUSPICION_MS &&
                         gv_load_take_suspicion(probe->shared->load, check->index);
-    if (is_suspected || now_ms >= check->due_at_ms) {
+    /* Another worker has listed its models since, so this one may have to be refused now. */
+    bool is_outdated = check->lacks_key && worker != NULL && worker->state == GV_WORKER_READY &&
+                       check->listed_count != probe->listed_count;
+    if (is_suspected || is_outdated || now_ms >= check->due_at_ms) {
         check->probed_at_ms = now_ms;
+        check->listed_count = probe->listed_count;
         check->ready_reason = "";
         send(check, GV_HEALTH_CHECK_PROBE, probe->shared->config->health_endpoint);
     }

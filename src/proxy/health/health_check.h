@@ -91,6 +91,8 @@ struct gv_health_check {
     bool was_refused;                 /* a connection was, since `info` was last read */
     const char *ready_reason;         /* static; what limits the use of a ready worker, or "" */
     bool uses_client_key;             /* it has no key of its own, and its engine takes --api-key */
+    bool lacks_key;                   /* its engine wants a key that the router does not have */
+    uint64_t listed_count;            /* that of the probe when the last round began */
     bool learns_models;               /* it was registered without models */
     bool learns_runtime;              /* it was registered without a runtime */
     bool has_listed;                  /* /v1/models has named models in this round */
@@ -121,6 +123,7 @@ struct gv_probe {
     struct gv_model_entries models;      /* owned */
     const struct gv_registry_view *view; /* a reference */
     uint64_t sweep;                      /* grows by one with each tick */
+    uint64_t listed_count;               /* how often a worker's first models became known */
     uint64_t swept_at_ms;
     uint64_t running_since_ms; /* this process has not stood still since */
     struct gv_heard heard[2];  /* the two engines heard last */

@@ -221,7 +221,7 @@ static void a_worker_that_refuses_the_key_gets_no_requests(void)
     gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, flags);
     CU_ASSERT_TRUE(await_answer(node->port, "/grapevine/v1/workers", 200,
-                                "does not take the API key that it was registered with"));
+                                "that it was registered with: set --worker-api-key"));
     CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 200, "\"healthy_workers\":1,"));
     for (int i = 0; i < 30; i++) {
         CU_ASSERT_EQUAL(chat(node, i, NULL), 200);
