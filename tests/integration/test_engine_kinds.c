@@ -201,6 +201,43 @@ static void metrics_of_tensorrt_llm_are_never_asked_for(void)
     stop(&rig, &fake);
 }
 
+static bool is_tensorrt_llm(void *rig)
+{
+    struct gv_worker worker;
+    read_worker(rig, &worker);
+    return strcmp(worker.runtime, "trtllm") == 0;
+}
+
+/* Without its list of models, /version makes it look like vLLM. */
+static void owner_of_the_models_corrects_a_kind_that_was_guessed(void)
+{
+    static const struct answer answers[] = {
+        {"/v1/models", 200, "{\"data\":[{\"id\":\"m\",\"owned_by\":\"tensorrt_llm\"}]}"},
+        {"/health", 200, "{}"},
+        {"/version", 200, "{\"version\":\"1.2\"}"},
+        {NULL, 0, NULL}};
+    struct gv_rig rig;
+    struct gv_fake fake;
+    struct gv_worker worker;
+    script = answers + 1;
+    engine_key = "";
+    counted_path = "";
+    gv_rig_init(&rig);
+    gv_fake_start(&fake, reply_by_script);
+    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_PENDING);
+    rig.config.health_interval_ms = 100;
+    rig.config.health_timeout_ms = GV_PROCESS_DEADLINE_MS;
+    gv_rig_probe(&rig);
+    gv_rig_start(&rig);
+    struct wanted ready = {&rig, GV_WORKER_READY};
+    CU_ASSERT_TRUE(gv_test_await(has_state, &ready, 0));
+    read_worker(&rig, &worker);
+    CU_ASSERT_STRING_EQUAL(worker.runtime, "vllm");
+    script = answers;
+    CU_ASSERT_TRUE(gv_test_await(is_tensorrt_llm, &rig, 0));
+    stop(&rig, &fake);
+}
+
 /* ---- SGLang ---- */
 
 /* New versions log a warning each time that an old path is asked. */
@@ -449,6 +486,7 @@ static void engines_that_all_list_their_models_and_want_a_key_are_ready(void)
 GV_SUITE("integration/engine_kinds", GV_CASE(llamacpp_has_slots_and_takes_any_model_name),
          GV_CASE(llamacpp_that_wants_an_unknown_key_is_refused),
          GV_CASE(metrics_of_tensorrt_llm_are_never_asked_for),
+         GV_CASE(owner_of_the_models_corrects_a_kind_that_was_guessed),
          GV_CASE(old_paths_of_sglang_are_asked_only_if_the_new_ones_are_missing),
          GV_CASE(request_for_an_unknown_model_makes_the_router_ask_for_the_models),
          GV_CASE(engine_that_wants_an_unknown_key_has_a_reason_that_names_the_flag),

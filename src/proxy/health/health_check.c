@@ -318,6 +318,22 @@ static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call
 
 /* ---- answers ---- */
 
+/* `owned_by` goes before a kind that was learned earlier: that was a guess if the list could not be
+ * read then, or the engine has been replaced by one of another kind. */
+static bool read_models(struct gv_health_check *check, struct gv_slice body)
+{
+    struct gv_engine_info *info = &check->info;
+    char earlier[sizeof info->runtime];
+    memcpy(earlier, info->runtime, sizeof earlier);
+    if (check->learns_runtime) {
+        info->runtime[0] = '\0';
+    }
+    bool is_understood = gv_engine_read_models(info, body);
+    gv_engine_info_set_runtime(info, earlier);
+    check->is_described = check->is_described && strcmp(earlier, info->runtime) == 0;
+    return is_understood;
+}
+
 static void on_models(struct gv_health_check *check, const struct gv_http_call_response *response)
 {
     if (is_kept_out(check, response, GV_HEALTH_CHECK_MODELS_PATH)) {
@@ -326,8 +342,7 @@ static void on_models(struct gv_health_check *check, const struct gv_http_call_r
     if (response->status == 200) {
         gv_model_entries_read(&check->probe->models, response->body);
     }
-    check->has_listed = response->status == 200 &&
-                        gv_engine_read_models(&check->info, response->body) &&
+    check->has_listed = response->status == 200 && read_models(check, response->body) &&
                         check->info.model_count > 0;
     check->has_ever_listed = check->has_ever_listed || check->has_listed;
     ask_first(check);
