@@ -37,8 +37,9 @@ static bool is_true(const json_t *object, const char *name)
     return json_is_true(json_object_get(object, name));
 }
 
-static bool model_is_served(const struct mock *mock, const json_t *body)
+static bool model_is_served(const struct mock_worker *worker, const json_t *body)
 {
+    const struct mock *mock = worker->mock;
     const char *model = json_string_value(json_object_get(body, "model"));
     if (model == NULL || !mock->options.strict_model) {
         return true;
@@ -48,7 +49,7 @@ static bool model_is_served(const struct mock *mock, const json_t *body)
             return true;
         }
     }
-    return false;
+    return json_object_get(worker->adapters, model) != NULL;
 }
 
 static void set_names(struct job *job, struct mock *mock)
@@ -237,7 +238,7 @@ void job_start(struct conn *conn, enum gv_api endpoint)
         return;
     }
     read_rank(job);
-    if (!model_is_served(worker->mock, job->body)) {
+    if (!model_is_served(worker, job->body)) {
         (void)snprintf(job->error, sizeof job->error, "the model is not served here");
         fail(job, 404);
         return;

@@ -128,6 +128,7 @@ struct gv_probe {
     uint64_t running_since_ms; /* this process has not stood still since */
     struct gv_heard heard[2];  /* the two engines heard last */
     uint32_t first;            /* position in the view where the next sweep starts */
+    uint32_t trie_count;       /* tries whose model has been looked at */
 };
 
 /* ---- health_check.c ---- */
@@ -190,6 +191,10 @@ void gv_engine_info_apply_models(struct gv_health_check *check,
 void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *worker);
 
 /* ---- model_refresh.c ---- */
+
+/** Before the checks are looked at: note whether another node has served an unknown model. */
+void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_view *view,
+                            uint64_t now_ms);
 
 /** Time has passed: ask for the models if a request has named an unknown one since. */
 void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker *worker);

@@ -4,7 +4,9 @@
  *
  * vLLM and SGLang load and unload LoRA adapters while they run. The health checks notice that after
  * up to --health-check-interval-secs; a request for an unknown model makes this node ask at once.
- * Clients may send any number of such requests, so an engine is asked once a second at most.
+ * So does an engine's 404 for a model that it had listed, and a trie for an unknown model, which
+ * shows that another node has served it. Clients may send any number of such requests, so an engine
+ * is asked once a second at most.
  */
 #include "proxy/health/health_check.h"
 
@@ -22,6 +24,34 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     check->has_listed =
         gv_engine_read_models(&check->info, response->body) && check->info.model_count > 0;
     gv_ranks_apply(check, gv_engine_info_apply_models, NULL);
+}
+
+static bool is_unlisted(const struct gv_registry_view *view, const char *key)
+{
+    enum gv_pool pool;
+    struct gv_slice model;
+    bool is_missing = gv_key_split(gv_slice_text(key), &pool, &model) == GV_OK;
+    for (uint32_t i = 0; i < view->count && is_missing; i++) {
+        is_missing = !gv_worker_serves(&view->workers[i], model);
+    }
+    return is_missing;
+}
+
+/* New tries have the highest numbers. One that comes in the same tick as a removal is overlooked,
+ * and its model is left to the first request for it. */
+void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_view *view,
+                            uint64_t now_ms)
+{
+    struct gv_tries *tries = probe->shared->tries;
+    char key[GV_KEY_MAX];
+    while (probe->trie_count > 0 && !gv_tries_key(tries, probe->trie_count - 1, key)) {
+        probe->trie_count -= 1;
+    }
+    for (; gv_tries_key(tries, probe->trie_count, key); probe->trie_count++) {
+        if (is_unlisted(view, key)) {
+            gv_activity_miss_model(probe->shared->activity, now_ms);
+        }
+    }
 }
 
 void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker *worker)

@@ -108,6 +108,7 @@ static void on_tick(void *owner)
     const struct gv_registry_view *view = gv_registry_acquire(registry);
     probe->sweep += 1;
     gv_silence_checks_begin(probe, view, now_ms);
+    gv_model_refresh_begin(probe, view, now_ms);
     gv_http_calls_expire(&probe->calls, now_ms); /* makes room for new calls */
     gv_http_calls_expire(&probe->silence_calls, now_ms);
     if (tick_all(probe, view)) {

@@ -112,6 +112,57 @@ static void a_model_gets_a_trie_only_after_an_engine_has_answered_for_it(void)
     gv_world_end(&world);
 }
 
+static bool lists_the_adapter(void *owner)
+{
+    struct gv_reply reply;
+    gv_talk_ask(((struct gv_world_node *)owner)->port, "GET", "/v1/models", NULL, NULL, &reply);
+    bool does = strstr(reply.body, "\"late-1\"") != NULL;
+    gv_reply_deinit(&reply);
+    return does;
+}
+
+/* Until the name is listed, the engine gets it as an unknown name for its only model. */
+static bool serves_the_adapter(void *node)
+{
+    return chat(node, "late", 1) == 200 && lists_the_adapter(node) && chat(node, "late", 1) == 200;
+}
+
+static bool refuses_the_adapter(void *node)
+{
+    return chat(node, "late", 1) == 404 && !lists_the_adapter(node);
+}
+
+static void order_adapter(const struct gv_world_worker *worker, const char *path)
+{
+    struct gv_reply reply;
+    gv_talk_ask(worker->port, "POST", path, NULL, "{\"lora_name\":\"late-1\",\"lora_path\":\"/a\"}",
+                &reply);
+    CU_ASSERT_EQUAL(reply.status, 200);
+    gv_reply_deinit(&reply);
+}
+
+/* The engine gets its orders past the routers, whose next health checks are an hour away. The
+ * second node gets no request for the adapter while it is loaded. */
+static void adapter_that_is_loaded_later_is_known_to_all_nodes_until_it_is_unloaded(void)
+{
+    static const char *const engine[] = {"--kind", "vllm", "--strict-model", NULL};
+    static const char *const rarely[] = {"--health-check-interval-secs", "3600", NULL};
+    static struct gv_world world;
+    world.worker_flags = engine;
+    const struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
+    struct gv_world_node *node = gv_world_add_node(&world, rarely);
+    struct gv_world_node *other = gv_world_add_node(&world, rarely);
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
+    order_adapter(worker, "/v1/load_lora_adapter");
+    CU_ASSERT_TRUE(gv_test_await(serves_the_adapter, node, 0));
+    CU_ASSERT_TRUE(gv_test_await(lists_the_adapter, other, 0));
+    order_adapter(worker, "/v1/unload_lora_adapter");
+    CU_ASSERT_TRUE(gv_test_await(refuses_the_adapter, other, 0));
+    gv_world_end(&world);
+}
+
 GV_SUITE("node/models", GV_CASE(every_adapter_of_an_engine_is_served_on_every_node),
          GV_CASE(all_models_of_a_registration_reach_every_node),
-         GV_CASE(a_model_gets_a_trie_only_after_an_engine_has_answered_for_it))
+         GV_CASE(a_model_gets_a_trie_only_after_an_engine_has_answered_for_it),
+         GV_CASE(adapter_that_is_loaded_later_is_known_to_all_nodes_until_it_is_unloaded))
