@@ -2,6 +2,7 @@
  * test_engine_kinds.c - engines of each kind, played by fakes that answer as the real ones do: what
  * is asked of them, what is never asked, and API keys that the router lacks.
  */
+#include "support/log_capture.h"
 #include "support/replies.h"
 #include "support/suite.h"
 
@@ -22,10 +23,11 @@ static const char *counted_path;
 
 static void say(int fd, int status, const char *body)
 {
-    char answer[2048];
-    snprintf(answer, sizeof answer, "HTTP/1.1 %d x\r\nContent-Length: %zu\r\n\r\n%s", status,
-             strlen(body), body);
-    gv_fake_say(fd, answer);
+    char head[128];
+    snprintf(head, sizeof head, "HTTP/1.1 %d x\r\nContent-Length: %zu\r\n\r\n", status,
+             strlen(body));
+    gv_fake_say(fd, head);
+    gv_fake_say(fd, body);
 }
 
 static bool reply_by_script(struct gv_fake *fake, int fd)
@@ -307,6 +309,33 @@ static void request_for_an_unknown_model_makes_the_router_ask_for_the_models(voi
     stop(&rig, &fake);
 }
 
+static void models_beyond_the_limit_are_counted_in_the_log(void)
+{
+    static char list[(GV_WORKER_MODELS_MAX + 1) * 20];
+    static const struct answer answers[] = {
+        {"/health", 200, "{}"}, {"/v1/models", 200, list}, {NULL, 0, NULL}};
+    for (unsigned beyond = 0; beyond <= 1; beyond++) {
+        struct gv_rig rig;
+        struct gv_fake fake;
+        struct gv_worker worker;
+        char *at = stpcpy(list, "{\"data\":[");
+        for (unsigned i = 0; i < GV_WORKER_MODELS_MAX + beyond; i++) {
+            at += snprintf(at, 20, "{\"id\":\"a%u\"},", i);
+        }
+        (void)stpcpy(at - 1, "]}");
+        script = answers;
+        engine_key = "";
+        counted_path = "";
+        gv_capture_open();
+        start(&rig, &fake, NULL, GV_WORKER_READY, &worker);
+        CU_ASSERT_EQUAL(worker.model_count, GV_WORKER_MODELS_MAX);
+        stop(&rig, &fake);
+        CU_ASSERT_EQUAL(gv_capture_lines("worker.models_ignored", "", ""), (int)beyond);
+        CU_ASSERT_EQUAL(gv_capture_lines(" count=1 ", "max_models=1024", ""), (int)beyond);
+        gv_capture_close();
+    }
+}
+
 /* ---- API keys ---- */
 
 static const struct answer guarded[] = {
@@ -489,6 +518,7 @@ GV_SUITE("integration/engine_kinds", GV_CASE(llamacpp_has_slots_and_takes_any_mo
          GV_CASE(owner_of_the_models_corrects_a_kind_that_was_guessed),
          GV_CASE(old_paths_of_sglang_are_asked_only_if_the_new_ones_are_missing),
          GV_CASE(request_for_an_unknown_model_makes_the_router_ask_for_the_models),
+         GV_CASE(models_beyond_the_limit_are_counted_in_the_log),
          GV_CASE(engine_that_wants_an_unknown_key_has_a_reason_that_names_the_flag),
          GV_CASE(engine_that_wants_an_unknown_key_is_refused_beside_one_that_lists_its_models),
          GV_CASE(engine_that_takes_the_key_of_the_clients_is_ready),

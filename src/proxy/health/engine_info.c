@@ -98,6 +98,18 @@ static uint64_t capacity_of(const struct gv_health_check *check)
     return is_rank ? info->capacity_tokens / info->dp_size : info->capacity_tokens;
 }
 
+/* Requests for models beyond the limits get 404, and nothing else would say why. */
+static void report_ignored_models(struct gv_health_check *check)
+{
+    uint32_t count = check->learns_models ? check->info.ignored_model_count : 0;
+    if (count > 0 && count != check->ignored_model_count) {
+        gv_log(GV_LOG_WARN, "worker.models_ignored", GV_STR("worker", check->url),
+               GV_UINT("count", count), GV_UINT("max_models", GV_WORKER_MODELS_MAX),
+               GV_UINT("max_name_bytes", GV_WORKER_MODEL_MAX - 1));
+    }
+    check->ignored_model_count = count;
+}
+
 /* The first time, everything is written. */
 static void describe(struct gv_health_check *check, const struct gv_worker *worker)
 {
@@ -149,6 +161,7 @@ void gv_engine_info_apply_models(struct gv_health_check *check,
         check->has_listed = leader->has_listed;
     }
     if (worker != NULL && check->is_described) {
+        report_ignored_models(check);
         update_models(check, worker);
     }
 }
@@ -218,6 +231,7 @@ void gv_engine_info_apply(struct gv_health_check *check)
         return;
     }
     check_restart(check, worker);
+    report_ignored_models(check);
     struct gv_cache_told told =
         gv_engine_info_cache(&check->info, check->endpoint->uri.dp_rank, worker->pool);
     gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, worker->index), &told);

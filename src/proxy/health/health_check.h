@@ -97,6 +97,7 @@ struct gv_health_check {
     bool learns_runtime;              /* it was registered without a runtime */
     bool has_listed;                  /* /v1/models has named models in this round */
     bool has_ever_listed;             /* then other answers do not replace its models */
+    uint32_t ignored_model_count;     /* as it was last logged */
     struct gv_http_call *models_call; /* of model_refresh.c; NULL: none in progress */
     uint64_t models_asked_at_ms;      /* the last time, for any reason */
     struct gv_load_poll load_poll;

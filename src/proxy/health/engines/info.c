@@ -7,8 +7,11 @@
 
 void gv_engine_info_add_model(struct gv_engine_info *info, const char *name)
 {
-    if (name == NULL || name[0] == '\0' || strlen(name) >= GV_WORKER_MODEL_MAX ||
-        info->model_count == GV_WORKER_MODELS_MAX) {
+    if (name == NULL || name[0] == '\0') {
+        return;
+    }
+    if (strlen(name) >= GV_WORKER_MODEL_MAX || info->model_count == GV_WORKER_MODELS_MAX) {
+        info->ignored_model_count += 1;
         return;
     }
     for (uint32_t i = 0; i < info->model_count; i++) {
@@ -37,6 +40,7 @@ void gv_engine_info_clear_models(struct gv_engine_info *info)
     gv_mem_free(GV_MEM_NET, info->models);
     info->models = NULL;
     info->model_count = 0;
+    info->ignored_model_count = 0;
 }
 
 void gv_engine_info_copy(struct gv_engine_info *info, const struct gv_engine_info *from)

@@ -30,9 +30,10 @@ struct gv_engine_run {
 
 struct gv_engine_info {
     uint32_t model_count;
-    char **models;            /* owned, with the names */
-    char runtime[16];         /* name of its kind; "": not known yet */
-    uint64_t capacity_tokens; /* of the KV cache, over all ranks; 0: unknown */
+    uint32_t ignored_model_count; /* beyond the limits on their number and on a name */
+    char **models;                /* owned, with the names */
+    char runtime[16];             /* name of its kind; "": not known yet */
+    uint64_t capacity_tokens;     /* of the KV cache, over all ranks; 0: unknown */
     bool has_role;
     enum gv_pool role; /* meaningful when has_role */
     struct gv_engine_run run;
