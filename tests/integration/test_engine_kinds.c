@@ -270,6 +270,27 @@ static void old_paths_of_sglang_are_asked_only_if_the_new_ones_are_missing(void)
     }
 }
 
+/* It is asked only of an engine that lists no models. */
+static void old_path_for_the_model_is_asked_only_if_the_new_one_is_missing(void)
+{
+    static const struct answer answers[] = {{"/model_info", 200, "{\"model_path\":\"m\"}"},
+                                            {"/get_model_info", 200, "{\"model_path\":\"m\"}"},
+                                            {"/health", 200, "{}"},
+                                            {NULL, 0, NULL}};
+    for (int i = 0; i < 2; i++) {
+        struct gv_rig rig;
+        struct gv_fake fake;
+        struct gv_worker worker;
+        script = answers + i;
+        engine_key = "";
+        counted_path = "/get_model_info";
+        start(&rig, &fake, NULL, GV_WORKER_READY, &worker);
+        CU_ASSERT_STRING_EQUAL(first_model, "m");
+        CU_ASSERT_EQUAL(atomic_load(&asked_count) > 0, i == 1);
+        stop(&rig, &fake);
+    }
+}
+
 /* ---- models that come and go ---- */
 
 static bool serves_adapter(void *owner)
@@ -517,6 +538,7 @@ GV_SUITE("integration/engine_kinds", GV_CASE(llamacpp_has_slots_and_takes_any_mo
          GV_CASE(metrics_of_tensorrt_llm_are_never_asked_for),
          GV_CASE(owner_of_the_models_corrects_a_kind_that_was_guessed),
          GV_CASE(old_paths_of_sglang_are_asked_only_if_the_new_ones_are_missing),
+         GV_CASE(old_path_for_the_model_is_asked_only_if_the_new_one_is_missing),
          GV_CASE(request_for_an_unknown_model_makes_the_router_ask_for_the_models),
          GV_CASE(models_beyond_the_limit_are_counted_in_the_log),
          GV_CASE(engine_that_wants_an_unknown_key_has_a_reason_that_names_the_flag),

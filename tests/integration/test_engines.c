@@ -172,13 +172,16 @@ static void dp_aware_finds_the_ranks_of_vllm(void)
     CU_ASSERT_TRUE_FATAL(await_number(node, "/readiness", "", "healthy_workers", 2));
     CU_ASSERT_EQUAL(gv_world_number(node, workers_path, "", "capacity_tokens"), 524288);
     char worker[600];
+    char again[600];
     long counts[2] = {0};
     for (int seed = 0; seed < 12; seed++) {
         CU_ASSERT_EQUAL(chat(node, seed, worker), 200);
+        CU_ASSERT_EQUAL(chat(node, seed, again), 200);
+        CU_ASSERT_STRING_EQUAL(worker, again); /* the prefix is cached at one rank */
         const char *rank = strrchr(worker, '@');
         CU_ASSERT_PTR_NOT_NULL_FATAL(rank);
         CU_ASSERT_TRUE_FATAL(rank[1] == '0' || rank[1] == '1');
-        counts[rank[1] - '0'] += 1;
+        counts[rank[1] - '0'] += 2;
     }
     char told[64];
     snprintf(told, sizeof told, "\"rank_requests\":[%ld,%ld]", counts[0], counts[1]);
@@ -287,6 +290,8 @@ static void models_are_described_as_by_their_engine(void)
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         CU_ASSERT_TRUE(says(node, paths[i], "\"id\":\"org/m\""));
         CU_ASSERT_TRUE(says(node, paths[i], "\"root\":\"org/m\""));
+        CU_ASSERT_TRUE(says(node, paths[i], "\"parent\":null"));
+        CU_ASSERT_TRUE(says(node, paths[i], "\"permission\":[]"));
         CU_ASSERT_TRUE(gv_world_number(node, paths[i], "", "created") > 0);
         CU_ASSERT_EQUAL(gv_world_number(node, paths[i], "", "max_model_len"), 131072);
     }
@@ -316,6 +321,33 @@ static void rerank_response_is_built_from_the_scores_of_the_engine(void)
     gv_world_end(&world);
 }
 
+/* Both engines fail, so each gets one attempt. vLLM would add the prefix a second time. */
+static void each_attempt_has_an_id_of_its_own_and_the_log_has_the_clients(void)
+{
+    struct gv_world_node *node = gv_world_start(&world, 2, NULL);
+    struct gv_reply reply;
+    char ids[2][32] = {"", ""};
+    char own[64] = "";
+    for (int i = 0; i < 2; i++) {
+        gv_world_fault(&world.workers[i], "{\"kind\":\"error\",\"status\":500,\"count\":0}");
+    }
+    gv_talk_ask(node->port, "POST", "/v1/completions", "X-Request-Id: cmpl-mine\r\n",
+                "{\"prompt\":\"hi\"}", &reply);
+    CU_ASSERT_TRUE(gv_reply_header(&reply, "x-request-id", own, sizeof own));
+    CU_ASSERT_STRING_EQUAL(own, "cmpl-mine");
+    gv_reply_deinit(&reply);
+    for (int i = 0; i < 2; i++) {
+        gv_talk_ask(world.workers[i].port, "GET", "/_mock/stats", NULL, NULL, &reply);
+        const char *id = strstr(reply.body, "\"mine-");
+        CU_ASSERT_PTR_NOT_NULL(id);
+        snprintf(ids[i], sizeof ids[i], "%.22s", id != NULL ? id : "");
+        gv_reply_deinit(&reply);
+    }
+    CU_ASSERT_STRING_NOT_EQUAL(ids[0], ids[1]);
+    CU_ASSERT_TRUE(gv_process_await(&node->process, " request_id=cmpl-mine", NULL, 0));
+    gv_world_end(&world);
+}
+
 GV_SUITE("integration/engines", GV_CASE(each_kind_of_engine_is_known_by_its_answers),
          GV_CASE(requests_from_elsewhere_count_as_load_on_all_nodes),
          GV_CASE(all_nodes_agree_on_capacity_from_reported_tokens),
@@ -324,4 +356,5 @@ GV_SUITE("integration/engines", GV_CASE(each_kind_of_engine_is_known_by_its_answ
          GV_CASE(rerank_response_is_built_from_the_scores_of_the_engine),
          GV_CASE(prefill_and_decode_requests_name_their_ranks),
          GV_CASE(client_disconnect_aborts_prefill_and_decode),
-         GV_CASE(client_disconnect_aborts_by_id_with_abort_requests_only))
+         GV_CASE(client_disconnect_aborts_by_id_with_abort_requests_only),
+         GV_CASE(each_attempt_has_an_id_of_its_own_and_the_log_has_the_clients))

@@ -211,6 +211,22 @@ static void workers_with_failing_probes_serve_when_there_is_no_other(void)
     gv_world_end(&world);
 }
 
+/* The engine has recovered, but its breaker stays open for an hour. */
+static void worker_with_an_open_breaker_serves_when_there_is_no_other(void)
+{
+    static const char *const flags[] = {"--cb-timeout-duration-secs", "3600", "--disable-retries",
+                                        NULL};
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
+    gv_world_fault(&world.workers[0], "{\"kind\":\"error\",\"status\":500,\"count\":10}");
+    for (int i = 0; i < 10; i++) {
+        CU_ASSERT_EQUAL(chat(node, i), 500);
+    }
+    CU_ASSERT_TRUE(await_text(node->port, "/grapevine/v1/workers", "\"breaker\":\"open\""));
+    CU_ASSERT_EQUAL(chat(node, 10), 200);
+    expect_panic_is_shown(node);
+    gv_world_end(&world);
+}
+
 /* Most requests are answered with 503 at once, and a few per second try a worker. */
 static void dead_workers_get_only_a_few_requests_per_second(void)
 {
@@ -258,5 +274,6 @@ GV_SUITE("integration/unfit_workers", GV_CASE(errors_that_all_workers_return_ope
          GV_CASE(repeats_of_one_request_do_not_open_the_breaker_of_the_only_worker),
          GV_CASE(errors_where_another_worker_succeeds_open_the_breaker),
          GV_CASE(workers_with_failing_probes_serve_when_there_is_no_other),
+         GV_CASE(worker_with_an_open_breaker_serves_when_there_is_no_other),
          GV_CASE(dead_workers_get_only_a_few_requests_per_second),
          GV_CASE(draining_worker_gets_no_requests_even_if_it_is_the_only_one))

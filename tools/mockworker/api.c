@@ -19,11 +19,12 @@ static void reply_models(struct conn *conn)
     const struct mock_options *options = &conn->worker->mock->options;
     json_t *data = json_array();
     for (size_t i = 0; i < options->model_count; i++) {
-        json_array_append_new(
-            data, json_pack("{s:s,s:s,s:I,s:s,s:s,s:n,s:I}", "id", options->models[i], "object",
-                            "model", "created", (json_int_t)(conn->worker->started_wall_ms / 1000),
-                            "owned_by", owners[options->kind], "root", options->models[i], "parent",
-                            "max_model_len", (json_int_t)131072));
+        json_array_append_new(data, json_pack("{s:s,s:s,s:I,s:s,s:s,s:n,s:I,s:[]}", "id",
+                                              options->models[i], "object", "model", "created",
+                                              (json_int_t)(conn->worker->started_wall_ms / 1000),
+                                              "owned_by", owners[options->kind], "root",
+                                              options->models[i], "parent", "max_model_len",
+                                              (json_int_t)131072, "permission"));
     }
     const char *name;
     json_t *path;

@@ -256,6 +256,7 @@ static void workers_get_the_only_client_key_unless_they_have_one(void)
     struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, flags);
     CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 200, "\"healthy_workers\":1"));
+    CU_ASSERT_EQUAL(status_of(node->port, "/v1/models/mock-model"), 200);
     static const char *const clients[] = {"Authorization: Bearer sesame\r\n",
                                           "Authorization: Bearer sk-acme\r\n"};
     for (size_t i = 0; i < 2; i++) {
@@ -376,6 +377,24 @@ static void the_admin_port_answers_while_the_data_port_is_full(void)
     gv_world_end(&world);
 }
 
+static void workers_get_their_own_key_before_that_of_the_clients(void)
+{
+    static const char *const engine[] = {"--worker-api-key", "theirs", NULL};
+    static const char *const flags[] = {"--api-key", "sesame", "--worker-api-key", "theirs", NULL};
+    struct gv_reply reply;
+    memset(&world, 0, sizeof world);
+    world.worker_flags = engine;
+    struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
+    struct gv_world_node *node = gv_world_add_node(&world, flags);
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    gv_talk_ask(node->port, "POST", "/v1/completions", "Authorization: Bearer sesame\r\n",
+                "{\"prompt\":\"hello\"}", &reply);
+    CU_ASSERT_EQUAL(reply.status, 200);
+    gv_reply_deinit(&reply);
+    CU_ASSERT_FALSE(gv_world_was_sent(worker, "sesame"));
+    gv_world_end(&world);
+}
+
 GV_SUITE("integration/issues_health", GV_CASE(a_router_without_workers_is_not_ready_and_says_so),
          GV_CASE(readiness_says_whether_a_request_can_be_routed_now),
          GV_CASE(the_error_and_the_worker_list_have_the_reason),
@@ -387,4 +406,5 @@ GV_SUITE("integration/issues_health", GV_CASE(a_router_without_workers_is_not_re
          GV_CASE(a_draining_worker_gets_no_new_requests_and_finishes_the_others),
          GV_CASE(after_sigterm_a_node_is_unready_but_still_serves),
          GV_CASE(after_sigterm_a_stream_under_way_is_completed),
-         GV_CASE(the_admin_port_answers_while_the_data_port_is_full))
+         GV_CASE(the_admin_port_answers_while_the_data_port_is_full),
+         GV_CASE(workers_get_their_own_key_before_that_of_the_clients))

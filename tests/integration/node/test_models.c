@@ -162,7 +162,19 @@ static void adapter_that_is_loaded_later_is_known_to_all_nodes_until_it_is_unloa
     gv_world_end(&world);
 }
 
+static void unlisted_name_reaches_the_only_model_unless_that_is_refused(void)
+{
+    static const char *const refuse[] = {"--unknown-model", "refuse", NULL};
+    static struct gv_world world;
+    for (int i = 0; i < 2; i++) {
+        struct gv_world_node *node = gv_world_start(&world, 2, i == 0 ? NULL : refuse);
+        CU_ASSERT_EQUAL(chat(node, "default", 1), i == 0 ? 200 : 404);
+        gv_world_end(&world);
+    }
+}
+
 GV_SUITE("node/models", GV_CASE(every_adapter_of_an_engine_is_served_on_every_node),
          GV_CASE(all_models_of_a_registration_reach_every_node),
          GV_CASE(a_model_gets_a_trie_only_after_an_engine_has_answered_for_it),
-         GV_CASE(adapter_that_is_loaded_later_is_known_to_all_nodes_until_it_is_unloaded))
+         GV_CASE(adapter_that_is_loaded_later_is_known_to_all_nodes_until_it_is_unloaded),
+         GV_CASE(unlisted_name_reaches_the_only_model_unless_that_is_refused))

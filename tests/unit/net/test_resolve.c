@@ -261,8 +261,31 @@ static void a_aaaa_and_srv_records_are_resolved(void)
     CU_ASSERT_EQUAL(client.ttl_s, 7);
     (void)kill(pid, SIGTERM);
     (void)waitpid(pid, NULL, 0);
-    resolve(&client, "srv:_w._tcp.test.", 1);
-    CU_ASSERT(client.err == GV_EIO || client.err == GV_ETIMEOUT); /* no old answer is used */
+    end(&client);
+    (void)unsetenv("GRAPEVINE_DNS_SERVERS");
+}
+
+/* The cache that this rules out exists since c-ares 1.31. */
+static void an_answer_is_not_used_again_within_its_ttl(void)
+{
+    static const char *const names[] = {"one.test.", "srv:_w._tcp.test."};
+    struct client client;
+    pid_t pid = begin_with_dnsmasq(&client);
+    if (pid < 0) {
+        printf("(no dnsmasq: skipped) ");
+        (void)unsetenv("GRAPEVINE_DNS_SERVERS");
+        return;
+    }
+    for (size_t i = 0; i < 2; i++) {
+        resolve(&client, names[i], 1);
+        CU_ASSERT_EQUAL(client.err, GV_OK);
+    }
+    (void)kill(pid, SIGTERM);
+    (void)waitpid(pid, NULL, 0);
+    for (size_t i = 0; i < 2; i++) {
+        resolve(&client, names[i], 1);
+        CU_ASSERT(client.err == GV_EIO || client.err == GV_ETIMEOUT);
+    }
     end(&client);
     (void)unsetenv("GRAPEVINE_DNS_SERVERS");
 }
@@ -347,5 +370,6 @@ static void a_truncated_dns_message_is_an_error(void)
 GV_SUITE("net/resolve", GV_CASE(a_numeric_address_resolves_to_itself),
          GV_CASE(localhost_resolves_without_dns), GV_CASE(an_invalid_name_is_rejected_immediately),
          GV_CASE(closing_cancels_pending_lookups), GV_CASE(a_aaaa_and_srv_records_are_resolved),
+         GV_CASE(an_answer_is_not_used_again_within_its_ttl),
          GV_CASE(srv_records_are_sorted_and_the_smallest_ttl_is_used),
          GV_CASE(a_truncated_dns_message_is_an_error))
