@@ -4,8 +4,9 @@
  *
  *     load --> compare --> prepare what can fail --> commit
  *
- * The result is a new generation of what the loops share (proxy/latest.h). Requests under way refer
- * to earlier ones, so these stay until the node ends, and their number has a limit. Service thread.
+ * The result is a new generation of what the loops share (proxy/latest.h). Requests under way and
+ * workers' keys refer to earlier ones, so these stay until the node ends, and their number has a
+ * limit. Service thread.
  */
 #include "grapevine/config/reload.h"
 #include "grapevine/base/access_output.h"

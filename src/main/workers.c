@@ -7,8 +7,6 @@
 #include "grapevine/http/uri.h"
 #include "main/node_internal.h"
 
-#include <string.h>
-
 static size_t count_of(const struct gv_config *config)
 {
     return config->worker_urls.count + config->prefill_count + config->decode_urls.count;
@@ -32,8 +30,7 @@ static enum gv_err make_worker(const struct gv_config *config, size_t at, struct
     }
     worker->source = GV_SOURCE_FLAG;
     worker->health.is_off = config->disable_health_check != 0;
-    gv_slice_copy_text(gv_slice_text(gv_config_worker_key(config)), worker->api_key,
-                       sizeof worker->api_key);
+    worker->node_key = gv_config_worker_key(config);
     if (gv_node_is_given(config->model)) {
         worker->models = (const char *const *)&config->model;
         worker->model_count = 1;
@@ -54,13 +51,6 @@ enum gv_err gv_node_put_workers(struct gv_node *node)
 {
     const struct gv_config *config = node->config;
     struct gv_worker worker;
-    size_t key_bytes_max = sizeof worker.api_key - 1;
-    if (gv_node_is_given(config->worker_api_key) &&
-        strlen(config->worker_api_key) > key_bytes_max) {
-        gv_log(GV_LOG_WARN, "worker.key_cut", GV_UINT("bytes", strlen(config->worker_api_key)),
-               GV_UINT("max", key_bytes_max),
-               GV_STR("advice", "workers get only its beginning: give them a shorter key"));
-    }
     enum gv_err err = GV_OK;
     for (size_t i = 0; err == GV_OK && i < count_of(config); i++) {
         err = make_worker(config, i, &worker);

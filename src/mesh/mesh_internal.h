@@ -233,7 +233,7 @@ struct gv_worker_records {
     bool has_stale_opinions; /* of workers that were removed */
     bool has_new_removal;    /* a GV_OVERRIDE_REMOVED has changed */
     bool is_unsettled;       /* gv_worker_records_settle() has work */
-    char default_key[sizeof((struct gv_worker *)NULL)->api_key]; /* for workers without their own */
+    const char *default_key; /* borrowed; for workers without their own */
 };
 
 void gv_worker_records_open(struct gv_mesh *mesh);

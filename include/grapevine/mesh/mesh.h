@@ -117,8 +117,8 @@ enum gv_worker_action {
 GV_MUST_USE enum gv_err gv_mesh_act_on_worker(struct gv_mesh *mesh, const char *url,
                                               enum gv_worker_action action);
 
-/** Replace this node's key for workers that have none of their own. Any thread. Errors: GV_EFULL.
- */
+/** Replace this node's key for workers that have none of their own. `key` is borrowed until the
+ * node ends. Any thread. Errors: GV_EFULL. */
 GV_MUST_USE enum gv_err gv_mesh_set_worker_key(struct gv_mesh *mesh, const char *key);
 
 /**

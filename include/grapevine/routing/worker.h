@@ -80,7 +80,8 @@ struct gv_worker {
     int32_t bootstrap_port;   /* prefill workers; -1: none */
     int32_t priority;         /* GV_WORKER_PRIORITY_USUAL by default */
     double cost;              /* GV_WORKER_COST_USUAL by default */
-    char api_key[256];        /* "": none; never shown, logged or gossiped */
+    char api_key[256];        /* its own, or ""; never shown, logged or gossiped */
+    const char *node_key;     /* else this one, or NULL; borrowed from a configuration */
     char runtime[16];         /* "sglang", "vllm", "openai", or "" */
     uint64_t capacity_tokens; /* size of its KV cache, from its metadata; 0: unknown */
     uint64_t ready_since_ms;  /* wall clock when it became ready; 0: it is not */
@@ -88,6 +89,13 @@ struct gv_worker {
     char labels[GV_WORKER_LABELS_MAX]; /* a JSON object of strings; "": none */
     char reason[160];                  /* why it is in this state, for operators */
 };
+
+/** The API key that the worker is shown; "": none. Borrowed. */
+static inline const char *gv_worker_key(const struct gv_worker *worker)
+{
+    return worker->api_key[0] == '\0' && worker->node_key != NULL ? worker->node_key
+                                                                  : worker->api_key;
+}
 
 /** The URL of the worker's engine: `url` without a rank ("url@3"). Borrowed. */
 struct gv_slice gv_worker_engine_url(const char *url);

@@ -121,6 +121,9 @@ static const char *read_api_key(const json_t *spec, struct gv_worker *worker)
                    "ASCII characters but the blank";
         }
     }
+    if (key != NULL) {
+        worker->node_key = NULL; /* so that "" takes the key away */
+    }
     return read_text(spec, "api_key", worker->api_key, sizeof worker->api_key);
 }
 

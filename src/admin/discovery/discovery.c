@@ -57,8 +57,7 @@ static void put_worker(void *owner, json_t *spec, enum gv_discovery_source sourc
     gv_worker_blank(&worker);
     worker.source = GV_SOURCE_FLAG;
     worker.health.is_off = options->config->disable_health_check != 0;
-    gv_slice_copy_text(gv_slice_text(gv_config_worker_key(options->config)), worker.api_key,
-                       sizeof worker.api_key);
+    worker.node_key = gv_config_worker_key(options->config);
     json_t *marks = json_pack("{s:{s:s, s:s}}", "labels", GV_LABEL_DISCOVERY,
                               gv_discovery_source_name(source), GV_LABEL_OWNER, options->node);
     const char *wrong = marks == NULL ? "out of memory" : gv_worker_spec_read_url(spec, &worker);

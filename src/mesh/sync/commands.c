@@ -207,7 +207,7 @@ enum gv_err gv_mesh_set_worker_key(struct gv_mesh *mesh, const char *key)
     if (command == NULL) {
         return GV_EFULL;
     }
-    gv_slice_copy_text(gv_slice_text(key), command->worker.api_key, sizeof command->worker.api_key);
+    command->worker.node_key = key;
     return post(mesh, command);
 }
 
@@ -312,7 +312,7 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
         break;
     }
     case COMMAND_WORKER_KEY:
-        gv_worker_records_set_key(mesh, ((const struct worker_command *)command)->worker.api_key);
+        gv_worker_records_set_key(mesh, ((const struct worker_command *)command)->worker.node_key);
         break;
     case COMMAND_QUOTA:
         gv_quota_sync_replace(mesh, ((const struct quota_command *)command)->quota);

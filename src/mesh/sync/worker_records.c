@@ -31,9 +31,10 @@ struct record {
     bool is_unplaced;       /* alive, but the registry had no room */
     uint64_t leaves_at_ms;  /* removed, and in the registry at least until then; 0: it is not */
     uint64_t removed_at_ms; /* meaningful unless `alive` */
-    bool is_ours;           /* written by this process: the next two are meaningful */
+    bool is_ours;           /* written by this process: the rest is meaningful */
     enum gv_worker_source source;
     char api_key[sizeof((struct gv_worker *)NULL)->api_key];
+    const char *node_key; /* borrowed; may be NULL */
 };
 
 static struct record *record_of(struct gv_mesh *mesh, struct gv_slice url)
@@ -122,9 +123,8 @@ static void add_worker(struct gv_mesh *mesh, const struct gv_gossip_worker *from
     if (record->is_ours) {
         worker.source = record->source;
         memcpy(worker.api_key, record->api_key, sizeof worker.api_key);
-    } else {
-        memcpy(worker.api_key, mesh->worker_records.default_key, sizeof worker.api_key);
     }
+    worker.node_key = record->is_ours ? record->node_key : mesh->worker_records.default_key;
     if (gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, from->url)) {
         worker.state = GV_WORKER_DRAINING;
         memcpy(worker.reason, GV_MESH_REASON_DRAINED, sizeof GV_MESH_REASON_DRAINED);
@@ -242,6 +242,7 @@ void gv_worker_records_change(void *owner, const struct gv_gossip_worker *from)
     record->removed_at_ms = gv_mesh_now().now_ms;
     record->is_ours = false;
     memset(record->api_key, 0, sizeof record->api_key);
+    record->node_key = NULL;
 }
 
 bool gv_worker_records_is_removed(const struct gv_mesh *mesh, struct gv_slice url)
@@ -418,6 +419,7 @@ void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *worker)
     record->is_ours = true;
     record->source = worker->source;
     memcpy(record->api_key, worker->api_key, sizeof record->api_key);
+    record->node_key = worker->node_key;
     if (was_removed) {
         forget(mesh, worker->url);
     }
@@ -502,17 +504,12 @@ void gv_worker_records_act(struct gv_mesh *mesh, const char *url, enum gv_worker
 void gv_worker_records_set_key(struct gv_mesh *mesh, const char *key)
 {
     struct gv_worker_records *records = &mesh->worker_records;
-    char old_key[sizeof records->default_key];
     struct gv_slice url;
     void *value;
-    memcpy(old_key, records->default_key, sizeof old_key);
-    gv_slice_copy_text(gv_slice_text(key), records->default_key, sizeof records->default_key);
+    records->default_key = key;
     for (size_t at = 0; gv_map_next(&records->by_url, &at, &url, &value);) {
         struct record *record = value;
-        if (record->is_ours && record->source != GV_SOURCE_API &&
-            strcmp(record->api_key, old_key) == 0) {
-            memcpy(record->api_key, records->default_key, sizeof record->api_key);
-        }
+        record->node_key = record->node_key != NULL ? key : NULL;
         (void)add_again(mesh, url);
     }
 }

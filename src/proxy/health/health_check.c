@@ -284,7 +284,7 @@ static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call
                         const char *path)
 {
     const struct gv_worker *worker = gv_health_check_worker(check);
-    bool has_key = worker != NULL && worker->api_key[0] != '\0';
+    bool has_key = worker != NULL && gv_worker_key(worker)[0] != '\0';
     if (worker == NULL || !(response->status == 401 || (response->status == 403 && has_key))) {
         return false;
     }

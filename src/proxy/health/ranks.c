@@ -26,7 +26,8 @@ uint32_t gv_rank_of(const struct gv_worker *worker)
 static bool share_registration(const struct gv_worker *one, const struct gv_worker *other)
 {
     return gv_ranks_are_siblings(one, other) && one->pool == other->pool &&
-           one->health.is_off == other->health.is_off && strcmp(one->api_key, other->api_key) == 0;
+           one->health.is_off == other->health.is_off &&
+           strcmp(gv_worker_key(one), gv_worker_key(other)) == 0;
 }
 
 static bool learn_alike(const struct gv_health_check *one, const struct gv_health_check *other)

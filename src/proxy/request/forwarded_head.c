@@ -2,6 +2,7 @@
 #include "proxy/request/forwarded_head.h"
 
 #include "grapevine/base/text.h"
+#include "grapevine/config/key_file.h"
 #include "grapevine/http/forward.h"
 #include "grapevine/http/writer.h"
 #include "proxy/health/engines/engine.h"
@@ -78,7 +79,7 @@ static enum gv_err append_forwarded(const struct gv_request *request,
                                     struct gv_buf *out)
 {
     const struct gv_head *head = &request->client->head;
-    bool hides_key = worker->api_key[0] != '\0' || gv_request_head_hides_key(request->client);
+    bool hides_key = gv_worker_key(worker)[0] != '\0' || gv_request_head_hides_key(request->client);
     bool strict = request->proxy->shared->config->header_policy_strict != 0;
     enum gv_err err = GV_OK;
     struct gv_slice type = request->plan.api == GV_API_OTHER ? gv_head_find(head, "content-type")
@@ -107,9 +108,9 @@ static enum gv_err append_own(const struct gv_request *request, const struct gv_
                               int32_t rank, struct gv_buf *out)
 {
     enum gv_err err = GV_OK;
-    if (worker->api_key[0] != '\0') {
-        char value[sizeof worker->api_key + 8];
-        snprintf(value, sizeof value, "Bearer %s", worker->api_key);
+    if (gv_worker_key(worker)[0] != '\0') {
+        char value[GV_API_KEY_BYTES_MAX + sizeof "Bearer "];
+        snprintf(value, sizeof value, "Bearer %s", gv_worker_key(worker));
         err = gv_writer_header(out, gv_slice_text("Authorization"), gv_slice_text(value));
     }
     if (err == GV_OK) {

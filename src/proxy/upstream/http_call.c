@@ -111,7 +111,8 @@ static enum gv_err write_request(struct gv_buf *out, const struct gv_uri *uri,
                                  const struct gv_http_call_request *request)
 {
     char target[sizeof uri->prefix + PATH_BYTES + 1];
-    const char *api_key = request->api_key != NULL ? request->api_key : request->worker->api_key;
+    const char *api_key =
+        request->api_key != NULL ? request->api_key : gv_worker_key(request->worker);
     char credentials[API_KEY_MAX + sizeof "Bearer "];
     bool has_json = request->json.len > 0;
     int len = snprintf(target, sizeof target, "%s%s", uri->prefix, request->path);
