@@ -12,10 +12,12 @@
 #include "grapevine/http/charset.h"
 #include "grapevine/http/parser.h"
 #include "grapevine/http/writer.h"
+#include "grapevine/net/loop.h"
 
 #define TARGET_MAX        8192u
 #define HEADER_MAX        300u /* of a short header; the longest host name has 253 bytes */
 #define AUTHORIZATION_MAX (GV_API_KEY_BYTES_MAX + 32u) /* with the scheme */
+#define SMALL_BODY_BYTES  (64u * 1024) /* needs no budget: an overloaded node stays manageable */
 #define LINGER_MS         1000u
 #define QUEUE_HIGH        (1024u * 1024)      /* of responses that the client does not read */
 #define AHEAD_MAX         (16u * 1024 * 1024) /* one read, and the rest of the one before it */
@@ -29,9 +31,11 @@ struct connection {
     struct gv_buf ahead;              /* owned; bytes that the parser has not had yet */
     struct gv_fan_out *fan_out;       /* borrowed; the response waits for it; may be NULL */
     uint64_t active_at_ms;            /* when a request began or got its response */
+    uint64_t budget_bytes;            /* of all bodies of the node; meaningful if `keeps_body` */
     enum gv_method method;
     bool keep_alive;
-    bool keeps_body; /* a handler will read it; else it is dropped as it arrives */
+    bool keeps_body;     /* a handler will read it; else it is dropped as it arrives */
+    bool is_over_budget; /* the body was refused */
     bool ending;
     bool is_feeding;
     char path[TARGET_MAX];
@@ -132,6 +136,10 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
     const struct gv_admin_request request = request_of(connection);
     connection->keeps_body =
         !connection->set->probes_only && gv_routes_reads_body(connection->set->parts, &request);
+    if (connection->keeps_body) {
+        uint64_t given = connection->set->parts->shared->config->max_buffer_bytes;
+        connection->budget_bytes = given > 0 ? given : gv_memory_limit() / 2;
+    }
     if (head->expect_continue) {
         static const char go_on[] = "HTTP/1.1 100 Continue\r\n\r\n";
         enum gv_err err = gv_stream_send(connection->stream, gv_slice_text(go_on));
@@ -140,10 +148,22 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
     return GV_OK;
 }
 
+/* Bodies of this port share the budget of the data port. As there, one that is alone may grow. */
+static bool is_memory_full(const struct connection *connection)
+{
+    size_t used = gv_mem_used(GV_MEM_BUFFER);
+    return used > connection->body.room && used - connection->body.room >= connection->budget_bytes;
+}
+
 static enum gv_err on_body(void *owner, struct gv_slice bytes)
 {
     struct connection *connection = owner;
-    return connection->keeps_body ? gv_buf_append(&connection->body, bytes) : GV_OK;
+    if (!connection->keeps_body) {
+        return GV_OK;
+    }
+    size_t len = connection->body.len + bytes.len;
+    connection->is_over_budget = len > SMALL_BODY_BYTES && is_memory_full(connection);
+    return connection->is_over_budget ? GV_EREFUSED : gv_buf_append(&connection->body, bytes);
 }
 
 static void on_fan_out_done(void *owner, struct gv_response *response)
@@ -191,6 +211,11 @@ static void refuse(struct connection *connection, enum gv_err err)
     response.problem = problem != GV_PROBLEM_NONE ? problem
                        : err == GV_ETOOBIG        ? GV_PROBLEM_BODY_TOO_BIG
                                                   : GV_PROBLEM_INTERNAL;
+    if (connection->is_over_budget) {
+        gv_response_problem(&response, GV_PROBLEM_OVERLOADED,
+                            "the requests under way use all of --max-buffer-memory");
+    }
+    gv_buf_reset(&connection->body);
     connection->keep_alive = false;
     send_answer(connection, &response);
     gv_response_deinit(&response);
