@@ -209,9 +209,19 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
     return is_compressed(client, head) ? GV_PROBLEM_COMPRESSED : GV_PROBLEM_NONE;
 }
 
+/* A client may send both headers, or forget the scheme, so every one of them is looked at. */
 bool gv_request_head_hides_key(const struct gv_client *client)
 {
-    return client->tenant != NULL || is_operator_key(client, read_bearer(&client->head));
+    const struct gv_head *head = &client->head;
+    bool has_operators = client->proxy->shared->config->control_keys.count > 0;
+    bool hides = client->tenant != NULL;
+    for (size_t i = 0; has_operators && !hides && i < head->header_count; i++) {
+        struct gv_slice value = head->headers[i].value;
+        hides = (gv_slice_equal_nocase(head->headers[i].name, gv_slice_text("authorization")) ||
+                 gv_slice_equal_nocase(head->headers[i].name, gv_slice_text("x-api-key"))) &&
+                (is_operator_key(client, value) || is_operator_key(client, gv_head_bearer(value)));
+    }
+    return hides;
 }
 
 const char *gv_request_head_tenant(const struct gv_client *client)

@@ -65,8 +65,13 @@ static void key_of_an_operator_reaches_no_worker(void)
     gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
     set_keys(&rig.config.control_keys, keys);
     gv_rig_start(&rig);
-    CU_ASSERT_EQUAL(status_with(&rig, "Authorization: bearer  open-sesame\r\n"), 200);
-    CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "sesame"));
+    static const char *const headers[] = {
+        "Authorization: bearer  open-sesame\r\n", "Authorization: open-sesame\r\n",
+        "X-Api-Key: open-sesame\r\n", "Authorization: Bearer other\r\nx-api-key: open-sesame\r\n"};
+    for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
+        CU_ASSERT_EQUAL(status_with(&rig, headers[i]), 200);
+        CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "sesame"));
+    }
     CU_ASSERT_EQUAL(status_with(&rig, "Authorization: Bearer engine-key\r\n"), 200);
     CU_ASSERT(gv_fake_was_sent(&fake, "Authorization: Bearer engine-key\r\n"));
     gv_rig_stop(&rig);
