@@ -17,6 +17,27 @@ static bool is_blank(uint8_t byte)
     return byte == ' ' || byte == '\t' || byte == '\r';
 }
 
+static bool is_word(struct gv_slice text, const char *word)
+{
+    return gv_slice_equal_nocase(text, gv_slice_text(word));
+}
+
+/* What copying has left in a line and its reader may overlook; NULL: nothing. */
+static const char *find_stray(struct gv_slice line)
+{
+    for (size_t i = 0; i < line.len; i++) {
+        uint8_t byte = line.data[i];
+        if (byte == '"' || byte == '\'' || byte == '\\') {
+            return "the line has a quote or a backslash; write it without them";
+        }
+        if ((byte < ' ' && !is_blank(byte)) || byte >= 0x7f) {
+            return "the line has a character that is not plain ASCII, such as a no-break space or "
+                   "a colour code; copy the file as it is";
+        }
+    }
+    return NULL;
+}
+
 /* Remove the next word from the front of `rest`. It is empty at the end. */
 static struct gv_slice next_word(struct gv_slice *rest)
 {
@@ -63,7 +84,7 @@ static enum gv_err read_key(struct gv_keyring *ring, struct gv_slice rest, bool 
     struct gv_key_id id;
     uint8_t secret[GV_KEY_BYTES];
     size_t len = 0;
-    *is_active = gv_slice_is(mark, "active");
+    *is_active = is_word(mark, "active");
     if (gv_key_id_parse(id_text, &id) != GV_OK) {
         return fail(fault, "the id must be 16 hex digits: key ID BASE64 [active]", GV_EINVAL);
     }
@@ -111,18 +132,22 @@ static enum gv_err read_lines(struct gv_keyring *ring, struct gv_slice text,
     while (text.len > 0) {
         fault->line += 1;
         struct gv_slice line = next_line(&text);
+        const char *stray = find_stray(line);
+        if (stray != NULL) {
+            return fail(fault, stray, GV_EINVAL);
+        }
         struct gv_slice word = next_word(&line);
         if (word.len == 0) {
             continue;
         }
-        if (gv_slice_is(word, "fingerprint")) {
+        if (is_word(word, "fingerprint")) {
             enum gv_err err = read_fingerprint(ring, line, fault);
             if (err != GV_OK) {
                 return err;
             }
             continue;
         }
-        if (!gv_slice_is(word, "key")) {
+        if (!is_word(word, "key")) {
             return fail(fault, "a line must begin with the word key, or be a # comment", GV_EINVAL);
         }
         bool is_active = false;
@@ -136,6 +161,10 @@ static enum gv_err read_lines(struct gv_keyring *ring, struct gv_slice text,
         }
     }
     fault->line = 0;
+    if (ring->count == 0) {
+        return fail(fault, "the file holds no key; make one with: vinectl keys generate",
+                    GV_EINVAL);
+    }
     if (active_count != 1) {
         return fail(fault, "exactly one key must be marked active", GV_EINVAL);
     }

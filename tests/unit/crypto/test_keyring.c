@@ -366,6 +366,24 @@ static void an_encrypted_key_needs_the_encrypting_key(void)
     gv_keyring_free(other);
 }
 
+static void a_retyped_or_pasted_ring_is_read_or_its_flaw_is_named(void)
+{
+    static const char *const cases[][2] = {
+        {"", "holds no key"},
+        {"\"key " ID " " SECRET " active\"\n", "a quote or a backslash"},
+        {"key " ID " " SECRET " active\\n", "a quote or a backslash"},
+        {"key " ID " " SECRET "\xc2\xa0"
+         "active\n",
+         "not plain ASCII"},
+        {"\x1b[32mkey " ID " " SECRET " active\n", "not plain ASCII"}};
+    struct gv_keyring_fault fault;
+    CU_ASSERT_EQUAL(parse("Key " ID " " SECRET " ACTIVE # José's\n", &fault), GV_OK);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        CU_ASSERT_EQUAL(parse(cases[i][0], &fault), GV_EINVAL);
+        CU_ASSERT_PTR_NOT_NULL(strstr(fault.text, cases[i][1]));
+    }
+}
+
 GV_SUITE("crypto/keyring", GV_CASE(a_key_file_may_have_comments_and_whitespace),
          GV_CASE(errors_in_a_key_file_have_their_line_number),
          GV_CASE(a_truncated_key_file_is_an_error), GV_CASE(a_ring_holds_at_most_16_keys),
@@ -378,4 +396,5 @@ GV_SUITE("crypto/keyring", GV_CASE(a_key_file_may_have_comments_and_whitespace),
          GV_CASE(a_key_file_accessible_to_others_is_rejected), GV_CASE(a_failed_save_leaks_nothing),
          GV_CASE(the_fingerprint_seed_survives_removal_of_the_first_key),
          GV_CASE(an_invalid_fingerprint_line_is_an_error),
-         GV_CASE(an_encrypted_key_needs_the_encrypting_key))
+         GV_CASE(an_encrypted_key_needs_the_encrypting_key),
+         GV_CASE(a_retyped_or_pasted_ring_is_read_or_its_flaw_is_named))
