@@ -12,6 +12,7 @@
 #include <strings.h>
 #include <yaml.h>
 
+#define NEXT_LINE   "\xc2\x85" /* U+0085, which YAML takes as a line end */
 #define PLACE_BYTES 600
 #define NAMED_BYTES (PLACE_BYTES + GV_OPTION_NAME_BYTES + 8)
 
@@ -310,6 +311,11 @@ static bool report_encoding(struct reading *reading, struct gv_slice text)
                            "the byte 0x%02x is not UTF-8; save the file as UTF-8",
                            (unsigned)text.data[at]);
             report_error(reading, mark, what);
+            return true;
+        }
+        if (gv_text_is_control(text.data + at, len) && strchr("\t\n", text.data[at]) == NULL &&
+            !gv_slice_starts_with(gv_slice_of(text.data + at, len), NEXT_LINE)) {
+            report_error(reading, mark, "a control character, which YAML forbids; remove it");
             return true;
         }
         mark.column += 1;

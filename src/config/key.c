@@ -75,7 +75,7 @@ static bool find_key(const struct gv_option *option, const char *value, struct g
         return gv_tenant_key_parse(value, name, key);
     }
     if (option->offset == offsetof(struct gv_config, control_keys)) {
-        *form = "ID:NAME:ROLE:KEY, the role admin or user, the parts separated by colons";
+        *form = "ID:NAME:ROLE:KEY, the role admin or user, the parts separated by colons alone";
         if (!gv_control_key_read(value, &control)) {
             return false;
         }
@@ -87,20 +87,29 @@ static bool find_key(const struct gv_option *option, const char *value, struct g
 }
 
 /* Such a key may be meant, as a password; so it is taken. */
-static void warn_of_list(struct gv_loading *loading, struct gv_slice key, const char *named)
+static void warn_of_form(struct gv_loading *loading, struct gv_slice key, const char *named)
 {
     const char *text = (const char *)key.data;
     size_t name_len = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_");
     if (memchr(text, ',', key.len) != NULL) {
         gv_config_notice(loading,
                          "WARNING: %s: the key has a comma and is taken as one key; write several "
-                         "keys on lines of their own",
+                         "keys into a key file, each on a line of its own",
                          named);
     } else if (name_len >= 3 && text[name_len] == '=' && key.len > name_len + 2) {
         gv_config_notice(loading,
                          "WARNING: %s: the key is taken with the '%.*s=' in front of it; write the "
                          "key alone",
                          named, (int)name_len, text);
+    } else if (strchr("\"'", text[0]) != NULL || strchr("\"'", text[key.len - 1]) != NULL) {
+        gv_config_notice(loading, "WARNING: %s: the key is taken with the quote at its edge",
+                         named);
+    } else if (key.len > 2 && text[key.len - 2] == '\\' &&
+               strchr("nr", text[key.len - 1]) != NULL) {
+        gv_config_notice(loading,
+                         "WARNING: %s: the key is taken with the backslash and the letter at its "
+                         "end; were they meant as a line end?",
+                         named);
     }
 }
 
@@ -113,6 +122,7 @@ bool gv_config_accept_secret(struct gv_loading *loading, const struct gv_option 
         return false;
     }
     if (gv_key_is_usable(key, why)) {
+        warn_of_form(loading, key, named);
         return true;
     }
     if (gv_key_is_quoted(key) || gv_key_is_unfilled(key)) {
@@ -142,7 +152,7 @@ void gv_config_add_key(struct gv_loading *loading, const struct gv_option *optio
     } else if (!gv_key_is_usable(key, why)) {
         gv_config_error(loading, "%s: %s", named, why);
     } else {
-        warn_of_list(loading, key, named);
+        warn_of_form(loading, key, named);
         gv_config_add_text(loading, (void *)((char *)loading->config + option->offset),
                            gv_slice_text(value), named);
     }

@@ -15,12 +15,6 @@ bool gv_key_file_open(const char *path, struct gv_key_file *file, char why[GV_KE
     if (!gv_config_read_text(path, GV_KEY_FILE_BYTES_MAX, &file->text, why)) {
         return false;
     }
-    struct gv_slice text = gv_buf_slice(&file->text);
-    if (text.len > 0 && memchr(text.data, '\0', text.len) != NULL) {
-        (void)snprintf(why, GV_KEY_WHY_BYTES, "is no text file: it has a NUL byte");
-        gv_key_file_close(file);
-        return false;
-    }
     file->rest = (char *)file->text.data;
     return true;
 }
@@ -53,9 +47,10 @@ void gv_key_file_close(struct gv_key_file *file)
 
 bool gv_key_is_quoted(struct gv_slice key)
 {
-    static const char *const pairs[][2] = {{"\"", "\""}, {"'", "'"},    {"`", "`"},
-                                           {"“", "”"},   {"‘", "’"},    {"„", "“"},
-                                           {"«", "»"},   {"\"", "\","}, {"'", "',"}};
+    static const char *const pairs[][2] = {
+        {"\"", "\""},   {"'", "'"},   {"`", "`"},    {"“", "”"},  {"‘", "’"},
+        {"„", "“"},     {"«", "»"},   {"\"", "\","}, {"'", "',"}, {"\\\"", "\\\""},
+        {"[\"", "\"]"}, {"['", "']"}, {"{\"", "\"}"}};
     for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
         size_t last = strlen(pairs[i][1]);
         if (key.len >= strlen(pairs[i][0]) + last && gv_slice_starts_with(key, pairs[i][0]) &&
@@ -68,13 +63,16 @@ bool gv_key_is_quoted(struct gv_slice key)
 
 bool gv_key_is_unfilled(struct gv_slice key)
 {
-    static const char *const words[] = {"null", "nil", "<nil>", "none", "undefined", "<no value>"};
+    static const char *const words[] = {"null",      "nil",        "<nil>", "none",
+                                        "undefined", "<no value>", "[]",    "{}"};
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         if (gv_slice_equal_nocase(key, gv_slice_text(words[i]))) {
             return true;
         }
     }
-    return gv_slice_starts_with(key, "${") || gv_slice_starts_with(key, "{{");
+    /* Kubernetes leaves $(NAME) as it is if there is no such variable. */
+    return gv_slice_starts_with(key, "${") || gv_slice_starts_with(key, "{{") ||
+           (gv_slice_starts_with(key, "$(") && key.data[key.len - 1] == ')');
 }
 
 /* Describe the first character that cannot be part of a header. Only that character is shown. */
@@ -88,12 +86,25 @@ static void describe_character(struct gv_slice rest, size_t at, char why[GV_KEY_
                        at + 1, (unsigned)rest.data[0]);
     } else if (gv_text_is_control(rest.data, len)) {
         (void)snprintf(why, GV_KEY_WHY_BYTES, "byte %zu of the key is a control character", at + 1);
+    } else if (gv_slice_starts_with(rest, "\xc2\xa0")) {
+        (void)snprintf(why, GV_KEY_WHY_BYTES, "byte %zu of the key is a no-break space; remove it",
+                       at + 1);
     } else {
         (void)snprintf(why, GV_KEY_WHY_BYTES,
                        "byte %zu of the key is '%.*s', and a header can only carry ASCII; was the "
                        "key pasted from a formatted text?",
                        at + 1, (int)len, (const char *)rest.data);
     }
+}
+
+static bool has_comment(struct gv_slice key)
+{
+    for (size_t i = 1; i < key.len; i++) {
+        if (key.data[i] == '#' && (key.data[i - 1] == ' ' || key.data[i - 1] == '\t')) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool gv_key_is_usable(struct gv_slice key, char why[GV_KEY_WHY_BYTES])
@@ -110,6 +121,12 @@ bool gv_key_is_usable(struct gv_slice key, char why[GV_KEY_WHY_BYTES])
                   "their own";
     } else if (gv_slice_starts_with(key, "Bearer ")) {
         mistake = "write the key without the word Bearer";
+    } else if (memchr(key.data, '\n', key.len) != NULL) {
+        mistake = "the key has a line break; join its lines, or give several keys in a key file";
+    } else if (has_comment(key)) {
+        mistake = "a comment follows the key; write it on a line of its own";
+    } else if (key.data[0] == ' ') {
+        mistake = "a space stands in front of the key; remove it";
     } else if (memchr(key.data, ' ', key.len) != NULL) {
         mistake = "the key has a space; a key is one word, and several stand on lines of their own";
     }

@@ -84,6 +84,9 @@ bool gv_config_read_text(const char *path, size_t bytes_max, struct gv_buf *text
                        bytes_max / (is_large ? 1024 * 1024 : 1024), is_large ? "MiB" : "KiB");
     } else if (raw == NULL || decode(gv_slice_of(raw, len), text) != GV_OK) {
         (void)snprintf(why, GV_CONFIG_WHY_BYTES, "cannot be read: out of memory");
+    } else if (memchr(text->data, '\0', text->len) != NULL) {
+        (void)snprintf(why, GV_CONFIG_WHY_BYTES,
+                       "is no text file: it has a NUL byte; save it as UTF-8");
     } else {
         is_read = true;
     }

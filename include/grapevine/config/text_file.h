@@ -1,8 +1,8 @@
 /*
  * text_file.h - reads a file that a user wrote.
  *
- * Any encoding that editors save is decoded to UTF-8 (base/encoding.h). Directories, FIFOs and
- * files that are too large are refused with a reason. Blocks while it reads.
+ * Any encoding that editors save is decoded to UTF-8 (base/encoding.h). Directories, FIFOs, binary
+ * files and those that are too large are refused with a reason. Blocks while it reads.
  */
 #ifndef GV_CONFIG_TEXT_FILE_H
 #define GV_CONFIG_TEXT_FILE_H

@@ -33,6 +33,7 @@ static void errors_in_a_file_have_their_position(void)
                  "are wanted; the line has a no-break space");
     refuses_file("```yaml\nport: 1\n```\n", ":1:1: found character that cannot start any token; "
                                             "remove the lines with ```");
+    refuses_file("port: 1\nhost: a\x1a", ":2:8: a control character, which YAML forbids");
     refuses_file("port: [1]\n", ":1:7: one value is wanted here, not a list");
     refuses_file("port: {a: 1}\n", ":1:7: a plain value is wanted here, not a mapping");
     refuses_file("seeds: [[a]]\n", ":1:9: a list of plain values is wanted here");
@@ -209,9 +210,22 @@ static void a_file_saved_on_windows_gives_the_same_configuration(void)
                  ":2:11: the byte 0xe9 is not UTF-8; save the file as UTF-8");
 }
 
+static void a_file_in_utf32_is_refused_with_advice(void)
+{
+    static const char text[] = "\xff\xfe\0\0k\0\0\0";
+    FILE *file = fopen(write_file(""), "we");
+    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
+    CU_ASSERT_EQUAL(fwrite(text, 1, sizeof text - 1, file), sizeof text - 1);
+    (void)fclose(file);
+    refuses(FLAGS("--config", path), "it has a NUL byte; save it as UTF-8");
+    refuses(FLAGS("--api-key-file", path), "it has a NUL byte; save it as UTF-8");
+    (void)unlink(path);
+}
+
 GV_SUITE("config/file", GV_CASE(a_file_saved_on_windows_gives_the_same_configuration),
          GV_CASE(errors_in_a_file_have_their_position), GV_CASE(an_empty_key_in_a_file_is_an_error),
          GV_CASE(no_option_that_protects_may_be_empty),
          GV_CASE(a_file_over_its_size_limit_is_an_error),
          GV_CASE(a_fifo_or_directory_is_rejected_immediately),
-         GV_CASE(a_file_can_have_lists_and_scalars))
+         GV_CASE(a_file_can_have_lists_and_scalars),
+         GV_CASE(a_file_in_utf32_is_refused_with_advice))

@@ -27,6 +27,15 @@ static void a_mistake_in_a_key_file_is_named_with_its_line(void)
     refuses_keys("--api-key-file", "k0\nnull\n",
                  "2: the key is what an empty or unfilled template");
     refuses_keys("--api-key-file", "${API_KEY}\n", "1: the key is what an empty or unfilled");
+    refuses_keys("--api-key-file", "$(API_KEY)\n", "1: the key is what an empty or unfilled");
+    refuses_keys("--api-key-file", "[]\n", "1: the key is what an empty or unfilled");
+    refuses_keys("--api-key-file", "[\"k1\"]\n", "1: the key is in quotes");
+    refuses_keys("--api-key-file", "{\"key\":\"k1\"}\n", "1: the key is in quotes");
+    refuses_keys("--api-key-file", "\\\"k1\\\"\n", "1: the key is in quotes");
+    refuses_keys("--api-key-file", "k1\t# Ann\n", "1: a comment follows the key");
+    refuses_keys("--api-key-file", "k1\xc2\xa0\n", "1: byte 3 of the key is a no-break space");
+    refuses_keys("--tenant-api-keys-file", "acme: k1\n", "1: a space stands in front of the key");
+    refuses(FLAGS("--api-key", "k1\nk2"), "the key has a line break; join its lines, or give");
     refuses_keys("--tenant-api-keys-file", "a:k\nJosé:k\n",
                  "2: the value is not NAME:KEY, the name");
     refuses_keys("--tenant-api-keys-file", "\"acme:k\"\n", "1: the key is in quotes");
@@ -142,10 +151,27 @@ static void a_configuration_printed_by_an_older_version_gets_a_warning(void)
     (void)unlink(path);
 }
 
+static void a_key_with_remains_of_a_script_is_taken_with_a_warning(void)
+{
+    static const char *const cases[][3] = {
+        {"--api-key", "\"k1", "with the quote at its edge"},
+        {"--api-key", "k1'", "with the quote at its edge"},
+        {"--api-key", "k1\\n", "were they meant as a line end?"},
+        {"--worker-api-key", "KEY=k1", "with the 'KEY=' in front of it"}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct run run;
+        load(&run, FLAGS(cases[i][0], cases[i][1]), NULL);
+        CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
+        CU_ASSERT(has_message(&run, cases[i][2]));
+        done(&run);
+    }
+}
+
 GV_SUITE("config/key", GV_CASE(a_configuration_printed_by_an_older_version_gets_a_warning),
          GV_CASE(a_mistake_in_a_key_file_is_named_with_its_line),
          GV_CASE(an_operator_may_have_a_name_in_any_script),
          GV_CASE(a_worker_key_may_have_any_form_that_an_engine_takes),
          GV_CASE(a_key_that_looks_like_several_is_taken_with_a_warning),
          GV_CASE(a_key_with_two_roles_is_refused_with_both_names),
-         GV_CASE(a_printed_configuration_is_refused_until_its_keys_are_given))
+         GV_CASE(a_printed_configuration_is_refused_until_its_keys_are_given),
+         GV_CASE(a_key_with_remains_of_a_script_is_taken_with_a_warning))
