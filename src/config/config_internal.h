@@ -121,6 +121,9 @@ void gv_config_add_item(struct gv_loading *loading, const struct gv_option *opti
 /** Read a YAML file. Errors are reported with file, line and column. */
 void gv_config_read_file(struct gv_loading *loading, const char *path);
 
+/** Warn of variables that are not read although their name is nearly that of an option. */
+void gv_config_check_variables(struct gv_loading *loading, char **environment);
+
 /** Validate the options of service discovery, and clear the selectors that have no effect. */
 void gv_config_check_discovery(struct gv_loading *loading);
 

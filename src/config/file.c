@@ -7,6 +7,7 @@
  */
 #include "config/config_internal.h"
 #include "grapevine/base/text.h"
+#include "grapevine/config/variable.h"
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -123,6 +124,16 @@ static const char *scalar(const struct reading *reading)
     return (const char *)reading->event.data.scalar.value;
 }
 
+/* Cut blanks off the scalar, such as the line end that a block ("- |") leaves. */
+static const char *trim_scalar(struct reading *reading)
+{
+    yaml_char_t *text = reading->event.data.scalar.value;
+    struct gv_slice trimmed = gv_variable_trim(gv_slice_text(scalar(reading)));
+    size_t start = (size_t)(trimmed.data - text);
+    text[start + trimmed.len] = '\0';
+    return (const char *)text + start;
+}
+
 /* Is the scalar null, as in "key:" without a value? */
 static bool is_null(const struct reading *reading)
 {
@@ -178,7 +189,7 @@ static bool read_items(struct reading *reading, const struct gv_option *option)
             (void)gv_config_reject_blank(reading->loading, option, "", named);
             continue;
         }
-        gv_config_add_item(reading->loading, option, scalar(reading), GV_ORIGIN_FILE, named);
+        gv_config_add_item(reading->loading, option, trim_scalar(reading), GV_ORIGIN_FILE, named);
     }
 }
 

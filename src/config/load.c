@@ -4,6 +4,7 @@
 #include "config/config_internal.h"
 #include "grapevine/base/encoding.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/config/variable.h"
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -342,6 +343,7 @@ static void read_foreign_variables(struct gv_loading *loading, char **environmen
 
 static void read_environment(struct gv_loading *loading, char **environment)
 {
+    gv_config_check_variables(loading, environment);
     read_foreign_variables(loading, environment);
     size_t count;
     const struct gv_option *table = gv_option_table(&count);
@@ -349,8 +351,8 @@ static void read_environment(struct gv_loading *loading, char **environment)
         char name[GV_OPTION_NAME_BYTES];
         gv_option_variable(&table[i], name);
         const char *value = variable(environment, name);
-        if (value == NULL ||
-            (value[strspn(value, " \t\r\n")] == '\0' && !gv_option_needs_value(&table[i]))) {
+        if (value == NULL || (gv_variable_unquote(gv_slice_text(value)).len == 0 &&
+                              !gv_option_needs_value(&table[i]))) {
             continue; /* an empty variable counts as unset, except for access restrictions */
         }
         if (table[i].type == GV_OPTION_PORT && strstr(value, "://") != NULL) {
@@ -381,6 +383,14 @@ static enum gv_config_outcome finish(struct gv_loading *loading, const struct co
     return GV_CONFIG_RUN;
 }
 
+/* The path of the configuration file; empty: there is none. */
+static struct gv_slice find_file(const struct command_line *line, char **environment)
+{
+    const char *value = variable(environment, "GRAPEVINE_CONFIG");
+    return line->file != NULL ? gv_slice_text(line->file)
+                              : gv_variable_unquote(gv_slice_text(value != NULL ? value : ""));
+}
+
 static enum gv_config_outcome load(struct gv_loading *loading, struct command_line *line,
                                    char **environment)
 {
@@ -404,16 +414,17 @@ static enum gv_config_outcome load(struct gv_loading *loading, struct command_li
     if (gv_config_set_defaults(loading) != GV_OK) {
         return GV_CONFIG_BAD;
     }
-    const char *path = line->file != NULL ? line->file : variable(environment, "GRAPEVINE_CONFIG");
-    if (path != NULL && path[0] != '\0') {
-        char *copy = gv_mem_copy_text(GV_MEM_GENERAL, path);
+    struct gv_slice path = find_file(line, environment);
+    if (path.len > 0) {
+        char *copy = gv_mem_new(GV_MEM_GENERAL, path.len + 1);
         if (copy == NULL) {
             gv_config_error(loading, "out of memory");
             return GV_CONFIG_BAD;
         }
+        memcpy(copy, path.data, path.len);
         gv_mem_free(GV_MEM_GENERAL, loading->config->config_file);
         loading->config->config_file = copy;
-        gv_config_read_file(loading, path);
+        gv_config_read_file(loading, copy);
     } else if (line->file != NULL) {
         gv_config_error(loading, "--config: needs a path");
     }

@@ -4,6 +4,7 @@
 #include "config/config_internal.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/config/variable.h"
 #include <ctype.h>
 #include <math.h>
 #include <stdio.h>
@@ -275,17 +276,39 @@ void gv_config_add_text(struct gv_loading *loading, struct gv_config_list *list,
     list->items[list->count++] = copy;
 }
 
-/* Add the values of a list that is separated by commas or spaces. */
-static void add_words(struct gv_loading *loading, struct gv_config_list *list, const char *value,
+/* Templates print a list as ["a", "b"]. Brackets without a quote belong to an IPv6 address. */
+static struct gv_slice without_list_marks(struct gv_slice word)
+{
+    if (gv_slice_is(word, "[") || gv_slice_is(word, "]") || gv_slice_is(word, "[]")) {
+        return gv_slice_of(word.data, 0);
+    }
+    if (gv_slice_starts_with(word, "[\"") || gv_slice_starts_with(word, "['")) {
+        word = gv_slice_of(word.data + 1, word.len - 1);
+    }
+    if (word.len > 2 && word.data[word.len - 1] == ']' && word.data[word.len - 2] == word.data[0] &&
+        (word.data[0] == '"' || word.data[0] == '\'')) {
+        word.len -= 1;
+    }
+    return gv_variable_unquote(word);
+}
+
+/* Add the values of a list that is separated by commas, spaces or line ends. */
+static void add_words(struct gv_loading *loading, const struct gv_option *option, const char *value,
                       const char *named)
 {
+    struct gv_config_list *list = field_of(loading->config, option);
+    static const char separators[] = ", \t\r\n";
     while (*value != '\0') {
-        value += strspn(value, ", \t");
-        size_t len = strcspn(value, ", \t");
-        if (len > 0) {
-            gv_config_add_text(loading, list, gv_slice_of(value, len), named);
+        value += strspn(value, separators);
+        size_t len = strcspn(value, separators);
+        struct gv_slice word = without_list_marks(gv_slice_of(value, len));
+        if (word.len > 0) {
+            gv_config_add_text(loading, list, word, named);
         }
         value += len;
+    }
+    if (list->count == 0) {
+        (void)gv_config_reject_blank(loading, option, "", named);
     }
 }
 
@@ -293,12 +316,12 @@ static void add_words(struct gv_loading *loading, struct gv_config_list *list, c
 static void add_prefill(struct gv_loading *loading, const char *value, const char *named)
 {
     struct gv_config *config = loading->config;
-    size_t len = strcspn(value, " ");
-    if (len == 0 || has_control(gv_slice_text(value))) {
+    size_t len = strcspn(value, " \t");
+    if (len == 0 || has_control(gv_slice_of(value, len))) {
         gv_config_error(loading, "%s: a value that is empty or has a control character", named);
         return;
     }
-    const char *port_text = value + len + strspn(value + len, " ");
+    const char *port_text = value + len + strspn(value + len, " \t");
     uint64_t port = 0;
     bool has_port = *port_text != '\0' && strcasecmp(port_text, "none") != 0;
     if (has_port &&
@@ -332,9 +355,9 @@ static void add_prefills(struct gv_loading *loading, const char *value, const ch
 {
     while (*value != '\0') {
         char one[1024];
-        value += strspn(value, ", \t");
-        size_t len = strcspn(value, ",");
-        struct gv_slice item = gv_slice_trim(gv_slice_of(value, len));
+        value += strspn(value, ", \t\r\n");
+        size_t len = strcspn(value, ",\n");
+        struct gv_slice item = without_list_marks(gv_variable_trim(gv_slice_of(value, len)));
         if (!gv_slice_copy_text(item, one, sizeof one)) {
             gv_config_error(loading, "%s: too long", named);
         } else if (item.len > 0) {
@@ -416,7 +439,7 @@ static void set_value(struct gv_loading *loading, const struct gv_option *option
         set_text(loading, option, value, named);
         return;
     case GV_OPTION_LIST:
-        add_words(loading, field_of(loading->config, option), value, named);
+        add_words(loading, option, value, named);
         return;
     case GV_OPTION_KEYS:
         gv_config_add_key(loading, option, value, named);
@@ -445,24 +468,13 @@ static void set_value(struct gv_loading *loading, const struct gv_option *option
     }
 }
 
-/* Scripts and files that were saved on Windows leave a CR behind values, and some programs that
- * read a file of variables (docker run --env-file) keep the quotes around them. Quotes around a key
- * are reported instead, since they could belong to it. */
+/* Quotes around a key stay and are reported, since they could belong to it. */
 static struct gv_slice trim(const struct gv_option *option, const char *value,
                             enum gv_option_origin origin)
 {
-    static const char blanks[] = " \t\r\n";
-    value += strspn(value, blanks);
-    size_t len = strlen(value);
-    while (len > 0 && strchr(blanks, value[len - 1]) != NULL) {
-        len -= 1;
-    }
     bool is_key = option->is_secret && option->type != GV_OPTION_KEY_FILE;
-    if (origin == GV_ORIGIN_ENVIRONMENT && !is_key && len >= 2 && value[0] == value[len - 1] &&
-        (value[0] == '"' || value[0] == '\'')) {
-        return gv_slice_of(value + 1, len - 2);
-    }
-    return gv_slice_of(value, len);
+    return origin == GV_ORIGIN_ENVIRONMENT && !is_key ? gv_variable_unquote(gv_slice_text(value))
+                                                      : gv_variable_trim(gv_slice_text(value));
 }
 
 void gv_config_set(struct gv_loading *loading, const struct gv_option *option, const char *value,

@@ -10,10 +10,13 @@
 #include "visible.h"
 #include "watch.h"
 
+#include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
 #include "grapevine/config/key_file.h"
+#include "grapevine/config/variable.h"
 #include "grapevine/http/uri.h"
 
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -273,10 +276,21 @@ static enum outcome run(const struct context *context, const char *name)
     return watch_command(context, command->run);
 }
 
+#define SETTINGS_MAX 6 /* calls of setting() */
+
+/* The value of a variable, read as a router reads it; it lasts until the program ends. */
 static const char *setting(const char *variable, const char *otherwise)
 {
-    const char *value = getenv(variable);
-    return value != NULL && value[0] != '\0' ? value : otherwise;
+    static char values[SETTINGS_MAX][PATH_MAX];
+    static size_t count;
+    const char *given = getenv(variable);
+    struct gv_slice value = gv_variable_unquote(gv_slice_text(given != NULL ? given : ""));
+    if (value.len == 0) {
+        return otherwise;
+    }
+    GV_ASSERT(count < SETTINGS_MAX);
+    char *copy = values[count++];
+    return gv_slice_copy_text(value, copy, PATH_MAX) ? copy : given;
 }
 
 /* Flags without a value. */

@@ -166,6 +166,10 @@ static void a_key_file_serves_router_and_vinectl(void)
     CU_ASSERT_EQUAL(run(node->port, ARGS("--api-key-file", path, "nodes")), 0);
     setenv("VINECTL_API_KEY_FILE", path, 1); /* which a router does not read */
     CU_ASSERT_EQUAL(run(node->port, ARGS("nodes")), 0);
+    char quoted[sizeof path + 3]; /* as docker passes on a file of variables from Windows */
+    snprintf(quoted, sizeof quoted, "\"%s\"\r", path);
+    setenv("VINECTL_API_KEY_FILE", quoted, 1);
+    CU_ASSERT_EQUAL(run(node->port, ARGS("nodes")), 0);
     unsetenv("VINECTL_API_KEY_FILE");
     write_text(path, "'k'\n");
     CU_ASSERT_EQUAL(run(node->port, ARGS("--api-key-file", path, "nodes")), 2);
