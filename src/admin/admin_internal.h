@@ -68,6 +68,9 @@ void gv_response_problem(struct gv_response *response, enum gv_problem problem, 
 void gv_response_error(struct gv_response *response, uint16_t status, const char *code,
                        const char *format, ...) GV_PRINTF(4, 5);
 
+/** The object in the body of `request`; a new reference. NULL: the response is a problem. */
+json_t *gv_request_json(const struct gv_admin_request *request, struct gv_response *response);
+
 /**
  * Find the handler of method and path, check the API key, call the handler. Returns NULL when
  * `response` is complete, else the fan-out that will bring another response.

@@ -4,6 +4,9 @@
  */
 #include "admin/admin_internal.h"
 
+#include "admin/json_input.h"
+#include "grapevine/base/encoding.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -54,5 +57,23 @@ void gv_response_error(struct gv_response *response, uint16_t status, const char
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    gv_response_json(response, status, json_pack("{s:s, s:s}", "error", text, "code", code));
+    struct gv_buf shown; /* a text that was cut inside a character could not be sent as JSON */
+    gv_buf_init(&shown, GV_MEM_GENERAL, 6 * sizeof text);
+    enum gv_err err = gv_encoding_append_visible(&shown, gv_slice_text(text), GV_ENCODING_LINE);
+    struct gv_slice bytes = gv_buf_slice(&shown);
+    gv_response_json(response, status,
+                     err != GV_OK ? NULL
+                                  : json_pack("{s:s%, s:s}", "error", (const char *)bytes.data,
+                                              bytes.len, "code", code));
+    gv_buf_deinit(&shown);
+}
+
+json_t *gv_request_json(const struct gv_admin_request *request, struct gv_response *response)
+{
+    char why[GV_JSON_INPUT_WHY_BYTES];
+    json_t *body = gv_json_input_parse(request->body, why);
+    if (body == NULL) {
+        gv_response_problem(response, GV_PROBLEM_BAD_FIELD, "it is not a JSON object: %s", why);
+    }
+    return body;
 }

@@ -74,12 +74,6 @@ bool gv_config_accept_secret(struct gv_loading *loading, const struct gv_option 
 void gv_config_add_key(struct gv_loading *loading, const struct gv_option *option,
                        const char *value, const char *named);
 
-/** Do quotes, straight or typographic, surround the key? A comma may follow them. */
-bool gv_key_is_quoted(struct gv_slice key);
-
-/** Is it what a template leaves that has no value, or was not filled in: "null", "${KEY}"? */
-bool gv_key_is_unfilled(struct gv_slice key);
-
 /** Add the keys of a file to the option that has the same field as `option`. */
 void gv_config_read_keys(struct gv_loading *loading, const struct gv_option *option,
                          const char *path, enum gv_option_origin origin, const char *named);

@@ -36,6 +36,12 @@ const char *gv_key_file_next(struct gv_key_file *file);
 /** Wipe and free the text. */
 void gv_key_file_close(struct gv_key_file *file);
 
+/** Do quotes, straight or typographic, surround the key? A comma may follow them. */
+bool gv_key_is_quoted(struct gv_slice key);
+
+/** Is it what a template leaves that has no value, or was not filled in: "null", "${KEY}"? */
+bool gv_key_is_unfilled(struct gv_slice key);
+
 /**
  * Can `key` be sent as 'Authorization: Bearer KEY'? false: `why` names the mistake and what was
  * probably meant, without the key.

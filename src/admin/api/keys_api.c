@@ -6,9 +6,8 @@
  * API key even on a node where nothing else does.
  */
 #include "admin/admin_internal.h"
+#include "admin/json_input.h"
 #include "grapevine/mesh/keys.h"
-
-#include <string.h>
 
 static json_t *id_json(struct gv_key_id id)
 {
@@ -42,13 +41,13 @@ static bool read_member(const struct gv_admin_parts *parts, const struct gv_admi
                             "keys are changed only on nodes with an --api-key");
         return false;
     }
-    json_t *body = json_loadb((const char *)request->body.data, request->body.len,
-                              JSON_REJECT_DUPLICATES, NULL);
-    const char *text = json_string_value(json_object_get(body, name));
-    bool fits = text != NULL && strlen(text) < size;
-    if (fits) {
-        memcpy(value, text, strlen(text) + 1);
-    } else {
+    json_t *body = gv_request_json(request, response);
+    if (body == NULL) {
+        return false;
+    }
+    const json_t *given = gv_json_input_find(body, name);
+    bool fits = json_is_string(given) && gv_slice_copy_text(gv_json_input_text(given), value, size);
+    if (!fits) {
         gv_response_problem(response, GV_PROBLEM_BAD_FIELD,
                             "the body must be an object with the text '%s'", name);
     }

@@ -5,6 +5,7 @@
  * the other nodes, where it is checked again.
  */
 #include "admin/admin_internal.h"
+#include "admin/json_input.h"
 #include "admin/setting_writes.h"
 #include "grapevine/config/option.h"
 #include "grapevine/config/setting.h"
@@ -104,21 +105,27 @@ static void write_setting(const struct gv_admin_parts *parts, const char *name, 
 }
 
 /* The body is {"value": "0.5"}; a number is converted to text. */
-static bool read_value(const struct gv_admin_request *request, char *value, size_t size)
+static bool read_value(const struct gv_admin_request *request, char *value, size_t size,
+                       struct gv_response *response)
 {
-    json_t *body = json_loadb((const char *)request->body.data, request->body.len,
-                              JSON_REJECT_DUPLICATES, NULL);
-    const json_t *given = json_object_get(body, "value");
-    const char *text = json_string_value(given);
-    bool fits = text != NULL && strlen(text) < size;
-    if (fits) {
-        memcpy(value, text, strlen(text) + 1);
+    json_t *body = gv_request_json(request, response);
+    if (body == NULL) {
+        return false;
+    }
+    const json_t *given = gv_json_input_find(body, "value");
+    bool fits = false;
+    if (json_is_string(given)) {
+        fits = gv_slice_copy_text(gv_json_input_text(given), value, size);
     } else if (json_is_number(given)) {
         size_t len = json_dumpb(given, value, size - 1, JSON_ENCODE_ANY | JSON_REAL_PRECISION(10));
         fits = len > 0 && len < size;
         value[fits ? len : 0] = '\0';
     }
     json_decref(body);
+    if (!fits) {
+        gv_response_problem(response, GV_PROBLEM_BAD_FIELD,
+                            "the body must be an object with a 'value', a text or a number");
+    }
     return fits;
 }
 
@@ -129,10 +136,10 @@ void gv_settings_api_put(const struct gv_admin_parts *parts, const struct gv_adm
     struct gv_settings settings = gv_settings_of(parts->shared->config);
     char value[GV_SETTING_VALUE_MAX];
     char why[GV_SETTING_WHY_BYTES];
-    if (!read_value(request, value, sizeof value)) {
-        gv_response_problem(response, GV_PROBLEM_BAD_FIELD,
-                            "the body must be an object with a 'value', a text or a number");
-    } else if (gv_setting_read(name, value, &settings, why) != GV_OK) {
+    if (!read_value(request, value, sizeof value, response)) {
+        return;
+    }
+    if (gv_setting_read(name, value, &settings, why) != GV_OK) {
         gv_response_problem(response, GV_PROBLEM_BAD_FIELD, "%s", why);
     } else if (gv_setting_format(name, &settings, value, sizeof value) == GV_OK) {
         write_setting(parts, name, value, response); /* "info" for "INFO": older nodes want that */

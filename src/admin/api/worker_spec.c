@@ -1,32 +1,59 @@
 /*
  * worker_spec.c - one function for each group of fields.
  *
- * A field that is null counts as absent: clients that are generated from a schema send every field.
+ * Unknown fields are ignored, so a known one in another spelling must be found, or it would be lost
+ * without a word.
  */
 #include "admin/api/worker_spec.h"
 
+#include "admin/json_input.h"
+#include "grapevine/config/key_file.h"
 #include "grapevine/http/uri.h"
 #include "grapevine/routing/kv_ports.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
-/* NULL: it is absent, or null. */
+/* As gv_json_input_find(). An empty text, which templates and Go leave, is absent, too. */
 static json_t *field(const json_t *object, const char *name)
 {
-    json_t *value = json_object_get(object, name);
-    return json_is_null(value) ? NULL : value;
+    json_t *value = gv_json_input_find(object, name);
+    return json_is_string(value) && gv_json_input_text(value).len == 0 ? NULL : value;
+}
+
+/* Copy a name of which the letter case means nothing, in lower case. false: no text, or too long.
+ */
+static bool read_word(const json_t *value, char *into, size_t size)
+{
+    if (!json_is_string(value) || !gv_slice_copy_text(gv_json_input_text(value), into, size)) {
+        return false;
+    }
+    for (char *at = into; *at != '\0'; at++) {
+        *at = (char)tolower((unsigned char)*at);
+    }
+    return true;
+}
+
+/* Programs that have only one kind of number write 8998.0. */
+static bool read_integer(const json_t *value, int32_t least, int32_t most, int32_t *into)
+{
+    double number = json_number_value(value);
+    if (!json_is_number(value) || number < least || number > most || number != (int32_t)number) {
+        return false;
+    }
+    *into = (int32_t)number;
+    return true;
 }
 
 const char *gv_worker_spec_read_url(const json_t *spec, struct gv_worker *worker)
 {
-    const char *url = json_string_value(field(spec, "url"));
+    struct gv_slice url = gv_json_input_text(field(spec, "url"));
     struct gv_uri uri;
-    if (url == NULL) {
+    if (url.len == 0) {
         return "field 'url' is missing, e.g. \"http://10.0.0.5:30000\"";
     }
-    if (gv_uri_parse(gv_slice_text(url), &uri) != GV_OK ||
-        gv_uri_format(&uri, worker->url) != GV_OK) {
+    if (gv_uri_parse(url, &uri) != GV_OK || gv_uri_format(&uri, worker->url) != GV_OK) {
         return "field 'url' is not of the form http://host[:port][/prefix]";
     }
     return NULL;
@@ -38,14 +65,14 @@ static char texts[GV_WORKER_MODELS_MAX][GV_WORKER_MODEL_MAX];
 
 static const char *read_model(const json_t *model, struct gv_worker *worker)
 {
-    const char *name = json_string_value(json_is_object(model) ? field(model, "id") : model);
-    if (name == NULL || name[0] == '\0' || strlen(name) >= GV_WORKER_MODEL_MAX) {
+    struct gv_slice name = gv_json_input_text(json_is_object(model) ? field(model, "id") : model);
+    if (name.len == 0 || name.len >= GV_WORKER_MODEL_MAX) {
         return "field 'models' must hold names, or objects with an 'id', of at most 255 bytes";
     }
     if (worker->model_count == GV_WORKER_MODELS_MAX) {
         return "field 'models' holds more than 1024 models";
     }
-    snprintf(texts[worker->model_count], GV_WORKER_MODEL_MAX, "%s", name);
+    gv_slice_copy_text(name, texts[worker->model_count], GV_WORKER_MODEL_MAX);
     names[worker->model_count] = texts[worker->model_count];
     worker->models = names;
     worker->model_count += 1;
@@ -60,11 +87,13 @@ static const char *read_models(const json_t *spec, struct gv_worker *worker)
         return NULL;
     }
     worker->model_count = 0;
-    if (models == NULL) {
-        return read_model(single, worker);
-    }
-    if (!json_is_array(models)) {
+    if (models != NULL && !json_is_array(models)) {
         return "field 'models' must be an array";
+    }
+    if (single != NULL && json_array_size(models) == 0) {
+        return read_model(single, worker) == NULL
+                   ? NULL
+                   : "field 'model_id' must be a name of at most 255 bytes";
     }
     for (size_t i = 0; i < json_array_size(models); i++) {
         const char *wrong = read_model(json_array_get(models, i), worker);
@@ -78,70 +107,64 @@ static const char *read_models(const json_t *spec, struct gv_worker *worker)
 static const char *read_role(const json_t *spec, struct gv_worker *worker)
 {
     const json_t *type = field(spec, "worker_type");
-    if (type != NULL) {
-        const char *name = json_string_value(type);
-        if (name == NULL || !gv_pool_parse(gv_slice_text(name), &worker->pool)) {
-            return "field 'worker_type' must be regular, prefill or decode";
-        }
+    char name[16];
+    if (type != NULL && (!read_word(type, name, sizeof name) ||
+                         !gv_pool_parse(gv_slice_text(name), &worker->pool))) {
+        return "field 'worker_type' must be regular, prefill or decode";
     }
     const json_t *port = field(spec, "bootstrap_port");
-    if (port != NULL) {
-        json_int_t value = json_integer_value(port);
-        if (!json_is_integer(port) || value < 1 || value > GV_WORKER_PORT_MAX) {
-            return "field 'bootstrap_port' must be 1 to 65535, or null";
-        }
-        worker->bootstrap_port = (int32_t)value;
+    if (port != NULL && !read_integer(port, 1, GV_WORKER_PORT_MAX, &worker->bootstrap_port)) {
+        return "field 'bootstrap_port' must be 1 to 65535 without quotes, or null";
     }
     return NULL;
 }
 
-static const char *read_text(const json_t *spec, const char *name, char *into, size_t size)
+static const char *read_runtime(const json_t *spec, struct gv_worker *worker)
 {
-    const json_t *value = field(spec, name);
+    const json_t *runtime = field(spec, "runtime_type");
+    runtime = runtime != NULL ? runtime : field(spec, "runtime");
+    return runtime == NULL || read_word(runtime, worker->runtime, sizeof worker->runtime)
+               ? NULL
+               : "field 'runtime' must be a name of at most 15 bytes";
+}
+
+/* The key stands in a header of each request to the worker. An empty one takes the key away. */
+static const char *read_api_key(const json_t *spec, struct gv_worker *worker)
+{
+    const json_t *value = gv_json_input_find(spec, "api_key");
     if (value == NULL) {
         return NULL;
     }
-    const char *text = json_string_value(value);
-    if (text == NULL || strlen(text) >= size) {
-        return "fields 'api_key' (255 bytes) and 'runtime' (15 bytes) must be short strings";
+    if (!json_is_string(value) || json_string_length(value) >= sizeof worker->api_key) {
+        return "field 'api_key' must be a text of at most 255 bytes; --worker-api-key may be "
+               "longer";
     }
-    snprintf(into, size, "%s", text);
-    return NULL;
-}
-
-/* The key stands in a header of each request to the worker, so the bytes are those that
- * --worker-api-key allows. */
-static const char *read_api_key(const json_t *spec, struct gv_worker *worker)
-{
-    const char *key = json_string_value(field(spec, "api_key"));
-    for (const char *at = key; at != NULL && *at != '\0'; at++) {
-        if (*at <= ' ' || *at >= 0x7f) {
-            return "field 'api_key' has a byte that cannot stand in a header; allowed are "
-                   "printable "
-                   "ASCII characters but the blank";
+    struct gv_slice key = gv_slice_text(json_string_value(value));
+    for (size_t i = 0; i < key.len; i++) {
+        if (key.data[i] <= ' ' || key.data[i] >= 0x7f) {
+            return "field 'api_key' has a byte that cannot stand in a header, such as a line end; "
+                   "allowed is printable ASCII without spaces";
         }
     }
-    if (key != NULL) {
-        worker->node_key = NULL; /* so that "" takes the key away */
+    if (gv_key_is_quoted(key) || gv_key_is_unfilled(key)) {
+        return "field 'api_key' has quotes of its own, or is what an unfilled template leaves";
     }
-    return read_text(spec, "api_key", worker->api_key, sizeof worker->api_key);
+    gv_slice_copy_text(key, worker->api_key, sizeof worker->api_key);
+    worker->node_key = NULL;
+    return NULL;
 }
 
 static const char *read_numbers(const json_t *spec, struct gv_worker *worker)
 {
     const json_t *priority = field(spec, "priority");
-    if (priority != NULL) {
-        json_int_t value = json_integer_value(priority);
-        if (!json_is_integer(priority) || value < 0 || value > GV_WORKER_PRIORITY_MAX) {
-            return "field 'priority' must be an integer from 0 to 1000";
-        }
-        worker->priority = (int32_t)value;
+    if (priority != NULL && !read_integer(priority, 0, GV_WORKER_PRIORITY_MAX, &worker->priority)) {
+        return "field 'priority' must be an integer from 0 to 1000, without quotes";
     }
     const json_t *cost = field(spec, "cost");
     if (cost != NULL) {
         double value = json_number_value(cost);
         if (!json_is_number(cost) || !(value >= 0 && value <= GV_WORKER_COST_MAX)) {
-            return "field 'cost' must be a number from 0 to 1000000";
+            return "field 'cost' must be a number from 0 to 1000000, without quotes";
         }
         worker->cost = value;
     }
@@ -194,8 +217,8 @@ static bool read_health_number(const json_t *health, const char *name, uint32_t 
     if (value == NULL) {
         return true;
     }
-    json_int_t number = json_integer_value(value);
-    if (!json_is_integer(value) || number < 1 || number > GV_WORKER_HEALTH_MAX) {
+    int32_t number;
+    if (!read_integer(value, 1, GV_WORKER_HEALTH_MAX, &number)) {
         return false;
     }
     *into = (uint32_t)number * scale;
@@ -217,7 +240,7 @@ static const char *read_health(const json_t *spec, struct gv_worker *worker)
         !read_health_number(health, "success_threshold", 1, &into->success_threshold) ||
         !read_health_number(health, "failure_threshold", 1, &into->failure_threshold) ||
         !read_health_number(health, "drain_settle_secs", 1000, &into->drain_settle_ms)) {
-        return "the numbers of field 'health' must be integers from 1 to 86400";
+        return "the numbers of field 'health' must be integers from 1 to 86400, without quotes";
     }
     const json_t *off = field(health, "disable_health_check");
     if (off != NULL) {
@@ -233,8 +256,7 @@ static const char *read_health(const json_t *spec, struct gv_worker *worker)
 static const char *read_mode(const json_t *spec)
 {
     const json_t *mode = field(spec, "connection_mode");
-    const char *name = json_string_value(mode);
-    return mode == NULL || (name != NULL && strcmp(name, "http") == 0)
+    return mode == NULL || gv_slice_equal_nocase(gv_json_input_text(mode), gv_slice_text("http"))
                ? NULL
                : "field 'connection_mode' must be http";
 }
@@ -245,11 +267,7 @@ const char *gv_worker_spec_read(const json_t *spec, struct gv_worker *worker)
     wrong = wrong != NULL ? wrong : read_role(spec, worker);
     wrong = wrong != NULL ? wrong : read_numbers(spec, worker);
     wrong = wrong != NULL ? wrong : read_api_key(spec, worker);
-    wrong =
-        wrong != NULL ? wrong : read_text(spec, "runtime", worker->runtime, sizeof worker->runtime);
-    wrong = wrong != NULL
-                ? wrong
-                : read_text(spec, "runtime_type", worker->runtime, sizeof worker->runtime);
+    wrong = wrong != NULL ? wrong : read_runtime(spec, worker);
     wrong = wrong != NULL ? wrong : read_mode(spec);
     wrong = wrong != NULL ? wrong : read_labels(spec, worker);
     return wrong != NULL ? wrong : read_health(spec, worker);

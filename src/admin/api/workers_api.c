@@ -8,6 +8,7 @@
 #include "admin/admin_internal.h"
 #include "admin/api/worker_spec.h"
 #include "admin/jobs.h"
+#include "admin/json_input.h"
 #include "grapevine/http/uri.h"
 
 #include "grapevine/base/mem.h"
@@ -253,15 +254,10 @@ void gv_workers_api_get(const struct gv_admin_parts *parts, const struct gv_admi
 
 static json_t *read_body(const struct gv_admin_request *request, struct gv_response *response)
 {
-    json_error_t error;
-    json_t *spec = json_loadb((const char *)request->body.data, request->body.len,
-                              JSON_REJECT_DUPLICATES, &error);
-    if (!json_is_object(spec)) {
-        gv_response_error(
-            response, 400, "BAD_REQUEST", "the body is not a JSON object: %s (line %d)",
-            spec == NULL ? error.text : "it is of another type", spec == NULL ? error.line : 1);
-        json_decref(spec);
-        return NULL;
+    char why[GV_JSON_INPUT_WHY_BYTES];
+    json_t *spec = gv_json_input_parse(request->body, why);
+    if (spec == NULL) {
+        gv_response_error(response, 400, "BAD_REQUEST", "the body is not a JSON object: %s", why);
     }
     return spec;
 }
@@ -376,7 +372,7 @@ static const char *find_fixed_field(json_t *patch)
     {
         bool known = json_is_null(value);
         for (size_t i = 0; i < sizeof changeable / sizeof changeable[0]; i++) {
-            known |= strcmp(name, changeable[i]) == 0;
+            known |= gv_json_input_is_name(name, changeable[i]);
         }
         fixed = known ? fixed : name;
     }

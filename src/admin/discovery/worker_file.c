@@ -4,6 +4,7 @@
 #include "admin/discovery/worker_file.h"
 
 #include "admin/api/worker_spec.h"
+#include "admin/json_input.h"
 #include "grapevine/base/log.h"
 #include "grapevine/config/text_file.h"
 
@@ -33,17 +34,17 @@ static bool read_entry(json_t *entry, size_t number, json_t *workers, char why[G
 }
 
 /* As read_workers(), from `text`. NULL: `why` is the reason. */
-static json_t *parse_workers(const char *text, char why[GV_CONFIG_WHY_BYTES])
+static json_t *parse_workers(struct gv_slice text, char why[GV_CONFIG_WHY_BYTES])
 {
-    json_error_t error;
-    json_t *whole = json_loads(text, JSON_REJECT_DUPLICATES, &error);
-    json_t *list = json_object_get(whole, "workers");
-    json_t *version = json_object_get(whole, "version");
+    char flaw[GV_JSON_INPUT_WHY_BYTES];
+    json_t *whole = gv_json_input_parse(text, flaw);
+    json_t *list = gv_json_input_find(whole, "workers");
+    json_t *version = gv_json_input_find(whole, "version");
     json_t *workers = NULL;
     if (whole == NULL) {
-        (void)snprintf(why, GV_CONFIG_WHY_BYTES, "line %d: %.180s", error.line, error.text);
-    } else if (version != NULL && json_integer_value(version) != 1) {
-        (void)snprintf(why, GV_CONFIG_WHY_BYTES, "its version is not 1");
+        (void)snprintf(why, GV_CONFIG_WHY_BYTES, "it is not like {\"workers\": [...]}: %s", flaw);
+    } else if (version != NULL && json_number_value(version) != 1) {
+        (void)snprintf(why, GV_CONFIG_WHY_BYTES, "its version is not 1, without quotes");
     } else if (!json_is_array(list)) {
         (void)snprintf(why, GV_CONFIG_WHY_BYTES, "it has no list 'workers'");
     } else {
@@ -69,7 +70,7 @@ static json_t *read_workers(const char *path, const char *advice)
     char why[GV_CONFIG_WHY_BYTES];
     json_t *workers = NULL;
     if (gv_config_read_text(path, GV_WORKER_FILE_BYTES_MAX, &text, why)) {
-        workers = parse_workers((const char *)gv_buf_slice(&text).data, why);
+        workers = parse_workers(gv_buf_slice(&text), why);
         gv_config_wipe_text(&text);
     }
     if (workers == NULL) {

@@ -46,5 +46,30 @@ static void a_port_that_cannot_be_opened_is_named_with_its_option_and_advice(voi
     fails("--host", "192.0.2.1", "option=--host ", "this host does not have the address");
 }
 
+static void a_mistake_in_the_file_of_workers_is_logged_without_the_key_beside_it(void)
+{
+    static const struct {
+        const char *text;
+        int code;
+    } cases[] = {{"{\"workers\":[{\"url\":\"http://h\",\n\"api_key\" \"sesame\"}]}", 2},
+                 {"{\"workers\":[{\"url\":\"http://h\",\n\"api_key\": sesame}]}", 2},
+                 {"\xef\xbb\xbf{\"version\":null,\r\n\"Workers\":[]}", 0}};
+    char path[200];
+    (void)snprintf(path, sizeof path, "%s/workers.json", gv_test_folder());
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const char *const argv[] = {"grapevine", "--config-test", "--discovery-file", path, NULL};
+        struct gv_process process;
+        FILE *file = fopen(path, "we");
+        CU_ASSERT_PTR_NOT_NULL_FATAL(file);
+        CU_ASSERT(fputs(cases[i].text, file) >= 0);
+        CU_ASSERT_EQUAL(fclose(file), 0);
+        CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "tested", argv));
+        CU_ASSERT_EQUAL(gv_process_wait(&process), cases[i].code);
+        CU_ASSERT_EQUAL(gv_process_has_said(&process, "line 2, column"), cases[i].code != 0);
+        CU_ASSERT_FALSE(gv_process_has_said(&process, "sesame"));
+    }
+}
+
 GV_SUITE("integration/start_errors",
-         GV_CASE(a_port_that_cannot_be_opened_is_named_with_its_option_and_advice))
+         GV_CASE(a_port_that_cannot_be_opened_is_named_with_its_option_and_advice),
+         GV_CASE(a_mistake_in_the_file_of_workers_is_logged_without_the_key_beside_it))
