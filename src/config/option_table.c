@@ -57,7 +57,8 @@ static const struct gv_option table[] = {
         "Silence after which the kernel of a client or worker is asked whether it is there; it has "
         "half a minute to answer; 0: never asked."),
     ROW("worker-urls", LIST, SERVING, worker_urls, "", 0, 16384,
-        "Workers to begin with, e.g. http://10.0.0.1:8000; more can be added by POST /workers."),
+        "Workers to begin with, up to 16,384, e.g. http://10.0.0.1:8000; others can be added by "
+        "POST /workers."),
     SECRET(
         "api-key", KEYS, SERVING, api_keys, 1, 4096,
         "Key that clients must show as 'Authorization: Bearer KEY'; several may be given; without "

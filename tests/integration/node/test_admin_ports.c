@@ -2,12 +2,14 @@
  * test_admin_ports.c - the admin API of a real node, which both its data port and its admin port
  * serve: who may use it, and what it says about decisions.
  */
+#include "support/ports.h"
 #include "support/suite.h"
 #include "support/world.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 static struct gv_world world;
 
@@ -31,6 +33,7 @@ static void each_port_asks_for_the_keys_that_its_users_have(void)
     (void)gv_world_start(&world, 1, flags);
     struct gv_world_node *node = &world.nodes[0];
     CU_ASSERT_EQUAL(status_with(node->port, "/metrics", "sk-acme"), 403);
+    CU_ASSERT_EQUAL(status_with(node->port, "/engine_metrics", "sk-acme"), 403);
     CU_ASSERT_EQUAL(status_with(node->port, "/metrics", "wrong"), 401);
     CU_ASSERT_EQUAL(status_with(node->port, "/metrics", "sesame"), 200);
     CU_ASSERT_EQUAL(status_with(node->metrics_port, "/metrics", NULL), 200);
@@ -85,6 +88,98 @@ static void a_foreign_page_adds_no_worker_over_either_port(void)
     gv_world_end(&world);
 }
 
+#define BODY_BYTES (8u * 1000 * 1000)
+#define CALLERS    10
+
+/* The most memory that the process has had resident. */
+static long peak_kib(const struct gv_process *process)
+{
+    char line[200];
+    long kib = -1;
+    (void)snprintf(line, sizeof line, "/proc/%d/status", (int)process->pid);
+    FILE *file = fopen(line, "re");
+    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
+    while (fgets(line, sizeof line, file) != NULL) {
+        kib = strncmp(line, "VmHWM:", 6) == 0 ? strtol(line + 6, NULL, 10) : kib;
+    }
+    (void)fclose(file);
+    return kib;
+}
+
+/* No body is complete before all are under way. A refused caller may be cut off while it sends. */
+static void send_bodies(uint16_t port, const char *request)
+{
+    static char body[BODY_BYTES];
+    char head[100];
+    int fds[CALLERS];
+    memset(body, ' ', sizeof body);
+    (void)snprintf(head, sizeof head, "%s HTTP/1.1\r\nHost: x\r\nContent-Length: %u\r\n\r\n",
+                   request, BODY_BYTES + 1);
+    for (int i = 0; i < CALLERS; i++) {
+        fds[i] = gv_talk_connect(port);
+        CU_ASSERT_TRUE(gv_talk_send_text(fds[i], head));
+        (void)gv_talk_send(fds[i], body, sizeof body);
+    }
+    for (int i = 0; i < CALLERS; i++) {
+        struct gv_reply reply;
+        (void)gv_talk_send_text(fds[i], " ");
+        gv_talk_read(fds[i], &reply);
+        gv_reply_deinit(&reply);
+        (void)close(fds[i]);
+    }
+}
+
+static void no_port_keeps_the_bodies_of_callers_without_a_key(void)
+{
+    char text[8];
+    uint16_t probes = gv_test_reserve_port();
+    (void)snprintf(text, sizeof text, "%u", (unsigned)probes);
+    const char *const flags[] = {"--control-plane-api-keys", "1:ann:admin:sesame",
+                                 "--health-check-port", text, NULL};
+    memset(&world, 0, sizeof world);
+    struct gv_world_node *node = gv_world_add_node(&world, flags);
+    const uint16_t ports[] = {node->port, node->metrics_port, probes};
+    long before_kib = peak_kib(&node->process);
+    CU_ASSERT(before_kib > 0);
+    for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++) {
+        send_bodies(ports[i], "GET /health");
+        send_bodies(ports[i], "POST /workers");
+    }
+#ifndef GV_SANITIZED /* sanitizers keep freed memory */
+    CU_ASSERT(peak_kib(&node->process) - before_kib < 3 * BODY_BYTES / 1024);
+#endif
+    gv_world_end(&world);
+}
+
+static void a_dead_engine_has_its_id_in_errors_and_its_url_in_the_log(void)
+{
+    static const char *const requests[][3] = {
+        {"GET", "/get_model_info", "engine.unanswered"},
+        {"POST", "/v1/chat/completions", "/v1/chat/completions"}};
+    const char *const flags[] = {"--disable-health-check", "--log-level", "info", NULL};
+    char id[64];
+    char line[2000];
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
+    struct gv_world_worker *engine = &world.workers[0];
+    char *body = gv_world_chat_body("hello", false);
+    gv_world_worker_id(node, engine->url, id);
+    gv_process_kill(&engine->process);
+    for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
+        struct gv_reply reply;
+        gv_talk_ask(node->port, requests[i][0], requests[i][1], NULL, i == 0 ? NULL : body, &reply);
+        CU_ASSERT_EQUAL(reply.status, 502);
+        CU_ASSERT(id[0] != '\0' && strstr(reply.body, id) != NULL);
+        CU_ASSERT_PTR_NULL_FATAL(strstr(reply.body, "127.0.0.1"));
+        gv_reply_deinit(&reply);
+        CU_ASSERT_TRUE_FATAL(gv_process_await(&node->process, requests[i][2], line, sizeof line));
+        CU_ASSERT_PTR_NOT_NULL(strstr(line, engine->url));
+    }
+    free(body);
+    gv_world_end(&world);
+}
+
 GV_SUITE("integration/admin_ports", GV_CASE(each_port_asks_for_the_keys_that_its_users_have),
          GV_CASE(the_default_policy_explains_what_it_minimises),
-         GV_CASE(a_foreign_page_adds_no_worker_over_either_port))
+         GV_CASE(a_foreign_page_adds_no_worker_over_either_port),
+         GV_CASE(no_port_keeps_the_bodies_of_callers_without_a_key),
+         GV_CASE(a_dead_engine_has_its_id_in_errors_and_its_url_in_the_log))

@@ -7,7 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define ADAPTERS 200
+#define ADAPTERS  200
+#define TRIES_MAX 1024
 
 /* "first-0,first-1,...", with `between` instead of the comma. */
 static void list_models(char *text, size_t size, const char *first, const char *between)
@@ -88,21 +89,27 @@ static int trie_count(struct gv_world_node *node)
 }
 
 /* Without health checks nobody knows which models the engine has, so it gets every request. */
-static void a_model_gets_a_trie_only_after_an_engine_has_answered_for_it(void)
+static struct gv_world_node *start_unchecked(struct gv_world *world, const char *const *engine)
 {
-    static struct gv_world world;
-    static const char *const engine[] = {"--model", "real-1", "--strict-model", NULL};
     char body[200];
     struct gv_reply reply;
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    world.worker_flags = engine;
-    const struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
+    struct gv_world_node *node = gv_world_add_node(world, NULL);
+    world->worker_flags = engine;
+    const struct gv_world_worker *worker = gv_world_add_worker(world, "regular");
     (void)snprintf(body, sizeof body, "{\"url\":\"%s\",\"health\":{\"disable_health_check\":true}}",
                    worker->url);
     gv_talk_ask(node->port, "POST", "/workers", NULL, body, &reply);
     CU_ASSERT_EQUAL(reply.status, 202);
     gv_reply_deinit(&reply);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
+    return node;
+}
+
+static void a_model_gets_a_trie_only_after_an_engine_has_answered_for_it(void)
+{
+    static struct gv_world world;
+    static const char *const engine[] = {"--model", "real-1", "--strict-model", NULL};
+    struct gv_world_node *node = start_unchecked(&world, engine);
     for (int i = 0; i < 20; i++) {
         CU_ASSERT_EQUAL(chat(node, "invented", i), 404);
     }
@@ -173,8 +180,25 @@ static void unlisted_name_reaches_the_only_model_unless_that_is_refused(void)
     }
 }
 
+static void a_model_that_finds_all_tries_taken_is_served_and_raises_an_alarm(void)
+{
+    static struct gv_world world;
+    struct gv_world_node *node = start_unchecked(&world, NULL);
+    for (int i = 0; i < TRIES_MAX; i++) {
+        CU_ASSERT_EQUAL(chat(node, "any", i), 200);
+    }
+    CU_ASSERT_FALSE(gv_process_has_said(&node->process, "alarm=limit_reached"));
+    /* A slow run may have seen unused tries give way, so one more model need not be enough. */
+    for (int i = TRIES_MAX; i < 2 * TRIES_MAX; i++) {
+        CU_ASSERT_EQUAL(chat(node, "any", i), 200);
+    }
+    CU_ASSERT_TRUE(gv_process_await(&node->process, "alarm=limit_reached", NULL, 0));
+    gv_world_end(&world);
+}
+
 GV_SUITE("node/models", GV_CASE(every_adapter_of_an_engine_is_served_on_every_node),
          GV_CASE(all_models_of_a_registration_reach_every_node),
          GV_CASE(a_model_gets_a_trie_only_after_an_engine_has_answered_for_it),
          GV_CASE(adapter_that_is_loaded_later_is_known_to_all_nodes_until_it_is_unloaded),
-         GV_CASE(unlisted_name_reaches_the_only_model_unless_that_is_refused))
+         GV_CASE(unlisted_name_reaches_the_only_model_unless_that_is_refused),
+         GV_CASE(a_model_that_finds_all_tries_taken_is_served_and_raises_an_alarm))

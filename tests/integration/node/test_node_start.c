@@ -39,6 +39,20 @@ static void a_configuration_test_reads_every_file_of_a_start(void)
         CU_ASSERT_TRUE(gv_process_has_said(&process, "tls.unusable"));
         CU_ASSERT_TRUE(gv_process_has_said(&process, missing));
     }
+    const char *const authority[] = {"grapevine", "--config-test", "--ca-cert-path", missing, NULL};
+    CU_ASSERT_EQUAL(run(&process, authority), 2);
+    const char *const token[] = {"grapevine",
+                                 "--config-test",
+                                 "--service-discovery",
+                                 "--selector",
+                                 "a=b",
+                                 "--kubernetes-api-url",
+                                 "http://127.0.0.1:1",
+                                 "--kubernetes-token-path",
+                                 missing,
+                                 NULL};
+    CU_ASSERT_EQUAL(run(&process, token), 2);
+    CU_ASSERT_TRUE(gv_process_has_said(&process, "kubernetes.unusable"));
     const char *const seeds[] = {"grapevine", "--config-test",   "--mesh-insecure",
                                  "--seeds",   "127.0.0.1:99999", NULL};
     CU_ASSERT_EQUAL(run(&process, seeds), 2);

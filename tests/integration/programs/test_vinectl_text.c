@@ -177,6 +177,31 @@ static void a_key_file_serves_router_and_vinectl(void)
     gv_world_end(&world);
 }
 
+static void the_role_user_sees_all_that_vinectl_shows_and_changes_nothing(void)
+{
+    static const char *const views[][2] = {
+        {"status"}, {"nodes"},        {"workers"},         {"tree"},
+        {"top"},    {"diff"},         {"gossip"},          {"reachability"},
+        {"config"}, {"keys", "list"}, {"settings", "list"}};
+    struct gv_world world = {.node_count = 0};
+    char path[200];
+    snprintf(path, sizeof path, "%s/user.key", gv_test_folder());
+    write_text(path, "bobs\n");
+    const char *url = gv_world_add_worker(&world, "regular")->url;
+    uint16_t port =
+        gv_world_add_node(&world, ARGS("--control-plane-api-keys", "2:bob:user:bobs"))->port;
+    CU_ASSERT_NOT_EQUAL_FATAL(run(port, ARGS("--api-key-file", path, "nodes")), 5);
+    CU_ASSERT_EQUAL(run(port, ARGS("--api-key-file", path, "wait", "--for", "ready")), 0);
+    for (size_t i = 0; i < sizeof views / sizeof views[0]; i++) {
+        int code = run(port, ARGS("--api-key-file", path, views[i][0], views[i][1]));
+        CU_ASSERT(code == 0 || code == 1); /* a verdict, whichever */
+    }
+    CU_ASSERT_EQUAL(run(port, ARGS("--api-key-file", path, "reload")), 5);
+    CU_ASSERT_EQUAL(run(port, ARGS("--api-key-file", path, "workers", "drain", url)), 5);
+    gv_world_end(&world);
+}
+
 GV_SUITE("integration/vinectl_text", GV_CASE(names_are_printed_with_escapes_by_every_command),
          GV_CASE(a_dead_node_is_not_ready_and_has_not_answered),
-         GV_CASE(a_host_that_is_not_found_is_named), GV_CASE(a_key_file_serves_router_and_vinectl))
+         GV_CASE(a_host_that_is_not_found_is_named), GV_CASE(a_key_file_serves_router_and_vinectl),
+         GV_CASE(the_role_user_sees_all_that_vinectl_shows_and_changes_nothing))

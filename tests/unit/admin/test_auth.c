@@ -68,6 +68,8 @@ static const struct {
     {"PUT", "/grapevine/v1/settings/log-level", CHANGE},
     {"DELETE", "/grapevine/v1/settings/log-level", CHANGE},
     {"POST", "/grapevine/v1/explain", READ},
+    {"PUT", "/grapevine/v1/drained/x", CHANGE},
+    {"DELETE", "/grapevine/v1/drained/x", CHANGE},
 };
 
 static void users_may_read_admins_may_change_and_wrong_keys_are_refused(void)
