@@ -15,8 +15,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* As gv_json_input_find(). An empty text, which templates and Go leave, is absent, too. */
-static json_t *field(const json_t *object, const char *name)
+/* A name that the engine tells if nobody else does; an empty one is absent, too. Other fields must
+ * not be empty: a template without its value would make a regular worker of a prefill worker. */
+static json_t *find_name(const json_t *object, const char *name)
 {
     json_t *value = gv_json_input_find(object, name);
     return json_is_string(value) && gv_json_input_text(value).len == 0 ? NULL : value;
@@ -48,7 +49,7 @@ static bool read_integer(const json_t *value, int32_t least, int32_t most, int32
 
 const char *gv_worker_spec_read_url(const json_t *spec, struct gv_worker *worker)
 {
-    struct gv_slice url = gv_json_input_text(field(spec, "url"));
+    struct gv_slice url = gv_json_input_text(gv_json_input_find(spec, "url"));
     struct gv_uri uri;
     if (url.len == 0) {
         return "field 'url' is missing, e.g. \"http://10.0.0.5:30000\"";
@@ -65,7 +66,8 @@ static char texts[GV_WORKER_MODELS_MAX][GV_WORKER_MODEL_MAX];
 
 static const char *read_model(const json_t *model, struct gv_worker *worker)
 {
-    struct gv_slice name = gv_json_input_text(json_is_object(model) ? field(model, "id") : model);
+    struct gv_slice name =
+        gv_json_input_text(json_is_object(model) ? gv_json_input_find(model, "id") : model);
     if (name.len == 0 || name.len >= GV_WORKER_MODEL_MAX) {
         return "field 'models' must hold names, or objects with an 'id', of at most 255 bytes";
     }
@@ -81,8 +83,8 @@ static const char *read_model(const json_t *model, struct gv_worker *worker)
 
 static const char *read_models(const json_t *spec, struct gv_worker *worker)
 {
-    const json_t *models = field(spec, "models");
-    const json_t *single = field(spec, "model_id");
+    const json_t *models = gv_json_input_find(spec, "models");
+    const json_t *single = find_name(spec, "model_id");
     if (models == NULL && single == NULL) {
         return NULL;
     }
@@ -106,13 +108,13 @@ static const char *read_models(const json_t *spec, struct gv_worker *worker)
 
 static const char *read_role(const json_t *spec, struct gv_worker *worker)
 {
-    const json_t *type = field(spec, "worker_type");
+    const json_t *type = gv_json_input_find(spec, "worker_type");
     char name[16];
     if (type != NULL && (!read_word(type, name, sizeof name) ||
                          !gv_pool_parse(gv_slice_text(name), &worker->pool))) {
         return "field 'worker_type' must be regular, prefill or decode";
     }
-    const json_t *port = field(spec, "bootstrap_port");
+    const json_t *port = gv_json_input_find(spec, "bootstrap_port");
     if (port != NULL && !read_integer(port, 1, GV_WORKER_PORT_MAX, &worker->bootstrap_port)) {
         return "field 'bootstrap_port' must be 1 to 65535 without quotes, or null";
     }
@@ -121,8 +123,8 @@ static const char *read_role(const json_t *spec, struct gv_worker *worker)
 
 static const char *read_runtime(const json_t *spec, struct gv_worker *worker)
 {
-    const json_t *runtime = field(spec, "runtime_type");
-    runtime = runtime != NULL ? runtime : field(spec, "runtime");
+    const json_t *runtime = find_name(spec, "runtime_type");
+    runtime = runtime != NULL ? runtime : find_name(spec, "runtime");
     return runtime == NULL || read_word(runtime, worker->runtime, sizeof worker->runtime)
                ? NULL
                : "field 'runtime' must be a name of at most 15 bytes";
@@ -156,11 +158,11 @@ static const char *read_api_key(const json_t *spec, struct gv_worker *worker)
 
 static const char *read_numbers(const json_t *spec, struct gv_worker *worker)
 {
-    const json_t *priority = field(spec, "priority");
+    const json_t *priority = gv_json_input_find(spec, "priority");
     if (priority != NULL && !read_integer(priority, 0, GV_WORKER_PRIORITY_MAX, &worker->priority)) {
         return "field 'priority' must be an integer from 0 to 1000, without quotes";
     }
-    const json_t *cost = field(spec, "cost");
+    const json_t *cost = gv_json_input_find(spec, "cost");
     if (cost != NULL) {
         double value = json_number_value(cost);
         if (!json_is_number(cost) || !(value >= 0 && value <= GV_WORKER_COST_MAX)) {
@@ -175,7 +177,7 @@ static const char *read_numbers(const json_t *spec, struct gv_worker *worker)
 static const char *read_labels(const json_t *spec, struct gv_worker *worker)
 {
     static const char wrong[] = "field 'labels' must be an object of texts, 511 bytes in all";
-    json_t *given = field(spec, "labels");
+    json_t *given = gv_json_input_find(spec, "labels");
     if (given == NULL) {
         return NULL;
     }
@@ -213,7 +215,7 @@ static const char *read_labels(const json_t *spec, struct gv_worker *worker)
 static bool read_health_number(const json_t *health, const char *name, uint32_t scale,
                                uint32_t *into)
 {
-    const json_t *value = field(health, name);
+    const json_t *value = gv_json_input_find(health, name);
     if (value == NULL) {
         return true;
     }
@@ -227,7 +229,7 @@ static bool read_health_number(const json_t *health, const char *name, uint32_t 
 
 static const char *read_health(const json_t *spec, struct gv_worker *worker)
 {
-    const json_t *health = field(spec, "health");
+    const json_t *health = gv_json_input_find(spec, "health");
     if (health == NULL) {
         return NULL;
     }
@@ -242,7 +244,7 @@ static const char *read_health(const json_t *spec, struct gv_worker *worker)
         !read_health_number(health, "drain_settle_secs", 1000, &into->drain_settle_ms)) {
         return "the numbers of field 'health' must be integers from 1 to 86400, without quotes";
     }
-    const json_t *off = field(health, "disable_health_check");
+    const json_t *off = gv_json_input_find(health, "disable_health_check");
     if (off != NULL) {
         if (!json_is_boolean(off)) {
             return "field 'health.disable_health_check' must be true or false";
@@ -255,7 +257,7 @@ static const char *read_health(const json_t *spec, struct gv_worker *worker)
 /* Workers speak HTTP only. */
 static const char *read_mode(const json_t *spec)
 {
-    const json_t *mode = field(spec, "connection_mode");
+    const json_t *mode = gv_json_input_find(spec, "connection_mode");
     return mode == NULL || gv_slice_equal_nocase(gv_json_input_text(mode), gv_slice_text("http"))
                ? NULL
                : "field 'connection_mode' must be http";

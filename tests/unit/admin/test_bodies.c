@@ -63,7 +63,7 @@ static void a_worker_is_the_same_however_its_fields_are_spelled(void)
         "\"MODEL_ID\":\"M\\r\",\"Runtime\":\"vLLM\",\"API_KEY\":\"k\",\"connection_mode\":"
         "\"HTTP\"}",
         "{\"url\":\"http://h:1\",\"workerType\":\"prefill\",\"bootstrapPort\":8998,\"models\":[],"
-        "\"modelId\":\"M\",\"runtimeType\":\"vllm\",\"apiKey\":\"k\",\"priority\":\"\"}",
+        "\"modelId\":\"M\",\"runtimeType\":\"vllm\",\"apiKey\":\"k\"}",
         "{\"url\":\"http://h:1\",\"worker_type\":\"prefill\",\"bootstrap_port\":8998,\"model_id\":"
         "\"\",\"models\":[\"M\"],\"runtime\":\"vllm\",\"runtime_type\":\"\",\"api_key\":\"k\"}"};
     for (size_t i = 0; i < sizeof specs / sizeof specs[0]; i++) {
