@@ -156,19 +156,25 @@ static void a_dead_engine_has_its_id_in_errors_and_its_url_in_the_log(void)
     static const char *const requests[][3] = {
         {"GET", "/get_model_info", "engine.unanswered"},
         {"POST", "/v1/chat/completions", "/v1/chat/completions"}};
-    const char *const flags[] = {"--disable-health-check", "--log-level", "info", NULL};
+    const char *const flags[] = {"--log-level", "info", NULL};
     char id[64];
     char line[2000];
-    struct gv_world_node *node = gv_world_start(&world, 1, flags);
-    struct gv_world_worker *engine = &world.workers[0];
+    struct gv_reply reply;
+    memset(&world, 0, sizeof world);
+    struct gv_world_node *node = gv_world_add_node(&world, flags);
+    struct gv_world_worker *engine = gv_world_add_worker(&world, "regular");
     char *body = gv_world_chat_body("hello", false);
-    gv_world_worker_id(node, engine->url, id);
+    (void)snprintf(line, sizeof line, "{\"url\":\"%s\",\"health\":{\"disable_health_check\":true}}",
+                   engine->url); /* so it stays ready */
+    gv_talk_ask(node->port, "POST", "/workers", NULL, line, &reply);
+    CU_ASSERT_TRUE_FATAL(gv_reply_text(&reply, "worker_id", id, sizeof id));
+    gv_reply_deinit(&reply);
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     gv_process_kill(&engine->process);
     for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
-        struct gv_reply reply;
         gv_talk_ask(node->port, requests[i][0], requests[i][1], NULL, i == 0 ? NULL : body, &reply);
         CU_ASSERT_EQUAL(reply.status, 502);
-        CU_ASSERT(id[0] != '\0' && strstr(reply.body, id) != NULL);
+        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, id));
         CU_ASSERT_PTR_NULL_FATAL(strstr(reply.body, "127.0.0.1"));
         gv_reply_deinit(&reply);
         CU_ASSERT_TRUE_FATAL(gv_process_await(&node->process, requests[i][2], line, sizeof line));
