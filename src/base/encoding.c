@@ -113,32 +113,6 @@ enum gv_err gv_encoding_decode(struct gv_slice file, struct gv_buf *out)
 
 /* ---- text for terminals ---- */
 
-static uint32_t read_character(const uint8_t *data, size_t len)
-{
-    static const uint8_t masks[] = {[1] = 0x7f, [2] = 0x1f, [3] = 0x0f, [4] = 0x07};
-    uint32_t code = data[0] & masks[len];
-    for (size_t i = 1; i < len; i++) {
-        code = code << 6 | (data[i] & 0x3f);
-    }
-    return code;
-}
-
-/* Does a terminal obey the character, or is it invisible, or does it reorder its neighbours? */
-static bool is_deceptive(uint32_t code)
-{
-    static const struct {
-        uint32_t first, last;
-    } ranges[] = {{0x00, 0x1f},     {0x7f, 0x9f},     {0xad, 0xad},      {0x61c, 0x61c},
-                  {0x180e, 0x180e}, {0x200b, 0x200f}, {0x2028, 0x202e},  {0x2060, 0x206f},
-                  {0xfeff, 0xfeff}, {0xfff9, 0xfffb}, {0xe0000, 0xe007f}};
-    for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
-        if (code >= ranges[i].first && code <= ranges[i].last) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static enum gv_err append_escape(struct gv_buf *out, uint32_t code)
 {
     if (code == '\n' || code == '\t' || code == '\r') {
@@ -160,8 +134,9 @@ enum gv_err gv_encoding_append_visible(struct gv_buf *out, struct gv_slice text,
     size_t at = 0;
     while (at < text.len && err == GV_OK) {
         size_t len = gv_text_character(text.data + at, text.len - at);
-        uint32_t code = len == 0 ? 0 : read_character(text.data + at, len);
-        if (len > 0 && (!is_deceptive(code) || (code == '\n' && form == GV_ENCODING_LINES))) {
+        uint32_t code = len == 0 ? 0 : gv_text_decode(text.data + at, len);
+        if (len > 0 &&
+            (!gv_text_is_deceptive(code) || (code == '\n' && form == GV_ENCODING_LINES))) {
             at += len;
             plain += len;
             continue;

@@ -56,7 +56,7 @@ static bool needs_quotes(struct gv_slice value)
 {
     for (size_t i = 0; i < value.len;) {
         size_t len = gv_text_character(value.data + i, value.len - i);
-        if (len == 0 || gv_text_is_control(value.data + i, len) ||
+        if (len == 0 || gv_text_is_deceptive(gv_text_decode(value.data + i, len)) ||
             memchr(" \"=\\", value.data[i], 4) != NULL) {
             return true;
         }
@@ -74,11 +74,16 @@ static char *put_character(char *at, const uint8_t *data, size_t len, enum gv_lo
     if (data[0] == '\n') {
         return put_text(at, "\\n");
     }
-    if (len > 0 && !gv_text_is_control(data, len)) {
+    unsigned code = len == 0 ? 0xfffd : gv_text_decode(data, len);
+    if (len > 0 && !gv_text_is_deceptive(code)) {
         return put(at, data, len);
     }
+    if (form == GV_LOG_LINE_JSON && code >= 0x10000) { /* as a surrogate pair */
+        code -= 0x10000;
+        return at + snprintf(at, NUMBER_BYTES, "\\u%04x\\u%04x", 0xd800 + (code >> 10),
+                             0xdc00 + (code & 0x3ff));
+    }
     if (form == GV_LOG_LINE_JSON) {
-        unsigned code = len == 0 ? 0xfffd : data[len - 1]; /* in U+0080..9F the second byte */
         return at + snprintf(at, NUMBER_BYTES, "\\u%04x", code);
     }
     for (size_t i = 0; i == 0 || i < len; i++) {

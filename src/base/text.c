@@ -29,6 +29,31 @@ size_t gv_text_character(const uint8_t *data, size_t len)
     return want;
 }
 
+uint32_t gv_text_decode(const uint8_t *data, size_t len)
+{
+    static const uint8_t masks[] = {[1] = 0x7f, [2] = 0x1f, [3] = 0x0f, [4] = 0x07};
+    uint32_t code = data[0] & masks[len];
+    for (size_t i = 1; i < len; i++) {
+        code = code << 6 | (data[i] & 0x3f);
+    }
+    return code;
+}
+
+bool gv_text_is_deceptive(uint32_t code)
+{
+    static const struct {
+        uint32_t first, last;
+    } ranges[] = {{0x00, 0x1f},     {0x7f, 0x9f},     {0xad, 0xad},      {0x61c, 0x61c},
+                  {0x180e, 0x180e}, {0x200b, 0x200f}, {0x2028, 0x202e},  {0x2060, 0x206f},
+                  {0xfeff, 0xfeff}, {0xfff9, 0xfffb}, {0xe0000, 0xe007f}};
+    for (size_t i = 0; i < sizeof ranges / sizeof ranges[0]; i++) {
+        if (code >= ranges[i].first && code <= ranges[i].last) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool gv_text_is_control(const uint8_t *data, size_t len)
 {
     return data[0] < 0x20 || data[0] == 0x7f || (len == 2 && data[0] == 0xc2 && data[1] < 0xa0);

@@ -10,6 +10,9 @@
 /** The length of the UTF-8 character at the start of `len` > 0 bytes; 0: it is invalid. */
 size_t gv_text_character(const uint8_t *data, size_t len);
 
+/** The code point of the valid character of `len` bytes at `data`. */
+uint32_t gv_text_decode(const uint8_t *data, size_t len);
+
 /** Write `point`, which is at most 0x10ffff and no surrogate, as UTF-8. Returns its length. */
 static inline size_t gv_text_encode(uint32_t point, uint8_t out[4])
 {
@@ -62,6 +65,9 @@ static inline void gv_text_hex(uint64_t value, size_t count, char *out)
 
 /** Is the character of `len` bytes at `data` a control character (C0, DEL or C1)? */
 bool gv_text_is_control(const uint8_t *data, size_t len);
+
+/** Does a terminal obey the character, or is it invisible, or does it reorder its neighbours? */
+bool gv_text_is_deceptive(uint32_t code);
 
 /** Is it valid UTF-8, so that it may be sent as JSON? */
 bool gv_text_is_utf8(struct gv_slice text);

@@ -116,6 +116,20 @@ static void control_characters_in_values_are_escaped(void)
            "\"g\":\"\\ufffd\\ufffd\\ufffd\"}\n");
 }
 
+/* U+202E reverses the rest of the line; U+E0041 is invisible. */
+static void characters_that_deceive_a_reader_are_escaped(void)
+{
+    static const char value[] = {'m',    '\xe2', '\x80', '\xae', '\xf3',
+                                 '\xa0', '\x81', '\x81', 'n',    '\0'};
+    start(false, NULL);
+    gv_log(GV_LOG_INFO, "deceive.text", GV_STR("a", value));
+    expect(" INFO deceive.text a=\"m\\xe2\\x80\\xae\\xf3\\xa0\\x81\\x81n\"\n");
+    start(true, NULL);
+    gv_log(GV_LOG_INFO, "deceive.json", GV_STR("a", value));
+    expect("\",\"level\":\"info\",\"event\":\"deceive.json\","
+           "\"a\":\"m\\u202e\\udb40\\udc41n\"}\n");
+}
+
 static void a_value_is_cut_at_512_bytes_and_not_inside_a_character(void)
 {
     static char value[600];
@@ -266,4 +280,5 @@ GV_SUITE("base/log", GV_CASE(a_text_line_has_time_level_event_and_fields),
          GV_CASE(a_line_that_is_too_long_is_cut_and_marked),
          GV_CASE(lines_below_the_level_are_not_written),
          GV_CASE(lines_of_different_threads_are_not_mixed),
-         GV_CASE(logging_never_blocks_and_lost_lines_are_counted))
+         GV_CASE(logging_never_blocks_and_lost_lines_are_counted),
+         GV_CASE(characters_that_deceive_a_reader_are_escaped))
