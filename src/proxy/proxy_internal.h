@@ -150,6 +150,9 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
  */
 void gv_request_head_name(struct gv_client *client, const struct gv_head *head);
 
+/** Do clients send keys in the header of this name? */
+bool gv_request_head_is_key_header(struct gv_slice name);
+
 /** Is the key of the current request for the router alone? So are those of tenants and operators;
  * no worker may get them. */
 bool gv_request_head_hides_key(const struct gv_client *client);

@@ -209,7 +209,15 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
     return is_compressed(client, head) ? GV_PROBLEM_COMPRESSED : GV_PROBLEM_NONE;
 }
 
-/* A client may send both headers, or forget the scheme, so every one of them is looked at. */
+bool gv_request_head_is_key_header(struct gv_slice name)
+{
+    return gv_slice_equal_nocase(name, gv_slice_text("authorization")) ||
+           gv_slice_equal_nocase(name, gv_slice_text("x-api-key")) ||
+           gv_slice_equal_nocase(name, gv_slice_text("api-key")); /* Azure's clients */
+}
+
+/* A client may send several such headers, or forget the scheme, so every one of them is looked at.
+ */
 bool gv_request_head_hides_key(const struct gv_client *client)
 {
     const struct gv_head *head = &client->head;
@@ -217,8 +225,7 @@ bool gv_request_head_hides_key(const struct gv_client *client)
     bool hides = client->tenant != NULL;
     for (size_t i = 0; has_operators && !hides && i < head->header_count; i++) {
         struct gv_slice value = head->headers[i].value;
-        hides = (gv_slice_equal_nocase(head->headers[i].name, gv_slice_text("authorization")) ||
-                 gv_slice_equal_nocase(head->headers[i].name, gv_slice_text("x-api-key"))) &&
+        hides = gv_request_head_is_key_header(head->headers[i].name) &&
                 (is_operator_key(client, value) || is_operator_key(client, gv_head_bearer(value)));
     }
     return hides;

@@ -79,7 +79,8 @@ static enum gv_err append_forwarded(const struct gv_request *request,
                                     struct gv_buf *out)
 {
     const struct gv_head *head = &request->client->head;
-    bool hides_key = gv_worker_key(worker)[0] != '\0' || gv_request_head_hides_key(request->client);
+    bool has_own_key = gv_worker_key(worker)[0] != '\0';
+    bool hides_key = gv_request_head_hides_key(request->client);
     bool strict = request->proxy->shared->config->header_policy_strict != 0;
     enum gv_err err = GV_OK;
     struct gv_slice type = request->plan.api == GV_API_OTHER ? gv_head_find(head, "content-type")
@@ -93,8 +94,9 @@ static enum gv_err append_forwarded(const struct gv_request *request,
             gv_slice_equal_nocase(name, gv_slice_text("x-request-id")) ||
             (request->trace != NULL && gv_trace_replaces_header(request->trace, name)) ||
             (has_rank && gv_slice_equal_nocase(name, gv_slice_text(rank_header))) ||
-            (hides_key && (gv_slice_equal_nocase(name, gv_slice_text("authorization")) ||
-                           gv_slice_equal_nocase(name, gv_slice_text("x-api-key"))));
+            (hides_key && gv_request_head_is_key_header(name)) ||
+            (has_own_key && (gv_slice_equal_nocase(name, gv_slice_text("authorization")) ||
+                             gv_slice_equal_nocase(name, gv_slice_text("x-api-key"))));
         bool is_forwarded =
             strict ? gv_forward_request_header_strict(head, i) : gv_forward_request_header(head, i);
         if (is_forwarded && !is_replaced) {

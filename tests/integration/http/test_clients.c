@@ -67,7 +67,8 @@ static void key_of_an_operator_reaches_no_worker(void)
     gv_rig_start(&rig);
     static const char *const headers[] = {
         "Authorization: bearer  open-sesame\r\n", "Authorization: open-sesame\r\n",
-        "X-Api-Key: open-sesame\r\n", "Authorization: Bearer other\r\nx-api-key: open-sesame\r\n"};
+        "X-Api-Key: open-sesame\r\n", "api-key: open-sesame\r\n",
+        "Authorization: Bearer other\r\nx-api-key: open-sesame\r\n"};
     for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
         CU_ASSERT_EQUAL(status_with(&rig, headers[i]), 200);
         CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "sesame"));
