@@ -12,7 +12,7 @@
 #include "grapevine/http/charset.h"
 #include "grapevine/http/parser.h"
 #include "grapevine/http/writer.h"
-#include "grapevine/net/loop.h"
+#include "grapevine/proxy/proxy.h"
 
 #define TARGET_MAX        8192u
 #define HEADER_MAX        300u /* of a short header; the longest host name has 253 bytes */
@@ -137,8 +137,7 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
     connection->keeps_body =
         !connection->set->probes_only && gv_routes_reads_body(connection->set->parts, &request);
     if (connection->keeps_body) {
-        uint64_t given = connection->set->parts->shared->config->max_buffer_bytes;
-        connection->budget_bytes = given > 0 ? given : gv_memory_limit() / 2;
+        connection->budget_bytes = gv_proxy_buffer_budget(connection->set->parts->shared->config);
     }
     if (head->expect_continue) {
         static const char go_on[] = "HTTP/1.1 100 Continue\r\n\r\n";

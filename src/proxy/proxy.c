@@ -34,7 +34,7 @@ const struct gv_registry_view *gv_proxy_view(struct gv_proxy *proxy)
     return proxy->view;
 }
 
-static uint64_t buffer_budget(const struct gv_config *config)
+uint64_t gv_proxy_buffer_budget(const struct gv_config *config)
 {
     return config->max_buffer_bytes > 0 ? config->max_buffer_bytes : gv_memory_limit() / 2;
 }
@@ -46,7 +46,7 @@ void gv_proxy_follow_reload(struct gv_proxy *proxy)
         return;
     }
     proxy->shared = shared;
-    proxy->buffer_budget_bytes = buffer_budget(shared->config);
+    proxy->buffer_budget_bytes = gv_proxy_buffer_budget(shared->config);
     /* It only grows, because open connections keep their limit. */
     if (proxy->prompt_text.max_bytes < shared->config->max_payload_bytes * 2) {
         proxy->prompt_text.max_bytes = shared->config->max_payload_bytes * 2;
@@ -417,7 +417,7 @@ static void init(struct gv_proxy *proxy, struct gv_loop *loop, const struct gv_p
     gv_buf_init(&proxy->frames, GV_MEM_REQUEST, GV_PROXY_SCRATCH_BYTES);
     gv_buf_init(&proxy->corrected, GV_MEM_REQUEST, GV_PROXY_SCRATCH_BYTES);
     gv_buf_init(&proxy->header_lines, GV_MEM_REQUEST, GV_PROXY_HEADER_LINES_BYTES);
-    proxy->buffer_budget_bytes = buffer_budget(config);
+    proxy->buffer_budget_bytes = gv_proxy_buffer_budget(config);
     proxy->view = gv_registry_acquire(shared->registry);
     uint64_t seed;
     gv_random_bytes(&seed, sizeof seed);

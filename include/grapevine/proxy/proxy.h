@@ -90,6 +90,9 @@ struct gv_proxy_shared {
 /** The limits of circuit breakers, as configured. */
 struct gv_breaker_limits gv_proxy_breaker_limits(const struct gv_config *config);
 
+/** The bytes that all bodies and answers of a node may take. It may read the system's files. */
+uint64_t gv_proxy_buffer_budget(const struct gv_config *config);
+
 struct gv_proxy;
 typedef void (*gv_proxy_fn)(void *owner);
 
