@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <unistd.h>
 
 #define KEPT_BYTES   (8 * 1024 * 1024) /* free memory that the heap keeps, see gv_mem_stay_warm() */
 #define MAPPED_BYTES (1024 * 1024)     /* larger allocations are mapped, and unmapped when freed */
@@ -126,6 +127,16 @@ void gv_mem_discard_pages(enum gv_mem_kind kind, void *memory, size_t bytes)
 void gv_mem_reuse_pages(enum gv_mem_kind kind, size_t bytes)
 {
     add_used(kind, bytes);
+}
+
+void gv_mem_release_zeros(void *memory, size_t bytes)
+{
+    size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    size_t before = (page - (uintptr_t)memory % page) % page;
+    if (bytes >= before + page) {
+        /* If it fails, as for locked memory, the zeros stay where they are. */
+        (void)madvise((uint8_t *)memory + before, (bytes - before) / page * page, MADV_DONTNEED);
+    }
 }
 
 void *gv_mem_resize(enum gv_mem_kind kind, void *old, size_t bytes)

@@ -2,8 +2,8 @@
     memory, idle CPU and /metrics of a node after 100,000 workers and their models have come and gone; 20 minutes
 
 Workers are added and removed over the API, 500 at a time, each with a loopback address of its own. Every model gets a
-request, and one of its workers gets health checks. It takes about 20 minutes, most of them idle: a node keeps the trie
-of a model for ten minutes after its last worker.
+request, and one of its workers gets health checks. It takes about 20 minutes, most of them idle: a node keeps the
+index of a worker, the operations on it and the trie of its model for ten minutes.
 """
 
 import argparse
@@ -29,7 +29,7 @@ BATCH = 500
 WORKERS_A_MODEL = 10
 PERMANENT = 20
 IDLE_S = 20
-SETTLE_MAX_S = 1500
+SETTLE_S = 660
 FIRST_ADDRESS = IPv4Address("127.64.0.1")
 
 
@@ -139,7 +139,7 @@ class Node:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="tools/bench churn", description=__doc__)
+    parser = argparse.ArgumentParser(prog="tools/bench worker-churn", description=__doc__)
     parser.add_argument("--workers", type=int, default=100_000, help="ten for each model [100000]")
     end = PERMANENT + parser.parse_args().workers
     build("grapevine")
@@ -152,16 +152,15 @@ def main() -> None:
         node = Node(group.start(os.sched_getaffinity(0), BIN / "grapevine", *flags.split(), group.folder), port)
         node.add_and_use(range(PERMANENT), urls)
         node.measure(table, "before")
-        tries = node.tries()
         firsts = range(PERMANENT, end, BATCH)
         for first in firsts:
             if first == firsts[len(firsts) // 2]:
                 node.measure(table, "half-way")
             node.come_and_go(range(first, min(first + BATCH, end)))
         node.measure(table, "just after")
-        print("all workers have gone; waiting for their tries to go", file=sys.stderr)
-        deadline = time.monotonic() + SETTLE_MAX_S
-        while node.tries() > tries and time.monotonic() < deadline:
+        print("all workers have gone; waiting until the node has forgotten them", file=sys.stderr)
+        for _ in range(SETTLE_S // IDLE_S):
+            node.call("GET", "/metrics")  # as a scraper does; it also keeps the connection open
             time.sleep(IDLE_S)
         for _ in range(3):  # the node gives memory back half a minute later
             node.use(range(PERMANENT))

@@ -50,6 +50,9 @@ void gv_mem_warm_pages(void *memory, size_t bytes);
 void gv_mem_discard_pages(enum gv_mem_kind kind, void *memory, size_t bytes);
 void gv_mem_reuse_pages(enum gv_mem_kind kind, size_t bytes);
 
+/** Give back the whole pages in a range of zeros that no thread writes now. It stays usable. */
+void gv_mem_release_zeros(void *memory, size_t bytes);
+
 /** Like realloc(): new bytes are not zeroed, `old` may be NULL and stays valid on failure. */
 GV_MUST_USE void *gv_mem_resize(enum gv_mem_kind kind, void *old, size_t bytes);
 

@@ -466,6 +466,9 @@ const struct gv_gossip_worker *gv_gossip_find_worker(const struct gv_gossip *gos
 const struct gv_gossip_worker *gv_gossip_next_worker(const struct gv_gossip *gossip,
                                                      struct gv_slice url);
 
+/** Move the records of deleted workers together in memory, so that pages can be given back. */
+void gv_gossip_compact_workers(struct gv_gossip *gossip);
+
 /** The worker was removed long ago: forget what any node, this one included, has said of it. */
 void gv_gossip_forget_worker(struct gv_gossip *gossip, struct gv_slice url, struct gv_now now);
 

@@ -96,6 +96,9 @@ void gv_load_free(struct gv_load_table *table);
 /** Forget everything about a worker that is gone. It must have no request in flight. */
 void gv_load_reset(struct gv_load_table *table, uint32_t worker);
 
+/** Give back the memory of the indexes from `end` on. All of them are reset or were never used. */
+void gv_load_trim(struct gv_load_table *table, uint32_t end);
+
 /** Count a request that is sent to the worker, with `bytes` of uncached prompt. Exactly one
  * gv_load_give() must follow. */
 void gv_load_take(struct gv_load_table *table, uint32_t worker, uint64_t bytes);

@@ -9,8 +9,15 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/base/text.h"
 
+/* One allocation for many entries; it is freed with the last of them. */
+struct block {
+    size_t entry_count;
+    _Alignas(max_align_t) uint8_t entries[];
+};
+
 struct gv_worker_entry {
     struct gv_gossip_worker record; /* slices point into text */
+    struct block *block;            /* where it lies; NULL: in an allocation of its own */
     uint64_t hash;
     size_t bytes; /* as it travels */
     char text[];
@@ -32,10 +39,20 @@ void gv_worker_table_init(struct gv_worker_table *table)
     *table = (struct gv_worker_table){0};
 }
 
+static void free_entry(struct gv_worker_entry *entry)
+{
+    struct block *block = entry->block;
+    if (block == NULL) {
+        gv_mem_free(GV_MEM_GOSSIP, entry);
+    } else if (--block->entry_count == 0) {
+        gv_mem_free(GV_MEM_GOSSIP, block);
+    }
+}
+
 void gv_worker_table_deinit(struct gv_worker_table *table)
 {
     for (uint32_t i = 0; i < table->count; i++) {
-        gv_mem_free(GV_MEM_GOSSIP, table->entries[i]);
+        free_entry(table->entries[i]);
     }
     gv_mem_free(GV_MEM_GOSSIP, table->entries);
     gv_mem_free(GV_MEM_GOSSIP, table->tombstones);
@@ -168,17 +185,20 @@ static void copy_more_models(const char **names, char *text, size_t *used,
     }
 }
 
-static struct gv_worker_entry *copy(const struct gv_gossip_worker *worker)
+/* The memory of an entry, so that another one may follow it. */
+static size_t entry_bytes(const struct gv_gossip_worker *worker)
 {
-    size_t bytes = text_bytes(worker);
-    size_t names_bytes = worker->more_model_count * sizeof(char *);
-    struct gv_worker_entry *entry =
-        gv_mem_new(GV_MEM_GOSSIP, sizeof *entry + names_bytes + bytes + 1);
-    if (entry == NULL) {
-        return NULL;
-    }
-    size_t used = names_bytes; /* the names of more_models come first, because they are aligned */
-    entry->bytes = bytes + GV_RECORD_OVERHEAD;
+    const size_t step = _Alignof(struct gv_worker_entry);
+    size_t bytes = worker->more_model_count * sizeof(char *) + text_bytes(worker) + 1;
+    return sizeof(struct gv_worker_entry) + (bytes + step - 1) / step * step;
+}
+
+/* `entry` has entry_bytes() of zeros. */
+static void fill(struct gv_worker_entry *entry, const struct gv_gossip_worker *worker)
+{
+    /* The names of more_models come first, because they are aligned. */
+    size_t used = worker->more_model_count * sizeof(char *);
+    entry->bytes = text_bytes(worker) + GV_RECORD_OVERHEAD;
     entry->record = *worker;
     entry->record.url = copy_text(entry->text, &used, worker->url);
     entry->record.origin = copy_text(entry->text, &used, worker->origin);
@@ -190,6 +210,14 @@ static struct gv_worker_entry *copy(const struct gv_gossip_worker *worker)
     entry->record.more_models = (const char *const *)(void *)entry->text;
     copy_more_models((const char **)(void *)entry->text, entry->text, &used, worker);
     entry->hash = hash_of(worker);
+}
+
+static struct gv_worker_entry *copy(const struct gv_gossip_worker *worker)
+{
+    struct gv_worker_entry *entry = gv_mem_new(GV_MEM_GOSSIP, entry_bytes(worker));
+    if (entry != NULL) {
+        fill(entry, worker);
+    }
     return entry;
 }
 
@@ -276,7 +304,7 @@ static void unlink_entry(struct gv_worker_table *table, const struct gv_worker_e
 static void drop(struct gv_worker_table *table, struct gv_worker_entry *entry)
 {
     unlink_entry(table, entry);
-    gv_mem_free(GV_MEM_GOSSIP, entry);
+    free_entry(entry);
 }
 
 static bool grow(struct gv_worker_table *table)
@@ -379,6 +407,30 @@ void gv_worker_table_expire(struct gv_worker_table *table, uint64_t before_ms)
 {
     while (is_expired(table, 0, before_ms)) {
         drop(table, table->tombstones[0]);
+    }
+}
+
+void gv_worker_table_compact(struct gv_worker_table *table)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < table->tombstone_count; i++) {
+        bytes += entry_bytes(&table->tombstones[i]->record);
+    }
+    struct block *block = bytes > 0 ? gv_mem_new(GV_MEM_GOSSIP, sizeof *block + bytes) : NULL;
+    if (block == NULL) {
+        return;
+    }
+    block->entry_count = table->tombstone_count;
+    uint8_t *at = block->entries;
+    for (uint32_t i = 0; i < table->tombstone_count; i++) {
+        struct gv_worker_entry *moved = (struct gv_worker_entry *)(void *)at;
+        bool found;
+        fill(moved, &table->tombstones[i]->record);
+        moved->block = block;
+        at += entry_bytes(&moved->record);
+        table->entries[search(table, moved->record.url, &found)] = moved;
+        free_entry(table->tombstones[i]);
+        table->tombstones[i] = moved;
     }
 }
 

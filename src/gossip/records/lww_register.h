@@ -52,6 +52,12 @@ void gv_worker_table_redate(struct gv_worker_table *table, uint32_t i, uint64_t 
 /** Drop deleted records of versions below `before_ms`, and those beyond GV_TOMBSTONES_MAX. */
 void gv_worker_table_expire(struct gv_worker_table *table, uint64_t before_ms);
 
+/**
+ * Move the tombstones into one block of memory. Each was allocated among the short-lived memory
+ * of its worker, and would keep a page of its own for a day. Without memory they stay.
+ */
+void gv_worker_table_compact(struct gv_worker_table *table);
+
 /** A hash over all records, but for deleted ones of versions below `before_ms`. */
 uint64_t gv_worker_table_digest(const struct gv_worker_table *table, uint64_t before_ms);
 

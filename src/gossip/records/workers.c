@@ -153,6 +153,11 @@ const struct gv_gossip_worker *gv_gossip_next_worker(const struct gv_gossip *gos
     return gv_worker_table_next(&gossip->workers, url);
 }
 
+void gv_gossip_compact_workers(struct gv_gossip *gossip)
+{
+    gv_worker_table_compact(&gossip->workers);
+}
+
 void gv_workers_redate(struct gv_gossip *gossip, uint64_t back_ms)
 {
     for (uint32_t i = 0; i < gossip->workers.count; i++) {

@@ -167,12 +167,19 @@ static void look_at_leases(struct gv_mesh *mesh, struct gv_now now)
 
 /* The C library keeps freed pages that lie between live ones. Giving them back takes milliseconds,
  * so it is done once, when a wave of removals is over. */
-static void trim_heap(struct gv_reclaim *reclaim, uint64_t now_ms)
+static void trim_memory(struct gv_mesh *mesh, uint64_t now_ms)
 {
-    if (reclaim->freed_count >= TRIM_COUNT && now_ms >= reclaim->freed_at_ms + TRIM_QUIET_MS) {
-        reclaim->freed_count = 0;
-        gv_mem_trim();
+    struct gv_reclaim *reclaim = &mesh->reclaim;
+    if (reclaim->freed_count < TRIM_COUNT || now_ms < reclaim->freed_at_ms + TRIM_QUIET_MS) {
+        return;
     }
+    reclaim->freed_count = 0;
+    if (mesh->gossip != NULL) {
+        gv_gossip_compact_workers(mesh->gossip);
+    }
+    /* Only this thread assigns indexes, so none from the end on is in use meanwhile. */
+    gv_load_trim(mesh->options.load, gv_registry_index_end(mesh->options.registry));
+    gv_mem_trim();
 }
 
 void gv_reclaim_look(struct gv_mesh *mesh, struct gv_now now)
@@ -189,7 +196,7 @@ void gv_reclaim_look(struct gv_mesh *mesh, struct gv_now now)
     mesh->reclaim.after_ms = choose_delay(mesh, end);
     reclaim_indexes(mesh, end, now);
     gv_worker_records_expire(mesh, now.now_ms, mesh->reclaim.after_ms);
-    trim_heap(&mesh->reclaim, now.now_ms);
+    trim_memory(mesh, now.now_ms);
     if (mesh->synced) {
         look_at_leases(mesh, now);
     }

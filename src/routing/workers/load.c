@@ -117,6 +117,13 @@ void gv_load_reset(struct gv_load_table *table, uint32_t worker)
     atomic_store_explicit(&table->answer_tokens[worker], 0, memory_order_relaxed);
 }
 
+void gv_load_trim(struct gv_load_table *table, uint32_t end)
+{
+    GV_ASSERT(end <= GV_WORKERS_MAX);
+    gv_mem_release_zeros(table->lines + end, (GV_WORKERS_MAX - end) * sizeof table->lines[0]);
+    gv_mem_release_zeros(table->cells + end, (GV_WORKERS_MAX - end) * sizeof table->cells[0]);
+}
+
 void gv_load_take(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
 {
     struct line *line = line_at(table, worker);

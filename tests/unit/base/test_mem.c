@@ -2,6 +2,8 @@
 #include "grapevine/base/mem.h"
 #include "support/suite.h"
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 static void allocated_memory_is_counted_until_it_is_freed(void)
 {
@@ -131,9 +133,26 @@ static void every_kind_of_memory_has_a_unique_name(void)
     CU_ASSERT_STRING_EQUAL(gv_mem_kind_name(GV_MEM_TRIE), "trie");
 }
 
+static void only_whole_pages_of_zeros_are_released(void)
+{
+    size_t page = (size_t)sysconf(_SC_PAGESIZE);
+    unsigned char resident[4];
+    uint8_t *memory = gv_mem_new_pages(GV_MEM_GENERAL, page, 4 * page);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(memory);
+    memset(memory, 0, 4 * page);
+    memory[0] = 1;
+    memory[4 * page - 1] = 2;
+    gv_mem_release_zeros(memory + 1, 4 * page - 2);
+    CU_ASSERT_EQUAL_FATAL(mincore(memory, 4 * page, resident), 0);
+    CU_ASSERT_EQUAL((resident[1] | resident[2]) & 1, 0);
+    CU_ASSERT(memory[0] == 1 && memory[page] == 0 && memory[4 * page - 1] == 2);
+    gv_mem_free_pages(GV_MEM_GENERAL, memory, 4 * page);
+}
+
 GV_SUITE("base/mem", GV_CASE(allocated_memory_is_counted_until_it_is_freed),
          GV_CASE(new_memory_is_zeroed_and_resizing_keeps_the_content),
          GV_CASE(allocations_of_zero_bytes_succeed), GV_CASE(pages_are_aligned_zeroed_and_counted),
          GV_CASE(discarded_pages_are_not_counted_until_they_are_used_again),
          GV_CASE(only_the_nth_allocation_fails), GV_CASE(an_impossible_size_returns_null),
-         GV_CASE(every_kind_of_memory_has_a_unique_name))
+         GV_CASE(every_kind_of_memory_has_a_unique_name),
+         GV_CASE(only_whole_pages_of_zeros_are_released))

@@ -288,6 +288,37 @@ static void nodes_keep_the_same_tombstones_in_any_order(void)
     gv_worker_table_deinit(&falling);
 }
 
+static void compacting_changes_no_record_even_when_memory_runs_out(void)
+{
+    struct gv_worker_table table;
+    char url[32];
+    size_t used_bytes = gv_mem_used(GV_MEM_GOSSIP);
+    gv_worker_table_init(&table);
+    for (uint32_t i = 0; i < 10; i++) {
+        (void)snprintf(url, sizeof url, "http://w%u", i);
+        struct gv_gossip_worker at = record(url, 20 - i, "a");
+        at.deleted = i % 2 == 0;
+        CU_ASSERT_EQUAL(gv_worker_table_put(&table, &at), GV_OK);
+    }
+    uint64_t digest = gv_worker_table_digest(&table, 15);
+    for (uint64_t round = 0; round < 3; round++) {
+        uint64_t failing = round % 2;
+        const struct gv_gossip_worker *before = gv_worker_table_at(&table, 0);
+        gv_mem_fail_nth(failing);
+        gv_worker_table_compact(&table);
+        CU_ASSERT_EQUAL(gv_worker_table_at(&table, 0) != before, failing == 0);
+        CU_ASSERT_EQUAL(gv_worker_table_digest(&table, 15), digest);
+        for (uint32_t i = 0; i < 10; i++) {
+            CU_ASSERT_EQUAL(gv_worker_table_at(&table, i)->version_ms, 20 - i);
+        }
+    }
+    gv_worker_table_expire(&table, 17);
+    CU_ASSERT_EQUAL(table.count, 7);
+    CU_ASSERT_PTR_NOT_NULL(gv_worker_table_find(&table, gv_slice_text("http://w0")));
+    gv_worker_table_deinit(&table);
+    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GOSSIP), used_bytes);
+}
+
 GV_SUITE("gossip/lww_register", GV_CASE(removed_workers_do_not_count_towards_the_limit),
          GV_CASE(nodes_keep_the_same_tombstones_in_any_order),
          GV_CASE(a_record_with_more_than_16_models_is_stored_and_travels_whole),
@@ -297,4 +328,5 @@ GV_SUITE("gossip/lww_register", GV_CASE(removed_workers_do_not_count_towards_the
          GV_CASE(records_merge_to_the_same_result_in_any_order),
          GV_CASE(only_deleted_records_expire), GV_CASE(texts_over_their_limit_are_refused),
          GV_CASE(out_of_memory_leaves_the_table_unchanged),
-         GV_CASE(member_records_are_totally_ordered))
+         GV_CASE(member_records_are_totally_ordered),
+         GV_CASE(compacting_changes_no_record_even_when_memory_runs_out))

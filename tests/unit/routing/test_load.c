@@ -150,9 +150,27 @@ static void a_failed_connection_is_reported_once(void)
     gv_load_free(table);
 }
 
+/* Each end lies elsewhere in a page. */
+static void trimming_keeps_the_workers_below_the_end_and_the_table_usable(void)
+{
+    struct gv_load_table *table = new_table();
+    for (uint32_t end = 1; end <= 130; end++) {
+        gv_load_take(table, end - 1, 7);
+        gv_load_note_prompt(table, end - 1, 40, 10);
+        gv_load_trim(table, end);
+        for (uint32_t i = 0; i < end; i++) {
+            CU_ASSERT_EQUAL(gv_load_get(table, i).own_bytes, 7);
+            CU_ASSERT_EQUAL(gv_load_own_prompts(table, i).tokens, 10);
+        }
+    }
+    gv_load_trim(table, GV_WORKERS_MAX);
+    gv_load_free(table);
+}
+
 GV_SUITE("routing/load", GV_CASE(the_newest_report_of_an_engine_is_kept),
          GV_CASE(sums_over_prompts_are_halved_beyond_their_limit),
          GV_CASE(prefill_speed_is_measured_on_unambiguous_responses_only),
          GV_CASE(token_times_are_recorded_with_the_batch_size),
          GV_CASE(the_batch_size_limit_is_known_once_requests_wait),
-         GV_CASE(a_failed_connection_is_reported_once))
+         GV_CASE(a_failed_connection_is_reported_once),
+         GV_CASE(trimming_keeps_the_workers_below_the_end_and_the_table_usable))
