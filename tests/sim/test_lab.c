@@ -74,6 +74,34 @@ static void one_seed_gives_one_run_byte_for_byte(void)
     bench_close(&bench);
 }
 
+/* The comparison of tools/demo --once, without the noise of a real clock and so with narrower
+ * bounds. The spread of a single run is anywhere from 0.02 to 0.1, with one router, too. */
+static void three_routers_spread_the_trace_of_the_demo_as_one_does(void)
+{
+    const int seed_count = 8;
+    double surplus = 0;
+    for (int seed = 1; seed <= seed_count; seed++) {
+        static struct bench bench;
+        lab_options_init(&bench.options);
+        bench.options.engines = 4;
+        bench.options.engine.memory_tokens = 4200000;
+        bench.options.engine.cache_tokens = 4200000;
+        bench.options.engine.prefill_us_per_token = 1e6 / 48000;
+        bench.options.engine.step_us = 30000;
+        bench.options.trace.trace_file = "tools/replay/sample/conversation.jsonl";
+        bench.options.trace.seed = (uint64_t)seed;
+        CU_ASSERT_TRUE_FATAL(trace_read(&bench.trace, &bench.options.trace));
+        CU_ASSERT_TRUE_FATAL(corpus_make(&bench.corpus, &bench.trace, &bench.options.trace));
+        struct lab_result one = run(&bench, "prefix_cost@1");
+        struct lab_result three = run(&bench, "prefix_cost@3");
+        CU_ASSERT(lab_hit_rate(&three) >= 0.97 * lab_hit_rate(&one));
+        CU_ASSERT(three.spread_requests <= one.spread_requests + 0.1);
+        surplus += three.spread_requests - one.spread_requests;
+        bench_close(&bench);
+    }
+    CU_ASSERT(surplus / seed_count <= 0.03);
+}
+
 /* The caches are too small for everything that is repeated. Small changes move the mean latency of
  * one run by a tenth, so several seeds are averaged. */
 static void eight_routers_do_as_well_as_one(void)
@@ -473,4 +501,5 @@ GV_SUITE("sim/lab", GV_CASE(one_seed_gives_one_run_byte_for_byte),
          GV_CASE(a_closed_loop_is_served_as_fast_as_requests_are_spread),
          GV_CASE(routers_receive_what_real_ones_see), GV_CASE(a_trace_can_be_skipped_into),
          GV_CASE(manual_policy_keeps_a_session_on_its_engine),
-         GV_CASE(contenders_are_parsed_from_name_blocks_and_routers))
+         GV_CASE(contenders_are_parsed_from_name_blocks_and_routers),
+         GV_CASE(three_routers_spread_the_trace_of_the_demo_as_one_does))
