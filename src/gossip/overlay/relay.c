@@ -56,11 +56,15 @@ bool gv_relay_accepts_node_state(const struct gv_gossip *gossip,
 void gv_relay_forward_batch(struct gv_gossip *gossip, struct gv_origin *origin,
                             const struct gv_peer_session *from, const Mesh__Batch *batch)
 {
+    uint64_t last = batch->first + batch->n_operations - 1;
     origin->from_session = from->id;
-    gv_batch_cache_keep(&gossip->relay.batch_cache, origin, batch->first,
-                        batch->first + batch->n_operations - 1, gossip->received,
+    gv_batch_cache_keep(&gossip->relay.batch_cache, origin, batch->first, last, gossip->received,
                         gossip->now.now_ms);
-    if (gv_neighbours_is_relaying(gossip)) {
+    /* Only one run above a gap is remembered, so two such batches look new in turns. While the
+     * tree has circles, they would multiply until the gap closes. */
+    bool may_be_repeated = last > origin->applied && last <= origin->relayed_last;
+    origin->relayed_last = last > origin->relayed_last ? last : origin->relayed_last;
+    if (gv_neighbours_is_relaying(gossip) && !may_be_repeated) {
         gv_relay_forward(gossip, from);
     }
 }

@@ -55,6 +55,7 @@ struct gv_origin {
     struct gv_cached_batch *cached_oldest, *cached_newest; /* borrowed: its batches in the cache */
     /* overlay/relay.c: */
     uint64_t from_session; /* that brought its last operations; 0: none */
+    uint64_t relayed_last; /* the highest sequence that was passed on */
 
     struct gv_origin_pull pull;
 };

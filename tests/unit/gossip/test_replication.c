@@ -41,6 +41,25 @@ static void send_operation(uint64_t sequence, uint32_t stamp)
     drain();
 }
 
+/* As they come back over a circle of sessions. Each looks new, since the other has replaced it. */
+static void batches_above_two_gaps_are_relayed_once(void)
+{
+    begin();
+    connect_peer("x", 2, 20, 1);
+    send_state(1, true);
+    connect_peer("y", 4, 21, 2);
+    send_state(2, true);
+    send_many_members(1);
+    for (int round = 0; round < 3; round++) {
+        send_operation(3, STAMP_NOW);
+        send_operation(5, STAMP_NOW);
+        CU_ASSERT_EQUAL(here->counters.batches_relayed, 2);
+    }
+    send_operation(1, STAMP_NOW); /* what moves the position is new for sure */
+    CU_ASSERT_EQUAL(here->counters.batches_relayed, 3);
+    end();
+}
+
 /* Both sides of the minute. The position advances all the same, and the log is marked. */
 static void a_stamp_over_a_minute_ahead_is_refused_and_counted(void)
 {
@@ -209,4 +228,5 @@ static void a_batch_leaves_after_5_ms_or_at_16_kib(void)
 GV_SUITE("gossip/replication", GV_CASE(a_batch_leaves_after_5_ms_or_at_16_kib),
          GV_CASE(a_stamp_over_a_minute_ahead_is_refused_and_counted),
          GV_CASE(overlapping_range_requests_are_all_answered),
-         GV_CASE(a_session_with_a_full_queue_is_skipped_and_catches_up_later))
+         GV_CASE(a_session_with_a_full_queue_is_skipped_and_catches_up_later),
+         GV_CASE(batches_above_two_gaps_are_relayed_once))
