@@ -4,7 +4,8 @@
  * The body has the form of OpenAI's errors:
  *     {"error":{"message":"...","type":"...","code":"...","param":null}}
  * The header X-SMG-Error-Code repeats the code, and Retry-After is set where a retry can succeed.
- * The codes are a public interface: new ones may be added, existing ones never change. Pure.
+ * The codes are a public interface: new ones may be added, and those of the table never change.
+ * Logs have these; clients get SMG's name where it differs (docs/upgrades.md). Pure.
  */
 #ifndef GV_HTTP_PROBLEM_H
 #define GV_HTTP_PROBLEM_H
