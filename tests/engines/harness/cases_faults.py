@@ -96,8 +96,14 @@ def a_continued_engine_is_used_again(fleet: Fleet) -> str:
     return f"both used within {sum(took):.1f} s"
 
 
+def are_all_ready(fleet: Fleet) -> bool:
+    answers = [client.ask(router.port, "/readiness").json() for router in fleet.routers]
+    return all(answer.get("healthy_workers") == len(fleet.engines) for answer in answers)
+
+
 def no_request_is_lost_when_an_engine_is_killed(fleet: Fleet) -> str:
     """SIGKILL while eight clients wait for answers: all get one, from the other engine where needed."""
+    wait_for("every router has both engines", lambda: are_all_ready(fleet), USED_AGAIN_S)
     engine = known_prompt(fleet, 2)
     statuses: list[int] = []
 
