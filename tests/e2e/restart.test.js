@@ -2,8 +2,8 @@
 // own retries are off. The clients know all routers and go to the next one when a port is closed, as a client does
 // whose name has several addresses; nothing else is forgiven.
 //
-// With GV_OLD_BIN, the folder of an older build's programs, a cluster of these is replaced node by node, too.
-// tools/check sets it.
+// With GV_RELEASES, the folder that tools/build-releases fills, a cluster of version 0.1.0 is replaced node by node,
+// too. tools/check sets it.
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
@@ -90,5 +90,5 @@ test('a node that drains keeps an idle connection for its next request', async (
 
 test('no request of the SDK is lost in a rolling restart', () => roll(process.env.GV_BIN, 150));
 
-test('no request of the SDK is lost in a rolling upgrade', { skip: !process.env.GV_OLD_BIN && 'needs GV_OLD_BIN' },
-  () => roll(process.env.GV_OLD_BIN, 12000));
+test('no request of the SDK is lost in a rolling upgrade', { skip: !process.env.GV_RELEASES && 'needs GV_RELEASES' },
+  () => roll(`${process.env.GV_RELEASES}/0.1.0/bin`, 12000));

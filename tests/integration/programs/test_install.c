@@ -165,7 +165,7 @@ static void program_and_changelog_have_one_version(void)
                         "cd /; version=$($root/usr/bin/grapevine --version)\n"
                         "[ \"$version\" = 'grapevine " GV_VERSION "' ]\n"
                         "[ \"$($root/usr/bin/vinectl --version)\" = 'vinectl " GV_VERSION "' ]\n"
-                        "grep -m1 '^## ' $source/CHANGELOG.md | grep -x '## " GV_VERSION "'"),
+                        "grep -m1 '^## [0-9]' $source/CHANGELOG.md | grep -x '## " GV_VERSION "'"),
                     0);
 }
 
