@@ -2,7 +2,7 @@
  * dns_channel.c - see dns_channel.h.
  *
  * c-ares reads resolv.conf when a channel is made. After a change of the file a new channel
- * replaces the old one as soon as no query is pending. The environment variable
+ * replaces the old one as soon as no result is awaited. The environment variable
  * GRAPEVINE_DNS_SERVERS=host:port[,host:port] replaces the servers of the file.
  */
 #include "net/dns_channel.h"
@@ -116,6 +116,7 @@ static void on_timer(uv_timer_t *timer)
     struct gv_resolver *resolver = timer->data;
     if (resolver->has_channel) {
         ares_process_fd(resolver->channel, ARES_SOCKET_BAD, ARES_SOCKET_BAD);
+        gv_resolver_expire(resolver);
         gv_dns_channel_set_timer(resolver);
     }
 }
@@ -130,6 +131,10 @@ void gv_dns_channel_set_timer(struct gv_resolver *resolver)
     }
     const struct timeval *next = ares_timeout(resolver->channel, &most, &until);
     uint64_t delay_ms = (uint64_t)next->tv_sec * 1000 + (uint64_t)next->tv_usec / 1000 + 1;
+    uint64_t now_ms = gv_loop_now_ms(resolver->resource.loop);
+    if (resolver->due_at_ms > 0 && resolver->due_at_ms < now_ms + delay_ms) {
+        delay_ms = resolver->due_at_ms > now_ms ? resolver->due_at_ms - now_ms : 0;
+    }
     int failed = uv_timer_start(&resolver->timer, on_timer, delay_ms, 0);
     GV_ASSERT(failed == 0);
 }
@@ -161,6 +166,7 @@ static enum gv_err open_channel(struct gv_resolver *resolver)
     mask |= ARES_OPT_QUERY_CACHE;
 #endif
     resolver->conf_mtime = conf_mtime();
+    gv_dns_search_read(&resolver->search, RESOLV_CONF);
     int status = ares_init_options(&resolver->channel, &options, mask);
     if (status != ARES_SUCCESS) {
         return status == ARES_ENOMEM ? GV_ENOMEM : GV_EIO;
@@ -183,7 +189,7 @@ enum gv_err gv_dns_channel_refresh(struct gv_resolver *resolver)
 {
     uint64_t now_ms = gv_loop_now_ms(resolver->resource.loop);
     if (resolver->has_channel &&
-        (!gv_list_is_empty(&resolver->lookups) || now_ms - resolver->conf_checked_at_ms < 1000)) {
+        (resolver->awaited_count > 0 || now_ms - resolver->conf_checked_at_ms < 1000)) {
         return GV_OK;
     }
     resolver->conf_checked_at_ms = now_ms;

@@ -7,6 +7,11 @@
  * the SRV records are queried first and then A and AAAA of every target; the result is in the order
  * of priority (ascending) and weight (descending). The result is always delivered by a deferred
  * call, so that the owner is never called from inside a function of c-ares.
+ *
+ * Each query walks the search list (dns_search.h) until a name has records or a query times out. A
+ * domain whose name server fails does not end the walk, but the result is then never
+ * GV_ENOTFOUND. When only one of A and AAAA is answered, the other is awaited for
+ * GV_RESOLVE_DELAY_MS (the resolution delay of RFC 8305).
  */
 #include "grapevine/net/resolve.h"
 
@@ -20,17 +25,29 @@
 #include <strings.h>
 
 #define HOSTS_TTL_S 30 /* of entries in /etc/hosts, which may be edited */
-#define NAME_BYTES  256
 
 static const char srv_prefix[] = "srv:";
+
+/* The search for the records of one type. */
+struct query {
+    struct lookup *lookup; /* borrowed */
+    struct target *target; /* borrowed; NULL for SRV */
+    const char *host;      /* borrowed */
+    int type;              /* ns_t_a, ns_t_aaaa or ns_t_srv */
+    uint32_t step;         /* in the search list */
+    bool is_pending;
+};
 
 /* A host whose addresses are looked up: the name itself, or the target of a SRV record. */
 struct target {
     struct lookup *lookup; /* borrowed */
     struct gv_addr *addrs; /* owned */
     size_t count;
+    uint32_t step; /* in the search list, of the name that has `addrs` */
     uint16_t port;
-    char host[NAME_BYTES];
+    char host[GV_DNS_NAME_BYTES];
+    struct query a;
+    struct query aaaa;
 };
 
 struct lookup {
@@ -48,6 +65,11 @@ struct lookup {
     uint32_t ttl_s;
     enum gv_err trouble; /* the error to report when no address is found */
     uint16_t port;
+    uint64_t due_at_ms; /* then the addresses so far are the result; 0: some are still missing */
+    bool is_settled;    /* the result is about to be delivered, or it was */
+    bool is_delivered;
+    struct query srv;
+    char service[GV_DNS_NAME_BYTES]; /* the name of the SRV records */
 };
 
 /* ---- the result of a lookup ---- */
@@ -86,6 +108,8 @@ static size_t collect(const struct target *target, uint8_t family, struct gv_add
 static void deliver(struct gv_deferral *deferral)
 {
     struct lookup *lookup = GV_CONTAINER(deferral, struct lookup, deferral);
+    bool is_complete = lookup->resolver == NULL;
+    lookup->is_delivered = true;
     struct gv_addr addrs[GV_RESOLVE_MAX];
     size_t count = 0;
     size_t cut = 0;
@@ -105,27 +129,72 @@ static void deliver(struct gv_deferral *deferral)
     } else {
         lookup->on_resolved(lookup->owner, err, addrs, count, ttl_s);
     }
-    release(lookup);
-}
-
-static void complete(struct lookup *lookup, enum gv_err trouble)
-{
-    struct gv_loop *loop = lookup->resolver->resource.loop;
-    if (trouble != GV_OK) {
-        lookup->trouble = trouble;
+    if (is_complete) {
+        release(lookup);
     }
-    gv_list_remove(&lookup->link);
-    lookup->resolver = NULL;
-    gv_loop_defer(loop, &lookup->deferral, deliver);
 }
 
-/* A query is answered. The last one completes the lookup. */
+/* The result is what has been found so far. */
+static void settle(struct lookup *lookup)
+{
+    if (!lookup->is_settled) {
+        lookup->is_settled = true;
+        lookup->resolver->awaited_count -= 1;
+        gv_loop_defer(lookup->resolver->resource.loop, &lookup->deferral, deliver);
+    }
+}
+
+/* Is every target that still waits for an answer known by an address of the other family? */
+static bool lacks_one_family_only(const struct lookup *lookup)
+{
+    for (size_t i = 0; i < lookup->target_count; i++) {
+        const struct target *target = &lookup->targets[i];
+        if (target->count == 0 && (target->a.is_pending || target->aaaa.is_pending)) {
+            return false;
+        }
+    }
+    return !lookup->srv.is_pending;
+}
+
+static void wake_at(struct gv_resolver *resolver, uint64_t at_ms)
+{
+    if (resolver->due_at_ms == 0 || at_ms < resolver->due_at_ms) {
+        resolver->due_at_ms = at_ms;
+    }
+}
+
+void gv_resolver_expire(struct gv_resolver *resolver)
+{
+    resolver->due_at_ms = 0;
+    GV_LIST_EACH(&resolver->lookups, at, following)
+    {
+        struct lookup *lookup = GV_CONTAINER(at, struct lookup, link);
+        if (lookup->due_at_ms > gv_loop_now_ms(resolver->resource.loop)) {
+            wake_at(resolver, lookup->due_at_ms);
+        } else if (lookup->due_at_ms > 0) {
+            settle(lookup);
+        }
+    }
+}
+
+/* A query has ended. The last one completes the lookup. */
 static void complete_query(struct lookup *lookup)
 {
     GV_ASSERT(lookup->pending_count > 0);
     lookup->pending_count -= 1;
-    if (lookup->pending_count == 0) {
-        complete(lookup, GV_OK);
+    if (lookup->pending_count > 0) {
+        if (lookup->due_at_ms == 0 && lacks_one_family_only(lookup)) {
+            lookup->due_at_ms =
+                gv_loop_now_ms(lookup->resolver->resource.loop) + GV_RESOLVE_DELAY_MS;
+            wake_at(lookup->resolver, lookup->due_at_ms);
+        }
+        return;
+    }
+    settle(lookup);
+    gv_list_remove(&lookup->link);
+    lookup->resolver = NULL;
+    if (lookup->is_delivered) {
+        release(lookup);
     }
 }
 
@@ -182,36 +251,64 @@ static void add_found_address(struct target *target, uint8_t family, const void 
     update_ttl(target->lookup, ttl_s > 0 ? (uint32_t)ttl_s : 0);
 }
 
-static void on_a(void *arg, int status, int timeouts, unsigned char *bytes, int len)
+/* A host is the first name of the search list that has addresses. Those that the other family has
+ * found under a later name belong to another host. false: these ones do. */
+static bool claim_target(const struct query *query)
 {
-    (void)timeouts;
-    struct target *target = arg;
-    struct ares_addrttl found[GV_RESOLVE_MAX];
-    int count = GV_RESOLVE_MAX;
-    if (status == ARES_SUCCESS) {
-        status = ares_parse_a_reply(bytes, len, NULL, found, &count);
+    struct target *target = query->target;
+    if (target->count == 0 || query->step < target->step) {
+        target->count = 0;
+        target->step = query->step;
     }
-    note_error(target->lookup, status);
-    for (int i = 0; status == ARES_SUCCESS && i < count; i++) {
-        add_found_address(target, 4, &found[i].ipaddr, found[i].ttl);
-    }
-    complete_query(target->lookup);
+    return query->step == target->step;
 }
 
-static void on_aaaa(void *arg, int status, int timeouts, unsigned char *bytes, int len)
+/* Returns a status of c-ares. */
+static int read_addresses(const struct query *query, const unsigned char *bytes, int len)
 {
-    (void)timeouts;
-    struct target *target = arg;
-    struct ares_addr6ttl found[GV_RESOLVE_MAX];
+    union {
+        struct ares_addrttl v4[GV_RESOLVE_MAX];
+        struct ares_addr6ttl v6[GV_RESOLVE_MAX];
+    } found;
     int count = GV_RESOLVE_MAX;
-    if (status == ARES_SUCCESS) {
-        status = ares_parse_aaaa_reply(bytes, len, NULL, found, &count);
+    bool is_v4 = query->type == ns_t_a;
+    int status = is_v4 ? ares_parse_a_reply(bytes, len, NULL, found.v4, &count)
+                       : ares_parse_aaaa_reply(bytes, len, NULL, found.v6, &count);
+    if (status != ARES_SUCCESS || count == 0 || !claim_target(query)) {
+        return status;
     }
-    note_error(target->lookup, status);
-    for (int i = 0; status == ARES_SUCCESS && i < count; i++) {
-        add_found_address(target, 6, &found[i].ip6addr, found[i].ttl);
+    for (int i = 0; i < count; i++) {
+        if (is_v4) {
+            add_found_address(query->target, 4, &found.v4[i].ipaddr, found.v4[i].ttl);
+        } else {
+            add_found_address(query->target, 6, &found.v6[i].ip6addr, found.v6[i].ttl);
+        }
     }
-    complete_query(target->lookup);
+    return ARES_SUCCESS;
+}
+
+static void on_answer(void *arg, int status, int timeouts, unsigned char *bytes, int len);
+
+/* Ask for the name at `step` of the search list. false: the list has ended. */
+static bool ask(struct query *query, uint32_t step)
+{
+    struct gv_resolver *resolver = query->lookup->resolver;
+    char name[GV_DNS_NAME_BYTES];
+    if (!gv_dns_search_name(&resolver->search, query->host, step, name)) {
+        return false;
+    }
+    query->step = step;
+    ares_query(resolver->channel, name, ns_c_in, query->type, on_answer, query);
+    return true;
+}
+
+static void start_query(struct query *query, int type)
+{
+    query->type = type;
+    query->is_pending = true;
+    query->lookup->pending_count += 1;
+    bool is_asked = ask(query, 0);
+    GV_ASSERT(is_asked); /* the name itself is always in the list */
 }
 
 static bool is_localhost(const char *host)
@@ -244,7 +341,6 @@ static bool add_from_hosts_file(struct target *target)
     return target->count > 0;
 }
 
-/* The search domains of resolv.conf apply to short names. */
 static void query_addresses(struct target *target)
 {
     struct lookup *lookup = target->lookup;
@@ -256,10 +352,11 @@ static void query_addresses(struct target *target)
     if (add_from_hosts_file(target)) {
         return;
     }
-    lookup->pending_count += 2;
-    ares_channel channel = lookup->resolver->channel;
-    ares_search(channel, target->host, ns_c_in, ns_t_a, on_a, target);
-    ares_search(channel, target->host, ns_c_in, ns_t_aaaa, on_aaaa, target);
+    target->a = (struct query){.lookup = lookup, .target = target, .host = target->host};
+    target->aaaa = target->a;
+    target->aaaa.is_pending = true; /* c-ares may answer the first query immediately */
+    start_query(&target->a, ns_t_a);
+    start_query(&target->aaaa, ns_t_aaaa);
 }
 
 static enum gv_err make_targets(struct lookup *lookup, size_t count)
@@ -272,18 +369,14 @@ static enum gv_err make_targets(struct lookup *lookup, size_t count)
     return GV_OK;
 }
 
-static void on_srv(void *arg, int status, int timeouts, unsigned char *bytes, int len)
+/* Returns a status of c-ares. */
+static int read_srv(struct lookup *lookup, const unsigned char *bytes, int len)
 {
-    (void)timeouts;
-    struct lookup *lookup = arg;
     struct gv_srv_record *found = lookup->records;
     size_t count = 0;
     uint32_t ttl_s = 0;
-    note_error(lookup, status);
-    if (status == ARES_SUCCESS && len > 0 &&
-        gv_srv_decode(gv_slice_of(bytes, (size_t)len), found, &count, &ttl_s) != GV_OK) {
-        note_error(lookup, ARES_EBADRESP);
-        count = 0;
+    if (gv_srv_decode(gv_slice_of(bytes, (size_t)len), found, &count, &ttl_s) != GV_OK) {
+        return ARES_EBADRESP;
     }
     update_ttl(lookup, ttl_s);
     if (lookup->on_records != NULL) {
@@ -297,8 +390,37 @@ static void on_srv(void *arg, int status, int timeouts, unsigned char *bytes, in
             query_addresses(target);
         }
     } else if (count > 0) {
-        note_error(lookup, ARES_ENOMEM);
+        return ARES_ENOMEM;
     }
+    return ARES_SUCCESS;
+}
+
+/* Is a later name of the search list worth a query? A name server that is silent would be so for
+ * every name, and the other family may have found the host already. */
+static bool may_search_on(const struct query *query, int status)
+{
+    bool is_found =
+        query->target != NULL && query->target->count > 0 && query->target->step <= query->step;
+    return status != ARES_SUCCESS && status != ARES_ETIMEOUT && !is_found &&
+           query->lookup->trouble != GV_ECANCELED;
+}
+
+static void on_answer(void *arg, int status, int timeouts, unsigned char *bytes, int len)
+{
+    (void)timeouts;
+    struct query *query = arg;
+    struct lookup *lookup = query->lookup;
+    if (!lookup->is_settled) {
+        if (status == ARES_SUCCESS) {
+            status = query->type == ns_t_srv ? read_srv(lookup, bytes, len)
+                                             : read_addresses(query, bytes, len);
+        }
+        note_error(lookup, status);
+        if (may_search_on(query, status) && ask(query, query->step + 1)) {
+            return;
+        }
+    }
+    query->is_pending = false;
     complete_query(lookup);
 }
 
@@ -309,7 +431,7 @@ static enum gv_err start(struct lookup request, const char *host, bool is_srv)
     if (resolver->resource.closed) {
         return GV_ECLOSED;
     }
-    if (host[0] == '\0' || strlen(host) >= NAME_BYTES) {
+    if (host[0] == '\0' || strlen(host) >= GV_DNS_NAME_BYTES) {
         return GV_EINVAL;
     }
     enum gv_err err = gv_dns_channel_refresh(resolver);
@@ -330,15 +452,17 @@ static enum gv_err start(struct lookup request, const char *host, bool is_srv)
         return GV_ENOMEM;
     }
     gv_list_add(&resolver->lookups, &lookup->link);
+    resolver->awaited_count += 1;
     lookup->pending_count = 1; /* c-ares may answer immediately; the lookup must not complete yet */
     if (is_srv) {
-        ares_search(resolver->channel, host, ns_c_in, ns_t_srv, on_srv, lookup);
-        gv_dns_channel_set_timer(resolver);
-        return GV_OK;
+        memcpy(lookup->service, host, strlen(host) + 1);
+        lookup->srv = (struct query){.lookup = lookup, .host = lookup->service};
+        start_query(&lookup->srv, ns_t_srv);
+    } else {
+        lookup->targets[0] = (struct target){.lookup = lookup, .port = request.port};
+        memcpy(lookup->targets[0].host, host, strlen(host) + 1);
+        query_addresses(&lookup->targets[0]);
     }
-    lookup->targets[0] = (struct target){.lookup = lookup, .port = request.port};
-    memcpy(lookup->targets[0].host, host, strlen(host) + 1);
-    query_addresses(&lookup->targets[0]);
     if (is_numeric) {
         lookup->ttl_s = 0;
     }

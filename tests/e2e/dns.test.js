@@ -6,7 +6,7 @@ import { request } from 'node:http';
 import { createServer } from 'node:https';
 import { describe, it } from 'node:test';
 import { MESH, certificateFor, chat, expectWorkers, folder, replaceFile, startNode, workersOf } from './discovery.js';
-import { startEngine, until } from './programs.js';
+import { freePort, startEngine, until } from './programs.js';
 
 const [SERVFAIL, NXDOMAIN] = [2, 3];
 const u16 = (...numbers) => numbers.flatMap((number) => [number >> 8, number & 255]);
@@ -15,8 +15,9 @@ const A = ({ url }) => ({ type: 1, data: new URL(url).hostname.split('.').map(Nu
 const AAAA_LOOPBACK = { type: 28, data: u16(0, 0, 0, 0, 0, 0, 0, 1) };
 const SRV = (priority, port, target) => ({ type: 33, data: [...u16(priority, 0, port), ...encode(target)] });
 
-// `zone` has for each name its records, or a response code.
-const startDns = async (t, zone) => {
+// `zone` has for each name its records, or a response code. Queries of the types in `dropped` get no answer.
+const startDns = async (t, zone, resolverEnv = {}) => {
+  const dropped = new Set();
   const socket = createSocket('udp4').bind(0, '127.0.0.1');
   const asked = [];
   socket.on('message', (query, from) => {
@@ -26,14 +27,16 @@ const startDns = async (t, zone) => {
     const entry = zone[name] ?? NXDOMAIN;
     const records = Array.isArray(entry) ? entry.filter((record) => record.type === type) : [];
     if (type === 1) asked.push(name);
+    if (dropped.has(type)) return;
     socket.send(Buffer.from([query[0], query[1], 0x85, 0x80 | (Array.isArray(entry) ? 0 : entry),
       ...u16(1, records.length, 0, 0), ...query.subarray(12, end + 4),
       ...records.flatMap(({ data }) => [...u16(0xc00c, type, 1, 0, 1, data.length), ...data])]), from.port, from.address);
   });
   await once(socket, 'listening');
   t.after(() => socket.close());
-  const env = { GRAPEVINE_DNS_SERVERS: `127.0.0.1:${socket.address().port}` };
+  const env = { GRAPEVINE_DNS_SERVERS: `127.0.0.1:${socket.address().port}`, ...resolverEnv };
   return {
+    dropped,
     startNode: (...flags) => startNode(t, ['--dns-refresh-secs', '1', '--decision-headers', ...flags], env),
     // Until the node has acted on an answer for the name, which it has when it asks again.
     answered: (name) => {
@@ -169,6 +172,76 @@ describe('DNS', { concurrency: true }, () => {
       node.child.kill('SIGHUP');
       await expectWorkers(node, workers);
     }
+  });
+
+  // Unanswered queries end after 10.5 s. With one attempt of 8 s, a request that waits for them fails.
+  const ALWAYS_NEW = ['--pool-idle-per-worker', '0', '--connect-timeout-secs', '8', '--disable-retries'];
+  for (const [what, types] of [['no query', [1, 28]], ['no query for AAAA', [28]]]) {
+    it(`the known address of a worker is used by every thread while DNS answers ${what}`, async (t) => {
+      const dns = await startDns(t, { 'engines.test': [A(a)] });
+      const node = await dns.startNode(...ENGINES, ...ALWAYS_NEW, '--threads', '4');
+      await expectWorkers(node, [named('engines.test')]);
+      assert.equal((await chat(node, 'hello')).status, 200); // one thread has the address, and the others have none
+      await dns.answered('engines.test'); // its TTL is over
+      types.forEach((type) => dns.dropped.add(type));
+      const statuses = await Promise.all(Array.from({ length: 24 }, async () => (await chat(node, 'hello')).status));
+      assert.deepEqual([...new Set(statuses)], [200]);
+      node.child.kill(); // with lookups under way
+      assert.equal((await node.ended)[0], 0);
+    });
+  }
+
+  it('a name is resolved, and followed when it moves, although AAAA is never answered', async (t) => {
+    const engines = await Promise.all([1, 2].map((n) => startEngine('--host', `127.0.55.${n}`, '--port', port)));
+    const zone = { 'engines.test': [A(engines[0])] };
+    const dns = await startDns(t, zone);
+    dns.dropped.add(28);
+    const node = await dns.startNode(...ENGINES, ...ALWAYS_NEW, '--health-check-timeout-secs', '8',
+      '--health-failure-threshold', '1', '--worker-busy-timeout-secs', '0');
+    await expectWorkers(node, [named('engines.test')]);
+    zone['engines.test'] = [A(engines[1])];
+    await until('a request at the new address', async () => {
+      assert.equal((await chat(node, 'hello')).status, 200);
+      return (await (await fetch(`${engines[1].url}/_mock/stats`)).json()).requests > 0;
+    });
+    assert.doesNotMatch(node.log, /state=not_ready/);
+  });
+
+  it('the search goes on behind a domain that fails, and ends at the first name that exists', async (t) => {
+    const zone = {
+      'engine.ns.broken.test': SERVFAIL, 'engine.ns.good.test': [A(a)],
+      'six.ns.good.test': [AAAA_LOOPBACK], 'six.ns.later.test': [A(a)],
+      '_http._tcp.ns.broken.test': SERVFAIL, '_http._tcp.ns': [SRV(10, port, 'b.test')],
+      'b.test.broken.test': SERVFAIL, 'b.test': [A(b)],
+    };
+    const dns = await startDns(t, zone, { LOCALDOMAIN: 'broken.test good.test later.test', RES_OPTIONS: 'ndots:5' });
+    const node = await dns.startNode('--worker-urls', named('engine.ns').url, 'http://_http._tcp.ns');
+    await expectWorkers(node, [named('engine.ns'), named('b.test')]);
+    const six = await dns.startNode('--worker-urls', named('six.ns').url, '--health-failure-threshold', '1');
+    await six.logged(/health probe: connect: \[::1\]/);
+  });
+
+  it('the final dot of a name is neither in SNI nor expected in the certificate', async (t) => {
+    const certificate = certificateFor('DNS:dotted.test');
+    const front = await startFront(t, certificate, '127.0.54.3', 0);
+    const worker = { url: `https://dotted.test.:${front.port}` };
+    const dns = await startDns(t, { 'dotted.test': [A(front)] });
+    await expectWorkers(await dns.startNode('--worker-urls', worker.url, '--ca-cert-path', certificate.path), [worker]);
+    assert.deepEqual([...front.names], [`dotted.test dotted.test.:${front.port}`]);
+  });
+
+  it('the reason of a worker tells a misspelt name, a failing or silent DNS and a closed port apart', async (t) => {
+    const closed = `127.0.0.1:${await freePort()}`;
+    const quick = ['--health-failure-threshold', '1', '--worker-busy-timeout-secs', '0'];
+    const node = await (await startDns(t, { 'failing.test': SERVFAIL })).startNode(...quick,
+      '--worker-urls', named('misspelt.test').url, named('failing.test').url, `http://${closed}`);
+    const silent = await startDns(t, {});
+    [1, 28].forEach((type) => silent.dropped.add(type));
+    const other = await silent.startNode(...quick, ...ENGINES, '--health-check-timeout-secs', '1');
+    await node.logged(/health probe: connect: DNS knows no address of misspelt.test/);
+    await node.logged(/health probe: connect: DNS has failed to resolve failing.test/);
+    await node.logged(new RegExp(`health probe: connect: ${closed} refuses the connection`));
+    await other.logged(/health probe: timeout: DNS has not answered for engines.test/);
   });
 
   it('the SRV targets of the best priority are workers', async (t) => {

@@ -8,6 +8,8 @@
 #include "grapevine/net/loop.h"
 
 #define GV_RESOLVE_MAX 256 /* addresses per answer; further ones are dropped and counted */
+/* The wait for A or AAAA once the other has addresses: enough to repeat a lost query once. */
+#define GV_RESOLVE_DELAY_MS 2000
 
 struct gv_resolver;
 
@@ -27,7 +29,8 @@ void gv_resolver_close(struct gv_resolver *resolver);
 /**
  * Look up `name`, a host name or a numeric address. Every address in the result gets `port`. For
  * "srv:_x._tcp.example" the SRV records are looked up first, then the addresses of their targets,
- * which get the ports of the records. Entries of /etc/hosts take precedence.
+ * which get the ports of the records. Entries of /etc/hosts take precedence. The search domains of
+ * resolv.conf apply to a name without a final dot.
  *
  * On GV_OK, `on_resolved` is called exactly once, after this function has returned, with GV_OK,
  * GV_ENOTFOUND (no such name or record), GV_ETIMEOUT, GV_EIO or GV_ECANCELED.

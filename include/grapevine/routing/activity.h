@@ -8,7 +8,7 @@
  *
  * Arrays of relaxed atomics by engine index (gv_worker.engine): the ranks of one engine share an
  * element. All times are of the same monotonic clock, but loops may read it at slightly different
- * moments. Any thread.
+ * moments. Addresses, which are written once for each connection, have a lock. Any thread.
  */
 #ifndef GV_ROUTING_ACTIVITY_H
 #define GV_ROUTING_ACTIVITY_H
@@ -51,6 +51,13 @@ bool gv_activity_is_awaited(const struct gv_activity *activity, uint32_t engine,
 /** The health check found the engine silent. It stays silent until anything arrives from it. */
 void gv_activity_silence(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
 bool gv_activity_is_silent(const struct gv_activity *activity, uint32_t engine);
+
+/** A loop has connected to the engine at `addr`. `name_hash` stands for its host name and port. */
+void gv_activity_reach(struct gv_activity *activity, uint32_t engine, uint32_t name_hash,
+                       const struct gv_addr *addr);
+/** Where that was last. false: never, or under another name; `*addr` is unchanged then. */
+bool gv_activity_reached_at(struct gv_activity *activity, uint32_t engine, uint32_t name_hash,
+                            struct gv_addr *addr);
 
 /** A request named a model that no worker serves. */
 void gv_activity_miss_model(struct gv_activity *activity, uint64_t now_ms);

@@ -122,9 +122,14 @@ static bool expect_host(struct gv_tls_session *session, const char *host)
         return true;
     }
     ERR_clear_error(); /* not an address, so it is a name */
+    /* A final dot matters to DNS only: SNI must not have it (RFC 6066), nor do certificates. */
+    size_t len = strlen(session->host);
+    if (len > 1 && session->host[len - 1] == '.') {
+        session->host[len - 1] = '\0';
+    }
     X509_VERIFY_PARAM_set_hostflags(rules, X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS);
-    return SSL_set1_host(session->ssl, host) == 1 &&
-           SSL_set_tlsext_host_name(session->ssl, host) == 1;
+    return SSL_set1_host(session->ssl, session->host) == 1 &&
+           SSL_set_tlsext_host_name(session->ssl, session->host) == 1;
 }
 
 static enum gv_err begin(struct gv_tls_session *session, const char *host)

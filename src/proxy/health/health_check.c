@@ -9,8 +9,6 @@
 #define SUSPICION_MS 200u  /* least time between a probe and one that a failed connection causes */
 #define CONFIRM_MS   2000u /* for an answer that costs the engine nothing */
 
-static const char timeout_reason[] = "health probe: timeout";
-
 const struct gv_worker *gv_health_check_worker(struct gv_health_check *check)
 {
     struct gv_probe *probe = check->probe;
@@ -176,6 +174,21 @@ static bool is_serving(const struct gv_health_check *check)
            check->probed_at_ms;
 }
 
+/* No answer came, for `cause`. */
+static void fail_unanswered(struct gv_health_check *check, enum gv_cause cause)
+{
+    char reason[160];
+    const char *trouble = check->endpoint->trouble;
+    if (cause == GV_CAUSE_TLS) {
+        snprintf(reason, sizeof reason, "health probe: %.140s", trouble);
+    } else {
+        bool is_explained = cause != GV_CAUSE_CLOSED && trouble[0] != '\0';
+        snprintf(reason, sizeof reason, "health probe: %s%s%.130s", gv_cause_name(cause),
+                 is_explained ? ": " : "", is_explained ? trouble : "");
+    }
+    gv_health_check_fail(check, reason, cause == GV_CAUSE_CONNECT);
+}
+
 /* The probe timed out. An engine that answers other requests is busy, and may be that for
  * worker_busy_ms; after that its scheduler is taken to be stuck behind an API that works. A router
  * that has just started takes it in, since under load every probe may time out. */
@@ -191,7 +204,7 @@ static void on_timeout(struct gv_health_check *check, bool is_answering)
     }
     uint64_t busy_ms = check->probe->shared->config->worker_busy_ms;
     if (!is_answering || now_ms >= check->busy_since_ms + busy_ms) {
-        gv_health_check_fail(check, timeout_reason, false);
+        fail_unanswered(check, GV_CAUSE_TIMEOUT);
     } else if (worker != NULL && worker->state == GV_WORKER_PENDING) {
         check->success_count += 1;
         ask_models(check);
@@ -228,15 +241,13 @@ static void on_probe(struct gv_health_check *check, const struct gv_http_call_re
         ask_models(check);
         return;
     }
-    char reason[160];
-    if (cause == GV_CAUSE_NONE) {
-        snprintf(reason, sizeof reason, "health probe: status %u", response->status);
-    } else if (cause == GV_CAUSE_TLS) {
-        snprintf(reason, sizeof reason, "health probe: %.140s", check->endpoint->trouble);
-    } else {
-        snprintf(reason, sizeof reason, "health probe: %s", gv_cause_name(cause));
+    if (cause != GV_CAUSE_NONE) {
+        fail_unanswered(check, cause);
+        return;
     }
-    gv_health_check_fail(check, reason, cause == GV_CAUSE_CONNECT);
+    char reason[160];
+    snprintf(reason, sizeof reason, "health probe: status %u", response->status);
+    gv_health_check_fail(check, reason, false);
 }
 
 /* ---- API keys ---- */

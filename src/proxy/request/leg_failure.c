@@ -152,7 +152,8 @@ void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effe
         gv_load_suspect(request->proxy->shared->load, leg->worker);
     }
     gv_access_upstream_error(leg->endpoint->url, effects->cause);
-    bool is_explained = effects->cause == GV_CAUSE_TLS || effects->cause == GV_CAUSE_BAD;
+    bool is_explained = effects->cause == GV_CAUSE_TLS || effects->cause == GV_CAUSE_BAD ||
+                        effects->cause == GV_CAUSE_CONNECT || effects->cause == GV_CAUSE_TIMEOUT;
     const char *why = is_explained ? leg->endpoint->trouble : "";
     if (!request->panics) {
         bool is_known = effects->cause == GV_CAUSE_BAD && why[0] != '\0';

@@ -163,6 +163,7 @@ static void stream_open(void *owner)
     }
     connection->state = CONNECTION_BUSY;
     connection->endpoint->trouble[0] = '\0';
+    gv_endpoint_note_reached(connection->endpoint, &connection->addr);
     connection->events->on_ready(connection->user);
 }
 
@@ -246,6 +247,19 @@ static enum gv_cause cause_of(const struct gv_connection *connection, enum gv_er
     return is_handshake ? GV_CAUSE_CONNECT : GV_CAUSE_CLOSED;
 }
 
+/* Say in endpoint->trouble why no connection to `addr` was made. */
+static void note_unconnected(struct gv_endpoint *endpoint, const struct gv_addr *addr,
+                             enum gv_err why)
+{
+    char text[GV_ADDR_TEXT_BYTES];
+    const char *what = why == GV_EREFUSED   ? "refuses the connection"
+                       : why == GV_ETIMEOUT ? "has not accepted the connection"
+                       : why == GV_EFULL    ? "cannot be called: no file descriptor is left"
+                                            : "cannot be reached";
+    (void)snprintf(endpoint->trouble, sizeof endpoint->trouble, "%s %s", gv_addr_format(addr, text),
+                   what);
+}
+
 static void stream_closed(void *owner, enum gv_err why)
 {
     struct gv_connection *connection = owner;
@@ -261,6 +275,10 @@ static void stream_closed(void *owner, enum gv_err why)
     }
     if (cause == GV_CAUSE_TLS) {
         memcpy(endpoint->trouble, gv_stream_trouble(connection->stream), sizeof endpoint->trouble);
+    } else if (connection->state == CONNECTION_CONNECTING) {
+        note_unconnected(endpoint, &connection->addr, why);
+    } else if (user != NULL) {
+        endpoint->trouble[0] = '\0';
     }
     bool replaceable = connection->reused && !connection->got_byte;
     if (connection->state == CONNECTION_CONNECTING) {
@@ -272,10 +290,7 @@ static void stream_closed(void *owner, enum gv_err why)
     if (user != NULL) {
         events->on_lost(user, cause, replaceable);
     }
-    if (endpoints->closing && endpoints->connection_count == 0) {
-        endpoints->on_closed(endpoints->owner);
-        gv_endpoints_free(endpoints);
-    }
+    gv_endpoints_free_if_closed(endpoints);
 }
 
 static const struct gv_stream_events stream_events = {stream_open, stream_data, stream_end,
@@ -292,6 +307,7 @@ static enum gv_err connect_connection(struct gv_connection *connection)
     enum gv_err err = gv_stream_connect(endpoints->loop, &endpoint->addrs[endpoint->addr_at],
                                         &stream_events, connection, limits, &connection->stream);
     if (err != GV_OK) {
+        note_unconnected(endpoint, &endpoint->addrs[endpoint->addr_at], err);
         return err;
     }
     if (endpoint->is_secure &&
@@ -498,5 +514,13 @@ void gv_connection_resume(struct gv_connection *connection)
 
 void gv_connection_drop(struct gv_connection *connection)
 {
+    struct gv_endpoint *endpoint = connection->endpoint;
+    if (connection->state == CONNECTION_RESOLVING) {
+        gv_endpoint_note_unresolved(endpoint, GV_ETIMEOUT);
+    } else if (connection->state == CONNECTION_CONNECTING) {
+        note_unconnected(endpoint, &connection->addr, GV_ETIMEOUT);
+    } else {
+        endpoint->trouble[0] = '\0';
+    }
     drop(connection);
 }

@@ -61,7 +61,8 @@ void gv_connection_sent(struct gv_connection *connection);
 void gv_connection_pause(struct gv_connection *connection);
 void gv_connection_resume(struct gv_connection *connection);
 
-/** Close at once; no callback comes any more. */
+/** Close at once; no callback comes any more. For the report of a timeout, the endpoint's `trouble`
+ * then says what an unfinished connection was waiting for. */
 void gv_connection_drop(struct gv_connection *connection);
 
 #endif

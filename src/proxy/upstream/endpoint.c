@@ -11,8 +11,12 @@
 #define TTL_MIN_MS 1000u
 #define TTL_MAX_MS 60000u
 
-void gv_endpoints_free(struct gv_endpoints *endpoints)
+void gv_endpoints_free_if_closed(struct gv_endpoints *endpoints)
 {
+    if (!endpoints->closing || endpoints->connection_count > 0 || endpoints->lookup_count > 0) {
+        return;
+    }
+    endpoints->on_closed(endpoints->owner);
     for (uint32_t i = 0; i < endpoints->room; i++) {
         gv_mem_free(GV_MEM_NET, endpoints->by_index[i]);
     }
@@ -34,12 +38,55 @@ static void warn_of_several_hosts(struct gv_endpoint *endpoint)
     }
 }
 
-static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addrs, size_t count,
-                        uint32_t ttl_s)
+/* An index may pass to another engine, so what is kept by index names the host and port. */
+static uint32_t name_hash(const struct gv_endpoint *endpoint)
 {
-    struct gv_endpoint *endpoint = owner;
+    return gv_model_hash(gv_worker_engine_url(endpoint->url));
+}
+
+void gv_endpoint_note_reached(const struct gv_endpoint *endpoint, const struct gv_addr *addr)
+{
+    if (!endpoint->is_numeric && endpoint->endpoints->activity != NULL) {
+        gv_activity_reach(endpoint->endpoints->activity, endpoint->engine, name_hash(endpoint),
+                          addr);
+    }
+}
+
+/* DNS does not help. This loop may not have called the worker for long, or ever, but the health
+ * checks have. */
+static void use_last_reached(struct gv_endpoint *endpoint)
+{
+    struct gv_activity *activity = endpoint->endpoints->activity;
+    struct gv_addr addr;
+    if (activity == NULL ||
+        !gv_activity_reached_at(activity, endpoint->engine, name_hash(endpoint), &addr)) {
+        return;
+    }
+    for (uint32_t i = 0; i < endpoint->addr_count; i++) {
+        if (gv_addr_equal(&addr, &endpoint->addrs[i])) {
+            return;
+        }
+    }
+    endpoint->addrs[0] = addr;
+    endpoint->addr_count = 1;
+    endpoint->addr_at = 0;
+}
+
+void gv_endpoint_note_unresolved(struct gv_endpoint *endpoint, enum gv_err err)
+{
+    const char *why = err == GV_ENOTFOUND  ? "knows no address of"
+                      : err == GV_ETIMEOUT ? "has not answered for"
+                                           : "has failed to resolve";
+    (void)snprintf(endpoint->trouble, sizeof endpoint->trouble, "DNS %s %.200s", why,
+                   endpoint->uri.host);
+}
+
+static void take_answer(struct gv_endpoint *endpoint, enum gv_err err, const struct gv_addr *addrs,
+                        size_t count, uint32_t ttl_s)
+{
     struct gv_endpoints *endpoints = endpoint->endpoints;
     endpoint->is_resolving = false;
+    endpoint->is_overdue = false;
     if (err == GV_OK && count > 0) {
         endpoint->addr_count =
             count < GV_ENDPOINT_ADDRS_MAX ? (uint32_t)count : (uint32_t)GV_ENDPOINT_ADDRS_MAX;
@@ -51,7 +98,9 @@ static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addr
         endpoint->addrs_until_ms = gv_loop_now_ms(endpoints->loop) + ttl_ms;
         warn_of_several_hosts(endpoint);
         gv_connections_close_moved(endpoint);
-    } else if (endpoint->addr_count > 0) {
+    } else {
+        use_last_reached(endpoint);
+        gv_endpoint_note_unresolved(endpoint, err);
         /* Old addresses are better than none. They count as good for a moment, so that not every
          * request sends a DNS query. */
         endpoint->addrs_until_ms = gv_loop_now_ms(endpoints->loop) + TTL_MIN_MS;
@@ -59,9 +108,57 @@ static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addr
     gv_connections_connect(endpoint);
 }
 
+static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addrs, size_t count,
+                        uint32_t ttl_s)
+{
+    struct gv_endpoint *endpoint = owner;
+    struct gv_endpoints *endpoints = endpoint->endpoints;
+    if (!endpoints->closing) {
+        take_answer(endpoint, err, addrs, count, ttl_s);
+    }
+    endpoints->lookup_count -= 1;
+    gv_endpoints_free_if_closed(endpoints);
+}
+
 bool gv_endpoint_has_address(const struct gv_endpoint *endpoint, uint64_t now_ms)
 {
-    return endpoint->addr_count > 0 && (endpoint->is_numeric || now_ms < endpoint->addrs_until_ms);
+    return endpoint->addr_count > 0 &&
+           (endpoint->is_numeric || endpoint->is_overdue || now_ms < endpoint->addrs_until_ms);
+}
+
+static void set_dns_timer(struct gv_endpoints *endpoints, uint64_t delay_ms)
+{
+    if (!endpoints->is_dns_timer_set) {
+        endpoints->is_dns_timer_set = true;
+        gv_timer_start(endpoints->dns_timer, delay_ms, 0);
+    }
+}
+
+static void on_dns_timer(void *owner)
+{
+    struct gv_endpoints *endpoints = owner;
+    uint64_t now_ms = gv_loop_now_ms(endpoints->loop);
+    uint64_t next_at_ms = UINT64_MAX;
+    endpoints->is_dns_timer_set = false;
+    for (uint32_t i = 0; i < endpoints->room; i++) {
+        struct gv_endpoint *endpoint = endpoints->by_index[i];
+        if (endpoint == NULL || !endpoint->is_resolving || endpoint->is_overdue) {
+            continue;
+        }
+        uint64_t due_at_ms = endpoint->asked_at_ms + GV_ENDPOINT_DNS_WAIT_MS;
+        if (now_ms < due_at_ms) {
+            next_at_ms = due_at_ms < next_at_ms ? due_at_ms : next_at_ms;
+            continue;
+        }
+        endpoint->is_overdue = true;
+        use_last_reached(endpoint);
+        if (endpoint->addr_count > 0) {
+            gv_connections_connect(endpoint);
+        }
+    }
+    if (next_at_ms != UINT64_MAX) {
+        set_dns_timer(endpoints, next_at_ms - now_ms);
+    }
 }
 
 enum gv_err gv_endpoint_resolve(struct gv_endpoint *endpoint)
@@ -71,7 +168,12 @@ enum gv_err gv_endpoint_resolve(struct gv_endpoint *endpoint)
     }
     enum gv_err err = gv_resolve(endpoint->endpoints->resolver, endpoint->uri.host,
                                  endpoint->uri.port, on_resolved, endpoint);
-    endpoint->is_resolving = err == GV_OK;
+    if (err == GV_OK) {
+        endpoint->is_resolving = true;
+        endpoint->endpoints->lookup_count += 1;
+        endpoint->asked_at_ms = gv_endpoint_now_ms(endpoint);
+        set_dns_timer(endpoint->endpoints, GV_ENDPOINT_DNS_WAIT_MS);
+    }
     return err;
 }
 
@@ -109,8 +211,12 @@ enum gv_err gv_endpoints_open(struct gv_loop *loop, const struct gv_config *conf
     endpoints->tls = tls;
     endpoints->activity = activity;
     gv_list_init(&endpoints->connections);
-    enum gv_err err = gv_resolver_open(loop, &endpoints->resolver);
+    enum gv_err err = gv_timer_open(loop, on_dns_timer, endpoints, &endpoints->dns_timer);
+    if (err == GV_OK) {
+        err = gv_resolver_open(loop, &endpoints->resolver);
+    }
     if (err != GV_OK) {
+        gv_timer_close(endpoints->dns_timer);
         gv_mem_free(GV_MEM_NET, endpoints);
         return err;
     }
@@ -125,12 +231,10 @@ void gv_endpoints_close(struct gv_endpoints *endpoints, void (*on_closed)(void *
     endpoints->on_closed = on_closed;
     endpoints->owner = owner;
     gv_connections_close(endpoints);
+    gv_timer_close(endpoints->dns_timer);
     gv_resolver_close(endpoints->resolver);
     endpoints->resolver = NULL;
-    if (endpoints->connection_count == 0) {
-        on_closed(owner);
-        gv_endpoints_free(endpoints);
-    }
+    gv_endpoints_free_if_closed(endpoints);
 }
 
 /* `endpoint` is zeroed. */

@@ -6,6 +6,10 @@
  * gone; or until gv_endpoints_shrink().
  * This header has the addresses; connection.h has the connections.
  *
+ * When the addresses of a name have expired, a new connection waits for DNS. If that fails, or has
+ * not answered within GV_ENDPOINT_DNS_WAIT_MS, the old addresses are used while the lookup goes on
+ * (RFC 8767). A loop that has none, or older ones, takes the one that another loop reached last.
+ *
  * Who may call: the files of src/proxy/. One thread.
  */
 #ifndef GV_PROXY_ENDPOINT_H
@@ -15,11 +19,13 @@
 #include "grapevine/config/config.h"
 #include "grapevine/http/uri.h"
 #include "grapevine/net/resolve.h"
+#include "grapevine/net/timer.h"
 #include "grapevine/net/tls.h"
 #include "grapevine/routing/activity.h"
 #include "grapevine/routing/registry.h"
 
-#define GV_ENDPOINT_ADDRS_MAX 8
+#define GV_ENDPOINT_ADDRS_MAX   8
+#define GV_ENDPOINT_DNS_WAIT_MS 250u
 
 struct gv_endpoints;
 
@@ -38,12 +44,15 @@ struct gv_endpoint {
     bool is_numeric;       /* the URL holds an address, so nothing is resolved */
     bool expects_one_host; /* service discovery does not expand its name; false once warned */
     bool is_resolving;
+    bool is_overdue;         /* the lookup has taken too long to wait for it */
+    uint64_t asked_at_ms;    /* when it began */
     uint64_t addrs_until_ms; /* then they are resolved again */
     struct gv_list idle;     /* connections, the one that is idle longest first */
     struct gv_list waiting;  /* connections that wait for an address */
     uint32_t idle_count;
-    char trouble[GV_TLS_TROUBLE_BYTES]; /* why the last TLS handshake or response was bad; "": it
-                                           was not */
+    /* Why the connection that has just failed could not be made, or its response was bad; "":
+     * nothing is known beyond the cause. */
+    char trouble[GV_TLS_TROUBLE_BYTES];
 };
 
 /* Private to endpoint.c and connection.c. */
@@ -53,11 +62,14 @@ struct gv_endpoints {
     struct gv_tls *tls;             /* borrowed; NULL: https:// is not supported */
     struct gv_activity *activity;   /* borrowed; NULL: activity is not recorded */
     struct gv_resolver *resolver;   /* owned */
-    struct gv_endpoint **by_index;  /* owned, with its endpoints; NULL where there is none */
-    uint32_t room;                  /* places in by_index */
-    struct gv_list connections;     /* those with a stream that are not idle */
-    uint32_t connection_count;      /* with a stream, in any state */
+    struct gv_timer *dns_timer;     /* owned: until the next lookup is overdue */
+    bool is_dns_timer_set;
+    struct gv_endpoint **by_index; /* owned, with its endpoints; NULL where there is none */
+    uint32_t room;                 /* places in by_index */
+    struct gv_list connections;    /* those with a stream that are not idle */
+    uint32_t connection_count;     /* with a stream, in any state */
     uint32_t idle_count;
+    uint32_t lookup_count; /* whose callback has not returned */
     bool closing;
     void (*on_closed)(void *owner);
     void *owner;
@@ -74,8 +86,8 @@ GV_MUST_USE enum gv_err gv_endpoints_open(struct gv_loop *loop, const struct gv_
 void gv_endpoints_shrink(struct gv_endpoints *endpoints, const struct gv_registry_view *view);
 
 /**
- * Close every connection without a callback to its user. `on_closed` comes when the last one is
- * gone, perhaps from inside; the endpoints are freed when it returns.
+ * Close every connection without a callback to its user. `on_closed` comes when the last one and
+ * the last lookup are gone, perhaps from inside; the endpoints are freed when it returns.
  */
 void gv_endpoints_close(struct gv_endpoints *endpoints, void (*on_closed)(void *owner),
                         void *owner);
@@ -108,14 +120,20 @@ uint32_t gv_endpoints_idle_count(const struct gv_endpoints *endpoints);
 
 /* ---- for connection.c and upstream.c ---- */
 
-/** Free the set; its last connection is gone after gv_endpoints_close(). */
-void gv_endpoints_free(struct gv_endpoints *endpoints);
+/** After gv_endpoints_close(), once no connection or lookup is left: call on_closed, and free. */
+void gv_endpoints_free_if_closed(struct gv_endpoints *endpoints);
 
-/** Is there an address that need not be resolved again? */
+/** Is there an address to use without waiting for DNS? */
 bool gv_endpoint_has_address(const struct gv_endpoint *endpoint, uint64_t now_ms);
 
 /** Resolve the host name, then call gv_connections_connect(). Errors: as gv_resolve(). */
 GV_MUST_USE enum gv_err gv_endpoint_resolve(struct gv_endpoint *endpoint);
+
+/** Say in `trouble` that the name was not resolved; `err` is one of gv_resolve(). */
+void gv_endpoint_note_unresolved(struct gv_endpoint *endpoint, enum gv_err err);
+
+/** A connection to `addr` was made. */
+void gv_endpoint_note_reached(const struct gv_endpoint *endpoint, const struct gv_addr *addr);
 
 /** The address in use failed: use the next one, and resolve the name again. */
 void gv_endpoint_skip_address(struct gv_endpoint *endpoint);

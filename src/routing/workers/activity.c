@@ -2,6 +2,7 @@
 #include "grapevine/routing/activity.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
 #include <stdatomic.h>
 
@@ -14,9 +15,16 @@ struct cell {
     _Atomic bool was_ready;
 };
 
+struct reached {
+    uint32_t name_hash;
+    struct gv_addr addr; /* family 0: none */
+};
+
 struct gv_activity {
     _Atomic uint64_t model_missed_at_ms;
     struct cell cells[GV_WORKERS_MAX];
+    struct gv_mutex lock; /* guards `reached` */
+    struct reached reached[GV_WORKERS_MAX];
 };
 
 enum gv_err gv_activity_new(struct gv_activity **activity)
@@ -25,12 +33,16 @@ enum gv_err gv_activity_new(struct gv_activity **activity)
     if (made == NULL) {
         return GV_ENOMEM;
     }
+    gv_mutex_init(&made->lock);
     *activity = made;
     return GV_OK;
 }
 
 void gv_activity_free(struct gv_activity *activity)
 {
+    if (activity != NULL) {
+        gv_mutex_deinit(&activity->lock);
+    }
     gv_mem_free(GV_MEM_REGISTRY, activity);
 }
 
@@ -131,6 +143,29 @@ bool gv_activity_is_silent(const struct gv_activity *activity, uint32_t engine)
     GV_ASSERT(engine < GV_WORKERS_MAX);
     const struct cell *cell = &activity->cells[engine];
     return load_ms(&cell->silent_at_ms) > load_ms(&cell->heard_at_ms);
+}
+
+void gv_activity_reach(struct gv_activity *activity, uint32_t engine, uint32_t name_hash,
+                       const struct gv_addr *addr)
+{
+    GV_ASSERT(engine < GV_WORKERS_MAX);
+    gv_mutex_lock(&activity->lock);
+    activity->reached[engine] = (struct reached){.name_hash = name_hash, .addr = *addr};
+    gv_mutex_unlock(&activity->lock);
+}
+
+bool gv_activity_reached_at(struct gv_activity *activity, uint32_t engine, uint32_t name_hash,
+                            struct gv_addr *addr)
+{
+    GV_ASSERT(engine < GV_WORKERS_MAX);
+    gv_mutex_lock(&activity->lock);
+    struct reached reached = activity->reached[engine];
+    gv_mutex_unlock(&activity->lock);
+    bool is_known = reached.addr.family != 0 && reached.name_hash == name_hash;
+    if (is_known) {
+        *addr = reached.addr;
+    }
+    return is_known;
 }
 
 void gv_activity_miss_model(struct gv_activity *activity, uint64_t now_ms)
