@@ -44,7 +44,8 @@ static void refuse_without_key(struct gv_response *response)
     response->status = gv_problem_status(problem);
     response->content_type = "application/json";
     response->authenticate = "Bearer realm=\"control-plane\"";
-    if (gv_problem_body(problem, "a control-plane key is needed: 'Authorization: Bearer KEY'",
+    if (gv_problem_body(problem, GV_PROBLEM_CODES_0_2, /* this code has one name */
+                        "a control-plane key is needed: 'Authorization: Bearer KEY'",
                         &response->body) != GV_OK) {
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
     }

@@ -75,7 +75,8 @@ static void send_answer(struct connection *connection, struct gv_response *respo
     gv_buf_init(&head, GV_MEM_BUFFER, 64 * 1024);
     if (response->problem != GV_PROBLEM_NONE) {
         gv_buf_clear(&response->body);
-        if (gv_problem_response(response->problem, response->detail, NULL, !connection->keep_alive,
+        enum gv_problem_codes codes = connection->set->parts->shared->config->error_code_set;
+        if (gv_problem_response(response->problem, codes, response->detail, !connection->keep_alive,
                                 &head) != GV_OK) {
             gv_stream_close(connection->stream);
         }

@@ -10,6 +10,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/config/tenant.h"
 #include "grapevine/http/path.h"
+#include "grapevine/http/problem.h"
 #include "grapevine/http/uri.h"
 #include "grapevine/routing/kv_ports.h"
 #include "grapevine/routing/policy.h"
@@ -308,6 +309,16 @@ static void check_headers(struct gv_loading *loading)
     }
 }
 
+static void check_error_codes(struct gv_loading *loading)
+{
+    struct gv_config *config = loading->config;
+    bool is_old = strcmp(config->error_codes, "0.1") == 0;
+    config->error_code_set = is_old ? GV_PROBLEM_CODES_0_1 : GV_PROBLEM_CODES_0_2;
+    if (!is_old && strcmp(config->error_codes, "0.2") != 0) {
+        gv_config_error(loading, "--error-codes: '%s' is neither 0.1 nor 0.2", config->error_codes);
+    }
+}
+
 static void check_paths(struct gv_loading *loading)
 {
     const struct gv_config *config = loading->config;
@@ -493,6 +504,7 @@ void gv_config_check(struct gv_loading *loading)
     check_metrics(loading);
     gv_config_check_trace(loading);
     check_headers(loading);
+    check_error_codes(loading);
     check_paths(loading);
     check_tenants(loading);
     check_tls(loading);

@@ -100,6 +100,9 @@ static const struct gv_option table[] = {
     ROW("open-engine-paths", LIST, SERVING, open_engine_paths, "", 0, 256,
         "Paths that administer engines and are otherwise refused, e.g. /start_profile; a request "
         "to one goes to all workers and needs the key of an operator."),
+    WORD("error-codes", SERVING, error_codes, "0.2", 1, 16,
+         "The version whose error codes clients get: '0.2', or '0.1', in which six of them had "
+         "other names."),
     ROW("max-payload-size", SIZE, SERVING, max_payload_bytes, "536870912", 1024, 64 * GIB,
         "Largest request body in bytes; larger ones get 413."),
     ROW("max-buffer-memory", SIZE, SERVING, max_buffer_bytes, "0", 0, 1024 * GIB,

@@ -30,7 +30,7 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
     "drain-timeout-secs drain-settle-secs "
     /* requests */
     "unknown-model forward-paths open-engine-paths cors-allowed-origins request-id-headers "
-    "header-policy routing-key-headers decision-headers prometheus-require-key "
+    "header-policy routing-key-headers decision-headers prometheus-require-key error-codes "
     /* routing and retries */
     "cache-threshold balance-abs-threshold balance-rel-threshold retry-max-retries "
     "retry-initial-backoff-ms retry-max-backoff-ms retry-backoff-multiplier retry-jitter-factor "

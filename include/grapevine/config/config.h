@@ -60,6 +60,9 @@ struct gv_config {
     char *unknown_model;                        /* "pass" or "refuse" */
     char *forward_paths;                        /* "all" or "known" */
     struct gv_config_list open_engine_paths;    /* closed otherwise, see http/path.h */
+    struct gv_config_list open_tenant_paths;    /* rules, see struct gv_path_rule */
+    char *error_codes;                          /* "0.2" or "0.1", see http/problem.h */
+    uint32_t error_code_set;                    /* derived: an enum gv_problem_codes */
     char *header_policy;                        /* "pass", or "strict", see http/forward.h */
     uint32_t header_policy_strict;              /* derived from header_policy; not an option */
     uint32_t max_head_bytes;                    /* 64 KiB */

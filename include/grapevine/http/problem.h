@@ -5,7 +5,7 @@
  *     {"error":{"message":"...","type":"...","code":"...","param":null}}
  * The header X-SMG-Error-Code repeats the code, and Retry-After is set where a retry can succeed.
  * The codes are a public interface: new ones may be added, and those of the table never change.
- * Logs have these; clients get SMG's name where it differs (docs/upgrades.md). Pure.
+ * Logs have these; clients get those of an enum gv_problem_codes (docs/upgrades.md). Pure.
  */
 #ifndef GV_HTTP_PROBLEM_H
 #define GV_HTTP_PROBLEM_H
@@ -105,9 +105,14 @@ enum gv_problem {
     GV_PROBLEM_COUNT
 };
 
-/** The code that clients get: that of gv_problem_code(), which is for logs, or the name that SMG
- * has given it since. Static. */
-const char *gv_problem_client_code(enum gv_problem problem);
+/* The names that clients get, by the version that introduced them (--error-codes). */
+enum gv_problem_codes {
+    GV_PROBLEM_CODES_0_2 = 0, /* six have the name that SMG gives them */
+    GV_PROBLEM_CODES_0_1      /* those of the table */
+};
+
+/** The code that clients get; that of gv_problem_code() is for logs. Static. */
+const char *gv_problem_client_code(enum gv_problem problem, enum gv_problem_codes codes);
 
 uint16_t gv_problem_status(enum gv_problem problem);
 const char *gv_problem_code(enum gv_problem problem); /* static */
@@ -118,22 +123,15 @@ const char *gv_problem_advice(enum gv_problem problem);
 
 /** Append the JSON body. Its message is the text, `detail` (may be NULL; it is escaped) and the
  * advice. */
-GV_MUST_USE enum gv_err gv_problem_body(enum gv_problem problem, const char *detail,
-                                        struct gv_buf *out);
+GV_MUST_USE enum gv_err gv_problem_body(enum gv_problem problem, enum gv_problem_codes codes,
+                                        const char *detail, struct gv_buf *out);
 
 /** Append the header lines that describe `problem`, each with its CRLF. */
-GV_MUST_USE enum gv_err gv_problem_lines(enum gv_problem problem, struct gv_buf *out);
+GV_MUST_USE enum gv_err gv_problem_lines(enum gv_problem problem, enum gv_problem_codes codes,
+                                         struct gv_buf *out);
 
-/**
- * Append a complete HTTP/1.1 response. It has an x-request-id header when `request_id` is not NULL,
- * and "Connection: close" when `close`.
- */
-GV_MUST_USE enum gv_err gv_problem_response(enum gv_problem problem, const char *detail,
-                                            const char *request_id, bool close, struct gv_buf *out);
-
-/** The same, but with `headers` (complete lines, each with its CRLF) instead of x-request-id. */
-GV_MUST_USE enum gv_err gv_problem_response_with(enum gv_problem problem, const char *detail,
-                                                 struct gv_slice headers, bool close,
-                                                 struct gv_buf *out);
+/** Append a complete HTTP/1.1 response. It has "Connection: close" when `close`. */
+GV_MUST_USE enum gv_err gv_problem_response(enum gv_problem problem, enum gv_problem_codes codes,
+                                            const char *detail, bool close, struct gv_buf *out);
 
 #endif

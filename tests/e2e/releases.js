@@ -1,0 +1,238 @@
+// What the programs in a folder offer, found by asking them: options, commands, routes, JSON fields, metrics and error
+// codes. Each function returns a set of short texts, so that two versions can be compared.
+import { execFile } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { Agent, request } from 'node:http';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { startRouterOf, until } from './programs.js';
+
+export const KEY = 'key-of-the-test';
+const NO_ID = '00000000-0000-4000-8000-000000000000';
+const CHAT = JSON.stringify({ model: 'mock-model', max_tokens: 2,
+  messages: [{ role: 'user', content: 'vine '.repeat(400) }] });
+const agent = new Agent({ keepAlive: true, maxSockets: 8 });
+
+export const run = (program, args, input = '') => new Promise((resolve) => {
+  const child = execFile(program, args, (error, stdout) => resolve({ code: error?.code ?? 0, stdout }));
+  child.stdin.on('error', () => {}).end(input); // most commands end without reading it
+});
+
+export const ask = (base, method, path, body, headers = {}) => new Promise((resolve, reject) => {
+  const all = { authorization: `Bearer ${KEY}`, 'content-type': 'application/json', ...headers };
+  request(`${base}${path}`, { method, agent, headers: all }, (response) => text(response).then(
+    (said) => resolve({ status: response.statusCode, code: response.headers['x-smg-error-code'], text: said }), reject))
+    .on('error', reject).end(body);
+});
+
+// A stream that keeps an engine busy until it is cancelled.
+export const startEndless = async (base) => (await fetch(`${base}/v1/completions`, {
+  method: 'POST',
+  headers: { authorization: `Bearer ${KEY}` },
+  body: JSON.stringify({ model: 'mock-model', prompt: 'a', max_tokens: 100000, ignore_eos: true, stream: true }),
+})).body;
+
+const startNode = (folder, ...flags) => startRouterOf(folder, '--api-key', KEY, '--load-monitor-interval', '1',
+  '--health-check-interval-secs', '0.2', ...flags);
+
+const awaitAnswer = (node) =>
+  until('the node answers', async () => (await ask(node.url, 'POST', '/v1/chat/completions', CHAT)).status === 200);
+
+// The first of two nodes in one mesh, which have both served a request.
+export const startCluster = async (folder, ...flags) => {
+  const mesh = ['--enable-mesh', '--mesh-host', '127.0.0.1', '--mesh-port', '0', ...flags];
+  const first = await startNode(folder, '--node-name', 'first', ...mesh);
+  await awaitAnswer(await startNode(folder, '--node-name', 'second', '--seeds', first.mesh, ...mesh));
+  await awaitAnswer(first);
+  return first;
+};
+
+const matchesOf = (said, pattern) => [...said.matchAll(pattern)].map((match) => match[1]);
+
+// ---- without a cluster ----
+
+export const programText = (folder) => readFileSync(`${folder}/grapevine`, 'latin1');
+
+// The string constants of the router that have this form.
+const constants = (folder, form) =>
+  new Set(matchesOf(programText(folder), new RegExp(`\0(${form.source})(?=\0)`, 'g')));
+
+export const logEvents = (folder) =>
+  new Set([...constants(folder, /[a-z][a-z0-9_]+\.[a-z_]{3,}/)].filter((name) =>
+    !/\.(proto|json|yaml|html|css|conf|state|key|cpp|cold|part|localalias|local|org|com|net)$/.test(name)));
+
+// Also of metrics that a node shows only when a feature is used.
+export const counterNames = (folder) => constants(folder, /gv_[a-z0-9_]+_total/);
+
+// Flags, file keys and variables: the first three columns of the table, and the variables of the text above it.
+export const options = async (folder) => {
+  const { stdout } = await run(`${folder}/grapevine`, ['--help-markdown']);
+  const columns = stdout.split('\n').filter((line) => line.startsWith('| `--')).flatMap((line) => line.split('|').slice(1, 4));
+  return new Set([...matchesOf(columns.join(' '), /`([^`]+)`/g), ...matchesOf(stdout, /\b(GRAPEVINE_[A-Z0-9_]+)/g)]);
+};
+
+// Commands, such as "keys" and "keys list", flags and variables.
+export const vinectlWords = async (folder) => {
+  const { stdout } = await run(`${folder}/vinectl`, ['--help']);
+  const section = stdout.slice(stdout.indexOf('\nCommands:'), stdout.indexOf('\nFlags:'));
+  const words = [...matchesOf(stdout, /[ ,](--[a-z-]+|-[a-z])\b/g), ...matchesOf(stdout, /(\$[A-Z_]+)/g)];
+  for (const command of matchesOf(section, /^ {2}([a-z]+)/gm)) {
+    const help = await run(`${folder}/vinectl`, [command, '--help']);
+    words.push(command, ...matchesOf(help.stdout, new RegExp(`^ {2}(${command} [a-z]+)`, 'gm')));
+  }
+  return new Set(words);
+};
+
+// ---- routes ----
+
+// Every path that the program mentions, with each method and at each port: "METHOD port path". A linker may store a
+// path as the end of a longer one.
+export const possibleRoutes = (folder) => {
+  const ends = (path) => [...path.matchAll(/\//g)].map((slash) => path.slice(slash.index));
+  const paths = new Set([...constants(folder, /\/[a-z][a-z0-9_./{}-]+/)].flatMap(ends).filter((path) => path.length > 1));
+  return [...paths].flatMap((path) => ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'].flatMap((method) =>
+    ['url', 'metrics'].map((port) => `${method} ${port} ${path}`)));
+};
+
+// Those of the routes that the node does not refuse. The requests name nothing that exists, and so change nothing.
+export const servedRoutes = async (node, routes) => {
+  const refusals = ['unknown_path', 'unknown_url', 'method_not_allowed', 'closed_path'];
+  const served = await Promise.all([...routes].map(async (route) => {
+    const [method, port, path] = route.split(' ');
+    const answer = await ask(node[port], method, path.replace(/\{\w+\}/, NO_ID), method.startsWith('P') ? '{}' : undefined);
+    return refusals.includes(answer.code) ? [] : [route];
+  }));
+  return new Set(served.flat());
+};
+
+// ---- JSON fields and metrics ----
+
+// The path of every member, and that of every value with its type: "at.workers[].url", "at.workers[].url: string".
+const fieldsOf = (value, at) => {
+  if (Array.isArray(value)) return value.flatMap((item) => fieldsOf(item, `${at}[]`));
+  if (value === null) return [];
+  if (typeof value !== 'object') return [`${at}: ${typeof value}`];
+  const members = Object.entries(value).filter(([name]) => !/^\d/.test(name)); // those are buckets that a time fell into
+  return members.flatMap(([name, member]) => [`${at}.${name}`, ...fieldsOf(member, `${at}.${name}`)]);
+};
+
+const fieldsOfText = (said, at) => (/^[[{]/.test(said) ? fieldsOf(JSON.parse(said), at) : []);
+
+// Of what the admin port answers to those of the routes that only read.
+export const readFields = async (node, routes) => {
+  const { id } = JSON.parse((await ask(node.url, 'GET', '/workers')).text).workers[0];
+  const fields = fieldsOfText((await ask(node.url, 'POST', '/grapevine/v1/explain', CHAT)).text, 'explain');
+  for (const route of [...routes].filter((one) => one.startsWith('GET metrics '))) {
+    const answer = await ask(node.metrics, 'GET', route.split(' ')[2].replace('{id}', id).replace('{path}', 'mock-model'));
+    if (answer.status === 200) fields.push(...fieldsOfText(answer.text, route));
+  }
+  return new Set(fields);
+};
+
+// Of the answers to changes. The worker is gone again afterwards; the setting stays, so that lists have one.
+export const changeFields = async (node, engine) => {
+  const added = await ask(node.url, 'POST', '/workers', JSON.stringify({ url: engine.url }));
+  const worker = `/workers/${JSON.parse(added.text).worker_id}`;
+  await until('the worker is listed', async () => (await ask(node.url, 'GET', worker)).status === 200);
+  const answers = {
+    added,
+    changed: await ask(node.url, 'PATCH', worker, '{"labels": {"a": "b"}}'),
+    removed: await ask(node.url, 'DELETE', worker),
+    set: await ask(node.url, 'PUT', '/grapevine/v1/settings/cache-threshold', '{"value": "0.5"}'),
+    flushed: await ask(node.url, 'POST', '/flush_cache'),
+  };
+  await until('the worker is gone', async () => (await ask(node.url, 'GET', worker)).status === 404);
+  await ask(node.url, 'POST', '/v1/chat/completions', CHAT); // the tries are empty after the flush
+  return new Set(Object.entries(answers).flatMap(([name, answer]) =>
+    [`${name}: status ${answer.status}`, ...fieldsOfText(answer.text, name)]));
+};
+
+// Of `vinectl -o json` with those of the commands that only read.
+export const vinectlFields = async (folder, node, keyFile, commands) => {
+  const readers = ['status', 'nodes', 'reachability', 'gossip', 'workers', 'tree', 'explain -', 'diff', 'settings list', 'config'];
+  const fields = [];
+  for (const command of readers.filter((one) => commands.has(one.split(' ')[0]))) {
+    const flags = ['--endpoint', node.url, '--api-key-file', keyFile, '--timeout', '60', '-o', 'json'];
+    fields.push(...fieldsOfText((await run(`${folder}/vinectl`, [...flags, ...command.split(' ')], CHAT)).stdout, command));
+  }
+  return new Set(fields);
+};
+
+// Every metric with its type, and with each name of a label.
+export const metrics = async (node) => {
+  const page = (await ask(node.metrics, 'GET', '/metrics')).text;
+  const labels = [...page.matchAll(/^(\w+)\{(.*)\}/gm)].flatMap(([, name, all]) =>
+    matchesOf(all, /(\w+)="[^"]*"/g).map((label) => `${name}{${label}}`));
+  return new Set([...matchesOf(page, /^# TYPE (.*)$/gm), ...labels]);
+};
+
+// ---- errors ----
+
+const BAD_REQUESTS = {
+  'broken JSON': ['POST /v1/chat/completions', '{'],
+  'a model that is a number': ['POST /v1/chat/completions', '{"model": 1}'],
+  'a worker that is no object': ['POST /workers', '[]'],
+  'a worker without URL': ['POST /workers', '{}'],
+  'an id that is none': ['GET /workers/x'],
+  'an unknown worker': [`GET /workers/${NO_ID}`],
+  'an unknown path': ['GET /grapevine/v1/nothing'],
+  'a wrong method': ['GET /v1/chat/completions'],
+  'a large body': ['POST /v1/completions', '', 'Content-Length: 99999999999'],
+  'a wrong key': ['GET /workers', '', 'Authorization: Bearer wrong'],
+  'a header without name': ['GET /health', '', ': x'],
+  'a second host': ['GET /health', '', 'Host: other'],
+  'two framings': ['POST /v1/completions', '{}', 'Transfer-Encoding: chunked'],
+  'a broken chunk': ['POST /v1/completions', null, 'Transfer-Encoding: chunked\r\n\r\nxyz'],
+  'an unknown coding': ['POST /v1/completions', null, 'Transfer-Encoding: gzip, chunked'],
+  'an unknown expectation': ['POST /v1/completions', '{}', 'Expect: nothing'],
+  'a long target': [`GET /${'x'.repeat(9000)}`],
+  'a target without slash': ['GET health'],
+};
+
+const describeError = (what, status, header, body) => {
+  const json = JSON.parse(body);
+  return `${what}: ${status}, header ${header}, code ${json.code ?? json.error.code}, type ${json.error.type}`;
+};
+
+// `body` is null where `line` frames one.
+const sendRaw = async (base, start, body = '', line = 'Accept: */*') => {
+  const key = line.startsWith('Authorization') ? '' : `Authorization: Bearer ${KEY}\r\n`;
+  const length = body ? `Content-Length: ${body.length}\r\n` : '';
+  const socket = connect(new URL(base).port, '127.0.0.1');
+  socket.write(`${start} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Type: application/json\r\n${key}${length}` +
+    `${line}\r\n\r\n${body ?? ''}`);
+  let said = '';
+  for await (const bytes of socket) {
+    said += bytes;
+    if (said.endsWith('}')) break; // some versions close only seconds later
+  }
+  return said;
+};
+
+export const errors = async (node) => {
+  const all = [];
+  for (const port of ['url', 'metrics']) {
+    for (const [what, parts] of Object.entries(BAD_REQUESTS)) {
+      const [head, body] = (await sendRaw(node[port], ...parts)).split('\r\n\r\n');
+      all.push(describeError(`${what} at ${port}`, head.split(' ')[1], /x-smg-error-code: (\S+)/i.exec(head)?.[1], body));
+    }
+  }
+  return new Set(all);
+};
+
+// Of a node that serves one request at a time and lets one wait. Its engine does not end the first one.
+export const admissionErrors = async (folder, engine, ...flags) => {
+  const node = await startNode(folder, '--worker-urls', engine.url, '--max-concurrent-requests', '1',
+    '--queue-size', '1', '--queue-timeout-secs', '200ms', ...flags);
+  await awaitAnswer(node);
+  const stream = await startEndless(node.url);
+  const seen = new Map();
+  await until('one request has timed out in the queue and one has found it full', async () => {
+    for (const answer of await Promise.all([1, 2].map(() => ask(node.url, 'POST', '/v1/chat/completions', CHAT)))) {
+      seen.set(answer.status, describeError('admission', answer.status, answer.code, answer.text));
+    }
+    return seen.has(408) && seen.has(429);
+  });
+  await stream.cancel();
+  return new Set(seen.values());
+};
