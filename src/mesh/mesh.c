@@ -177,6 +177,9 @@ static void on_refresh_time(void *owner)
     if (mesh->links != NULL) {
         gv_links_expire(mesh->links);
     }
+    if (mesh->datagrams != NULL) {
+        gv_datagrams_expire(mesh->datagrams);
+    }
     gv_keys_follow(mesh);
     gv_announcement_apply(mesh);
     gv_worker_records_settle(mesh, gv_mesh_now().now_ms);

@@ -448,6 +448,8 @@ void gv_datagrams_carry(struct gv_datagrams *datagrams, const struct gv_effect *
 /** Accept datagrams of this boot of `node`: it has authenticated itself to this node, or a member
  * vouches for it. */
 void gv_datagrams_allow(struct gv_datagrams *datagrams, const char *node, uint64_t boot_id);
+/** Time has passed: count the datagrams whose senders have not turned out to be members. */
+void gv_datagrams_expire(struct gv_datagrams *datagrams);
 
 /* ---- transport/seeds.c -------------------------------------------------------------------------
  */

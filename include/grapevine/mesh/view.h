@@ -20,6 +20,7 @@
     X(refused_key, "peers refused: another key, or none")                                          \
     X(refused_handshake, "peers refused: a handshake that made no sense or took too long")         \
     X(packets_unsealed, "datagrams dropped: not from a member, forged or damaged")                 \
+    X(packets_early, "datagrams dropped: from a member that was not known yet")                    \
     X(packets_replayed, "datagrams dropped: seen before")                                          \
     X(packets_unsent, "datagrams the socket had no room for")                                      \
     X(frames_broken, "sessions ended by a message that made no sense")                             \

@@ -385,7 +385,7 @@ static void probe_round(struct gv_gossip *gossip)
 /* ---- this node itself --------------------------------------------------------------------------
  */
 
-static void mute(struct gv_gossip *gossip)
+static void mute(struct gv_gossip *gossip, enum gv_log_level level)
 {
     struct gv_detector *detector = &gossip->detector;
     detector->muted_until_ms = gossip->now.now_ms + MUTE_MS;
@@ -393,7 +393,7 @@ static void mute(struct gv_gossip *gossip)
         detector->probes[i].peer = NULL;
     }
     gv_suspicion_postpone(gossip, detector->muted_until_ms);
-    gv_wire_log(gossip, GV_LOG_WARN, "detector.muted", gossip->self->member.name);
+    gv_wire_log(gossip, level, "detector.muted", gossip->self->member.name);
 }
 
 void gv_detector_watch_self(struct gv_gossip *gossip)
@@ -411,8 +411,11 @@ void gv_detector_watch_self(struct gv_gossip *gossip)
     if (has_lagged) {
         detector->lagged_at_ms = detector->round_at_ms; /* several events may precede the tick */
     }
-    if (gossip->detector_options.mutes && (has_lagged || jump_ms > MUTE_MS || jump_ms < -MUTE_MS)) {
-        mute(gossip);
+    bool has_jumped = jump_ms > MUTE_MS || jump_ms < -MUTE_MS;
+    if (gossip->detector_options.mutes && (has_lagged || has_jumped)) {
+        /* Short lags are usual on a busy host, and muting makes them harmless. */
+        bool has_stalled = gossip->now.now_ms > detector->round_at_ms + MUTE_MS;
+        mute(gossip, has_stalled || has_jumped ? GV_LOG_WARN : GV_LOG_INFO);
     }
 }
 
@@ -424,6 +427,7 @@ void gv_detector_tick(struct gv_gossip *gossip)
     }
     if (detector->wall_offset_ms == 0) {
         detector->wall_offset_ms = (int64_t)gossip->now.wall_ms - (int64_t)gossip->now.now_ms;
+        detector->lagged_at_ms = detector->round_at_ms; /* the time of the start is no lag */
     }
     gv_detector_watch_self(gossip);
     tick_probes(gossip);

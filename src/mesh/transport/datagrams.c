@@ -7,6 +7,7 @@
  */
 #include "mesh/mesh_internal.h"
 #include "mesh/transport/datagram_auth.h"
+#include "mesh/transport/datagram_grace.h"
 
 #include <string.h>
 
@@ -15,6 +16,7 @@ struct gv_datagrams {
     struct gv_datagram *datagram;
     struct gv_packet_box box;
     struct gv_datagram_auth auth;
+    struct gv_datagram_grace grace;
     struct gv_buf sealed;
     struct gv_buf plain;
 };
@@ -22,6 +24,22 @@ struct gv_datagrams {
 void gv_datagrams_allow(struct gv_datagrams *datagrams, const char *node, uint64_t boot_id)
 {
     gv_datagram_auth_add(&datagrams->auth, node, boot_id);
+    datagrams->mesh->counters.packets_early +=
+        gv_datagram_grace_take(&datagrams->grace, gv_packet_name_hash(node), boot_id);
+}
+
+void gv_datagrams_expire(struct gv_datagrams *datagrams)
+{
+    datagrams->mesh->counters.packets_unsealed +=
+        gv_datagram_grace_expire(&datagrams->grace, gv_mesh_now().now_ms);
+}
+
+/* The sender of the datagram is not known. true: it is counted later, see datagram_grace.h. */
+static bool gets_grace(struct gv_datagrams *datagrams, struct gv_slice bytes)
+{
+    struct gv_packet_head head;
+    return gv_packet_peek(&datagrams->box, bytes, &head) == GV_OK &&
+           gv_datagram_grace_add(&datagrams->grace, head.sender, head.boot, gv_mesh_now().now_ms);
 }
 
 static void drop(struct gv_datagrams *datagrams, enum gv_err err)
@@ -44,7 +62,9 @@ static void on_datagram(void *owner, const struct gv_addr *from, struct gv_slice
     enum gv_err err =
         gv_datagram_auth_open(&datagrams->auth, &datagrams->box, bytes, &datagrams->plain, &sender);
     if (err != GV_OK) {
-        drop(datagrams, err);
+        if (sender != NULL || !gets_grace(datagrams, bytes)) {
+            drop(datagrams, err);
+        }
         return;
     }
     gv_gossip_packet(mesh->gossip, from, sender, gv_buf_slice(&datagrams->plain), gv_mesh_now());

@@ -86,6 +86,16 @@ static const char *peer_name(const struct gv_link *link, char text[GV_ADDR_TEXT_
     return link->hello.node[0] != '\0' ? link->hello.node : gv_addr_format(&link->addr, text);
 }
 
+/* A session that was closed in good order has no error to name. */
+static void log_closed(const struct gv_link *link, enum gv_err why)
+{
+    const struct gv_log_field end = {.key = NULL};
+    gv_log(GV_LOG_INFO, "session.closed", GV_STR("peer", link->hello.node),
+           GV_FLAG("outgoing", link->outgoing),
+           why == GV_OK ? end : GV_STR("err", gv_err_name(why)),
+           GV_STR("meaning", gv_err_text(why)));
+}
+
 static void on_closed(void *owner, enum gv_err why)
 {
     struct gv_link *link = owner;
@@ -93,8 +103,7 @@ static void on_closed(void *owner, enum gv_err why)
     enum gv_link_state was = gv_link_detach(link);
     if (!links->closing) {
         if (was == GV_LINK_OPEN) {
-            gv_log(GV_LOG_INFO, "session.closed", GV_STR("peer", link->hello.node),
-                   GV_FLAG("outgoing", link->outgoing), GV_ERR(why));
+            log_closed(link, why);
         }
         report_end(link, was, true);
     }
