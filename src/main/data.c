@@ -1,10 +1,11 @@
 /*
  * data.c - the data port: one loop and one proxy for each thread, on a socket of their own or on
- * the one that systemd passes.
+ * those that systemd passes.
  */
 #include "grapevine/base/log.h"
 #include "grapevine/config/port.h"
 #include "grapevine/net/bind_test.h"
+#include "grapevine/net/listener.h"
 #include "grapevine/net/source.h"
 #include "main/node_internal.h"
 
@@ -26,17 +27,30 @@ enum gv_err gv_node_read_host(const char *option, const char *host, uint16_t por
     return err;
 }
 
-/* The first socket that systemd's socket activation has passed to this process, or 0. */
-static int inherited_socket(void)
+/* Take the sockets that systemd's socket activation has passed to this process. The first one is
+ * the node's address, so the start fails later if that one cannot be used. */
+static void inherit_sockets(struct gv_proxy_shared *shared)
 {
     const char *pid = getenv("LISTEN_PID");
     const char *count = getenv("LISTEN_FDS");
     if (pid == NULL || count == NULL || strtol(pid, NULL, 10) != (long)getpid() ||
         strtol(count, NULL, 10) < 1) {
-        return 0;
+        return;
     }
     gv_log(GV_LOG_INFO, "node.activated", GV_STR("sockets", count));
-    return FIRST_PASSED_FD;
+    for (int i = 0; i < strtol(count, NULL, 10); i++) {
+        if (shared->inherited_count == GV_PROXY_SOCKETS_MAX) {
+            gv_log(GV_LOG_WARN, "node.sockets_ignored", GV_UINT("max", GV_PROXY_SOCKETS_MAX),
+                   GV_STR("advice", "remove the further lines ListenStream= from the socket unit"));
+            return;
+        }
+        if (i == 0 || gv_listener_can_inherit(FIRST_PASSED_FD + i)) {
+            shared->inherited_fds[shared->inherited_count++] = FIRST_PASSED_FD + i;
+        } else {
+            gv_log(GV_LOG_WARN, "node.socket_ignored", GV_INT("number", i + 1),
+                   GV_STR("advice", "only TCP is served: remove this socket from the socket unit"));
+        }
+    }
 }
 
 static void fill_shared(struct gv_node *node, uint32_t loop_count)
@@ -57,11 +71,11 @@ static void fill_shared(struct gv_node *node, uint32_t loop_count)
                                             .node_name = node->name,
                                             .client_tls = node->client_tls,
                                             .worker_tls = node->worker_tls,
-                                            .inherited_fd = inherited_socket(),
                                             .loop_count = loop_count,
                                             .connection_count = &node->connection_count,
                                             .events = &gv_node_proxy_events,
                                             .owner = node};
+    inherit_sockets(&node->shared);
     memcpy(node->shared.policies, node->policies, sizeof node->policies);
     memcpy(node->shared.keyed, node->keyed, sizeof node->keyed);
     node->first_shared = node->shared;
@@ -109,7 +123,7 @@ enum gv_err gv_node_open_data(struct gv_node *node)
     fill_shared(node, count);
     struct gv_addr addr;
     enum gv_err err = gv_node_read_host("host", config->host, config->port, &addr);
-    bool is_ours_alone = config->reuse_port == 0 && node->shared.inherited_fd == 0;
+    bool is_ours_alone = config->reuse_port == 0 && node->shared.inherited_count == 0;
     if (err == GV_OK && addr.port != 0 && is_ours_alone) {
         err = gv_bind_test(&addr);
         if (err != GV_OK) {

@@ -219,16 +219,23 @@ static enum gv_err listen_on(const struct gv_listener_options *options, int *lis
     return GV_OK;
 }
 
-/* Duplicate a listening socket that a supervisor passed in. */
-static enum gv_err inherit(int fd, int *listening, struct gv_addr *bound)
+bool gv_listener_can_inherit(int fd)
 {
     int listens = 0;
     socklen_t len = sizeof listens;
     struct sockaddr_storage at;
     socklen_t at_len = sizeof at;
-    if (getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &len) != 0 || listens == 0 ||
-        getsockname(fd, (struct sockaddr *)&at, &at_len) != 0 ||
-        (at.ss_family != AF_INET && at.ss_family != AF_INET6)) {
+    return getsockopt(fd, SOL_SOCKET, SO_ACCEPTCONN, &listens, &len) == 0 && listens != 0 &&
+           getsockname(fd, (struct sockaddr *)&at, &at_len) == 0 &&
+           (at.ss_family == AF_INET || at.ss_family == AF_INET6);
+}
+
+/* Duplicate a listening socket that a supervisor passed in. */
+static enum gv_err inherit(int fd, int *listening, struct gv_addr *bound)
+{
+    struct sockaddr_storage at;
+    socklen_t at_len = sizeof at;
+    if (!gv_listener_can_inherit(fd) || getsockname(fd, (struct sockaddr *)&at, &at_len) != 0) {
         return GV_EINVAL;
     }
     int own = fcntl(fd, F_DUPFD_CLOEXEC, 0);

@@ -108,7 +108,7 @@ static void on_turn_end(void *owner)
         if (proxy->endpoints == NULL) {
             finish_close(proxy);
         }
-    } else if (proxy->draining && proxy->listener == NULL && !proxy->drained &&
+    } else if (proxy->draining && proxy->listener_count == 0 && !proxy->drained &&
                gv_exporter_flush(proxy->exporter)) {
         proxy->drained = true;
         proxy->on_drained(proxy->drain_owner);
@@ -117,6 +117,14 @@ static void on_turn_end(void *owner)
 
 /* ---- draining ---- */
 
+/* `end` is gv_listener_close() or gv_listener_finish(). */
+static void end_listeners(struct gv_proxy *proxy, void (*end)(struct gv_listener *listener))
+{
+    for (; proxy->listener_count > 0; proxy->listener_count--) {
+        end(proxy->listeners[proxy->listener_count - 1]);
+    }
+}
+
 /* The settle time is over. The port is shut first, and closed when the connections that had begun
  * by then have arrived. */
 static void on_drain_timer(void *owner)
@@ -124,12 +132,13 @@ static void on_drain_timer(void *owner)
     struct gv_proxy *proxy = owner;
     if (!proxy->is_port_shut && proxy->drain_timer != NULL) {
         proxy->is_port_shut = true;
-        gv_listener_shut(proxy->listener);
+        for (uint32_t i = 0; i < proxy->listener_count; i++) {
+            gv_listener_shut(proxy->listeners[i]);
+        }
         gv_timer_start(proxy->drain_timer, GV_PROXY_SHUT_MS, 0);
         return;
     }
-    gv_listener_finish(proxy->listener);
-    proxy->listener = NULL;
+    end_listeners(proxy, gv_listener_finish);
 }
 
 static void begin_drain(struct gv_proxy *proxy, const struct command *command)
@@ -164,8 +173,7 @@ static void begin_close(struct gv_proxy *proxy, const struct command *command)
     proxy->closing = true;
     proxy->on_closed = command->on_done;
     proxy->close_owner = command->owner;
-    gv_listener_close(proxy->listener);
-    proxy->listener = NULL;
+    end_listeners(proxy, gv_listener_close);
     gv_timer_close(proxy->drain_timer);
     gv_timer_close(proxy->tick);
     gv_timer_close(proxy->tick_slice);
@@ -249,11 +257,14 @@ static size_t used_by_requests(void)
 static void open_port(struct gv_proxy *proxy)
 {
     const struct gv_proxy_shared *shared = proxy->shared;
-    if (proxy->listener == NULL || shared->events->has_started == NULL ||
+    if (proxy->listener_count == 0 || shared->events->has_started == NULL ||
         !shared->events->has_started(shared->owner)) {
         return;
     }
-    enum gv_err err = gv_listener_begin(proxy->listener);
+    enum gv_err err = GV_OK; /* only a socket of its own can fail, and that is the only one */
+    for (uint32_t i = 0; err == GV_OK && i < proxy->listener_count; i++) {
+        err = gv_listener_begin(proxy->listeners[i]);
+    }
     proxy->awaits_port = err != GV_OK;
     if (err != GV_OK) { /* the next tick tries again */
         gv_log(GV_LOG_WARN, "listener.unopened", GV_ERR(err));
@@ -376,6 +387,30 @@ static enum gv_err open_parts(struct gv_proxy *proxy)
     return err;
 }
 
+/* One for each inherited socket, or else one on `addr`. */
+static enum gv_err open_listeners(struct gv_proxy *proxy, const struct gv_addr *addr)
+{
+    const struct gv_proxy_shared *shared = proxy->shared;
+    bool is_shared = shared->config->reuse_port || shared->inherited_count > 0;
+    proxy->awaits_port = is_shared && shared->events->has_started != NULL;
+    do {
+        uint32_t i = proxy->listener_count;
+        struct gv_listener_options options = {.addr = *addr,
+                                              .is_late = proxy->awaits_port,
+                                              .share_port = shared->loop_count > 1 ||
+                                                            shared->config->reuse_port,
+                                              .tls = shared->client_tls,
+                                              .inherited_fd = shared->inherited_fds[i]};
+        enum gv_err err =
+            gv_listener_open(proxy->loop, options, on_accept, proxy, &proxy->listeners[i]);
+        if (err != GV_OK) {
+            return err;
+        }
+        proxy->listener_count += 1;
+    } while (proxy->listener_count < shared->inherited_count);
+    return GV_OK;
+}
+
 static void ignore(void *owner)
 {
     (void)owner;
@@ -384,7 +419,7 @@ static void ignore(void *owner)
 /* Opening has failed: there are no clients and no connections yet. */
 static void abandon(struct gv_proxy *proxy)
 {
-    gv_listener_close(proxy->listener);
+    end_listeners(proxy, gv_listener_close);
     gv_timer_close(proxy->tick);
     gv_timer_close(proxy->tick_slice);
     gv_timer_close(proxy->sweep_slice);
@@ -453,21 +488,13 @@ enum gv_err gv_proxy_open(struct gv_loop *loop, const struct gv_proxy_shared *sh
     proxy->continuation_gauge = gv_continuation_gauge(name);
     err = open_parts(proxy);
     if (err == GV_OK) {
-        bool is_shared = shared->config->reuse_port || shared->inherited_fd > 0;
-        proxy->awaits_port = is_shared && shared->events->has_started != NULL;
-        struct gv_listener_options options = {.addr = *addr,
-                                              .is_late = proxy->awaits_port,
-                                              .share_port = shared->loop_count > 1 ||
-                                                            shared->config->reuse_port,
-                                              .tls = shared->client_tls,
-                                              .inherited_fd = shared->inherited_fd};
-        err = gv_listener_open(loop, options, on_accept, proxy, &proxy->listener);
+        err = open_listeners(proxy, addr);
     }
     if (err != GV_OK) {
         abandon(proxy);
         return err;
     }
-    proxy->addr = gv_listener_addr(proxy->listener);
+    proxy->addr = gv_listener_addr(proxy->listeners[0]);
     gv_timer_start(proxy->tick, GV_PROXY_TICK_MS, GV_PROXY_TICK_MS);
     *out = proxy;
     return GV_OK;

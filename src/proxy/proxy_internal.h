@@ -67,9 +67,10 @@ struct gv_proxy_message {
 };
 
 struct gv_proxy {
-    struct gv_loop *loop;                 /* borrowed */
-    const struct gv_proxy_shared *shared; /* borrowed */
-    struct gv_listener *listener;         /* owned; NULL once closed */
+    struct gv_loop *loop;                                /* borrowed */
+    const struct gv_proxy_shared *shared;                /* borrowed */
+    struct gv_listener *listeners[GV_PROXY_SOCKETS_MAX]; /* owned */
+    uint32_t listener_count;                             /* 0 once they are closed */
     struct gv_addr addr;
     struct gv_endpoints *endpoints;  /* owned; NULL once closed */
     struct gv_mooncake *mooncake;    /* owned; NULL unless --pd-protocol vllm-mooncake */

@@ -35,6 +35,9 @@ GV_MUST_USE enum gv_err gv_listener_open(struct gv_loop *loop, struct gv_listene
                                          gv_accept_fn on_accept, void *owner,
                                          struct gv_listener **listener);
 
+/** Is `fd` a listening TCP socket? */
+bool gv_listener_can_inherit(int fd);
+
 /** Start accepting, once, when `is_late` was set. Errors: GV_EEXISTS, GV_EIO. */
 GV_MUST_USE enum gv_err gv_listener_begin(struct gv_listener *listener);
 

@@ -30,6 +30,7 @@
 #include <stdatomic.h>
 
 #define GV_PROXY_REASON_BYTES 160
+#define GV_PROXY_SOCKETS_MAX  16 /* inherited ones */
 
 struct gv_admission;
 struct gv_panic;
@@ -73,14 +74,15 @@ struct gv_proxy_shared {
         *keyed[GV_POOL_COUNT]; /* for requests with a routing key; NULL: as `policies` */
     const struct gv_fingerprint_secret *secret;
     const char *node_name;
-    struct gv_admission *admission;       /* NULL: no limit */
-    struct gv_tenants *tenants;           /* NULL: there are none */
-    struct gv_latest *latest;             /* NULL: there are no reloads. See latest.h */
-    struct gv_quota *quota;               /* NULL: no tenant has a rate limit */
-    struct gv_recent *recent;             /* NULL: no requests are kept for the dashboard */
-    struct gv_tls *client_tls;            /* for the port; NULL: plain HTTP */
-    struct gv_tls *worker_tls;            /* for https:// workers; NULL: there are none */
-    int inherited_fd;                     /* a listening socket in place of the address; 0: none */
+    struct gv_admission *admission;          /* NULL: no limit */
+    struct gv_tenants *tenants;              /* NULL: there are none */
+    struct gv_latest *latest;                /* NULL: there are no reloads. See latest.h */
+    struct gv_quota *quota;                  /* NULL: no tenant has a rate limit */
+    struct gv_recent *recent;                /* NULL: no requests are kept for the dashboard */
+    struct gv_tls *client_tls;               /* for the port; NULL: plain HTTP */
+    struct gv_tls *worker_tls;               /* for https:// workers; NULL: there are none */
+    int inherited_fds[GV_PROXY_SOCKETS_MAX]; /* listening sockets in place of the address */
+    uint32_t inherited_count;
     uint32_t loop_count;                  /* proxies that share the port; at least 1 */
     atomic_uint *connection_count;        /* of all proxies, for --max-connections */
     const struct gv_proxy_events *events; /* static */
@@ -103,7 +105,7 @@ typedef void (*gv_proxy_fn)(void *owner);
 GV_MUST_USE enum gv_err gv_proxy_open(struct gv_loop *loop, const struct gv_proxy_shared *shared,
                                       const struct gv_addr *addr, struct gv_proxy **proxy);
 
-/** The address bound, with the real port. */
+/** The address bound, with the real port; of several inherited sockets, that of the first. */
 struct gv_addr gv_proxy_address(const struct gv_proxy *proxy);
 
 /**

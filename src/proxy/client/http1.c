@@ -406,7 +406,7 @@ static const struct gv_stream_events stream_events = {NULL, stream_data, stream_
 static uint64_t idle_timeout_ms(const struct gv_proxy *proxy)
 {
     const struct gv_config *config = proxy->shared->config;
-    return proxy->draining && proxy->listener == NULL
+    return proxy->draining && proxy->listener_count == 0
                ? config->drain_settle_ms + GV_CLIENT_DRAIN_IDLE_MS
                : config->client_idle_timeout_ms;
 }

@@ -7,10 +7,12 @@
 #include "support/suite.h"
 #include "support/world.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #define PROBE "GET /liveness HTTP/1.1\r\nHost: router\r\n\r\n"
@@ -186,7 +188,46 @@ static void requests_wait_in_an_inherited_socket_while_no_router_can_serve_them(
     gv_world_end(&world);
 }
 
+/* The sockets are TCP but for the second, and one more than are served. */
+static void every_inherited_tcp_socket_is_served_up_to_the_limit(void)
+{
+    enum {
+        COUNT = GV_PROXY_SOCKETS_MAX + 2
+    };
+    uint16_t ports[COUNT];
+    int fds[COUNT];
+    char script[1024] = "exec";
+    struct gv_process process;
+    const char *bin = getenv("GV_BIN");
+    memset(&world, 0, sizeof world);
+    (void)gv_world_add_worker(&world, "regular");
+    for (int i = 0; i < COUNT; i++) {
+        int fd = i == 1 ? socket(AF_INET, SOCK_DGRAM, 0) : gv_talk_listen(64, &ports[i]);
+        fds[i] = fcntl(fd, F_DUPFD, 100); /* out of the way of the numbers that they get */
+        (void)close(fd);
+        (void)snprintf(script + strlen(script), 16, " %d<&%d", 3 + i, fds[i]);
+    }
+    (void)snprintf(script + strlen(script), sizeof script - strlen(script),
+                   "; LISTEN_PID=$$ LISTEN_FDS=%d exec '%s/grapevine' --prometheus-host 127.0.0.1 "
+                   "--prometheus-port 0 --threads 2 --drain-settle-secs 0 --worker-urls %s",
+                   COUNT, bin == NULL ? "build/dev/bin" : bin, world.workers[0].url);
+    const char *const argv[] = {"/bin/bash", "-c", script, NULL};
+    CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "passed", argv));
+    expect_answer(send_chat(ports[0]));
+    expect_answer(send_chat(ports[2]));
+    expect_answer(send_chat(ports[COUNT - 2]));
+    gv_process_signal(&process, SIGTERM);
+    CU_ASSERT_EQUAL(gv_process_wait(&process), 0);
+    CU_ASSERT_TRUE(gv_process_has_said(&process, "node.socket_ignored"));
+    CU_ASSERT_TRUE(gv_process_has_said(&process, "node.sockets_ignored"));
+    for (int i = 0; i < COUNT; i++) {
+        (void)close(fds[i]);
+    }
+    gv_world_end(&world);
+}
+
 GV_SUITE("integration/handover",
          GV_CASE(a_request_that_has_arrived_is_served_though_the_idle_time_is_over),
          GV_CASE(a_failed_start_on_a_shared_port_costs_no_client_an_error),
-         GV_CASE(requests_wait_in_an_inherited_socket_while_no_router_can_serve_them))
+         GV_CASE(requests_wait_in_an_inherited_socket_while_no_router_can_serve_them),
+         GV_CASE(every_inherited_tcp_socket_is_served_up_to_the_limit))
