@@ -123,11 +123,15 @@ void gv_access_output_close(void)
 {
     atomic_store(&current_kind, TARGET_STDERR);
     atomic_store(&current_sample, 1);
-    if (writer_fd >= 0) {
-        gv_log_writer_stop(&writer);
+    if (writer_fd >= 0 && gv_log_writer_stop(&writer)) {
         (void)close(writer_fd);
         writer_fd = -1;
     }
+}
+
+uint64_t gv_access_output_lost_count(void)
+{
+    return gv_log_writer_lost_count(&writer);
 }
 
 /* At random, because every n-th request of a periodic load may always be of the same client. */

@@ -54,7 +54,12 @@ enum gv_err gv_log_open(struct gv_log_options options)
 
 void gv_log_close(void)
 {
-    gv_log_writer_stop(&writer);
+    (void)gv_log_writer_stop(&writer);
+}
+
+uint64_t gv_log_lost_count(void)
+{
+    return gv_log_writer_lost_count(&writer);
 }
 
 struct gv_log_writer *gv_log_main_writer(void)

@@ -36,6 +36,13 @@ static uint64_t now_ms(void)
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
+static struct timespec after_ms(uint64_t delay_ms)
+{
+    uint64_t at_ms = now_ms() + delay_ms;
+    return (struct timespec){.tv_sec = (time_t)(at_ms / 1000),
+                             .tv_nsec = (long)(at_ms % 1000) * 1000000};
+}
+
 /* ---- the thread; each function is called with the lock held ---- */
 
 static void write_waiting(struct gv_log_writer *writer)
@@ -62,6 +69,7 @@ static void report_lost(struct gv_log_writer *writer)
 {
     uint64_t lost_count = writer->lost_count;
     int error = writer->error;
+    writer->reported_count += lost_count;
     writer->lost_count = 0;
     writer->error = 0;
     gv_mutex_unlock(&writer->lock);
@@ -71,9 +79,7 @@ static void report_lost(struct gv_log_writer *writer)
 
 static void collect(struct gv_log_writer *writer)
 {
-    uint64_t until_ms = now_ms() + GV_LOG_BATCH_MS;
-    struct timespec until = {.tv_sec = (time_t)(until_ms / 1000),
-                             .tv_nsec = (long)(until_ms % 1000) * 1000000};
+    struct timespec until = after_ms(GV_LOG_BATCH_MS);
     if (!writer->is_due && !writer->is_stopping) {
         (void)pthread_cond_timedwait(&writer->wake, &writer->lock.inner, &until);
     }
@@ -98,19 +104,21 @@ static void *run(void *owner)
         collect(writer);
     }
     writer->is_running = false;
+    (void)pthread_cond_signal(&writer->ended);
     gv_mutex_unlock(&writer->lock);
     return NULL;
 }
 
 /* ---- other threads ---- */
 
-/* The condition is never destroyed, because gv_log_writer_add() signals it without the lock. */
-static void init_wake(struct gv_log_writer *writer)
+/* They are never destroyed, because gv_log_writer_add() signals `wake` without the lock. */
+static void init_conditions(struct gv_log_writer *writer)
 {
     pthread_condattr_t monotonic;
     int failed = pthread_condattr_init(&monotonic);
     failed |= pthread_condattr_setclock(&monotonic, CLOCK_MONOTONIC);
     failed |= pthread_cond_init(&writer->wake, &monotonic);
+    failed |= pthread_cond_init(&writer->ended, &monotonic);
     failed |= pthread_condattr_destroy(&monotonic);
     GV_ASSERT(failed == 0);
 }
@@ -121,27 +129,41 @@ enum gv_err gv_log_writer_start(struct gv_log_writer *writer, int fd, gv_log_los
     GV_ASSERT(!writer->is_running);
     bool is_first_start = writer->on_lost == NULL;
     if (is_first_start) {
-        init_wake(writer);
+        init_conditions(writer);
     }
     writer->fd = fd;
     writer->on_lost = on_lost;
     writer->is_stopping = false;
-    bool is_running = pthread_create(&writer->thread, NULL, run, writer) == 0;
+    pthread_t thread;
+    bool is_running = pthread_create(&thread, NULL, run, writer) == 0;
+    if (is_running) {
+        (void)pthread_detach(thread); /* a join could wait for a blocked write for ever */
+    }
     writer->is_running = is_running;
     gv_mutex_unlock(&writer->lock);
     return is_running ? GV_OK : GV_EIO;
 }
 
-void gv_log_writer_stop(struct gv_log_writer *writer)
+bool gv_log_writer_stop(struct gv_log_writer *writer)
+{
+    struct timespec until = after_ms(GV_LOG_STOP_MS);
+    gv_mutex_lock(&writer->lock);
+    writer->is_stopping = true;
+    for (int waited = 0; writer->is_running && waited != ETIMEDOUT;) {
+        (void)pthread_cond_signal(&writer->wake);
+        waited = pthread_cond_timedwait(&writer->ended, &writer->lock.inner, &until);
+    }
+    bool has_ended = !writer->is_running;
+    gv_mutex_unlock(&writer->lock);
+    return has_ended;
+}
+
+uint64_t gv_log_writer_lost_count(struct gv_log_writer *writer)
 {
     gv_mutex_lock(&writer->lock);
-    bool was_running = writer->is_running;
-    writer->is_stopping = true;
+    uint64_t count = writer->reported_count + writer->lost_count;
     gv_mutex_unlock(&writer->lock);
-    if (was_running) {
-        (void)pthread_cond_signal(&writer->wake);
-        GV_ASSERT(pthread_join(writer->thread, NULL) == 0);
-    }
+    return count;
 }
 
 void gv_log_writer_add(struct gv_log_writer *writer, const struct gv_log_line *line, bool is_urgent)

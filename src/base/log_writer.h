@@ -16,6 +16,7 @@
 #define GV_LOG_BATCH_BYTES       (32 * 1024) /* half of what a pipe holds */
 #define GV_LOG_BATCH_MS          20
 #define GV_LOG_LOSS_REPORT_MS    1000 /* between two calls of on_lost */
+#define GV_LOG_STOP_MS           2000 /* the longest wait for the file to take the last lines */
 
 /** Called on the writer's thread. `error` is the errno of a failed write; 0: the buffer was full.
  */
@@ -25,13 +26,14 @@ typedef void (*gv_log_lost_fn)(uint64_t line_count, int error);
 struct gv_log_writer {
     struct gv_mutex lock; /* of all other fields */
     pthread_cond_t wake;
-    pthread_t thread;
-    int fd; /* borrowed while it runs */
+    pthread_cond_t ended; /* `is_running` has become false */
+    int fd;               /* borrowed while it runs */
     gv_log_lost_fn on_lost;
-    unsigned waiting;    /* index of the buffer that receives new lines */
-    size_t waiting_len;  /* bytes in this buffer */
-    uint64_t lost_count; /* lines that are not reported yet */
-    int error;           /* see gv_log_lost_fn */
+    unsigned waiting;        /* index of the buffer that receives new lines */
+    size_t waiting_len;      /* bytes in this buffer */
+    uint64_t lost_count;     /* lines that are not reported yet */
+    uint64_t reported_count; /* lost lines that were */
+    int error;               /* see gv_log_lost_fn */
     bool is_running;
     bool is_stopping;
     bool is_collecting; /* the thread will look at the buffer within GV_LOG_BATCH_MS */
@@ -48,8 +50,15 @@ struct gv_log_writer {
 GV_MUST_USE enum gv_err gv_log_writer_start(struct gv_log_writer *writer, int fd,
                                             gv_log_lost_fn on_lost);
 
-/** Write all waiting lines and end the thread, if it runs. */
-void gv_log_writer_stop(struct gv_log_writer *writer);
+/**
+ * Write all waiting lines and end the thread, if it runs. false: the file has not taken them within
+ * GV_LOG_STOP_MS. The thread is then left to end with the process; it keeps the file, and lines
+ * that are added later still do not block.
+ */
+bool gv_log_writer_stop(struct gv_log_writer *writer);
+
+/** Lines that were lost since the process began. */
+uint64_t gv_log_writer_lost_count(struct gv_log_writer *writer);
 
 /** Copy a line for the thread. While none runs, the caller writes it to standard error. */
 void gv_log_writer_add(struct gv_log_writer *writer, const struct gv_log_line *line,

@@ -98,6 +98,9 @@ void gv_config_add_text(struct gv_loading *loading, struct gv_config_list *list,
 /** Report keys that stand for more than one role: client, tenant, user, administrator. */
 void gv_config_check_roles(struct gv_loading *loading);
 
+/** Check one value of --otlp-headers, and add it. */
+void gv_config_add_otlp_header(struct gv_loading *loading, const char *value, const char *named);
+
 /** With --enable-trace, check the endpoint and make it a whole URL. */
 void gv_config_check_trace(struct gv_loading *loading);
 

@@ -142,7 +142,9 @@ void gv_config_add_key(struct gv_loading *loading, const struct gv_option *optio
     if (gv_config_take_placeholder(loading, option, value, named)) {
         return;
     }
-    if (key.len == 0 || key.len > GV_API_KEY_BYTES_MAX) {
+    if (option->offset == offsetof(struct gv_config, otlp_headers)) {
+        gv_config_add_otlp_header(loading, value, named);
+    } else if (key.len == 0 || key.len > GV_API_KEY_BYTES_MAX) {
         gv_config_error(loading, "%s: a key of %zu bytes; allowed is 1..%d", named, key.len,
                         GV_API_KEY_BYTES_MAX);
     } else if (gv_key_is_quoted(key)) {

@@ -24,8 +24,12 @@ bool gv_access_output_set(const char *target, double sample);
 /** Open the file by its name again, after a rotation. If that fails, the old file stays in use. */
 void gv_access_output_reopen(void);
 
-/** Write all waiting lines, close the file, and return to the default. */
+/** Write all waiting lines, close the file, and return to the default. Gives up after two seconds
+ * if the file does not take them. */
 void gv_access_output_close(void);
+
+/** Lines that a target other than "stderr" has lost since the process began. Any thread. */
+uint64_t gv_access_output_lost_count(void);
 
 /** Is the line of a request to be written? Ask once for each. */
 bool gv_access_output_wants(enum gv_log_level level, bool has_failed);

@@ -68,8 +68,12 @@ struct gv_log_options {
  */
 GV_MUST_USE enum gv_err gv_log_open(struct gv_log_options options);
 
-/** Write all buffered lines and stop the writer thread. */
+/** Write all buffered lines and stop the writer thread. Gives up after two seconds if nobody reads
+ * them; the log cannot be opened again then. */
 void gv_log_close(void);
+
+/** Lines that were dropped since the process began. */
+uint64_t gv_log_lost_count(void);
 
 /** Change the level while running. */
 void gv_log_set_level(enum gv_log_level level);

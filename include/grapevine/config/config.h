@@ -196,12 +196,13 @@ struct gv_config {
     uint32_t metrics_max_pairs; /* of worker and model with series of their own; 2048 */
     /* traces */
     uint32_t enable_trace;
-    char *otlp_endpoint;          /* with enable_trace, a whole URL */
-    char *otlp_api_key;           /* "": none */
-    char *trace_service_name;     /* "grapevine" */
-    double trace_sampling_ratio;  /* of requests that decide nothing by a traceparent; 0..1 */
-    uint32_t trace_ignore_parent; /* the ratio applies to all requests */
-    uint64_t trace_queue_bytes;   /* of spans that wait, over all loops */
+    char *otlp_endpoint;                /* with enable_trace, a whole URL */
+    char *otlp_api_key;                 /* "": none */
+    struct gv_config_list otlp_headers; /* "NAME=VALUE" */
+    char *trace_service_name;           /* "grapevine" */
+    double trace_sampling_ratio;        /* of requests that decide nothing by a traceparent; 0..1 */
+    uint32_t trace_ignore_parent;       /* the ratio applies to all requests */
+    uint64_t trace_queue_bytes;         /* of spans that wait, over all loops */
     /* HTTP/2 of clients */
     uint32_t http2_max_streams; /* 1000, per connection; 0: HTTP/2 is not spoken */
     uint32_t http2_max_resets;  /* 1000, per connection and 10 s */

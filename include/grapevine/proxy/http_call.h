@@ -27,6 +27,7 @@ struct gv_http_call_response {
     enum gv_cause cause;      /* NONE: the worker answered; otherwise the rest is empty */
     uint16_t status;          /* 0 with a cause */
     const char *content_type; /* "" without */
+    uint64_t retry_after_s;   /* of the header Retry-After; 0 without */
     struct gv_slice body;
     bool is_truncated; /* `body` is only the beginning */
 };
@@ -35,14 +36,15 @@ struct gv_http_call_response {
 typedef void (*gv_http_call_fn)(void *owner, const struct gv_http_call_response *response);
 
 struct gv_http_call_request {
-    const struct gv_worker *worker; /* its URL and API key are used; borrowed for the call */
-    const char *api_key;            /* in place of the worker's; NULL: the worker's */
-    const char *method;             /* "GET", "POST", ... */
-    const char *path;               /* below the worker's URL, with query; at most 1 KiB */
-    struct gv_slice json;           /* the body, copied; empty: none, as it must be for a GET */
-    size_t body_max_bytes;          /* of the answer; at most GV_HTTP_CALL_BODY_MAX */
-    uint64_t timeout_ms;            /* for the whole call */
-    gv_http_call_fn on_done;        /* comes once, never from inside the function that starts */
+    const struct gv_worker *worker;       /* its URL and API key are used; borrowed for the call */
+    const char *api_key;                  /* in place of the worker's; NULL: the worker's */
+    const struct gv_config_list *headers; /* further ones, as "NAME=VALUE"; NULL: none */
+    const char *method;                   /* "GET", "POST", ... */
+    const char *path;                     /* below the worker's URL, with query; at most 1 KiB */
+    struct gv_slice json;    /* the body, copied; empty: none, as it must be for a GET */
+    size_t body_max_bytes;   /* of the answer; at most GV_HTTP_CALL_BODY_MAX */
+    uint64_t timeout_ms;     /* for the whole call */
+    gv_http_call_fn on_done; /* comes once, never from inside the function that starts */
     void *owner;
 };
 

@@ -9,6 +9,7 @@
  */
 #include "admin/admin_internal.h"
 #include "admin/api/process_metrics.h"
+#include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/metric.h"
@@ -121,17 +122,41 @@ static const struct gv_metric_family panic_requests = {
     .help = "Requests for which no worker was fit: tried on one that was not, or refused.",
     .type = GV_METRIC_COUNTER,
     .labels = {"result"}};
+static const struct gv_metric_family lines_lost = {
+    .name = "gv_log_lines_lost_total",
+    .help = "Lines that were dropped because their file took them too slowly or not at all: of the "
+            "main log, or of an access log that has a file of its own.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"log"}};
 static const struct gv_metric_family never = {
     .name = "gv_impossible_total",
     .help = "Conditions that only a mistake of ours can make true; please report.",
     .type = GV_METRIC_COUNTER};
 
-static const struct gv_metric_family *const families[] = {
-    &info,          &worker_ready,    &worker_queued,  &model_workers,   &memory,
-    &worker_state,  &worker_requests, &worker_breaker, &engine_requests, &engine_usage,
-    &engine_age,    &tree_blocks,     &tree_entries,   &tries_bytes,     &tries_evictions,
-    &tries_refused, &proxy_now,       &worker_trust,   &worker_caching,  &worker_prefill,
-    &panic_on,      &panic_requests,  &never};
+static const struct gv_metric_family *const families[] = {&info,
+                                                          &worker_ready,
+                                                          &worker_queued,
+                                                          &model_workers,
+                                                          &memory,
+                                                          &worker_state,
+                                                          &worker_requests,
+                                                          &worker_breaker,
+                                                          &engine_requests,
+                                                          &engine_usage,
+                                                          &engine_age,
+                                                          &tree_blocks,
+                                                          &tree_entries,
+                                                          &tries_bytes,
+                                                          &tries_evictions,
+                                                          &tries_refused,
+                                                          &proxy_now,
+                                                          &worker_trust,
+                                                          &worker_caching,
+                                                          &worker_prefill,
+                                                          &panic_on,
+                                                          &panic_requests,
+                                                          &lines_lost,
+                                                          &never};
 
 enum gv_err gv_admin_metrics_register(void)
 {
@@ -337,6 +362,8 @@ void gv_metrics_api_get(const struct gv_admin_parts *parts, const struct gv_admi
                                   parts->shared->config->cluster_id};
     gv_metric_set(gv_metric_get(&info, labels), 1);
     gv_process_metrics_update(parts->started_wall_ms);
+    set(&lines_lost, "main", NULL, (double)gv_log_lost_count());
+    set(&lines_lost, "access", NULL, (double)gv_access_output_lost_count());
     set(&never, NULL, NULL, (double)gv_never_count());
     for (int kind = 0; kind < GV_MEM_KIND_COUNT; kind++) {
         set(&memory, gv_mem_kind_name((enum gv_mem_kind)kind), NULL,

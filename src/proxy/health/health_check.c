@@ -174,6 +174,13 @@ static bool is_serving(const struct gv_health_check *check)
            check->probed_at_ms;
 }
 
+static void refuse(struct gv_health_check *check, const struct gv_health_check *leader,
+                   const char *reason)
+{
+    (void)leader;
+    gv_health_check_refuse(check, reason);
+}
+
 /* No answer came, for `cause`. */
 static void fail_unanswered(struct gv_health_check *check, enum gv_cause cause)
 {
@@ -185,6 +192,13 @@ static void fail_unanswered(struct gv_health_check *check, enum gv_cause cause)
         bool is_explained = cause != GV_CAUSE_CLOSED && trouble[0] != '\0';
         snprintf(reason, sizeof reason, "health probe: %s%s%.130s", gv_cause_name(cause),
                  is_explained ? ": " : "", is_explained ? trouble : "");
+    }
+    /* A handshake that has never worked is a mistake of the configuration. Requests must not wait
+     * for this worker as they do for an engine that is still starting. */
+    if (cause == GV_CAUSE_TLS &&
+        !gv_activity_was_ready(check->probe->shared->activity, check->endpoint->engine)) {
+        gv_ranks_apply(check, refuse, reason);
+        return;
     }
     gv_health_check_fail(check, reason, cause == GV_CAUSE_CONNECT);
 }
@@ -251,13 +265,6 @@ static void on_probe(struct gv_health_check *check, const struct gv_http_call_re
 }
 
 /* ---- API keys ---- */
-
-static void refuse(struct gv_health_check *check, const struct gv_health_check *leader,
-                   const char *reason)
-{
-    (void)leader;
-    gv_health_check_refuse(check, reason);
-}
 
 /* Is it said without the engine what the worker serves? */
 static bool is_model_given(const struct gv_health_check *check, const struct gv_worker *worker)

@@ -6,15 +6,16 @@
 #include "grapevine/proxy/http_call.h"
 #include <stdio.h>
 
-#define BATCH_BYTES    (128u * 1024) /* a batch of this size takes no further span */
-#define SPAN_BYTES     (64u * 1024)  /* more than all texts of a span take with their escapes */
-#define ANSWER_BYTES   4096u
-#define BATCH_DELAY_MS 500u
-#define TIMEOUT_MS     10000u /* the default of OpenTelemetry's exporters */
-#define BACKOFF_MIN_MS 250u
-#define BACKOFF_MAX_MS 16000u
-#define FLUSH_MS       2000u
-#define WARNING_GAP_MS 60000u
+#define BATCH_BYTES       (128u * 1024) /* a batch of this size takes no further span */
+#define SPAN_BYTES        (64u * 1024)  /* more than all texts of a span take with their escapes */
+#define ANSWER_BYTES      4096u
+#define BATCH_DELAY_MS    500u
+#define TIMEOUT_MS        10000u /* the default of OpenTelemetry's exporters */
+#define BACKOFF_MIN_MS    250u
+#define BACKOFF_MAX_MS    16000u
+#define RETRY_AFTER_MAX_S 300u /* a longer wait that a collector asks for counts as this one */
+#define FLUSH_MS          2000u
+#define WARNING_GAP_MS    60000u
 
 enum result {
     RESULT_SENT = 0,
@@ -49,6 +50,7 @@ struct gv_exporter {
     struct gv_buf span;            /* owned: the span that is being encoded */
     struct gv_loop *loop;          /* borrowed, as all that follows */
     const char *api_key;
+    const struct gv_config_list *headers;
     struct batch *filling; /* the last batch; NULL: all are sealed */
     struct gv_metric *spans[RESULT_COUNT];
     struct gv_metric *failures;
@@ -58,6 +60,7 @@ struct gv_exporter {
     bool is_sending; /* the first batch */
     uint64_t backoff_ms;
     uint64_t retry_at_ms;
+    uint64_t quiet_until_ms; /* by the collector's Retry-After, which a flush respects too */
     uint64_t warn_at_ms;     /* no warning before */
     uint64_t flush_until_ms; /* 0: gv_exporter_flush() was not called */
 };
@@ -139,22 +142,41 @@ void gv_exporter_add(struct gv_exporter *exporter, const struct gv_otlp_span *sp
 
 /* ---- sending ---- */
 
-static void note_failure(struct gv_exporter *exporter, enum gv_cause cause, uint16_t status)
+static const char *advice_for(uint16_t status)
+{
+    if (status == 401 || status == 403) {
+        return "give the collector's key with --otlp-api-key-file or --otlp-headers-file";
+    }
+    if (status == 429 || status == 503) {
+        return "the collector is overloaded or not ready; --otel-sampling-ratio sends it less";
+    }
+    return status / 100 == 2 ? "the collector has rejected some of the spans"
+                             : "check that a collector takes OTLP over HTTP there, not gRPC";
+}
+
+static void warn(struct gv_exporter *exporter, const struct gv_http_call_response *response)
 {
     uint64_t now_ms = gv_loop_now_ms(exporter->loop);
+    uint16_t status = response->status;
+    if (now_ms >= exporter->warn_at_ms) {
+        exporter->warn_at_ms = now_ms + WARNING_GAP_MS;
+        gv_log(GV_LOG_WARN, "trace.export_failed", GV_STR("endpoint", exporter->collector.url),
+               GV_STR("cause", gv_cause_name(status != 0 ? GV_CAUSE_STATUS : response->cause)),
+               GV_UINT("status", status), GV_BYTES("why", gv_otlp_message(response->body)),
+               GV_STR("advice", advice_for(status)));
+    }
+}
+
+static void note_failure(struct gv_exporter *exporter, const struct gv_http_call_response *response)
+{
+    uint64_t now_ms = gv_loop_now_ms(exporter->loop);
+    uint64_t asked_s = response->retry_after_s;
     gv_metric_add(exporter->failures, 1);
     exporter->retry_at_ms = now_ms + exporter->backoff_ms;
     exporter->backoff_ms *= exporter->backoff_ms < BACKOFF_MAX_MS ? 2 : 1;
-    if (now_ms >= exporter->warn_at_ms) {
-        exporter->warn_at_ms = now_ms + WARNING_GAP_MS;
-        gv_log(
-            GV_LOG_WARN, "trace.export_failed", GV_STR("endpoint", exporter->collector.url),
-            GV_STR("cause", gv_cause_name(status != 0 ? GV_CAUSE_STATUS : cause)),
-            GV_UINT("status", status),
-            GV_STR("advice", status == 401 || status == 403
-                                 ? "give the collector's key with --otlp-api-key-file"
-                                 : "check that a collector takes OTLP over HTTP there, not gRPC"));
-    }
+    exporter->quiet_until_ms =
+        now_ms + 1000 * (asked_s < RETRY_AFTER_MAX_S ? asked_s : RETRY_AFTER_MAX_S);
+    warn(exporter, response);
 }
 
 /* As the specification of OTLP lists them; 0: there was no answer. */
@@ -173,8 +195,11 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         uint64_t told = gv_otlp_rejected_count(response->body);
         rejected = told < rejected ? told : rejected;
         exporter->backoff_ms = BACKOFF_MIN_MS;
+        if (rejected > 0) {
+            warn(exporter, response);
+        }
     } else {
-        note_failure(exporter, response->cause, response->status);
+        note_failure(exporter, response);
     }
     if (!is_retryable(response->status)) {
         gv_metric_add(exporter->spans[RESULT_SENT], batch->span_count - rejected);
@@ -195,11 +220,13 @@ void gv_exporter_tick(struct gv_exporter *exporter)
         (now_ms >= batch->due_at_ms || exporter->flush_until_ms > 0)) {
         seal(exporter);
     }
-    if (batch == exporter->filling || now_ms < exporter->retry_at_ms) {
+    if (batch == exporter->filling || now_ms < exporter->retry_at_ms ||
+        now_ms < exporter->quiet_until_ms) {
         return;
     }
     struct gv_http_call_request request = {.worker = &exporter->collector,
                                            .api_key = exporter->api_key,
+                                           .headers = exporter->headers,
                                            .method = "POST",
                                            .path = "",
                                            .json = gv_buf_slice(&batch->json),
@@ -209,7 +236,7 @@ void gv_exporter_tick(struct gv_exporter *exporter)
                                            .owner = exporter};
     exporter->is_sending = gv_http_client_call(exporter->client, &request) == GV_OK;
     if (!exporter->is_sending) {
-        note_failure(exporter, GV_CAUSE_CONNECT, 0);
+        note_failure(exporter, &(struct gv_http_call_response){.cause = GV_CAUSE_CONNECT});
     }
 }
 
@@ -250,6 +277,7 @@ enum gv_err gv_exporter_open(struct gv_loop *loop, const struct gv_proxy_shared 
     }
     exporter->loop = loop;
     exporter->api_key = config->otlp_api_key;
+    exporter->headers = &config->otlp_headers;
     exporter->queue_max_bytes = config->trace_queue_bytes / shared->loop_count;
     exporter->backoff_ms = BACKOFF_MIN_MS;
     exporter->failures = gv_metric_get(&failures_family, NULL);

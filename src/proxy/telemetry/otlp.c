@@ -161,3 +161,19 @@ uint64_t gv_otlp_rejected_count(struct gv_slice answer)
     }
     return gv_slice_to_u64(number, &count) ? count : 0;
 }
+
+struct gv_slice gv_otlp_message(struct gv_slice answer)
+{
+    struct gv_slice partial;
+    struct gv_slice text;
+    if (answer.len == 0) {
+        return answer;
+    }
+    bool is_found = gv_splice_find(answer, "partialSuccess", &partial)
+                        ? gv_splice_find(partial, "errorMessage", &text)
+                        : gv_splice_find(answer, "message", &text);
+    if (is_found && text.len >= 2 && text.data[0] == '"') {
+        return gv_slice_of(text.data + 1, text.len - 2);
+    }
+    return answer.data[0] == '{' ? gv_slice_text("") : answer;
+}

@@ -3,6 +3,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/http/date.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/net/timer.h"
 #include "proxy/upstream/upstream.h"
@@ -10,7 +11,7 @@
 #include <string.h>
 
 #define TICK_MS       100u
-#define REQUEST_BYTES (16u * 1024) /* a whole request, without its body */
+#define REQUEST_BYTES (96u * 1024) /* a whole request, without its body */
 #define PATH_BYTES    1024u
 #define API_KEY_MAX   4096u /* bytes, as the options allow */
 
@@ -23,6 +24,7 @@ struct gv_http_call {
     struct gv_buf body;    /* owned: the answer's */
     char content_type[GV_HTTP_CALL_TYPE_MAX];
     uint16_t status;
+    uint64_t retry_after_s;
     bool is_truncated;
     uint64_t deadline_ms;
     gv_http_call_fn on_done;
@@ -54,6 +56,7 @@ static void finish(struct gv_http_call *call, enum gv_cause cause)
     if (cause == GV_CAUSE_NONE) {
         response.status = call->status;
         response.content_type = call->content_type;
+        response.retry_after_s = call->retry_after_s;
         response.body = gv_buf_slice(&call->body);
         response.is_truncated = call->is_truncated;
     }
@@ -69,6 +72,10 @@ static void on_head(void *owner, uint32_t leg, const struct gv_head *head)
     (void)leg;
     struct gv_http_call *call = owner;
     call->status = head->status;
+    if (!gv_date_retry_after(gv_head_find(head, "retry-after"), gv_clock_wall_ms() / 1000,
+                             &call->retry_after_s)) {
+        call->retry_after_s = 0;
+    }
     if (!gv_slice_copy_text(gv_head_find(head, "content-type"), call->content_type,
                             sizeof call->content_type)) {
         call->content_type[0] = '\0';
@@ -127,6 +134,14 @@ static enum gv_err write_request(struct gv_buf *out, const struct gv_uri *uri,
                                         gv_slice_text(uri->authority));
     if (err == GV_OK && api_key[0] != '\0') {
         err = gv_writer_header(out, gv_slice_text("Authorization"), gv_slice_text(credentials));
+    }
+    for (size_t i = 0; err == GV_OK && request->headers != NULL && i < request->headers->count;
+         i++) {
+        const char *header = request->headers->items[i];
+        size_t name_len = strcspn(header, "=");
+        GV_ASSERT(header[name_len] == '=');
+        err = gv_writer_header(out, gv_slice_of(header, name_len),
+                               gv_slice_text(header + name_len + 1));
     }
     if (err == GV_OK) {
         err = gv_writer_header(out, gv_slice_text(has_json ? "Content-Type" : "Accept"),
