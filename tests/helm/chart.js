@@ -1,6 +1,6 @@
 // The life of one release of the chart; each test continues the one before. Started by packaging/helm/try.
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { after, before, describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -74,6 +74,26 @@ describe('the chart', () => {
     await assert.rejects(helm('template', CHART), /vinectl keys generate/);
     await assert.rejects(helm('template', CHART, '--set', 'replicas=1,workers.selektor.a=b'), /selektor/);
     assert.match(await helm('template', CHART, '--set', 'replicas=1,serviceMonitor.enabled=true'), /kind: ServiceMonitor/);
+  });
+
+  it('writes numbers in selectors as they were given', async () => {
+    writeFileSync('/run/values.yaml', 'replicas: 1\nworkers: {selector: {rev: 20261225, index: 0, leader: true}}\n');
+    assert.match(await helm('template', CHART, '-f', '/run/values.yaml'), /- index=0\s+- leader=true\s+- rev=20261225\n/);
+  });
+
+  it('grants the right to watch pods wherever the configuration looks for them', async () => {
+    const roleOf = async (values) => {
+      const text = await helm('template', CHART, '-n', 'routers', '--set', `replicas=1,${values}`);
+      const [, kind, metadata] = /^kind: (\w*Role)\nmetadata:([^]*?)^rules:/m.exec(text) ?? [];
+      assert.match(text, new RegExp(`automountServiceAccountToken: ${kind !== undefined}`));
+      return [kind, /namespace: (\S+)/.exec(metadata)?.[1]];
+    };
+    const inEngines = 'config.service_discovery_namespace=engines';
+    assert.deepEqual(await roleOf('workers.urls={http://engine}'), [undefined, undefined]);
+    assert.deepEqual(await roleOf('workers.selector.a=b'), ['Role', 'routers']);
+    assert.deepEqual(await roleOf(`workers.selector.a=b,${inEngines}`), ['Role', 'engines']);
+    assert.deepEqual(await roleOf(`config.service_discovery=true,${inEngines}`), ['Role', 'engines']);
+    assert.deepEqual(await roleOf('config.discovery_provider=kubernetes'), ['ClusterRole', undefined]);
   });
 
   it('starts three routers that find each other and the engines of another namespace', async () => {

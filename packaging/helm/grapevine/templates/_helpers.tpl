@@ -21,9 +21,15 @@ namespace: {{ .Release.Namespace | quote }}
 labels: {{- include "grapevine.labels" . | nindent 2 }}
 {{- end }}
 
-{{/* Not empty if the routers ask the Kubernetes API. */}}
+{{/* Not empty if the routers ask the Kubernetes API, whether `workers` or `config` says so. */}}
 {{- define "grapevine.watchesPods" -}}
-{{- with .Values.workers }}{{ if or .selector .prefillSelector .decodeSelector }}true{{ end }}{{ end -}}
+{{- $config := include "grapevine.config" . | fromYaml -}}
+{{- if or $config.service_discovery (eq (lower (toString $config.discovery_provider)) "kubernetes") }}true{{ end -}}
+{{- end }}
+
+{{/* Helm reads the numbers of a values file as floats, and would print large ones with an exponent. */}}
+{{- define "grapevine.labelValue" -}}
+{{- if kindIs "float64" . }}{{ int64 . }}{{ else }}{{ . }}{{ end -}}
 {{- end }}
 
 {{/* The options that follow from values other than `config`. */}}
@@ -44,7 +50,7 @@ seeds: [{{ include "grapevine.name" . }}-mesh.{{ .Release.Namespace }}.svc]
 {{- end }}
 {{- end }}
 worker_urls: {{ toJson $workers.urls }}
-{{- if include "grapevine.watchesPods" . }}
+{{- if or $workers.selector $workers.prefillSelector $workers.decodeSelector }}
 service_discovery: true
 service_discovery_port: {{ $workers.port }}
 {{- if not $workers.allNamespaces }}
@@ -52,7 +58,7 @@ service_discovery_namespace: {{ $workers.namespace | default .Release.Namespace 
 {{- end }}
 pd_disaggregation: {{ not (empty (or $workers.prefillSelector $workers.decodeSelector)) }}
 {{- range $name, $labels := pick $workers "selector" "prefillSelector" "decodeSelector" }}
-{{ snakecase $name }}: [{{ range $key, $value := $labels }}"{{ $key }}={{ $value }}", {{ end }}]
+{{ snakecase $name }}: [{{ range $key, $value := $labels }}"{{ $key }}={{ include "grapevine.labelValue" $value }}", {{ end }}]
 {{- end }}
 {{- end }}
 {{- end }}

@@ -3,12 +3,13 @@ apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "grapevine.metadata" . | nindent 2 }}
 {{- if include "grapevine.watchesPods" . }}
-{{- $kind := .Values.workers.allNamespaces | ternary "ClusterRole" "Role" }}
+{{- $namespace := (include "grapevine.config" . | fromYaml).service_discovery_namespace }}
+{{- $kind := empty $namespace | ternary "ClusterRole" "Role" }}
 {{- /* Releases of one name in two namespaces may watch the same pods. */}}
 {{- $name := print .Release.Namespace "-" (include "grapevine.name" .) }}
 {{- $metadata := dict "name" $name "labels" (include "grapevine.labels" . | fromYaml) }}
 {{- if eq $kind "Role" }}
-{{- $_ := set $metadata "namespace" (.Values.workers.namespace | default .Release.Namespace) }}
+{{- $_ := set $metadata "namespace" $namespace }}
 {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

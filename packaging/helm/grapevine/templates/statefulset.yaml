@@ -17,7 +17,7 @@ spec:
         {{- merge $checksum .Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       serviceAccountName: {{ .Values.serviceAccountName | default (include "grapevine.name" .) }}
-      automountServiceAccountToken: {{ not (empty (include "grapevine.config" . | fromYaml).service_discovery) }}
+      automountServiceAccountToken: {{ not (empty (include "grapevine.watchesPods" .)) }}
       enableServiceLinks: false # they would set GRAPEVINE_PORT and GRAPEVINE_MESH_PORT
       terminationGracePeriodSeconds: {{ add $config.drain_settle_secs $config.shutdown_grace_period_secs 10 }}
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
