@@ -24,7 +24,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No {{ $labels.pool }} worker of model {{ $labels.model }} is ready."
-          description: "`vinectl workers` shows each worker's state and the reason."
+          description: "`vinectl workers` shows each worker's state and the reason. If the model was retired, the alert ends after --model-memory-secs."
 
       - alert: GrapevineHighErrorRate
         expr: |

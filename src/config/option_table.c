@@ -93,6 +93,10 @@ static const struct gv_option table[] = {
         "unknown-model", SERVING, unknown_model, "pass", 1, 16,
         "What happens to a model name that no worker lists: 'pass', workers get the request if all "
         "serve one and the same model; or 'refuse', it gets 404."),
+    ROW("model-memory-secs", SECONDS, SERVING, model_memory_ms, "3600", 0, WEEK_S,
+        "How long a model whose last worker has gone is answered with 503 and reported with 0 "
+        "ready "
+        "workers; after that its name is unknown."),
     WORD(
         "forward-paths", SERVING, forward_paths, "all", 1, 16,
         "Which paths go to workers besides those that the router answers: 'all'; or 'known', those "

@@ -31,6 +31,7 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
     /* requests */
     "unknown-model forward-paths open-engine-paths cors-allowed-origins request-id-headers "
     "header-policy routing-key-headers decision-headers prometheus-require-key error-codes "
+    "model-memory-secs "
     /* routing and retries */
     "cache-threshold balance-abs-threshold balance-rel-threshold retry-max-retries "
     "retry-initial-backoff-ms retry-max-backoff-ms retry-backoff-multiplier retry-jitter-factor "

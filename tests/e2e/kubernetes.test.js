@@ -12,6 +12,7 @@ import { startEngine, until } from './programs.js';
 const certificate = certificateFor('IP:127.0.0.1');
 const [a, b, c] = await Promise.all([startEngine(), startEngine(), startEngine()]);
 const portOf = (engine) => new URL(engine.url).port;
+const metricsOf = async (node) => (await fetch(`${node.url}/metrics`)).text();
 const SELECTOR = ['--service-discovery', '--selector', 'app=engine'];
 
 const podOf = (engine, metadata = {}, ready = 'True') => ({
@@ -51,21 +52,98 @@ const smgArguments = (name) => `--policy cache_aware --enable-igw --enable-mesh 
   --rate-limit-tokens-per-second 0`.split(/\s+/);
 
 describe('Kubernetes', { concurrency: true }, () => {
-  it('a pod is a worker while it matches, is ready and is not terminating', async (t) => {
+  it('a pod is a worker from when it is ready, while it matches and is not terminating', async (t) => {
     const api = await startApi(t, { a: podOf(a), b: podOf(b, {}, 'False'), c: podOf(c, { namespace: 'other' }) });
     const node = await api.startNode(...SELECTOR, 'track!=canary', '--service-discovery-namespace', 'llm');
     await expectWorkers(node, [a]);
     assert.equal((await chat(node, 'hello')).status, 200);
     assert.equal((await workersOf(node))[0].labels['smg.ai/pod-name'], 'a');
-    for (const unfit of [podOf(b, {}, 'False'), podOf(b, { deletionTimestamp: '2026-01-01T00:00:00Z' }),
+    for (const unfit of [podOf(b, { uid: 'of-a-new-pod' }, 'False'), podOf(b, { deletionTimestamp: '2026-01-01T00:00:00Z' }),
       podOf(b, { labels: { app: 'engine', track: 'canary' } }), undefined]) {
       api.set('b', podOf(b));
       await expectWorkers(node, [a, b]);
       api.set('b', unfit);
       await expectWorkers(node, [a]);
     }
-    const metrics = async () => (await fetch(`${node.url}/metrics`)).text();
-    assert.match(await metrics(), /gv_discovery_workers\{source="kubernetes"\} 1\n/);
+    assert.match(await metricsOf(node), /gv_discovery_workers\{source="kubernetes"\} 1\n/);
+    assert.match(node.log, /kubernetes.listed.* pods=2 ready=1\n/);
+  });
+
+  for (const [what, flags, ranks] of [['health checks', [], ['']], ['ranks', ['--dp-aware'], ['@0', '@1']],
+    ['no health checks', ['--disable-health-check', '--model-id-from', 'label:model'], ['']]]) {
+    it(`an unready pod gets no requests on any node, and keeps its model and cache; with ${what}`, async (t) => {
+      const large = await startEngine('--model', 'large', '--dp-size', `${ranks.length}`);
+      const labels = (model) => ({ labels: { app: 'engine', model } });
+      const api = await startApi(t, { a: podOf(a, labels('mock-model')), large: podOf(large, labels('large')) });
+      const one = await api.startNode(...SELECTOR, ...MESH, ...flags, '--node-name', 'one');
+      const workers = [a, ...ranks.map((rank) => ({ url: large.url + rank }))];
+      await expectWorkers(one, workers);
+      const two = await api.startNode(...SELECTOR, ...MESH, ...flags, '--node-name', 'two', '--seeds', one.mesh);
+      await expectWorkers(two, workers);
+      const ask = (node) => chat(node, 'A long prompt that is worth caching. '.repeat(200), { model: 'large' });
+      const entries = async () => /gv_trie_entries\{key="regular::large"\} (\d+)/.exec(await metricsOf(one))?.[1];
+      await (await ask(one)).text();
+      const cached = await entries();
+      assert.ok(cached > 0);
+
+      api.set('large', podOf(large, labels('large'), 'False'));
+      for (const node of [one, two]) {
+        await until('no ready worker of large', async () => (await workersOf(node))
+          .every(({ url, status }) => url === a.url || status !== 'ready'));
+        assert.equal((await ask(node)).status, 503);
+        assert.equal((await chat(node, 'hello')).status, 200);
+        assert.match(await metricsOf(node), /gv_model_workers_ready\{pool="regular",model="large"\} 0\n/);
+      }
+      api.set('large', podOf(large, labels('large')));
+      for (const node of [one, two]) await expectWorkers(node, workers);
+      assert.equal(await entries(), cached);
+      assert.equal((await ask(two)).status, 200);
+      assert.doesNotMatch(one.log + two.log, new RegExp(`worker.gone.*${workers[1].url}\\b`));
+    });
+  }
+
+  it('a model whose last pod has gone gets 503 and a gauge of 0, until --model-memory-secs are over', async (t) => {
+    const large = await startEngine('--model', 'large');
+    const api = await startApi(t, { a: podOf(a), large: podOf(large) });
+    const node = await api.startNode(...SELECTOR);
+    await expectWorkers(node, [a, large]);
+    api.set('large', undefined);
+    await expectWorkers(node, [a]);
+    for (const model of ['large', 'large:adapter']) assert.equal((await chat(node, 'hello', { model })).status, 503);
+    assert.equal((await chat(node, 'hello', { model: 'another-name' })).status, 200);
+    assert.match(await metricsOf(node), /gv_model_workers_ready\{pool="regular",model="large"\} 0\n/);
+
+    api.set('large', podOf(large));
+    const forgetful = await api.startNode(...SELECTOR, '--model-memory-secs', '0.2', '--unknown-model', 'refuse');
+    await expectWorkers(forgetful, [a, large]);
+    api.set('large', undefined);
+    await until('the gauge to go', async () => !/workers_ready\{.*"large"/.test(await metricsOf(forgetful)));
+    assert.equal((await chat(forgetful, 'hello', { model: 'large' })).status, 404);
+  });
+
+  it('an overloaded API gets no request before its Retry-After, and no new list', async (t) => {
+    const api = await startApi(t);
+    api.retryAfter = '2';
+    const node = await api.startNode(...SELECTOR);
+    await node.logged(/kubernetes.failed.*status=429.*Too many requests/);
+    api.retryAfter = undefined;
+    await api.watched();
+    const failedAt = performance.now();
+    api.failWatches(429, 'storage is (re)initializing', { retryAfterSeconds: 1 });
+    await api.watched();
+    const [, refused, second, third] = api.requests;
+    assert.deepEqual(api.requests.map((query) => 'watch' in query), [false, true, true, true]);
+    assert.ok(second.at - refused.at > 1990 && third.at - failedAt > 990);
+  });
+
+  it('the message of an error in a watch is logged, and the pods are listed again', async (t) => {
+    const api = await startApi(t);
+    const node = await api.startNode(...SELECTOR);
+    await api.watched();
+    api.failWatches(500, 'etcdserver: no leader');
+    await node.logged(/kubernetes.failed.*status=500.*etcdserver: no leader/);
+    await until('a new list', () => api.lists().length === 2);
+    await expectWorkers(node, [a]);
   });
 
   it('an expired watch resumes at its bookmark, and 410 leads to a new list', async (t) => {

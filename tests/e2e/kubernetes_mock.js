@@ -16,7 +16,8 @@ export class KubernetesMock {
   isForbidden = false;
   isSilent = false; // open watches get nothing, as on a connection that was lost without a sign
   expiredPages = 0; // so many requests for a further page get 410
-  requests = []; // their queries
+  retryAfter; // if set, a new watch gets 429 with this header
+  requests = []; // their queries, and the time as `at`
   watches = new Set();
   version = 1;
   #oldest = 1;
@@ -38,7 +39,7 @@ export class KubernetesMock {
   // Create or replace a pod; without `pod`, delete it.
   set(name, pod) {
     const change = { version: ++this.version, before: this.#pods.get(name), after: pod, name };
-    if (pod) this.#pods.set(name, { ...pod, metadata: { ...pod.metadata, name, uid: `uid-${name}` } });
+    if (pod) this.#pods.set(name, { ...pod, metadata: { uid: `uid-${name}`, ...pod.metadata, name } });
     else this.#pods.delete(name);
     this.#history.push(change);
     this.watches.forEach((watch) => this.#sendChange(watch, change));
@@ -58,6 +59,11 @@ export class KubernetesMock {
     this.watches.forEach((watch) => this.#end(watch));
   }
 
+  failWatches(code, message, details) {
+    this.watches.forEach((watch) => this.#send(watch, 'ERROR', { ...status(code, message), details }));
+    this.endWatches();
+  }
+
   #end(watch) {
     this.watches.delete(watch);
     watch.response.end();
@@ -74,7 +80,7 @@ export class KubernetesMock {
     const [was, is] = [before, after].map(watch.matches);
     if (!was && !is) return;
     const pod = is ? after : before;
-    const metadata = { ...pod.metadata, name, uid: `uid-${name}`, resourceVersion: `${version}` };
+    const metadata = { uid: `uid-${name}`, ...pod.metadata, name, resourceVersion: `${version}` };
     this.#send(watch, was && is ? 'MODIFIED' : is ? 'ADDED' : 'DELETED', { ...pod, metadata });
   }
 
@@ -109,10 +115,13 @@ export class KubernetesMock {
     const url = new URL(request.url, 'https://api');
     const query = Object.fromEntries(url.searchParams);
     const reply = (body) => response.writeHead(body.code ?? 200).end(`${JSON.stringify(body)}\n`);
-    this.requests.push(query);
+    this.requests.push({ ...query, at: performance.now() });
     if (request.headers.authorization !== `Bearer ${this.token}`) reply(status(401, 'Unauthorized'));
     else if (this.isForbidden) reply(status(403, 'pods is forbidden: User "router" cannot list resource "pods"'));
-    else if (query.watch) this.#watch(query, matcher(url), response);
+    else if (query.watch && this.retryAfter) {
+      response.setHeader('retry-after', this.retryAfter);
+      reply(status(429, 'Too many requests, please try again later.'));
+    } else if (query.watch) this.#watch(query, matcher(url), response);
     else reply(this.#list(query, matcher(url)));
   }
 }

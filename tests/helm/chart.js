@@ -116,6 +116,16 @@ describe('the chart', () => {
     await expectCluster([a, c]);
   }));
 
+  it('keeps an engine that is not ready, and sends it nothing', (t) => underLoad(t, async () => {
+    const host = new URL(c.url).hostname;
+    await api('PATCH', `${ENGINE_PODS}/ready-c/status`, statusOf(host, false));
+    for (const pod of kubelet.ready) {
+      await eventually(async () => assert.deepEqual((await workersOf(pod)).map(({ status }) => status), ['ready', 'not_ready']));
+    }
+    await api('PATCH', `${ENGINE_PODS}/ready-c/status`, statusOf(host, true));
+    await expectCluster([a, c]);
+  }));
+
   it('rotates a key ring of root, mode 0440, on a read-only mount', (t) => underLoad(t, async () => {
     const step = async (...words) => {
       const printed = await vinectl('keys', 'edit', RING, ...words);

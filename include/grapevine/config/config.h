@@ -58,6 +58,7 @@ struct gv_config {
     struct gv_config_list cors_allowed_origins; /* empty: any */
     struct gv_config_list request_id_headers;   /* empty: the four common ones */
     char *unknown_model;                        /* "pass" or "refuse" */
+    uint64_t model_memory_ms;                   /* after its last worker has gone; 1 h; 0: none */
     char *forward_paths;                        /* "all" or "known" */
     struct gv_config_list open_engine_paths;    /* closed otherwise, see http/path.h */
     struct gv_config_list open_tenant_paths;    /* rules, see struct gv_path_rule */

@@ -101,8 +101,8 @@ struct gv_dispatch_question {
 /**
  * Choose a worker for one leg. An excluded worker is chosen only when the request names it and the
  * policy honours that. Returns GV_PROBLEM_NONE, or the error for the client: NO_MODEL when no
- * worker of the pool serves the model in any state, NO_TARGET when workers are eligible but not the
- * one named, else NO_AVAILABLE (NO_PAIR with two legs).
+ * worker of the pool serves the model in any state or did lately, NO_TARGET when workers are
+ * eligible but not the one named, else NO_AVAILABLE (NO_PAIR with two legs).
  */
 enum gv_problem gv_dispatch_decide(const struct gv_proxy_shared *shared,
                                    const struct gv_registry_view *view,

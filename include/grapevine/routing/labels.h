@@ -11,12 +11,16 @@
 
 #define GV_LABEL_DISCOVERY "grapevine/discovery" /* the source: "file", "dns" or "kubernetes" */
 #define GV_LABEL_OWNER     "grapevine/owner"     /* a node whose source lists the worker */
-#define GV_LABEL_HOST      "grapevine/host" /* for Host and TLS, where the URL has an address */
+#define GV_LABEL_HOST      "grapevine/host"    /* for Host and TLS, where the URL has an address */
+#define GV_LABEL_UNREADY   "grapevine/unready" /* "true": its source says that it is not ready */
 
 /** The value of a label, borrowed; empty: there is none. For values without JSON escapes. */
 struct gv_slice gv_worker_label(const struct gv_worker *worker, const char *name);
 
 /** Was it added by service discovery, on any node? */
 bool gv_worker_is_discovered(const struct gv_worker *worker);
+
+/** Does its source say that it must get no requests, whatever its health checks find? */
+bool gv_worker_is_unready(const struct gv_worker *worker);
 
 #endif

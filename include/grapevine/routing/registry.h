@@ -12,6 +12,7 @@
 #include "grapevine/base/list.h"
 #include "grapevine/routing/worker.h"
 
+struct gv_departed_models;
 struct gv_registry;
 
 struct gv_registry_view {
@@ -100,6 +101,9 @@ GV_MUST_USE enum gv_err gv_registry_set_models(struct gv_registry *registry, str
 
 /** Remove a worker. Errors: GV_ENOTFOUND, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_registry_remove(struct gv_registry *registry, struct gv_slice url);
+
+/** The models that changes have taken away lately, see departed_models.h. Borrowed. */
+struct gv_departed_models *gv_registry_departed_models(struct gv_registry *registry);
 
 /** Find a worker in a view by URL or by id. NULL: there is none. */
 const struct gv_worker *gv_registry_find(const struct gv_registry_view *view,

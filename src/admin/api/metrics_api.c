@@ -5,7 +5,8 @@
  * into the metrics. Mesh and proxy register and set their own families.
  *
  * Workers, models and tries that are gone are not exported any more. Their counters and histograms
- * are exported once more, with their last values.
+ * are exported once more, with their last values. A model keeps its gauge of ready workers for as
+ * long as routing remembers it, so that an alert can see the 0.
  */
 #include "admin/admin_internal.h"
 #include "admin/api/process_metrics.h"
@@ -14,6 +15,7 @@
 #include "grapevine/base/map.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/proxy/worker_metrics.h"
+#include "grapevine/routing/departed_models.h"
 #include "grapevine/routing/panic.h"
 
 #include <string.h>
@@ -233,10 +235,15 @@ static void reset_model(void *owner, const char *const *values, const struct gv_
     set(&model_workers, values[0], values[1], 0);
 }
 
-static void copy_models(const struct gv_registry_view *view)
+static void copy_models(const struct gv_registry_view *view, struct gv_departed_models *departed)
 {
     gv_metric_retain(&model_workers, is_listed_model, view);
     gv_metric_each(model_workers.name, reset_model, NULL);
+    enum gv_pool pool;
+    char model[GV_WORKER_MODEL_MAX];
+    for (size_t at = 0; gv_departed_models_next(departed, &at, &pool, model);) {
+        set(&model_workers, gv_pool_name(pool), model, 0);
+    }
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         for (uint32_t m = 0; m < worker->model_count; m++) {
@@ -269,7 +276,7 @@ static void copy_workers(const struct gv_admin_parts *parts)
         set(&worker_ready, worker->url, NULL,
             worker->state == GV_WORKER_READY ? 1 : (worker->state == GV_WORKER_DRAINING ? -1 : 0));
     }
-    copy_models(view);
+    copy_models(view, gv_registry_departed_models(parts->shared->registry));
     gv_registry_release(parts->shared->registry, view);
     for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
         for (int state = 0; state < GV_WORKER_STATE_COUNT; state++) {

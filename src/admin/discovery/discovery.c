@@ -146,7 +146,7 @@ static void step(void *owner)
         [GV_DISCOVERY_FILE] =
             path[0] != '\0' ? gv_worker_file_list(&discovery->file, path, now_ms) : none,
         [GV_DISCOVERY_KUBERNETES] =
-            discovery->kubernetes != NULL ? gv_kubernetes_list(discovery->kubernetes) : none,
+            discovery->kubernetes != NULL ? gv_kubernetes_list(discovery->kubernetes, view) : none,
         [GV_DISCOVERY_DNS] = gv_dns_names_list(&discovery->dns, view)};
     gv_reconciler_step(&discovery->reconciler, listings, view, now_ms);
     for (uint32_t i = 0; i < view->count; i++) {

@@ -4,6 +4,7 @@
 #include "admin/discovery/kube_api.h"
 
 #include "grapevine/base/log.h"
+#include "grapevine/http/date.h"
 #include "grapevine/http/parser.h"
 #include "grapevine/http/uri.h"
 #include "grapevine/http/writer.h"
@@ -40,6 +41,7 @@ struct gv_kube_call {
     void *owner;                              /* borrowed */
     size_t address_at;
     uint16_t status;
+    uint64_t retry_after_s; /* of the header */
 };
 
 /* ---- the API ---- */
@@ -165,13 +167,24 @@ void gv_kube_call_cancel(struct gv_kube_call *call)
     }
 }
 
-static void end(struct gv_kube_call *call, const char *why)
+/* `failure` may be NULL. What the head of the answer says is added to it. */
+static void end(struct gv_kube_call *call, struct gv_kube_status *failure)
 {
     const struct gv_kube_call_events *events = call->events;
+    if (failure != NULL) {
+        failure->code = call->status;
+        gv_kube_status_delay(failure, (double)call->retry_after_s);
+    }
     if (events != NULL) {
         gv_kube_call_cancel(call);
-        events->on_end(call->owner, call->status, why);
+        events->on_end(call->owner, failure);
     }
+}
+
+static void fail(struct gv_kube_call *call, const char *why)
+{
+    struct gv_kube_status failure = gv_kube_status_of(0, why);
+    end(call, &failure);
 }
 
 /* ---- the answer ---- */
@@ -180,6 +193,10 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
 {
     struct gv_kube_call *call = owner;
     call->status = head->status;
+    if (!gv_date_retry_after(gv_head_find(head, "retry-after"), gv_clock_wall_ms() / 1000,
+                             &call->retry_after_s)) {
+        call->retry_after_s = 0;
+    }
     return GV_OK;
 }
 
@@ -198,11 +215,10 @@ static enum gv_err on_message_end(void *owner)
 {
     struct gv_kube_call *call = owner;
     struct gv_slice body = gv_buf_slice(&call->refusal);
-    json_t *status = json_loadb((const char *)body.data, body.len, 0, NULL);
-    const char *message = json_string_value(json_object_get(status, "message"));
-    message = message != NULL ? message : "the request was refused";
-    end(call, call->status == 200 ? NULL : message);
-    json_decref(status);
+    json_t *object = json_loadb((const char *)body.data, body.len, 0, NULL);
+    struct gv_kube_status failure = gv_kube_status_read(object);
+    json_decref(object);
+    end(call, call->status == 200 ? NULL : &failure);
     return GV_OK;
 }
 
@@ -213,7 +229,7 @@ static void on_open(void *owner)
     struct gv_kube_call *call = owner;
     enum gv_err err = gv_stream_send(call->stream, gv_buf_slice(&call->request));
     if (err != GV_OK && err != GV_EFULL) {
-        end(call, gv_err_text(err));
+        fail(call, gv_err_text(err));
     }
 }
 
@@ -222,7 +238,7 @@ static void on_data(void *owner, struct gv_slice bytes)
     struct gv_kube_call *call = owner;
     size_t used;
     if (call->events != NULL && gv_parser_feed(call->parser, bytes, &used) != GV_OK) {
-        end(call, "the answer is not one of the Kubernetes API");
+        fail(call, "the answer is not one of the Kubernetes API");
     }
 }
 
@@ -235,7 +251,7 @@ static void on_closed(void *owner, enum gv_err err)
         err = gv_parser_end(call->parser); /* an answer may end with its connection */
     }
     const char *why = err == GV_EREFUSED ? "the connection was refused" : "the connection was lost";
-    end(call, trouble[0] != '\0' ? trouble : why);
+    fail(call, trouble[0] != '\0' ? trouble : why);
     free_call(call);
 }
 
@@ -251,12 +267,12 @@ static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addr
         gv_stream_connect(api->loop, &addrs[call->address_at % count], &events, call,
                           (struct gv_stream_limits){.high_mark_bytes = HEAD_BYTES_MAX},
                           &call->stream) != GV_OK) {
-        end(call, err != GV_OK ? "its name was not resolved" : "no connection could be opened");
+        fail(call, err != GV_OK ? "its name was not resolved" : "no connection could be opened");
         free_call(call);
     } else if (api->tls != NULL) {
         gv_tls_reload(api->tls, false);
         if (gv_stream_secure(call->stream, api->tls, api->uri.host) != GV_OK) {
-            end(call, "TLS could not be started");
+            fail(call, "TLS could not be started");
         }
     }
 }

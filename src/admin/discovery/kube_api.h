@@ -11,6 +11,7 @@
 #ifndef GV_ADMIN_DISCOVERY_KUBE_API_H
 #define GV_ADMIN_DISCOVERY_KUBE_API_H
 
+#include "admin/discovery/kube_status.h"
 #include "grapevine/config/config.h"
 #include "grapevine/config/text_file.h"
 #include "grapevine/net/resolve.h"
@@ -21,9 +22,8 @@ struct gv_kube_call;
 /* The callbacks may cancel the call. */
 struct gv_kube_call_events {
     void (*on_body)(void *owner, struct gv_slice bytes); /* only with status 200 */
-    /** The last callback. `why` is NULL after a complete answer with status 200. Otherwise it is
-     * the reason, and `status` is 0 if no answer came. */
-    void (*on_end)(void *owner, uint16_t status, const char *why);
+    /** The last callback. `failure` is NULL after a complete answer with status 200. */
+    void (*on_end)(void *owner, const struct gv_kube_status *failure);
 };
 
 /**

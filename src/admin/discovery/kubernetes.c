@@ -7,6 +7,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/mesh/seeds.h"
 #include "grapevine/net/timer.h"
+#include "grapevine/routing/labels.h"
 
 #define BACKOFF_MIN_MS   200u
 #define BACKOFF_MAX_MS   30000u
@@ -67,7 +68,7 @@ static void confirm(struct watch *watch)
 /* ---- failures ---- */
 
 /* The jitter keeps all nodes from returning at once to an API that has restarted. */
-static void back_off(struct watch *watch)
+static void back_off(struct watch *watch, uint32_t retry_after_s)
 {
     uint32_t jitter;
     gv_random_bytes(&jitter, sizeof jitter);
@@ -75,11 +76,15 @@ static void back_off(struct watch *watch)
     watch->call = NULL;
     uint64_t wait_ms = watch->backoff_ms == 0 ? BACKOFF_MIN_MS : 2 * watch->backoff_ms;
     watch->backoff_ms = wait_ms < BACKOFF_MAX_MS ? wait_ms : BACKOFF_MAX_MS;
-    gv_timer_start(watch->timer, watch->backoff_ms - jitter % (watch->backoff_ms / 2), 0);
+    uint64_t half_ms = watch->backoff_ms / 2;
+    uint64_t asked_ms = (uint64_t)retry_after_s * 1000;
+    uint64_t least_ms = asked_ms > half_ms ? asked_ms : half_ms;
+    gv_timer_start(watch->timer, least_ms + jitter % (half_ms + asked_ms / 10), 0);
 }
 
-static void fail(struct watch *watch, uint16_t status, const char *why)
+static void fail(struct watch *watch, struct gv_kube_status failure)
 {
+    uint16_t status = failure.code;
     const char *advice = "the known pods stay in use, and the request is repeated";
     if (status == 401) {
         advice = "check the token of the service account, or --kubernetes-token-path";
@@ -89,9 +94,21 @@ static void fail(struct watch *watch, uint16_t status, const char *why)
     }
     gv_log(GV_LOG_WARN, "kubernetes.failed",
            GV_STR("api", gv_kube_api_url(watch->kubernetes->options.api)),
-           GV_STR("role", role_name(watch)), GV_UINT("status", status), GV_STR("why", why),
+           GV_STR("role", role_name(watch)), GV_UINT("status", status),
+           GV_STR("why", failure.message), GV_UINT("retry_after_s", failure.retry_after_s),
            GV_STR("advice", advice));
-    back_off(watch);
+    back_off(watch, failure.retry_after_s);
+}
+
+/* The API may be back with an older state, restored from a backup. A watch from a version that it
+ * has not reached would then stay silent, so the pods are listed again. But 429 says that the API
+ * is overloaded, and a list is the most expensive request of all. */
+static void fail_request(struct watch *watch, const struct gv_kube_status *failure)
+{
+    if (failure->code != 429) {
+        gv_pod_cache_relist(&watch->cache);
+    }
+    fail(watch, *failure);
 }
 
 /* `err` is one of the pod cache. An expired version is part of the protocol and no failure. */
@@ -99,14 +116,16 @@ static void relist(struct watch *watch, enum gv_err err)
 {
     gv_pod_cache_relist(&watch->cache);
     if (err == GV_ESTALE) {
-        back_off(watch);
-    } else if (err == GV_EFULL || err == GV_ETOOBIG) {
-        fail(watch, 200, "more than 16384 pods match, or a page of them is larger than 32 MiB");
-    } else {
-        fail(watch, 200,
-             err == GV_EPROTO ? "the answer is neither a list of pods nor a change of one"
-                              : gv_err_text(err));
+        back_off(watch, 0);
+        return;
     }
+    const char *why = gv_err_text(err);
+    if (err == GV_EFULL || err == GV_ETOOBIG) {
+        why = "more than 16384 pods match, or a page of them is larger than 32 MiB";
+    } else if (err == GV_EPROTO) {
+        why = "the answer is neither a list of pods nor a change of one";
+    }
+    fail(watch, gv_kube_status_of(200, why));
 }
 
 /* ---- requests ---- */
@@ -115,7 +134,9 @@ static void on_body(void *owner, struct gv_slice bytes)
 {
     struct watch *watch = owner;
     enum gv_err err = gv_pod_cache_feed(&watch->cache, bytes);
-    if (err != GV_OK) {
+    if (err == GV_EREFUSED) {
+        fail_request(watch, &watch->cache.error);
+    } else if (err != GV_OK) {
         relist(watch, err);
     } else if (watch->cache.is_watching && watch->cache.input.len == 0) {
         watch->backoff_ms = 0;
@@ -132,15 +153,17 @@ static void end_page(struct watch *watch)
     }
     if (watch->cache.is_watching) {
         gv_log(GV_LOG_INFO, "kubernetes.listed", GV_STR("role", role_name(watch)),
-               GV_UINT("pods", json_object_size(watch->cache.pods)));
+               GV_UINT("pods", watch->cache.matched_count),
+               GV_UINT("ready", watch->cache.ready_count));
         confirm(watch);
     }
     gv_timer_start(watch->timer, 0, 0);
 }
 
-static void on_end(void *owner, uint16_t status, const char *why)
+static void on_end(void *owner, const struct gv_kube_status *failure)
 {
     struct watch *watch = owner;
+    uint16_t status = failure != NULL ? failure->code : 200;
     uint64_t lasted_ms = gv_loop_now_ms(watch->kubernetes->options.loop) - watch->started_at_ms;
     watch->call = NULL;
     if (status == 200 && watch->cache.is_watching && lasted_ms >= STEADY_MS) {
@@ -148,14 +171,11 @@ static void on_end(void *owner, uint16_t status, const char *why)
     }
     if (status == 410) {
         relist(watch, GV_ESTALE);
-    } else if (why != NULL) {
-        /* The API may be back with an older state, restored from a backup. A watch from a version
-         * that it has not reached would then stay silent. */
-        gv_pod_cache_relist(&watch->cache);
-        fail(watch, status, why);
+    } else if (failure != NULL) {
+        fail_request(watch, failure);
     } else if (watch->cache.is_watching) {
         confirm(watch);
-        back_off(watch);
+        back_off(watch, 0);
     } else {
         end_page(watch);
     }
@@ -170,8 +190,8 @@ static void on_time(void *owner)
     const struct gv_kubernetes_options *options = &watch->kubernetes->options;
     if (watch->call != NULL) {
         gv_pod_cache_relist(&watch->cache);
-        fail(watch, 0,
-             "the answer did not end within --kubernetes-watch-secs and --connect-timeout-secs");
+        fail(watch, gv_kube_status_of(0, "the answer did not end within --kubernetes-watch-secs "
+                                         "and --connect-timeout-secs"));
         return;
     }
     char why[GV_CONFIG_WHY_BYTES] = "the selector is too long";
@@ -184,7 +204,7 @@ static void on_time(void *owner)
     }
     gv_buf_deinit(&target);
     if (watch->call == NULL) {
-        fail(watch, 0, why);
+        fail(watch, gv_kube_status_of(0, why));
         return;
     }
     watch->started_at_ms = gv_loop_now_ms(options->loop);
@@ -194,7 +214,34 @@ static void on_time(void *owner)
 
 /* ---- all selectors ---- */
 
-struct gv_listing gv_kubernetes_list(struct gv_kubernetes *kubernetes)
+/* An unready pod stays a worker, but does not become one. The models of an engine that is still
+ * loading are not known, so it would count as a worker of every model. */
+static bool is_listed(const char *url, const json_t *body, const struct gv_registry_view *view)
+{
+    const json_t *labels = json_object_get(body, "labels");
+    if (json_object_get(labels, GV_LABEL_UNREADY) == NULL) {
+        return true;
+    }
+    const struct gv_worker *worker = gv_reconciler_find(view, url);
+    const char *uid = json_string_value(json_object_get(labels, GV_POD_LABEL_UID));
+    return worker != NULL && gv_slice_is(gv_worker_label(worker, GV_POD_LABEL_UID), uid);
+}
+
+static void list_pod(struct gv_kubernetes *kubernetes, json_t *workers,
+                     const struct gv_registry_view *view)
+{
+    const char *url;
+    json_t *body;
+    json_object_foreach(workers, url, body)
+    {
+        if (json_object_get(kubernetes->workers, url) == NULL && is_listed(url, body, view)) {
+            (void)json_object_set(kubernetes->workers, url, body);
+        }
+    }
+}
+
+struct gv_listing gv_kubernetes_list(struct gv_kubernetes *kubernetes,
+                                     const struct gv_registry_view *view)
 {
     uint64_t oldest_ms = UINT64_MAX;
     (void)json_object_clear(kubernetes->workers);
@@ -204,7 +251,7 @@ struct gv_listing gv_kubernetes_list(struct gv_kubernetes *kubernetes)
         json_t *workers;
         json_object_foreach(watch->cache.pods, name, workers)
         {
-            (void)json_object_update_missing(kubernetes->workers, workers);
+            list_pod(kubernetes, workers, view);
         }
         if (watch->timer != NULL && watch->confirmed_at_ms < oldest_ms) {
             oldest_ms = watch->confirmed_at_ms;

@@ -2,8 +2,9 @@
  * kubernetes.h - the workers and router nodes that --service-discovery finds.
  *
  * Each selector has a pod cache (pod_cache.h) and one request at a time. Failed requests are
- * repeated with exponential backoff, and the pods stay as they were meanwhile. Router pods become
- * seeds of the mesh, whose own failure detector decides who is a member.
+ * repeated with exponential backoff, not before Retry-After, and the pods stay as they were
+ * meanwhile. Router pods become seeds of the mesh, whose own failure detector decides who is a
+ * member.
  *
  * On the service thread.
  */
@@ -33,7 +34,9 @@ GV_MUST_USE enum gv_err gv_kubernetes_open(const struct gv_kubernetes_options *o
 /** NULL is fine. */
 void gv_kubernetes_close(struct gv_kubernetes *kubernetes);
 
-/** The workers of all ready pods; borrowed until the next call. */
-struct gv_listing gv_kubernetes_list(struct gv_kubernetes *kubernetes);
+/** The workers of all ready pods, and of those unready ones that `view` has already; borrowed until
+ * the next call. */
+struct gv_listing gv_kubernetes_list(struct gv_kubernetes *kubernetes,
+                                     const struct gv_registry_view *view);
 
 #endif

@@ -5,6 +5,7 @@
 
 #include "grapevine/base/log.h"
 #include "grapevine/http/uri.h"
+#include "grapevine/routing/labels.h"
 
 #include <stdio.h>
 
@@ -77,8 +78,9 @@ static const char *model_of(const json_t *pod, const char *from)
     return model[0] != '\0' ? model : NULL;
 }
 
-static bool is_ready(const json_t *status)
+bool gv_pod_is_ready(const json_t *pod)
 {
+    const json_t *status = json_object_get(pod, "status");
     size_t at;
     const json_t *condition;
     json_array_foreach(json_object_get(status, "conditions"), at, condition)
@@ -112,8 +114,9 @@ static json_t *read_workers(const json_t *pod, struct gv_addr addr, enum gv_pool
         if (!write_url(&addr, url)) {
             continue;
         }
-        json_t *labels = json_pack("{s:s, s:s}", "smg.ai/pod-name", gv_kube_metadata(pod, "name"),
-                                   "smg.ai/pod-uid", gv_kube_metadata(pod, "uid"));
+        json_t *labels = json_pack(
+            "{s:s, s:s, s:s*}", "smg.ai/pod-name", gv_kube_metadata(pod, "name"), GV_POD_LABEL_UID,
+            gv_kube_metadata(pod, "uid"), GV_LABEL_UNREADY, gv_pod_is_ready(pod) ? NULL : "true");
         (void)json_object_set_new(
             workers, url,
             json_pack("{s:s, s:s, s:o*, s:s*, s:o}", "url", url, "worker_type", gv_pool_name(pool),
@@ -137,5 +140,5 @@ json_t *gv_pod_read(const json_t *pod, enum gv_pod_role role, const struct gv_co
         addr.port = read_ports(pod, MESH_PORT, config->mesh_port).items[0];
         return json_string(gv_addr_format(&addr, text));
     }
-    return is_ready(status) ? read_workers(pod, addr, (enum gv_pool)role, config) : NULL;
+    return read_workers(pod, addr, (enum gv_pool)role, config);
 }

@@ -14,6 +14,7 @@
 
 #define GV_POD_PORTS_MAX  64
 #define GV_POD_NAME_BYTES 320 /* a namespace of 63 bytes, '/', a name of 253, and a NUL */
+#define GV_POD_LABEL_UID  "smg.ai/pod-uid" /* of its workers */
 
 /* What the pods of a selector are. */
 enum gv_pod_role {
@@ -30,9 +31,13 @@ const char *gv_kube_metadata(const json_t *object, const char *field);
 /** Write "namespace/name". */
 void gv_pod_name(const json_t *pod, char name[GV_POD_NAME_BYTES]);
 
+/** Is its condition Ready true? */
+bool gv_pod_is_ready(const json_t *pod);
+
 /**
  * A new object with the bodies of POST /workers by URL; for a router, a string with its mesh
- * address. NULL: the pod is not to be used now.
+ * address. The bodies of a pod that is not ready have GV_LABEL_UNREADY. NULL: the pod does not run,
+ * or it is terminating.
  */
 json_t *gv_pod_read(const json_t *pod, enum gv_pod_role role, const struct gv_config *config);
 

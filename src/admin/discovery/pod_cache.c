@@ -115,8 +115,12 @@ static enum gv_err read_event(struct gv_pod_cache *cache, const json_t *event)
 {
     const char *type = json_string_value(json_object_get(event, "type"));
     const json_t *object = json_object_get(event, "object");
-    if (type == NULL || strcmp(type, "ERROR") == 0) {
-        return json_number_value(json_object_get(object, "code")) == 410 ? GV_ESTALE : GV_EPROTO;
+    if (type == NULL) {
+        return GV_EPROTO;
+    }
+    if (strcmp(type, "ERROR") == 0) {
+        cache->error = gv_kube_status_read(object);
+        return cache->error.code == 410 ? GV_ESTALE : GV_EREFUSED;
     }
     enum gv_err err = set_position(cache, object, "resourceVersion");
     if (err != GV_OK || strcmp(type, "BOOKMARK") == 0) {
@@ -152,10 +156,16 @@ static enum gv_err read_page(struct gv_pod_cache *cache, const json_t *page)
     if (!json_is_array(items) && !json_is_null(items)) {
         return GV_EPROTO;
     }
-    cache->next_pods = cache->next_pods != NULL ? cache->next_pods : json_object();
+    if (cache->next_pods == NULL) {
+        cache->next_pods = json_object();
+        cache->matched_count = 0;
+        cache->ready_count = 0;
+    }
     enum gv_err err = set_position(cache, page, is_last ? "resourceVersion" : "continue");
     for (size_t i = 0; err == GV_OK && i < json_array_size(items); i++) {
         const json_t *pod = json_array_get(items, i);
+        cache->matched_count += 1;
+        cache->ready_count += gv_pod_is_ready(pod) ? 1 : 0;
         err = set_pod(cache->next_pods, pod, gv_pod_read(pod, cache->role, cache->config));
     }
     if (err == GV_OK && is_last) {

@@ -12,6 +12,7 @@
 #ifndef GV_ADMIN_DISCOVERY_POD_CACHE_H
 #define GV_ADMIN_DISCOVERY_POD_CACHE_H
 
+#include "admin/discovery/kube_status.h"
 #include "admin/discovery/pod.h"
 #include "grapevine/base/buf.h"
 
@@ -25,6 +26,9 @@ struct gv_pod_cache {
     const struct gv_config *config; /* borrowed */
     enum gv_pod_role role;
     bool is_watching;
+    size_t matched_count;        /* pods of the last list, in any state */
+    size_t ready_count;          /* of these */
+    struct gv_kube_status error; /* of the last ERROR event */
     char position[2048]; /* the resourceVersion while watching, otherwise the token of the next page
                           */
 };
@@ -42,8 +46,9 @@ GV_MUST_USE enum gv_err gv_pod_cache_request(struct gv_pod_cache *cache, uint64_
 
 /**
  * Read a part of the answer. After an error the caller calls gv_pod_cache_relist().
- * Errors: GV_ESTALE the API no longer has the version; GV_EPROTO another error event, or no event
- *         at all; GV_ETOOBIG and GV_EFULL the limits above; GV_ENOMEM.
+ * Errors: GV_ESTALE the API no longer has the version; GV_EREFUSED another ERROR event, which is
+ *         in `error`; GV_EPROTO no event at all; GV_ETOOBIG and GV_EFULL the limits above;
+ * GV_ENOMEM.
  */
 GV_MUST_USE enum gv_err gv_pod_cache_feed(struct gv_pod_cache *cache, struct gv_slice bytes);
 

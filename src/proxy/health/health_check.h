@@ -169,6 +169,9 @@ void gv_health_check_refuse(struct gv_health_check *check, const char *reason);
 /** Not ready at once, with all ranks of the engine; the next probes decide when it is again. */
 void gv_health_check_take_out(struct gv_health_check *check, const char *reason);
 
+/** Not ready at once if the source of `worker`, which is that of `check`, says so. */
+void gv_health_check_follow_source(struct gv_health_check *check, const struct gv_worker *worker);
+
 /** End this round and send the next probe soon. */
 void gv_health_check_retry(struct gv_health_check *check);
 

@@ -3,20 +3,30 @@
  *
  * A worker changes between READY and NOT_READY after a number of equal results in a row. What it
  * was registered with (struct gv_worker_health) goes before the options of this node.
+ *
+ * A worker that its source calls unready is never READY. It is probed like any other that is not,
+ * so that a restart of its engine is noticed and it returns as soon as the source agrees.
  */
 #include "proxy/health/health_check.h"
 
 #include "grapevine/base/log.h"
+#include "grapevine/routing/labels.h"
 #include <string.h>
 
 #define RETRY_MS  1000u /* between probes of a worker that is not ready */
 #define RISING_MS 50u   /* between successful probes of a worker that is about to be ready */
+
+static const char unready_reason[] = "its pod is not ready: see kubectl describe pod";
 
 void gv_health_check_set_state(struct gv_health_check *check, enum gv_worker_state state,
                                const char *reason)
 {
     struct gv_probe *probe = check->probe;
     const struct gv_worker *worker = gv_health_check_worker(check);
+    if (worker != NULL && state == GV_WORKER_READY && gv_worker_is_unready(worker)) {
+        state = GV_WORKER_NOT_READY;
+        reason = unready_reason;
+    }
     if (worker == NULL || worker->state == GV_WORKER_DRAINING ||
         (worker->state == state && strcmp(worker->reason, reason) == 0)) {
         return;
@@ -94,7 +104,12 @@ void gv_health_check_pass(struct gv_health_check *check)
         return;
     }
     bool was_ready = worker->state == GV_WORKER_READY;
+    bool is_unready = gv_worker_is_unready(worker);
     gv_health_check_set_state(check, GV_WORKER_READY, check->ready_reason);
+    if (is_unready) {
+        gv_health_check_retry(check);
+        return;
+    }
     if (!was_ready) {
         check->was_ready = true; /* even if it was registered anew meanwhile: then it starts over */
     }
@@ -157,6 +172,14 @@ static void take_out(struct gv_health_check *check, const struct gv_health_check
 void gv_health_check_take_out(struct gv_health_check *check, const char *reason)
 {
     gv_ranks_apply(check, take_out, reason);
+}
+
+void gv_health_check_follow_source(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    if ((worker->state == GV_WORKER_READY || worker->state == GV_WORKER_PENDING) &&
+        gv_worker_is_unready(worker)) {
+        take_out(check, check, unready_reason);
+    }
 }
 
 void gv_health_check_refuse(struct gv_health_check *check, const char *reason)

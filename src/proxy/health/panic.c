@@ -2,6 +2,7 @@
 #include "proxy/health/panic.h"
 
 #include "grapevine/base/log.h"
+#include "grapevine/routing/labels.h"
 #include "grapevine/routing/panic.h"
 
 #define RESPONSIVE_MS 1000u /* an engine that owes a response must have sent something since */
@@ -13,7 +14,7 @@ static bool may_try(void *owner, const struct gv_worker *worker)
     const struct gv_proxy *proxy = request->proxy;
     const struct gv_activity *activity = proxy->shared->activity;
     uint64_t since_ms = 0;
-    if (!gv_continuation_allows(request, worker)) {
+    if (!gv_continuation_allows(request, worker) || gv_worker_is_unready(worker)) {
         return false;
     }
     if (worker->state != GV_WORKER_READY && !gv_activity_was_ready(activity, worker->engine)) {

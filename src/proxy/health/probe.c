@@ -5,6 +5,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/net/timer.h"
+#include "grapevine/routing/departed_models.h"
 #include "proxy/health/health_check.h"
 #include <string.h>
 
@@ -59,6 +60,7 @@ static void tick_check(struct gv_health_check *check, const struct gv_worker *wo
     if (worker->state == GV_WORKER_PENDING && check->was_ready) {
         gv_health_check_restart(check, worker); /* removed and registered anew between two ticks */
     }
+    gv_health_check_follow_source(check, worker);
     gv_health_check_tick(check);
     worker = gv_health_check_worker(check);
     if (worker != NULL) {
@@ -107,6 +109,8 @@ static void on_tick(void *owner)
     /* A reference of its own: checks replace probe->view when the registry has changed. */
     const struct gv_registry_view *view = gv_registry_acquire(registry);
     probe->sweep += 1;
+    gv_departed_models_tick(gv_registry_departed_models(registry), now_ms,
+                            probe->shared->config->model_memory_ms);
     gv_silence_checks_begin(probe, view, now_ms);
     gv_model_refresh_begin(probe, view, now_ms);
     gv_http_calls_expire(&probe->calls, now_ms); /* makes room for new calls */

@@ -3,6 +3,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/departed_models.h"
 #include "proxy/health/engines/engine.h"
 #include "proxy/pd/pair.h"
 #include <stdio.h>
@@ -70,6 +71,11 @@ static bool is_served(const struct gv_registry_view *view, struct gv_slice model
     return false;
 }
 
+static bool has_departed(const struct gv_proxy_shared *shared, struct gv_slice model)
+{
+    return gv_departed_models_has(gv_registry_departed_models(shared->registry), model);
+}
+
 /* Do all workers serve this one model and no other? */
 static bool is_only_model(const struct gv_registry_view *view, const char *model)
 {
@@ -86,7 +92,8 @@ static bool is_only_model(const struct gv_registry_view *view, const char *model
 /*
  * A name that no worker lists may still be served. SGLang takes "base:adapter" for a LoRA adapter
  * of the model `base`; both parts may contain colons, so the longest base that is served counts.
- * Where there is only one model, engines may accept any name for it (--unknown-model).
+ * Where there is only one model, engines may accept any name for it (--unknown-model). But a model
+ * whose workers have gone lately is no other name for one that is left.
  */
 static struct named_model resolve_model(const struct gv_proxy_shared *shared,
                                         const struct gv_registry_view *view, struct gv_slice name)
@@ -95,10 +102,16 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
     if (name.len == 0 || is_served(view, name)) {
         return as_listed;
     }
-    for (size_t len = name.len - 1; len > 0; len--) {
+    for (size_t len = name.len; len > 0; len--) {
         struct gv_slice base = gv_slice_of(name.data, len);
-        if (name.data[len] == ':' && is_served(view, base)) {
+        if (len < name.len && name.data[len] != ':') {
+            continue;
+        }
+        if (len < name.len && is_served(view, base)) {
             return (struct named_model){.routed = base, .hashed = name};
+        }
+        if (has_departed(shared, base)) {
+            return (struct named_model){.routed = base, .hashed = name, .is_unlisted = true};
         }
     }
     const char *unknown = shared->config->unknown_model;
@@ -306,6 +319,9 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
             single = is_sequential ? GV_POOL_DECODE : GV_POOL_PREFILL;
             break;
         case PAIR_NONE:
+            if (model.is_unlisted && has_departed(shared, model.routed)) {
+                break; /* a regular worker may have served it */
+            }
             *problem = GV_PROBLEM_NOT_IMPLEMENTED;
             return GV_EINVAL;
         }
@@ -425,12 +441,14 @@ static uint32_t pool_count(const struct gv_registry_view *view, enum gv_pool poo
     return count;
 }
 
-static enum gv_problem problem_without_workers(const struct gv_registry_view *view,
+static enum gv_problem problem_without_workers(const struct gv_proxy_shared *shared,
+                                               const struct gv_registry_view *view,
                                                const struct gv_dispatch_question *question)
 {
     const struct gv_plan *plan = question->plan;
     enum gv_pool pool = plan->legs[question->leg].pool;
-    if (pool_count(view, pool) > 0 && !pool_serves(view, pool, plan->model)) {
+    if (pool_count(view, pool) > 0 && !pool_serves(view, pool, plan->model) &&
+        !has_departed(shared, plan->model)) {
         return GV_PROBLEM_NO_MODEL;
     }
     return plan->leg_count == 2 ? GV_PROBLEM_NO_PAIR : GV_PROBLEM_NO_AVAILABLE;
@@ -469,7 +487,7 @@ enum gv_problem gv_dispatch_decide(const struct gv_proxy_shared *shared,
     if (decision->rule != GV_RULE_NONE) {
         return GV_PROBLEM_NONE;
     }
-    return count > 0 ? GV_PROBLEM_NO_TARGET : problem_without_workers(view, question);
+    return count > 0 ? GV_PROBLEM_NO_TARGET : problem_without_workers(shared, view, question);
 }
 
 bool gv_dispatch_key_entry(const struct gv_proxy_shared *shared, enum gv_pool pool,

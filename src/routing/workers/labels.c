@@ -22,3 +22,8 @@ bool gv_worker_is_discovered(const struct gv_worker *worker)
 {
     return gv_worker_label(worker, GV_LABEL_DISCOVERY).len > 0;
 }
+
+bool gv_worker_is_unready(const struct gv_worker *worker)
+{
+    return gv_slice_is(gv_worker_label(worker, GV_LABEL_UNREADY), "true");
+}

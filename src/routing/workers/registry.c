@@ -9,17 +9,19 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/departed_models.h"
 #include "routing/workers/model_list.h"
 #include "routing/workers/snapshot.h"
 #include "routing/workers/worker_indexes.h"
 #include <stdatomic.h>
 
 struct gv_registry {
-    struct gv_mutex lock; /* guards everything except `version` */
+    struct gv_mutex lock; /* guards everything except `version` and `departed` */
     struct gv_registry_snapshots snapshots;
     struct gv_worker_indexes indexes;
     struct gv_list watches;
     _Atomic uint64_t version;
+    struct gv_departed_models *departed; /* owned; written before the view that lacks them */
 };
 
 enum gv_err gv_registry_new(struct gv_registry **registry)
@@ -28,8 +30,10 @@ enum gv_err gv_registry_new(struct gv_registry **registry)
     if (made == NULL) {
         return GV_ENOMEM;
     }
-    enum gv_err err = gv_snapshots_init(&made->snapshots);
+    made->departed = gv_departed_models_new();
+    enum gv_err err = made->departed != NULL ? gv_snapshots_init(&made->snapshots) : GV_ENOMEM;
     if (err != GV_OK) {
+        gv_departed_models_free(made->departed);
         gv_mem_free(GV_MEM_REGISTRY, made);
         return err;
     }
@@ -46,6 +50,7 @@ void gv_registry_free(struct gv_registry *registry)
     if (registry == NULL) {
         return;
     }
+    gv_departed_models_free(registry->departed);
     gv_snapshots_deinit(&registry->snapshots);
     gv_worker_indexes_deinit(&registry->indexes);
     gv_mutex_deinit(&registry->lock);
@@ -183,6 +188,41 @@ bool gv_registry_free_index(struct gv_registry *registry, uint32_t index)
     return is_idle;
 }
 
+/* ---- departed models ---- */
+
+struct gv_departed_models *gv_registry_departed_models(struct gv_registry *registry)
+{
+    return registry->departed;
+}
+
+/* The worker goes, or is registered anew. Its first model is the base of the adapters behind it, so
+ * it is added last and kept longest. */
+static void note_departure(struct gv_registry *registry, const struct gv_worker *worker)
+{
+    for (uint32_t i = worker->model_count; i-- > 0;) {
+        gv_departed_models_add(registry->departed, worker->pool, gv_slice_text(worker->models[i]));
+    }
+}
+
+/* The engine of `old` lists other models now. If its base model is among them, it has unloaded the
+ * missing ones on purpose; otherwise another engine has taken its place. */
+static void note_new_models(struct gv_registry *registry, const struct gv_worker *old,
+                            const struct gv_model_list *models)
+{
+    struct gv_worker now = {.model_count = 0};
+    gv_model_list_set(&now, models);
+    if (old->model_count > 0 &&
+        (now.model_count == 0 || !gv_worker_serves(&now, gv_slice_text(old->models[0])))) {
+        note_departure(registry, old);
+        return;
+    }
+    for (uint32_t i = 1; i < old->model_count; i++) {
+        if (!gv_worker_serves(&now, gv_slice_text(old->models[i]))) {
+            gv_departed_models_remove(registry->departed, old->pool, gv_slice_text(old->models[i]));
+        }
+    }
+}
+
 /* ---- changes ---- */
 
 /* Count a worker that is ready, or (`sign` is -1) do so no more. */
@@ -294,6 +334,7 @@ static enum gv_err put_at(struct gv_registry *registry, const struct gv_worker *
     if (continues && worker->model_count == 0 && old.pool == worker->pool) {
         gv_model_list_set(at, gv_model_list_of(&old));
     } else {
+        note_departure(registry, &old);
         gv_model_list_set(at, models);
         gv_model_list_give(gv_model_list_of(&old));
     }
@@ -395,6 +436,7 @@ static enum gv_err set_models(struct gv_registry *registry, struct gv_slice url,
         gv_model_list_give(models);
         return err;
     }
+    note_new_models(registry, worker, models);
     gv_model_list_give(gv_model_list_of(worker));
     gv_model_list_set(worker, models);
     publish(registry, next);
@@ -471,6 +513,7 @@ enum gv_err gv_registry_remove(struct gv_registry *registry, struct gv_slice url
     const struct gv_registry_view *view = &registry->snapshots.current->view;
     uint32_t place = place_of(view, url, &found);
     struct gv_worker gone = found ? view->workers[place] : (struct gv_worker){.index = 0};
+    note_departure(registry, &gone); /* while its models are still there */
     enum gv_err err =
         found ? gv_snapshots_remove(&registry->snapshots, place, &next) : GV_ENOTFOUND;
     if (err == GV_OK) {

@@ -97,7 +97,7 @@ static void an_answer_that_is_no_list_removes_no_pod(void)
                                           "{\"metadata\":{\"resourceVersion\":\"3\"}}"};
     begin_watch(GV_POD_REGULAR);
     CU_ASSERT_EQUAL(feed_pod("ADDED", 0, ""), GV_OK);
-    CU_ASSERT_EQUAL(feed("{\"type\":\"ERROR\",\"object\":{\"code\":500}}\n"), GV_EPROTO);
+    CU_ASSERT_EQUAL(feed("{\"type\":\"ERROR\",\"object\":{\"code\":500}}\n"), GV_EREFUSED);
     for (size_t i = 0; i < sizeof answers / sizeof answers[0]; i++) {
         gv_pod_cache_relist(&cache);
         CU_ASSERT_EQUAL(feed(answers[i]), GV_OK);
@@ -107,8 +107,28 @@ static void an_answer_that_is_no_list_removes_no_pod(void)
     gv_pod_cache_deinit(&cache);
 }
 
+static void an_error_event_keeps_its_message_and_a_limited_wait(void)
+{
+    static const int asked_s[] = {-1, GV_KUBE_RETRY_AFTER_MAX_S - 1, GV_KUBE_RETRY_AFTER_MAX_S + 1};
+    static const uint32_t kept_s[] = {0, GV_KUBE_RETRY_AFTER_MAX_S - 1, GV_KUBE_RETRY_AFTER_MAX_S};
+    begin_watch(GV_POD_REGULAR);
+    for (size_t i = 0; i < 3; i++) {
+        char line[256];
+        (void)snprintf(line, sizeof line,
+                       "{\"type\":\"ERROR\",\"object\":{\"code\":429,\"message\":\"busy\","
+                       "\"details\":{\"retryAfterSeconds\":%d}}}\n",
+                       asked_s[i]);
+        CU_ASSERT_EQUAL(feed(line), GV_EREFUSED);
+        CU_ASSERT_EQUAL(cache.error.code, 429);
+        CU_ASSERT_STRING_EQUAL(cache.error.message, "busy");
+        CU_ASSERT_EQUAL(cache.error.retry_after_s, kept_s[i]);
+    }
+    gv_pod_cache_deinit(&cache);
+}
+
 GV_SUITE("admin/pod_cache", GV_CASE(annotations_name_ports_and_model),
          GV_CASE(a_pod_has_up_to_64_ports),
          GV_CASE(the_number_of_pods_is_limited_and_a_deleted_one_makes_room),
          GV_CASE(the_size_of_an_event_is_limited),
-         GV_CASE(an_answer_that_is_no_list_removes_no_pod))
+         GV_CASE(an_answer_that_is_no_list_removes_no_pod),
+         GV_CASE(an_error_event_keeps_its_message_and_a_limited_wait))

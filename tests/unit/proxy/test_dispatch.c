@@ -1,6 +1,7 @@
 /* test_dispatch.c - plans and decisions without a socket. */
 #include "grapevine/base/mem.h"
 #include "grapevine/proxy/dispatch.h"
+#include "grapevine/routing/departed_models.h"
 #include "support/suite.h"
 #include <stdio.h>
 
@@ -441,7 +442,48 @@ static void failed_allocation_in_a_plan_leaks_nothing(void)
     teardown(&fixture);
 }
 
-GV_SUITE("proxy/dispatch", GV_CASE(failed_allocation_in_a_plan_leaks_nothing),
+/* With the pools of the two models, under both settings of --unknown-model. */
+static void ask_for_departed_model(enum gv_pool left, enum gv_pool gone, char *unknown_model)
+{
+    static const char *const bodies[] = {CHAT("small:large", "hello"),
+                                         CHAT("small:large:adapter", "hello")};
+    struct fixture fixture;
+    struct gv_plan plan;
+    struct gv_decision decision;
+    setup(&fixture);
+    fixture.config.unknown_model = unknown_model;
+    fixture.config.pd_disaggregation = left != GV_POOL_REGULAR;
+    gv_departed_models_tick(gv_registry_departed_models(fixture.shared.registry), 0, 1000);
+    add(&fixture, "http://a:1", left, "small");
+    add(&fixture, "http://b:1", gone, "small:large");
+    CU_ASSERT_EQUAL(gv_registry_remove(fixture.shared.registry, gv_slice_text("http://b:1")),
+                    GV_OK);
+    for (size_t i = 0; i < 2; i++) {
+        CU_ASSERT_EQUAL_FATAL(make(&fixture, &plan, GV_API_CHAT, bodies[i]), GV_PROBLEM_NONE);
+        CU_ASSERT_EQUAL(decide(&fixture, &plan, 0, NULL, 0, &decision),
+                        plan.leg_count == 2 ? GV_PROBLEM_NO_PAIR : GV_PROBLEM_NO_AVAILABLE);
+        gv_plan_deinit(&plan);
+    }
+    CU_ASSERT_EQUAL_FATAL(
+        make(&fixture, &plan, GV_API_EMBEDDINGS, "{\"model\":\"small:large\",\"input\":\"x\"}"),
+        GV_PROBLEM_NONE);
+    CU_ASSERT_EQUAL(decide(&fixture, &plan, 0, NULL, 0, &decision), GV_PROBLEM_NO_AVAILABLE);
+    gv_plan_deinit(&plan);
+    teardown(&fixture);
+}
+
+static void departed_model_is_unavailable_and_no_name_of_another(void)
+{
+    for (enum gv_pool left = GV_POOL_REGULAR; left <= GV_POOL_PREFILL; left++) {
+        for (enum gv_pool gone = GV_POOL_REGULAR; gone < GV_POOL_COUNT; gone++) {
+            ask_for_departed_model(left, gone, (char[]){"pass"});
+            ask_for_departed_model(left, gone, (char[]){"refuse"});
+        }
+    }
+}
+
+GV_SUITE("proxy/dispatch", GV_CASE(departed_model_is_unavailable_and_no_name_of_another),
+         GV_CASE(failed_allocation_in_a_plan_leaks_nothing),
          GV_CASE(prefill_and_decode_have_keys_and_fingerprints_of_their_own),
          GV_CASE(excluded_engine_excludes_all_its_ranks_and_no_others),
          GV_CASE(only_workers_that_serve_the_model_may_recover),

@@ -1,0 +1,145 @@
+/*
+ * departed_models.c - see departed_models.h: a map by "pool::model", and a list by age.
+ */
+#include "grapevine/routing/departed_models.h"
+
+#include "grapevine/base/list.h"
+#include "grapevine/base/lock.h"
+#include "grapevine/base/map.h"
+
+struct entry {
+    struct gv_list by_age;
+    uint64_t since_ms; /* meaningful if `is_stamped` */
+    bool is_stamped;   /* a tick has seen it */
+    char key[GV_KEY_MAX];
+};
+
+struct gv_departed_models {
+    struct gv_mutex lock; /* guards the rest */
+    struct gv_map by_key; /* owns the entries */
+    struct gv_list ages;  /* the same, oldest first */
+    uint64_t keep_ms;
+};
+
+struct gv_departed_models *gv_departed_models_new(void)
+{
+    struct gv_departed_models *models = gv_mem_new(GV_MEM_REGISTRY, sizeof *models);
+    if (models != NULL) {
+        gv_mutex_init(&models->lock);
+        /* Clients look names up, but only engines and operators add any: no secret is needed. */
+        gv_map_init(&models->by_key, GV_MEM_REGISTRY, GV_DEPARTED_MODELS_MAX, NULL);
+        gv_list_init(&models->ages);
+    }
+    return models;
+}
+
+static struct entry *entry_at(struct gv_list *link)
+{
+    return GV_CONTAINER(link, struct entry, by_age);
+}
+
+/* NULL is fine. */
+static void forget(struct gv_departed_models *models, struct entry *entry)
+{
+    if (entry != NULL) {
+        (void)gv_map_take(&models->by_key, gv_slice_text(entry->key));
+        gv_list_remove(&entry->by_age);
+        gv_mem_free(GV_MEM_REGISTRY, entry);
+    }
+}
+
+void gv_departed_models_free(struct gv_departed_models *models)
+{
+    if (models != NULL) {
+        gv_departed_models_tick(models, 0, 0);
+        gv_map_deinit(&models->by_key);
+        gv_mutex_deinit(&models->lock);
+        gv_mem_free(GV_MEM_REGISTRY, models);
+    }
+}
+
+void gv_departed_models_tick(struct gv_departed_models *models, uint64_t now_ms, uint64_t keep_ms)
+{
+    gv_mutex_lock(&models->lock);
+    models->keep_ms = keep_ms;
+    for (struct gv_list *at = models->ages.prev; at != &models->ages && !entry_at(at)->is_stamped;
+         at = at->prev) {
+        entry_at(at)->since_ms = now_ms;
+        entry_at(at)->is_stamped = true;
+    }
+    GV_LIST_EACH(&models->ages, at, following)
+    {
+        if (keep_ms > 0 && now_ms < entry_at(at)->since_ms + keep_ms) {
+            break;
+        }
+        forget(models, entry_at(at));
+    }
+    gv_map_shrink(&models->by_key);
+    gv_mutex_unlock(&models->lock);
+}
+
+/* The lock is held. */
+static struct entry *find(const struct gv_departed_models *models, enum gv_pool pool,
+                          struct gv_slice model)
+{
+    char key[GV_KEY_MAX];
+    return models->by_key.count > 0 && model.len > 0 && gv_key_compose(pool, model, key) == GV_OK
+               ? gv_map_find(&models->by_key, gv_slice_text(key))
+               : NULL;
+}
+
+void gv_departed_models_add(struct gv_departed_models *models, enum gv_pool pool,
+                            struct gv_slice model)
+{
+    gv_mutex_lock(&models->lock);
+    struct entry *entry = models->keep_ms > 0 ? gv_mem_new(GV_MEM_REGISTRY, sizeof *entry) : NULL;
+    if (entry != NULL) {
+        forget(models, find(models, pool, model));
+        if (models->by_key.count == GV_DEPARTED_MODELS_MAX) {
+            forget(models, entry_at(models->ages.next));
+        }
+        if (gv_key_compose(pool, model, entry->key) == GV_OK &&
+            gv_map_put(&models->by_key, gv_slice_text(entry->key), entry) == GV_OK) {
+            gv_list_add(&models->ages, &entry->by_age);
+        } else {
+            gv_mem_free(GV_MEM_REGISTRY, entry);
+        }
+    }
+    gv_mutex_unlock(&models->lock);
+}
+
+void gv_departed_models_remove(struct gv_departed_models *models, enum gv_pool pool,
+                               struct gv_slice model)
+{
+    gv_mutex_lock(&models->lock);
+    forget(models, find(models, pool, model));
+    gv_mutex_unlock(&models->lock);
+}
+
+bool gv_departed_models_has(struct gv_departed_models *models, struct gv_slice model)
+{
+    bool has = false;
+    gv_mutex_lock(&models->lock);
+    for (enum gv_pool pool = 0; pool < GV_POOL_COUNT && !has; pool++) {
+        has = find(models, pool, model) != NULL;
+    }
+    gv_mutex_unlock(&models->lock);
+    return has;
+}
+
+bool gv_departed_models_next(struct gv_departed_models *models, size_t *cursor, enum gv_pool *pool,
+                             char model[GV_WORKER_MODEL_MAX])
+{
+    struct gv_slice key;
+    void *entry;
+    gv_mutex_lock(&models->lock);
+    bool has_next = gv_map_next(&models->by_key, cursor, &key, &entry);
+    if (has_next) {
+        struct gv_slice name;
+        enum gv_err err = gv_key_split(key, pool, &name);
+        GV_ASSERT(err == GV_OK); /* gv_key_compose() has made it */
+        (void)gv_slice_copy_text(name, model, GV_WORKER_MODEL_MAX);
+    }
+    gv_mutex_unlock(&models->lock);
+    return has_next;
+}
