@@ -451,7 +451,7 @@ static const struct gv_option table[] = {
            "Key shown to the collector as 'Authorization: Bearer KEY'."),
     SECRET("otlp-api-key-file", KEY_FILE, WATCHING, otlp_api_key, 0, 0,
            "File with the key shown to the collector."),
-    SECRET("otlp-headers", KEYS, WATCHING, otlp_headers, 1, 4096,
+    SECRET("otlp-headers", KEYS, WATCHING, otlp_headers, 3, 4096,
            "Header for the collector, written NAME=VALUE; up to 16 may be given."),
     SECRET("otlp-headers-file", KEY_FILE, WATCHING, otlp_headers, 0, 0,
            "File with one NAME=VALUE per line."),

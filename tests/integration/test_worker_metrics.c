@@ -208,7 +208,8 @@ static void a_node_exports_its_process_and_forgets_a_removed_worker(void)
     static struct gv_world world;
     struct gv_reply reply;
     char worker[64];
-    struct gv_world_node *node = gv_world_start(&world, 1, NULL);
+    const char *const flags[] = {"--model-memory-secs", "0.1", NULL};
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
     CU_ASSERT_EQUAL(gv_world_chat(node, "hello", worker, sizeof worker), 200);
     CU_ASSERT(gv_world_await_idle(&world));
     gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);

@@ -67,8 +67,9 @@ static void length(const struct gv_option *option, double bytes, bool wanted)
     memset(text, 'a', (size_t)bytes);
     const char *names = strcmp(option->name, "tenant-api-keys") == 0          ? "a:"
                         : strcmp(option->name, "control-plane-api-keys") == 0 ? "a:a:user:"
+                        : strcmp(option->name, "otlp-headers") == 0           ? "a="
                                                                               : "";
-    if (bytes > 9) {
+    if (bytes > (double)strlen(names)) {
         memcpy(text, names, strlen(names));
     }
     CU_ASSERT_EQUAL(accepts(option, text), wanted);
