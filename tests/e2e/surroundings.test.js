@@ -1,6 +1,8 @@
-// A node whose log is not read, whose collector of traces refuses them, or whose worker cannot be trusted.
+// How a node copes with a log that is not read, a collector that refuses traces, a worker that cannot be trusted, and
+// peers that come and go.
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
+import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { constants, openSync, writeSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -117,6 +119,15 @@ describe('the surroundings of a node', { concurrency: true }, () => {
       assert.equal((await workersOf(node))[0].status, 'failed');
     });
   }
+
+  it('a well-formed datagram whose sender never joins raises the alarm', async (t) => {
+    const node = await startNode(t, MESH);
+    const socket = createSocket('udp4');
+    t.after(() => socket.close());
+    const head = Buffer.alloc(50).fill(1, 0, 1).fill(7, 10, 34); // version 1, no key; sender, boot and counter
+    socket.send(head, Number(node.mesh.split(':')[1]), '127.0.0.1');
+    await node.logged(/mesh.alarm.*datagrams_dropped/);
+  });
 
   it('a session that ends in good order is logged without an error', async (t) => {
     const one = await startNode(t, [...MESH, '--node-name', 'one']);

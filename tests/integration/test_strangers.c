@@ -3,6 +3,7 @@
  * protocol: they are disconnected and counted, and the node goes on.
  */
 #include "grapevine/base/log.h"
+#include "grapevine/crypto/packet.h"
 #include "grapevine/crypto/session.h"
 #include "grapevine/mesh/mesh.h"
 #include "grapevine/mesh/view.h"
@@ -476,7 +477,36 @@ static void a_member_that_sends_one_byte_a_second_is_disconnected(void)
     end();
 }
 
-GV_SUITE("integration/strangers", GV_CASE(silent_connections_do_not_block_new_ones),
+/* The byte behind the datagram is counted at once, which shows that the datagram has been read. */
+static void a_datagram_that_precedes_its_senders_handshake_is_not_held_against_it(void)
+{
+    struct member odd;
+    struct gv_packet_box box;
+    struct gv_buf packet;
+    start();
+    struct sockaddr_in addr = {.sin_family = AF_INET,
+                               .sin_port = htons(gv_mesh_addr(cluster).port),
+                               .sin_addr = {.s_addr = htonl(INADDR_LOOPBACK)}};
+    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    CU_ASSERT_EQUAL_FATAL(connect(fd, (struct sockaddr *)&addr, sizeof addr), 0);
+    gv_buf_init(&packet, GV_MEM_GENERAL, GV_PACKET_MAX_BYTES);
+    CU_ASSERT_EQUAL_FATAL(gv_packet_box_init(&box, NULL, "test", "odd", 7), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_packet_seal(&box, "node", 0, gv_slice_text("ping"), &packet), GV_OK);
+    CU_ASSERT_EQUAL(send(fd, gv_buf_slice(&packet).data, packet.len, 0), (ssize_t)packet.len);
+    CU_ASSERT_EQUAL(send(fd, "x", 1, 0), 1);
+    AWAIT(counters(NULL).packets_unsealed > 0);
+    join(&odd);
+    AWAIT(counters(NULL).packets_early == 1);
+    CU_ASSERT_EQUAL(counters(NULL).packets_unsealed, 1);
+    gv_buf_deinit(&packet);
+    (void)close(fd);
+    part(&odd);
+    end();
+}
+
+GV_SUITE("integration/strangers",
+         GV_CASE(a_datagram_that_precedes_its_senders_handshake_is_not_held_against_it),
+         GV_CASE(silent_connections_do_not_block_new_ones),
          GV_CASE(a_handshake_that_takes_too_long_is_closed),
          GV_CASE(malformed_handshakes_are_all_counted_but_logged_once),
          GV_CASE(unauthenticated_datagrams_are_counted_and_never_answered),
