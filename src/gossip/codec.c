@@ -412,6 +412,7 @@ void gv_codec_member_out(const struct gv_member *member, const char *accuser, Me
     message->http_url = text_out(member->http_url);
     message->version = text_out(member->version);
     message->ready = member->ready;
+    message->forgotten = member->is_forgotten;
     message->accuser = text_out(accuser);
     put_keys(member->identity, member->signature, &message->identity, &message->signature);
 }
@@ -430,6 +431,7 @@ void gv_codec_member_in(const Mesh__Member *message, struct gv_member *member)
                                  .status = (enum gv_member_status)message->status,
                                  .gossip_addr = gv_codec_addr_in(message->gossip),
                                  .ready = message->ready != 0};
+    member->is_forgotten = message->forgotten != 0 && member->status >= GV_MEMBER_DEAD;
     text_in(message->node, member->name, sizeof member->name);
     text_in(message->http_url, member->http_url, sizeof member->http_url);
     text_in(message->version, member->version, sizeof member->version);

@@ -398,6 +398,12 @@ void gv_gossip_compare(struct gv_gossip *gossip, struct gv_now now)
     }
 }
 
+enum gv_err gv_gossip_forget_member(struct gv_gossip *gossip, const char *name, struct gv_now now)
+{
+    begin(gossip, now);
+    return gv_members_forget(gossip, name);
+}
+
 void gv_gossip_set_ready(struct gv_gossip *gossip, bool ready, struct gv_now now)
 {
     begin(gossip, now);
@@ -436,15 +442,19 @@ bool gv_gossip_next_effect(struct gv_gossip *gossip, struct gv_effect *effect)
 
 uint32_t gv_gossip_members(const struct gv_gossip *gossip, struct gv_member *members, uint32_t room)
 {
-    uint32_t count = gv_members_count(gossip) < room ? gv_members_count(gossip) : room;
-    for (uint32_t i = 0; i < count; i++) {
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < gv_members_count(gossip) && count < room; i++) {
         const struct gv_peer *peer = gv_members_at(gossip, i);
-        members[i] = peer->member;
-        members[i].connected = peer != gossip->self && peer->session != NULL;
+        if (peer->member.is_forgotten) {
+            continue;
+        }
+        struct gv_member *member = &members[count++];
+        *member = peer->member;
+        member->connected = peer != gossip->self && peer->session != NULL;
         const struct gv_origin *origin =
             gv_vector_find(&gossip->vector, peer->member.name, peer->member.boot_id);
-        members[i].applied = origin == NULL ? 0 : origin->applied;
-        members[i].refused = origin == NULL ? 0 : origin->refused;
+        member->applied = origin == NULL ? 0 : origin->applied;
+        member->refused = origin == NULL ? 0 : origin->refused;
     }
     return count;
 }

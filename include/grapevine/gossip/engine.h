@@ -157,6 +157,7 @@ struct gv_member {
     char http_url[128]; /* where its API answers, e.g. "http://10.0.0.1:30000"; "" unknown */
     char version[24];   /* of the software */
     bool ready;         /* it says that it takes requests */
+    bool is_forgotten;  /* it is dead or has left, and the record is only kept as a tombstone */
     uint8_t identity[GV_GOSSIP_IDENTITY_BYTES];   /* zeros: the mesh runs without signatures */
     uint8_t signature[GV_GOSSIP_SIGNATURE_BYTES]; /* by the member, over its own record */
 
@@ -482,6 +483,16 @@ void gv_gossip_set_health(struct gv_gossip *gossip, const struct gv_gossip_healt
 /** Compare live sets with all peers now, and repair what differs. */
 void gv_gossip_compare(struct gv_gossip *gossip, struct gv_now now);
 
+/**
+ * Take a member that is dead or has left off the lists of all nodes. It is listed again if it comes
+ * back.
+ *
+ * Errors: GV_ENOTFOUND  it is not listed.
+ *         GV_EREFUSED   it is alive or suspect.
+ */
+GV_MUST_USE enum gv_err gv_gossip_forget_member(struct gv_gossip *gossip, const char *name,
+                                                struct gv_now now);
+
 /** Tell the other nodes whether this one takes requests. */
 void gv_gossip_set_ready(struct gv_gossip *gossip, bool ready, struct gv_now now);
 
@@ -498,7 +509,8 @@ bool gv_gossip_next_effect(struct gv_gossip *gossip, struct gv_effect *effect);
 /* ---- state --------------------------------------------------------------------------------------
  */
 
-/** Copy the members, this node included, sorted by name; returns how many. */
+/** Copy the members, with this node and without forgotten ones, sorted by name; returns how many.
+ */
 uint32_t gv_gossip_members(const struct gv_gossip *gossip, struct gv_member *members,
                            uint32_t room);
 

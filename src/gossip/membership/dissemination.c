@@ -329,6 +329,20 @@ void gv_dissemination_compare_sums(struct gv_gossip *gossip, struct gv_peer_sess
     send_bundle(gossip, session, bundle);
 }
 
+void gv_dissemination_send_tombstones(struct gv_gossip *gossip, struct gv_peer_session *session)
+{
+    struct bundle *bundle = open_bundle(gossip);
+    if (bundle == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
+        if (gv_members_at(gossip, i)->member.is_forgotten) {
+            add_member(gossip, session, bundle, gv_members_at(gossip, i));
+        }
+    }
+    send_bundle(gossip, session, bundle);
+}
+
 void gv_dissemination_on_roster(struct gv_gossip *gossip, struct gv_peer_session *session,
                                 const Mesh__Roster *roster)
 {

@@ -75,6 +75,9 @@ const uint64_t *gv_dissemination_bucket_sums(struct gv_gossip *gossip);
 void gv_dissemination_send_sums(struct gv_gossip *gossip, struct gv_peer_session *session,
                                 bool is_answer);
 
+/** Send the records of forgotten members. The sums do not show that the peer lacks one. */
+void gv_dissemination_send_tombstones(struct gv_gossip *gossip, struct gv_peer_session *session);
+
 /** Send the peer the members of every share in which its sums differ from ours. */
 void gv_dissemination_compare_sums(struct gv_gossip *gossip, struct gv_peer_session *session,
                                    const uint64_t *theirs);

@@ -13,7 +13,10 @@ bool gv_member_supersedes(const struct gv_member *record, const struct gv_member
     if (record->status != known->status) {
         return record->status > known->status;
     }
-    return record->boot_id > known->boot_id; /* two starts within one millisecond */
+    if (record->boot_id != known->boot_id) {
+        return record->boot_id > known->boot_id; /* two starts within one millisecond */
+    }
+    return record->is_forgotten && !known->is_forgotten;
 }
 
 const char *gv_member_status_name(enum gv_member_status status)

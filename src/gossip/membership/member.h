@@ -1,8 +1,9 @@
 /*
  * member.h - which of two records of a member is newer: the order of SWIM. Private to gossip.
  *
- * A higher incarnation wins; at equal incarnation alive < suspect < dead < left. The order is total
- * for one boot, so merging is commutative, associative and idempotent.
+ * A higher incarnation wins; at equal incarnation alive < suspect < dead < left, and at equal
+ * status a forgotten record wins. The order is total for one boot, so merging is commutative,
+ * associative and idempotent.
  */
 #ifndef GV_GOSSIP_MEMBER_H
 #define GV_GOSSIP_MEMBER_H

@@ -306,6 +306,30 @@ void gv_members_set_status(struct gv_gossip *gossip, struct gv_peer *peer,
     }
 }
 
+/* The time until the sweep begins anew, so that the tombstone outlasts the plain record on nodes
+ * that have not heard of it, or whose version does not know tombstones. */
+static void make_tombstone(struct gv_gossip *gossip, struct gv_peer *peer)
+{
+    peer->member.is_forgotten = true;
+    peer->status_at_ms = gossip->now.now_ms;
+    gv_wire_log(gossip, GV_LOG_INFO, "member.forgotten", peer->member.name);
+}
+
+enum gv_err gv_members_forget(struct gv_gossip *gossip, const char *name)
+{
+    struct gv_peer *peer = gv_members_find(gossip, name);
+    if (peer == NULL || peer->member.is_forgotten) {
+        return GV_ENOTFOUND;
+    }
+    if (peer->member.status < GV_MEMBER_DEAD || peer == gossip->self) {
+        return GV_EREFUSED;
+    }
+    make_tombstone(gossip, peer);
+    gv_dissemination_send(gossip, peer);
+    gv_members_notify(gossip, peer);
+    return GV_OK;
+}
+
 /* ---- records from other nodes ------------------------------------------------------------------
  */
 
@@ -376,6 +400,7 @@ static void copy_record(struct gv_gossip *gossip, struct gv_peer *peer,
     memcpy(member->http_url, record->http_url, sizeof member->http_url);
     memcpy(member->version, record->version, sizeof member->version);
     member->ready = record->ready;
+    member->is_forgotten = false;
     memcpy(member->identity, record->identity, sizeof member->identity);
     memcpy(member->signature, record->signature, sizeof member->signature);
     if (has_restarted) {
@@ -433,6 +458,9 @@ static void adopt_record(struct gv_gossip *gossip, struct gv_peer *peer,
     case GV_MEMBER_STATUS_COUNT:
         break;
     }
+    if (record->is_forgotten && peer->member.status >= GV_MEMBER_DEAD) {
+        make_tombstone(gossip, peer);
+    }
     gv_members_notify(gossip, peer);
 }
 
@@ -448,8 +476,10 @@ static bool is_accusation(const struct gv_member *known, struct gv_member *recor
         return false;
     }
     enum gv_member_status status = record->status;
+    bool is_forgotten = record->is_forgotten;
     *record = *known;
     record->status = status;
+    record->is_forgotten = is_forgotten;
     return true;
 }
 

@@ -44,7 +44,10 @@ struct gv_peer *gv_members_find_boot(const struct gv_gossip *gossip, uint64_t bo
  */
 struct gv_peer *gv_members_open(struct gv_gossip *gossip, const char *name);
 
-/** Forget a member. It must not be this node, and no session with it may be open. */
+/** As gv_gossip_forget_member(). The record stays as a tombstone until gv_members_sweep(). */
+GV_MUST_USE enum gv_err gv_members_forget(struct gv_gossip *gossip, const char *name);
+
+/** Remove a member. It must not be this node, and no session with it may be open. */
 void gv_members_remove(struct gv_gossip *gossip, struct gv_peer *peer);
 
 /** The index of `name` in the order of names, or the index that it would have. */

@@ -162,6 +162,9 @@ void gv_anti_entropy_send_state(struct gv_gossip *gossip, struct gv_peer_session
     message.body_case = MESH__MESSAGE__BODY_STATE;
     message.state = &state;
     gv_wire_send(gossip, session, &message);
+    if (sends_sums) {
+        gv_dissemination_send_tombstones(gossip, session);
+    }
     gv_workers_send_all(gossip, session);
     gv_settings_send_all(gossip, session);
     gv_records_send_own(gossip, session);
