@@ -8,6 +8,9 @@ host: 0.0.0.0
 port: 30443
 tls_cert_path: router.pem
 tls_key_path: router.key
+# The name that router.pem is for. vinectl and the dashboard reach each router by its address and verify
+# this name; for a private authority the dashboard needs ca_cert_path, and vinectl --cacert.
+cluster_tls_name: router.internal
 
 # For https:// workers: ca_cert_path (who vouches for them), client_cert_path and client_key_path.
 worker_urls:

@@ -481,6 +481,16 @@ static void check_mesh(struct gv_loading *loading)
     }
 }
 
+static void check_cluster_tls_name(struct gv_loading *loading)
+{
+    const char *name = loading->config->cluster_tls_name;
+    struct gv_uri uri = {.port = 0};
+    if (is_given(name) && !gv_uri_set_host(&uri, gv_slice_text(name))) {
+        gv_config_error(loading, "--cluster-tls-name: '%s' is no host name, as router.internal is",
+                        name);
+    }
+}
+
 static void check_metrics(struct gv_loading *loading)
 {
     const struct gv_config *config = loading->config;
@@ -501,6 +511,7 @@ void gv_config_check(struct gv_loading *loading)
     check_times(loading);
     check_mesh(loading);
     check_ports(loading);
+    check_cluster_tls_name(loading);
     check_metrics(loading);
     gv_config_check_trace(loading);
     check_headers(loading);

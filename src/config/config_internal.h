@@ -115,8 +115,8 @@ void gv_config_clear(struct gv_loading *loading, const struct gv_option *option)
 void gv_config_add_item(struct gv_loading *loading, const struct gv_option *option,
                         const char *value, enum gv_option_origin origin, const char *named);
 
-/** Read a YAML file. Errors are reported with file, line and column. */
-void gv_config_read_file(struct gv_loading *loading, const char *path);
+/** Read a YAML file. Errors are reported with file, line and column. true: it is blank. */
+bool gv_config_read_file(struct gv_loading *loading, const char *path);
 
 /** Warn of variables that are not read although their name is nearly that of an option. */
 void gv_config_check_variables(struct gv_loading *loading, char **environment);

@@ -358,20 +358,21 @@ static void warn_of_printed_keys(struct gv_loading *loading, const char *path, c
     }
 }
 
-void gv_config_read_file(struct gv_loading *loading, const char *path)
+bool gv_config_read_file(struct gv_loading *loading, const char *path)
 {
     struct gv_buf text;
     char why[GV_CONFIG_WHY_BYTES];
     if (!gv_config_read_text(path, GV_CONFIG_FILE_BYTES_MAX, &text, why)) {
         gv_config_error(loading, "%s: %s", path, why);
-        return;
+        return false;
     }
     struct gv_slice bytes = gv_buf_slice(&text);
     struct reading reading = {.loading = loading, .path = path, .text = bytes};
     if (report_encoding(&reading, bytes)) {
         gv_config_wipe_text(&text);
-        return;
+        return false;
     }
+    bool is_blank = gv_variable_trim(bytes).len == 0;
     warn_of_printed_keys(loading, path, (const char *)bytes.data);
     if (yaml_parser_initialize(&reading.parser)) {
         yaml_parser_set_encoding(&reading.parser, YAML_UTF8_ENCODING);
@@ -385,4 +386,5 @@ void gv_config_read_file(struct gv_loading *loading, const char *path)
         gv_config_error(loading, "out of memory");
     }
     gv_config_wipe_text(&text);
+    return is_blank;
 }

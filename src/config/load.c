@@ -391,6 +391,24 @@ static struct gv_slice find_file(const struct command_line *line, char **environ
                               : gv_variable_unquote(gv_slice_text(value != NULL ? value : ""));
 }
 
+/* A node starts with a file that sets nothing, and the installed file has only comments. But a
+ * blank one is what a full disk or a failed template leaves. Called before other sources are read.
+ */
+static void test_file_has_options(struct gv_loading *loading, bool is_blank)
+{
+    const char *path = loading->config->config_file;
+    bool has_options = false;
+    for (size_t i = 0; i < GV_OPTION_MAX; i++) {
+        has_options = has_options || loading->origins[i] == GV_ORIGIN_FILE;
+    }
+    if (is_blank) {
+        gv_config_error(loading, "%s: the file is empty; if that is meant, write a comment in it",
+                        path);
+    } else if (!has_options && !loading->is_bad) {
+        gv_config_notice(loading, "WARNING: %s sets no option", path);
+    }
+}
+
 static enum gv_config_outcome load(struct gv_loading *loading, struct command_line *line,
                                    char **environment)
 {
@@ -424,7 +442,10 @@ static enum gv_config_outcome load(struct gv_loading *loading, struct command_li
         memcpy(copy, path.data, path.len);
         gv_mem_free(GV_MEM_GENERAL, loading->config->config_file);
         loading->config->config_file = copy;
-        gv_config_read_file(loading, copy);
+        bool is_blank = gv_config_read_file(loading, copy);
+        if (line->command == COMMAND_TEST) {
+            test_file_has_options(loading, is_blank);
+        }
     } else if (line->file != NULL) {
         gv_config_error(loading, "--config: needs a path");
     }

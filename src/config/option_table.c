@@ -419,7 +419,11 @@ static const struct gv_option table[] = {
     ROW("state-dir", TEXT, MESH, state_dir, "", 0, 4096,
         "Folder that keeps the node's identity and last known members over a restart."),
     ROW("advertise-url", TEXT, MESH, advertise_url, "", 0, 511,
-        "Where this node's API answers, for others to show; empty: from host and port."),
+        "Where this node's API answers, for vinectl and the dashboard; it must lead to no other "
+        "node; empty: from host and port."),
+    ROW("cluster-tls-name", TEXT, MESH, cluster_tls_name, "", 0, 253,
+        "Name that vinectl and the dashboard verify in the certificates of all nodes; empty: the "
+        "host of each node's URL."),
 
     ROW("prometheus-host", TEXT, WATCHING, prometheus_host, "0.0.0.0", 1, 255,
         "Address of the admin port."),

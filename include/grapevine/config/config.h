@@ -176,6 +176,7 @@ struct gv_config {
     char *state_dir;               /* "": none */
     uint32_t enable_mesh;          /* 1 when seeds, a key ring or --enable-mesh were given */
     char *advertise_url;           /* of this node's API; "": from host and port */
+    char *cluster_tls_name;        /* in the certificates of nodes; "": the hosts of their URLs */
     /* monitoring */
     char *prometheus_host;      /* "0.0.0.0" */
     uint16_t health_check_port; /* separate port for /health and the like; 0: none */

@@ -10,6 +10,7 @@
 #include "admin/fan_out.h"
 
 #include "grapevine/config/key_file.h"
+#include "grapevine/routing/labels.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -37,8 +38,8 @@ static bool is_self(const struct gv_admin_parts *parts, const struct gv_member *
 static const char *advice_for(const struct gv_fan_out_reply *reply)
 {
     if (reply->cause == GV_CAUSE_TLS) {
-        return "this node needs --ca-cert-path, and --client-cert-path if certificates are "
-               "demanded";
+        return "this node needs --ca-cert-path, --cluster-tls-name if certificates are not for "
+               "addresses, and --client-cert-path if they are demanded";
     }
     if (reply->cause != GV_CAUSE_NONE) {
         return "can this node reach its --advertise-url?";
@@ -116,6 +117,17 @@ static struct peer_list *list_peers(const struct gv_admin_parts *parts)
     return list;
 }
 
+static void aim(struct peer *peer, uint32_t index, const char *tls_name)
+{
+    memcpy(peer->target.url, peer->member.http_url, sizeof peer->member.http_url);
+    peer->target.index = index;
+    if (tls_name != NULL && tls_name[0] != '\0' && strncmp(peer->target.url, "https://", 8) == 0) {
+        /* The configuration was checked: a host name needs no escapes. */
+        (void)snprintf(peer->target.labels, sizeof peer->target.labels, "{\"%s\":\"%s\"}",
+                       GV_LABEL_HOST, tls_name);
+    }
+}
+
 /* Fill `targets` with the peers to ask; returns how many. */
 static uint32_t choose_targets(const struct gv_admin_parts *parts, struct peer_list *list,
                                bool needs_tls, const struct gv_worker **targets)
@@ -130,8 +142,7 @@ static uint32_t choose_targets(const struct gv_admin_parts *parts, struct peer_l
         } else if (needs_tls && strncmp(peer->member.http_url, "https://", 8) != 0) {
             peer->why_not_asked = "the key came over TLS, and its --advertise-url has none";
         } else {
-            memcpy(peer->target.url, peer->member.http_url, sizeof peer->member.http_url);
-            peer->target.index = i;
+            aim(peer, i, parts->shared->config->cluster_tls_name);
             targets[count++] = &peer->target;
         }
     }

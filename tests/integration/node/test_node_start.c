@@ -71,6 +71,33 @@ static void a_configuration_test_reads_every_file_of_a_start(void)
     CU_ASSERT_TRUE(gv_process_has_said(&process, "the configuration is good"));
 }
 
+static void a_configuration_test_does_not_call_an_empty_file_good(void)
+{
+    static const struct {
+        const char *text;
+        int code;
+        const char *message;
+    } files[] = {{"", 2, "the file is empty"},
+                 {" \r\n\n", 2, "the file is empty"},
+                 {"\xef\xbb\xbf", 2, "the file is empty"},
+                 {"#port: 1\n", 0, "sets no option"},
+                 {"port: 1\n", 0, "is good"},
+                 {"cluster_tls_name: router.internal\n", 0, "is good"},
+                 {"cluster_tls_name: 'a\"b'\n", 2, "is no host name"}};
+    char path[300];
+    struct gv_process process;
+    const char *const argv[] = {"grapevine", "--config", path, "--config-test", NULL};
+    (void)snprintf(path, sizeof path, "%s/tested.yaml", gv_test_folder());
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        FILE *file = fopen(path, "we");
+        CU_ASSERT_PTR_NOT_NULL_FATAL(file);
+        CU_ASSERT(fputs(files[i].text, file) >= 0);
+        CU_ASSERT_EQUAL(fclose(file), 0);
+        CU_ASSERT_EQUAL(run(&process, argv), files[i].code);
+        CU_ASSERT_TRUE(gv_process_has_said(&process, files[i].message));
+    }
+}
+
 static void the_port_of_another_process_is_shared_only_on_request(void)
 {
     const char *const sharing[] = {"--reuse-port", NULL};
@@ -252,6 +279,7 @@ static void one_warning_says_that_a_port_is_open_to_everybody(void)
 }
 
 GV_SUITE("integration/node_start", GV_CASE(a_configuration_test_reads_every_file_of_a_start),
+         GV_CASE(a_configuration_test_does_not_call_an_empty_file_good),
          GV_CASE(the_port_of_another_process_is_shared_only_on_request),
          GV_CASE(a_node_whose_name_is_taken_stops_whichever_seed_it_has),
          GV_CASE(a_node_that_was_replaced_takes_its_name_again),
