@@ -46,3 +46,17 @@ bool gv_token_is_any(struct gv_slice given, const char *const *wanted, size_t co
     }
     return found;
 }
+
+void gv_token_digest(const uint8_t secret[GV_TOKEN_SECRET_BYTES], const char *purpose,
+                     struct gv_slice token, char text[GV_TOKEN_DIGEST_TEXT_BYTES])
+{
+    uint8_t key[crypto_generichash_KEYBYTES];
+    uint8_t digest[crypto_generichash_BYTES];
+    gv_sodium_init();
+    GV_ASSERT(crypto_generichash(key, sizeof key, (const uint8_t *)purpose, strlen(purpose), secret,
+                                 GV_TOKEN_SECRET_BYTES) == 0);
+    GV_ASSERT(crypto_generichash(digest, sizeof digest, token.data, token.len, key, sizeof key) ==
+              0);
+    sodium_bin2hex(text, GV_TOKEN_DIGEST_TEXT_BYTES, digest, GV_TOKEN_DIGEST_TEXT_BYTES / 2);
+    sodium_memzero(key, sizeof key);
+}

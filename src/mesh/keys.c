@@ -89,6 +89,39 @@ void gv_mesh_keys_list(struct gv_mesh *mesh, struct gv_mesh_keys *list)
     gv_mutex_unlock(&keys->lock);
 }
 
+/* A mesh without a ring trusts whoever reaches its port. The identity of a member is random, and is
+ * told on that port only. */
+static bool copy_first_identity(struct gv_mesh *mesh, uint8_t secret[GV_KEY_BYTES])
+{
+    struct gv_mesh_view view;
+    bool is_found = false;
+    _Static_assert(GV_GOSSIP_IDENTITY_BYTES == GV_KEY_BYTES, "an identity fills a key");
+    if (!mesh->enabled || gv_mesh_view_get(mesh, &view) != GV_OK) {
+        return false;
+    }
+    for (uint32_t i = 0; !is_found && i < view.member_count; i++) {
+        if (view.members[i].status <= GV_MEMBER_SUSPECT) {
+            memcpy(secret, view.members[i].identity, GV_KEY_BYTES);
+            is_found = true;
+        }
+    }
+    gv_mesh_view_deinit(&view);
+    return is_found;
+}
+
+bool gv_mesh_keys_digest_secret(struct gv_mesh *mesh, uint8_t secret[GV_KEY_BYTES])
+{
+    struct gv_keys *keys = mesh->keys;
+    if (keys->wanted == NULL) {
+        return copy_first_identity(mesh, secret);
+    }
+    gv_mutex_lock(&keys->lock);
+    enum gv_err err = gv_keyring_derive(keys->wanted, gv_keyring_active(keys->wanted),
+                                        GV_KEY_DIGEST, gv_slice_of(NULL, 0), secret);
+    gv_mutex_unlock(&keys->lock);
+    return err == GV_OK;
+}
+
 /* ---- changes: begin() a copy, change it, finish() ----------------------------------------------
  */
 

@@ -22,4 +22,14 @@ struct gv_token_hash gv_token_hash(struct gv_slice token);
 /** Are the hashes equal? Constant-time. */
 bool gv_token_hash_equal(const struct gv_token_hash *a, const struct gv_token_hash *b);
 
+#define GV_TOKEN_SECRET_BYTES      32
+#define GV_TOKEN_DIGEST_TEXT_BYTES 13 /* 12 hex digits and a NUL */
+
+/**
+ * A keyed digest of `token`, which may be shown: without `secret` no guess can be tested against
+ * it. One token has unrelated digests for different values of `purpose`.
+ */
+void gv_token_digest(const uint8_t secret[GV_TOKEN_SECRET_BYTES], const char *purpose,
+                     struct gv_slice token, char text[GV_TOKEN_DIGEST_TEXT_BYTES]);
+
 #endif

@@ -24,6 +24,12 @@ struct gv_mesh_keys {
 void gv_mesh_keys_list(struct gv_mesh *mesh, struct gv_mesh_keys *keys);
 
 /**
+ * A secret for keyed digests that the nodes of this mesh share and that no API shows. It changes
+ * with the active key, or without a ring with the members. false: there is none.
+ */
+bool gv_mesh_keys_digest_secret(struct gv_mesh *mesh, uint8_t secret[GV_KEY_BYTES]);
+
+/**
  * Add a key that gv_keyring_seal_key() sealed: this node accepts it from now on, but does not send
  * with it. A key that is in the ring already is no error. Errors: those of gv_keyring_open_key();
  * GV_EMISMATCH this node has no keys; GV_EIO the file could not be written, and nothing has

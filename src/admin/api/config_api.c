@@ -1,12 +1,20 @@
 /*
  * config_api.c - GET /grapevine/v1/config, the options in force on this node, and
  * POST /grapevine/v1/reload.
+ *
+ * Keys are shown as keyed digests, so that nodes can be compared. The secret is the mesh's, and no
+ * caller has a say in it. Digests of two nodes are comparable if their "digest_id" is equal.
  */
 #include "admin/admin_internal.h"
 #include "grapevine/base/encoding.h"
 #include "grapevine/config/reload.h"
+#include "grapevine/crypto/token.h"
+#include "grapevine/mesh/keys.h"
 
+#include <stdio.h>
 #include <string.h>
+
+#define NAME_BYTES_MAX 64 /* of a tenant or an operator, before the digest of a key */
 
 /* Paths and other values need not be UTF-8. */
 static json_t *visible_json(struct gv_slice text)
@@ -22,7 +30,44 @@ static json_t *visible_json(struct gv_slice text)
     return json;
 }
 
-static json_t *option_json(const struct gv_admin_parts *parts, const struct gv_option *option)
+/* "DIGEST", or "NAME:DIGEST" for the key of a tenant or an operator. */
+static json_t *digest_json(const struct gv_config *config, const struct gv_option *option,
+                           const char *key, const uint8_t *secret)
+{
+    const void *field = (const char *)config + option->offset;
+    bool is_named = field == &config->tenant_api_keys || field == &config->control_keys;
+    char digest[GV_TOKEN_DIGEST_TEXT_BYTES];
+    char text[NAME_BYTES_MAX + 1 + sizeof digest];
+    size_t name_len = is_named ? strcspn(key, ":") : 0;
+    gv_token_digest(secret, option->name, gv_slice_text(key), digest);
+    (void)snprintf(text, sizeof text, "%.*s%s%s",
+                   (int)(name_len < NAME_BYTES_MAX ? name_len : NAME_BYTES_MAX), key,
+                   is_named ? ":" : "", digest);
+    return visible_json(gv_slice_text(text));
+}
+
+static json_t *digests_json(const struct gv_config *config, const struct gv_option *option,
+                            const uint8_t *secret)
+{
+    const void *field = (const char *)config + option->offset;
+    json_t *digests = json_array();
+    if (option->type == GV_OPTION_TEXT) {
+        const char *key = *(char *const *)field;
+        if (key != NULL && key[0] != '\0') {
+            json_array_append_new(digests, digest_json(config, option, key, secret));
+        }
+        return digests;
+    }
+    const struct gv_config_list *keys = field;
+    for (size_t i = 0; i < keys->count; i++) {
+        json_array_append_new(digests, digest_json(config, option, keys->items[i], secret));
+    }
+    return digests;
+}
+
+/* `secret` is for digests; NULL: there is none. */
+static json_t *option_json(const struct gv_admin_parts *parts, const struct gv_option *option,
+                           const uint8_t *secret)
 {
     const struct gv_reload_hooks *hooks = &parts->reload_hooks;
     const struct gv_config *config = parts->shared->config;
@@ -39,6 +84,9 @@ static json_t *option_json(const struct gv_admin_parts *parts, const struct gv_o
                              gv_option_reload_part(option) != GV_RELOAD_RESTART, "secret",
                              (int)option->is_secret);
     gv_buf_deinit(&value);
+    if (option->is_secret && secret != NULL) {
+        json_object_set_new(json, "digests", digests_json(config, option, secret));
+    }
     return json;
 }
 
@@ -49,14 +97,22 @@ void gv_config_api_get(const struct gv_admin_parts *parts, const struct gv_admin
     size_t count;
     const struct gv_option *table = gv_option_table(&count);
     const char *file = parts->shared->config->config_file;
+    uint8_t secret[GV_TOKEN_SECRET_BYTES];
+    char digest_id[GV_TOKEN_DIGEST_TEXT_BYTES] = "";
+    bool has_secret = gv_mesh_keys_digest_secret(parts->mesh, secret);
+    if (has_secret) {
+        gv_token_digest(secret, "digest id", gv_slice_text(""), digest_id);
+    }
     json_t *options = json_array();
     for (size_t i = 0; i < count; i++) {
         if (table[i].type != GV_OPTION_KEY_FILE) {
-            json_array_append_new(options, option_json(parts, &table[i]));
+            json_array_append_new(options,
+                                  option_json(parts, &table[i], has_secret ? secret : NULL));
         }
     }
     gv_response_json(response, 200,
-                     json_pack("{s:s, s:o, s:o}", "node", parts->shared->node_name, "file",
+                     json_pack("{s:s, s:s, s:o, s:o}", "node", parts->shared->node_name,
+                               "digest_id", digest_id, "file",
                                visible_json(gv_slice_text(file != NULL ? file : "")), "options",
                                options));
 }

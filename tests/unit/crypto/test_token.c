@@ -49,6 +49,22 @@ static void hashes_are_equal_only_for_equal_tokens(void)
     CU_ASSERT_FALSE(gv_token_hash_equal(&kept, &other));
 }
 
-GV_SUITE("crypto/token", GV_CASE(only_equal_tokens_compare_equal),
-         GV_CASE(a_thousand_similar_tokens_all_differ),
+static void a_digest_depends_on_secret_purpose_and_token(void)
+{
+    const uint8_t secrets[2][GV_TOKEN_SECRET_BYTES] = {{0}, {[GV_TOKEN_SECRET_BYTES - 1] = 1}};
+    char first[GV_TOKEN_DIGEST_TEXT_BYTES];
+    char other[GV_TOKEN_DIGEST_TEXT_BYTES];
+    gv_token_digest(secrets[0], "api-key", gv_slice_text("sk-123"), first);
+    gv_token_digest(secrets[0], "api-key", gv_slice_text("sk-123"), other);
+    CU_ASSERT_STRING_EQUAL(first, other);
+    gv_token_digest(secrets[1], "api-key", gv_slice_text("sk-123"), other);
+    CU_ASSERT_STRING_NOT_EQUAL(first, other);
+    gv_token_digest(secrets[0], "worker-api-key", gv_slice_text("sk-123"), other);
+    CU_ASSERT_STRING_NOT_EQUAL(first, other);
+    gv_token_digest(secrets[0], "api-key", gv_slice_text("sk-124"), other);
+    CU_ASSERT_STRING_NOT_EQUAL(first, other);
+}
+
+GV_SUITE("crypto/token", GV_CASE(a_digest_depends_on_secret_purpose_and_token),
+         GV_CASE(only_equal_tokens_compare_equal), GV_CASE(a_thousand_similar_tokens_all_differ),
          GV_CASE(hashes_are_equal_only_for_equal_tokens), GV_CASE(a_token_matches_any_of_a_list))
