@@ -136,6 +136,8 @@ void gv_cluster_api_status(const struct gv_admin_parts *, const struct gv_admin_
                            struct gv_response *);
 void gv_cluster_api_nodes(const struct gv_admin_parts *, const struct gv_admin_request *,
                           struct gv_response *);
+void gv_cluster_api_forget(const struct gv_admin_parts *, const struct gv_admin_request *,
+                           struct gv_response *);
 void gv_cluster_api_workers(const struct gv_admin_parts *, const struct gv_admin_request *,
                             struct gv_response *);
 void gv_cluster_api_trees(const struct gv_admin_parts *, const struct gv_admin_request *,

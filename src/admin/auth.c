@@ -5,7 +5,6 @@
 #include "admin/csrf.h"
 
 #include "grapevine/base/assert.h"
-#include "grapevine/base/log.h"
 #include "grapevine/config/control.h"
 #include "grapevine/crypto/token.h"
 #include "grapevine/http/head.h"
@@ -154,17 +153,4 @@ bool gv_auth_admit(const struct gv_admin_parts *parts, const struct gv_admin_req
     }
     refuse_bearer(request, response);
     return false;
-}
-
-void gv_auth_audit(const struct gv_admin_request *request, const struct gv_auth_caller *caller,
-                   bool admitted)
-{
-    char peer[GV_ADDR_TEXT_BYTES];
-    bool has_name = caller->id.len > 0;
-    gv_log(admitted ? GV_LOG_INFO : GV_LOG_WARN, "admin.audit",
-           GV_STR("method", gv_method_name(request->method)), GV_STR("path", request->path),
-           GV_STR("peer", gv_addr_format(&request->peer, peer)),
-           GV_BYTES("key_id", has_name ? caller->id : gv_slice_text("-")),
-           GV_BYTES("key_name", has_name ? caller->name : gv_slice_text("-")),
-           GV_STR("outcome", admitted ? "admitted" : "refused"));
 }

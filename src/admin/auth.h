@@ -1,5 +1,5 @@
 /*
- * auth.h - who may call which path of the control plane, and the audit log.
+ * auth.h - who may call which path of the control plane.
  *
  * With --control-plane-api-keys only these keys count: every role may read, only admins may change
  * anything. Without them the keys of clients (--api-key) may do both, and those of tenants neither.
@@ -34,9 +34,5 @@ struct gv_auth_caller {
 bool gv_auth_admit(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                    enum gv_auth_need need, struct gv_auth_caller *caller,
                    struct gv_response *response);
-
-/** Write who requested a change, from where, and whether it was allowed, to the audit log. */
-void gv_auth_audit(const struct gv_admin_request *request, const struct gv_auth_caller *caller,
-                   bool admitted);
 
 #endif

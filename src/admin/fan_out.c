@@ -56,16 +56,25 @@ static void ask_more(struct gv_fan_out *fan_out)
     }
 }
 
+/* `response` is moved, and the fan-out is freed. */
+static void respond(struct gv_fan_out *fan_out, struct gv_response *response)
+{
+    if (fan_out->audit.is_admitted) {
+        gv_audit_write(&fan_out->audit, response);
+    }
+    if (fan_out->on_done != NULL) {
+        fan_out->on_done(fan_out->owner, response);
+    }
+    gv_response_deinit(response);
+    free_fan_out(fan_out);
+}
+
 static void finish(struct gv_fan_out *fan_out)
 {
     struct gv_response response;
     gv_response_init(&response);
     fan_out->plan.finish(fan_out, &response);
-    if (fan_out->on_done != NULL) {
-        fan_out->on_done(fan_out->owner, &response);
-    }
-    gv_response_deinit(&response);
-    free_fan_out(fan_out);
+    respond(fan_out, &response);
 }
 
 static void on_answer(void *owner, const struct gv_http_call_response *response)
@@ -198,10 +207,6 @@ void gv_fan_outs_close(struct gv_fan_outs *fan_outs)
         struct gv_response response;
         gv_response_init(&response);
         gv_response_problem(&response, GV_PROBLEM_DRAINING, "%s", fan_out->plan.path);
-        if (fan_out->on_done != NULL) {
-            fan_out->on_done(fan_out->owner, &response);
-        }
-        gv_response_deinit(&response);
-        free_fan_out(fan_out);
+        respond(fan_out, &response);
     }
 }

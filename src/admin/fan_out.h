@@ -10,7 +10,7 @@
 #ifndef GV_ADMIN_FAN_OUT_H
 #define GV_ADMIN_FAN_OUT_H
 
-#include "admin/admin_internal.h"
+#include "admin/audit.h"
 #include "grapevine/base/list.h"
 #include "grapevine/proxy/http_call.h"
 
@@ -50,6 +50,7 @@ struct gv_fan_out {
     uint32_t pending_count;
     void (*on_done)(void *owner, struct gv_response *response); /* NULL: forgotten */
     void *owner;
+    struct gv_audit audit; /* written with the response, if is_admitted */
 };
 
 struct gv_fan_outs {

@@ -2,11 +2,14 @@
  * routes.c - the table of all paths that admin serves, with their handlers and what they need of a
  * caller; and access to the parameters of a request.
  */
+#include "admin/audit.h"
 #include "admin/auth.h"
 #include "admin/dashboard/dashboard.h"
+#include "admin/fan_out.h"
 #include "grapevine/admin/server.h"
 #include "grapevine/http/form.h"
 #include "grapevine/http/path.h"
+#include "grapevine/mesh/view.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -49,6 +52,7 @@ static const struct route routes[] = {
     LOCAL(DELETE, "/workers/{id}", CHANGE, gv_workers_api_remove),
     LOCAL(GET, "/grapevine/v1/status", READ, gv_cluster_api_status),
     LOCAL(GET, "/grapevine/v1/nodes", READ, gv_cluster_api_nodes),
+    LOCAL(POST, "/grapevine/v1/nodes/forget", CHANGE, gv_cluster_api_forget),
     LOCAL(GET, "/grapevine/v1/workers", READ, gv_cluster_api_workers),
     LOCAL(PUT, "/grapevine/v1/drained/{id}", CHANGE, gv_workers_api_drain),
     LOCAL(DELETE, "/grapevine/v1/drained/{id}", CHANGE, gv_workers_api_drain),
@@ -85,16 +89,57 @@ static bool matches(const struct route *route, const char *path)
            (strcmp(open, "/{path}") == 0 || strchr(path + stem + 1, '/') == NULL);
 }
 
-/* Check the API key. Changes are written to the audit log, refused ones too. */
-static bool admit(const struct route *route, const struct gv_admin_parts *parts,
-                  const struct gv_admin_request *request, struct gv_response *response)
+/* ?node=NAME says which node a request is meant for. A load balancer, or an address that has passed
+ * to another node, may deliver it elsewhere, where it must change nothing. */
+static bool is_meant_for_us(const struct gv_admin_parts *parts,
+                            const struct gv_admin_request *request, struct gv_response *response)
+{
+    char name[GV_NODE_NAME_MAX];
+    if (strncmp(request->path, "/grapevine/", 11) != 0 ||
+        !gv_request_parameter(request, "node", name, sizeof name) ||
+        strcmp(name, parts->shared->node_name) == 0) {
+        return true;
+    }
+    gv_response_error(response, 421, "WRONG_NODE", "this is node %s, not %s",
+                      parts->shared->node_name, name);
+    return false;
+}
+
+static struct gv_fan_out *call_handler(const struct route *route,
+                                       const struct gv_admin_parts *parts,
+                                       const struct gv_admin_request *request,
+                                       struct gv_response *response)
+{
+    if (!is_meant_for_us(parts, request, response)) {
+        return NULL;
+    }
+    if (route->fan_out != NULL) {
+        return route->fan_out(parts, request, response);
+    }
+    route->handle(parts, request, response);
+    return NULL;
+}
+
+/* Check the API key and call the handler. Changes are written to the audit log, refused ones too.
+ */
+static struct gv_fan_out *serve(const struct route *route, const struct gv_admin_parts *parts,
+                                const struct gv_admin_request *request,
+                                struct gv_response *response)
 {
     struct gv_auth_caller caller;
-    bool admitted = gv_auth_admit(parts, request, route->need, &caller, response);
-    if (route->need == GV_AUTH_CHANGE) {
-        gv_auth_audit(request, &caller, admitted);
+    bool is_admitted = gv_auth_admit(parts, request, route->need, &caller, response);
+    if (route->need != GV_AUTH_CHANGE) {
+        return is_admitted ? call_handler(route, parts, request, response) : NULL;
     }
-    return admitted;
+    struct gv_audit audit;
+    gv_audit_init(&audit, parts, request, &caller, is_admitted);
+    struct gv_fan_out *fan_out = is_admitted ? call_handler(route, parts, request, response) : NULL;
+    if (fan_out == NULL) {
+        gv_audit_write(&audit, response);
+    } else {
+        fan_out->audit = audit;
+    }
+    return fan_out;
 }
 
 /* The route of a request; NULL: none. `*is_known`: the path has one for another method. */
@@ -139,14 +184,7 @@ struct gv_fan_out *gv_routes_handle(const struct gv_admin_parts *parts,
                             "%.200s", request->path);
         return NULL;
     }
-    if (!admit(route, parts, request, response)) {
-        return NULL;
-    }
-    if (route->fan_out != NULL) {
-        return route->fan_out(parts, request, response);
-    }
-    route->handle(parts, request, response);
-    return NULL;
+    return serve(route, parts, request, response);
 }
 
 /* Paths below the router's own are its own, too, so that a mistyped one never reaches an engine. */

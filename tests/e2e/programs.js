@@ -24,7 +24,8 @@ const start = (program, flags, folder = process.env.GV_BIN) => new Promise((reso
 
 export const startEngine = async (...flags) => {
   const { child, line } = await start('mockworker', ['--port', '0', '--speed', '1', ...flags]);
-  return { child, url: `http://${/ready on (\S+)/.exec(line)[1]}` };
+  const urls = line.match(/\S+:\d+/g).map((address) => `http://${address}`); // several with --count
+  return { child, url: urls[0], urls };
 };
 
 export const startRouter = (...flags) => startRouterOf(process.env.GV_BIN, ...flags);

@@ -3,80 +3,16 @@
  */
 #include "ask.h"
 
-#include "fetch.h"
 #include "visible.h"
 
+#include <ctype.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-static struct fetch_options fetch_options_of(const struct context *context)
-{
-    return (struct fetch_options){.api_key = context->api_key,
-                                  .ca = context->ca,
-                                  .cert = context->cert,
-                                  .key = context->key,
-                                  .timeout_ms = context->timeout_ms};
-}
-
-/* Why there was no HTTP response, and what to do. */
-static const char *reason_of(const struct fetch *fetch)
-{
-    static const char *const reasons[GV_ERR_COUNT] = {
-        [GV_EREFUSED] = "the connection was refused; is a node running there?",
-        [GV_ETIMEOUT] = "no answer in time; is the address right, and is --timeout long enough?",
-        [GV_ECLOSED] = "the connection was closed without an answer; does the port want https://?",
-        [GV_EPROTO] = "what answers does not speak HTTP; is it the port of the mesh, or does it "
-                      "want https://?",
-        [GV_EIO] = "the host cannot be reached from here; is the address right?",
-        [GV_EINVAL] = "the host cannot be reached from here; is the address right?",
-        [GV_EAUTH] = "this machine forbids the connection; is there a firewall?",
-        [GV_EFULL] = "no file descriptor is left; raise the limit with ulimit -n",
-        [GV_EAGAIN] = "no port is left for the connection; try again in a minute",
-        [GV_ETOOBIG] = "the answer is longer than 64 MiB"};
-    if (fetch->detail[0] != '\0') {
-        return fetch->detail;
-    }
-    return reasons[fetch->err] != NULL ? reasons[fetch->err] : gv_err_text(fetch->err);
-}
-
-/* The response as JSON; NULL: `error` has the reason and `*outcome` is set. */
-static json_t *read_reply(struct fetch *fetch, char *error, size_t size, enum outcome *outcome)
-{
-    struct gv_slice bytes = gv_buf_slice(&fetch->reply);
-    if (fetch->err != GV_OK) {
-        snprintf(error, size, "%s: %s", fetch->url, reason_of(fetch));
-        *outcome = OUTCOME_UNREACHABLE;
-        return NULL;
-    }
-    if (fetch->status == 401 || fetch->status == 403) {
-        snprintf(error, size,
-                 fetch->status == 401
-                     ? "%s: the key was not accepted (401); give one with --api-key-file"
-                     : "%s: the key has not the right for this (403); give an admin's with "
-                       "--api-key-file",
-                 fetch->url);
-        *outcome = OUTCOME_REFUSED;
-        return NULL;
-    }
-    json_t *json = bytes.len == 0 ? NULL : json_loadb((const char *)bytes.data, bytes.len, 0, NULL);
-    bool is_report = fetch->status == 409 && json_object_get(json, "reasons") != NULL; /* reload */
-    if ((fetch->status != 200 && fetch->status != 202 && !is_report) || json == NULL) {
-        const char *message = text_of(json_object_get(json, "error"), "message");
-        message = message[0] != '\0' ? message : text_of(json, "error"); /* as /workers has it */
-        snprintf(error, size, "%s%.*s: answered %u %.200s%s", fetch->url,
-                 (int)strcspn(fetch->path, "?"), fetch->path, (unsigned)fetch->status,
-                 message[0] != '\0' ? message : "(is this a grapevine node?)",
-                 fetch->status == 404 && message[0] != '\0' && fetch->method == NULL
-                     ? "; is this a grapevine node, and as new as vinectl " GV_VERSION "?"
-                     : "");
-        json_decref(json);
-        *outcome =
-            fetch->status == 400 && fetch->method != NULL ? OUTCOME_USAGE : OUTCOME_UNREACHABLE;
-        return NULL;
-    }
-    return json;
-}
+#define NAME_PATH       "/grapevine/v1/digest" /* small, and every version has the node's name in it */
+#define NAMES_SHOWN_MAX 8                      /* in a verdict; stderr and JSON have all */
 
 json_t *ask_one(const struct context *context, const char *path, struct gv_slice body,
                 enum outcome *outcome)
@@ -87,106 +23,268 @@ json_t *ask_one(const struct context *context, const char *path, struct gv_slice
 json_t *ask_to(const struct context *context, const char *method, const char *path,
                struct gv_slice body, enum outcome *outcome)
 {
-    struct fetch fetch = {.url = context->endpoint, .path = path, .body = body, .method = method};
-    char error[400] = "";
-    struct fetch_options options = fetch_options_of(context);
+    struct fetch fetch = {.url = context->endpoint,
+                          .path = path,
+                          .body = body,
+                          .method = method,
+                          .tls_name = context->tls_name};
+    char error[ERROR_BYTES] = "";
+    struct fetch_options options = request_options(context);
     fetch_all(&fetch, 1, &options);
-    json_t *json = read_reply(&fetch, error, sizeof error, outcome);
-    if (json == NULL && !context->quiet) {
-        print_error("%s%s", error,
-                    fetch.err == GV_EREFUSED ? " Name another with --endpoint HOST:PORT" : "");
+    json_t *json = request_read(&fetch, error, outcome);
+    if (json == NULL) {
+        request_complain(context, &fetch, error);
     }
     fetch_deinit(&fetch);
     return json;
 }
 
-static int by_name(const void *a, const void *b)
+/* ---- requests that are meant for one node each ---- */
+
+struct batch {
+    struct fetch *fetches;   /* owned, with their paths */
+    struct answer **targets; /* owned array; the node of each fetch */
+    size_t count;
+};
+
+static void batch_init(struct batch *batch, size_t room)
 {
-    return strcmp(((const struct answer *)a)->node, ((const struct answer *)b)->node);
+    *batch = (struct batch){.fetches = new_array(room, sizeof *batch->fetches),
+                            .targets = new_array(room, sizeof *batch->targets)};
 }
 
-/* Fill `answers` with the members, without answers yet. False: out of memory. */
-static bool list_members(const json_t *nodes, const struct context *context,
-                         struct answers *answers)
+static void batch_deinit(struct batch *batch)
 {
-    const json_t *members = json_object_get(nodes, "nodes");
-    size_t count = json_array_size(members);
-    if (count > ANSWERS_MAX) {
-        count = ANSWERS_MAX;
+    for (size_t i = 0; i < batch->count; i++) {
+        free((char *)(uintptr_t)batch->fetches[i].path);
+        fetch_deinit(&batch->fetches[i]);
     }
-    answers->items = calloc(count + 1, sizeof *answers->items);
-    if (answers->items == NULL) {
+    free(batch->fetches);
+    free(batch->targets);
+}
+
+/* `path` with the parameter node=NAME; owned by the caller. */
+static char *path_for(const char *path, const char *node)
+{
+    size_t size = strlen(path) + sizeof "?node=" + 3 * strlen(node);
+    char *text = new_array(size, 1);
+    int len = snprintf(text, size, "%s%cnode=", path, strchr(path, '?') != NULL ? '&' : '?');
+    for (; *node != '\0'; node++) {
+        len += snprintf(text + len, size - (size_t)len,
+                        isalnum((unsigned char)*node) ? "%c" : "%%%02x", (unsigned char)*node);
+    }
+    return text;
+}
+
+static struct fetch *add_at_url(struct batch *batch, const struct answers *answers,
+                                struct answer *target, struct question question)
+{
+    batch->targets[batch->count] = target;
+    batch->fetches[batch->count] =
+        (struct fetch){.url = target->url,
+                       .path = path_for(question.path, target->node),
+                       .body = question.body,
+                       .tls_name = answers->tls_name[0] != '\0' ? answers->tls_name : NULL};
+    return &batch->fetches[batch->count++];
+}
+
+static void redirect_to_endpoint(struct fetch *fetch, const struct context *context,
+                                 const struct answer *target)
+{
+    fetch->url = context->endpoint;
+    fetch->addr = target->endpoint_addr;
+    fetch->tls_name = context->tls_name;
+}
+
+static void batch_run(struct batch *batch, const struct context *context)
+{
+    struct fetch_options options = request_options(context);
+    fetch_all(batch->fetches, batch->count, &options);
+}
+
+/* The answer, unless it is another node's. Earlier versions leave the name out of some answers. */
+static json_t *read_from(const struct fetch *fetch, const char *node, bool needs_name,
+                         char error[ERROR_BYTES])
+{
+    enum outcome ignored;
+    json_t *json = request_read(fetch, error, &ignored);
+    const char *name = text_of(json, "node");
+    if (json == NULL || strcmp(name, node) == 0 || (name[0] == '\0' && !needs_name)) {
+        return json;
+    }
+    snprintf(error, ERROR_BYTES, "%.300s: %s%.64s answers there", fetch->url,
+             name[0] != '\0' ? "node " : "another program", name);
+    json_decref(json);
+    return NULL;
+}
+
+static bool is_silent(const struct answer *answer)
+{
+    return answer->json == NULL && !member_has_status(answer, "left");
+}
+
+static void count_answers(struct answers *answers)
+{
+    answers->answered = 0;
+    answers->silent = 0;
+    for (size_t i = 0; i < answers->count; i++) {
+        const struct answer *answer = &answers->items[i];
+        answers->answered += answer->json != NULL;
+        answers->silent += is_silent(answer);
+    }
+}
+
+static void complain(const struct answer *answer)
+{
+    if (member_has_status(answer, "dead")) {
+        print_error("node %s is dead; if it is gone for good: vinectl nodes forget %s. %s",
+                    answer->node, answer->node, answer->error);
+    } else {
+        print_error("node %s: %s", answer->node, answer->error);
+    }
+}
+
+void ask_complain_of_all(const struct answers *answers)
+{
+    for (size_t i = 0; i < answers->count; i++) {
+        if (is_silent(&answers->items[i])) {
+            complain(&answers->items[i]);
+        }
+    }
+}
+
+/* ---- step 2 ---- */
+
+/* false: answer->error says why not. A URL that live nodes share leads to any of them. */
+static bool has_own_url(const struct answers *answers, struct answer *answer)
+{
+    if (answer->url[0] == '\0') {
+        snprintf(answer->error, sizeof answer->error, "it tells no address of its API");
         return false;
     }
-    answers->count = count;
-    for (size_t i = 0; i < count; i++) {
-        const json_t *member = json_array_get(members, i);
-        struct answer *answer = &answers->items[i];
-        snprintf(answer->node, sizeof answer->node, "%s", text_of(member, "name"));
-        snprintf(answer->status, sizeof answer->status, "%s", text_of(member, "status"));
-        snprintf(answer->url, sizeof answer->url, "%s",
-                 flag_of(member, "self") ? context->endpoint : text_of(member, "http_url"));
+    for (size_t i = 0; i < answers->count; i++) {
+        const struct answer *other = &answers->items[i];
+        if (other != answer && member_has_status(other, "alive") &&
+            strcmp(other->url, answer->url) == 0) {
+            snprintf(answer->error, sizeof answer->error,
+                     "%.127s is also the URL of node %.63s; each needs its own --advertise-url",
+                     other->url, other->node);
+            return false;
+        }
     }
-    qsort(answers->items, count, sizeof *answers->items, by_name);
     return true;
 }
 
-static bool should_ask(const struct context *context, const struct answer *answer)
+static void add_name_requests(struct batch *batch, const struct context *context,
+                              const struct answers *answers, struct answer *answer)
 {
-    if (context->asks_dead && strcmp(answer->status, "dead") == 0) {
-        return true;
+    const struct question question = {.path = NAME_PATH};
+    bool has_stand_in = answer->endpoint_addr.family != 0;
+    /* A single node is often behind a tunnel or a published port, where its own URL is of no use.
+     */
+    if ((answers->count > 1 || !has_stand_in) && has_own_url(answers, answer)) {
+        add_at_url(batch, answers, answer, question)->is_optional =
+            has_stand_in || member_has_status(answer, "dead");
     }
-    return strcmp(answer->status, "alive") == 0 || strcmp(answer->status, "suspect") == 0;
+    if (has_stand_in) {
+        redirect_to_endpoint(add_at_url(batch, answers, answer, question), context, answer);
+    }
+}
+
+bool ask_names(const struct context *context, struct answers *answers, enum outcome *outcome)
+{
+    struct batch batch;
+    if (!members_list(context, answers, outcome)) {
+        return false;
+    }
+    batch_init(&batch, 2 * answers->count);
+    for (size_t i = 0; i < answers->count; i++) {
+        if (!member_has_status(&answers->items[i], "left")) {
+            add_name_requests(&batch, context, answers, &answers->items[i]);
+        }
+    }
+    batch_run(&batch, context);
+    for (size_t i = 0; i < batch.count; i++) { /* a node's own URL comes before the endpoint */
+        struct answer *answer = batch.targets[i];
+        char later_error[ERROR_BYTES];
+        if (answer->json == NULL) {
+            answer->json = read_from(&batch.fetches[i], answer->node, true,
+                                     answer->error[0] == '\0' ? answer->error : later_error);
+            answer->is_via_endpoint = batch.fetches[i].addr.family != 0;
+        }
+    }
+    batch_deinit(&batch);
+    for (size_t i = 0; i < answers->count; i++) {
+        answers->items[i].is_unreachable = answers->items[i].json == NULL;
+    }
+    if (!context->quiet) {
+        ask_complain_of_all(answers);
+    }
+    count_answers(answers);
+    return true;
+}
+
+/* ---- step 3 ---- */
+
+void ask_each(const struct context *context, struct question question, struct answers *answers)
+{
+    struct batch batch;
+    batch_init(&batch, answers->count);
+    for (size_t i = 0; i < answers->count; i++) {
+        struct answer *answer = &answers->items[i];
+        if (answer->is_unreachable) {
+            continue;
+        }
+        struct fetch *fetch = add_at_url(&batch, answers, answer, question);
+        if (answer->is_via_endpoint) {
+            redirect_to_endpoint(fetch, context, answer);
+        }
+    }
+    batch_run(&batch, context);
+    for (size_t i = 0; i < batch.count; i++) {
+        const struct fetch *fetch = &batch.fetches[i];
+        struct answer *answer = batch.targets[i];
+        bool is_too_old = question.is_recent && fetch->err == GV_OK && fetch->status == 404;
+        json_decref(answer->json);
+        answer->json =
+            is_too_old ? json_object() : read_from(fetch, answer->node, false, answer->error);
+        /* A node that has refused one request may take the next; 200 and 421 are another node's. */
+        answer->is_unreachable =
+            answer->json == NULL &&
+            (fetch->err != GV_OK || fetch->status == 200 || fetch->status == 421);
+        if (answer->json == NULL && !context->quiet) {
+            complain(answer);
+        }
+    }
+    batch_deinit(&batch);
+    count_answers(answers);
 }
 
 bool ask_all(const struct context *context, const char *path, struct gv_slice body,
              struct answers *answers, enum outcome *outcome)
 {
-    *answers = (struct answers){.items = NULL};
-    json_t *nodes = ask_one(context, "/grapevine/v1/nodes", gv_slice_of(NULL, 0), outcome);
-    if (nodes == NULL) {
+    if (!ask_names(context, answers, outcome)) {
         return false;
     }
-    struct fetch *fetches =
-        calloc(json_array_size(json_object_get(nodes, "nodes")) + 1, sizeof *fetches);
-    if (fetches == NULL || !list_members(nodes, context, answers)) {
-        free(fetches);
-        json_decref(nodes);
-        *outcome = OUTCOME_UNREACHABLE;
-        return false;
-    }
-    json_decref(nodes);
-    size_t asked = 0;
-    for (size_t i = 0; i < answers->count; i++) {
-        if (should_ask(context, &answers->items[i]) && answers->items[i].url[0] != '\0') {
-            fetches[asked++] =
-                (struct fetch){.url = answers->items[i].url, .path = path, .body = body};
-        }
-    }
-    struct fetch_options options = fetch_options_of(context);
-    fetch_all(fetches, asked, &options);
-    for (size_t i = 0, at = 0; i < answers->count; i++) {
-        struct answer *answer = &answers->items[i];
-        if (!should_ask(context, answer)) {
-            continue;
-        }
-        if (answer->url[0] == '\0') {
-            snprintf(answer->error, sizeof answer->error, "it tells no address of its API");
-        } else {
-            enum outcome ignored = OUTCOME_OK;
-            answer->json = read_reply(&fetches[at], answer->error, sizeof answer->error, &ignored);
-            fetch_deinit(&fetches[at++]);
-        }
-        answers->answered += answer->json != NULL;
-        if (answer->json == NULL) {
-            answers->silent += strcmp(answer->status, "dead") != 0;
-            if (!context->quiet) {
-                print_error("node %s: %s", answer->node, answer->error);
-            }
-        }
-    }
-    free(fetches);
+    ask_each(context, (struct question){.path = path, .body = body}, answers);
     return true;
+}
+
+/* ---- verdicts ---- */
+
+const json_t *answers_own(const struct answers *answers)
+{
+    const json_t *own = NULL;
+    for (size_t i = 0; i < answers->count; i++) {
+        const struct answer *answer = &answers->items[i];
+        own = answer->json != NULL && (own == NULL || answer->is_own) ? answer->json : own;
+    }
+    return own;
+}
+
+enum outcome answers_outcome(const struct answers *answers, bool is_good)
+{
+    return answers->silent > 0 ? OUTCOME_PARTIAL : is_good ? OUTCOME_OK : OUTCOME_DEGRADED;
 }
 
 const char *verdict_word(const struct answers *answers)
@@ -194,10 +292,33 @@ const char *verdict_word(const struct answers *answers)
     return answers->silent > 0 ? "PARTIAL" : "healthy";
 }
 
-void answers_deinit(struct answers *answers)
+static json_t *unreached_names(const struct answers *answers)
 {
+    json_t *names = json_array();
     for (size_t i = 0; i < answers->count; i++) {
-        json_decref(answers->items[i].json);
+        if (is_silent(&answers->items[i])) {
+            json_array_append_new(names, json_string(answers->items[i].node));
+        }
     }
-    free(answers->items);
+    return names;
+}
+
+void print_verdict_line(const struct answers *answers, const char *format, ...)
+{
+    char verdict[2048];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(verdict, sizeof verdict, format, args);
+    va_end(args);
+    json_t *names = unreached_names(answers);
+    char *text = join_texts(names, NAMES_SHOWN_MAX);
+    print_line(stdout, "%s%s%s", verdict, text[0] != '\0' ? "; not reached: " : "", text);
+    free(text);
+    json_decref(names);
+}
+
+void print_verdict_json(const struct answers *answers, json_t *json)
+{
+    json_object_set_new(json, "unreached", unreached_names(answers));
+    print_json(json);
 }

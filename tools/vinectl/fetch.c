@@ -15,27 +15,33 @@
 
 #include <stdio.h>
 
-#define TARGET_BYTES_MAX 4200 /* of a path with its parameters */
+#define TARGET_BYTES_MAX 4500 /* of a path with its parameters */
+#define CONNECT_MS       1000 /* for one address, while the name has another */
 #define REPLY_MAX        ((size_t)64 * 1024 * 1024)
 
 struct batch {
     struct gv_loop *loop;         /* owned */
     struct gv_resolver *resolver; /* owned */
     struct gv_tls *tls;           /* owned; NULL until an https:// URL is asked */
-    size_t open_count;            /* requests without a result */
+    struct gv_timer *grace;       /* owned; ends the optional requests */
+    struct transfer *transfers;   /* owned */
+    size_t count;
+    size_t open_count; /* requests without a result */
+    bool has_response;
+    struct gv_addr *found; /* borrowed; not NULL: the host is only looked up, into this */
+    size_t found_count;
     const struct fetch_options *options;
 };
-
-#define ADDRS_MAX 16 /* of one name, tried one after the other */
 
 /* One request under way. */
 struct transfer {
     struct batch *batch;
     struct fetch *fetch;
     struct gv_uri uri;
-    struct gv_stream *stream; /* NULL before the connect and after the close */
-    struct gv_parser *parser; /* owned */
-    struct gv_addr addrs[ADDRS_MAX];
+    struct gv_stream *stream;       /* NULL before the connect and after the close */
+    struct gv_parser *parser;       /* owned */
+    struct gv_timer *connect_timer; /* owned */
+    struct gv_addr addrs[FETCH_ADDRS_MAX];
     size_t addr_count;
     size_t addr_next;
     bool is_connected; /* once; then no other address is tried */
@@ -51,6 +57,10 @@ static void finish(struct transfer *transfer, enum gv_err err)
     transfer->fetch->err = err;
     if (transfer->stream != NULL) {
         gv_stream_close(transfer->stream);
+    }
+    if (err == GV_OK && !transfer->batch->has_response) {
+        transfer->batch->has_response = true;
+        gv_timer_start(transfer->batch->grace, FETCH_GRACE_MS, 0);
     }
     transfer->batch->open_count -= 1;
     if (transfer->batch->open_count == 0) {
@@ -177,7 +187,8 @@ static enum gv_err start_tls(struct transfer *transfer)
             return err;
         }
     }
-    return gv_stream_secure(transfer->stream, batch->tls, transfer->uri.host);
+    const char *name = transfer->fetch->tls_name;
+    return gv_stream_secure(transfer->stream, batch->tls, name != NULL ? name : transfer->uri.host);
 }
 
 /* Connect to the next address. A name can stand for all nodes, and any of them can answer. False:
@@ -192,6 +203,7 @@ static bool connect_next(struct transfer *transfer)
                                 &stream_events, transfer, limits, &transfer->stream);
         transfer->addr_next += 1;
     }
+    gv_timer_start(transfer->connect_timer, CONNECT_MS, 0);
     if (err == GV_OK && strcmp(transfer->uri.scheme, "https") == 0) {
         err = start_tls(transfer);
         if (err != GV_OK) {
@@ -199,6 +211,16 @@ static bool connect_next(struct transfer *transfer)
         }
     }
     return err == GV_OK || transfer->ended;
+}
+
+/* A host that is gone refuses nothing. Nothing was sent yet; on_closed() takes the next address. */
+static void on_connect_time(void *owner)
+{
+    struct transfer *transfer = owner;
+    if (!transfer->ended && !transfer->is_connected && transfer->stream != NULL &&
+        transfer->addr_next < transfer->addr_count) {
+        gv_stream_close(transfer->stream);
+    }
 }
 
 static void describe_lookup(struct transfer *transfer, enum gv_err err)
@@ -219,15 +241,19 @@ static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addr
     if (transfer->ended) {
         return;
     }
-    if (err == GV_OK) {
-        transfer->addr_count = count < ADDRS_MAX ? count : ADDRS_MAX;
-        memcpy(transfer->addrs, addrs, transfer->addr_count * sizeof addrs[0]);
-        if (!connect_next(transfer)) {
-            finish(transfer, GV_EREFUSED);
-        }
-    } else {
+    if (err != GV_OK) {
         describe_lookup(transfer, err);
         finish(transfer, err);
+        return;
+    }
+    transfer->addr_count = count < FETCH_ADDRS_MAX ? count : FETCH_ADDRS_MAX;
+    memcpy(transfer->addrs, addrs, transfer->addr_count * sizeof addrs[0]);
+    if (transfer->batch->found != NULL) {
+        memcpy(transfer->batch->found, transfer->addrs, sizeof transfer->addrs);
+        transfer->batch->found_count = transfer->addr_count;
+        finish(transfer, GV_OK);
+    } else if (!connect_next(transfer)) {
+        finish(transfer, GV_EREFUSED);
     }
 }
 
@@ -245,6 +271,12 @@ static void begin(struct transfer *transfer)
             gv_parser_new(GV_PARSER_RESPONSE, limits, &parser_events, transfer, &transfer->parser);
     }
     if (err == GV_OK) {
+        err = gv_timer_open(transfer->batch->loop, on_connect_time, transfer,
+                            &transfer->connect_timer);
+    }
+    if (err == GV_OK && transfer->fetch->addr.family != 0) {
+        on_resolved(transfer, GV_OK, &transfer->fetch->addr, 1, 0);
+    } else if (err == GV_OK) {
         err = gv_resolve(transfer->batch->resolver, transfer->uri.host, transfer->uri.port,
                          on_resolved, transfer);
         if (err != GV_OK) {
@@ -256,63 +288,92 @@ static void begin(struct transfer *transfer)
     }
 }
 
-struct deadline {
-    struct transfer *transfers;
-    size_t count;
-};
+static void give_up(struct batch *batch, bool only_optional)
+{
+    for (size_t i = 0; i < batch->count; i++) {
+        struct transfer *transfer = &batch->transfers[i];
+        if (transfer->ended || (only_optional && !transfer->fetch->is_optional)) {
+            continue;
+        }
+        if (transfer->addr_count == 0) {
+            describe_lookup(transfer, GV_ETIMEOUT);
+        }
+        finish(transfer, GV_ETIMEOUT);
+    }
+}
 
 static void on_deadline(void *owner)
 {
-    struct deadline *deadline = owner;
-    for (size_t i = 0; i < deadline->count; i++) {
-        finish(&deadline->transfers[i], GV_ETIMEOUT);
-    }
+    give_up(owner, false);
 }
 
-static void run(struct batch *batch, struct transfer *transfers, size_t count)
+static void on_grace_over(void *owner)
 {
-    struct deadline deadline = {.transfers = transfers, .count = count};
-    struct gv_timer *timer = NULL;
-    if (gv_timer_open(batch->loop, on_deadline, &deadline, &timer) != GV_OK) {
-        on_deadline(&deadline);
-        return;
-    }
-    gv_timer_start(timer, batch->options->timeout_ms, 0);
-    for (size_t i = 0; i < count; i++) {
-        begin(&transfers[i]);
-    }
-    if (batch->open_count > 0) {
-        gv_loop_run(batch->loop);
-    }
-    gv_timer_close(timer);
+    give_up(owner, true);
 }
 
-void fetch_all(struct fetch *fetches, size_t count, const struct fetch_options *options)
+static void run(struct batch *batch)
 {
-    struct batch batch = {.open_count = count, .options = options};
+    struct gv_timer *deadline = NULL;
+    if (gv_timer_open(batch->loop, on_deadline, batch, &deadline) == GV_OK &&
+        gv_timer_open(batch->loop, on_grace_over, batch, &batch->grace) == GV_OK) {
+        gv_timer_start(deadline, batch->options->timeout_ms, 0);
+        for (size_t i = 0; i < batch->count; i++) {
+            begin(&batch->transfers[i]);
+        }
+        if (batch->open_count > 0) {
+            gv_loop_run(batch->loop);
+        }
+    }
+    for (size_t i = 0; i < batch->count; i++) {
+        gv_timer_close(batch->transfers[i].connect_timer);
+    }
+    gv_timer_close(batch->grace);
+    gv_timer_close(deadline);
+}
+
+static void carry_out(struct batch *batch, struct fetch *fetches)
+{
+    size_t count = batch->count;
     struct transfer *transfers = gv_mem_new(GV_MEM_GENERAL, (count + 1) * sizeof *transfers);
     for (size_t i = 0; i < count; i++) {
         fetches[i].err = GV_ENOMEM;
         gv_buf_init(&fetches[i].reply, GV_MEM_BUFFER, REPLY_MAX);
     }
-    if (transfers == NULL || gv_loop_new("vinectl", &batch.loop) != GV_OK) {
+    if (transfers == NULL || gv_loop_new("vinectl", &batch->loop) != GV_OK) {
         gv_mem_free(GV_MEM_GENERAL, transfers);
         return;
     }
-    if (count > 0 && gv_resolver_open(batch.loop, &batch.resolver) == GV_OK) {
+    if (count > 0 && gv_resolver_open(batch->loop, &batch->resolver) == GV_OK) {
         for (size_t i = 0; i < count; i++) {
-            transfers[i].batch = &batch;
+            transfers[i].batch = batch;
             transfers[i].fetch = &fetches[i];
         }
-        run(&batch, transfers, count);
-        gv_resolver_close(batch.resolver);
+        batch->transfers = transfers;
+        batch->open_count = count;
+        run(batch);
+        gv_resolver_close(batch->resolver);
     }
-    gv_loop_free(batch.loop);
-    gv_tls_free(batch.tls);
+    gv_loop_free(batch->loop);
+    gv_tls_free(batch->tls);
     for (size_t i = 0; i < count; i++) {
         gv_parser_free(transfers[i].parser);
     }
     gv_mem_free(GV_MEM_GENERAL, transfers);
+}
+
+void fetch_all(struct fetch *fetches, size_t count, const struct fetch_options *options)
+{
+    struct batch batch = {.count = count, .options = options};
+    carry_out(&batch, fetches);
+}
+
+size_t fetch_addresses(struct fetch *fetch, const struct fetch_options *options,
+                       struct gv_addr addrs[FETCH_ADDRS_MAX])
+{
+    struct batch batch = {.count = 1, .options = options, .found = addrs};
+    carry_out(&batch, fetch);
+    return batch.found_count;
 }
 
 void fetch_deinit(struct fetch *fetch)

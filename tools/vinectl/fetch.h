@@ -4,14 +4,21 @@
 #ifndef GV_VINECTL_FETCH_H
 #define GV_VINECTL_FETCH_H
 
+#include "grapevine/base/addr.h"
 #include "grapevine/base/buf.h"
 #include "grapevine/base/err.h"
+
+#define FETCH_ADDRS_MAX 16   /* of one name; further ones are not used */
+#define FETCH_GRACE_MS  2000 /* for optional requests, from the first response of a batch on */
 
 struct fetch {
     const char *url;      /* borrowed: of the node, "http://host:port" */
     const char *path;     /* borrowed: "/grapevine/v1/status" */
     struct gv_slice body; /* borrowed; data NULL: GET, else POST */
     const char *method;   /* static; NULL: GET or POST, depending on the body */
+    const char *tls_name; /* borrowed: to verify in the certificate; NULL: the host of `url` */
+    struct gv_addr addr;  /* to connect to; unset: the first address of the host that accepts */
+    bool is_optional;     /* it is given up after FETCH_GRACE_MS, since its host may be gone */
     /* the result */
     enum gv_err err;     /* GV_OK: there is a response */
     uint16_t status;     /* of the response */
@@ -30,6 +37,11 @@ struct fetch_options {
 
 /** Carry out `count` requests. Sets the result of each; call fetch_deinit() on each afterwards. */
 void fetch_all(struct fetch *fetches, size_t count, const struct fetch_options *options);
+
+/** Only look up the host of `fetch`. Returns the number of addresses; 0: `fetch` has the reason.
+ * Call fetch_deinit() afterwards. */
+size_t fetch_addresses(struct fetch *fetch, const struct fetch_options *options,
+                       struct gv_addr addrs[FETCH_ADDRS_MAX]);
 
 void fetch_deinit(struct fetch *fetch);
 

@@ -18,7 +18,8 @@
 static const struct command commands[] = {
     {"status", "", "the whole cluster on one screen, and a verdict",
      "Asks all nodes. DIGEST is the beginning and the end of what 'diff' shows: who has the same "
-     "holds the same state. A line 'alarms' says what to look at; 'gossip' says what each means.\n",
+     "holds the same state. Lines 'differs' name options and key sets that are not the same on all "
+     "nodes. A line 'alarms' says what to look at; 'gossip' says what each means.\n",
      false, status_command},
     {"top", "[-o wide]",
      "traffic of the whole cluster, live: rates, load, cache hits, first-token times",
@@ -31,14 +32,17 @@ static const struct command commands[] = {
      "  TOK/s  output tokens\n"
      "  BLOCKS-HELD  how much of the prompt the chosen worker had\n",
      false, top_command},
-    {"nodes", "[-o wide]", "the router nodes, as the node asked sees them",
+    {"nodes", "[-o wide] [forget NAME]",
+     "the router nodes, as the node asked sees them; forget one that is gone",
+     "  nodes forget NAME  take a node that is dead or has left off the lists of all nodes; it can "
+     "join again\n"
      "STATUS: alive, suspect (does not answer), dead, left. SESSION: a connection of the node "
      "asked "
      "with it; beyond 32 nodes each has 8 to 12 of them. Wide: when it was heard last, how many "
      "of "
      "its operations are applied, how many are missing, its clock, and what the others say of it.\n"
      "Exit: 1 when a node that has not left is not alive, or its clock is half a minute off.\n",
-     false, nodes_command},
+     true, nodes_command},
     {"reachability", "", "what every node thinks of every other; finds one-sided views",
      "A row is who says it, a column whom it is about. open: alive and in session; alive: "
      "without.\n"
@@ -53,7 +57,8 @@ static const struct command commands[] = {
      "  --for ready          no node is dead or in doubt, all take requests\n"
      "  --nodes N            and at least so many are alive [1]\n"
      "  --timeout SECONDS    [60]\n"
-     "Goes on while nobody answers. Exit: 0 when it holds, 124 when not in time.\n",
+     "Goes on while nobody answers. Exit: 0 when it holds, 4 when it holds but a node is dead, 124 "
+     "when not in time.\n",
      false, wait_command},
     {"workers", "[add|drain|undrain|remove|wait]",
      "the workers: pool, state, load, prompt blocks held; add, drain or remove one",
@@ -66,7 +71,8 @@ static const struct command commands[] = {
      "URL may be HOST:PORT or a worker's id. Fields: pool=regular|prefill|decode, model=NAME and "
      "label=NAME=VALUE (both repeatable), runtime=KIND, bootstrap-port=PORT, priority=N, cost=N, "
      "key-file=FILE.\n"
-     "Exit: 124 when not within --timeout [600]; the change stays in force.\n",
+     "Exit: 4 when it holds but some nodes were not reached, 124 when not within --timeout [600]; "
+     "the change stays in force.\n",
      true, workers_command},
     {"tree", "", "the tries: one per pool::model, who holds how much", "", false, tree_command},
     {"explain", "[--one-node] FILE|-",
@@ -76,10 +82,13 @@ static const struct command commands[] = {
      "  --routing-key KEY    as if it were sent with X-SMG-Routing-Key\n"
      "  --target-worker W    as if it were sent with X-SMG-Target-Worker\n",
      true, explain_command},
-    {"diff", "[--deep]", "do all nodes agree? compares the state digests",
+    {"diff", "[--deep]", "what differs between the nodes: state, options, keys",
      "  --deep               the tries themselves, too, not only what was applied to them\n"
      "Asks up to five times while nodes differ: they are not asked at the same instant.\n"
-     "Exit: 0 one state, 1 several, 4 one, but some nodes did not answer.\n",
+     "HAVE: what these nodes have and others lack; keys appear as keyed digests. Options that name "
+     "a node or fit it to its host are left out. Other lists of workers are shown, but are no "
+     "fault.\n"
+     "Exit: 0 all agree, 1 they differ, 4 some nodes were not reached.\n",
      false, diff_command},
     {"keys", "generate|list|install|use|retire|edit", "make the mesh's keys, and rotate them",
      "  keys generate [FILE]                       a ring with one new key, mode 0600\n"
@@ -98,8 +107,9 @@ static const struct command commands[] = {
      "  settings set NAME VALUE\n"
      "  settings unset NAME                        as each node was started\n",
      true, settings_command},
-    {"config", "[-o wide] [WORD...]",
+    {"config", "[--all-nodes] [WORD...]",
      "the options in force on the node asked, and where each is from",
+     "  --all-nodes  of every node, with keyed digests of the keys\n"
      "Shows the options that were set; with -o wide all; with words those that have one in their "
      "name. SOURCE: default, file, environment, flag, or a setting of the cluster. Keys are only "
      "counted.\n",
@@ -115,7 +125,8 @@ static const struct {
     const char *call;
     const char *what;
 } flags[] = {
-    {"--endpoint URL", "the data or admin port of any node; also HOST:PORT, HOST or :PORT "
+    {"--endpoint URL", "the data or admin port of any node, a name for many, or a load balancer; "
+                       "also HOST:PORT, HOST or :PORT "
                        "[$GRAPEVINE_ENDPOINT, else 127.0.0.1:30000]"},
     {"--api-key-file FILE",
      "the key, when the cluster asks for one: the first in the file [$VINECTL_API_KEY_FILE, else "
@@ -124,7 +135,10 @@ static const struct {
                       "those of the system]"},
     {"--cert FILE", "https: a certificate for nodes that ask for one [$GRAPEVINE_CERT]"},
     {"--key FILE", "https: its key [$GRAPEVINE_KEY]"},
-    {"--timeout SECONDS", "for everything together [5; wait, reload: 60; changes to workers: 600]"},
+    {"--tls-name NAME", "https: the name to verify in all certificates [$VINECTL_TLS_NAME, else "
+                        "the nodes' --cluster-tls-name, else the host of each URL]"},
+    {"--timeout SECONDS",
+     "for an answer [5; reload: 60]; for all of wait [60] and of changes to workers [600]"},
     {"-o, --output FORMAT", "table, wide (all columns) or json [table]"},
     {"-w, --watch", "repeat the command until q or Ctrl-C"},
     {"--interval SECONDS", "between the runs of --watch and top [2]"},
@@ -132,7 +146,8 @@ static const struct {
      "colour: 'always', 'never', or 'auto': on a terminal, unless $NO_COLOR is set [auto]"},
     {"--width COLUMNS", "fit tables to this width [that of the terminal]"},
     {"--no-headers", "tables without their first line"},
-    {"--all-nodes", "explain: on all nodes, side by side, the default; reload: on all nodes"},
+    {"--all-nodes",
+     "explain: on all nodes, side by side, the default; config, reload: on all nodes"},
     {"--one-node", "explain: only on the node asked"},
     {"--deep", "diff: compare the tries themselves, too"},
     {"--for STATE",
@@ -267,6 +282,6 @@ void help_all(FILE *out)
         print_entry(out, flags[i].call, flags[i].what);
     }
     fputs("\nExit codes: 0 healthy, 1 degraded, 2 usage, 3 node unreachable,\n"
-          "4 some nodes silent, 5 key refused, 124 wait: not in time\n",
+          "4 some nodes not reached, 5 key refused, 124 wait: not in time\n",
           out);
 }

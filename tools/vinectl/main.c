@@ -22,6 +22,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <time.h>
 #include <unistd.h>
 
 #define USUAL_PORT "30000"
@@ -55,6 +56,43 @@ uint64_t number_of(const json_t *json, const char *name)
 bool flag_of(const json_t *json, const char *name)
 {
     return json_is_true(json_object_get(json, name));
+}
+
+char *join_texts(const json_t *texts, size_t shown_max)
+{
+    size_t count = json_array_size(texts);
+    size_t shown = count < shown_max ? count : shown_max;
+    size_t size = 40; /* for the number of the others */
+    for (size_t i = 0; i < shown; i++) {
+        size += json_string_length(json_array_get(texts, i)) + 2;
+    }
+    char *joined = new_array(size, 1);
+    size_t len = 0;
+    for (size_t i = 0; i < shown; i++) {
+        const char *text = json_string_value(json_array_get(texts, i));
+        len += (size_t)snprintf(joined + len, size - len, "%s%s", i > 0 ? ", " : "",
+                                text != NULL ? text : "");
+    }
+    if (shown < count) {
+        snprintf(joined + len, size - len, " and %zu more", count - shown);
+    }
+    return joined;
+}
+
+void *new_array(size_t count, size_t size)
+{
+    void *memory = calloc(count + 1, size);
+    if (memory == NULL) {
+        fputs("vinectl: out of memory\n", stderr);
+        exit(OUTCOME_DEGRADED);
+    }
+    return memory;
+}
+
+void pause_ms(unsigned ms)
+{
+    const struct timespec pause = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000L};
+    nanosleep(&pause, NULL);
 }
 
 GV_PRINTF(1, 2) static enum outcome usage(const char *format, ...)
@@ -120,6 +158,7 @@ struct values {
     const char *ca;
     const char *cert;
     const char *key;
+    const char *tls_name;
     const char *interval;
     const char *color;
     const char *width;
@@ -238,6 +277,8 @@ static enum outcome apply(struct values *values, struct context *context)
     context->ca = values->ca;
     context->cert = values->cert;
     context->key = values->key;
+    context->tls_name =
+        values->tls_name != NULL && values->tls_name[0] != '\0' ? values->tls_name : NULL;
     if (apply_endpoint(values, context) != OUTCOME_OK ||
         apply_terminal(values, context) != OUTCOME_OK) {
         return OUTCOME_USAGE;
@@ -276,7 +317,7 @@ static enum outcome run(const struct context *context, const char *name)
     return watch_command(context, command->run);
 }
 
-#define SETTINGS_MAX 6 /* calls of setting() */
+#define SETTINGS_MAX 7 /* calls of setting() */
 
 /* The value of a variable, read as a router reads it; it lasts until the program ends. */
 static const char *setting(const char *variable, const char *otherwise)
@@ -355,6 +396,7 @@ int main(int argc, char **argv)
         .ca = setting("GRAPEVINE_CACERT", NULL),
         .cert = setting("GRAPEVINE_CERT", NULL),
         .key = setting("GRAPEVINE_KEY", NULL),
+        .tls_name = setting("VINECTL_TLS_NAME", NULL),
         .output = "table",
         .interval = "2",
         .color = "auto",
@@ -376,7 +418,8 @@ int main(int argc, char **argv)
                                  {"--nodes", &values.nodes},
                                  {"--cacert", &values.ca},
                                  {"--cert", &values.cert},
-                                 {"--key", &values.key}};
+                                 {"--key", &values.key},
+                                 {"--tls-name", &values.tls_name}};
     struct context context = {.headers = true, .args = argv};
     const char *command = NULL;
     bool wants_help = false;

@@ -14,7 +14,7 @@ enum outcome {
     OUTCOME_DEGRADED = 1,    /* something is not as it should be */
     OUTCOME_USAGE = 2,       /* the command line is wrong */
     OUTCOME_UNREACHABLE = 3, /* the node asked did not answer */
-    OUTCOME_PARTIAL = 4,     /* some nodes did not answer */
+    OUTCOME_PARTIAL = 4,     /* some nodes were not reached */
     OUTCOME_REFUSED = 5,     /* the key was not accepted */
     OUTCOME_TIMEOUT = 124    /* wait: the state was not reached in time; the code of timeout(1) */
 };
@@ -25,14 +25,15 @@ struct context {
     const char *ca;          /* --cacert; NULL: the system's certificate authorities */
     const char *cert;        /* --cert, the client certificate; NULL: none */
     const char *key;         /* --key of --cert */
-    uint64_t timeout_ms;     /* for all requests of the command together */
+    const char *tls_name;    /* --tls-name, to verify in certificates; NULL: the hosts of URLs */
+    uint64_t timeout_ms;     /* for each round of requests */
     uint64_t interval_ms;    /* between the runs of --watch */
     bool watch;              /* --watch */
     bool json;               /* -o json */
     bool wide;               /* -o wide: more columns */
     bool deep;               /* --deep */
     bool no_wait;            /* --no-wait of workers */
-    bool all_nodes;          /* --all-nodes of reload */
+    bool all_nodes;          /* --all-nodes of reload and config */
     bool one_node;           /* --one-node of explain: only the endpoint's node */
     bool headers;            /* tables begin with the names of their columns */
     const char *keyring;     /* --mesh-keyring of keys install; NULL: none */
@@ -41,7 +42,6 @@ struct context {
     const char *target;      /* --target-worker of explain; NULL: none */
     const char *until;       /* --for of wait: "converged" or "ready" */
     uint64_t node_count;     /* --nodes of wait: at least so many are alive */
-    bool asks_dead;          /* ask_all() also asks members that are seen as dead */
     bool quiet;              /* no messages on stderr about nodes that do not answer */
     int arg_count;           /* arguments behind the name of the command */
     char **args;             /* borrowed */
@@ -52,6 +52,7 @@ typedef enum outcome (*command_fn)(const struct context *context);
 enum outcome status_command(const struct context *context);
 enum outcome top_command(const struct context *context);
 enum outcome nodes_command(const struct context *context);
+enum outcome forget_command(const struct context *context);
 enum outcome workers_command(const struct context *context);
 enum outcome tree_command(const struct context *context);
 enum outcome explain_command(const struct context *context);
@@ -78,5 +79,13 @@ const char *text_of(const json_t *json, const char *name);
 uint64_t number_of(const json_t *json, const char *name);
 
 bool flag_of(const json_t *json, const char *name);
+
+/** The texts of an array as "a, b and 3 more", at most `shown_max` of them. Owned by the caller. */
+char *join_texts(const json_t *texts, size_t shown_max);
+
+/** Zeroed memory, to be freed with free(). Never NULL: without memory the program ends. */
+void *new_array(size_t count, size_t size);
+
+void pause_ms(unsigned ms);
 
 #endif

@@ -129,6 +129,10 @@ GV_MUST_USE enum gv_err gv_mesh_set_worker_key(struct gv_mesh *mesh, const char 
 GV_MUST_USE enum gv_err gv_mesh_put_setting(struct gv_mesh *mesh, const char *name,
                                             const char *value);
 
+/** Make all nodes forget a member, unless it is alive or suspect by then. Any thread. Errors:
+ * GV_EFULL. */
+GV_MUST_USE enum gv_err gv_mesh_forget_member(struct gv_mesh *mesh, const char *name);
+
 /** Replace options.quota; the old one stays borrowed. Any thread. Errors: GV_EFULL. */
 GV_MUST_USE enum gv_err gv_mesh_set_quota(struct gv_mesh *mesh, struct gv_quota *quota);
 

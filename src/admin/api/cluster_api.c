@@ -6,6 +6,7 @@
  */
 #include "admin/admin_internal.h"
 #include "admin/api/cache_state.h"
+#include "admin/json_input.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/routing/panic.h"
 
@@ -226,10 +227,53 @@ void gv_cluster_api_nodes(const struct gv_admin_parts *parts,
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
         return;
     }
-    json_t *json = json_pack("{s:s, s:s, s:o}", "node", view.node, "cluster_id", view.cluster_id,
-                             "nodes", members_json(&view));
+    json_t *json = json_pack("{s:s, s:s, s:o, s:s?}", "node", view.node, "cluster_id",
+                             view.cluster_id, "nodes", members_json(&view), "tls_name",
+                             parts->shared->config->cluster_tls_name);
     gv_mesh_view_deinit(&view);
     gv_response_json(response, 200, json);
+}
+
+/* A name that is not listed is no error: another node may have been asked a moment earlier. */
+static void forget(const struct gv_admin_parts *parts, const struct gv_mesh_view *view,
+                   const char *name, struct gv_response *response)
+{
+    const struct gv_member *member = NULL;
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        member = strcmp(view->members[i].name, name) == 0 ? &view->members[i] : member;
+    }
+    if (member != NULL && member->status < GV_MEMBER_DEAD) {
+        gv_response_error(response, 409, "NODE_IS_ALIVE",
+                          "node %s is %s; only one that is dead or has left can be forgotten", name,
+                          status_names[member->status]);
+    } else if (member != NULL && gv_mesh_forget_member(parts->mesh, name) != GV_OK) {
+        gv_response_problem(response, GV_PROBLEM_OVERLOADED, "too much waits for the mesh");
+    } else {
+        gv_response_json(response, 200,
+                         json_pack("{s:s, s:s, s:s}", "node", view->node, "name", name, "status",
+                                   member != NULL ? "forgotten" : "unknown"));
+    }
+}
+
+void gv_cluster_api_forget(const struct gv_admin_parts *parts,
+                           const struct gv_admin_request *request, struct gv_response *response)
+{
+    struct gv_mesh_view view;
+    json_t *body = gv_request_json(request, response);
+    if (body == NULL) {
+        return;
+    }
+    const char *name = json_string_value(gv_json_input_find(body, "name"));
+    if (name == NULL) {
+        gv_response_problem(response, GV_PROBLEM_BAD_FIELD,
+                            "the body must be an object with the text 'name'");
+    } else if (gv_mesh_view_get(parts->mesh, &view) != GV_OK) {
+        gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
+    } else {
+        forget(parts, &view, name, response);
+        gv_mesh_view_deinit(&view);
+    }
+    json_decref(body);
 }
 
 /* Live blocks of a worker over all tries of its pool. */

@@ -26,9 +26,10 @@ void gv_keys_api_list(const struct gv_admin_parts *parts, const struct gv_admin_
         json_array_append_new(ids, id_json(keys.ids[i]));
     }
     gv_response_json(response, 200,
-                     json_pack("{s:b, s:b, s:o, s:o, s:o}", "encrypted", keys.count > 0, "applied",
-                               (int)keys.applied, "keys", ids, "active", id_json(keys.active),
-                               "fingerprint", id_json(keys.fingerprint)));
+                     json_pack("{s:s, s:b, s:b, s:o, s:o, s:o}", "node", parts->shared->node_name,
+                               "encrypted", keys.count > 0, "applied", (int)keys.applied, "keys",
+                               ids, "active", id_json(keys.active), "fingerprint",
+                               id_json(keys.fingerprint)));
 }
 
 /* Copy the text `name` of the body; false when the response is a problem. */

@@ -26,6 +26,7 @@ enum command_kind {
     COMMAND_QUOTA,
     COMMAND_HEALTH,
     COMMAND_SETTING,
+    COMMAND_FORGET,
     COMMAND_COMPARE,
     COMMAND_WAKE
 };
@@ -67,6 +68,11 @@ struct setting_command {
     char name[GV_SETTING_NAME_MAX];
     char value[GV_SETTING_VALUE_MAX];
     bool is_unset;
+};
+
+struct forget_command {
+    struct command head;
+    char name[GV_NODE_NAME_MAX];
 };
 
 static bool changes_workers(enum command_kind kind)
@@ -261,6 +267,16 @@ enum gv_err gv_mesh_put_setting(struct gv_mesh *mesh, const char *name, const ch
     return post(mesh, command);
 }
 
+enum gv_err gv_mesh_forget_member(struct gv_mesh *mesh, const char *name)
+{
+    struct forget_command *command = write_command(mesh, COMMAND_FORGET, sizeof *command);
+    if (command == NULL) {
+        return GV_EFULL;
+    }
+    gv_slice_copy_text(gv_slice_text(name), command->name, sizeof command->name);
+    return post(mesh, command);
+}
+
 void gv_mesh_compare(struct gv_mesh *mesh)
 {
     struct command *command =
@@ -323,6 +339,14 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
     case COMMAND_SETTING: {
         const struct setting_command *setting = command;
         gv_apply_put_setting(mesh, setting->name, setting->is_unset ? NULL : setting->value);
+        break;
+    }
+    case COMMAND_FORGET: {
+        const struct forget_command *forget = command;
+        if (gv_gossip_forget_member(mesh->gossip, forget->name, gv_mesh_now()) == GV_EREFUSED) {
+            gv_log(GV_LOG_WARN, "member.kept", GV_STR("member", forget->name),
+                   GV_STR("why", "it came back before it could be forgotten"));
+        }
         break;
     }
     case COMMAND_COMPARE:

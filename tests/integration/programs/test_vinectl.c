@@ -63,8 +63,9 @@ static void any_node_shows_the_whole_cluster_with_a_verdict(void)
 
     gv_process_kill(&world.nodes[2].process);
     CU_ASSERT_TRUE(gv_world_await_members(&world, 2));
-    CU_ASSERT_EQUAL(run(port, ARGS("status")), 1);
+    CU_ASSERT_EQUAL(run(port, ARGS("status")), 4);
     CU_ASSERT_TRUE(said("DEGRADED: 1 of 3 nodes are not alive"));
+    CU_ASSERT_TRUE(said("not reached: node-c"));
     gv_world_end(&world);
 }
 
@@ -170,12 +171,13 @@ static void reachability_compares_the_views_of_all_nodes(void)
 
     gv_process_kill(&world.nodes[2].process);
     CU_ASSERT_TRUE(gv_test_await(is_seen_dead, &world, 0));
-    CU_ASSERT_EQUAL(run(port, ARGS("reachability")), 1);
+    CU_ASSERT_EQUAL(run(port, ARGS("reachability")), 4);
     CU_ASSERT_TRUE(said("0 one-sided pairs, 0 pairs apart, 1 nodes silent"));
-    CU_ASSERT_EQUAL(run(port, ARGS("nodes", "-o", "wide")), 1);
+    CU_ASSERT_EQUAL(run(port, ARGS("nodes", "-o", "wide")), 4);
     CU_ASSERT_TRUE(printed("0 of 2 alive; node-a: dead; node-b: dead"));
     /* The two remaining nodes agree; "ready" would need all three. */
-    CU_ASSERT_EQUAL(run(port, ARGS("wait", "--for", "converged")), 0);
+    CU_ASSERT_EQUAL(run(port, ARGS("wait", "--for", "converged")), 4);
+    CU_ASSERT_TRUE(said("PARTIAL: converged after"));
     CU_ASSERT_EQUAL(run(port, ARGS("wait", "--for", "ready", "--timeout", "3")), 124);
     CU_ASSERT_TRUE(said("TIMEOUT: not ready after"));
     CU_ASSERT_EQUAL(run(port, ARGS("wait", "--for", "converged", "--nodes", "3", "--timeout", "3")),
@@ -250,7 +252,9 @@ static void a_usage_error_is_named_and_exits_with_2(void)
     CU_ASSERT_EQUAL(run(1, ARGS("--nodes", "2049", "wait", "--for", "ready")), 2);
     CU_ASSERT_EQUAL(run(1, ARGS("-o", "xml", "nodes")), 2);
     CU_ASSERT_EQUAL(run(1, ARGS("nodes", "wide")), 2);
-    CU_ASSERT_TRUE(said("nodes takes no argument: 'wide'"));
+    CU_ASSERT_TRUE(said("usage: nodes [-o wide] | nodes forget NAME"));
+    CU_ASSERT_EQUAL(run(1, ARGS("tree", "wide")), 2);
+    CU_ASSERT_TRUE(said("tree takes no argument: 'wide'"));
     CU_ASSERT_EQUAL(run(1, ARGS("--endpoint", "ftp://127.0.0.1:1", "nodes")), 2);
     CU_ASSERT_TRUE(said("'ftp://127.0.0.1:1' is not HOST:PORT, http://HOST:PORT"));
     CU_ASSERT_EQUAL(run(1, ARGS("keys", "generate", "/nowhere/at/all")), 1);
@@ -313,7 +317,9 @@ static void key_rings_have_mode_0600_and_are_never_overwritten(void)
     char path[200];
     snprintf(path, sizeof path, "%s/mesh.keys", gv_test_folder());
     CU_ASSERT_EQUAL(run(1, ARGS("keys", "generate", path)), 0);
-    CU_ASSERT_TRUE(said("--mesh-keyring"));
+    CU_ASSERT_TRUE(printed("For a new cluster, copy the file"));
+    CU_ASSERT_TRUE(printed("To rotate the key of a running cluster, do not copy it"));
+    CU_ASSERT_TRUE(said("vinectl keys install"));
     CU_ASSERT_EQUAL(run(1, ARGS("keys", "generate", path)), 2);
     CU_ASSERT_TRUE(said("never overwritten"));
 }
@@ -322,25 +328,25 @@ static void key_rings_have_mode_0600_and_are_never_overwritten(void)
 
 static atomic_size_t fake_members;      /* members that the fake node reports, including itself */
 static atomic_size_t fake_sessions;     /* of them, those with a session */
-static atomic_bool fake_digest_differs; /* every second digest is a different one */
-static atomic_int digests_asked;        /* requests for a digest */
+static atomic_bool fake_digest_differs; /* that of the second member is another */
 
 static bool reply_fake_node(struct gv_fake *fake, int fd)
 {
     static _Thread_local char body[64 * 1024];
     size_t len = 0;
-    if (gv_fake_was_sent(fake, "/grapevine/v1/digest")) {
-        bool is_other = fake_digest_differs && atomic_fetch_add(&digests_asked, 1) % 2 == 1;
-        snprintf(body, sizeof body, "{\"digest\":\"%s\",\"deep\":\"dd\"}", is_other ? "bb" : "aa");
+    bool is_second = gv_fake_was_sent(fake, "GET /n1/");
+    if (is_second || gv_fake_was_sent(fake, "/grapevine/v1/digest")) {
+        snprintf(body, sizeof body, "{\"node\":\"n%d\",\"digest\":\"%s\",\"deep\":\"dd\"}",
+                 is_second, fake_digest_differs && is_second ? "bb" : "aa");
     } else {
         len += (size_t)snprintf(body, sizeof body, "{\"node\":\"n0\",\"nodes\":[");
         for (size_t i = 0; i < fake_members; i++) {
             len += (size_t)snprintf(
                 body + len, sizeof body - len,
                 "%s{\"name\":\"n%zu\",\"status\":\"alive\",\"self\":%s,\"connected\":%s,"
-                "\"http_url\":\"%s\"}",
+                "\"http_url\":\"%s/n%zu\"}",
                 i == 0 ? "" : ",", i, i == 0 ? "true" : "false",
-                i > 0 && i <= fake_sessions ? "true" : "false", fake->url);
+                i > 0 && i <= fake_sessions ? "true" : "false", fake->url, i);
         }
         snprintf(body + len, sizeof body - len, "]}");
     }

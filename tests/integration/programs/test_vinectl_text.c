@@ -78,7 +78,8 @@ static void names_are_printed_with_escapes_by_every_command(void)
 static bool reply_dead_member(struct gv_fake *fake, int fd)
 {
     (void)fake;
-    say_json(fd, "{\"worker\":\"w\",\"nodes\":[{\"name\":\"a\",\"status\":\"alive\",\"self\":true},"
+    say_json(fd, "{\"node\":\"a\",\"worker\":\"w\",\"nodes\":[{\"name\":\"a\",\"status\":\"alive\","
+                 "\"self\":true},"
                  "{\"name\":\"b\",\"status\":\"dead\",\"ready\":true}]}");
     return false;
 }
@@ -89,8 +90,8 @@ static void a_dead_node_is_not_ready_and_has_not_answered(void)
     gv_fake_start(&fake, reply_dead_member);
     CU_ASSERT_EQUAL(run(fake.port, ARGS("nodes")), 1);
     CU_ASSERT_TRUE(printed("dead    no"));
-    CU_ASSERT_EQUAL(run(fake.port, ARGS("explain", "/proc/self/cmdline")), 0);
-    CU_ASSERT_TRUE(said("all 1 nodes that answered"));
+    CU_ASSERT_EQUAL(run(fake.port, ARGS("explain", "/proc/self/cmdline")), 4);
+    CU_ASSERT_TRUE(said("all 1 nodes that answered choose w; not reached: b"));
     gv_fake_stop(&fake);
 }
 

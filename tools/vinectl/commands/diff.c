@@ -1,14 +1,15 @@
 /*
- * diff.c - vinectl diff [--deep]: do all nodes have the same state?
+ * diff.c - vinectl diff [--deep]: do all nodes have the same state, options and keys, and
+ * if not, what differs?
  */
 #include "diff.h"
 
+#include "differences.h"
 #include "table.h"
 #include "visible.h"
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #define ROUNDS   5
 #define PAUSE_MS 200
@@ -34,25 +35,20 @@ static size_t count_groups(const struct answers *answers)
     return groups;
 }
 
-bool diff_ask(const struct context *context, struct answers *answers, size_t *groups,
-              enum outcome *outcome)
+size_t diff_ask(const struct context *context, struct answers *answers)
 {
     const char *path = context->deep ? "/grapevine/v1/digest?deep=1" : "/grapevine/v1/digest";
     for (int round = 1;; round++) {
-        if (!ask_all(context, path, gv_slice_of(NULL, 0), answers, outcome)) {
-            return false;
+        ask_each(context, (struct question){.path = path}, answers);
+        size_t groups = count_groups(answers);
+        if (groups <= 1 || round == ROUNDS) {
+            return groups;
         }
-        *groups = count_groups(answers);
-        if (*groups <= 1 || round == ROUNDS) {
-            return true;
-        }
-        answers_deinit(answers);
-        const struct timespec pause = {.tv_nsec = PAUSE_MS * 1000000L};
-        nanosleep(&pause, NULL);
+        pause_ms(PAUSE_MS);
     }
 }
 
-static json_t *as_json(const struct answers *answers, size_t groups)
+static json_t *digests_json(const struct answers *answers)
 {
     json_t *list = json_array();
     for (size_t i = 0; i < answers->count; i++) {
@@ -65,44 +61,70 @@ static json_t *as_json(const struct answers *answers, size_t groups)
         }
         json_array_append_new(list, item);
     }
-    return json_pack("{s:b, s:i, s:o}", "agree", groups == 1, "groups", (int)groups, "nodes", list);
+    return list;
+}
+
+static void print_digests(const struct context *context, const json_t *digests)
+{
+    static const char *const names[] = {"NODE", "STATUS", "DIGEST", "TRIES", NULL};
+    static const char *const members[] = {"node", "status", "digest", "deep"};
+    static const char *const optional[] = {"STATUS", NULL};
+    struct table table;
+    table_init(&table, names);
+    table.optional = optional;
+    for (size_t i = 0; i < json_array_size(digests); i++) {
+        for (size_t k = 0; k < sizeof members / sizeof members[0]; k++) {
+            table_text(&table, text_of(json_array_get(digests, i), members[k]));
+        }
+    }
+    table_print(&table, context->headers);
+    table_deinit(&table);
+}
+
+static void print_verdict(const struct answers *answers, size_t groups, size_t fault_count)
+{
+    if (groups != 1) {
+        print_verdict_line(answers, "DEGRADED: %zu nodes hold %zu different states",
+                           answers->answered, groups);
+    } else if (fault_count > 0) {
+        print_verdict_line(answers,
+                           "DEGRADED: %zu nodes hold the same state, but differ in %zu of their "
+                           "options and key sets",
+                           answers->answered, fault_count);
+    } else {
+        print_verdict_line(answers, "%s: all %zu nodes that answered hold the same state",
+                           verdict_word(answers), answers->answered);
+    }
 }
 
 enum outcome diff_command(const struct context *context)
 {
     struct answers answers;
-    size_t groups = 0;
+    struct differences differences;
     enum outcome outcome = OUTCOME_OK;
-    if (!diff_ask(context, &answers, &groups, &outcome)) {
+    if (!ask_names(context, &answers, &outcome)) {
         return outcome;
     }
-    if (context->json) {
-        print_json(as_json(&answers, groups));
-    } else {
-        static const char *const names[] = {"NODE", "STATUS", "DIGEST", "TRIES", NULL};
-        struct table table;
-        table_init(&table, names);
-        static const char *const optional[] = {"STATUS", NULL};
-        table.optional = optional;
-        for (size_t i = 0; i < answers.count; i++) {
-            table_text(&table, answers.items[i].node);
-            table_text(&table, answers.items[i].status);
-            table_text(&table, text_of(answers.items[i].json, "digest"));
-            table_text(&table, text_of(answers.items[i].json, "deep"));
-        }
-        table_print(&table, context->headers);
-        table_deinit(&table);
-        if (groups != 1) {
-            print_line(stdout, "DEGRADED: %zu nodes hold %zu different states", answers.answered,
-                       groups);
-        } else {
-            char silent[48];
-            snprintf(silent, sizeof silent, ", %zu did not answer", answers.silent);
-            print_line(stdout, "%s: all %zu nodes that answered hold the same state%s",
-                       verdict_word(&answers), answers.answered, answers.silent > 0 ? silent : "");
-        }
+    differences_init(&differences, context, &answers);
+    size_t groups = diff_ask(context, &answers);
+    json_t *digests = digests_json(&answers);
+    if (groups > 1) {
+        differences_add_state(&differences, context, &answers);
     }
-    outcome = groups != 1 ? OUTCOME_DEGRADED : answers.silent > 0 ? OUTCOME_PARTIAL : OUTCOME_OK;
+    bool agree = groups == 1 && differences.fault_count == 0;
+    if (context->json) {
+        json_t *json =
+            json_pack("{s:b, s:i, s:O}", "agree", agree, "groups", (int)groups, "nodes", digests);
+        differences_to_json(&differences, json);
+        print_verdict_json(&answers, json);
+    } else {
+        print_digests(context, digests);
+        differences_print_table(&differences, context);
+        print_verdict(&answers, groups, differences.fault_count);
+    }
+    outcome = answers_outcome(&answers, agree);
+    json_decref(digests);
+    differences_deinit(&differences);
     answers_deinit(&answers);
     return outcome;
 }

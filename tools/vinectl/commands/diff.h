@@ -7,11 +7,10 @@
 #include "ask.h"
 
 /**
- * Ask all nodes for their digests. While they differ, ask again, up to five times 200 ms apart:
- * under traffic, nodes that answer at different instants have different digests. `*groups` is the
- * number of different digests in the last round, whose answers are returned. False: as ask_all().
+ * Ask the nodes for their digests. While they differ, ask again, up to five times 200 ms apart:
+ * under traffic, nodes that answer at different instants have different digests. Returns the number
+ * of different digests in the last round, whose answers are kept.
  */
-bool diff_ask(const struct context *context, struct answers *answers, size_t *groups,
-              enum outcome *outcome);
+size_t diff_ask(const struct context *context, struct answers *answers);
 
 #endif

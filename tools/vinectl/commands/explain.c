@@ -168,7 +168,8 @@ static void print_all_json(const struct answers *answers, const char *worker, bo
             json_array_append(list, answers->items[i].json);
         }
     }
-    print_json(json_pack("{s:b, s:s, s:o}", "agree", agree, "worker", worker, "nodes", list));
+    print_verdict_json(
+        answers, json_pack("{s:b, s:s, s:o}", "agree", agree, "worker", worker, "nodes", list));
 }
 
 static enum outcome print_verdict(const struct context *context, const struct answers *answers)
@@ -186,18 +187,20 @@ static enum outcome print_verdict(const struct context *context, const struct an
     size_t asked = answers->answered;
     if (context->json) {
         print_all_json(answers, worker, different == 0);
+    } else if (first == NULL) {
+        print_verdict_line(answers, "PARTIAL: no node has explained it");
     } else if (worker[0] == '\0') {
-        print_line(stdout, "DEGRADED: no worker would take it: %s %s", text_of(first, "problem"),
-                   text_of(first, "detail"));
+        print_verdict_line(answers, "DEGRADED: no worker would take it: %s %s",
+                           text_of(first, "problem"), text_of(first, "detail"));
     } else if (different > 0) {
-        print_line(stdout, "DEGRADED: %zu of %zu nodes would choose another worker", different,
-                   asked);
+        print_verdict_line(answers, "DEGRADED: %zu of %zu nodes would choose another worker",
+                           different, asked);
     } else {
-        print_line(stdout, "%s: all %zu nodes that answered choose %s", verdict_word(answers),
-                   asked, worker);
+        print_verdict_line(answers, "%s: all %zu nodes that answered choose %s",
+                           verdict_word(answers), asked, worker);
     }
     bool good = worker[0] != '\0' && different == 0;
-    return !good ? OUTCOME_DEGRADED : answers->silent > 0 ? OUTCOME_PARTIAL : OUTCOME_OK;
+    return answers_outcome(answers, good);
 }
 
 /* Ask all nodes, or with --one-node only the endpoint's. */

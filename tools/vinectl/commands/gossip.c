@@ -15,7 +15,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define INTERVAL_MS    1000
 #define CLOCK_BOUND_MS 30000 /* stamps are refused from 60 s on */
@@ -220,32 +219,22 @@ static enum outcome print_verdict(const struct answers *answers, const struct pr
 {
     bool good = problems->clocks == 0 && problems->refusing == 0 && problems->overflowing == 0;
     if (!json && good) {
-        print_line(stdout,
-                   "%s: %zu nodes answered; clocks within %d s, no queue overflowed in the last "
-                   "second",
-                   verdict_word(answers), answers->answered, CLOCK_BOUND_MS / 1000);
+        print_verdict_line(
+            answers,
+            "%s: %zu nodes answered; clocks within %d s, no queue overflowed in the last "
+            "second",
+            verdict_word(answers), answers->answered, CLOCK_BOUND_MS / 1000);
     } else if (!json) {
-        print_line(stdout,
-                   "DEGRADED: %zu nodes with a clock more than %d s off, %zu refused stamps in the "
-                   "last second, %zu had a queue overflow",
-                   problems->clocks, CLOCK_BOUND_MS / 1000, problems->refusing,
-                   problems->overflowing);
+        print_verdict_line(
+            answers,
+            "DEGRADED: %zu nodes with a clock more than %d s off, %zu refused stamps in the "
+            "last second, %zu had a queue overflow",
+            problems->clocks, CLOCK_BOUND_MS / 1000, problems->refusing, problems->overflowing);
     }
-    return !good ? OUTCOME_DEGRADED : answers->silent > 0 ? OUTCOME_PARTIAL : OUTCOME_OK;
+    return answers_outcome(answers, good);
 }
 
-static const struct answer *find(const struct answers *answers, const char *node)
-{
-    static const struct answer none = {.json = NULL};
-    for (size_t i = 0; i < answers->count; i++) {
-        if (strcmp(answers->items[i].node, node) == 0) {
-            return &answers->items[i];
-        }
-    }
-    return &none;
-}
-
-static enum outcome print_comparison(const struct context *context, const struct answers *before,
+static enum outcome print_comparison(const struct context *context, const struct answer *before,
                                      const struct answers *after)
 {
     static const char *const narrow[] = {"NODE",       "#OPS-OUT/s", "#OPS-IN/s",  "#DUP/s",
@@ -269,8 +258,8 @@ static enum outcome print_comparison(const struct context *context, const struct
     table.optional = optional;
     for (size_t i = 0; i < after->count; i++) {
         const struct answer *now = &after->items[i];
-        struct sample sample = {.first = find(before, now->node), .second = now};
-        if (strcmp(now->status, "alive") != 0 && now->json == NULL) {
+        struct sample sample = {.first = &before[i], .second = now};
+        if (member_has_status(now, "left")) {
             continue;
         }
         add_row(&table, &sample, median_ms, context->wide);
@@ -278,7 +267,7 @@ static enum outcome print_comparison(const struct context *context, const struct
         count_problems(&sample, median_ms, &problems);
     }
     if (context->json) {
-        print_json(json_pack("{s:o}", "nodes", list));
+        print_verdict_json(after, json_pack("{s:o}", "nodes", list));
     } else {
         table_print(&table, context->headers);
         print_alarms(after);
@@ -290,25 +279,22 @@ static enum outcome print_comparison(const struct context *context, const struct
 
 enum outcome gossip_command(const struct context *context)
 {
-    struct answers before;
-    struct answers after;
-    struct context quiet = *context;
+    const struct question status = {.path = "/grapevine/v1/status"};
+    struct answers answers;
     enum outcome outcome = OUTCOME_OK;
-    quiet.quiet = true; /* missing answers are reported by the second round only */
-    json_t *own = ask_one(context, "/grapevine/v1/nodes", gv_slice_of(NULL, 0), &outcome);
-    if (own == NULL) {
+    if (!ask_names(context, &answers, &outcome)) {
         return outcome;
     }
-    json_decref(own);
-    if (!ask_all(&quiet, "/grapevine/v1/status", gv_slice_of(NULL, 0), &before, &outcome)) {
-        return outcome;
+    ask_each(context, status, &answers);
+    struct answers before = {.items = new_array(answers.count, sizeof *before.items),
+                             .count = answers.count};
+    for (size_t i = 0; i < answers.count; i++) {
+        before.items[i].json = json_incref(answers.items[i].json);
     }
-    const struct timespec pause = {.tv_sec = INTERVAL_MS / 1000};
-    nanosleep(&pause, NULL);
-    if (ask_all(context, "/grapevine/v1/status", gv_slice_of(NULL, 0), &after, &outcome)) {
-        outcome = print_comparison(context, &before, &after);
-        answers_deinit(&after);
-    }
+    pause_ms(INTERVAL_MS);
+    ask_each(context, status, &answers);
+    outcome = print_comparison(context, before.items, &answers);
     answers_deinit(&before);
+    answers_deinit(&answers);
     return outcome;
 }

@@ -22,7 +22,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #define PATH     "/grapevine/v1/keys"
@@ -59,10 +58,11 @@ static enum outcome write_to_file(const struct gv_keyring *ring, struct gv_key_i
         return OUTCOME_DEGRADED;
     }
     char text[GV_KEY_ID_TEXT_BYTES];
-    print_line(stdout,
-               "key %s written to %s (mode 0600). Copy the file to every node and start each with",
-               gv_key_id_format(id, text), path);
+    print_line(stdout, "key %s written to %s (mode 0600).", gv_key_id_format(id, text), path);
+    print_line(stdout, "For a new cluster, copy the file to every node and start each with");
     print_line(stdout, "    --mesh-keyring %s", path);
+    print_line(stdout, "To rotate the key of a running cluster, do not copy it, but run");
+    print_line(stdout, "    vinectl keys install %s --mesh-keyring PRESENT", path);
     return OUTCOME_OK;
 }
 
@@ -108,9 +108,10 @@ static bool is_member(const struct answer *answer)
     return strcmp(answer->status, "left") != 0;
 }
 
+/* Dead, and not only cut off from the node that lists it. */
 static bool is_dead(const struct answer *answer)
 {
-    return strcmp(answer->status, "dead") == 0;
+    return member_has_status(answer, "dead") && answer->json == NULL;
 }
 
 /* A node that is down misses the rotation. With its old ring the others will refuse it. */
@@ -132,35 +133,30 @@ static void warn_of_dead(const struct answers *answers)
     }
 }
 
-/* The number of members that answered, or that did not. Dead members count among the latter. */
-static size_t count_members(const struct answers *answers, bool answered)
-{
-    size_t sum = 0;
-    for (size_t i = 0; i < answers->count; i++) {
-        sum += is_member(&answers->items[i]) && (answers->items[i].json != NULL) == answered;
-    }
-    return sum;
-}
-
-/* Ask all nodes for their keys, again until the mesh of each one has applied its key ring. */
-static bool ask_keys(const struct context *context, struct answers *answers, enum outcome *outcome)
+/* Ask the nodes for their keys, again until the mesh of each one has applied its key ring. */
+static void ask_keys_again(const struct context *context, struct answers *answers)
 {
     for (int round = 1;; round++) {
         bool applied = true;
-        if (!ask_all(context, PATH, gv_slice_of(NULL, 0), answers, outcome)) {
-            return false;
-        }
+        ask_each(context, (struct question){.path = PATH}, answers);
         for (size_t i = 0; i < answers->count; i++) {
             const struct answer *answer = &answers->items[i];
             applied = applied && (answer->json == NULL || flag_of(answer->json, "applied"));
         }
         if (applied || round == ROUNDS) {
-            return true;
+            return;
         }
-        answers_deinit(answers);
-        const struct timespec pause = {.tv_nsec = PAUSE_MS * 1000000L};
-        nanosleep(&pause, NULL);
+        pause_ms(PAUSE_MS);
     }
+}
+
+static bool ask_keys(const struct context *context, struct answers *answers, enum outcome *outcome)
+{
+    if (!ask_names(context, answers, outcome)) {
+        return false;
+    }
+    ask_keys_again(context, answers);
+    return true;
 }
 
 /* Do all nodes have the same keys, active key and fingerprints? */
@@ -234,19 +230,16 @@ static enum outcome list(const struct context *context)
         return outcome;
     }
     bool same = have_same_keys(&answers);
-    size_t silent_count = count_members(&answers, false);
-    outcome = !same ? OUTCOME_DEGRADED : silent_count > 0 ? OUTCOME_PARTIAL : OUTCOME_OK;
+    outcome = answers_outcome(&answers, same);
     if (context->json) {
-        print_json(as_json(&answers));
+        print_verdict_json(&answers, as_json(&answers));
     } else {
         print_table(context, &answers);
-        print_line(stdout, "%s: %zu nodes %s, %zu did not answer%s",
-                   !same              ? "DEGRADED"
-                   : silent_count > 0 ? "PARTIAL"
-                                      : "healthy",
-                   count_members(&answers, true), same ? "have the same keys" : "differ",
-                   silent_count,
-                   same ? "" : "; end the rotation: keys use and keys retire may be taken again");
+        print_verdict_line(
+            &answers, "%s: %zu nodes %s, %zu did not answer%s",
+            same ? verdict_word(&answers) : "DEGRADED", answers.answered,
+            same ? "have the same keys" : "differ", answers.silent,
+            same ? "" : "; end the rotation: keys use and keys retire may be taken again");
     }
     answers_deinit(&answers);
     return outcome;
@@ -274,7 +267,7 @@ static bool check_all(const struct answers *answers, const char *id,
         }
         if (is_ready != NULL && !is_ready(answer, id)) {
             print_error("node %s %s %s", answer->node, complaint, id);
-            *outcome = OUTCOME_DEGRADED;
+            *outcome = answers_outcome(answers, false);
             return false;
         }
     }
@@ -291,34 +284,31 @@ static bool lacks(const struct answer *answer, const char *id)
     return !has(answer, id);
 }
 
-/* Take a step on all nodes, then check that `done` holds for the key on each. */
-static enum outcome run_step(const struct context *context, const char *path, json_t *body,
-                             const char *id, bool (*done)(const struct answer *, const char *))
+struct step {
+    const char *path;
+    char body[GV_KEY_SEALED_TEXT + 32];
+    bool (*is_done)(const struct answer *, const char *id);
+};
+
+/* Take a step on all nodes, then check that it is done for the key on each. */
+static enum outcome run_step(const struct context *context, struct answers *answers,
+                             const struct step *step, const char *id)
 {
-    char *text = json_dumps(body, JSON_COMPACT);
-    struct answers answers;
     enum outcome outcome = OUTCOME_OK;
-    json_decref(body);
-    if (text == NULL) {
-        return OUTCOME_DEGRADED;
-    }
-    bool asked = ask_all(context, path, gv_slice_text(text), &answers, &outcome);
-    free(text);
-    if (!asked) {
-        return outcome;
-    }
-    answers_deinit(&answers);
-    if (!ask_keys(context, &answers, &outcome)) {
-        return outcome;
-    }
-    bool good = check_all(&answers, id, done, "is not done with", &outcome);
-    if (good) {
-        print_line(stdout, "done on all %zu nodes: %s", count_members(&answers, true), id);
-    } else {
+    ask_each(context, (struct question){.path = step->path, .body = gv_slice_text(step->body)},
+             answers);
+    ask_keys_again(context, answers);
+    if (!check_all(answers, id, step->is_done, "is not done with", &outcome)) {
         fputs("vinectl: take this step again\n", stderr);
+        return outcome;
     }
-    answers_deinit(&answers);
-    return good ? OUTCOME_OK : outcome;
+    if (answers->silent > 0) {
+        print_verdict_line(answers, "PARTIAL: done on %zu of %zu nodes: %s", answers->answered,
+                           answers->answered + answers->silent, id);
+    } else {
+        print_line(stdout, "done on all %zu nodes: %s", answers->answered, id);
+    }
+    return answers_outcome(answers, true);
 }
 
 static struct gv_keyring *load(const char *path)
@@ -356,11 +346,12 @@ static enum outcome install(const struct context *context)
             bool is_ready = check_all(&answers, present_id, has,
                                       "does not have the key of --mesh-keyring", &outcome);
             warn_of_dead(&answers);
-            answers_deinit(&answers);
             if (is_ready) {
-                outcome = run_step(context, PATH "/install", json_pack("{s:s}", "sealed", sealed),
-                                   id, has);
+                struct step step = {.path = PATH "/install", .is_done = has};
+                snprintf(step.body, sizeof step.body, "{\"sealed\":\"%s\"}", sealed);
+                outcome = run_step(context, &answers, &step, id);
             }
+            answers_deinit(&answers);
         }
     }
     gv_keyring_free(fresh);
@@ -378,7 +369,7 @@ static bool is_known(const struct answers *answers, const char *id, enum outcome
         }
     }
     print_error("no node has the key %s; vinectl keys list shows those there are", id);
-    *outcome = OUTCOME_DEGRADED;
+    *outcome = answers_outcome(answers, false);
     return false;
 }
 
@@ -402,8 +393,13 @@ static enum outcome change_use(const struct context *context, const char *path,
     bool is_ready =
         is_known(&answers, id, &outcome) && check_all(&answers, id, before, complaint, &outcome);
     warn_of_dead(&answers);
+    if (is_ready) {
+        struct step step = {.path = path, .is_done = after};
+        snprintf(step.body, sizeof step.body, "{\"id\":\"%s\"}", id);
+        outcome = run_step(context, &answers, &step, id);
+    }
     answers_deinit(&answers);
-    return is_ready ? run_step(context, path, json_pack("{s:s}", "id", id), id, after) : outcome;
+    return outcome;
 }
 
 enum outcome keys_command(const struct context *context)

@@ -92,25 +92,29 @@ struct counts {
  * some, and keeps to that until the cluster has shrunk to this size. */
 #define ALL_IN_SESSION 24
 
-static void print_verdict(const json_t *json, const struct counts *counts, bool is_good)
+static void print_verdict(const json_t *json, const struct answers *others,
+                          const struct counts *counts, bool is_good)
 {
-    const char *word = is_good ? "healthy" : "DEGRADED";
+    const char *word = is_good ? verdict_word(others) : "DEGRADED";
     char clocks[64] = "";
     if (counts->wrong_clocks > 0) {
         snprintf(clocks, sizeof clocks, "; %zu with another time", counts->wrong_clocks);
     }
     if (counts->expected <= ALL_IN_SESSION) {
-        print_line(stdout, "%s: %zu of %zu nodes alive and connected, seen from %s%s", word,
-                   counts->connected, counts->expected, text_of(json, "node"), clocks);
+        print_verdict_line(others, "%s: %zu of %zu nodes alive and connected, seen from %s%s", word,
+                           counts->connected, counts->expected, text_of(json, "node"), clocks);
     } else {
-        print_line(stdout, "%s: %zu of %zu nodes alive, %zu in session with %s%s", word,
-                   counts->alive, counts->expected, counts->connected - 1, text_of(json, "node"),
-                   clocks);
+        print_verdict_line(others, "%s: %zu of %zu nodes alive, %zu in session with %s%s", word,
+                           counts->alive, counts->expected, counts->connected - 1,
+                           text_of(json, "node"), clocks);
     }
 }
 
 enum outcome nodes_command(const struct context *context)
 {
+    if (context->arg_count > 0) {
+        return forget_command(context);
+    }
     enum outcome outcome = OUTCOME_OK;
     json_t *json = ask_one(context, "/grapevine/v1/nodes", gv_slice_of(NULL, 0), &outcome);
     if (json == NULL) {
@@ -153,10 +157,11 @@ enum outcome nodes_command(const struct context *context)
         print_json(json_incref(json));
     } else {
         table_print(&table, context->headers);
-        print_verdict(json, &counts, is_good);
+        print_verdict(json, &others, &counts, is_good);
     }
+    outcome = answers_outcome(&others, is_good);
     answers_deinit(&others);
     table_deinit(&table);
     json_decref(json);
-    return is_good ? OUTCOME_OK : OUTCOME_DEGRADED;
+    return outcome;
 }

@@ -178,28 +178,28 @@ static enum outcome report(const struct context *context, const struct answers *
     check_pairs(context, answers, &findings);
     bool good = findings.one_sided + findings.disconnected + findings.silent == 0;
     if (context->json) {
-        print_json(json_pack("{s:b, s:i, s:i, s:i, s:o, s:O}", "healthy", good, "one_sided",
-                             (int)findings.one_sided, "apart", (int)findings.disconnected, "silent",
-                             (int)findings.silent, "matrix", matrix_json(answers, names), "pairs",
-                             findings.list));
+        print_verdict_json(answers,
+                           json_pack("{s:b, s:i, s:i, s:i, s:o, s:O}", "healthy", good, "one_sided",
+                                     (int)findings.one_sided, "apart", (int)findings.disconnected,
+                                     "silent", (int)findings.silent, "matrix",
+                                     matrix_json(answers, names), "pairs", findings.list));
     } else if (good) {
         print_line(stdout, "healthy: all %zu nodes reach each other", answers->answered);
     } else {
-        print_line(stdout, "DEGRADED: %zu one-sided pairs, %zu pairs apart, %zu nodes silent",
-                   findings.one_sided, findings.disconnected, findings.silent);
+        print_verdict_line(answers,
+                           "DEGRADED: %zu one-sided pairs, %zu pairs apart, %zu nodes silent",
+                           findings.one_sided, findings.disconnected, findings.silent);
     }
     json_decref(findings.list);
-    return good ? OUTCOME_OK : OUTCOME_DEGRADED;
+    return answers_outcome(answers, good);
 }
 
 enum outcome reachability_command(const struct context *context)
 {
     struct answers answers;
     struct names names = {.count = 0};
-    struct context asking = *context;
     enum outcome outcome = OUTCOME_OK;
-    asking.asks_dead = true;
-    if (!ask_all(&asking, "/grapevine/v1/nodes", gv_slice_of(NULL, 0), &answers, &outcome)) {
+    if (!ask_all(context, "/grapevine/v1/nodes", gv_slice_of(NULL, 0), &answers, &outcome)) {
         return outcome;
     }
     for (size_t i = 0; i < answers.count; i++) {

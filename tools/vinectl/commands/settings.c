@@ -60,14 +60,10 @@ static enum outcome list(const struct context *context)
     struct answers answers;
     struct table table;
     enum outcome outcome = OUTCOME_OK;
-    json_t *own = ask_one(context, "/grapevine/v1/settings", gv_slice_of(NULL, 0), &outcome);
-    if (own == NULL) {
-        return outcome;
-    }
     if (!ask_all(context, "/grapevine/v1/settings", gv_slice_of(NULL, 0), &answers, &outcome)) {
-        json_decref(own);
         return outcome;
     }
+    json_t *own = answers.answered > 0 ? json_deep_copy(answers_own(&answers)) : json_object();
     size_t differing = 0;
     size_t at;
     json_t *setting;
@@ -81,14 +77,15 @@ static enum outcome list(const struct context *context)
         differing += others > 0;
     }
     if (context->json) {
-        print_json(json_incref(own));
+        print_verdict_json(&answers, json_incref(own));
     } else {
         table_print(&table, context->headers);
-        printf(differing == 0 ? "%s: %zu nodes go by the same settings\n"
-                              : "%s: of %zu nodes not all go by the same settings\n",
-               differing == 0 ? verdict_word(&answers) : "DEGRADED", answers.answered);
+        print_verdict_line(&answers,
+                           differing == 0 ? "%s: %zu nodes go by the same settings"
+                                          : "%s: of %zu nodes not all go by the same settings",
+                           differing == 0 ? verdict_word(&answers) : "DEGRADED", answers.answered);
     }
-    outcome = differing > 0 ? OUTCOME_DEGRADED : answers.silent > 0 ? OUTCOME_PARTIAL : OUTCOME_OK;
+    outcome = answers_outcome(&answers, differing == 0);
     table_deinit(&table);
     answers_deinit(&answers);
     json_decref(own);
@@ -108,6 +105,9 @@ static enum outcome change(const struct context *context, const char *name, cons
     char *text = body == NULL ? NULL : json_dumps(body, JSON_COMPACT);
     json_t *answer = ask_to(context, value == NULL ? "DELETE" : "PUT", path,
                             text == NULL ? gv_slice_of(NULL, 0) : gv_slice_text(text), &outcome);
+    if (answer != NULL) {
+        outcome = members_name_absent(context, answer);
+    }
     if (answer != NULL && context->json) {
         print_json(json_incref(answer));
     } else if (answer != NULL) {

@@ -2,6 +2,7 @@
  * status.c - vinectl status: the whole cluster on one screen, and a verdict.
  */
 #include "diff.h"
+#include "differences.h"
 #include "table.h"
 #include "visible.h"
 
@@ -13,8 +14,9 @@ struct summary {
     size_t nodes;     /* members that have not left */
     size_t ready;     /* of them: accept requests */
     size_t not_alive; /* dead or suspect */
-    size_t silent;    /* alive, but did not answer */
+    size_t silent;    /* did not answer */
     size_t groups;    /* different states */
+    size_t differing; /* options and key sets that should be the same */
     uint64_t workers;
     uint64_t workers_ready;
     uint64_t in_flight;
@@ -152,6 +154,10 @@ static const char *find_problem(const struct summary *summary, char text[200])
     } else if (summary->groups != 1) {
         snprintf(text, 200, "nodes hold %zu different states; look at `vinectl diff`",
                  summary->groups);
+    } else if (summary->differing > 0) {
+        snprintf(text, 200,
+                 "nodes differ in %zu of their options and key sets; look at `vinectl diff`",
+                 summary->differing);
     } else if (summary->workers_ready < summary->workers || summary->workers == 0) {
         snprintf(text, 200,
                  "%" PRIu64 " of %" PRIu64 " workers are ready; look at `vinectl workers`",
@@ -191,7 +197,7 @@ static void print_tables(const struct context *context, const struct answers *an
 }
 
 static void print_status_json(const struct answers *answers, const struct summary *summary,
-                              const char *problem)
+                              const struct differences *differences, const char *problem)
 {
     json_t *nodes = json_array();
     for (size_t i = 0; i < answers->count; i++) {
@@ -200,48 +206,56 @@ static void print_status_json(const struct answers *answers, const struct summar
         json_object_set(item, "answer", answers->items[i].json);
         json_array_append_new(nodes, item);
     }
-    print_json(json_pack("{s:b, s:s, s:b, s:o}", "healthy", problem[0] == '\0', "complaint",
-                         problem, "agree", summary->groups == 1, "nodes", nodes));
+    json_t *json =
+        json_pack("{s:b, s:s, s:b, s:o}", "healthy", problem[0] == '\0', "complaint", problem,
+                  "agree", summary->groups == 1 && summary->differing == 0, "nodes", nodes);
+    differences_to_json(differences, json);
+    print_verdict_json(answers, json);
+}
+
+static void print_verdict(const struct answers *answers, const struct summary *summary,
+                          const char *problem)
+{
+    if (summary->alarms[0] != '\0') {
+        print_line(stdout, "alarms: %s", summary->alarms);
+    }
+    if (problem[0] != '\0') {
+        print_verdict_line(answers, "DEGRADED: %s", problem);
+        return;
+    }
+    print_line(stdout,
+               "healthy: %zu nodes of cluster %s agree, %" PRIu64 " of %" PRIu64
+               " workers ready, %" PRIu64 " requests in flight",
+               summary->nodes, text_of(answers_own(answers), "cluster_id"), summary->workers_ready,
+               summary->workers, summary->in_flight);
 }
 
 enum outcome status_command(const struct context *context)
 {
-    struct answers digests;
     struct answers answers;
-    struct summary summary = {.groups = 0};
+    struct differences differences;
     enum outcome outcome = OUTCOME_OK;
-    if (!diff_ask(context, &digests, &summary.groups, &outcome)) {
+    if (!ask_names(context, &answers, &outcome)) {
         return outcome;
     }
-    answers_deinit(&digests);
-    if (!ask_all(context, "/grapevine/v1/status", gv_slice_of(NULL, 0), &answers, &outcome)) {
-        return outcome;
-    }
-    json_t *own = ask_one(context, "/grapevine/v1/status", gv_slice_of(NULL, 0), &outcome);
+    differences_init(&differences, context, &answers);
+    struct summary summary = {.groups = diff_ask(context, &answers),
+                              .differing = differences.fault_count};
+    ask_each(context, (struct question){.path = "/grapevine/v1/status"}, &answers);
     summary.silent = answers.silent;
     find_wrong_clocks(&answers, &summary);
     list_alarms(&answers, &summary);
-    print_tables(context, &answers, json_object_get(own, "workers"), &summary);
+    print_tables(context, &answers, json_object_get(answers_own(&answers), "workers"), &summary);
     char text[200];
     const char *problem = find_problem(&summary, text);
-    if (!context->json && summary.alarms[0] != '\0') {
-        print_line(stdout, "alarms: %s", summary.alarms);
-    }
     if (context->json) {
-        print_status_json(&answers, &summary, problem);
-    } else if (problem[0] == '\0') {
-        print_line(stdout,
-                   "healthy: %zu nodes of cluster %s agree, %" PRIu64 " of %" PRIu64
-                   " workers ready, %" PRIu64 " requests in flight",
-                   summary.nodes, text_of(own, "cluster_id"), summary.workers_ready,
-                   summary.workers, summary.in_flight);
+        print_status_json(&answers, &summary, &differences, problem);
     } else {
-        print_line(stdout, "DEGRADED: %s", problem);
+        differences_print_lines(&differences);
+        print_verdict(&answers, &summary, problem);
     }
-    outcome = problem[0] == '\0'                             ? OUTCOME_OK
-              : summary.not_alive == 0 && summary.silent > 0 ? OUTCOME_PARTIAL
-                                                             : OUTCOME_DEGRADED;
-    json_decref(own);
+    outcome = answers_outcome(&answers, problem[0] == '\0');
+    differences_deinit(&differences);
     answers_deinit(&answers);
     return outcome;
 }

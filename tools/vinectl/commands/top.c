@@ -180,18 +180,18 @@ static void print_requests(const struct context *context, const char *title, con
     print_table(context, &table);
 }
 
+/* A node without figures is dead or was not reached. The alarms and the table name it. */
 static enum outcome outcome_of(const json_t *overview)
 {
-    const json_t *nodes = json_object_get(overview, "nodes");
-    if (strcmp(text_of(overview, "state"), "healthy") != 0) {
-        return OUTCOME_DEGRADED;
+    bool is_healthy = strcmp(text_of(overview, "state"), "healthy") == 0;
+    enum outcome outcome = is_healthy ? OUTCOME_OK : OUTCOME_DEGRADED;
+    size_t at;
+    json_t *node;
+    json_array_foreach(json_object_get(overview, "nodes"), at, node)
+    {
+        outcome = json_object_get(node, "traffic") == NULL ? OUTCOME_PARTIAL : outcome;
     }
-    for (size_t i = 0; i < json_array_size(nodes); i++) {
-        if (text_of(json_array_get(nodes, i), "no_report")[0] != '\0') {
-            return OUTCOME_PARTIAL;
-        }
-    }
-    return OUTCOME_OK;
+    return outcome;
 }
 
 enum outcome top_command(const struct context *context)
@@ -215,12 +215,12 @@ enum outcome top_command(const struct context *context)
     }
     print_requests(context, "LAST SENT TO", json_object_get(overview, "decisions"));
     print_requests(context, "LAST FAILED AT", json_object_get(overview, "failures"));
-    bool is_down = strcmp(text_of(overview, "state"), "down") == 0;
+    const char *state = text_of(overview, "state");
     print_line(stdout, "%s: %s",
-               outcome == OUTCOME_OK        ? "healthy"
-               : outcome == OUTCOME_PARTIAL ? "PARTIAL"
-               : is_down                    ? "DOWN"
-                                            : "DEGRADED",
+               strcmp(state, "down") == 0      ? "DOWN"
+               : strcmp(state, "healthy") != 0 ? "DEGRADED"
+               : outcome == OUTCOME_PARTIAL    ? "PARTIAL"
+                                               : "healthy",
                text_of(overview, "summary"));
     json_decref(overview);
     return outcome;

@@ -187,6 +187,9 @@ static enum outcome change(const struct context *context, const struct verb *ver
     json_t *answer = ask_to(context, verb->method, path,
                             spec != NULL ? gv_slice_text(spec) : gv_slice_of(NULL, 0), &outcome);
     free(spec);
+    if (answer != NULL && context->no_wait) {
+        outcome = members_name_absent(context, answer);
+    }
     if (answer != NULL && !context->json) {
         print_notes(verb, list, known);
         print_line(stdout, "accepted: %s %s", verb->name, target->url);

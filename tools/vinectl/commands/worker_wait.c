@@ -12,7 +12,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #define PAUSE_MS    200
 #define ATTEMPT_MS  5000 /* timeout of a single round */
@@ -25,7 +24,9 @@ struct round {
     bool is_hopeless;         /* waiting does not change that */
     bool is_listed;           /* by any node */
     uint64_t in_flight;
-    size_t node_count, old_count, dead_count;
+    size_t node_count, old_count;
+    bool only_lacks_answers; /* the goal is reached on the nodes that answered */
+    struct answers answers;  /* owned */
 };
 
 bool worker_is_at(const json_t *worker, const char *url)
@@ -101,50 +102,63 @@ static void check_empty(struct round *round, enum worker_goal goal)
     }
 }
 
+/* A dead node is not waited for, but one that is alive may still answer. */
+static void note_silent(struct round *round)
+{
+    for (size_t i = 0; i < round->answers.count && round->missing[0] == '\0'; i++) {
+        const struct answer *answer = &round->answers.items[i];
+        if (answer->json == NULL && !member_has_status(answer, "dead") &&
+            !member_has_status(answer, "left")) {
+            snprintf(round->missing, TEXT_BYTES, "node %.63s: %.240s", answer->node, answer->error);
+            round->only_lacks_answers = true;
+        }
+    }
+}
+
 static void ask_round(const struct context *context, const char *url, enum worker_goal goal,
                       struct round *round)
 {
-    struct answers answers;
     enum outcome ignored;
     *round = (struct round){.in_flight = 0};
-    if (!ask_all(context, "/grapevine/v1/workers", gv_slice_of(NULL, 0), &answers, &ignored)) {
-        snprintf(round->missing, TEXT_BYTES, "%.200s does not answer", context->endpoint);
+    if (!ask_all(context, "/grapevine/v1/workers", gv_slice_of(NULL, 0), &round->answers,
+                 &ignored)) {
+        snprintf(round->missing, TEXT_BYTES, "%.300s", round->answers.error);
         return;
     }
-    for (size_t i = 0; i < answers.count; i++) {
-        const struct answer *answer = &answers.items[i];
-        if (answer->json != NULL) {
-            add_node(round, answer, url, goal);
-        } else if (strcmp(answer->status, "dead") == 0) {
-            round->dead_count += 1;
-        } else if (strcmp(answer->status, "left") != 0 && !round->is_hopeless) {
-            snprintf(round->missing, TEXT_BYTES, "node %s: %.240s", answer->node, answer->error);
+    for (size_t i = 0; i < round->answers.count; i++) {
+        if (round->answers.items[i].json != NULL) {
+            add_node(round, &round->answers.items[i], url, goal);
         }
     }
-    if (goal != GOAL_READY && round->missing[0] == '\0') {
+    if (goal != GOAL_READY && round->missing[0] == '\0' && round->node_count > 0) {
         check_empty(round, goal);
     }
-    answers_deinit(&answers);
+    note_silent(round);
 }
 
 static enum outcome verdict(const struct context *context, const char *url, enum worker_goal goal,
                             const struct round *round)
 {
     static const char *const names[] = {"ready", "drained", "removed"};
-    bool holds = round->missing[0] == '\0';
-    if (goal != GOAL_READY && round->dead_count > 0) {
-        print_error("%zu dead node(s) not asked: one that is only cut off may still send requests",
-                    round->dead_count);
-    }
+    const struct answers *answers = &round->answers;
+    bool holds_so_far = round->missing[0] == '\0' || round->only_lacks_answers;
+    bool holds = holds_so_far && answers->silent == 0;
+    ask_complain_of_all(answers);
     if (context->json) {
-        print_json(json_pack("{s:s, s:s, s:b, s:I, s:I, s:o?}", "url", url, "for", names[goal],
-                             "holds", holds, "in_flight", (json_int_t)round->in_flight, "nodes",
-                             (json_int_t)round->node_count, "missing",
-                             json_string(round->missing)));
+        print_verdict_json(answers, json_pack("{s:s, s:s, s:b, s:I, s:I, s:o?}", "url", url, "for",
+                                              names[goal], "holds", holds, "in_flight",
+                                              (json_int_t)round->in_flight, "nodes",
+                                              (json_int_t)round->node_count, "missing",
+                                              json_string(round->missing)));
+    } else if (holds_so_far && !holds) {
+        print_verdict_line(
+            answers, "PARTIAL: %s is %s on %zu of %zu nodes%s", url, names[goal], round->node_count,
+            round->node_count + answers->silent,
+            goal == GOAL_READY ? "" : "; one that is only cut off may still send requests");
     } else if (!holds) {
-        print_line(stdout,
-                   goal == GOAL_READY ? "%s: %s is not ready: %s" : "%s: do not stop %s yet: %s",
-                   round->is_hopeless ? "DEGRADED" : "TIMEOUT", url, round->missing);
+        print_verdict_line(
+            answers, goal == GOAL_READY ? "%s: %s is not ready: %s" : "%s: do not stop %s yet: %s",
+            round->is_hopeless ? "DEGRADED" : "TIMEOUT", url, round->missing);
     } else if (goal == GOAL_READY) {
         print_line(stdout, "ready: %s takes requests from every node", url);
     } else if (goal == GOAL_DRAINED && !round->is_listed) {
@@ -156,7 +170,7 @@ static enum outcome verdict(const struct context *context, const char *url, enum
     } else {
         print_line(stdout, "%s: %s has no requests; the engine may be stopped", names[goal], url);
     }
-    return holds ? OUTCOME_OK : round->is_hopeless ? OUTCOME_DEGRADED : OUTCOME_TIMEOUT;
+    return holds_so_far || round->is_hopeless ? answers_outcome(answers, holds) : OUTCOME_TIMEOUT;
 }
 
 enum outcome worker_wait(const struct context *context, const char *url, enum worker_goal goal)
@@ -177,8 +191,11 @@ enum outcome worker_wait(const struct context *context, const char *url, enum wo
         bool is_over = holds ? held || goal != GOAL_DRAINED
                              : round.is_hopeless || now_ms - began_ms >= context->timeout_ms;
         if (is_over) {
-            return verdict(context, url, goal, &round);
+            enum outcome outcome = verdict(context, url, goal, &round);
+            answers_deinit(&round.answers);
+            return outcome;
         }
+        answers_deinit(&round.answers);
         if (!holds && !context->json && now_ms - shown_ms >= PROGRESS_MS &&
             strcmp(shown, round.missing) != 0) {
             print_line(stdout, "waiting: %s", round.missing);
@@ -187,7 +204,6 @@ enum outcome worker_wait(const struct context *context, const char *url, enum wo
             shown_ms = now_ms;
         }
         held = holds;
-        const struct timespec pause = {.tv_nsec = PAUSE_MS * 1000000L};
-        nanosleep(&pause, NULL);
+        pause_ms(PAUSE_MS);
     }
 }

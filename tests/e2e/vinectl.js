@@ -1,0 +1,101 @@
+// For the tests of vinectl: nodes on one port of three loopback addresses, a name for all of them in dnsmasq, and
+// HAProxy in front of them.
+import assert from 'node:assert/strict';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { copyFileSync, mkdirSync } from 'node:fs';
+import { connect } from 'node:net';
+import { folder, replaceFile } from './discovery.js';
+import { freePort, until } from './programs.js';
+
+export const NAME = 'router.test';
+export const NODES = ['a', 'b', 'c'];
+const KEY_FILE = `${folder}/operator.key`;
+replaceFile(KEY_FILE, 'sesame\n');
+
+// Resolves to the exit code, the output, and the JSON if that was asked for.
+export const vinectl = (words, env = {}) => new Promise((resolve) => {
+  execFile(`${process.env.GV_BIN}/vinectl`, ['--api-key-file', KEY_FILE, ...words], { env }, (error, out, err) =>
+    resolve({ code: error?.code ?? 0, out, err, all: `${words.join(' ')}\n${out}${err}`,
+      json: out.startsWith('{') ? JSON.parse(out) : undefined }));
+});
+
+export const expectRun = ({ code, all }, wanted, ...patterns) => {
+  assert.equal(code, wanted, all);
+  patterns.forEach((pattern) => assert.match(all.slice(all.indexOf('\n')), pattern));
+};
+
+// A program that ends with the test `t`. What it writes to stderr is in `log`.
+const start = (t, program, flags) => {
+  const child = spawn(program, flags, { env: { PATH: `${process.env.PATH}:/usr/sbin` }, stdio: ['ignore', 'ignore', 'pipe'] });
+  const ended = once(child, 'close');
+  const running = { child, log: '', kill: (signal = 'SIGKILL') => { child.kill(signal); return ended; } };
+  child.stderr.on('data', (bytes) => { running.log += bytes; });
+  running.logged = (pattern) =>
+    until(pattern, () => pattern.test(running.log)).catch(() => assert.match(running.log, pattern));
+  t.after(async () => {
+    await running.kill();
+    assert.doesNotMatch(running.log, /Sanitizer|runtime error|assertion/);
+  });
+  return running;
+};
+
+const accepts = (port) => new Promise((resolve) => {
+  const socket = connect(port, '127.0.0.1', () => resolve(socket.destroy())).on('error', () => resolve(false));
+});
+
+// Returns the environment in which NAME has these addresses.
+export const startDnsmasq = async (t, addresses) => {
+  const port = await freePort();
+  const dns = start(t, 'dnsmasq', ['--keep-in-foreground', '--conf-file=/dev/null', '--no-hosts', '--no-resolv',
+    '--pid-file=', '--log-facility=-', '--listen-address=127.0.0.1', '--bind-interfaces', `--port=${port}`, '--local=/#/',
+    ...addresses.map((address) => `--host-record=${NAME},${address}`)]);
+  await dns.logged(/started/);
+  return { GRAPEVINE_DNS_SERVERS: `127.0.0.1:${port}` };
+};
+
+export const startHaproxy = async (t, port, targets) => {
+  const path = `${folder}/haproxy-${port}.cfg`;
+  replaceFile(path, ['global', 'maxconn 256', 'nbthread 1', 'listen routers', `bind 127.0.0.1:${port}`, 'mode http',
+    'balance roundrobin', ...['connect', 'client', 'server'].map((what) => `timeout ${what} 60s`),
+    ...targets.map((target, i) => `server node-${i} ${target}`), ''].join('\n'));
+  start(t, 'haproxy', ['-db', '-f', path]);
+  await until('HAProxy', () => accepts(port));
+};
+
+// `options(name)` gives the lines of a node's file, `programs(name)` the folder of its program.
+export const startCluster = async (t, { options = () => [], programs = () => process.env.GV_BIN, hasRing = true,
+  scheme = 'http' } = {}) => {
+  const [port, meshPort] = [await freePort(), await freePort()];
+  const home = `${folder}/cluster-${port}`;
+  const hosts = NODES.map((_, i) => `127.0.61.${i + 1}`);
+  const cluster = { home, port, hosts, nodes: {}, ring: `${home}/first.keys` };
+  mkdirSync(home);
+  expectRun(await vinectl(['keys', 'generate', cluster.ring]), 0);
+  cluster.configure = (name, lines) => replaceFile(`${home}/${name}.yaml`, ['api_key: [sesame]', ...lines, ''].join('\n'));
+  cluster.start = async (name) => {
+    const host = hosts[NODES.indexOf(name)];
+    const node = start(t, `${programs(name)}/grapevine`, ['--config', `${home}/${name}.yaml`, '--node-name', name,
+      '--host', host, '--port', port, '--prometheus-host', host, '--prometheus-port', '0', '--threads', '1',
+      '--mesh-host', host, '--mesh-port', meshPort, '--seeds', ...hosts.map((other) => `${other}:${meshPort}`),
+      '--state-dir', `${home}/${name}`, '--drain-settle-secs', '0', ...(hasRing ? ['--mesh-keyring', `${home}/${name}.keys`] : [])]);
+    cluster.nodes[name] = Object.assign(node, { url: `${scheme}://${host}:${port}` });
+    await node.logged(/node.listening.*\n/);
+    [, node.admin] = /metrics=(\S+)/.exec(node.log);
+  };
+  for (const name of NODES) {
+    copyFileSync(cluster.ring, `${home}/${name}.keys`);
+    cluster.configure(name, options(name));
+    await cluster.start(name);
+  }
+  const env = await startDnsmasq(t, hosts);
+  cluster.byName = (...words) => vinectl(['--endpoint', `${scheme}://${NAME}:${port}`, '--timeout', '60', ...words], env);
+  cluster.at = (name, ...words) => vinectl(['--endpoint', cluster.nodes[name].url, '--timeout', '60', ...words]);
+  // Until each of `names` lists exactly these members, given as "a alive".
+  cluster.listing = (names, members, ...flags) => until(`${names} to list ${members}`, async () => {
+    const runs = await Promise.all(names.map((name) => cluster.at(name, 'nodes', '-o', 'json', ...flags)));
+    return runs.every(({ json }) => `${json?.nodes.map(({ name, status }) => `${name} ${status}`)}` === `${members}`);
+  });
+  cluster.formed = (...flags) => cluster.listing(NODES, NODES.map((name) => `${name} alive`), ...flags);
+  return cluster;
+};

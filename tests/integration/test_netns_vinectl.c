@@ -1,0 +1,132 @@
+/*
+ * test_netns_vinectl.c - vinectl in a partition, and hosts without a default route.
+ *
+ * Needs root; skipped (exit code 77) without.
+ */
+#include "support/hosts.h"
+#include "support/suite.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define SKIPPED   77
+#define WORKER    "http://127.0.0.1:9002"
+#define WORDS_MAX 5
+#define ARGS(...) ((const char *const[]){__VA_ARGS__, NULL})
+
+/* Start a program at a place of the network. */
+static void start_at(const struct gv_lan *lan, size_t place, struct gv_process *process,
+                     const char *const *argv)
+{
+    gv_lan_enter(lan, place);
+    CU_ASSERT_TRUE_FATAL(gv_process_start(process, "program", argv));
+    gv_lan_leave(lan);
+}
+
+/* Start vinectl on the switch, with node-a as its endpoint. */
+static void start_vinectl(const struct gv_lan *lan, struct gv_process *process,
+                          const char *const *words)
+{
+    const char *argv[3 + WORDS_MAX + 1] = {"vinectl", "--endpoint", "10.77.0.1"};
+    for (size_t i = 0; i < WORDS_MAX && words[i] != NULL; i++) {
+        argv[3 + i] = words[i];
+    }
+    start_at(lan, GV_LAN_SWITCH, process, argv);
+}
+
+static void expect_end(struct gv_process *process, int code, const char *text)
+{
+    CU_ASSERT_TRUE(gv_process_await(process, text, NULL, 0));
+    CU_ASSERT_EQUAL(gv_process_wait(process), code);
+}
+
+static void expect(const struct gv_lan *lan, const char *const *words, int code, const char *text)
+{
+    struct gv_process vinectl;
+    start_vinectl(lan, &vinectl, words);
+    expect_end(&vinectl, code, text);
+}
+
+/* node-c is cut off from the other nodes, but not from the operator. */
+static void check_node_that_only_the_operator_reaches(struct gv_hosts *hosts)
+{
+    const struct gv_lan *lan = &hosts->lan;
+    expect(lan, ARGS("reload", "--all-nodes"), 0, "0 of 3 nodes asked had changes");
+    CU_ASSERT_TRUE(gv_process_await(&hosts->nodes[2], "path=/grapevine/v1/reload", NULL, 0));
+    expect(lan, ARGS("nodes", "forget", "node-c"), 2, "it is alive, says node-c");
+    expect(lan, ARGS("settings", "set", "cache-threshold", "0.9"), 4, "node node-c is dead");
+    expect(lan, ARGS("workers", "drain", WORKER, "--no-wait"), 4, "node node-c is dead");
+    expect(lan, ARGS("workers", "wait", WORKER, "--timeout=0.1"), 124,
+           "it is ready on node node-c");
+
+    struct gv_process diff;
+    start_vinectl(lan, &diff, ARGS("diff"));
+    expect_end(&diff, 1, "3 nodes hold 2 different states");
+    CU_ASSERT_TRUE(gv_process_has_said(&diff, "node-a, node-b  cache-threshold=0.9"));
+    CU_ASSERT_TRUE(gv_process_has_said(&diff, "node-a, node-b  " WORKER " (regular, draining)"));
+    CU_ASSERT_TRUE(gv_process_has_said(&diff, "node-c          " WORKER " (regular)"));
+}
+
+/* The commands run at the same time, since each waits for node-c. */
+static void check_node_that_nobody_reaches(const struct gv_lan *lan)
+{
+    static const char *const commands[][WORDS_MAX] = {{"reload", "--all-nodes"},
+                                                      {"config", "--all-nodes"},
+                                                      {"status"},
+                                                      {"diff"},
+                                                      {"gossip"},
+                                                      {"reachability"},
+                                                      {"nodes", "-o", "wide"},
+                                                      {"settings", "list"},
+                                                      {"keys", "list"},
+                                                      {"wait", "--for", "converged"},
+                                                      {"workers", "drain", WORKER},
+                                                      {"workers", "wait", WORKER},
+                                                      {"workers", "undrain", "127.0.0.1:9001"}};
+    enum {
+        COUNT = sizeof commands / sizeof commands[0]
+    };
+    struct gv_process runs[COUNT];
+    for (size_t i = 0; i < COUNT; i++) {
+        start_vinectl(lan, &runs[i], commands[i]);
+    }
+    for (size_t i = 0; i < COUNT; i++) {
+        expect_end(&runs[i], 4, "; not reached: node-c");
+    }
+}
+
+static void in_a_partition_each_node_is_asked_or_named(void)
+{
+    struct gv_hosts hosts;
+    gv_hosts_open(&hosts, 3);
+    for (size_t i = 0; i < 3; i++) {
+        CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, "10.77.0.1", NULL));
+    }
+    expect(&hosts.lan, ARGS("wait", "--for", "ready", "--nodes", "3"), 0, "healthy");
+    CU_ASSERT_TRUE_FATAL(gv_hosts_await_agreement(&hosts));
+    for (size_t i = 0; i < 2; i++) {
+        gv_lan_deafen(&hosts.lan, i, 2, true);
+        gv_lan_deafen(&hosts.lan, 2, i, true);
+    }
+    for (size_t i = 0; i < 2; i++) {
+        CU_ASSERT_TRUE_FATAL(gv_hosts_await_status(&hosts, i, 2, "dead"));
+    }
+    check_node_that_only_the_operator_reaches(&hosts);
+    gv_lan_cut(&hosts.lan, 2, true);
+    check_node_that_nobody_reaches(&hosts.lan);
+    gv_hosts_close(&hosts);
+}
+
+static const struct gv_case cases[] = {
+    GV_CASE(in_a_partition_each_node_is_asked_or_named),
+};
+
+int main(int argc, char **argv)
+{
+    if (!gv_lan_is_possible()) {
+        return SKIPPED;
+    }
+    setenv("GRAPEVINE_DNS_SERVERS", "10.77.0.254:53", 1);
+    return gv_suite_main("integration/netns_vinectl", cases, sizeof cases / sizeof cases[0], argc,
+                         argv);
+}

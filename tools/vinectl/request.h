@@ -1,0 +1,21 @@
+/*
+ * request.h - what all requests to a node have in common: the options of the command line, and how
+ * a response becomes JSON or a message.
+ */
+#ifndef GV_VINECTL_REQUEST_H
+#define GV_VINECTL_REQUEST_H
+
+#include "fetch.h"
+#include "vinectl.h"
+
+#define ERROR_BYTES 512
+
+struct fetch_options request_options(const struct context *context);
+
+/** The response as JSON, a new reference. NULL: `error` has the reason and `*outcome` is set. */
+json_t *request_read(const struct fetch *fetch, char error[ERROR_BYTES], enum outcome *outcome);
+
+/** Print why the endpoint did not answer, unless the context is quiet. */
+void request_complain(const struct context *context, const struct fetch *fetch, const char *error);
+
+#endif
