@@ -136,6 +136,15 @@ enum gv_err gv_node_open_data(struct gv_node *node)
     return err;
 }
 
+/* The address that the mesh will advertise; for a host without a default route. */
+static bool find_mesh_host(const struct gv_config *config, struct gv_addr *addr)
+{
+    bool is_bound = gv_node_is_given(config->mesh_host) &&
+                    gv_source_read(config->mesh_host, 0, addr) == GV_OK &&
+                    !gv_addr_is_unspecified(addr);
+    return is_bound || gv_mesh_find_host(config, addr) == GV_OK;
+}
+
 void gv_node_find_url(struct gv_node *node)
 {
     const struct gv_config *config = node->config;
@@ -149,7 +158,7 @@ void gv_node_find_url(struct gv_node *node)
     if (gv_node_is_given(config->mesh_advertise_host)) {
         known = gv_source_read(config->mesh_advertise_host, port, &addr) == GV_OK || known;
     } else if (!known) {
-        known = gv_source_find(NULL, &addr) == GV_OK;
+        known = gv_source_find(NULL, &addr) == GV_OK || find_mesh_host(config, &addr);
     }
     if (!known) { /* a host without a network */
         addr = (struct gv_addr){.family = 4, .ip = {127, 0, 0, 1}};

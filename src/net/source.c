@@ -9,6 +9,8 @@
 #include "grapevine/net/resolve.h"
 #include "net/net_internal.h"
 #include <errno.h>
+#include <ifaddrs.h>
+#include <linux/if.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -55,6 +57,49 @@ enum gv_err gv_source_find(const struct gv_addr *towards, struct gv_addr *source
         .family = 6, .ip = {0x20, 0x01, 0x0d, 0xb8, [15] = 1}, .port = ANY_PORT};
     enum gv_err err = find_source_towards(&external_4, source);
     return err == GV_OK ? err : find_source_towards(&external_6, source);
+}
+
+static bool is_link_local(const struct gv_addr *addr)
+{
+    return addr->family == 4 ? addr->ip[0] == 169 && addr->ip[1] == 254
+                             : addr->ip[0] == 0xfe && (addr->ip[1] & 0xc0) == 0x80;
+}
+
+/* The number of addresses of `family` that other hosts may reach; `*last` is one of them. */
+static size_t count_addresses(const struct ifaddrs *list, int family, struct gv_addr *last)
+{
+    size_t count = 0;
+    for (const struct ifaddrs *at = list; at != NULL; at = at->ifa_next) {
+        if (at->ifa_addr == NULL || at->ifa_addr->sa_family != family ||
+            (at->ifa_flags & (IFF_UP | IFF_LOOPBACK)) != IFF_UP) {
+            continue;
+        }
+        struct gv_addr addr = gv_net_from_sockaddr(at->ifa_addr);
+        if (!is_link_local(&addr)) {
+            *last = addr;
+            count += 1;
+        }
+    }
+    return count;
+}
+
+enum gv_err gv_source_find_only(struct gv_addr *source)
+{
+    struct ifaddrs *list = NULL;
+    struct gv_addr found = {.family = 0};
+    if (getifaddrs(&list) != 0) {
+        return GV_EIO;
+    }
+    size_t count = count_addresses(list, AF_INET, &found);
+    if (count == 0) {
+        count = count_addresses(list, AF_INET6, &found);
+    }
+    freeifaddrs(list);
+    if (count != 1) {
+        return GV_ENOTFOUND;
+    }
+    *source = found;
+    return GV_OK;
 }
 
 struct lookup {

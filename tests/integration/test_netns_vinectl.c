@@ -117,8 +117,46 @@ static void in_a_partition_each_node_is_asked_or_named(void)
     gv_hosts_close(&hosts);
 }
 
+/* The start line of docs/operations.md. */
+static void start_as_documented(struct gv_hosts *hosts, size_t host, const char *name,
+                                const char *seed)
+{
+    start_at(&hosts->lan, host, &hosts->nodes[host],
+             ARGS("grapevine", "--worker-urls", WORKER, "--mesh-host", "0.0.0.0", "--mesh-keyring",
+                  hosts->keyring, "--seeds", seed, "--node-name", name, "--threads", "1"));
+}
+
+static void a_host_without_a_default_route_advertises_its_address(void)
+{
+    struct gv_hosts hosts;
+    struct gv_process helper;
+    struct gv_process dns;
+    gv_hosts_open(&hosts, 2);
+    start_as_documented(&hosts, 0, "one-address", "router.internal:39527"); /* no such name yet */
+    CU_ASSERT_TRUE_FATAL(gv_process_await(&hosts.nodes[0], "node.listening", NULL, 0));
+
+    start_at(&hosts.lan, 1, &helper, ARGS("/bin/sh", "-c", "ip addr add 10.78.0.2/24 dev eth0"));
+    CU_ASSERT_EQUAL_FATAL(gv_process_wait(&helper), 0);
+    start_at(&hosts.lan, GV_LAN_SWITCH, &dns,
+             ARGS("/usr/sbin/dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null",
+                  "--no-hosts", "--no-resolv", "--user=root", "--pid-file=", "--log-facility=-",
+                  "--local=/#/", "--listen-address=10.77.0.254", "--bind-interfaces",
+                  "--host-record=router.internal,10.77.0.1"));
+    CU_ASSERT_TRUE_FATAL(gv_process_await(&dns, "started", NULL, 0));
+    start_as_documented(&hosts, 1, "two-addresses", "misspelt.internal:39527");
+    expect_end(&hosts.nodes[1], 1, "--mesh-advertise-host");
+    start_as_documented(&hosts, 1, "two-addresses", "router.internal:39527");
+
+    expect(&hosts.lan, ARGS("wait", "--for", "ready", "--nodes", "2"), 0, "healthy");
+    expect(&hosts.lan, ARGS("nodes"), 0, "10.77.0.1:39527  http://10.77.0.1:30000");
+    expect(&hosts.lan, ARGS("nodes"), 0, "10.77.0.2:39527  http://10.77.0.2:30000");
+    gv_process_kill(&dns);
+    gv_hosts_close(&hosts);
+}
+
 static const struct gv_case cases[] = {
     GV_CASE(in_a_partition_each_node_is_asked_or_named),
+    GV_CASE(a_host_without_a_default_route_advertises_its_address),
 };
 
 int main(int argc, char **argv)

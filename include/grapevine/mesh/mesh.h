@@ -133,6 +133,13 @@ GV_MUST_USE enum gv_err gv_mesh_put_setting(struct gv_mesh *mesh, const char *na
  * GV_EFULL. */
 GV_MUST_USE enum gv_err gv_mesh_forget_member(struct gv_mesh *mesh, const char *name);
 
+/**
+ * Find the address of this host at which other nodes reach a mesh that listens on all addresses.
+ * Its port is 0. Any thread; may block. Errors: GV_ENOTFOUND there is none, or several may be
+ * meant.
+ */
+GV_MUST_USE enum gv_err gv_mesh_find_host(const struct gv_config *config, struct gv_addr *addr);
+
 /** Replace options.quota; the old one stays borrowed. Any thread. Errors: GV_EFULL. */
 GV_MUST_USE enum gv_err gv_mesh_set_quota(struct gv_mesh *mesh, struct gv_quota *quota);
 

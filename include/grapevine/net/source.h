@@ -17,6 +17,12 @@
 GV_MUST_USE enum gv_err gv_source_find(const struct gv_addr *towards, struct gv_addr *source);
 
 /**
+ * Find the only address of this host, apart from loopback and link-local ones. IPv6 counts only on
+ * a host without IPv4. Its port is 0. Errors: GV_ENOTFOUND there is none, or several; GV_EIO.
+ */
+GV_MUST_USE enum gv_err gv_source_find_only(struct gv_addr *source);
+
+/**
  * Convert `host`, a numeric address or a name to look up, into an address with `port`. IPv4 is
  * preferred. Errors: those of gv_resolve() and of its callback.
  */

@@ -36,6 +36,36 @@ enum gv_err gv_address_bind(const struct gv_config *config, bool may_be_open, st
     return GV_OK;
 }
 
+/* The source address of the route to one of the seeds that are addresses, or that are names. */
+static bool find_towards_seeds(const struct gv_config *config, bool are_numeric,
+                               struct gv_addr *addr)
+{
+    for (size_t i = 0; i < config->seeds.count; i++) {
+        struct gv_seed_name seed;
+        if (gv_seed_parse(gv_slice_text(config->seeds.items[i]), config->mesh_port, &seed) !=
+                GV_OK ||
+            seed.is_numeric != are_numeric) {
+            continue;
+        }
+        /* /etc/hosts often has a loopback address for the name of the host itself. */
+        bool has_addr =
+            seed.is_numeric || (gv_source_read(seed.host, seed.port, &seed.addr) == GV_OK &&
+                                !gv_addr_is_loopback(&seed.addr));
+        if (has_addr && gv_source_find(&seed.addr, addr) == GV_OK) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Names come last: a lookup delays the start, and a seed's name may not exist yet. */
+enum gv_err gv_mesh_find_host(const struct gv_config *config, struct gv_addr *addr)
+{
+    bool is_found = find_towards_seeds(config, true, addr) || gv_source_find(NULL, addr) == GV_OK ||
+                    gv_source_find_only(addr) == GV_OK || find_towards_seeds(config, false, addr);
+    return is_found ? GV_OK : GV_ENOTFOUND;
+}
+
 enum gv_err gv_address_advertise(const struct gv_config *config, const struct gv_addr *bound,
                                  struct gv_addr *addr)
 {
@@ -55,20 +85,10 @@ enum gv_err gv_address_advertise(const struct gv_config *config, const struct gv
         return GV_OK;
     }
     struct gv_addr found;
-    enum gv_err err = GV_ENOTFOUND;
-    for (size_t i = 0; err != GV_OK && i < config->seeds.count; i++) {
-        struct gv_seed_name seed;
-        if (gv_seed_parse(gv_slice_text(config->seeds.items[i]), config->mesh_port, &seed) ==
-                GV_OK &&
-            seed.is_numeric) {
-            err = gv_source_find(&seed.addr, &found);
-        }
-    }
-    if (err != GV_OK) {
-        err = gv_source_find(NULL, &found);
-    }
-    if (err != GV_OK) {
+    if (gv_mesh_find_host(config, &found) != GV_OK) {
         gv_log(GV_LOG_ERROR, "address.unknown",
+               GV_STR("why", "there is no route to a seed and no default route, and the host has "
+                             "no address or several"),
                GV_STR("advice", "say how others reach this node: --mesh-advertise-host"));
         return GV_ENOTFOUND;
     }
