@@ -480,7 +480,7 @@ static void a_member_that_sends_one_byte_a_second_is_disconnected(void)
 /* The byte behind the datagram is counted at once, which shows that the datagram has been read. */
 static void a_datagram_that_precedes_its_senders_handshake_is_not_held_against_it(void)
 {
-    struct member odd;
+    struct member odd = {.key = gv_identity_new()};
     struct gv_packet_box box;
     struct gv_buf packet;
     start();
@@ -495,7 +495,8 @@ static void a_datagram_that_precedes_its_senders_handshake_is_not_held_against_i
     CU_ASSERT_EQUAL(send(fd, gv_buf_slice(&packet).data, packet.len, 0), (ssize_t)packet.len);
     CU_ASSERT_EQUAL(send(fd, "x", 1, 0), 1);
     AWAIT(counters(NULL).packets_unsealed > 0);
-    join(&odd);
+    connect_as(&odd, odd.key);
+    CU_ASSERT_TRUE_FATAL(shake_hands(&odd));
     AWAIT(counters(NULL).packets_early == 1);
     CU_ASSERT_EQUAL(counters(NULL).packets_unsealed, 1);
     gv_buf_deinit(&packet);
