@@ -242,6 +242,9 @@ describe('DNS', { concurrency: true }, () => {
     await node.logged(/health probe: connect: DNS has failed to resolve failing.test/);
     await node.logged(new RegExp(`health probe: connect: ${closed} refuses the connection`));
     await other.logged(/health probe: timeout: DNS has not answered for engines.test/);
+    const unchecked = await silent.startNode(...ENGINES, '--disable-health-check', '--connect-timeout-secs', '1');
+    assert.equal((await chat(unchecked, 'hello')).status, 504);
+    await unchecked.logged(/leg_failed.*cause=timeout why="DNS has not answered for engines.test"/);
   });
 
   it('the SRV targets of the best priority are workers', async (t) => {
