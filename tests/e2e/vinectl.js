@@ -5,6 +5,7 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { copyFileSync, mkdirSync } from 'node:fs';
 import { connect } from 'node:net';
+import { setTimeout } from 'node:timers/promises';
 import { folder, replaceFile } from './discovery.js';
 import { freePort, until } from './programs.js';
 
@@ -73,8 +74,7 @@ export const startCluster = async (t, { options = () => [], programs = () => pro
   mkdirSync(home);
   expectRun(await vinectl(['keys', 'generate', cluster.ring]), 0);
   cluster.configure = (name, lines) => replaceFile(`${home}/${name}.yaml`, ['api_key: [sesame]', ...lines, ''].join('\n'));
-  cluster.start = async (name) => {
-    const host = hosts[NODES.indexOf(name)];
+  cluster.start = async (name, host = hosts[NODES.indexOf(name)]) => {
     const node = start(t, `${programs(name)}/grapevine`, ['--config', `${home}/${name}.yaml`, '--node-name', name,
       '--host', host, '--port', port, '--prometheus-host', host, '--prometheus-port', '0', '--threads', '1',
       '--mesh-host', host, '--mesh-port', meshPort, '--seeds', ...hosts.map((other) => `${other}:${meshPort}`),
@@ -83,18 +83,20 @@ export const startCluster = async (t, { options = () => [], programs = () => pro
     await node.logged(/node.listening.*\n/);
     [, node.admin] = /metrics=(\S+)/.exec(node.log);
   };
-  for (const name of NODES) {
+  cluster.add = (name, host) => {
     copyFileSync(cluster.ring, `${home}/${name}.keys`);
     cluster.configure(name, options(name));
-    await cluster.start(name);
-  }
+    return cluster.start(name, host);
+  };
+  for (const name of NODES) await cluster.add(name);
   const env = await startDnsmasq(t, hosts);
   cluster.byName = (...words) => vinectl(['--endpoint', `${scheme}://${NAME}:${port}`, '--timeout', '60', ...words], env);
   cluster.at = (name, ...words) => vinectl(['--endpoint', cluster.nodes[name].url, '--timeout', '60', ...words]);
   // Until each of `names` lists exactly these members, given as "a alive".
   cluster.listing = (names, members, ...flags) => until(`${names} to list ${members}`, async () => {
     const runs = await Promise.all(names.map((name) => cluster.at(name, 'nodes', '-o', 'json', ...flags)));
-    return runs.every(({ json }) => `${json?.nodes.map(({ name, status }) => `${name} ${status}`)}` === `${members}`);
+    const isSo = runs.every(({ json }) => `${json?.nodes.map(({ name, status }) => `${name} ${status}`)}` === `${members}`);
+    return isSo || setTimeout(200, false); // each look starts programs
   });
   cluster.formed = (...flags) => cluster.listing(NODES, NODES.map((name) => `${name} alive`), ...flags);
   return cluster;

@@ -15,6 +15,7 @@ replaceFile(REQUEST, JSON.stringify({ model: 'mock-model', messages: [{ role: 'u
 const releases = process.env.GV_RELEASES;
 
 const statusOf = async (node, key) => (await fetch(`${node.url}/v1/models`, { headers: { authorization: `Bearer ${key}` } })).status;
+const get = async (node, path) => (await fetch(node.url + path, { headers: { authorization: 'Bearer sesame' } })).json();
 const startReady = async (t, settings = {}) => {
   const cluster = await startCluster(t, { options: () => [WORKER], ...settings });
   await cluster.formed();
@@ -95,10 +96,8 @@ const checkChanges = async (cluster, ask) => {
 
 // After each verb, every node shows the state that vinectl has reported.
 const checkWorkerVerbs = async (cluster, ask, engines) => {
-  const statesOf = (url) => Promise.all(NODES.map(async (name) => {
-    const answer = await fetch(`${cluster.nodes[name].url}/workers`, { headers: { authorization: 'Bearer sesame' } });
-    return (await answer.json()).workers.find((worker) => worker.url === url)?.status;
-  }));
+  const statesOf = (url) => Promise.all(NODES.map(async (name) =>
+    (await get(cluster.nodes[name], '/workers')).workers.find((worker) => worker.url === url)?.status));
   await repeat(TIMES, async (i) => {
     for (const [verb, state] of [['add', 'ready'], ['drain', 'draining'], ['wait', 'draining'], ['undrain', 'ready'], ['remove', undefined]]) {
       const run = await ask('workers', verb, engines[i], '-o', 'json');
@@ -107,6 +106,26 @@ const checkWorkerVerbs = async (cluster, ask, engines) => {
       assert.deepEqual(await statesOf(engines[i]), [state, state, state], run.all);
     }
   });
+};
+
+// Further nodes join and leave, and are forgotten.
+const checkForgetting = async (cluster, ask) => {
+  const isListed = async (name, status) => {
+    const lists = await Promise.all(NODES.map(async (other) => (await get(cluster.nodes[other], '/grapevine/v1/nodes')).nodes));
+    return lists.every((members) => members.find((member) => member.name === name)?.status === status);
+  };
+  await repeat(4, async (i) => {
+    const name = `guest-${i}`;
+    await cluster.add(name, `127.0.61.${100 + i}`);
+    await until(`${name} to join`, () => isListed(name, 'alive'));
+    await cluster.nodes[name].kill('SIGTERM');
+    await until(`${name} to leave`, () => isListed(name, 'left'));
+  });
+  await repeat(4, async (i) => {
+    expectRun(await ask('nodes', 'forget', `guest-${i}`), 0, /3 of 3 nodes have forgotten/);
+    assert.ok(await isListed(`guest-${i}`, undefined));
+  });
+  await expectRequests(cluster, 'nodes/forget', TIMES);
 };
 
 describe('vinectl', { concurrency: true }, () => {
@@ -118,6 +137,7 @@ describe('vinectl', { concurrency: true }, () => {
       await checkReaders(cluster, ask);
       await checkChanges(cluster, ask);
       await checkWorkerVerbs(cluster, ask, everywhere.urls);
+      await checkForgetting(cluster, ask);
     });
   }
 
@@ -140,6 +160,8 @@ describe('vinectl', { concurrency: true }, () => {
     await cluster.start('c');
     await cluster.formed();
     expectRun(await cluster.at('a', 'reload', '--all-nodes'), 4, /node c: .*this is node b/, /not reached: c\n/);
+    expectRun(await cluster.byName('workers', 'wait', engine.url, '--for', 'ready'), 0);
+    expectRun(await cluster.at('a', 'workers', 'wait', engine.url, '--for', 'ready', '--timeout', '0.1'), 4, /not reached: c\n/);
     expectRun(await cluster.byName('reload', '--all-nodes'), 0); // the name leads to c, too
     await until('the logs', () => cluster.nodes.c.log.includes('path=/grapevine/v1/reload'));
     const misdirected = await fetch(`${cluster.nodes.b.url}/grapevine/v1/reload?node=c`,
@@ -268,7 +290,7 @@ describe('vinectl', { concurrency: true }, () => {
   it('wait says that the name does not exist', async (t) => {
     const env = await startDnsmasq(t, []);
     for (const words of [['wait', '--for', 'ready'], ['wait', '--for', 'ready', '-o', 'json']]) {
-      expectRun(await vinectl(['--endpoint', NAME, '--timeout', '2', ...words], env), 124, /there is no host 'router.test'/);
+      expectRun(await vinectl(['--endpoint', NAME, '--timeout', '1', ...words], env), 124, /host 'router.test'/);
     }
   });
 

@@ -23,6 +23,17 @@ static void start_at(const struct gv_lan *lan, size_t place, struct gv_process *
     gv_lan_leave(lan);
 }
 
+/* The name router.internal has 10.77.0.1 and what `record` adds. */
+static void start_dns(const struct gv_lan *lan, struct gv_process *dns, const char *record)
+{
+    start_at(lan, GV_LAN_SWITCH, dns,
+             ARGS("/usr/sbin/dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null",
+                  "--no-hosts", "--no-resolv", "--user=root", "--pid-file=", "--log-facility=-",
+                  "--local=/#/", "--listen-address=10.77.0.254", "--bind-interfaces",
+                  "--host-record=router.internal,10.77.0.1", record));
+    CU_ASSERT_TRUE_FATAL(gv_process_await(dns, "started", NULL, 0));
+}
+
 /* Start vinectl on the switch, with node-a as its endpoint. */
 static void start_vinectl(const struct gv_lan *lan, struct gv_process *process,
                           const char *const *words)
@@ -67,32 +78,40 @@ static void check_node_that_only_the_operator_reaches(struct gv_hosts *hosts)
     CU_ASSERT_TRUE(gv_process_has_said(&diff, "node-c          " WORKER " (regular)"));
 }
 
-/* The commands run at the same time, since each waits for node-c. */
+/* The commands run at the same time, since each waits for node-c. Its address is still in the
+ * cluster's name, and dnsmasq puts it first in every second answer. */
 static void check_node_that_nobody_reaches(const struct gv_lan *lan)
 {
-    static const char *const commands[][WORDS_MAX] = {{"reload", "--all-nodes"},
-                                                      {"config", "--all-nodes"},
-                                                      {"status"},
-                                                      {"diff"},
-                                                      {"gossip"},
-                                                      {"reachability"},
-                                                      {"nodes", "-o", "wide"},
-                                                      {"settings", "list"},
-                                                      {"keys", "list"},
-                                                      {"wait", "--for", "converged"},
-                                                      {"workers", "drain", WORKER},
-                                                      {"workers", "wait", WORKER},
-                                                      {"workers", "undrain", "127.0.0.1:9001"}};
+    static const char *const commands[][WORDS_MAX] = {
+        {"reload", "--all-nodes", "--endpoint=router.internal"},
+        {"config", "--all-nodes"},
+        {"status", "--endpoint=router.internal"},
+        {"diff"},
+        {"gossip"},
+        {"reachability"},
+        {"nodes", "-o", "wide"},
+        {"settings", "list"},
+        {"keys", "list"},
+        {"wait", "--for", "converged"},
+        {"workers", "drain", WORKER},
+        {"workers", "wait", WORKER},
+        {"workers", "undrain", "127.0.0.1:9001"}};
     enum {
         COUNT = sizeof commands / sizeof commands[0]
     };
     struct gv_process runs[COUNT];
+    struct gv_process dns;
+    start_dns(lan, &dns, "--host-record=router.internal,10.77.0.3");
+    for (size_t i = 0; i < 2; i++) {
+        expect(lan, ARGS("tree", "--endpoint=router.internal", "--timeout=60"), 0, "on node-a");
+    }
     for (size_t i = 0; i < COUNT; i++) {
         start_vinectl(lan, &runs[i], commands[i]);
     }
     for (size_t i = 0; i < COUNT; i++) {
         expect_end(&runs[i], 4, "; not reached: node-c");
     }
+    gv_process_kill(&dns);
 }
 
 static void in_a_partition_each_node_is_asked_or_named(void)
@@ -112,7 +131,7 @@ static void in_a_partition_each_node_is_asked_or_named(void)
         CU_ASSERT_TRUE_FATAL(gv_hosts_await_status(&hosts, i, 2, "dead"));
     }
     check_node_that_only_the_operator_reaches(&hosts);
-    gv_lan_cut(&hosts.lan, 2, true);
+    gv_lan_deafen(&hosts.lan, 2, GV_LAN_SWITCH, true);
     check_node_that_nobody_reaches(&hosts.lan);
     gv_hosts_close(&hosts);
 }
@@ -137,12 +156,7 @@ static void a_host_without_a_default_route_advertises_its_address(void)
 
     start_at(&hosts.lan, 1, &helper, ARGS("/bin/sh", "-c", "ip addr add 10.78.0.2/24 dev eth0"));
     CU_ASSERT_EQUAL_FATAL(gv_process_wait(&helper), 0);
-    start_at(&hosts.lan, GV_LAN_SWITCH, &dns,
-             ARGS("/usr/sbin/dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null",
-                  "--no-hosts", "--no-resolv", "--user=root", "--pid-file=", "--log-facility=-",
-                  "--local=/#/", "--listen-address=10.77.0.254", "--bind-interfaces",
-                  "--host-record=router.internal,10.77.0.1"));
-    CU_ASSERT_TRUE_FATAL(gv_process_await(&dns, "started", NULL, 0));
+    start_dns(&hosts.lan, &dns, NULL);
     start_as_documented(&hosts, 1, "two-addresses", "misspelt.internal:39527");
     expect_end(&hosts.nodes[1], 1, "--mesh-advertise-host");
     start_as_documented(&hosts, 1, "two-addresses", "router.internal:39527");

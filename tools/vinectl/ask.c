@@ -5,7 +5,6 @@
 
 #include "visible.h"
 
-#include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -63,26 +62,13 @@ static void batch_deinit(struct batch *batch)
     free(batch->targets);
 }
 
-/* `path` with the parameter node=NAME; owned by the caller. */
-static char *path_for(const char *path, const char *node)
-{
-    size_t size = strlen(path) + sizeof "?node=" + 3 * strlen(node);
-    char *text = new_array(size, 1);
-    int len = snprintf(text, size, "%s%cnode=", path, strchr(path, '?') != NULL ? '&' : '?');
-    for (; *node != '\0'; node++) {
-        len += snprintf(text + len, size - (size_t)len,
-                        isalnum((unsigned char)*node) ? "%c" : "%%%02x", (unsigned char)*node);
-    }
-    return text;
-}
-
 static struct fetch *add_at_url(struct batch *batch, const struct answers *answers,
                                 struct answer *target, struct question question)
 {
     batch->targets[batch->count] = target;
     batch->fetches[batch->count] =
         (struct fetch){.url = target->url,
-                       .path = path_for(question.path, target->node),
+                       .path = request_path_with(question.path, "node", target->node),
                        .body = question.body,
                        .tls_name = answers->tls_name[0] != '\0' ? answers->tls_name : NULL};
     return &batch->fetches[batch->count++];
@@ -184,7 +170,7 @@ static void add_name_requests(struct batch *batch, const struct context *context
      */
     if ((answers->count > 1 || !has_stand_in) && has_own_url(answers, answer)) {
         add_at_url(batch, answers, answer, question)->is_optional =
-            has_stand_in || member_has_status(answer, "dead");
+            has_stand_in || !member_has_status(answer, "alive");
     }
     if (has_stand_in) {
         redirect_to_endpoint(add_at_url(batch, answers, answer, question), context, answer);

@@ -5,6 +5,7 @@
 
 #include "visible.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -15,6 +16,23 @@ struct fetch_options request_options(const struct context *context)
                                   .cert = context->cert,
                                   .key = context->key,
                                   .timeout_ms = context->timeout_ms};
+}
+
+char *request_path_with(const char *path, const char *name, const char *value)
+{
+    size_t size = strlen(path) + strlen(name) + (value != NULL ? 3 * strlen(value) : 0) + 3;
+    char *text = new_array(size, 1);
+    int len = snprintf(text, size, "%s", path);
+    if (value == NULL) {
+        return text;
+    }
+    len += snprintf(text + len, size - (size_t)len, "%c%s=", strchr(path, '?') != NULL ? '&' : '?',
+                    name);
+    for (const unsigned char *at = (const unsigned char *)value; *at != '\0'; at++) {
+        len += snprintf(text + len, size - (size_t)len,
+                        isalnum(*at) || *at == '/' ? "%c" : "%%%02x", *at);
+    }
+    return text;
 }
 
 /* Why there was no HTTP response, and what to do. */

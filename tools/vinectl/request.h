@@ -12,6 +12,10 @@
 
 struct fetch_options request_options(const struct context *context);
 
+/** `path` with one more parameter, percent-encoded; none if `value` is NULL. Owned by the caller.
+ */
+char *request_path_with(const char *path, const char *name, const char *value);
+
 /** The response as JSON, a new reference. NULL: `error` has the reason and `*outcome` is set. */
 json_t *request_read(const struct fetch *fetch, char error[ERROR_BYTES], enum outcome *outcome);
 

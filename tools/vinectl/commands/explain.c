@@ -7,7 +7,6 @@
 #include "table.h"
 #include "visible.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -226,32 +225,16 @@ static bool ask_nodes(const struct context *context, const char *path, struct gv
     return true;
 }
 
-/* Append "&name=value", percent-encoded; nothing if `value` is NULL. */
-static enum gv_err append_parameter(struct gv_buf *path, const char *name, const char *value)
+/* The path of the API with the request path and the headers that routing policies read. Owned by
+ * the caller. */
+static char *make_path(const struct context *context)
 {
-    if (value == NULL) {
-        return GV_OK;
-    }
-    enum gv_err err = gv_buf_append_format(path, "&%s=", name);
-    for (; *value != '\0' && err == GV_OK; value++) {
-        err = gv_buf_append_format(path, isalnum((unsigned char)*value) ? "%c" : "%%%02x",
-                                   (unsigned char)*value);
-    }
-    return err;
-}
-
-/* The path of the API with the request path and the headers that routing policies read. */
-static enum gv_err write_path(const struct context *context, struct gv_buf *path)
-{
-    enum gv_err err =
-        gv_buf_append_format(path, "/grapevine/v1/explain?endpoint=%s", context->path);
-    if (err == GV_OK) {
-        err = append_parameter(path, "routing_key", context->routing_key);
-    }
-    if (err == GV_OK) {
-        err = append_parameter(path, "target_worker", context->target);
-    }
-    return err == GV_OK ? gv_buf_append(path, gv_slice_of("", 1)) : err;
+    char *plain = request_path_with("/grapevine/v1/explain", "endpoint", context->path);
+    char *keyed = request_path_with(plain, "routing_key", context->routing_key);
+    char *path = request_path_with(keyed, "target_worker", context->target);
+    free(keyed);
+    free(plain);
+    return path;
 }
 
 enum outcome explain_command(const struct context *context)
@@ -262,19 +245,17 @@ enum outcome explain_command(const struct context *context)
     }
     struct gv_buf request;
     gv_buf_init(&request, GV_MEM_BUFFER, REQUEST_BYTES_MAX);
-    struct gv_buf path;
-    gv_buf_init(&path, GV_MEM_BUFFER, PATH_BYTES_MAX);
+    char *path = make_path(context);
     enum outcome outcome = OUTCOME_USAGE;
     struct answers answers;
-    if (write_path(context, &path) != GV_OK) {
+    if (strlen(path) >= PATH_BYTES_MAX) {
         fputs("vinectl: what is to be explained is named at too great a length\n", stderr);
     } else if (read_request(context->args[0], &request) &&
-               ask_nodes(context, (const char *)gv_buf_slice(&path).data, gv_buf_slice(&request),
-                         &answers, &outcome)) {
+               ask_nodes(context, path, gv_buf_slice(&request), &answers, &outcome)) {
         outcome = print_verdict(context, &answers);
         answers_deinit(&answers);
     }
-    gv_buf_deinit(&path);
+    free(path);
     gv_buf_deinit(&request);
     return outcome;
 }
