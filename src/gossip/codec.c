@@ -6,6 +6,7 @@
 #include "gossip/limits.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/text.h"
+#include "grapevine/gossip/worker_lists.h"
 
 _Static_assert((int)MESH__STATUS__LEFT == (int)GV_MEMBER_LEFT, "status numbers travel as they are");
 
@@ -203,10 +204,24 @@ static bool workers_fit(const Mesh__Workers *list)
     return true;
 }
 
+static bool worker_list_fits(const Mesh__WorkerList *list)
+{
+    if (list->n_hashes > GV_WORKER_LIST_MAX || list->n_descriptions != list->n_hashes) {
+        return false;
+    }
+    for (size_t i = 1; i < list->n_hashes; i++) {
+        if (list->hashes[i - 1] > list->hashes[i]) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool node_state_fits(const Mesh__NodeState *state)
 {
     if ((state->node[0] != '\0' && !name_fits(state->node)) || state->n_loads > GV_NODE_STATE_MAX ||
-        state->n_healths > GV_NODE_STATE_MAX || state->sequence > GV_SEQUENCE_MAX) {
+        state->n_healths > GV_NODE_STATE_MAX || state->sequence > GV_SEQUENCE_MAX ||
+        (state->list != NULL && !worker_list_fits(state->list))) {
         return false;
     }
     for (size_t i = 0; i < state->n_loads; i++) {
@@ -457,6 +472,7 @@ Mesh__Worker *gv_codec_worker_out(struct gv_arena *arena, const struct gv_gossip
     message->drain_settle_ms = worker->drain_settle_ms;
     message->unprobed = worker->unprobed;
     message->by_operator = worker->by_operator;
+    message->listed_as = worker->listed_as;
     message->deleted = worker->deleted;
     message->version_ms = worker->version_ms;
     message->pool = worker->pool;
@@ -497,6 +513,7 @@ void gv_codec_worker_in(const Mesh__Worker *message, struct gv_gossip_worker *wo
                                         .drain_settle_ms = message->drain_settle_ms,
                                         .unprobed = message->unprobed != 0,
                                         .by_operator = message->by_operator != 0,
+                                        .listed_as = message->listed_as,
                                         .model_count = (uint32_t)message->n_models,
                                         .more_models = (const char *const *)message->more_models,
                                         .more_model_count = (uint32_t)message->n_more_models};

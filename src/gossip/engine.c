@@ -86,6 +86,8 @@ static void init_components(struct gv_gossip *gossip)
     gv_log_gc_init(gossip);
     gv_records_init(gossip);
     gv_workers_init(gossip);
+    gv_own_list_init(gossip);
+    gv_reconciler_init(gossip);
 }
 
 enum gv_err gv_gossip_new(const struct gv_gossip_options *options,
@@ -123,6 +125,8 @@ void gv_gossip_free(struct gv_gossip *gossip)
     if (gossip == NULL) {
         return;
     }
+    gv_reconciler_deinit(gossip);
+    gv_own_list_deinit(gossip);
     gv_workers_deinit(gossip);
     gv_records_deinit(gossip);
     gv_snapshot_deinit(gossip);

@@ -26,6 +26,8 @@
  *
  *     records/records.h             load and health, as each node sees them
  *     records/workers.h             worker records of the cluster
+ *     records/own_list.h            the workers that this node lists
+ *     records/reconciler.h          worker records follow the lists of all nodes
  *     records/settings.h            settings of the cluster
  *
  * Three structs hold the state: of the engine, of one peer and of one session. Each begins with
@@ -50,6 +52,8 @@
 #include "gossip/overlay/relay.h"
 #include "gossip/overlay/sessions.h"
 #include "gossip/overlay/spanning_tree.h"
+#include "gossip/records/own_list.h"
+#include "gossip/records/reconciler.h"
 #include "gossip/records/records.h"
 #include "gossip/records/settings.h"
 #include "gossip/records/workers.h"
@@ -144,6 +148,8 @@ struct gv_gossip {
     struct gv_log_gc log_gc;
     struct gv_records records;
     struct gv_worker_table workers;
+    struct gv_own_list own_list;
+    struct gv_reconciler reconciler;
     struct gv_gossip_settings settings;
 };
 

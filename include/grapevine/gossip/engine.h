@@ -73,8 +73,9 @@ struct gv_gossip_worker {
     uint32_t health_successes;
     uint32_t health_failures;
     uint32_t drain_settle_ms;
-    bool unprobed;    /* ready without health checks */
-    bool by_operator; /* it was added over the API; a deleted record keeps this */
+    bool unprobed;      /* ready without health checks */
+    bool by_operator;   /* it was added over the API, or deleted there */
+    uint32_t listed_as; /* the description that it was made from (worker_lists.h); 0: none */
     struct gv_slice models[16];
     uint32_t model_count;
     const char *const *more_models; /* borrowed; those after the first 16 */
@@ -191,6 +192,10 @@ struct gv_gossip_store {
      * there is none any more, for instance because the node is gone. */
     void (*load_changed)(void *owner, const char *node, const struct gv_gossip_load *load);
     void (*health_changed)(void *owner, const char *node, const struct gv_gossip_health *health);
+
+    /** The workers that `node` lists have changed; it may be this node. `hashes` are borrowed for
+     * the call (worker_lists.h); a node that is gone has none. May be NULL. */
+    void (*list_changed)(void *owner, const char *node, const uint64_t *hashes, uint32_t count);
 
     /** A member is new, or its status, readiness or session has changed. */
     void (*member_changed)(void *owner, const struct gv_member *member);

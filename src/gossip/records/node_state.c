@@ -235,8 +235,9 @@ static struct gv_gossip_learned decode_learned(const Mesh__Learned *from)
     return learned;
 }
 
-Mesh__Load *gv_node_state_encode_load(struct gv_arena *arena, struct gv_node_state_row *row,
-                                      uint64_t now_ms)
+/* Times travel as ages. NULL: out of memory. */
+static Mesh__Load *encode_load(struct gv_arena *arena, struct gv_node_state_row *row,
+                               uint64_t now_ms)
 {
     Mesh__Load *load = gv_arena_take(arena, sizeof *load);
     if (load != NULL) {
@@ -269,7 +270,7 @@ bool gv_node_state_decode_load(const Mesh__Load *load, uint64_t now_ms,
     return !is_same;
 }
 
-Mesh__Health *gv_node_state_encode_health(struct gv_arena *arena, struct gv_node_state_row *row)
+static Mesh__Health *encode_health(struct gv_arena *arena, struct gv_node_state_row *row)
 {
     Mesh__Health *health = gv_arena_take(arena, sizeof *health);
     if (health != NULL) {
@@ -280,4 +281,57 @@ Mesh__Health *gv_node_state_encode_health(struct gv_arena *arena, struct gv_node
         health->reason = row->reason;
     }
     return health;
+}
+
+bool gv_node_state_begin(struct gv_arena *arena, Mesh__NodeState *message)
+{
+    gv_arena_reset(arena);
+    mesh__node_state__init(message);
+    message->loads = gv_arena_take_raw(arena, GV_NODE_STATE_MAX * sizeof(Mesh__Load *));
+    message->healths = gv_arena_take_raw(arena, GV_NODE_STATE_MAX * sizeof(Mesh__Health *));
+    return message->loads != NULL && message->healths != NULL;
+}
+
+bool gv_node_state_has_room(const Mesh__NodeState *message, size_t bytes)
+{
+    return message->n_loads < GV_NODE_STATE_MAX && message->n_healths < GV_NODE_STATE_MAX &&
+           bytes < GV_WORKERS_BYTES;
+}
+
+bool gv_node_state_add_load(struct gv_arena *arena, Mesh__NodeState *message,
+                            struct gv_node_state_row *row, uint64_t now_ms, size_t *bytes)
+{
+    Mesh__Load *load = encode_load(arena, row, now_ms);
+    if (load == NULL) {
+        return false;
+    }
+    message->loads[message->n_loads++] = load;
+    *bytes += strlen(row->url) + (load->learned != NULL ? 180 : 80);
+    return true;
+}
+
+bool gv_node_state_add_health(struct gv_arena *arena, Mesh__NodeState *message,
+                              struct gv_node_state_row *row, size_t *bytes)
+{
+    Mesh__Health *health = encode_health(arena, row);
+    if (health == NULL) {
+        return false;
+    }
+    message->healths[message->n_healths++] = health;
+    *bytes += strlen(row->url) + strlen(row->reason) + 20;
+    return true;
+}
+
+bool gv_node_state_add_rows(struct gv_arena *arena, Mesh__NodeState *message,
+                            const struct gv_node_state *from, uint64_t now_ms, uint32_t *next)
+{
+    size_t bytes = 0;
+    for (; *next < from->count && gv_node_state_has_room(message, bytes); (*next)++) {
+        struct gv_node_state_row *row = from->rows[*next];
+        if ((row->has_load && !gv_node_state_add_load(arena, message, row, now_ms, &bytes)) ||
+            (row->has_health && !gv_node_state_add_health(arena, message, row, &bytes))) {
+            return false;
+        }
+    }
+    return true;
 }

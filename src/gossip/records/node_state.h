@@ -59,19 +59,27 @@ void gv_node_state_remove(struct gv_node_state *state, uint32_t at);
 /** Remove the row of `url`. false: there is none. */
 bool gv_node_state_remove_url(struct gv_node_state *state, struct gv_slice url);
 
-/**
- * The load of a row as a message in `arena`, which borrows from the row. Times travel as ages.
- * NULL: out of memory; then a part of it may also be missing from a message that is returned.
- */
-Mesh__Load *gv_node_state_encode_load(struct gv_arena *arena, struct gv_node_state_row *row,
-                                      uint64_t now_ms);
-
 /** Write a load that came in into its row. Returns whether anything has changed. */
 bool gv_node_state_decode_load(const Mesh__Load *load, uint64_t now_ms,
                                struct gv_node_state_row *row);
 
-/** The opinion of a row as a message in `arena`, which borrows from the row. NULL: out of memory.
+/** Reset `arena`, and begin a message with room for rows in it. false: out of memory. */
+bool gv_node_state_begin(struct gv_arena *arena, Mesh__NodeState *message);
+
+/** Does another row fit into a message that has `bytes` so far? */
+bool gv_node_state_has_room(const Mesh__NodeState *message, size_t bytes);
+
+/**
+ * Add the load or the opinion of a row, and about its size to `bytes`. The message borrows from the
+ * row. false: out of memory; then a part of a load may also be missing after true.
  */
-Mesh__Health *gv_node_state_encode_health(struct gv_arena *arena, struct gv_node_state_row *row);
+bool gv_node_state_add_load(struct gv_arena *arena, Mesh__NodeState *message,
+                            struct gv_node_state_row *row, uint64_t now_ms, size_t *bytes);
+bool gv_node_state_add_health(struct gv_arena *arena, Mesh__NodeState *message,
+                              struct gv_node_state_row *row, size_t *bytes);
+
+/** Add the rows from *next on until the message is full. false: out of memory. */
+bool gv_node_state_add_rows(struct gv_arena *arena, Mesh__NodeState *message,
+                            const struct gv_node_state *from, uint64_t now_ms, uint32_t *next);
 
 #endif

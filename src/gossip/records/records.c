@@ -55,49 +55,22 @@ static void set_sequence(struct gv_gossip *gossip, struct gv_peer *peer, uint64_
     peer->records.round = ++gossip->records.round;
 }
 
-/* ---- messages ----------------------------------------------------------------------------------
- */
-
-/* A NodeState with room for rows. false: out of memory. */
-static bool begin_message(struct gv_gossip *gossip, Mesh__NodeState *state)
+const struct gv_worker_list *gv_records_list(const struct gv_peer *peer)
 {
-    gv_arena_reset(&gossip->scratch);
-    mesh__node_state__init(state);
-    state->loads = gv_arena_take_raw(&gossip->scratch, GV_NODE_STATE_MAX * sizeof(Mesh__Load *));
-    state->healths =
-        gv_arena_take_raw(&gossip->scratch, GV_NODE_STATE_MAX * sizeof(Mesh__Health *));
-    return state->loads != NULL && state->healths != NULL;
+    return &peer->records.list;
 }
 
-static bool has_room(const Mesh__NodeState *state, size_t bytes)
+/* `list` is moved. */
+static void replace_list(struct gv_gossip *gossip, struct gv_peer *peer,
+                         const struct gv_worker_list *list)
 {
-    return state->n_loads < GV_NODE_STATE_MAX && state->n_healths < GV_NODE_STATE_MAX &&
-           bytes < GV_WORKERS_BYTES;
-}
-
-/* Adds its size to `bytes`, more or less. false: out of memory. */
-static bool add_load(struct gv_gossip *gossip, Mesh__NodeState *state,
-                     struct gv_node_state_row *row, size_t *bytes)
-{
-    Mesh__Load *load = gv_node_state_encode_load(&gossip->scratch, row, gossip->now.now_ms);
-    if (load == NULL) {
-        return false;
+    gv_worker_list_deinit(&peer->records.list);
+    peer->records.list = *list;
+    gv_reconciler_wake(gossip);
+    if (gossip->store.list_changed != NULL) {
+        gossip->store.list_changed(gossip->store.owner, peer->member.name, list->hashes,
+                                   list->count);
     }
-    state->loads[state->n_loads++] = load;
-    *bytes += strlen(row->url) + (load->learned != NULL ? 180 : 80);
-    return true;
-}
-
-static bool add_health(struct gv_gossip *gossip, Mesh__NodeState *state,
-                       struct gv_node_state_row *row, size_t *bytes)
-{
-    Mesh__Health *health = gv_node_state_encode_health(&gossip->scratch, row);
-    if (health == NULL) {
-        return false;
-    }
-    state->healths[state->n_healths++] = health;
-    *bytes += strlen(row->url) + strlen(row->reason) + 20;
-    return true;
 }
 
 /* ---- the state of this node --------------------------------------------------------------------
@@ -143,11 +116,12 @@ static bool add_own_rows(struct gv_gossip *gossip, uint32_t *next, bool is_new_s
 {
     struct gv_node_state *own = &gossip->records.own;
     size_t bytes = 0;
-    for (; *next < own->count && has_room(message, bytes); (*next)++) {
+    for (; *next < own->count && gv_node_state_has_room(message, bytes); (*next)++) {
         struct gv_node_state_row *row = own->rows[*next];
         if (row->has_load &&
             (row->is_load_pending || is_new_session || (is_refresh && is_busy(row)))) {
-            if (!add_load(gossip, message, row, &bytes)) {
+            if (!gv_node_state_add_load(&gossip->scratch, message, row, gossip->now.now_ms,
+                                        &bytes)) {
                 return false;
             }
             if (!is_new_session) {
@@ -155,7 +129,7 @@ static bool add_own_rows(struct gv_gossip *gossip, uint32_t *next, bool is_new_s
             }
         }
         if (row->has_health && (row->is_health_pending || is_new_session)) {
-            if (!add_health(gossip, message, row, &bytes)) {
+            if (!gv_node_state_add_health(&gossip->scratch, message, row, &bytes)) {
                 return false;
             }
             row->is_health_pending = row->is_health_pending && is_new_session;
@@ -164,45 +138,72 @@ static bool add_own_rows(struct gv_gossip *gossip, uint32_t *next, bool is_new_s
     return message->n_loads + message->n_healths > 0;
 }
 
+/* `session` NULL: to all, as the next message of this node. */
+static void send_own_message(struct gv_gossip *gossip, struct gv_peer_session *session,
+                             Mesh__NodeState *state)
+{
+    struct gv_records *records = &gossip->records;
+    Mesh__Message message = MESH__MESSAGE__INIT;
+    if (session == NULL || records->sequence == 0) {
+        set_sequence(gossip, gossip->self, ++records->sequence);
+    }
+    state->sequence = records->sequence;
+    if (gv_neighbours_is_relaying(gossip)) {
+        state->node = gossip->self->member.name;
+        state->boot_id = gossip->self->member.boot_id;
+    }
+    message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
+    message.node_state = state;
+    if (session != NULL) {
+        gv_wire_send(gossip, session, &message);
+    } else {
+        gv_spanning_tree_broadcast(gossip, &message, NULL);
+    }
+}
+
 /* `session` NULL: what is pending goes to all, and with `is_refresh` every load that is not zero.
  */
 static void send_own(struct gv_gossip *gossip, struct gv_peer_session *session, bool is_refresh)
 {
-    struct gv_records *records = &gossip->records;
     uint32_t next = 0;
-    while (next < records->own.count) {
-        Mesh__Message message = MESH__MESSAGE__INIT;
+    while (next < gossip->records.own.count) {
         Mesh__NodeState state;
-        if (!begin_message(gossip, &state) ||
+        if (!gv_node_state_begin(&gossip->scratch, &state) ||
             !add_own_rows(gossip, &next, session != NULL, is_refresh, &state)) {
             return;
         }
-        if (session == NULL || records->sequence == 0) {
-            set_sequence(gossip, gossip->self, ++records->sequence);
-        }
-        state.sequence = records->sequence;
-        state.whole = session != NULL && next == records->own.count;
-        if (gv_neighbours_is_relaying(gossip)) {
-            state.node = gossip->self->member.name;
-            state.boot_id = gossip->self->member.boot_id;
-        }
-        message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
-        message.node_state = &state;
-        if (session != NULL) {
-            gv_wire_send(gossip, session, &message);
-        } else {
-            gv_spanning_tree_broadcast(gossip, &message, NULL);
-        }
+        state.whole = session != NULL && next == gossip->records.own.count;
+        send_own_message(gossip, session, &state);
+    }
+}
+
+static void send_own_list(struct gv_gossip *gossip, struct gv_peer_session *session)
+{
+    Mesh__NodeState state = MESH__NODE_STATE__INIT;
+    Mesh__WorkerList list;
+    if (gossip->self->records.list.version != 0) {
+        gv_worker_list_encode(&gossip->self->records.list, &list);
+        state.list = &list;
+        state.whole = session != NULL && gossip->records.own.count == 0;
+        send_own_message(gossip, session, &state);
     }
 }
 
 void gv_records_send_own(struct gv_gossip *gossip, struct gv_peer_session *session)
 {
+    send_own_list(gossip, session);
     send_own(gossip, session, true);
+}
+
+void gv_records_publish_list(struct gv_gossip *gossip, struct gv_worker_list *list)
+{
+    replace_list(gossip, gossip->self, list);
+    send_own_list(gossip, NULL);
 }
 
 void gv_records_resend_own(struct gv_gossip *gossip)
 {
+    gv_own_list_repeat(gossip);
     for (uint32_t i = 0; i < gossip->records.own.count; i++) {
         struct gv_node_state_row *row = gossip->records.own.rows[i];
         row->is_load_pending = row->is_load_pending || row->has_load;
@@ -439,6 +440,20 @@ static void merge_health(struct gv_gossip *gossip, struct gv_peer *peer, const M
     notify_health(gossip, peer, row);
 }
 
+static void merge_list(struct gv_gossip *gossip, struct gv_peer *peer,
+                       const Mesh__WorkerList *message)
+{
+    struct gv_worker_list list;
+    if (message == NULL || message->version <= peer->records.list.version) {
+        return;
+    }
+    if (gv_worker_list_decode(message, &list) != GV_OK) {
+        list = (struct gv_worker_list){.version = 0}; /* an unknown list removes no worker */
+        gossip->counters.records_refused += 1;
+    }
+    replace_list(gossip, peer, &list);
+}
+
 /* The message may be used: note how far the node's state is complete, and forward the message. */
 static void note_message(struct gv_gossip *gossip, struct gv_peer *peer,
                          struct gv_peer_session *session, const Mesh__NodeState *state)
@@ -479,6 +494,7 @@ void gv_records_on_node_state(struct gv_gossip *gossip, struct gv_peer_session *
         return;
     }
     note_message(gossip, peer, session, state);
+    merge_list(gossip, peer, state->list);
     for (size_t i = 0; i < state->n_loads; i++) {
         merge_load(gossip, peer, state->loads[i], state->sequence);
     }
@@ -487,19 +503,16 @@ void gv_records_on_node_state(struct gv_gossip *gossip, struct gv_peer_session *
     }
 }
 
-/* Add rows from *next on until the message is full. false: out of memory. */
-static bool add_rows(struct gv_gossip *gossip, const struct gv_node_state *from, uint32_t *next,
-                     Mesh__NodeState *message)
+static void send_state_of(struct gv_gossip *gossip, struct gv_peer_session *session,
+                          struct gv_peer *peer, Mesh__NodeState *state)
 {
-    size_t bytes = 0;
-    for (; *next < from->count && has_room(message, bytes); (*next)++) {
-        struct gv_node_state_row *row = from->rows[*next];
-        if ((row->has_load && !add_load(gossip, message, row, &bytes)) ||
-            (row->has_health && !add_health(gossip, message, row, &bytes))) {
-            return false;
-        }
-    }
-    return true;
+    Mesh__Message message = MESH__MESSAGE__INIT;
+    state->sequence = peer->records.sequence;
+    state->node = peer->member.name;
+    state->boot_id = peer->member.boot_id;
+    message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
+    message.node_state = state;
+    gv_wire_send(gossip, session, &message);
 }
 
 void gv_records_on_state_request(struct gv_gossip *gossip, struct gv_peer_session *session,
@@ -511,20 +524,21 @@ void gv_records_on_state_request(struct gv_gossip *gossip, struct gv_peer_sessio
     }
     const struct gv_node_state *from =
         peer == gossip->self ? &gossip->records.own : &peer->records.state;
+    Mesh__NodeState state = MESH__NODE_STATE__INIT;
+    Mesh__WorkerList list;
+    if (peer->records.list.version != 0) {
+        gv_worker_list_encode(&peer->records.list, &list);
+        state.list = &list;
+        send_state_of(gossip, session, peer, &state);
+    }
     uint32_t next = 0;
     do {
-        Mesh__Message message = MESH__MESSAGE__INIT;
-        Mesh__NodeState state;
-        if (!begin_message(gossip, &state) || !add_rows(gossip, from, &next, &state)) {
+        if (!gv_node_state_begin(&gossip->scratch, &state) ||
+            !gv_node_state_add_rows(&gossip->scratch, &state, from, gossip->now.now_ms, &next)) {
             return;
         }
-        state.sequence = peer->records.sequence;
         state.whole = next == from->count;
-        state.node = peer->member.name;
-        state.boot_id = peer->member.boot_id;
-        message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
-        message.node_state = &state;
-        gv_wire_send(gossip, session, &message);
+        send_state_of(gossip, session, peer, &state);
     } while (next < from->count);
 }
 
@@ -551,6 +565,7 @@ void gv_records_withdraw(struct gv_gossip *gossip, struct gv_peer *peer)
             notify_health(gossip, peer, row);
         }
     }
+    replace_list(gossip, peer, &(struct gv_worker_list){.version = 0});
     peer->records.sequence = 0;
     peer->records.highest_sequence = 0;
     gv_pull_has_node_state(peer);
@@ -563,4 +578,5 @@ void gv_records_drop(struct gv_gossip *gossip, struct gv_peer *peer)
     gossip->records.row_count -= peer->records.state.count;
     gv_node_state_deinit(&peer->records.state);
     gv_node_state_init(&peer->records.state);
+    gv_worker_list_deinit(&peer->records.list);
 }

@@ -1,6 +1,6 @@
 /*
- * records.h - node states: each node's load on every worker, and its opinion of the worker's
- * health.
+ * records.h - node states: each node's load on every worker, its opinion of the worker's health,
+ * and the workers that it lists.
  *
  * Only the node itself writes its state, in numbered messages, and the state vanishes with the
  * node. Private to gossip.
@@ -10,6 +10,7 @@
 
 #include "gossip/codec.h"
 #include "gossip/records/node_state.h"
+#include "gossip/records/worker_list.h"
 
 struct gv_peer;
 struct gv_peer_session;
@@ -25,9 +26,10 @@ struct gv_records {
 
 struct gv_records_peer {
     struct gv_node_state state;
-    uint64_t sequence;         /* every message up to this one has come */
-    uint64_t highest_sequence; /* of any that came */
-    uint64_t round;            /* when `sequence` last changed */
+    struct gv_worker_list list; /* also of this node */
+    uint64_t sequence;          /* every message up to this one has come */
+    uint64_t highest_sequence;  /* of any that came */
+    uint64_t round;             /* when `sequence` last changed */
 };
 
 void gv_records_init(struct gv_gossip *gossip);
@@ -37,6 +39,12 @@ uint64_t gv_records_wake_at(const struct gv_gossip *gossip);
 
 /** Send this node's whole state to one session. */
 void gv_records_send_own(struct gv_gossip *gossip, struct gv_peer_session *session);
+
+/** Make `list`, which is moved, this node's, and send it to all. */
+void gv_records_publish_list(struct gv_gossip *gossip, struct gv_worker_list *list);
+
+/** The list of a member; not known if it is gone. */
+const struct gv_worker_list *gv_records_list(const struct gv_peer *peer);
 
 /** Other nodes took this one for dead and dropped its state: send all of it again. */
 void gv_records_resend_own(struct gv_gossip *gossip);

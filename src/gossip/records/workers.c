@@ -9,6 +9,9 @@
 
 #define LIST_MAX 256 /* records in one message */
 
+/* Versions up to this are before March 1970, so any record with a real time is newer. */
+#define PROVISIONAL_VERSION_MAX UINT32_MAX
+
 void gv_workers_init(struct gv_gossip *gossip)
 {
     gv_worker_table_init(&gossip->workers);
@@ -78,6 +81,7 @@ static void publish(struct gv_gossip *gossip, struct gv_slice url,
 {
     const struct gv_gossip_worker *record = gv_worker_table_find(&gossip->workers, url);
     GV_ASSERT(record != NULL);
+    gv_reconciler_note_record(gossip, record);
     if (gossip->store.worker_changed != NULL) {
         gossip->store.worker_changed(gossip->store.owner, record);
     }
@@ -111,6 +115,9 @@ void gv_workers_on_workers(struct gv_gossip *gossip, struct gv_peer_session *ses
             gossip->counters.refused_stamps += 1;
             continue;
         }
+        if (record.deleted && !gv_reconciler_admits_deletion(gossip, &record)) {
+            continue;
+        }
         enum gv_err err = merge(gossip, &record, session);
         if (err != GV_OK && err != GV_ESTALE) {
             gossip->counters.records_refused += 1;
@@ -118,18 +125,40 @@ void gv_workers_on_workers(struct gv_gossip *gossip, struct gv_peer_session *ses
     }
 }
 
+/* Make this node the writer of `record`, with a version above `above_ms` and the known one. */
+static enum gv_err put(struct gv_gossip *gossip, struct gv_gossip_worker *record, uint64_t above_ms)
+{
+    const struct gv_gossip_worker *known = gv_worker_table_find(&gossip->workers, record->url);
+    above_ms = known != NULL && known->version_ms > above_ms ? known->version_ms : above_ms;
+    record->version_ms = gossip->now.wall_ms > above_ms ? gossip->now.wall_ms : above_ms + 1;
+    if (known == NULL && record->listed_as != 0 && !gossip->synced) {
+        record->version_ms = record->listed_as; /* so equal versions have equal contents */
+    }
+    record->origin = gv_slice_text(gossip->self->member.name);
+    return merge(gossip, record, NULL);
+}
+
 enum gv_err gv_gossip_put_worker(struct gv_gossip *gossip, const struct gv_gossip_worker *worker,
                                  struct gv_now now)
 {
     gv_wire_begin(gossip, now);
     struct gv_gossip_worker record = *worker;
-    const struct gv_gossip_worker *known = gv_worker_table_find(&gossip->workers, worker->url);
-    record.version_ms = now.wall_ms;
-    if (known != NULL && known->version_ms >= record.version_ms) {
-        record.version_ms = known->version_ms + 1;
-    }
-    record.origin = gv_slice_text(gossip->self->member.name);
-    return merge(gossip, &record, NULL);
+    return put(gossip, &record, 0);
+}
+
+bool gv_workers_is_provisional(const struct gv_gossip_worker *record)
+{
+    return record->version_ms <= PROVISIONAL_VERSION_MAX;
+}
+
+void gv_workers_rewrite(struct gv_gossip *gossip, const struct gv_gossip_worker *record,
+                        uint64_t above_ms)
+{
+    char url[GV_GOSSIP_URL_MAX + 1]; /* the old record is freed before the URL is last used */
+    struct gv_gossip_worker copy = *record;
+    (void)gv_slice_copy_text(record->url, url, sizeof url);
+    copy.url = gv_slice_text(url);
+    gossip->counters.records_refused += put(gossip, &copy, above_ms) != GV_OK;
 }
 
 enum gv_err gv_gossip_restore_worker(struct gv_gossip *gossip,

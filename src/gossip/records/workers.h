@@ -19,6 +19,16 @@ void gv_workers_send_all(struct gv_gossip *gossip, struct gv_peer_session *sessi
 void gv_workers_on_workers(struct gv_gossip *gossip, struct gv_peer_session *session,
                            const Mesh__Workers *workers);
 
+/**
+ * Was the record written from a node's list before that node had the state of the cluster? Such a
+ * record lets health checks begin at once, and loses against any that the cluster has.
+ */
+bool gv_workers_is_provisional(const struct gv_gossip_worker *record);
+
+/** Write a record of the table again as this node's, with a version above `above_ms`, too. */
+void gv_workers_rewrite(struct gv_gossip *gossip, const struct gv_gossip_worker *record,
+                        uint64_t above_ms);
+
 /** Forget deleted records that are old enough. */
 void gv_workers_expire(struct gv_gossip *gossip);
 
