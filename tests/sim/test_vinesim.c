@@ -9,9 +9,11 @@
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 #define SEEDS        60 /* sanitizers make a run several times slower */
 #define LARGER_COUNT 3
+#define LIST_SEEDS   20
 #else
 #define SEEDS        200
 #define LARGER_COUNT 5
+#define LIST_SEEDS   300
 #endif
 
 #define ALL_NAMES                                                                                  \
@@ -48,6 +50,15 @@ static void larger_clusters_agree_after_random_faults(void)
                 .node_count = counts[i], .seconds = 5, .loss = 0.02, .faults = SIM_ALL},
             i + 1, i + 1);
     }
+}
+
+static void listed_workers_stay_and_others_go_amid_random_faults(void)
+{
+    struct sim_options options = {.seconds = 20, .loss = -1, .faults = SIM_ALL, .lists = true};
+    run_seeds(options, 1, LIST_SEEDS);
+    options.node_count = 34; /* lists are relayed */
+    options.seconds = 10;
+    run_seeds(options, 1, LIST_SEEDS / 100);
 }
 
 /* Regressions: each of these seeds has failed because of another bug. */
@@ -170,8 +181,9 @@ static void faults_are_parsed_by_name(void)
 }
 
 GV_SUITE("sim/vinesim", GV_CASE(all_nodes_agree_after_random_faults),
-         GV_CASE(larger_clusters_agree_after_random_faults), GV_CASE(seeds_that_found_a_bug_pass),
-         GV_CASE(seeds_that_converged_late_take_seconds),
+         GV_CASE(larger_clusters_agree_after_random_faults),
+         GV_CASE(listed_workers_stay_and_others_go_amid_random_faults),
+         GV_CASE(seeds_that_found_a_bug_pass), GV_CASE(seeds_that_converged_late_take_seconds),
          GV_CASE(logs_alone_deliver_every_operation),
          GV_CASE(without_faults_no_node_is_declared_dead),
          GV_CASE(nodes_paused_for_two_seconds_are_not_declared_dead),

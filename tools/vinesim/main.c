@@ -31,6 +31,8 @@ static const char help[] =
     "  --pauses         instead of faults: at any moment 1 % of the nodes stand still for 2 s; "
     "any\n"
     "                   death fails the run (defaults: 16 nodes, 3600 seconds, loss 0.05)\n"
+    "  --lists          instead of operations: single nodes change their lists of workers, amid\n"
+    "                   restarts and partitions; a listed worker must stay, and any other must go\n"
     "  --jobs N         processes (default 1)\n"
     "  --repeat         run each seed twice: the two runs must be the same, byte for byte\n"
     "  --trace FILE     write the trace of the run (one seed, one job)\n"
@@ -106,6 +108,7 @@ enum {
     OPT_LOSS,
     OPT_FAULTS,
     OPT_PAUSES,
+    OPT_LISTS,
     OPT_JOBS,
     OPT_REPEAT,
     OPT_TRACE,
@@ -123,6 +126,7 @@ static const struct option options[] = {{"seed", required_argument, NULL, OPT_SE
                                         {"loss", required_argument, NULL, OPT_LOSS},
                                         {"faults", required_argument, NULL, OPT_FAULTS},
                                         {"pauses", no_argument, NULL, OPT_PAUSES},
+                                        {"lists", no_argument, NULL, OPT_LISTS},
                                         {"jobs", required_argument, NULL, OPT_JOBS},
                                         {"repeat", no_argument, NULL, OPT_REPEAT},
                                         {"trace", required_argument, NULL, OPT_TRACE},
@@ -177,6 +181,9 @@ static bool take_option(struct arguments *arguments, int option, const char *val
         return good;
     case OPT_PAUSES:
         arguments->sim.pauses = true;
+        return true;
+    case OPT_LISTS:
+        arguments->sim.lists = true;
         return true;
     case OPT_REPEAT:
         arguments->repeat = true;

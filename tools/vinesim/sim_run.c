@@ -3,6 +3,7 @@
  */
 #include "sim_run.h"
 
+#include "list_changes.h"
 #include "world/records.h"
 
 #include <stdlib.h>
@@ -131,6 +132,7 @@ static struct world *make_world(const struct sim_options *options, struct sim *s
     faults->node_count = least == 0 ? most : least + draw(sim, most - least + 1);
     faults->enabled = (options->faults & SIM_MIXED) != 0 ? draw_faults(&sim->extra, options->faults)
                                                          : options->faults;
+    faults->enabled &= options->lists ? LIST_CHANGES_FAULTS : SIM_ALL;
     uint32_t has = faults->enabled;
     made.node_count = faults->node_count;
     made.loss = draw_loss(options, sim);
@@ -263,6 +265,25 @@ static void report(struct world *world, struct sim_result *result)
     result->tail_count = (uint32_t)lines;
 }
 
+static void run_operations(struct sim *sim, const struct sim_options *options)
+{
+    world_start_all(sim->world);
+    world_run(sim->world, options->pauses ? UNDISTURBED_MS : 500);
+    for (uint32_t ms = 0; ms < options->seconds * 1000; ms += STEP_MS) {
+        if (!options->pauses || ms % PAUSES_OPERATION_MS == 0) {
+            operate(sim);
+        }
+        if (options->pauses) {
+            pause_some(sim);
+        } else if ((sim->faults.enabled & SIM_FAULTS) != 0 && draw(sim, FAULT_ONE_IN) == 0) {
+            faults_inject(&sim->faults);
+        }
+        world_run(sim->world, STEP_MS);
+        check_clocks(sim, ms);
+    }
+    end_faults(sim);
+}
+
 void sim_run(const struct sim_options *options, uint64_t seed, struct sim_result *result)
 {
     struct sim sim = {0};
@@ -273,23 +294,15 @@ void sim_run(const struct sim_options *options, uint64_t seed, struct sim_result
         abort();
     }
     result->nodes = sim.faults.node_count;
-    world_start_all(sim.world);
-    world_run(sim.world, options->pauses ? UNDISTURBED_MS : 500);
-    for (uint32_t ms = 0; ms < options->seconds * 1000; ms += STEP_MS) {
-        if (!options->pauses || ms % PAUSES_OPERATION_MS == 0) {
-            operate(&sim);
-        }
-        if (options->pauses) {
-            pause_some(&sim);
-        } else if ((sim.faults.enabled & SIM_FAULTS) != 0 && draw(&sim, FAULT_ONE_IN) == 0) {
-            faults_inject(&sim.faults);
-        }
-        world_run(sim.world, STEP_MS);
-        check_clocks(&sim, ms);
+    uint64_t change_count = 0;
+    if (options->lists) {
+        change_count = list_changes_run(&sim.faults, options->seconds);
+    } else {
+        run_operations(&sim, options);
     }
-    end_faults(&sim);
     check_invariants(&sim, result);
     memcpy(result->injected, sim.faults.injected, sizeof result->injected);
     report(sim.world, result);
+    result->operations += change_count;
     world_free(sim.world);
 }

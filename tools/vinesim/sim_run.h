@@ -15,6 +15,7 @@ struct sim_options {
     uint32_t faults;     /* enum sim_fault, or-ed */
     bool pauses; /* instead of faults: at any time 1 % of the nodes are paused for 2 s, and any
                     death is a violation */
+    bool lists;  /* instead of operations: nodes change their lists of workers (list_changes.h) */
     const struct gv_gossip_detector *detector; /* borrowed; NULL: the product's */
     FILE *trace;                               /* NULL: none */
 };

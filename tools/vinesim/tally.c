@@ -54,7 +54,10 @@ void tally_print_repeat(const struct arguments *arguments, uint64_t seed)
     if (arguments->faults != NULL) {
         printf(" --faults %s", arguments->faults);
     }
-    printf("%s%s --detector %s --trace /dev/stdout\n", arguments->sim.pauses ? " --pauses" : "",
+    printf("%s%s --detector %s --trace /dev/stdout\n",
+           arguments->sim.pauses  ? " --pauses"
+           : arguments->sim.lists ? " --lists"
+                                  : "",
            arguments->repeat ? " --repeat" : "", detector_name(arguments->detector));
 }
 

@@ -63,6 +63,7 @@ struct world_options {
 
 struct sealing;
 struct records;
+struct lists;
 
 /* One end of a connection, with the messages that are on their way to it. */
 struct world_pipe {
@@ -119,6 +120,7 @@ struct world {
     struct world_options options;
     struct sealing *sealing; /* owned; NULL: bytes travel in plain text */
     struct records *records; /* owned; NULL: records about workers are not checked */
+    struct lists *lists;     /* owned; NULL: nodes list no workers */
     struct gv_prng prng;
     uint64_t now_us;
     struct queue queue;

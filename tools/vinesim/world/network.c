@@ -5,6 +5,7 @@
  * only costs time, and a blocked direction holds everything back until it is unblocked. A link
  * sends 125 bytes a microsecond (1 Gbit/s); the bytes that wait for it are the sender's queue.
  */
+#include "lists.h"
 #include "sealing.h"
 
 #include <math.h>
@@ -479,6 +480,9 @@ void world_stop_node(struct world *world, uint32_t i, bool tell, bool reset)
 void world_cut(struct world *world, uint32_t a, uint32_t b)
 {
     world_note(world, "sessions of %s and %s are cut", world->nodes[a].name, world->nodes[b].name);
+    if (world->lists != NULL) {
+        lists_note_cut(world->lists, a, b);
+    }
     for (size_t at = 0; at < world->connection_count; at++) {
         uint32_t end = end_of(&world->connections[at], a, world->nodes[a].generation);
         if (end == 2 || world->connections[at].end[1 - end].node != b) {

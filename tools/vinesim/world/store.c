@@ -2,6 +2,7 @@
  * store.c - the callbacks of a node's gossip engine: operations for the tries, and changes of
  * members, loads, health, workers and settings. See world.h.
  */
+#include "lists.h"
 #include "records.h"
 #include "sealing.h"
 
@@ -228,6 +229,10 @@ static void worker_changed(void *owner, const struct gv_gossip_worker *record)
     if (node->world->records != NULL) {
         records_receive_worker(node->world->records, slot_of(node),
                                worker_index(node->world, record->url), record);
+    }
+    if (node->world->lists != NULL) {
+        lists_receive_worker(node->world->lists, slot_of(node),
+                             worker_index(node->world, record->url), record);
     }
 }
 

@@ -5,6 +5,7 @@
  * engines, node_actions.c what nodes do, node_faults.c what happens to them, check.c the
  * invariants.
  */
+#include "lists.h"
 #include "records.h"
 #include "sealing.h"
 
@@ -294,6 +295,7 @@ void world_free(struct world *world)
     message_pool_deinit(&world->message_pool);
     sealing_free(world->sealing);
     records_free(world->records);
+    lists_free(world->lists);
     free(world->connections);
     free(world->operations);
     free(world);
