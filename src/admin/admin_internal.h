@@ -191,10 +191,6 @@ void gv_workers_api_remove(const struct gv_admin_parts *, const struct gv_admin_
 /** PUT drains the worker, DELETE undrains it. */
 void gv_workers_api_drain(const struct gv_admin_parts *, const struct gv_admin_request *,
                           struct gv_response *);
-/** Remove a worker from all nodes; one that is gone already counts as removed. Errors: as
- * gv_mesh_delete_worker(). */
-GV_MUST_USE enum gv_err gv_workers_api_take_out(const struct gv_admin_parts *parts,
-                                                const struct gv_worker *worker);
 
 /** Register the metric families of this folder. Errors: GV_EFULL, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_admin_metrics_register(void);

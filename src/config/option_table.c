@@ -211,8 +211,9 @@ static const struct gv_option table[] = {
     ROW("kubernetes-watch-secs", SECONDS, DISCOVERY, kubernetes_watch_ms, "60", 1, 3600,
         "Duration of one watch; a request that takes --connect-timeout-secs longer is repeated."),
     ROW("discovery-settle-secs", SECONDS, DISCOVERY, discovery_settle_ms, "30", 1, 3600,
-        "How long the cluster's workers may differ from those that this node has discovered, "
-        "before it corrects them."),
+        "How long a worker stays after the nodes that list it have gone, or after its name has "
+        "lost "
+        "all DNS records; and how long a discovered worker stays away after its removal."),
 
     ROW("tls-cert-path", TEXT, TLS, tls_cert_path, "", 0, 4096,
         "File in PEM with the certificate of --port and those that vouch for it; clients then "

@@ -150,9 +150,6 @@ static enum gv_err open_parts(struct gv_node *node)
         err = open_kv_listener(node);
     }
     if (err == GV_OK) {
-        err = gv_node_put_workers(node);
-    }
-    if (err == GV_OK) {
         err = open_discovery(node);
     }
     if (err == GV_OK) {

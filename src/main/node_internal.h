@@ -153,16 +153,6 @@ void gv_node_apply_settings(struct gv_node *node);
 /** For struct gv_reload_hooks. */
 bool gv_node_find_setting(void *owner, const char *name, char *value, size_t size);
 
-/* ---- workers.c ---- */
-
-/** Add and remove the workers in which the configuration in force differs from `old`. Errors: as
- * gv_mesh_put_worker(). */
-GV_MUST_USE enum gv_err gv_node_change_workers(struct gv_node *node, const struct gv_config *old);
-
-/** Add the workers that the configuration names. Errors: as gv_mesh_put_worker(); the cause is
- * logged. */
-GV_MUST_USE enum gv_err gv_node_put_workers(struct gv_node *node);
-
 /* ---- certs.c -----------------------------------------------------------------------------------
  */
 

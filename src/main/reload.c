@@ -70,7 +70,7 @@ static void add_line(struct gv_buf *lines, const char *line)
 
 GV_PRINTF(2, 3) static void refuse(struct reload *reload, const char *format, ...)
 {
-    char why[1024];
+    char why[GV_DISCOVERY_WHY_BYTES];
     va_list args;
     va_start(args, format);
     (void)vsnprintf(why, sizeof why, format, args);
@@ -173,6 +173,7 @@ static enum gv_err make_parts(struct reload *reload)
 static void prepare(struct reload *reload)
 {
     const struct gv_config *config = &reload->next->config;
+    char why[GV_DISCOVERY_WHY_BYTES];
     enum gv_err err = make_parts(reload);
     if (reload->next->number > GENERATIONS_MAX) {
         refuse(reload, "the configuration was changed %d times; restart the node", GENERATIONS_MAX);
@@ -180,6 +181,10 @@ static void prepare(struct reload *reload)
         refuse(reload, "policies or limits cannot be made: %s", gv_err_text(err));
     } else if (reload->changes[GV_RELOAD_WORKERS] && !gv_discovery_test(config)) {
         refuse(reload, "service discovery cannot use its files; the node's log says why");
+    } else if (reload->changes[GV_RELOAD_WORKERS] &&
+               !gv_discovery_foresee(reload->node->discovery, config, &reload->report->waiting,
+                                     why)) {
+        refuse(reload, "%s", why);
     } else if (reload->changes[GV_RELOAD_ACCESS_LOG] &&
                !gv_access_output_set(config->access_log, config->access_log_sample)) {
         refuse(reload, "access-log: %s cannot be opened; the node's log says why",
@@ -190,7 +195,7 @@ static void prepare(struct reload *reload)
 /* ---- commit ---- */
 
 /* Fails only when memory, or the inbox of the mesh thread, has run out. */
-static enum gv_err tell_mesh(struct reload *reload, const struct gv_config *old)
+static enum gv_err tell_mesh(struct reload *reload)
 {
     struct gv_node *node = reload->node;
     const struct gv_config *config = node->shared.config;
@@ -200,9 +205,6 @@ static enum gv_err tell_mesh(struct reload *reload, const struct gv_config *old)
     }
     if (err == GV_OK && reload->changes[GV_RELOAD_WORKER_KEY]) {
         err = gv_mesh_set_worker_key(node->mesh, gv_config_worker_key(config));
-    }
-    if (err == GV_OK && reload->changes[GV_RELOAD_WORKERS]) {
-        err = gv_node_change_workers(node, old);
     }
     if (err == GV_OK &&
         (reload->changes[GV_RELOAD_WORKERS] || reload->changes[GV_RELOAD_WORKER_KEY])) {
@@ -245,7 +247,7 @@ static void commit(struct reload *reload)
                                 gv_clock_us());
     }
     gv_latest_set(node->latest, shared);
-    enum gv_err err = tell_mesh(reload, old);
+    enum gv_err err = tell_mesh(reload);
     if (err != GV_OK) {
         const char *advice =
             "not all changes to workers or tenants were passed on; restart the node";
@@ -277,6 +279,7 @@ static void run(struct reload *reload)
         commit(reload);
     } else {
         gv_buf_clear(&reload->report->changed);
+        gv_buf_clear(&reload->report->waiting);
         free_generation(node, next);
     }
 }
@@ -287,6 +290,7 @@ bool gv_reload(void *owner, struct gv_reload_report *report)
     gv_buf_init(&report->changed, GV_MEM_GENERAL, REPORT_BYTES_MAX);
     gv_buf_init(&report->reasons, GV_MEM_GENERAL, REPORT_BYTES_MAX);
     gv_buf_init(&report->warnings, GV_MEM_GENERAL, REPORT_BYTES_MAX);
+    gv_buf_init(&report->waiting, GV_MEM_GENERAL, REPORT_BYTES_MAX);
     gv_certs_reload(reload.node);
     if (reload.node->phase != GV_NODE_RUNNING) {
         refuse(&reload, "the node is shutting down");

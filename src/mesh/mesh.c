@@ -22,6 +22,8 @@
 #define VIEW_PAUSE_MS     10  /* the shortest between two views that events ask for */
 #define BIND_TRIES_MAX    16  /* ports chosen by the kernel that UDP must have too */
 
+_Static_assert(REFRESH_MS <= GV_RECONCILE_EVERY_MS, "a refresh calls the reconciler");
+
 /* ---- the engine's life -------------------------------------------------------------------------
  */
 
@@ -183,6 +185,7 @@ static void on_refresh_time(void *owner)
     gv_keys_follow(mesh);
     gv_announcement_apply(mesh);
     gv_worker_records_settle(mesh, gv_mesh_now().now_ms);
+    gv_listed_workers_reconcile(mesh, gv_mesh_now());
     gv_mesh_settle(mesh);
     gv_clock_check(mesh);
     gv_alarms_refresh(mesh);
@@ -335,6 +338,7 @@ static enum gv_err open_timers(struct gv_mesh *mesh)
 /* What the engine's first effects need. */
 static enum gv_err open_sync(struct gv_mesh *mesh)
 {
+    gv_listed_workers_open(mesh);
     gv_worker_records_open(mesh);
     enum gv_err err = gv_remote_state_open(mesh);
     if (err == GV_OK) {
@@ -414,6 +418,7 @@ enum gv_err gv_mesh_open(struct gv_loop *loop, const struct gv_mesh_options *opt
     made->options.http_url = made->http_url;
     gv_random_bytes(&made->boot_id, sizeof made->boot_id);
     gv_announcement_init(made);
+    gv_listers_init(made);
     enum gv_err err = gv_view_open(made);
     if (err == GV_OK) {
         err = gv_keys_open(made);
@@ -465,6 +470,8 @@ void gv_mesh_close(struct gv_mesh *mesh)
     gv_quota_sync_free(mesh);
     gv_remote_state_free(mesh);
     gv_worker_records_free(mesh);
+    gv_listed_workers_free(mesh);
+    gv_listers_deinit(mesh);
     gv_view_free(mesh);
     gv_announcement_deinit(mesh);
     gv_keys_close(mesh);

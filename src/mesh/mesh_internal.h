@@ -17,7 +17,10 @@
  *       publish.c          operations of this node's tries, to the engine
  *       own_loads.c        loads of this node, to the engine
  *       apply.c            operations of other nodes, to the tries; settings and members
+ *       listed_workers.c   workers that this node lists, to the engine
+ *       listers.c          which nodes list a worker, for other threads
  *       worker_records.c   workers of all nodes, to the registry
+ *       worker_actions.c   what operators ask of workers
  *       worker_overrides.c workers that an operator has drained or removed
  *       remote_state.c     loads and health of workers, as other nodes report them
  *       capacity.c         each worker's share of a trie
@@ -41,7 +44,7 @@
 #include "grapevine/base/lock.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/map.h"
-#include "grapevine/gossip/engine.h"
+#include "grapevine/gossip/worker_lists.h"
 #include "grapevine/mesh/mesh.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/net/datagram.h"
@@ -149,12 +152,11 @@ void gv_keys_follow(struct gv_mesh *mesh);
 
 struct gv_commands {
     struct gv_inbox *inbox;
-    struct gv_backlog backlog;        /* bytes of the commands in the inbox */
-    struct gv_backlog worker_backlog; /* those of them that change workers */
-    struct gv_lost_operations lost;   /* operations that found no room there */
-    uint32_t handled_count;           /* since the last gv_commands_poll() */
-    bool is_polling;                  /* commands do not wake this thread, see gv_commands_poll() */
-    bool is_batching;                 /* gv_commands_handle_all() settles once, after all */
+    struct gv_backlog backlog;      /* bytes of the commands in the inbox */
+    struct gv_lost_operations lost; /* operations that found no room there */
+    uint32_t handled_count;         /* since the last gv_commands_poll() */
+    bool is_polling;                /* commands do not wake this thread, see gv_commands_poll() */
+    bool is_batching;               /* gv_commands_handle_all() settles once, after all */
 };
 
 GV_MUST_USE enum gv_err gv_commands_open(struct gv_mesh *mesh);
@@ -225,22 +227,70 @@ struct gv_gossip_store gv_apply_store(struct gv_mesh *mesh);
 /** Set a setting for the whole cluster; `value` NULL: unset it. */
 void gv_apply_put_setting(struct gv_mesh *mesh, const char *name, const char *value);
 
+/* ---- sync/listed_workers.c ---- */
+
+struct gv_listed_workers {
+    struct gv_map by_url; /* owned */
+    uint32_t silent_sources;
+    bool has_new_removal;  /* an operator has removed or readmitted a worker; set by others */
+    bool has_new_list;     /* of any node; set by others */
+    uint64_t owners_at_ms; /* the earliest next look at the owner labels */
+};
+
+void gv_listed_workers_open(struct gv_mesh *mesh);
+void gv_listed_workers_free(struct gv_mesh *mesh);
+/** See gv_mesh_list_worker(). */
+void gv_listed_workers_put(struct gv_mesh *mesh, const struct gv_worker *worker);
+void gv_listed_workers_remove(struct gv_mesh *mesh, const char *url);
+void gv_listed_workers_publish(struct gv_mesh *mesh, uint32_t silent_sources);
+/** Make the records follow the lists. Not from inside the engine. */
+void gv_listed_workers_reconcile(struct gv_mesh *mesh, struct gv_now now);
+/** How this node lists the worker, or its engine; NULL: it does not. */
+const struct gv_worker *gv_listed_workers_find(const struct gv_mesh *mesh, const char *url);
+/** Do this node's flags name the worker or its engine, even if it was removed? */
+bool gv_listed_workers_is_configured(const struct gv_mesh *mesh, const char *url);
+
+/* ---- sync/listers.c ---- */
+
+struct gv_lister;
+
+struct gv_listers {
+    struct gv_mutex lock;    /* held by this thread to write, by any to read */
+    struct gv_lister *first; /* owned */
+};
+
+void gv_listers_init(struct gv_mesh *mesh);
+void gv_listers_deinit(struct gv_mesh *mesh);
+/** For the engine's store. `owner` is the mesh. */
+void gv_listers_change(void *owner, const char *node, const uint64_t *hashes, uint32_t count);
+
 /* ---- sync/worker_records.c ---------------------------------------------------------------------
  */
 
 struct gv_worker_records {
     struct gv_map by_url;    /* what this node knows beside the record; owned */
     bool has_stale_opinions; /* of workers that were removed */
-    bool has_new_removal;    /* a GV_OVERRIDE_REMOVED has changed */
     bool is_unsettled;       /* gv_worker_records_settle() has work */
     const char *default_key; /* borrowed; for workers without their own */
+};
+
+/* Why a record is deleted. */
+enum gv_deletion {
+    GV_DELETION_PLAIN = 0,
+    GV_DELETION_BY_OPERATOR, /* it holds although nodes list the worker */
+    GV_DELETION_ORPHAN /* this node may only be cut off, so the worker's drain and cache stay */
 };
 
 void gv_worker_records_open(struct gv_mesh *mesh);
 void gv_worker_records_free(struct gv_mesh *mesh);
 /** Write a worker of this node to the mesh. The engine hands it to gv_worker_records_change(). */
 void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *worker);
-void gv_worker_records_delete(struct gv_mesh *mesh, const char *url);
+void gv_worker_records_write_listed(struct gv_mesh *mesh, const struct gv_worker *worker,
+                                    uint32_t description);
+void gv_worker_records_delete(struct gv_mesh *mesh, const char *url, enum gv_deletion deletion);
+/** This node lists the worker anew, or with `former` no more: update its source and key. */
+void gv_worker_records_relist(struct gv_mesh *mesh, const char *url,
+                              const struct gv_worker *former);
 /** For the engine's store: add the worker to the registry, or remove it. `owner` is the mesh. */
 void gv_worker_records_change(void *owner, const struct gv_gossip_worker *from);
 /** Was the worker removed, and not added again? */
@@ -249,20 +299,30 @@ bool gv_worker_records_is_removed(const struct gv_mesh *mesh, struct gv_slice ur
 void gv_worker_records_withdraw_opinions(struct gv_mesh *mesh);
 /** Forget workers that were removed `after_ms` ago. */
 void gv_worker_records_expire(struct gv_mesh *mesh, uint64_t now_ms, uint64_t after_ms);
-/** See gv_mesh_act_on_worker() and gv_mesh_set_worker_key(). */
-void gv_worker_records_act(struct gv_mesh *mesh, const char *url, enum gv_worker_action action);
+/** See gv_mesh_set_worker_key(). */
 void gv_worker_records_set_key(struct gv_mesh *mesh, const char *key);
 /** Do what had to wait: drop removed workers that are empty, add those for which there was no
- * room, take back configured ones that an operator had removed. Not from inside the engine. */
+ * room. Not from inside the engine. */
 void gv_worker_records_settle(struct gv_mesh *mesh, uint64_t now_ms);
-/** Does this node's configuration name the worker, or its engine? */
-bool gv_worker_records_is_configured(const struct gv_mesh *mesh, const char *url);
+/** Drop all entries of a worker from the tries, here and on every node. */
+void gv_worker_records_forget(struct gv_mesh *mesh, const char *url);
+/** Step `url` from "" through the records of `engine` and of its ranks; NULL: there are no more. */
+const struct gv_gossip_worker *
+gv_worker_records_next(const struct gv_mesh *mesh, const char *engine, char url[GV_WORKER_URL_MAX]);
 /** The key with which the worker was added over this node's API; NULL: it was not. */
 const char *gv_worker_records_own_key(const struct gv_mesh *mesh, struct gv_slice url);
 /** Merge a saved record, with that key. Errors: as gv_gossip_restore_worker(). */
 GV_MUST_USE enum gv_err gv_worker_records_restore(struct gv_mesh *mesh,
                                                   const struct gv_gossip_worker *saved,
                                                   const char *api_key);
+
+/* ---- sync/worker_actions.c ---- */
+
+/** See gv_mesh_act_on_worker(). */
+void gv_worker_actions_do(struct gv_mesh *mesh, const char *url, enum gv_worker_action action);
+/** Delete what an operator has removed of this worker of the flags. A node without saved state
+ * writes its workers before it hears of that. */
+void gv_worker_actions_enforce_removal(struct gv_mesh *mesh, const char *url);
 
 /* ---- sync/worker_overrides.c ---- */
 
@@ -280,6 +340,9 @@ bool gv_overrides_parse(const struct gv_gossip_worker *record, enum gv_override 
 bool gv_overrides_has(const struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url);
 void gv_overrides_set(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url,
                       bool is_set);
+/** Does GV_OVERRIDE_REMOVED hold for the worker or its engine? The second one logs if so. */
+bool gv_overrides_is_removed(const struct gv_mesh *mesh, const char *url);
+bool gv_overrides_keeps_out(const struct gv_mesh *mesh, const char *url);
 /** Unset GV_OVERRIDE_REMOVED of the worker and its ranks. */
 void gv_overrides_readmit(struct gv_mesh *mesh, const char *url);
 /** Renew the leases that this node needs; with `may_expire`, delete those that have run out. */
@@ -495,6 +558,8 @@ struct gv_mesh {
     struct gv_publish publish;
     struct gv_own_loads own_loads;
     struct gv_apply apply;
+    struct gv_listed_workers listed_workers;
+    struct gv_listers listers;
     struct gv_worker_records worker_records;
     struct gv_saved_workers saved_workers;
     struct gv_remote_state remote_state;

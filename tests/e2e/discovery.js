@@ -26,8 +26,8 @@ export const certificateFor = (subject) => {
 
 // Start a router that ends with the test `t`. It gets no environment but `env`, so that it cannot find the
 // Kubernetes cluster in which the tests may be running.
-export const launch = (t, flags, env = {}) => {
-  const child = spawn(`${process.env.GV_BIN}/grapevine`, ['--host', '127.0.0.1', '--port', '0', '--threads', '1',
+export const launch = (t, flags, env = {}, programs = process.env.GV_BIN) => {
+  const child = spawn(`${programs}/grapevine`, ['--host', '127.0.0.1', '--port', '0', '--threads', '1',
     '--prometheus-host', '127.0.0.1', '--prometheus-port', '0', '--drain-settle-secs', '0', ...flags],
   { env, stdio: ['ignore', 'ignore', 'pipe'] });
   const node = { child, log: '', ended: once(child, 'close') };
@@ -41,8 +41,8 @@ export const launch = (t, flags, env = {}) => {
   return node;
 };
 
-export const startNode = async (t, flags, env) => {
-  const node = launch(t, flags, env);
+export const startNode = async (t, flags, env, programs) => {
+  const node = launch(t, flags, env, programs);
   await node.logged(/node.listening.*\n/);
   const [, http, mesh] = /node.listening.* http=(\S+) mesh=(\S+)/.exec(node.log);
   return Object.assign(node, { url: `http://${http}`, mesh });

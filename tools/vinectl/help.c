@@ -69,7 +69,8 @@ static const struct command commands[] = {
      "  workers remove URL  as drain, and then it is gone\n"
      "  workers wait URL  only waits: --for drained, the default, or --for ready\n"
      "URL may be HOST:PORT or a worker's id. Fields: pool=regular|prefill|decode, model=NAME and "
-     "label=NAME=VALUE (both repeatable), runtime=KIND, bootstrap-port=PORT, priority=N, cost=N, "
+     "label=NAME=VALUE (both repeatable), runtime=KIND, bootstrap-port=PORT, priority=N and cost=N "
+     "(both without effect), "
      "key-file=FILE.\n"
      "Exit: 4 when it holds but some nodes were not reached, 124 when not within --timeout [600]; "
      "the change stays in force.\n",

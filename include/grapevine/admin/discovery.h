@@ -1,18 +1,23 @@
 /*
- * discovery.h - service discovery: adds and removes workers as a file, DNS or Kubernetes list them.
+ * discovery.h - the workers that this node lists: those of its flags, and those that a file, DNS or
+ * Kubernetes name.
  *
+ *     flags.c --------+
  *     worker_file.c --+
- *     dns_names.c ----+--> reconciler.c --> worker records of the mesh
+ *     dns_names.c ----+--> replacement.c --> this node's list in the mesh
  *     kubernetes.c ---+
- *          +------------------------------> seeds of the mesh
+ *          +-------------------------------> seeds of the mesh
  *
- * The files are in src/admin/discovery/. A source only lists; reconciler.h has the rules by which
- * nodes with different lists agree. On the service thread.
+ * The files are in src/admin/discovery/. gossip/worker_lists.h has the rules by which the lists of
+ * all nodes make the workers of the cluster. On the service thread.
  */
 #ifndef GV_ADMIN_DISCOVERY_H
 #define GV_ADMIN_DISCOVERY_H
 
+#include "grapevine/base/buf.h"
 #include "grapevine/mesh/mesh.h"
+
+#define GV_DISCOVERY_WHY_BYTES 2048 /* of a message with two URLs and a model */
 
 struct gv_discovery;
 
@@ -25,9 +30,18 @@ struct gv_discovery_options {
     struct gv_registry *registry;
 };
 
-/** Errors: GV_EINVAL the Kubernetes API cannot be used, which is logged; GV_EIO; GV_ENOMEM. */
+/** Errors: GV_EINVAL a URL or the Kubernetes API cannot be used, which is logged; GV_EIO;
+ * GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_discovery_open(const struct gv_discovery_options *options,
                                           struct gv_discovery **discovery);
+
+/**
+ * What would gv_discovery_reconfigure() do? false: it would take the last ready worker from a model
+ * and bring no new one; `why` says so. `waiting` gets a line for each worker that would stay until
+ * new ones are ready.
+ */
+bool gv_discovery_foresee(struct gv_discovery *discovery, const struct gv_config *config,
+                          struct gv_buf *waiting, char why[GV_DISCOVERY_WHY_BYTES]);
 
 /** Follow the worker URLs and the file of `config`, which is borrowed. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_discovery_reconfigure(struct gv_discovery *discovery,

@@ -11,6 +11,7 @@ struct gv_reload_report {
     struct gv_buf changed;  /* names of options */
     struct gv_buf reasons;  /* why nothing was changed */
     struct gv_buf warnings; /* what has failed afterwards */
+    struct gv_buf waiting;  /* workers that stay until new ones are ready */
 };
 
 struct gv_reload_hooks {
@@ -27,6 +28,7 @@ static inline void gv_reload_report_deinit(struct gv_reload_report *report)
     gv_buf_deinit(&report->changed);
     gv_buf_deinit(&report->reasons);
     gv_buf_deinit(&report->warnings);
+    gv_buf_deinit(&report->waiting);
 }
 
 #endif

@@ -6,6 +6,8 @@
  * it are TCP sessions and UDP datagrams. Everything runs on the loop on which the mesh was opened
  * (the mesh thread). The functions marked "any thread" post to that loop and return at once.
  *
+ *     gv_mesh_list_worker --> this node's list --+
+ *                                                v
  *     gv_mesh_put_worker ---> record in the mesh ---> registry of every node, this one included
  *     gv_mesh_publish ------> operation log --------> tries of every other node
  *
@@ -100,6 +102,16 @@ GV_MUST_USE enum gv_err gv_mesh_put_worker(struct gv_mesh *mesh, const struct gv
  */
 GV_MUST_USE enum gv_err gv_mesh_delete_worker(struct gv_mesh *mesh, const char *url);
 
+/**
+ * Add a worker to the list of this node, or describe it anew; take one off it; and make these
+ * changes count. gossip/worker_lists.h says what follows from the lists of all nodes.
+ * `silent_sources` has a bit for each enum gv_discovery_source that does not answer. Any thread.
+ * Errors as gv_mesh_put_worker().
+ */
+GV_MUST_USE enum gv_err gv_mesh_list_worker(struct gv_mesh *mesh, const struct gv_worker *worker);
+GV_MUST_USE enum gv_err gv_mesh_unlist_worker(struct gv_mesh *mesh, const char *url);
+GV_MUST_USE enum gv_err gv_mesh_publish_list(struct gv_mesh *mesh, uint32_t silent_sources);
+
 /* The reasons for which a worker of the registry is draining. */
 #define GV_MESH_REASON_DRAINED "drained" /* it stays, until an operator undrains or removes it */
 #define GV_MESH_REASON_REMOVED "removed" /* it goes when its requests have ended */
@@ -107,10 +119,8 @@ GV_MUST_USE enum gv_err gv_mesh_delete_worker(struct gv_mesh *mesh, const char *
 enum gv_worker_action {
     GV_ACTION_DRAIN = 0, /* no node gives it new requests, whoever writes its record again */
     GV_ACTION_UNDRAIN,
-    GV_ACTION_REMOVE,     /* with its ranks; it stays removed although a configuration names it */
-    GV_ACTION_READMIT,    /* a configuration may add it again */
-    GV_ACTION_UNCONFIGURE /* this node's configuration no longer names it: remove it and its ranks
-                           */
+    GV_ACTION_REMOVE, /* with its ranks; it stays removed although a configuration names it */
+    GV_ACTION_READMIT /* a configuration may add it again */
 };
 
 /** Do on every node what an operator has asked for. Any thread. Errors as gv_mesh_put_worker(). */

@@ -108,8 +108,12 @@ struct gv_mesh_view {
 GV_MUST_USE enum gv_err gv_mesh_view_get(struct gv_mesh *mesh, struct gv_mesh_view *view);
 void gv_mesh_view_deinit(struct gv_mesh_view *view);
 
-/** Has the mesh thread handled every change of a worker that this node asked for? Any thread. */
-bool gv_mesh_has_applied_workers(struct gv_mesh *mesh);
+/**
+ * Copy the names of up to `room` live nodes that list the worker, in order; returns how many there
+ * are. Nodes up to version 0.2.0 do not tell. Any thread.
+ */
+uint32_t gv_mesh_listers(struct gv_mesh *mesh, const char *url, char (*nodes)[GV_NODE_NAME_MAX],
+                         uint32_t room);
 
 /** Is the first synchronisation over? Cheap; any thread. */
 bool gv_mesh_is_synced(struct gv_mesh *mesh);

@@ -46,7 +46,7 @@ enum gv_worker_state {
 };
 
 enum gv_worker_source {
-    GV_SOURCE_FLAG = 0, /* --worker-urls, --prefill, --decode */
+    GV_SOURCE_FLAG = 0, /* this node lists it, by its flags or by discovery */
     GV_SOURCE_API,      /* POST /workers on this node */
     GV_SOURCE_MESH,     /* a record from another node */
     GV_SOURCE_COUNT
@@ -77,6 +77,7 @@ struct gv_worker {
 
     char id[40]; /* a UUID derived from the URL, so it is the same on all nodes */
     enum gv_worker_source source;
+    bool by_operator;         /* it was added over the API of any node, and needs no list */
     int32_t bootstrap_port;   /* prefill workers; -1: none */
     int32_t priority;         /* GV_WORKER_PRIORITY_USUAL by default */
     double cost;              /* GV_WORKER_COST_USUAL by default */
@@ -112,6 +113,12 @@ void gv_worker_identify(struct gv_worker *worker);
 
 /** Initialise a worker with all defaults: regular pool, pending, default priority and cost. */
 void gv_worker_blank(struct gv_worker *worker);
+
+/** The memory that gv_worker_copy() needs for the models of `worker`. */
+size_t gv_worker_models_bytes(const struct gv_worker *worker);
+
+/** Copy a worker. The names of its models, and their texts, go to `models`. */
+void gv_worker_copy(struct gv_worker *into, const char **models, const struct gv_worker *worker);
 
 /**
  * Replace numbers that are out of range by their defaults. They can only come from a faulty record,

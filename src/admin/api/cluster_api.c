@@ -8,6 +8,7 @@
 #include "admin/api/cache_state.h"
 #include "admin/json_input.h"
 #include "grapevine/mesh/view.h"
+#include "grapevine/routing/labels.h"
 #include "grapevine/routing/panic.h"
 
 #include <stdio.h>
@@ -317,7 +318,7 @@ void gv_cluster_api_workers(const struct gv_admin_parts *parts,
         json_t *json = gv_workers_api_json(parts, worker);
         if (json != NULL) {
             json_object_set_new(json, "reason", json_string(worker->reason));
-            json_object_set_new(json, "source", json_string(gv_worker_source_name(worker->source)));
+            json_object_set_new(json, "source", json_string(gv_worker_origin_name(worker)));
             json_object_set_new(json, "in_flight", number(load.own_count + load.remote_count));
             json_object_set_new(json, "in_flight_here", number(load.own_count));
             json_object_set_new(json, "queued_bytes", number(load.own_bytes + load.remote_bytes));

@@ -141,9 +141,10 @@ void gv_config_api_reload(const struct gv_admin_parts *parts,
     bool is_done = parts->reload_hooks.reload(parts->reload_hooks.owner, &report);
     const char *status = !is_done ? "refused" : report.changed.len > 0 ? "reloaded" : "unchanged";
     gv_response_json(response, is_done ? 200 : 409,
-                     json_pack("{s:s, s:s, s:o, s:o, s:o}", "node", parts->shared->node_name,
+                     json_pack("{s:s, s:s, s:o, s:o, s:o, s:o}", "node", parts->shared->node_name,
                                "status", status, "changed", lines_json(&report.changed), "reasons",
                                lines_json(&report.reasons), "warnings",
-                               lines_json(&report.warnings)));
+                               lines_json(&report.warnings), "waiting",
+                               lines_json(&report.waiting)));
     gv_reload_report_deinit(&report);
 }

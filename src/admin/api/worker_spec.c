@@ -1,13 +1,15 @@
 /*
  * worker_spec.c - one function for each group of fields.
  *
- * Unknown fields are ignored, so a known one in another spelling must be found, or it would be lost
- * without a word.
+ * Unknown fields are ignored with a warning. They are no error, because SMG has more fields, and a
+ * file that an earlier version took must not lose all its workers.
  */
 #include "admin/api/worker_spec.h"
 
 #include "admin/json_input.h"
+#include "grapevine/base/log.h"
 #include "grapevine/config/key_file.h"
+#include "grapevine/config/option.h"
 #include "grapevine/http/uri.h"
 #include "grapevine/routing/kv_ports.h"
 
@@ -106,13 +108,20 @@ static const char *read_models(const json_t *spec, struct gv_worker *worker)
     return NULL;
 }
 
+static bool read_pool(const json_t *value, enum gv_pool *pool)
+{
+    char name[16];
+    return read_word(value, name, sizeof name) && gv_pool_parse(gv_slice_text(name), pool);
+}
+
 static const char *read_role(const json_t *spec, struct gv_worker *worker)
 {
     const json_t *type = gv_json_input_find(spec, "worker_type");
-    char name[16];
-    if (type != NULL && (!read_word(type, name, sizeof name) ||
-                         !gv_pool_parse(gv_slice_text(name), &worker->pool))) {
+    if (type != NULL && !read_pool(type, &worker->pool)) {
         return "field 'worker_type' must be regular, prefill or decode";
+    }
+    if (type == NULL) {
+        (void)read_pool(gv_json_input_find(spec, "pool"), &worker->pool); /* vinectl's word */
     }
     const json_t *port = gv_json_input_find(spec, "bootstrap_port");
     if (port != NULL && !read_integer(port, 1, GV_WORKER_PORT_MAX, &worker->bootstrap_port)) {
@@ -273,4 +282,90 @@ const char *gv_worker_spec_read(const json_t *spec, struct gv_worker *worker)
     wrong = wrong != NULL ? wrong : read_mode(spec);
     wrong = wrong != NULL ? wrong : read_labels(spec, worker);
     return wrong != NULL ? wrong : read_health(spec, worker);
+}
+
+/* ---- fields that are not read ---- */
+
+#define NAME_SHOWN_MAX 60 /* bytes */
+
+/* The known field that `given` is meant to be; NULL: none is close. */
+static const char *find_nearest(const char *given, const char *const *known)
+{
+    const char *nearest = NULL;
+    size_t least = strlen(given) < 5 ? 2 : 3;
+    for (; *known != NULL; known++) {
+        size_t distance = gv_option_distance(gv_slice_text(given), *known);
+        nearest = distance < least ? *known : nearest;
+        least = distance < least ? distance : least;
+    }
+    return nearest;
+}
+
+static bool is_known(const char *given, const char *const *known)
+{
+    while (*known != NULL && !gv_json_input_is_name(given, *known)) {
+        known++;
+    }
+    return *known != NULL;
+}
+
+static void warn_of_unknown(json_t *object, const char *prefix, const char *const *known,
+                            json_t *warnings)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach(object, name, value)
+    {
+        if (json_is_null(value) || is_known(name, known) ||
+            json_array_size(warnings) == GV_WORKER_SPEC_WARNINGS_MAX) {
+            continue;
+        }
+        int len = (int)strnlen(name, NAME_SHOWN_MAX);
+        while (((unsigned char)name[len] & 0xc0) == 0x80) { /* not inside of a character */
+            len -= 1;
+        }
+        const char *nearest = find_nearest(name, known);
+        (void)json_array_append_new(
+            warnings,
+            nearest != NULL
+                ? json_sprintf("field '%s%.*s' is unknown and has no effect; did you mean '%s'?",
+                               prefix, len, name, nearest)
+                : json_sprintf("field '%s%.*s' is unknown and has no effect", prefix, len, name));
+    }
+}
+
+json_t *gv_worker_spec_warnings(json_t *spec)
+{
+    static const char *const fields[] = {"url",     "models",          "model_id", "worker_type",
+                                         "pool",    "bootstrap_port",  "runtime",  "runtime_type",
+                                         "api_key", "priority",        "cost",     "labels",
+                                         "health",  "connection_mode", NULL};
+    static const char *const health_fields[] = {"timeout_secs",
+                                                "check_interval_secs",
+                                                "success_threshold",
+                                                "failure_threshold",
+                                                "drain_settle_secs",
+                                                "disable_health_check",
+                                                NULL};
+    json_t *warnings = json_array();
+    const json_t *given = gv_json_input_find(spec, "pool");
+    enum gv_pool pool, type;
+    if (given != NULL &&
+        (!read_pool(given, &pool) ||
+         (read_pool(gv_json_input_find(spec, "worker_type"), &type) && type != pool))) {
+        (void)json_array_append_new(
+            warnings, json_string("field 'pool' has no effect: it must be regular, prefill or "
+                                  "decode, and agree with 'worker_type'"));
+    }
+    warn_of_unknown(spec, "", fields, warnings);
+    warn_of_unknown(gv_json_input_find(spec, "health"), "health.", health_fields, warnings);
+    return warnings;
+}
+
+void gv_worker_spec_log(const char *url, const json_t *warnings)
+{
+    for (size_t i = 0; i < json_array_size(warnings); i++) {
+        gv_log(GV_LOG_WARN, "worker.field_ignored", GV_STR("worker", url),
+               GV_STR("why", json_string_value(json_array_get(warnings, i))));
+    }
 }

@@ -2,7 +2,7 @@
  * worker_spec.h - reads a WorkerSpec, which is how the reference product describes a worker in a
  * request.
  *
- * Each function returns NULL, or a text that names the wrong field. Used by workers_api.c.
+ * The readers return NULL, or a text that names the wrong field.
  */
 #ifndef GV_ADMIN_WORKER_SPEC_H
 #define GV_ADMIN_WORKER_SPEC_H
@@ -14,5 +14,11 @@ const char *gv_worker_spec_read_url(const json_t *spec, struct gv_worker *worker
 
 /** Read all other fields into `worker`; fields that are absent stay as they are. */
 const char *gv_worker_spec_read(const json_t *spec, struct gv_worker *worker);
+
+#define GV_WORKER_SPEC_WARNINGS_MAX 16
+
+/** A new array with a text for each field that the readers ignore, up to that limit. */
+json_t *gv_worker_spec_warnings(json_t *spec);
+void gv_worker_spec_log(const char *url, const json_t *warnings);
 
 #endif

@@ -10,11 +10,14 @@
 #include "admin/jobs.h"
 #include "admin/json_input.h"
 #include "grapevine/http/uri.h"
+#include "grapevine/mesh/view.h"
 
 #include "grapevine/base/mem.h"
 
 #include <stdio.h>
 #include <string.h>
+
+#define LISTERS_SHOWN_MAX 32 /* names of nodes, for each worker */
 
 static void set_health(json_t *json, const struct gv_worker *worker, const struct gv_config *config)
 {
@@ -44,6 +47,19 @@ static void set_rank(json_t *json, const struct gv_worker *worker)
                             json_stringn((const char *)engine.data, engine.len));
         json_object_set_new(json, "dp_rank", json_integer(uri.dp_rank));
     }
+}
+
+static void set_listers(json_t *json, struct gv_mesh *mesh, const struct gv_worker *worker)
+{
+    char nodes[LISTERS_SHOWN_MAX][GV_NODE_NAME_MAX];
+    uint32_t count = gv_mesh_listers(mesh, worker->url, nodes, LISTERS_SHOWN_MAX);
+    json_t *names = json_array();
+    for (uint32_t i = 0; i < count && i < LISTERS_SHOWN_MAX; i++) {
+        json_array_append_new(names, json_string(nodes[i]));
+    }
+    json_object_set_new(json, "listed_by", names);
+    json_object_set_new(json, "listed_by_count", json_integer(count));
+    json_object_set_new(json, "added_by_operator", json_boolean(worker->by_operator));
 }
 
 json_t *gv_workers_api_json(const struct gv_admin_parts *parts, const struct gv_worker *worker)
@@ -82,6 +98,7 @@ json_t *gv_workers_api_json(const struct gv_admin_parts *parts, const struct gv_
     json_object_set_new(json, "labels", labels != NULL ? labels : json_object());
     set_health(json, worker, parts->shared->config);
     set_rank(json, worker);
+    set_listers(json, parts->mesh, worker);
     if (job != NULL) {
         json_object_set_new(json, "job_status", job);
     }
@@ -262,9 +279,14 @@ static json_t *read_body(const struct gv_admin_request *request, struct gv_respo
     return spec;
 }
 
-static void accept(const struct gv_admin_parts *parts, const char *job,
-                   const struct gv_worker *worker, const char *message,
-                   struct gv_response *response)
+/* What a request makes of a worker. */
+struct job {
+    const char *name, *message;
+};
+
+/* `spec` is the body of the request. */
+static void accept(const struct gv_admin_parts *parts, struct job job,
+                   const struct gv_worker *worker, json_t *spec, struct gv_response *response)
 {
     enum gv_err err = gv_mesh_put_worker(parts->mesh, worker);
     if (err != GV_OK) {
@@ -272,45 +294,48 @@ static void accept(const struct gv_admin_parts *parts, const char *job,
                           "worker %s was not taken: %s", worker->url, gv_err_text(err));
         return;
     }
-    gv_jobs_add(parts->jobs, job, worker);
+    gv_jobs_add(parts->jobs, job.name, worker);
     if (parts->probe != NULL) {
         gv_probe_wake(parts->probe);
     }
     snprintf(response->location, sizeof response->location, "/workers/%s", worker->id);
+    json_t *warnings = gv_worker_spec_warnings(spec);
+    gv_worker_spec_log(worker->url, warnings);
     gv_response_json(response, 202,
-                     json_pack("{s:s, s:s, s:s, s:s, s:s}", "status", "accepted", "worker_id",
+                     json_pack("{s:s, s:s, s:s, s:s, s:s, s:o*}", "status", "accepted", "worker_id",
                                worker->id, "url", worker->url, "location", response->location,
-                               "message", message));
+                               "message", job.message, "warnings", warnings));
 }
 
 static void blank(struct gv_worker *worker)
 {
     gv_worker_blank(worker);
     worker->source = GV_SOURCE_API;
+    worker->by_operator = true;
 }
 
-/* Read a complete WorkerSpec. `old` is the worker that it replaces, or NULL. false: the response is
- * an error. */
-static bool read_worker(const struct gv_admin_request *request, const struct gv_worker *old,
-                        struct gv_response *response, struct gv_worker *worker)
+/* Read a complete WorkerSpec. `old` is the worker that it replaces, or NULL. Returns the body, a
+ * new reference; NULL: the response is an error. */
+static json_t *read_worker(const struct gv_admin_request *request, const struct gv_worker *old,
+                           struct gv_response *response, struct gv_worker *worker)
 {
     json_t *spec = read_body(request, response);
     if (spec == NULL) {
-        return false;
+        return NULL;
     }
     blank(worker);
     const char *wrong = gv_worker_spec_read_url(spec, worker);
     wrong = wrong != NULL ? wrong : gv_worker_spec_read(spec, worker);
-    json_decref(spec);
     if (wrong == NULL && old != NULL && strcmp(worker->url, old->url) != 0) {
         wrong = "field 'url' must be the URL of the worker that is replaced; add another with POST";
     }
     if (wrong != NULL) {
         gv_response_error(response, 400, "BAD_REQUEST", "%s", wrong);
-        return false;
+        json_decref(spec);
+        return NULL;
     }
     gv_worker_identify(worker);
-    return true;
+    return spec;
 }
 
 static bool is_active(const struct gv_admin_parts *parts, const char *url)
@@ -330,16 +355,18 @@ void gv_workers_api_add(const struct gv_admin_parts *parts, const struct gv_admi
                         struct gv_response *response)
 {
     struct gv_worker worker;
-    if (!read_worker(request, NULL, response, &worker)) {
+    json_t *spec = read_worker(request, NULL, response, &worker);
+    if (spec == NULL) {
         return;
     }
     if (is_active(parts, worker.url)) {
         gv_response_error(response, 409, "WORKER_ALREADY_EXISTS",
                           "worker %s exists; PUT /workers/{id} replaces it", worker.url);
-        return;
+    } else {
+        accept(parts, (struct job){"AddWorker", "Worker addition queued for background processing"},
+               &worker, spec, response);
     }
-    accept(parts, "AddWorker", &worker, "Worker addition queued for background processing",
-           response);
+    json_decref(spec);
 }
 
 void gv_workers_api_replace(const struct gv_admin_parts *parts,
@@ -354,9 +381,15 @@ void gv_workers_api_replace(const struct gv_admin_parts *parts,
         gv_response_error(response, 400, "BAD_REQUEST",
                           "ranks of an engine are not replaced one by one; PATCH changes them, "
                           "DELETE and POST put another engine in their place");
-    } else if (read_worker(request, &selection.workers[0], response, &worker)) {
-        accept(parts, "UpdateWorker", &worker,
-               "Worker replacement queued for background processing", response);
+    } else {
+        json_t *spec = read_worker(request, &selection.workers[0], response, &worker);
+        if (spec != NULL) {
+            accept(
+                parts,
+                (struct job){"UpdateWorker", "Worker replacement queued for background processing"},
+                &worker, spec, response);
+        }
+        json_decref(spec);
     }
     free_selection(parts, &selection);
 }
@@ -396,8 +429,9 @@ static void change(const struct gv_admin_parts *parts, struct selection *selecti
         gv_response_error(response, 400, "BAD_REQUEST", "%s", wrong);
     }
     for (uint32_t i = 0; i < selection->count && fixed == NULL && wrong == NULL; i++) {
-        accept(parts, "UpdateWorker", &selection->workers[i],
-               "Worker update queued for background processing", response);
+        accept(parts,
+               (struct job){"UpdateWorker", "Worker update queued for background processing"},
+               &selection->workers[i], patch, response);
     }
 }
 
@@ -439,17 +473,6 @@ static void unmark(const struct gv_admin_parts *parts, const struct gv_worker *w
             is_removed(&workers[i]) ? GV_OK : gv_registry_put(parts->shared->registry, &workers[i]);
         (void)err; /* the caller reports the first error */
     }
-}
-
-enum gv_err gv_workers_api_take_out(const struct gv_admin_parts *parts,
-                                    const struct gv_worker *worker)
-{
-    mark_draining(parts, worker, 1);
-    enum gv_err err = gv_mesh_delete_worker(parts->mesh, worker->url);
-    if (err != GV_OK) {
-        unmark(parts, worker, 1);
-    }
-    return err;
 }
 
 static void copy_url(const struct selection *selection, char url[GV_WORKER_URL_MAX])

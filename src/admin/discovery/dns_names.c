@@ -3,6 +3,7 @@
  */
 #include "admin/discovery/dns_names.h"
 
+#include "admin/discovery/flags.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/uri.h"
@@ -27,6 +28,7 @@ struct name {
     bool is_resolving;
     bool is_failing;
     bool is_expanded;
+    bool is_superseded; /* its own URL is no worker */
 };
 
 static void drop(struct name *name)
@@ -212,7 +214,7 @@ static struct survey survey_of(const struct name *name, const json_t *counts,
     json_t *unused;
     json_object_foreach(name->found, url, unused)
     {
-        const struct gv_worker *worker = gv_reconciler_find(view, url);
+        const struct gv_worker *worker = gv_listing_find(view, url);
         survey.shared_count += json_integer_value(json_object_get(counts, url)) > 1;
         if (worker != NULL && gv_slice_is(gv_worker_label(worker, GV_LABEL_HOST), name->uri.host)) {
             survey.has_worker = true;
@@ -225,13 +227,9 @@ static struct survey survey_of(const struct name *name, const json_t *counts,
 /* `host` is NULL when `url` has a name itself. */
 static void list_worker(const struct name *name, const char *url, const char *host)
 {
-    const char *model = name->dns->config->model;
-    json_t *port = name->bootstrap_port > 0 ? json_integer(name->bootstrap_port) : NULL;
-    (void)json_object_set_new(name->dns->workers, url,
-                              json_pack("{s:s, s:s, s:o*, s:s*, s:{s:s*}}", "url", url,
-                                        "worker_type", gv_pool_name(name->pool), "bootstrap_port",
-                                        port, "model_id", model[0] != '\0' ? model : NULL, "labels",
-                                        GV_LABEL_HOST, host));
+    json_t *body = gv_flags_describe(name->dns->config, url, name->pool, name->bootstrap_port);
+    (void)json_object_set_new(body, "labels", json_pack("{s:s*}", GV_LABEL_HOST, host));
+    (void)json_object_set_new(name->dns->workers, url, body);
 }
 
 static void list_name(struct name *name, const json_t *counts, const struct gv_registry_view *view)
@@ -261,9 +259,7 @@ static void list_name(struct name *name, const json_t *counts, const struct gv_r
             list_worker(name, url, is_service ? NULL : name->uri.host);
         }
     }
-    if (survey.has_ready_worker) {
-        (void)json_object_set(name->dns->superseded, name->url, json_true());
-    }
+    name->is_superseded |= survey.has_ready_worker;
 }
 
 struct gv_listing gv_dns_names_list(struct gv_dns_names *dns, const struct gv_registry_view *view)
@@ -272,7 +268,6 @@ struct gv_listing gv_dns_names_list(struct gv_dns_names *dns, const struct gv_re
     start_lookups(dns);
     json_t *counts = count_names(dns);
     (void)json_object_clear(dns->workers);
-    (void)json_object_clear(dns->superseded);
     GV_LIST_EACH(&dns->names, at, following)
     {
         struct name *name = GV_CONTAINER(at, struct name, link);
@@ -285,10 +280,38 @@ struct gv_listing gv_dns_names_list(struct gv_dns_names *dns, const struct gv_re
     return gv_list_is_empty(&dns->names) ? (struct gv_listing){.workers = NULL} : listing;
 }
 
-bool gv_dns_names_supersede(const struct gv_dns_names *dns, const struct gv_worker *worker)
+void gv_dns_names_supersede(const struct gv_dns_names *dns, json_t *flags)
 {
-    return gv_reconciler_lists(dns->superseded, worker) && !gv_worker_is_discovered(worker) &&
-           !gv_reconciler_is_removed(worker);
+    GV_LIST_EACH(&dns->names, at, following)
+    {
+        const struct name *name = GV_CONTAINER(at, struct name, link);
+        if (name->is_superseded) {
+            (void)json_object_del(flags, name->url);
+        }
+    }
+}
+
+bool gv_dns_names_expand(const struct gv_dns_names *dns, json_t *flags)
+{
+    bool is_whole = true;
+    GV_LIST_EACH(&dns->names, at, following)
+    {
+        const struct name *name = GV_CONTAINER(at, struct name, link);
+        const char *url;
+        json_t *unused;
+        if (json_object_get(flags, name->url) == NULL) {
+            continue;
+        }
+        if (name->is_superseded) {
+            (void)json_object_del(flags, name->url);
+        }
+        json_object_foreach(name->found, url, unused)
+        {
+            json_t *body = json_object_get(dns->workers, url);
+            is_whole = is_whole && (body == NULL || json_object_set(flags, url, body) == 0);
+        }
+    }
+    return is_whole;
 }
 
 /* ---- the names ---- */
@@ -330,6 +353,7 @@ static bool follow(struct gv_dns_names *dns, struct gv_list *former, const char 
         }
         *name = fresh;
         name->is_expanded = gv_uri_names_service(&name->uri);
+        name->is_superseded = name->is_expanded;
         gv_list_init(&name->link);
     }
     name->pool = pool;
@@ -352,7 +376,6 @@ enum gv_err gv_dns_names_follow(struct gv_dns_names *dns, const struct gv_config
     if (dns->config == NULL) {
         gv_list_init(&dns->names);
         dns->workers = json_object();
-        dns->superseded = json_object();
     }
     dns->config = config;
     struct gv_list former;
@@ -362,7 +385,7 @@ enum gv_err gv_dns_names_follow(struct gv_dns_names *dns, const struct gv_config
         gv_list_remove(at);
         gv_list_add(&former, at);
     }
-    bool has_all = dns->workers != NULL && dns->superseded != NULL;
+    bool has_all = dns->workers != NULL;
     for (size_t i = 0; i < config->worker_urls.count; i++) {
         has_all &= follow(dns, &former, config->worker_urls.items[i], GV_POOL_REGULAR, -1);
     }
@@ -383,5 +406,4 @@ void gv_dns_names_deinit(struct gv_dns_names *dns)
         drop_all(&dns->names);
     }
     json_decref(dns->workers);
-    json_decref(dns->superseded);
 }

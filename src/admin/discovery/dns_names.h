@@ -17,7 +17,7 @@
 #ifndef GV_ADMIN_DISCOVERY_DNS_NAMES_H
 #define GV_ADMIN_DISCOVERY_DNS_NAMES_H
 
-#include "admin/discovery/reconciler.h"
+#include "admin/discovery/listing.h"
 #include "grapevine/config/config.h"
 #include "grapevine/net/resolve.h"
 
@@ -30,7 +30,6 @@ struct gv_dns_names {
     const struct gv_config *config; /* borrowed */
     struct gv_list names;           /* owned */
     json_t *workers;                /* owned: the last listing */
-    json_t *superseded;             /* owned: a set of URLs */
     uint32_t lookup_count;          /* under way */
 };
 
@@ -41,8 +40,13 @@ GV_MUST_USE enum gv_err gv_dns_names_follow(struct gv_dns_names *dns,
 /** Start the lookups that are due, and list the workers. Borrowed until the next call. */
 struct gv_listing gv_dns_names_list(struct gv_dns_names *dns, const struct gv_registry_view *view);
 
-/** Is it a named worker whose requests the workers of the last listing can take? */
-bool gv_dns_names_supersede(const struct gv_dns_names *dns, const struct gv_worker *worker);
+/** Take from `flags`, the result of gv_flags_list(), the names whose requests the workers of the
+ * last listing can take. */
+void gv_dns_names_supersede(const struct gv_dns_names *dns, json_t *flags);
+
+/** The same for the flags of another configuration, to which the workers behind its names are
+ * added, as far as they are known. false: out of memory. */
+bool gv_dns_names_expand(const struct gv_dns_names *dns, json_t *flags);
 
 void gv_dns_names_deinit(struct gv_dns_names *dns);
 

@@ -12,7 +12,7 @@
 #define GV_ADMIN_DISCOVERY_KUBERNETES_H
 
 #include "admin/discovery/kube_api.h"
-#include "admin/discovery/reconciler.h"
+#include "admin/discovery/listing.h"
 #include "grapevine/mesh/mesh.h"
 
 struct gv_kubernetes;

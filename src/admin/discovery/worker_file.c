@@ -33,7 +33,23 @@ static bool read_entry(json_t *entry, size_t number, json_t *workers, char why[G
     return wrong == NULL;
 }
 
-/* As read_workers(), from `text`. NULL: `why` is the reason. */
+/* A mistake in a template is in every entry, so the log gets only those of the first few. */
+static void log_ignored_fields(json_t *workers)
+{
+    size_t count = 0;
+    const char *url;
+    json_t *entry;
+    json_object_foreach(workers, url, entry)
+    {
+        json_t *warnings =
+            count < GV_WORKER_SPEC_WARNINGS_MAX ? gv_worker_spec_warnings(entry) : NULL;
+        gv_worker_spec_log(url, warnings);
+        count += json_array_size(warnings);
+        json_decref(warnings);
+    }
+}
+
+/* As gv_worker_file_read(), from `text`. NULL: `why` is the reason. */
 static json_t *parse_workers(struct gv_slice text, char why[GV_CONFIG_WHY_BYTES])
 {
     char flaw[GV_JSON_INPUT_WHY_BYTES];
@@ -60,11 +76,11 @@ static json_t *parse_workers(struct gv_slice text, char why[GV_CONFIG_WHY_BYTES]
         }
     }
     json_decref(whole);
+    log_ignored_fields(workers);
     return workers;
 }
 
-/* The entries by URL. NULL: the file cannot be used, which is logged with `advice`. */
-static json_t *read_workers(const char *path, const char *advice)
+json_t *gv_worker_file_read(const char *path, const char *advice)
 {
     struct gv_buf text;
     char why[GV_CONFIG_WHY_BYTES];
@@ -82,7 +98,7 @@ static json_t *read_workers(const char *path, const char *advice)
 
 bool gv_worker_file_test(const char *path)
 {
-    json_t *workers = read_workers(path, "a start goes on without its workers");
+    json_t *workers = gv_worker_file_read(path, "a start goes on without its workers");
     bool is_good = workers != NULL || access(path, F_OK) != 0;
     json_decref(workers);
     return is_good;
@@ -106,7 +122,8 @@ struct gv_listing gv_worker_file_list(struct gv_worker_file *file, const char *p
         about = (struct stat){.st_size = -errno}; /* the reason is logged when it changes */
     }
     if (!is_same(&about, &file->seen)) {
-        json_t *workers = read_workers(path, "its workers stay as they were until it has changed");
+        json_t *workers =
+            gv_worker_file_read(path, "its workers stay as they were until it has changed");
         file->seen = about;
         file->is_usable = workers != NULL;
         if (workers != NULL) {

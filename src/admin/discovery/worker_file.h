@@ -12,7 +12,7 @@
 #ifndef GV_ADMIN_DISCOVERY_WORKER_FILE_H
 #define GV_ADMIN_DISCOVERY_WORKER_FILE_H
 
-#include "admin/discovery/reconciler.h"
+#include "admin/discovery/listing.h"
 
 #include <sys/stat.h>
 
@@ -28,6 +28,10 @@ struct gv_worker_file {
 /** Read the file if it has changed. The result is borrowed until the next call. */
 struct gv_listing gv_worker_file_list(struct gv_worker_file *file, const char *path,
                                       uint64_t now_ms);
+
+/** A new object with the entries of a file by URL. NULL: it cannot be used, which is logged with
+ * `advice`. */
+json_t *gv_worker_file_read(const char *path, const char *advice);
 
 void gv_worker_file_deinit(struct gv_worker_file *file);
 

@@ -204,6 +204,7 @@ struct gv_gossip_store gv_apply_store(struct gv_mesh *mesh)
                                     .setting_changed = setting_changed,
                                     .load_changed = gv_remote_state_load,
                                     .health_changed = gv_remote_state_health,
+                                    .list_changed = gv_listers_change,
                                     .member_changed = member_changed,
                                     .snapshot_next = snapshot_next,
                                     .deep_digest = deep_digest,

@@ -1,6 +1,6 @@
 /*
- * backlog.c - a counter of bytes. The commands themselves are handed over by the inbox, so only
- * gv_backlog_is_empty() needs an order of memory.
+ * backlog.c - a counter of bytes. The commands themselves are handed over by the inbox, so it needs
+ * no order of memory.
  */
 #include "mesh/sync/backlog.h"
 
@@ -27,16 +27,11 @@ bool gv_backlog_reserve(struct gv_backlog *backlog, size_t bytes)
 
 void gv_backlog_release(struct gv_backlog *backlog, size_t bytes)
 {
-    size_t reserved = atomic_fetch_sub_explicit(&backlog->bytes, bytes, memory_order_release);
+    size_t reserved = atomic_fetch_sub_explicit(&backlog->bytes, bytes, memory_order_relaxed);
     GV_ASSERT(reserved >= bytes);
 }
 
 bool gv_backlog_is_half_empty(const struct gv_backlog *backlog)
 {
     return atomic_load_explicit(&backlog->bytes, memory_order_relaxed) < backlog->limit_bytes / 2;
-}
-
-bool gv_backlog_is_empty(const struct gv_backlog *backlog)
-{
-    return atomic_load_explicit(&backlog->bytes, memory_order_acquire) == 0;
 }

@@ -30,7 +30,4 @@ void gv_backlog_release(struct gv_backlog *backlog, size_t bytes);
 /** Is less than half of the limit reserved? */
 bool gv_backlog_is_half_empty(const struct gv_backlog *backlog);
 
-/** Is nothing reserved? Then the effects of all released commands are visible. */
-bool gv_backlog_is_empty(const struct gv_backlog *backlog);
-
 #endif

@@ -21,6 +21,9 @@ enum command_kind {
     COMMAND_OPERATION = 0,
     COMMAND_PUT,
     COMMAND_DELETE,
+    COMMAND_LIST,
+    COMMAND_UNLIST,
+    COMMAND_PUBLISH_LIST,
     COMMAND_ACTION,
     COMMAND_WORKER_KEY,
     COMMAND_QUOTA,
@@ -47,8 +50,13 @@ struct operation_command {
 struct worker_command {
     struct command head;
     enum gv_worker_action action; /* of ACTION */
-    struct gv_worker worker;      /* DELETE, ACTION: only the URL; WORKER_KEY: only the key */
-    const char *models[];         /* PUT: the names of its models, followed by their texts */
+    struct gv_worker worker;      /* whole for PUT and LIST; else only the URL, or the key */
+    const char *models[];         /* the names of its models, followed by their texts */
+};
+
+struct list_command {
+    struct command head;
+    uint32_t silent_sources;
 };
 
 struct quota_command {
@@ -75,11 +83,6 @@ struct forget_command {
     char name[GV_NODE_NAME_MAX];
 };
 
-static bool changes_workers(enum command_kind kind)
-{
-    return kind == COMMAND_PUT || kind == COMMAND_DELETE || kind == COMMAND_ACTION;
-}
-
 static void *write_command(struct gv_mesh *mesh, enum command_kind kind, size_t size)
 {
     if (!gv_backlog_reserve(&mesh->commands.backlog, size)) {
@@ -92,18 +95,12 @@ static void *write_command(struct gv_mesh *mesh, enum command_kind kind, size_t 
     }
     command->kind = kind;
     command->bytes = size;
-    if (changes_workers(kind)) {
-        (void)gv_backlog_reserve(&mesh->commands.worker_backlog, size); /* it has no limit */
-    }
     return command;
 }
 
 static void free_command(struct gv_mesh *mesh, struct command *command)
 {
     gv_backlog_release(&mesh->commands.backlog, command->bytes);
-    if (changes_workers(command->kind)) {
-        gv_backlog_release(&mesh->commands.worker_backlog, command->bytes);
-    }
     gv_mem_free(GV_MEM_GOSSIP, command);
 }
 
@@ -143,41 +140,33 @@ void gv_mesh_publish(struct gv_mesh *mesh, const struct gv_operation *operation)
     }
 }
 
-static void copy_models(struct worker_command *command, const struct gv_worker *worker)
-{
-    char *text = (char *)(command->models + worker->model_count);
-    for (uint32_t i = 0; i < worker->model_count; i++) {
-        size_t len = strlen(worker->models[i]);
-        memcpy(text, worker->models[i], len + 1);
-        command->models[i] = text;
-        text += len + 1;
-    }
-    command->worker.models = command->models;
-    command->worker.model_hashes = NULL;
-}
-
-enum gv_err gv_mesh_put_worker(struct gv_mesh *mesh, const struct gv_worker *worker)
+static enum gv_err post_worker(struct gv_mesh *mesh, enum command_kind kind,
+                               const struct gv_worker *worker)
 {
     if (worker->url[0] == '\0' || worker->pool >= GV_POOL_COUNT ||
         worker->model_count > GV_WORKER_MODELS_MAX) {
         return GV_EINVAL;
     }
-    size_t text_bytes = 0;
-    for (uint32_t i = 0; i < worker->model_count; i++) {
-        text_bytes += strlen(worker->models[i]) + 1;
-    }
-    if (text_bytes > GV_GOSSIP_MORE_BYTES_MAX) {
+    size_t bytes = gv_worker_models_bytes(worker);
+    if (bytes - worker->model_count * sizeof(char *) > GV_GOSSIP_MORE_BYTES_MAX) {
         return GV_EINVAL; /* the record would not fit into a message */
     }
-    size_t bytes =
-        sizeof(struct worker_command) + worker->model_count * sizeof(char *) + text_bytes;
-    struct worker_command *command = write_command(mesh, COMMAND_PUT, bytes);
+    struct worker_command *command = write_command(mesh, kind, sizeof *command + bytes);
     if (command == NULL) {
         return GV_EFULL;
     }
-    command->worker = *worker;
-    copy_models(command, worker);
+    gv_worker_copy(&command->worker, command->models, worker);
     return post(mesh, command);
+}
+
+enum gv_err gv_mesh_put_worker(struct gv_mesh *mesh, const struct gv_worker *worker)
+{
+    return post_worker(mesh, COMMAND_PUT, worker);
+}
+
+enum gv_err gv_mesh_list_worker(struct gv_mesh *mesh, const struct gv_worker *worker)
+{
+    return post_worker(mesh, COMMAND_LIST, worker);
 }
 
 static enum gv_err post_url(struct gv_mesh *mesh, enum command_kind kind, const char *url,
@@ -199,6 +188,21 @@ static enum gv_err post_url(struct gv_mesh *mesh, enum command_kind kind, const 
 enum gv_err gv_mesh_delete_worker(struct gv_mesh *mesh, const char *url)
 {
     return post_url(mesh, COMMAND_DELETE, url, GV_ACTION_REMOVE);
+}
+
+enum gv_err gv_mesh_unlist_worker(struct gv_mesh *mesh, const char *url)
+{
+    return post_url(mesh, COMMAND_UNLIST, url, GV_ACTION_REMOVE);
+}
+
+enum gv_err gv_mesh_publish_list(struct gv_mesh *mesh, uint32_t silent_sources)
+{
+    struct list_command *command = write_command(mesh, COMMAND_PUBLISH_LIST, sizeof *command);
+    if (command == NULL) {
+        return GV_EFULL;
+    }
+    command->silent_sources = silent_sources;
+    return post(mesh, command);
 }
 
 enum gv_err gv_mesh_act_on_worker(struct gv_mesh *mesh, const char *url,
@@ -225,11 +229,6 @@ enum gv_err gv_mesh_set_quota(struct gv_mesh *mesh, struct gv_quota *quota)
     }
     command->quota = quota;
     return post(mesh, command);
-}
-
-bool gv_mesh_has_applied_workers(struct gv_mesh *mesh)
-{
-    return gv_backlog_is_empty(&mesh->commands.worker_backlog);
 }
 
 void gv_mesh_set_health(struct gv_mesh *mesh, const char *url, enum gv_worker_state state,
@@ -320,11 +319,21 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
         gv_worker_records_put(mesh, &((const struct worker_command *)command)->worker);
         break;
     case COMMAND_DELETE:
-        gv_worker_records_delete(mesh, ((const struct worker_command *)command)->worker.url);
+        gv_worker_records_delete(mesh, ((const struct worker_command *)command)->worker.url,
+                                 GV_DELETION_PLAIN);
+        break;
+    case COMMAND_LIST:
+        gv_listed_workers_put(mesh, &((const struct worker_command *)command)->worker);
+        break;
+    case COMMAND_UNLIST:
+        gv_listed_workers_remove(mesh, ((const struct worker_command *)command)->worker.url);
+        break;
+    case COMMAND_PUBLISH_LIST:
+        gv_listed_workers_publish(mesh, ((const struct list_command *)command)->silent_sources);
         break;
     case COMMAND_ACTION: {
         const struct worker_command *about = command;
-        gv_worker_records_act(mesh, about->worker.url, about->action);
+        gv_worker_actions_do(mesh, about->worker.url, about->action);
         break;
     }
     case COMMAND_WORKER_KEY:
@@ -400,7 +409,6 @@ enum gv_err gv_commands_open(struct gv_mesh *mesh)
 {
     struct gv_commands *commands = &mesh->commands;
     gv_backlog_init(&commands->backlog, BACKLOG_BYTES);
-    gv_backlog_init(&commands->worker_backlog, SIZE_MAX);
     gv_lost_operations_init(&commands->lost);
     return gv_inbox_open(mesh->loop, INBOX_MAX, on_command, mesh, &commands->inbox);
 }

@@ -61,8 +61,8 @@ static void on_round_time(void *owner)
     gv_commands_handle_all(mesh);
     gv_own_loads_publish(mesh);
     gv_quota_sync_exchange(mesh);
-    if (mesh->worker_records.has_new_removal) { /* before the worker passes its health checks */
-        gv_worker_records_settle(mesh, gv_mesh_now().now_ms);
+    if (mesh->listed_workers.has_new_removal) { /* before the worker passes its health checks */
+        gv_listed_workers_reconcile(mesh, gv_mesh_now());
     }
     gv_worker_records_withdraw_opinions(mesh);
     gv_gossip_release(mesh->gossip, gv_mesh_now());

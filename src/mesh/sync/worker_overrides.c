@@ -2,7 +2,7 @@
  * worker_overrides.c - what an operator has decided about a worker: it is drained, or it stays
  * removed although a configuration names it.
  *
- * Every start of a node and service discovery write a worker's record anew, so these decisions
+ * The nodes that list a worker may write its record anew, so these decisions
  * cannot be part of it. Each is a record of its own in the same table, "drained:URL" or
  * "removed:URL", and holds until that record is deleted. Its pool does not exist, so nodes of
  * earlier versions pass it on without taking it for a worker.
@@ -15,8 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define OVERRIDE_POOL UINT8_MAX
-#define RENEW_MS      (GV_OVERRIDE_LEASE_MS / 7)
+#define RENEW_MS (GV_OVERRIDE_LEASE_MS / 7)
 
 static const char *const prefixes[GV_OVERRIDE_COUNT] = {
     [GV_OVERRIDE_DRAINED] = "drained:",
@@ -33,7 +32,7 @@ static bool make_key(enum gv_override kind, struct gv_slice url, char key[GV_WOR
 bool gv_overrides_parse(const struct gv_gossip_worker *record, enum gv_override *kind,
                         struct gv_slice *url)
 {
-    for (unsigned i = 0; record->pool == OVERRIDE_POOL && i < GV_OVERRIDE_COUNT; i++) {
+    for (unsigned i = 0; record->pool == GV_GOSSIP_OVERRIDE_POOL && i < GV_OVERRIDE_COUNT; i++) {
         size_t len = strlen(prefixes[i]);
         if (gv_slice_starts_with(record->url, prefixes[i])) {
             *kind = (enum gv_override)i;
@@ -54,6 +53,23 @@ bool gv_overrides_has(const struct gv_mesh *mesh, enum gv_override kind, struct 
     return record != NULL && !record->deleted;
 }
 
+bool gv_overrides_is_removed(const struct gv_mesh *mesh, const char *url)
+{
+    return gv_overrides_has(mesh, GV_OVERRIDE_REMOVED, gv_slice_text(url)) ||
+           gv_overrides_has(mesh, GV_OVERRIDE_REMOVED, gv_worker_engine_url(url));
+}
+
+bool gv_overrides_keeps_out(const struct gv_mesh *mesh, const char *url)
+{
+    bool is_removed = gv_overrides_is_removed(mesh, url);
+    if (is_removed) {
+        gv_log(GV_LOG_WARN, "worker.stays_removed", GV_STR("worker", url),
+               GV_STR("advice", "an operator has removed it: take it out of the configuration, or "
+                                "bring it back with `vinectl workers add`"));
+    }
+    return is_removed;
+}
+
 /* `url` may point into a record of the table. */
 static void write_override(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url,
                            bool is_set, struct gv_now now)
@@ -63,7 +79,7 @@ static void write_override(struct gv_mesh *mesh, enum gv_override kind, struct g
     if (make_key(kind, url, key)) {
         struct gv_gossip_worker record = {.url = gv_slice_text(key),
                                           .deleted = !is_set,
-                                          .pool = OVERRIDE_POOL,
+                                          .pool = GV_GOSSIP_OVERRIDE_POOL,
                                           .bootstrap_port = -1};
         err = gv_gossip_put_worker(mesh->gossip, &record, now);
     }
@@ -101,7 +117,7 @@ static bool has_effect(const struct gv_mesh *mesh, enum gv_override kind, const 
     const struct gv_gossip_worker *worker = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
     bool exists = worker != NULL && !worker->deleted;
     return kind == GV_OVERRIDE_DRAINED ? exists
-                                       : !exists && gv_worker_records_is_configured(mesh, url);
+                                       : !exists && gv_listed_workers_is_configured(mesh, url);
 }
 
 void gv_overrides_renew(struct gv_mesh *mesh, struct gv_now now, bool may_expire)

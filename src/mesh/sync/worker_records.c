@@ -3,7 +3,8 @@
  *
  * A worker record is the only thing that adds a worker to the registry or removes it, whichever
  * node wrote the record. The API key and the source of a worker are not sent to other nodes; this
- * file remembers them by URL and adds them when the record arrives.
+ * file remembers them by URL, or finds them in this node's list, and adds them when the record
+ * arrives.
  *
  * The node that removes a worker also raises its watermark, so that no entry of the worker is live
  * on any node. A worker that is added again starts above that watermark.
@@ -26,12 +27,11 @@ struct record {
     bool alive;             /* the record is not deleted */
     bool names_models;      /* it has models; else the engine is asked for them */
     bool has_stale_opinion; /* removed, but the others still have this node's opinion of it */
-    bool is_configured;     /* this node's configuration names it, even if it was removed */
     bool is_saved;          /* saved_workers.c has it */
     bool is_unplaced;       /* alive, but the registry had no room */
     uint64_t leaves_at_ms;  /* removed, and in the registry at least until then; 0: it is not */
     uint64_t removed_at_ms; /* meaningful unless `alive` */
-    bool is_ours;           /* written by this process: the rest is meaningful */
+    bool is_ours;           /* the rest is meaningful, and goes before this node's list */
     enum gv_worker_source source;
     char api_key[sizeof((struct gv_worker *)NULL)->api_key];
     const char *node_key; /* borrowed; may be NULL */
@@ -54,6 +54,7 @@ static struct record *record_of(struct gv_mesh *mesh, struct gv_slice url)
 static void read_record(struct gv_worker *worker, const struct gv_gossip_worker *from)
 {
     gv_slice_copy_text(from->url, worker->url, sizeof worker->url);
+    worker->by_operator = from->by_operator;
     worker->pool = (enum gv_pool)from->pool;
     worker->bootstrap_port = from->bootstrap_port;
     worker->priority = from->priority;
@@ -107,6 +108,22 @@ static enum gv_err put_with_models(struct gv_mesh *mesh, struct gv_worker *worke
     return err;
 }
 
+static void set_source_and_key(const struct gv_mesh *mesh, const struct record *record,
+                               struct gv_worker *worker)
+{
+    const struct gv_worker *listed = gv_listed_workers_find(mesh, worker->url);
+    worker->node_key = mesh->worker_records.default_key;
+    if (record->is_ours) {
+        worker->source = record->source;
+        memcpy(worker->api_key, record->api_key, sizeof worker->api_key);
+        worker->node_key = record->node_key;
+    } else if (listed != NULL) {
+        worker->source = worker->by_operator ? GV_SOURCE_MESH : GV_SOURCE_FLAG;
+        memcpy(worker->api_key, listed->api_key, sizeof worker->api_key);
+        worker->node_key = listed->node_key != NULL ? worker->node_key : NULL;
+    }
+}
+
 static void add_worker(struct gv_mesh *mesh, const struct gv_gossip_worker *from,
                        struct record *record)
 {
@@ -120,11 +137,7 @@ static void add_worker(struct gv_mesh *mesh, const struct gv_gossip_worker *from
                    GV_UINT("numbers", beyond), GV_BYTES("origin", from->origin));
         }
     }
-    if (record->is_ours) {
-        worker.source = record->source;
-        memcpy(worker.api_key, record->api_key, sizeof worker.api_key);
-    }
-    worker.node_key = record->is_ours ? record->node_key : mesh->worker_records.default_key;
+    set_source_and_key(mesh, record, &worker);
     if (gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, from->url)) {
         worker.state = GV_WORKER_DRAINING;
         memcpy(worker.reason, GV_MESH_REASON_DRAINED, sizeof GV_MESH_REASON_DRAINED);
@@ -139,8 +152,7 @@ static void add_worker(struct gv_mesh *mesh, const struct gv_gossip_worker *from
     } else if (err == GV_OK && (!record->alive || was_unplaced)) {
         gv_log(GV_LOG_INFO, "worker.added", GV_STR("worker", worker.url),
                GV_STR("pool", gv_pool_name(worker.pool)),
-               GV_STR("source", gv_worker_source_name(worker.source)),
-               GV_BYTES("origin", from->origin));
+               GV_STR("source", gv_worker_origin_name(&worker)), GV_BYTES("origin", from->origin));
     }
 }
 
@@ -191,8 +203,7 @@ static void on_override(struct gv_mesh *mesh, const struct gv_gossip_worker *fro
 {
     gv_saved_workers_touch(mesh);
     if (kind == GV_OVERRIDE_REMOVED) {
-        mesh->worker_records.has_new_removal = true;
-        mesh->worker_records.is_unsettled = true;
+        mesh->listed_workers.has_new_removal = true;
     } else if (add_again(mesh, url)) {
         gv_log(GV_LOG_INFO, from->deleted ? "worker.undrained" : "worker.drained",
                GV_BYTES("worker", url), GV_BYTES("origin", from->origin));
@@ -228,6 +239,7 @@ void gv_worker_records_change(void *owner, const struct gv_gossip_worker *from)
         record->has_stale_opinion = false;
         return;
     }
+    mesh->listed_workers.has_new_removal |= from->by_operator;
     gv_remote_state_remove_worker(mesh, from->url);
     record->has_stale_opinion = record->alive;
     mesh->worker_records.has_stale_opinions =
@@ -275,7 +287,7 @@ void gv_worker_records_expire(struct gv_mesh *mesh, uint64_t now_ms, uint64_t af
     void *value;
     for (size_t at = 0; gv_map_next(by_url, &at, &url, &value);) {
         const struct record *record = value;
-        bool is_needed = record->alive || record->is_configured || record->leaves_at_ms != 0;
+        bool is_needed = record->alive || record->leaves_at_ms != 0;
         if (!is_needed && now_ms >= record->removed_at_ms + after_ms) {
             gv_mem_free(GV_MEM_GOSSIP, gv_map_take(by_url, url));
         }
@@ -283,8 +295,7 @@ void gv_worker_records_expire(struct gv_mesh *mesh, uint64_t now_ms, uint64_t af
     gv_map_shrink(by_url);
 }
 
-/* Drop all entries of a worker from the tries, here and on every node. */
-static void forget(struct gv_mesh *mesh, const char *url)
+void gv_worker_records_forget(struct gv_mesh *mesh, const char *url)
 {
     uint32_t index;
     if (gv_registry_index(mesh->options.registry, gv_slice_text(url), &index) != GV_OK) {
@@ -317,26 +328,32 @@ static bool is_learned_from_engine(struct gv_mesh *mesh, const struct gv_worker 
     return is_same;
 }
 
-/* A change to another node's worker, a deletion, and the ranks of an engine inherit this. */
-static bool is_by_operator(const struct gv_mesh *mesh, const struct gv_worker *worker, bool deleted)
+/* A change to a worker, and the ranks of an engine, inherit from this record. May be NULL. */
+static const struct gv_gossip_worker *find_parent(const struct gv_mesh *mesh, const char *url)
 {
-    if (!deleted && (worker->source != GV_SOURCE_MESH || gv_worker_is_discovered(worker))) {
-        return worker->source == GV_SOURCE_API && !gv_worker_is_discovered(worker);
-    }
-    const struct gv_gossip_worker *known =
-        gv_gossip_find_worker(mesh->gossip, gv_slice_text(worker->url));
-    if (known == NULL || known->deleted) {
-        known = gv_gossip_find_worker(mesh->gossip, gv_worker_engine_url(worker->url));
-    }
-    return known != NULL && known->by_operator;
+    const struct gv_gossip_worker *own = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
+    const struct gv_gossip_worker *engine =
+        gv_gossip_find_worker(mesh->gossip, gv_worker_engine_url(url));
+    return own == NULL || own->deleted || (engine != NULL && !engine->deleted) ? engine : own;
 }
 
-static enum gv_err write_record(struct gv_mesh *mesh, const struct gv_worker *worker, bool deleted,
-                                bool is_learned)
+static bool put_record(struct gv_mesh *mesh, const struct gv_gossip_worker *record)
+{
+    enum gv_err err = gv_gossip_put_worker(mesh->gossip, record, gv_mesh_now());
+    if (err != GV_OK) {
+        mesh->counters.apply_refused += 1;
+        gv_log(GV_LOG_ERROR, "worker.unwritten", GV_BYTES("worker", record->url),
+               GV_FLAG("deleted", record->deleted), GV_ERR(err));
+    }
+    return err == GV_OK;
+}
+
+static void write_record(struct gv_mesh *mesh, const struct gv_worker *worker, bool is_learned,
+                         uint32_t listed_as)
 {
     struct gv_gossip_worker record = {.url = gv_slice_text(worker->url),
-                                      .deleted = deleted,
-                                      .by_operator = is_by_operator(mesh, worker, deleted),
+                                      .by_operator = worker->by_operator,
+                                      .listed_as = listed_as,
                                       .pool = (uint8_t)worker->pool,
                                       .bootstrap_port = worker->bootstrap_port,
                                       .priority = worker->priority,
@@ -351,7 +368,7 @@ static enum gv_err write_record(struct gv_mesh *mesh, const struct gv_worker *wo
                                       .drain_settle_ms = worker->health.drain_settle_ms,
                                       .unprobed = worker->health.is_off};
     uint32_t first_count = sizeof record.models / sizeof record.models[0];
-    uint32_t count = deleted || is_learned ? 0 : worker->model_count;
+    uint32_t count = is_learned ? 0 : worker->model_count;
     for (; record.model_count < count && record.model_count < first_count; record.model_count++) {
         record.models[record.model_count] = gv_slice_text(worker->models[record.model_count]);
     }
@@ -359,145 +376,108 @@ static enum gv_err write_record(struct gv_mesh *mesh, const struct gv_worker *wo
         record.more_models = worker->models + first_count;
         record.more_model_count = count - first_count;
     }
-    enum gv_err err = gv_gossip_put_worker(mesh->gossip, &record, gv_mesh_now());
-    if (err != GV_OK) {
-        mesh->counters.apply_refused += 1;
-        gv_log(GV_LOG_ERROR, "worker.unwritten", GV_STR("worker", worker->url),
-               GV_FLAG("deleted", deleted), GV_ERR(err));
-    }
-    return err;
+    (void)put_record(mesh, &record);
 }
 
-bool gv_worker_records_is_configured(const struct gv_mesh *mesh, const char *url)
+static void keep_key(struct record *record, const struct gv_worker *worker)
 {
-    const struct record *own = gv_map_find(&mesh->worker_records.by_url, gv_slice_text(url));
-    const struct record *engine =
-        gv_map_find(&mesh->worker_records.by_url, gv_worker_engine_url(url));
-    return (own != NULL && own->is_configured) || (engine != NULL && engine->is_configured);
-}
-
-/* Has an operator removed this worker of the configuration? That is logged. */
-static bool stays_removed(const struct gv_mesh *mesh, const char *url)
-{
-    bool is_removed = gv_overrides_has(mesh, GV_OVERRIDE_REMOVED, gv_slice_text(url)) ||
-                      gv_overrides_has(mesh, GV_OVERRIDE_REMOVED, gv_worker_engine_url(url));
-    if (is_removed) {
-        gv_log(GV_LOG_WARN, "worker.stays_removed", GV_STR("worker", url),
-               GV_STR("advice", "an operator has removed it: take it out of the configuration, or "
-                                "bring it back with `vinectl workers add`"));
-    }
-    return is_removed;
-}
-
-void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *worker)
-{
-    struct gv_slice url = gv_slice_text(worker->url);
-    bool was_removed = false;
-    struct record *record = gv_map_find(&mesh->worker_records.by_url, url);
-    if (record != NULL) {
-        was_removed = !record->alive;
-    } else {
-        record = record_of(mesh, url);
-    }
-    if (record == NULL) {
-        gv_log(GV_LOG_ERROR, "worker.refused", GV_STR("worker", worker->url), GV_ERR(GV_EFULL));
-        return;
-    }
-    bool is_discovered = gv_worker_is_discovered(worker);
-    if (worker->source == GV_SOURCE_FLAG && !is_discovered) {
-        record->is_configured |= !gv_worker_records_is_configured(mesh, worker->url);
-    }
-    if (worker->source == GV_SOURCE_API) {
-        gv_overrides_readmit(mesh, worker->url);
-        if (!record->alive) { /* a node of an earlier version may have removed it while drained */
-            gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, url, false);
-        }
-    } else if (!record->alive && !is_discovered && !is_by_operator(mesh, worker, false) &&
-               stays_removed(mesh, worker->url)) {
-        return;
-    }
     record->is_ours = true;
     record->source = worker->source;
     memcpy(record->api_key, worker->api_key, sizeof record->api_key);
     record->node_key = worker->node_key;
-    if (was_removed) {
-        forget(mesh, worker->url);
-    }
-    (void)write_record(mesh, worker, false, is_learned_from_engine(mesh, worker, record));
 }
 
-void gv_worker_records_delete(struct gv_mesh *mesh, const char *url)
+void gv_worker_records_put(struct gv_mesh *mesh, const struct gv_worker *given)
 {
-    struct record *record = gv_map_find(&mesh->worker_records.by_url, gv_slice_text(url));
-    if (record == NULL || !record->alive) {
+    struct gv_worker worker = *given;
+    struct gv_slice url = gv_slice_text(worker.url);
+    bool was_removed = gv_worker_records_is_removed(mesh, url);
+    struct record *record = record_of(mesh, url);
+    if (record == NULL) {
+        gv_log(GV_LOG_ERROR, "worker.refused", GV_STR("worker", worker.url), GV_ERR(GV_EFULL));
         return;
     }
-    struct gv_worker worker = {.bootstrap_port = -1};
-    const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
-    const struct gv_worker *known = gv_registry_find(view, gv_slice_text(url));
-    if (known != NULL) {
-        worker = *known;
+    if (worker.source == GV_SOURCE_API) {
+        worker.by_operator = true;
+        gv_overrides_readmit(mesh, worker.url);
+        if (!record->alive) { /* a node of an earlier version may have removed it while drained */
+            gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, url, false);
+        }
+    } else if (!record->alive && !worker.by_operator && !gv_worker_is_discovered(&worker) &&
+               gv_overrides_keeps_out(mesh, worker.url)) {
+        return;
     }
-    gv_slice_copy_text(gv_slice_text(url), worker.url, sizeof worker.url);
-    enum gv_err err = write_record(mesh, &worker, true, false);
-    gv_registry_release(mesh->options.registry, view);
-    if (err == GV_OK) {
-        forget(mesh, url);
+    keep_key(record, &worker);
+    if (was_removed) {
+        gv_worker_records_forget(mesh, worker.url);
+    }
+    const struct gv_gossip_worker *parent = find_parent(mesh, worker.url);
+    write_record(mesh, &worker, is_learned_from_engine(mesh, &worker, record),
+                 parent != NULL && !worker.by_operator ? parent->listed_as : 0);
+}
+
+void gv_worker_records_write_listed(struct gv_mesh *mesh, const struct gv_worker *worker,
+                                    uint32_t description)
+{
+    if (gv_worker_records_is_removed(mesh, gv_slice_text(worker->url))) {
+        gv_worker_records_forget(mesh, worker->url);
+    }
+    write_record(mesh, worker, false, description);
+}
+
+void gv_worker_records_delete(struct gv_mesh *mesh, const char *url, enum gv_deletion deletion)
+{
+    const struct gv_gossip_worker *known = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
+    if (known == NULL || known->deleted) {
+        return;
+    }
+    struct gv_gossip_worker tombstone = {.url = gv_slice_text(url),
+                                         .deleted = true,
+                                         .by_operator = known->by_operator ||
+                                                        deletion == GV_DELETION_BY_OPERATOR,
+                                         .pool = known->pool};
+    if (put_record(mesh, &tombstone) && deletion != GV_DELETION_ORPHAN) {
+        gv_worker_records_forget(mesh, url);
         gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, gv_slice_text(url), false);
     }
 }
 
-/* ---- operators ---- */
-
-/* Delete the worker, or all ranks of the engine. true: a configuration may name it. */
-static bool delete_with_ranks(struct gv_mesh *mesh, const char *url)
+const struct gv_gossip_worker *
+gv_worker_records_next(const struct gv_mesh *mesh, const char *engine, char url[GV_WORKER_URL_MAX])
 {
     char ranks[GV_WORKER_URL_MAX + 1];
-    struct gv_worker worker;
-    bool may_be_configured = gv_worker_records_is_configured(mesh, url);
-    (void)snprintf(ranks, sizeof ranks, "%s@", url);
-    const struct gv_gossip_worker *from = gv_gossip_find_worker(mesh->gossip, gv_slice_text(url));
-    from = from != NULL ? from : gv_gossip_next_worker(mesh->gossip, gv_slice_text(ranks));
-    while (from != NULL &&
-           (gv_slice_is(from->url, url) || gv_slice_starts_with(from->url, ranks))) {
-        read_record(&worker, from);
-        may_be_configured |=
-            !from->deleted && !from->by_operator && !gv_worker_is_discovered(&worker);
-        gv_worker_records_delete(mesh, worker.url);
-        from = gv_gossip_next_worker(
-            mesh->gossip, gv_slice_text(strcmp(worker.url, url) == 0 ? ranks : worker.url));
+    (void)snprintf(ranks, sizeof ranks, "%s@", engine);
+    const struct gv_gossip_worker *from =
+        url[0] == '\0' ? gv_gossip_find_worker(mesh->gossip, gv_slice_text(engine)) : NULL;
+    if (from == NULL) {
+        bool is_rank = gv_slice_starts_with(gv_slice_text(url), ranks);
+        from = gv_gossip_next_worker(mesh->gossip, gv_slice_text(is_rank ? url : ranks));
+        from = from != NULL && gv_slice_starts_with(from->url, ranks) ? from : NULL;
     }
-    return may_be_configured;
+    if (from != NULL) {
+        gv_slice_copy_text(from->url, url, GV_WORKER_URL_MAX);
+    }
+    return from;
 }
 
-void gv_worker_records_act(struct gv_mesh *mesh, const char *url, enum gv_worker_action action)
+/* A worker that other nodes still list keeps the key that it had here. */
+void gv_worker_records_relist(struct gv_mesh *mesh, const char *url, const struct gv_worker *former)
 {
-    struct gv_slice key = gv_slice_text(url);
-    struct record *record = gv_map_find(&mesh->worker_records.by_url, key);
-    switch (action) {
-    case GV_ACTION_DRAIN:
-        gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, key, record != NULL && record->alive);
-        break;
-    case GV_ACTION_UNDRAIN:
-        if (gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, key)) {
-            forget(mesh, url); /* no health check would have noticed a restart of its engine */
-            gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, key, false);
+    char at[GV_WORKER_URL_MAX] = "";
+    while (gv_worker_records_next(mesh, url, at) != NULL) {
+        struct record *record = gv_map_find(&mesh->worker_records.by_url, gv_slice_text(at));
+        if (record == NULL || !record->alive ||
+            (record->is_ours && record->source == GV_SOURCE_API)) {
+            continue;
         }
-        break;
-    case GV_ACTION_REMOVE:
-        if (delete_with_ranks(mesh, url)) {
-            gv_overrides_set(mesh, GV_OVERRIDE_REMOVED, key, true);
+        if (former == NULL) {
+            record->is_ours = false;
+        } else if (!record->is_ours) {
+            keep_key(record, former);
+            record->node_key = former->node_key != NULL ? mesh->worker_records.default_key : NULL;
         }
-        break;
-    case GV_ACTION_READMIT:
-        gv_overrides_readmit(mesh, url);
-        break;
-    case GV_ACTION_UNCONFIGURE:
-        if (record != NULL) {
-            record->is_configured = false;
-        }
-        (void)delete_with_ranks(mesh, url);
-        break;
+        record->source = GV_SOURCE_MESH;
+        (void)add_again(mesh, gv_slice_text(at));
     }
 }
 
@@ -514,18 +494,6 @@ void gv_worker_records_set_key(struct gv_mesh *mesh, const char *key)
     }
 }
 
-/* A node without saved state adds its configured workers before it hears that one was removed. */
-static void take_back_if_removed(struct gv_mesh *mesh, struct gv_slice url)
-{
-    const struct gv_gossip_worker *from = gv_gossip_find_worker(mesh->gossip, url);
-    char text[GV_WORKER_URL_MAX];
-    gv_slice_copy_text(url, text, sizeof text);
-    if (from != NULL && !from->by_operator && gv_slice_is(from->origin, mesh->node) &&
-        gv_worker_records_is_configured(mesh, text) && stays_removed(mesh, text)) {
-        gv_worker_records_delete(mesh, text);
-    }
-}
-
 void gv_worker_records_settle(struct gv_mesh *mesh, uint64_t now_ms)
 {
     struct gv_worker_records *records = &mesh->worker_records;
@@ -537,8 +505,6 @@ void gv_worker_records_settle(struct gv_mesh *mesh, uint64_t now_ms)
         struct record *record = value;
         if (record->is_unplaced) {
             (void)add_again(mesh, url);
-        } else if (record->alive && record->is_ours && records->has_new_removal) {
-            take_back_if_removed(mesh, url);
         } else if (record->leaves_at_ms != 0 && now_ms >= record->leaves_at_ms &&
                    !has_requests(mesh, url) &&
                    gv_registry_remove(mesh->options.registry, url) != GV_ENOMEM) {
@@ -547,7 +513,6 @@ void gv_worker_records_settle(struct gv_mesh *mesh, uint64_t now_ms)
         }
         records->is_unsettled |= record->leaves_at_ms != 0;
     }
-    records->has_new_removal = false;
 }
 
 /* ---- start and end ---- */

@@ -172,3 +172,25 @@ void gv_worker_identify(struct gv_worker *worker)
              (unsigned)(high >> 16 & 0xFFFF), (unsigned)(high & 0xFFFF), (unsigned)(low >> 48),
              (unsigned long long)(low & UINT64_C(0xFFFFFFFFFFFF)));
 }
+
+size_t gv_worker_models_bytes(const struct gv_worker *worker)
+{
+    size_t bytes = worker->model_count * sizeof(char *);
+    for (uint32_t i = 0; i < worker->model_count; i++) {
+        bytes += strlen(worker->models[i]) + 1;
+    }
+    return bytes;
+}
+
+void gv_worker_copy(struct gv_worker *into, const char **models, const struct gv_worker *worker)
+{
+    char *text = (char *)(models + worker->model_count);
+    for (uint32_t i = 0; i < worker->model_count; i++) {
+        size_t bytes = strlen(worker->models[i]) + 1;
+        models[i] = memcpy(text, worker->models[i], bytes);
+        text += bytes;
+    }
+    *into = *worker;
+    into->models = models;
+    into->model_hashes = NULL;
+}

@@ -188,7 +188,7 @@ static void applied_workers_are_in_the_registry(void)
         (void)snprintf(worker.url, sizeof worker.url, "http://10.1.1.1:%d", port);
         CU_ASSERT_EQUAL(gv_mesh_put_worker(node.mesh, &worker), GV_OK);
     }
-    GV_TEST_MESH_AWAIT(gv_mesh_has_applied_workers(node.mesh));
+    GV_TEST_MESH_AWAIT(gv_test_mesh_has_worker(&node, worker.url));
     const struct gv_registry_view *view = gv_registry_acquire(node.registry);
     CU_ASSERT_EQUAL(view->count, 100);
     gv_registry_release(node.registry, view);

@@ -19,9 +19,10 @@ static void override_ends_with_its_lease_unless_it_has_an_effect(void)
     for (enum gv_override kind = 0; kind < GV_OVERRIDE_COUNT; kind++) {
         struct gv_worker worker = gv_test_mesh_worker(needed[kind]);
         worker.source = GV_SOURCE_FLAG;
-        gv_worker_records_put(mesh, &worker);
-        gv_worker_records_act(mesh, worker.url,
-                              kind == GV_OVERRIDE_DRAINED ? GV_ACTION_DRAIN : GV_ACTION_REMOVE);
+        gv_listed_workers_put(mesh, &worker);
+        gv_listed_workers_publish(mesh, 0);
+        gv_worker_actions_do(mesh, worker.url,
+                             kind == GV_OVERRIDE_DRAINED ? GV_ACTION_DRAIN : GV_ACTION_REMOVE);
         gv_overrides_set(mesh, kind, orphan, true);
     }
     struct gv_now now = gv_mesh_now();

@@ -265,6 +265,7 @@ static enum outcome conclude(const struct context *context, json_t *reports,
             print_list(report, "changed", "changed");
             print_list(report, "reasons", "refused:");
             print_list(report, "warnings", "warning:");
+            print_list(report, "waiting", "waiting:");
         }
     }
     size_t total = json_array_size(reports) + silent;

@@ -65,6 +65,32 @@ static void add_cache_column(struct table *table, const json_t *worker)
     table_text(table, text);
 }
 
+/* "a,b,c", or "a,b,c,+27". A worker that an operator has added needs no node to list it. */
+static void add_listers_column(struct table *table, const json_t *worker)
+{
+    enum {
+        SHOWN_MAX = 3
+    };
+    char text[SHOWN_MAX * 64 + 32] = "";
+    const json_t *nodes = json_object_get(worker, "listed_by");
+    size_t shown = json_array_size(nodes) < SHOWN_MAX ? json_array_size(nodes) : SHOWN_MAX;
+    for (size_t i = 0; i < shown; i++) {
+        const char *node = json_string_value(json_array_get(nodes, i));
+        size_t len = strlen(text);
+        snprintf(text + len, sizeof text - len, "%s%.63s", i > 0 ? "," : "",
+                 node != NULL ? node : "?");
+    }
+    if (number_of(worker, "listed_by_count") > shown) {
+        size_t len = strlen(text);
+        snprintf(text + len, sizeof text - len, ",+%llu",
+                 (unsigned long long)(number_of(worker, "listed_by_count") - shown));
+    }
+    table_text(table, flag_of(worker, "added_by_operator") ? "(operator)"
+                      : nodes == NULL                      ? "-"
+                      : shown == 0                         ? "(none)"
+                                                           : text);
+}
+
 /* Why this node does not send requests to a ready worker; NULL: it does. */
 static const char *describe_breaker(const json_t *worker)
 {
@@ -99,29 +125,22 @@ static enum outcome list(const struct context *context)
     if (json == NULL) {
         return outcome;
     }
-    static const char *const names[] = {"WORKER",     "POOL",    "MODEL",   "STATE",
-                                        "#IN-FLIGHT", "#QUEUED", "#BLOCKS", "CACHE",
-                                        "SOURCE",     ">REASON", NULL};
-    static const char *const wide_names[] = {"WORKER",
-                                             "POOL",
-                                             "MODEL",
-                                             "STATE",
-                                             "#IN-FLIGHT",
-                                             "#QUEUED",
-                                             "#BLOCKS",
-                                             "CACHE",
-                                             "SOURCE",
-                                             ">REASON",
-                                             "CACHE-REASON",
-                                             "ENGINE",
-                                             "#CAPACITY-TOKENS",
-                                             "ENGINE-LOAD",
-                                             "SAID",
-                                             "#PREFILL/S",
-                                             NULL};
+    static const char *const names[] = {"WORKER",     "POOL",      "MODEL",   "STATE",
+                                        "#IN-FLIGHT", "#QUEUED",   "#BLOCKS", "CACHE",
+                                        "SOURCE",     "LISTED-BY", ">REASON", NULL};
+    static const char *const wide_names[] = {"WORKER",      "POOL",
+                                             "MODEL",       "STATE",
+                                             "#IN-FLIGHT",  "#QUEUED",
+                                             "#BLOCKS",     "CACHE",
+                                             "SOURCE",      "LISTED-BY",
+                                             ">REASON",     "CACHE-REASON",
+                                             "ENGINE",      "#CAPACITY-TOKENS",
+                                             "ENGINE-LOAD", "SAID",
+                                             "#PREFILL/S",  NULL};
     struct table table;
     table_init(&table, context->wide ? wide_names : names);
-    static const char *const optional[] = {"SOURCE", "QUEUED", "BLOCKS", "CACHE", "POOL", NULL};
+    static const char *const optional[] = {"SOURCE",    "QUEUED", "BLOCKS", "CACHE",
+                                           "LISTED-BY", "POOL",   NULL};
     table.optional = optional;
     size_t ready = 0;
     size_t avoided = 0;
@@ -139,6 +158,7 @@ static enum outcome list(const struct context *context)
         table_number(&table, number_of(worker, "blocks"));
         add_cache_column(&table, worker);
         table_text(&table, text_of(worker, "source"));
+        add_listers_column(&table, worker);
         bool is_ready = strcmp(text_of(worker, "status"), "ready") == 0;
         const char *breaker = is_ready ? describe_breaker(worker) : NULL;
         table_text(&table, breaker != NULL ? breaker : text_of(worker, "reason"));

@@ -1,0 +1,70 @@
+/*
+ * worker_actions.c - what an operator asks of a worker, as changes to its record and its overrides.
+ */
+#include "grapevine/routing/labels.h"
+#include "mesh/mesh_internal.h"
+
+static bool is_from_flags(const struct gv_gossip_worker *record)
+{
+    struct gv_worker worker;
+    (void)gv_slice_copy_text(record->labels, worker.labels, sizeof worker.labels);
+    return !record->deleted && !record->by_operator && !gv_worker_is_discovered(&worker);
+}
+
+/* Delete the worker, or all ranks of the engine. The override goes first, so that no node takes the
+ * worker for one that it has to add again. */
+static void remove_with_ranks(struct gv_mesh *mesh, const char *url)
+{
+    char at[GV_WORKER_URL_MAX] = "";
+    const struct gv_gossip_worker *record;
+    bool is_configured = gv_listed_workers_is_configured(mesh, url);
+    while ((record = gv_worker_records_next(mesh, url, at)) != NULL) {
+        is_configured |= is_from_flags(record);
+    }
+    if (is_configured) {
+        gv_overrides_set(mesh, GV_OVERRIDE_REMOVED, gv_slice_text(url), true);
+    }
+    at[0] = '\0';
+    while (gv_worker_records_next(mesh, url, at) != NULL) {
+        gv_worker_records_delete(mesh, at, GV_DELETION_BY_OPERATOR);
+    }
+    struct gv_slice engine = gv_worker_engine_url(url);
+    if (is_configured && gv_gossip_find_engine(mesh->gossip, engine) == NULL) {
+        gv_overrides_set(mesh, GV_OVERRIDE_REMOVED, engine, true); /* that was its last rank */
+    }
+}
+
+void gv_worker_actions_do(struct gv_mesh *mesh, const char *url, enum gv_worker_action action)
+{
+    struct gv_slice key = gv_slice_text(url);
+    const struct gv_gossip_worker *record = gv_gossip_find_worker(mesh->gossip, key);
+    switch (action) {
+    case GV_ACTION_DRAIN:
+        gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, key, record != NULL && !record->deleted);
+        break;
+    case GV_ACTION_UNDRAIN:
+        if (gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, key)) {
+            /* No health check would have noticed a restart of its engine. */
+            gv_worker_records_forget(mesh, url);
+            gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, key, false);
+        }
+        break;
+    case GV_ACTION_REMOVE:
+        remove_with_ranks(mesh, url);
+        break;
+    case GV_ACTION_READMIT:
+        gv_overrides_readmit(mesh, url);
+        break;
+    }
+}
+
+void gv_worker_actions_enforce_removal(struct gv_mesh *mesh, const char *url)
+{
+    char at[GV_WORKER_URL_MAX] = "";
+    const struct gv_gossip_worker *record;
+    while ((record = gv_worker_records_next(mesh, url, at)) != NULL) {
+        if (!record->deleted && gv_overrides_is_removed(mesh, at) && is_from_flags(record)) {
+            gv_worker_records_delete(mesh, at, GV_DELETION_BY_OPERATOR);
+        }
+    }
+}
