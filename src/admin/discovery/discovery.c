@@ -223,7 +223,8 @@ static void step(void *owner)
 /* ---- another configuration ---- */
 
 /* A new object with the URLs that this node would list under `config`. NULL: out of memory. */
-static json_t *foresee_list(struct gv_discovery *discovery, const struct gv_config *config)
+static json_t *foresee_list(struct gv_discovery *discovery, const struct gv_config *config,
+                            const struct gv_registry_view *view)
 {
     const char *path = config->discovery_file;
     json_t *wanted = gv_flags_list(config);
@@ -232,8 +233,9 @@ static json_t *foresee_list(struct gv_discovery *discovery, const struct gv_conf
     json_t *file =
         is_other_file ? gv_worker_file_read(path, "the workers of the former file stay") : NULL;
     file = file == NULL && path[0] != '\0' ? json_incref(discovery->file.listing.workers) : file;
-    json_t *pods =
-        discovery->kubernetes != NULL ? gv_kubernetes_list(discovery->kubernetes).workers : NULL;
+    json_t *pods = discovery->kubernetes != NULL
+                       ? gv_kubernetes_list(discovery->kubernetes, view).workers
+                       : NULL;
     bool is_whole = wanted != NULL && gv_dns_names_expand(&discovery->dns, wanted) &&
                     (file == NULL || json_object_update(wanted, file) == 0) &&
                     (pods == NULL || json_object_update(wanted, pods) == 0);
@@ -256,7 +258,7 @@ bool gv_discovery_foresee(struct gv_discovery *discovery, const struct gv_config
                           struct gv_buf *waiting, char why[GV_DISCOVERY_WHY_BYTES])
 {
     const struct gv_registry_view *view = gv_registry_acquire(discovery->options.registry);
-    json_t *wanted = foresee_list(discovery, config);
+    json_t *wanted = foresee_list(discovery, config, view);
     json_t *needed =
         wanted != NULL ? gv_replacement_find_needed(discovery->listed, wanted, view) : NULL;
     bool expects =

@@ -222,7 +222,7 @@ static bool is_listed(const char *url, const json_t *body, const struct gv_regis
     if (json_object_get(labels, GV_LABEL_UNREADY) == NULL) {
         return true;
     }
-    const struct gv_worker *worker = gv_reconciler_find(view, url);
+    const struct gv_worker *worker = gv_listing_find(view, url);
     const char *uid = json_string_value(json_object_get(labels, GV_POD_LABEL_UID));
     return worker != NULL && gv_slice_is(gv_worker_label(worker, GV_POD_LABEL_UID), uid);
 }
