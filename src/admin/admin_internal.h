@@ -34,8 +34,7 @@ struct gv_admin_request {
 
 struct gv_response {
     uint16_t status;
-    const char *content_type; /* static, or own_type; NULL without body */
-    char own_type[128];       /* copied from a worker's response */
+    const char *content_type; /* static; NULL without body */
     char location[80];        /* Location header; "" without */
     const char *authenticate; /* static: WWW-Authenticate header; NULL without */
     struct gv_buf body;       /* owned */
@@ -125,6 +124,8 @@ struct gv_fan_out *gv_engine_api_flush(const struct gv_admin_parts *,
                                        const struct gv_admin_request *, struct gv_response *);
 struct gv_fan_out *gv_engine_api_loads(const struct gv_admin_parts *,
                                        const struct gv_admin_request *, struct gv_response *);
+/** What an engine says about itself, without its secrets; a new reference. NULL: it is no JSON. */
+json_t *gv_engine_api_parse(struct gv_slice description);
 /** The engine has dropped its KV cache: drop the entries of this worker on every node. */
 void gv_engine_api_forget_cache(const struct gv_proxy_shared *shared,
                                 const struct gv_worker *worker);

@@ -89,8 +89,6 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         reply->is_second = true;
         fan_out->pending_count += ask(reply) ? 1 : 0;
     } else {
-        (void)snprintf(reply->content_type, sizeof reply->content_type, "%s",
-                       response->content_type);
         if (gv_buf_append(&reply->body, response->body) != GV_OK) {
             reply->cause = GV_CAUSE_BAD;
         }

@@ -20,7 +20,6 @@ struct gv_fan_out_reply {
     const struct gv_worker *worker; /* borrowed from the view of the fan-out */
     enum gv_cause cause;            /* NONE: it replied */
     uint16_t status;
-    char content_type[GV_HTTP_CALL_TYPE_MAX];
     struct gv_buf body; /* owned */
     bool is_second;     /* to second_path */
 };

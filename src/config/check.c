@@ -319,12 +319,35 @@ static void check_error_codes(struct gv_loading *loading)
     }
 }
 
+static void check_tenant_path(struct gv_loading *loading, const char *text)
+{
+    const struct gv_config_list *for_operators = &loading->config->open_engine_paths;
+    struct gv_path_rule rule;
+    char normal[GV_PATH_BYTES_MAX];
+    if (!gv_path_rule_parse(text, &rule) || !gv_path_normalise(rule.path, normal)) {
+        gv_config_error(loading,
+                        "--open-tenant-paths: '%s' has none of the forms /api/ps, GET:/api/ps and "
+                        "/custom/*",
+                        text);
+    } else if (!rule.is_folder &&
+               (gv_path_reach(rule.method, normal) == GV_PATH_ALL ||
+                gv_path_is_any(normal, for_operators->items, for_operators->count))) {
+        gv_config_error(loading,
+                        "--open-tenant-paths: '%s' goes to all workers and needs the key of an "
+                        "operator; leave it out here",
+                        text);
+    }
+}
+
 static void check_paths(struct gv_loading *loading)
 {
     const struct gv_config *config = loading->config;
     if (strcmp(config->forward_paths, "all") != 0 && strcmp(config->forward_paths, "known") != 0) {
         gv_config_error(loading, "--forward-paths: '%s' is neither all nor known",
                         config->forward_paths);
+    }
+    for (size_t i = 0; i < config->open_tenant_paths.count; i++) {
+        check_tenant_path(loading, config->open_tenant_paths.items[i]);
     }
     for (size_t i = 0; i < config->open_engine_paths.count; i++) {
         char normal[GV_PATH_BYTES_MAX];

@@ -104,6 +104,9 @@ static const struct gv_option table[] = {
     ROW("open-engine-paths", LIST, SERVING, open_engine_paths, "", 0, 256,
         "Paths that administer engines and are otherwise refused, e.g. /start_profile; a request "
         "to one goes to all workers and needs the key of an operator."),
+    ROW("open-tenant-paths", LIST, SERVING, open_tenant_paths, "", 0, 256,
+        "Paths of engines that tenants reach besides those known to be harmless, e.g. /api/ps, "
+        "GET:/v1/loads or /custom/*; a request to one goes to one worker."),
     WORD("error-codes", SERVING, error_codes, "0.2", 1, 16,
          "The version whose error codes clients get: '0.2', or '0.1', in which six of them had "
          "other names."),

@@ -29,9 +29,9 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
     "prefill-first-byte-timeout-secs decode-first-byte-timeout-secs shutdown-grace-period-secs "
     "drain-timeout-secs drain-settle-secs "
     /* requests */
-    "unknown-model forward-paths open-engine-paths cors-allowed-origins request-id-headers "
-    "header-policy routing-key-headers decision-headers prometheus-require-key error-codes "
-    "model-memory-secs "
+    "unknown-model forward-paths open-engine-paths open-tenant-paths cors-allowed-origins "
+    "request-id-headers header-policy routing-key-headers decision-headers "
+    "prometheus-require-key error-codes model-memory-secs "
     /* routing and retries */
     "cache-threshold balance-abs-threshold balance-rel-threshold retry-max-retries "
     "retry-initial-backoff-ms retry-max-backoff-ms retry-backoff-multiplier retry-jitter-factor "

@@ -24,14 +24,29 @@ struct command {
     void *owner;
 };
 
+static void acquire_view(struct gv_proxy *proxy)
+{
+    proxy->view = gv_registry_acquire(proxy->shared->registry);
+    proxy->view_has_pairs = false;
+    for (uint32_t i = 0; i < proxy->view->count && !proxy->view_has_pairs; i++) {
+        proxy->view_has_pairs = proxy->view->workers[i].pool != GV_POOL_REGULAR;
+    }
+}
+
 const struct gv_registry_view *gv_proxy_view(struct gv_proxy *proxy)
 {
     struct gv_registry *registry = proxy->shared->registry;
     if (proxy->view->version != gv_registry_version(registry)) {
         gv_registry_release(registry, proxy->view);
-        proxy->view = gv_registry_acquire(registry);
+        acquire_view(proxy);
     }
     return proxy->view;
+}
+
+bool gv_proxy_runs_pairs(struct gv_proxy *proxy)
+{
+    (void)gv_proxy_view(proxy);
+    return proxy->view_has_pairs || proxy->shared->config->pd_disaggregation;
 }
 
 uint64_t gv_proxy_buffer_budget(const struct gv_config *config)
@@ -453,7 +468,7 @@ static void init(struct gv_proxy *proxy, struct gv_loop *loop, const struct gv_p
     gv_buf_init(&proxy->corrected, GV_MEM_REQUEST, GV_PROXY_SCRATCH_BYTES);
     gv_buf_init(&proxy->header_lines, GV_MEM_REQUEST, GV_PROXY_HEADER_LINES_BYTES);
     proxy->buffer_budget_bytes = gv_proxy_buffer_budget(config);
-    proxy->view = gv_registry_acquire(shared->registry);
+    acquire_view(proxy);
     uint64_t seed;
     gv_random_bytes(&seed, sizeof seed);
     gv_prng_init(&proxy->prng, seed);

@@ -90,6 +90,7 @@ struct gv_proxy {
     struct gv_timer *tick;               /* owned */
     struct gv_timer *drain_timer;        /* owned; NULL unless draining */
     const struct gv_registry_view *view; /* a reference; see gv_proxy_view() */
+    bool view_has_pairs;                 /* a worker of `view` is not in the regular pool */
     struct gv_list connections;          /* owned: those of clients */
     struct gv_list resuming;             /* HTTP/1.1 connections whose pipelined bytes are next */
     struct gv_list writing;              /* HTTP/2 connections with frames to send */
@@ -141,11 +142,17 @@ void gv_proxy_follow_reload(struct gv_proxy *proxy);
 /** The current registry view; borrowed until the next call. */
 const struct gv_registry_view *gv_proxy_view(struct gv_proxy *proxy);
 
+/** Is this router configured for pairs, or does it have a prefill or decode worker? */
+bool gv_proxy_runs_pairs(struct gv_proxy *proxy);
+
 /* ---- request_head.c ---- */
 
-/** Find the route of the request and check its method and key. Sets client->route, api, tenant and
- * keeps_body. */
+/** Find the route of the request and check its method and key. Sets client->route, api, tenant,
+ * steering, asks_description and keeps_body. */
 enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_head *head);
+
+/** What is taken out of the current request, by its key and the workers that there are now. */
+enum gv_steering gv_request_head_steering(const struct gv_client *client);
 
 /** Set client->request_id: the client's own, or a random one. `head` NULL: it could not be parsed.
  */

@@ -168,7 +168,10 @@ static void a_path_that_nobody_knows_is_the_engines_to_judge(void)
     struct gv_world_node *node = begin(&world, vllm, 1, NULL);
     static const char *const methods[] = {"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"};
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++) {
-        CU_ASSERT_EQUAL(ask(node->port, methods[i], "/never/heard/of?a=b", NULL, &reply), 404);
+        /* The end of the connection tells the reader that the answer to HEAD has no body. */
+        gv_talk_ask(node->port, methods[i], "/never/heard/of?a=b", "Connection: close\r\n", NULL,
+                    &reply);
+        CU_ASSERT_EQUAL(reply.status, 404);
         CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
         CU_ASSERT_EQUAL(reply.body_len > 0, i != 1);
         gv_reply_deinit(&reply);

@@ -41,6 +41,7 @@ struct gv_prompt {
     bool several_answers;   /* to one prompt: "n" is above 1 */
     bool has_router_fields; /* the client has set a field that routers add for an engine: "rid", a
                                data-parallel rank or a bootstrap field */
+    bool may_steer;         /* gv_steering_remove() may find something in the body, or refuse it */
     uint32_t max_tokens;    /* limit on the generated tokens; 0: not given */
     struct gv_slice canonical; /* borrowed from `text` */
     size_t asked_bytes;    /* the part of `canonical` before the last assistant message, which was

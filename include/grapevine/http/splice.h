@@ -44,6 +44,15 @@ GV_MUST_USE enum gv_err gv_splice_front(struct gv_slice body, struct gv_buf *fie
 GV_MUST_USE enum gv_err gv_splice_take(struct gv_buf *body, const char *const *names, size_t count,
                                        struct gv_buf *taken);
 
+/* `name` is the inside of the name's string, `value` raw JSON, which the function may change. */
+typedef bool (*gv_splice_choose_fn)(void *owner, struct gv_slice name, struct gv_slice value);
+
+/**
+ * Overwrite the members of the object at `data` for which `is_chosen` is true with blanks.
+ * false: it is not one valid JSON object; members before the error may be overwritten.
+ */
+bool gv_splice_blank(uint8_t *data, size_t len, gv_splice_choose_fn is_chosen, void *owner);
+
 /**
  * Find the raw value of the last member `name` of `object`, borrowed from it.
  * false: there is none, or `object` is not a valid JSON object.

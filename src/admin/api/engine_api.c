@@ -5,6 +5,7 @@
 #include "admin/fan_out.h"
 
 #include "grapevine/base/log.h"
+#include "grapevine/http/description.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -36,7 +37,7 @@ static void log_failure(const struct gv_fan_out_reply *reply)
            GV_STR("why", what));
 }
 
-/* Respond with the worker's reply, byte for byte. */
+/* Respond with the worker's reply, without its secrets: these paths need no key. */
 static void forward_reply(struct gv_fan_out_reply *reply, struct gv_response *response)
 {
     if (reply->cause != GV_CAUSE_NONE) {
@@ -51,12 +52,26 @@ static void forward_reply(struct gv_fan_out_reply *reply, struct gv_response *re
         return;
     }
     response->status = reply->status;
-    (void)snprintf(response->own_type, sizeof response->own_type, "%s", reply->content_type);
-    response->content_type = reply->content_type[0] != '\0' ? response->own_type : NULL;
+    response->content_type = "application/json";
     gv_buf_clear(&response->body);
-    if (gv_buf_append(&response->body, gv_buf_slice(&reply->body)) != GV_OK) {
+    if (gv_description_answer(&response->status, gv_buf_slice(&reply->body), &response->body) !=
+        GV_OK) {
+        gv_buf_clear(&response->body);
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
     }
+}
+
+json_t *gv_engine_api_parse(struct gv_slice description)
+{
+    struct gv_buf filtered;
+    gv_buf_init(&filtered, GV_MEM_BUFFER, GV_RESPONSE_BYTES_MAX);
+    json_t *json = NULL;
+    if (gv_description_filter(description, &filtered) == GV_OK) {
+        struct gv_slice text = gv_buf_slice(&filtered);
+        json = json_loadb((const char *)text.data, text.len, JSON_ALLOW_NUL, NULL);
+    }
+    gv_buf_deinit(&filtered);
+    return json;
 }
 
 /* ---- /get_model_info and /get_server_info ---- */
@@ -126,10 +141,20 @@ struct gv_fan_out *gv_engine_api_server_info(const struct gv_admin_parts *parts,
 
 /* ---- /health_generate ---- */
 
+/* Success is told by the status alone. */
+static void forward_health(struct gv_fan_out_reply *reply, struct gv_response *response)
+{
+    if (gv_fan_out_reply_is_ok(reply)) {
+        response->status = reply->status;
+    } else {
+        forward_reply(reply, response);
+    }
+}
+
 static void finish_generate(struct gv_fan_out *fan_out, struct gv_response *response)
 {
     if (fan_out->reply_count == 1) {
-        forward_reply(&fan_out->replies[0], response);
+        forward_health(&fan_out->replies[0], response);
         return;
     }
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
@@ -143,7 +168,7 @@ static void finish_generate(struct gv_fan_out *fan_out, struct gv_response *resp
             return;
         }
     }
-    forward_reply(&fan_out->replies[fan_out->reply_count - 1], response);
+    forward_health(&fan_out->replies[fan_out->reply_count - 1], response);
 }
 
 struct gv_fan_out *gv_engine_api_health_generate(const struct gv_admin_parts *parts,
@@ -272,10 +297,8 @@ static json_int_t used_tokens(const json_t *ranks)
 
 static json_t *load_of(const struct gv_fan_out_reply *reply)
 {
-    struct gv_slice body = gv_buf_slice(&reply->body);
-    json_t *parsed = gv_fan_out_reply_is_ok(reply)
-                         ? json_loadb((const char *)body.data, body.len, JSON_ALLOW_NUL, NULL)
-                         : NULL;
+    json_t *parsed =
+        gv_fan_out_reply_is_ok(reply) ? gv_engine_api_parse(gv_buf_slice(&reply->body)) : NULL;
     json_t *ranks = json_is_array(parsed) ? parsed : json_object_get(parsed, "loads");
     json_t *report = gv_engine_report_json(reply->fan_out->parts, reply->worker);
     json_t *known = json_object_get(report, "used_tokens"); /* of the last load poll */

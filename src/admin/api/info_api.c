@@ -52,7 +52,10 @@ static json_t *make_model(const struct gv_admin_parts *parts, const struct gv_wo
                           const char *id)
 {
     const char *entry = parts->probe != NULL ? gv_probe_model_entry(parts->probe, id) : NULL;
-    json_t *model = entry != NULL ? json_loads(entry, 0, NULL) : NULL;
+    json_t *model = entry != NULL ? gv_engine_api_parse(gv_slice_text(entry)) : NULL;
+    if (model != NULL) {
+        json_object_set_new(model, "id", json_string(id)); /* clients need it, whatever it is */
+    }
     return model != NULL
                ? model
                : json_pack("{s:s, s:s, s:i, s:s}", "id", id, "object", "model", "created", 0,

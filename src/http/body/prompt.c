@@ -7,6 +7,7 @@
  */
 #include "grapevine/http/prompt.h"
 #include "grapevine/base/assert.h"
+#include "grapevine/http/steering.h"
 #include "http/body/canonical.h"
 #include "http/body/escape.h"
 #include "http/body/json.h"
@@ -52,6 +53,7 @@ struct reading {
     bool logprobs;
     bool several_answers;
     bool has_router_fields;
+    bool may_steer;
     uint32_t n;          /* number of requested completions */
     uint32_t item_count; /* prompts in a batch; 0: not a batch */
     uint32_t max_tokens;
@@ -323,6 +325,7 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
 {
     struct reading *reading = owner;
     int field = field_of(name, reading->api);
+    reading->may_steer = reading->may_steer || gv_steering_concerns(name);
     if (field == FIELD_NONE) {
         return GV_OK;
     }
@@ -526,6 +529,7 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .logprobs = reading->logprobs,
         .several_answers = reading->several_answers,
         .has_router_fields = reading->has_router_fields,
+        .may_steer = reading->may_steer,
         .batch_size = batch_size_of(reading),
         .max_tokens = reading->max_tokens,
         .canonical = gv_buf_slice(text),
@@ -551,7 +555,7 @@ enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api, str
     }
     gv_buf_clear(text);
     if (err == GV_EINVAL && api == GV_API_OTHER) {
-        *prompt = (struct gv_prompt){.canonical = gv_buf_slice(text)};
+        *prompt = (struct gv_prompt){.may_steer = true, .canonical = gv_buf_slice(text)};
         return GV_OK;
     }
     if (err == GV_EINVAL) {

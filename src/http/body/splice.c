@@ -406,25 +406,32 @@ static enum gv_err copy_named(struct gv_slice body, const char *const *names, si
     return is_whole && (err != GV_OK || scanner.at == scanner.end) ? err : GV_EINVAL;
 }
 
-/* Overwrite the members with `names` in a valid object. Of the commas, the one behind the last
- * member that stays goes as well. */
-static void blank_named(uint8_t *data, size_t len, const char *const *names, size_t count)
+/* Of the commas, the one behind the last member that stays goes as well. */
+bool gv_splice_blank(uint8_t *data, size_t len, gv_splice_choose_fn is_chosen, void *owner)
 {
     struct scanner scanner = {.at = data, .end = data + len};
     uint8_t *last_comma = NULL;
     skip_blanks(&scanner);
-    bool more = match(&scanner, '{');
+    if (!match(&scanner, '{')) {
+        return false;
+    }
+    skip_blanks(&scanner);
+    bool more = scanner.at < scanner.end && *scanner.at != '}';
     while (more) {
         struct gv_slice name;
         skip_blanks(&scanner);
         size_t from = (size_t)(scanner.at - data);
-        bool is_member = skip_name(&scanner, &name) && skip_value(&scanner);
+        bool has_name = skip_name(&scanner, &name);
+        skip_blanks(&scanner);
+        const uint8_t *value = scanner.at;
+        if (!has_name || !skip_value(&scanner)) {
+            return false;
+        }
         size_t to = (size_t)(scanner.at - data);
-        GV_ASSERT(is_member);
         skip_blanks(&scanner);
         more = match(&scanner, ',');
         uint8_t *comma = more ? data + (scanner.at - data) - 1 : NULL;
-        if (!is_named(name, names, count)) {
+        if (!is_chosen(owner, name, gv_slice_of(value, (size_t)(data + to - value)))) {
             last_comma = comma;
             continue;
         }
@@ -436,6 +443,21 @@ static void blank_named(uint8_t *data, size_t len, const char *const *names, siz
             *last_comma = ' ';
         }
     }
+    bool is_closed = match(&scanner, '}');
+    skip_blanks(&scanner);
+    return is_closed && scanner.at == scanner.end;
+}
+
+struct names {
+    const char *const *items;
+    size_t count;
+};
+
+static bool has_one_of_names(void *owner, struct gv_slice name, struct gv_slice value)
+{
+    const struct names *names = owner;
+    (void)value;
+    return is_named(name, names->items, names->count);
 }
 
 enum gv_err gv_splice_take(struct gv_buf *body, const char *const *names, size_t count,
@@ -454,7 +476,9 @@ enum gv_err gv_splice_take(struct gv_buf *body, const char *const *names, size_t
     }
     if (is_found) {
         taken->data[taken->start + had] = '{'; /* it was the first comma */
-        blank_named(body->data + body->start, body->len, names, count);
+        bool is_valid = gv_splice_blank(body->data + body->start, body->len, has_one_of_names,
+                                        &(struct names){names, count});
+        GV_ASSERT(is_valid);
     }
     return GV_OK;
 }

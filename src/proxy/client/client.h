@@ -21,6 +21,7 @@
 #include "grapevine/config/config.h"
 #include "grapevine/http/parser.h"
 #include "grapevine/http/prompt.h"
+#include "grapevine/http/steering.h"
 #include "grapevine/net/stream.h"
 #include "proxy/client/access_log.h"
 #include "proxy/client/minimum_rate.h"
@@ -119,6 +120,8 @@ struct gv_client {
     enum gv_client_state state;
     enum gv_client_route route;
     enum gv_api api;
+    enum gv_steering steering;       /* what is taken out of the request */
+    uint8_t form_matched;            /* see gv_steering_is_in_form() */
     const struct gv_tenant *tenant;  /* borrowed: the owner of the API key; NULL: not a tenant's */
     uint32_t retry_after_s;          /* sent with TENANT_LIMIT */
     enum gv_problem request_problem; /* why the request that arrives is refused; NONE: it is not */
@@ -127,6 +130,7 @@ struct gv_client {
     uint64_t started_us;             /* when the last byte of the request arrived */
     bool awaits_start;               /* the request waits for the node's start, or for a worker */
     char request_id[GV_REQUEST_ID_BYTES];
+    bool asks_description; /* of an engine; the answer is filtered, see description.h */
     bool has_head;
     bool keeps_body;  /* a handler will read the body; else it is dropped as it arrives */
     bool is_complete; /* the whole request has arrived */

@@ -46,7 +46,7 @@ bool gv_client_can_start(const struct gv_client *client)
     struct gv_slice model;
     bool is_beginning = body.len >= GV_UPLOAD_FIRST_BYTES && body.len < 4 * GV_UPLOAD_FIRST_BYTES;
     return is_beginning && client->route == GV_ROUTE_WORKER && client->api == GV_API_OTHER &&
-           client->request_problem == GV_PROBLEM_NONE && body.data[0] != '{' &&
+           client->request_problem == GV_PROBLEM_NONE && !gv_steering_may_be_object(body) &&
            (!gv_dispatch_needs_model(gv_proxy_view(client->proxy)) ||
             gv_form_find(gv_head_find(&client->head, "content-type"), body, "model", &model));
 }
@@ -81,6 +81,17 @@ static enum gv_err send_on(struct gv_client *client, struct gv_slice bytes)
     return err;
 }
 
+static bool is_form_that_steers(struct gv_client *client, struct gv_slice bytes)
+{
+    static const struct gv_slice form = GV_SLICE("multipart/");
+    if (client->steering == GV_STEERING_NONE || client->api != GV_API_OTHER) {
+        return false;
+    }
+    struct gv_slice type = gv_head_find(&client->head, "content-type");
+    return type.len >= form.len && gv_slice_equal_nocase(gv_slice_of(type.data, form.len), form) &&
+           gv_steering_is_in_form(bytes, &client->form_matched);
+}
+
 enum gv_err gv_client_store_body(struct gv_client *client, struct gv_slice bytes)
 {
     if (client->route != GV_ROUTE_WORKER && client->body.len + bytes.len > GV_LOCAL_BODY_MAX) {
@@ -90,6 +101,12 @@ enum gv_err gv_client_store_body(struct gv_client *client, struct gv_slice bytes
     if (is_memory_full(client)) {
         client->request_problem = GV_PROBLEM_OVERLOADED;
         client->problem_detail = "the requests under way use all of --max-buffer-memory";
+        return GV_EREFUSED;
+    }
+    if (is_form_that_steers(client, bytes)) {
+        client->request_problem = GV_PROBLEM_BAD_VALUE;
+        client->problem_detail =
+            GV_STEERING_FORM_FIELD " can steer an engine; leave it out of the form";
         return GV_EREFUSED;
     }
     if (client->state == GV_CLIENT_BUSY) {

@@ -111,6 +111,12 @@ static bool has_route(const struct gv_client *client, struct gv_slice path)
            (gv_slice_copy_text(path, text, sizeof text) && events->has_route(text));
 }
 
+static bool is_opened_to_tenants(const struct gv_client *client, const struct gv_head *head)
+{
+    const struct gv_config_list *rules = &client->proxy->shared->config->open_tenant_paths;
+    return gv_path_is_opened(head->method, head->path, rules->items, rules->count);
+}
+
 /*
  * The route of a path that only engines may have: one worker, or the admin API, which asks all. A
  * path that is one of the router's own in another spelling is refused, because engines clean a path
@@ -125,10 +131,14 @@ static enum gv_problem find_engine_route(struct gv_client *client, const struct 
     if (!gv_path_normalise(head->path, normal)) {
         return GV_PROBLEM_NO_ROUTE;
     }
+    bool is_opened = is_opened_to_tenants(client, head); /* and so to every other client */
     switch (gv_path_reach(head->method, normal)) {
     case GV_PATH_ALL:
         return GV_PROBLEM_NONE;
     case GV_PATH_CLOSED:
+        if (is_opened) {
+            break;
+        }
         return gv_path_is_any(normal, config->open_engine_paths.items,
                               config->open_engine_paths.count)
                    ? GV_PROBLEM_NONE
@@ -139,11 +149,13 @@ static enum gv_problem find_engine_route(struct gv_client *client, const struct 
     if (!is_known && has_route(client, gv_slice_text(normal))) {
         return GV_PROBLEM_NO_ROUTE;
     }
-    if (!is_known && config->forward_paths != NULL && strcmp(config->forward_paths, "all") != 0) {
+    bool only_known = config->forward_paths != NULL && strcmp(config->forward_paths, "all") != 0;
+    if (only_known && !is_known && !is_opened) {
         client->problem_detail = "workers get only known paths, see --forward-paths";
         return GV_PROBLEM_NO_ROUTE;
     }
     client->route = GV_ROUTE_WORKER;
+    client->asks_description = gv_path_is_description(head->method, normal);
     return GV_PROBLEM_NONE;
 }
 
@@ -151,6 +163,7 @@ static enum gv_problem find_engine_route(struct gv_client *client, const struct 
 static enum gv_problem find_route(struct gv_client *client, const struct gv_head *head)
 {
     client->api = GV_API_OTHER;
+    client->asks_description = false;
     bool is_known = gv_api_find(head->path, &client->api);
     bool is_probe = gv_slice_is(head->path, "/health") || gv_slice_is(head->path, "/liveness") ||
                     gv_slice_is(head->path, "/readiness");
@@ -169,14 +182,23 @@ static enum gv_problem find_route(struct gv_client *client, const struct gv_head
 }
 
 /* The router has to read the body, and no engine would decompress it either. Bodies of unknown form
- * are the engine's to judge. */
+ * are the engine's to judge, unless fields have to be taken out of them. */
 static bool is_compressed(const struct gv_client *client, const struct gv_head *head)
 {
     struct gv_slice coding = gv_head_find(head, "content-encoding");
     bool has_body = head->chunked || head->content_length > 0;
-    bool is_read = client->route != GV_ROUTE_WORKER || client->api != GV_API_OTHER;
+    bool is_read = client->route != GV_ROUTE_WORKER || client->api != GV_API_OTHER ||
+                   client->steering != GV_STEERING_NONE;
     return has_body && is_read && coding.len > 0 &&
            !gv_slice_equal_nocase(coding, gv_slice_text("identity"));
+}
+
+enum gv_steering gv_request_head_steering(const struct gv_client *client)
+{
+    if (client->tenant != NULL) {
+        return GV_STEERING_TENANT;
+    }
+    return gv_proxy_runs_pairs(client->proxy) ? GV_STEERING_PAIRS : GV_STEERING_NONE;
 }
 
 enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_head *head)
@@ -188,6 +210,8 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
     if (!is_preflight && !is_authorized(client, head)) {
         return GV_PROBLEM_UNAUTHORIZED;
     }
+    client->steering = gv_request_head_steering(client);
+    client->form_matched = 0;
     if (problem != GV_PROBLEM_NONE) {
         return problem;
     }
@@ -201,6 +225,12 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
     }
     if (head->method == GV_METHOD_OTHER) {
         return GV_PROBLEM_BAD_METHOD;
+    }
+    if (client->route == GV_ROUTE_WORKER && client->tenant != NULL &&
+        !gv_path_is_harmless(head->method, head->path) && !is_opened_to_tenants(client, head)) {
+        client->problem_detail = "a tenant reaches only the paths that are known to be harmless, "
+                                 "and those that the router's --open-tenant-paths lists";
+        return GV_PROBLEM_FORBIDDEN;
     }
     if (client->route != GV_ROUTE_WORKER && head->has_content_length &&
         head->content_length > GV_LOCAL_BODY_MAX) {

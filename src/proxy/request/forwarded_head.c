@@ -94,6 +94,9 @@ static enum gv_err append_forwarded(const struct gv_request *request,
             gv_slice_equal_nocase(name, gv_slice_text("x-request-id")) ||
             (request->trace != NULL && gv_trace_replaces_header(request->trace, name)) ||
             (has_rank && gv_slice_equal_nocase(name, gv_slice_text(rank_header))) ||
+            (request->client->asks_description && /* the router has to read the answer */
+             gv_slice_equal_nocase(name, gv_slice_text("accept-encoding"))) ||
+            gv_steering_has_header(request->client->steering, name) ||
             (hides_key && gv_request_head_is_key_header(name)) ||
             (has_own_key && (gv_slice_equal_nocase(name, gv_slice_text("authorization")) ||
                              gv_slice_equal_nocase(name, gv_slice_text("x-api-key"))));

@@ -8,9 +8,9 @@
 #include "proxy/request/broken_answer.h"
 #include "proxy/request/leg_failure.h"
 #include "proxy/request/stored_response.h"
+#include "proxy/response/collected_response.h"
 #include "proxy/response/reply.h"
 #include "proxy/response/rerank.h"
-#include "proxy/response/reranked_response.h"
 #include "proxy/upstream/abort.h"
 
 #define RETRY_AFTER_MAX_S UINT64_C(86400)
@@ -114,9 +114,8 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
     }
     if (gv_merged_response_is_wanted(request) && i == GV_LEG_DECODE && head->status / 100 == 2) {
         gv_merged_response_begin(request, head);
-    } else if (request->plan.api == GV_API_RERANK && head->status == 200 &&
-               i == request->retry.answer_leg) {
-        gv_reranked_response_begin(request, head);
+    } else if (i == request->retry.answer_leg) {
+        gv_collected_response_begin(request, head);
     }
     run(request, event);
 }
@@ -182,9 +181,9 @@ static void relay_body(struct gv_request *request, uint32_t i, struct gv_slice b
     if (request->is_merging && i == GV_LEG_DECODE) {
         gv_usage_feed(&request->usage, bytes);
         gv_merged_response_body(request, bytes);
-    } else if (request->is_reranking) {
+    } else if (request->is_collecting) {
         gv_usage_feed(&request->usage, bytes);
-        if (gv_reranked_response_body(request, bytes) != GV_OK) {
+        if (gv_collected_response_body(request, bytes) != GV_OK) {
             gv_leg_events_broke(request, i, GV_CAUSE_BAD); /* larger than any engine's response */
         }
     } else {
@@ -260,12 +259,12 @@ static void end_prefill(struct gv_request *request)
     }
 }
 
-/* The scores of the engine are complete: send the client the response that is made of them. */
-static void end_reranking(struct gv_request *request, uint32_t i)
+/* The engine's response is complete: send the client the one that is made of it. */
+static void end_collecting(struct gv_request *request, uint32_t i)
 {
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_BUFFER, SIZE_MAX / 2);
-    if (gv_reranked_response_end(request, &out) != GV_OK) {
+    if (gv_collected_response_end(request, &out) != GV_OK) {
         gv_leg_events_broke(request, i, GV_CAUSE_BAD);
     } else {
         gv_leg_release(request, &request->legs[i]);
@@ -304,8 +303,8 @@ static void on_end(void *owner, uint32_t i)
     gv_activity_serve(request->proxy->shared->activity, leg->endpoint->engine,
                       gv_request_now_ms(request));
     gv_leg_first_byte(request, leg);
-    if (request->is_reranking && i == request->retry.answer_leg) {
-        end_reranking(request, i);
+    if (request->is_collecting && !request->retry.is_buffering && i == request->retry.answer_leg) {
+        end_collecting(request, i);
         return;
     }
     if (i == request->retry.answer_leg && !end_answer(request, i)) {

@@ -19,6 +19,7 @@ struct reading {
     struct gv_prompt_reader *reader;
     struct gv_buf *text; /* working memory */
     enum gv_api api;
+    enum gv_steering steering;
     struct gv_buf *body;
     struct gv_buf *pair_members; /* see struct gv_request */
     struct gv_plan *plan;        /* set when the result is GV_PROBLEM_NONE */
@@ -57,11 +58,22 @@ static enum gv_problem read_body(const struct reading *reading)
         return problem_of(err, problem);
     }
     gv_prompt_reader_lend(reading->reader, reading->body);
-    err = gv_plan_init(reading->plan, reading->shared, reading->view, reading->reader,
-                       reading->text, reading->api, gv_buf_slice(reading->body), &problem);
+    struct gv_slice body = gv_buf_slice(reading->body);
+    struct gv_prompt prompt;
+    err = gv_prompt_read(reading->reader, reading->api, body, reading->text, &prompt, &problem);
     if (err != GV_OK) {
         snprintf(reading->detail, GV_PROMPT_DETAIL_BYTES, "%s",
                  gv_prompt_reader_detail(reading->reader));
+        return problem_of(err, problem);
+    }
+    /* An engine may find fields in a body that is not JSON for the router. */
+    if (reading->steering != GV_STEERING_NONE && prompt.may_steer &&
+        !gv_steering_remove(reading->steering, reading->body)) {
+        return GV_PROBLEM_BAD_JSON;
+    }
+    err = gv_plan_make(reading->plan, reading->shared, reading->view, reading->api, &prompt, body,
+                       &problem);
+    if (err != GV_OK) {
         return problem_of(err, problem);
     }
     return split_for_pair(reading);
@@ -104,6 +116,7 @@ struct gv_planning {
     struct gv_buf body;                   /* owned: that of the request, until it is read */
     struct gv_buf pair_members;           /* owned: the same */
     enum gv_api api;
+    enum gv_steering steering;
     enum gv_problem problem;
     struct gv_plan plan;
     uint64_t body_fingerprint;
@@ -126,6 +139,7 @@ static void run(void *owner)
                               .reader = reader,
                               .text = &text,
                               .api = planning->api,
+                              .steering = planning->steering,
                               .body = &planning->body,
                               .pair_members = &planning->pair_members,
                               .plan = &planning->plan,
@@ -174,6 +188,7 @@ static bool start_elsewhere(struct gv_request *request)
     planning->shared = proxy->shared;
     planning->request = request;
     planning->api = request->client->api;
+    planning->steering = request->client->steering;
     planning->body = request->body;
     planning->pair_members = request->pair_members;
     planning->view = gv_registry_acquire(proxy->shared->registry);
@@ -193,6 +208,7 @@ static bool start_elsewhere(struct gv_request *request)
 /* Is the body JSON that a prompt is looked for in? For the APIs that have one it must be; elsewhere
  * it may be anything, also compressed, and passes as it is. Reading converts a body to UTF-8. So
  * another encoding counts only at a known path, and not in an upload, whose end is still to come.
+ * Where fields are taken out, all counts that an engine could take for JSON; that is no upload.
  */
 static bool is_json(const struct gv_request *request)
 {
@@ -201,6 +217,9 @@ static bool is_json(const struct gv_request *request)
     enum gv_api api;
     if (request->client->api != GV_API_OTHER) {
         return true;
+    }
+    if (request->client->steering != GV_STEERING_NONE) {
+        return request->client->is_complete && gv_steering_may_be_object(body);
     }
     if (!request->client->is_complete || gv_head_find(head, "content-encoding").len > 0 ||
         !gv_charset_begins_object(body)) {
@@ -231,6 +250,8 @@ static enum gv_problem plan_without_prompt(struct gv_request *request)
 void gv_planning_start(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
+    /* Pairs may have been added while the body arrived. */
+    request->client->steering = gv_request_head_steering(request->client);
     if (!is_json(request)) {
         finish(request, plan_without_prompt(request), "");
         return;
@@ -244,6 +265,7 @@ void gv_planning_start(struct gv_request *request)
                               .reader = proxy->reader,
                               .text = &proxy->prompt_text,
                               .api = request->client->api,
+                              .steering = request->client->steering,
                               .body = &request->body,
                               .pair_members = &request->pair_members,
                               .plan = &request->plan,

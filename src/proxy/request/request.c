@@ -32,9 +32,9 @@
 #include "proxy/request/stored_response.h"
 #include "proxy/request/token_count.h"
 #include "proxy/request/upload.h"
+#include "proxy/response/collected_response.h"
 #include "proxy/response/reply.h"
 #include "proxy/response/rerank.h"
-#include "proxy/response/reranked_response.h"
 #include "proxy/telemetry/trace.h"
 #include "proxy/upstream/abort.h"
 #include <stdarg.h>
@@ -100,7 +100,7 @@ static void finish(struct gv_request *request)
     gv_buffered_response_drop(&request->buffered);
     gv_buffered_response_drop(&request->rewritten);
     gv_merge_deinit(&request->merge);
-    gv_buf_deinit(&request->rerank);
+    gv_buf_deinit(&request->collected);
     proxy->active_count -= 1;
     if (request->holds_permit) {
         release_permit(proxy);
@@ -163,7 +163,7 @@ static bool start_attempt(struct gv_request *request, struct gv_retry_event *nex
 {
     gv_merge_reset(&request->merge);
     request->is_merging = false;
-    request->is_reranking = false;
+    request->is_collecting = false;
     request->prefill_done = false;
     request->decode_done = false;
     request->cached_tokens = (struct gv_cached_tokens){.digits = ""};
@@ -215,7 +215,7 @@ static uint64_t first_byte_at(const struct gv_request *request,
                               const struct gv_retry_effects *effects)
 {
     const struct gv_leg *leg = &request->legs[effects->relay_leg];
-    bool is_unchanged = !request->is_merging && !request->is_reranking;
+    bool is_unchanged = !request->is_merging && !request->is_collecting;
     return is_unchanged && leg->first_byte_us > 0 ? leg->upstream.sent_us + leg->first_byte_us
                                                   : gv_clock_us();
 }
@@ -224,7 +224,7 @@ static void apply_relay(struct gv_request *request, const struct gv_retry_effect
                         struct gv_slice first)
 {
     bool is_rewritten =
-        request->is_reranking || (request->is_merging && effects->relay_leg == GV_LEG_DECODE);
+        request->is_collecting || (request->is_merging && effects->relay_leg == GV_LEG_DECODE);
     request->first_byte_us = first_byte_at(request, effects) - request->client->started_us;
     gv_reply_start(request,
                    is_rewritten ? &request->rewritten.answer
@@ -304,7 +304,7 @@ static struct gv_request *new_request(struct gv_client *client)
     gv_buf_init(&request->decode_body, GV_MEM_BUFFER, SIZE_MAX / 2);
     gv_merge_init(&request->merge);
     gv_buffered_response_init(&request->rewritten);
-    gv_buf_init(&request->rerank, GV_MEM_BUFFER, GV_RERANK_BYTES_MAX);
+    gv_buf_init(&request->collected, GV_MEM_BUFFER, GV_RERANK_BYTES_MAX);
     gv_held_response_init(&request->held, config->held_response_bytes);
     gv_buffered_response_init(&request->buffered);
     uint32_t attempts = config->disable_retries ? 1 : config->retry_max;

@@ -101,15 +101,15 @@ struct gv_request {
     uint32_t leg_room;   /* of `legs`: at least 1, and at least plan.leg_count */
     struct gv_relay relay;
     struct gv_buffered_response buffered;  /* a response with a retryable status */
-    struct gv_buffered_response rewritten; /* the head of a merged or reranked response */
+    struct gv_buffered_response rewritten; /* the head of a merged or collected response */
     struct gv_merge merge;
     struct gv_continuation continuation; /* of a streamed answer */
     struct gv_held_response held;        /* an answer that is not streamed */
-    struct gv_buf rerank;                /* owned: the engine's response to a rerank request */
-    bool is_reranking;                   /* the response is collected in `rerank` */
-    bool is_merging;                     /* the response of decode passes through `merge` */
-    bool prefill_done; /* the response of prefill is complete and was read by `merge` */
-    bool decode_done;  /* the response of decode is complete and waits for that of prefill */
+    struct gv_buf collected; /* owned: the engine's response, see collected_response.h */
+    bool is_collecting;      /* the response goes to `collected` */
+    bool is_merging;         /* the response of decode passes through `merge` */
+    bool prefill_done;       /* the response of prefill is complete and was read by `merge` */
+    bool decode_done;        /* the response of decode is complete and waits for that of prefill */
     struct gv_mooncake_query *query;       /* borrowed; NULL: none is under way */
     struct gv_cached_tokens cached_tokens; /* corrects the response of decode */
     struct gv_timer *timer;                /* owned; NULL until a backoff is needed */

@@ -2,8 +2,8 @@
 #include "proxy/request/stored_response.h"
 
 #include "grapevine/base/mem.h"
+#include "grapevine/http/path.h"
 #include "proxy/upstream/abort.h"
-#include <ctype.h>
 #include <stdio.h>
 
 /* Collections of what engines store. */
@@ -12,19 +12,9 @@ static const char *const folders[] = {"/v1/responses/", "/v1/videos/"};
 
 /* ---- ids ---- */
 
-/* Does it look like an id that an engine has made? Those have digits, and words of the API, such as
- * "input_tokens", have none. Its characters need no escapes in a path. */
 static bool is_id(struct gv_slice text)
 {
-    bool has_digit = false;
-    for (size_t i = 0; i < text.len; i++) {
-        uint8_t c = text.data[i];
-        has_digit = has_digit || isdigit(c);
-        if (!isalnum(c) && c != '_' && c != '-') {
-            return false;
-        }
-    }
-    return has_digit && text.len <= GV_STORED_ID_BYTES_MAX;
+    return text.len <= GV_STORED_ID_BYTES_MAX && gv_path_is_id(text);
 }
 
 /* What the request names: the id, and the folder that it is in. false: nothing. */

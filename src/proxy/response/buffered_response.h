@@ -2,7 +2,7 @@
  * buffered_response.h - a copy of a worker's response that outlives its connection: the head, and
  * maybe the body.
  *
- * Who may call: request.c, merged_response.c, reranked_response.c. One thread.
+ * Who may call: request.c, merged_response.c, collected_response.c. One thread.
  */
 #ifndef GV_PROXY_BUFFERED_RESPONSE_H
 #define GV_PROXY_BUFFERED_RESPONSE_H

@@ -3,6 +3,7 @@
 
 #include "grapevine/http/writer.h"
 #include "proxy/request/completion.h"
+#include "proxy/response/collected_response.h"
 #include <stdio.h>
 
 void gv_reply_sent(struct gv_request *request, enum gv_err err)
@@ -98,6 +99,9 @@ void gv_reply_start(struct gv_request *request, const struct gv_head *answer, st
 void gv_reply_buffered(struct gv_request *request)
 {
     struct gv_buffered_response *buffered = &request->buffered;
+    if (request->client->asks_description) {
+        gv_collected_response_replace(buffered);
+    }
     buffered->answer.chunked = false;
     buffered->answer.has_content_length = true;
     buffered->answer.content_length = buffered->body.len;

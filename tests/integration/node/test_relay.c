@@ -43,9 +43,11 @@ static void metadata_is_the_workers_answer_on_both_ports(void)
                                 gv_reply_number(&own, "max_total_num_tokens"));
                 CU_ASSERT_PTR_NOT_NULL(strstr(own.body, "max_total_num_tokens"));
             }
-            CU_ASSERT_EQUAL(gv_reply_header(&reply, "Content-Type", type, sizeof type),
-                            gv_reply_header(&own, "Content-Type", own_type, sizeof own_type));
-            CU_ASSERT_STRING_EQUAL(type, own_type);
+            if (own.body_len > 0) {
+                CU_ASSERT_TRUE(gv_reply_header(&reply, "Content-Type", type, sizeof type));
+                CU_ASSERT_TRUE(gv_reply_header(&own, "Content-Type", own_type, sizeof own_type));
+                CU_ASSERT_STRING_EQUAL(type, own_type);
+            }
             gv_reply_deinit(&reply);
         }
         gv_reply_deinit(&own);

@@ -31,6 +31,24 @@ static void contradicting_options_are_errors(void)
     refuses(FLAGS("--node-name", "a:b"), "--node-name: 'a:b' may hold");
 }
 
+static void paths_for_tenants_and_error_codes_are_checked(void)
+{
+    static const char *const malformed[] = {
+        "api/ps", "get:/a", "OPTIONS:/a", "GET:", "/a*", "/*/b", "/a?b"};
+    struct run run;
+    for (size_t i = 0; i < sizeof malformed / sizeof malformed[0]; i++) {
+        refuses(FLAGS("--open-tenant-paths", malformed[i]), "has none of the forms");
+    }
+    refuses(FLAGS("--open-tenant-paths", "/v1/load_lora_adapter"), "needs the key of an operator");
+    refuses(FLAGS("--open-tenant-paths", "/sleep", "--open-engine-paths", "/sleep"),
+            "needs the key of an operator");
+    refuses(FLAGS("--error-codes", "0.3"), "is neither 0.1 nor 0.2");
+    load(&run, FLAGS("--open-tenant-paths", "/*", "DELETE:/a/*", "/sleep", "--error-codes", "0.1"),
+         NULL);
+    CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
+    done(&run);
+}
+
 static void a_mesh_without_keys_stays_on_loopback_by_default(void)
 {
     struct run run;
@@ -50,4 +68,5 @@ static void a_mesh_without_keys_stays_on_loopback_by_default(void)
 }
 
 GV_SUITE("config/check", GV_CASE(contradicting_options_are_errors),
+         GV_CASE(paths_for_tenants_and_error_codes_are_checked),
          GV_CASE(a_mesh_without_keys_stays_on_loopback_by_default))
