@@ -1,5 +1,5 @@
-// Whatever an earlier release offered, today's programs offer too. Nothing is listed here: each release is asked what
-// it has (releases.js), so a name that is removed or changed fails without anybody having thought of it.
+// Whatever an earlier release offered, today's programs offer too. Only exceptions are listed here: each release
+// is asked what it has (releases.js), so every name that is removed or changed fails.
 //
 // Needs GV_RELEASES, the folder that tools/build-releases fills. tools/check sets it.
 import assert from 'node:assert/strict';
@@ -41,6 +41,7 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
     offered.admissionErrors(release, spare),
     offered.admissionErrors(today, spare, ...asIt)]);
   const routes = await offered.servedRoutes(old, offered.possibleRoutes(release));
+  routes.delete('GET url /v1/videos'); // closed on purpose: it lists the videos of all clients
   const commands = await offered.vinectlWords(release);
 
   await t.test(`the flags, file keys and variables of ${version} are kept`, async () =>
