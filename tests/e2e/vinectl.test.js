@@ -224,6 +224,13 @@ describe('vinectl', { concurrency: true }, () => {
     await until('both workers', async () => /2 of 2 workers ready/.test((await cluster.at('a', 'status')).out));
     expectRun(await cluster.byName('status'), 0, /lists other workers: worker-urls on c\n/);
     expectRun(await cluster.byName('diff'), 0, new RegExp(`worker-urls +workers +c +${second.url}\n`));
+
+    const discovered = await startEngine('--speed', '0');
+    replaceFile(`${cluster.home}/workers.json`, JSON.stringify({ workers: [{ url: discovered.url }] }));
+    cluster.configure('b', [WORKER, `discovery_file: ${cluster.home}/workers.json`]);
+    expectRun(await cluster.at('b', 'reload'), 0);
+    expectRun(await cluster.byName('workers', 'wait', discovered.url, '--for', 'ready'), 0);
+    expectRun(await cluster.byName('diff'), 0, new RegExp(`listed +workers +b +${discovered.url}\n`));
   });
 
   it('a node that is gone is forgotten by all and for good, and can join again', async (t) => {

@@ -106,6 +106,7 @@ enum outcome diff_command(const struct context *context)
         return outcome;
     }
     differences_init(&differences, context, &answers);
+    differences_add_listings(&differences, context, &answers);
     size_t groups = diff_ask(context, &answers);
     json_t *digests = digests_json(&answers);
     if (groups > 1) {

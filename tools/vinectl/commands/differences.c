@@ -265,6 +265,7 @@ struct source {
     const char *kind;
     const char *path;
     void (*read)(json_t *value, const json_t *answer);
+    bool (*is_told)(const json_t *answer); /* NULL: by every version */
 };
 
 static void read_ring(json_t *value, const json_t *answer)
@@ -272,6 +273,30 @@ static void read_ring(json_t *value, const json_t *answer)
     add_texts(value, json_object_get(answer, "keys"));
     if (flag_of(answer, "encrypted")) {
         add_text(value, json_sprintf("%s active", text_of(answer, "active")));
+    }
+}
+
+static bool tells_listers(const json_t *answer)
+{
+    const json_t *first = json_array_get(json_object_get(answer, "workers"), 0);
+    return first == NULL || json_object_get(first, "listed_by") != NULL;
+}
+
+/* A worker with more listers than the answer names counts as listed by all. */
+static void read_listed(json_t *value, const json_t *answer)
+{
+    size_t at;
+    json_t *worker;
+    json_array_foreach(json_object_get(answer, "workers"), at, worker)
+    {
+        const json_t *listers = json_object_get(worker, "listed_by");
+        bool is_listed = number_of(worker, "listed_by_count") > json_array_size(listers);
+        for (size_t i = 0; !is_listed && i < json_array_size(listers); i++) {
+            is_listed = json_equal(json_array_get(listers, i), json_object_get(answer, "node"));
+        }
+        if (is_listed) {
+            add_text(value, json_string(text_of(worker, "url")));
+        }
     }
 }
 
@@ -340,8 +365,9 @@ static void compare_source(struct differences *differences, const struct source 
     json_t *subject = json_object();
     ask_each(context, (struct question){.path = source->path}, answers);
     for (size_t i = 0; i < answers->count; i++) {
-        if (answers->items[i].json != NULL) {
-            source->read(child_of(subject, answers->items[i].node), answers->items[i].json);
+        const json_t *json = answers->items[i].json;
+        if (json != NULL && (source->is_told == NULL || source->is_told(json))) {
+            source->read(child_of(subject, answers->items[i].node), json);
         }
     }
     (void)compare(differences, source->name, source->kind, subject);
@@ -351,7 +377,8 @@ static void compare_source(struct differences *differences, const struct source 
 void differences_init(struct differences *differences, const struct context *context,
                       struct answers *answers)
 {
-    static const struct source ring = {"mesh-keyring", "keys", "/grapevine/v1/keys", read_ring};
+    static const struct source ring = {"mesh-keyring", "keys", "/grapevine/v1/keys", read_ring,
+                                       NULL};
     *differences = (struct differences){.list = json_array(), .notes = json_array()};
     if (answers->answered > 1) {
         compare_options(differences, context, answers);
@@ -365,14 +392,22 @@ void differences_deinit(struct differences *differences)
     json_decref(differences->notes);
 }
 
+void differences_add_listings(struct differences *differences, const struct context *context,
+                              struct answers *answers)
+{
+    static const struct source listed = {"listed", "workers", "/grapevine/v1/workers", read_listed,
+                                         tells_listers};
+    compare_source(differences, &listed, context, answers);
+}
+
 void differences_add_state(struct differences *differences, const struct context *context,
                            struct answers *answers)
 {
     static const struct source sources[] = {
-        {"workers", "state", "/grapevine/v1/workers", read_workers},
-        {"settings", "state", "/grapevine/v1/settings", read_settings},
-        {"operations", "state", "/grapevine/v1/nodes", read_operations},
-        {"tries", "state", "/grapevine/v1/trees", read_tries}};
+        {"workers", "state", "/grapevine/v1/workers", read_workers, NULL},
+        {"settings", "state", "/grapevine/v1/settings", read_settings, NULL},
+        {"operations", "state", "/grapevine/v1/nodes", read_operations, NULL},
+        {"tries", "state", "/grapevine/v1/trees", read_tries, NULL}};
     size_t count_before = json_array_size(differences->list);
     for (size_t i = 0; i < sizeof sources / sizeof sources[0]; i++) {
         compare_source(differences, &sources[i], context, answers);

@@ -24,6 +24,10 @@ void differences_init(struct differences *differences, const struct context *con
                       struct answers *answers);
 void differences_deinit(struct differences *differences);
 
+/** Compare the workers that each node lists, whatever its source. The answers are replaced. */
+void differences_add_listings(struct differences *differences, const struct context *context,
+                              struct answers *answers);
+
 /** Ask the nodes for workers, settings, logs and tries, and compare them. The answers are replaced.
  */
 void differences_add_state(struct differences *differences, const struct context *context,

@@ -134,6 +134,9 @@ static void ask_round(const struct context *context, const char *url, enum worke
         check_empty(round, goal);
     }
     note_silent(round);
+    if (round->node_count == 0 && round->missing[0] == '\0') {
+        snprintf(round->missing, TEXT_BYTES, "no node runs");
+    }
 }
 
 static enum outcome verdict(const struct context *context, const char *url, enum worker_goal goal,
