@@ -257,9 +257,12 @@ struct gv_lister;
 struct gv_listers {
     struct gv_mutex lock;    /* held by this thread to write, by any to read */
     struct gv_lister *first; /* owned */
+    bool has_old_member;
 };
 
 void gv_listers_init(struct gv_mesh *mesh);
+/** After a pass of the reconciler: copy whether a member publishes no list. */
+void gv_listers_note_old_member(struct gv_mesh *mesh);
 void gv_listers_deinit(struct gv_mesh *mesh);
 /** For the engine's store. `owner` is the mesh. */
 void gv_listers_change(void *owner, const char *node, const uint64_t *hashes, uint32_t count);

@@ -7,7 +7,7 @@ import {
   MESH, certificateFor, chat, expectWorkers, folder, launch, replaceFile, startNode, workersOf,
 } from './discovery.js';
 import { KubernetesMock } from './kubernetes_mock.js';
-import { startEngine, until } from './programs.js';
+import { freePort, startEngine, stop, until } from './programs.js';
 
 const certificate = certificateFor('IP:127.0.0.1');
 const [a, b, c] = await Promise.all([startEngine(), startEngine(), startEngine()]);
@@ -101,6 +101,39 @@ describe('Kubernetes', { concurrency: true }, () => {
       assert.doesNotMatch(one.log + two.log, new RegExp(`worker.gone.*${workers[1].url}\\b`));
     });
   }
+
+  it('an unready pod with ranks whose engine has died returns with them, and with an empty cache', async (t) => {
+    const flags = ['--model', 'large', '--dp-size', '2', '--port', `${await freePort()}`];
+    const large = await startEngine(...flags);
+    const api = await startApi(t, { a: podOf(a), large: podOf(large) });
+    const node = await api.startNode(...SELECTOR, '--dp-aware');
+    const workers = [a, { url: `${large.url}@0` }, { url: `${large.url}@1` }];
+    await expectWorkers(node, workers);
+    await stop(large, 'SIGKILL');
+    api.set('large', podOf(large, {}, 'False'));
+    await until('no ready worker of large', async () => (await workersOf(node))
+      .every(({ url, status }) => url === a.url || status !== 'ready'));
+    assert.equal((await workersOf(node)).length, 3);
+    assert.equal((await chat(node, 'hello', { model: 'large' })).status, 503);
+    await startEngine(...flags);
+    api.set('large', podOf(large));
+    await expectWorkers(node, workers);
+    await node.logged(/worker.forgotten/);
+  });
+
+  it('an unready pod gets no requests from a node of version 0.2.0 either',
+    { skip: !process.env.GV_RELEASES && 'needs GV_RELEASES' }, async (t) => {
+      const api = await startApi(t, { a: podOf(a), b: podOf(b) });
+      const flags = [...api.flags, ...SELECTOR, ...MESH];
+      const old = await startNode(t, [...flags, '--node-name', 'old'], api.env, `${process.env.GV_RELEASES}/0.2.0/bin`);
+      const fresh = await startNode(t, [...flags, '--node-name', 'fresh', '--seeds', old.mesh], api.env);
+      await until('two watches', () => api.watches.size === 2);
+      await expectWorkers(fresh, [a, b]);
+      for (const [ready, workers] of [['False', [a]], ['True', [a, b]]]) {
+        api.set('b', podOf(b, {}, ready));
+        for (const node of [fresh, old]) await expectWorkers(node, workers);
+      }
+    });
 
   it('a model whose last pod has gone gets 503 and a gauge of 0, until --model-memory-secs are over', async (t) => {
     const large = await startEngine('--model', 'large');

@@ -71,6 +71,9 @@ const struct gv_gossip_worker *gv_gossip_find_engine(const struct gv_gossip *gos
 /** Is `node` alive, and does it list the worker or publish no list? */
 bool gv_gossip_may_list(const struct gv_gossip *gossip, const char *node, struct gv_slice url);
 
+/** Has a live member published no list for seconds, so that it is of version 0.2.0 or older? */
+bool gv_gossip_has_old_member(const struct gv_gossip *gossip);
+
 /* What stands for a worker in a list: hashes of its URL and of its engine's, which may be equal. */
 struct gv_worker_list_key {
     uint64_t worker, engine;

@@ -115,6 +115,9 @@ void gv_mesh_view_deinit(struct gv_mesh_view *view);
 uint32_t gv_mesh_listers(struct gv_mesh *mesh, const char *url, char (*nodes)[GV_NODE_NAME_MAX],
                          uint32_t room);
 
+/** Is a live member of version 0.2.0 or older? Known some seconds after it joins. Any thread. */
+bool gv_mesh_has_old_member(struct gv_mesh *mesh);
+
 /** Is the first synchronisation over? Cheap; any thread. */
 bool gv_mesh_is_synced(struct gv_mesh *mesh);
 

@@ -6,6 +6,7 @@
 #include "admin/discovery/pod_cache.h"
 #include "grapevine/base/log.h"
 #include "grapevine/mesh/seeds.h"
+#include "grapevine/mesh/view.h"
 #include "grapevine/net/timer.h"
 #include "grapevine/routing/labels.h"
 
@@ -215,8 +216,10 @@ static void on_time(void *owner)
 /* ---- all selectors ---- */
 
 /* An unready pod stays a worker, but does not become one. The models of an engine that is still
- * loading are not known, so it would count as a worker of every model. */
-static bool is_listed(const char *url, const json_t *body, const struct gv_registry_view *view)
+ * loading are not known, so it would count as a worker of every model. Old nodes would ignore the
+ * label and send it requests, so it does not stay while they are members. */
+static bool is_listed(const struct gv_kubernetes *kubernetes, const char *url, const json_t *body,
+                      const struct gv_registry_view *view)
 {
     const json_t *labels = json_object_get(body, "labels");
     if (json_object_get(labels, GV_LABEL_UNREADY) == NULL) {
@@ -224,7 +227,8 @@ static bool is_listed(const char *url, const json_t *body, const struct gv_regis
     }
     const struct gv_worker *worker = gv_listing_find(view, url);
     const char *uid = json_string_value(json_object_get(labels, GV_POD_LABEL_UID));
-    return worker != NULL && gv_slice_is(gv_worker_label(worker, GV_POD_LABEL_UID), uid);
+    return worker != NULL && gv_slice_is(gv_worker_label(worker, GV_POD_LABEL_UID), uid) &&
+           !gv_mesh_has_old_member(kubernetes->options.mesh);
 }
 
 static void list_pod(struct gv_kubernetes *kubernetes, json_t *workers,
@@ -234,7 +238,8 @@ static void list_pod(struct gv_kubernetes *kubernetes, json_t *workers,
     json_t *body;
     json_object_foreach(workers, url, body)
     {
-        if (json_object_get(kubernetes->workers, url) == NULL && is_listed(url, body, view)) {
+        if (json_object_get(kubernetes->workers, url) == NULL &&
+            is_listed(kubernetes, url, body, view)) {
             (void)json_object_set(kubernetes->workers, url, body);
         }
     }

@@ -394,6 +394,7 @@ void gv_gossip_reconcile(struct gv_gossip *gossip, const struct gv_reconciler_ac
     }
     struct pass pass = {.gossip = gossip, .actions = actions, .now_ms = now.now_ms};
     survey_members(&pass);
+    reconciler->has_old_member = pass.has_old_member;
     repeat_list(&pass);
     bool waits = !gossip->synced || pass.lacks_a_list || reconciler->repeat_at_ms != 0;
     reconciler->due_at_ms = waits ? now.now_ms + WAITING_MS : GV_NEVER_MS;
@@ -405,6 +406,11 @@ void gv_gossip_reconcile(struct gv_gossip *gossip, const struct gv_reconciler_ac
     if (gossip->synced) {
         reconcile_records(&pass);
     }
+}
+
+bool gv_gossip_has_old_member(const struct gv_gossip *gossip)
+{
+    return gossip->reconciler.has_old_member;
 }
 
 void gv_reconciler_wake(struct gv_gossip *gossip)

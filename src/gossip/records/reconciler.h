@@ -13,6 +13,7 @@ struct gv_reconciler {
     struct gv_map watches; /* owned: by URL, what was seen of each worker that needs a list */
     uint64_t due_at_ms;    /* of the next pass; 0: something has changed */
     uint64_t repeat_at_ms; /* when this node's list is published again; 0: no need */
+    bool has_old_member;   /* at the last pass */
 };
 
 void gv_reconciler_init(struct gv_gossip *gossip);

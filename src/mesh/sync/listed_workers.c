@@ -222,6 +222,29 @@ static void look_at_owners(struct gv_mesh *mesh, struct gv_now now)
 
 /* ---- what the reconciler asks for ---- */
 
+/* An engine that its ranks have replaced is described anew in their records. A record of the engine
+ * would reach them only through a health check, which fails if the engine is down. false: it has a
+ * record itself, or no ranks. */
+static bool write_ranks(struct gv_mesh *mesh, const struct gv_worker *engine, uint32_t description)
+{
+    const struct gv_gossip_worker *record =
+        gv_gossip_find_engine(mesh->gossip, gv_slice_text(engine->url));
+    if (record == NULL || gv_slice_is(record->url, engine->url)) {
+        return false;
+    }
+    struct gv_worker rank = *engine;
+    char prefix[GV_WORKER_URL_MAX + 1];
+    (void)snprintf(prefix, sizeof prefix, "%s@", engine->url);
+    while (record != NULL && gv_slice_starts_with(record->url, prefix)) {
+        (void)gv_slice_copy_text(record->url, rank.url, sizeof rank.url);
+        if (!record->deleted && !record->by_operator) {
+            gv_worker_records_write_listed(mesh, &rank, description);
+        }
+        record = gv_gossip_next_worker(mesh->gossip, gv_slice_text(rank.url));
+    }
+    return true;
+}
+
 static void write_listed(void *owner, const char *url)
 {
     struct gv_mesh *mesh = owner;
@@ -230,7 +253,9 @@ static void write_listed(void *owner, const char *url)
     if (gv_worker_is_discovered(&worker)) {
         (void)set_owner(worker.labels, mesh->node);
     }
-    gv_worker_records_write_listed(mesh, &worker, listed->description);
+    if (!write_ranks(mesh, &worker, listed->description)) {
+        gv_worker_records_write_listed(mesh, &worker, listed->description);
+    }
 }
 
 /* After a restart a node does not know what its silent source would list. The workers from such a
@@ -268,6 +293,7 @@ void gv_listed_workers_reconcile(struct gv_mesh *mesh, struct gv_now now)
         follow_removals(mesh);
     }
     gv_gossip_reconcile(mesh->gossip, &actions, now);
+    gv_listers_note_old_member(mesh);
     look_at_owners(mesh, now);
 }
 

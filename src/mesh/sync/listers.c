@@ -58,6 +58,24 @@ uint32_t gv_mesh_listers(struct gv_mesh *mesh, const char *url, char (*nodes)[GV
     return count;
 }
 
+void gv_listers_note_old_member(struct gv_mesh *mesh)
+{
+    bool has_old_member = gv_gossip_has_old_member(mesh->gossip);
+    if (has_old_member != mesh->listers.has_old_member) {
+        gv_mutex_lock(&mesh->listers.lock);
+        mesh->listers.has_old_member = has_old_member;
+        gv_mutex_unlock(&mesh->listers.lock);
+    }
+}
+
+bool gv_mesh_has_old_member(struct gv_mesh *mesh)
+{
+    gv_mutex_lock(&mesh->listers.lock);
+    bool has_old_member = mesh->listers.has_old_member;
+    gv_mutex_unlock(&mesh->listers.lock);
+    return has_old_member;
+}
+
 void gv_listers_init(struct gv_mesh *mesh)
 {
     gv_mutex_init(&mesh->listers.lock);
