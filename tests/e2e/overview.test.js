@@ -33,6 +33,7 @@ test('any node shows the traffic of the others, as the engines reported it', asy
   const { usage } = JSON.parse((await ask(b, '2')).text);
   let seen = await overviewWhen(a, ({ decisions }) => decisions.length === 2);
   assert.equal(seen.state, 'healthy');
+  assert.equal(seen.groups[0].workers[0].listed_only_by, 'a');
   assert.equal(seen.nodes[0].traffic.requests_per_s, 0);
   for (const { traffic } of [seen, seen.nodes[1], seen.groups[0], seen.groups[0].workers[0]]) {
     near(traffic.hit_rate, usage.prompt_tokens_details.cached_tokens / (2 * usage.prompt_tokens));

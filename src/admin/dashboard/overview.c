@@ -3,6 +3,7 @@
 
 #include "admin/dashboard/dashboard.h"
 #include "admin/dashboard/verdict.h"
+#include "grapevine/mesh/view.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -136,6 +137,17 @@ static const struct gv_overview_worker *sums_of(const struct gv_overview *overvi
     return &overview->workers[worker - overview->view->workers];
 }
 
+/* "a and 2 more", for a worker that depends on some of the nodes; else "". */
+static json_t *listers_json(const struct gv_overview *overview, const struct gv_worker *worker)
+{
+    char first[1][GV_NODE_NAME_MAX];
+    uint32_t count = gv_mesh_listers(overview->parts->mesh, worker->url, first, 1);
+    if (worker->by_operator || count == 0 || count >= overview->report_count) {
+        return json_string("");
+    }
+    return count == 1 ? json_string(first[0]) : json_sprintf("%s and %u more", first[0], count - 1);
+}
+
 static json_t *worker_json(const struct gv_overview *overview, const struct gv_worker *worker)
 {
     static const char *const states[GV_WORKER_STATE_COUNT] = {[GV_WORKER_PENDING] = "pending",
@@ -155,6 +167,7 @@ static json_t *worker_json(const struct gv_overview *overview, const struct gv_w
                             ? json_sprintf("requests or health checks fail on %u of %u nodes",
                                            sums->avoiding_count, overview->report_count)
                             : gv_dashboard_text(is_ready ? "" : worker->reason));
+    json_object_set_new(json, "listed_only_by", listers_json(overview, worker));
     json_object_set_new(json, "model_count", json_integer(worker->model_count));
     json_object_set_new(json, "in_flight",
                         json_integer((json_int_t)load.own_count + load.remote_count));

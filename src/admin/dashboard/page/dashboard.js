@@ -142,7 +142,8 @@ function workerColumns(highestLoad) {
   return [
     column('text', 'Model and worker', (item) => (item.workers
       ? [item.model || 'Model not known', ' ', element('span', { class: 'pool' }, `${item.pool} pool`)]
-      : [address(item.url), note(item.reason), note(item.model_count > 1 && `serves ${item.model_count} models`)])),
+      : [address(item.url), note(item.reason), note(item.model_count > 1 && `serves ${item.model_count} models`),
+        note(item.listed_only_by && `listed only by ${item.listed_only_by}`)])),
     column('state', 'State', ({ workers, state }) => (workers
       ? `${workers.filter((worker) => worker.state === 'ready').length}/${workers.length} ready` : badge(state))),
     column('number', 'In flight', ({ in_flight }) =>
