@@ -1,10 +1,12 @@
 // What vinectl says is true of every node: through a name with three addresses, a load balancer and TLS.
 // tests/integration/test_netns_vinectl.c has the partitions.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { describe, it } from 'node:test';
 import { certificateFor, folder, replaceFile } from './discovery.js';
-import { freePort, startEngine, until } from './programs.js';
+import { freePort, startEngine, startRouter, stop, until } from './programs.js';
 import { NAME, NODES, expectRun, startCluster, startDnsmasq, startHaproxy, vinectl } from './vinectl.js';
 
 const TIMES = 20;
@@ -242,6 +244,19 @@ describe('vinectl', { concurrency: true }, () => {
     assert.equal(refusal.status, 409);
     await cluster.nodes.c.kill();
     await cluster.listing(['a', 'b'], ['a alive', 'b alive', 'c dead']);
+    const keys = [];
+    const heir = createServer((request, response) => {
+      keys.push(request.headers.authorization);
+      response.writeHead(401).end('{"error": {"code": "invalid_api_key", "message": "Unauthorized"}}');
+    }).listen(cluster.port, cluster.hosts[2]);
+    await once(heir, 'listening');
+    expectRun(await cluster.at('a', 'status'), 4, /vinectl nodes forget c/);
+    await once(heir.close(), 'close');
+    assert.deepEqual(keys, [undefined], 'another program at its address gets no key');
+    const alone = await startRouter('--host', cluster.hosts[2], '--port', cluster.port, '--node-name', 'c', '--api-key', 'sesame',
+      '--drain-settle-secs', '0');
+    expectRun(await cluster.at('a', 'nodes', 'forget', 'c'), 2, /cannot forget c/); // a node there gets it, and answers
+    await stop(alone);
     expectRun(await cluster.byName('status'), 4, /vinectl nodes forget c/);
     expectRun(await cluster.byName('top'), 4, /Node c is dead/);
     expectRun(await cluster.byName('nodes', 'forget', 'c'), 0, /2 of 2 nodes have forgotten c/);

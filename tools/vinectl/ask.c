@@ -169,11 +169,32 @@ static void add_name_requests(struct batch *batch, const struct context *context
     /* A single node is often behind a tunnel or a published port, where its own URL is of no use.
      */
     if ((answers->count > 1 || !has_stand_in) && has_own_url(answers, answer)) {
-        add_at_url(batch, answers, answer, question)->is_optional =
-            has_stand_in || !member_has_status(answer, "alive");
+        struct fetch *fetch = add_at_url(batch, answers, answer, question);
+        fetch->is_optional = has_stand_in || !member_has_status(answer, "alive");
+        fetch->is_anonymous = member_has_status(answer, "dead");
     }
     if (has_stand_in) {
         redirect_to_endpoint(add_at_url(batch, answers, answer, question), context, answer);
+    }
+}
+
+/* The address of a dead node may belong to any other program by now. So it gets the key only after
+ * it has asked for one in the words that every version of a node uses. */
+static void repeat_with_key(const struct context *context, struct batch *batch)
+{
+    struct fetch_options options = request_options(context);
+    for (struct fetch *fetch = batch->fetches; fetch < batch->fetches + batch->count; fetch++) {
+        struct gv_slice reply = gv_buf_slice(&fetch->reply);
+        json_t *json = fetch->is_anonymous && fetch->err == GV_OK && fetch->status == 401
+                           ? json_loadb((const char *)reply.data, reply.len, 0, NULL)
+                           : NULL;
+        if (strstr(text_of(json_object_get(json, "error"), "message"), "no accepted key") != NULL) {
+            fetch_deinit(fetch);
+            *fetch =
+                (struct fetch){.url = fetch->url, .path = fetch->path, .tls_name = fetch->tls_name};
+            fetch_all(fetch, 1, &options);
+        }
+        json_decref(json);
     }
 }
 
@@ -190,6 +211,7 @@ bool ask_names(const struct context *context, struct answers *answers, enum outc
         }
     }
     batch_run(&batch, context);
+    repeat_with_key(context, &batch);
     for (size_t i = 0; i < batch.count; i++) { /* a node's own URL comes before the endpoint */
         struct answer *answer = batch.targets[i];
         char later_error[ERROR_BYTES];

@@ -99,7 +99,8 @@ static enum gv_err write_request(struct transfer *transfer, struct gv_buf *out)
     const char *method = fetch->method != NULL ? fetch->method : posts ? "POST" : "GET";
     enum gv_err err = gv_writer_request(out, gv_slice_text(method), gv_slice_text(target),
                                         gv_slice_text(transfer->uri.authority));
-    if (err == GV_OK && transfer->batch->options->api_key != NULL) {
+    if (err == GV_OK && transfer->batch->options->api_key != NULL &&
+        !transfer->fetch->is_anonymous) {
         char bearer[GV_API_KEY_BYTES_MAX + 8];
         snprintf(bearer, sizeof bearer, "Bearer %s", transfer->batch->options->api_key);
         err = gv_writer_header(out, gv_slice_text("Authorization"), gv_slice_text(bearer));

@@ -19,6 +19,7 @@ struct fetch {
     const char *tls_name; /* borrowed: to verify in the certificate; NULL: the host of `url` */
     struct gv_addr addr;  /* to connect to; unset: the first address of the host that accepts */
     bool is_optional;     /* it is given up after FETCH_GRACE_MS, since its host may be gone */
+    bool is_anonymous;    /* it goes without the API key */
     /* the result */
     enum gv_err err;     /* GV_OK: there is a response */
     uint16_t status;     /* of the response */
