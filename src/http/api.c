@@ -10,11 +10,12 @@
 #include "grapevine/http/path.h"
 #include "grapevine/http/prompt.h"
 
-/* Sets of methods. */
-#define NONE   0u
-#define GET    (1u << GV_METHOD_GET | 1u << GV_METHOD_HEAD)
-#define POST   (1u << GV_METHOD_POST)
-#define DELETE (1u << GV_METHOD_DELETE)
+/* Sets of methods. With NO_QUERY, they count only for a request without a query. */
+#define NONE     0u
+#define GET      (1u << GV_METHOD_GET | 1u << GV_METHOD_HEAD)
+#define POST     (1u << GV_METHOD_POST)
+#define DELETE   (1u << GV_METHOD_DELETE)
+#define NO_QUERY (1u << GV_METHOD_COUNT)
 
 /* In a path, "{id}" stands for the id of something that an engine has stored, and a final '*' for
  * any rest. Such a folder is never harmless: nobody knows what later versions will put into it. */
@@ -108,7 +109,7 @@ static const struct {
     {"/ping", GV_API_OTHER, GET | POST},
     {"/ready", GV_API_OTHER, GET},
     {"/v1/health", GV_API_OTHER, GET},
-    {"/models", GV_API_OTHER, GET},
+    {"/models", GV_API_OTHER, GET | NO_QUERY}, /* with ?reload=1, llama.cpp changes its models */
     {"/api/tags", GV_API_OTHER, GET},
     {"/api/show", GV_API_OTHER, POST},
     {"/model_info", GV_API_OTHER, GET},
@@ -131,6 +132,8 @@ static const struct {
     {"/v1/videos/*", GV_API_OTHER, NONE},
     {"/api/*", GV_API_OTHER, NONE},
 };
+
+#define PATH_COUNT (sizeof paths / sizeof paths[0])
 
 const char *gv_api_name(enum gv_api api)
 {
@@ -166,7 +169,6 @@ static bool fits(const char *row, struct gv_slice path)
 }
 
 /* The index of the first row that `path` fits; PATH_COUNT: none. */
-#define PATH_COUNT (sizeof paths / sizeof paths[0])
 static size_t find_row(struct gv_slice path)
 {
     size_t i = 0;
@@ -185,8 +187,10 @@ bool gv_api_find(struct gv_slice path, enum gv_api *api)
     return i < PATH_COUNT;
 }
 
-bool gv_path_is_harmless(enum gv_method method, struct gv_slice path)
+bool gv_path_is_harmless(const struct gv_head *head)
 {
-    size_t i = find_row(path);
-    return i < PATH_COUNT && (paths[i].harmless & 1u << method) != 0;
+    size_t i = find_row(head->path);
+    unsigned harmless = i < PATH_COUNT ? paths[i].harmless : NONE;
+    return (harmless & 1u << head->method) != 0 &&
+           (head->query.len == 0 || (harmless & NO_QUERY) == 0);
 }

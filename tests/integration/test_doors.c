@@ -142,6 +142,7 @@ static void a_tenant_reaches_no_unknown_path_method_or_spelling(void)
         {"GET", "/v1/responses/1%2fx"},
         {"POST", "/v1/responses/resp_1"},
         {"POST", "/v1/audio/voices"},
+        {"GET", "/models?%72eload=1"},
     };
     struct gv_reply reply;
     struct gv_world_node *node = start(NULL);

@@ -39,9 +39,8 @@ enum gv_path_reach gv_path_reach(enum gv_method method, const char *normal);
 /** Does an engine answer this with its configuration? See description.h. */
 bool gv_path_is_description(enum gv_method method, const char *normal);
 
-/** Is it known that this request neither changes an engine for other clients nor tells of them?
- * `path` is as it was sent, here and below. */
-bool gv_path_is_harmless(enum gv_method method, struct gv_slice path);
+/** Is it known that this request neither changes an engine for other clients nor tells of them? */
+bool gv_path_is_harmless(const struct gv_head *head);
 
 /** Does a segment look like an id that an engine has made? Those have digits, and words of an API,
  * such as "input_tokens", have none. Its characters need no escapes. */
@@ -58,8 +57,8 @@ struct gv_path_rule {
 /** false: `text` has not that form. */
 bool gv_path_rule_parse(const char *text, struct gv_path_rule *rule);
 
-/** Does one of the `rules` open this request? A folder opens neither closed paths nor odd
- * spellings, which could lead out of it. */
+/** Does one of the `rules` open this `path`, as it was sent? A folder opens neither closed paths
+ * nor odd spellings, which could lead out of it. */
 bool gv_path_is_opened(enum gv_method method, struct gv_slice path, char *const *rules,
                        size_t count);
 

@@ -226,8 +226,8 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
     if (head->method == GV_METHOD_OTHER) {
         return GV_PROBLEM_BAD_METHOD;
     }
-    if (client->route == GV_ROUTE_WORKER && client->tenant != NULL &&
-        !gv_path_is_harmless(head->method, head->path) && !is_opened_to_tenants(client, head)) {
+    if (client->route == GV_ROUTE_WORKER && client->tenant != NULL && !gv_path_is_harmless(head) &&
+        !is_opened_to_tenants(client, head)) {
         client->problem_detail = "a tenant reaches only the paths that are known to be harmless, "
                                  "and those that the router's --open-tenant-paths lists";
         return GV_PROBLEM_FORBIDDEN;
