@@ -1,9 +1,12 @@
 /*
  * fuzz_splice.c - gv_splice() with arbitrary bodies. The output is a JSON object that has each
- * field exactly once, with the new value, and all other members of the body unchanged.
+ * field exactly once, with the new value, and all other members of the body unchanged. The filters
+ * that are built on its scanner take the same bodies, and leave valid JSON.
  */
 #include "grapevine/base/assert.h"
+#include "grapevine/http/description.h"
 #include "grapevine/http/splice.h"
+#include "grapevine/http/steering.h"
 #include <jansson.h>
 #include <stdlib.h>
 
@@ -52,6 +55,24 @@ static void check_out(struct gv_slice body, struct gv_slice out)
     json_decref(after);
 }
 
+static void check_filters(struct gv_slice body, bool is_object)
+{
+    struct gv_buf out;
+    gv_buf_init(&out, GV_MEM_GENERAL, 4 * OUT_BYTES_MAX);
+    enum gv_err err = gv_description_filter(body, &out);
+    GV_ASSERT(err == GV_OK ? gv_splice_error(gv_buf_slice(&out)) == SIZE_MAX : !is_object);
+    gv_buf_clear(&out);
+    GV_ASSERT(gv_buf_append(&out, body) == GV_OK);
+    GV_ASSERT(gv_steering_remove(GV_STEERING_TENANT, &out) == is_object);
+    if (is_object) {
+        struct gv_slice found;
+        GV_ASSERT(gv_steering_may_be_object(body));
+        GV_ASSERT(gv_splice_error(gv_buf_slice(&out)) == SIZE_MAX);
+        GV_ASSERT(!gv_splice_find(gv_buf_slice(&out), "rid", &found));
+    }
+    gv_buf_deinit(&out);
+}
+
 /* An upper bound of the nesting depth. */
 static size_t count_open(struct gv_slice body)
 {
@@ -73,6 +94,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     gv_buf_init(&twice, GV_MEM_GENERAL, OUT_BYTES_MAX);
     enum gv_err err = gv_splice(body, &field, 1, &once);
     GV_ASSERT(err == GV_OK || err == GV_EINVAL);
+    check_filters(body, err == GV_OK);
     if (err == GV_OK) {
         check_out(body, gv_buf_slice(&once));
         /* there is exactly one, so replacing it and restoring it changes nothing */
