@@ -21,13 +21,11 @@
 #include "grapevine/routing/worker.h"
 
 #define GV_HTTP_CALL_BODY_MAX (16u * 1024 * 1024) /* bytes of an answer, for any caller */
-#define GV_HTTP_CALL_TYPE_MAX 128 /* bytes of a content type with NUL; a longer one is left out */
 
 struct gv_http_call_response {
-    enum gv_cause cause;      /* NONE: the worker answered; otherwise the rest is empty */
-    uint16_t status;          /* 0 with a cause */
-    const char *content_type; /* "" without */
-    uint64_t retry_after_s;   /* of the header Retry-After; 0 without */
+    enum gv_cause cause;    /* NONE: the worker answered; otherwise the rest is empty */
+    uint16_t status;        /* 0 with a cause */
+    uint64_t retry_after_s; /* of the header Retry-After; 0 without */
     struct gv_slice body;
     bool is_truncated; /* `body` is only the beginning */
 };

@@ -22,7 +22,6 @@ struct gv_http_call {
     struct gv_upstream upstream;
     struct gv_buf request; /* owned */
     struct gv_buf body;    /* owned: the answer's */
-    char content_type[GV_HTTP_CALL_TYPE_MAX];
     uint16_t status;
     uint64_t retry_after_s;
     bool is_truncated;
@@ -52,10 +51,9 @@ static void free_call(struct gv_http_call *call)
 /* The callback may free the owner and with it the set of calls, so neither is used after it. */
 static void finish(struct gv_http_call *call, enum gv_cause cause)
 {
-    struct gv_http_call_response response = {.cause = cause, .content_type = ""};
+    struct gv_http_call_response response = {.cause = cause};
     if (cause == GV_CAUSE_NONE) {
         response.status = call->status;
-        response.content_type = call->content_type;
         response.retry_after_s = call->retry_after_s;
         response.body = gv_buf_slice(&call->body);
         response.is_truncated = call->is_truncated;
@@ -75,10 +73,6 @@ static void on_head(void *owner, uint32_t leg, const struct gv_head *head)
     if (!gv_date_retry_after(gv_head_find(head, "retry-after"), gv_clock_wall_ms() / 1000,
                              &call->retry_after_s)) {
         call->retry_after_s = 0;
-    }
-    if (!gv_slice_copy_text(gv_head_find(head, "content-type"), call->content_type,
-                            sizeof call->content_type)) {
-        call->content_type[0] = '\0';
     }
 }
 
