@@ -15,6 +15,7 @@ from pathlib import Path
 from harness import (
     cases_answers,
     cases_continuation,
+    cases_doors,
     cases_events,
     cases_faults,
     cases_mock,
@@ -70,10 +71,16 @@ def groups(setup: Setup) -> list[Group]:
         Group(cases_routing.cases("vllm", has_room=False), two_small_caches),
         Group(cases_events.CASES + compared, cases_events.small_cache_with_events),
         Group(cases_vllm.RANKS, cases_vllm.ranks),
-        Group(cases_vllm.PAIR, cases_vllm.pair),
+        Group(cases_vllm.PAIR + cases_doors.PAIR, cases_vllm.pair),
         Group([*cases_answers.cases("llama"), *cases_faults.cases("llama")], two_llama),
-        Group([*cases_paths.cases("vllm"), *cases_continuation.cases("vllm")], cases_continuation.two_vllm),
-        Group([*cases_paths.cases("llama"), *cases_continuation.cases("llama")], cases_continuation.two_llama),
+        Group(
+            [*cases_paths.cases("vllm"), *cases_doors.cases("vllm"), *cases_continuation.cases("vllm")],
+            cases_continuation.two_vllm,
+        ),
+        Group(
+            [*cases_paths.cases("llama"), *cases_doors.cases("llama"), *cases_continuation.cases("llama")],
+            cases_continuation.two_llama,
+        ),
     ]
 
 

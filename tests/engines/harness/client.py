@@ -48,21 +48,24 @@ class Answer:
         return said
 
 
-def request(port: int, path: str, body: Any = None, timeout_s: float = TIMEOUT_S) -> http.client.HTTPConnection:
+def request(
+    port: int, path: str, body: Any = None, timeout_s: float = TIMEOUT_S, key: str = ""
+) -> http.client.HTTPConnection:
     """Send a request and leave the answer unread. The caller closes the connection."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=timeout_s)
+    headers = {"authorization": f"Bearer {key}"} if key else {}
     if body is None:
-        connection.request("GET", path)
+        connection.request("GET", path, headers=headers)
     else:
         data = body if isinstance(body, bytes) else json.dumps(body).encode()
-        connection.request("POST", path, data, {"content-type": "application/json"})
+        connection.request("POST", path, data, headers | {"content-type": "application/json"})
     return connection
 
 
-def ask(port: int, path: str, body: Any = None, timeout_s: float = TIMEOUT_S) -> Answer:
+def ask(port: int, path: str, body: Any = None, timeout_s: float = TIMEOUT_S, key: str = "") -> Answer:
     """Send a request and read the whole answer. Raises TimeoutError after `timeout_s` of silence."""
     began = time.monotonic()
-    connection = request(port, path, body, timeout_s)
+    connection = request(port, path, body, timeout_s, key)
     try:
         response = connection.getresponse()
         headers = {name.lower(): value for name, value in response.getheaders()}
