@@ -12,6 +12,7 @@
 #include "grapevine/crypto/identity.h"
 #include "grapevine/crypto/keyring.h"
 #include "mesh/mesh_internal.h"
+#include "mesh/sync/departures.h"
 #include "mesh/transport/address.h"
 
 #include <stdio.h>
@@ -338,6 +339,7 @@ static enum gv_err open_timers(struct gv_mesh *mesh)
 /* What the engine's first effects need. */
 static enum gv_err open_sync(struct gv_mesh *mesh)
 {
+    gv_departures_open(mesh);
     gv_listed_workers_open(mesh);
     gv_worker_records_open(mesh);
     enum gv_err err = gv_remote_state_open(mesh);

@@ -154,6 +154,26 @@ describe('Kubernetes', { concurrency: true }, () => {
     assert.equal((await chat(forgetful, 'hello', { model: 'large' })).status, 404);
   });
 
+  it('a node that starts after a model has gone learns that, and forgets it with the others', async (t) => {
+    const large = await startEngine('--model', 'large');
+    const api = await startApi(t, { a: podOf(a), large: podOf(large) });
+    const path = `${folder}/memory.yaml`;
+    replaceFile(path, 'model_memory_secs: 3600\n');
+    const first = await api.startNode(...SELECTOR, ...MESH, '--config', path);
+    await expectWorkers(first, [a, large]);
+    api.set('large', undefined);
+    await expectWorkers(first, [a]);
+    const later = await api.startNode(...SELECTOR, ...MESH, '--seeds', first.mesh);
+    await expectWorkers(later, [a]);
+    const hasGauge = async () => /gv_model_workers_ready\{pool="regular",model="large"\} 0\n/.test(await metricsOf(later));
+    await until('the gauge', hasGauge);
+    assert.equal((await chat(later, 'hello', { model: 'large' })).status, 503);
+    replaceFile(path, 'model_memory_secs: 0.1\n');
+    first.child.kill('SIGHUP');
+    await until('the gauge to go', async () => !(await hasGauge()));
+    assert.equal((await chat(later, 'hello', { model: 'large' })).status, 200);
+  });
+
   it('an overloaded API gets no request before its Retry-After, and no new list', async (t) => {
     const api = await startApi(t);
     api.retryAfter = '2';

@@ -13,9 +13,8 @@
 
 #include "grapevine/routing/worker.h"
 
-#define GV_DEPARTED_MODELS_MAX                                                                     \
-    4096 /* pairs of pool and model; beyond it the oldest is forgotten                             \
-          */
+/* Pairs of pool and model; beyond it the oldest is forgotten. */
+#define GV_DEPARTED_MODELS_MAX 4096
 
 struct gv_departed_models;
 
@@ -33,6 +32,19 @@ void gv_departed_models_add(struct gv_departed_models *models, enum gv_pool pool
 /** The model was given up on purpose. */
 void gv_departed_models_remove(struct gv_departed_models *models, enum gv_pool pool,
                                struct gv_slice model);
+
+/** A record of the mesh says that the model has departed, or no longer does. One that this node has
+ * seen depart keeps its own time. */
+void gv_departed_models_hear(struct gv_departed_models *models, enum gv_pool pool,
+                             struct gv_slice model, bool has_departed);
+
+/** Copy a model that this node has seen depart, and that no call has returned since. false: none.
+ */
+bool gv_departed_models_take_new(struct gv_departed_models *models, enum gv_pool *pool,
+                                 char model[GV_WORKER_MODEL_MAX]);
+
+/** That of the last tick. */
+uint64_t gv_departed_models_keep_ms(struct gv_departed_models *models);
 
 /** Has it departed from any pool? */
 bool gv_departed_models_has(struct gv_departed_models *models, struct gv_slice model);

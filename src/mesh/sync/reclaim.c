@@ -9,6 +9,7 @@
  * When many workers go at once, the time is GV_RECLAIM_SOON_MS, so that new ones get an index.
  */
 #include "mesh/mesh_internal.h"
+#include "mesh/sync/departures.h"
 
 #define INTERVAL_MS   1000
 #define KEYS_PER_LOOK 32 /* a model that nobody serves is compared with those of all workers */
@@ -199,6 +200,9 @@ void gv_reclaim_look(struct gv_mesh *mesh, struct gv_now now)
     trim_memory(mesh, now.now_ms);
     if (mesh->synced) {
         look_at_leases(mesh, now);
+    }
+    if (mesh->synced && mesh->enabled) {
+        gv_departures_publish(mesh, now);
     }
 }
 

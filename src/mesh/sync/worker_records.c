@@ -14,6 +14,7 @@
  */
 #include "grapevine/routing/labels.h"
 #include "mesh/mesh_internal.h"
+#include "mesh/sync/departures.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -219,7 +220,8 @@ void gv_worker_records_change(void *owner, const struct gv_gossip_worker *from)
         on_override(mesh, from, kind, url);
         return;
     }
-    if (from->url.len == 0 || from->url.len >= GV_WORKER_URL_MAX || from->pool >= GV_POOL_COUNT) {
+    if (gv_departures_receive(mesh, from) || from->url.len == 0 ||
+        from->url.len >= GV_WORKER_URL_MAX || from->pool >= GV_POOL_COUNT) {
         return;
     }
     struct record *record = record_of(mesh, from->url);

@@ -11,6 +11,8 @@ struct entry {
     struct gv_list by_age;
     uint64_t since_ms; /* meaningful if `is_stamped` */
     bool is_stamped;   /* a tick has seen it */
+    bool is_heard;     /* from the mesh, not seen here */
+    bool is_new;       /* seen here, and not taken yet */
     char key[GV_KEY_MAX];
 };
 
@@ -88,24 +90,83 @@ static struct entry *find(const struct gv_departed_models *models, enum gv_pool 
                : NULL;
 }
 
+/* The lock is held. */
+static void add(struct gv_departed_models *models, enum gv_pool pool, struct gv_slice model,
+                bool is_heard)
+{
+    struct entry *entry = models->keep_ms > 0 ? gv_mem_new(GV_MEM_REGISTRY, sizeof *entry) : NULL;
+    if (entry == NULL) {
+        return;
+    }
+    forget(models, find(models, pool, model));
+    if (models->by_key.count == GV_DEPARTED_MODELS_MAX) {
+        forget(models, entry_at(models->ages.next));
+    }
+    entry->is_heard = is_heard;
+    entry->is_new = !is_heard;
+    if (gv_key_compose(pool, model, entry->key) == GV_OK &&
+        gv_map_put(&models->by_key, gv_slice_text(entry->key), entry) == GV_OK) {
+        gv_list_add(&models->ages, &entry->by_age);
+    } else {
+        gv_mem_free(GV_MEM_REGISTRY, entry);
+    }
+}
+
 void gv_departed_models_add(struct gv_departed_models *models, enum gv_pool pool,
                             struct gv_slice model)
 {
     gv_mutex_lock(&models->lock);
-    struct entry *entry = models->keep_ms > 0 ? gv_mem_new(GV_MEM_REGISTRY, sizeof *entry) : NULL;
-    if (entry != NULL) {
-        forget(models, find(models, pool, model));
-        if (models->by_key.count == GV_DEPARTED_MODELS_MAX) {
-            forget(models, entry_at(models->ages.next));
-        }
-        if (gv_key_compose(pool, model, entry->key) == GV_OK &&
-            gv_map_put(&models->by_key, gv_slice_text(entry->key), entry) == GV_OK) {
-            gv_list_add(&models->ages, &entry->by_age);
-        } else {
-            gv_mem_free(GV_MEM_REGISTRY, entry);
-        }
+    add(models, pool, model, false);
+    gv_mutex_unlock(&models->lock);
+}
+
+void gv_departed_models_hear(struct gv_departed_models *models, enum gv_pool pool,
+                             struct gv_slice model, bool has_departed)
+{
+    gv_mutex_lock(&models->lock);
+    struct entry *entry = find(models, pool, model);
+    if (entry != NULL && !entry->is_heard) {
+        entry->is_new &= !has_departed; /* another node was first to tell */
+    } else if (has_departed) {
+        add(models, pool, model, true);
+    } else {
+        forget(models, entry);
     }
     gv_mutex_unlock(&models->lock);
+}
+
+static void copy_entry(const struct entry *entry, enum gv_pool *pool,
+                       char model[GV_WORKER_MODEL_MAX])
+{
+    struct gv_slice name;
+    enum gv_err err = gv_key_split(gv_slice_text(entry->key), pool, &name);
+    GV_ASSERT(err == GV_OK); /* gv_key_compose() has made it */
+    (void)gv_slice_copy_text(name, model, GV_WORKER_MODEL_MAX);
+}
+
+bool gv_departed_models_take_new(struct gv_departed_models *models, enum gv_pool *pool,
+                                 char model[GV_WORKER_MODEL_MAX])
+{
+    gv_mutex_lock(&models->lock);
+    struct gv_list *at = models->ages.prev;
+    while (at != &models->ages && !entry_at(at)->is_new) {
+        at = at->prev;
+    }
+    bool has_new = at != &models->ages;
+    if (has_new) {
+        entry_at(at)->is_new = false;
+        copy_entry(entry_at(at), pool, model);
+    }
+    gv_mutex_unlock(&models->lock);
+    return has_new;
+}
+
+uint64_t gv_departed_models_keep_ms(struct gv_departed_models *models)
+{
+    gv_mutex_lock(&models->lock);
+    uint64_t keep_ms = models->keep_ms;
+    gv_mutex_unlock(&models->lock);
+    return keep_ms;
 }
 
 void gv_departed_models_remove(struct gv_departed_models *models, enum gv_pool pool,
@@ -135,10 +196,7 @@ bool gv_departed_models_next(struct gv_departed_models *models, size_t *cursor, 
     gv_mutex_lock(&models->lock);
     bool has_next = gv_map_next(&models->by_key, cursor, &key, &entry);
     if (has_next) {
-        struct gv_slice name;
-        enum gv_err err = gv_key_split(key, pool, &name);
-        GV_ASSERT(err == GV_OK); /* gv_key_compose() has made it */
-        (void)gv_slice_copy_text(name, model, GV_WORKER_MODEL_MAX);
+        copy_entry(entry, pool, model);
     }
     gv_mutex_unlock(&models->lock);
     return has_next;
