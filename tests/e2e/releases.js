@@ -25,12 +25,12 @@ export const ask = (base, method, path, body, headers = {}) => new Promise((reso
     .on('error', reject).end(body);
 });
 
-// A stream that keeps an engine busy until it is cancelled.
-export const startEndless = async (base) => (await fetch(`${base}/v1/completions`, {
-  method: 'POST',
-  headers: { authorization: `Bearer ${KEY}` },
-  body: JSON.stringify({ model: 'mock-model', prompt: 'a', max_tokens: 100000, ignore_eos: true, stream: true }),
-})).body;
+// A stream that keeps an engine busy until it is destroyed. That of fetch() would end when its response is collected.
+export const startEndless = (base) => new Promise((resolve, reject) => {
+  const body = { model: 'mock-model', prompt: 'a', max_tokens: 100000, ignore_eos: true, stream: true };
+  request(`${base}/v1/completions`, { method: 'POST', headers: { authorization: `Bearer ${KEY}` } },
+    (response) => resolve(response.on('error', () => {}).resume())).on('error', reject).end(JSON.stringify(body));
+});
 
 const startNode = (folder, ...flags) => startRouterOf(folder, '--api-key', KEY, '--load-monitor-interval', '1',
   '--health-check-interval-secs', '0.2', ...flags);
@@ -133,7 +133,7 @@ export const readFields = async (node, routes) => {
 export const changeFields = async (node, engine) => {
   const added = await ask(node.url, 'POST', '/workers', JSON.stringify({ url: engine.url }));
   const worker = `/workers/${JSON.parse(added.text).worker_id}`;
-  await until('the worker is listed', async () => (await ask(node.url, 'GET', worker)).status === 200);
+  await until('the worker is ready', async () => JSON.parse((await ask(node.url, 'GET', worker)).text).is_healthy);
   const answers = {
     added,
     changed: await ask(node.url, 'PATCH', worker, '{"labels": {"a": "b"}}'),
@@ -233,6 +233,6 @@ export const admissionErrors = async (folder, engine, ...flags) => {
     }
     return seen.has(408) && seen.has(429);
   });
-  await stream.cancel();
+  stream.destroy();
   return new Set(seen.values());
 };

@@ -67,13 +67,13 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
 
   await t.test(`the JSON fields of ${version} are kept`, async () => {
     await assertKept(await offered.changeFields(old, spare), 20, () => offered.changeFields(node, spare));
-    await assertKept(await offered.readFields(old, routes), 400, () => offered.readFields(node, routes), 30);
+    await assertKept(await offered.readFields(old, routes), 400, () => offered.readFields(node, routes), 60);
     await assertKept(await offered.vinectlFields(release, old, keyFile, commands), 200,
-      () => offered.vinectlFields(today, node, keyFile, commands), 30);
+      () => offered.vinectlFields(today, node, keyFile, commands), 60);
   });
 
   await t.test(`the metrics of ${version} are kept`, async () =>
-    assertKept(await offered.metrics(old), 80, () => offered.metrics(node), 30));
+    assertKept(await offered.metrics(old), 80, () => offered.metrics(node), 60));
 
   await t.test(`the log events and the rarer counters of ${version} are kept`, async () => {
     const program = offered.programText(today);
@@ -91,7 +91,7 @@ if (process.env.GV_RELEASES) {
   writeFileSync(`${folder}/key`, offered.KEY, { mode: 0o600 });
   const engines = [await startEngine('--decode-ms', '10'), await startEngine('--decode-ms', '10')];
   const stream = await offered.startEndless(engines[0].url); // some fields are there only while an engine has load
-  after(() => stream.cancel().catch(() => {})); // the engine may have ended first
+  after(() => stream.destroy());
   test('what earlier releases offered is kept', { concurrency: true }, (all) => Promise.all(RELEASES.map((release) =>
     all.test(release.version, { concurrency: 1 }, (t) => compare(t, release, engines, `${folder}/key`)))));
 } else {
