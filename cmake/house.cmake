@@ -163,7 +163,7 @@ function(gv_test file prefix label timeout)
     math(EXPR timeout "${timeout} * 4")
   endif()
   # The longest tests begin first, so that no run ends by waiting for one of them alone.
-  if(name MATCHES "^(vinesim|lab|paths|bad_answers|kv_events|netns_clocks|silent_engines|surface)$")
+  if(name MATCHES "^(vinesim|lab|bad_answers|kv_events|netns_clocks|silent_engines|surface)$")
     set_tests_properties(${prefix}.${name} PROPERTIES COST 60)
   endif()
   # 77: it says why it cannot run here, and ctest counts it as skipped.
