@@ -18,6 +18,15 @@ struct fake_connection {
     int fd;
 };
 
+/* In a reply function: the request that it answers. Another connection may have brought a later
+ * one. */
+static _Thread_local const char *answered;
+
+static const char *request_of(const struct gv_fake *fake)
+{
+    return answered != NULL ? answered : fake->request;
+}
+
 void gv_fake_say(int fd, const char *text)
 {
     (void)gv_talk_send_text(fd, text);
@@ -52,6 +61,7 @@ static void *serve_connection(void *owner)
     struct fake_connection line = *(struct fake_connection *)owner;
     free(owner);
     char *request = calloc(1, sizeof line.fake->request);
+    answered = request;
     bool open = true;
     while (open && read_request(line.fd, request, sizeof line.fake->request)) {
         pthread_mutex_lock(&line.fake->lock);
@@ -116,7 +126,7 @@ void gv_fake_stop(struct gv_fake *fake)
 bool gv_fake_was_sent(struct gv_fake *fake, const char *text)
 {
     pthread_mutex_lock(&fake->lock);
-    bool found = strstr(fake->request, text) != NULL;
+    bool found = strstr(request_of(fake), text) != NULL;
     pthread_mutex_unlock(&fake->lock);
     return found;
 }
@@ -125,7 +135,7 @@ bool gv_fake_was_sent(struct gv_fake *fake, const char *text)
 void gv_fake_number(struct gv_fake *fake, const char *name, char *digits, size_t size)
 {
     pthread_mutex_lock(&fake->lock);
-    const char *at = strstr(fake->request, name);
+    const char *at = strstr(request_of(fake), name);
     size_t len = 0;
     for (at = at == NULL ? "" : at + strlen(name); len + 1 < size && *at >= '0' && *at <= '9';) {
         digits[len++] = *at++;

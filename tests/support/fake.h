@@ -42,7 +42,8 @@ void gv_fake_start(struct gv_fake *fake, gv_fake_fn reply);
 /** Close everything and wait for its threads. */
 void gv_fake_stop(struct gv_fake *fake);
 
-/** Does the last request contain `text`? */
+/** Does the last request contain `text`? In a reply function, this and the next look at the request
+ * that it answers. */
 bool gv_fake_was_sent(struct gv_fake *fake, const char *text);
 
 /** The number after `name` in the last request, as text; "" if there is none. */
