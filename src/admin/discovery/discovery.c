@@ -119,7 +119,7 @@ static json_t *merge(struct gv_discovery *discovery, const struct gv_listing *li
 }
 
 /* Tell the mesh how `wanted` differs from its list. What it does not take is told in the next step.
- * Workers go first, so that a full list has room for the new ones. */
+ * Removals come first, so that a full list has room for the new workers. */
 static void apply(struct gv_discovery *discovery, json_t *wanted, uint32_t silent_sources)
 {
     struct gv_mesh *mesh = discovery->options.mesh;
