@@ -57,7 +57,7 @@ static void one_seed_gives_one_run_byte_for_byte(void)
 {
     static struct lab_result first, second;
     static struct bench bench;
-    static const char *const names[] = {"prefix_cost", "cache_aware", "least_load", "smg-mesh"};
+    static const char *const names[] = {"cache_aware", "least_load", "prefix_cost"};
     bench_open(&bench, "turns", 600, 20, 60000);
     bench.options.situation = LAB_ROUTER_CHURN;
     bench.options.loss = 0.02;
@@ -67,8 +67,6 @@ static void one_seed_gives_one_run_byte_for_byte(void)
         CU_ASSERT_EQUAL(memcmp(&first, &second, sizeof first), 0);
     }
     bench.options.trace.seed = 2;
-    second = run(&bench, "smg-mesh");
-    CU_ASSERT_EQUAL(memcmp(&first, &second, sizeof first), 0); /* also no uninitialised byte */
     second = run(&bench, "prefix_cost");
     CU_ASSERT_NOT_EQUAL(memcmp(&first, &second, sizeof first), 0);
     bench_close(&bench);
@@ -347,13 +345,13 @@ static void a_closed_loop_is_served_as_fast_as_requests_are_spread(void)
     static struct bench bench;
     load_open(&bench, "shared", 4, 30);
     struct lab_result least = run_load(&bench, "least_load");
-    struct lab_result smg = run_load(&bench, "smg@1");
+    struct lab_result aware = run_load(&bench, "cache_aware@1");
     double token_s = (6500 + 14 * 750) / 1e6;
     double most = 4 * 14 * 30 / (150 * token_s);
     CU_ASSERT((double)least.requests > 0.9 * most && (double)least.requests <= 1.05 * most);
     CU_ASSERT(least.spread_requests < 0.05);
-    CU_ASSERT(smg.spread_requests > 0.9);
-    CU_ASSERT(2 * smg.requests < least.requests + 100);
+    CU_ASSERT(aware.spread_requests > 0.9);
+    CU_ASSERT(2 * aware.requests < least.requests + 100);
     bench_close(&bench);
 }
 
@@ -479,8 +477,6 @@ static void contenders_are_parsed_from_name_blocks_and_routers(void)
     CU_ASSERT_STRING_EQUAL(contender.policy, "prefix_hash");
     CU_ASSERT_EQUAL(contender.hash_blocks, 12);
     CU_ASSERT_EQUAL(contender.routers, 3);
-    CU_ASSERT_TRUE(lab_contender_parse("smg-events", &contender));
-    CU_ASSERT_EQUAL(contender.kind, LAB_SMG_EVENTS);
     CU_ASSERT_TRUE(lab_contender_parse("cache_aware@16", &contender));
     CU_ASSERT_FALSE(lab_contender_parse("cache_aware@17", &contender));
     CU_ASSERT_FALSE(lab_contender_parse("cache_aware@0", &contender));

@@ -26,7 +26,7 @@ main() {
     done
     prepare replay
     machine
-    all=prefix_cost@1,prefix_cost,cache_aware,least_load,smg-mesh
+    all=prefix_cost@1,prefix_cost,cache_aware,least_load
     routing_table published published --engines 32 --contenders "$all"
     routing_table published-fleet published --engines 240 --contenders prefix_cost,cache_aware
     routing_table published-agents published-agents --engines 32 --contenders "$all"

@@ -10,7 +10,7 @@
  *     lab_main         options -> corpus -> a run per contender -> report
  *     lab_load         what clients send: loads.c, synthetic.c, or a trace file
  *     lab_run          one run: arrivals, engines and situations in the order of time
- *     lab_router_ops   how the routers of a contender choose: grapevine.c (ours), smg.c
+ *     lab_router_ops   what a run asks of the routers: grapevine.c, or a test that records it
  */
 #ifndef REPLAY_LAB_LAB_H
 #define REPLAY_LAB_LAB_H
@@ -54,18 +54,9 @@ enum lab_knowledge {
     LAB_KNOWLEDGE_COUNT
 };
 
-enum lab_router_kind {
-    LAB_OURS = 0,
-    LAB_SMG,        /* a tree per gateway, not shared */
-    LAB_SMG_MESH,   /* the trees are synchronised once a second */
-    LAB_SMG_EVENTS, /* an index per gateway, from the engines' cache events */
-    LAB_ROUTER_KIND_COUNT
-};
-
 struct lab_contender {
     char name[LAB_NAME_BYTES];
-    enum lab_router_kind kind;
-    char policy[LAB_NAME_BYTES]; /* ours */
+    char policy[LAB_NAME_BYTES];
     uint32_t routers;
     uint32_t hash_blocks; /* prefix_hash */
 };
@@ -114,7 +105,7 @@ struct lab_result {
     struct lab_contender contender;
     uint64_t requests, retries, failed;
     uint64_t prompt_tokens, cached_tokens;
-    uint64_t predicted_tokens;     /* cached, as the routers thought when they chose; ours only */
+    uint64_t predicted_tokens;     /* cached, as the routers thought when they chose */
     uint64_t overpredicted_tokens; /* thought to be cached, and were not */
     uint64_t preemptions;
     struct gv_hist first_us;              /* from its arrival to the first token, */
@@ -172,7 +163,7 @@ struct lab_engine_load {
     uint64_t now_us;
 };
 
-/* The routers of one run. `state` is what lab_grapevine_new() or lab_smg_new() returned. */
+/* The routers of one run. `state` is what lab_grapevine_new() returned. */
 struct lab_router_ops {
     /** Choose an engine and count its load; LAB_NONE: no engine is available. `*bytes` are counted
      * as queued until the first token, or the end if that comes first. */
@@ -197,22 +188,19 @@ struct lab_context {
     const struct lab_options *options;
     const struct lab_contender *contender;
     const struct corpus *corpus;
-    struct lab_engine
-        *engines; /* also those that start later; only smg-events reads their caches */
+    struct lab_engine *engines; /* also those that start later */
     uint32_t engine_count;
     uint32_t engines_at_first; /* engines below this number run from the beginning */
 };
 
-/** grapevine.c, smg.c. NULL: out of memory. */
+/** grapevine.c. NULL: out of memory. */
 void *lab_grapevine_new(const struct lab_context *context);
 extern const struct lab_router_ops lab_grapevine_ops;
-void *lab_smg_new(const struct lab_context *context);
-extern const struct lab_router_ops lab_smg_ops;
 
 /** The product's defaults. */
 void lab_options_init(struct lab_options *options);
 
-/** "cache_aware", "prefix_hash:16", "cache_aware@1" (one router), "smg-mesh". false: unknown. */
+/** "cache_aware", "prefix_hash:16", "cache_aware@1" (one router). false: unknown. */
 bool lab_contender_parse(const char *text, struct lab_contender *contender);
 
 /** Generate the trace "turns", "root", "hot", "chats", "agents" or "pairs". False: unknown name, or

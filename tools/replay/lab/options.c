@@ -39,8 +39,8 @@ static const char help[] =
     "  --prefill-first          no request decodes while a prompt can be computed, as in SGLang\n"
     "  --poll-ms N              how often an engine is asked how busy it is; 0: never (10000)\n"
     "\n"
-    "  --contenders A,B,...     NAME[:BLOCKS][@ROUTERS]: a policy of ours, smg, smg-mesh or\n"
-    "                           smg-events; BLOCKS hashed by prefix_hash (a usual choice)\n"
+    "  --contenders A,B,...     NAME[:BLOCKS][@ROUTERS]: a policy, with the BLOCKS that\n"
+    "                           prefix_hash hashes (a usual choice)\n"
     "  --situation S            calm, worker-churn, router-churn, partition, stall, restart,\n"
     "                           foreign, slow\n"
     "  --knowledge K            what our routers go by: the capacity that engines have \"told\", "
@@ -61,9 +61,8 @@ static const char help[] =
 
 /* The default of --contenders. */
 static const char usual_contenders[] =
-    "cache_aware@1,prefix_cost@1,round_robin,least_load,prefix_hash:4,prefix_hash:12,prefix_hash:"
-    "32,"
-    "consistent_hashing,smg@1,smg,smg-mesh,smg-events,cache_aware,prefix_cost";
+    "cache_aware@1,prefix_cost@1,round_robin,least_load,prefix_hash:4,prefix_hash:12,"
+    "prefix_hash:32,consistent_hashing,cache_aware,prefix_cost";
 
 enum option_name {
     OPT_TRACE = 1,
@@ -172,16 +171,8 @@ static double real(const char *what, double min, double max)
 /* ---- contenders --------------------------------------------------------------------------------
  */
 
-static bool find_kind(const char *name, enum lab_router_kind *kind)
+static bool is_policy(const char *name)
 {
-    static const char *const smg[LAB_ROUTER_KIND_COUNT] = {"", "smg", "smg-mesh", "smg-events"};
-    for (int i = LAB_SMG; i < LAB_ROUTER_KIND_COUNT; i++) {
-        if (strcmp(smg[i], name) == 0) {
-            *kind = (enum lab_router_kind)i;
-            return true;
-        }
-    }
-    *kind = LAB_OURS;
     for (const char *const *at = gv_policy_names(); *at != NULL; at++) {
         if (strcmp(*at, name) == 0) {
             return true;
@@ -219,7 +210,7 @@ bool lab_contender_parse(const char *text, struct lab_contender *contender)
     (void)snprintf(name, sizeof name, "%s", text);
     if (!cut_number(name, '@', 0, LAB_ROUTERS_MAX, &contender->routers) ||
         !cut_number(name, ':', 4, GV_FINGERPRINTS_MAX, &contender->hash_blocks) ||
-        !find_kind(name, &contender->kind)) {
+        !is_policy(name)) {
         return false;
     }
     (void)snprintf(contender->policy, sizeof contender->policy, "%s", name);

@@ -231,11 +231,9 @@ static void handle_first_token(struct lab *lab, struct flight *flight, uint64_t 
     uint64_t cached_tokens = job->work.cached_tokens;
     result->prompt_tokens += job->prompt->tokens;
     result->cached_tokens += cached_tokens;
-    if (lab->contender->kind == LAB_OURS) {
-        result->predicted_tokens += flight->predicted_tokens;
-        result->overpredicted_tokens +=
-            flight->predicted_tokens > cached_tokens ? flight->predicted_tokens - cached_tokens : 0;
-    }
+    result->predicted_tokens += flight->predicted_tokens;
+    result->overpredicted_tokens +=
+        flight->predicted_tokens > cached_tokens ? flight->predicted_tokens - cached_tokens : 0;
     gv_hist_add(&result->first_us, at_us - flight->arrived_us);
     lab->sums[flight->engine].requests += 1;
     lab->sums[flight->engine].tokens += job->prompt->tokens;
@@ -520,14 +518,8 @@ static bool open_lab(struct lab *lab)
                                         .engines = lab->engines,
                                         .engine_count = lab->engine_count,
                                         .engines_at_first = options->engines};
-    if (options->ops != NULL) {
-        lab->ops = options->ops;
-        lab->state = options->state;
-        return true;
-    }
-    bool ours = lab->contender->kind == LAB_OURS;
-    lab->ops = ours ? &lab_grapevine_ops : &lab_smg_ops;
-    lab->state = ours ? lab_grapevine_new(&context) : lab_smg_new(&context);
+    lab->ops = options->ops != NULL ? options->ops : &lab_grapevine_ops;
+    lab->state = options->ops != NULL ? options->state : lab_grapevine_new(&context);
     return lab->state != NULL;
 }
 
