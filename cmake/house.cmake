@@ -51,9 +51,9 @@ function(gv_protobuf layer proto)
   endif()
 endfunction()
 
-# gv_program(NAME FOLDER LIBRARIES...): every .c in FOLDER becomes the program NAME.
+# gv_program(NAME FOLDER LIBRARIES...): every .c under FOLDER becomes the program NAME.
 function(gv_program name folder)
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${folder}/*.c)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${folder}/*.c)
   if(NOT sources)
     return()
   endif()
@@ -64,9 +64,8 @@ function(gv_program name folder)
 endfunction()
 
 # gv_programs_under(FOLDER): each sub-folder that holds a main.c is a program of that name, built with
-# the target `tests`, and by default only where CMakeLists.txt says so. All but
-# the main.c (files of its own sub-folders too) are a library gv_tool_<name>, for tests to link; what
-# one tool needs of another stands in GV_TOOL_USES_<name>.
+# the target `tests`. All but the main.c (files of its own sub-folders too) are a library
+# gv_tool_<name>, for tests to link; what one tool needs of another stands in GV_TOOL_USES_<name>.
 function(gv_programs_under folder)
   file(GLOB mains CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/${folder}/*/main.c)
   foreach(main ${mains})
@@ -156,7 +155,7 @@ function(gv_test file prefix label timeout)
   target_link_libraries(${target} PRIVATE gv_support ${ARGN})
   add_test(NAME ${prefix}.${name} COMMAND ${target} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
   # Where threads meet, the test also runs under ThreadSanitizer (tools/check, step tsan).
-  if(prefix MATCHES "^(unit[.](base|net|routing|mesh|proxy|admin)|model|integration)$")
+  if(prefix MATCHES "^(unit[.](base|net|routing|mesh|upstream|engines|proxy|admin)|model|integration)$")
     list(APPEND label thread)
   endif()
   if(GV_SANITIZE)

@@ -12,7 +12,7 @@
 
 #include "admin/audit.h"
 #include "grapevine/base/list.h"
-#include "grapevine/proxy/http_call.h"
+#include "grapevine/upstream/http_call.h"
 
 /* One worker's reply. */
 struct gv_fan_out_reply {

@@ -136,8 +136,8 @@ static void on_ranks(void *owner, const struct gv_worker *worker, uint32_t count
     }
 }
 
-const struct gv_probe_events gv_node_probe_events = {.on_opinion = on_opinion,
-                                                     .on_ranks = on_ranks};
+const struct gv_probe_events gv_node_probe_events = {
+    .on_opinion = on_opinion, .on_ranks = on_ranks, .publish = publish};
 
 void gv_lifecycle_on_synced(void *owner)
 {

@@ -71,8 +71,15 @@ static enum gv_err open_kv_listener(struct gv_node *node)
 
 static enum gv_err open_service(struct gv_node *node)
 {
-    enum gv_err err =
-        gv_probe_open(node->service, &node->shared, &gv_node_probe_events, node, &node->probe);
+    node->probe_shared = (struct gv_probe_shared){.config = node->shared.config,
+                                                  .registry = node->registry,
+                                                  .tries = node->tries,
+                                                  .load = node->load,
+                                                  .breakers = node->shared.breakers,
+                                                  .activity = node->shared.activity,
+                                                  .worker_tls = node->shared.worker_tls};
+    enum gv_err err = gv_probe_open(node->service, &node->probe_shared, &gv_node_probe_events, node,
+                                    &node->probe);
     struct gv_addr addr;
     if (err == GV_OK) {
         err = gv_node_read_host("prometheus-host", node->config->prometheus_host,

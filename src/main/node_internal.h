@@ -11,6 +11,7 @@
 #include "grapevine/base/lock.h"
 #include "grapevine/config/setting.h"
 #include "grapevine/crypto/keyring.h"
+#include "grapevine/engines/probe.h"
 #include "grapevine/gossip/engine.h"
 #include "grapevine/kvevents/listener.h"
 #include "grapevine/mesh/mesh.h"
@@ -20,7 +21,6 @@
 #include "grapevine/net/tls.h"
 #include "grapevine/proxy/admission.h"
 #include "grapevine/proxy/latest.h"
-#include "grapevine/proxy/probe.h"
 #include "grapevine/proxy/proxy.h"
 #include "grapevine/proxy/tenants.h"
 #include "grapevine/routing/panic.h"
@@ -76,6 +76,7 @@ struct gv_node {
     struct gv_mesh *mesh;
     struct gv_kv_listener *kv_listener; /* owned; NULL: with --kv-events off */
     struct gv_discovery *discovery;
+    struct gv_probe_shared probe_shared;
     struct gv_probe *probe;
     struct gv_admin *admin;
     struct gv_watchdog *watchdog;        /* owned; NULL: nobody asks for it */

@@ -239,6 +239,7 @@ static void commit(struct reload *reload)
     reload->next = NULL;
     gv_mutex_lock(&node->lock);
     node->shared = *shared;
+    node->probe_shared.config = shared->config;
     gv_node_apply_settings(node);
     gv_mutex_unlock(&node->lock);
     gv_log_set_json(shared->config->log_json != 0);

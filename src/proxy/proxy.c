@@ -10,10 +10,10 @@
 #include "grapevine/proxy/latest.h"
 #include "proxy/pd/mooncake.h"
 #include "proxy/proxy_internal.h"
+#include "proxy/request/abort.h"
 #include "proxy/request/free_list.h"
 #include "proxy/response/continuation.h"
 #include "proxy/telemetry/exporter.h"
-#include "proxy/upstream/abort.h"
 #include <stdio.h>
 
 /* gv_proxy_drain() or gv_proxy_close(), on its way to the loop. */

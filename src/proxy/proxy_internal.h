@@ -26,14 +26,14 @@
 #include "grapevine/net/timer.h"
 #include "grapevine/proxy/dispatch.h"
 #include "grapevine/routing/budget.h"
+#include "grapevine/upstream/connection.h"
+#include "grapevine/upstream/http_call.h"
 #include "proxy/client/access_log.h"
 #include "proxy/client/client.h"
 #include "proxy/heap_trim.h"
 #include "proxy/list_walk.h"
 #include "proxy/registry_watch.h"
 #include "proxy/telemetry/worker_series.h"
-#include "proxy/upstream/connection.h"
-#include "proxy/upstream/http_call.h"
 
 #define GV_PROXY_TICK_MS            100u
 #define GV_PROXY_TEXT_KEEP_BYTES    (1024u * 1024) /* a larger prompt buffer is freed after use */

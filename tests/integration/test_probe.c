@@ -1,7 +1,7 @@
 /*
  * test_probe.c - health checks of workers, against fake engines.
  */
-#include "proxy/health/health_check.h"
+#include "engines/health_check.h"
 #include "support/replies.h"
 #include "support/suite.h"
 #include <arpa/inet.h>

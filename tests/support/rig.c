@@ -138,12 +138,18 @@ static void on_opinion(void *owner, const struct gv_worker *worker)
     atomic_fetch_add(&rig->opinions, 1);
 }
 
-static const struct gv_probe_events probe_events = {.on_opinion = on_opinion};
+static const struct gv_probe_events probe_events = {.on_opinion = on_opinion,
+                                                    .publish = on_publish};
 
 void gv_rig_probe(struct gv_rig *rig)
 {
-    CU_ASSERT_EQUAL_FATAL(gv_probe_open(rig->loop, &rig->shared, &probe_events, rig, &rig->probe),
-                          GV_OK);
+    rig->probe_shared = (struct gv_probe_shared){.config = &rig->config,
+                                                 .registry = rig->registry,
+                                                 .tries = rig->tries,
+                                                 .load = rig->load,
+                                                 .activity = rig->activity};
+    CU_ASSERT_EQUAL_FATAL(
+        gv_probe_open(rig->loop, &rig->probe_shared, &probe_events, rig, &rig->probe), GV_OK);
 }
 
 void gv_rig_start(struct gv_rig *rig)
@@ -153,6 +159,7 @@ void gv_rig_start(struct gv_rig *rig)
     CU_ASSERT_EQUAL_FATAL(gv_breakers_new(gv_proxy_breaker_limits(&rig->config), &rig->breakers),
                           GV_OK);
     rig->shared.breakers = rig->breakers;
+    rig->probe_shared.breakers = rig->breakers;
     CU_ASSERT_EQUAL_FATAL(gv_panic_new(rig->config.panic_per_second, &rig->panic), GV_OK);
     rig->shared.panic = rig->panic;
     CU_ASSERT_EQUAL_FATAL(gv_proxy_open(rig->loop, &rig->shared, &addr, &rig->proxy), GV_OK);

@@ -7,7 +7,7 @@
 #ifndef GV_TESTS_SUPPORT_RIG_H
 #define GV_TESTS_SUPPORT_RIG_H
 
-#include "grapevine/proxy/probe.h"
+#include "grapevine/engines/probe.h"
 #include "grapevine/proxy/proxy.h"
 #include <stdatomic.h>
 
@@ -21,6 +21,7 @@ struct gv_rig {
     struct gv_panic *panic; /* made by gv_rig_start() from the config */
     struct gv_fingerprint_secret secret;
     struct gv_proxy_shared shared;
+    struct gv_probe_shared probe_shared;
     struct gv_loop *loop;
     struct gv_proxy *proxy;
     struct gv_probe *probe;

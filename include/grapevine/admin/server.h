@@ -27,8 +27,8 @@
 #define GV_ADMIN_SERVER_H
 
 #include "grapevine/admin/reload.h"
+#include "grapevine/engines/probe.h"
 #include "grapevine/mesh/mesh.h"
-#include "grapevine/proxy/probe.h"
 #include "grapevine/proxy/proxy.h"
 
 #define GV_ADMIN_BODY_MAX        (8u * 1024 * 1024) /* bytes of a request body; more is 413 */

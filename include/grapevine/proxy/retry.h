@@ -50,6 +50,7 @@
 
 #include "grapevine/base/sm.h"
 #include "grapevine/http/problem.h"
+#include "grapevine/upstream/cause.h"
 
 #define GV_RETRY_LEGS_MAX    2
 #define GV_LEG_PREFILL       0 /* with two legs */
@@ -64,20 +65,6 @@ enum gv_retry_state {
     GV_RETRY_RELAYING,
     GV_RETRY_ENDED,
     GV_RETRY_STATE_COUNT
-};
-
-/* Why a leg failed. */
-enum gv_cause {
-    GV_CAUSE_NONE = 0,
-    GV_CAUSE_CONNECT, /* refused, unreachable, no address */
-    GV_CAUSE_TLS,     /* the handshake failed: the worker's certificate, the router's, or else */
-    GV_CAUSE_TIMEOUT, /* of the connection, of the first byte, or between bytes */
-    GV_CAUSE_CLOSED,  /* the connection was closed before the response was complete */
-    GV_CAUSE_BAD,     /* the response is not valid HTTP */
-    GV_CAUSE_SILENT,  /* the engine sends nothing to any request */
-    GV_CAUSE_STATUS,  /* the response has a retryable status */
-    GV_CAUSE_DRAINED, /* the worker is being removed; no failure */
-    GV_CAUSE_COUNT
 };
 
 struct gv_retry_limits {
@@ -190,8 +177,5 @@ bool gv_retry_is_throttled(uint16_t status, bool has_retry_after);
 
 /** 408, 429, 500, 502, 503, 504. */
 bool gv_retry_is_retryable(uint16_t status);
-
-/** "connect", "timeout", ...: the label in metrics and logs. */
-const char *gv_cause_name(enum gv_cause cause);
 
 #endif

@@ -4,7 +4,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/splice.h"
-#include "grapevine/proxy/http_call.h"
+#include "grapevine/upstream/http_call.h"
 #include "proxy/request/request_internal.h"
 #include <inttypes.h>
 #include <stdio.h>

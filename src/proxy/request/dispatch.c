@@ -3,8 +3,8 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/engines/engine.h"
 #include "grapevine/routing/departed_models.h"
-#include "proxy/health/engines/engine.h"
 #include "proxy/pd/pair.h"
 #include <stdio.h>
 

@@ -3,9 +3,9 @@
 
 #include "grapevine/base/text.h"
 #include "grapevine/config/key_file.h"
+#include "grapevine/engines/engine.h"
 #include "grapevine/http/forward.h"
 #include "grapevine/http/writer.h"
-#include "proxy/health/engines/engine.h"
 #include "proxy/request/upload.h"
 #include "proxy/telemetry/trace.h"
 #include <stdio.h>

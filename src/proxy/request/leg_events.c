@@ -5,13 +5,13 @@
 #include "proxy/pd/merged_response.h"
 #include "proxy/pd/mooncake.h"
 #include "proxy/pd/pair_check.h"
+#include "proxy/request/abort.h"
 #include "proxy/request/broken_answer.h"
 #include "proxy/request/leg_failure.h"
 #include "proxy/request/stored_response.h"
 #include "proxy/response/collected_response.h"
 #include "proxy/response/reply.h"
 #include "proxy/response/rerank.h"
-#include "proxy/upstream/abort.h"
 
 #define RETRY_AFTER_MAX_S UINT64_C(86400)
 

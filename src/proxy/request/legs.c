@@ -4,13 +4,13 @@
 
 #include "proxy/pd/pair.h"
 
-#include "proxy/health/panic.h"
+#include "proxy/request/abort.h"
 #include "proxy/request/forwarded_head.h"
+#include "proxy/request/panic.h"
 #include "proxy/request/request_body.h"
 #include "proxy/request/upload.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
-#include "proxy/upstream/abort.h"
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"

@@ -18,16 +18,17 @@
 #include "grapevine/http/writer.h"
 #include "grapevine/net/work_queue.h"
 #include "grapevine/proxy/admission.h"
-#include "proxy/health/panic.h"
 #include "proxy/pd/merged_response.h"
 #include "proxy/pd/mooncake.h"
 #include "proxy/pd/pair_check.h"
+#include "proxy/request/abort.h"
 #include "proxy/request/backoff.h"
 #include "proxy/request/broken_answer.h"
 #include "proxy/request/completion.h"
 #include "proxy/request/free_list.h"
 #include "proxy/request/leg_events.h"
 #include "proxy/request/leg_failure.h"
+#include "proxy/request/panic.h"
 #include "proxy/request/planning.h"
 #include "proxy/request/stored_response.h"
 #include "proxy/request/token_count.h"
@@ -36,7 +37,6 @@
 #include "proxy/response/reply.h"
 #include "proxy/response/rerank.h"
 #include "proxy/telemetry/trace.h"
-#include "proxy/upstream/abort.h"
 #include <stdarg.h>
 #include <stdio.h>
 

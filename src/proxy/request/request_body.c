@@ -3,8 +3,8 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/engines/engine.h"
 #include "grapevine/http/splice.h"
-#include "proxy/health/engines/engine.h"
 #include "proxy/pd/mooncake.h"
 #include "proxy/pd/pair.h"
 #include <inttypes.h>

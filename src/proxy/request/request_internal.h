@@ -12,6 +12,7 @@
 #ifndef GV_PROXY_REQUEST_INTERNAL_H
 #define GV_PROXY_REQUEST_INTERNAL_H
 
+#include "grapevine/upstream/upstream.h"
 #include "proxy/pd/cached_tokens.h"
 #include "proxy/pd/merge.h"
 #include "proxy/proxy_internal.h"
@@ -20,7 +21,6 @@
 #include "proxy/response/held_response.h"
 #include "proxy/response/relay.h"
 #include "proxy/response/usage.h"
-#include "proxy/upstream/upstream.h"
 
 #define GV_REQUEST_EXCLUDED_MAX   200           /* two legs of every attempt */
 #define GV_REQUEST_HEAD_BYTES_MAX (256u * 1024) /* of an upstream request */

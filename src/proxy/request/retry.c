@@ -57,14 +57,6 @@ bool gv_retry_is_retryable(uint16_t status)
            status == 504;
 }
 
-const char *gv_cause_name(enum gv_cause cause)
-{
-    static const char *const names[GV_CAUSE_COUNT] = {
-        "none", "connect", "tls", "timeout", "closed", "bad", "silent", "status", "drained"};
-    GV_ASSERT(cause < GV_CAUSE_COUNT);
-    return names[cause];
-}
-
 static bool is_success(uint16_t status)
 {
     return status >= 200 && status <= 299;

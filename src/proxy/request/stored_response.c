@@ -3,7 +3,7 @@
 
 #include "grapevine/base/mem.h"
 #include "grapevine/http/path.h"
-#include "proxy/upstream/abort.h"
+#include "proxy/request/abort.h"
 #include <stdio.h>
 
 /* Collections of what engines store. */

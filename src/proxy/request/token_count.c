@@ -1,8 +1,8 @@
 /* token_count.c - see token_count.h. */
 #include "proxy/request/token_count.h"
 
+#include "grapevine/engines/engine.h"
 #include "grapevine/http/splice.h"
-#include "proxy/health/engines/engine.h"
 #include "proxy/request/leg_events.h"
 
 #define TOKEN_BYTES_MAX 8u    /* of a token in the answer; each byte of a text may be one */

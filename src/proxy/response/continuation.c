@@ -2,8 +2,8 @@
 #include "proxy/response/continuation.h"
 
 #include "grapevine/base/log.h"
+#include "grapevine/engines/engine.h"
 #include "grapevine/net/work_queue.h"
-#include "proxy/health/engines/engine.h"
 #include "proxy/pd/pair.h"
 #include "proxy/request/leg_failure.h"
 #include "proxy/request/legs.h"

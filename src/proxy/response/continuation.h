@@ -19,9 +19,9 @@
 
 #include "grapevine/http/head.h"
 #include "grapevine/routing/worker.h"
+#include "grapevine/upstream/http_call.h"
 #include "proxy/response/continued_body.h"
 #include "proxy/response/resumed_stream.h"
-#include "proxy/upstream/http_call.h"
 
 struct gv_request;
 

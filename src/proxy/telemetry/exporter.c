@@ -3,7 +3,7 @@
 
 #include "grapevine/base/log.h"
 #include "grapevine/base/metric.h"
-#include "grapevine/proxy/http_call.h"
+#include "grapevine/upstream/http_call.h"
 #include <stdio.h>
 
 #define BATCH_BYTES       (128u * 1024) /* a batch of this size takes no further span */

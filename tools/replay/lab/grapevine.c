@@ -511,7 +511,7 @@ static void handle_end(void *state, const struct lab_progress *answer)
     gv_load_note_served(router->load, answer->engine, &sent->served);
 }
 
-/* As proxy/health/load_poll: requests that no router has sent are foreign load. */
+/* As engines/load_poll: requests that no router has sent are foreign load. */
 static void on_engine_load(void *state, const struct lab_engine_load *received)
 {
     struct grapevine *grapevine = state;

@@ -1,0 +1,99 @@
+/*
+ * engine.h - the kinds of engines: what each is asked, how its answers read, what it accepts.
+ *
+ * Each kind has one file, kinds/<name>.c, that defines its row gv_engine_<name>, and one line in
+ * GV_ENGINE_LIST. No other file knows anything about a kind. To add one, write both.
+ *
+ * The kind of a worker comes from its registration, or else from its engine: from `owned_by` in
+ * /v1/models, from its answers to the questions for an unknown kind (engine.c), or from the names
+ * of its metrics. An engine that none of these identify counts as "openai".
+ *
+ * Pure.
+ */
+#ifndef GV_ENGINES_ENGINE_H
+#define GV_ENGINES_ENGINE_H
+
+#include "grapevine/engines/info.h"
+#include "grapevine/routing/registry.h"
+
+#define GV_ENGINE_LOADS_MAX  3 /* paths that may report the load */
+#define GV_ENGINE_OWNERS_MAX 3
+
+/* Every kind of engine. */
+#define GV_ENGINE_LIST(X)                                                                          \
+    X(sglang)                                                                                      \
+    X(vllm)                                                                                        \
+    X(trtllm)                                                                                      \
+    X(llamacpp)                                                                                    \
+    X(openai)
+
+/* When a question is asked. */
+enum gv_engine_need {
+    GV_ENGINE_ALWAYS = 0,
+    GV_ENGINE_UNLESS_UNDERSTOOD, /* the answer to the question before it was not understood */
+    GV_ENGINE_FOR_MODELS,        /* no model is known yet */
+    GV_ENGINE_FOR_RUN,           /* neither a run id nor an uptime is known yet */
+    GV_ENGINE_FOR_RUNTIME        /* the kind is not known yet */
+};
+
+/** Read an answer into `info`. false: it was not understood, and nothing changed. */
+typedef bool (*gv_engine_read_fn)(struct gv_engine_info *info, struct gv_slice body);
+
+/** Read the load of each rank into `loads`, which has room for GV_ENGINE_RANKS_MAX. Returns how
+ * many there are; 0: the answer was not understood. */
+typedef uint32_t (*gv_engine_read_loads_fn)(struct gv_slice body, struct gv_engine_load *loads);
+
+struct gv_engine_question {
+    const char *path; /* of a GET; NULL ends a list */
+    enum gv_engine_need need;
+    gv_engine_read_fn read;
+};
+
+struct gv_engine_load_question {
+    const char *path; /* of a GET; NULL ends a list */
+    gv_engine_read_loads_fn read;
+};
+
+struct gv_engine {
+    const char *name;                           /* the worker's `runtime` */
+    const char *owned_by[GV_ENGINE_OWNERS_MAX]; /* in /v1/models; NULL ends */
+    const char *metric_prefix;                  /* of its own metrics; NULL: it has none */
+    gv_engine_read_fn read_metrics;             /* NULL without metric_prefix */
+    const char *rerank_path;                    /* the only one it has; NULL: as the client asks */
+    const char *classify_path;                  /* the same */
+    const struct gv_engine_question *questions; /* asked in order, after /v1/models */
+    struct gv_engine_load_question loads[GV_ENGINE_LOADS_MAX]; /* the first understood is kept */
+    const char *abort_path;      /* of POST {"rid": ...}; NULL: closing the connection aborts */
+    const char *tokenize_member; /* has the text in POST /tokenize; NULL: there is no such path */
+    bool lists_without_key;      /* /v1/models needs no API key, though the other paths do */
+    bool takes_any_model;        /* with one model, a request may name any */
+    bool continues_chat;         /* it understands "continue_final_message" */
+    bool continues_reasoning;    /* also when that message has only reasoning so far */
+    bool has_no_default_limit;   /* a completion without "max_tokens" goes on beyond 16 tokens */
+    bool takes_rank_field; /* "data_parallel_rank" in the body; the header goes to every kind */
+};
+
+/** The row of a worker's runtime. For a name that is in no row, and "", the row of an unknown kind,
+ * whose questions identify the kind. */
+const struct gv_engine *gv_engine_find(const char *runtime);
+
+/** May a request name any model? So it is when all workers have the same one and their kind ignores
+ * the name; beside other models, the name chooses the worker. */
+bool gv_engines_take_any_model(const struct gv_registry_view *view);
+
+/** Read the answer to /v1/models, which every kind has. */
+bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body);
+
+/** Read the answer to /metrics of an engine whose kind may be any. */
+bool gv_engine_read_metrics(struct gv_engine_info *info, struct gv_slice body);
+
+#define GV_ENGINE_DECLARE(name) extern const struct gv_engine gv_engine_##name;
+GV_ENGINE_LIST(GV_ENGINE_DECLARE)
+#undef GV_ENGINE_DECLARE
+
+/* Answers that identify a kind, for the questions to an unknown one. */
+bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice body);
+bool gv_sglang_read_model_info(struct gv_engine_info *info, struct gv_slice body);
+bool gv_vllm_read_version(struct gv_engine_info *info, struct gv_slice body);
+
+#endif

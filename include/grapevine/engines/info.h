@@ -1,0 +1,85 @@
+/*
+ * info.h - what an engine says about itself, whatever its kind.
+ *
+ * The kinds of engines (engine.h) read their answers into these structs, one answer after the
+ * other. What no answer contains stays zero.
+ *
+ * Pure.
+ */
+#ifndef GV_ENGINES_HEALTH_INFO_H
+#define GV_ENGINES_HEALTH_INFO_H
+
+#include "grapevine/routing/engine_cache.h"
+#include <jansson.h>
+
+#define GV_ENGINE_RUN_ID_BYTES 64
+#define GV_ENGINE_RANKS_MAX    64   /* data-parallel ranks of one engine */
+#define GV_ENGINE_TOKENS_MAX   1e15 /* of a KV cache; a larger number is ignored */
+#define GV_ENGINE_GIB          1073741824.0
+
+/* Tells one run of an engine's process from the next: a new run has an empty KV cache. */
+struct gv_engine_run {
+    char id[GV_ENGINE_RUN_ID_BYTES];    /* differs from run to run; "": unknown */
+    uint64_t started_wall_ms;           /* 0: unknown */
+    uint64_t uptime_ms;                 /* 0: unknown */
+    char nonce[GV_ENGINE_RUN_ID_BYTES]; /* drawn at its start, unless the operator fixed it; "":
+                                           unknown */
+    bool has_prompt_tokens;
+    double prompt_tokens; /* processed in this run; meaningful when has_prompt_tokens */
+};
+
+struct gv_engine_info {
+    uint32_t model_count;
+    uint32_t ignored_model_count; /* beyond the limits on their number and on a name */
+    char **models;                /* owned, with the names */
+    char runtime[16];             /* name of its kind; "": not known yet */
+    uint64_t capacity_tokens;     /* of the KV cache, over all ranks; 0: unknown */
+    bool has_role;
+    enum gv_pool role; /* meaningful when has_role */
+    struct gv_engine_run run;
+    uint32_t dp_size;        /* data-parallel ranks; 0: unknown */
+    uint64_t host_tokens;    /* of the KV cache in the host's memory, of one rank; 0: unknown */
+    enum gv_tier farthest;   /* the last tier of the KV cache that it is known to have */
+    bool has_connector_hits; /* it has taken prefixes from a store, or from a prefill engine */
+    uint16_t block_tokens;   /* of a block of the KV cache; 0: unknown */
+    struct gv_kv_ports kv_ports[GV_ENGINE_RANKS_MAX]; /* of KV cache events by rank; zeros: none */
+};
+
+/* The load of one rank. */
+struct gv_engine_load {
+    uint32_t rank;
+    uint32_t running; /* requests */
+    uint32_t waiting; /* requests */
+    bool has_usage;
+    double usage;         /* share of the KV cache in use, 0 to 1; meaningful when has_usage */
+    uint64_t used_tokens; /* of the KV cache; 0: unknown */
+};
+
+/** Add a model, unless it is there already. NULL, an empty or a too long name, and one beyond
+ * GV_WORKER_MODELS_MAX are ignored, as is one for which there is no memory. */
+void gv_engine_info_add_model(struct gv_engine_info *info, const char *name);
+
+/** Forget the models. */
+void gv_engine_info_clear_models(struct gv_engine_info *info);
+
+/** Make `info` a copy of `from`, with models of its own. */
+void gv_engine_info_copy(struct gv_engine_info *info, const struct gv_engine_info *from);
+
+/** Set the kind, unless it is known already. */
+void gv_engine_info_set_runtime(struct gv_engine_info *info, const char *runtime);
+
+/** What the engine tells of the cache of a worker: one of its ranks, or with -1 all. */
+struct gv_cache_told gv_engine_info_cache(const struct gv_engine_info *info, int32_t rank,
+                                          enum gv_pool pool);
+
+/** The ports in a configuration of KV cache events, which vLLM and SGLang write alike; zeros: none
+ * are published over TCP. */
+struct gv_kv_ports gv_json_kv_ports(const json_t *config);
+
+/** Parse an answer; NULL: it is no JSON. The caller releases it with json_decref(). */
+json_t *gv_json_parse(struct gv_slice text);
+
+/** The whole number in field `name` of an object; 0: it is missing, negative or something else. */
+uint64_t gv_json_uint(const json_t *object, const char *name);
+
+#endif

@@ -1,0 +1,74 @@
+/*
+ * probe.h - active health checks of all workers, and what their engines say about themselves.
+ *
+ * Each worker gets a GET to the health endpoint (--health-check-endpoint) with its API key: at once
+ * when it is registered, every second while it is not ready, then every
+ * --health-check-interval-secs, and at once when a loop could not connect to it. It changes between
+ * ready and not ready after a number of equal results in a row, and is never given up.
+ *
+ * Before a worker becomes ready its engine is asked for its models, capacity and role, in the way
+ * of its kind (engine.h). A role that contradicts the registration makes the worker REFUSED,
+ * with a reason that names both. The checks go on, so a corrected engine comes back.
+ *
+ * An engine that has restarted has lost its KV cache. Its watermark is then raised and published.
+ * Ready engines are asked for their load every --load-monitor-interval, by one node of the cluster.
+ *
+ * A DRAINING worker is not checked, since its engine may be stopped.
+ *
+ * Thread: the service loop, for all functions and callbacks.
+ */
+#ifndef GV_ENGINES_PROBE_H
+#define GV_ENGINES_PROBE_H
+
+#include "grapevine/config/config.h"
+#include "grapevine/net/loop.h"
+#include "grapevine/net/tls.h"
+#include "grapevine/routing/activity.h"
+#include "grapevine/routing/breakers.h"
+#include "grapevine/routing/load.h"
+#include "grapevine/routing/registry.h"
+#include "grapevine/routing/tries.h"
+
+struct gv_probe;
+
+/* What the checks share with the rest of the node. It is borrowed, with all that it points to. */
+struct gv_probe_shared {
+    const struct gv_config *config; /* a reload may replace it, on the service loop */
+    struct gv_registry *registry;
+    struct gv_tries *tries;
+    struct gv_load_table *load;
+    struct gv_breakers *breakers;
+    struct gv_activity *activity;
+    struct gv_tls *worker_tls; /* for https:// workers; NULL: there are none */
+};
+
+struct gv_probe_events {
+    /** The state of a worker, as this node sees it, has changed. The registry has it already;
+     * the owner publishes it to the mesh. `worker` is borrowed for the call. */
+    void (*on_opinion)(void *owner, const struct gv_worker *worker);
+    /** With --dp-aware: the engine of `worker` has `count` ranks, 2 or more, and the worker is to
+     * be replaced by one for each. Comes again until that is done. `worker` is borrowed for the
+     * call. NULL: workers are not replaced. */
+    void (*on_ranks)(void *owner, const struct gv_worker *worker, uint32_t count);
+    /** An engine has lost its cache: send `operation`, borrowed for the call, to the other nodes.
+     */
+    void (*publish)(void *owner, const struct gv_operation *operation);
+};
+
+/** Start to check every worker of shared->registry. `events` must be static. Errors: GV_ENOMEM,
+ * GV_EIO. */
+GV_MUST_USE enum gv_err gv_probe_open(struct gv_loop *loop, const struct gv_probe_shared *shared,
+                                      const struct gv_probe_events *events, void *owner,
+                                      struct gv_probe **probe);
+
+/** The registry has changed: look at it now, not at the next tick. */
+void gv_probe_wake(struct gv_probe *probe);
+
+/** What an engine says about `model` in /v1/models: a JSON object. NULL: none has said anything.
+ * Borrowed until the loop's next turn. */
+const char *gv_probe_model_entry(const struct gv_probe *probe, const char *model);
+
+/** Stop. No callback comes any more. The loop frees the memory later. NULL is fine. */
+void gv_probe_close(struct gv_probe *probe);
+
+#endif

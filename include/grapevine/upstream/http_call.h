@@ -1,0 +1,98 @@
+/*
+ * http_call.h - one small HTTP request to one worker on the router's own behalf.
+ *
+ * For what the router itself wants of a worker (GET /get_model_info, POST /flush_cache, ...), not
+ * for requests of clients: there are no retries, no breaker and no load accounting. A call has one
+ * deadline and a limit on the bytes of the answer that are kept.
+ *
+ * Calls on connections that the caller has are kept in a set, whose owner passes the time in and
+ * can bound how many are in progress. A gv_http_client has connections and a timer of its own.
+ *
+ * Thread: everything happens on the thread of the client's loop.
+ */
+#ifndef GV_UPSTREAM_HTTP_CALL_H
+#define GV_UPSTREAM_HTTP_CALL_H
+
+#include "grapevine/http/head.h"
+#include "grapevine/upstream/cause.h"
+#include "grapevine/upstream/endpoint.h"
+
+#define GV_HTTP_CALL_BODY_MAX (16u * 1024 * 1024) /* bytes of an answer, for any caller */
+
+struct gv_http_call_response {
+    enum gv_cause cause;    /* NONE: the worker answered; otherwise the rest is empty */
+    uint16_t status;        /* 0 with a cause */
+    uint64_t retry_after_s; /* of the header Retry-After; 0 without */
+    struct gv_slice body;
+    bool is_truncated; /* `body` is only the beginning */
+};
+
+/** `response` is borrowed for the call. The callback may start another call. */
+typedef void (*gv_http_call_fn)(void *owner, const struct gv_http_call_response *response);
+
+struct gv_http_call_request {
+    const struct gv_worker *worker;       /* its URL and API key are used; borrowed for the call */
+    const char *api_key;                  /* in place of the worker's; NULL: the worker's */
+    const struct gv_config_list *headers; /* further ones, as "NAME=VALUE"; NULL: none */
+    const char *method;                   /* "GET", "POST", ... */
+    const char *path;                     /* below the worker's URL, with query; at most 1 KiB */
+    struct gv_slice json;    /* the body, copied; empty: none, as it must be for a GET */
+    size_t body_max_bytes;   /* of the answer; at most GV_HTTP_CALL_BODY_MAX */
+    uint64_t timeout_ms;     /* for the whole call */
+    gv_http_call_fn on_done; /* comes once, never from inside the function that starts */
+    void *owner;
+};
+
+/* ---- on connections that the caller has ---- */
+
+struct gv_http_call;
+
+/* The calls in progress of one owner. */
+struct gv_http_calls {
+    struct gv_list list; /* owned */
+    uint32_t count;
+};
+
+void gv_http_calls_init(struct gv_http_calls *calls);
+
+/**
+ * Start a call to the worker of `endpoint`.
+ *
+ * `handle` is where the caller keeps track of the call; it may be NULL. `*handle` must be NULL. It
+ * is set while the call is in progress, and is NULL again when on_done is called.
+ *
+ * Errors: GV_EINVAL the path or the API key is too long or has bad bytes; as gv_upstream_start();
+ * then no callback comes.
+ */
+GV_MUST_USE enum gv_err gv_http_call_start(struct gv_http_calls *calls,
+                                           struct gv_endpoint *endpoint,
+                                           const struct gv_http_call_request *request,
+                                           struct gv_http_call **handle);
+
+/** End a call without a callback. NULL is fine. */
+void gv_http_call_cancel(struct gv_http_call *call);
+
+/** End all calls without a callback, before their endpoints close. */
+void gv_http_calls_cancel(struct gv_http_calls *calls);
+
+/** Time has passed: calls past their deadline end with GV_CAUSE_TIMEOUT. */
+void gv_http_calls_expire(struct gv_http_calls *calls, uint64_t now_ms);
+
+/* ---- on connections of its own ---- */
+
+struct gv_http_client;
+
+/** `config` and `tls` (for https:// workers, may be NULL) are borrowed. Errors: GV_ENOMEM; as
+ * gv_resolver_open(). */
+GV_MUST_USE enum gv_err gv_http_client_open(struct gv_loop *loop, const struct gv_config *config,
+                                            struct gv_tls *tls, struct gv_http_client **client);
+
+/** End every call without a callback. The loop frees the memory later. NULL is fine. */
+void gv_http_client_close(struct gv_http_client *client);
+
+/** Start a call. Errors: GV_EUNSUPPORTED https:// without `tls`; GV_EINVAL; GV_ENOMEM; GV_EFULL;
+ * GV_EIO; then no callback comes. */
+GV_MUST_USE enum gv_err gv_http_client_call(struct gv_http_client *client,
+                                            const struct gv_http_call_request *request);
+
+#endif

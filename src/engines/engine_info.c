@@ -1,0 +1,248 @@
+/*
+ * engine_info.c - conclusions from what an engine says about itself: models, capacity, ranks,
+ * restarts. See health_check.h.
+ *
+ * An engine that restarted has lost its KV cache, so its watermark is raised at once. A restart is
+ * noticed by the first of these that the engine reports: another run id; an uptime that went back;
+ * another nonce; a counter of prompt tokens that went back. A nonce may be the same in every run,
+ * and a counter may have caught up, so after these a refused connection still counts as a restart.
+ */
+#include "engines/health_check.h"
+
+#include "grapevine/base/log.h"
+#include <stdio.h>
+#include <string.h>
+
+/* ---- restarts ---- */
+
+/* Has the engine restarted since the check before? `*at_wall_ms` is when; 0: not known. */
+static bool has_restarted(const struct gv_health_check *check, uint64_t wall_ms,
+                          uint64_t *at_wall_ms)
+{
+    const struct gv_engine_run *now = &check->info.run;
+    const struct gv_engine_run *last = &check->last_run;
+    *at_wall_ms = 0;
+    if (now->id[0] != '\0' && last->id[0] != '\0') {
+        *at_wall_ms = now->started_wall_ms;
+        return strcmp(now->id, last->id) != 0;
+    }
+    if (now->uptime_ms > 0 && last->uptime_ms > 0) {
+        *at_wall_ms = wall_ms - (now->uptime_ms < wall_ms ? now->uptime_ms : 0);
+        return now->uptime_ms < last->uptime_ms;
+    }
+    if (now->nonce[0] != '\0' && last->nonce[0] != '\0' && strcmp(now->nonce, last->nonce) != 0) {
+        return true;
+    }
+    if (now->has_prompt_tokens && last->has_prompt_tokens &&
+        now->prompt_tokens < last->prompt_tokens) {
+        return true;
+    }
+    return check->was_refused;
+}
+
+/* A busy engine may leave the question unanswered that tells its run. */
+static bool is_known(const struct gv_engine_run *run)
+{
+    return run->id[0] != '\0' || run->uptime_ms > 0 || run->nonce[0] != '\0' ||
+           run->has_prompt_tokens;
+}
+
+/* If the restart went unseen until now, prefixes that were cached since `at_ms` stay. Everything
+ * goes if the engine was seen to be down, or if that moment cannot be right. */
+static void forget_cache(const struct gv_health_check *check, const struct gv_worker *worker,
+                         uint64_t at_ms, uint64_t wall_ms)
+{
+    const struct gv_probe_shared *shared = check->probe->shared;
+    struct gv_operation operation;
+    bool was_down = check->was_refused || worker->state != GV_WORKER_READY;
+    uint64_t oldest_ms = wall_ms - 2 * shared->config->health_interval_ms;
+    if (was_down || at_ms < oldest_ms || at_ms > wall_ms) {
+        gv_tries_forget(shared->tries, "*", check->index, GV_WATERMARK_RESTARTED, wall_ms,
+                        &operation);
+    } else {
+        gv_tries_note_emptied(shared->tries, check->index, at_ms, wall_ms, &operation);
+    }
+    check->probe->events->publish(check->probe->owner, &operation);
+    gv_log(GV_LOG_INFO, "worker.forgotten", GV_STR("worker", check->url),
+           GV_STR("reason", gv_watermark_reason_name(operation.reason)));
+}
+
+static void check_restart(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    uint64_t wall_ms = gv_clock_wall_ms();
+    uint64_t at_ms;
+    if (has_restarted(check, wall_ms, &at_ms)) {
+        forget_cache(check, worker, at_ms, wall_ms);
+    }
+    check->was_refused = false;
+    if (is_known(&check->info.run)) {
+        check->last_run = check->info.run;
+    }
+}
+
+/* ---- the worker's entry in the registry ---- */
+
+/* --model names the model of workers from the command line whose engines name none. */
+static void add_default_model(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    if (check->info.model_count == 0 && worker->source == GV_SOURCE_FLAG) {
+        gv_engine_info_add_model(&check->info, check->probe->shared->config->model);
+    }
+}
+
+/* An engine reports the sum over its ranks; each rank has an equal share. */
+static uint64_t capacity_of(const struct gv_health_check *check)
+{
+    const struct gv_engine_info *info = &check->info;
+    bool is_rank = check->endpoint->uri.dp_rank >= 0 && info->dp_size > 1;
+    return is_rank ? info->capacity_tokens / info->dp_size : info->capacity_tokens;
+}
+
+/* Requests for models beyond the limits get 404, and nothing else would say why. */
+static void report_ignored_models(struct gv_health_check *check)
+{
+    uint32_t count = check->learns_models ? check->info.ignored_model_count : 0;
+    if (count > 0 && count != check->ignored_model_count) {
+        gv_log(GV_LOG_WARN, "worker.models_ignored", GV_STR("worker", check->url),
+               GV_UINT("count", count), GV_UINT("max_models", GV_WORKER_MODELS_MAX),
+               GV_UINT("max_name_bytes", GV_WORKER_MODEL_MAX - 1));
+    }
+    check->ignored_model_count = count;
+}
+
+/* The first time, everything is written. */
+static void describe(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    struct gv_registry *registry = check->probe->shared->registry;
+    struct gv_engine_info *info = &check->info;
+    struct gv_slice url = gv_slice_text(check->url);
+    enum gv_err err = GV_OK;
+    gv_engine_info_set_runtime(info, gv_engine_openai.name);
+    add_default_model(check, worker);
+    check->probe->listed_count += info->model_count > 0 || worker->model_count > 0 ? 1 : 0;
+    if (check->learns_models && info->model_count > 0) {
+        err = gv_registry_set_models(registry, url, (const char *const *)info->models,
+                                     info->model_count);
+    }
+    if (err == GV_OK) {
+        err = gv_registry_set_metadata(registry, url, NULL, info->runtime, capacity_of(check));
+    }
+    /* After an error (the worker was removed, or there is no memory) the next check tries again. */
+    check->is_described = err == GV_OK;
+}
+
+/* An engine may be given other models while it runs. */
+static void update_models(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    const struct gv_engine_info *info = &check->info;
+    bool is_same = info->model_count == worker->model_count;
+    for (uint32_t i = 0; i < info->model_count && is_same; i++) {
+        is_same = strcmp(info->models[i], worker->models[i]) == 0;
+    }
+    bool is_untold = info->model_count == 0 || (check->has_ever_listed && !check->has_listed);
+    bool is_first = worker->model_count == 0;
+    if (!check->learns_models || is_untold || is_same ||
+        gv_registry_set_models(check->probe->shared->registry, gv_slice_text(check->url),
+                               (const char *const *)info->models, info->model_count) != GV_OK) {
+        return;
+    }
+    check->probe->listed_count += is_first ? 1 : 0;
+    gv_log(GV_LOG_INFO, "worker.models", GV_STR("worker", check->url),
+           GV_STR("first", info->models[0]), GV_UINT("count", info->model_count));
+}
+
+void gv_engine_info_apply_models(struct gv_health_check *check,
+                                 const struct gv_health_check *leader, const char *text)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    (void)text;
+    if (check != leader) {
+        gv_engine_info_copy(&check->info, &leader->info);
+        check->has_listed = leader->has_listed;
+    }
+    if (worker != NULL && check->is_described) {
+        report_ignored_models(check);
+        update_models(check, worker);
+    }
+}
+
+/* An engine may have another capacity after a restart. */
+static void update_capacity(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    uint64_t tokens = capacity_of(check);
+    if (tokens > 0 && tokens != worker->capacity_tokens &&
+        gv_registry_set_metadata(check->probe->shared->registry, gv_slice_text(check->url), NULL,
+                                 NULL, tokens) == GV_OK) {
+        gv_log(GV_LOG_INFO, "worker.capacity", GV_STR("worker", check->url),
+               GV_UINT("tokens", tokens));
+    }
+}
+
+/* ---- ranks ---- */
+
+/* With --dp-aware, a worker whose engine has ranks is replaced by one worker for each. Returns
+ * whether this is such a worker; the owner of the probe then replaces it. */
+static bool is_replaced_by_ranks(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    const struct gv_probe *probe = check->probe;
+    if (!probe->shared->config->dp_aware || check->endpoint->uri.dp_rank >= 0 ||
+        check->info.dp_size < 2 || probe->events->on_ranks == NULL) {
+        return false;
+    }
+    gv_log(GV_LOG_INFO, "worker.ranks", GV_STR("worker", check->url),
+           GV_UINT("count", check->info.dp_size));
+    probe->events->on_ranks(probe->owner, worker, check->info.dp_size);
+    return true;
+}
+
+/* Does the engine contradict the registration? Then `reason` says how. */
+static bool is_contradicted(const struct gv_health_check *check, const struct gv_worker *worker,
+                            char reason[160])
+{
+    const struct gv_engine_info *info = &check->info;
+    int32_t rank = check->endpoint->uri.dp_rank;
+    if (info->has_role && info->role != worker->pool) {
+        snprintf(reason, 160, "registered as %s, but its metadata say %s",
+                 gv_pool_name(worker->pool), gv_pool_name(info->role));
+        return true;
+    }
+    if (rank >= 0 && info->dp_size > 0 && (uint32_t)rank >= info->dp_size) {
+        snprintf(reason, 160, "registered as rank %d, but its engine has %u", (int)rank,
+                 (unsigned)info->dp_size);
+        return true;
+    }
+    return false;
+}
+
+void gv_engine_info_apply(struct gv_health_check *check)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    char reason[160];
+    if (worker == NULL) {
+        gv_health_check_retry(check);
+        return;
+    }
+    if (is_contradicted(check, worker, reason)) {
+        gv_health_check_refuse(check, reason);
+        return;
+    }
+    if (is_replaced_by_ranks(check, worker)) {
+        gv_health_check_retry(check);
+        return;
+    }
+    check_restart(check, worker);
+    report_ignored_models(check);
+    struct gv_cache_told told =
+        gv_engine_info_cache(&check->info, check->endpoint->uri.dp_rank, worker->pool);
+    gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, worker->index), &told);
+    if (!check->is_described) {
+        describe(check, worker);
+    } else {
+        update_models(check, worker);
+        worker = gv_health_check_worker(check); /* the update replaced it */
+        if (worker != NULL) {
+            update_capacity(check, worker);
+        }
+    }
+    gv_health_check_pass(check);
+}

@@ -1,0 +1,450 @@
+/* health_check.c - see health_check.h: sends the requests of a health check in order, and reads the
+ * answers. */
+#include "engines/health_check.h"
+
+#include "grapevine/base/assert.h"
+#include <stdio.h>
+#include <string.h>
+
+#define SUSPICION_MS 200u  /* least time between a probe and one that a failed connection causes */
+#define CONFIRM_MS   2000u /* for an answer that costs the engine nothing */
+
+const struct gv_worker *gv_health_check_worker(struct gv_health_check *check)
+{
+    struct gv_probe *probe = check->probe;
+    struct gv_registry *registry = probe->shared->registry;
+    if (probe->view->version != gv_registry_version(registry)) {
+        gv_registry_release(registry, probe->view);
+        probe->view = gv_registry_acquire(registry);
+    }
+    const struct gv_registry_view *view = probe->view;
+    if (check->place < view->count && strcmp(view->workers[check->place].url, check->url) == 0) {
+        return &view->workers[check->place];
+    }
+    const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(check->url));
+    check->place = worker != NULL ? (uint32_t)(worker - view->workers) : 0;
+    return worker;
+}
+
+uint64_t gv_health_check_now_ms(const struct gv_health_check *check)
+{
+    return gv_loop_now_ms(check->probe->loop);
+}
+
+/* ---- sending ---- */
+
+struct gv_http_call_request gv_health_check_get(struct gv_health_check *check,
+                                                const struct gv_worker *worker, const char *path,
+                                                uint64_t timeout_ms, gv_http_call_fn on_done)
+{
+    const struct gv_config_list *client_keys = &check->probe->shared->config->api_keys;
+    bool uses_client_key = check->uses_client_key && client_keys->count > 0;
+    return (struct gv_http_call_request){.worker = worker,
+                                         .api_key = uses_client_key ? client_keys->items[0] : NULL,
+                                         .method = "GET",
+                                         .path = path,
+                                         .body_max_bytes = GV_HEALTH_CHECK_BODY_BYTES,
+                                         .timeout_ms = timeout_ms,
+                                         .on_done = on_done,
+                                         .owner = check};
+}
+
+static void on_answer(void *owner, const struct gv_http_call_response *response);
+
+static uint64_t timeout_ms(const struct gv_health_check *check, const struct gv_worker *worker)
+{
+    uint32_t own_ms = worker->health.timeout_ms;
+    return own_ms > 0 ? own_ms : check->probe->shared->config->health_timeout_ms;
+}
+
+static void send(struct gv_health_check *check, enum gv_health_check_step step, const char *path)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    enum gv_err err = GV_EINVAL;
+    check->step = step;
+    if (worker != NULL) {
+        uint64_t limit_ms =
+            step == GV_HEALTH_CHECK_CONFIRM ? CONFIRM_MS : timeout_ms(check, worker);
+        struct gv_http_call_request request =
+            gv_health_check_get(check, worker, path, limit_ms, on_answer);
+        err = gv_http_call_start(&check->probe->calls, check->endpoint, &request, &check->call);
+    }
+    if (err != GV_OK) {
+        gv_health_check_fail(check, "health probe: no connection could be made", false);
+    }
+}
+
+/* ---- what the engine says about itself ---- */
+
+static bool is_needed(const struct gv_health_check *check,
+                      const struct gv_engine_question *question)
+{
+    const struct gv_engine_info *info = &check->info;
+    switch (question->need) {
+    case GV_ENGINE_ALWAYS:
+        return true;
+    case GV_ENGINE_UNLESS_UNDERSTOOD:
+        return !check->is_understood;
+    case GV_ENGINE_FOR_MODELS:
+        return info->model_count == 0 && check->learns_models;
+    case GV_ENGINE_FOR_RUN:
+        return info->run.id[0] == '\0' && info->run.uptime_ms == 0;
+    case GV_ENGINE_FOR_RUNTIME:
+        return info->runtime[0] == '\0';
+    }
+    GV_ASSERT(!"a need");
+    return true;
+}
+
+static void apply_info(struct gv_health_check *check, const struct gv_health_check *leader,
+                       const char *text)
+{
+    (void)text;
+    if (check != leader) {
+        gv_engine_info_copy(&check->info, &leader->info);
+        check->has_listed = leader->has_listed;
+        check->has_ever_listed = leader->has_ever_listed;
+        check->uses_client_key = leader->uses_client_key;
+        check->ready_reason = leader->ready_reason;
+        check->failure_count = 0;
+        check->success_count += 1;
+    }
+    check->lacks_key = check->ready_reason[0] != '\0';
+    gv_engine_info_apply(check);
+}
+
+/* Ask the next question that is needed, from `number` on; after the last one, conclude. */
+static void ask(struct gv_health_check *check, uint32_t number)
+{
+    const struct gv_engine_question *questions = check->engine->questions;
+    while (questions[number].path != NULL && !is_needed(check, &questions[number])) {
+        number += 1;
+    }
+    check->question = number;
+    if (questions[number].path == NULL) {
+        gv_ranks_apply(check, apply_info, NULL);
+    } else {
+        send(check, GV_HEALTH_CHECK_QUESTION, questions[number].path);
+    }
+}
+
+static void ask_first(struct gv_health_check *check)
+{
+    check->is_understood = false;
+    check->engine = gv_engine_find(check->info.runtime);
+    ask(check, 0);
+}
+
+/* Forget what may change while an engine runs. The rest of `info` stays until an answer replaces
+ * it. */
+static void clear_info(struct gv_health_check *check)
+{
+    struct gv_engine_info *info = &check->info;
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    if (check->is_described) {
+        memset(&info->run, 0, sizeof info->run);
+        info->has_role = false;
+        gv_engine_info_clear_models(info);
+        return;
+    }
+    gv_engine_info_clear_models(info);
+    memset(info, 0, sizeof *info);
+    if (worker != NULL && !check->learns_runtime) {
+        memcpy(info->runtime, worker->runtime, sizeof info->runtime);
+    }
+}
+
+static void ask_models(struct gv_health_check *check)
+{
+    clear_info(check);
+    if (check->learns_models || !check->is_described) {
+        check->models_asked_at_ms = gv_health_check_now_ms(check);
+        send(check, GV_HEALTH_CHECK_MODELS, GV_HEALTH_CHECK_MODELS_PATH);
+    } else {
+        ask_first(check);
+    }
+}
+
+/* ---- the probe ---- */
+
+/* Has the engine sent anything of an answer to a client since the probe was sent? */
+static bool is_serving(const struct gv_health_check *check)
+{
+    return gv_activity_served_at(check->probe->shared->activity, check->endpoint->engine) >
+           check->probed_at_ms;
+}
+
+static void refuse(struct gv_health_check *check, const struct gv_health_check *leader,
+                   const char *reason)
+{
+    (void)leader;
+    gv_health_check_refuse(check, reason);
+}
+
+/* No answer came, for `cause`. */
+static void fail_unanswered(struct gv_health_check *check, enum gv_cause cause)
+{
+    char reason[160];
+    const char *trouble = check->endpoint->trouble;
+    if (cause == GV_CAUSE_TLS) {
+        snprintf(reason, sizeof reason, "health probe: %.140s", trouble);
+    } else {
+        bool is_explained = cause != GV_CAUSE_CLOSED && trouble[0] != '\0';
+        snprintf(reason, sizeof reason, "health probe: %s%s%.130s", gv_cause_name(cause),
+                 is_explained ? ": " : "", is_explained ? trouble : "");
+    }
+    /* A handshake that has never worked is a mistake of the configuration. Requests must not wait
+     * for this worker as they do for an engine that is still starting. */
+    if (cause == GV_CAUSE_TLS &&
+        !gv_activity_was_ready(check->probe->shared->activity, check->endpoint->engine)) {
+        gv_ranks_apply(check, refuse, reason);
+        return;
+    }
+    gv_health_check_fail(check, reason, cause == GV_CAUSE_CONNECT);
+}
+
+/* The probe timed out. An engine that answers other requests is busy, and may be that for
+ * worker_busy_ms; after that its scheduler is taken to be stuck behind an API that works. A router
+ * that has just started takes it in, since under load every probe may time out. */
+static void on_timeout(struct gv_health_check *check, bool is_answering)
+{
+    uint64_t now_ms = gv_health_check_now_ms(check);
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    if (is_serving(check)) {
+        is_answering = true;
+        check->busy_since_ms = now_ms;
+    } else if (is_answering && check->busy_since_ms == 0) {
+        check->busy_since_ms = check->probed_at_ms;
+    }
+    uint64_t busy_ms = check->probe->shared->config->worker_busy_ms;
+    if (!is_answering || now_ms >= check->busy_since_ms + busy_ms) {
+        fail_unanswered(check, GV_CAUSE_TIMEOUT);
+    } else if (worker != NULL && worker->state == GV_WORKER_PENDING) {
+        check->success_count += 1;
+        ask_models(check);
+    } else {
+        gv_health_check_skip(check);
+    }
+}
+
+/* The engine's own time limit counts as ours does: SGLang answers 503 when its scheduler has sent
+ * nothing for 20 s. An engine that starts or shuts down says so at once. */
+static bool has_timed_out(const struct gv_health_check *check,
+                          const struct gv_http_call_response *response)
+{
+    return response->cause == GV_CAUSE_TIMEOUT ||
+           (response->status == 503 &&
+            gv_health_check_now_ms(check) >= check->probed_at_ms + CONFIRM_MS);
+}
+
+static void on_probe(struct gv_health_check *check, const struct gv_http_call_response *response)
+{
+    enum gv_cause cause = response->cause;
+    if (has_timed_out(check, response) && check->probe->shared->config->worker_busy_ms > 0) {
+        if (is_serving(check)) {
+            on_timeout(check, true);
+        } else {
+            send(check, GV_HEALTH_CHECK_CONFIRM, GV_HEALTH_CHECK_MODELS_PATH);
+        }
+        return;
+    }
+    check->busy_since_ms = 0;
+    if (cause == GV_CAUSE_NONE && response->status >= 200 && response->status <= 299) {
+        check->failure_count = 0;
+        check->success_count += 1;
+        ask_models(check);
+        return;
+    }
+    if (cause != GV_CAUSE_NONE) {
+        fail_unanswered(check, cause);
+        return;
+    }
+    char reason[160];
+    snprintf(reason, sizeof reason, "health probe: status %u", response->status);
+    gv_health_check_fail(check, reason, false);
+}
+
+/* ---- API keys ---- */
+
+/* Is it said without the engine what the worker serves? */
+static bool is_model_given(const struct gv_health_check *check, const struct gv_worker *worker)
+{
+    return !check->learns_models ||
+           (worker->source == GV_SOURCE_FLAG && check->probe->shared->config->model[0] != '\0');
+}
+
+/* Would this engine, which wants a key, take requests from another worker that lists its models?
+ * Among engines that all list their models and all want a key, none is better than the other. */
+static bool would_displace_another(const struct gv_health_check *check)
+{
+    const struct gv_registry_view *view = check->probe->view;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        const struct gv_health_check *other = check->probe->by_index[worker->index];
+        bool is_alike = check->info.model_count > 0 && other != NULL && other->lacks_key;
+        if (worker->model_count > 0 && other != check && !is_alike) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/*
+ * Did the engine reject the API key of the request to `path`, or the lack of one? Then every
+ * request of a client would fail, and the worker is refused.
+ *
+ * Requests to a worker without a key of its own carry the client's. So the engine is asked again
+ * with --api-key, which clients must have. A router without --api-key cannot know whether clients
+ * bring the engine's key: the worker is used, and its reason says what is missing if they do not.
+ * It is refused only where other workers list models, since it would attract requests for them.
+ */
+static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call_response *response,
+                        const char *path)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    bool has_key = worker != NULL && gv_worker_key(worker)[0] != '\0';
+    if (worker == NULL || !(response->status == 401 || (response->status == 403 && has_key))) {
+        return false;
+    }
+    if (has_key) {
+        gv_ranks_apply(check, refuse,
+                       "the worker does not take the API key that it was registered with: set "
+                       "--worker-api-key, or 'api_key' in POST /workers");
+        return true;
+    }
+    if (!check->uses_client_key && check->probe->shared->config->api_keys.count > 0) {
+        check->uses_client_key = true;
+        send(check, check->step, path);
+        return true;
+    }
+    bool is_open = !check->uses_client_key;
+    check->uses_client_key = false;
+    if (is_model_given(check, worker)) {
+        return false;
+    }
+    check->lacks_key = true;
+    if (is_open && !would_displace_another(check)) {
+        check->ready_reason = "the engine wants an API key: clients must bring it, or set "
+                              "--worker-api-key";
+        return false;
+    }
+    gv_ranks_apply(check, refuse,
+                   "the engine wants an API key: set --worker-api-key, or 'api_key' in POST "
+                   "/workers; or the model, if clients bring the key");
+    return true;
+}
+
+/* ---- answers ---- */
+
+/* `owned_by` goes before a kind that was learned earlier: that was a guess if the list could not be
+ * read then, or the engine has been replaced by one of another kind. */
+static bool read_models(struct gv_health_check *check, struct gv_slice body)
+{
+    struct gv_engine_info *info = &check->info;
+    char earlier[sizeof info->runtime];
+    memcpy(earlier, info->runtime, sizeof earlier);
+    if (check->learns_runtime) {
+        info->runtime[0] = '\0';
+    }
+    bool is_understood = gv_engine_read_models(info, body);
+    gv_engine_info_set_runtime(info, earlier);
+    check->is_described = check->is_described && strcmp(earlier, info->runtime) == 0;
+    return is_understood;
+}
+
+static void on_models(struct gv_health_check *check, const struct gv_http_call_response *response)
+{
+    if (is_kept_out(check, response, GV_HEALTH_CHECK_MODELS_PATH)) {
+        return;
+    }
+    if (response->status == 200) {
+        gv_model_entries_read(&check->probe->models, response->body);
+    }
+    check->has_listed = response->status == 200 && read_models(check, response->body) &&
+                        check->info.model_count > 0;
+    check->has_ever_listed = check->has_ever_listed || check->has_listed;
+    ask_first(check);
+}
+
+/* An engine that leaves a question unanswered is busy. It need not be asked for the same at another
+ * path. */
+static void on_question(struct gv_health_check *check, const struct gv_http_call_response *response)
+{
+    const struct gv_engine_question *question = &check->engine->questions[check->question];
+    if (check->engine->lists_without_key && is_kept_out(check, response, question->path)) {
+        return;
+    }
+    check->is_understood =
+        response->cause != GV_CAUSE_NONE ||
+        (response->status == 200 && question->read(&check->info, response->body));
+    ask(check, check->question + 1);
+}
+
+static void on_answer(void *owner, const struct gv_http_call_response *response)
+{
+    struct gv_health_check *check = owner;
+    switch (check->step) {
+    case GV_HEALTH_CHECK_IDLE:
+        GV_ASSERT(!"an answer without a request");
+        return;
+    case GV_HEALTH_CHECK_PROBE:
+        on_probe(check, response);
+        return;
+    case GV_HEALTH_CHECK_CONFIRM:
+        on_timeout(check, response->cause == GV_CAUSE_NONE);
+        return;
+    case GV_HEALTH_CHECK_MODELS:
+        on_models(check, response);
+        return;
+    case GV_HEALTH_CHECK_QUESTION:
+        on_question(check, response);
+        return;
+    }
+}
+
+/* ---- when to probe ---- */
+
+/* The leader probes the engine for this rank: sooner when this rank has a reason for it. */
+static void hurry(struct gv_health_check *leader, struct gv_health_check *check, uint64_t now_ms)
+{
+    struct gv_load_table *load = check->probe->shared->load;
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    if (gv_load_take_suspicion(load, check->index)) {
+        gv_load_suspect(load, leader->index);
+    }
+    if (worker != NULL && worker->state != GV_WORKER_READY && now_ms >= check->due_at_ms &&
+        leader->step == GV_HEALTH_CHECK_IDLE && leader->due_at_ms > now_ms) {
+        leader->due_at_ms = now_ms;
+    }
+}
+
+void gv_health_check_tick(struct gv_health_check *check)
+{
+    struct gv_probe *probe = check->probe;
+    uint64_t now_ms = gv_health_check_now_ms(check);
+    if (check->step != GV_HEALTH_CHECK_IDLE || check->endpoint == NULL ||
+        probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX) {
+        return;
+    }
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    if (worker != NULL && worker->health.is_off) {
+        gv_health_check_set_state(check, GV_WORKER_READY, "");
+        return;
+    }
+    struct gv_health_check *leader = gv_ranks_leader(check);
+    if (leader != check) {
+        hurry(leader, check, now_ms);
+        return;
+    }
+    bool is_suspected = now_ms >= check->probed_at_ms + SUSPICION_MS &&
+                        gv_load_take_suspicion(probe->shared->load, check->index);
+    /* Another worker has listed its models since, so this one may have to be refused now. */
+    bool is_outdated = check->lacks_key && worker != NULL && worker->state == GV_WORKER_READY &&
+                       check->listed_count != probe->listed_count;
+    if (is_suspected || is_outdated || now_ms >= check->due_at_ms) {
+        check->probed_at_ms = now_ms;
+        check->listed_count = probe->listed_count;
+        check->ready_reason = "";
+        send(check, GV_HEALTH_CHECK_PROBE, probe->shared->config->health_endpoint);
+    }
+}

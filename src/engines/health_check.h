@@ -1,0 +1,235 @@
+/*
+ * health_check.h - the active health check of one worker, and what is known of its engine.
+ *
+ *     IDLE --due--> PROBE --2xx--> MODELS --> QUESTION, QUESTION, ... of its kind of engine
+ *       ^           |   |                                             |
+ *       |   timeout |   | other failure                               | gv_engine_info_apply()
+ *       |           v   v                                             |
+ *       +----- CONFIRM -+---------------------------------------------+
+ *
+ * CONFIRM: an engine that is busy with a long prompt may leave the probe unanswered. A probe that
+ * timed out counts as a failure only when a second request, which costs the engine nothing, times
+ * out too.
+ *
+ * Each file of this folder has one part of it:
+ *     probe.c         makes and frees the checks, looks at each on every tick, drains workers
+ *     health_check.c  sends the requests in order and reads the answers
+ *     health_state.c  counts successes and failures, and sets the worker's state
+ *     engine_info.c   draws conclusions from what the engine says about itself
+ *     load_poll.c     asks ready engines for their load
+ *     model_refresh.c asks for the models when a request names an unknown one
+ *     model_entries.c keeps what engines say about their models
+ *     silence.c       finds engines that have stopped while requests wait there
+ *     ranks.c         lets one rank of an engine ask for all of them
+ *
+ * Thread: everything runs on the service loop.
+ */
+#ifndef GV_ENGINES_HEALTH_CHECK_H
+#define GV_ENGINES_HEALTH_CHECK_H
+
+#include "engines/model_entries.h"
+#include "grapevine/base/list.h"
+#include "grapevine/engines/engine.h"
+#include "grapevine/engines/probe.h"
+#include "grapevine/routing/silence.h"
+#include "grapevine/upstream/http_call.h"
+
+#define GV_HEALTH_CHECK_ACTIVE_MAX  128u /* calls in progress; silence.c has as many of its own */
+#define GV_HEALTH_CHECK_BODY_BYTES  (1024u * 1024) /* of an answer; the rest is dropped */
+#define GV_HEALTH_CHECK_MODELS_PATH "/v1/models"   /* every engine answers it at once */
+
+enum gv_health_check_step {
+    GV_HEALTH_CHECK_IDLE = 0,
+    GV_HEALTH_CHECK_PROBE,
+    GV_HEALTH_CHECK_CONFIRM,
+    GV_HEALTH_CHECK_MODELS,
+    GV_HEALTH_CHECK_QUESTION /* number `question` of `engine` */
+};
+
+/* How the engine is asked for its load. */
+struct gv_load_poll {
+    struct gv_http_call *call; /* NULL: none in progress */
+    uint64_t due_at_ms;
+    const struct gv_engine *engine;          /* whose questions are asked */
+    uint32_t question;                       /* the one in use, or the last one understood */
+    uint32_t attempt_count;                  /* questions asked without success in this round */
+    uint32_t in_flight[GV_ENGINE_RANKS_MAX]; /* requests of the cluster when it was asked; by rank,
+                                                or [0] for an engine without ranks */
+};
+
+/* Whether the engine has stopped. */
+struct gv_silence_check {
+    struct gv_http_call *call; /* NULL: none in progress */
+    uint64_t asked_at_ms;
+    struct gv_silence silence;
+};
+
+struct gv_health_check {
+    struct gv_list link;          /* in probe->checks */
+    struct gv_probe *probe;       /* borrowed */
+    struct gv_endpoint *endpoint; /* borrowed; NULL: its URL is not supported */
+    char url[GV_WORKER_URL_MAX];
+    uint32_t index;            /* of the worker */
+    uint32_t place;            /* where the worker was in the view; looked at first */
+    uint64_t sweep;            /* the last one that found the worker in the registry */
+    struct gv_http_call *call; /* NULL: none in progress */
+    enum gv_health_check_step step;
+    const struct gv_engine *engine; /* whose questions are asked */
+    uint32_t question;
+    bool is_understood; /* the answer to the question before, or none came */
+
+    uint64_t due_at_ms;     /* of the next probe */
+    uint64_t probed_at_ms;  /* the last probe was sent */
+    uint32_t success_count; /* in a row */
+    uint32_t failure_count; /* in a row */
+    uint64_t busy_since_ms; /* probes time out, other requests are answered; 0: not so */
+    bool was_ready;         /* when it was last looked at */
+
+    struct gv_engine_info info;
+    struct gv_engine_run last_run;    /* at the check before */
+    bool is_described;                /* the registry has `info` */
+    bool was_refused;                 /* a connection was, since `info` was last read */
+    const char *ready_reason;         /* static; what limits the use of a ready worker, or "" */
+    bool uses_client_key;             /* it has no key of its own, and its engine takes --api-key */
+    bool lacks_key;                   /* its engine wants a key that the router does not have */
+    uint64_t listed_count;            /* that of the probe when the last round began */
+    bool learns_models;               /* it was registered without models */
+    bool learns_runtime;              /* it was registered without a runtime */
+    bool has_listed;                  /* /v1/models has named models in this round */
+    bool has_ever_listed;             /* then other answers do not replace its models */
+    uint32_t ignored_model_count;     /* as it was last logged */
+    struct gv_http_call *models_call; /* of model_refresh.c; NULL: none in progress */
+    uint64_t models_asked_at_ms;      /* the last time, for any reason */
+    struct gv_load_poll load_poll;
+    struct gv_silence_check silence_check;
+};
+
+/* An engine, and when the last byte came from it. */
+struct gv_heard {
+    uint32_t engine;
+    uint64_t at_ms;
+};
+
+struct gv_probe {
+    struct gv_loop *loop;
+    const struct gv_probe_shared *shared;
+    const struct gv_probe_events *events;
+    void *owner;
+    struct gv_timer *tick;               /* owned */
+    struct gv_endpoints *endpoints;      /* owned */
+    struct gv_list checks;               /* owned */
+    struct gv_health_check **by_index;   /* owned: the same checks, in GV_WORKERS_MAX places */
+    struct gv_http_calls calls;          /* owned: of health checks and load polls */
+    struct gv_http_calls silence_calls;  /* owned */
+    struct gv_model_entries models;      /* owned */
+    const struct gv_registry_view *view; /* a reference */
+    uint64_t sweep;                      /* grows by one with each tick */
+    uint64_t listed_count;               /* how often a worker's first models became known */
+    uint64_t swept_at_ms;
+    uint64_t running_since_ms; /* this process has not stood still since */
+    struct gv_heard heard[2];  /* the two engines heard last */
+    uint32_t first;            /* position in the view where the next sweep starts */
+    uint32_t trie_count;       /* tries whose model has been looked at */
+};
+
+/* ---- health_check.c ---- */
+
+/** The worker as the registry has it now; NULL: it was removed. Borrowed until the next call. */
+const struct gv_worker *gv_health_check_worker(struct gv_health_check *check);
+
+uint64_t gv_health_check_now_ms(const struct gv_health_check *check);
+
+/** Time has passed: send a probe when one is due or a loop could not connect to the worker. */
+void gv_health_check_tick(struct gv_health_check *check);
+
+/** A GET to `worker`, which is the worker of `check` and the owner that `on_done` gets. */
+struct gv_http_call_request gv_health_check_get(struct gv_health_check *check,
+                                                const struct gv_worker *worker, const char *path,
+                                                uint64_t timeout_ms, gv_http_call_fn on_done);
+
+/* ---- health_state.c ---- */
+
+/** Set the worker's state in the registry, and report a change to the mesh. */
+void gv_health_check_set_state(struct gv_health_check *check, enum gv_worker_state state,
+                               const char *reason);
+
+/** The probe succeeded and the worker is what it was registered as: ready after enough of these. */
+void gv_health_check_pass(struct gv_health_check *check);
+
+/** The probe failed for all ranks of the engine: not ready after enough of these.
+ * `is_refused`: no connection was made. */
+void gv_health_check_fail(struct gv_health_check *check, const char *reason, bool is_refused);
+
+/** The probe timed out at an engine that answers other requests: it counts neither way. */
+void gv_health_check_skip(struct gv_health_check *check);
+
+/** The worker must get no requests until its registration or its engine has been corrected. */
+void gv_health_check_refuse(struct gv_health_check *check, const char *reason);
+
+/** Not ready at once, with all ranks of the engine; the next probes decide when it is again. */
+void gv_health_check_take_out(struct gv_health_check *check, const char *reason);
+
+/** Not ready at once if the source of `worker`, which is that of `check`, says so. */
+void gv_health_check_follow_source(struct gv_health_check *check, const struct gv_worker *worker);
+
+/** End this round and send the next probe soon. */
+void gv_health_check_retry(struct gv_health_check *check);
+
+/** The worker was registered anew: start over. */
+void gv_health_check_restart(struct gv_health_check *check, const struct gv_worker *worker);
+
+/* ---- engine_info.c ---- */
+
+/** All questions were asked and check->info holds the answers: update the registry, then end the
+ * round with gv_health_check_pass(), _refuse() or _retry(). */
+void gv_engine_info_apply(struct gv_health_check *check);
+
+/** The engine was asked for its models only, and `leader` has them: update the registry. A
+ * gv_rank_fn. */
+void gv_engine_info_apply_models(struct gv_health_check *check,
+                                 const struct gv_health_check *leader, const char *text);
+
+/* ---- load_poll.c ---- */
+
+/** Time has passed: ask for the load when that is due and no other node has asked. */
+void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *worker);
+
+/* ---- model_refresh.c ---- */
+
+/** Before the checks are looked at: note whether another node has served an unknown model. */
+void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_view *view,
+                            uint64_t now_ms);
+
+/** Time has passed: ask for the models if a request has named an unknown one since. */
+void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker *worker);
+
+/* ---- silence.c ---- */
+
+/** Before the checks are looked at: note which engines were heard last, and whether this process
+ * has stood still. */
+void gv_silence_checks_begin(struct gv_probe *probe, const struct gv_registry_view *view,
+                             uint64_t now_ms);
+
+/** Time has passed: take the engine out if it is silent while requests wait there. */
+void gv_silence_check_tick(struct gv_health_check *check, const struct gv_worker *worker,
+                           const struct gv_registry_view *view);
+
+/* ---- ranks.c ---- */
+
+/** Are these two ranks of one engine? They are neighbours in the registry's view. */
+bool gv_ranks_are_siblings(const struct gv_worker *one, const struct gv_worker *other);
+
+/** The rank in the worker's URL; only for one that has a rank. */
+uint32_t gv_rank_of(const struct gv_worker *worker);
+
+/** The check that probes the engine for this worker: its own, unless it is a rank. */
+struct gv_health_check *gv_ranks_leader(struct gv_health_check *check);
+
+/** `leader` is the check whose result applies. */
+typedef void (*gv_rank_fn)(struct gv_health_check *check, const struct gv_health_check *leader,
+                           const char *text);
+
+/** Apply a result to all ranks that `check` probes for, itself last. */
+void gv_ranks_apply(struct gv_health_check *check, gv_rank_fn apply, const char *text);
+
+#endif

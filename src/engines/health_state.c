@@ -1,0 +1,201 @@
+/*
+ * health_state.c - from the results of health checks to the state of a worker. See health_check.h.
+ *
+ * A worker changes between READY and NOT_READY after a number of equal results in a row. What it
+ * was registered with (struct gv_worker_health) goes before the options of this node.
+ *
+ * A worker that its source calls unready is never READY. It is probed like any other that is not,
+ * so that a restart of its engine is noticed and it returns as soon as the source agrees.
+ */
+#include "engines/health_check.h"
+
+#include "grapevine/base/log.h"
+#include "grapevine/routing/labels.h"
+#include <string.h>
+
+#define RETRY_MS  1000u /* between probes of a worker that is not ready */
+#define RISING_MS 50u   /* between successful probes of a worker that is about to be ready */
+
+static const char unready_reason[] = "its pod is not ready: see kubectl describe pod";
+
+void gv_health_check_set_state(struct gv_health_check *check, enum gv_worker_state state,
+                               const char *reason)
+{
+    struct gv_probe *probe = check->probe;
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    if (worker != NULL && state == GV_WORKER_READY && gv_worker_is_unready(worker)) {
+        state = GV_WORKER_NOT_READY;
+        reason = unready_reason;
+    }
+    if (worker == NULL || worker->state == GV_WORKER_DRAINING ||
+        (worker->state == state && strcmp(worker->reason, reason) == 0)) {
+        return;
+    }
+    bool has_changed = worker->state != state;
+    if (gv_registry_set_state(probe->shared->registry, gv_slice_text(check->url), state, reason,
+                              gv_clock_wall_ms()) != GV_OK) {
+        return;
+    }
+    check->was_ready =
+        state == GV_WORKER_READY; /* it may be registered anew before the next tick */
+    if (check->was_ready) {
+        gv_activity_approve(probe->shared->activity, check->endpoint->engine);
+    }
+    worker = gv_health_check_worker(check);
+    if (worker == NULL || !has_changed) {
+        return;
+    }
+    gv_log(state == GV_WORKER_READY ? GV_LOG_INFO : GV_LOG_WARN, "worker.state",
+           GV_STR("worker", check->url), GV_STR("state", gv_worker_state_name(state)),
+           GV_STR("pool", gv_pool_name(worker->pool)), GV_STR("reason", reason));
+    probe->events->on_opinion(probe->owner, worker);
+}
+
+/* ---- when the next probe is due ---- */
+
+static uint64_t interval_ms(struct gv_health_check *check)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    return worker != NULL && worker->health.interval_ms > 0
+               ? worker->health.interval_ms
+               : check->probe->shared->config->health_interval_ms;
+}
+
+static uint64_t retry_ms(struct gv_health_check *check)
+{
+    uint64_t interval = interval_ms(check);
+    return interval < RETRY_MS ? interval : RETRY_MS;
+}
+
+static void end_round(struct gv_health_check *check, uint64_t wait_ms)
+{
+    check->step = GV_HEALTH_CHECK_IDLE;
+    check->due_at_ms = gv_health_check_now_ms(check) + wait_ms;
+}
+
+/* The probes of ready workers are spread over a tenth of the interval. */
+static void end_round_ready(struct gv_health_check *check)
+{
+    uint64_t interval = interval_ms(check);
+    uint64_t spread = interval / 10 + 1;
+    end_round(check, interval - (uint64_t)check->index * 7919 % spread);
+}
+
+void gv_health_check_retry(struct gv_health_check *check)
+{
+    end_round(check, retry_ms(check));
+}
+
+/* ---- success ---- */
+
+void gv_health_check_pass(struct gv_health_check *check)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    if (worker == NULL) {
+        gv_health_check_retry(check);
+        return;
+    }
+    uint32_t threshold = worker->health.success_threshold > 0
+                             ? worker->health.success_threshold
+                             : check->probe->shared->config->health_success_threshold;
+    if (worker->state != GV_WORKER_READY && check->success_count < threshold) {
+        uint64_t wait_ms = retry_ms(check);
+        end_round(check, wait_ms < RISING_MS ? wait_ms : RISING_MS);
+        return;
+    }
+    bool was_ready = worker->state == GV_WORKER_READY;
+    bool is_unready = gv_worker_is_unready(worker);
+    gv_health_check_set_state(check, GV_WORKER_READY, check->ready_reason);
+    if (is_unready) {
+        gv_health_check_retry(check);
+        return;
+    }
+    if (!was_ready) {
+        check->was_ready = true; /* even if it was registered anew meanwhile: then it starts over */
+    }
+    end_round_ready(check);
+}
+
+/* ---- failure ---- */
+
+static void fail(struct gv_health_check *check, const struct gv_health_check *leader,
+                 const char *reason)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    uint32_t threshold = worker != NULL && worker->health.failure_threshold > 0
+                             ? worker->health.failure_threshold
+                             : check->probe->shared->config->health_failure_threshold;
+    (void)leader;
+    check->success_count = 0;
+    check->failure_count += 1;
+    if (check->failure_count >= threshold) {
+        gv_health_check_set_state(check, GV_WORKER_NOT_READY, reason);
+    }
+    gv_health_check_retry(check);
+}
+
+static void fail_refused(struct gv_health_check *check, const struct gv_health_check *leader,
+                         const char *reason)
+{
+    check->was_refused = check->was_refused || check->is_described;
+    fail(check, leader, reason);
+}
+
+void gv_health_check_fail(struct gv_health_check *check, const char *reason, bool is_refused)
+{
+    gv_ranks_apply(check, is_refused ? fail_refused : fail, reason);
+}
+
+static void skip(struct gv_health_check *check, const struct gv_health_check *leader,
+                 const char *text)
+{
+    (void)text;
+    check->busy_since_ms = leader->busy_since_ms;
+    gv_health_check_retry(check);
+}
+
+void gv_health_check_skip(struct gv_health_check *check)
+{
+    gv_ranks_apply(check, skip, NULL);
+}
+
+static void take_out(struct gv_health_check *check, const struct gv_health_check *leader,
+                     const char *reason)
+{
+    (void)leader;
+    check->success_count = 0;
+    gv_health_check_set_state(check, GV_WORKER_NOT_READY, reason);
+    uint64_t soon_ms = gv_health_check_now_ms(check) + retry_ms(check);
+    check->due_at_ms = check->due_at_ms < soon_ms ? check->due_at_ms : soon_ms;
+}
+
+void gv_health_check_take_out(struct gv_health_check *check, const char *reason)
+{
+    gv_ranks_apply(check, take_out, reason);
+}
+
+void gv_health_check_follow_source(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    if ((worker->state == GV_WORKER_READY || worker->state == GV_WORKER_PENDING) &&
+        gv_worker_is_unready(worker)) {
+        take_out(check, check, unready_reason);
+    }
+}
+
+void gv_health_check_refuse(struct gv_health_check *check, const char *reason)
+{
+    check->is_described = false;
+    check->success_count = 0;
+    gv_health_check_set_state(check, GV_WORKER_REFUSED, reason);
+    gv_health_check_retry(check);
+}
+
+void gv_health_check_restart(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    check->was_ready = false;
+    check->is_described = false;
+    check->learns_models = worker->model_count == 0;
+    check->success_count = 0;
+    check->failure_count = 0;
+    check->due_at_ms = 0;
+}

@@ -1,0 +1,105 @@
+/* engine.c - see engine.h: the table of kinds, and how a kind is identified. */
+#include "grapevine/engines/engine.h"
+
+#include "engines/kinds/scrape.h"
+#include <string.h>
+
+#define ENGINE_ROW(name) &gv_engine_##name,
+static const struct gv_engine *const rows[] = {GV_ENGINE_LIST(ENGINE_ROW)};
+#undef ENGINE_ROW
+
+#define ROW_COUNT (sizeof rows / sizeof rows[0])
+
+/* In an order that asks each engine as few questions as possible. A kind that `owned_by` or its
+ * metrics identify needs no question here. */
+static const struct gv_engine_question unknown_questions[] = {
+    {"/server_info", GV_ENGINE_ALWAYS, gv_sglang_read_server_info},
+    {"/get_server_info", GV_ENGINE_UNLESS_UNDERSTOOD, gv_sglang_read_server_info},
+    {"/version", GV_ENGINE_FOR_RUNTIME, gv_vllm_read_version},
+    {"/model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
+    {"/get_model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
+    {"/metrics", GV_ENGINE_FOR_RUN, gv_engine_read_metrics},
+    {NULL, GV_ENGINE_ALWAYS, NULL},
+};
+
+static const struct gv_engine unknown = {.name = "", .questions = unknown_questions};
+
+const struct gv_engine *gv_engine_find(const char *runtime)
+{
+    for (size_t i = 0; i < ROW_COUNT; i++) {
+        if (strcmp(rows[i]->name, runtime) == 0) {
+            return rows[i];
+        }
+    }
+    return &unknown;
+}
+
+bool gv_engines_take_any_model(const struct gv_registry_view *view)
+{
+    const char *model = NULL;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->state == GV_WORKER_DRAINING) {
+            continue;
+        }
+        if (worker->model_count != 1 || !gv_engine_find(worker->runtime)->takes_any_model ||
+            (model != NULL && strcmp(model, worker->models[0]) != 0)) {
+            return false;
+        }
+        model = worker->models[0];
+    }
+    return model != NULL;
+}
+
+static void identify_by_owner(struct gv_engine_info *info, const char *owner)
+{
+    for (size_t i = 0; i < ROW_COUNT && owner != NULL; i++) {
+        const char *const *names = rows[i]->owned_by;
+        for (size_t j = 0; j < GV_ENGINE_OWNERS_MAX && names[j] != NULL; j++) {
+            if (strcmp(names[j], owner) == 0) {
+                gv_engine_info_set_runtime(info, rows[i]->name);
+            }
+        }
+    }
+}
+
+bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body)
+{
+    json_t *json = gv_json_parse(body);
+    json_t *data = json_object_get(json, "data");
+    bool is_understood = json_is_array(data);
+    size_t i;
+    json_t *item;
+    json_array_foreach(data, i, item)
+    {
+        gv_engine_info_add_model(info, json_string_value(json_object_get(item, "id")));
+        identify_by_owner(info, json_string_value(json_object_get(item, "owned_by")));
+    }
+    json_decref(json);
+    return is_understood;
+}
+
+/* The kind that names its metrics like this; NULL: none. */
+static const struct gv_engine *find_by_metrics(struct gv_slice text)
+{
+    struct gv_scrape_sample sample;
+    while (gv_scrape_next(&text, &sample)) {
+        for (size_t i = 0; i < ROW_COUNT; i++) {
+            const char *prefix = rows[i]->metric_prefix;
+            if (prefix != NULL && gv_slice_starts_with(sample.name, prefix)) {
+                return rows[i];
+            }
+        }
+    }
+    return NULL;
+}
+
+bool gv_engine_read_metrics(struct gv_engine_info *info, struct gv_slice body)
+{
+    const struct gv_engine *engine = find_by_metrics(body);
+    if (engine == NULL) {
+        return gv_scrape_run(body, NULL, &info->run);
+    }
+    gv_engine_info_set_runtime(info, engine->name);
+    return engine->read_metrics(info, body);
+}

@@ -1,0 +1,80 @@
+/*
+ * llamacpp.c - llama.cpp: one model, and slots that each hold one prompt.
+ *
+ * It ignores the model that a request names. /metrics exists when it was started with --metrics,
+ * /slots unless it was started with --no-slots. Closing the connection aborts a request.
+ */
+#include "engines/kinds/scrape.h"
+#include "grapevine/engines/engine.h"
+
+#define CAPACITY_MAX_TOKENS UINT64_C(1000000000000000) /* a larger number is ignored */
+
+/* Each slot keeps the KV cache of its last prompt, of up to n_ctx tokens. */
+static bool read_props(struct gv_engine_info *info, struct gv_slice body)
+{
+    json_t *json = gv_json_parse(body);
+    const json_t *settings = json_object_get(json, "default_generation_settings");
+    uint64_t slot_count = gv_json_uint(json, "total_slots");
+    uint64_t slot_tokens = gv_json_uint(settings, "n_ctx");
+    const char *marker = json_string_value(json_object_get(json, "media_marker"));
+    bool is_understood = slot_count > 0 && slot_tokens > 0;
+    if (marker != NULL) { /* stands for images in a prompt; random, so that no user can write it */
+        (void)gv_slice_copy_text(gv_slice_text(marker), info->run.nonce, sizeof info->run.nonce);
+    }
+    if (is_understood && slot_tokens <= CAPACITY_MAX_TOKENS / slot_count) {
+        info->capacity_tokens = slot_count * slot_tokens;
+    }
+    json_decref(json);
+    return is_understood;
+}
+
+static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
+{
+    return gv_scrape_run(body, "llamacpp:prompt_tokens_total", &info->run);
+}
+
+static uint32_t read_load_metrics(struct gv_slice body, struct gv_engine_load *loads)
+{
+    static const struct gv_scrape_gauge gauges[] = {
+        {"llamacpp:requests_processing", GV_SCRAPE_RUNNING},
+        {"llamacpp:requests_deferred", GV_SCRAPE_WAITING},
+        {"llamacpp:kv_cache_usage_ratio", GV_SCRAPE_USAGE}, /* in older versions */
+        {NULL, GV_SCRAPE_RUNNING},
+    };
+    return gv_scrape_loads(body, gauges, "rank", loads);
+}
+
+/* Requests that wait for a slot are not in it. */
+static uint32_t read_slots(struct gv_slice body, struct gv_engine_load *loads)
+{
+    json_t *json = gv_json_parse(body);
+    bool is_understood = json_array_size(json) > 0;
+    loads[0] = (struct gv_engine_load){.rank = 0};
+    for (size_t i = 0; i < json_array_size(json); i++) {
+        loads[0].running +=
+            json_is_true(json_object_get(json_array_get(json, i), "is_processing")) ? 1 : 0;
+    }
+    json_decref(json);
+    return is_understood ? 1 : 0;
+}
+
+static const struct gv_engine_question questions[] = {
+    {"/props", GV_ENGINE_ALWAYS, read_props},
+    {"/metrics", GV_ENGINE_FOR_RUN, read_metrics},
+    {NULL, GV_ENGINE_ALWAYS, NULL},
+};
+
+const struct gv_engine gv_engine_llamacpp = {
+    .name = "llamacpp",
+    .owned_by = {"llamacpp"},
+    .metric_prefix = "llamacpp:",
+    .read_metrics = read_metrics,
+    .questions = questions,
+    .loads = {{"/metrics", read_load_metrics}, {"/slots", read_slots}},
+    .lists_without_key = true,
+    .takes_any_model = true,
+    .continues_chat = true,
+    .continues_reasoning = true,
+    .has_no_default_limit = true,
+    .tokenize_member = "content",
+};

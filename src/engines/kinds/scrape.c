@@ -1,0 +1,195 @@
+/* scrape.c - see scrape.h. */
+#include "engines/kinds/scrape.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define VALUE_MAX   1e18
+#define START_MAX_S 1e12 /* more seconds would not fit as milliseconds */
+#define RANK_MAX    65535
+
+static struct gv_slice take_line(struct gv_slice *text)
+{
+    const uint8_t *end = text->len == 0 ? NULL : memchr(text->data, '\n', text->len);
+    size_t len = end == NULL ? text->len : (size_t)(end - text->data);
+    struct gv_slice line = gv_slice_of(text->data, len);
+    size_t used = end == NULL ? len : len + 1;
+    *text = gv_slice_of(text->data + used, text->len - used);
+    return line;
+}
+
+static bool read_number(struct gv_slice slice, double *value)
+{
+    char text[40];
+    if (slice.len == 0 || !gv_slice_copy_text(slice, text, sizeof text)) {
+        return false;
+    }
+    char *end = NULL;
+    double number = strtod(text, &end);
+    if (end == text || !(number >= 0 && number <= VALUE_MAX)) { /* written so that NaN fails */
+        return false;
+    }
+    *value = number;
+    return true;
+}
+
+/* Labels end at the first closing brace outside of quotes. */
+static size_t find_labels_end(struct gv_slice line, size_t from)
+{
+    bool is_quoted = false;
+    for (size_t i = from; i < line.len; i++) {
+        if (is_quoted && line.data[i] == '\\') {
+            i += 1;
+        } else if (line.data[i] == '"') {
+            is_quoted = !is_quoted;
+        } else if (!is_quoted && line.data[i] == '}') {
+            return i;
+        }
+    }
+    return line.len;
+}
+
+static bool read_line(struct gv_slice line, struct gv_scrape_sample *sample)
+{
+    size_t at = 0;
+    while (at < line.len && line.data[at] != '{' && line.data[at] != ' ') {
+        at += 1;
+    }
+    if (at == 0 || at == line.len || line.data[0] == '#') {
+        return false;
+    }
+    sample->name = gv_slice_of(line.data, at);
+    sample->labels = gv_slice_of(line.data, 0);
+    if (line.data[at] == '{') {
+        size_t end = find_labels_end(line, at + 1);
+        if (end == line.len) {
+            return false;
+        }
+        sample->labels = gv_slice_of(line.data + at + 1, end - at - 1);
+        at = end + 1;
+    }
+    struct gv_slice rest = gv_slice_trim(gv_slice_of(line.data + at, line.len - at));
+    const uint8_t *blank = rest.len == 0 ? NULL : memchr(rest.data, ' ', rest.len);
+    rest.len = blank == NULL ? rest.len : (size_t)(blank - rest.data); /* a timestamp may follow */
+    return read_number(rest, &sample->value);
+}
+
+bool gv_scrape_next(struct gv_slice *text, struct gv_scrape_sample *sample)
+{
+    while (text->len > 0) {
+        if (read_line(take_line(text), sample)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gv_scrape_label(const struct gv_scrape_sample *sample, const char *name, double *value)
+{
+    struct gv_slice labels = sample->labels;
+    size_t name_len = strlen(name);
+    for (size_t i = 0; i + name_len + 2 < labels.len; i++) {
+        bool is_start = i == 0 || labels.data[i - 1] == ',' || labels.data[i - 1] == ' ';
+        if (!is_start || memcmp(labels.data + i, name, name_len) != 0 ||
+            memcmp(labels.data + i + name_len, "=\"", 2) != 0) {
+            continue;
+        }
+        const uint8_t *from = labels.data + i + name_len + 2;
+        size_t left = labels.len - i - name_len - 2;
+        const uint8_t *end = left == 0 ? NULL : memchr(from, '"', left);
+        return end != NULL && read_number(gv_slice_of(from, (size_t)(end - from)), value);
+    }
+    return false;
+}
+
+/* ---- what tells restarts ---- */
+
+static void set_start(struct gv_engine_run *run, double seconds)
+{
+    if (seconds > 0 && seconds <= START_MAX_S) {
+        snprintf(run->id, sizeof run->id, "%.3f", seconds);
+        run->started_wall_ms = (uint64_t)(seconds * 1000);
+    }
+}
+
+bool gv_scrape_run(struct gv_slice text, const char *prompt_tokens, struct gv_engine_run *run)
+{
+    bool has_start = false;
+    double sum = 0;
+    struct gv_scrape_sample sample;
+    while (gv_scrape_next(&text, &sample)) {
+        if (gv_slice_is(sample.name, "process_start_time_seconds")) {
+            set_start(run, sample.value);
+            has_start = run->id[0] != '\0';
+        } else if (prompt_tokens != NULL && gv_slice_is(sample.name, prompt_tokens)) {
+            sum += sample.value;
+            run->has_prompt_tokens = true;
+        }
+    }
+    if (run->has_prompt_tokens) {
+        run->prompt_tokens = sum;
+    }
+    return has_start || run->has_prompt_tokens;
+}
+
+/* ---- load ---- */
+
+/* The load of `rank`, added when it is new; NULL: there are too many ranks. */
+static struct gv_engine_load *get_load(struct gv_engine_load *loads, uint32_t *count, uint32_t rank)
+{
+    for (uint32_t i = 0; i < *count; i++) {
+        if (loads[i].rank == rank) {
+            return &loads[i];
+        }
+    }
+    if (*count == GV_ENGINE_RANKS_MAX) {
+        return NULL;
+    }
+    loads[*count] = (struct gv_engine_load){.rank = rank};
+    return &loads[(*count)++];
+}
+
+static uint32_t add_capped(uint32_t sum, double value)
+{
+    double total = (double)sum + value;
+    return total < (double)UINT32_MAX ? (uint32_t)total : UINT32_MAX;
+}
+
+static void add_value(struct gv_engine_load *load, enum gv_scrape_measure measure, double value)
+{
+    switch (measure) {
+    case GV_SCRAPE_RUNNING:
+        load->running = add_capped(load->running, value);
+        break;
+    case GV_SCRAPE_WAITING:
+        load->waiting = add_capped(load->waiting, value);
+        break;
+    case GV_SCRAPE_USAGE:
+        load->has_usage = true;
+        load->usage = value < 1 ? value : 1;
+        break;
+    }
+}
+
+uint32_t gv_scrape_loads(struct gv_slice text, const struct gv_scrape_gauge *gauges,
+                         const char *rank_label, struct gv_engine_load *loads)
+{
+    uint32_t count = 0;
+    struct gv_scrape_sample sample;
+    while (gv_scrape_next(&text, &sample)) {
+        const struct gv_scrape_gauge *gauge = gauges;
+        while (gauge->name != NULL && !gv_slice_is(sample.name, gauge->name)) {
+            gauge += 1;
+        }
+        double rank = 0;
+        (void)gv_scrape_label(&sample, rank_label, &rank);
+        struct gv_engine_load *load = gauge->name != NULL && rank <= RANK_MAX
+                                          ? get_load(loads, &count, (uint32_t)rank)
+                                          : NULL;
+        if (load != NULL) {
+            add_value(load, gauge->measure, sample.value);
+        }
+    }
+    return count;
+}

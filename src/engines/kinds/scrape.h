@@ -1,0 +1,47 @@
+/*
+ * scrape.h - reads /metrics of an engine: the text format of Prometheus.
+ *
+ * The kinds of engines say which names and labels they use; what these measure is common to them.
+ *
+ * Pure.
+ */
+#ifndef GV_ENGINES_HEALTH_SCRAPE_H
+#define GV_ENGINES_HEALTH_SCRAPE_H
+
+#include "grapevine/engines/info.h"
+
+/* One line: name{labels} value. Borrowed from the text. */
+struct gv_scrape_sample {
+    struct gv_slice name;
+    struct gv_slice labels; /* what is between the braces; may be empty */
+    double value;           /* from 0 to 1e18 */
+};
+
+enum gv_scrape_measure {
+    GV_SCRAPE_RUNNING = 0, /* requests */
+    GV_SCRAPE_WAITING,     /* requests */
+    GV_SCRAPE_USAGE        /* share of the KV cache in use, 0 to 1 */
+};
+
+struct gv_scrape_gauge {
+    const char *name; /* NULL ends a list */
+    enum gv_scrape_measure measure;
+};
+
+/** Take the next sample off `text`, past comments and lines that are not understood. false: there
+ * is none left. */
+bool gv_scrape_next(struct gv_slice *text, struct gv_scrape_sample *sample);
+
+/** The number in label `name`; false: it is missing or no number. */
+bool gv_scrape_label(const struct gv_scrape_sample *sample, const char *name, double *value);
+
+/** Read what tells restarts: the start time of the process, and the counter `prompt_tokens` (NULL:
+ * none), summed over its labels. false: neither is there. */
+bool gv_scrape_run(struct gv_slice text, const char *prompt_tokens, struct gv_engine_run *run);
+
+/** Read `gauges` by rank, which is in label `rank_label`; without that label the rank is 0. Returns
+ * the number of ranks, as gv_engine_read_loads_fn. */
+uint32_t gv_scrape_loads(struct gv_slice text, const struct gv_scrape_gauge *gauges,
+                         const char *rank_label, struct gv_engine_load *loads);
+
+#endif

@@ -1,0 +1,281 @@
+/*
+ * sglang.c - SGLang: one answer describes it, loads come by rank, requests abort by id.
+ *
+ * Older versions have the paths that begin with /get_; newer ones log a warning when these are
+ * asked, so they come last. /metrics exists when the engine was started with --enable-metrics.
+ */
+#include "engines/kinds/scrape.h"
+#include "grapevine/engines/engine.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* ---- /server_info, /get_server_info ---- */
+
+static void read_role(struct gv_engine_info *info, const json_t *json)
+{
+    const json_t *mode = json_object_get(json, "disaggregation_mode");
+    if (mode == NULL) {
+        return;
+    }
+    const char *name = json_string_value(mode); /* NULL for null, which is a regular engine */
+    info->has_role = true;
+    info->role = GV_POOL_REGULAR;
+    if (name != NULL && strcmp(name, "prefill") == 0) {
+        info->role = GV_POOL_PREFILL;
+    } else if (name != NULL && strcmp(name, "decode") == 0) {
+        info->role = GV_POOL_DECODE;
+    }
+}
+
+/* The first field that differs between two runs. A generation also tells restarts apart that happen
+ * within one step of the clock. */
+static void read_run(struct gv_engine_run *run, const json_t *json)
+{
+    static const char *const names[] = {"boot_id", "start_time_ms", "start_time", "started_at"};
+    const json_t *value = NULL;
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        value = json_object_get(json, names[i]);
+        if (json_is_string(value) || json_is_number(value)) {
+            break;
+        }
+    }
+    if (json_is_string(value)) {
+        (void)gv_slice_copy_text(gv_slice_text(json_string_value(value)), run->id, sizeof run->id);
+    } else if (json_is_number(value)) {
+        snprintf(run->id, sizeof run->id, "%.3f", json_number_value(value));
+    }
+    run->started_wall_ms = gv_json_uint(json, "start_time_ms");
+    if (gv_json_uint(json, "random_seed") > 0) {
+        snprintf(run->nonce, sizeof run->nonce, "%" PRIu64, gv_json_uint(json, "random_seed"));
+    }
+    uint64_t generation = gv_json_uint(json, "generation");
+    size_t len = strlen(run->id);
+    if (generation > 0 && len + 24 < sizeof run->id) {
+        snprintf(run->id + len, sizeof run->id - len, "#%" PRIu64, generation);
+    }
+    const json_t *uptime = json_object_get(json, "uptime_seconds");
+    double seconds = json_number_value(uptime != NULL ? uptime : json_object_get(json, "uptime"));
+    if (seconds > 0 && seconds < 1e12) {
+        run->uptime_ms = (uint64_t)(seconds * 1000);
+    }
+}
+
+/* Every rank has a KV cache of its own, and the numbers are of one rank. `internal_states` has an
+ * element for each rank, in some versions only for the first. */
+static void read_capacity(struct gv_engine_info *info, const json_t *json)
+{
+    static const char *const names[] = {"max_total_num_tokens", "max_total_tokens"};
+    const json_t *states = json_object_get(json, "internal_states");
+    size_t state_count = json_array_size(states);
+    uint64_t rank_count = info->dp_size > 1 ? info->dp_size : 1;
+    uint64_t tokens = 0;
+    for (size_t i = 0; i < state_count; i++) {
+        const json_t *state = json_array_get(states, i);
+        uint64_t own = gv_json_uint(state, "max_total_num_tokens");
+        tokens +=
+            own > 0 ? own : gv_json_uint(json_object_get(state, "memory_usage"), "token_capacity");
+    }
+    if (tokens > 0 && state_count < rank_count) {
+        tokens = tokens / state_count * rank_count;
+    }
+    for (size_t i = 0; tokens == 0 && i < sizeof names / sizeof names[0]; i++) {
+        tokens = gv_json_uint(json, names[i]) * rank_count;
+    }
+    if (tokens > 0) {
+        info->capacity_tokens = tokens;
+    }
+}
+
+/* With HiCache the host's memory holds `hicache_ratio` times as much as the device, unless
+ * `hicache_size` gives it in GB. The size on the device is told in GiB. */
+static void read_tiers(struct gv_engine_info *info, const json_t *json)
+{
+    info->farthest = GV_TIER_DEVICE;
+    info->host_tokens = 0;
+    if (json_is_true(json_object_get(json, "enable_lmcache"))) {
+        info->farthest = GV_TIER_HOST;
+    }
+    if (!json_is_true(json_object_get(json, "enable_hierarchical_cache"))) {
+        return;
+    }
+    const json_t *state = json_array_get(json_object_get(json, "internal_states"), 0);
+    double device_gib =
+        json_number_value(json_object_get(json_object_get(state, "memory_usage"), "kvcache"));
+    double host_gb = json_number_value(json_object_get(json, "hicache_size"));
+    double ratio = json_number_value(json_object_get(json, "hicache_ratio"));
+    if (host_gb > 0) {
+        ratio = device_gib > 0 ? host_gb * 1e9 / (device_gib * GV_ENGINE_GIB) : 0;
+    }
+    double tokens = ratio * (double)info->capacity_tokens / (info->dp_size > 1 ? info->dp_size : 1);
+    bool has_storage = json_is_string(json_object_get(json, "hicache_storage_backend"));
+    info->host_tokens = tokens > 0 && tokens <= GV_ENGINE_TOKENS_MAX ? (uint64_t)tokens : 0;
+    info->farthest = has_storage ? GV_TIER_DISK : GV_TIER_HOST;
+}
+
+static uint16_t port_of_rank(uint16_t first, uint32_t rank)
+{
+    return first != 0 && first + rank <= UINT16_MAX ? (uint16_t)(first + rank) : 0;
+}
+
+/* The value of --kv-events-config: a JSON object inside of a text. */
+static void read_kv_events(struct gv_engine_info *info, const json_t *json)
+{
+    const char *text = json_string_value(json_object_get(json, "kv_events_config"));
+    json_t *config = text != NULL ? gv_json_parse(gv_slice_text(text)) : NULL;
+    struct gv_kv_ports first = gv_json_kv_ports(config);
+    for (uint32_t rank = 0; rank < GV_ENGINE_RANKS_MAX; rank++) {
+        info->kv_ports[rank] = (struct gv_kv_ports){.events = port_of_rank(first.events, rank),
+                                                    .replay = port_of_rank(first.replay, rank)};
+    }
+    json_decref(config);
+}
+
+/* vLLM has a path /server_info for its developers, with other fields. */
+static void identify(struct gv_engine_info *info, const json_t *json)
+{
+    static const char *const own[] = {"disaggregation_mode", "max_total_num_tokens", "tp_size",
+                                      "internal_states"};
+    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++) {
+        if (json_object_get(json, own[i]) != NULL) {
+            gv_engine_info_set_runtime(info, "sglang");
+        }
+    }
+}
+
+/* Used only when /v1/models has named no model. */
+static void read_model(struct gv_engine_info *info, const json_t *json)
+{
+    static const char *const names[] = {"served_model_name", "model_path"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0] && info->model_count == 0; i++) {
+        gv_engine_info_add_model(info, json_string_value(json_object_get(json, names[i])));
+    }
+}
+
+bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice body)
+{
+    json_t *json = gv_json_parse(body);
+    bool is_understood = json_is_object(json);
+    if (is_understood) {
+        read_model(info, json);
+        read_role(info, json);
+        uint64_t dp_size = gv_json_uint(json, "dp_size");
+        info->dp_size = dp_size <= GV_ENGINE_RANKS_MAX ? (uint32_t)dp_size : 0;
+        read_capacity(info, json);
+        read_tiers(info, json);
+        uint64_t page_size = gv_json_uint(json, "page_size");
+        info->block_tokens = page_size <= UINT16_MAX ? (uint16_t)page_size : 0;
+        read_kv_events(info, json);
+        read_run(&info->run, json);
+        identify(info, json);
+    }
+    json_decref(json);
+    return is_understood;
+}
+
+/* ---- /model_info, /get_model_info ---- */
+
+bool gv_sglang_read_model_info(struct gv_engine_info *info, struct gv_slice body)
+{
+    json_t *json = gv_json_parse(body);
+    bool is_understood = json_is_object(json);
+    read_model(info, json);
+    json_decref(json);
+    return is_understood;
+}
+
+/* ---- load ---- */
+
+static uint32_t read_count(const json_t *json, const char *name)
+{
+    uint64_t number = gv_json_uint(json, name);
+    return number < UINT32_MAX ? (uint32_t)number : UINT32_MAX;
+}
+
+/* An element of /v1/loads, or of /get_load, which has other names for some fields. */
+static void read_rank(const json_t *json, uint32_t position, struct gv_engine_load *load)
+{
+    const json_t *rank = json_object_get(json, "dp_rank");
+    const json_t *usage = json_object_get(json, "token_usage");
+    *load = (struct gv_engine_load){.rank = position};
+    if (json_is_integer(rank) && json_integer_value(rank) >= 0) {
+        load->rank = read_count(json, "dp_rank");
+    }
+    load->used_tokens = gv_json_uint(json, "num_used_tokens");
+    if (load->used_tokens == 0) {
+        load->used_tokens = gv_json_uint(json, "num_tokens");
+    }
+    load->waiting = read_count(json, "num_waiting_reqs");
+    load->running = read_count(json, "num_running_reqs");
+    uint32_t total = read_count(json, "num_reqs"); /* of /get_load: running and waiting */
+    if (load->running == 0 && total > load->waiting) {
+        load->running = total - load->waiting;
+    }
+    double share = json_number_value(usage);
+    uint64_t capacity = gv_json_uint(json, "max_total_num_tokens");
+    if (!json_is_number(usage) && capacity > 0) {
+        share = (double)load->used_tokens / (double)capacity;
+    }
+    load->has_usage = json_is_number(usage) || capacity > 0;
+    load->usage = share < 0 ? 0 : share > 1 ? 1 : share;
+}
+
+static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
+{
+    json_t *json = gv_json_parse(body);
+    const json_t *ranks = json_is_array(json) ? json : json_object_get(json, "loads");
+    uint32_t count = 0;
+    for (size_t i = 0; i < json_array_size(ranks) && count < GV_ENGINE_RANKS_MAX; i++) {
+        const json_t *item = json_array_get(ranks, i);
+        if (json_is_object(item)) {
+            read_rank(item, count, &loads[count]);
+            count += 1;
+        }
+    }
+    json_decref(json);
+    return count;
+}
+
+/* ---- /metrics ---- */
+
+static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
+{
+    return gv_scrape_run(body, "sglang:prompt_tokens_total", &info->run);
+}
+
+static uint32_t read_load_metrics(struct gv_slice body, struct gv_engine_load *loads)
+{
+    static const struct gv_scrape_gauge gauges[] = {
+        {"sglang:num_running_reqs", GV_SCRAPE_RUNNING},
+        {"sglang:num_queue_reqs", GV_SCRAPE_WAITING},
+        {"sglang:token_usage", GV_SCRAPE_USAGE},
+        {NULL, GV_SCRAPE_RUNNING},
+    };
+    return gv_scrape_loads(body, gauges, "dp_rank", loads);
+}
+
+static const struct gv_engine_question questions[] = {
+    {"/server_info", GV_ENGINE_ALWAYS, gv_sglang_read_server_info},
+    {"/get_server_info", GV_ENGINE_UNLESS_UNDERSTOOD, gv_sglang_read_server_info},
+    {"/model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
+    {"/get_model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
+    {"/metrics", GV_ENGINE_FOR_RUN, read_metrics},
+    {NULL, GV_ENGINE_ALWAYS, NULL},
+};
+
+const struct gv_engine gv_engine_sglang = {
+    .name = "sglang",
+    .owned_by = {"sglang", "nvidia"}, /* NVIDIA's builds of SGLang say "nvidia" */
+    .metric_prefix = "sglang:",
+    .rerank_path = "/v1/rerank",
+    .read_metrics = read_metrics,
+    .questions = questions,
+    .loads = {{"/v1/loads?include=core,queues,memory", read_loads},
+              {"/get_load", read_loads},
+              {"/metrics", read_load_metrics}},
+    .abort_path = "/abort_request",
+    .continues_chat = true,
+    .tokenize_member = "prompt",
+    .takes_rank_field = true,
+};

@@ -1,0 +1,181 @@
+/*
+ * vllm.c - vLLM: nearly everything is in its metrics, which are labelled by rank.
+ *
+ * The header X-Data-Parallel-Rank chooses the rank of a request. Closing the connection aborts it.
+ */
+#include "engines/kinds/scrape.h"
+#include "grapevine/engines/engine.h"
+
+#include <stdio.h>
+
+bool gv_vllm_read_version(struct gv_engine_info *info, struct gv_slice body)
+{
+    json_t *json = gv_json_parse(body);
+    bool is_understood = json_is_string(json_object_get(json, "version"));
+    if (is_understood) {
+        gv_engine_info_set_runtime(info, "vllm");
+    }
+    json_decref(json);
+    return is_understood;
+}
+
+/* The ranks found so far, in the order of their first line. */
+struct ranks {
+    uint32_t count;
+    double numbers[GV_ENGINE_RANKS_MAX];
+};
+
+/* false: it was there already, or there are too many. */
+static bool add_rank(struct ranks *ranks, double number)
+{
+    for (uint32_t i = 0; i < ranks->count; i++) {
+        if (ranks->numbers[i] == number) {
+            return false;
+        }
+    }
+    if (ranks->count == GV_ENGINE_RANKS_MAX) {
+        return false;
+    }
+    ranks->numbers[ranks->count++] = number;
+    return true;
+}
+
+/* A process that serves only some ranks of a larger engine labels them with their numbers there,
+ * but cannot be asked for one of them by that number. Then the result is 0, unknown. */
+static uint32_t rank_count(const struct ranks *ranks)
+{
+    for (uint32_t i = 0; i < ranks->count; i++) {
+        if (ranks->numbers[i] >= ranks->count) {
+            return 0;
+        }
+    }
+    return ranks->count;
+}
+
+/*
+ * There is one cache_config_info for each rank. kv_cache_size_tokens is the capacity of that rank.
+ * In versions without it, the capacity is blocks times tokens in a block, and each line has the
+ * blocks of all ranks.
+ */
+static uint64_t read_capacity(struct gv_slice text, struct ranks *ranks)
+{
+    double sum = 0;
+    double all = 0;
+    struct gv_scrape_sample sample;
+    while (gv_scrape_next(&text, &sample)) {
+        double rank = 0;
+        double tokens = 0;
+        double block_tokens = 0;
+        double block_count = 0;
+        if (!gv_slice_is(sample.name, "vllm:cache_config_info")) {
+            continue;
+        }
+        (void)gv_scrape_label(&sample, "engine", &rank);
+        if (add_rank(ranks, rank) && gv_scrape_label(&sample, "kv_cache_size_tokens", &tokens)) {
+            sum += tokens;
+        }
+        if (gv_scrape_label(&sample, "block_size", &block_tokens) &&
+            gv_scrape_label(&sample, "num_gpu_blocks", &block_count) &&
+            block_tokens * block_count > all) {
+            all = block_tokens * block_count;
+        }
+    }
+    double tokens = sum > 0 ? sum : all;
+    return tokens <= GV_ENGINE_TOKENS_MAX ? (uint64_t)tokens : 0;
+}
+
+/* --kv-offloading-size is in GiB. How many tokens these are follows only if the size on the device
+ * was given in bytes, too. */
+static void read_cache_config(struct gv_engine_info *info, const struct gv_scrape_sample *sample)
+{
+    double host_gib = 0;
+    double device_bytes = 0;
+    double tokens = 0;
+    double block_tokens = 0;
+    if (gv_scrape_label(sample, "block_size", &block_tokens) && block_tokens <= UINT16_MAX) {
+        info->block_tokens = (uint16_t)block_tokens;
+    }
+    bool offloads = gv_scrape_label(sample, "kv_offloading_size", &host_gib) && host_gib > 0;
+    if (offloads && gv_scrape_label(sample, "kv_cache_memory_bytes", &device_bytes) &&
+        device_bytes > 0) {
+        double device_tokens =
+            (double)info->capacity_tokens / (info->dp_size > 1 ? info->dp_size : 1);
+        tokens = device_tokens * host_gib * GV_ENGINE_GIB / device_bytes;
+    }
+    info->farthest = offloads ? GV_TIER_HOST : GV_TIER_DEVICE;
+    info->host_tokens = tokens <= GV_ENGINE_TOKENS_MAX ? (uint64_t)tokens : 0;
+}
+
+/* A connector that is set up by --kv-transfer-config shows only in its hits. */
+static void read_tiers(struct gv_engine_info *info, struct gv_slice text)
+{
+    struct gv_scrape_sample sample;
+    info->has_connector_hits = false;
+    while (gv_scrape_next(&text, &sample)) {
+        if (gv_slice_is(sample.name, "vllm:cache_config_info")) {
+            read_cache_config(info, &sample);
+        } else if (gv_slice_is(sample.name, "vllm:external_prefix_cache_hits_total") &&
+                   sample.value > 0) {
+            info->has_connector_hits = true;
+        }
+    }
+}
+
+/* The configuration of KV cache events of each rank, with the ports that it really has. */
+static bool read_event_sources(struct gv_engine_info *info, struct gv_slice body)
+{
+    json_t *json = gv_json_parse(body);
+    bool is_understood = json_is_object(json);
+    for (unsigned rank = 0; is_understood && rank < GV_ENGINE_RANKS_MAX; rank++) {
+        char name[12];
+        (void)snprintf(name, sizeof name, "%u", rank);
+        info->kv_ports[rank] = gv_json_kv_ports(json_object_get(json, name));
+    }
+    json_decref(json);
+    return is_understood;
+}
+
+static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
+{
+    struct ranks ranks = {.count = 0};
+    bool has_run = gv_scrape_run(body, "vllm:prompt_tokens_total", &info->run);
+    uint64_t tokens = read_capacity(body, &ranks);
+    if (tokens > 0) {
+        info->capacity_tokens = tokens;
+    }
+    if (ranks.count > 0) {
+        info->dp_size = rank_count(&ranks);
+        read_tiers(info, body);
+    }
+    return has_run || tokens > 0;
+}
+
+static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
+{
+    static const struct gv_scrape_gauge gauges[] = {
+        {"vllm:num_requests_running", GV_SCRAPE_RUNNING},
+        {"vllm:num_requests_waiting", GV_SCRAPE_WAITING},
+        {"vllm:kv_cache_usage_perc", GV_SCRAPE_USAGE},
+        {"vllm:gpu_cache_usage_perc", GV_SCRAPE_USAGE}, /* in older versions */
+        {NULL, GV_SCRAPE_RUNNING},
+    };
+    return gv_scrape_loads(body, gauges, "engine", loads);
+}
+
+static const struct gv_engine_question questions[] = {
+    {"/metrics", GV_ENGINE_ALWAYS, read_metrics},
+    {"/kv_event_sources", GV_ENGINE_ALWAYS, read_event_sources},
+    {NULL, GV_ENGINE_ALWAYS, NULL},
+};
+
+const struct gv_engine gv_engine_vllm = {
+    .name = "vllm",
+    .owned_by = {"vllm"},
+    .metric_prefix = "vllm:",
+    .classify_path = "/classify",
+    .continues_chat = true,
+    .tokenize_member = "prompt",
+    .read_metrics = read_metrics,
+    .questions = questions,
+    .loads = {{"/metrics", read_loads}},
+};

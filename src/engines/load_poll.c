@@ -1,0 +1,248 @@
+/*
+ * load_poll.c - asks ready engines for their load, for the load table. See health_check.h.
+ *
+ * Each engine is asked every --load-monitor-interval by one node of the cluster. A report that
+ * another node received comes through the mesh and postpones this node's next poll. So the node
+ * that is due first polls, and another one takes over when it is gone. An engine with ranks is
+ * polled once for all of them, by the check of its first ready rank.
+ *
+ * Requests that an engine has beyond those of the cluster came from elsewhere: they are "foreign".
+ * Since requests begin and end during a poll, the larger of the cluster's counts before and after
+ * it is subtracted.
+ */
+#include "engines/health_check.h"
+
+#include "grapevine/base/metric.h"
+#include <string.h>
+
+#define TIMEOUT_MS     5000u
+#define SPREAD_DIVISOR 8u /* polls are spread over this fraction of the interval */
+
+static const struct gv_metric_family polls = {
+    .name = "gv_engine_polls_total",
+    .help = "Questions to engines about their load, by how they ended.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"outcome"}};
+
+static void count(const char *outcome)
+{
+    if (gv_metric_register(&polls) == GV_OK) {
+        const char *const values[] = {outcome};
+        gv_metric_add(gv_metric_get(&polls, values), 1);
+    }
+}
+
+static uint32_t in_flight(const struct gv_health_check *check, uint32_t index)
+{
+    struct gv_load load = gv_load_get(check->probe->shared->load, index);
+    uint64_t sum = (uint64_t)load.own_count + load.remote_count;
+    return sum < UINT32_MAX ? (uint32_t)sum : UINT32_MAX;
+}
+
+/* ---- reports ---- */
+
+static void report(struct gv_health_check *check, uint32_t index, uint32_t in_flight_before,
+                   const struct gv_engine_load *load)
+{
+    uint32_t now = in_flight(check, index);
+    uint64_t ours = now > in_flight_before ? now : in_flight_before;
+    uint64_t all = (uint64_t)load->running + load->waiting;
+    struct gv_load_report result = {
+        .at_ms = gv_health_check_now_ms(check),
+        .running = load->running,
+        .waiting = load->waiting,
+        .foreign = all > ours ? (uint32_t)(all - ours) : 0,
+        .usage_permille =
+            load->has_usage ? (uint32_t)(load->usage * 1000 + 0.5) : GV_LOAD_USAGE_UNKNOWN,
+        .used_tokens = load->used_tokens,
+        .is_own = true,
+    };
+    gv_load_hear(check->probe->shared->load, index, &result);
+}
+
+/* For a worker that stands for all ranks of its engine. */
+static void report_sum(struct gv_health_check *check, const struct gv_engine_load *loads,
+                       uint32_t rank_count)
+{
+    struct gv_engine_load sum = {.rank = 0};
+    uint32_t usage_count = 0;
+    for (uint32_t i = 0; i < rank_count; i++) {
+        sum.running += loads[i].running;
+        sum.waiting += loads[i].waiting;
+        sum.used_tokens += loads[i].used_tokens;
+        if (loads[i].has_usage) {
+            sum.usage += loads[i].usage;
+            usage_count += 1;
+        }
+    }
+    sum.has_usage = usage_count > 0;
+    sum.usage = usage_count > 0 ? sum.usage / usage_count : 0;
+    report(check, check->index, check->load_poll.in_flight[0], &sum);
+}
+
+/* For workers that are ranks: `worker`, and its siblings behind it in the view. */
+static void report_ranks(struct gv_health_check *check, const struct gv_worker *worker,
+                         const struct gv_engine_load *loads, uint32_t rank_count)
+{
+    const struct gv_registry_view *view = check->probe->view;
+    const struct gv_worker *end = view->workers + view->count;
+    for (const struct gv_worker *at = worker; at < end && gv_ranks_are_siblings(at, worker); at++) {
+        uint32_t rank = gv_rank_of(at);
+        for (uint32_t i = 0; i < rank_count; i++) {
+            if (loads[i].rank == rank) {
+                uint32_t before = rank < GV_ENGINE_RANKS_MAX ? check->load_poll.in_flight[rank] : 0;
+                report(check, at->index, before, &loads[i]);
+            }
+        }
+    }
+}
+
+/* ---- polls ---- */
+
+static void ask(struct gv_health_check *check, const struct gv_worker *worker);
+
+/* NULL: the kind of engine has no such question. */
+static const struct gv_engine_load_question *get_question(const struct gv_load_poll *poll)
+{
+    uint32_t number = poll->question;
+    if (number >= GV_ENGINE_LOADS_MAX || poll->engine->loads[number].path == NULL) {
+        return NULL;
+    }
+    return &poll->engine->loads[number];
+}
+
+/* After all questions were asked without success, the next round starts from the first. */
+static void ask_next(struct gv_health_check *check)
+{
+    struct gv_load_poll *poll = &check->load_poll;
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    poll->attempt_count += 1;
+    poll->question += 1;
+    if (get_question(poll) == NULL) {
+        poll->question = 0;
+    }
+    if (poll->attempt_count >= GV_ENGINE_LOADS_MAX || worker == NULL) {
+        count("not_understood");
+        return;
+    }
+    ask(check, worker);
+}
+
+static void on_answer(void *owner, const struct gv_http_call_response *response)
+{
+    struct gv_health_check *check = owner;
+    if (response->cause != GV_CAUSE_NONE) {
+        count(gv_cause_name(response->cause));
+        return;
+    }
+    struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
+    uint32_t rank_count =
+        response->status == 200 ? get_question(&check->load_poll)->read(response->body, loads) : 0;
+    if (rank_count == 0) {
+        ask_next(check);
+        return;
+    }
+    count("good");
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    if (check->endpoint->uri.dp_rank < 0) {
+        report_sum(check, loads, rank_count);
+    } else if (worker != NULL) {
+        report_ranks(check, worker, loads, rank_count);
+    }
+}
+
+/* Note what the cluster has in flight there before the poll. */
+static void note_in_flight(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    struct gv_load_poll *poll = &check->load_poll;
+    memset(poll->in_flight, 0, sizeof poll->in_flight);
+    if (check->endpoint->uri.dp_rank < 0) {
+        poll->in_flight[0] = in_flight(check, check->index);
+        return;
+    }
+    const struct gv_registry_view *view = check->probe->view;
+    const struct gv_worker *end = view->workers + view->count;
+    for (const struct gv_worker *at = worker; at < end && gv_ranks_are_siblings(at, worker); at++) {
+        uint32_t rank = gv_rank_of(at);
+        if (rank < GV_ENGINE_RANKS_MAX) {
+            poll->in_flight[rank] = in_flight(check, at->index);
+        }
+    }
+}
+
+static void ask(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    struct gv_load_poll *poll = &check->load_poll;
+    struct gv_http_call_request request =
+        gv_health_check_get(check, worker, get_question(poll)->path, TIMEOUT_MS, on_answer);
+    note_in_flight(check, worker);
+    enum gv_err ignored =
+        gv_http_call_start(&check->probe->calls, check->endpoint, &request, &poll->call);
+    (void)ignored; /* the next round tries again */
+}
+
+/* ---- when to poll ---- */
+
+static uint64_t interval_ms(const struct gv_health_check *check)
+{
+    return check->probe->shared->config->load_monitor_interval_ms;
+}
+
+/* A random delay, so that the nodes are not all due at the same moment. */
+static uint64_t spread_ms(const struct gv_health_check *check)
+{
+    uint64_t random;
+    gv_random_bytes(&random, sizeof random);
+    return random % (interval_ms(check) / SPREAD_DIVISOR + 1);
+}
+
+/* Is a ready rank in front of this one? Then that one polls for both. */
+static bool has_ready_sibling_before(const struct gv_health_check *check,
+                                     const struct gv_worker *worker)
+{
+    const struct gv_worker *first = check->probe->view->workers;
+    for (const struct gv_worker *at = worker;
+         at > first && gv_ranks_are_siblings(at - 1, worker);) {
+        at -= 1;
+        if (at->state == GV_WORKER_READY) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Also postpones the poll when another node has polled in time. */
+static bool is_due(struct gv_health_check *check, uint64_t now_ms)
+{
+    struct gv_load_poll *poll = &check->load_poll;
+    struct gv_load_report last;
+    if (now_ms < poll->due_at_ms) {
+        return false;
+    }
+    if (gv_load_heard(check->probe->shared->load, check->index, &last) && !last.is_own &&
+        now_ms < last.at_ms + interval_ms(check)) {
+        poll->due_at_ms = last.at_ms + interval_ms(check) + spread_ms(check);
+        return false;
+    }
+    return true;
+}
+
+void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    struct gv_load_poll *poll = &check->load_poll;
+    uint64_t now_ms = gv_health_check_now_ms(check);
+    if (interval_ms(check) == 0 || poll->call != NULL || worker->state != GV_WORKER_READY ||
+        check->endpoint == NULL || check->probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX ||
+        !is_due(check, now_ms) || has_ready_sibling_before(check, worker)) {
+        return;
+    }
+    poll->due_at_ms = now_ms + interval_ms(check) + spread_ms(check);
+    poll->attempt_count = 0;
+    poll->engine = gv_engine_find(worker->runtime);
+    if (get_question(poll) == NULL) {
+        poll->question = 0;
+    }
+    if (get_question(poll) != NULL) {
+        ask(check, worker);
+    }
+}

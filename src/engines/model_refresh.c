@@ -1,0 +1,75 @@
+/*
+ * model_refresh.c - asks engines for their models when a request names one that no worker serves.
+ * See health_check.h.
+ *
+ * vLLM and SGLang load and unload LoRA adapters while they run. The health checks notice that after
+ * up to --health-check-interval-secs; a request for an unknown model makes this node ask at once.
+ * So does an engine's 404 for a model that it had listed, and a trie for an unknown model, which
+ * shows that another node has served it. Clients may send any number of such requests, so an engine
+ * is asked once a second at most.
+ */
+#include "engines/health_check.h"
+
+#define MODELS_INTERVAL_MS 1000u /* at least this long between two questions to an engine */
+#define TIMEOUT_MS         2000u /* the answer costs the engine nothing */
+
+static void on_answer(void *owner, const struct gv_http_call_response *response)
+{
+    struct gv_health_check *check = owner;
+    if (response->status != 200 || check->step != GV_HEALTH_CHECK_IDLE) {
+        return; /* a health check that has begun meanwhile asks for the models itself */
+    }
+    gv_model_entries_read(&check->probe->models, response->body);
+    gv_engine_info_clear_models(&check->info);
+    check->has_listed =
+        gv_engine_read_models(&check->info, response->body) && check->info.model_count > 0;
+    gv_ranks_apply(check, gv_engine_info_apply_models, NULL);
+}
+
+static bool is_unlisted(const struct gv_registry_view *view, const char *key)
+{
+    enum gv_pool pool;
+    struct gv_slice model;
+    bool is_missing = gv_key_split(gv_slice_text(key), &pool, &model) == GV_OK;
+    for (uint32_t i = 0; i < view->count && is_missing; i++) {
+        is_missing = !gv_worker_serves(&view->workers[i], model);
+    }
+    return is_missing;
+}
+
+/* New tries have the highest numbers. One that comes in the same tick as a removal is overlooked,
+ * and its model is left to the first request for it. */
+void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_view *view,
+                            uint64_t now_ms)
+{
+    struct gv_tries *tries = probe->shared->tries;
+    char key[GV_KEY_MAX];
+    while (probe->trie_count > 0 && !gv_tries_key(tries, probe->trie_count - 1, key)) {
+        probe->trie_count -= 1;
+    }
+    for (; gv_tries_key(tries, probe->trie_count, key); probe->trie_count++) {
+        if (is_unlisted(view, key)) {
+            gv_activity_miss_model(probe->shared->activity, now_ms);
+        }
+    }
+}
+
+void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker *worker)
+{
+    struct gv_probe *probe = check->probe;
+    uint64_t now_ms = gv_health_check_now_ms(check);
+    uint64_t missed_at_ms = gv_activity_model_missed_at(probe->shared->activity);
+    if (missed_at_ms <= check->models_asked_at_ms || check->models_call != NULL ||
+        now_ms < check->models_asked_at_ms + MODELS_INTERVAL_MS || !check->learns_models ||
+        !check->is_described || check->step != GV_HEALTH_CHECK_IDLE || check->endpoint == NULL ||
+        worker->state != GV_WORKER_READY || probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX ||
+        gv_ranks_leader(check) != check) {
+        return;
+    }
+    struct gv_http_call_request request =
+        gv_health_check_get(check, worker, GV_HEALTH_CHECK_MODELS_PATH, TIMEOUT_MS, on_answer);
+    check->models_asked_at_ms = now_ms;
+    enum gv_err ignored =
+        gv_http_call_start(&probe->calls, check->endpoint, &request, &check->models_call);
+    (void)ignored; /* the next request for an unknown model tries again */
+}

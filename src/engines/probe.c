@@ -1,0 +1,203 @@
+/* probe.c - see probe.h. Makes a health check (health_check.h) for each worker, looks at all of
+ * them on every tick, and frees those whose worker is gone. */
+#include "grapevine/engines/probe.h"
+
+#include "engines/health_check.h"
+#include "grapevine/base/log.h"
+#include "grapevine/base/mem.h"
+#include "grapevine/net/timer.h"
+#include "grapevine/routing/departed_models.h"
+#include <string.h>
+
+#define TICK_MS      100u
+#define FULL_TICK_MS 20u /* while workers wait for their turn, e.g. all of them after the start */
+
+/* ---- one check ---- */
+
+static void free_check(struct gv_health_check *check)
+{
+    check->probe->by_index[check->index] = NULL;
+    gv_list_remove(&check->link);
+    gv_http_call_cancel(check->call);
+    gv_http_call_cancel(check->models_call);
+    gv_http_call_cancel(check->load_poll.call);
+    gv_http_call_cancel(check->silence_check.call);
+    gv_engine_info_clear_models(&check->info);
+    gv_mem_free(GV_MEM_REGISTRY, check);
+}
+
+/* NULL: out of memory; the next tick tries again. */
+static struct gv_health_check *add_check(struct gv_probe *probe, const struct gv_worker *worker)
+{
+    struct gv_health_check *check = gv_mem_new(GV_MEM_REGISTRY, sizeof *check);
+    if (check == NULL) {
+        return NULL;
+    }
+    check->probe = probe;
+    check->index = worker->index;
+    gv_breakers_reset(probe->shared->breakers, worker->index);
+    if (worker->engine == worker->index) { /* the ranks of an engine share its activity */
+        gv_activity_reset(probe->shared->activity, worker->index);
+    }
+    memcpy(check->url, worker->url, sizeof check->url);
+    check->learns_models = worker->model_count == 0;
+    check->learns_runtime = worker->runtime[0] == '\0';
+    gv_list_init(&check->link);
+    gv_list_add(&probe->checks, &check->link);
+    probe->by_index[check->index] = check;
+    if (gv_endpoint_get(probe->endpoints, worker, &check->endpoint) != GV_OK) {
+        check->endpoint = NULL;
+        gv_health_check_set_state(check, GV_WORKER_REFUSED,
+                                  "only http:// and https:// URLs can be spoken to");
+    }
+    return check;
+}
+
+static void tick_check(struct gv_health_check *check, const struct gv_worker *worker,
+                       const struct gv_registry_view *view)
+{
+    check->sweep = check->probe->sweep;
+    if (worker->state == GV_WORKER_PENDING && check->was_ready) {
+        gv_health_check_restart(check, worker); /* removed and registered anew between two ticks */
+    }
+    gv_health_check_follow_source(check, worker);
+    gv_health_check_tick(check);
+    worker = gv_health_check_worker(check);
+    if (worker != NULL) {
+        gv_model_refresh_tick(check, worker);
+        gv_load_poll_tick(check, worker);
+        gv_silence_check_tick(check, worker, view);
+    }
+}
+
+/* ---- all checks ---- */
+
+/* The number of calls in progress is limited. The first worker for which there was no room is the
+ * first in the next sweep, so that engines that hang do not keep others from being probed. Returns
+ * whether there was one. */
+static bool tick_all(struct gv_probe *probe, const struct gv_registry_view *view)
+{
+    uint32_t first = view->count == 0 ? 0 : probe->first % view->count;
+    bool is_full = false;
+    for (uint32_t i = 0; i < view->count; i++) {
+        uint32_t position = (first + i) % view->count;
+        const struct gv_worker *worker = &view->workers[position];
+        if (!is_full && probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX) {
+            is_full = true;
+            probe->first = position;
+        }
+        struct gv_health_check *check = probe->by_index[worker->index];
+        if (worker->state == GV_WORKER_DRAINING ||
+            (check != NULL && strcmp(check->url, worker->url) != 0)) {
+            continue; /* its check is freed, so that it starts anew when it is needed again */
+        }
+        if (check == NULL) {
+            check = add_check(probe, worker);
+        }
+        if (check != NULL) {
+            tick_check(check, worker, view);
+        }
+    }
+    return is_full;
+}
+
+static void on_tick(void *owner)
+{
+    struct gv_probe *probe = owner;
+    struct gv_registry *registry = probe->shared->registry;
+    uint64_t now_ms = gv_loop_now_ms(probe->loop);
+    /* A reference of its own: checks replace probe->view when the registry has changed. */
+    const struct gv_registry_view *view = gv_registry_acquire(registry);
+    probe->sweep += 1;
+    gv_departed_models_tick(gv_registry_departed_models(registry), now_ms,
+                            probe->shared->config->model_memory_ms);
+    gv_silence_checks_begin(probe, view, now_ms);
+    gv_model_refresh_begin(probe, view, now_ms);
+    gv_http_calls_expire(&probe->calls, now_ms); /* makes room for new calls */
+    gv_http_calls_expire(&probe->silence_calls, now_ms);
+    if (tick_all(probe, view)) {
+        gv_timer_start(probe->tick, FULL_TICK_MS, TICK_MS);
+    }
+    GV_LIST_EACH(&probe->checks, at, following)
+    {
+        struct gv_health_check *check = GV_CONTAINER(at, struct gv_health_check, link);
+        if (check->sweep != probe->sweep) {
+            free_check(check);
+        }
+    }
+    (void)gv_endpoints_sweep(probe->endpoints, view); /* the next tick goes on */
+    gv_endpoints_shrink(probe->endpoints, view);
+    gv_registry_release(registry, view);
+}
+
+void gv_probe_wake(struct gv_probe *probe)
+{
+    gv_timer_start(probe->tick, 0, TICK_MS);
+}
+
+const char *gv_probe_model_entry(const struct gv_probe *probe, const char *model)
+{
+    return gv_model_entries_find(&probe->models, model);
+}
+
+/* ---- start and end ---- */
+
+enum gv_err gv_probe_open(struct gv_loop *loop, const struct gv_probe_shared *shared,
+                          const struct gv_probe_events *events, void *owner, struct gv_probe **out)
+{
+    struct gv_probe *probe = gv_mem_new(GV_MEM_REGISTRY, sizeof *probe);
+    if (probe == NULL) {
+        return GV_ENOMEM;
+    }
+    probe->loop = loop;
+    probe->shared = shared;
+    probe->events = events;
+    probe->owner = owner;
+    gv_list_init(&probe->checks);
+    gv_http_calls_init(&probe->calls);
+    gv_http_calls_init(&probe->silence_calls);
+    gv_model_entries_init(&probe->models);
+    probe->by_index =
+        gv_mem_new(GV_MEM_REGISTRY, GV_WORKERS_MAX * sizeof(struct gv_health_check *));
+    enum gv_err err = probe->by_index == NULL
+                          ? GV_ENOMEM
+                          : gv_endpoints_open(loop, shared->config, shared->worker_tls,
+                                              shared->activity, &probe->endpoints);
+    if (err != GV_OK) {
+        gv_model_entries_deinit(&probe->models);
+        gv_mem_free(GV_MEM_REGISTRY, probe->by_index);
+        gv_mem_free(GV_MEM_REGISTRY, probe);
+        return err;
+    }
+    err = gv_timer_open(loop, on_tick, probe, &probe->tick);
+    probe->view = gv_registry_acquire(shared->registry);
+    if (err != GV_OK) {
+        gv_probe_close(probe);
+        return err;
+    }
+    gv_timer_start(probe->tick, 0, TICK_MS);
+    *out = probe;
+    return GV_OK;
+}
+
+static void on_endpoints_closed(void *owner)
+{
+    struct gv_probe *probe = owner;
+    gv_model_entries_deinit(&probe->models);
+    gv_mem_free(GV_MEM_REGISTRY, probe->by_index);
+    gv_mem_free(GV_MEM_REGISTRY, probe);
+}
+
+void gv_probe_close(struct gv_probe *probe)
+{
+    if (probe == NULL) {
+        return;
+    }
+    gv_timer_close(probe->tick);
+    GV_LIST_EACH(&probe->checks, at, following)
+    {
+        free_check(GV_CONTAINER(at, struct gv_health_check, link));
+    }
+    gv_registry_release(probe->shared->registry, probe->view);
+    gv_endpoints_close(probe->endpoints, on_endpoints_closed, probe);
+}

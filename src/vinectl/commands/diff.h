@@ -1,0 +1,16 @@
+/*
+ * diff.h - compares the state digests of all nodes; for `vinectl diff` and `vinectl status`.
+ */
+#ifndef GV_VINECTL_DIFF_H
+#define GV_VINECTL_DIFF_H
+
+#include "vinectl/ask.h"
+
+/**
+ * Ask the nodes for their digests. While they differ, ask again, up to five times 200 ms apart:
+ * under traffic, nodes that answer at different instants have different digests. Returns the number
+ * of different digests in the last round, whose answers are kept.
+ */
+size_t diff_ask(const struct context *context, struct answers *answers);
+
+#endif

@@ -1,0 +1,261 @@
+/*
+ * explain.c - vinectl explain FILE|-: which worker each node would choose for a request, and why;
+ * with --one-node only the endpoint's node.
+ */
+#include "grapevine/base/buf.h"
+#include "vinectl/ask.h"
+#include "vinectl/table.h"
+#include "vinectl/visible.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define REQUEST_BYTES_MAX ((size_t)8 * 1024 * 1024)
+#define PATH_BYTES_MAX    4096
+
+static bool read_request(const char *path, struct gv_buf *request)
+{
+    FILE *file = strcmp(path, "-") == 0 ? stdin : fopen(path, "re");
+    if (file == NULL) {
+        print_error("cannot read %s: %s", path, strerror(errno));
+        return false;
+    }
+    char bytes[64 * 1024];
+    enum gv_err err = GV_OK;
+    size_t got;
+    while (err == GV_OK && (got = fread(bytes, 1, sizeof bytes, file)) > 0) {
+        err = gv_buf_append(request, gv_slice_of(bytes, got));
+    }
+    if (file != stdin) {
+        fclose(file);
+    }
+    if (err != GV_OK || request->len == 0) {
+        print_error("%s holds no request of at most 8 MiB", path);
+        return false;
+    }
+    return true;
+}
+
+/* ---- a node's candidates ---- */
+
+static const json_t *candidate_of(const json_t *leg, const char *worker)
+{
+    size_t at;
+    const json_t *candidate;
+    json_array_foreach(json_object_get(leg, "candidates"), at, candidate)
+    {
+        if (strcmp(text_of(candidate, "worker"), worker) == 0) {
+            return candidate;
+        }
+    }
+    return NULL;
+}
+
+static const json_t *leg_at(const json_t *json, size_t at)
+{
+    return json_array_get(json_object_get(json, "legs"), at);
+}
+
+/* Does a node see another prefix or load of a candidate than the first node? */
+static bool differs(const json_t *candidate, const json_t *first)
+{
+    return first == NULL || number_of(candidate, "depth") != number_of(first, "depth") ||
+           number_of(candidate, "load") != number_of(first, "load");
+}
+
+static void add_candidate(struct table *table, const char *node, const json_t *leg,
+                          const json_t *candidate, const char *mark)
+{
+    const char *worker = text_of(candidate, "worker");
+    bool chosen = strcmp(worker, text_of(leg, "worker")) == 0;
+    char depth[40];
+    char score[40];
+    snprintf(depth, sizeof depth, "%llu/%llu", (unsigned long long)number_of(candidate, "depth"),
+             (unsigned long long)number_of(leg, "blocks"));
+    snprintf(score, sizeof score, "%.1f", json_number_value(json_object_get(candidate, "score")));
+    table_text(table, node);
+    table_text(table, text_of(leg, "key"));
+    table_text(table, worker);
+    table_text(table, depth);
+    table_number(table, number_of(candidate, "load"));
+    table_text(table, score);
+    table_text(table, chosen ? text_of(leg, "rule") : "");
+    table_text(table, mark);
+}
+
+/* The candidates of each leg as the first node sees them, and where other nodes differ (with -o
+ * wide all of them). */
+static void print_candidates(const struct context *context, const struct answers *answers,
+                             const json_t *first)
+{
+    static const char *const names[] = {"NODE",   "KEY",    "CANDIDATE", "#DEPTH", "#LOAD",
+                                        "#SCORE", "CHOSEN", "DIFFERS",   NULL};
+    struct table table;
+    table_init(&table, names);
+    static const char *const optional[] = {"KEY", NULL};
+    table.optional = optional;
+    for (size_t l = 0; leg_at(first, l) != NULL; l++) {
+        for (size_t i = 0; i < answers->count; i++) {
+            const json_t *json = answers->items[i].json;
+            const json_t *leg = leg_at(json, l);
+            size_t at;
+            const json_t *candidate;
+            json_array_foreach(json_object_get(leg, "candidates"), at, candidate)
+            {
+                const json_t *same = candidate_of(leg_at(first, l), text_of(candidate, "worker"));
+                bool is_different = json != first && differs(candidate, same);
+                if (json == first || is_different || context->wide) {
+                    add_candidate(&table, answers->items[i].node, leg, candidate,
+                                  is_different ? "*" : "");
+                }
+            }
+        }
+    }
+    table_print(&table, context->headers);
+    table_deinit(&table);
+}
+
+/* ---- the nodes side by side ---- */
+
+/* One row per node and leg. Returns how many nodes choose another worker than the first. */
+static size_t print_nodes(const struct context *context, const struct answers *answers,
+                          const json_t *first)
+{
+    static const char *const names[] = {"NODE", "KEY",    "WORKER", "#DEPTH",  "#LOAD",
+                                        "RULE", "POLICY", ">WHY",   "DIFFERS", NULL};
+    struct table table;
+    table_init(&table, names);
+    static const char *const optional[] = {"POLICY", "KEY", NULL};
+    table.optional = optional;
+    size_t different = 0;
+    for (size_t i = 0; i < answers->count; i++) {
+        const json_t *json = answers->items[i].json;
+        if (json == NULL) {
+            continue;
+        }
+        different += strcmp(text_of(json, "worker"), text_of(first, "worker")) != 0;
+        const json_t *leg;
+        for (size_t l = 0; (leg = leg_at(json, l)) != NULL; l++) {
+            const json_t *same = leg_at(first, l);
+            bool is_different = strcmp(text_of(leg, "worker"), text_of(same, "worker")) != 0 ||
+                                strcmp(text_of(leg, "rule"), text_of(same, "rule")) != 0;
+            table_text(&table, answers->items[i].node);
+            table_text(&table, text_of(leg, "key"));
+            table_text(&table, text_of(leg, "worker"));
+            table_number(&table, number_of(leg, "depth"));
+            table_number(&table, number_of(leg, "load"));
+            table_text(&table, text_of(leg, "rule"));
+            table_text(&table, text_of(leg, "policy"));
+            table_text(&table, text_of(leg, "why"));
+            table_text(&table, is_different ? "*" : "");
+        }
+    }
+    if (!context->json) {
+        table_print(&table, context->headers);
+    }
+    table_deinit(&table);
+    return different;
+}
+
+static void print_all_json(const struct answers *answers, const char *worker, bool agree)
+{
+    json_t *list = json_array();
+    for (size_t i = 0; i < answers->count; i++) {
+        if (answers->items[i].json != NULL) {
+            json_array_append(list, answers->items[i].json);
+        }
+    }
+    print_verdict_json(
+        answers, json_pack("{s:b, s:s, s:o}", "agree", agree, "worker", worker, "nodes", list));
+}
+
+static enum outcome print_verdict(const struct context *context, const struct answers *answers)
+{
+    const json_t *first = NULL;
+    for (size_t i = 0; i < answers->count && first == NULL; i++) {
+        first = answers->items[i].json;
+    }
+    const char *worker = text_of(first, "worker");
+    if (!context->json) {
+        print_candidates(context, answers, first);
+        putchar('\n');
+    }
+    size_t different = print_nodes(context, answers, first);
+    size_t asked = answers->answered;
+    if (context->json) {
+        print_all_json(answers, worker, different == 0);
+    } else if (first == NULL) {
+        print_verdict_line(answers, "PARTIAL: no node has explained it");
+    } else if (worker[0] == '\0') {
+        print_verdict_line(answers, "DEGRADED: no worker would take it: %s %s",
+                           text_of(first, "problem"), text_of(first, "detail"));
+    } else if (different > 0) {
+        print_verdict_line(answers, "DEGRADED: %zu of %zu nodes would choose another worker",
+                           different, asked);
+    } else {
+        print_verdict_line(answers, "%s: all %zu nodes that answered choose %s",
+                           verdict_word(answers), asked, worker);
+    }
+    bool good = worker[0] != '\0' && different == 0;
+    return answers_outcome(answers, good);
+}
+
+/* Ask all nodes, or with --one-node only the endpoint's. */
+static bool ask_nodes(const struct context *context, const char *path, struct gv_slice body,
+                      struct answers *answers, enum outcome *outcome)
+{
+    if (!context->one_node) {
+        return ask_all(context, path, body, answers, outcome);
+    }
+    json_t *json = ask_one(context, path, body, outcome);
+    if (json == NULL) {
+        return false;
+    }
+    *answers = (struct answers){.items = calloc(1, sizeof *answers->items), .count = 1};
+    if (answers->items == NULL) {
+        json_decref(json);
+        fputs("vinectl: out of memory\n", stderr);
+        return false;
+    }
+    snprintf(answers->items[0].node, sizeof answers->items[0].node, "%s", text_of(json, "node"));
+    answers->items[0].json = json;
+    answers->answered = 1;
+    return true;
+}
+
+/* The path of the API with the request path and the headers that routing policies read. Owned by
+ * the caller. */
+static char *make_path(const struct context *context)
+{
+    char *plain = request_path_with("/grapevine/v1/explain", "endpoint", context->path);
+    char *keyed = request_path_with(plain, "routing_key", context->routing_key);
+    char *path = request_path_with(keyed, "target_worker", context->target);
+    free(keyed);
+    free(plain);
+    return path;
+}
+
+enum outcome explain_command(const struct context *context)
+{
+    if (context->arg_count != 1) {
+        fputs("vinectl: usage: vinectl explain FILE|- (the JSON body of a request)\n", stderr);
+        return OUTCOME_USAGE;
+    }
+    struct gv_buf request;
+    gv_buf_init(&request, GV_MEM_BUFFER, REQUEST_BYTES_MAX);
+    char *path = make_path(context);
+    enum outcome outcome = OUTCOME_USAGE;
+    struct answers answers;
+    if (strlen(path) >= PATH_BYTES_MAX) {
+        fputs("vinectl: what is to be explained is named at too great a length\n", stderr);
+    } else if (read_request(context->args[0], &request) &&
+               ask_nodes(context, path, gv_buf_slice(&request), &answers, &outcome)) {
+        outcome = print_verdict(context, &answers);
+        answers_deinit(&answers);
+    }
+    free(path);
+    gv_buf_deinit(&request);
+    return outcome;
+}

@@ -1,0 +1,227 @@
+/*
+ * top.c - vinectl top: the dashboard as text. The node that is asked collects the figures of all.
+ */
+#include "vinectl/ask.h"
+#include "vinectl/table.h"
+#include "vinectl/visible.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define DECISION_ROWS 5
+
+enum unit {
+    UNIT_AMOUNT = 0,
+    UNIT_SHARE,
+    UNIT_MS
+};
+
+struct figure_text {
+    char text[32];
+};
+
+/* "-" for a figure that is not known. */
+static struct figure_text figure(const json_t *json, const char *name, enum unit unit)
+{
+    struct figure_text out = {"-"};
+    const json_t *member = json_object_get(json, name);
+    double value = json_number_value(member);
+    if (!json_is_number(member)) {
+        return out;
+    }
+    if (unit == UNIT_SHARE && value > 0 && value < 0.01) {
+        snprintf(out.text, sizeof out.text, "<1%%");
+    } else if (unit == UNIT_SHARE) {
+        snprintf(out.text, sizeof out.text, "%.0f%%", 100 * value);
+    } else if (unit == UNIT_MS && value >= 1000) {
+        snprintf(out.text, sizeof out.text, "%.1fs", value / 1000);
+    } else {
+        snprintf(out.text, sizeof out.text, value < 10 ? "%.2g%s" : "%.0f%s", value,
+                 unit == UNIT_MS ? "ms" : "");
+    }
+    return out;
+}
+
+#define TRAFFIC_TITLES "STATE", "#LOAD", "#REQ/s", "#FAIL", "#HITS", "#TTFT", "#P95", "#TOK/s"
+static const char *const optional[] = {"TOK/s", "P95", "FAIL", NULL};
+
+/* `item` is a node or a worker. */
+static void add_traffic(struct table *table, const json_t *item)
+{
+    const json_t *traffic = json_object_get(item, "traffic");
+    table_text(table, text_of(item, "state"));
+    table_text(table, figure(item, "in_flight", UNIT_AMOUNT).text);
+    table_text(table, figure(traffic, "requests_per_s", UNIT_AMOUNT).text);
+    table_text(table, figure(traffic, "failed_share", UNIT_SHARE).text);
+    table_text(table, figure(traffic, "hit_rate", UNIT_SHARE).text);
+    table_text(table, figure(traffic, "first_token_p50_ms", UNIT_MS).text);
+    table_text(table, figure(traffic, "first_token_p95_ms", UNIT_MS).text);
+    table_text(table, figure(traffic, "output_tokens_per_s", UNIT_AMOUNT).text);
+}
+
+static void print_table(const struct context *context, struct table *table)
+{
+    table->optional = optional;
+    if (table->cell_count > 0) {
+        table_print(table, context->headers);
+        putchar('\n');
+    }
+    table_deinit(table);
+}
+
+static const char *address_of(const char *url)
+{
+    return strncmp(url, "http://", 7) == 0 ? url + 7 : url;
+}
+
+static void print_summary(const json_t *overview)
+{
+    const json_t *traffic = json_object_get(overview, "traffic");
+    bool is_predicted = json_object_get(traffic, "hit_rate") == NULL &&
+                        json_object_get(traffic, "predicted_hit_rate") != NULL;
+    size_t at;
+    json_t *alarm;
+    print_line(stdout, "Cluster %s, last %s s: %s requests/s, failed %s, %s output tokens/s",
+               text_of(overview, "cluster_id"), figure(overview, "window_s", UNIT_AMOUNT).text,
+               figure(traffic, "requests_per_s", UNIT_AMOUNT).text,
+               figure(traffic, "failed_share", UNIT_SHARE).text,
+               figure(traffic, "output_tokens_per_s", UNIT_AMOUNT).text);
+    print_line(stdout, "First token (TTFT) %s, p95 %s; cache hits %s%s",
+               figure(traffic, "first_token_p50_ms", UNIT_MS).text,
+               figure(traffic, "first_token_p95_ms", UNIT_MS).text,
+               figure(traffic, is_predicted ? "predicted_hit_rate" : "hit_rate", UNIT_SHARE).text,
+               is_predicted ? " (predicted)" : "");
+    json_array_foreach(json_object_get(overview, "alarms"), at, alarm)
+    {
+        char more[48] = "";
+        if (number_of(alarm, "count") > 1) {
+            snprintf(more, sizeof more, " (and %" PRIu64 " more)", number_of(alarm, "count") - 1);
+        }
+        print_line(stdout, "%s: %s%s", text_of(alarm, "level"), text_of(alarm, "text"), more);
+    }
+}
+
+static void print_nodes(const struct context *context, const json_t *nodes)
+{
+    static const char *const names[] = {"NODE", TRAFFIC_TITLES, NULL};
+    struct table table;
+    table_init(&table, names);
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        table_text(&table, text_of(json_array_get(nodes, i), "name"));
+        add_traffic(&table, json_array_get(nodes, i));
+    }
+    print_table(context, &table);
+}
+
+/* A window may have room for the first ones only: those that are not ready, then the busiest. */
+static int by_urgency(const void *first, const void *second)
+{
+    const json_t *a = *(const json_t *const *)first;
+    const json_t *b = *(const json_t *const *)second;
+    int order =
+        (strcmp(text_of(a, "state"), "ready") == 0) - (strcmp(text_of(b, "state"), "ready") == 0);
+    if (order == 0 && number_of(a, "in_flight") != number_of(b, "in_flight")) {
+        return number_of(a, "in_flight") > number_of(b, "in_flight") ? -1 : 1;
+    }
+    return order != 0 ? order : strcmp(text_of(a, "url"), text_of(b, "url"));
+}
+
+static void print_group(const struct context *context, const json_t *group)
+{
+    const json_t *workers = json_object_get(group, "workers");
+    size_t count = json_array_size(workers);
+    const json_t **sorted = calloc(count + 1, sizeof *sorted);
+    if (sorted == NULL) {
+        print_error("out of memory");
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        sorted[i] = json_array_get(workers, i);
+    }
+    qsort(sorted, count, sizeof *sorted, by_urgency);
+    static const char *const names[] = {"WORKER", TRAFFIC_TITLES, NULL};
+    print_line(stdout, "%s, %s pool",
+               text_of(group, "model")[0] != '\0' ? text_of(group, "model") : "Model not known",
+               text_of(group, "pool"));
+    struct table table;
+    table_init(&table, names);
+    for (size_t i = 0; i < count; i++) {
+        table_text(&table, address_of(text_of(sorted[i], "url")));
+        add_traffic(&table, sorted[i]);
+    }
+    free(sorted);
+    print_table(context, &table);
+}
+
+static void print_requests(const struct context *context, const char *title, const json_t *requests)
+{
+    const char *const names[] = {title,          "#AGE",  "ANSWER", "RULE",
+                                 "#BLOCKS-HELD", "#LOAD", "#TTFT",  NULL};
+    struct table table;
+    table_init(&table, names);
+    for (size_t i = 0; i < json_array_size(requests) && (context->wide || i < DECISION_ROWS); i++) {
+        const json_t *request = json_array_get(requests, i);
+        const char *outcome = text_of(request, "outcome");
+        bool has_prefill = text_of(request, "prefill")[0] != '\0';
+        char text[80];
+        table_text(&table, address_of(text_of(request, has_prefill ? "prefill" : "worker")));
+        table_age(&table, number_of(request, "age_ms") / 1000);
+        snprintf(text, sizeof text, "%" PRIu64 " %s", number_of(request, "status"),
+                 strcmp(outcome, "ok") == 0 ? "" : outcome);
+        table_text(&table, text);
+        table_text(&table, text_of(request, "rule"));
+        snprintf(text, sizeof text, "%" PRIu64 "/%" PRIu64, number_of(request, "depth"),
+                 number_of(request, "blocks"));
+        table_text(&table, number_of(request, "blocks") > 0 ? text : "");
+        table_text(&table, figure(request, "load", UNIT_AMOUNT).text);
+        table_text(&table, figure(request, "first_token_ms", UNIT_MS).text);
+    }
+    print_table(context, &table);
+}
+
+/* A node without figures is dead or was not reached. The alarms and the table name it. */
+static enum outcome outcome_of(const json_t *overview)
+{
+    bool is_healthy = strcmp(text_of(overview, "state"), "healthy") == 0;
+    enum outcome outcome = is_healthy ? OUTCOME_OK : OUTCOME_DEGRADED;
+    size_t at;
+    json_t *node;
+    json_array_foreach(json_object_get(overview, "nodes"), at, node)
+    {
+        outcome = json_object_get(node, "traffic") == NULL ? OUTCOME_PARTIAL : outcome;
+    }
+    return outcome;
+}
+
+enum outcome top_command(const struct context *context)
+{
+    enum outcome outcome = OUTCOME_OK;
+    json_t *overview = ask_one(context, "/grapevine/v1/overview", gv_slice_of(NULL, 0), &outcome);
+    if (overview == NULL) {
+        return outcome;
+    }
+    outcome = outcome_of(overview);
+    if (context->json) {
+        print_json(overview);
+        return outcome;
+    }
+    const json_t *groups = json_object_get(overview, "groups");
+    print_summary(overview);
+    putchar('\n');
+    print_nodes(context, json_object_get(overview, "nodes"));
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        print_group(context, json_array_get(groups, i));
+    }
+    print_requests(context, "LAST SENT TO", json_object_get(overview, "decisions"));
+    print_requests(context, "LAST FAILED AT", json_object_get(overview, "failures"));
+    const char *state = text_of(overview, "state");
+    print_line(stdout, "%s: %s",
+               strcmp(state, "down") == 0      ? "DOWN"
+               : strcmp(state, "healthy") != 0 ? "DEGRADED"
+               : outcome == OUTCOME_PARTIAL    ? "PARTIAL"
+                                               : "healthy",
+               text_of(overview, "summary"));
+    json_decref(overview);
+    return outcome;
+}

@@ -1,0 +1,250 @@
+/*
+ * worker_verbs.c - see worker_verbs.h.
+ */
+#include "vinectl/commands/worker_verbs.h"
+
+#include "vinectl/ask.h"
+#include "vinectl/visible.h"
+
+#include "grapevine/http/uri.h"
+#include "grapevine/routing/worker.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define ASK_MS 10000 /* for one request; --timeout is for the wait */
+
+static const struct verb {
+    const char *name;
+    const char *method; /* NULL: nothing is changed */
+    const char *path;   /* the worker's id follows a final slash */
+    enum worker_goal goal;
+} verbs[] = {
+    {"add", "POST", "/workers", GOAL_READY},
+    {"drain", "PUT", "/grapevine/v1/drained/", GOAL_DRAINED},
+    {"undrain", "DELETE", "/grapevine/v1/drained/", GOAL_READY},
+    {"remove", "DELETE", "/workers/", GOAL_REMOVED},
+    {"wait", NULL, NULL, GOAL_DRAINED},
+};
+
+static bool is_add(const struct verb *verb)
+{
+    return strcmp(verb->name, "add") == 0;
+}
+
+/* ---- the fields of add ---- */
+
+static bool is_named(const char *word, const char *name)
+{
+    return strncmp(word, name, strlen(name)) == 0 && word[strlen(name)] == '=';
+}
+
+/* The node checks the values. false: a message was printed. */
+static bool add_field(json_t *spec, const char *word)
+{
+    static const struct {
+        const char *name, *member;
+        bool is_number;
+    } fields[] = {{"pool", "worker_type", false},
+                  {"runtime", "runtime", false},
+                  {"bootstrap-port", "bootstrap_port", true},
+                  {"priority", "priority", true},
+                  {"cost", "cost", true}};
+    const char *value = strchr(word, '=') != NULL ? strchr(word, '=') + 1 : "";
+    int failed = -1;
+    if (is_named(word, "key-file")) {
+        char *key = read_key(value);
+        failed = json_object_set_new(spec, "api_key", json_string(key));
+        free(key);
+        return failed == 0;
+    }
+    if (is_named(word, "model")) {
+        failed = json_array_append_new(json_object_get(spec, "models"), json_string(value));
+    } else if (is_named(word, "label") && strchr(value, '=') != NULL) {
+        size_t len = strcspn(value, "=");
+        failed = json_object_setn_new(json_object_get(spec, "labels"), value, len,
+                                      json_string(value + len + 1));
+    }
+    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
+        if (is_named(word, fields[i].name)) {
+            failed =
+                json_object_set_new(spec, fields[i].member,
+                                    fields[i].is_number ? json_loads(value, JSON_DECODE_ANY, NULL)
+                                                        : json_string(value));
+        }
+    }
+    if (failed != 0) {
+        print_error("'%.100s' is no FIELD=VALUE of a worker; see vinectl workers --help", word);
+    }
+    return failed == 0;
+}
+
+/* The body of POST /workers; the caller frees it. NULL: a message was printed. */
+static char *make_spec(const struct context *context, const char *url)
+{
+    json_t *spec = json_pack("{s:s, s:[], s:{}}", "url", url, "models", "labels");
+    bool is_good = true;
+    for (int i = 2; is_good && i < context->arg_count; i++) {
+        is_good = add_field(spec, context->args[i]);
+    }
+    char *text = is_good ? json_dumps(spec, JSON_COMPACT) : NULL;
+    json_decref(spec);
+    return text;
+}
+
+/* ---- all verbs ---- */
+
+/* Set URL and id from what the user wrote: an id, a URL, or HOST:PORT. */
+static bool identify(const json_t *list, const char *word, struct gv_worker *target)
+{
+    char text[GV_URI_BYTES_MAX];
+    struct gv_uri uri;
+    size_t at;
+    json_t *worker;
+    json_array_foreach(json_object_get(list, "workers"), at, worker)
+    {
+        word = strcmp(text_of(worker, "id"), word) == 0 ? text_of(worker, "url") : word;
+    }
+    int len =
+        snprintf(text, sizeof text, "%s%s", strstr(word, "://") == NULL ? "http://" : "", word);
+    if (strchr(word, ':') == NULL || (size_t)len >= sizeof text ||
+        gv_uri_parse(gv_slice_text(text), &uri) != GV_OK ||
+        gv_uri_format(&uri, target->url) != GV_OK) {
+        print_error("'%.200s' is no URL, HOST:PORT or id of a worker; see vinectl workers", word);
+        return false;
+    }
+    gv_worker_identify(target);
+    return true;
+}
+
+/* One of the workers at `url` that is not being removed, else one that is; or NULL. */
+static const json_t *find(const json_t *list, const char *url)
+{
+    const json_t *found = NULL;
+    size_t at;
+    json_t *worker;
+    json_array_foreach(json_object_get(list, "workers"), at, worker)
+    {
+        if (worker_is_at(worker, url) &&
+            (found == NULL || strcmp(text_of(found, "reason"), "removed") == 0)) {
+            found = worker;
+        }
+    }
+    return found;
+}
+
+/* Why the verb makes no sense for this worker, which may be NULL; NULL: it does. */
+static const char *objection(const struct verb *verb, const json_t *list, const json_t *known)
+{
+    bool is_leaving = strcmp(text_of(known, "reason"), "removed") == 0;
+    if (is_add(verb)) {
+        return known == NULL || is_leaving ? NULL
+               : strcmp(text_of(known, "reason"), "drained") == 0
+                   ? "it is there, but drained; undrain it"
+                   : "it is there already";
+    }
+    if (known == NULL) {
+        return "there is no such worker; see vinectl workers";
+    }
+    if (verb->goal == GOAL_REMOVED) {
+        return NULL;
+    }
+    return worker_list_is_old(list)
+               ? "the node is too old for that; upgrade it, or remove and add the worker"
+           : is_leaving ? "it was removed; add it again"
+                        : NULL;
+}
+
+static void print_notes(const struct verb *verb, const json_t *list, const json_t *known)
+{
+    const char *source = text_of(json_object_get(known, "labels"), "grapevine/discovery");
+    if (verb->goal == GOAL_REMOVED && source[0] != '\0') {
+        print_error("note: discovery (%s) may add it again; a drain would last", source);
+    } else if (!flag_of(list, "saves_workers")) {
+        print_error(
+            "note: node %s saves no workers (--state-dir); this lasts as long as one node runs",
+            text_of(list, "node"));
+    }
+}
+
+static enum outcome change(const struct context *context, const struct verb *verb,
+                           const json_t *list, const struct gv_worker *target)
+{
+    const json_t *known = find(list, target->url);
+    const char *why = objection(verb, list, known);
+    if (why != NULL) {
+        print_error("cannot %s %s: %s", verb->name, target->url, why);
+        return OUTCOME_USAGE;
+    }
+    char *spec = is_add(verb) ? make_spec(context, target->url) : NULL;
+    if (is_add(verb) && spec == NULL) {
+        return OUTCOME_USAGE;
+    }
+    char path[128];
+    enum outcome outcome = OUTCOME_OK;
+    snprintf(path, sizeof path, "%s%s", verb->path, is_add(verb) ? "" : target->id);
+    json_t *answer = ask_to(context, verb->method, path,
+                            spec != NULL ? gv_slice_text(spec) : gv_slice_of(NULL, 0), &outcome);
+    free(spec);
+    if (answer != NULL && context->no_wait) {
+        outcome = members_name_absent(context, answer);
+    }
+    if (answer != NULL && !context->json) {
+        print_notes(verb, list, known);
+        print_line(stdout, "accepted: %s %s", verb->name, target->url);
+        fflush(stdout);
+    } else if (answer != NULL && context->no_wait) {
+        print_json(json_incref(answer));
+    }
+    json_decref(answer);
+    return outcome;
+}
+
+/* NULL: a message was printed. */
+static const struct verb *read_verb(const struct context *context, enum worker_goal *goal)
+{
+    const struct verb *verb = NULL;
+    for (size_t i = 0; i < sizeof verbs / sizeof verbs[0]; i++) {
+        verb = strcmp(verbs[i].name, context->args[0]) == 0 ? &verbs[i] : verb;
+    }
+    if (verb == NULL || context->arg_count < 2 || (context->arg_count > 2 && !is_add(verb))) {
+        print_error(
+            "usage: workers add URL [FIELD=VALUE...] | workers drain|undrain|remove|wait URL");
+        return NULL;
+    }
+    *goal = verb->goal;
+    if (verb->method == NULL && context->until != NULL && strcmp(context->until, "drained") != 0) {
+        *goal = GOAL_READY;
+        if (strcmp(context->until, "ready") != 0) {
+            print_error("workers wait: --for '%.60s' is not drained or ready", context->until);
+            return NULL;
+        }
+    }
+    return verb;
+}
+
+enum outcome worker_verb(const struct context *context)
+{
+    enum worker_goal goal;
+    const struct verb *verb = read_verb(context, &goal);
+    if (verb == NULL) {
+        return OUTCOME_USAGE;
+    }
+    struct context brief = *context;
+    struct gv_worker target;
+    enum outcome outcome = OUTCOME_OK;
+    brief.timeout_ms = ASK_MS;
+    json_t *list = ask_one(&brief, "/grapevine/v1/workers", gv_slice_of(NULL, 0), &outcome);
+    if (list == NULL) {
+        return outcome;
+    }
+    if (!identify(list, context->args[1], &target)) {
+        outcome = OUTCOME_USAGE;
+    } else if (verb->method != NULL) {
+        outcome = change(&brief, verb, list, &target);
+    }
+    json_decref(list);
+    bool waits = outcome == OUTCOME_OK && (verb->method == NULL || !context->no_wait);
+    return waits ? worker_wait(context, target.url, goal) : outcome;
+}

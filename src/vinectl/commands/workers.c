@@ -1,0 +1,190 @@
+/*
+ * workers.c - vinectl workers: the workers with their state, load and cached blocks; with -o wide
+ * also the load that each engine reported last.
+ */
+#include "vinectl/ask.h"
+#include "vinectl/commands/worker_verbs.h"
+#include "vinectl/table.h"
+#include "vinectl/visible.h"
+
+#include <stdio.h>
+#include <string.h>
+
+/* The engine's kind, capacity and reported load, as "3 running, 1 waiting, 2 foreign, 45 % of
+ * tokens", with the age of the report. */
+static void add_wide_columns(struct table *table, const json_t *worker)
+{
+    char text[160] = "-";
+    char age[48] = "-";
+    const json_t *engine = json_object_get(worker, "engine");
+    const json_t *usage = json_object_get(engine, "token_usage");
+    if (engine != NULL) {
+        int len = snprintf(text, sizeof text, "%llu running, %llu waiting, %llu foreign",
+                           (unsigned long long)number_of(engine, "running"),
+                           (unsigned long long)number_of(engine, "waiting"),
+                           (unsigned long long)number_of(engine, "foreign"));
+        if (usage != NULL && len > 0 && (size_t)len < sizeof text) {
+            snprintf(text + len, sizeof text - (size_t)len, ", %.1f %% of tokens",
+                     100 * json_number_value(usage));
+        }
+        snprintf(age, sizeof age, "%.1f s%s", (double)number_of(engine, "age_ms") / 1000,
+                 flag_of(engine, "stale") ? ", ignored" : "");
+    }
+    table_text(table, text_of(worker, "capacity_reason"));
+    table_text(table, text_of(worker, "runtime_type"));
+    table_number(table, number_of(worker, "capacity_tokens"));
+    table_text(table, text);
+    table_text(table, age);
+    table_bytes(table, number_of(worker, "prefill_bytes_per_s"));
+}
+
+/* How much of the reported capacity the engine really caches, and by what this is known: "as told",
+ * "35 % of told, by events" or "off, by answers". Further tiers follow with the time that loading
+ * takes, as a share of computing: "; host loads in 12 %". */
+static void add_cache_column(struct table *table, const json_t *worker)
+{
+    char text[128] = "as told";
+    const char *source = text_of(worker, "capacity_source");
+    double trust = json_number_value(json_object_get(worker, "trust"));
+    if (json_is_false(json_object_get(worker, "prefix_caching"))) {
+        snprintf(text, sizeof text, "off");
+    } else if (json_object_get(worker, "trust") != NULL && trust != 1) {
+        snprintf(text, sizeof text, "%.0f %% of told", 100 * trust);
+    }
+    if (strcmp(source, "events") == 0 || strcmp(source, "answers") == 0) {
+        size_t len = strlen(text);
+        snprintf(text + len, sizeof text - len, ", by %s", source);
+    }
+    const json_t *tiers = json_object_get(worker, "cache_tiers");
+    for (size_t i = 1; i < json_array_size(tiers); i++) {
+        const json_t *tier = json_array_get(tiers, i);
+        size_t len = strlen(text);
+        snprintf(text + len, sizeof text - len, "; %s loads in %.0f %%", text_of(tier, "tier"),
+                 100 * json_number_value(json_object_get(tier, "load_cost")));
+    }
+    table_text(table, text);
+}
+
+/* "a,b,c", or "a,b,c,+27". A worker that an operator has added needs no node to list it. */
+static void add_listers_column(struct table *table, const json_t *worker)
+{
+    enum {
+        SHOWN_MAX = 3
+    };
+    char text[SHOWN_MAX * 64 + 32] = "";
+    const json_t *nodes = json_object_get(worker, "listed_by");
+    size_t shown = json_array_size(nodes) < SHOWN_MAX ? json_array_size(nodes) : SHOWN_MAX;
+    for (size_t i = 0; i < shown; i++) {
+        const char *node = json_string_value(json_array_get(nodes, i));
+        size_t len = strlen(text);
+        snprintf(text + len, sizeof text - len, "%s%.63s", i > 0 ? "," : "",
+                 node != NULL ? node : "?");
+    }
+    if (number_of(worker, "listed_by_count") > shown) {
+        size_t len = strlen(text);
+        snprintf(text + len, sizeof text - len, ",+%llu",
+                 (unsigned long long)(number_of(worker, "listed_by_count") - shown));
+    }
+    table_text(table, flag_of(worker, "added_by_operator") ? "(operator)"
+                      : nodes == NULL                      ? "-"
+                      : shown == 0                         ? "(none)"
+                                                           : text);
+}
+
+/* Why this node does not send requests to a ready worker; NULL: it does. */
+static const char *describe_breaker(const json_t *worker)
+{
+    const char *state = text_of(worker, "breaker");
+    return strcmp(state, "open") == 0    ? "breaker open: its requests failed"
+           : strcmp(state, "trial") == 0 ? "breaker on trial: one request at a time"
+                                         : NULL;
+}
+
+static void print_warnings(const json_t *json, size_t avoided)
+{
+    if (avoided > 0) {
+        print_line(stdout, "BREAKER: %zu of them get no or few requests until they answer again",
+                   avoided);
+    }
+    const json_t *panic = json_object_get(json, "panic");
+    if (flag_of(panic, "active")) {
+        print_line(
+            stdout,
+            "PANIC: no worker is fit for some requests; up to %llu a second are tried all the "
+            "same (%llu so far, %llu refused)",
+            (unsigned long long)number_of(panic, "per_second"),
+            (unsigned long long)number_of(panic, "tried"),
+            (unsigned long long)number_of(panic, "refused"));
+    }
+}
+
+static enum outcome list(const struct context *context)
+{
+    enum outcome outcome = OUTCOME_OK;
+    json_t *json = ask_one(context, "/grapevine/v1/workers", gv_slice_of(NULL, 0), &outcome);
+    if (json == NULL) {
+        return outcome;
+    }
+    static const char *const names[] = {"WORKER",     "POOL",      "MODEL",   "STATE",
+                                        "#IN-FLIGHT", "#QUEUED",   "#BLOCKS", "CACHE",
+                                        "SOURCE",     "LISTED-BY", ">REASON", NULL};
+    static const char *const wide_names[] = {"WORKER",      "POOL",
+                                             "MODEL",       "STATE",
+                                             "#IN-FLIGHT",  "#QUEUED",
+                                             "#BLOCKS",     "CACHE",
+                                             "SOURCE",      "LISTED-BY",
+                                             ">REASON",     "CACHE-REASON",
+                                             "ENGINE",      "#CAPACITY-TOKENS",
+                                             "ENGINE-LOAD", "SAID",
+                                             "#PREFILL/S",  NULL};
+    struct table table;
+    table_init(&table, context->wide ? wide_names : names);
+    static const char *const optional[] = {"SOURCE",    "QUEUED", "BLOCKS", "CACHE",
+                                           "LISTED-BY", "POOL",   NULL};
+    table.optional = optional;
+    size_t ready = 0;
+    size_t avoided = 0;
+    size_t total = 0;
+    size_t at;
+    json_t *worker;
+    json_array_foreach(json_object_get(json, "workers"), at, worker)
+    {
+        table_text(&table, text_of(worker, "url"));
+        table_text(&table, text_of(worker, "worker_type"));
+        table_text(&table, text_of(worker, "model_id"));
+        table_text(&table, text_of(worker, "status"));
+        table_number(&table, number_of(worker, "in_flight"));
+        table_bytes(&table, number_of(worker, "queued_bytes"));
+        table_number(&table, number_of(worker, "blocks"));
+        add_cache_column(&table, worker);
+        table_text(&table, text_of(worker, "source"));
+        add_listers_column(&table, worker);
+        bool is_ready = strcmp(text_of(worker, "status"), "ready") == 0;
+        const char *breaker = is_ready ? describe_breaker(worker) : NULL;
+        table_text(&table, breaker != NULL ? breaker : text_of(worker, "reason"));
+        if (context->wide) {
+            add_wide_columns(&table, worker);
+        }
+        ready += is_ready;
+        avoided += breaker != NULL;
+        total += strcmp(text_of(worker, "status"), "draining") != 0; /* which is no fault */
+    }
+    bool good = total > 0 && ready == total && avoided == 0;
+    if (context->json) {
+        print_json(json_incref(json));
+    } else {
+        table_print(&table, context->headers);
+        print_line(stdout, "%s: %zu of %zu workers ready, seen from %s%s",
+                   good ? "healthy" : "DEGRADED", ready, total, text_of(json, "node"),
+                   total == 0 ? "; see vinectl workers --help to add or undrain one" : "");
+        print_warnings(json, avoided);
+    }
+    table_deinit(&table);
+    json_decref(json);
+    return good ? OUTCOME_OK : OUTCOME_DEGRADED;
+}
+
+enum outcome workers_command(const struct context *context)
+{
+    return context->arg_count == 0 ? list(context) : worker_verb(context);
+}

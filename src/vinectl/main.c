@@ -1,0 +1,456 @@
+/*
+ * vinectl - inspects a grapevine cluster through any of its nodes.
+ *
+ * main.c parses the flags, help.c has the table of commands, and each command is a file in
+ * commands/. Data goes to stdout, messages to stderr. The last line of a table is a verdict, and
+ * the exit code is 0 only if that is good (vinectl.h lists the others).
+ */
+#include "vinectl/help.h"
+#include "vinectl/terminal.h"
+#include "vinectl/visible.h"
+#include "vinectl/watch.h"
+
+#include "grapevine/base/assert.h"
+#include "grapevine/base/log.h"
+#include "grapevine/config/key_file.h"
+#include "grapevine/config/variable.h"
+#include "grapevine/http/uri.h"
+
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <time.h>
+#include <unistd.h>
+
+#define USUAL_PORT "30000"
+
+static size_t json_format = JSON_INDENT(2);
+
+void print_json(json_t *json)
+{
+    char *text = json_dumps(json, json_format);
+    char *shown = visible_text(text == NULL ? "null" : text, GV_ENCODING_LINES);
+    puts(shown);
+    free(shown);
+    free(text);
+    json_decref(json);
+}
+
+const char *text_of(const json_t *json, const char *name)
+{
+    const char *text = json_string_value(json_object_get(json, name));
+    return text == NULL ? "" : text;
+}
+
+uint64_t number_of(const json_t *json, const char *name)
+{
+    const json_t *value = json_object_get(json, name);
+    return json_is_integer(value) && json_integer_value(value) > 0
+               ? (uint64_t)json_integer_value(value)
+               : 0;
+}
+
+bool flag_of(const json_t *json, const char *name)
+{
+    return json_is_true(json_object_get(json, name));
+}
+
+char *join_texts(const json_t *texts, size_t shown_max)
+{
+    size_t count = json_array_size(texts);
+    size_t shown = count < shown_max ? count : shown_max;
+    size_t size = 40; /* for the number of the others */
+    for (size_t i = 0; i < shown; i++) {
+        size += json_string_length(json_array_get(texts, i)) + 2;
+    }
+    char *joined = new_array(size, 1);
+    size_t len = 0;
+    for (size_t i = 0; i < shown; i++) {
+        const char *text = json_string_value(json_array_get(texts, i));
+        len += (size_t)snprintf(joined + len, size - len, "%s%s", i > 0 ? ", " : "",
+                                text != NULL ? text : "");
+    }
+    if (shown < count) {
+        snprintf(joined + len, size - len, " and %zu more", count - shown);
+    }
+    return joined;
+}
+
+void *new_array(size_t count, size_t size)
+{
+    void *memory = calloc(count + 1, size);
+    if (memory == NULL) {
+        fputs("vinectl: out of memory\n", stderr);
+        exit(OUTCOME_DEGRADED);
+    }
+    return memory;
+}
+
+void pause_ms(unsigned ms)
+{
+    const struct timespec pause = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000L};
+    nanosleep(&pause, NULL);
+}
+
+GV_PRINTF(1, 2) static enum outcome usage(const char *format, ...)
+{
+    va_list args;
+    char what[400];
+    va_start(args, format);
+    (void)vsnprintf(what, sizeof what, format, args);
+    va_end(args);
+    print_error("%s; see vinectl --help", what);
+    return OUTCOME_USAGE;
+}
+
+/* `kind` is "command" or "flag". */
+static enum outcome refuse_unknown(const char *kind, const char *word)
+{
+    char nearest[HELP_WORD_BYTES];
+    if (!help_find_nearest(word, nearest)) {
+        return usage("there is no %s '%s'", kind, word);
+    }
+    print_error("there is no %s '%s'; did you mean %s?", kind, word, nearest);
+    return OUTCOME_USAGE;
+}
+
+char *read_key(const char *path)
+{
+    struct gv_key_file file;
+    char why[GV_KEY_WHY_BYTES];
+    if (!gv_key_file_open(path, &file, why)) {
+        print_error("%s %s", path, why);
+        return NULL;
+    }
+    const char *key = gv_key_file_next(&file);
+    char *copy = NULL;
+    if (key == NULL) {
+        print_error("%s holds no key", path);
+    } else if (!gv_key_is_usable(gv_slice_text(key), why)) {
+        print_error("%s:%u: %s", path, (unsigned)file.line, why);
+    } else {
+        copy = strdup(key);
+    }
+    gv_key_file_close(&file);
+    return copy;
+}
+
+/* A flag with a value, and where to store that. */
+struct flag {
+    const char *name;
+    const char **value;
+};
+
+struct values {
+    const char *endpoint;
+    const char *key_file;
+    const char *timeout;
+    const char *output;
+    const char *path;
+    const char *routing_key;
+    const char *target;
+    const char *until;
+    const char *nodes;
+    const char *keyring;
+    const char *ca;
+    const char *cert;
+    const char *key;
+    const char *tls_name;
+    const char *interval;
+    const char *color;
+    const char *width;
+    char url[GV_URI_BYTES_MAX]; /* `endpoint` with scheme and port */
+};
+
+/* If argv[*at] is a flag with a value, store the value and return 1. 0: it is not; -1: the value is
+ * missing. */
+static int take_value(const struct flag *flags, size_t count, int argc, char **argv, int *at)
+{
+    for (size_t i = 0; i < count; i++) {
+        size_t len = strlen(flags[i].name);
+        if (strcmp(argv[*at], flags[i].name) == 0) {
+            if (*at + 1 >= argc) {
+                return -1;
+            }
+            *at += 1;
+            *flags[i].value = argv[*at];
+            return 1;
+        }
+        if (strncmp(argv[*at], flags[i].name, len) == 0 && argv[*at][len] == '=') {
+            *flags[i].value = argv[*at] + len + 1;
+            return 1;
+        }
+    }
+    return 0;
+}
+
+static enum outcome apply_wait(const struct values *values, const char *command,
+                               struct context *context)
+{
+    char *end = NULL;
+    unsigned long count = strtoul(values->nodes, &end, 10);
+    if (end == values->nodes || *end != '\0' || count < 1 || count > 2048) {
+        return usage("--nodes '%s' is not a number from 1 to 2048", values->nodes);
+    }
+    bool waits = strcmp(command, "wait") == 0;
+    if (waits && (values->until == NULL || (strcmp(values->until, "converged") != 0 &&
+                                            strcmp(values->until, "ready") != 0))) {
+        return usage("wait needs --for converged or --for ready");
+    }
+    context->node_count = count;
+    context->until = values->until;
+    return OUTCOME_OK;
+}
+
+/* An endpoint without a scheme is HOST:PORT, HOST or :PORT. */
+static enum outcome apply_endpoint(struct values *values, struct context *context)
+{
+    const char *text = values->endpoint;
+    const char *colon = strrchr(text, ':');
+    bool has_scheme = strstr(text, "://") != NULL;
+    bool needs_port = !has_scheme && (colon == NULL || strchr(colon, ']') != NULL);
+    int len = snprintf(values->url, sizeof values->url, "%s%s%s%s", has_scheme ? "" : "http://",
+                       text[0] == ':' ? "127.0.0.1" : "", text, needs_port ? ":" USUAL_PORT : "");
+    struct gv_uri uri;
+    /* Only URLs of workers may name a rank. A number alone is more likely a port than a host. */
+    if ((size_t)len >= sizeof values->url || (needs_port && strchr(text, '/') != NULL) ||
+        text[strspn(text, "0123456789")] == '\0' ||
+        gv_uri_parse(gv_slice_text(values->url), &uri) != GV_OK || uri.dp_rank >= 0) {
+        return usage("--endpoint '%.200s' is not HOST:PORT, http://HOST:PORT or https://HOST:PORT",
+                     text);
+    }
+    context->endpoint = values->url;
+    return OUTCOME_OK;
+}
+
+/* false: a message was printed. */
+static bool read_seconds(const char *flag, const char *text, uint64_t *ms)
+{
+    char *end = NULL;
+    double seconds = strtod(text, &end);
+    if (end == text || *end != '\0' || !(seconds >= 0.1 && seconds <= 600)) {
+        (void)usage("%s '%s' is not a number of seconds from 0.1 to 600", flag, text);
+        return false;
+    }
+    *ms = (uint64_t)(seconds * 1000);
+    return true;
+}
+
+static enum outcome apply_terminal(const struct values *values, const struct context *context)
+{
+    struct terminal_options options = {.color = values->color,
+                                       .has_width = context->wide || values->width != NULL};
+    if (strcmp(options.color, "auto") != 0 && strcmp(options.color, "always") != 0 &&
+        strcmp(options.color, "never") != 0) {
+        return usage("--color '%s' is not auto, always or never", options.color);
+    }
+    if (values->width != NULL) {
+        char *end = NULL;
+        options.width = strtoul(values->width, &end, 10);
+        if (*end != '\0' || options.width < 20 || options.width > 10000) {
+            return usage("--width '%s' is not a number from 20 to 10000", values->width);
+        }
+    }
+    terminal_init(options);
+    return OUTCOME_OK;
+}
+
+static enum outcome apply(struct values *values, struct context *context)
+{
+    if (!read_seconds("--timeout", values->timeout, &context->timeout_ms) ||
+        !read_seconds("--interval", values->interval, &context->interval_ms)) {
+        return OUTCOME_USAGE;
+    }
+    context->wide = strcasecmp(values->output, "wide") == 0;
+    if (strcasecmp(values->output, "json") != 0 && strcasecmp(values->output, "table") != 0 &&
+        !context->wide) {
+        return usage("--output '%s' is not table, wide or json", values->output);
+    }
+    context->json = strcasecmp(values->output, "json") == 0;
+    context->path = values->path;
+    context->keyring = values->keyring;
+    context->routing_key = values->routing_key;
+    context->target = values->target;
+    context->ca = values->ca;
+    context->cert = values->cert;
+    context->key = values->key;
+    context->tls_name =
+        values->tls_name != NULL && values->tls_name[0] != '\0' ? values->tls_name : NULL;
+    if (apply_endpoint(values, context) != OUTCOME_OK ||
+        apply_terminal(values, context) != OUTCOME_OK) {
+        return OUTCOME_USAGE;
+    }
+    if ((values->cert == NULL) != (values->key == NULL)) {
+        return usage("--cert and --key go together");
+    }
+    if (values->key_file != NULL && values->key_file[0] != '\0') {
+        context->api_key = read_key(values->key_file);
+        if (context->api_key == NULL) {
+            return OUTCOME_USAGE;
+        }
+    }
+    return OUTCOME_OK;
+}
+
+static enum outcome run(const struct context *context, const char *name)
+{
+    const struct command *command = command_of(name);
+    if (command == NULL) {
+        return refuse_unknown("command", name);
+    }
+    if (context->arg_count > 0 && !command->takes_words) {
+        return usage("%s takes no argument: '%s'", name, context->args[0]);
+    }
+    bool is_live = command->run == top_command && terminal_is_screen() && !context->json;
+    if (!context->watch && !is_live) {
+        return command->run(context);
+    }
+    if (!watch_is_allowed(context, name)) {
+        return usage("--watch repeats only commands that show a state, as status does; run this %s "
+                     "command without it",
+                     name);
+    }
+    json_format = JSON_COMPACT;
+    return watch_command(context, command->run);
+}
+
+#define SETTINGS_MAX 7 /* calls of setting() */
+
+/* The value of a variable, read as a router reads it; it lasts until the program ends. */
+static const char *setting(const char *variable, const char *otherwise)
+{
+    static char values[SETTINGS_MAX][PATH_MAX];
+    static size_t count;
+    const char *given = getenv(variable);
+    struct gv_slice value = gv_variable_unquote(gv_slice_text(given != NULL ? given : ""));
+    if (value.len == 0) {
+        return otherwise;
+    }
+    GV_ASSERT(count < SETTINGS_MAX);
+    char *copy = values[count++];
+    return gv_slice_copy_text(value, copy, PATH_MAX) ? copy : given;
+}
+
+/* Flags without a value. */
+static bool take_switch(const char *arg, struct context *context)
+{
+    if (strcmp(arg, "--deep") == 0) {
+        context->deep = true;
+    } else if (strcmp(arg, "--one-node") == 0) {
+        context->one_node = true;
+    } else if (strcmp(arg, "--all-nodes") == 0) {
+        context->one_node = false;
+        context->all_nodes = true;
+    } else if (strcmp(arg, "--watch") == 0 || strcmp(arg, "-w") == 0) {
+        context->watch = true;
+    } else if (strcmp(arg, "--no-wait") == 0) {
+        context->no_wait = true;
+    } else if (strcmp(arg, "--no-headers") == 0) {
+        context->headers = false;
+    } else {
+        return false;
+    }
+    return true;
+}
+
+/* Run the command, or print help, once the command line is parsed. */
+static enum outcome carry_out(struct values *values, struct context *context, const char *command,
+                              bool wants_help)
+{
+    if (wants_help) {
+        if (command != NULL && command_of(command) != NULL) {
+            help_command(stdout, command_of(command));
+        } else {
+            help_all(stdout);
+        }
+        return OUTCOME_OK;
+    }
+    if (command == NULL) {
+        help_all(stderr);
+        return OUTCOME_USAGE;
+    }
+    if (values->timeout == NULL) {
+        bool is_slow = strcmp(command, "wait") == 0 || strcmp(command, "reload") == 0;
+        bool moves_worker = strcmp(command, "workers") == 0 && context->arg_count > 0;
+        values->timeout = moves_worker ? "600" : is_slow ? "60" : "5";
+    }
+    enum outcome outcome = apply(values, context);
+    if (outcome == OUTCOME_OK) {
+        outcome = apply_wait(values, command, context);
+    }
+    if (outcome == OUTCOME_OK) {
+        outcome = run(context, command);
+    }
+    free(context->api_key);
+    return outcome;
+}
+
+int main(int argc, char **argv)
+{
+    struct values values = {
+        .endpoint = setting("GRAPEVINE_ENDPOINT", "127.0.0.1"),
+        .key_file = setting("VINECTL_API_KEY_FILE", setting("GRAPEVINE_API_KEY_FILE", NULL)),
+        .ca = setting("GRAPEVINE_CACERT", NULL),
+        .cert = setting("GRAPEVINE_CERT", NULL),
+        .key = setting("GRAPEVINE_KEY", NULL),
+        .tls_name = setting("VINECTL_TLS_NAME", NULL),
+        .output = "table",
+        .interval = "2",
+        .color = "auto",
+        .nodes = "1",
+        .path = "/v1/chat/completions"};
+    const struct flag flags[] = {{"--endpoint", &values.endpoint},
+                                 {"--api-key-file", &values.key_file},
+                                 {"--timeout", &values.timeout},
+                                 {"--output", &values.output},
+                                 {"-o", &values.output},
+                                 {"--interval", &values.interval},
+                                 {"--color", &values.color},
+                                 {"--width", &values.width},
+                                 {"--request-path", &values.path},
+                                 {"--routing-key", &values.routing_key},
+                                 {"--target-worker", &values.target},
+                                 {"--mesh-keyring", &values.keyring},
+                                 {"--for", &values.until},
+                                 {"--nodes", &values.nodes},
+                                 {"--cacert", &values.ca},
+                                 {"--cert", &values.cert},
+                                 {"--key", &values.key},
+                                 {"--tls-name", &values.tls_name}};
+    struct context context = {.headers = true, .args = argv};
+    const char *command = NULL;
+    bool wants_help = false;
+    gv_log_set_level(GV_LOG_ERROR);
+    for (int at = 1; at < argc; at++) {
+        const char *arg = argv[at];
+        int taken = take_value(flags, sizeof flags / sizeof flags[0], argc, argv, &at);
+        if (taken < 0) {
+            return (int)usage("%s needs a value", arg);
+        }
+        if (taken > 0) {
+            continue;
+        }
+        if (strcmp(arg, "--help") == 0 || strcmp(arg, "-h") == 0) {
+            wants_help = true;
+            continue;
+        }
+        if (strcmp(arg, "--version") == 0) {
+            puts("vinectl " GV_VERSION);
+            return OUTCOME_OK;
+        }
+        if (take_switch(arg, &context)) {
+            continue;
+        }
+        if (arg[0] == '-' && arg[1] != '\0') {
+            return (int)refuse_unknown("flag", arg);
+        } else if (command == NULL) {
+            command = arg;
+        } else {
+            context.args[context.arg_count++] = argv[at]; /* args is argv; overwrites parsed ones */
+        }
+    }
+    return (int)carry_out(&values, &context, command, wants_help);
+}

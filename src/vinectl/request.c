@@ -1,0 +1,105 @@
+/*
+ * request.c - see request.h.
+ */
+#include "vinectl/request.h"
+
+#include "vinectl/visible.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <string.h>
+
+struct fetch_options request_options(const struct context *context)
+{
+    return (struct fetch_options){.api_key = context->api_key,
+                                  .ca = context->ca,
+                                  .cert = context->cert,
+                                  .key = context->key,
+                                  .timeout_ms = context->timeout_ms};
+}
+
+char *request_path_with(const char *path, const char *name, const char *value)
+{
+    size_t size = strlen(path) + strlen(name) + (value != NULL ? 3 * strlen(value) : 0) + 3;
+    char *text = new_array(size, 1);
+    int len = snprintf(text, size, "%s", path);
+    if (value == NULL) {
+        return text;
+    }
+    len += snprintf(text + len, size - (size_t)len, "%c%s=", strchr(path, '?') != NULL ? '&' : '?',
+                    name);
+    for (const unsigned char *at = (const unsigned char *)value; *at != '\0'; at++) {
+        len += snprintf(text + len, size - (size_t)len,
+                        isalnum(*at) || *at == '/' ? "%c" : "%%%02x", *at);
+    }
+    return text;
+}
+
+/* Why there was no HTTP response, and what to do. */
+static const char *reason_of(const struct fetch *fetch)
+{
+    static const char *const reasons[GV_ERR_COUNT] = {
+        [GV_EREFUSED] = "the connection was refused; is a node running there?",
+        [GV_ETIMEOUT] = "no answer in time; is the address right, and is --timeout long enough?",
+        [GV_ECLOSED] = "the connection was closed without an answer; does the port want https://?",
+        [GV_EPROTO] = ("what answers does not speak HTTP; is it the port of the mesh, or does it "
+                       "want https://?"),
+        [GV_EIO] = "the host cannot be reached from here; is the address right?",
+        [GV_EINVAL] = "the host cannot be reached from here; is the address right?",
+        [GV_EAUTH] = "this machine forbids the connection; is there a firewall?",
+        [GV_EFULL] = "no file descriptor is left; raise the limit with ulimit -n",
+        [GV_EAGAIN] = "no port is left for the connection; try again in a minute",
+        [GV_ETOOBIG] = "the answer is longer than 64 MiB"};
+    if (fetch->detail[0] != '\0') {
+        return fetch->detail;
+    }
+    return reasons[fetch->err] != NULL ? reasons[fetch->err] : gv_err_text(fetch->err);
+}
+
+json_t *request_read(const struct fetch *fetch, char error[ERROR_BYTES], enum outcome *outcome)
+{
+    struct gv_slice bytes = gv_buf_slice(&fetch->reply);
+    if (fetch->err != GV_OK) {
+        snprintf(error, ERROR_BYTES, "%s: %s%s", fetch->url, reason_of(fetch),
+                 strstr(fetch->detail, "mismatch") != NULL
+                     ? "; give the name that it is for with --tls-name"
+                     : "");
+        *outcome = OUTCOME_UNREACHABLE;
+        return NULL;
+    }
+    if (fetch->status == 401 || fetch->status == 403) {
+        snprintf(error, ERROR_BYTES,
+                 fetch->status == 401
+                     ? "%s: the key was not accepted (401); give one with --api-key-file"
+                     : "%s: the key has not the right for this (403); give an admin's with "
+                       "--api-key-file",
+                 fetch->url);
+        *outcome = OUTCOME_REFUSED;
+        return NULL;
+    }
+    json_t *json = bytes.len == 0 ? NULL : json_loadb((const char *)bytes.data, bytes.len, 0, NULL);
+    bool is_report = fetch->status == 409 && json_object_get(json, "reasons") != NULL; /* reload */
+    if ((fetch->status != 200 && fetch->status != 202 && !is_report) || json == NULL) {
+        const char *message = text_of(json_object_get(json, "error"), "message");
+        message = message[0] != '\0' ? message : text_of(json, "error"); /* as /workers has it */
+        snprintf(error, ERROR_BYTES, "%s%.*s: answered %u %.200s%s", fetch->url,
+                 (int)strcspn(fetch->path, "?"), fetch->path, (unsigned)fetch->status,
+                 message[0] != '\0' ? message : "(is this a grapevine node?)",
+                 fetch->status == 404 && message[0] != '\0' && fetch->method == NULL
+                     ? "; is this a grapevine node, and as new as vinectl " GV_VERSION "?"
+                     : "");
+        json_decref(json);
+        *outcome =
+            fetch->status == 400 && fetch->method != NULL ? OUTCOME_USAGE : OUTCOME_UNREACHABLE;
+        return NULL;
+    }
+    return json;
+}
+
+void request_complain(const struct context *context, const struct fetch *fetch, const char *error)
+{
+    if (!context->quiet) {
+        print_error("%s%s", error,
+                    fetch->err == GV_EREFUSED ? " Name another with --endpoint HOST:PORT" : "");
+    }
+}

@@ -1,0 +1,89 @@
+/*
+ * table.c - see table.h.
+ */
+#include "vinectl/table.h"
+
+#include "vinectl/visible.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+void table_init(struct table *table, const char *const *names)
+{
+    *table = (struct table){.columns = 0};
+    while (names[table->columns] != NULL && table->columns < TABLE_COLUMNS_MAX) {
+        const char *name = names[table->columns];
+        table->is_number[table->columns] = name[0] == '#';
+        table->is_sentence[table->columns] = name[0] == '>';
+        table->titles[table->columns] =
+            visible_text(name[0] == '#' || name[0] == '>' ? name + 1 : name, GV_ENCODING_LINE);
+        table->columns += 1;
+    }
+}
+
+void table_deinit(struct table *table)
+{
+    for (size_t i = 0; i < table->columns; i++) {
+        free(table->titles[i]);
+    }
+    for (size_t i = 0; i < table->cell_count; i++) {
+        free(table->cells[i]);
+    }
+    free(table->cells);
+}
+
+void table_text(struct table *table, const char *text)
+{
+    if (table->cell_count == table->cell_capacity) {
+        size_t capacity = table->cell_capacity == 0 ? 64 : 2 * table->cell_capacity;
+        char **cells = realloc(table->cells, capacity * sizeof *cells);
+        if (cells == NULL) {
+            fputs("vinectl: out of memory\n", stderr);
+            exit(1);
+        }
+        table->cells = cells;
+        table->cell_capacity = capacity;
+    }
+    table->cells[table->cell_count++] =
+        visible_text(text == NULL || text[0] == '\0' ? "-" : text, GV_ENCODING_LINE);
+}
+
+void table_number(struct table *table, uint64_t number)
+{
+    char text[24];
+    snprintf(text, sizeof text, "%" PRIu64, number);
+    table_text(table, text);
+}
+
+void table_bytes(struct table *table, uint64_t bytes)
+{
+    static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
+    double value = (double)bytes;
+    size_t unit = 0;
+    while (value >= 1024 && unit + 1 < sizeof units / sizeof units[0]) {
+        value /= 1024;
+        unit++;
+    }
+    char text[32];
+    snprintf(text, sizeof text, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
+    table_text(table, text);
+}
+
+void table_age(struct table *table, uint64_t seconds)
+{
+    char text[32];
+    uint64_t minutes = seconds / 60;
+    uint64_t hours = minutes / 60;
+    if (hours >= 24) {
+        snprintf(text, sizeof text, "%" PRIu64 "d%02" PRIu64 "h", hours / 24, hours % 24);
+    } else if (hours > 0) {
+        snprintf(text, sizeof text, "%" PRIu64 "h%02" PRIu64 "m", hours, minutes % 60);
+    } else if (minutes > 0) {
+        snprintf(text, sizeof text, "%" PRIu64 "m%02" PRIu64 "s", minutes, seconds % 60);
+    } else {
+        snprintf(text, sizeof text, "%" PRIu64 "s", seconds);
+    }
+    table_text(table, text);
+}

@@ -1,0 +1,359 @@
+/* test_engine_info.c - how the answers of each kind of engine are read. */
+#include "grapevine/engines/engine.h"
+#include "support/suite.h"
+
+#include <string.h>
+
+/* Read the answer to `path` as the kind `runtime` does; "": the kind is unknown. */
+static bool read_as(const char *runtime, const char *path, struct gv_engine_info *info,
+                    const char *answer)
+{
+    const struct gv_engine_question *question = gv_engine_find(runtime)->questions;
+    while (question->path != NULL && strcmp(question->path, path) != 0) {
+        question += 1;
+    }
+    CU_ASSERT_PTR_NOT_NULL_FATAL(question->path);
+    return question->read(info, gv_slice_text(answer));
+}
+
+static uint32_t read_loads_as(const char *runtime, uint32_t question, const char *answer,
+                              struct gv_engine_load *loads)
+{
+    return gv_engine_find(runtime)->loads[question].read(gv_slice_text(answer), loads);
+}
+
+static void sglang_server_info_gives_capacity_role_and_run(void)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT(gv_engine_read_models(
+        &info, gv_slice_text("{\"data\":[{\"id\":\"a\",\"owned_by\":\"sglang\"},"
+                             "{\"id\":\"a\"},{\"id\":\"b\"}]}")));
+    CU_ASSERT_EQUAL(info.model_count, 2);
+    CU_ASSERT_STRING_EQUAL(info.models[1], "b");
+    CU_ASSERT_STRING_EQUAL(info.runtime, "sglang");
+    CU_ASSERT(read_as("sglang", "/get_server_info", &info,
+                      "{\"served_model_name\":\"c\",\"disaggregation_mode\":\"prefill\","
+                      "\"max_total_num_tokens\":7,"
+                      "\"internal_states\":[{\"max_total_num_tokens\":5},"
+                      "{\"max_total_num_tokens\":6}],\"start_time_ms\":12,\"generation\":3}"));
+    CU_ASSERT_EQUAL(info.model_count, 2);
+    CU_ASSERT_EQUAL(info.capacity_tokens, 11);
+    CU_ASSERT(info.has_role);
+    CU_ASSERT_EQUAL(info.role, GV_POOL_PREFILL);
+    CU_ASSERT_STRING_EQUAL(info.run.id, "12.000#3");
+    CU_ASSERT_EQUAL(info.run.started_wall_ms, 12);
+    gv_engine_info_clear_models(&info);
+}
+
+static void answers_that_are_not_understood_change_nothing(void)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT(read_as("sglang", "/get_server_info", &info, "{}"));
+    CU_ASSERT_FALSE(read_as("sglang", "/get_server_info", &info, "[]"));
+    CU_ASSERT_FALSE(read_as("sglang", "/get_server_info", &info, "{"));
+    CU_ASSERT_FALSE(gv_engine_read_models(&info, gv_slice_text("{\"data\":1}")));
+    CU_ASSERT_FALSE(gv_engine_read_models(&info, gv_slice_text("")));
+    CU_ASSERT_FALSE(read_as("sglang", "/get_model_info", &info, "null"));
+    CU_ASSERT_FALSE(read_as("", "/metrics", &info, "# nothing\n"));
+    CU_ASSERT_FALSE(info.has_role);
+    CU_ASSERT_EQUAL(info.model_count, 0);
+    CU_ASSERT_EQUAL(info.capacity_tokens, 0);
+    CU_ASSERT_STRING_EQUAL(info.run.id, "");
+}
+
+static void process_start_time_in_metrics_identifies_the_run(void)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT(read_as("vllm", "/metrics", &info,
+                      "# HELP process_start_time_seconds x\n"
+                      "process_start_time_seconds 1.5e3\nother 1\n"));
+    CU_ASSERT_STRING_EQUAL(info.run.id, "1500.000");
+    CU_ASSERT_EQUAL(info.run.started_wall_ms, 1500000);
+}
+
+/* The limit is 1e12 seconds: more would not fit as milliseconds. */
+static void start_time_beyond_the_limit_is_ignored(void)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT_FALSE(read_as("", "/metrics", &info, "process_start_time_seconds 1e18\n"));
+    CU_ASSERT_STRING_EQUAL(info.run.id, "");
+    CU_ASSERT_EQUAL(info.run.started_wall_ms, 0);
+    CU_ASSERT_FALSE(read_as("", "/metrics", &info, "process_start_time_seconds 1.001e12\n"));
+    CU_ASSERT(read_as("", "/metrics", &info, "process_start_time_seconds 1e12\n"));
+    CU_ASSERT_EQUAL(info.run.started_wall_ms, UINT64_C(1000000000000000));
+}
+
+/* Read as of an unknown kind: the names of the metrics also identify it. */
+static void vllm_metrics_give_capacity_and_prompt_tokens(void)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT(read_as("", "/metrics", &info,
+                      "# TYPE vllm:cache_config_info gauge\n"
+                      "vllm:cache_config_info{block_size=\"16\",cache_dtype=\"a,}b\","
+                      "num_gpu_blocks=\"1000\",engine=\"0\"} 1.0\n"
+                      "vllm:cache_config_info{block_size=\"16\",num_gpu_blocks=\"None\"} 1.0\n"
+                      "vllm:prompt_tokens_total{engine=\"0\"} 70\n"
+                      "vllm:prompt_tokens_total{engine=\"1\"} 5 1700000000\n"
+                      "broken{x=\"1\n"));
+    CU_ASSERT_STRING_EQUAL(info.runtime, "vllm");
+    CU_ASSERT_EQUAL(info.capacity_tokens, 16000);
+    CU_ASSERT(info.run.has_prompt_tokens);
+    CU_ASSERT_EQUAL(info.run.prompt_tokens, 75);
+    CU_ASSERT_STRING_EQUAL(info.run.id, "");
+}
+
+/* Blocks times their size is wrong for models whose layers differ. */
+static void vllm_metrics_give_the_tokens_of_each_rank_once(void)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT(read_as("vllm", "/metrics", &info,
+                      "vllm:cache_config_info{block_size=\"16\",engine=\"0\","
+                      "kv_cache_size_tokens=\"2000000\",num_gpu_blocks=\"5000\"} 1.0\n"
+                      "vllm:cache_config_info{block_size=\"16\",engine=\"1\","
+                      "kv_cache_size_tokens=\"2000000\",num_gpu_blocks=\"5000\"} 1.0\n"
+                      "vllm:cache_config_info{block_size=\"16\",engine=\"1\","
+                      "kv_cache_size_tokens=\"2000000\",num_gpu_blocks=\"5000\"} 1.0\n"));
+    CU_ASSERT_EQUAL(info.capacity_tokens, 4000000);
+    CU_ASSERT_EQUAL(info.dp_size, 2);
+}
+
+/* Older versions have no tokens, and the blocks of all ranks in the line of each. */
+static void vllm_metrics_with_blocks_only_give_them_once(void)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT(read_as("vllm", "/metrics", &info,
+                      "vllm:cache_config_info{block_size=\"16\",engine=\"0\","
+                      "kv_cache_size_tokens=\"None\",num_gpu_blocks=\"1000\"} 1.0\n"
+                      "vllm:cache_config_info{block_size=\"16\",engine=\"1\","
+                      "num_gpu_blocks=\"1000\"} 1.0\n"));
+    CU_ASSERT_EQUAL(info.capacity_tokens, 16000);
+    CU_ASSERT_EQUAL(info.dp_size, 2);
+}
+
+/* One of several processes that serve an engine together: it labels its ranks as all of them do. */
+static void vllm_ranks_that_do_not_begin_at_0_are_not_addressed(void)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT(read_as("vllm", "/metrics", &info,
+                      "vllm:cache_config_info{engine=\"2\",kv_cache_size_tokens=\"50\"} 1.0\n"
+                      "vllm:cache_config_info{engine=\"3\",kv_cache_size_tokens=\"50\"} 1.0\n"));
+    CU_ASSERT_EQUAL(info.capacity_tokens, 100);
+    CU_ASSERT_EQUAL(info.dp_size, 0);
+}
+
+/* Each number is of one rank, wherever it stands. */
+static void sglang_capacity_is_that_of_all_ranks(void)
+{
+    static const char *const answers[] = {
+        "{\"dp_size\":4,\"max_total_num_tokens\":100}",
+        "{\"dp_size\":4,\"max_total_num_tokens\":100,"
+        "\"internal_states\":[{\"memory_usage\":{\"token_capacity\":100}}]}",
+        "{\"dp_size\":4,\"internal_states\":[{\"max_total_num_tokens\":90},"
+        "{\"max_total_num_tokens\":110},{\"memory_usage\":{\"token_capacity\":100}},"
+        "{\"max_total_num_tokens\":100}]}",
+    };
+    for (size_t i = 0; i < sizeof answers / sizeof answers[0]; i++) {
+        struct gv_engine_info info = {0};
+        CU_ASSERT(read_as("sglang", "/server_info", &info, answers[i]));
+        CU_ASSERT_EQUAL(info.capacity_tokens, 400);
+    }
+}
+
+static void vllm_metrics_give_the_load_of_each_rank(void)
+{
+    struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
+    uint32_t count = read_loads_as("vllm", 0,
+                                   "vllm:num_requests_running{engine=\"0\",model_name=\"m\"} 3.0\n"
+                                   "vllm:num_requests_waiting{engine=\"0\"} 2\n"
+                                   "vllm:kv_cache_usage_perc{engine=\"0\"} 0.25\n"
+                                   "vllm:num_requests_running{engine=\"1\"} NaN\n"
+                                   "vllm:num_requests_running{engine=\"7\"} 1\n"
+                                   "other_gauge 5\n",
+                                   loads);
+    CU_ASSERT_EQUAL_FATAL(count, 2);
+    CU_ASSERT_EQUAL(loads[0].rank, 0);
+    CU_ASSERT_EQUAL(loads[0].running, 3);
+    CU_ASSERT_EQUAL(loads[0].waiting, 2);
+    CU_ASSERT(loads[0].has_usage);
+    CU_ASSERT_DOUBLE_EQUAL(loads[0].usage, 0.25, 1e-9);
+    CU_ASSERT_EQUAL(loads[1].rank, 7);
+    CU_ASSERT_EQUAL(loads[1].running, 1);
+    CU_ASSERT_FALSE(loads[1].has_usage);
+    CU_ASSERT_EQUAL(read_loads_as("vllm", 0, "go_threads 5\n", loads), 0);
+}
+
+static void sglang_gives_the_load_of_each_rank_at_the_new_and_the_old_path(void)
+{
+    struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
+    CU_ASSERT_EQUAL_FATAL(read_loads_as("sglang", 0,
+                                        "{\"loads\":[{\"dp_rank\":1,\"num_running_reqs\":4,"
+                                        "\"num_waiting_reqs\":5,\"num_used_tokens\":60,"
+                                        "\"max_total_num_tokens\":100,\"token_usage\":0.5}]}",
+                                        loads),
+                          1);
+    CU_ASSERT_EQUAL(loads[0].rank, 1);
+    CU_ASSERT_EQUAL(loads[0].running, 4);
+    CU_ASSERT_EQUAL(loads[0].waiting, 5);
+    CU_ASSERT_EQUAL(loads[0].used_tokens, 60);
+    CU_ASSERT_DOUBLE_EQUAL(loads[0].usage, 0.5, 1e-9);
+    CU_ASSERT_EQUAL_FATAL(read_loads_as("sglang", 1,
+                                        "[{\"dp_rank\":0,\"num_reqs\":7,"
+                                        "\"num_waiting_reqs\":3,\"num_tokens\":9}]",
+                                        loads),
+                          1);
+    CU_ASSERT_EQUAL(loads[0].running, 4);
+    CU_ASSERT_EQUAL(loads[0].waiting, 3);
+    CU_ASSERT_EQUAL(loads[0].used_tokens, 9);
+    CU_ASSERT_FALSE(loads[0].has_usage);
+    CU_ASSERT_EQUAL(read_loads_as("sglang", 0, "{\"loads\":3}", loads), 0);
+    CU_ASSERT_EQUAL(read_loads_as("sglang", 0, "no", loads), 0);
+}
+
+static void sglang_metrics_give_the_load_of_each_rank(void)
+{
+    struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
+    CU_ASSERT_EQUAL_FATAL(read_loads_as("sglang", 2,
+                                        "sglang:num_running_reqs{dp_rank=\"1\"} 2\n"
+                                        "sglang:num_queue_reqs{dp_rank=\"1\"} 3\n"
+                                        "sglang:num_running_reqs{dp_rank=\"-1\"} 9\n",
+                                        loads),
+                          2);
+    CU_ASSERT_EQUAL(loads[0].rank, 1);
+    CU_ASSERT_EQUAL(loads[0].running, 2);
+    CU_ASSERT_EQUAL(loads[0].waiting, 3);
+    CU_ASSERT_EQUAL(loads[1].rank, 0); /* a label that is no rank counts as none */
+}
+
+static void llamacpp_props_give_slots_and_a_nonce_of_the_run(void)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT(read_as("llamacpp", "/props", &info,
+                      "{\"default_generation_settings\":{\"n_ctx\":2048},\"total_slots\":4,"
+                      "\"media_marker\":\"<__media_YoNh__>\"}"));
+    CU_ASSERT_EQUAL(info.capacity_tokens, 8192);
+    CU_ASSERT_STRING_EQUAL(info.run.nonce, "<__media_YoNh__>");
+    CU_ASSERT_FALSE(read_as("llamacpp", "/props", &info, "{\"total_slots\":4}"));
+    CU_ASSERT_FALSE(read_as("llamacpp", "/props", &info, "[]"));
+    CU_ASSERT_EQUAL(info.capacity_tokens, 8192);
+}
+
+static void llamacpp_gives_its_load_in_metrics_and_in_slots(void)
+{
+    struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
+    CU_ASSERT_EQUAL_FATAL(read_loads_as("llamacpp", 0,
+                                        "llamacpp:requests_processing 2\n"
+                                        "llamacpp:requests_deferred 3\n",
+                                        loads),
+                          1);
+    CU_ASSERT_EQUAL(loads[0].running, 2);
+    CU_ASSERT_EQUAL(loads[0].waiting, 3);
+    CU_ASSERT_EQUAL_FATAL(read_loads_as("llamacpp", 1,
+                                        "[{\"is_processing\":true},{\"is_processing\":false},"
+                                        "{\"is_processing\":true}]",
+                                        loads),
+                          1);
+    CU_ASSERT_EQUAL(loads[0].running, 2);
+    CU_ASSERT_EQUAL(loads[0].waiting, 0);
+    CU_ASSERT_EQUAL(read_loads_as("llamacpp", 1, "[]", loads), 0);
+    CU_ASSERT_EQUAL(read_loads_as("llamacpp", 1, "{\"error\":1}", loads), 0);
+}
+
+static void an_engine_without_a_known_owner_is_identified_by_its_answers(void)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT(gv_engine_read_models(
+        &info, gv_slice_text("{\"data\":[{\"id\":\"a\",\"owned_by\":\"me\"}]}")));
+    CU_ASSERT_STRING_EQUAL(info.runtime, "");
+    CU_ASSERT(read_as("", "/server_info", &info, "{\"vllm_config\":1}"));
+    CU_ASSERT_STRING_EQUAL(info.runtime, "");
+    CU_ASSERT(read_as("", "/version", &info, "{\"version\":\"0.9\"}"));
+    CU_ASSERT_STRING_EQUAL(info.runtime, "vllm");
+    struct gv_engine_info other = {0};
+    CU_ASSERT(read_as("", "/server_info", &other,
+                      "{\"tp_size\":1,\"dp_size\":4,\"uptime_seconds\":1.5}"));
+    CU_ASSERT_STRING_EQUAL(other.runtime, "sglang");
+    CU_ASSERT_EQUAL(other.dp_size, 4);
+    CU_ASSERT_EQUAL(other.run.uptime_ms, 1500);
+    CU_ASSERT_FALSE(read_as("", "/version", &other, "\"0.9\""));
+    CU_ASSERT_STRING_EQUAL(other.runtime, "sglang");
+    gv_engine_info_clear_models(&info);
+}
+
+static struct gv_cache_told told_by(const char *runtime, const char *path, int32_t rank,
+                                    const char *answer)
+{
+    struct gv_engine_info info = {0};
+    CU_ASSERT(read_as(runtime, path, &info, answer));
+    return gv_engine_info_cache(&info, rank, GV_POOL_REGULAR);
+}
+
+static void sglang_tells_its_tiers_by_ratio_or_by_size(void)
+{
+    const char *ratio = "{\"max_total_num_tokens\":1000,\"dp_size\":2,"
+                        "\"enable_hierarchical_cache\":true,\"hicache_ratio\":2.5}";
+    const char *size = "{\"enable_hierarchical_cache\":true,\"hicache_ratio\":2.0,"
+                       "\"hicache_size\":100,\"hicache_storage_backend\":\"file\","
+                       "\"internal_states\":[{\"memory_usage\":"
+                       "{\"kvcache\":10.0,\"token_capacity\":1000}}]}";
+    const char *off = "{\"max_total_num_tokens\":1000,\"hicache_ratio\":2.0}";
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", 1, ratio).host_tokens, 2500);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, ratio).host_tokens, 5000);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, ratio).farthest, GV_TIER_HOST);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, size).host_tokens, 9313);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, size).farthest, GV_TIER_DISK);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", -1, off).host_tokens, 0);
+}
+
+static void vllm_tells_that_it_offloads_and_sometimes_how_much(void)
+{
+    const char *sized = "vllm:cache_config_info{kv_cache_size_tokens=\"1000\","
+                        "kv_cache_memory_bytes=\"1073741824\",kv_offloading_size=\"4.0\"} 1\n";
+    const char *unsized = "vllm:cache_config_info{kv_cache_size_tokens=\"1000\","
+                          "kv_cache_memory_bytes=\"None\",kv_offloading_size=\"4.0\"} 1\n";
+    const char *off = "vllm:cache_config_info{kv_cache_size_tokens=\"1000\","
+                      "kv_offloading_size=\"None\"} 1\n"
+                      "vllm:external_prefix_cache_hits_total 0.0\n";
+    const char *connector = "vllm:cache_config_info{block_size=\"32\",num_gpu_blocks=\"9\"} 1\n"
+                            "vllm:external_prefix_cache_hits_total 64.0\n";
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, sized).host_tokens, 4000);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, unsized).host_tokens, 0);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, unsized).farthest, GV_TIER_HOST);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, off).farthest, GV_TIER_DEVICE);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, connector).farthest, GV_TIER_HOST);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, connector).block_tokens, 32);
+}
+
+static void engines_tell_the_ports_of_the_events_of_each_rank(void)
+{
+    const char *vllm = "{\"0\":{\"publisher\":\"zmq\",\"endpoint\":\"ipc://events:1\"},"
+                       "\"1\":{\"publisher\":\"zmq\",\"endpoint\":\"tcp://*:40463\","
+                       "\"replay_endpoint\":\"tcp://*:35145\"}}";
+    const char *sglang = "{\"kv_events_config\":"
+                         "\"{\\\"publisher\\\":\\\"zmq\\\","
+                         "\\\"endpoint\\\":\\\"tcp://*:65534\\\"}\"}";
+    CU_ASSERT_EQUAL(told_by("vllm", "/kv_event_sources", 0, vllm).ports.events, 0);
+    CU_ASSERT_EQUAL(told_by("vllm", "/kv_event_sources", 1, vllm).ports.events, 40463);
+    CU_ASSERT_EQUAL(told_by("vllm", "/kv_event_sources", -1, vllm).ports.replay, 35145);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", 1, sglang).ports.events, 65535);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", 1, sglang).ports.replay, 0);
+    CU_ASSERT_EQUAL(told_by("sglang", "/server_info", 2, sglang).ports.events, 0);
+}
+
+GV_SUITE("engines/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_and_run),
+         GV_CASE(answers_that_are_not_understood_change_nothing),
+         GV_CASE(process_start_time_in_metrics_identifies_the_run),
+         GV_CASE(start_time_beyond_the_limit_is_ignored),
+         GV_CASE(vllm_metrics_give_capacity_and_prompt_tokens),
+         GV_CASE(vllm_metrics_give_the_tokens_of_each_rank_once),
+         GV_CASE(vllm_metrics_with_blocks_only_give_them_once),
+         GV_CASE(vllm_ranks_that_do_not_begin_at_0_are_not_addressed),
+         GV_CASE(sglang_capacity_is_that_of_all_ranks),
+         GV_CASE(vllm_metrics_give_the_load_of_each_rank),
+         GV_CASE(sglang_gives_the_load_of_each_rank_at_the_new_and_the_old_path),
+         GV_CASE(sglang_metrics_give_the_load_of_each_rank),
+         GV_CASE(llamacpp_props_give_slots_and_a_nonce_of_the_run),
+         GV_CASE(llamacpp_gives_its_load_in_metrics_and_in_slots),
+         GV_CASE(an_engine_without_a_known_owner_is_identified_by_its_answers),
+         GV_CASE(sglang_tells_its_tiers_by_ratio_or_by_size),
+         GV_CASE(vllm_tells_that_it_offloads_and_sometimes_how_much),
+         GV_CASE(engines_tell_the_ports_of_the_events_of_each_rank))

@@ -1,0 +1,205 @@
+/*
+ * test_http_call.c - small requests to workers: limits of bytes and time, and how a call ends.
+ */
+#include "grapevine/base/mem.h"
+#include "grapevine/upstream/http_call.h"
+#include "support/suite.h"
+#include <netinet/in.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#define BODY_MAX 4u
+
+/* A worker that has accepted nothing yet, and the calls to it. */
+struct world {
+    struct gv_loop *loop;
+    struct gv_endpoints *endpoints;
+    struct gv_endpoint *endpoint;
+    struct gv_http_calls calls;
+    struct gv_http_call *call;
+    struct gv_worker worker;
+    const char *api_key; /* of the calls; NULL: the worker's */
+    char request[8192];  /* the last one that was answered */
+    int listen_fd;
+    uint32_t done_count;
+    struct gv_http_call_response last; /* without the borrowed fields */
+    char body[BODY_MAX + 1];
+};
+
+static void on_done(void *owner, const struct gv_http_call_response *response)
+{
+    struct world *world = owner;
+    CU_ASSERT_PTR_NULL(world->call);
+    world->done_count += 1;
+    world->last = (struct gv_http_call_response){.cause = response->cause,
+                                                 .status = response->status,
+                                                 .is_truncated = response->is_truncated};
+    CU_ASSERT(gv_slice_copy_text(response->body, world->body, sizeof world->body));
+    gv_loop_stop(world->loop);
+}
+
+static enum gv_err start(struct world *world, const char *path)
+{
+    struct gv_http_call_request request = {.worker = &world->worker,
+                                           .api_key = world->api_key,
+                                           .method = "GET",
+                                           .path = path,
+                                           .body_max_bytes = BODY_MAX,
+                                           .timeout_ms = 1000,
+                                           .on_done = on_done,
+                                           .owner = world};
+    return gv_http_call_start(&world->calls, world->endpoint, &request, &world->call);
+}
+
+static void begin(struct world *world)
+{
+    static const struct gv_config config = {.pool_idle_per_worker = 4};
+    struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    socklen_t len = sizeof addr;
+    memset(world, 0, sizeof *world);
+    world->listen_fd = socket(AF_INET, SOCK_STREAM, 0);
+    CU_ASSERT_FATAL(bind(world->listen_fd, (struct sockaddr *)&addr, len) == 0);
+    CU_ASSERT_FATAL(listen(world->listen_fd, 8) == 0);
+    CU_ASSERT_FATAL(getsockname(world->listen_fd, (struct sockaddr *)&addr, &len) == 0);
+    snprintf(world->worker.url, sizeof world->worker.url, "http://127.0.0.1:%u",
+             ntohs(addr.sin_port));
+    gv_http_calls_init(&world->calls);
+    CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &world->loop), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_endpoints_open(world->loop, &config, NULL, NULL, &world->endpoints),
+                          GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_endpoint_get(world->endpoints, &world->worker, &world->endpoint),
+                          GV_OK);
+}
+
+static void on_closed(void *owner)
+{
+    (void)owner;
+}
+
+static void end(struct world *world)
+{
+    CU_ASSERT_EQUAL(world->calls.count, 0);
+    gv_endpoints_close(world->endpoints, on_closed, NULL);
+    gv_loop_free(world->loop);
+    close(world->listen_fd);
+    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_NET), 0);
+}
+
+/* One call, to a worker that answers with `response`. */
+static void call_once(struct world *world, const char *response)
+{
+    CU_ASSERT_EQUAL_FATAL(start(world, "/"), GV_OK);
+    CU_ASSERT_PTR_NOT_NULL(world->call);
+    CU_ASSERT_EQUAL(world->calls.count, 1);
+    int fd = accept(world->listen_fd, NULL, NULL); /* the kernel has connected it already */
+    CU_ASSERT_FATAL(fd >= 0);
+    CU_ASSERT_EQUAL(send(fd, response, strlen(response), 0), (ssize_t)strlen(response));
+    shutdown(fd, SHUT_WR);
+    gv_loop_run(world->loop);
+    CU_ASSERT_EQUAL(world->done_count, 1);
+    CU_ASSERT_EQUAL(world->calls.count, 0);
+    CU_ASSERT(recv(fd, world->request, sizeof world->request - 1, 0) > 0);
+    close(fd);
+}
+
+static void body_of_the_maximal_size_is_complete(void)
+{
+    struct world world;
+    begin(&world);
+    call_once(&world, "HTTP/1.1 404 No\r\nContent-Length: 4\r\n\r\nabcd");
+    CU_ASSERT_EQUAL(world.last.cause, GV_CAUSE_NONE);
+    CU_ASSERT_EQUAL(world.last.status, 404);
+    CU_ASSERT_FALSE(world.last.is_truncated);
+    CU_ASSERT_STRING_EQUAL(world.body, "abcd");
+    end(&world);
+}
+
+static void longer_body_is_truncated(void)
+{
+    struct world world;
+    begin(&world);
+    call_once(&world, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nabcde");
+    CU_ASSERT_EQUAL(world.last.cause, GV_CAUSE_NONE);
+    CU_ASSERT_TRUE(world.last.is_truncated);
+    CU_ASSERT_STRING_EQUAL(world.body, "abcd");
+    end(&world);
+}
+
+static void incomplete_response_is_no_response(void)
+{
+    struct world world;
+    begin(&world);
+    call_once(&world, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nab");
+    CU_ASSERT_EQUAL(world.last.cause, GV_CAUSE_CLOSED);
+    CU_ASSERT_EQUAL(world.last.status, 0);
+    CU_ASSERT_STRING_EQUAL(world.body, "");
+    end(&world);
+}
+
+static void call_ends_at_its_deadline(void)
+{
+    struct world world;
+    begin(&world);
+    uint64_t now_ms = gv_loop_now_ms(world.loop);
+    CU_ASSERT_EQUAL_FATAL(start(&world, "/"), GV_OK);
+    gv_http_calls_expire(&world.calls, now_ms + 999);
+    CU_ASSERT_EQUAL(world.done_count, 0);
+    gv_http_calls_expire(&world.calls, now_ms + 1000);
+    CU_ASSERT_EQUAL(world.done_count, 1);
+    CU_ASSERT_EQUAL(world.last.cause, GV_CAUSE_TIMEOUT);
+    end(&world);
+}
+
+static void cancelled_call_has_no_callback(void)
+{
+    struct world world;
+    begin(&world);
+    CU_ASSERT_EQUAL_FATAL(start(&world, "/"), GV_OK);
+    gv_http_call_cancel(world.call);
+    CU_ASSERT_PTR_NULL(world.call);
+    CU_ASSERT_EQUAL_FATAL(start(&world, "/"), GV_OK);
+    gv_http_calls_cancel(&world.calls);
+    CU_ASSERT_PTR_NULL(world.call);
+    CU_ASSERT_EQUAL(world.done_count, 0);
+    end(&world);
+}
+
+static void path_that_is_too_long_is_invalid(void)
+{
+    struct world world;
+    static char path[4096];
+    memset(path, 'a', sizeof path - 1);
+    path[0] = '/';
+    begin(&world);
+    CU_ASSERT_EQUAL(start(&world, path), GV_EINVAL);
+    CU_ASSERT_PTR_NULL(world.call);
+    end(&world);
+}
+
+#define KEY_MAX 4096 /* bytes, as the options allow */
+
+static void key_of_the_call_replaces_that_of_the_worker(void)
+{
+    static char key[KEY_MAX + 2];
+    struct world world;
+    begin(&world);
+    snprintf(world.worker.api_key, sizeof world.worker.api_key, "of-the-worker");
+    memset(key, 'k', KEY_MAX);
+    world.api_key = key;
+    call_once(&world, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
+    const char *sent = strstr(world.request, "Authorization: Bearer kkk");
+    CU_ASSERT_PTR_NOT_NULL_FATAL(sent);
+    CU_ASSERT_EQUAL(strcspn(sent, "\r"), strlen("Authorization: Bearer ") + KEY_MAX);
+    CU_ASSERT_PTR_NULL(strstr(world.request, "of-the-worker"));
+    key[KEY_MAX] = 'k';
+    CU_ASSERT_EQUAL(start(&world, "/"), GV_EINVAL);
+    end(&world);
+}
+
+GV_SUITE("upstream/http_call", GV_CASE(body_of_the_maximal_size_is_complete),
+         GV_CASE(longer_body_is_truncated), GV_CASE(incomplete_response_is_no_response),
+         GV_CASE(call_ends_at_its_deadline), GV_CASE(cancelled_call_has_no_callback),
+         GV_CASE(path_that_is_too_long_is_invalid),
+         GV_CASE(key_of_the_call_replaces_that_of_the_worker))
