@@ -7,8 +7,8 @@
 #include "admin/dashboard/dashboard.h"
 #include "admin/fan_out.h"
 #include "grapevine/admin/server.h"
+#include "grapevine/api/path.h"
 #include "grapevine/http/form.h"
-#include "grapevine/http/path.h"
 #include "grapevine/mesh/view.h"
 
 #include <stdlib.h>

@@ -5,11 +5,11 @@
  * intended, for example one without workers.
  */
 #include "config/config_internal.h"
+#include "grapevine/api/path.h"
 #include "grapevine/base/addr.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/config/tenant.h"
-#include "grapevine/http/path.h"
 #include "grapevine/http/problem.h"
 #include "grapevine/http/uri.h"
 #include "grapevine/routing/kv_ports.h"

@@ -9,8 +9,8 @@
  * microseconds: scan, hash, decide, total (these three: text to decision) and record.
  */
 #define _GNU_SOURCE
+#include "grapevine/api/prompt.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/http/prompt.h"
 #include "grapevine/proxy/dispatch.h"
 #include <getopt.h>
 #include <stdio.h>

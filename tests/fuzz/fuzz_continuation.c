@@ -3,8 +3,8 @@
  * request, the events of the first worker and those of the second, with '|' between them. The
  * client must get the first events unchanged, and the text must not depend on how they are split.
  */
-#include "proxy/response/continued_body.h"
-#include "proxy/response/resumed_stream.h"
+#include "grapevine/api/continued_body.h"
+#include "grapevine/api/resumed_stream.h"
 
 #define MAX_BYTES ((size_t)1 << 24)
 

@@ -2,9 +2,9 @@
  * fuzz_path.c - request paths: the normal form is final, and no escape changes it. The same bytes
  * are also read as a form and as a query.
  */
+#include "grapevine/api/path.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/form.h"
-#include "grapevine/http/path.h"
 #include <stdio.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -5,9 +5,9 @@
  * prefix of the longer one; an object that jansson accepts is not reported as invalid JSON; and the
  * name of the model is the one that jansson decodes.
  */
+#include "grapevine/api/prompt.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/charset.h"
-#include "grapevine/http/prompt.h"
 #include <jansson.h>
 
 #define TEXT_BYTES_MAX ((size_t)4 << 20)

@@ -3,10 +3,10 @@
  * field exactly once, with the new value, and all other members of the body unchanged. The filters
  * that are built on its scanner take the same bodies, and leave valid JSON.
  */
+#include "grapevine/api/description.h"
+#include "grapevine/api/steering.h"
 #include "grapevine/base/assert.h"
-#include "grapevine/http/description.h"
 #include "grapevine/http/splice.h"
-#include "grapevine/http/steering.h"
 #include <jansson.h>
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
 /*
  * fuzz_sse.c - server-sent events: the same events however the input is split.
  */
+#include "grapevine/api/sse.h"
 #include "grapevine/base/assert.h"
-#include "grapevine/http/sse.h"
 
 #define EVENT_BYTES_MAX 48
 #define TRACE_BYTES_MAX ((size_t)4 << 20)

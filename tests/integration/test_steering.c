@@ -1,6 +1,6 @@
 /*
  * test_steering.c - the fields and headers by which a router steers engines do not reach one when a
- * client sends them. Their values have the word "forged"; unit/http/steering has all the names.
+ * client sends them. Their values have the word "forged"; unit/api/steering has all the names.
  */
 #include "support/fake.h"
 #include "support/suite.h"

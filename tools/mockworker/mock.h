@@ -10,10 +10,10 @@
 #define MOCKWORKER_MOCK_H
 
 #include "engine.h"
+#include "grapevine/api/prompt.h"
 #include "grapevine/base/buf.h"
 #include "grapevine/http/head.h"
 #include "grapevine/http/parser.h"
-#include "grapevine/http/prompt.h"
 #include "grapevine/net/listener.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/net/resolve.h"

@@ -5,8 +5,8 @@
  * A stream is complete only if it ends with [DONE]. Token counts are read from any event, or from
  * the body. The call frees itself after the report.
  */
+#include "grapevine/api/sse.h"
 #include "grapevine/http/parser.h"
-#include "grapevine/http/sse.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/net/stream.h"
 #include "grapevine/net/timer.h"

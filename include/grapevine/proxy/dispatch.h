@@ -9,7 +9,7 @@
 #ifndef GV_PROXY_DISPATCH_H
 #define GV_PROXY_DISPATCH_H
 
-#include "grapevine/http/prompt.h"
+#include "grapevine/api/prompt.h"
 #include "grapevine/proxy/proxy.h"
 #include "grapevine/proxy/retry.h"
 

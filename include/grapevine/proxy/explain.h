@@ -7,7 +7,7 @@
 #ifndef GV_PROXY_EXPLAIN_H
 #define GV_PROXY_EXPLAIN_H
 
-#include "grapevine/http/prompt.h"
+#include "grapevine/api/prompt.h"
 #include "grapevine/proxy/proxy.h"
 
 /* The decision for one leg. */

@@ -8,7 +8,7 @@
  */
 #include "admin/fan_out.h"
 
-#include "grapevine/http/path.h"
+#include "grapevine/api/path.h"
 #include <stdio.h>
 #include <string.h>
 

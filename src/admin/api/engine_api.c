@@ -4,8 +4,8 @@
  */
 #include "admin/fan_out.h"
 
+#include "grapevine/api/description.h"
 #include "grapevine/base/log.h"
-#include "grapevine/http/description.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* escape.c - see escape.h. */
-#include "http/body/escape.h"
+#include "grapevine/http/escape.h"
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/text.h"

@@ -7,7 +7,7 @@
  */
 #include "grapevine/http/splice.h"
 #include "grapevine/base/assert.h"
-#include "http/body/escape.h"
+#include "grapevine/http/escape.h"
 #include "http/parser/token.h"
 
 #define DEPTH_MAX 1024

@@ -7,10 +7,10 @@
 #ifndef GV_PROXY_ACCESS_LOG_H
 #define GV_PROXY_ACCESS_LOG_H
 
+#include "grapevine/api/prompt.h"
 #include "grapevine/base/addr.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/http/head.h"
-#include "grapevine/http/prompt.h"
 #include "grapevine/proxy/retry.h"
 #include "grapevine/routing/decision.h"
 

@@ -17,11 +17,11 @@
 #ifndef GV_PROXY_CLIENT_H
 #define GV_PROXY_CLIENT_H
 
+#include "grapevine/api/prompt.h"
+#include "grapevine/api/steering.h"
 #include "grapevine/base/list.h"
 #include "grapevine/config/config.h"
 #include "grapevine/http/parser.h"
-#include "grapevine/http/prompt.h"
-#include "grapevine/http/steering.h"
 #include "grapevine/net/stream.h"
 #include "proxy/client/access_log.h"
 #include "proxy/client/minimum_rate.h"

@@ -2,11 +2,11 @@
  * request_head.c - handles the head of a client's request: route, authorization and request id, and
  * the header lines that every response to it carries.
  */
+#include "grapevine/api/path.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/config/control.h"
 #include "grapevine/crypto/token.h"
 #include "grapevine/http/cors.h"
-#include "grapevine/http/path.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/proxy/tenants.h"
 #include "proxy/proxy_internal.h"

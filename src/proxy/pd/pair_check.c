@@ -1,9 +1,9 @@
 /* pair_check.c - see pair_check.h. */
 #include "proxy/pd/pair_check.h"
 
+#include "grapevine/api/pair.h"
 #include "grapevine/base/log.h"
 #include "proxy/pd/mooncake.h"
-#include "proxy/pd/pair.h"
 #include "proxy/request/legs.h"
 
 /* SGLang makes n samples of a prompt under one room number, where all but one would wait forever

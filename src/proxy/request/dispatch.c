@@ -1,11 +1,11 @@
 /* dispatch.c - see dispatch.h. */
 #include "grapevine/proxy/dispatch.h"
 
+#include "grapevine/api/pair.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/routing/departed_models.h"
-#include "proxy/pd/pair.h"
 #include <stdio.h>
 
 /* ---- the plan ---- */

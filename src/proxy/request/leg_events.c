@@ -1,6 +1,7 @@
 /* leg_events.c - see leg_events.h. */
 #include "proxy/request/leg_events.h"
 
+#include "grapevine/api/rerank.h"
 #include "grapevine/http/date.h"
 #include "proxy/pd/merged_response.h"
 #include "proxy/pd/mooncake.h"
@@ -11,7 +12,6 @@
 #include "proxy/request/stored_response.h"
 #include "proxy/response/collected_response.h"
 #include "proxy/response/reply.h"
-#include "proxy/response/rerank.h"
 
 #define RETRY_AFTER_MAX_S UINT64_C(86400)
 

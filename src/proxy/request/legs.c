@@ -2,7 +2,7 @@
 #include "proxy/request/legs.h"
 #include "proxy/request/routing_key.h"
 
-#include "proxy/pd/pair.h"
+#include "grapevine/api/pair.h"
 
 #include "proxy/request/abort.h"
 #include "proxy/request/forwarded_head.h"

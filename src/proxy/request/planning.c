@@ -1,12 +1,12 @@
 /* planning.c - see planning.h. */
 #include "proxy/request/planning.h"
 
+#include "grapevine/api/effort.h"
+#include "grapevine/api/pair.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/charset.h"
-#include "grapevine/http/effort.h"
 #include "grapevine/http/form.h"
 #include "grapevine/net/work_queue.h"
-#include "proxy/pd/pair.h"
 #include "proxy/request/free_list.h"
 #include "proxy/request/leg_failure.h"
 #include "proxy/request/stored_response.h"

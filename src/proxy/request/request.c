@@ -12,6 +12,7 @@
  * the end of the loop's turn, and until then every function here may be called with it: the state
  * machine ignores the events.
  */
+#include "grapevine/api/rerank.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/date.h"
@@ -35,7 +36,6 @@
 #include "proxy/request/upload.h"
 #include "proxy/response/collected_response.h"
 #include "proxy/response/reply.h"
-#include "proxy/response/rerank.h"
 #include "proxy/telemetry/trace.h"
 #include <stdarg.h>
 #include <stdio.h>

@@ -1,12 +1,12 @@
 /* request_body.c - see request_body.h. */
 #include "proxy/request/request_body.h"
 
+#include "grapevine/api/pair.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/http/splice.h"
 #include "proxy/pd/mooncake.h"
-#include "proxy/pd/pair.h"
 #include <inttypes.h>
 #include <stdio.h>
 

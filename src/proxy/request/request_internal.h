@@ -12,15 +12,15 @@
 #ifndef GV_PROXY_REQUEST_INTERNAL_H
 #define GV_PROXY_REQUEST_INTERNAL_H
 
+#include "grapevine/api/cached_tokens.h"
+#include "grapevine/api/merge.h"
+#include "grapevine/api/usage.h"
 #include "grapevine/upstream/upstream.h"
-#include "proxy/pd/cached_tokens.h"
-#include "proxy/pd/merge.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/response/buffered_response.h"
 #include "proxy/response/continuation.h"
 #include "proxy/response/held_response.h"
 #include "proxy/response/relay.h"
-#include "proxy/response/usage.h"
 
 #define GV_REQUEST_EXCLUDED_MAX   200           /* two legs of every attempt */
 #define GV_REQUEST_HEAD_BYTES_MAX (256u * 1024) /* of an upstream request */

@@ -1,8 +1,8 @@
 /* stored_response.c - see stored_response.h. */
 #include "proxy/request/stored_response.h"
 
+#include "grapevine/api/path.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/http/path.h"
 #include "proxy/request/abort.h"
 #include <stdio.h>
 

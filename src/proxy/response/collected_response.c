@@ -1,8 +1,8 @@
 /* collected_response.c - see collected_response.h. */
 #include "proxy/response/collected_response.h"
 
-#include "grapevine/http/description.h"
-#include "proxy/response/rerank.h"
+#include "grapevine/api/description.h"
+#include "grapevine/api/rerank.h"
 
 /* The engine's headers are about a body that the client does not get. */
 static void set_json_head(struct gv_head *answer)

@@ -1,10 +1,10 @@
 /* continuation.c - see continuation.h. */
 #include "proxy/response/continuation.h"
 
+#include "grapevine/api/pair.h"
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/net/work_queue.h"
-#include "proxy/pd/pair.h"
 #include "proxy/request/leg_failure.h"
 #include "proxy/request/legs.h"
 

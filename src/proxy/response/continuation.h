@@ -17,11 +17,11 @@
 #ifndef GV_PROXY_CONTINUATION_H
 #define GV_PROXY_CONTINUATION_H
 
+#include "grapevine/api/continued_body.h"
+#include "grapevine/api/resumed_stream.h"
 #include "grapevine/http/head.h"
 #include "grapevine/routing/worker.h"
 #include "grapevine/upstream/http_call.h"
-#include "proxy/response/continued_body.h"
-#include "proxy/response/resumed_stream.h"
 
 struct gv_request;
 

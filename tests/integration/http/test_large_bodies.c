@@ -2,7 +2,7 @@
  * test_large_bodies.c - bodies that are read on another thread, on both sides of the size from
  * which that is done.
  */
-#include "grapevine/http/effort.h"
+#include "grapevine/api/effort.h"
 #include "support/rig.h"
 #include "support/suite.h"
 #include "support/talk.h"

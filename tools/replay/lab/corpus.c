@@ -2,7 +2,7 @@
  * corpus.c - builds the trie. See corpus.h.
  */
 #include "corpus.h"
-#include "grapevine/http/prompt.h"
+#include "grapevine/api/prompt.h"
 #include "grapevine/routing/fingerprint.h"
 
 #define ID_BYTES 16 /* per block, in the text that replaces ids */

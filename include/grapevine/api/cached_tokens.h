@@ -1,0 +1,34 @@
+/*
+ * cached_tokens.h - puts the right number of cached tokens into a response of decode.
+ *
+ * A vLLM decode engine counts all tokens that prefill has handed over as cached. What the client
+ * wants to know is how many were in the cache before its request, and only prefill can tell. The
+ * number is replaced while the response is relayed, however it is split into reads. The length of
+ * the response stays the same: spaces follow a shorter number, as JSON allows.
+ *
+ * Pure; one thread. Who may call: request.c.
+ */
+#ifndef GV_API_CACHED_TOKENS_H
+#define GV_API_CACHED_TOKENS_H
+
+#include "grapevine/base/buf.h"
+
+#define GV_CACHED_TOKENS_DIGITS 20
+
+struct gv_cached_tokens {
+    char digits[GV_CACHED_TOKENS_DIGITS + 1]; /* the right number; "": change nothing */
+    uint8_t matched;                          /* bytes of the name */
+    uint8_t written;                          /* of `digits`, in place of the number being read */
+    bool in_number;
+    bool is_kept; /* the number being read has fewer digits than the right one */
+};
+
+/** Replace the number from now on by the one in `prefill`, the response of prefill. vLLM leaves it
+ * out when no token was cached. */
+void gv_cached_tokens_begin(struct gv_cached_tokens *tokens, struct gv_slice prefill);
+
+/** The next bytes of decode's response: `bytes` itself, or a corrected copy in `copy`. */
+struct gv_slice gv_cached_tokens_correct(struct gv_cached_tokens *tokens, struct gv_slice bytes,
+                                         struct gv_buf *copy);
+
+#endif

@@ -1,0 +1,31 @@
+/*
+ * cut_reason.h - why an answer that broke was not continued at another worker.
+ *
+ * The names are labels in logs and metrics, and rows of the table in docs/continuation.md. Pure.
+ */
+#ifndef GV_API_CUT_REASON_H
+#define GV_API_CUT_REASON_H
+
+enum gv_cut_reason {
+    GV_CUT_NONE = 0,   /* it can be continued */
+    GV_CUT_OFF,        /* --stream-continuation off, or no retries are allowed */
+    GV_CUT_FORMAT,     /* no stream of events that this router can read */
+    GV_CUT_SAMPLES,    /* several answers, or several prompts */
+    GV_CUT_LOGPROBS,   /* log-probabilities were asked for */
+    GV_CUT_TOOLS,      /* a tool call had begun */
+    GV_CUT_STRUCTURED, /* the answer must have a certain form, which engines check from its start */
+    GV_CUT_REASONING,  /* it broke inside reasoning that no worker can continue */
+    GV_CUT_PROMPT,     /* nothing can be appended to this prompt: token numbers, parts, a suffix */
+    GV_CUT_SIZE,       /* it needs more than --stream-continuation-max-size */
+    GV_CUT_MEMORY,     /* the memory of the node was needed for other requests */
+    GV_CUT_NO_WORKER,  /* no other worker can take it: none is eligible, or only other kinds */
+    GV_CUT_REFUSED,    /* the next engine did not accept the request, or did not continue it */
+    GV_CUT_REPEATED,   /* it broke too often without progress */
+    GV_CUT_LATE,       /* --request-timeout-secs was over */
+    GV_CUT_COUNT
+};
+
+/** "no_worker" for GV_CUT_NO_WORKER. */
+const char *gv_cut_reason_name(enum gv_cut_reason reason);
+
+#endif

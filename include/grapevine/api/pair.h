@@ -1,0 +1,66 @@
+/*
+ * pair.h - the upstream request bodies of a prefill/decode request.
+ *
+ * With SGLang both legs get the same body at the same time: bootstrap_host, bootstrap_port and
+ * bootstrap_room tell the decode engine where the prefill engine hands over the KV cache, and under
+ * which number. With vLLM prefill is asked first, and the kv_transfer_params that it returns are
+ * put into the body for decode. The router sets all these fields itself and drops what a client
+ * sends under their names. Pure.
+ */
+#ifndef GV_API_PAIR_H
+#define GV_API_PAIR_H
+
+#include "grapevine/http/splice.h"
+
+/* vLLM: the kv_transfer_params of prefill that ask to keep the KV cache for a decode worker. */
+#define GV_PAIR_PREFILL_PARAMS "{\"do_remote_decode\":true,\"do_remote_prefill\":false}"
+
+#define GV_PAIR_BATCH_MAX     4096                         /* items of one request */
+#define GV_PAIR_ADDITIONS_MAX 4                            /* fields beside the three */
+#define GV_PAIR_ROOM_MASK     UINT64_C(0x7FFFFFFFFFFFFFFF) /* room numbers have 63 bits */
+
+struct gv_pair_bootstrap {
+    const char *host;      /* of the prefill worker, as in its URL, without port */
+    int32_t port;          /* its bootstrap port; -1: null */
+    const uint64_t *rooms; /* new random numbers: batch_size of them, or one when that is 0 */
+    uint32_t batch_size;   /* 0: a single prompt; n: arrays of n; at most GV_PAIR_BATCH_MAX */
+    const struct gv_splice_field *additions; /* borrowed: more fields to set; may be NULL */
+    size_t addition_count;                   /* at most GV_PAIR_ADDITIONS_MAX */
+};
+
+/** With this --pd-protocol (may be NULL), does decode start after prefill has answered? */
+bool gv_pair_is_sequential(const char *protocol);
+
+/** SGLang: append `body` with the three fields and the additions set. Errors: as gv_splice(). */
+GV_MUST_USE enum gv_err gv_pair_body(struct gv_slice body,
+                                     const struct gv_pair_bootstrap *bootstrap, struct gv_buf *out);
+
+/**
+ * vLLM: take the members that the next two functions change out of `body`, and append an object of
+ * them to `members`. So a large body is read once, and the small object is changed for each worker.
+ * Errors: as gv_splice_take().
+ */
+GV_MUST_USE enum gv_err gv_pair_split(struct gv_buf *body, struct gv_buf *members);
+
+/**
+ * vLLM: append `body` changed for prefill: one token to generate, no stream, and `params`, raw
+ * JSON, as kv_transfer_params. Errors: as gv_splice().
+ */
+GV_MUST_USE enum gv_err gv_pair_prefill_body(struct gv_slice body, struct gv_slice params,
+                                             struct gv_buf *out);
+
+/** vLLM: does prefill's `answer` hand its KV cache over, in kv_transfer_params? */
+bool gv_pair_hands_over(struct gv_slice answer);
+
+/** vLLM: did the limit of one token end `answer`, so that decode goes on? If the first token was
+ * the last one anyway, there is nothing to hand over. */
+bool gv_pair_is_unfinished(struct gv_slice answer);
+
+/**
+ * vLLM: append `body` for decode, with the kv_transfer_params of prefill's `answer`. Where it has
+ * none they are null, and decode computes the prompt itself. Errors: as gv_splice().
+ */
+GV_MUST_USE enum gv_err gv_pair_decode_body(struct gv_slice body, struct gv_slice answer,
+                                            struct gv_buf *out);
+
+#endif

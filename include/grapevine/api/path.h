@@ -1,0 +1,65 @@
+/*
+ * path.h - which paths of engines may be forwarded to one worker, which go to all, which are
+ * closed, and which a tenant reaches.
+ *
+ * Engines serve administration on the same port as inference: profiling, weights, memory, pauses.
+ * Such a path must be recognised however it is written, because an engine decodes and cleans a path
+ * before it looks for a handler, and may be configured to serve all paths below a prefix. So paths
+ * are compared in a normal form, and a pattern matches the end of a path below any prefix.
+ *
+ * What is allowed is compared as it was sent, since engines differ in what they make of an odd
+ * spelling: vLLM answers every path that begins with "/metrics", whatever its normal form. Pure.
+ */
+#ifndef GV_API_PATH_H
+#define GV_API_PATH_H
+
+#include "grapevine/http/head.h"
+
+#define GV_PATH_BYTES_MAX 1024 /* with the NUL; a longer path has no normal form */
+
+enum gv_path_reach {
+    GV_PATH_ONE = 0, /* any worker that serves the model can answer */
+    GV_PATH_ALL,     /* changes what every worker of a model must have alike, e.g. LoRA adapters */
+    GV_PATH_CLOSED   /* can harm an engine or its other clients; not forwarded unless opened */
+};
+
+/**
+ * Write the normal form of `path`: percent-escapes decoded until none is left, lower case, one
+ * slash between segments and none at the end, "." and ".." resolved, and nothing from a decoded '?'
+ * or '#' on. false: it is longer than GV_PATH_BYTES_MAX.
+ */
+bool gv_path_normalise(struct gv_slice path, char normal[GV_PATH_BYTES_MAX]);
+
+/** Is `normal` one of these `paths`, which may be written in any way? */
+bool gv_path_is_any(const char *normal, char *const *paths, size_t count);
+
+/** `normal` is a path in its normal form. */
+enum gv_path_reach gv_path_reach(enum gv_method method, const char *normal);
+
+/** Does an engine answer this with its configuration? See description.h. */
+bool gv_path_is_description(enum gv_method method, const char *normal);
+
+/** Is it known that this request neither changes an engine for other clients nor tells of them? */
+bool gv_path_is_harmless(const struct gv_head *head);
+
+/** Does a segment look like an id that an engine has made? Those have digits, and words of an API,
+ * such as "input_tokens", have none. Its characters need no escapes. */
+bool gv_path_is_id(struct gv_slice segment);
+
+/* An item of --open-tenant-paths: [METHOD:]PATH. A path that ends in a slash and '*' is a folder.
+ */
+struct gv_path_rule {
+    enum gv_method method; /* GV_METHOD_OTHER: any */
+    struct gv_slice path;  /* borrowed; of a folder, up to its last slash */
+    bool is_folder;
+};
+
+/** false: `text` has not that form. */
+bool gv_path_rule_parse(const char *text, struct gv_path_rule *rule);
+
+/** Does one of the `rules` open this `path`, as it was sent? A folder opens neither closed paths
+ * nor odd spellings, which could lead out of it. */
+bool gv_path_is_opened(enum gv_method method, struct gv_slice path, char *const *rules,
+                       size_t count);
+
+#endif

@@ -1,0 +1,99 @@
+/*
+ * prompt.h - extracts from the JSON body of a request what routing needs.
+ *
+ * One pass over the body finds the model, the options that matter, and the canonical prompt: the
+ * bytes that determine the content of an engine's KV cache, in the order in which a chat template
+ * places them. First come the LoRA adapter, the cache salt, the options of the chat template and
+ * the tool definitions (raw JSON), then the role and every text part of each message. An image or
+ * audio part contributes its reference. Every piece begins with a tag byte, so that different
+ * requests never have the same canonical prompt. Strings are JSON text in which only quotes,
+ * backslashes and control characters are escaped: one prompt has one canonical text, however a
+ * client escapes it. Pure.
+ */
+#ifndef GV_API_PROMPT_H
+#define GV_API_PROMPT_H
+
+#include "grapevine/base/buf.h"
+#include "grapevine/http/problem.h"
+
+enum gv_api {
+    GV_API_CHAT = 0,    /* /v1/chat/completions */
+    GV_API_COMPLETIONS, /* /v1/completions */
+    GV_API_GENERATE,    /* /generate */
+    GV_API_EMBEDDINGS,  /* /v1/embeddings */
+    GV_API_RERANK,      /* /rerank and /v1/rerank */
+    GV_API_CLASSIFY,    /* /v1/classify */
+    GV_API_RESPONSES,   /* /v1/responses */
+    GV_API_MESSAGES,    /* /v1/messages */
+    GV_API_OTHER,       /* any other path of an engine; its body may be anything */
+    GV_API_COUNT
+};
+
+struct gv_prompt {
+    struct gv_slice model; /* empty when there is none. Borrowed from the body or, when its escapes
+                              had to be decoded, from the reader until its next use */
+    struct gv_slice previous; /* id of a stored response that the engine continues; empty: none.
+                                 Borrowed from the body */
+    bool stream;              /* the response is to be streamed */
+    bool records;  /* the engine keeps the prompt in its KV cache, and it is known as a whole */
+    bool logprobs; /* asks for log-probabilities, which prefill and decode each have a part of */
+    uint32_t batch_size;    /* 0: a single prompt; n: n items, each needs its own bootstrap room */
+    bool several_answers;   /* to one prompt: "n" is above 1 */
+    bool has_router_fields; /* the client has set a field that routers add for an engine: "rid", a
+                               data-parallel rank or a bootstrap field */
+    bool may_steer;         /* gv_steering_remove() may find something in the body, or refuse it */
+    uint32_t max_tokens;    /* limit on the generated tokens; 0: not given */
+    struct gv_slice canonical; /* borrowed from `text` */
+    size_t asked_bytes;    /* the part of `canonical` before the last assistant message, which was
+                              the prompt of an earlier request; 0: there is no such message */
+    size_t answered_bytes; /* the same part and this message */
+};
+
+struct gv_prompt_reader; /* the reusable memory of the JSON parser; one per loop */
+
+/** Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_prompt_reader_new(struct gv_prompt_reader **reader);
+
+/** NULL is fine. */
+void gv_prompt_reader_free(struct gv_prompt_reader *reader);
+
+/* A name with escapes is decoded up to this length. No worker serves a longer one. */
+#define GV_PROMPT_MODEL_BYTES_MAX 1024
+
+/** The padding behind a body that the JSON parser needs to read it without a copy. */
+#define GV_PROMPT_SPARE_BYTES 64
+
+/**
+ * Announce that the body of the next gv_prompt_read() is the whole content of `buf`. The padding is
+ * added behind it in `buf`, so that the body need not be copied. When this fails, because the
+ * buffer is at its limit or memory is short, gv_prompt_read() makes a copy.
+ */
+void gv_prompt_reader_lend(struct gv_prompt_reader *reader, struct gv_buf *buf);
+
+/**
+ * Read the `body` of a request to `api`. The canonical prompt replaces the content of `text` and is
+ * cut at the limit of this buffer. When a key occurs twice, the last one counts, as in the engines.
+ * Fields are not validated; that is the task of the engine. Only "model" must be a string. For
+ * GV_API_OTHER not even that: a body that cannot be read gives an empty prompt without a model.
+ *
+ * Errors: GV_EINVAL with `*problem` GV_PROBLEM_BAD_JSON or GV_PROBLEM_BAD_FIELD, and more in
+ *         gv_prompt_reader_detail(); GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api,
+                                       struct gv_slice body, struct gv_buf *text,
+                                       struct gv_prompt *prompt, enum gv_problem *problem);
+
+#define GV_PROMPT_DETAIL_BYTES 160
+
+/** Why the last gv_prompt_read() returned GV_EINVAL, for the client: the field, its value and the
+ * type it must have. "" when no more is known than the problem. Valid until the next read. */
+const char *gv_prompt_reader_detail(const struct gv_prompt_reader *reader);
+
+/** The label of `api` in metrics and logs: "chat" for GV_API_CHAT. */
+const char *gv_api_name(enum gv_api api);
+
+/** Find the API that a path such as "/v1/chat/completions" belongs to. GV_API_OTHER: engines are
+ * known to serve it. false: none is known to. */
+bool gv_api_find(struct gv_slice path, enum gv_api *api);
+
+#endif

@@ -1,0 +1,60 @@
+/*
+ * resumed_stream.h - makes the events of the next worker continue the stream that a client has in
+ * part.
+ *
+ * The client must see one answer. So events keep the id, the time and the model of the first one;
+ * the role, a finish reason and token counts come once; and token counts are those of the whole
+ * answer: what the first worker made is a part of the second one's prompt.
+ *
+ *     {"id":"b","created":7,...,"delta":{"content":" vine"}}      from the worker
+ *     {"id":"a","created":5,...,"delta":{"content":" vine"}}      to the client
+ *
+ * The members of an event stay in their order, and all others are passed on as they are. Pure. Who
+ * may call: continuation.c.
+ */
+#ifndef GV_API_RESUMED_STREAM_H
+#define GV_API_RESUMED_STREAM_H
+
+#include "grapevine/api/transcript.h"
+#include "grapevine/base/buf.h"
+
+struct gv_resumed_stream {
+    struct gv_buf partial;   /* owned: an event that is incomplete */
+    struct gv_buf known;     /* owned: text that the client has. Of /generate, what each event must
+                                repeat; else white space that this worker makes again */
+    struct gv_buf known_ids; /* owned: output_ids to repeat */
+    struct gv_buf held;      /* owned: text that the next event must begin with, see `is_unknown` */
+    struct gv_buf held_ids;  /* owned */
+    struct gv_slice id;      /* raw JSON, borrowed from the transcript */
+    struct gv_slice created;
+    struct gv_slice model;
+    size_t
+        trimmable_bytes; /* of `known`, at its front: made again only if a template removed them */
+    enum gv_api api;
+    uint64_t prompt_tokens;    /* 0: not known */
+    uint64_t text_tokens;      /* of the answer, in this worker's prompt */
+    uint64_t reasoning_tokens; /* of those */
+    uint64_t total_tokens;     /* of the answer, when it is over */
+    bool is_over;              /* the text is complete: only what follows it is passed on */
+    bool has_text;             /* the client has text, so no reasoning may follow */
+    bool has_finish;           /* the client has got it */
+    bool is_cumulative;        /* see transcript.h */
+    bool is_unknown;           /* /generate: the second event shows whether they repeat the text */
+};
+
+/** Continue `transcript`, which has been read, and must live as long. Errors: as gv_buf_append().
+ */
+GV_MUST_USE enum gv_err gv_resumed_stream_init(struct gv_resumed_stream *resumed,
+                                               const struct gv_transcript *transcript,
+                                               bool is_over);
+void gv_resumed_stream_deinit(struct gv_resumed_stream *resumed);
+
+/**
+ * The next bytes of the worker have arrived. Append the events for the client to `out`, maybe none.
+ * Errors: GV_EINVAL the worker does not continue the answer, and nothing may be passed on any more;
+ * those of gv_buf_append().
+ */
+GV_MUST_USE enum gv_err gv_resumed_stream_feed(struct gv_resumed_stream *resumed,
+                                               struct gv_slice bytes, struct gv_buf *out);
+
+#endif

@@ -1,0 +1,115 @@
+/* rerank.c - see rerank.h. The items of the engine are copied unchanged. */
+#include "grapevine/api/rerank.h"
+
+#include "grapevine/http/splice.h"
+#include <inttypes.h>
+
+#define UNKNOWN "\"unknown\""
+
+struct options {
+    uint64_t max_results;
+    bool omits_documents;
+    struct gv_slice model; /* raw JSON */
+};
+
+static struct options read_options(struct gv_slice request)
+{
+    struct options options = {.max_results = UINT64_MAX, .model = gv_slice_text(UNKNOWN)};
+    struct gv_slice value;
+    if (gv_splice_find(request, "model", &value) && value.len > 2 && value.data[0] == '"') {
+        options.model = value;
+    }
+    if (gv_splice_find(request, "top_k", &value)) {
+        (void)gv_slice_to_u64(value, &options.max_results);
+    }
+    options.omits_documents =
+        gv_splice_find(request, "return_documents", &value) && gv_slice_is(value, "false");
+    return options;
+}
+
+static enum gv_err append_item(struct gv_slice item, const struct options *options, bool first,
+                               struct gv_buf *out)
+{
+    enum gv_err err = first ? GV_OK : gv_buf_append_text(out, ",");
+    if (err == GV_OK && options->omits_documents) {
+        struct gv_splice_field none = {"document", gv_slice_text("null")};
+        err = gv_splice(item, &none, 1, out);
+    } else if (err == GV_OK) {
+        err = gv_buf_append(out, item);
+    }
+    return err;
+}
+
+/* Append the first max_results items. Errors: GV_EINVAL an item is not an object, or the array is
+ * not closed. */
+static enum gv_err append_items(struct gv_slice array, const struct options *options,
+                                struct gv_buf *out)
+{
+    struct gv_slice item;
+    enum gv_err err = GV_OK;
+    uint64_t count = 0;
+    for (; err == GV_OK && gv_splice_next(&array, &item); count++) {
+        if (item.data[0] != '{') {
+            return GV_EINVAL;
+        }
+        if (count < options->max_results) {
+            err = append_item(item, options, count == 0, out);
+        }
+    }
+    struct gv_slice rest = gv_slice_trim(array);
+    if (count == 0 && rest.len > 0) { /* an empty array */
+        rest = gv_slice_trim(gv_slice_of(rest.data + 1, rest.len - 1));
+    }
+    return err == GV_OK && !gv_slice_is(rest, "]") ? GV_EINVAL : err;
+}
+
+static enum gv_err build(const struct options *options, struct gv_slice array, const char *id,
+                         uint64_t created_s, struct gv_buf *out)
+{
+    enum gv_err err = gv_buf_append_text(out, "{\"results\":[");
+    if (err == GV_OK) {
+        err = append_items(array, options, out);
+    }
+    if (err == GV_OK) {
+        err = gv_buf_append_text(out, "],\"model\":");
+    }
+    if (err == GV_OK) {
+        err = gv_buf_append(out, options->model);
+    }
+    if (err == GV_OK) {
+        err = gv_buf_append_format(out,
+                                   ",\"usage\":null,\"object\":\"rerank\",\"id\":\"%s\","
+                                   "\"created\":%" PRIu64 "}",
+                                   id, created_s);
+    }
+    return err;
+}
+
+/* Can `id` be a JSON string without escapes? A client's request id may contain tabs, and bytes that
+ * are not UTF-8. */
+static bool is_plain(const char *id)
+{
+    for (; *id != '\0'; id++) {
+        if (*id < ' ' || *id > '~' || *id == '"' || *id == '\\') {
+            return false;
+        }
+    }
+    return true;
+}
+
+enum gv_err gv_rerank_build(struct gv_slice request, struct gv_slice answer, const char *id,
+                            uint64_t created_s, struct gv_buf *out)
+{
+    struct gv_slice text = gv_slice_trim(answer);
+    while (text.len > 0 && (text.data[text.len - 1] == '\n' || text.data[text.len - 1] == '\r')) {
+        text = gv_slice_trim(gv_slice_of(text.data, text.len - 1));
+    }
+    if (text.len == 0 || (text.data[0] != '[' && text.data[0] != '{')) {
+        return GV_EINVAL;
+    }
+    if (text.data[0] == '{') {
+        return gv_buf_append(out, answer);
+    }
+    struct options options = read_options(request);
+    return build(&options, text, is_plain(id) ? id : "", created_s, out);
+}

@@ -1,0 +1,161 @@
+/* pair.c - see pair.h. */
+#include "grapevine/api/pair.h"
+
+#include "grapevine/base/assert.h"
+#include "grapevine/http/splice.h"
+#include <inttypes.h>
+
+bool gv_pair_is_sequential(const char *protocol)
+{
+    return protocol != NULL && strncmp(protocol, "vllm", 4) == 0; /* vllm-store, too */
+}
+
+static enum gv_err append_host(const struct gv_pair_bootstrap *bootstrap, struct gv_buf *out)
+{
+    return gv_buf_append_format(out, "\"%s\"", bootstrap->host);
+}
+
+static enum gv_err append_port(const struct gv_pair_bootstrap *bootstrap, struct gv_buf *out)
+{
+    if (bootstrap->port < 0) {
+        return gv_buf_append_text(out, "null");
+    }
+    return gv_buf_append_format(out, "%" PRId32, bootstrap->port);
+}
+
+enum field {
+    FIELD_HOST = 0,
+    FIELD_PORT,
+    FIELD_ROOM,
+    FIELD_COUNT
+};
+
+static enum gv_err append_item(const struct gv_pair_bootstrap *bootstrap, enum field field,
+                               uint32_t i, struct gv_buf *out)
+{
+    switch (field) {
+    case FIELD_HOST:
+        return append_host(bootstrap, out);
+    case FIELD_PORT:
+        return append_port(bootstrap, out);
+    case FIELD_ROOM:
+        return gv_buf_append_format(out, "%" PRIu64, bootstrap->rooms[i] & GV_PAIR_ROOM_MASK);
+    case FIELD_COUNT:
+        break;
+    }
+    GV_ASSERT(!"a bootstrap field");
+    return GV_EINVAL;
+}
+
+/* Append one value, or for a batch an array with one value per item. */
+static enum gv_err append_value(const struct gv_pair_bootstrap *bootstrap, enum field field,
+                                struct gv_buf *out)
+{
+    if (bootstrap->batch_size == 0) {
+        return append_item(bootstrap, field, 0, out);
+    }
+    enum gv_err err = gv_buf_append_text(out, "[");
+    for (uint32_t i = 0; i < bootstrap->batch_size && err == GV_OK; i++) {
+        if (i > 0) {
+            err = gv_buf_append_text(out, ",");
+        }
+        if (err == GV_OK) {
+            err = append_item(bootstrap, field, i, out);
+        }
+    }
+    return err == GV_OK ? gv_buf_append_text(out, "]") : err;
+}
+
+enum gv_err gv_pair_body(struct gv_slice body, const struct gv_pair_bootstrap *bootstrap,
+                         struct gv_buf *out)
+{
+    GV_ASSERT(bootstrap->batch_size <= GV_PAIR_BATCH_MAX);
+    GV_ASSERT(bootstrap->addition_count <= GV_PAIR_ADDITIONS_MAX);
+    static const char *const names[FIELD_COUNT] = {"bootstrap_host", "bootstrap_port",
+                                                   "bootstrap_room"};
+    struct gv_buf values[FIELD_COUNT];
+    struct gv_splice_field fields[FIELD_COUNT + GV_PAIR_ADDITIONS_MAX];
+    enum gv_err err = GV_OK;
+    for (int i = 0; i < FIELD_COUNT; i++) {
+        gv_buf_init(&values[i], GV_MEM_REQUEST, (size_t)(GV_PAIR_BATCH_MAX + 1) * 264);
+    }
+    for (int i = 0; i < FIELD_COUNT && err == GV_OK; i++) {
+        err = append_value(bootstrap, (enum field)i, &values[i]);
+        fields[i] = (struct gv_splice_field){names[i], gv_buf_slice(&values[i])};
+    }
+    for (size_t i = 0; i < bootstrap->addition_count; i++) {
+        fields[FIELD_COUNT + i] = bootstrap->additions[i];
+    }
+    if (err == GV_OK) {
+        err = gv_splice(body, fields, FIELD_COUNT + bootstrap->addition_count, out);
+    }
+    for (int i = 0; i < FIELD_COUNT; i++) {
+        gv_buf_deinit(&values[i]);
+    }
+    return err;
+}
+
+/* The members of the client's body that are different for prefill. The last four would contradict
+ * those before them. They are changed only where the client sent them. */
+static const struct {
+    const char *name;
+    const char *value; /* NULL: given by the caller */
+    bool always;
+} changes[] = {
+    {"kv_transfer_params", NULL, true},
+    {"max_tokens", "1", true},
+    {"stream", "false", true},
+    {"stream_options", "null", false},
+    {"max_completion_tokens", "1", false},
+    {"min_tokens", "0", false},
+    {"n", "1", false},
+};
+
+enum gv_err gv_pair_split(struct gv_buf *body, struct gv_buf *members)
+{
+    const char *names[sizeof changes / sizeof changes[0]];
+    for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+        names[i] = changes[i].name;
+    }
+    return gv_splice_take(body, names, sizeof names / sizeof names[0], members);
+}
+
+enum gv_err gv_pair_prefill_body(struct gv_slice body, struct gv_slice params, struct gv_buf *out)
+{
+    struct gv_splice_field fields[sizeof changes / sizeof changes[0]];
+    size_t count = 0;
+    for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
+        struct gv_slice found;
+        if (changes[i].always || gv_splice_find(body, changes[i].name, &found)) {
+            fields[count++] = (struct gv_splice_field){
+                changes[i].name,
+                changes[i].value == NULL ? params : gv_slice_text(changes[i].value)};
+        }
+    }
+    return gv_splice(body, fields, count, out);
+}
+
+bool gv_pair_hands_over(struct gv_slice answer)
+{
+    struct gv_slice params;
+    return gv_splice_find(answer, "kv_transfer_params", &params) && !gv_slice_is(params, "null");
+}
+
+bool gv_pair_is_unfinished(struct gv_slice answer)
+{
+    struct gv_slice choices;
+    struct gv_slice choice;
+    struct gv_slice reason;
+    return gv_splice_find(answer, "choices", &choices) && gv_splice_next(&choices, &choice) &&
+           gv_splice_find(choice, "finish_reason", &reason) && gv_slice_is(reason, "\"length\"");
+}
+
+enum gv_err gv_pair_decode_body(struct gv_slice body, struct gv_slice answer, struct gv_buf *out)
+{
+    struct gv_splice_field field = {"kv_transfer_params", gv_slice_text("null")};
+    struct gv_slice found;
+    if (gv_splice_find(answer, field.name, &found)) {
+        field.value = found;
+    }
+    return gv_splice(body, &field, 1, out);
+}

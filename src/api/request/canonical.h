@@ -1,0 +1,66 @@
+/*
+ * canonical.h - writes the pieces of a canonical prompt (prompt.h) into a buffer.
+ *
+ * Each piece begins with a tag, a byte below 0x20, which cannot occur in a JSON string. Its text is
+ * raw JSON in its normal form (escape.h), so that one prompt has one canonical text however it was
+ * escaped and spaced. Pure. Private to api/.
+ */
+#ifndef GV_API_CANONICAL_H
+#define GV_API_CANONICAL_H
+
+#include "grapevine/base/buf.h"
+
+/* All nodes of a cluster hash these values, so a new version must not change them. */
+enum gv_tag {
+    GV_TAG_LORA = 1,
+    GV_TAG_SALT,
+    GV_TAG_TOOLS,
+    GV_TAG_MEDIA,  /* images, audio and video beside a plain prompt */
+    GV_TAG_PROMPT, /* a text */
+    GV_TAG_TOKENS, /* token ids */
+    GV_TAG_ROLE,
+    GV_TAG_TEXT = 0x0e, /* 0x09 to 0x0d are skipped: some are whitespace in JSON */
+    GV_TAG_IMAGE,
+    GV_TAG_AUDIO,
+    GV_TAG_PART, /* the key of any other part of a message; GV_TAG_VALUE follows */
+    GV_TAG_VALUE,
+    GV_TAG_REASONING,
+    GV_TAG_CALLS,
+    GV_TAG_CALL_ID,
+    GV_TAG_NAME,
+    GV_TAG_EXTRA_KEY,
+    GV_TAG_EFFORT,
+    GV_TAG_TEMPLATE,
+    GV_TAG_TEMPLATE_ARGS,
+    GV_TAG_DOCUMENTS,
+    GV_TAG_SPECIAL_TOKENS,
+    GV_TAG_TRUNCATION,
+    GV_TAG_MEDIA_ARGS
+};
+
+/**
+ * Insert `piece` with its tag at the offset `at` of `text`. What does not fit into the limit of the
+ * buffer is cut off at its end. Errors: GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_canonical_insert(struct gv_buf *text, size_t at, enum gv_tag tag,
+                                            struct gv_slice piece);
+
+/** Append `piece` with its tag, unless it is absent (its data is NULL). Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_canonical_append(struct gv_buf *text, enum gv_tag tag,
+                                            struct gv_slice piece);
+
+/** An image of a common size takes about 1000 tokens of an engine's KV cache, as much as 4 KiB of
+ * text, however long its file is. */
+#define GV_CANONICAL_MEDIA_BYTES 4096
+
+/**
+ * Append an image, a sound or a video. Where `piece` is the content itself and not its address, it
+ * is long, and as many bytes as above that follow from its hash stand for it. Errors: GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_canonical_append_media(struct gv_buf *text, enum gv_tag tag,
+                                                  struct gv_slice piece);
+
+/** The length of `piece` with its tag. */
+size_t gv_canonical_bytes(enum gv_tag tag, struct gv_slice piece);
+
+#endif

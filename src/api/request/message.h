@@ -1,0 +1,46 @@
+/*
+ * message.h - writes the messages of a chat, in the form of any API, into the canonical prompt
+ * (prompt.h).
+ *
+ * Engines turn a request to /v1/messages or /v1/responses into a chat before they apply the chat
+ * template. So the same dialog has the same canonical text here, too: a system prompt beside the
+ * messages becomes the first message, and an input text the message of a user. Pure. Private to
+ * http/, for prompt.c.
+ */
+#ifndef GV_API_MESSAGE_H
+#define GV_API_MESSAGE_H
+
+#include "api/request/json.h"
+#include "grapevine/base/buf.h"
+
+/* The messages that were written. */
+struct gv_messages {
+    struct gv_buf *text; /* borrowed: the canonical prompt */
+    size_t system_bytes; /* of `text`: a system prompt that stands beside the messages; 0: none */
+    size_t answer_from, answer_to; /* last assistant message in `text`; equal: there is none */
+    uint32_t batch_size;           /* conversations, of which only the first is written; 0: the
+                                      value is one conversation */
+};
+
+/**
+ * Write the value of "messages", in place of messages that were written before. A value that is no
+ * list of messages is written as it is, for the engine to judge. Errors: GV_EINVAL invalid JSON;
+ * GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_messages_read(struct gv_messages *messages, struct gv_json_value *value);
+
+/** The same for the "input" of /v1/responses: a list of messages, or the text of a user. */
+GV_MUST_USE enum gv_err gv_messages_read_input(struct gv_messages *messages,
+                                               struct gv_json_value *value);
+
+/** Write the system prompt that stands beside the messages in front of them. Errors: the same. */
+GV_MUST_USE enum gv_err gv_messages_read_system(struct gv_messages *messages,
+                                                struct gv_json_value *value);
+
+/**
+ * Read a value as raw JSON, a string without its quotes. null counts as absent: `raw->data` is NULL
+ * then. Errors: GV_EINVAL invalid JSON.
+ */
+GV_MUST_USE enum gv_err gv_message_value(struct gv_json_value *value, struct gv_slice *raw);
+
+#endif

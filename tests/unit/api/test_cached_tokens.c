@@ -1,0 +1,59 @@
+/* test_cached_tokens.c - the number of cached tokens is replaced wherever a read ends. */
+#include "grapevine/api/cached_tokens.h"
+#include "support/suite.h"
+#include <stdio.h>
+
+static void expect_with(const char *prefill, const char *decode, size_t split, const char *wanted)
+{
+    struct gv_cached_tokens tokens = {.digits = ""};
+    struct gv_buf copy;
+    char got[256] = "";
+    size_t len = strlen(decode);
+    gv_buf_init(&copy, GV_MEM_BUFFER, 1024);
+    if (prefill != NULL) {
+        gv_cached_tokens_begin(&tokens, gv_slice_text(prefill));
+    }
+    for (size_t from = 0; from < len; from = from == 0 && split > 0 ? split : len) {
+        size_t to = from == 0 && split > 0 ? split : len;
+        struct gv_slice part =
+            gv_cached_tokens_correct(&tokens, gv_slice_of(decode + from, to - from), &copy);
+        CU_ASSERT_EQUAL(part.len, to - from);
+        memcpy(got + from, part.data, part.len);
+    }
+    CU_ASSERT_STRING_EQUAL(got, wanted);
+    gv_buf_deinit(&copy);
+}
+
+static void expect(const char *prefill, const char *decode, const char *wanted)
+{
+    for (size_t split = 0; split < strlen(decode); split++) {
+        expect_with(prefill, decode, split, wanted);
+    }
+}
+
+static void number_of_prefill_replaces_that_of_decode(void)
+{
+    expect("{\"usage\":{\"cached_tokens\":64}}", "{\"a\":\"x\",\"cached_tokens\":100,\"b\":1}",
+           "{\"a\":\"x\",\"cached_tokens\":64 ,\"b\":1}");
+    expect("{\"usage\":{\"cached_tokens\":640}}",
+           "{\"cached_tokens\": 999} {\"cached_tokens\":998}",
+           "{\"cached_tokens\": 640} {\"cached_tokens\":640}");
+}
+
+/* vLLM leaves the number out when no token was cached. */
+static void missing_number_of_prefill_means_zero(void)
+{
+    expect("{\"usage\":{\"prompt_tokens_details\":null}}", "{\"cached_tokens\":100}",
+           "{\"cached_tokens\":0  }");
+}
+
+static void other_text_is_left_alone(void)
+{
+    static const char decode[] = "\"cached_tokens\" \"\"cached_token\":7,\"cached_tokens\":null,8";
+    expect("{\"cached_tokens\":1}", decode, decode);
+    expect(NULL, "{\"cached_tokens\":100}", "{\"cached_tokens\":100}");
+    expect_with("{\"cached_tokens\":1000}", "{\"cached_tokens\":64}", 0, "{\"cached_tokens\":64}");
+}
+
+GV_SUITE("proxy/cached_tokens", GV_CASE(number_of_prefill_replaces_that_of_decode),
+         GV_CASE(missing_number_of_prefill_means_zero), GV_CASE(other_text_is_left_alone))
