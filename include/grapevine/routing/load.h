@@ -152,7 +152,9 @@ struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t work
 /** The worker's detector of flushed caches. Any thread. */
 struct gv_watch *gv_load_watch(struct gv_load_table *table, uint32_t worker);
 
-/** Does the engine report cached tokens for this kind of request (below 8) at all? `has_reported`
+#define GV_LOAD_KINDS_MAX 32
+
+/** Does the engine report cached tokens for this kind of request at all? `has_reported`
  * records that it just did; from then on a response without a report means 0. Any thread. */
 bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind,
                      bool has_reported);

@@ -36,6 +36,9 @@ void gv_panic_free(struct gv_panic *panic);
  * `*is_new`: panic mode has just started. */
 bool gv_panic_admit(struct gv_panic *panic, uint64_t now_ms, bool *is_new);
 
+/** Would gv_panic_admit() let a request through now? Changes nothing. */
+bool gv_panic_can_admit(const struct gv_panic *panic, uint64_t now_ms);
+
 struct gv_panic_stats gv_panic_stats(const struct gv_panic *panic, uint64_t now_ms);
 
 #endif

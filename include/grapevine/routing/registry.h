@@ -109,4 +109,7 @@ struct gv_departed_models *gv_registry_departed_models(struct gv_registry *regis
 const struct gv_worker *gv_registry_find(const struct gv_registry_view *view,
                                          struct gv_slice url_or_id);
 
+/** The same by its index. */
+const struct gv_worker *gv_registry_find_index(const struct gv_registry_view *view, uint32_t index);
+
 #endif

@@ -49,7 +49,7 @@ struct cell {
     _Atomic bool is_uncached;
     _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;
-    _Atomic uint8_t reporting; /* one bit per kind of request */
+    _Atomic uint32_t reporting; /* one bit per kind of request */
     _Atomic double tier_costs[GV_TIER_COUNT];
     /* Sums over completed requests. */
     _Atomic uint64_t prompt_bytes;
@@ -513,10 +513,10 @@ struct gv_watch *gv_load_watch(struct gv_load_table *table, uint32_t worker)
 
 bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind, bool has_reported)
 {
-    GV_ASSERT(kind < 8);
+    GV_ASSERT(kind < GV_LOAD_KINDS_MAX);
     struct cell *cell = cell_at(table, worker);
-    uint8_t bit = (uint8_t)(1u << kind);
-    uint8_t known = atomic_load_explicit(&cell->reporting, memory_order_relaxed);
+    uint32_t bit = 1u << kind;
+    uint32_t known = atomic_load_explicit(&cell->reporting, memory_order_relaxed);
     if (has_reported && (known & bit) == 0) {
         known = atomic_fetch_or_explicit(&cell->reporting, bit, memory_order_relaxed) | bit;
     }

@@ -37,23 +37,35 @@ static bool was_asked(uint64_t asked_at_ms, uint64_t now_ms)
     return asked_at_ms != 0 && now_ms < asked_at_ms + GV_PANIC_MEMORY_MS;
 }
 
-/* Take one request from the rate, with a burst of up to one second. */
-static bool take(struct gv_panic *panic, uint64_t now_us)
+/* The arrival time after one more request; 0: the rate, with a burst of up to one second, does not
+ * allow it. */
+static uint64_t next_due(const struct gv_panic *panic, uint64_t due_us, uint64_t now_us)
 {
     if (panic->per_second == 0) {
-        return false;
+        return 0;
     }
-    uint64_t apart_us = 1000000 / panic->per_second;
+    uint64_t next_us = (due_us > now_us ? due_us : now_us) + 1000000 / panic->per_second;
+    return next_us > now_us + 1000000 ? 0 : next_us;
+}
+
+static bool take(struct gv_panic *panic, uint64_t now_us)
+{
     uint64_t due = atomic_load_explicit(&panic->due_at_us, memory_order_relaxed);
     uint64_t next;
     do {
-        next = (due > now_us ? due : now_us) + apart_us;
-        if (next > now_us + 1000000) {
+        next = next_due(panic, due, now_us);
+        if (next == 0) {
             return false;
         }
     } while (!atomic_compare_exchange_weak_explicit(&panic->due_at_us, &due, next,
                                                     memory_order_relaxed, memory_order_relaxed));
     return true;
+}
+
+bool gv_panic_can_admit(const struct gv_panic *panic, uint64_t now_ms)
+{
+    uint64_t due = atomic_load_explicit(&panic->due_at_us, memory_order_relaxed);
+    return next_due(panic, due, now_ms * 1000) != 0;
 }
 
 bool gv_panic_admit(struct gv_panic *panic, uint64_t now_ms, bool *is_new)

@@ -539,3 +539,13 @@ const struct gv_worker *gv_registry_find(const struct gv_registry_view *view,
     }
     return NULL;
 }
+
+const struct gv_worker *gv_registry_find_index(const struct gv_registry_view *view, uint32_t index)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (view->workers[i].index == index) {
+            return &view->workers[i];
+        }
+    }
+    return NULL;
+}

@@ -1,0 +1,202 @@
+/*
+ * placement.h - the one way of a request to a worker, for the proxy, `explain` and the laboratory.
+ *
+ *     pick ----> record ----> first output ----> finish ----> learn
+ *       |                                          ^
+ *       +---- the request is not sent after all ---+
+ *
+ * Pick gathers the eligible workers, lets the policy of the pool choose, and reserves the worker:
+ * its circuit breaker admits the request, and its load counts it. The reservation can fail, since a
+ * breaker on trial admits one request of all loops; then another worker is picked. Record tells the
+ * tries of all nodes. Finish gives the reservation back, which may wake requests that wait. Learn
+ * compares the answer with what was predicted.
+ *
+ * When no healthy worker is left, a few requests go to unhealthy ones (panic.h): to one whose
+ * breaker is open, or that is not ready but has been before. Never to one that drains or was
+ * refused, or that owes a response and has sent nothing lately. Such a request counts as the trial
+ * of an open breaker, so a few good responses close it early.
+ *
+ * Pure: time and random numbers are arguments. Each thread has a struct gv_placement of its own;
+ * what that points to is shared.
+ */
+#ifndef GV_ROUTING_PLACEMENT_H
+#define GV_ROUTING_PLACEMENT_H
+
+#include "grapevine/routing/activity.h"
+#include "grapevine/routing/breakers.h"
+#include "grapevine/routing/fingerprint.h"
+#include "grapevine/routing/panic.h"
+#include "grapevine/routing/plan.h"
+#include "grapevine/routing/policy.h"
+
+#define GV_PLACEMENT_DETAIL_BYTES 512
+
+/* All pointers are borrowed. */
+struct gv_placement {
+    struct gv_registry *registry;
+    struct gv_tries *tries;
+    struct gv_load_table *load;
+    struct gv_breakers *breakers;
+    struct gv_activity *activity;      /* needed only with `panic` */
+    struct gv_panic *panic;            /* NULL: unhealthy workers are never tried */
+    struct gv_policy *const *policies; /* by pool */
+    struct gv_policy *const *keyed;    /* the same for requests with a routing key, or NULL each */
+    const struct gv_fingerprint_secret *secret;
+    uint32_t block_bytes;
+    const struct gv_worker **eligible; /* working memory: GV_WORKERS_MAX pointers */
+    /** The tries have changed: send `operation`, borrowed for the call, to the other nodes. */
+    void (*publish)(void *owner, const struct gv_operation *operation);
+    /** A worker that had no room for another reservation has room again. It must not call back into
+     * placement. NULL: nobody waits. */
+    void (*on_release)(void *owner);
+    void *owner;
+};
+
+/* One leg of one attempt asks for a worker. */
+struct gv_placement_query {
+    const struct gv_plan *plan;
+    uint32_t leg;
+    struct gv_slice routing_key; /* X-SMG-Routing-Key; may be empty */
+    struct gv_slice client;      /* identifies the client; may be empty */
+    struct gv_slice target;      /* X-SMG-Target-Worker; may be empty */
+    uint64_t random;             /* a new random number */
+    uint64_t now_ms;             /* of a monotonic clock */
+    uint64_t wall_ms;            /* of the wall clock, which the nodes share */
+    bool dry;                    /* nothing will be sent: reserve nothing, and change no state */
+    bool has_panicked;           /* an earlier attempt went to an unhealthy worker */
+    const uint32_t *excluded;    /* indexes of workers or engines that failed this request */
+    uint32_t excluded_count;
+    /** Is this worker of a kind that can serve the request? NULL: all are. */
+    bool (*allows)(void *owner, const struct gv_worker *worker);
+    /** For a simulation that knows the engines' caches: the leading blocks of the prompt that each
+     * of these workers holds. NULL: as the tries say. */
+    const uint32_t *(*find_held)(void *owner, const struct gv_worker *const *workers,
+                                 uint32_t count);
+    void *owner;
+};
+
+/* What a leg holds of its worker, from gv_placement_pick() to gv_placement_finish(), and what is
+ * remembered for gv_placement_learn(). */
+struct gv_reservation {
+    struct gv_decision decision;
+    struct gv_tries_recall recall; /* the part of the prompt that the worker was given before */
+    uint64_t uncached_bytes;       /* counted as load until the first output */
+    uint64_t wall_ms;              /* of the pick */
+    uint32_t leg;
+    uint32_t epoch;     /* of the breaker */
+    bool is_admitted;   /* the breaker waits for a report */
+    bool has_load;      /* it is counted in the load table */
+    bool panics;        /* the worker is unhealthy */
+    bool is_unrecorded; /* it is recorded once the worker has accepted the request */
+    bool is_checkable;  /* no prefill was queued at the worker, so the predicted number of cached
+                           tokens can be checked */
+    bool has_recall;
+};
+
+enum gv_pick_result {
+    GV_PICK_PLACED = 0,
+    GV_PICK_NO_MODEL,  /* no worker of the pool serves the model in any state, or did lately */
+    GV_PICK_NO_TARGET, /* workers are eligible, but not the one that the request names */
+    GV_PICK_NO_WORKER  /* none is eligible now */
+};
+
+struct gv_pick {
+    enum gv_pick_result result;
+    const struct gv_worker *worker; /* PLACED: of the view */
+    struct gv_breaker_turn turn;    /* PLACED: of its breaker */
+    bool begins_panic;              /* no request has needed panic mode lately */
+};
+
+/* ---- the life of a reservation ---- */
+
+/**
+ * Choose a worker for one leg, and reserve it. An excluded worker is chosen only when the request
+ * names it and the policy honours that. reservation->decision may have room for candidates; all
+ * else is overwritten. When the result is PLACED and the query is not dry, gv_placement_finish()
+ * must follow.
+ */
+struct gv_pick gv_placement_pick(const struct gv_placement *placement,
+                                 const struct gv_registry_view *view,
+                                 const struct gv_placement_query *query,
+                                 struct gv_reservation *reservation);
+
+/**
+ * The request is sent to `worker`: record in the tries that it has the prompt and the routing key.
+ * Some engines list no model and accept any name, or reject it only in the response. An invented
+ * name must not take up a trie, so such a request is recorded by gv_placement_accepted().
+ */
+void gv_placement_record(const struct gv_placement *placement, const struct gv_plan *plan,
+                         const struct gv_worker *worker, struct gv_slice routing_key,
+                         struct gv_reservation *reservation);
+
+/** The worker has answered with a status of success. */
+void gv_placement_accepted(const struct gv_placement *placement, const struct gv_plan *plan,
+                           struct gv_slice routing_key, struct gv_reservation *reservation);
+
+/** The worker has computed the prompt, which no longer counts as its load. Harmless when repeated.
+ */
+void gv_placement_first_output(const struct gv_placement *placement,
+                               struct gv_reservation *reservation);
+
+/** Tell the breaker how the leg went, before it has ended. Only the first report counts. */
+struct gv_breaker_turn gv_placement_report(const struct gv_placement *placement,
+                                           struct gv_reservation *reservation,
+                                           enum gv_breaker_outcome outcome, uint64_t now_ms);
+
+/** The leg has ended: report `outcome`, unless that was done, and give the reservation back.
+ * Harmless when repeated. */
+struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
+                                           struct gv_reservation *reservation,
+                                           enum gv_breaker_outcome outcome, uint64_t now_ms);
+
+/* ---- learning from answers ---- */
+
+/* What is known of an answer with status 200 that one worker has made from its beginning. */
+struct gv_placement_answer {
+    uint64_t prompt_tokens; /* as the engine reported; 0: it did not */
+    uint64_t cached_tokens;
+    bool has_cached;        /* the engine reported them */
+    bool is_timed;          /* the answer is complete, and the next three are known */
+    uint64_t first_us;      /* from sending the leg to its first output */
+    uint64_t total_us;      /* to the end */
+    uint64_t output_tokens; /* 0: unknown, or the client was slow to read them */
+    uint64_t now_ms;        /* of a monotonic clock */
+};
+
+/** The cached tokens that the tries predicted. `prompt_tokens` is 0 if the engine has not said. */
+uint64_t gv_placement_predicted(const struct gv_placement *placement, const struct gv_plan *plan,
+                                const struct gv_reservation *reservation, uint64_t prompt_tokens);
+
+/** Learn the speed of the worker of one leg, and of the first leg's also the size of its cache.
+ * true: the engine has lost its cache, and the tries of all nodes forget what it held. */
+bool gv_placement_learn(const struct gv_placement *placement, const struct gv_plan *plan,
+                        const struct gv_reservation *reservation,
+                        const struct gv_placement_answer *answer);
+
+/* ---- questions that change nothing ---- */
+
+/** Is a worker eligible that is not excluded? When the request names its worker and the policy
+ * honours that: only until a worker of this pool has failed. */
+bool gv_placement_has_another(const struct gv_placement *placement,
+                              const struct gv_registry_view *view,
+                              const struct gv_placement_query *query);
+
+/** May a worker that serves the model and is not excluded become eligible soon, because a health
+ * check or a trial request of its breaker succeeds? */
+bool gv_placement_may_recover(const struct gv_placement *placement,
+                              const struct gv_registry_view *view,
+                              const struct gv_placement_query *query);
+
+/** Describe why no healthy worker was picked: the pool, the model, and the number of workers in
+ * each state. */
+void gv_placement_describe(const struct gv_placement *placement,
+                           const struct gv_registry_view *view,
+                           const struct gv_placement_query *query,
+                           char detail[GV_PLACEMENT_DETAIL_BYTES]);
+
+/** Bytes of the prompt that the worker of `decision` does not have in its KV cache: the unit of
+ * load. 0 for decode. */
+uint64_t gv_placement_uncached_bytes(const struct gv_plan *plan, uint32_t leg,
+                                     const struct gv_decision *decision);
+
+#endif

@@ -1,0 +1,44 @@
+/*
+ * plan.h - what placement needs to know of a request: the pools that serve it, and its prompt as
+ * fingerprints.
+ *
+ * A plan is made once, however many attempts follow. A leg is the part of a request that one worker
+ * serves: most requests have one, those for a prefill and a decode worker have two.
+ */
+#ifndef GV_ROUTING_PLAN_H
+#define GV_ROUTING_PLAN_H
+
+#include "grapevine/routing/worker.h"
+
+#define GV_PLAN_LEGS_MAX 2
+
+struct gv_plan_leg {
+    enum gv_pool pool;
+    char *key;       /* owned: "pool::model" */
+    uint64_t *chain; /* owned: block fingerprints of the prompt; NULL when the pool's policy does
+                        not use prefixes */
+    uint32_t count;  /* of chain */
+    uint32_t asked_count;
+    uint64_t *asked; /* owned: fingerprints of the prompt that the last answer in this prompt was
+                        made for; NULL: there is no answer in it */
+};
+
+struct gv_plan {
+    struct gv_slice model; /* as workers list it; empty: any worker will do. Borrowed from the body
+                              or `model_text` */
+    char *model_text;      /* owned: a copy of the name; NULL: there is none */
+    uint32_t kind;         /* of request, for gv_load_reports() */
+    uint32_t holder;       /* index of an engine */
+    bool has_holder;       /* only the engine `holder` can answer: it has stored something */
+    bool is_unlisted;      /* the request names a model that no worker lists */
+    bool stream;
+    bool records;            /* the engine will keep the KV cache of this prompt */
+    uint32_t batch_size;     /* 0: a single prompt */
+    uint64_t text_bytes;     /* of the canonical prompt */
+    uint64_t answered_bytes; /* of it, up to the end of the last answer in it; 0: there is none */
+    uint32_t max_tokens;     /* of the response; 0: not limited by the request */
+    uint32_t leg_count;      /* 1; 2: prefill and decode, in this order */
+    struct gv_plan_leg legs[GV_PLAN_LEGS_MAX];
+};
+
+#endif

@@ -1,0 +1,31 @@
+/*
+ * eligibility.h - which workers may get a request? Asks the registry's view and the breakers, and
+ * changes nothing.
+ */
+#ifndef GV_ROUTING_ELIGIBILITY_H
+#define GV_ROUTING_ELIGIBILITY_H
+
+#include "grapevine/routing/placement.h"
+
+/* One search for workers. All pointers are borrowed. */
+struct gv_eligibility {
+    const struct gv_placement *placement;
+    const struct gv_registry_view *view;
+    const struct gv_placement_query *query;
+    bool panics; /* unhealthy workers are eligible, too */
+};
+
+/** Does the request name its worker, and does the policy honour that? */
+bool gv_eligibility_is_targeted(const struct gv_eligibility *search);
+
+/** Write the eligible workers to placement->eligible, in the order of the view, which is by URL.
+ * Excluded workers are among them only if the request is targeted. Returns their number. */
+uint32_t gv_eligibility_gather(const struct gv_eligibility *search);
+
+/** Would a pick find a worker that has not failed this request? */
+bool gv_eligibility_has_another(const struct gv_eligibility *search);
+
+/** Why no worker is eligible: GV_PICK_NO_MODEL or GV_PICK_NO_WORKER. */
+enum gv_pick_result gv_eligibility_why_none(const struct gv_eligibility *search);
+
+#endif

@@ -1,0 +1,235 @@
+/* placement.c - the life of a reservation, from the pick to the finish; see placement.h. */
+#include "grapevine/routing/placement.h"
+
+#include "grapevine/base/assert.h"
+#include "routing/placement/eligibility.h"
+
+#define PICKS_MAX 8u /* for one leg, when other loops take the trial requests of breakers */
+
+/* A hash of `text` that is the same on every node of the cluster, and does not reveal it; 0: empty.
+ */
+static uint64_t hash_of(const struct gv_placement *placement, struct gv_slice text)
+{
+    uint64_t hash = 0;
+    if (text.len > 0) {
+        uint32_t block_bytes = text.len < 16 ? 16 : (uint32_t)text.len; /* one block for the text */
+        (void)gv_fingerprint_chain(placement->secret, "", text, block_bytes, &hash, 1);
+    }
+    return hash;
+}
+
+static struct gv_policy *policy_of(const struct gv_placement *placement, enum gv_pool pool,
+                                   struct gv_slice routing_key)
+{
+    struct gv_policy *keyed = routing_key.len > 0 ? placement->keyed[pool] : NULL;
+    return keyed != NULL ? keyed : placement->policies[pool];
+}
+
+/* ---- pick ---- */
+
+/* Let the policy choose among the eligible workers. */
+static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv_decision *decision)
+{
+    const struct gv_placement *placement = search->placement;
+    const struct gv_placement_query *query = search->query;
+    const struct gv_plan_leg *leg = &query->plan->legs[query->leg];
+    uint32_t count = gv_eligibility_gather(search);
+    struct gv_policy_request request = {
+        .key = leg->key,
+        .pool = leg->pool,
+        .chain = leg->chain,
+        .count = leg->count,
+        .asked = leg->asked,
+        .asked_count = leg->asked_count,
+        .answered_bytes = query->plan->answered_bytes,
+        .prompt_bytes = query->plan->text_bytes,
+        .held = query->find_held != NULL
+                    ? query->find_held(query->owner, placement->eligible, count)
+                    : NULL,
+        .max_tokens = query->plan->max_tokens,
+        .eligible = placement->eligible,
+        .eligible_count = count,
+        .target = gv_eligibility_is_targeted(search) ? query->target : gv_slice_of(NULL, 0),
+        .routing_key = hash_of(placement, query->routing_key),
+        .client = hash_of(placement, query->client),
+        .random = query->random,
+        .now_ms = query->now_ms,
+        .wall_ms = query->wall_ms,
+        .dry = query->dry,
+    };
+    gv_policy_decide(policy_of(placement, leg->pool, query->routing_key), &request, decision);
+    if (decision->rule != GV_RULE_NONE) {
+        return GV_PICK_PLACED;
+    }
+    return count > 0 ? GV_PICK_NO_TARGET : gv_eligibility_why_none(search);
+}
+
+/* No healthy worker is left. May this request go to an unhealthy one? */
+static bool may_panic(const struct gv_eligibility *unhealthy, bool *is_new)
+{
+    struct gv_panic *panic = unhealthy->placement->panic;
+    const struct gv_placement_query *query = unhealthy->query;
+    if (panic == NULL || !gv_eligibility_has_another(unhealthy)) {
+        return false;
+    }
+    return query->dry ? gv_panic_can_admit(panic, query->now_ms)
+                      : gv_panic_admit(panic, query->now_ms, is_new);
+}
+
+/* false: the breaker refuses, although the worker was eligible a moment ago. In panic mode a
+ * refusal only means that the outcome is not reported. */
+static bool reserve(const struct gv_placement *placement, const struct gv_placement_query *query,
+                    struct gv_reservation *reservation, struct gv_breaker_turn *turn)
+{
+    uint32_t worker = reservation->decision.worker;
+    enum gv_err err = (reservation->panics ? gv_breakers_admit_early : gv_breakers_admit)(
+        placement->breakers, worker, query->now_ms, &reservation->epoch, turn);
+    reservation->is_admitted = err == GV_OK;
+    if (!reservation->is_admitted && !reservation->panics) {
+        return false;
+    }
+    struct gv_load load = gv_load_get(placement->load, worker);
+    reservation->is_checkable = load.own_bytes + load.remote_bytes == 0;
+    reservation->uncached_bytes =
+        gv_placement_uncached_bytes(query->plan, query->leg, &reservation->decision);
+    reservation->has_load = true;
+    gv_load_take(placement->load, worker, reservation->uncached_bytes);
+    return true;
+}
+
+struct gv_pick gv_placement_pick(const struct gv_placement *placement,
+                                 const struct gv_registry_view *view,
+                                 const struct gv_placement_query *query,
+                                 struct gv_reservation *reservation)
+{
+    GV_ASSERT(!reservation->has_load && query->leg < query->plan->leg_count);
+    struct gv_eligibility healthy = {placement, view, query, false};
+    struct gv_eligibility unhealthy = {placement, view, query, true};
+    struct gv_decision *decision = &reservation->decision;
+    struct gv_pick pick = {.worker = NULL};
+    for (uint32_t i = 0; i < PICKS_MAX; i++) {
+        *reservation =
+            (struct gv_reservation){.decision = {.policy = "",
+                                                 .candidates = decision->candidates,
+                                                 .candidate_room = decision->candidate_room},
+                                    .wall_ms = query->wall_ms,
+                                    .leg = query->leg};
+        pick.result = decide(&healthy, decision);
+        if (pick.result == GV_PICK_NO_WORKER && may_panic(&unhealthy, &pick.begins_panic)) {
+            reservation->panics = true;
+            pick.result = decide(&unhealthy, decision);
+        }
+        if (pick.result != GV_PICK_PLACED) {
+            return pick;
+        }
+        if (query->dry || reserve(placement, query, reservation, &pick.turn)) {
+            pick.worker = gv_registry_find_index(view, decision->worker);
+            return pick;
+        }
+    }
+    pick.result = GV_PICK_NO_WORKER;
+    return pick;
+}
+
+uint64_t gv_placement_uncached_bytes(const struct gv_plan *plan, uint32_t leg,
+                                     const struct gv_decision *decision)
+{
+    return plan->legs[leg].pool == GV_POOL_DECODE ? 0 : plan->text_bytes - decision->held_bytes;
+}
+
+/* ---- record ---- */
+
+/* Record in the trie of `key`, here and on all other nodes, that the worker has these blocks. */
+static void record_blocks(const struct gv_placement *placement,
+                          const struct gv_reservation *reservation, const char *key,
+                          const uint64_t *chain, uint32_t count)
+{
+    struct gv_operation operation;
+    if (gv_tries_record(placement->tries, key, chain, count, reservation->decision.worker,
+                        reservation->wall_ms, &operation)) {
+        placement->publish(placement->owner, &operation);
+    }
+}
+
+static void record(const struct gv_placement *placement, const struct gv_plan *plan,
+                   struct gv_slice routing_key, const struct gv_reservation *reservation)
+{
+    const struct gv_plan_leg *leg = &plan->legs[reservation->leg];
+    uint64_t entry = 0;
+    if (routing_key.len > 0 &&
+        gv_policy_key_entry(policy_of(placement, leg->pool, routing_key),
+                            hash_of(placement, routing_key), reservation->wall_ms, &entry)) {
+        record_blocks(placement, reservation, leg->key, &entry, 1);
+    }
+    if (plan->records && leg->count > 0 && gv_policy_uses_trie(placement->policies[leg->pool])) {
+        record_blocks(placement, reservation, leg->key, leg->chain, leg->count);
+    }
+}
+
+void gv_placement_record(const struct gv_placement *placement, const struct gv_plan *plan,
+                         const struct gv_worker *worker, struct gv_slice routing_key,
+                         struct gv_reservation *reservation)
+{
+    GV_ASSERT(reservation->has_load && worker->index == reservation->decision.worker);
+    const struct gv_plan_leg *leg = &plan->legs[reservation->leg];
+    /* An entry that may itself be among the queued prompts says nothing about the cache. */
+    reservation->has_recall =
+        plan->records && leg->count > 0 &&
+        gv_tries_recall(placement->tries, leg->key, leg->chain, leg->count, worker->index,
+                        &reservation->recall) &&
+        reservation->recall.newer * placement->block_bytes >= reservation->decision.queued_bytes;
+    reservation->is_unrecorded =
+        worker->model_count == 0 && !gv_tries_has_key(placement->tries, leg->key);
+    if (!reservation->is_unrecorded) {
+        record(placement, plan, routing_key, reservation);
+    }
+}
+
+void gv_placement_accepted(const struct gv_placement *placement, const struct gv_plan *plan,
+                           struct gv_slice routing_key, struct gv_reservation *reservation)
+{
+    if (reservation->is_unrecorded) {
+        reservation->is_unrecorded = false;
+        record(placement, plan, routing_key, reservation);
+    }
+}
+
+/* ---- first output, finish ---- */
+
+void gv_placement_first_output(const struct gv_placement *placement,
+                               struct gv_reservation *reservation)
+{
+    if (reservation->has_load && reservation->uncached_bytes > 0) {
+        gv_load_first_byte(placement->load, reservation->decision.worker,
+                           reservation->uncached_bytes);
+        reservation->uncached_bytes = 0;
+    }
+}
+
+struct gv_breaker_turn gv_placement_report(const struct gv_placement *placement,
+                                           struct gv_reservation *reservation,
+                                           enum gv_breaker_outcome outcome, uint64_t now_ms)
+{
+    if (!reservation->is_admitted) {
+        return (struct gv_breaker_turn){GV_BREAKER_CLOSED, GV_BREAKER_CLOSED};
+    }
+    reservation->is_admitted = false;
+    struct gv_breaker_turn turn = gv_breakers_report(
+        placement->breakers, reservation->decision.worker, reservation->epoch, outcome, now_ms);
+    bool was_only_one = turn.from == GV_BREAKER_TRIAL && turn.to != GV_BREAKER_OPEN;
+    if (was_only_one && placement->on_release != NULL) {
+        placement->on_release(placement->owner);
+    }
+    return turn;
+}
+
+struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
+                                           struct gv_reservation *reservation,
+                                           enum gv_breaker_outcome outcome, uint64_t now_ms)
+{
+    if (reservation->has_load) {
+        reservation->has_load = false;
+        gv_load_give(placement->load, reservation->decision.worker, reservation->uncached_bytes);
+    }
+    return gv_placement_report(placement, reservation, outcome, now_ms);
+}

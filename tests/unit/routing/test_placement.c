@@ -1,0 +1,292 @@
+/* test_placement.c - the life of a reservation, and what is learnt from an answer. */
+#include "grapevine/base/prng.h"
+#include "grapevine/routing/placement.h"
+#include "support/suite.h"
+#include <stdio.h>
+
+#define WALL_MS     ((GV_STAMP_EPOCH_S + 1000) * 1000)
+#define COOLDOWN_MS 1000u
+#define BLOCK_BYTES 256u
+#define BLOCKS      64u
+#define WORKERS_MAX 6u
+
+struct node {
+    struct gv_placement placement;
+    struct gv_policy *policies[GV_POOL_COUNT];
+    struct gv_policy *keyed[GV_POOL_COUNT];
+    struct gv_fingerprint_secret secret;
+    const struct gv_registry_view *view;
+    struct gv_plan plan;
+    uint64_t chain[BLOCKS];
+    uint64_t now_ms;
+    uint32_t published;
+    uint32_t released;
+};
+
+static void publish(void *owner, const struct gv_operation *operation)
+{
+    (void)operation;
+    ((struct node *)owner)->published += 1;
+}
+
+static void on_release(void *owner)
+{
+    ((struct node *)owner)->released += 1;
+}
+
+static void set_prompt(struct node *node, uint64_t number)
+{
+    static char key[] = "regular::m";
+    for (uint32_t i = 0; i < BLOCKS; i++) {
+        node->chain[i] = (number * BLOCKS + i + 1) * UINT64_C(0x9E3779B97F4A7C15);
+    }
+    node->plan = (struct gv_plan){.model = gv_slice_text("m"),
+                                  .records = true,
+                                  .text_bytes = (uint64_t)BLOCKS * BLOCK_BYTES,
+                                  .leg_count = 1,
+                                  .legs = {{.key = key, .chain = node->chain, .count = BLOCKS}}};
+}
+
+/* Workers list `model`, or none if that is NULL. One failure opens a breaker. */
+static void open_node(struct node *node, const char *policy, uint32_t count, const char *model)
+{
+    static const struct gv_worker *eligible[GV_WORKERS_MAX];
+    static const uint8_t key[32];
+    *node = (struct node){.now_ms = 1};
+    struct gv_placement *placement = &node->placement;
+    *placement = (struct gv_placement){.policies = node->policies,
+                                       .keyed = node->keyed,
+                                       .secret = &node->secret,
+                                       .block_bytes = BLOCK_BYTES,
+                                       .eligible = eligible,
+                                       .publish = publish,
+                                       .on_release = on_release,
+                                       .owner = node};
+    struct gv_tries_limits tries = {.max_bytes = 16u << 20,
+                                    .touch_interval_s = 5,
+                                    .max_keys = 8,
+                                    .worker_blocks = 1u << 20,
+                                    .min_age_s = 10,
+                                    .max_ahead_s = 60};
+    struct gv_breaker_limits breakers = {1, 2, 10000, COOLDOWN_MS};
+    struct gv_policy_options options = {.cache_threshold = 0.3,
+                                        .balance_abs_threshold = 64,
+                                        .balance_rel_threshold = 1.5,
+                                        .load_bound = 1.25,
+                                        .block_bytes = BLOCK_BYTES};
+    gv_fingerprint_secret_init(&node->secret, key);
+    CU_ASSERT_FATAL(gv_registry_new(&placement->registry) == GV_OK &&
+                    gv_tries_new(tries, &placement->tries) == GV_OK &&
+                    gv_load_new(&placement->load) == GV_OK &&
+                    gv_breakers_new(breakers, &placement->breakers) == GV_OK &&
+                    gv_activity_new(&placement->activity) == GV_OK &&
+                    gv_panic_new(1, &placement->panic) == GV_OK &&
+                    gv_policy_new(policy, options, placement->tries, placement->load,
+                                  &node->policies[GV_POOL_REGULAR]) == GV_OK);
+    for (uint32_t i = 0; i < count; i++) {
+        struct gv_worker worker = {
+            .state = GV_WORKER_READY, .model_count = model != NULL, .models = &model};
+        (void)snprintf(worker.url, sizeof worker.url, "http://10.0.0.%u:8000", i + 1);
+        CU_ASSERT_EQUAL_FATAL(gv_registry_put(placement->registry, &worker), GV_OK);
+    }
+    node->view = gv_registry_acquire(placement->registry);
+    set_prompt(node, 0);
+}
+
+static void close_node(struct node *node)
+{
+    struct gv_placement *placement = &node->placement;
+    CU_ASSERT_EQUAL(gv_load_own_total(placement->load), 0);
+    gv_registry_release(placement->registry, node->view);
+    gv_policy_free(node->policies[GV_POOL_REGULAR]);
+    gv_panic_free(placement->panic);
+    gv_activity_free(placement->activity);
+    gv_breakers_free(placement->breakers);
+    gv_load_free(placement->load);
+    gv_tries_free(placement->tries);
+    gv_registry_free(placement->registry);
+}
+
+static struct gv_pick pick(struct node *node, bool dry, struct gv_reservation *reservation)
+{
+    struct gv_placement_query query = {.plan = &node->plan,
+                                       .random = node->now_ms,
+                                       .now_ms = node->now_ms,
+                                       .wall_ms = WALL_MS + node->now_ms,
+                                       .dry = dry};
+    *reservation = (struct gv_reservation){.has_load = false};
+    return gv_placement_pick(&node->placement, node->view, &query, reservation);
+}
+
+static void send(struct node *node, struct gv_reservation *reservation)
+{
+    struct gv_pick picked = pick(node, false, reservation);
+    CU_ASSERT_EQUAL_FATAL(picked.result, GV_PICK_PLACED);
+    gv_placement_record(&node->placement, &node->plan, picked.worker, gv_slice_text(""),
+                        reservation);
+}
+
+static void finish(struct node *node, struct gv_reservation *reservation,
+                   enum gv_breaker_outcome outcome)
+{
+    (void)gv_placement_finish(&node->placement, reservation, outcome, node->now_ms);
+}
+
+static void prompt_is_load_until_first_output_and_request_until_finish(void)
+{
+    struct node node;
+    struct gv_reservation held;
+    open_node(&node, "cache_aware", 1, "m");
+    send(&node, &held);
+    uint32_t worker = held.decision.worker;
+    CU_ASSERT_EQUAL(gv_load_get(node.placement.load, worker).own_bytes, node.plan.text_bytes);
+    for (int i = 0; i < 2; i++) {
+        gv_placement_first_output(&node.placement, &held);
+        CU_ASSERT_EQUAL(gv_load_get(node.placement.load, worker).own_bytes, 0);
+        CU_ASSERT_EQUAL(gv_load_get(node.placement.load, worker).own_count, 1);
+    }
+    finish(&node, &held, GV_BREAKER_GOOD);
+    finish(&node, &held, GV_BREAKER_FAILED);
+    CU_ASSERT_EQUAL(gv_breakers_state(node.placement.breakers, worker), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(node.published, 1);
+    CU_ASSERT_EQUAL(node.released, 0);
+    close_node(&node);
+}
+
+static void unlisted_model_is_recorded_only_when_the_worker_accepts_it(void)
+{
+    struct node node;
+    struct gv_reservation held;
+    open_node(&node, "cache_aware", 1, NULL);
+    send(&node, &held);
+    CU_ASSERT_FALSE(gv_tries_has_key(node.placement.tries, "regular::m"));
+    gv_placement_accepted(&node.placement, &node.plan, gv_slice_text(""), &held);
+    CU_ASSERT(gv_tries_has_key(node.placement.tries, "regular::m"));
+    CU_ASSERT_EQUAL(node.published, 1);
+    finish(&node, &held, GV_BREAKER_GOOD);
+    close_node(&node);
+}
+
+static void worker_on_trial_has_one_reservation_whose_release_wakes(void)
+{
+    struct node node;
+    struct gv_reservation first;
+    struct gv_reservation second;
+    open_node(&node, "cache_aware", 1, "m");
+    struct gv_panic *panic = node.placement.panic;
+    node.placement.panic = NULL;
+    send(&node, &first);
+    finish(&node, &first, GV_BREAKER_FAILED);
+    node.now_ms += COOLDOWN_MS;
+    send(&node, &first);
+    CU_ASSERT_EQUAL(pick(&node, false, &second).result, GV_PICK_NO_WORKER);
+    finish(&node, &first, GV_BREAKER_GOOD);
+    CU_ASSERT_EQUAL(node.released, 1);
+    send(&node, &second);
+    finish(&node, &second, GV_BREAKER_FAILED); /* it opens again: nobody could use it */
+    CU_ASSERT_EQUAL(node.released, 1);
+    node.placement.panic = panic;
+    close_node(&node);
+}
+
+/* Like another loop, between the look at a breaker and its admission. */
+static const uint32_t *take_trial(void *owner, const struct gv_worker *const *workers,
+                                  uint32_t count)
+{
+    struct node *node = owner;
+    uint32_t epoch;
+    struct gv_breaker_turn turn;
+    if (count == 2) {
+        CU_ASSERT_EQUAL(gv_breakers_admit(node->placement.breakers, workers[0]->index, node->now_ms,
+                                          &epoch, &turn),
+                        GV_OK);
+    }
+    return NULL;
+}
+
+static void reservation_that_fails_leads_to_another_worker(void)
+{
+    struct node node;
+    struct gv_reservation held;
+    open_node(&node, "passthrough", 2, "m");
+    send(&node, &held);
+    CU_ASSERT_EQUAL(held.decision.worker, node.view->workers[0].index);
+    finish(&node, &held, GV_BREAKER_FAILED);
+    node.now_ms += COOLDOWN_MS;
+    struct gv_placement_query query = {
+        .plan = &node.plan, .now_ms = node.now_ms, .find_held = take_trial, .owner = &node};
+    CU_ASSERT_PTR_EQUAL(gv_placement_pick(&node.placement, node.view, &query, &held).worker,
+                        &node.view->workers[1]);
+    finish(&node, &held, GV_BREAKER_GOOD);
+    close_node(&node);
+}
+
+/* With breakers that open, are tried and close, and with panic mode and its rate. */
+static void dry_pick_names_what_the_next_request_gets(void)
+{
+    uint32_t refused = 0;
+    uint32_t panicked = 0;
+    for (uint64_t seed = 0; seed < 60; seed++) {
+        const char *const *policies = gv_policy_names();
+        size_t policy_count = 0;
+        while (policies[policy_count] != NULL) {
+            policy_count += 1;
+        }
+        struct node node;
+        struct gv_prng prng;
+        gv_prng_init(&prng, seed);
+        open_node(&node, policies[seed % policy_count],
+                  1 + (uint32_t)(gv_prng_next(&prng) % WORKERS_MAX), "m");
+        for (int i = 0; i < 100; i++) {
+            struct gv_reservation dry;
+            struct gv_reservation real;
+            node.now_ms += gv_prng_next(&prng) % 200;
+            set_prompt(&node, gv_prng_next(&prng) % 8);
+            struct gv_pick named = pick(&node, true, &dry);
+            struct gv_pick got = pick(&node, false, &real);
+            CU_ASSERT(named.result == got.result && named.worker == got.worker &&
+                      dry.panics == real.panics && !dry.has_load);
+            refused += got.result != GV_PICK_PLACED;
+            panicked += real.panics;
+            if (got.result == GV_PICK_PLACED) {
+                gv_placement_record(&node.placement, &node.plan, got.worker, gv_slice_text(""),
+                                    &real);
+                finish(&node, &real, gv_prng_next(&prng) % 2 ? GV_BREAKER_GOOD : GV_BREAKER_FAILED);
+            }
+        }
+        close_node(&node);
+    }
+    CU_ASSERT(refused > 100 && panicked > 100);
+}
+
+static void engine_that_has_none_of_its_last_prompts_has_lost_its_cache(void)
+{
+    struct node node;
+    struct gv_reservation held;
+    uint32_t lost_count = 0;
+    open_node(&node, "cache_aware", 1, "m");
+    for (uint32_t turn = 0; turn < 3; turn++) { /* new, cached, and lost */
+        for (uint32_t i = 0; i < GV_WATCH_FLUSHED; i++) {
+            node.now_ms += 10;
+            set_prompt(&node, i);
+            send(&node, &held);
+            finish(&node, &held, GV_BREAKER_GOOD);
+            struct gv_placement_answer answer = {.prompt_tokens = 4096,
+                                                 .cached_tokens = turn == 1 ? 4096 : 0,
+                                                 .has_cached = true,
+                                                 .now_ms = node.now_ms};
+            CU_ASSERT_EQUAL(gv_placement_predicted(&node.placement, &node.plan, &held, 4096),
+                            turn == 0 ? 0 : 4096);
+            lost_count += gv_placement_learn(&node.placement, &node.plan, &held, &answer);
+        }
+        CU_ASSERT_EQUAL(lost_count, turn == 2);
+    }
+    close_node(&node);
+}
+
+GV_SUITE("routing/placement", GV_CASE(prompt_is_load_until_first_output_and_request_until_finish),
+         GV_CASE(unlisted_model_is_recorded_only_when_the_worker_accepts_it),
+         GV_CASE(worker_on_trial_has_one_reservation_whose_release_wakes),
+         GV_CASE(reservation_that_fails_leads_to_another_worker),
+         GV_CASE(dry_pick_names_what_the_next_request_gets),
+         GV_CASE(engine_that_has_none_of_its_last_prompts_has_lost_its_cache))
