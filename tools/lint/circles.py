@@ -17,8 +17,8 @@ def list_symbols(build: str, sources: Iterable[str]) -> dict[str, str]:
     listings = dict.fromkeys(names.values(), "")
     out = subprocess.run(["nm", "-AgP", *names], capture_output=True, text=True, check=True).stdout if names else ""
     for line in out.splitlines():
-        path, _, symbol = line.rpartition(": ")
-        listings[names[path]] += symbol + "\n"
+        where, _, symbol = line.rpartition(": ")
+        listings[names[where]] += symbol + "\n"
     return listings
 
 
