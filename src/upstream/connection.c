@@ -72,8 +72,9 @@ static void drop(struct gv_connection *connection)
 }
 
 /* Close it and report that to its user. */
-static void fail(struct gv_connection *connection, enum gv_cause cause)
+static void fail(struct gv_connection *connection, enum gv_cause cause, enum gv_err err)
 {
+    connection->endpoint->loss = (struct gv_loss){.err = err, .tls_trouble = ""};
     const struct gv_connection_events *events = connection->events;
     void *user = connection->user;
     bool replaceable = connection->reused && !connection->got_byte;
@@ -102,7 +103,8 @@ static void finish(struct gv_connection *connection, bool clean)
     struct gv_endpoints *endpoints = connection->endpoint->endpoints;
     const struct gv_connection_events *events = connection->events;
     void *user = connection->user;
-    bool room = connection->endpoint->idle_count < endpoints->config->pool_idle_per_worker;
+    bool room = endpoints->config != NULL &&
+                connection->endpoint->idle_count < endpoints->config->pool_idle_per_worker;
     bool is_usable = clean && connection->keep_alive && connection->sent && !connection->got_fin;
     if (is_usable && room && has_current_address(connection) && !endpoints->closing) {
         connection->user = NULL;
@@ -193,7 +195,7 @@ static void stream_data(void *owner, struct gv_slice bytes)
         }
         if (err != GV_OK) {
             note_broken_rule(connection);
-            fail(connection, GV_CAUSE_BAD);
+            fail(connection, GV_CAUSE_BAD, err);
             return;
         }
         bytes = gv_slice_of(bytes.data + used, bytes.len - used);
@@ -221,7 +223,7 @@ static void stream_end(void *owner)
     if (err == GV_OK && connection->finished) {
         finish(connection, false);
     } else {
-        fail(connection, GV_CAUSE_CLOSED);
+        fail(connection, GV_CAUSE_CLOSED, GV_ECLOSED);
     }
 }
 
@@ -280,6 +282,8 @@ static void stream_closed(void *owner, enum gv_err why)
     } else if (user != NULL) {
         endpoint->trouble[0] = '\0';
     }
+    endpoint->loss = (struct gv_loss){.err = why == GV_OK ? GV_ECLOSED : why,
+                                      .tls_trouble = gv_stream_trouble(connection->stream)};
     bool replaceable = connection->reused && !connection->got_byte;
     if (connection->state == CONNECTION_CONNECTING) {
         gv_endpoint_skip_address(endpoint);
@@ -327,8 +331,9 @@ void gv_connections_connect(struct gv_endpoint *endpoint)
     struct gv_list *first;
     while (!endpoint->endpoints->closing && (first = gv_list_first(&endpoint->waiting)) != NULL) {
         struct gv_connection *connection = GV_CONTAINER(first, struct gv_connection, link);
-        if (endpoint->addr_count == 0 || connect_connection(connection) != GV_OK) {
-            fail(connection, GV_CAUSE_CONNECT);
+        enum gv_err err = endpoint->addr_count == 0 ? GV_ENOTFOUND : connect_connection(connection);
+        if (err != GV_OK) {
+            fail(connection, GV_CAUSE_CONNECT, err);
         }
     }
 }
@@ -515,6 +520,7 @@ void gv_connection_resume(struct gv_connection *connection)
 void gv_connection_drop(struct gv_connection *connection)
 {
     struct gv_endpoint *endpoint = connection->endpoint;
+    endpoint->loss = (struct gv_loss){.err = GV_ETIMEOUT, .tls_trouble = ""};
     if (connection->state == CONNECTION_RESOLVING) {
         gv_endpoint_note_unresolved(endpoint, GV_ETIMEOUT);
     } else if (connection->state == CONNECTION_CONNECTING) {

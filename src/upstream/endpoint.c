@@ -238,37 +238,37 @@ void gv_endpoints_close(struct gv_endpoints *endpoints, void (*on_closed)(void *
 }
 
 /* `endpoint` is zeroed. */
-static enum gv_err describe(struct gv_endpoints *endpoints, const struct gv_worker *worker,
-                            struct gv_endpoint *endpoint)
+static enum gv_err set_uri(struct gv_endpoints *endpoints, const struct gv_uri *uri,
+                           struct gv_endpoint *endpoint)
 {
-    struct gv_uri uri;
-    enum gv_err err = gv_uri_parse(gv_slice_text(worker->url), &uri);
-    if (err != GV_OK) {
-        return err;
-    }
-    bool is_secure = strcmp(uri.scheme, "https") == 0;
-    if (is_secure && endpoints->tls == NULL) {
-        return GV_EUNSUPPORTED;
-    }
     endpoint->endpoints = endpoints;
-    endpoint->index = worker->index;
-    endpoint->engine = worker->engine;
-    endpoint->uri = uri;
-    endpoint->is_secure = is_secure;
-    endpoint->expects_one_host = worker->source == GV_SOURCE_API || gv_worker_is_discovered(worker);
-    memcpy(endpoint->url, worker->url, sizeof endpoint->url);
-    memcpy(endpoint->id, worker->id, sizeof endpoint->id);
+    endpoint->uri = *uri;
+    endpoint->is_secure = strcmp(uri->scheme, "https") == 0;
     gv_list_init(&endpoint->idle);
     gv_list_init(&endpoint->waiting);
     char text[GV_ADDR_TEXT_BYTES + 2];
-    bool v6 = strchr(uri.host, ':') != NULL;
-    int len = snprintf(text, sizeof text, v6 ? "[%s]:%u" : "%s:%u", uri.host, uri.port);
+    bool v6 = strchr(uri->host, ':') != NULL;
+    int len = snprintf(text, sizeof text, v6 ? "[%s]:%u" : "%s:%u", uri->host, uri->port);
     if (len > 0 && (size_t)len < sizeof text &&
         gv_addr_parse(gv_slice_text(text), 0, &endpoint->addrs[0]) == GV_OK) {
         endpoint->addr_count = 1;
         endpoint->is_numeric = true;
     }
-    return GV_OK;
+    return endpoint->is_secure && endpoints->tls == NULL ? GV_EUNSUPPORTED : GV_OK;
+}
+
+/* `endpoint` is zeroed. */
+static enum gv_err describe(struct gv_endpoints *endpoints, const struct gv_worker *worker,
+                            struct gv_endpoint *endpoint)
+{
+    struct gv_uri uri;
+    endpoint->index = worker->index;
+    endpoint->engine = worker->engine;
+    endpoint->expects_one_host = worker->source == GV_SOURCE_API || gv_worker_is_discovered(worker);
+    memcpy(endpoint->url, worker->url, sizeof endpoint->url);
+    memcpy(endpoint->id, worker->id, sizeof endpoint->id);
+    enum gv_err err = gv_uri_parse(gv_slice_text(worker->url), &uri);
+    return err == GV_OK ? set_uri(endpoints, &uri, endpoint) : err;
 }
 
 static enum gv_err make_endpoint(struct gv_endpoints *endpoints, const struct gv_worker *worker,
@@ -323,25 +323,54 @@ static void update_name(struct gv_endpoint *endpoint, const struct gv_worker *wo
     }
 }
 
+static bool make_room(struct gv_endpoints *endpoints, uint32_t index)
+{
+    uint32_t room = endpoints->room == 0 ? 64 : endpoints->room;
+    while (room <= index) {
+        room *= 2;
+    }
+    struct gv_endpoint **grown =
+        gv_mem_resize(GV_MEM_NET, endpoints->by_index, room * sizeof *grown);
+    if (grown == NULL) {
+        return false;
+    }
+    for (uint32_t i = endpoints->room; i < room; i++) {
+        grown[i] = NULL;
+    }
+    endpoints->by_index = grown;
+    endpoints->room = room;
+    return true;
+}
+
+enum gv_err gv_endpoint_add(struct gv_endpoints *endpoints, const struct gv_server *server,
+                            struct gv_endpoint **out)
+{
+    struct gv_endpoint *endpoint = make_room(endpoints, endpoints->server_count)
+                                       ? gv_mem_new(GV_MEM_NET, sizeof *endpoint)
+                                       : NULL;
+    enum gv_err err = endpoint == NULL ? GV_ENOMEM : set_uri(endpoints, &server->uri, endpoint);
+    if (err != GV_OK) {
+        gv_mem_free(GV_MEM_NET, endpoint);
+        return err;
+    }
+    (void)snprintf(endpoint->name, sizeof endpoint->name, "%s",
+                   server->tls_name != NULL ? server->tls_name : server->uri.host);
+    if (server->addr.family != 0) {
+        endpoint->addrs[0] = server->addr;
+        endpoint->addr_count = 1;
+        endpoint->is_numeric = true;
+    }
+    endpoints->by_index[endpoints->server_count++] = endpoint;
+    *out = endpoint;
+    return GV_OK;
+}
+
 enum gv_err gv_endpoint_get(struct gv_endpoints *endpoints, const struct gv_worker *worker,
                             struct gv_endpoint **endpoint)
 {
     GV_ASSERT(worker->index < GV_WORKERS_MAX);
-    if (worker->index >= endpoints->room) {
-        uint32_t room = endpoints->room == 0 ? 64 : endpoints->room;
-        while (room <= worker->index) {
-            room *= 2;
-        }
-        struct gv_endpoint **grown =
-            gv_mem_resize(GV_MEM_NET, endpoints->by_index, room * sizeof *grown);
-        if (grown == NULL) {
-            return GV_ENOMEM;
-        }
-        for (uint32_t i = endpoints->room; i < room; i++) {
-            grown[i] = NULL;
-        }
-        endpoints->by_index = grown;
-        endpoints->room = room;
+    if (worker->index >= endpoints->room && !make_room(endpoints, worker->index)) {
+        return GV_ENOMEM;
     }
     const struct gv_endpoint *known = endpoints->by_index[worker->index];
     enum gv_err err = GV_OK;

@@ -3,17 +3,17 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/config/text_file.h"
 #include "grapevine/http/date.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/net/timer.h"
 #include "grapevine/upstream/upstream.h"
-#include <stdio.h>
 #include <string.h>
 
 #define TICK_MS       100u
 #define REQUEST_BYTES (96u * 1024) /* a whole request, without its body */
-#define PATH_BYTES    1024u
-#define API_KEY_MAX   4096u /* bytes, as the options allow */
+#define TARGET_BYTES  1224u        /* for a worker: the prefix of its URL, and a path of 1 KiB */
+#define API_KEY_MAX   4096u        /* bytes for a worker, as the options allow */
 
 struct gv_http_call {
     struct gv_list link; /* in calls->list */
@@ -26,6 +26,8 @@ struct gv_http_call {
     uint64_t retry_after_s;
     bool is_truncated;
     uint64_t deadline_ms;
+    void (*on_head)(void *owner, const struct gv_head *head);
+    void (*on_body)(void *owner, struct gv_slice bytes);
     gv_http_call_fn on_done;
     void *owner;
 };
@@ -43,7 +45,7 @@ static void retire(struct gv_http_call *call)
 
 static void free_call(struct gv_http_call *call)
 {
-    gv_buf_deinit(&call->request);
+    gv_config_wipe_text(&call->request); /* it may hold a key */
     gv_buf_deinit(&call->body);
     gv_mem_free(GV_MEM_NET, call);
 }
@@ -51,14 +53,17 @@ static void free_call(struct gv_http_call *call)
 /* The callback may free the owner and with it the set of calls, so neither is used after it. */
 static void finish(struct gv_http_call *call, enum gv_cause cause)
 {
-    struct gv_http_call_response response = {.cause = cause};
-    if (cause == GV_CAUSE_NONE) {
+    struct gv_http_call_response response = {.cause = cause,
+                                             .was_connected = call->upstream.sent_us > 0};
+    retire(call);
+    if (cause != GV_CAUSE_NONE) {
+        response.loss = call->upstream.endpoint->loss;
+    } else {
         response.status = call->status;
         response.retry_after_s = call->retry_after_s;
         response.body = gv_buf_slice(&call->body);
         response.is_truncated = call->is_truncated;
     }
-    retire(call);
     call->on_done(call->owner, &response);
     free_call(call);
 }
@@ -74,12 +79,19 @@ static void on_head(void *owner, uint32_t leg, const struct gv_head *head)
                              &call->retry_after_s)) {
         call->retry_after_s = 0;
     }
+    if (call->on_head != NULL) {
+        call->on_head(call->owner, head);
+    }
 }
 
 static void on_body(void *owner, uint32_t leg, struct gv_slice bytes)
 {
     (void)leg;
     struct gv_http_call *call = owner;
+    if (call->on_body != NULL) {
+        call->on_body(call->owner, bytes);
+        return;
+    }
     size_t room = call->body.max_bytes - call->body.len;
     if (call->is_truncated) {
         return;
@@ -107,28 +119,42 @@ static const struct gv_upstream_events events = {on_head, on_body, on_end, on_br
 
 /* ---- calls ---- */
 
-/* With a body the answer is of no interest but for its status, so Accept goes without one only. */
-static enum gv_err write_request(struct gv_buf *out, const struct gv_uri *uri,
+/* Write the request line, Host and Authorization. */
+static enum gv_err write_start(struct gv_buf *out, const struct gv_uri *uri,
+                               const struct gv_http_call_request *request)
+{
+    const struct gv_worker *worker = request->worker;
+    const char *api_key = request->api_key != NULL ? request->api_key
+                          : worker != NULL         ? gv_worker_key(worker)
+                                                   : "";
+    if (worker != NULL && (strlen(uri->prefix) + strlen(request->path) > TARGET_BYTES ||
+                           strlen(api_key) > API_KEY_MAX)) {
+        return GV_EINVAL;
+    }
+    struct gv_buf target;
+    struct gv_buf credentials;
+    gv_buf_init(&target, GV_MEM_NET, REQUEST_BYTES);
+    gv_buf_init(&credentials, GV_MEM_NET, REQUEST_BYTES);
+    enum gv_err err = gv_buf_append_format(&target, "%s%s", uri->prefix, request->path);
+    err = err != GV_OK ? err : gv_buf_append_format(&credentials, "Bearer %s", api_key);
+    if (err == GV_OK) {
+        err = gv_writer_request(out, gv_slice_text(request->method), gv_buf_slice(&target),
+                                gv_slice_text(uri->authority));
+    }
+    if (err == GV_OK && api_key[0] != '\0') {
+        err = gv_writer_header(out, gv_slice_text("Authorization"), gv_buf_slice(&credentials));
+    }
+    gv_buf_deinit(&target);
+    gv_config_wipe_text(&credentials);
+    return err;
+}
+
+static enum gv_err write_request(struct gv_buf *out, const struct gv_endpoint *endpoint,
                                  const struct gv_http_call_request *request)
 {
-    char target[sizeof uri->prefix + PATH_BYTES + 1];
-    const char *api_key =
-        request->api_key != NULL ? request->api_key : gv_worker_key(request->worker);
-    char credentials[API_KEY_MAX + sizeof "Bearer "];
     bool has_json = request->json.len > 0;
-    int len = snprintf(target, sizeof target, "%s%s", uri->prefix, request->path);
-    if (len < 0 || (size_t)len >= sizeof target) {
-        return GV_EINVAL;
-    }
-    len = snprintf(credentials, sizeof credentials, "Bearer %s", api_key);
-    if (len < 0 || (size_t)len >= sizeof credentials) {
-        return GV_EINVAL;
-    }
-    enum gv_err err = gv_writer_request(out, gv_slice_text(request->method), gv_slice_text(target),
-                                        gv_slice_text(uri->authority));
-    if (err == GV_OK && api_key[0] != '\0') {
-        err = gv_writer_header(out, gv_slice_text("Authorization"), gv_slice_text(credentials));
-    }
+    const char *accept = request->accept != NULL ? request->accept : "*/*";
+    enum gv_err err = write_start(out, &endpoint->uri, request);
     for (size_t i = 0; err == GV_OK && request->headers != NULL && i < request->headers->count;
          i++) {
         const char *header = request->headers->items[i];
@@ -139,11 +165,12 @@ static enum gv_err write_request(struct gv_buf *out, const struct gv_uri *uri,
     }
     if (err == GV_OK) {
         err = gv_writer_header(out, gv_slice_text(has_json ? "Content-Type" : "Accept"),
-                               gv_slice_text(has_json ? "application/json" : "*/*"));
+                               gv_slice_text(has_json ? "application/json" : accept));
     }
     if (err == GV_OK) {
         bool is_get = strcmp(request->method, "GET") == 0;
-        err = gv_writer_end_head(out, is_get ? GV_WRITER_NO_BODY : request->json.len, false);
+        err = gv_writer_end_head(out, is_get ? GV_WRITER_NO_BODY : request->json.len,
+                                 endpoint->endpoints->config == NULL);
     }
     return err == GV_OK ? gv_buf_append(out, request->json) : err;
 }
@@ -159,11 +186,11 @@ enum gv_err gv_http_call_start(struct gv_http_calls *calls, struct gv_endpoint *
     }
     gv_buf_init(&call->request, GV_MEM_NET, REQUEST_BYTES + request->json.len);
     gv_buf_init(&call->body, GV_MEM_NET, request->body_max_bytes);
-    enum gv_err err = write_request(&call->request, &endpoint->uri, request);
+    enum gv_err err = write_request(&call->request, endpoint, request);
     if (err == GV_OK) {
-        struct gv_upstream_limits none = {0, 0, 0}; /* deadline_ms covers everything */
+        struct gv_upstream_limits limits = {.connect_ms = request->connect_ms};
         struct gv_upstream_request whole = {.head = gv_buf_slice(&call->request)};
-        err = gv_upstream_start(&call->upstream, endpoint, whole, none, &events, call, 0);
+        err = gv_upstream_start(&call->upstream, endpoint, whole, limits, &events, call, 0);
     }
     if (err != GV_OK) {
         free_call(call);
@@ -172,6 +199,8 @@ enum gv_err gv_http_call_start(struct gv_http_calls *calls, struct gv_endpoint *
     call->calls = calls;
     call->handle = handle;
     call->deadline_ms = gv_endpoint_now_ms(endpoint) + request->timeout_ms;
+    call->on_head = request->on_head;
+    call->on_body = request->on_body;
     call->on_done = request->on_done;
     call->owner = request->owner;
     gv_list_add(&calls->list, &call->link);
@@ -211,6 +240,8 @@ void gv_http_calls_expire(struct gv_http_calls *calls, uint64_t now_ms)
         struct gv_http_call *call = GV_CONTAINER(at, struct gv_http_call, link);
         if (now_ms >= call->deadline_ms) {
             finish(call, GV_CAUSE_TIMEOUT);
+        } else {
+            gv_upstream_tick(&call->upstream, now_ms);
         }
     }
 }
@@ -233,18 +264,29 @@ static void on_tick(void *owner)
     }
 }
 
+enum gv_err gv_http_client_add(struct gv_http_client *client, const struct gv_server *server,
+                               struct gv_endpoint **endpoint)
+{
+    return gv_endpoint_add(client->endpoints, server, endpoint);
+}
+
+enum gv_err gv_http_client_start(struct gv_http_client *client, struct gv_endpoint *endpoint,
+                                 const struct gv_http_call_request *request,
+                                 struct gv_http_call **handle)
+{
+    enum gv_err err = gv_http_call_start(&client->calls, endpoint, request, handle);
+    if (err == GV_OK && client->calls.count == 1) {
+        gv_timer_start(client->tick, TICK_MS, TICK_MS);
+    }
+    return err;
+}
+
 enum gv_err gv_http_client_call(struct gv_http_client *client,
                                 const struct gv_http_call_request *request)
 {
     struct gv_endpoint *endpoint;
     enum gv_err err = gv_endpoint_get(client->endpoints, request->worker, &endpoint);
-    if (err == GV_OK) {
-        err = gv_http_call_start(&client->calls, endpoint, request, NULL);
-    }
-    if (err == GV_OK && client->calls.count == 1) {
-        gv_timer_start(client->tick, TICK_MS, TICK_MS);
-    }
-    return err;
+    return err == GV_OK ? gv_http_client_start(client, endpoint, request, NULL) : err;
 }
 
 enum gv_err gv_http_client_open(struct gv_loop *loop, const struct gv_config *config,

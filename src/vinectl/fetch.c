@@ -4,27 +4,23 @@
  */
 #include "vinectl/fetch.h"
 
-#include "grapevine/config/key_file.h"
-#include "grapevine/http/parser.h"
-#include "grapevine/http/uri.h"
-#include "grapevine/http/writer.h"
-#include "grapevine/net/loop.h"
-#include "grapevine/net/resolve.h"
-#include "grapevine/net/stream.h"
-#include "grapevine/net/timer.h"
+#include "grapevine/upstream/http_call.h"
 
 #include <stdio.h>
+#include <strings.h>
 
-#define TARGET_BYTES_MAX 4500 /* of a path with its parameters */
-#define CONNECT_MS       1000 /* for one address, while the name has another */
-#define REPLY_MAX        ((size_t)64 * 1024 * 1024)
+#define CONNECT_MS 1000 /* for one address, while the name has another */
+#define REPLY_MAX  ((size_t)64 * 1024 * 1024)
 
 struct batch {
-    struct gv_loop *loop;         /* owned */
-    struct gv_resolver *resolver; /* owned */
-    struct gv_tls *tls;           /* owned; NULL until an https:// URL is asked */
-    struct gv_timer *grace;       /* owned; ends the optional requests */
-    struct transfer *transfers;   /* owned */
+    struct gv_loop *loop;          /* owned */
+    struct gv_resolver *resolver;  /* owned */
+    struct gv_http_client *client; /* owned */
+    struct gv_tls *tls;            /* owned; NULL without an https:// URL, or with `tls_err` */
+    enum gv_err tls_err;
+    char tls_trouble[GV_TLS_TROUBLE_BYTES];
+    struct gv_timer *grace;     /* owned; ends the optional requests */
+    struct transfer *transfers; /* owned */
     size_t count;
     size_t open_count; /* requests without a result */
     bool has_response;
@@ -37,27 +33,19 @@ struct batch {
 struct transfer {
     struct batch *batch;
     struct fetch *fetch;
-    struct gv_uri uri;
-    struct gv_stream *stream;       /* NULL before the connect and after the close */
-    struct gv_parser *parser;       /* owned */
-    struct gv_timer *connect_timer; /* owned */
+    struct gv_server server;
+    struct gv_http_call *call; /* owned; NULL: none is in progress */
     struct gv_addr addrs[FETCH_ADDRS_MAX];
     size_t addr_count;
     size_t addr_next;
-    bool is_connected; /* once; then no other address is tried */
     bool ended;
 };
 
 static void finish(struct transfer *transfer, enum gv_err err)
 {
-    if (transfer->ended) {
-        return;
-    }
     transfer->ended = true;
     transfer->fetch->err = err;
-    if (transfer->stream != NULL) {
-        gv_stream_close(transfer->stream);
-    }
+    gv_http_call_cancel(transfer->call);
     if (err == GV_OK && !transfer->batch->has_response) {
         transfer->batch->has_response = true;
         gv_timer_start(transfer->batch->grace, FETCH_GRACE_MS, 0);
@@ -68,160 +56,58 @@ static void finish(struct transfer *transfer, enum gv_err err)
     }
 }
 
-static enum gv_err on_head(void *owner, const struct gv_head *head)
+static void on_body(void *owner, struct gv_slice bytes)
 {
     struct transfer *transfer = owner;
-    transfer->fetch->status = head->status;
-    return GV_OK;
-}
-
-static enum gv_err on_body(void *owner, struct gv_slice bytes)
-{
-    struct transfer *transfer = owner;
-    return gv_buf_append(&transfer->fetch->reply, bytes);
-}
-
-static enum gv_err on_message_end(void *owner)
-{
-    finish(owner, GV_OK);
-    return GV_OK;
-}
-
-static const struct gv_parser_events parser_events = {
-    .on_head = on_head, .on_body = on_body, .on_message_end = on_message_end};
-
-static enum gv_err write_request(struct transfer *transfer, struct gv_buf *out)
-{
-    const struct fetch *fetch = transfer->fetch;
-    bool posts = fetch->body.data != NULL;
-    char target[sizeof transfer->uri.prefix + TARGET_BYTES_MAX];
-    snprintf(target, sizeof target, "%s%s", transfer->uri.prefix, fetch->path);
-    const char *method = fetch->method != NULL ? fetch->method : posts ? "POST" : "GET";
-    enum gv_err err = gv_writer_request(out, gv_slice_text(method), gv_slice_text(target),
-                                        gv_slice_text(transfer->uri.authority));
-    if (err == GV_OK && transfer->batch->options->api_key != NULL &&
-        !transfer->fetch->is_anonymous) {
-        char bearer[GV_API_KEY_BYTES_MAX + 8];
-        snprintf(bearer, sizeof bearer, "Bearer %s", transfer->batch->options->api_key);
-        err = gv_writer_header(out, gv_slice_text("Authorization"), gv_slice_text(bearer));
-    }
-    if (err == GV_OK && posts) {
-        err =
-            gv_writer_header(out, gv_slice_text("Content-Type"), gv_slice_text("application/json"));
-    }
-    if (err == GV_OK) {
-        err = gv_writer_end_head(out, posts ? fetch->body.len : GV_WRITER_NO_BODY, true);
-    }
-    return err;
-}
-
-static void on_open(void *owner)
-{
-    struct transfer *transfer = owner;
-    transfer->is_connected = true;
-    struct gv_buf head;
-    gv_buf_init(&head, GV_MEM_BUFFER, 64 * 1024);
-    enum gv_err err = write_request(transfer, &head);
-    if (err == GV_OK) {
-        err = gv_stream_send2(transfer->stream, gv_buf_slice(&head), transfer->fetch->body);
-    }
-    gv_buf_deinit(&head);
-    if (err != GV_OK && err != GV_EFULL) {
-        finish(transfer, err);
-    }
-}
-
-static void on_data(void *owner, struct gv_slice bytes)
-{
-    struct transfer *transfer = owner;
-    size_t used = 0;
-    enum gv_err err = transfer->ended ? GV_OK : gv_parser_feed(transfer->parser, bytes, &used);
+    enum gv_err err = gv_buf_append(&transfer->fetch->reply, bytes);
     if (err != GV_OK) {
         finish(transfer, err);
     }
 }
 
-static void on_end(void *owner)
+static void call_next(struct transfer *transfer, enum gv_err err);
+
+static void on_done(void *owner, const struct gv_http_call_response *response)
 {
     struct transfer *transfer = owner;
-    if (!transfer->ended && gv_parser_end(transfer->parser) != GV_OK) {
-        finish(transfer, GV_ECLOSED);
+    struct fetch *fetch = transfer->fetch;
+    fetch->status = response->status;
+    if (response->cause == GV_CAUSE_NONE) {
+        finish(transfer, GV_OK);
+    } else if (response->was_connected || response->cause == GV_CAUSE_TLS) {
+        snprintf(fetch->detail, sizeof fetch->detail, "%s", response->loss.tls_trouble);
+        finish(transfer, response->loss.err);
+    } else {
+        call_next(transfer, response->loss.err);
     }
-    finish(transfer, GV_ECLOSED); /* no effect if the end of the stream completed the response */
 }
 
-static bool connect_next(struct transfer *transfer);
-
-static void on_closed(void *owner, enum gv_err why)
+/* Call the next address; without one, `err` is the result. A name can stand for all nodes, and any
+ * of them can answer. A host that is gone refuses nothing, so only the last gets all the time. */
+static void call_next(struct transfer *transfer, enum gv_err err)
 {
-    struct transfer *transfer = owner;
-    if (!transfer->ended) {
-        snprintf(transfer->fetch->detail, sizeof transfer->fetch->detail, "%s",
-                 gv_stream_trouble(transfer->stream));
-    }
-    transfer->stream = NULL;
-    if (!transfer->ended && !transfer->is_connected && transfer->fetch->detail[0] == '\0' &&
-        connect_next(transfer)) {
-        return;
-    }
-    finish(transfer, why == GV_OK ? GV_ECLOSED : why);
-}
-
-static const struct gv_stream_events stream_events = {
-    .on_open = on_open, .on_data = on_data, .on_end = on_end, .on_closed = on_closed};
-
-/* The TLS context is created for the first https:// URL, so that without one no certificates are
- * needed. */
-static enum gv_err start_tls(struct transfer *transfer)
-{
-    struct batch *batch = transfer->batch;
-    const struct fetch_options *given = batch->options;
-    if (batch->tls == NULL) {
-        const struct gv_tls_options options = {.name = "nodes",
-                                               .side = GV_TLS_CONNECTING,
-                                               .cert_path = given->cert,
-                                               .key_path = given->key,
-                                               .ca_paths = (char *const *)(uintptr_t)&given->ca,
-                                               .ca_count = given->ca == NULL ? 0 : 1};
-        enum gv_err err = gv_tls_open(&options, &batch->tls, transfer->fetch->detail);
-        if (err != GV_OK) {
-            return err;
+    const struct fetch *fetch = transfer->fetch;
+    struct gv_http_client *client = transfer->batch->client;
+    const char *method = fetch->body.data != NULL ? "POST" : "GET";
+    struct gv_http_call_request request = {
+        .api_key = fetch->is_anonymous ? NULL : transfer->batch->options->api_key,
+        .method = fetch->method != NULL ? fetch->method : method,
+        .path = fetch->path,
+        .json = fetch->body,
+        .timeout_ms = GV_HTTP_CALL_NO_TIMEOUT,
+        .on_body = on_body,
+        .on_done = on_done,
+        .owner = transfer};
+    while (transfer->addr_next < transfer->addr_count) {
+        struct gv_endpoint *endpoint;
+        transfer->server.addr = transfer->addrs[transfer->addr_next++];
+        request.connect_ms = transfer->addr_next < transfer->addr_count ? CONNECT_MS : 0;
+        if (gv_http_client_add(client, &transfer->server, &endpoint) == GV_OK &&
+            gv_http_client_start(client, endpoint, &request, &transfer->call) == GV_OK) {
+            return;
         }
     }
-    const char *name = transfer->fetch->tls_name;
-    return gv_stream_secure(transfer->stream, batch->tls, name != NULL ? name : transfer->uri.host);
-}
-
-/* Connect to the next address. A name can stand for all nodes, and any of them can answer. False:
- * no address is left. */
-static bool connect_next(struct transfer *transfer)
-{
-    enum gv_err err = GV_EREFUSED;
-    while (err != GV_OK && transfer->addr_next < transfer->addr_count) {
-        const struct gv_stream_limits limits = {.high_mark_bytes = REPLY_MAX,
-                                                .low_mark_bytes = REPLY_MAX / 2};
-        err = gv_stream_connect(transfer->batch->loop, &transfer->addrs[transfer->addr_next],
-                                &stream_events, transfer, limits, &transfer->stream);
-        transfer->addr_next += 1;
-    }
-    gv_timer_start(transfer->connect_timer, CONNECT_MS, 0);
-    if (err == GV_OK && strcmp(transfer->uri.scheme, "https") == 0) {
-        err = start_tls(transfer);
-        if (err != GV_OK) {
-            finish(transfer, err);
-        }
-    }
-    return err == GV_OK || transfer->ended;
-}
-
-/* A host that is gone refuses nothing. Nothing was sent yet; on_closed() takes the next address. */
-static void on_connect_time(void *owner)
-{
-    struct transfer *transfer = owner;
-    if (!transfer->ended && !transfer->is_connected && transfer->stream != NULL &&
-        transfer->addr_next < transfer->addr_count) {
-        gv_stream_close(transfer->stream);
-    }
+    finish(transfer, err);
 }
 
 static void describe_lookup(struct transfer *transfer, enum gv_err err)
@@ -231,7 +117,12 @@ static void describe_lookup(struct transfer *transfer, enum gv_err err)
                  ? "there is no host '%.150s'; is the name right?"
                  : "the host '%.150s' was not found: no name server answered; is the network up, "
                    "and /etc/resolv.conf right?",
-             transfer->uri.host);
+             transfer->server.uri.host);
+}
+
+static bool is_secure(const struct fetch *fetch)
+{
+    return strncasecmp(fetch->url, "https:", strlen("https:")) == 0;
 }
 
 static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addrs, size_t count,
@@ -253,33 +144,23 @@ static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addr
         memcpy(transfer->batch->found, transfer->addrs, sizeof transfer->addrs);
         transfer->batch->found_count = transfer->addr_count;
         finish(transfer, GV_OK);
-    } else if (!connect_next(transfer)) {
-        finish(transfer, GV_EREFUSED);
+    } else if (is_secure(transfer->fetch) && transfer->batch->tls == NULL) {
+        memcpy(transfer->fetch->detail, transfer->batch->tls_trouble, GV_TLS_TROUBLE_BYTES);
+        finish(transfer, transfer->batch->tls_err);
+    } else {
+        call_next(transfer, GV_EREFUSED);
     }
 }
 
 static void begin(struct transfer *transfer)
 {
-    const struct gv_parser_limits limits = {.head_bytes = 64 * 1024,
-                                            .uri_bytes = 8192,
-                                            .header_count = 128,
-                                            .body_bytes = REPLY_MAX,
-                                            .chunk_ext_bytes = 1024,
-                                            .trailer_bytes = 4096};
-    enum gv_err err = gv_uri_parse(gv_slice_text(transfer->fetch->url), &transfer->uri);
-    if (err == GV_OK) {
-        err =
-            gv_parser_new(GV_PARSER_RESPONSE, limits, &parser_events, transfer, &transfer->parser);
-    }
-    if (err == GV_OK) {
-        err = gv_timer_open(transfer->batch->loop, on_connect_time, transfer,
-                            &transfer->connect_timer);
-    }
+    transfer->server.tls_name = transfer->fetch->tls_name;
+    enum gv_err err = gv_uri_parse(gv_slice_text(transfer->fetch->url), &transfer->server.uri);
     if (err == GV_OK && transfer->fetch->addr.family != 0) {
         on_resolved(transfer, GV_OK, &transfer->fetch->addr, 1, 0);
     } else if (err == GV_OK) {
-        err = gv_resolve(transfer->batch->resolver, transfer->uri.host, transfer->uri.port,
-                         on_resolved, transfer);
+        err = gv_resolve(transfer->batch->resolver, transfer->server.uri.host,
+                         transfer->server.uri.port, on_resolved, transfer);
         if (err != GV_OK) {
             describe_lookup(transfer, err);
         }
@@ -313,10 +194,30 @@ static void on_grace_over(void *owner)
     give_up(owner, true);
 }
 
+/* Without an https:// URL, no certificates are needed. */
+static void open_tls(struct batch *batch)
+{
+    const struct fetch_options *given = batch->options;
+    const struct gv_tls_options options = {.name = "nodes",
+                                           .side = GV_TLS_CONNECTING,
+                                           .cert_path = given->cert,
+                                           .key_path = given->key,
+                                           .ca_paths = (char *const *)&given->ca,
+                                           .ca_count = given->ca == NULL ? 0 : 1};
+    for (size_t i = 0; i < batch->count && batch->found == NULL; i++) {
+        if (is_secure(batch->transfers[i].fetch)) {
+            batch->tls_err = gv_tls_open(&options, &batch->tls, batch->tls_trouble);
+            return;
+        }
+    }
+}
+
 static void run(struct batch *batch)
 {
     struct gv_timer *deadline = NULL;
-    if (gv_timer_open(batch->loop, on_deadline, batch, &deadline) == GV_OK &&
+    open_tls(batch);
+    if (gv_http_client_open(batch->loop, NULL, batch->tls, &batch->client) == GV_OK &&
+        gv_timer_open(batch->loop, on_deadline, batch, &deadline) == GV_OK &&
         gv_timer_open(batch->loop, on_grace_over, batch, &batch->grace) == GV_OK) {
         gv_timer_start(deadline, batch->options->timeout_ms, 0);
         for (size_t i = 0; i < batch->count; i++) {
@@ -326,9 +227,7 @@ static void run(struct batch *batch)
             gv_loop_run(batch->loop);
         }
     }
-    for (size_t i = 0; i < batch->count; i++) {
-        gv_timer_close(batch->transfers[i].connect_timer);
-    }
+    gv_http_client_close(batch->client);
     gv_timer_close(batch->grace);
     gv_timer_close(deadline);
 }
@@ -357,9 +256,6 @@ static void carry_out(struct batch *batch, struct fetch *fetches)
     }
     gv_loop_free(batch->loop);
     gv_tls_free(batch->tls);
-    for (size_t i = 0; i < count; i++) {
-        gv_parser_free(transfers[i].parser);
-    }
     gv_mem_free(GV_MEM_GENERAL, transfers);
 }
 

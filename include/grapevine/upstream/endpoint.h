@@ -29,6 +29,19 @@
 
 struct gv_endpoints;
 
+/* A server that is no worker: a node, or the Kubernetes API. */
+struct gv_server {
+    struct gv_uri uri;
+    struct gv_addr addr;  /* to connect to; unset: the addresses of the host */
+    const char *tls_name; /* to verify in the certificate; NULL: the host */
+};
+
+/* What has ended a connection early, in more detail than its gv_cause. */
+struct gv_loss {
+    enum gv_err err;         /* of the stream, the parser or DNS */
+    const char *tls_trouble; /* as gv_stream_trouble(); borrowed while the loss is reported */
+};
+
 struct gv_endpoint {
     struct gv_endpoints *endpoints; /* borrowed */
     uint32_t index;                 /* of the worker */
@@ -53,12 +66,13 @@ struct gv_endpoint {
     /* Why the connection that has just failed could not be made, or its response was bad; "":
      * nothing is known beyond the cause. */
     char trouble[GV_TLS_TROUBLE_BYTES];
+    struct gv_loss loss; /* of the same connection */
 };
 
 /* Private to endpoint.c and connection.c. */
 struct gv_endpoints {
     struct gv_loop *loop;           /* borrowed */
-    const struct gv_config *config; /* borrowed */
+    const struct gv_config *config; /* borrowed; NULL: no connection is used twice */
     struct gv_tls *tls;             /* borrowed; NULL: https:// is not supported */
     struct gv_activity *activity;   /* borrowed; NULL: activity is not recorded */
     struct gv_resolver *resolver;   /* owned */
@@ -66,6 +80,7 @@ struct gv_endpoints {
     bool is_dns_timer_set;
     struct gv_endpoint **by_index; /* owned, with its endpoints; NULL where there is none */
     uint32_t room;                 /* places in by_index */
+    uint32_t server_count;         /* of gv_endpoint_add() */
     struct gv_list connections;    /* those with a stream that are not idle */
     uint32_t connection_count;     /* with a stream, in any state */
     uint32_t idle_count;
@@ -75,7 +90,7 @@ struct gv_endpoints {
     void *owner;
 };
 
-/** `config`, `tls` (for https:// workers) and `activity` are borrowed; the last two may be NULL.
+/** `config`, `tls` (for https:// workers) and `activity` are borrowed; each may be NULL.
  * Errors: GV_ENOMEM; as gv_resolver_open(). */
 GV_MUST_USE enum gv_err gv_endpoints_open(struct gv_loop *loop, const struct gv_config *config,
                                           struct gv_tls *tls, struct gv_activity *activity,
@@ -100,6 +115,12 @@ void gv_endpoints_close(struct gv_endpoints *endpoints, void (*on_closed)(void *
  */
 GV_MUST_USE enum gv_err gv_endpoint_get(struct gv_endpoints *endpoints,
                                         const struct gv_worker *worker,
+                                        struct gv_endpoint **endpoint);
+
+/** Make an endpoint for `server`, in a set that has no workers. It stays valid until the set is
+ * closed. Errors: GV_EUNSUPPORTED https:// without `tls`; GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_endpoint_add(struct gv_endpoints *endpoints,
+                                        const struct gv_server *server,
                                         struct gv_endpoint **endpoint);
 
 /** The endpoint of the worker with this index; NULL: there is none yet. */

@@ -1,9 +1,9 @@
 /*
- * http_call.h - one small HTTP request to one worker on the router's own behalf.
+ * http_call.h - the HTTP client for all requests but those of clients: to engines, other nodes, a
+ * collector of traces and the Kubernetes API.
  *
- * For what the router itself wants of a worker (GET /get_model_info, POST /flush_cache, ...), not
- * for requests of clients: there are no retries, no breaker and no load accounting. A call has one
- * deadline and a limit on the bytes of the answer that are kept.
+ * There are no retries, no breaker and no load accounting. A call has one deadline. Its answer is
+ * either kept, up to a limit, or passed on as it arrives.
  *
  * Calls on connections that the caller has are kept in a set, whose owner passes the time in and
  * can bound how many are in progress. A gv_http_client has connections and a timer of its own.
@@ -17,10 +17,13 @@
 #include "grapevine/upstream/cause.h"
 #include "grapevine/upstream/endpoint.h"
 
-#define GV_HTTP_CALL_BODY_MAX (16u * 1024 * 1024) /* bytes of an answer, for any caller */
+#define GV_HTTP_CALL_BODY_MAX   (16u * 1024 * 1024) /* bytes of an answer, for any caller */
+#define GV_HTTP_CALL_NO_TIMEOUT (UINT64_MAX / 2)
 
 struct gv_http_call_response {
-    enum gv_cause cause;    /* NONE: the worker answered; otherwise the rest is empty */
+    enum gv_cause cause; /* NONE: there is an answer; otherwise only the next two are set */
+    struct gv_loss loss; /* with a cause */
+    bool was_connected;
     uint16_t status;        /* 0 with a cause */
     uint64_t retry_after_s; /* of the header Retry-After; 0 without */
     struct gv_slice body;
@@ -31,14 +34,19 @@ struct gv_http_call_response {
 typedef void (*gv_http_call_fn)(void *owner, const struct gv_http_call_response *response);
 
 struct gv_http_call_request {
-    const struct gv_worker *worker;       /* its URL and API key are used; borrowed for the call */
-    const char *api_key;                  /* in place of the worker's; NULL: the worker's */
+    const struct gv_worker *worker;       /* borrowed for the call; NULL: it goes to a gv_server */
+    const char *api_key;                  /* in place of the worker's; NULL: the worker's, if any */
     const struct gv_config_list *headers; /* further ones, as "NAME=VALUE"; NULL: none */
-    const char *method;                   /* "GET", "POST", ... */
-    const char *path;                     /* below the worker's URL, with query; at most 1 KiB */
-    struct gv_slice json;    /* the body, copied; empty: none, as it must be for a GET */
-    size_t body_max_bytes;   /* of the answer; at most GV_HTTP_CALL_BODY_MAX */
-    uint64_t timeout_ms;     /* for the whole call */
+    const char *accept;    /* the type of the answer to a request without `json`; NULL: any */
+    const char *method;    /* "GET", "POST", ... */
+    const char *path;      /* below the URL, with query; for a worker at most 1 KiB */
+    struct gv_slice json;  /* the body, copied; empty: none, as it must be for a GET */
+    size_t body_max_bytes; /* of the answer; at most GV_HTTP_CALL_BODY_MAX */
+    uint64_t timeout_ms;   /* for the whole call */
+    uint64_t connect_ms;   /* for the connection to one address; 0: no limit of its own */
+    /* For an answer that is passed on instead of kept; otherwise NULL. They may cancel the call. */
+    void (*on_head)(void *owner, const struct gv_head *head);
+    void (*on_body)(void *owner, struct gv_slice bytes);
     gv_http_call_fn on_done; /* comes once, never from inside the function that starts */
     void *owner;
 };
@@ -56,7 +64,7 @@ struct gv_http_calls {
 void gv_http_calls_init(struct gv_http_calls *calls);
 
 /**
- * Start a call to the worker of `endpoint`.
+ * Start a call to `endpoint`.
  *
  * `handle` is where the caller keeps track of the call; it may be NULL. `*handle` must be NULL. It
  * is set while the call is in progress, and is NULL again when on_done is called.
@@ -82,17 +90,29 @@ void gv_http_calls_expire(struct gv_http_calls *calls, uint64_t now_ms);
 
 struct gv_http_client;
 
-/** `config` and `tls` (for https:// workers, may be NULL) are borrowed. Errors: GV_ENOMEM; as
- * gv_resolver_open(). */
+/** `config` (NULL: each call has a connection of its own) and `tls` (for https://, may be NULL) are
+ * borrowed. Errors: GV_ENOMEM; as gv_resolver_open(). */
 GV_MUST_USE enum gv_err gv_http_client_open(struct gv_loop *loop, const struct gv_config *config,
                                             struct gv_tls *tls, struct gv_http_client **client);
 
 /** End every call without a callback. The loop frees the memory later. NULL is fine. */
 void gv_http_client_close(struct gv_http_client *client);
 
-/** Start a call. Errors: GV_EUNSUPPORTED https:// without `tls`; GV_EINVAL; GV_ENOMEM; GV_EFULL;
- * GV_EIO; then no callback comes. */
+/** Start a call to request->worker. Errors: GV_EUNSUPPORTED https:// without `tls`; GV_EINVAL;
+ * GV_ENOMEM; GV_EFULL; GV_EIO; then no callback comes. */
 GV_MUST_USE enum gv_err gv_http_client_call(struct gv_http_client *client,
                                             const struct gv_http_call_request *request);
+
+/** As gv_endpoint_add(), for a client that calls no workers. */
+GV_MUST_USE enum gv_err gv_http_client_add(struct gv_http_client *client,
+                                           const struct gv_server *server,
+                                           struct gv_endpoint **endpoint);
+
+/** As gv_http_call_start(), to an endpoint of gv_http_client_add(). Times are checked every 100 ms.
+ */
+GV_MUST_USE enum gv_err gv_http_client_start(struct gv_http_client *client,
+                                             struct gv_endpoint *endpoint,
+                                             const struct gv_http_call_request *request,
+                                             struct gv_http_call **handle);
 
 #endif

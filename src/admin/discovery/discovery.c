@@ -332,7 +332,7 @@ static enum gv_err open_sources(struct gv_discovery *discovery)
     if (err != GV_OK || options->config->service_discovery == 0) {
         return err;
     }
-    discovery->api = gv_kube_api_new(options->config, options->loop, discovery->resolver);
+    discovery->api = gv_kube_api_new(options->config, options->loop);
     struct gv_kubernetes_options kubernetes = {.config = options->config,
                                                .loop = options->loop,
                                                .api = discovery->api,
@@ -376,6 +376,7 @@ void gv_discovery_close(struct gv_discovery *discovery)
         return;
     }
     gv_kubernetes_close(discovery->kubernetes);
+    gv_kube_api_close(discovery->api);
     gv_dns_names_deinit(&discovery->dns);
     gv_worker_file_deinit(&discovery->file);
     gv_replacement_deinit(&discovery->replacement);
@@ -397,7 +398,7 @@ bool gv_discovery_test(const struct gv_config *config)
 {
     bool is_good = config->discovery_file[0] == '\0' || gv_worker_file_test(config->discovery_file);
     if (config->service_discovery != 0) {
-        struct gv_kube_api *api = gv_kube_api_new(config, NULL, NULL);
+        struct gv_kube_api *api = gv_kube_api_new(config, NULL);
         is_good = is_good && api != NULL;
         gv_kube_api_free(api);
     }

@@ -17,7 +17,7 @@
 
 struct watch {
     struct gv_pod_cache cache; /* owned */
-    struct gv_kube_call *call; /* owned; NULL between two requests */
+    struct gv_kube_call call;  /* owned */
     struct gv_timer
         *timer; /* owned: the deadline of `call`, or the next request; NULL: no selector */
     struct gv_kubernetes *kubernetes; /* borrowed */
@@ -73,8 +73,7 @@ static void back_off(struct watch *watch, uint32_t retry_after_s)
 {
     uint32_t jitter;
     gv_random_bytes(&jitter, sizeof jitter);
-    gv_kube_call_cancel(watch->call);
-    watch->call = NULL;
+    gv_kube_call_cancel(&watch->call);
     uint64_t wait_ms = watch->backoff_ms == 0 ? BACKOFF_MIN_MS : 2 * watch->backoff_ms;
     watch->backoff_ms = wait_ms < BACKOFF_MAX_MS ? wait_ms : BACKOFF_MAX_MS;
     uint64_t half_ms = watch->backoff_ms / 2;
@@ -166,7 +165,6 @@ static void on_end(void *owner, const struct gv_kube_status *failure)
     struct watch *watch = owner;
     uint16_t status = failure != NULL ? failure->code : 200;
     uint64_t lasted_ms = gv_loop_now_ms(watch->kubernetes->options.loop) - watch->started_at_ms;
-    watch->call = NULL;
     if (status == 200 && watch->cache.is_watching && lasted_ms >= STEADY_MS) {
         watch->backoff_ms = 0;
     }
@@ -189,7 +187,7 @@ static void on_time(void *owner)
     static const struct gv_kube_call_events events = {.on_body = on_body, .on_end = on_end};
     struct watch *watch = owner;
     const struct gv_kubernetes_options *options = &watch->kubernetes->options;
-    if (watch->call != NULL) {
+    if (watch->call.http != NULL) {
         gv_pod_cache_relist(&watch->cache);
         fail(watch, gv_kube_status_of(0, "the answer did not end within --kubernetes-watch-secs "
                                          "and --connect-timeout-secs"));
@@ -198,13 +196,14 @@ static void on_time(void *owner)
     char why[GV_CONFIG_WHY_BYTES] = "the selector is too long";
     struct gv_buf target;
     gv_buf_init(&target, GV_MEM_GENERAL, TARGET_BYTES_MAX);
-    if (gv_pod_cache_request(&watch->cache, options->config->kubernetes_watch_ms / 1000, &target) ==
-        GV_OK) {
-        watch->call = gv_kube_call_start(watch->kubernetes->options.api, gv_buf_slice(&target),
-                                         &events, watch, why);
-    }
+    watch->call = (struct gv_kube_call){.events = &events, .owner = watch, .api = options->api};
+    bool is_started =
+        gv_pod_cache_request(&watch->cache, options->config->kubernetes_watch_ms / 1000, &target) ==
+            GV_OK &&
+        gv_buf_append(&target, gv_slice_of("", 1)) == GV_OK &&
+        gv_kube_call_start(&watch->call, (const char *)target.data, why);
     gv_buf_deinit(&target);
-    if (watch->call == NULL) {
+    if (!is_started) {
         fail(watch, gv_kube_status_of(0, why));
         return;
     }
@@ -308,7 +307,7 @@ void gv_kubernetes_close(struct gv_kubernetes *kubernetes)
         return;
     }
     for (enum gv_pod_role role = 0; role < GV_POD_ROLE_COUNT; role++) {
-        gv_kube_call_cancel(kubernetes->watches[role].call);
+        gv_kube_call_cancel(&kubernetes->watches[role].call);
         gv_timer_close(kubernetes->watches[role].timer);
         gv_pod_cache_deinit(&kubernetes->watches[role].cache);
     }

@@ -178,6 +178,46 @@ static void path_that_is_too_long_is_invalid(void)
     end(&world);
 }
 
+static void on_first_bytes(void *owner, struct gv_slice bytes)
+{
+    struct world *world = owner;
+    CU_ASSERT(gv_slice_copy_text(bytes, world->body, sizeof world->body));
+    gv_http_call_cancel(world->call);
+    gv_loop_stop(world->loop);
+}
+
+static void answer_of_a_server_is_passed_on_before_its_end(void)
+{
+    static const char response[] = "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\na";
+    struct world world;
+    struct gv_http_client *client;
+    struct gv_endpoint *endpoint;
+    begin(&world);
+    struct gv_server server = {.addr = world.endpoint->addrs[0]};
+    struct gv_http_call_request request = {.method = "GET",
+                                           .path = "/pods",
+                                           .timeout_ms = GV_HTTP_CALL_NO_TIMEOUT,
+                                           .on_body = on_first_bytes,
+                                           .on_done = on_done,
+                                           .owner = &world};
+    CU_ASSERT_EQUAL_FATAL(gv_uri_parse(gv_slice_text("http://api.invalid/v1"), &server.uri), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_http_client_open(world.loop, NULL, NULL, &client), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_http_client_add(client, &server, &endpoint), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_http_client_start(client, endpoint, &request, &world.call), GV_OK);
+    int fd = accept(world.listen_fd, NULL, NULL);
+    CU_ASSERT_EQUAL(send(fd, response, strlen(response), 0), (ssize_t)strlen(response));
+    gv_loop_run(world.loop);
+    CU_ASSERT_STRING_EQUAL(world.body, "a");
+    CU_ASSERT_EQUAL(world.done_count, 0);
+    CU_ASSERT(recv(fd, world.request, sizeof world.request - 1, 0) > 0);
+    CU_ASSERT_STRING_EQUAL(
+        world.request,
+        "GET /v1/pods HTTP/1.1\r\nHost: api.invalid\r\nAccept: */*\r\nConnection: close\r\n\r\n");
+    close(fd);
+    gv_http_client_close(client);
+    end(&world);
+}
+
 #define KEY_MAX 4096 /* bytes, as the options allow */
 
 static void key_of_the_call_replaces_that_of_the_worker(void)
@@ -202,4 +242,5 @@ GV_SUITE("upstream/http_call", GV_CASE(body_of_the_maximal_size_is_complete),
          GV_CASE(longer_body_is_truncated), GV_CASE(incomplete_response_is_no_response),
          GV_CASE(call_ends_at_its_deadline), GV_CASE(cancelled_call_has_no_callback),
          GV_CASE(path_that_is_too_long_is_invalid),
+         GV_CASE(answer_of_a_server_is_passed_on_before_its_end),
          GV_CASE(key_of_the_call_replaces_that_of_the_worker))
