@@ -14,6 +14,7 @@
 
 #include "grapevine/admin/server.h"
 #include "grapevine/base/buf.h"
+#include "grapevine/http/form.h"
 
 #include <jansson.h>
 
@@ -88,11 +89,17 @@ bool gv_routes_is_probe(const char *path);
 
 /** The value of `name` in a query string, percent-decoded into `value`; false when absent or too
  * long. */
-bool gv_request_parameter(const struct gv_admin_request *request, const char *name, char *value,
-                          size_t size);
+static inline bool gv_request_parameter(const struct gv_admin_request *request, const char *name,
+                                        char *value, size_t size)
+{
+    return gv_query_find(gv_slice_text(request->query), name, value, size);
+}
 
 /** The last segment of the path, as the id in /workers/{id}. */
-const char *gv_request_id(const struct gv_admin_request *request);
+static inline const char *gv_request_id(const struct gv_admin_request *request)
+{
+    return strrchr(request->path, '/') + 1;
+}
 
 /* info_api.c */
 void gv_info_api_models(const struct gv_admin_parts *, const struct gv_admin_request *,

@@ -1,6 +1,6 @@
 /*
  * routes.c - the table of all paths that admin serves, with their handlers and what they need of a
- * caller; and access to the parameters of a request.
+ * caller.
  */
 #include "admin/audit.h"
 #include "admin/auth.h"
@@ -8,7 +8,6 @@
 #include "admin/fan_out.h"
 #include "grapevine/admin/server.h"
 #include "grapevine/api/path.h"
-#include "grapevine/http/form.h"
 #include "grapevine/mesh/view.h"
 
 #include <stdlib.h>
@@ -230,15 +229,4 @@ bool gv_routes_is_probe(const char *path)
 {
     return strcmp(path, "/health") == 0 || strcmp(path, "/liveness") == 0 ||
            strcmp(path, "/readiness") == 0;
-}
-
-bool gv_request_parameter(const struct gv_admin_request *request, const char *name, char *value,
-                          size_t size)
-{
-    return gv_query_find(gv_slice_text(request->query), name, value, size);
-}
-
-const char *gv_request_id(const struct gv_admin_request *request)
-{
-    return strrchr(request->path, '/') + 1;
 }

@@ -2,16 +2,13 @@
  * load.c - parses the command line and the environment, and combines all sources.
  */
 #include "config/config_internal.h"
-#include "grapevine/base/encoding.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/config/variable.h"
-#include <stdarg.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
 #define OUTPUT_BYTES_MAX (4 * 1024 * 1024)
-#define LINE_BYTES       2048
 
 enum command {
     COMMAND_RUN = 0,
@@ -29,49 +26,6 @@ struct command_line {
     enum command command;
     const char *file; /* the value of --config; borrowed; NULL: none */
 };
-
-/* ---- messages ---- */
-
-static void append_message(struct gv_buf *out, const char *kind, const char *format, va_list args)
-{
-    char line[LINE_BYTES];
-    (void)vsnprintf(line, sizeof line, format, args);
-    enum gv_err err = gv_buf_append_format(out, "grapevine: %s", kind);
-    if (err == GV_OK) { /* a line may quote what a user wrote */
-        err = gv_encoding_append_visible(out, gv_slice_text(line), GV_ENCODING_LINE);
-    }
-    err = err == GV_OK ? gv_buf_append_text(out, "\n") : err;
-    (void)err; /* when memory is short, the exit code still reports the error */
-}
-
-void gv_config_error(struct gv_loading *loading, const char *format, ...)
-{
-    loading->is_bad = true;
-    va_list args;
-    va_start(args, format);
-    append_message(loading->err, "error: ", format, args);
-    va_end(args);
-}
-
-void gv_config_notice(struct gv_loading *loading, const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    append_message(loading->err, "note: ", format, args);
-    va_end(args);
-}
-
-bool gv_config_reject_blank(struct gv_loading *loading, const struct gv_option *option,
-                            const char *value, const char *named)
-{
-    if (!gv_option_needs_value(option) || value[strspn(value, " \t\r\n")] != '\0') {
-        return false;
-    }
-    gv_config_error(loading,
-                    "%s: has no value, and would protect nothing; give one, or leave %s out", named,
-                    option->name);
-    return true;
-}
 
 /* ---- flags ---- */
 

@@ -12,7 +12,6 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
-#include "grapevine/config/key_file.h"
 #include "grapevine/config/variable.h"
 #include "grapevine/http/uri.h"
 
@@ -22,78 +21,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <time.h>
 #include <unistd.h>
 
 #define USUAL_PORT "30000"
-
-static size_t json_format = JSON_INDENT(2);
-
-void print_json(json_t *json)
-{
-    char *text = json_dumps(json, json_format);
-    char *shown = visible_text(text == NULL ? "null" : text, GV_ENCODING_LINES);
-    puts(shown);
-    free(shown);
-    free(text);
-    json_decref(json);
-}
-
-const char *text_of(const json_t *json, const char *name)
-{
-    const char *text = json_string_value(json_object_get(json, name));
-    return text == NULL ? "" : text;
-}
-
-uint64_t number_of(const json_t *json, const char *name)
-{
-    const json_t *value = json_object_get(json, name);
-    return json_is_integer(value) && json_integer_value(value) > 0
-               ? (uint64_t)json_integer_value(value)
-               : 0;
-}
-
-bool flag_of(const json_t *json, const char *name)
-{
-    return json_is_true(json_object_get(json, name));
-}
-
-char *join_texts(const json_t *texts, size_t shown_max)
-{
-    size_t count = json_array_size(texts);
-    size_t shown = count < shown_max ? count : shown_max;
-    size_t size = 40; /* for the number of the others */
-    for (size_t i = 0; i < shown; i++) {
-        size += json_string_length(json_array_get(texts, i)) + 2;
-    }
-    char *joined = new_array(size, 1);
-    size_t len = 0;
-    for (size_t i = 0; i < shown; i++) {
-        const char *text = json_string_value(json_array_get(texts, i));
-        len += (size_t)snprintf(joined + len, size - len, "%s%s", i > 0 ? ", " : "",
-                                text != NULL ? text : "");
-    }
-    if (shown < count) {
-        snprintf(joined + len, size - len, " and %zu more", count - shown);
-    }
-    return joined;
-}
-
-void *new_array(size_t count, size_t size)
-{
-    void *memory = calloc(count + 1, size);
-    if (memory == NULL) {
-        fputs("vinectl: out of memory\n", stderr);
-        exit(OUTCOME_DEGRADED);
-    }
-    return memory;
-}
-
-void pause_ms(unsigned ms)
-{
-    const struct timespec pause = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000L};
-    nanosleep(&pause, NULL);
-}
 
 GV_PRINTF(1, 2) static enum outcome usage(const char *format, ...)
 {
@@ -115,27 +45,6 @@ static enum outcome refuse_unknown(const char *kind, const char *word)
     }
     print_error("there is no %s '%s'; did you mean %s?", kind, word, nearest);
     return OUTCOME_USAGE;
-}
-
-char *read_key(const char *path)
-{
-    struct gv_key_file file;
-    char why[GV_KEY_WHY_BYTES];
-    if (!gv_key_file_open(path, &file, why)) {
-        print_error("%s %s", path, why);
-        return NULL;
-    }
-    const char *key = gv_key_file_next(&file);
-    char *copy = NULL;
-    if (key == NULL) {
-        print_error("%s holds no key", path);
-    } else if (!gv_key_is_usable(gv_slice_text(key), why)) {
-        print_error("%s:%u: %s", path, (unsigned)file.line, why);
-    } else {
-        copy = strdup(key);
-    }
-    gv_key_file_close(&file);
-    return copy;
 }
 
 /* A flag with a value, and where to store that. */
@@ -313,7 +222,7 @@ static enum outcome run(const struct context *context, const char *name)
                      "command without it",
                      name);
     }
-    json_format = JSON_COMPACT;
+    print_json_in_one_line();
     return watch_command(context, command->run);
 }
 

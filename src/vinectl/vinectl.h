@@ -65,8 +65,9 @@ enum outcome settings_command(const struct context *context);
 enum outcome config_command(const struct context *context);
 enum outcome reload_command(const struct context *context);
 
-/** Print `json` to stdout and free it: indented, or with --watch as one line. */
+/** Print `json` to stdout and free it: indented, unless the next one was called for --watch. */
 void print_json(json_t *json);
+void print_json_in_one_line(void);
 
 /** The first key of a file, which may be the one that the router reads. Owned by the caller. NULL:
  * a message was printed. */
