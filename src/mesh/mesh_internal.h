@@ -3,7 +3,8 @@
  *
  * Each part is a struct whose fields only the file of its name changes:
  *
- *     mesh.c             the gossip engine, its timer and its effects; opens and closes the parts
+ *     mesh.c             opens and closes the gossip engine and the parts, and gives them ticks
+ *     effects.c          carries out what the engine asks for, and arms its timer
  *     announcement.c     what this node announces of itself: ready, leaving
  *     view.c             the view of the cluster that other threads may read
  *     alarm.c            counters and clocks that an operator must look at
@@ -537,6 +538,11 @@ GV_MUST_USE enum gv_err gv_seed_parse(struct gv_slice text, uint16_t default_por
 /** How long until a name is looked up again, given its TTL. Pure. */
 uint64_t gv_seed_wait_ms(enum gv_err err, uint32_t ttl_s);
 
+/* ---- effects.c ---- */
+
+/** Carry out the engine's effects and arm its timer: after every call into the engine. */
+void gv_mesh_settle(struct gv_mesh *mesh);
+
 /* ---- mesh.c ------------------------------------------------------------------------------------
  */
 
@@ -588,12 +594,15 @@ struct gv_mesh {
 };
 
 /** Now, for the engine: read from the clock, not the time at which this turn of the loop began. */
-struct gv_now gv_mesh_now(void);
-
-/** Carry out the engine's effects and arm its timer: after every call into the engine. */
-void gv_mesh_settle(struct gv_mesh *mesh);
+static inline struct gv_now gv_mesh_now(void)
+{
+    return (struct gv_now){.now_ms = gv_clock_us() / 1000, .wall_ms = gv_clock_wall_ms()};
+}
 
 /** May `event` be logged about `peer`? At most once a minute for each pair. */
-bool gv_mesh_may_log(struct gv_mesh *mesh, const char *event, const char *peer);
+static inline bool gv_mesh_may_log(struct gv_mesh *mesh, const char *event, const char *peer)
+{
+    return gv_log_limit_allow(&mesh->log_limit, event, peer, gv_mesh_now().now_ms);
+}
 
 #endif
