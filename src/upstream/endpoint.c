@@ -342,25 +342,26 @@ static bool make_room(struct gv_endpoints *endpoints, uint32_t index)
     return true;
 }
 
-enum gv_err gv_endpoint_add(struct gv_endpoints *endpoints, const struct gv_server *server,
-                            struct gv_endpoint **out)
+enum gv_err gv_endpoint_add(struct gv_endpoints *endpoints,
+                            const struct gv_destination *destination, struct gv_endpoint **out)
 {
-    struct gv_endpoint *endpoint = make_room(endpoints, endpoints->server_count)
+    struct gv_endpoint *endpoint = make_room(endpoints, endpoints->destination_count)
                                        ? gv_mem_new(GV_MEM_NET, sizeof *endpoint)
                                        : NULL;
-    enum gv_err err = endpoint == NULL ? GV_ENOMEM : set_uri(endpoints, &server->uri, endpoint);
+    enum gv_err err =
+        endpoint == NULL ? GV_ENOMEM : set_uri(endpoints, &destination->uri, endpoint);
     if (err != GV_OK) {
         gv_mem_free(GV_MEM_NET, endpoint);
         return err;
     }
     (void)snprintf(endpoint->name, sizeof endpoint->name, "%s",
-                   server->tls_name != NULL ? server->tls_name : server->uri.host);
-    if (server->addr.family != 0) {
-        endpoint->addrs[0] = server->addr;
+                   destination->tls_name != NULL ? destination->tls_name : destination->uri.host);
+    if (destination->addr.family != 0) {
+        endpoint->addrs[0] = destination->addr;
         endpoint->addr_count = 1;
         endpoint->is_numeric = true;
     }
-    endpoints->by_index[endpoints->server_count++] = endpoint;
+    endpoints->by_index[endpoints->destination_count++] = endpoint;
     *out = endpoint;
     return GV_OK;
 }

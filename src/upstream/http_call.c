@@ -264,10 +264,11 @@ static void on_tick(void *owner)
     }
 }
 
-enum gv_err gv_http_client_add(struct gv_http_client *client, const struct gv_server *server,
+enum gv_err gv_http_client_add(struct gv_http_client *client,
+                               const struct gv_destination *destination,
                                struct gv_endpoint **endpoint)
 {
-    return gv_endpoint_add(client->endpoints, server, endpoint);
+    return gv_endpoint_add(client->endpoints, destination, endpoint);
 }
 
 enum gv_err gv_http_client_start(struct gv_http_client *client, struct gv_endpoint *endpoint,

@@ -33,7 +33,7 @@ struct batch {
 struct transfer {
     struct batch *batch;
     struct fetch *fetch;
-    struct gv_server server;
+    struct gv_destination destination;
     struct gv_http_call *call; /* owned; NULL: none is in progress */
     struct gv_addr addrs[FETCH_ADDRS_MAX];
     size_t addr_count;
@@ -100,9 +100,9 @@ static void call_next(struct transfer *transfer, enum gv_err err)
         .owner = transfer};
     while (transfer->addr_next < transfer->addr_count) {
         struct gv_endpoint *endpoint;
-        transfer->server.addr = transfer->addrs[transfer->addr_next++];
+        transfer->destination.addr = transfer->addrs[transfer->addr_next++];
         request.connect_ms = transfer->addr_next < transfer->addr_count ? CONNECT_MS : 0;
-        if (gv_http_client_add(client, &transfer->server, &endpoint) == GV_OK &&
+        if (gv_http_client_add(client, &transfer->destination, &endpoint) == GV_OK &&
             gv_http_client_start(client, endpoint, &request, &transfer->call) == GV_OK) {
             return;
         }
@@ -112,12 +112,13 @@ static void call_next(struct transfer *transfer, enum gv_err err)
 
 static void describe_lookup(struct transfer *transfer, enum gv_err err)
 {
-    snprintf(transfer->fetch->detail, sizeof transfer->fetch->detail,
-             err == GV_ENOTFOUND || err == GV_EINVAL
-                 ? "there is no host '%.150s'; is the name right?"
-                 : "the host '%.150s' was not found: no name server answered; is the network up, "
-                   "and /etc/resolv.conf right?",
-             transfer->server.uri.host);
+    snprintf(
+        transfer->fetch->detail, sizeof transfer->fetch->detail,
+        err == GV_ENOTFOUND || err == GV_EINVAL
+            ? "there is no host '%.150s'; is the name right?"
+            : "the host '%.150s' was not found: no name destination answered; is the network up, "
+              "and /etc/resolv.conf right?",
+        transfer->destination.uri.host);
 }
 
 static bool is_secure(const struct fetch *fetch)
@@ -154,13 +155,13 @@ static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addr
 
 static void begin(struct transfer *transfer)
 {
-    transfer->server.tls_name = transfer->fetch->tls_name;
-    enum gv_err err = gv_uri_parse(gv_slice_text(transfer->fetch->url), &transfer->server.uri);
+    transfer->destination.tls_name = transfer->fetch->tls_name;
+    enum gv_err err = gv_uri_parse(gv_slice_text(transfer->fetch->url), &transfer->destination.uri);
     if (err == GV_OK && transfer->fetch->addr.family != 0) {
         on_resolved(transfer, GV_OK, &transfer->fetch->addr, 1, 0);
     } else if (err == GV_OK) {
-        err = gv_resolve(transfer->batch->resolver, transfer->server.uri.host,
-                         transfer->server.uri.port, on_resolved, transfer);
+        err = gv_resolve(transfer->batch->resolver, transfer->destination.uri.host,
+                         transfer->destination.uri.port, on_resolved, transfer);
         if (err != GV_OK) {
             describe_lookup(transfer, err);
         }

@@ -29,8 +29,8 @@
 
 struct gv_endpoints;
 
-/* A server that is no worker: a node, or the Kubernetes API. */
-struct gv_server {
+/* What is called, if it is no worker: a node, or the Kubernetes API. */
+struct gv_destination {
     struct gv_uri uri;
     struct gv_addr addr;  /* to connect to; unset: the addresses of the host */
     const char *tls_name; /* to verify in the certificate; NULL: the host */
@@ -80,7 +80,7 @@ struct gv_endpoints {
     bool is_dns_timer_set;
     struct gv_endpoint **by_index; /* owned, with its endpoints; NULL where there is none */
     uint32_t room;                 /* places in by_index */
-    uint32_t server_count;         /* of gv_endpoint_add() */
+    uint32_t destination_count;    /* of gv_endpoint_add() */
     struct gv_list connections;    /* those with a stream that are not idle */
     uint32_t connection_count;     /* with a stream, in any state */
     uint32_t idle_count;
@@ -117,10 +117,10 @@ GV_MUST_USE enum gv_err gv_endpoint_get(struct gv_endpoints *endpoints,
                                         const struct gv_worker *worker,
                                         struct gv_endpoint **endpoint);
 
-/** Make an endpoint for `server`, in a set that has no workers. It stays valid until the set is
- * closed. Errors: GV_EUNSUPPORTED https:// without `tls`; GV_ENOMEM. */
+/** Make an endpoint for `destination`, in a set that has no workers. It stays valid until the set
+ * is closed. Errors: GV_EUNSUPPORTED https:// without `tls`; GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_endpoint_add(struct gv_endpoints *endpoints,
-                                        const struct gv_server *server,
+                                        const struct gv_destination *destination,
                                         struct gv_endpoint **endpoint);
 
 /** The endpoint of the worker with this index; NULL: there is none yet. */

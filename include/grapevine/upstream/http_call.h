@@ -34,8 +34,8 @@ struct gv_http_call_response {
 typedef void (*gv_http_call_fn)(void *owner, const struct gv_http_call_response *response);
 
 struct gv_http_call_request {
-    const struct gv_worker *worker;       /* borrowed for the call; NULL: it goes to a gv_server */
-    const char *api_key;                  /* in place of the worker's; NULL: the worker's, if any */
+    const struct gv_worker *worker; /* borrowed for the call; NULL: it goes to a gv_destination */
+    const char *api_key;            /* in place of the worker's; NULL: the worker's, if any */
     const struct gv_config_list *headers; /* further ones, as "NAME=VALUE"; NULL: none */
     const char *accept;    /* the type of the answer to a request without `json`; NULL: any */
     const char *method;    /* "GET", "POST", ... */
@@ -105,7 +105,7 @@ GV_MUST_USE enum gv_err gv_http_client_call(struct gv_http_client *client,
 
 /** As gv_endpoint_add(), for a client that calls no workers. */
 GV_MUST_USE enum gv_err gv_http_client_add(struct gv_http_client *client,
-                                           const struct gv_server *server,
+                                           const struct gv_destination *destination,
                                            struct gv_endpoint **endpoint);
 
 /** As gv_http_call_start(), to an endpoint of gv_http_client_add(). Times are checked every 100 ms.

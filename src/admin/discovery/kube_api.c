@@ -22,7 +22,7 @@ struct gv_kube_api {
     const char *token_path;        /* borrowed; "": no token */
     char *ca_path;                 /* borrowed; "": the CAs of the system */
     char url[GV_URI_BYTES_MAX];
-    struct gv_server server;
+    struct gv_destination destination;
 };
 
 /* ---- the API ---- */
@@ -44,7 +44,7 @@ static bool find_url(struct gv_kube_api *api, const char *given, char why[GV_CON
     }
     (void)snprintf(why, GV_CONFIG_WHY_BYTES, "'%.180s' is not a URL like https://host:6443",
                    api->url);
-    return gv_uri_parse(gv_slice_text(api->url), &api->server.uri) == GV_OK;
+    return gv_uri_parse(gv_slice_text(api->url), &api->destination.uri) == GV_OK;
 }
 
 /* Make `text` the token, with a NUL; it stays empty if there is none. The caller wipes it. */
@@ -79,7 +79,7 @@ static bool read_files(struct gv_kube_api *api, char why[GV_CONFIG_WHY_BYTES])
                                      .side = GV_TLS_CONNECTING,
                                      .ca_paths = &api->ca_path,
                                      .ca_count = api->ca_path[0] != '\0'};
-    return has_token && (strcmp(api->server.uri.scheme, "http") == 0 ||
+    return has_token && (strcmp(api->destination.uri.scheme, "http") == 0 ||
                          gv_tls_open(&options, &api->tls, why) == GV_OK);
 }
 
@@ -87,7 +87,7 @@ static bool open_client(struct gv_kube_api *api, struct gv_loop *loop,
                         char why[GV_CONFIG_WHY_BYTES])
 {
     enum gv_err err = gv_http_client_open(loop, NULL, api->tls, &api->client);
-    err = err != GV_OK ? err : gv_http_client_add(api->client, &api->server, &api->endpoint);
+    err = err != GV_OK ? err : gv_http_client_add(api->client, &api->destination, &api->endpoint);
     if (err != GV_OK) {
         (void)snprintf(why, GV_CONFIG_WHY_BYTES, "%s", gv_err_text(err));
         gv_kube_api_close(api);

@@ -193,7 +193,7 @@ static void answer_of_a_server_is_passed_on_before_its_end(void)
     struct gv_http_client *client;
     struct gv_endpoint *endpoint;
     begin(&world);
-    struct gv_server server = {.addr = world.endpoint->addrs[0]};
+    struct gv_destination server = {.addr = world.endpoint->addrs[0]};
     struct gv_http_call_request request = {.method = "GET",
                                            .path = "/pods",
                                            .timeout_ms = GV_HTTP_CALL_NO_TIMEOUT,
