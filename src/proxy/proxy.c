@@ -7,7 +7,6 @@
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/proxy/admission.h"
-#include "grapevine/proxy/latest.h"
 #include "proxy/pd/mooncake.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/request/abort.h"
@@ -24,50 +23,6 @@ struct command {
     void *owner;
 };
 
-static void acquire_view(struct gv_proxy *proxy)
-{
-    proxy->view = gv_registry_acquire(proxy->shared->registry);
-    proxy->view_has_pairs = false;
-    for (uint32_t i = 0; i < proxy->view->count && !proxy->view_has_pairs; i++) {
-        proxy->view_has_pairs = proxy->view->workers[i].pool != GV_POOL_REGULAR;
-    }
-}
-
-const struct gv_registry_view *gv_proxy_view(struct gv_proxy *proxy)
-{
-    struct gv_registry *registry = proxy->shared->registry;
-    if (proxy->view->version != gv_registry_version(registry)) {
-        gv_registry_release(registry, proxy->view);
-        acquire_view(proxy);
-    }
-    return proxy->view;
-}
-
-bool gv_proxy_runs_pairs(struct gv_proxy *proxy)
-{
-    (void)gv_proxy_view(proxy);
-    return proxy->view_has_pairs || proxy->shared->config->pd_disaggregation;
-}
-
-uint64_t gv_proxy_buffer_budget(const struct gv_config *config)
-{
-    return config->max_buffer_bytes > 0 ? config->max_buffer_bytes : gv_memory_limit() / 2;
-}
-
-void gv_proxy_follow_reload(struct gv_proxy *proxy)
-{
-    const struct gv_proxy_shared *shared = gv_latest_find(proxy->shared->latest);
-    if (shared == NULL || shared == proxy->shared) {
-        return;
-    }
-    proxy->shared = shared;
-    proxy->buffer_budget_bytes = gv_proxy_buffer_budget(shared->config);
-    /* It only grows, because open connections keep their limit. */
-    if (proxy->prompt_text.max_bytes < shared->config->max_payload_bytes * 2) {
-        proxy->prompt_text.max_bytes = shared->config->max_payload_bytes * 2;
-    }
-}
-
 static void free_proxy(struct gv_proxy *proxy)
 {
     gv_loop_remove_turn_hook(&proxy->turn_end);
@@ -80,7 +35,7 @@ static void free_proxy(struct gv_proxy *proxy)
     gv_buf_deinit(&proxy->frames);
     gv_buf_deinit(&proxy->corrected);
     gv_buf_deinit(&proxy->header_lines);
-    gv_mem_free(GV_MEM_NET, proxy->eligible);
+    gv_mem_free(GV_MEM_NET, proxy->placement.eligible);
     gv_free_list_deinit(proxy);
     gv_series_cache_deinit(&proxy->series);
     gv_mem_free(GV_MEM_NET, proxy);
@@ -112,6 +67,10 @@ static void finish_close(struct gv_proxy *proxy)
 static void on_turn_end(void *owner)
 {
     struct gv_proxy *proxy = owner;
+    if (proxy->has_release) {
+        proxy->has_release = false;
+        gv_requests_wake(proxy);
+    }
     gv_http1_resume(proxy);
     gv_http2_flush(proxy);
     gv_free_list_reap(proxy);
@@ -369,8 +328,9 @@ static void on_accept(void *owner, struct gv_stream *stream)
 
 static enum gv_err open_parts(struct gv_proxy *proxy)
 {
-    proxy->eligible = gv_mem_resize(GV_MEM_NET, NULL, GV_WORKERS_MAX * sizeof *proxy->eligible);
-    enum gv_err err = proxy->eligible == NULL ? GV_ENOMEM : gv_prompt_reader_new(&proxy->reader);
+    proxy->placement.eligible = gv_mem_resize(GV_MEM_NET, NULL, GV_WORKERS_MAX * sizeof(void *));
+    enum gv_err err =
+        proxy->placement.eligible == NULL ? GV_ENOMEM : gv_prompt_reader_new(&proxy->reader);
     if (err == GV_OK) {
         err = gv_endpoints_open(proxy->loop, proxy->shared->config, proxy->shared->worker_tls,
                                 proxy->shared->activity, &proxy->endpoints);
@@ -454,7 +414,6 @@ static void init(struct gv_proxy *proxy, struct gv_loop *loop, const struct gv_p
 {
     const struct gv_config *config = shared->config;
     proxy->loop = loop;
-    proxy->shared = shared;
     gv_list_init(&proxy->connections);
     gv_list_init(&proxy->resuming);
     gv_list_init(&proxy->writing);
@@ -467,8 +426,8 @@ static void init(struct gv_proxy *proxy, struct gv_loop *loop, const struct gv_p
     gv_buf_init(&proxy->frames, GV_MEM_REQUEST, GV_PROXY_SCRATCH_BYTES);
     gv_buf_init(&proxy->corrected, GV_MEM_REQUEST, GV_PROXY_SCRATCH_BYTES);
     gv_buf_init(&proxy->header_lines, GV_MEM_REQUEST, GV_PROXY_HEADER_LINES_BYTES);
-    proxy->buffer_budget_bytes = gv_proxy_buffer_budget(config);
-    acquire_view(proxy);
+    gv_proxy_use_shared(proxy, shared);
+    gv_proxy_acquire_view(proxy);
     uint64_t seed;
     gv_random_bytes(&seed, sizeof seed);
     gv_prng_init(&proxy->prng, seed);

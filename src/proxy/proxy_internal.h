@@ -24,7 +24,8 @@
 #include "grapevine/net/listener.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/net/timer.h"
-#include "grapevine/proxy/dispatch.h"
+#include "grapevine/proxy/plan.h"
+#include "grapevine/proxy/retry.h"
 #include "grapevine/routing/budget.h"
 #include "grapevine/upstream/connection.h"
 #include "grapevine/upstream/http_call.h"
@@ -80,7 +81,7 @@ struct gv_proxy {
     struct gv_buf frames;            /* owned: frames being written to an HTTP/2 client */
     struct gv_buf corrected;         /* owned: bytes of a response, see cached_tokens.h */
     struct gv_buf header_lines;      /* owned: header lines of the router being written */
-    const struct gv_worker **eligible; /* owned: working memory of gv_dispatch_decide() */
+    struct gv_placement placement;   /* owns its working memory; follows `shared` */
     struct gv_request *free_requests[GV_FREE_LIST_MAX]; /* owned; see free_list.h */
     uint32_t free_count;
     struct gv_inbox *inbox;              /* owned */
@@ -124,8 +125,9 @@ struct gv_proxy {
     size_t continuation_bytes;   /* kept to continue answers, at the last tick */
     bool warned_of_lost_prefill; /* vLLM's connector does not fit --pd-protocol; logged once */
     bool warned_of_idle_workers; /* policy passthrough uses one worker only; logged once */
-    bool started;                /* the node is ready for its first requests */
-    bool awaits_port;            /* the listener takes connections only once the node has started */
+    bool has_release; /* a worker has room again: waiting requests try at the end of the turn */
+    bool started;     /* the node is ready for its first requests */
+    bool awaits_port; /* the listener takes connections only once the node has started */
     bool draining;
     bool is_port_shut; /* the port accepts no new connections */
     bool drained;      /* on_drained was called */
@@ -135,6 +137,14 @@ struct gv_proxy {
     gv_proxy_fn on_closed;
     void *close_owner;
 };
+
+/* ---- shared.c ---- */
+
+/** Work with these parts and options from now on. */
+void gv_proxy_use_shared(struct gv_proxy *proxy, const struct gv_proxy_shared *shared);
+
+/** Set proxy->view, which holds no reference. */
+void gv_proxy_acquire_view(struct gv_proxy *proxy);
 
 /** Change over to the options of the last reload, see latest.h. */
 void gv_proxy_follow_reload(struct gv_proxy *proxy);

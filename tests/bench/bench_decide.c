@@ -11,13 +11,13 @@
  * megabyte of other memory is read, as other work of the loop does it.
  *
  * One line of key=value for 16, 160 and 1,600 workers, or for --workers: quantiles of the time of
- * gv_dispatch_decide(), of which p01_us depends least on what else the machine does, and a hash of
+ * gv_placement_pick(), of which p01_us depends least on what else the machine does, and a hash of
  * all decisions, which shows whether two versions decide alike.
  */
 #define _GNU_SOURCE
 #include "grapevine/base/mem.h"
 #include "grapevine/base/prng.h"
-#include "grapevine/proxy/dispatch.h"
+#include "grapevine/proxy/plan.h"
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -140,11 +140,6 @@ static void make_chain(struct node *node, uint64_t chain[BLOCKS])
     }
 }
 
-static bool allows(void *owner, const struct gv_worker *worker)
-{
-    return gv_breakers_can_admit(owner, worker->index, 1000);
-}
-
 static void do_other_work(void)
 {
     uint64_t sum = 0;
@@ -161,19 +156,16 @@ static double decide(struct node *node, uint64_t chain[BLOCKS], struct gv_decisi
     struct gv_plan plan = {.model = gv_slice_text("m"), .text_bytes = PROMPT_BYTES, .leg_count = 1};
     plan.legs[0] =
         (struct gv_plan_leg){.key = "regular::m", .chain = chain, .count = BLOCKS, .asked = NULL};
-    struct gv_dispatch_question question = {.plan = &plan,
-                                            .random = gv_prng_next(&node->prng),
-                                            .now_ms = 1000,
-                                            .wall_ms = WALL_MS,
-                                            .allows = allows,
-                                            .owner = node->shared.breakers,
-                                            .eligible = eligible};
+    struct gv_placement placement = gv_proxy_placement(&node->shared, eligible);
+    struct gv_placement_query query = {
+        .plan = &plan, .random = gv_prng_next(&node->prng), .now_ms = 1000, .wall_ms = WALL_MS};
+    struct gv_reservation reservation = {.has_load = false};
     do_other_work();
-    *decision = (struct gv_decision){.policy = ""};
     double began = now_us();
-    enum gv_problem problem = gv_dispatch_decide(&node->shared, node->view, &question, decision);
+    struct gv_pick pick = gv_placement_pick(&placement, node->view, &query, &reservation);
     double ended = now_us();
-    demand(problem == GV_PROBLEM_NONE, "no decision");
+    demand(pick.result == GV_PICK_PLACED, "no decision");
+    *decision = reservation.decision;
     return ended - began;
 }
 
@@ -206,7 +198,6 @@ static void measure(const char *policy, uint32_t workers, uint32_t rounds, bool 
         hash = (hash ^ decision.worker) * UINT64_C(0x9E3779B97F4A7C15);
         hash ^= hash >> 29;
         *sent = (struct sent){decision.worker, PROMPT_BYTES - decision.held_bytes};
-        gv_load_take(node.shared.load, sent->worker, sent->bytes);
         (void)gv_tries_record(node.shared.tries, "regular::m", chain, BLOCKS, sent->worker,
                               WALL_MS + i, &operation);
     }

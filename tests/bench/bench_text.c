@@ -11,7 +11,7 @@
 #define _GNU_SOURCE
 #include "grapevine/api/prompt.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/proxy/dispatch.h"
+#include "grapevine/proxy/plan.h"
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,9 +76,11 @@ static void setup(struct parts *parts)
     gv_fingerprint_secret_init(&parts->secret, key);
     parts->shared.config = &parts->config;
     parts->shared.secret = &parts->secret;
+    struct gv_breaker_limits breaker = {1, 1, 1, 1};
     bool fine = gv_registry_new(&parts->shared.registry) == GV_OK &&
                 gv_load_new(&parts->shared.load) == GV_OK &&
                 gv_tries_new(limits, &parts->shared.tries) == GV_OK &&
+                gv_breakers_new(breaker, &parts->shared.breakers) == GV_OK &&
                 gv_prompt_reader_new(&parts->reader) == GV_OK;
     for (int i = 0; i < GV_POOL_COUNT && fine; i++) {
         fine = gv_policy_new("cache_aware", options, parts->shared.tries, parts->shared.load,
@@ -153,7 +155,6 @@ static void time_parts(struct parts *parts, struct gv_buf *body, uint32_t sample
 static void time_whole(struct parts *parts, struct gv_buf *body, uint32_t sample, uint64_t now_ms)
 {
     struct gv_plan plan;
-    struct gv_decision decision = {.policy = ""};
     struct gv_operation operation;
     enum gv_problem problem;
     double began = now_us();
@@ -163,15 +164,18 @@ static void time_whole(struct parts *parts, struct gv_buf *body, uint32_t sample
            "no plan");
     double planned = now_us();
     static const struct gv_worker *eligible[GV_WORKERS_MAX];
-    struct gv_dispatch_question question = {.plan = &plan, .random = sample, .eligible = eligible};
-    demand(gv_dispatch_decide(&parts->shared, parts->view, &question, &decision) == GV_PROBLEM_NONE,
+    struct gv_placement placement = gv_proxy_placement(&parts->shared, eligible);
+    struct gv_placement_query query = {.plan = &plan, .random = sample, .dry = true};
+    struct gv_reservation none = {.has_load = false};
+    demand(gv_placement_pick(&placement, parts->view, &query, &none).result == GV_PICK_PLACED,
            "no decision");
     double decided = now_us();
-    demand(sample < WORKERS || decision.depth >= plan.legs[0].count / 2, "nothing was matched");
-    (void)gv_tries_record(parts->shared.tries, plan.legs[0].key, plan.legs[0].chain,
-                          plan.legs[0].count,
-                          sample < WORKERS ? parts->view->workers[sample].index : decision.worker,
-                          now_ms, &operation);
+    demand(sample < WORKERS || none.decision.depth >= plan.legs[0].count / 2,
+           "nothing was matched");
+    (void)gv_tries_record(
+        parts->shared.tries, plan.legs[0].key, plan.legs[0].chain, plan.legs[0].count,
+        sample < WORKERS ? parts->view->workers[sample].index : none.decision.worker, now_ms,
+        &operation);
     double recorded = now_us();
     gv_plan_deinit(&plan);
     samples[DECIDE][sample] = decided - planned;

@@ -1,8 +1,8 @@
 /*
  * explain.h - a dry run: which worker would get this request, and why?
  *
- * Uses the code of real requests up to the decision (dispatch.h), but counts, records and sends
- * nothing. Circuit breakers are not asked. Any thread.
+ * Uses the code of real requests up to the decision (routing/placement.h), but reserves, records
+ * and sends nothing. Any thread.
  */
 #ifndef GV_PROXY_EXPLAIN_H
 #define GV_PROXY_EXPLAIN_H
@@ -15,6 +15,7 @@ struct gv_explain_leg {
     enum gv_pool pool;
     char key[GV_KEY_MAX];           /* "pool::model" */
     char worker[GV_WORKER_URL_MAX]; /* the chosen one; "" when the rule is NONE */
+    bool panics;                    /* it is unhealthy, as are all others */
     struct gv_decision decision;    /* owns its candidates */
 };
 
@@ -26,7 +27,7 @@ struct gv_explain_headers {
 
 struct gv_explain {
     enum gv_problem problem; /* the error that the client would get, or GV_PROBLEM_NONE */
-    char detail[512];        /* explains `problem`; "" without */
+    char detail[GV_PLACEMENT_DETAIL_BYTES]; /* explains `problem`; "" without */
     char model[GV_WORKER_MODEL_MAX];
     uint32_t leg_count; /* 1; 2 with prefill and decode, in this order; 0 with some problems */
     struct gv_explain_leg legs[2];

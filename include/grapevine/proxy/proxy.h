@@ -20,20 +20,13 @@
 #include "grapevine/net/loop.h"
 #include "grapevine/net/tls.h"
 #include "grapevine/proxy/local.h"
-#include "grapevine/routing/activity.h"
-#include "grapevine/routing/breakers.h"
-#include "grapevine/routing/fingerprint.h"
-#include "grapevine/routing/load.h"
-#include "grapevine/routing/policy.h"
-#include "grapevine/routing/registry.h"
-#include "grapevine/routing/tries.h"
+#include "grapevine/routing/placement.h"
 #include <stdatomic.h>
 
 #define GV_PROXY_REASON_BYTES 160
 #define GV_PROXY_SOCKETS_MAX  16 /* inherited ones */
 
 struct gv_admission;
-struct gv_panic;
 struct gv_quota;
 struct gv_recent;
 struct gv_tenants;
@@ -88,6 +81,11 @@ struct gv_proxy_shared {
     const struct gv_proxy_events *events; /* static */
     void *owner;                          /* first argument of the events */
 };
+
+/** A placement that works on the parts of `shared`. The caller adds its callbacks. `eligible` is
+ * its working memory. */
+struct gv_placement gv_proxy_placement(const struct gv_proxy_shared *shared,
+                                       const struct gv_worker **eligible);
 
 /** The limits of circuit breakers, as configured. */
 struct gv_breaker_limits gv_proxy_breaker_limits(const struct gv_config *config);

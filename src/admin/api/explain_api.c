@@ -12,12 +12,8 @@
 
 static const char *url_of(const struct gv_explain *explain, uint32_t index)
 {
-    for (uint32_t i = 0; i < explain->view->count; i++) {
-        if (explain->view->workers[i].index == index) {
-            return explain->view->workers[i].url;
-        }
-    }
-    return "?";
+    const struct gv_worker *worker = gv_registry_find_index(explain->view, index);
+    return worker != NULL ? worker->url : "?";
 }
 
 static json_t *leg_json(const struct gv_explain *explain, const struct gv_explain_leg *leg)
@@ -32,13 +28,13 @@ static json_t *leg_json(const struct gv_explain *explain, const struct gv_explai
                                         (int)candidate->depth, "load", (int)candidate->load,
                                         "score", candidate->score));
     }
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:o}", "pool",
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b, s:o}", "pool",
                      gv_pool_name(leg->pool), "key", leg->key, "worker", leg->worker, "policy",
                      decision->policy != NULL ? decision->policy : "", "rule",
                      gv_rule_name(decision->rule), "why", gv_rule_meaning(decision->rule), "depth",
                      (int)decision->depth, "blocks", (int)decision->block_count, "load",
-                     (int)decision->load, "eligible", (int)decision->eligible_count, "candidates",
-                     candidates);
+                     (int)decision->load, "eligible", (int)decision->eligible_count, "panic",
+                     leg->panics, "candidates", candidates);
 }
 
 static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_explain *explain)

@@ -47,7 +47,7 @@ bool gv_client_can_start(const struct gv_client *client)
     bool is_beginning = body.len >= GV_UPLOAD_FIRST_BYTES && body.len < 4 * GV_UPLOAD_FIRST_BYTES;
     return is_beginning && client->route == GV_ROUTE_WORKER && client->api == GV_API_OTHER &&
            client->request_problem == GV_PROBLEM_NONE && !gv_steering_may_be_object(body) &&
-           (!gv_dispatch_needs_model(gv_proxy_view(client->proxy)) ||
+           (!gv_plan_needs_model(gv_proxy_view(client->proxy)) ||
             gv_form_find(gv_head_find(&client->head, "content-type"), body, "model", &model));
 }
 

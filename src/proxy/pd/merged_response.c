@@ -7,7 +7,7 @@
 
 bool gv_merged_response_is_wanted(const struct gv_request *request)
 {
-    return request->plan.leg_count == 2 && request->plan.logprobs &&
+    return request->plan.leg_count == 2 && request->prompt.logprobs &&
            !gv_legs_are_sequential(request);
 }
 

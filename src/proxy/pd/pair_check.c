@@ -13,7 +13,7 @@ enum gv_problem gv_pair_check_request(struct gv_request *request)
     if (request->plan.leg_count < 2) {
         return GV_PROBLEM_NONE;
     }
-    if (!gv_legs_are_sequential(request) && request->plan.several_answers) {
+    if (!gv_legs_are_sequential(request) && request->prompt.several_answers) {
         gv_request_set_detail(
             request,
             "'n' must be 1 with separate prefill and decode workers; send one request for each "

@@ -31,22 +31,11 @@ static void on_done(void *owner, const struct gv_http_call_response *response)
     }
 }
 
-/* The worker with this index as the registry has it now; NULL: it was removed. */
-static const struct gv_worker *find_worker(const struct gv_proxy *proxy, uint32_t index)
-{
-    for (uint32_t i = 0; i < proxy->view->count; i++) {
-        if (proxy->view->workers[i].index == index) {
-            return &proxy->view->workers[i];
-        }
-    }
-    return NULL;
-}
-
 void gv_abort_send(struct gv_proxy *proxy, struct gv_endpoint *endpoint, uint32_t index,
                    struct gv_slice rid)
 {
     const struct gv_worker *worker =
-        rid.len == 0 || proxy->closing ? NULL : find_worker(proxy, index);
+        rid.len == 0 || proxy->closing ? NULL : gv_registry_find_index(proxy->view, index);
     const char *path = worker == NULL ? NULL : gv_engine_find(worker->runtime)->abort_path;
     if (path == NULL) {
         return;

@@ -3,40 +3,40 @@
 
 #include "grapevine/base/mem.h"
 #include "grapevine/net/loop.h"
-#include "grapevine/proxy/dispatch.h"
+#include "grapevine/proxy/plan.h"
 #include <stdio.h>
 
-static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_placement *placement,
                                const struct gv_plan *plan, uint32_t leg,
-                               struct gv_explain_headers headers, const struct gv_worker **eligible)
+                               struct gv_explain_headers headers)
 {
-    struct gv_explain_leg *leg_result = &explain->legs[leg];
+    struct gv_explain_leg *result = &explain->legs[leg];
     struct gv_candidate *candidates =
         gv_mem_new(GV_MEM_GENERAL, GV_CANDIDATES_MAX * sizeof *candidates);
     if (candidates == NULL) {
         return GV_ENOMEM;
     }
-    leg_result->decision.candidates = candidates;
-    leg_result->decision.candidate_room = GV_CANDIDATES_MAX;
-    leg_result->pool = plan->legs[leg].pool;
-    snprintf(leg_result->key, sizeof leg_result->key, "%s", plan->legs[leg].key);
+    struct gv_reservation none = {
+        .decision = {.candidates = candidates, .candidate_room = GV_CANDIDATES_MAX}};
+    struct gv_placement_query query = {.plan = plan,
+                                       .leg = leg,
+                                       .routing_key = headers.routing_key,
+                                       .target = headers.target,
+                                       .now_ms = gv_clock_us() / 1000,
+                                       .wall_ms = gv_clock_wall_ms(),
+                                       .dry = true};
+    gv_random_bytes(&query.random, sizeof query.random);
+    struct gv_pick pick = gv_placement_pick(placement, explain->view, &query, &none);
+    result->pool = plan->legs[leg].pool;
+    result->panics = none.panics;
+    result->decision = none.decision;
+    snprintf(result->key, sizeof result->key, "%s", plan->legs[leg].key);
     explain->leg_count = leg + 1;
-    struct gv_dispatch_question question = {.plan = plan,
-                                            .leg = leg,
-                                            .routing_key = headers.routing_key,
-                                            .target = headers.target,
-                                            .now_ms = gv_clock_us() / 1000,
-                                            .wall_ms = gv_clock_wall_ms(),
-                                            .dry = true,
-                                            .eligible = eligible};
-    gv_random_bytes(&question.random, sizeof question.random);
-    enum gv_problem problem =
-        gv_dispatch_decide(shared, explain->view, &question, &leg_result->decision);
-    if (problem == GV_PROBLEM_NONE) {
-        (void)gv_registry_url(shared->registry, leg_result->decision.worker, leg_result->worker);
+    if (pick.result == GV_PICK_PLACED) {
+        snprintf(result->worker, sizeof result->worker, "%s", pick.worker->url);
     } else if (explain->problem == GV_PROBLEM_NONE) {
-        explain->problem = problem;
-        gv_dispatch_detail(explain->view, &question, explain->detail);
+        explain->problem = gv_plan_problem(plan, pick.result);
+        gv_placement_describe(placement, explain->view, &query, explain->detail);
     }
     return GV_OK;
 }
@@ -61,9 +61,10 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
     (void)gv_slice_copy_text(plan.model, explain->model, sizeof explain->model);
     const struct gv_worker **eligible =
         gv_mem_resize(GV_MEM_REQUEST, NULL, GV_WORKERS_MAX * sizeof *eligible);
+    struct gv_placement placement = gv_proxy_placement(shared, eligible);
     err = eligible == NULL ? GV_ENOMEM : GV_OK;
     for (uint32_t i = 0; i < plan.leg_count && err == GV_OK; i++) {
-        err = explain_leg(explain, shared, &plan, i, headers, eligible);
+        err = explain_leg(explain, &placement, &plan, i, headers);
     }
     gv_mem_free(GV_MEM_REQUEST, eligible);
     gv_plan_deinit(&plan);

@@ -33,9 +33,9 @@ static struct gv_slice path_of(const struct gv_request *request, const struct gv
 {
     const struct gv_engine *engine = gv_engine_find(worker->runtime);
     const char *only = NULL;
-    if (request->plan.api == GV_API_RERANK) {
+    if (request->client->api == GV_API_RERANK) {
         only = engine->rerank_path;
-    } else if (request->plan.api == GV_API_CLASSIFY) {
+    } else if (request->client->api == GV_API_CLASSIFY) {
         only = engine->classify_path;
     }
     return only != NULL ? gv_slice_text(only) : request->client->head.path;
@@ -83,8 +83,8 @@ static enum gv_err append_forwarded(const struct gv_request *request,
     bool hides_key = gv_request_head_hides_key(request->client);
     bool strict = request->proxy->shared->config->header_policy_strict != 0;
     enum gv_err err = GV_OK;
-    struct gv_slice type = request->plan.api == GV_API_OTHER ? gv_head_find(head, "content-type")
-                                                             : gv_slice_text("application/json");
+    struct gv_slice type = request->client->api == GV_API_OTHER ? gv_head_find(head, "content-type")
+                                                                : gv_slice_text("application/json");
     if (strict && type.len > 0) {
         err = gv_writer_header(out, gv_slice_text("Content-Type"), type);
     }

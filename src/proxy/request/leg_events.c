@@ -104,7 +104,8 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
     if (!is_success) {
         request->continuation.doubt = GV_CUT_REFUSED;
     }
-    if (head->status == 404 && request->plan.api != GV_API_OTHER && request->plan.model.len > 0) {
+    if (head->status == 404 && request->client->api != GV_API_OTHER &&
+        request->plan.model.len > 0) {
         /* The engine may have unloaded an adapter. */
         gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
     }

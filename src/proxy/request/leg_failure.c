@@ -93,12 +93,14 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
             GV_CAUSE_SILENT || /* handled by health checks: ready again when the engine sends */
         (cause == GV_CAUSE_STATUS && gv_leg_outcome(leg->answer.status) != GV_BREAKER_FAILED);
     leg->cause = cause;
-    if (!leg->admitted || is_neutral) {
+    if (!leg->reservation.is_admitted || is_neutral) {
         gv_leg_report(request, leg, GV_BREAKER_NEUTRAL);
         return;
     }
-    struct gv_leg_failure latest = {
-        .worker = leg->worker, .epoch = leg->epoch, .leg = i, .kind = kind_of(leg, cause)};
+    struct gv_leg_failure latest = {.worker = leg->worker,
+                                    .epoch = leg->reservation.epoch,
+                                    .leg = i,
+                                    .kind = kind_of(leg, cause)};
     if (latest.kind == 0) {
         gv_leg_report(request, leg, GV_BREAKER_FAILED);
         return;

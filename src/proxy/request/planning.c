@@ -22,8 +22,9 @@ struct reading {
     enum gv_steering steering;
     struct gv_buf *body;
     struct gv_buf *pair_members; /* see struct gv_request */
-    struct gv_plan *plan;        /* set when the result is GV_PROBLEM_NONE */
-    char *detail;                /* GV_PROMPT_DETAIL_BYTES, for the client; "" without */
+    struct gv_prompt *prompt;
+    struct gv_plan *plan; /* set when the result is GV_PROBLEM_NONE */
+    char *detail;         /* GV_PROMPT_DETAIL_BYTES, for the client; "" without */
 };
 
 static enum gv_problem problem_of(enum gv_err err, enum gv_problem problem)
@@ -59,20 +60,20 @@ static enum gv_problem read_body(const struct reading *reading)
     }
     gv_prompt_reader_lend(reading->reader, reading->body);
     struct gv_slice body = gv_buf_slice(reading->body);
-    struct gv_prompt prompt;
-    err = gv_prompt_read(reading->reader, reading->api, body, reading->text, &prompt, &problem);
+    err = gv_prompt_read(reading->reader, reading->api, body, reading->text, reading->prompt,
+                         &problem);
     if (err != GV_OK) {
         snprintf(reading->detail, GV_PROMPT_DETAIL_BYTES, "%s",
                  gv_prompt_reader_detail(reading->reader));
         return problem_of(err, problem);
     }
     /* An engine may find fields in a body that is not JSON for the router. */
-    if (reading->steering != GV_STEERING_NONE && prompt.may_steer &&
+    if (reading->steering != GV_STEERING_NONE && reading->prompt->may_steer &&
         !gv_steering_remove(reading->steering, reading->body)) {
         return GV_PROBLEM_BAD_JSON;
     }
-    err = gv_plan_make(reading->plan, reading->shared, reading->view, reading->api, &prompt, body,
-                       &problem);
+    err = gv_plan_make(reading->plan, reading->shared, reading->view, reading->api, reading->prompt,
+                       body, &problem);
     if (err != GV_OK) {
         return problem_of(err, problem);
     }
@@ -81,12 +82,9 @@ static enum gv_problem read_body(const struct reading *reading)
 
 /* ---- the end; on the loop ---- */
 
-/* The plan is made, or `problem` and `detail` say why not. What only the request head tells is
- * added here. */
+/* The plan is made, or `problem` and `detail` say why not. */
 static void finish(struct gv_request *request, enum gv_problem problem, const char *detail)
 {
-    const struct gv_head *head = &request->client->head;
-    enum gv_api api;
     if (problem == GV_PROBLEM_NONE &&
         gv_free_list_reserve_legs(request, request->plan.leg_count) != GV_OK) {
         gv_plan_deinit(&request->plan);
@@ -98,9 +96,6 @@ static void finish(struct gv_request *request, enum gv_problem problem, const ch
         gv_request_planned(request, problem);
         return;
     }
-    /* An unknown path may do something that must not be done twice. */
-    request->plan.is_repeatable = head->method == GV_METHOD_GET || head->method == GV_METHOD_HEAD ||
-                                  gv_api_find(head->path, &api);
     if (!gv_stored_response_find(request)) {
         gv_request_planned(request, GV_PROBLEM_NONE);
     }
@@ -118,6 +113,7 @@ struct gv_planning {
     enum gv_api api;
     enum gv_steering steering;
     enum gv_problem problem;
+    struct gv_prompt prompt;
     struct gv_plan plan;
     uint64_t body_fingerprint;
     char detail[GV_PROMPT_DETAIL_BYTES];
@@ -142,6 +138,7 @@ static void run(void *owner)
                               .steering = planning->steering,
                               .body = &planning->body,
                               .pair_members = &planning->pair_members,
+                              .prompt = &planning->prompt,
                               .plan = &planning->plan,
                               .detail = planning->detail};
     planning->problem = read_body(&reading);
@@ -163,6 +160,7 @@ static void on_done(void *owner)
         request->planning = NULL;
         request->body = planning->body;
         request->pair_members = planning->pair_members;
+        request->prompt = planning->prompt;
         request->plan = planning->plan;
         request->body_fingerprint = planning->body_fingerprint;
         finish(request, problem, planning->detail);
@@ -268,6 +266,7 @@ void gv_planning_start(struct gv_request *request)
                               .steering = request->client->steering,
                               .body = &request->body,
                               .pair_members = &request->pair_members,
+                              .prompt = &request->prompt,
                               .plan = &request->plan,
                               .detail = detail};
     enum gv_problem problem = read_body(&reading);

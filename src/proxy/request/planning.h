@@ -1,5 +1,5 @@
 /*
- * planning.h - reads the body of a request and makes its plan (dispatch.h).
+ * planning.h - reads the body of a request and makes its plan (plan.h).
  *
  * Reading and hashing takes milliseconds per megabyte. So that one client with a large body does
  * not hold up the others of the loop, such a body (http/effort.h) is read on another thread.

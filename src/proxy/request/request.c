@@ -29,7 +29,6 @@
 #include "proxy/request/free_list.h"
 #include "proxy/request/leg_events.h"
 #include "proxy/request/leg_failure.h"
-#include "proxy/request/panic.h"
 #include "proxy/request/planning.h"
 #include "proxy/request/stored_response.h"
 #include "proxy/request/token_count.h"
@@ -47,7 +46,7 @@ uint64_t gv_request_now_ms(const struct gv_request *request)
 
 void gv_request_set_detail(struct gv_request *request, const char *format, ...)
 {
-    char text[GV_DISPATCH_DETAIL_BYTES];
+    char text[GV_PLACEMENT_DETAIL_BYTES];
     va_list args;
     va_start(args, format);
     int len = vsnprintf(text, sizeof text, format, args);
@@ -119,6 +118,16 @@ static void cut(struct gv_request *request)
     }
 }
 
+/* When no unhealthy worker could answer either, the client is told that none is available. */
+static enum gv_problem problem_for_client(const struct gv_request *request, enum gv_problem problem)
+{
+    bool is_upstream =
+        problem == GV_PROBLEM_UPSTREAM_CONNECT || problem == GV_PROBLEM_UPSTREAM_CLOSED ||
+        problem == GV_PROBLEM_UPSTREAM_TIMEOUT || problem == GV_PROBLEM_PREFILL_FAILED;
+    return request->panics && is_upstream ? gv_plan_problem(&request->plan, GV_PICK_NO_WORKER)
+                                          : problem;
+}
+
 /* Send the client what is left of its response, end the request, and let the client go on. */
 static void apply_end(struct gv_request *request, const struct gv_retry_effects *effects)
 {
@@ -127,7 +136,7 @@ static void apply_end(struct gv_request *request, const struct gv_retry_effects 
     bool is_refused = request->problem != GV_PROBLEM_NONE; /* see gv_client_refuse() */
     request->outcome = is_refused ? gv_problem_code(request->problem) : "client_gone";
     if (effects->problem != GV_PROBLEM_NONE) {
-        request->problem = gv_panic_problem(request, effects->problem);
+        request->problem = problem_for_client(request, effects->problem);
         request->outcome = gv_problem_code(request->problem);
         gv_client_answer(client, request->problem, request->detail);
     } else if (effects->send_buffered) {
@@ -372,6 +381,17 @@ void gv_request_client_drained(struct gv_request *request)
 
 /* ---- the tick ---- */
 
+/* Was the leg sent to an unhealthy worker whose engine has sent nothing at all since? */
+static bool is_tried_in_vain(const struct gv_request *request, const struct gv_leg *leg,
+                             uint64_t now_ms)
+{
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    uint64_t limit_ms = shared->config->worker_silence_ms;
+    return leg->reservation.panics && limit_ms > 0 && leg->upstream.phase == GV_UPSTREAM_WAITING &&
+           now_ms >= leg->upstream.since_ms + limit_ms &&
+           gv_activity_heard_at(shared->activity, leg->endpoint->engine) <= leg->upstream.since_ms;
+}
+
 /* Tell the activity table which engines owe this request a first byte, and leave one that has gone
  * silent. */
 static void check_silence(struct gv_request *request, uint64_t now_ms)
@@ -388,7 +408,7 @@ static void check_silence(struct gv_request *request, uint64_t now_ms)
             continue;
         }
         gv_activity_await(activity, leg->endpoint->engine, now_ms);
-        if (gv_panic_is_in_vain(request, leg, now_ms)) {
+        if (is_tried_in_vain(request, leg, now_ms)) {
             gv_upstream_cancel(&leg->upstream);
             gv_leg_events_broke(request, i, GV_CAUSE_TIMEOUT);
             return;

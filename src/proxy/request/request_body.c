@@ -29,7 +29,7 @@ static void add(struct additions *additions, const char *name, struct gv_slice v
 /* A batch has fields for each of its items, which would be too long for the head. */
 static bool can_join(const struct gv_request *request)
 {
-    return !request->plan.has_router_fields && request->plan.batch_size == 0;
+    return !request->prompt.has_router_fields && request->plan.batch_size == 0;
 }
 
 static int32_t rank_of(const struct gv_leg *leg)
@@ -48,7 +48,8 @@ static void add_rank(struct additions *additions, uint32_t place, const char *na
 /* /v1/responses and /v1/messages have no field for it. */
 static bool takes_rid(const struct gv_request *request, const struct gv_engine *engine)
 {
-    bool has_field = request->plan.api != GV_API_RESPONSES && request->plan.api != GV_API_MESSAGES;
+    bool has_field =
+        request->client->api != GV_API_RESPONSES && request->client->api != GV_API_MESSAGES;
     return has_field && engine->abort_path != NULL && request->plan.batch_size == 0;
 }
 
@@ -60,9 +61,9 @@ static bool takes_rid(const struct gv_request *request, const struct gv_engine *
 static void add_rid(struct gv_request *request, struct gv_leg *leg, struct additions *additions)
 {
     struct gv_slice found;
-    bool has_id = request->plan.has_router_fields &&
+    bool has_id = request->prompt.has_router_fields &&
                   gv_splice_find(gv_buf_slice(&request->body), "rid", &found);
-    if (has_id || request->plan.several_answers) {
+    if (has_id || request->prompt.several_answers) {
         return;
     }
     if (request->own_rid[0] == '\0') {
@@ -109,11 +110,11 @@ static enum gv_err make_single(struct gv_request *request, const struct gv_worke
     const struct gv_engine *engine = gv_engine_find(worker->runtime);
     struct additions additions = {.count = 0};
     leg->body = gv_buf_slice(&request->body);
-    if (request->plan.api == GV_API_OTHER) {
+    if (request->client->api == GV_API_OTHER) {
         return GV_OK; /* its fields are not known; it need not even be JSON */
     }
     if (engine->takes_rank_field) {
-        bool is_new = request->plan.api == GV_API_MESSAGES; /* younger than the first name */
+        bool is_new = request->client->api == GV_API_MESSAGES; /* younger than the first name */
         add_rank(&additions, 0, is_new ? "routed_dp_rank" : "data_parallel_rank", rank_of(leg));
     }
     bool wanted = additions.count > 0 || request->proxy->shared->config->abort_requests;

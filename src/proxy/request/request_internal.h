@@ -39,20 +39,9 @@ struct gv_leg {
     struct gv_upstream upstream;
     uint32_t worker;              /* index */
     struct gv_endpoint *endpoint; /* borrowed; NULL when this attempt has no such leg */
-    struct gv_decision decision;
-    uint32_t epoch;          /* of the breaker */
-    uint64_t uncached_bytes; /* counted as load until the first byte */
-    bool admitted;           /* the breaker waits for a report */
-    bool has_load;           /* the leg is counted in the load table */
-    bool is_unrecorded;      /* its decision is recorded once the worker has answered */
-    bool panics;             /* its worker is not eligible, see panic.h */
-    bool is_checkable; /* no prefill was queued at the worker, so the predicted number of cached
-                          tokens can be checked */
-    bool has_recall;   /* the worker was given a part of the prompt before */
-    struct gv_tries_recall recall; /* which, and how long ago */
-    uint64_t sent_wall_ms;         /* when the worker was chosen */
-    uint64_t first_byte_us;        /* since the request was sent; 0: none yet */
-    enum gv_cause cause;           /* of its failure; NONE: it has not failed */
+    struct gv_reservation reservation;
+    uint64_t first_byte_us; /* since the request was sent; 0: none yet */
+    enum gv_cause cause;    /* of its failure; NONE: it has not failed */
     bool has_head;
     struct gv_head answer; /* the response head; its slices are valid until the leg ends */
     struct gv_buf head;    /* owned: the head of the upstream request */
@@ -82,6 +71,7 @@ struct gv_request {
     struct gv_client *client; /* borrowed; may be used until the request has ended */
     struct gv_proxy *proxy;   /* borrowed */
     struct gv_retry retry;
+    struct gv_prompt prompt; /* what the body asks for; its text is not kept */
     struct gv_plan plan;
     struct gv_planning
         *planning; /* borrowed: makes the plan on another thread; NULL: it does not */

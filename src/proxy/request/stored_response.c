@@ -21,7 +21,7 @@ static bool is_id(struct gv_slice text)
 static bool find_named(const struct gv_request *request, struct gv_slice *id, const char **folder)
 {
     struct gv_slice path = request->client->head.path;
-    *id = request->plan.previous;
+    *id = request->prompt.previous;
     *folder = folders[0];
     for (size_t i = 0; i < FOLDER_COUNT && id->len == 0; i++) {
         if (gv_slice_starts_with(path, folders[i])) {
@@ -45,16 +45,6 @@ static uint64_t fingerprint_of(const struct gv_proxy_shared *shared, struct gv_s
 }
 
 /* ---- in the tries ---- */
-
-static const struct gv_worker *find_worker(const struct gv_registry_view *view, uint32_t index)
-{
-    for (uint32_t i = 0; i < view->count; i++) {
-        if (view->workers[i].index == index) {
-            return &view->workers[i];
-        }
-    }
-    return NULL;
-}
 
 /* The trie of a worker that its ids are recorded in: a request that names one may have no model. */
 static bool key_of(const struct gv_worker *worker, char key[GV_KEY_MAX])
@@ -102,7 +92,7 @@ static const struct gv_worker *search_trie(const struct gv_proxy_shared *shared,
     gv_tries_match(shared->tries, key, &fingerprint, 1, indexes, count, depths);
     for (uint32_t i = 0; i < count; i++) {
         if (depths[i] > 0) {
-            return find_worker(view, indexes[i]);
+            return gv_registry_find_index(view, indexes[i]);
         }
     }
     return NULL;
@@ -173,7 +163,7 @@ void gv_stored_response_feed(struct gv_request *request, struct gv_slice bytes)
         if (read_id(id, bytes.data[i])) {
             const struct gv_leg *leg = &request->legs[request->retry.answer_leg];
             const struct gv_worker *worker =
-                find_worker(gv_proxy_view(request->proxy), leg->worker);
+                gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
             struct gv_slice text = gv_slice_of(id->text, id->len);
             id->is_read = true;
             if (worker != NULL && is_id(text)) {
@@ -286,7 +276,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     bool has_it = response->cause == GV_CAUSE_NONE && response->status / 100 == 2;
     lookup->pending_count -= 1;
     if (has_it) {
-        const struct gv_worker *worker = find_worker(lookup->view, question->worker);
+        const struct gv_worker *worker = gv_registry_find_index(lookup->view, question->worker);
         record(request->proxy, worker, gv_slice_text(strrchr(lookup->path, '/') + 1));
         bind(request, worker);
     } else {

@@ -19,7 +19,7 @@ void gv_collected_response_begin(struct gv_request *request, const struct gv_hea
         request->rewritten.answer = *head;
         set_json_head(&request->rewritten.answer);
         request->is_collecting = true;
-    } else if (request->plan.api == GV_API_RERANK && head->status == 200) {
+    } else if (request->client->api == GV_API_RERANK && head->status == 200) {
         request->is_collecting = gv_head_find(head, "content-encoding").data == NULL &&
                                  gv_buffered_response_head(&request->rewritten, head) == GV_OK;
     }

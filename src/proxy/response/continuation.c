@@ -24,9 +24,9 @@ static bool is_stream(const struct gv_head *head)
 static enum gv_cut_reason judge_request(const struct gv_request *request)
 {
     const struct gv_plan *plan = &request->plan;
-    bool is_known =
-        plan->api == GV_API_CHAT || plan->api == GV_API_COMPLETIONS || plan->api == GV_API_GENERATE;
-    bool is_batch = plan->batch_size > (plan->api == GV_API_COMPLETIONS ? 1 : 0);
+    enum gv_api api = request->client->api;
+    bool is_known = api == GV_API_CHAT || api == GV_API_COMPLETIONS || api == GV_API_GENERATE;
+    bool is_batch = plan->batch_size > (api == GV_API_COMPLETIONS ? 1 : 0);
     const char *wanted = request->proxy->shared->config->stream_continuation;
     if (wanted == NULL || strcmp(wanted, "on") != 0 || request->retry.limits.max_attempts == 1) {
         return GV_CUT_OFF;
@@ -34,10 +34,10 @@ static enum gv_cut_reason judge_request(const struct gv_request *request)
     if (!is_known || !plan->stream) {
         return GV_CUT_FORMAT;
     }
-    if (plan->several_answers || is_batch) {
+    if (request->prompt.several_answers || is_batch) {
         return GV_CUT_SAMPLES;
     }
-    return plan->logprobs ? GV_CUT_LOGPROBS : GV_CUT_NONE;
+    return request->prompt.logprobs ? GV_CUT_LOGPROBS : GV_CUT_NONE;
 }
 
 /* The worker of the answer; NULL: it was removed. */
@@ -52,9 +52,9 @@ void gv_continuation_begin(struct gv_request *request, const struct gv_head *hea
     struct gv_continuation *continuation = &request->continuation;
     enum gv_cut_reason reason = is_stream(head) ? judge_request(request) : GV_CUT_FORMAT;
     gv_transcript_deinit(&continuation->transcript); /* of an attempt that failed */
-    gv_transcript_init(&continuation->transcript, request->plan.api,
+    gv_transcript_init(&continuation->transcript, request->client->api,
                        request->proxy->shared->config->continuation_stream_bytes);
-    if (reason == GV_CUT_NONE && request->plan.api == GV_API_COMPLETIONS) {
+    if (reason == GV_CUT_NONE && request->client->api == GV_API_COMPLETIONS) {
         const struct gv_worker *worker = find_worker(request);
         continuation->has_no_default_limit =
             worker != NULL && gv_engine_find(worker->runtime)->has_no_default_limit;
@@ -137,7 +137,7 @@ static enum gv_cut_reason keep_original(struct gv_request *request)
     gv_http_calls_init(&resumption->calls);
     gv_leg_failure_remember_body(request);
     enum gv_cut_reason reason =
-        gv_continued_body_init(&resumption->original, request->plan.api, &request->body,
+        gv_continued_body_init(&resumption->original, request->client->api, &request->body,
                                gv_buf_slice(&request->pair_members));
     resumption->original.has_no_default_limit = continuation->has_no_default_limit;
     return reason;
@@ -226,7 +226,7 @@ bool gv_continuation_has_end(struct gv_request *request)
 
 bool gv_continuation_allows(const struct gv_request *request, const struct gv_worker *worker)
 {
-    if (!request->retry.has_begun || request->plan.api != GV_API_CHAT) {
+    if (!request->retry.has_begun || request->client->api != GV_API_CHAT) {
         return true;
     }
     const struct gv_engine *engine = gv_engine_find(worker->runtime);

@@ -28,7 +28,7 @@ static enum gv_err append_header(struct gv_buf *out, const char *name, const cha
 static enum gv_err append_leg(const struct gv_request *request, const struct gv_leg *leg,
                               const char *prefix, struct gv_buf *out)
 {
-    const struct gv_decision *decision = &leg->decision;
+    const struct gv_decision *decision = &leg->reservation.decision;
     char match[32];
     char load[16];
     char predicted[32];

@@ -105,7 +105,7 @@ static void export_phase(struct gv_request *request, const struct gv_otlp_span *
 
 static void describe_leg(const struct gv_leg *leg, struct gv_otlp_attributes *to)
 {
-    const struct gv_decision *decision = &leg->decision;
+    const struct gv_decision *decision = &leg->reservation.decision;
     gv_otlp_add_text(to, "server.address", leg->endpoint->uri.host);
     gv_otlp_add_number(to, "server.port", leg->endpoint->uri.port);
     if (leg->has_head) {

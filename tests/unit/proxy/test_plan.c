@@ -1,6 +1,6 @@
-/* test_dispatch.c - plans and decisions without a socket. */
+/* test_plan.c - plans and decisions without a socket. */
 #include "grapevine/base/mem.h"
-#include "grapevine/proxy/dispatch.h"
+#include "grapevine/proxy/plan.h"
 #include "grapevine/routing/departed_models.h"
 #include "support/suite.h"
 #include <stdio.h>
@@ -9,6 +9,7 @@ struct fixture {
     struct gv_config config;
     struct gv_fingerprint_secret secret;
     struct gv_proxy_shared shared;
+    struct gv_placement placement;
     struct gv_prompt_reader *reader;
     struct gv_buf text;
     const struct gv_registry_view *view;
@@ -43,6 +44,9 @@ static void setup(struct fixture *fixture)
                               GV_OK);
     }
     CU_ASSERT_EQUAL_FATAL(gv_prompt_reader_new(&fixture->reader), GV_OK);
+    struct gv_breaker_limits breakers = {1, 1, 1, 1};
+    CU_ASSERT_EQUAL_FATAL(gv_breakers_new(breakers, &fixture->shared.breakers), GV_OK);
+    fixture->placement = gv_proxy_placement(&fixture->shared, fixture->eligible);
     gv_buf_init(&fixture->text, GV_MEM_REQUEST, 1u << 20);
 }
 
@@ -65,6 +69,7 @@ static void teardown(struct fixture *fixture)
     for (int i = 0; i < GV_POOL_COUNT; i++) {
         gv_policy_free(fixture->shared.policies[i]);
     }
+    gv_breakers_free(fixture->shared.breakers);
     gv_tries_free(fixture->shared.tries);
     gv_load_free(fixture->shared.load);
     gv_registry_free(fixture->shared.registry);
@@ -87,20 +92,28 @@ static enum gv_problem make(struct fixture *fixture, struct gv_plan *plan, enum 
 #define CHAT(model, text)                                                                          \
     "{\"model\":\"" model "\",\"messages\":[{\"role\":\"user\",\"content\":\"" text "\"}]}"
 
+static enum gv_problem pick(struct fixture *fixture, const struct gv_placement_query *question,
+                            struct gv_decision *decision)
+{
+    struct gv_reservation held = {.has_load = false};
+    struct gv_pick picked = gv_placement_pick(&fixture->placement, fixture->view, question, &held);
+    (void)gv_placement_finish(&fixture->placement, &held, GV_BREAKER_NEUTRAL, 0);
+    *decision = held.decision;
+    return gv_plan_problem(question->plan, picked.result);
+}
+
 static enum gv_problem decide(struct fixture *fixture, const struct gv_plan *plan, uint32_t leg,
                               const uint32_t *avoid, uint32_t excluded_count,
                               struct gv_decision *decision)
 {
-    struct gv_dispatch_question question = {
+    struct gv_placement_query question = {
         .plan = plan,
         .leg = leg,
         .random = 1,
         .excluded = avoid,
         .excluded_count = excluded_count,
-        .eligible = fixture->eligible,
     };
-    *decision = (struct gv_decision){.policy = ""};
-    return gv_dispatch_decide(&fixture->shared, fixture->view, &question, decision);
+    return pick(fixture, &question, decision);
 }
 
 static void prefill_and_decode_have_keys_and_fingerprints_of_their_own(void)
@@ -145,11 +158,11 @@ static void excluded_worker_is_not_chosen_even_if_it_is_the_only_one(void)
     CU_ASSERT_EQUAL(decide(&fixture, &plan, 0, failed + 1, 1, &decision), GV_PROBLEM_NONE);
     CU_ASSERT_EQUAL(decision.worker, failed[0]);
     CU_ASSERT_EQUAL(decide(&fixture, &plan, 0, failed, 2, &decision), GV_PROBLEM_NO_AVAILABLE);
-    struct gv_dispatch_question question = {.plan = &plan, .excluded = failed, .excluded_count = 1};
-    CU_ASSERT(gv_dispatch_has_another(&fixture.shared, fixture.view, &question));
+    struct gv_placement_query question = {.plan = &plan, .excluded = failed, .excluded_count = 1};
+    CU_ASSERT(gv_placement_has_another(&fixture.placement, fixture.view, &question));
     question.excluded_count = 2;
-    CU_ASSERT_FALSE(gv_dispatch_has_another(&fixture.shared, fixture.view, &question));
-    CU_ASSERT_FALSE(gv_dispatch_may_recover(&fixture.shared, fixture.view, &question));
+    CU_ASSERT_FALSE(gv_placement_has_another(&fixture.placement, fixture.view, &question));
+    CU_ASSERT_FALSE(gv_placement_may_recover(&fixture.placement, fixture.view, &question));
     gv_plan_deinit(&plan);
     teardown(&fixture);
 }
@@ -192,15 +205,15 @@ static void only_workers_that_serve_the_model_may_recover(void)
         struct gv_worker worker = fixture.view->workers[0];
         worker.state = (enum gv_worker_state)state;
         struct gv_registry_view view = {.count = 1, .workers = &worker};
-        struct gv_dispatch_question question = {.plan = &plan};
-        CU_ASSERT_EQUAL(gv_dispatch_may_recover(&fixture.shared, &view, &question),
+        struct gv_placement_query question = {.plan = &plan};
+        CU_ASSERT_EQUAL(gv_placement_may_recover(&fixture.placement, &view, &question),
                         expected[state]);
         worker.models = (const char *const[]){"another"};
         worker.model_hashes = NULL;
-        CU_ASSERT_FALSE(gv_dispatch_may_recover(&fixture.shared, &view, &question));
+        CU_ASSERT_FALSE(gv_placement_may_recover(&fixture.placement, &view, &question));
         worker.model_count = 0;
         worker.pool = GV_POOL_DECODE;
-        CU_ASSERT_FALSE(gv_dispatch_may_recover(&fixture.shared, &view, &question));
+        CU_ASSERT_FALSE(gv_placement_may_recover(&fixture.placement, &view, &question));
         gv_plan_deinit(&plan);
         teardown(&fixture);
     }
@@ -218,19 +231,17 @@ static void missing_worker_is_explained_by_pool_model_and_state(void)
     struct fixture fixture;
     struct gv_plan plan;
     struct gv_decision decision;
-    char detail[GV_DISPATCH_DETAIL_BYTES];
+    char detail[GV_PLACEMENT_DETAIL_BYTES];
     setup(&fixture);
     add(&fixture, "http://a:1", GV_POOL_REGULAR, "m");
     CU_ASSERT_EQUAL(make(&fixture, &plan, GV_API_CHAT, CHAT("x", "hello")), GV_PROBLEM_NONE);
     CU_ASSERT_EQUAL(decide(&fixture, &plan, 0, NULL, 0, &decision), GV_PROBLEM_NO_MODEL);
     gv_plan_deinit(&plan);
     CU_ASSERT_EQUAL(make(&fixture, &plan, GV_API_CHAT, CHAT("m", "hello")), GV_PROBLEM_NONE);
-    struct gv_dispatch_question question = {
-        .plan = &plan, .allows = allows_none, .eligible = fixture.eligible};
+    struct gv_placement_query question = {.plan = &plan, .allows = allows_none};
     decision = (struct gv_decision){.policy = ""};
-    CU_ASSERT_EQUAL(gv_dispatch_decide(&fixture.shared, fixture.view, &question, &decision),
-                    GV_PROBLEM_NO_AVAILABLE);
-    gv_dispatch_detail(fixture.view, &question, detail);
+    CU_ASSERT_EQUAL(pick(&fixture, &question, &decision), GV_PROBLEM_NO_AVAILABLE);
+    gv_placement_describe(&fixture.placement, fixture.view, &question, detail);
     CU_ASSERT_STRING_EQUAL(
         detail, "pool regular, model 'm': 1 of 1 workers, 1 ready (1 with an open breaker)");
     gv_plan_deinit(&plan);
@@ -400,12 +411,12 @@ static void load_is_the_uncached_bytes_and_zero_for_decode(void)
     plan.legs[0].pool = GV_POOL_PREFILL;
     plan.legs[1].pool = GV_POOL_DECODE;
     struct gv_decision decision = {.depth = 0};
-    CU_ASSERT_EQUAL(gv_dispatch_uncached_bytes(&plan, 0, &decision), 100);
+    CU_ASSERT_EQUAL(gv_placement_uncached_bytes(&plan, 0, &decision), 100);
     decision.held_bytes = 96;
-    CU_ASSERT_EQUAL(gv_dispatch_uncached_bytes(&plan, 0, &decision), 4);
+    CU_ASSERT_EQUAL(gv_placement_uncached_bytes(&plan, 0, &decision), 4);
     decision.held_bytes = 100;
-    CU_ASSERT_EQUAL(gv_dispatch_uncached_bytes(&plan, 0, &decision), 0);
-    CU_ASSERT_EQUAL(gv_dispatch_uncached_bytes(&plan, 1, &decision), 0);
+    CU_ASSERT_EQUAL(gv_placement_uncached_bytes(&plan, 0, &decision), 0);
+    CU_ASSERT_EQUAL(gv_placement_uncached_bytes(&plan, 1, &decision), 0);
     teardown(&fixture);
 }
 
@@ -482,7 +493,7 @@ static void departed_model_is_unavailable_and_no_name_of_another(void)
     }
 }
 
-GV_SUITE("proxy/dispatch", GV_CASE(departed_model_is_unavailable_and_no_name_of_another),
+GV_SUITE("proxy/plan", GV_CASE(departed_model_is_unavailable_and_no_name_of_another),
          GV_CASE(failed_allocation_in_a_plan_leaks_nothing),
          GV_CASE(prefill_and_decode_have_keys_and_fingerprints_of_their_own),
          GV_CASE(excluded_engine_excludes_all_its_ranks_and_no_others),

@@ -1,14 +1,11 @@
-/* dispatch.c - see dispatch.h. */
-#include "grapevine/proxy/dispatch.h"
+/* plan.c - see plan.h. */
+#include "grapevine/proxy/plan.h"
 
 #include "grapevine/api/pair.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/routing/departed_models.h"
-#include <stdio.h>
-
-/* ---- the plan ---- */
 
 static bool pool_serves(const struct gv_registry_view *view, enum gv_pool pool,
                         struct gv_slice model)
@@ -43,7 +40,7 @@ static bool find_default_model(const struct gv_registry_view *view, const char *
     return true;
 }
 
-bool gv_dispatch_needs_model(const struct gv_registry_view *view)
+bool gv_plan_needs_model(const struct gv_registry_view *view)
 {
     const char *model;
     return !find_default_model(view, &model);
@@ -295,20 +292,15 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     bool is_sequential = gv_pair_is_sequential(shared->config->pd_protocol);
     enum gv_pool single = GV_POOL_REGULAR;
     memset(plan, 0, sizeof *plan);
-    plan->api = api;
+    plan->kind = (uint32_t)api;
     plan->model = model.routed;
-    plan->previous = prompt->previous;
     plan->is_unlisted = model.is_unlisted;
     plan->stream = prompt->stream;
     plan->records = prompt->records;
-    plan->logprobs = prompt->logprobs;
-    plan->several_answers = prompt->several_answers;
-    plan->has_router_fields = prompt->has_router_fields;
     plan->batch_size = prompt->batch_size;
     plan->text_bytes = prompt->canonical.len;
     plan->answered_bytes = prompt->answered_bytes;
     plan->max_tokens = prompt->max_tokens;
-    plan->is_repeatable = api != GV_API_OTHER;
     plan->leg_count = 1;
     if (wants_pair(shared, view, model.routed)) {
         switch (pair_use_of(api, is_sequential)) {
@@ -344,7 +336,7 @@ void gv_plan_deinit(struct gv_plan *plan)
 {
     gv_mem_free(GV_MEM_REQUEST, plan->model_text);
     plan->model_text = NULL;
-    for (uint32_t i = 0; i < GV_RETRY_LEGS_MAX; i++) {
+    for (uint32_t i = 0; i < GV_PLAN_LEGS_MAX; i++) {
         gv_mem_free(GV_MEM_REQUEST, plan->legs[i].chain);
         gv_mem_free(GV_MEM_REQUEST, plan->legs[i].key);
         gv_mem_free(GV_MEM_REQUEST, plan->legs[i].asked);
@@ -352,241 +344,17 @@ void gv_plan_deinit(struct gv_plan *plan)
     }
 }
 
-/* ---- the decision ---- */
-
-/* A view of thousands of workers does not fit into the caches near the core, so its memory is
- * prefetched: the first part of this many workers ahead, with as much of their URLs. */
-#define FETCH_AHEAD     8u
-#define FETCH_URL_BYTES 24u
-
-static bool is_excluded(const struct gv_dispatch_question *question, const struct gv_worker *worker)
+enum gv_problem gv_plan_problem(const struct gv_plan *plan, enum gv_pick_result result)
 {
-    for (uint32_t i = 0; i < question->excluded_count; i++) {
-        if (question->excluded[i] == worker->index || question->excluded[i] == worker->engine) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* May the worker get this request, if it serves the model? */
-static bool is_available(const struct gv_dispatch_question *question,
-                         const struct gv_worker *worker)
-{
-    bool is_fit = worker->state == GV_WORKER_READY ||
-                  (question->panics && worker->state == GV_WORKER_NOT_READY);
-    bool is_holder = !question->plan->has_holder || worker->engine == question->plan->holder;
-    return is_fit && is_holder && worker->pool == question->plan->legs[question->leg].pool &&
-           (question->allows == NULL || question->allows(question->owner, worker));
-}
-
-static bool is_eligible(const struct gv_dispatch_question *question, const struct gv_worker *worker)
-{
-    return is_available(question, worker) && gv_worker_serves(worker, question->plan->model);
-}
-
-/* Write the eligible workers to question->eligible, in the order of the view, which is by URL.
- * Neighbours mostly share one list of models, and then the last answer holds for all of them. */
-static uint32_t gather(const struct gv_registry_view *view,
-                       const struct gv_dispatch_question *question, bool excluding)
-{
-    uint32_t count = 0;
-    const char *const *served = NULL; /* the last list with the model */
-    for (uint32_t i = 0; i < view->count && count < GV_WORKERS_MAX; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        const struct gv_worker *later =
-            i + FETCH_AHEAD < view->count ? worker + FETCH_AHEAD : worker;
-        __builtin_prefetch(later);
-        __builtin_prefetch(later->url + FETCH_URL_BYTES);
-        if (!is_available(question, worker) || (excluding && is_excluded(question, worker))) {
-            continue;
-        }
-        if (served == NULL || worker->models != served) {
-            if (!gv_worker_serves(worker, question->plan->model)) {
-                continue;
-            }
-            served = worker->models;
-        }
-        question->eligible[count++] = worker;
-    }
-    return count;
-}
-
-/* Does the request name its worker, and does the policy honour that? */
-static bool is_targeted(const struct gv_proxy_shared *shared,
-                        const struct gv_dispatch_question *question)
-{
-    enum gv_pool pool = question->plan->legs[question->leg].pool;
-    return question->target.len > 0 && gv_policy_obeys_target(shared->policies[pool]);
-}
-
-/* A hash of `text` that is the same on every node of the cluster, and does not reveal it; 0: empty.
- */
-static uint64_t hash_of(const struct gv_proxy_shared *shared, struct gv_slice text)
-{
-    uint64_t hash = 0;
-    if (text.len > 0) {
-        uint32_t block_bytes = text.len < 16 ? 16 : (uint32_t)text.len; /* one block for the text */
-        (void)gv_fingerprint_chain(shared->secret, "", text, block_bytes, &hash, 1);
-    }
-    return hash;
-}
-
-static uint32_t pool_count(const struct gv_registry_view *view, enum gv_pool pool)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < view->count; i++) {
-        count += view->workers[i].pool == pool ? 1 : 0;
-    }
-    return count;
-}
-
-static enum gv_problem problem_without_workers(const struct gv_proxy_shared *shared,
-                                               const struct gv_registry_view *view,
-                                               const struct gv_dispatch_question *question)
-{
-    const struct gv_plan *plan = question->plan;
-    enum gv_pool pool = plan->legs[question->leg].pool;
-    if (pool_count(view, pool) > 0 && !pool_serves(view, pool, plan->model) &&
-        !has_departed(shared, plan->model)) {
+    switch (result) {
+    case GV_PICK_PLACED:
+        return GV_PROBLEM_NONE;
+    case GV_PICK_NO_MODEL:
         return GV_PROBLEM_NO_MODEL;
+    case GV_PICK_NO_TARGET:
+        return GV_PROBLEM_NO_TARGET;
+    case GV_PICK_NO_WORKER:
+        break;
     }
     return plan->leg_count == 2 ? GV_PROBLEM_NO_PAIR : GV_PROBLEM_NO_AVAILABLE;
-}
-
-enum gv_problem gv_dispatch_decide(const struct gv_proxy_shared *shared,
-                                   const struct gv_registry_view *view,
-                                   const struct gv_dispatch_question *question,
-                                   struct gv_decision *decision)
-{
-    const struct gv_plan_leg *leg = &question->plan->legs[question->leg];
-    bool targeted = is_targeted(shared, question);
-    uint32_t count = gather(view, question, !targeted);
-    struct gv_policy_request request = {
-        .key = leg->key,
-        .pool = leg->pool,
-        .chain = leg->chain,
-        .count = leg->count,
-        .asked = leg->asked,
-        .asked_count = leg->asked_count,
-        .answered_bytes = question->plan->answered_bytes,
-        .prompt_bytes = question->plan->text_bytes,
-        .max_tokens = question->plan->max_tokens,
-        .eligible = question->eligible,
-        .eligible_count = count,
-        .target = targeted ? question->target : gv_slice_of(NULL, 0),
-        .routing_key = hash_of(shared, question->routing_key),
-        .client = hash_of(shared, question->client),
-        .random = question->random,
-        .now_ms = question->now_ms,
-        .wall_ms = question->wall_ms,
-        .dry = question->dry,
-    };
-    struct gv_policy *keyed = request.routing_key != 0 ? shared->keyed[leg->pool] : NULL;
-    gv_policy_decide(keyed != NULL ? keyed : shared->policies[leg->pool], &request, decision);
-    if (decision->rule != GV_RULE_NONE) {
-        return GV_PROBLEM_NONE;
-    }
-    return count > 0 ? GV_PROBLEM_NO_TARGET : problem_without_workers(shared, view, question);
-}
-
-bool gv_dispatch_key_entry(const struct gv_proxy_shared *shared, enum gv_pool pool,
-                           struct gv_slice routing_key, uint64_t wall_ms, uint64_t *fingerprint)
-{
-    const struct gv_policy *keyed = shared->keyed[pool];
-    return routing_key.len > 0 &&
-           gv_policy_key_entry(keyed != NULL ? keyed : shared->policies[pool],
-                               hash_of(shared, routing_key), wall_ms, fingerprint);
-}
-
-static bool has_failed_in_pool(const struct gv_registry_view *view,
-                               const struct gv_dispatch_question *question)
-{
-    enum gv_pool pool = question->plan->legs[question->leg].pool;
-    bool failed = false;
-    for (uint32_t i = 0; i < view->count && !failed; i++) {
-        failed = view->workers[i].pool == pool && is_excluded(question, &view->workers[i]);
-    }
-    return failed;
-}
-
-bool gv_dispatch_has_another(const struct gv_proxy_shared *shared,
-                             const struct gv_registry_view *view,
-                             const struct gv_dispatch_question *question)
-{
-    if (is_targeted(shared, question)) {
-        return !has_failed_in_pool(view, question);
-    }
-    for (uint32_t i = 0; i < view->count; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        if (!is_excluded(question, worker) && is_eligible(question, worker)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool gv_dispatch_may_recover(const struct gv_proxy_shared *shared,
-                             const struct gv_registry_view *view,
-                             const struct gv_dispatch_question *question)
-{
-    enum gv_pool pool = question->plan->legs[question->leg].pool;
-    bool found = false;
-    for (uint32_t i = 0; i < view->count && !found && !is_targeted(shared, question); i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        found = worker->pool == pool && gv_worker_serves(worker, question->plan->model) &&
-                worker->state != GV_WORKER_DRAINING && worker->state != GV_WORKER_REFUSED &&
-                (!question->plan->has_holder || worker->engine == question->plan->holder) &&
-                !is_excluded(question, worker);
-    }
-    return found;
-}
-
-void gv_dispatch_detail(const struct gv_registry_view *view,
-                        const struct gv_dispatch_question *question,
-                        char detail[GV_DISPATCH_DETAIL_BYTES])
-{
-    const struct gv_plan *plan = question->plan;
-    enum gv_pool pool = plan->legs[question->leg].pool;
-    uint32_t states[GV_WORKER_STATE_COUNT] = {0};
-    uint32_t serving = 0;
-    uint32_t refused_now = 0;
-    for (uint32_t i = 0; i < view->count; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        if (worker->pool != pool || !gv_worker_serves(worker, plan->model)) {
-            continue;
-        }
-        serving += 1;
-        states[worker->state] += 1;
-        if (worker->state == GV_WORKER_READY && !is_eligible(question, worker)) {
-            refused_now += 1;
-        }
-    }
-    int model_len = plan->model.len < 128 ? (int)plan->model.len : 128;
-    int len = snprintf(detail, GV_DISPATCH_DETAIL_BYTES, "pool %s, model '%.*s': %u of %u workers",
-                       gv_pool_name(pool), model_len,
-                       plan->model.len > 0 ? (const char *)plan->model.data : "", serving,
-                       pool_count(view, pool));
-    for (uint32_t i = 0; i < GV_WORKER_STATE_COUNT && len > 0 && len < GV_DISPATCH_DETAIL_BYTES;
-         i++) {
-        if (states[i] > 0) {
-            len += snprintf(detail + len, GV_DISPATCH_DETAIL_BYTES - (size_t)len, ", %u %s",
-                            states[i], gv_worker_state_name((enum gv_worker_state)i));
-        }
-    }
-    if (refused_now > 0 && len > 0 && len < GV_DISPATCH_DETAIL_BYTES) {
-        len += snprintf(detail + len, GV_DISPATCH_DETAIL_BYTES - (size_t)len,
-                        " (%u with an open breaker)", refused_now);
-    }
-    if (question->target.len > 0 && len > 0 && len < GV_DISPATCH_DETAIL_BYTES) {
-        int target_len = question->target.len < 128 ? (int)question->target.len : 128;
-        snprintf(detail + len, GV_DISPATCH_DETAIL_BYTES - (size_t)len, "; asked for '%.*s'",
-                 target_len, (const char *)question->target.data);
-    }
-}
-
-uint64_t gv_dispatch_uncached_bytes(const struct gv_plan *plan, uint32_t leg,
-                                    const struct gv_decision *decision)
-{
-    return plan->legs[leg].pool == GV_POOL_DECODE ? 0 : plan->text_bytes - decision->held_bytes;
 }

@@ -1,0 +1,43 @@
+/*
+ * plan.h - makes the plan of a request (routing/plan.h): resolves the name of its model, decides
+ * between one worker and a pair, and hashes the prompt. Any thread; working memory is the caller's.
+ */
+#ifndef GV_PROXY_PLAN_H
+#define GV_PROXY_PLAN_H
+
+#include "grapevine/api/prompt.h"
+#include "grapevine/proxy/proxy.h"
+
+/**
+ * Read `body`. `reader` and `text` are working memory that may be reused afterwards.
+ * On GV_OK the plan must be given to gv_plan_deinit().
+ *
+ * Errors: GV_EINVAL with `*problem`: invalid JSON, a field of the wrong type, an impossible model
+ * name, no model while the workers serve different ones, or an API that a prefill/decode pair
+ * cannot serve. GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_plan_init(struct gv_plan *plan, const struct gv_proxy_shared *shared,
+                                     const struct gv_registry_view *view,
+                                     struct gv_prompt_reader *reader, struct gv_buf *text,
+                                     enum gv_api api, struct gv_slice body,
+                                     enum gv_problem *problem);
+
+/** The same for a request whose `prompt` is known already. Its slices are borrowed; the canonical
+ * prompt and a model outside of `body` for the call only. */
+GV_MUST_USE enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *shared,
+                                     const struct gv_registry_view *view, enum gv_api api,
+                                     const struct gv_prompt *prompt, struct gv_slice body,
+                                     enum gv_problem *problem);
+
+void gv_plan_deinit(struct gv_plan *plan);
+
+/** Do the workers serve different models, so that a request must name one? */
+bool gv_plan_needs_model(const struct gv_registry_view *view);
+
+/** Copy the name of the model, so that the body can be freed before the plan. Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_plan_own_model(struct gv_plan *plan);
+
+/** The error for the client when a leg of `plan` was not placed; else GV_PROBLEM_NONE. */
+enum gv_problem gv_plan_problem(const struct gv_plan *plan, enum gv_pick_result result);
+
+#endif
