@@ -321,7 +321,7 @@ void gv_mesh_close(struct gv_mesh *mesh)
     gv_saved_state_close(mesh);
     gv_reclaim_free(mesh);
     gv_own_loads_free(mesh);
-    gv_capacity_free(mesh);
+    gv_estimator_deinit(&mesh->estimator);
     gv_quota_sync_free(mesh);
     gv_remote_state_free(mesh);
     gv_worker_records_free(mesh);

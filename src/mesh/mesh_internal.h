@@ -24,7 +24,7 @@
  *       worker_actions.c   what operators ask of workers
  *       worker_overrides.c workers that an operator has drained or removed
  *       remote_state.c     loads and health of workers, as other nodes report them
- *       capacity.c         each worker's share of a trie
+ *       capacity.c         the estimates of workers' caches and speeds, to the log
  *       quota_sync.c       demands of tenants, over all nodes
  *       saved_state.c      what survives a restart
  *       saved_workers.c    what operators did to workers, on disk
@@ -53,6 +53,7 @@
 #include "grapevine/net/listener.h"
 #include "grapevine/net/resolve.h"
 #include "grapevine/net/timer.h"
+#include "grapevine/routing/estimator.h"
 #include "mesh/log_limit.h"
 #include "mesh/sync/backlog.h"
 #include "mesh/sync/lost_operations.h"
@@ -394,21 +395,8 @@ void gv_remote_state_remove_indexes(struct gv_mesh *mesh, const bool *is_gone, u
 /* ---- sync/capacity.c ---------------------------------------------------------------------------
  */
 
-struct gv_capacity {
-    struct gv_cache_size *sizes; /* owned; this node's estimates, by worker index */
-    uint32_t *digests;           /* owned; each changes when other nodes should be told */
-    uint64_t registry_version;   /* for which shares were set last */
-    uint64_t set_at_ms;          /* when */
-    uint64_t fade_at_ms;         /* the measurements of slow workers are halved next */
-};
-
+/** Make mesh->estimator; after gv_remote_state_open(). Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_capacity_open(struct gv_mesh *mesh);
-void gv_capacity_free(struct gv_mesh *mesh);
-/**
- * Set every worker's share of a trie, and what the load table believes of its engine. Does so once
- * a second and when the registry has changed; may be called as often as one likes.
- */
-void gv_capacity_set(struct gv_mesh *mesh);
 
 /* ---- sync/quota_sync.c -------------------------------------------------------------------------
  */
@@ -572,7 +560,7 @@ struct gv_mesh {
     struct gv_worker_records worker_records;
     struct gv_saved_workers saved_workers;
     struct gv_remote_state remote_state;
-    struct gv_capacity capacity;
+    struct gv_estimator estimator;
     struct gv_quota_sync quota_sync;
     struct gv_reclaim reclaim;
     struct gv_mesh_counters counters; /* each part counts its own */

@@ -46,9 +46,9 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     struct gv_gossip_report report = own_report(mesh, index);
     struct gv_published_load *published = &mesh->own_loads.published[index];
     uint32_t trust = trust_to_publish(mesh, index);
-    struct gv_cache_size size = mesh->capacity.sizes[index];
+    struct gv_cache_size size = mesh->estimator.sizes[index];
     uint64_t cache_level = size.weight > 0 ? size.level / size.weight : 0;
-    uint32_t cache_digest = mesh->capacity.digests[index];
+    uint32_t cache_digest = mesh->estimator.digests[index];
     char url[GV_WORKER_URL_MAX];
     bool is_same = load.own_count == published->count && load.own_bytes == published->bytes &&
                    report.at_ms == published->report_ms && trust == published->trust &&

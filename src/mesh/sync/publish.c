@@ -66,7 +66,7 @@ static void on_round_time(void *owner)
     }
     gv_worker_records_withdraw_opinions(mesh);
     gv_gossip_release(mesh->gossip, gv_mesh_now());
-    gv_capacity_set(mesh);
+    gv_estimator_update(&mesh->estimator, gv_mesh_now().now_ms);
     gv_mesh_settle(mesh);
     uint64_t wait_ms = mesh->own_loads.is_busy ? GV_MESH_BUSY_MS : IDLE_ROUND_MS;
     if (gv_commands_poll(mesh)) {

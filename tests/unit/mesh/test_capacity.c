@@ -39,7 +39,7 @@ static void begin(void)
 static void end(void)
 {
     gv_own_loads_free(&mesh);
-    gv_capacity_free(&mesh);
+    gv_estimator_deinit(&mesh.estimator);
     gv_remote_state_free(&mesh);
     gv_worker_records_free(&mesh);
     gv_tries_free(mesh.options.tries);
@@ -61,8 +61,8 @@ static uint32_t put(const char *url, const char *model, uint64_t tokens)
 
 static uint64_t share(uint32_t index)
 {
-    mesh.capacity.registry_version = 0; /* compute now, not in a second */
-    gv_capacity_set(&mesh);
+    mesh.estimator.registry_version = 0; /* compute now, not in a second */
+    gv_estimator_update(&mesh.estimator, gv_mesh_now().now_ms);
     return gv_tries_worker_capacity(mesh.options.tries, index);
 }
 
@@ -132,7 +132,7 @@ static double token_ms(uint32_t index)
 
 static void let_samples_fade(void)
 {
-    mesh.capacity.fade_at_ms = 0;
+    mesh.estimator.fade_at_ms = 0;
     (void)share(0);
 }
 

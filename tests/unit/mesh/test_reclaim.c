@@ -43,7 +43,7 @@ static void end(void)
 {
     gv_reclaim_free(&mesh);
     gv_own_loads_free(&mesh);
-    gv_capacity_free(&mesh);
+    gv_estimator_deinit(&mesh.estimator);
     gv_remote_state_free(&mesh);
     gv_worker_records_free(&mesh);
     gv_tries_free(mesh.options.tries);

@@ -1,0 +1,95 @@
+/*
+ * test_estimator.c - the size, the trust and the tiers of a cache, by what this node and others
+ * know. tests/unit/mesh/test_capacity.c has bytes per token and speeds, with records of the mesh.
+ */
+#include "grapevine/routing/estimator.h"
+#include "support/suite.h"
+
+#define TOLD         UINT64_C(1024) /* blocks */
+#define BLOCK_TOKENS 64
+
+static struct gv_estimator estimator;
+static struct gv_load_prompts remote; /* of the only worker, whose index is 0 */
+static struct gv_estimate last;
+static uint64_t now_ms;
+
+static void on_estimate(void *owner, const struct gv_estimate *estimate)
+{
+    *(struct gv_estimate *)owner = *estimate;
+}
+
+static void begin(void)
+{
+    struct gv_tries_limits limits = {.max_bytes = 1 << 20, .max_keys = 8, .worker_blocks = 1};
+    struct gv_worker worker = {.url = "http://10.1.1.1", .capacity_tokens = TOLD * BLOCK_TOKENS};
+    struct gv_estimator_options options = {.remote = &remote,
+                                           .max_tree_bytes = UINT32_MAX,
+                                           .block_bytes = 4 * BLOCK_TOKENS,
+                                           .on_estimate = on_estimate,
+                                           .owner = &last};
+    remote = (struct gv_load_prompts){.bytes = 0};
+    CU_ASSERT_FATAL(gv_registry_new(&options.registry) == GV_OK &&
+                    gv_registry_put(options.registry, &worker) == GV_OK &&
+                    gv_load_new(&options.load) == GV_OK &&
+                    gv_tries_new(limits, &options.tries) == GV_OK &&
+                    gv_estimator_init(&estimator, options) == GV_OK);
+}
+
+static void end(void)
+{
+    gv_tries_free(estimator.options.tries);
+    gv_load_free(estimator.options.load);
+    gv_registry_free(estimator.options.registry);
+    gv_estimator_deinit(&estimator);
+}
+
+static uint64_t capacity_after(uint64_t wait_ms)
+{
+    now_ms += wait_ms;
+    gv_estimator_update(&estimator, now_ms);
+    return gv_tries_worker_capacity(estimator.options.tries, 0);
+}
+
+static void the_estimate_of_other_nodes_counts_within_bounds(void)
+{
+    static const struct {
+        uint64_t estimate, capacity, trust_permille, device_end;
+    } rows[] = {{TOLD, TOLD, 1000, 0},
+                {TOLD / 32, TOLD / 32, 31, 0},
+                {TOLD / 64, TOLD / 50 + 1, 21, 0},
+                {TOLD * 64, TOLD * 64, 64000, TOLD},
+                {TOLD * 128, TOLD * 64, 64000, TOLD}};
+    begin();
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        remote.cache_size = gv_cache_size_of(rows[i].estimate, 10);
+        CU_ASSERT_EQUAL(capacity_after(GV_ESTIMATOR_INTERVAL_MS), rows[i].capacity);
+        CU_ASSERT_EQUAL(gv_tries_tiers(estimator.options.tries, 0).blocks[0], rows[i].device_end);
+        CU_ASSERT_EQUAL(last.after.trust_permille, rows[i].trust_permille);
+        CU_ASSERT_EQUAL(last.before.trust_permille, rows[i > 0 ? i - 1 : 0].trust_permille);
+        CU_ASSERT_EQUAL(last.told_blocks, TOLD);
+    }
+    remote.cache_size = (struct gv_cache_size){.weight = 40, .level = 0};
+    CU_ASSERT_EQUAL(capacity_after(GV_ESTIMATOR_INTERVAL_MS), TOLD);
+    CU_ASSERT(!last.before.is_uncached && gv_load_belief(estimator.options.load, 0).is_uncached);
+    end();
+}
+
+static void events_outweigh_answers_from_the_next_interval_on(void)
+{
+    struct gv_cache_events events = {
+        .state = GV_EVENTS_DECISIVE, .watermark = 1, .tokens = {TOLD / 4 * BLOCK_TOKENS}};
+    begin();
+    remote.cache_size = gv_cache_size_of(2 * TOLD, 200);
+    CU_ASSERT_EQUAL(capacity_after(0), 2 * TOLD);
+    uint32_t digest = estimator.digests[0];
+    gv_engine_cache_set_events(gv_load_cache(estimator.options.load, 0), &events);
+    CU_ASSERT_EQUAL(capacity_after(GV_ESTIMATOR_INTERVAL_MS - 1), 2 * TOLD);
+    CU_ASSERT_EQUAL(capacity_after(1), TOLD / 4);
+    CU_ASSERT_EQUAL(last.after.events, GV_EVENTS_DECISIVE);
+    CU_ASSERT_EQUAL(estimator.sizes[0].weight, GV_CACHE_SURE);
+    CU_ASSERT_NOT_EQUAL(estimator.digests[0], digest);
+    end();
+}
+
+GV_SUITE("routing/estimator", GV_CASE(the_estimate_of_other_nodes_counts_within_bounds),
+         GV_CASE(events_outweigh_answers_from_the_next_interval_on))
