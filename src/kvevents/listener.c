@@ -10,33 +10,23 @@
 #include "grapevine/http/uri.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/net/timer.h"
-#include "kvevents/kv_backlog.h"
-#include "kvevents/kv_stream.h"
+#include "kvevents/kv_follower.h"
 
 #include <string.h>
 #include <zmq.h>
 
-#define READ_MS        100
-#define CONCLUDE_MS    1000
-#define BATCHES_MAX    1000 /* of one engine in a row; the others then get their turn */
-#define SOCKETS_MAX    40000
-#define OPERATIONS_MAX 64
-/* Without a message for so long, an engine is silent. A replay socket answers every second; an idle
- * publisher has nothing to tell. */
-#define SILENT_REPLAY_MS    15000
-#define SILENT_PUBLISHER_MS 600000
-#define NEWS_MS             5000 /* an event that is older was replayed from the engine's history */
+#define READ_MS     100
+#define BATCHES_MAX 1000 /* of one engine in a row; the others then get their turn */
+#define SOCKETS_MAX 40000
+#define NEWS_MS     5000 /* an event that is older was replayed from the engine's history */
 
 struct follower {
     char url[GV_WORKER_URL_MAX];
-    uint32_t worker; /* index */
-    bool is_wanted;  /* scratch of update_followers() */
-    bool is_heard;   /* this and the next two: what was logged last */
+    bool is_wanted; /* scratch of update_followers() */
+    bool is_heard;  /* this and the next two: what was logged last */
     bool is_silent;
     uint64_t lost_count;
-    uint64_t opened_at_ms;
-    struct gv_kv_backlog backlog;
-    struct gv_kv_stream stream;
+    struct gv_kv_follower core;
 };
 
 struct gv_kv_listener {
@@ -81,7 +71,7 @@ static void stop_following(struct gv_kv_listener *listener, uint32_t index)
     struct follower *follower = listener->followers[index];
     gv_engine_cache_set_events(gv_load_cache(listener->options.load, index),
                                &(struct gv_cache_events){.state = GV_EVENTS_NONE});
-    gv_kv_stream_close(&follower->stream);
+    gv_kv_stream_close(&follower->core.stream);
     gv_mem_free(GV_MEM_TRIE, follower);
     listener->followers[index] = NULL;
 }
@@ -94,9 +84,9 @@ static void follow(struct gv_kv_listener *listener, const struct gv_worker *work
         return; /* the next call tries again */
     }
     gv_slice_copy_text(gv_slice_text(worker->url), follower->url, sizeof follower->url);
-    follower->worker = worker->index;
-    follower->opened_at_ms = gv_clock_us() / 1000;
-    enum gv_err err = gv_kv_stream_open(&follower->stream, listener->context, address);
+    follower->core.worker = worker->index;
+    follower->core.opened_at_ms = gv_clock_us() / 1000;
+    enum gv_err err = gv_kv_stream_open(&follower->core.stream, listener->context, address);
     if (err != GV_OK) {
         gv_log(GV_LOG_WARN, "kv_events.unopened", GV_STR("worker", worker->url),
                GV_UINT("port", address->events_port), GV_ERR(err));
@@ -110,7 +100,7 @@ static void follow(struct gv_kv_listener *listener, const struct gv_worker *work
 static bool is_same(const struct follower *follower, const struct gv_worker *worker,
                     const struct gv_kv_address *address)
 {
-    const struct gv_kv_address *present = &follower->stream.address;
+    const struct gv_kv_address *present = &follower->core.stream.address;
     return strcmp(follower->url, worker->url) == 0 && strcmp(present->host, address->host) == 0 &&
            present->events_port == address->events_port &&
            present->replay_port == address->replay_port;
@@ -155,73 +145,26 @@ static void update_followers(struct gv_kv_listener *listener)
 /* ---- conclusions -------------------------------------------------------------------------------
  */
 
-static void note_emptied(struct gv_kv_listener *listener, struct follower *follower,
-                         uint64_t wall_ms)
+static void log_emptied(const struct follower *follower, uint64_t wall_ms)
 {
-    const struct gv_kv_listener_options *options = &listener->options;
-    struct gv_operation operation;
-    uint64_t emptied_ms = follower->stream.emptied_wall_ms;
-    follower->stream.emptied_wall_ms = 0;
-    gv_tries_note_emptied(options->tries, follower->worker, emptied_ms, wall_ms, &operation);
-    options->publish(options->owner, &operation);
-    if (emptied_ms + NEWS_MS < wall_ms) {
+    uint64_t emptied_ms = follower->core.stream.emptied_wall_ms;
+    if (emptied_ms == 0 || emptied_ms + NEWS_MS < wall_ms) {
         return;
     }
     gv_log(GV_LOG_INFO, "worker.cleared", GV_STR("worker", follower->url),
-           GV_STR("reason", follower->stream.has_restarted ? "its events began again"
-                                                           : "it told that its cache was cleared"));
-}
-
-static void evict(struct gv_kv_listener *listener, const struct follower *follower, uint32_t stamp,
-                  uint64_t wall_ms)
-{
-    const struct gv_kv_listener_options *options = &listener->options;
-    struct gv_operation operations[OPERATIONS_MAX];
-    uint32_t count = gv_tries_evict(options->tries, follower->worker, stamp, wall_ms, operations,
-                                    OPERATIONS_MAX);
-    for (uint32_t i = 0; i < count; i++) {
-        options->publish(options->owner, &operations[i]);
-    }
-}
-
-static bool is_silent(const struct follower *follower, uint64_t now_ms)
-{
-    const struct gv_kv_stream *stream = &follower->stream;
-    uint64_t since_ms = stream->heard_at_ms != 0 ? stream->heard_at_ms : follower->opened_at_ms;
-    return now_ms >=
-           since_ms + (stream->address.replay_port != 0 ? SILENT_REPLAY_MS : SILENT_PUBLISHER_MS);
-}
-
-static struct gv_cache_events summarise(const struct follower *follower, struct gv_cache_told told,
-                                        uint64_t now_ms)
-{
-    const struct gv_kv_stream *stream = &follower->stream;
-    struct gv_cache_events events = {.state = GV_EVENTS_DECISIVE,
-                                     .heard_at_ms = stream->heard_at_ms};
-    /* Without --dp-aware, the first rank is a sample of all. */
-    uint32_t rank_count = told.rank_count > 1 ? told.rank_count : 1;
-    for (enum gv_tier tier = GV_TIER_DEVICE; tier < GV_TIER_COUNT; tier++) {
-        events.tokens[tier] = gv_kv_blocks_tokens(&stream->blocks, tier) * rank_count;
-    }
-    if (stream->counters.events == 0 || is_silent(follower, now_ms)) {
-        events.state = GV_EVENTS_SILENT;
-    } else if (stream->blocks.farthest < told.farthest) {
-        events.state = GV_EVENTS_PARTIAL;
-    } else if (!gv_kv_blocks_watermark(&stream->blocks, &events.watermark) &&
-               stream->is_incomplete) {
-        events.state = GV_EVENTS_INCOMPLETE;
-    }
-    return events;
+           GV_STR("reason", follower->core.stream.has_restarted
+                                ? "its events began again"
+                                : "it told that its cache was cleared"));
 }
 
 static void log_changes(struct follower *follower, uint64_t now_ms)
 {
-    const struct gv_kv_stream *stream = &follower->stream;
+    const struct gv_kv_stream *stream = &follower->core.stream;
     const struct gv_kv_address *address = &stream->address;
     uint16_t port = address->replay_port != 0 ? address->replay_port : address->events_port;
     bool was_silent = follower->is_silent;
     bool was_heard = follower->is_heard;
-    follower->is_silent = is_silent(follower, now_ms);
+    follower->is_silent = gv_kv_follower_is_silent(&follower->core, now_ms);
     follower->is_heard = stream->heard_at_ms != 0 && !follower->is_silent;
     if (follower->is_heard && !was_heard) {
         gv_log(GV_LOG_INFO, "kv_events.heard", GV_STR("worker", follower->url),
@@ -245,20 +188,8 @@ static void log_changes(struct follower *follower, uint64_t now_ms)
 static void conclude(struct gv_kv_listener *listener, struct follower *follower, uint64_t now_ms,
                      uint64_t wall_ms)
 {
-    struct gv_engine_cache *cache = gv_load_cache(listener->options.load, follower->worker);
-    if (follower->stream.emptied_wall_ms != 0) {
-        note_emptied(listener, follower, wall_ms);
-    }
-    struct gv_cache_events events = summarise(follower, gv_engine_cache_told(cache), now_ms);
-    struct gv_load_report report;
-    bool has_queue =
-        gv_load_heard(listener->options.load, follower->worker, &report) && report.waiting > 0;
-    events.is_backlogged = gv_kv_backlog_note(&follower->backlog, has_queue, events.watermark,
-                                              gv_stamp_from_wall_ms(wall_ms));
-    if (events.watermark != 0 && !events.is_backlogged) {
-        evict(listener, follower, events.watermark, wall_ms);
-    }
-    gv_engine_cache_set_events(cache, &events);
+    log_emptied(follower, wall_ms);
+    gv_kv_follower_conclude(&follower->core, &listener->options, now_ms, wall_ms);
     log_changes(follower, now_ms);
 }
 
@@ -267,7 +198,7 @@ static void on_time(void *owner)
     struct gv_kv_listener *listener = owner;
     uint64_t now_ms = gv_clock_us() / 1000;
     uint64_t wall_ms = gv_clock_wall_ms();
-    bool is_due = now_ms >= listener->concluded_at_ms + CONCLUDE_MS;
+    bool is_due = now_ms >= listener->concluded_at_ms + GV_KV_CONCLUDE_MS;
     if (is_due) {
         listener->concluded_at_ms = now_ms;
         update_followers(listener);
@@ -277,12 +208,12 @@ static void on_time(void *owner)
         if (follower == NULL) {
             continue;
         }
-        struct gv_kv_stream *stream = &follower->stream;
+        struct gv_kv_stream *stream = &follower->core.stream;
         bool has_read = gv_kv_stream_read(stream, now_ms, wall_ms, BATCHES_MAX) > 0;
         /* What a replay says is up to a second old when it ends, and should not wait for another.
          */
         bool is_replaying = stream->address.replay_port != 0 && stream->heard_at_ms != 0 &&
-                            !is_silent(follower, now_ms);
+                            !gv_kv_follower_is_silent(&follower->core, now_ms);
         if (is_replaying ? has_read && !stream->is_asking : is_due) {
             conclude(listener, follower, now_ms, wall_ms);
         }

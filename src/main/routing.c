@@ -2,21 +2,12 @@
  * routing.c - the routing state that all data loops share: registry, tries, loads, policies, and
  * the limits of clients and tenants, made from the configuration.
  */
-#include "grapevine/base/assert.h"
+#include "grapevine/config/routing.h"
 #include "grapevine/base/log.h"
 #include "grapevine/proxy/recent.h"
 #include "main/node_internal.h"
 
 #include <string.h>
-
-#define MANUAL_KEYS_MAX  262144 /* routing keys that a pool's policy remembers; 12 MiB */
-#define BYTES_PER_TOKEN  4      /* of English, for --prefix-token-count */
-#define TOUCH_INTERVAL_S 5      /* entries in use get a new stamp this often */
-#define TRIES_MAX        1024
-#define MIN_AGE_S        10   /* eviction for capacity spares younger entries */
-#define GHOST_PERCENT    100  /* as many entries as an engine holds are remembered beyond that */
-#define SWEEP_BLOCKS     768u /* take about as long as one request, which may wait for them */
-#define MAX_AHEAD_S      60   /* a stamp further in the future is refused */
 
 static enum gv_err make_policy(const struct gv_node *node, const char *name,
                                struct gv_policy_options options, enum gv_pool pool,
@@ -36,22 +27,7 @@ enum gv_err gv_node_make_policies(const struct gv_node *node, const struct gv_co
                                   struct gv_policy *policies[GV_POOL_COUNT],
                                   struct gv_policy *keyed[GV_POOL_COUNT])
 {
-    struct gv_policy_options options = {.cache_threshold = config->cache_threshold,
-                                        .balance_abs_threshold = config->balance_abs_threshold,
-                                        .balance_rel_threshold = config->balance_rel_threshold,
-                                        .usage_spread = config->balance_token_usage_threshold,
-                                        .usage_most = config->overload_token_usage_threshold,
-                                        .waiting_most = config->overload_waiting_requests,
-                                        .report_stale_ms = config->load_monitor_interval_ms *
-                                                           GV_LOAD_STALE_INTERVALS,
-                                        .load_bound = config->prefix_hash_load_factor,
-                                        .block_bytes = config->block_bytes,
-                                        .manual_idle_ms = config->manual_idle_ms,
-                                        .manual_key_max = MANUAL_KEYS_MAX};
-    uint64_t hash_bytes = (uint64_t)config->prefix_token_count * BYTES_PER_TOKEN;
-    options.hash_blocks = (uint32_t)((hash_bytes + config->block_bytes - 1) / config->block_bytes);
-    bool known = gv_assignment_parse(config->assignment_mode, &options.assignment);
-    GV_ASSERT(known); /* config checked it */
+    struct gv_policy_options options = gv_config_policy_options(config);
     const char *names[GV_POOL_COUNT] = {
         [GV_POOL_REGULAR] = config->policy,
         [GV_POOL_PREFILL] =
@@ -107,23 +83,15 @@ static enum gv_err open_tenants(struct gv_node *node)
 enum gv_err gv_node_open_routing(struct gv_node *node)
 {
     const struct gv_config *config = node->config;
-    struct gv_tries_limits limits = {.max_bytes = config->trie_memory_bytes,
-                                     .touch_interval_s = TOUCH_INTERVAL_S,
-                                     .max_keys = TRIES_MAX,
-                                     .worker_blocks = config->max_tree_bytes / config->block_bytes,
-                                     .ghost_percent = GHOST_PERCENT,
-                                     .min_age_s = MIN_AGE_S,
-                                     .max_ahead_s = MAX_AHEAD_S,
-                                     .sweep_blocks = SWEEP_BLOCKS};
     enum gv_err err = gv_registry_new(&node->registry);
     if (err == GV_OK) {
-        err = gv_tries_new(limits, &node->tries);
+        err = gv_tries_new(gv_config_tries_limits(config), &node->tries);
     }
     if (err == GV_OK) {
         err = gv_load_new(&node->load);
     }
     if (err == GV_OK) {
-        err = gv_breakers_new(gv_proxy_breaker_limits(config), &node->breakers);
+        err = gv_breakers_new(gv_config_breaker_limits(config), &node->breakers);
     }
     if (err == GV_OK) {
         err = gv_activity_new(&node->activity);

@@ -56,11 +56,10 @@
 #include "grapevine/routing/estimator.h"
 #include "mesh/log_limit.h"
 #include "mesh/sync/backlog.h"
+#include "mesh/sync/intervals.h"
 #include "mesh/sync/lost_operations.h"
 
 #define GV_MESH_REMOTE_MAX 262144 /* (node, worker) pairs of loads, and of opinions */
-#define GV_MESH_BUSY_MS    5      /* how often loads are compared while requests are in flight */
-#define GV_MESH_ROUND_MS   10     /* how often commands are handled when none wakes the thread */
 
 struct gv_identity;
 struct gv_keyring;

@@ -2,6 +2,7 @@
 #include "support/rig.h"
 
 #include "grapevine/base/mem.h"
+#include "grapevine/config/routing.h"
 #include "grapevine/routing/panic.h"
 #include "support/process.h"
 #include "support/suite.h"
@@ -156,7 +157,7 @@ void gv_rig_start(struct gv_rig *rig)
 {
     struct gv_addr addr;
     CU_ASSERT_EQUAL_FATAL(gv_addr_parse(gv_slice_text("127.0.0.1:0"), 0, &addr), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_breakers_new(gv_proxy_breaker_limits(&rig->config), &rig->breakers),
+    CU_ASSERT_EQUAL_FATAL(gv_breakers_new(gv_config_breaker_limits(&rig->config), &rig->breakers),
                           GV_OK);
     rig->shared.breakers = rig->breakers;
     rig->probe_shared.breakers = rig->breakers;

@@ -87,9 +87,6 @@ struct gv_proxy_shared {
 struct gv_placement gv_proxy_placement(const struct gv_proxy_shared *shared,
                                        const struct gv_worker **eligible);
 
-/** The limits of circuit breakers, as configured. */
-struct gv_breaker_limits gv_proxy_breaker_limits(const struct gv_config *config);
-
 /** The bytes that all bodies and answers of a node may take. It may read the system's files. */
 uint64_t gv_proxy_buffer_budget(const struct gv_config *config);
 

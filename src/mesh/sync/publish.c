@@ -12,9 +12,6 @@
 #include <string.h>
 
 #define IDLE_ROUND_MS          25   /* without requests in flight */
-#define SWEEP_MS               50   /* between two slices of the tries' housekeeping */
-#define SWEEP_BEHIND_MS        1    /* the same while many entries are dead */
-#define SWEEP_WATERMARKS       16   /* that one slice may raise */
 #define REPUBLISH_SLICE        64   /* lost operations published again between two sweeps */
 #define REPUBLISH_FINGERPRINTS 1024 /* of one operation that is read from the tries */
 #define FINGERPRINTS_MAX       2048 /* of one operation on the wire */
@@ -111,14 +108,14 @@ static void republish(struct gv_mesh *mesh)
 /* One slice of the tries' housekeeping. While many entries are dead, the next one follows soon. */
 static void sweep(struct gv_mesh *mesh)
 {
-    struct gv_operation watermarks[SWEEP_WATERMARKS];
-    uint32_t count =
-        gv_tries_sweep(mesh->options.tries, gv_clock_wall_ms(), watermarks, SWEEP_WATERMARKS);
+    struct gv_operation watermarks[GV_MESH_SWEEP_WATERMARKS];
+    uint32_t count = gv_tries_sweep(mesh->options.tries, gv_clock_wall_ms(), watermarks,
+                                    GV_MESH_SWEEP_WATERMARKS);
     for (uint32_t i = 0; i < count && mesh->enabled; i++) {
         gv_publish_operation(mesh, &watermarks[i]);
     }
     if (gv_tries_sweep_is_behind(mesh->options.tries)) {
-        gv_timer_start(mesh->publish.behind_timer, SWEEP_BEHIND_MS, 0);
+        gv_timer_start(mesh->publish.behind_timer, GV_MESH_SWEEP_BEHIND_MS, 0);
     }
 }
 
@@ -156,7 +153,7 @@ enum gv_err gv_publish_open(struct gv_mesh *mesh)
     }
     if (err == GV_OK) {
         gv_timer_start(publish->round_timer, IDLE_ROUND_MS, 0);
-        gv_timer_start(publish->sweep_timer, SWEEP_MS, SWEEP_MS);
+        gv_timer_start(publish->sweep_timer, GV_MESH_SWEEP_MS, GV_MESH_SWEEP_MS);
     }
     return err;
 }

@@ -7,6 +7,7 @@
 #define GV_TESTS_UNIT_ADMIN_FIXTURE_H
 
 #include "grapevine/admin/server.h"
+#include "grapevine/config/routing.h"
 #include "support/process.h"
 #include "support/suite.h"
 #include "support/talk.h"
@@ -57,7 +58,7 @@ static inline void set_up(struct fixture *fixture, char *const *flags)
     CU_ASSERT_EQUAL_FATAL(gv_registry_new(&shared->registry), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_load_new(&shared->load), GV_OK);
     CU_ASSERT_EQUAL_FATAL(
-        gv_breakers_new(gv_proxy_breaker_limits(&fixture->config), &shared->breakers), GV_OK);
+        gv_breakers_new(gv_config_breaker_limits(&fixture->config), &shared->breakers), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_tries_new((struct gv_tries_limits){.max_bytes = 1 << 24,
                                                                 .touch_interval_s = 5,
                                                                 .max_keys = 16,

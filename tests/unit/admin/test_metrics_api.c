@@ -3,6 +3,7 @@
  */
 #include "admin/admin_internal.h"
 #include "grapevine/base/metric.h"
+#include "grapevine/config/routing.h"
 #include "support/suite.h"
 
 #include <stdio.h>
@@ -23,7 +24,7 @@ static void set_up(void)
     parts = (struct gv_admin_parts){.shared = &shared};
     CU_ASSERT_EQUAL_FATAL(gv_registry_new(&shared.registry), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_load_new(&shared.load), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_breakers_new(gv_proxy_breaker_limits(&config), &shared.breakers),
+    CU_ASSERT_EQUAL_FATAL(gv_breakers_new(gv_config_breaker_limits(&config), &shared.breakers),
                           GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &shared.tries), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_admin_metrics_register(), GV_OK);
