@@ -258,7 +258,7 @@ bool gv_path_is_description(enum gv_method method, const char *normal)
     return is_found && method == GV_METHOD_GET;
 }
 
-/* ---- what tenants reach; gv_path_is_harmless() is in api.c, with its table ---- */
+/* ---- what tenants reach beside what gv_api_is_harmless() allows ---- */
 
 bool gv_path_is_id(struct gv_slice segment)
 {

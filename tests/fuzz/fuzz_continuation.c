@@ -26,7 +26,7 @@ static bool relay(struct gv_transcript *transcript, struct gv_slice bytes, size_
     const uint8_t *passed = bytes.data;
     while (bytes.len > 0) {
         struct gv_slice piece, whole;
-        if (step > 0 || !gv_stream_event_next(&bytes, &piece)) {
+        if (step > 0 || !gv_sse_next(&bytes, &piece)) {
             piece = gv_slice_of(bytes.data, step > 0 && step < bytes.len ? step : bytes.len);
             bytes = gv_slice_of(bytes.data + piece.len, bytes.len - piece.len);
         }

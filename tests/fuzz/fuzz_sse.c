@@ -4,17 +4,16 @@
 #include "grapevine/api/sse.h"
 #include "grapevine/base/assert.h"
 
-#define EVENT_BYTES_MAX 48
 #define TRACE_BYTES_MAX ((size_t)4 << 20)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void on_event(void *owner, struct gv_slice data)
+static enum gv_err on_event(void *owner, struct gv_slice event)
 {
-    struct gv_buf *trace = owner;
-    GV_ASSERT(data.len <= EVENT_BYTES_MAX);
-    GV_ASSERT(gv_buf_append_format(trace, "[%zu]", data.len) == GV_OK);
-    GV_ASSERT(gv_buf_append(trace, data) == GV_OK);
+    struct gv_slice data = gv_sse_data(event);
+    GV_ASSERT(gv_sse_whole_bytes(event, 0) == event.len);
+    GV_ASSERT(gv_buf_append_format(owner, "[%zu %zu]", event.len, data.len) == GV_OK);
+    return gv_buf_append(owner, data);
 }
 
 /* Parse everything in pieces of `step` bytes. */
@@ -22,13 +21,12 @@ static void watch(struct gv_slice bytes, size_t step, struct gv_buf *trace)
 {
     struct gv_sse sse;
     gv_buf_init(trace, GV_MEM_GENERAL, TRACE_BYTES_MAX);
-    gv_sse_init(&sse, EVENT_BYTES_MAX);
+    gv_sse_init(&sse, bytes.len);
     for (size_t at = 0; at < bytes.len; at += step) {
         size_t take = step < bytes.len - at ? step : bytes.len - at;
-        gv_sse_feed(&sse, gv_slice_of(bytes.data + at, take), on_event, trace);
+        GV_ASSERT(gv_sse_feed(&sse, gv_slice_of(bytes.data + at, take), on_event, trace) == GV_OK);
     }
-    GV_ASSERT(gv_buf_append_format(trace, "%llu %d", (unsigned long long)sse.event_count,
-                                   sse.done) == GV_OK);
+    GV_ASSERT(gv_buf_append(trace, gv_buf_slice(&sse.pending)) == GV_OK);
     gv_sse_deinit(&sse);
 }
 

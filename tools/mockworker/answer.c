@@ -287,7 +287,7 @@ static void put_classes(struct gv_buf *out, const struct job *job)
 
 static void put_whole(struct gv_buf *out, const struct job *job)
 {
-    switch (job->endpoint) {
+    switch ((int)job->endpoint) {
     case GV_API_CHAT:
     case GV_API_COMPLETIONS:
         put_completion(out, job);
@@ -308,8 +308,7 @@ static void put_whole(struct gv_buf *out, const struct job *job)
     case GV_API_MESSAGES:
         dialog_put_whole(out, job);
         break;
-    case GV_API_OTHER:
-    case GV_API_COUNT:
+    default:
         break;
     }
 }

@@ -25,6 +25,7 @@ struct call {
     struct gv_buf body;    /* owned: of a response that is not a stream */
     struct call_result done;
     bool is_events;
+    bool has_end; /* the stream has had its [DONE] */
     bool complete;
     bool failed; /* done.outcome is set, and not CALL_OK */
     call_fn on_done;
@@ -89,15 +90,18 @@ static bool has_token_counts(struct gv_slice text)
     return false;
 }
 
-static void on_event(void *owner, struct gv_slice data)
+static enum gv_err on_event(void *owner, struct gv_slice event)
 {
     struct call *call = owner;
-    if (call->done.first_at_us == 0) {
+    struct gv_slice data = gv_sse_data(event);
+    call->has_end = call->has_end || gv_slice_is(data, "[DONE]");
+    if (call->done.first_at_us == 0 && data.len > 0) {
         call->done.first_at_us = gv_clock_us();
     }
     if (has_token_counts(data)) {
         read_usage(call, data);
     }
+    return GV_OK;
 }
 
 static enum gv_err on_head(void *owner, const struct gv_head *head)
@@ -128,8 +132,7 @@ static enum gv_err on_body(void *owner, struct gv_slice bytes)
 {
     struct call *call = owner;
     if (call->is_events) {
-        gv_sse_feed(&call->sse, bytes, on_event, call);
-        return GV_OK;
+        return gv_sse_feed(&call->sse, bytes, on_event, call);
     }
     if (call->done.first_at_us == 0) {
         call->done.first_at_us = gv_clock_us();
@@ -145,7 +148,7 @@ static enum gv_err on_message_end(void *owner)
     }
     if (call->done.status != 200) {
         fail(call, CALL_STATUS);
-    } else if (call->is_events && !call->sse.done) {
+    } else if (call->is_events && !call->has_end) {
         fail(call, CALL_CUT);
     } else {
         call->complete = true;

@@ -6,26 +6,25 @@
  * number is replaced while the response is relayed, however it is split into reads. The length of
  * the response stays the same: spaces follow a shorter number, as JSON allows.
  *
- * Pure; one thread. Who may call: request.c.
+ * Pure; one thread.
  */
 #ifndef GV_API_CACHED_TOKENS_H
 #define GV_API_CACHED_TOKENS_H
 
-#include "grapevine/base/buf.h"
+#include "grapevine/api/usage.h"
 
 #define GV_CACHED_TOKENS_DIGITS 20
 
 struct gv_cached_tokens {
     char digits[GV_CACHED_TOKENS_DIGITS + 1]; /* the right number; "": change nothing */
-    uint8_t matched;                          /* bytes of the name */
-    uint8_t written;                          /* of `digits`, in place of the number being read */
-    bool in_number;
-    bool is_kept; /* the number being read has fewer digits than the right one */
+    enum gv_api api;
+    struct gv_scan scan;
 };
 
 /** Replace the number from now on by the one in `prefill`, the response of prefill. vLLM leaves it
  * out when no token was cached. */
-void gv_cached_tokens_begin(struct gv_cached_tokens *tokens, struct gv_slice prefill);
+void gv_cached_tokens_begin(struct gv_cached_tokens *tokens, enum gv_api api,
+                            struct gv_slice prefill);
 
 /** The next bytes of decode's response: `bytes` itself, or a corrected copy in `copy`. */
 struct gv_slice gv_cached_tokens_correct(struct gv_cached_tokens *tokens, struct gv_slice bytes,

@@ -1,32 +1,25 @@
 /*
  * continued_body.h - writes the request that lets another worker continue a broken answer.
  *
- * The answer so far becomes a part of the prompt, and what was made is taken off the limits on
- * tokens:
+ * The answer so far becomes a part of the prompt, in the way that the file of its API says, and
+ * what was made is taken off the limits on tokens.
  *
- *     chat          the last message is the answer, with "continue_final_message": true and
- *                   "add_generation_prompt": false, as vLLM, SGLang and llama.cpp understand it
- *     completions   the prompt ends with the answer
- *     /generate     so does "text"; or "input_ids", with the numbers of the tokens
- *
- * Tokens of white space at the end of a chat or a completion are left out: templates may remove
+ * Tokens of white space at the end of a text are left out: templates may remove
  * them, and tokenizers split them differently at the end of a text. The engine makes them again,
  * and the client does not get them twice (resumed_stream.h).
- *
- * Pure. Who may call: continuation.c.
+ * Pure.
  */
 #ifndef GV_API_CONTINUED_BODY_H
 #define GV_API_CONTINUED_BODY_H
 
 #include "grapevine/api/transcript.h"
-#include "grapevine/base/buf.h"
 
 struct gv_continued_body {
     struct gv_buf base;    /* owned: the client's body, where blanks take the place of `options` */
     struct gv_buf options; /* owned: an object of the members that are read or changed */
-    enum gv_api api;
+    const struct gv_stream_format *format;
     bool has_no_default_limit; /* set by the caller: see struct gv_engine */
-    bool is_prefilled; /* of a chat: the client's last message is the beginning of the answer */
+    bool wants_usage; /* the client has asked for the token counts in an event of their own */
 };
 
 /**
@@ -44,8 +37,10 @@ bool gv_continued_body_is_exhausted(const struct gv_continued_body *continued,
 /** Does anything depend on how many tokens were made: a limit, or token counts? */
 bool gv_continued_body_needs_count(const struct gv_continued_body *continued);
 
-/** Did the client ask for the token counts in an event of their own? */
-bool gv_continued_body_wants_usage(const struct gv_continued_body *continued);
+/** Is nothing missing that a worker would have to make? `*end` is what the client has yet to get.
+ */
+bool gv_continued_body_is_answered(const struct gv_continued_body *continued,
+                                   const struct gv_transcript *transcript, struct gv_slice *end);
 
 /**
  * Write the request that continues `transcript`, which has been read, to the empty `out`.

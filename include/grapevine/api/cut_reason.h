@@ -6,6 +6,8 @@
 #ifndef GV_API_CUT_REASON_H
 #define GV_API_CUT_REASON_H
 
+#include "grapevine/base/err.h"
+
 enum gv_cut_reason {
     GV_CUT_NONE = 0,   /* it can be continued */
     GV_CUT_OFF,        /* --stream-continuation off, or no retries are allowed */
@@ -27,5 +29,17 @@ enum gv_cut_reason {
 
 /** "no_worker" for GV_CUT_NO_WORKER. */
 const char *gv_cut_reason_name(enum gv_cut_reason reason);
+
+/** Set `*first` to `reason`, unless it has one already. */
+static inline void gv_cut_reason_note(enum gv_cut_reason *first, enum gv_cut_reason reason)
+{
+    *first = *first == GV_CUT_NONE ? reason : *first;
+}
+
+/** The reason that an error of gv_buf_append() is; GV_CUT_NONE for GV_OK. */
+static inline enum gv_cut_reason gv_cut_reason_of(enum gv_err err)
+{
+    return err == GV_OK ? GV_CUT_NONE : err == GV_ENOMEM ? GV_CUT_MEMORY : GV_CUT_SIZE;
+}
 
 #endif

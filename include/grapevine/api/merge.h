@@ -9,24 +9,24 @@
  *
  *     gv_merge_prefill() ... gv_merge_prefill_end() --> gv_merge_feed() ... gv_merge_end()
  *
- * Pure; one thread. Who may call: request.c, merged_response.c.
+ * Pure; one thread.
  */
 #ifndef GV_API_MERGE_H
 #define GV_API_MERGE_H
 
-#include "grapevine/base/buf.h"
+#include "grapevine/api/sse.h"
 
 #define GV_MERGE_BYTES_MAX (64u * 1024 * 1024) /* of prefill's response, and of a decode event */
 #define GV_MERGE_ITEMS_MAX 4096                /* of a batch */
 
 struct gv_merge {
-    struct gv_buf prefill;     /* owned: the response of prefill */
-    struct gv_buf pending;     /* owned: an incomplete part of the response of decode */
+    struct gv_buf prefill; /* owned: the response of prefill */
+    struct gv_sse
+        decode; /* what is incomplete of the response of decode, also if it is no stream */
     struct gv_slice *logprobs; /* owned: by item, raw arrays inside `prefill`; len 0: none */
     uint32_t item_count;
-    size_t unscanned_bytes; /* at the end of `pending`: not yet searched for a line end */
-    bool stream;            /* the response of decode is a stream of events */
-    bool is_disabled;       /* too large, or no memory: everything is passed on unchanged */
+    bool stream;      /* the response of decode is a stream of events */
+    bool is_disabled; /* too large, or no memory: everything is passed on unchanged */
 };
 
 /** Allocates nothing. */

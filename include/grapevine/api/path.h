@@ -39,9 +39,6 @@ enum gv_path_reach gv_path_reach(enum gv_method method, const char *normal);
 /** Does an engine answer this with its configuration? See description.h. */
 bool gv_path_is_description(enum gv_method method, const char *normal);
 
-/** Is it known that this request neither changes an engine for other clients nor tells of them? */
-bool gv_path_is_harmless(const struct gv_head *head);
-
 /** Does a segment look like an id that an engine has made? Those have digits, and words of an API,
  * such as "input_tokens", have none. Its characters need no escapes. */
 bool gv_path_is_id(struct gv_slice segment);

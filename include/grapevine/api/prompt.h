@@ -13,21 +13,8 @@
 #ifndef GV_API_PROMPT_H
 #define GV_API_PROMPT_H
 
-#include "grapevine/base/buf.h"
+#include "grapevine/api/api.h"
 #include "grapevine/http/problem.h"
-
-enum gv_api {
-    GV_API_CHAT = 0,    /* /v1/chat/completions */
-    GV_API_COMPLETIONS, /* /v1/completions */
-    GV_API_GENERATE,    /* /generate */
-    GV_API_EMBEDDINGS,  /* /v1/embeddings */
-    GV_API_RERANK,      /* /rerank and /v1/rerank */
-    GV_API_CLASSIFY,    /* /v1/classify */
-    GV_API_RESPONSES,   /* /v1/responses */
-    GV_API_MESSAGES,    /* /v1/messages */
-    GV_API_OTHER,       /* any other path of an engine; its body may be anything */
-    GV_API_COUNT
-};
 
 struct gv_prompt {
     struct gv_slice model; /* empty when there is none. Borrowed from the body or, when its escapes
@@ -74,7 +61,7 @@ void gv_prompt_reader_lend(struct gv_prompt_reader *reader, struct gv_buf *buf);
  * Read the `body` of a request to `api`. The canonical prompt replaces the content of `text` and is
  * cut at the limit of this buffer. When a key occurs twice, the last one counts, as in the engines.
  * Fields are not validated; that is the task of the engine. Only "model" must be a string. For
- * GV_API_OTHER not even that: a body that cannot be read gives an empty prompt without a model.
+ * an opaque API not even that: a body that cannot be read gives an empty prompt without a model.
  *
  * Errors: GV_EINVAL with `*problem` GV_PROBLEM_BAD_JSON or GV_PROBLEM_BAD_FIELD, and more in
  *         gv_prompt_reader_detail(); GV_ENOMEM.
@@ -88,12 +75,5 @@ GV_MUST_USE enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_
 /** Why the last gv_prompt_read() returned GV_EINVAL, for the client: the field, its value and the
  * type it must have. "" when no more is known than the problem. Valid until the next read. */
 const char *gv_prompt_reader_detail(const struct gv_prompt_reader *reader);
-
-/** The label of `api` in metrics and logs: "chat" for GV_API_CHAT. */
-const char *gv_api_name(enum gv_api api);
-
-/** Find the API that a path such as "/v1/chat/completions" belongs to. GV_API_OTHER: engines are
- * known to serve it. false: none is known to. */
-bool gv_api_find(struct gv_slice path, enum gv_api *api);
 
 #endif

@@ -9,20 +9,19 @@
  *     {"id":"b","created":7,...,"delta":{"content":" vine"}}      from the worker
  *     {"id":"a","created":5,...,"delta":{"content":" vine"}}      to the client
  *
- * The members of an event stay in their order, and all others are passed on as they are. Pure. Who
- * may call: continuation.c.
+ * The members of an event stay in their order, and all others are passed on as they are. Pure.
  */
 #ifndef GV_API_RESUMED_STREAM_H
 #define GV_API_RESUMED_STREAM_H
 
+#include "grapevine/api/sse.h"
 #include "grapevine/api/transcript.h"
-#include "grapevine/base/buf.h"
 
 struct gv_resumed_stream {
-    struct gv_buf partial;   /* owned: an event that is incomplete */
-    struct gv_buf known;     /* owned: text that the client has. Of /generate, what each event must
-                                repeat; else white space that this worker makes again */
-    struct gv_buf known_ids; /* owned: output_ids to repeat */
+    struct gv_sse sse;
+    struct gv_buf known;     /* owned: text that the client has. What each event must repeat, if
+                                they do; else white space that this worker makes again */
+    struct gv_buf known_ids; /* owned: ids of tokens to repeat */
     struct gv_buf held;      /* owned: text that the next event must begin with, see `is_unknown` */
     struct gv_buf held_ids;  /* owned */
     struct gv_slice id;      /* raw JSON, borrowed from the transcript */
@@ -39,7 +38,7 @@ struct gv_resumed_stream {
     bool has_text;             /* the client has text, so no reasoning may follow */
     bool has_finish;           /* the client has got it */
     bool is_cumulative;        /* see transcript.h */
-    bool is_unknown;           /* /generate: the second event shows whether they repeat the text */
+    bool is_unknown;           /* the second event shows whether they repeat the text */
 };
 
 /** Continue `transcript`, which has been read, and must live as long. Errors: as gv_buf_append().

@@ -1,37 +1,43 @@
 /*
- * sse.h - an incremental parser for server-sent events (WHATWG HTML, 9.2.6).
+ * sse.h - splits a stream of server-sent events (WHATWG HTML, 9.2) into events, and finds their
+ * data.
  *
- * It reports the data of each event, however the stream was cut into pieces. Data over a limit is
- * not kept. The load generator (tools/replay) reads streamed responses with it; the router forwards
- * events without parsing them. Pure.
+ * An event keeps its bytes, with the blank line that ends it, so that it can be passed on as it
+ * came. It is read as engines write it: lines end with LF or CRLF, and the data is one line. Pure.
  */
 #ifndef GV_API_SSE_H
 #define GV_API_SSE_H
 
 #include "grapevine/base/buf.h"
 
+/** Take the first complete event off the front of `*bytes`. false: there is none. */
+bool gv_sse_next(struct gv_slice *bytes, struct gv_slice *event);
+
+/** The length of `bytes` up to the end of their last complete event. None ends within the first
+ * `searched` of them, which are not searched again. */
+size_t gv_sse_whole_bytes(struct gv_slice bytes, size_t searched);
+
+/** The first line of data of an event, without blanks around it; empty: it has none. */
+struct gv_slice gv_sse_data(struct gv_slice event);
+
+/* A stream that arrives in reads of any size. */
 struct gv_sse {
-    struct gv_buf line;   /* owned: the part of the current line received in earlier calls */
-    struct gv_buf data;   /* owned: the data of the current event */
-    uint64_t event_count; /* complete events so far */
-    bool done;            /* there was an event with the data "[DONE]" */
-    bool overflowed;      /* the current event exceeds the limit; its data is not kept */
-    bool last_was_cr;     /* a LF that follows belongs to the same line end */
-    bool line_has_bytes;  /* the current line is not blank, also when it was not kept */
-    bool has_data;        /* the current event has a data field */
-    bool past_first_line; /* only the first line may begin with a byte order mark */
+    struct gv_buf pending; /* owned: what was not reported yet. The caller may append to it */
+    size_t searched_bytes; /* of `pending` */
 };
 
-/** Called for each complete event. `data` is borrowed, and empty when it was over the limit. */
-typedef void (*gv_sse_fn)(void *owner, struct gv_slice data);
+/** `event` is borrowed. An error ends the call that reports it. */
+typedef enum gv_err (*gv_sse_fn)(void *owner, struct gv_slice event);
 
-/** Make a parser. `max_event_bytes` is the limit for a line and for the data of an event. */
-void gv_sse_init(struct gv_sse *sse, size_t max_event_bytes);
-
-/** Free its buffers. */
+/** `max_bytes` limits an incomplete event together with the next read. Allocates nothing. */
+void gv_sse_init(struct gv_sse *sse, size_t max_bytes);
 void gv_sse_deinit(struct gv_sse *sse);
 
-/** Parse the next `bytes` of the stream; `on_event` may be NULL. */
-void gv_sse_feed(struct gv_sse *sse, struct gv_slice bytes, gv_sse_fn on_event, void *owner);
+/**
+ * Report the events that are complete with the next `bytes`; only an incomplete one is copied.
+ * Errors: those of gv_buf_append() and of `on_event`. The stream cannot be read any further then.
+ */
+GV_MUST_USE enum gv_err gv_sse_feed(struct gv_sse *sse, struct gv_slice bytes, gv_sse_fn on_event,
+                                    void *owner);
 
 #endif

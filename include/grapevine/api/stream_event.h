@@ -1,49 +1,99 @@
 /*
- * stream_event.h - reads one event of a streamed answer: a chunk of /v1/chat/completions or
- * /v1/completions, or an event of SGLang's /generate.
+ * stream_event.h - one event of a streamed answer in terms that are the same for all APIs: its
+ * output, its token counts and a verdict. And what the file of an API says about its streams.
  *
- * Few events are read, see transcript.h. All slices are borrowed from the event. Pure.
+ * Few events are read, see transcript.h. Pure.
  */
 #ifndef GV_API_STREAM_EVENT_H
 #define GV_API_STREAM_EVENT_H
 
+#include "grapevine/api/api.h"
 #include "grapevine/api/cut_reason.h"
-#include "grapevine/api/prompt.h"
-#include "grapevine/base/slice.h"
 
+enum gv_event_verdict {
+    GV_EVENT_UNKNOWN = 0, /* it has not the members of an answer to this API */
+    GV_EVENT_PART,        /* a part of the answer */
+    GV_EVENT_END,         /* the mark behind the answer */
+    GV_EVENT_REJECTED,    /* an error that is the fault of the request */
+    GV_EVENT_FAILED       /* an error of the engine */
+};
+
+/* All slices are borrowed from the event. */
 struct gv_stream_event {
+    enum gv_event_verdict verdict;
+    enum gv_cut_reason limit; /* an answer with this event cannot be continued behind it */
     struct gv_slice json; /* the data of the event; what follows are parts of it, as raw JSON. Empty
                              where it is absent or null */
     struct gv_slice id;
     struct gv_slice created;
     struct gv_slice model;
-    struct gv_slice usage;     /* the object with the token counts; of /generate, its meta_info */
-    struct gv_slice delta;     /* of a chat */
+    struct gv_slice usage;     /* the object with the token counts */
+    struct gv_slice delta;     /* the object with the role and the text of a message */
     struct gv_slice finish;    /* the finish reason */
-    struct gv_slice ids;       /* of /generate: the array output_ids */
+    struct gv_slice ids;       /* the array with the ids of the tokens */
     struct gv_slice text;      /* the inside of the string; data is NULL when there is none */
-    struct gv_slice reasoning; /* the same of the reasoning of a chat */
-    bool is_known;             /* it has the members of an answer to this API */
-    bool has_choice;           /* it has a part of the answer, maybe an empty one */
+    struct gv_slice reasoning; /* the same of the reasoning */
+    uint64_t prompt_tokens;    /* 0: it does not say */
+    uint64_t output_tokens;    /* of the answer so far; 0: it does not say */
+    bool has_choice;           /* it has a part of the output, maybe an empty one */
     bool has_role;
-    bool is_done;             /* "[DONE]" */
-    bool is_error;            /* an error took the place of the answer */
-    enum gv_cut_reason limit; /* an answer with this event cannot be continued behind it */
+    bool is_at_limit; /* the finish reason is the limit on tokens, and not a token that stops */
 };
 
-/**
- * Take the first complete event, with the blank line that ends it, from the front of `*bytes`.
- * false: there is none.
- */
-bool gv_stream_event_next(struct gv_slice *bytes, struct gv_slice *event);
+struct gv_continued_body;
+struct gv_edits;
+struct gv_insertion;
+struct gv_resumed_stream;
+struct gv_transcript;
 
-/** The bytes of `bytes` up to the end of its last complete event. */
-size_t gv_stream_event_whole_bytes(struct gv_slice bytes);
+#define GV_TOKEN_LIMITS_MAX 3
 
-/** Read an event of the answer to `api`. false: it has no data, such as a comment. */
+/* The members of a request that limit the tokens of its answer. */
+struct gv_token_limits {
+    const char *inside;                    /* the object that has them; NULL: the request itself */
+    const char *most[GV_TOKEN_LIMITS_MAX]; /* the first that is set counts; NULL ends */
+    const char *usual;       /* the one of those that is set where the client has set none */
+    const char *least;       /* NULL: there is no minimum */
+    uint32_t default_tokens; /* the limit of vLLM and SGLang without `usual`; 0: none */
+};
+
+/* How the streams of an API are read and continued. Its functions are for this layer. */
+struct gv_stream_format {
+    struct gv_slice end;         /* the last event of a stream, as engines write it */
+    struct gv_slice error_start; /* how they begin an event with an error */
+    uint32_t batch_max;          /* the largest gv_prompt.batch_size that gives one answer */
+    bool is_templated; /* the answer is continued as a message, which not every engine can do, and
+                          whose white space at the end a chat template may remove */
+    bool may_repeat;   /* each event may repeat the whole answer */
+    struct gv_token_limits limits;
+
+    /* Fill the zeroed `event` from its `json`. */
+    void (*read)(struct gv_stream_event *event);
+    /* With `may_repeat`: keep the output of an event. Returns why it cannot be continued. */
+    enum gv_cut_reason (*keep)(struct gv_transcript *transcript,
+                               const struct gv_stream_event *event);
+    /* Move the limits, and what `judge` and `extend` read or set, out of a request; as
+     * gv_splice_take(). */
+    enum gv_err (*take_options)(struct gv_buf *body, struct gv_buf *options);
+    /* Why these options allow no continuation. Sets `wants_usage`. */
+    enum gv_cut_reason (*judge)(struct gv_continued_body *continued);
+    /* Say how the answer so far is put into the prompt. false: it cannot be. */
+    bool (*extend)(const struct gv_continued_body *continued,
+                   const struct gv_transcript *transcript, struct gv_insertion *insertion);
+    /* Make the output and the token counts of the next worker's event fit those of the client.
+     * Errors: as gv_buf_append(). */
+    enum gv_err (*edit)(struct gv_resumed_stream *resumed, const struct gv_stream_event *event,
+                        struct gv_edits *edits);
+};
+
+/** Read an event of `api`, which has a stream format. false: it has no data, such as a comment. */
 bool gv_stream_event_read(enum gv_api api, struct gv_slice bytes, struct gv_stream_event *event);
 
-/** The number `name` in the usage of an event; 0: there is none. */
-uint64_t gv_stream_event_count(const struct gv_stream_event *event, const char *name);
+/** Do `bytes` end with the last event of a stream of `api`, as engines write it? */
+bool gv_stream_event_has_end(enum gv_api api, struct gv_slice bytes);
+
+/** Where in `bytes`, which begin with an event, does an engine say that it has failed? SIZE_MAX:
+ * nowhere. vLLM does that when its engine process has died: the stream ends in good order. */
+size_t gv_stream_event_find_failure(enum gv_api api, struct gv_slice bytes);
 
 #endif

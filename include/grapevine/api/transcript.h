@@ -4,7 +4,7 @@
  *
  * Events are passed on whole. Most differ from the one before only in their text: that is found by
  * comparing bytes, and only the text is kept. Any other event is read as JSON when the next one
- * arrives. Those of /generate may each repeat the whole answer, so they are read only when
+ * arrives. Where each may repeat the whole answer, they are read only when
  * GV_TRANSCRIPT_UNREAD_BYTES have gathered.
  *
  *     gv_transcript_add() ...   relaying; returns what the client gets
@@ -17,7 +17,6 @@
 #define GV_API_TRANSCRIPT_H
 
 #include "grapevine/api/stream_event.h"
-#include "grapevine/base/buf.h"
 
 #define GV_TRANSCRIPT_UNREAD_BYTES (60u * 1024) /* with the next read, at most 64 KiB */
 
@@ -33,12 +32,13 @@ struct gv_transcript {
     size_t passed_bytes;  /* of `unread`: whole events, which the client has or gets now */
     struct gv_event_pattern pattern;
     enum gv_api api;
+    bool may_repeat;          /* as its stream format says */
     enum gv_cut_reason limit; /* why it cannot be continued; GV_CUT_NONE: it can */
 
     /* Valid after gv_transcript_read(): */
     struct gv_buf text;      /* owned: JSON text, the inside of a string */
     struct gv_buf reasoning; /* owned: the same of the reasoning, which precedes the text */
-    struct gv_buf ids;       /* owned: of /generate: output_ids without brackets */
+    struct gv_buf ids;       /* owned: the ids of the tokens, if events have them, with commas */
     size_t solid_bytes;      /* of `text`, without events of only white space at its end */
     struct gv_buf names; /* owned: raw JSON: the id, `created` and the model of the first event */
     size_t id_bytes;
@@ -48,11 +48,11 @@ struct gv_transcript {
     uint64_t total_tokens;   /* made in all, with those that left no text */
     uint64_t pending_tokens; /* without text so far; parts of a character, or a finish */
     uint64_t prompt_tokens;  /* 0: not known */
-    bool is_cumulative;      /* of /generate: each event repeats the text */
-    bool is_delta; /* of /generate: it does not; when neither is set, it is not known yet */
+    bool is_cumulative;      /* with `may_repeat`: each event repeats the text */
+    bool is_delta;           /* it does not; when neither is set, it is not known yet */
     bool has_finish;
     bool has_usage; /* the event with the token counts alone */
-    bool is_done;   /* the stream was ended by [DONE] */
+    bool is_done;   /* the event that ends the stream has come */
 };
 
 /** Begin a transcript of the answer to `api`. `max_bytes` limits its text and each event. Allocates
@@ -91,7 +91,16 @@ void gv_transcript_rewind(struct gv_transcript *transcript);
 /** Read the events that were passed on. Can the answer be continued behind them? */
 bool gv_transcript_read(struct gv_transcript *transcript);
 
-/** After that: does the answer end inside its reasoning? */
+/** The response of the worker is complete. Is the answer? */
+bool gv_transcript_has_end(struct gv_transcript *transcript);
+
+/** After reading: the text that is continued. */
+static inline struct gv_slice gv_transcript_solid(const struct gv_transcript *transcript)
+{
+    return gv_slice_of(gv_buf_slice(&transcript->text).data, transcript->solid_bytes);
+}
+
+/** After reading: does the answer end inside its reasoning? */
 bool gv_transcript_is_reasoning(const struct gv_transcript *transcript);
 
 /** The length of the JSON text `text` without the white space at its end. */

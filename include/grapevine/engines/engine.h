@@ -59,8 +59,6 @@ struct gv_engine {
     const char *owned_by[GV_ENGINE_OWNERS_MAX]; /* in /v1/models; NULL ends */
     const char *metric_prefix;                  /* of its own metrics; NULL: it has none */
     gv_engine_read_fn read_metrics;             /* NULL without metric_prefix */
-    const char *rerank_path;                    /* the only one it has; NULL: as the client asks */
-    const char *classify_path;                  /* the same */
     const struct gv_engine_question *questions; /* asked in order, after /v1/models */
     struct gv_engine_load_question loads[GV_ENGINE_LOADS_MAX]; /* the first understood is kept */
     const char *abort_path;      /* of POST {"rid": ...}; NULL: closing the connection aborts */

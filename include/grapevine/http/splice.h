@@ -59,6 +59,12 @@ bool gv_splice_blank(uint8_t *data, size_t len, gv_splice_choose_fn is_chosen, v
  */
 bool gv_splice_find(struct gv_slice object, const char *name, struct gv_slice *value);
 
+/** The same for a member that is not null. `*value` is unchanged otherwise. */
+bool gv_splice_find_set(struct gv_slice object, const char *name, struct gv_slice *value);
+
+/** The whole number that is the member `name` of `object`; `missing`: it has none. */
+uint64_t gv_splice_number(struct gv_slice object, const char *name, uint64_t missing);
+
 /** The offset of the first error in `text`, which should be one JSON value. text.len: it ends too
  * early; SIZE_MAX: there is no error. */
 size_t gv_splice_error(struct gv_slice text);

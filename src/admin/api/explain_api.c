@@ -60,16 +60,18 @@ static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_
 void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                         struct gv_response *response)
 {
-    char path[128] = "/v1/chat/completions";
+    char path[128];
     char routing_key[256] = "";
     char target[GV_WORKER_URL_MAX] = "";
+    (void)gv_slice_copy_text(gv_slice_text(gv_api_default_path()), path, sizeof path);
     (void)gv_request_parameter(request, "endpoint", path, sizeof path);
     (void)gv_request_parameter(request, "routing_key", routing_key, sizeof routing_key);
     (void)gv_request_parameter(request, "target_worker", target, sizeof target);
     enum gv_api endpoint;
     if (!gv_api_find(gv_slice_text(path), &endpoint)) {
         gv_response_problem(response, GV_PROBLEM_BAD_TARGET,
-                            "endpoint '%s' is not routed; try endpoint=/v1/chat/completions", path);
+                            "endpoint '%s' is not routed; try endpoint=%s", path,
+                            gv_api_default_path());
         return;
     }
     struct gv_explain explain;

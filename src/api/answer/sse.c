@@ -1,123 +1,89 @@
-/*
- * sse.c - parses server-sent events line by line. Only a line that is incomplete is copied.
- */
+/* sse.c - see sse.h. */
 #include "grapevine/api/sse.h"
-#include "grapevine/base/assert.h"
 
-void gv_sse_init(struct gv_sse *sse, size_t max_event_bytes)
+/* Take the first line, with its end if it has one, off `*bytes`. */
+static struct gv_slice next_line(struct gv_slice *bytes)
 {
-    *sse = (struct gv_sse){0};
-    gv_buf_init(&sse->line, GV_MEM_BUFFER, max_event_bytes);
-    gv_buf_init(&sse->data, GV_MEM_BUFFER, max_event_bytes);
+    const uint8_t *end = memchr(bytes->data, '\n', bytes->len);
+    struct gv_slice line =
+        gv_slice_of(bytes->data, end == NULL ? bytes->len : (size_t)(end - bytes->data) + 1);
+    *bytes = gv_slice_of(line.data + line.len, bytes->len - line.len);
+    return line;
+}
+
+/* Do the first `len` bytes end with a blank line behind another line? */
+static bool ends_event(const uint8_t *bytes, size_t len)
+{
+    return len >= 2 && bytes[len - 1] == '\n' &&
+           (bytes[len - 2] == '\n' ||
+            (len >= 3 && bytes[len - 2] == '\r' && bytes[len - 3] == '\n'));
+}
+
+bool gv_sse_next(struct gv_slice *bytes, struct gv_slice *event)
+{
+    size_t len = 0;
+    for (struct gv_slice rest = *bytes; rest.len > 0;) {
+        len += next_line(&rest).len;
+        if (ends_event(bytes->data, len)) {
+            *event = gv_slice_of(bytes->data, len);
+            *bytes = rest;
+            return true;
+        }
+    }
+    return false;
+}
+
+size_t gv_sse_whole_bytes(struct gv_slice bytes, size_t searched)
+{
+    size_t len = bytes.len;
+    while (len > searched && !ends_event(bytes.data, len)) {
+        len -= 1;
+    }
+    return len > searched ? len : 0;
+}
+
+struct gv_slice gv_sse_data(struct gv_slice event)
+{
+    while (event.len > 0) {
+        struct gv_slice line = next_line(&event);
+        if (gv_slice_starts_with(line, "data:")) {
+            while (line.data[line.len - 1] == '\n' || line.data[line.len - 1] == '\r') {
+                line.len -= 1;
+            }
+            return gv_slice_trim(gv_slice_of(line.data + 5, line.len - 5));
+        }
+    }
+    return gv_slice_of(NULL, 0);
+}
+
+void gv_sse_init(struct gv_sse *sse, size_t max_bytes)
+{
+    sse->searched_bytes = 0;
+    gv_buf_init(&sse->pending, GV_MEM_BUFFER, max_bytes);
 }
 
 void gv_sse_deinit(struct gv_sse *sse)
 {
-    gv_buf_deinit(&sse->line);
-    gv_buf_deinit(&sse->data);
+    sse->searched_bytes = 0;
+    gv_buf_deinit(&sse->pending);
 }
 
-/* The event is too large, or memory is short: ignore it up to its end. */
-static void discard_event(struct gv_sse *sse)
+enum gv_err gv_sse_feed(struct gv_sse *sse, struct gv_slice bytes, gv_sse_fn on_event, void *owner)
 {
-    sse->overflowed = true;
-    gv_buf_clear(&sse->line);
-    gv_buf_clear(&sse->data);
-}
-
-static void keep(struct gv_sse *sse, struct gv_buf *where, struct gv_slice bytes)
-{
-    if (!sse->overflowed && gv_buf_append(where, bytes) != GV_OK) {
-        discard_event(sse);
+    bool has_pending = sse->pending.len > 0;
+    enum gv_err err = has_pending ? gv_buf_append(&sse->pending, bytes) : GV_OK;
+    struct gv_slice rest = has_pending ? gv_buf_slice(&sse->pending) : bytes;
+    struct gv_slice event;
+    /* A long event is not searched again from its start with each read. */
+    bool has_event = !has_pending || gv_sse_whole_bytes(rest, sse->searched_bytes) > 0;
+    while (err == GV_OK && has_event && gv_sse_next(&rest, &event)) {
+        err = on_event(owner, event);
     }
-}
-
-static void end_event(struct gv_sse *sse, gv_sse_fn on_event, void *owner)
-{
-    if (sse->has_data || sse->overflowed) {
-        sse->event_count += 1;
-        struct gv_slice data = gv_buf_slice(&sse->data);
-        sse->done = sse->done || gv_slice_is(data, "[DONE]");
-        if (on_event != NULL) {
-            on_event(owner, data);
-        }
+    if (has_pending) {
+        gv_buf_consume(&sse->pending, sse->pending.len - rest.len);
+    } else if (err == GV_OK) {
+        err = gv_buf_append(&sse->pending, rest);
     }
-    gv_buf_clear(&sse->data);
-    sse->has_data = false;
-    sse->overflowed = false;
-}
-
-/* Process a line that is not blank, without its line end. Only data fields are used. */
-static void read_line(struct gv_sse *sse, struct gv_slice line)
-{
-    if (!sse->past_first_line && gv_slice_starts_with(line, "\xef\xbb\xbf")) {
-        line = gv_slice_of(line.data + 3, line.len - 3);
-    }
-    sse->past_first_line = true;
-    if (gv_slice_starts_with(line, "data:")) {
-        size_t skip = line.len > 5 && line.data[5] == ' ' ? 6 : 5;
-        line = gv_slice_of(line.data + skip, line.len - skip);
-    } else if (gv_slice_is(line, "data")) {
-        line = gv_slice_of(NULL, 0);
-    } else {
-        return;
-    }
-    if (sse->has_data) {
-        keep(sse, &sse->data, gv_slice_of("\n", 1));
-    }
-    sse->has_data = true;
-    keep(sse, &sse->data, line);
-}
-
-/* A line is complete; `rest` is the part of it that is not in sse->line yet. */
-static void end_line(struct gv_sse *sse, struct gv_slice rest, gv_sse_fn on_event, void *owner)
-{
-    bool is_blank = !sse->line_has_bytes && rest.len == 0;
-    sse->line_has_bytes = false;
-    if (is_blank) {
-        sse->past_first_line = true;
-        end_event(sse, on_event, owner);
-        return;
-    }
-    if (sse->line.len > 0) {
-        keep(sse, &sse->line, rest);
-        rest = gv_buf_slice(&sse->line);
-    }
-    if (!sse->overflowed && rest.len <= sse->line.max_bytes) {
-        read_line(sse, rest);
-    } else {
-        discard_event(sse);
-    }
-    gv_buf_clear(&sse->line);
-}
-
-/* The number of bytes before the first line end; all bytes when there is none. */
-static size_t line_bytes(struct gv_slice bytes)
-{
-    const uint8_t *lf = memchr(bytes.data, '\n', bytes.len);
-    size_t len = lf == NULL ? bytes.len : (size_t)(lf - bytes.data);
-    const uint8_t *cr = len == 0 ? NULL : memchr(bytes.data, '\r', len);
-    return cr == NULL ? len : (size_t)(cr - bytes.data);
-}
-
-void gv_sse_feed(struct gv_sse *sse, struct gv_slice bytes, gv_sse_fn on_event, void *owner)
-{
-    while (bytes.len > 0) {
-        if (sse->last_was_cr && bytes.data[0] == '\n') {
-            bytes = gv_slice_of(bytes.data + 1, bytes.len - 1);
-            sse->last_was_cr = false;
-            continue;
-        }
-        sse->last_was_cr = false;
-        size_t len = line_bytes(bytes);
-        struct gv_slice line = gv_slice_of(bytes.data, len);
-        if (len == bytes.len) {
-            sse->line_has_bytes = true;
-            keep(sse, &sse->line, line);
-            return;
-        }
-        sse->last_was_cr = bytes.data[len] == '\r';
-        end_line(sse, line, on_event, owner);
-        bytes = gv_slice_of(bytes.data + len + 1, bytes.len - len - 1);
-    }
+    sse->searched_bytes = sse->pending.len;
+    return err;
 }

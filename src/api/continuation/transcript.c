@@ -1,11 +1,15 @@
 /* transcript.c - see transcript.h. */
 #include "grapevine/api/transcript.h"
 
+#include "grapevine/api/sse.h"
+
 #define NAMES_BYTES 8192u
 
 void gv_transcript_init(struct gv_transcript *transcript, enum gv_api api, size_t max_bytes)
 {
-    *transcript = (struct gv_transcript){.api = api};
+    const struct gv_stream_format *format = gv_api_get(api)->stream;
+    *transcript =
+        (struct gv_transcript){.api = api, .may_repeat = format != NULL && format->may_repeat};
     gv_buf_init(&transcript->unread, GV_MEM_BUFFER, SIZE_MAX / 2);
     gv_buf_init(&transcript->text, GV_MEM_BUFFER, max_bytes);
     gv_buf_init(&transcript->reasoning, GV_MEM_BUFFER, max_bytes);
@@ -22,14 +26,9 @@ void gv_transcript_deinit(struct gv_transcript *transcript)
     gv_buf_deinit(&transcript->names);
 }
 
-static void set_limit(struct gv_transcript *transcript, enum gv_cut_reason reason)
-{
-    transcript->limit = transcript->limit == GV_CUT_NONE ? reason : transcript->limit;
-}
-
 void gv_transcript_forget(struct gv_transcript *transcript, enum gv_cut_reason reason)
 {
-    set_limit(transcript, reason);
+    gv_cut_reason_note(&transcript->limit, reason);
     gv_buf_reset(&transcript->text);
     gv_buf_reset(&transcript->reasoning);
     gv_buf_reset(&transcript->pattern.bytes);
@@ -91,7 +90,7 @@ static void keep_names(struct gv_transcript *transcript, const struct gv_stream_
     if (gv_buf_fit(names, event->id.len + event->created.len + event->model.len) != GV_OK ||
         gv_buf_append(names, event->id) != GV_OK || gv_buf_append(names, event->created) != GV_OK ||
         gv_buf_append(names, event->model) != GV_OK) {
-        set_limit(transcript, GV_CUT_SIZE);
+        gv_cut_reason_note(&transcript->limit, GV_CUT_SIZE);
     }
 }
 
@@ -104,13 +103,12 @@ static void count_token(struct gv_transcript *transcript)
 /* Token counts in the event itself are exact. Without them, an event counts as one token. */
 static void count_tokens(struct gv_transcript *transcript, const struct gv_stream_event *event)
 {
-    uint64_t counted = gv_stream_event_count(event, "completion_tokens");
-    uint64_t prompt_tokens = gv_stream_event_count(event, "prompt_tokens");
-    bool is_stop =
-        event->finish.len > 0 && event->text.len == 0 && !gv_slice_is(event->finish, "\"length\"");
-    transcript->prompt_tokens = prompt_tokens > 0 ? prompt_tokens : transcript->prompt_tokens;
-    if (counted > 0) {
-        transcript->total_tokens = counted;
+    bool is_stop = event->finish.len > 0 && event->text.len == 0 && !event->is_at_limit;
+    if (event->prompt_tokens > 0) {
+        transcript->prompt_tokens = event->prompt_tokens;
+    }
+    if (event->output_tokens > 0) {
+        transcript->total_tokens = event->output_tokens;
         transcript->pending_tokens = 0;
     } else if (event->text.len > 0 || event->reasoning.len > 0 || is_stop) {
         count_token(transcript);
@@ -119,60 +117,7 @@ static void count_tokens(struct gv_transcript *transcript, const struct gv_strea
     }
 }
 
-/* The inside of the array output_ids, and how many numbers it has. */
-static struct gv_slice ids_of(const struct gv_stream_event *event, uint64_t *count)
-{
-    *count = 0;
-    if (event->ids.len < 2 || event->ids.data[0] != '[') {
-        return gv_slice_of(NULL, 0);
-    }
-    struct gv_slice ids = gv_slice_trim(gv_slice_of(event->ids.data + 1, event->ids.len - 2));
-    *count = ids.len > 0 ? 1 : 0;
-    for (size_t i = 0; i < ids.len; i++) {
-        *count += ids.data[i] == ',' ? 1 : 0;
-    }
-    return ids;
-}
-
-/* Text and numbers of an event of /generate. Engines repeat everything in each event, or say only
- * what is new. From the second event on the number of ids tells which. */
-static enum gv_err add_generated(struct gv_transcript *transcript,
-                                 const struct gv_stream_event *event)
-{
-    uint64_t id_count;
-    struct gv_slice ids = ids_of(event, &id_count);
-    uint64_t made = gv_stream_event_count(event, "completion_tokens");
-    if (event->text.len > 0 && event->ids.len == 0) {
-        set_limit(transcript, GV_CUT_FORMAT);
-    }
-    if (transcript->ids.len > 0 && !transcript->is_delta && !transcript->is_cumulative) {
-        transcript->is_cumulative = id_count == made;
-        transcript->is_delta = !transcript->is_cumulative;
-    }
-    if (!transcript->is_delta) {
-        gv_buf_clear(&transcript->text);
-        gv_buf_clear(&transcript->ids);
-    }
-    enum gv_err err = transcript->ids.len > 0 && ids.len > 0
-                          ? gv_buf_append(&transcript->ids, gv_slice_of(",", 1))
-                          : GV_OK;
-    if (err == GV_OK) {
-        err = gv_buf_append(&transcript->ids, ids);
-    }
-    err = err == GV_OK ? gv_buf_append(&transcript->text, event->text) : err;
-    transcript->solid_bytes = transcript->text.len; /* as in `ids`, white space is not left out */
-    transcript->solid_tokens = transcript->total_tokens;
-    return err;
-}
-
-static void note_error(struct gv_transcript *transcript, enum gv_err err)
-{
-    if (err != GV_OK) {
-        set_limit(transcript, err == GV_ETOOBIG ? GV_CUT_SIZE : GV_CUT_MEMORY);
-    }
-}
-
-/* Text of a chat or a completion, whose tokens are in total_tokens. */
+/* New text, whose tokens are in total_tokens. */
 static void add_text(struct gv_transcript *transcript, struct gv_slice text, bool is_reasoning)
 {
     if (text.len == 0) {
@@ -182,9 +127,10 @@ static void add_text(struct gv_transcript *transcript, struct gv_slice text, boo
         gv_buf_append(is_reasoning ? &transcript->reasoning : &transcript->text, text);
     size_t trimmed = gv_transcript_trimmed_bytes(text);
     if (err != GV_OK) {
-        note_error(transcript, err);
+        gv_cut_reason_note(&transcript->limit, gv_cut_reason_of(err));
     } else if (is_reasoning && transcript->solid_bytes > 0) {
-        set_limit(transcript, GV_CUT_REASONING); /* a message has no reasoning behind its text */
+        gv_cut_reason_note(&transcript->limit,
+                           GV_CUT_REASONING); /* a message has no reasoning behind its text */
     } else if (is_reasoning) {
         transcript->reasoning_tokens = transcript->total_tokens;
         transcript->solid_tokens = transcript->total_tokens;
@@ -250,23 +196,24 @@ static void read_event(struct gv_transcript *transcript, struct gv_slice bytes)
     if (add_alike(transcript, bytes) || !gv_stream_event_read(transcript->api, bytes, &event)) {
         return;
     }
-    if (event.is_done) {
+    if (event.verdict == GV_EVENT_END) {
         transcript->is_done = true;
         return;
     }
-    set_limit(transcript, event.is_error ? GV_CUT_FORMAT : event.limit);
+    gv_cut_reason_note(&transcript->limit,
+                       event.verdict == GV_EVENT_PART ? event.limit : GV_CUT_FORMAT);
     keep_names(transcript, &event);
     count_tokens(transcript, &event);
-    if (transcript->api == GV_API_GENERATE) {
-        note_error(transcript, add_generated(transcript, &event));
+    if (transcript->may_repeat) {
+        gv_cut_reason_note(&transcript->limit,
+                           gv_api_get(transcript->api)->stream->keep(transcript, &event));
     } else {
         add_text(transcript, event.reasoning, true);
         add_text(transcript, event.text, false);
         learn(&transcript->pattern, bytes, &event);
     }
     transcript->has_finish = transcript->has_finish || event.finish.len > 0;
-    transcript->has_usage = transcript->has_usage || transcript->api == GV_API_GENERATE ||
-                            (!event.has_choice && event.usage.len > 0);
+    transcript->has_usage = transcript->has_usage || (!event.has_choice && event.usage.len > 0);
 }
 
 /* Of events that repeat everything, only the last one counts. */
@@ -275,13 +222,13 @@ static struct gv_slice skip_repeated(const struct gv_transcript *transcript, str
     if (!transcript->is_cumulative || whole.len < 3) {
         return whole;
     }
-    size_t before = gv_stream_event_whole_bytes(gv_slice_of(whole.data, whole.len - 2));
+    size_t before = gv_sse_whole_bytes(gv_slice_of(whole.data, whole.len - 2), 0);
     struct gv_slice last = gv_slice_of(whole.data + before, whole.len - before);
     struct gv_stream_event event;
     if (gv_stream_event_read(transcript->api, last, &event) && event.text.data != NULL) {
         return last;
     }
-    return whole; /* such as [DONE] */
+    return whole; /* such as the end */
 }
 
 bool gv_transcript_read(struct gv_transcript *transcript)
@@ -290,12 +237,20 @@ bool gv_transcript_read(struct gv_transcript *transcript)
         gv_slice_of(gv_buf_slice(&transcript->unread).data, transcript->passed_bytes);
     struct gv_slice event;
     whole = skip_repeated(transcript, whole);
-    while (transcript->limit == GV_CUT_NONE && gv_stream_event_next(&whole, &event)) {
+    while (transcript->limit == GV_CUT_NONE && gv_sse_next(&whole, &event)) {
         read_event(transcript, event);
     }
     gv_buf_consume(&transcript->unread, transcript->passed_bytes);
     transcript->passed_bytes = 0;
     return transcript->limit == GV_CUT_NONE;
+}
+
+bool gv_transcript_has_end(struct gv_transcript *transcript)
+{
+    /* Not every engine marks the end, and what cannot be read is left as it is. */
+    return gv_stream_event_has_end(transcript->api, gv_buf_slice(&transcript->unread)) ||
+           !gv_transcript_read(transcript) || transcript->is_done || transcript->has_finish ||
+           transcript->names.len == 0;
 }
 
 /* ---- relaying ---- */
@@ -313,16 +268,9 @@ void gv_transcript_rewind(struct gv_transcript *transcript)
     transcript->unread.len = transcript->passed_bytes;
 }
 
-static bool ends_event(struct gv_slice bytes)
-{
-    return bytes.len >= 2 && bytes.data[bytes.len - 1] == '\n' &&
-           (bytes.data[bytes.len - 2] == '\n' ||
-            (bytes.len >= 4 && memcmp(bytes.data + bytes.len - 4, "\r\n\r\n", 4) == 0));
-}
-
 static void read_if_due(struct gv_transcript *transcript)
 {
-    size_t due_bytes = transcript->api == GV_API_GENERATE ? GV_TRANSCRIPT_UNREAD_BYTES : 1;
+    size_t due_bytes = transcript->may_repeat ? GV_TRANSCRIPT_UNREAD_BYTES : 1;
     if (transcript->passed_bytes >= due_bytes) {
         (void)gv_transcript_read(transcript);
     }
@@ -334,7 +282,7 @@ bool gv_transcript_add(struct gv_transcript *transcript, struct gv_slice bytes,
     size_t held = transcript->unread.len - transcript->passed_bytes;
     read_if_due(transcript);
     if (held + bytes.len > transcript->text.max_bytes) {
-        set_limit(transcript, GV_CUT_SIZE);
+        gv_cut_reason_note(&transcript->limit, GV_CUT_SIZE);
     }
     if (transcript->limit != GV_CUT_NONE) {
         return false;
@@ -347,21 +295,13 @@ bool gv_transcript_add(struct gv_transcript *transcript, struct gv_slice bytes,
         return true;
     }
     if (gv_buf_append(&transcript->unread, bytes) != GV_OK) {
-        set_limit(transcript, GV_CUT_MEMORY);
+        gv_cut_reason_note(&transcript->limit, GV_CUT_MEMORY);
         return false;
     }
-    if (held == 0 && ends_event(bytes)) { /* as engines write: one event, or several whole ones */
-        transcript->passed_bytes = transcript->unread.len;
-        *whole = bytes;
-        return true;
-    }
     struct gv_slice rest = gv_transcript_rest(transcript);
-    size_t searched = held > 2 ? held - 2 : 0; /* no blank line begins before that */
-    size_t found =
-        gv_stream_event_whole_bytes(gv_slice_of(rest.data + searched, rest.len - searched));
-    rest.len = found > 0 ? searched + found : 0;
-    transcript->passed_bytes += rest.len;
-    *whole = rest;
+    size_t len = gv_sse_whole_bytes(rest, held);
+    transcript->passed_bytes += len;
+    *whole = gv_slice_of(held == 0 ? bytes.data : rest.data, len);
     return true;
 }
 

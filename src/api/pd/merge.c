@@ -8,14 +8,14 @@ void gv_merge_init(struct gv_merge *merge)
 {
     *merge = (struct gv_merge){.logprobs = NULL};
     gv_buf_init(&merge->prefill, GV_MEM_BUFFER, GV_MERGE_BYTES_MAX);
-    gv_buf_init(&merge->pending, GV_MEM_BUFFER, GV_MERGE_BYTES_MAX);
+    gv_sse_init(&merge->decode, GV_MERGE_BYTES_MAX);
 }
 
 void gv_merge_deinit(struct gv_merge *merge)
 {
     gv_mem_free(GV_MEM_BUFFER, merge->logprobs);
     gv_buf_deinit(&merge->prefill);
-    gv_buf_deinit(&merge->pending);
+    gv_sse_deinit(&merge->decode);
 }
 
 void gv_merge_reset(struct gv_merge *merge)
@@ -33,40 +33,9 @@ void gv_merge_prefill(struct gv_merge *merge, struct gv_slice bytes)
     }
 }
 
-/* The payload of a line "data: {...}"; empty for any other line. */
-static struct gv_slice payload_of(struct gv_slice line)
-{
-    if (!gv_slice_starts_with(line, "data:")) {
-        return gv_slice_of(NULL, 0);
-    }
-    struct gv_slice payload = gv_slice_of(line.data + 5, line.len - 5);
-    while (payload.len > 0 &&
-           (payload.data[payload.len - 1] == '\n' || payload.data[payload.len - 1] == '\r')) {
-        payload.len -= 1;
-    }
-    payload = gv_slice_trim(payload);
-    return payload.len > 0 && payload.data[0] == '{' ? payload : gv_slice_of(NULL, 0);
-}
-
-/* The first line with its line end; all of `text` when there is none. */
-static struct gv_slice first_line(struct gv_slice text)
-{
-    const uint8_t *end = text.len == 0 ? NULL : memchr(text.data, '\n', text.len);
-    return end == NULL ? text : gv_slice_of(text.data, (size_t)(end - text.data) + 1);
-}
-
 static struct gv_slice behind(struct gv_slice text, size_t bytes)
 {
     return gv_slice_of(text.data + bytes, text.len - bytes);
-}
-
-static uint64_t index_of(struct gv_slice object, uint64_t default_index)
-{
-    struct gv_slice value;
-    uint64_t index = 0;
-    return gv_splice_find(object, "index", &value) && gv_slice_to_u64(value, &index)
-               ? index
-               : default_index;
 }
 
 static bool find_logprobs(struct gv_slice object, struct gv_slice *logprobs)
@@ -76,9 +45,10 @@ static bool find_logprobs(struct gv_slice object, struct gv_slice *logprobs)
            gv_splice_find(meta, "input_token_logprobs", logprobs);
 }
 
-/* Remember the log-probabilities in `object`, which is item `index` of prefill's response. */
-static void store_logprobs(struct gv_merge *merge, struct gv_slice object, uint64_t index)
+/* Remember the log-probabilities in `object`, which is at `place` in prefill's response. */
+static void store_logprobs(struct gv_merge *merge, struct gv_slice object, uint64_t place)
 {
+    uint64_t index = gv_splice_number(object, "index", place);
     struct gv_slice found;
     if (index >= GV_MERGE_ITEMS_MAX || !find_logprobs(object, &found) || found.data[0] != '[') {
         return;
@@ -103,20 +73,16 @@ void gv_merge_prefill_end(struct gv_merge *merge)
     struct gv_slice text = gv_slice_trim(gv_buf_slice(&merge->prefill));
     struct gv_slice element;
     if (text.len > 0 && text.data[0] == '{') {
-        store_logprobs(merge, text, index_of(text, 0));
+        store_logprobs(merge, text, 0);
     } else if (text.len > 0 && text.data[0] == '[') {
         for (uint64_t i = 0; gv_splice_next(&text, &element); i++) {
-            store_logprobs(merge, element, index_of(element, i));
+            store_logprobs(merge, element, i);
         }
     }
-    while (text.len > 0 && !merge->is_disabled) {
-        struct gv_slice line = first_line(text);
-        struct gv_slice payload = payload_of(line);
-        if (payload.len > 0) {
-            store_logprobs(merge, payload, index_of(payload, 0));
-        }
-        text = behind(text, line.len);
+    while (gv_sse_next(&text, &element)) {
+        store_logprobs(merge, gv_sse_data(element), 0);
     }
+    store_logprobs(merge, gv_sse_data(text), 0); /* an event without its blank line */
 }
 
 /* ---- the response of decode ---- */
@@ -148,8 +114,9 @@ static enum gv_err append_joined(struct gv_slice first, struct gv_slice second, 
 /* Append `text`. In `object`, which is a part of it, the log-probabilities of prefill are put
  * before those of decode. */
 static enum gv_err append_merged(const struct gv_merge *merge, struct gv_slice text,
-                                 struct gv_slice object, uint64_t index, struct gv_buf *out)
+                                 struct gv_slice object, uint64_t place, struct gv_buf *out)
 {
+    uint64_t index = gv_splice_number(object, "index", place);
     struct gv_slice own;
     bool known = index < merge->item_count && merge->logprobs[index].len > 0;
     if (!known || !find_logprobs(object, &own) ||
@@ -170,27 +137,28 @@ static enum gv_err append_whole(const struct gv_merge *merge, struct gv_slice te
 {
     struct gv_slice rest = gv_slice_trim(text);
     if (rest.len == 0 || rest.data[0] != '[') {
-        return append_merged(merge, text, rest, index_of(rest, 0), out);
+        return append_merged(merge, text, rest, 0, out);
     }
     struct gv_slice element;
     enum gv_err err = GV_OK;
     for (uint64_t i = 0; err == GV_OK && gv_splice_next(&rest, &element); i++) {
         /* from the end of the previous element to the end of this one */
         struct gv_slice part = gv_slice_of(text.data, (size_t)(rest.data - text.data));
-        err = append_merged(merge, part, element, index_of(element, i), out);
+        err = append_merged(merge, part, element, i, out);
         text = behind(text, part.len);
     }
     return err == GV_OK ? gv_buf_append(out, text) : err;
 }
 
-static enum gv_err append_line(const struct gv_merge *merge, struct gv_slice line,
-                               struct gv_buf *out)
+struct passage {
+    const struct gv_merge *merge;
+    struct gv_buf *out;
+};
+
+static enum gv_err append_event(void *owner, struct gv_slice event)
 {
-    struct gv_slice payload = payload_of(line);
-    if (payload.len == 0) {
-        return gv_buf_append(out, line);
-    }
-    return append_merged(merge, line, payload, index_of(payload, 0), out);
+    const struct passage *passage = owner;
+    return append_merged(passage->merge, event, gv_sse_data(event), 0, passage->out);
 }
 
 /* There is no memory, or the response is too large: pass on unchanged what is pending, and all that
@@ -198,16 +166,14 @@ static enum gv_err append_line(const struct gv_merge *merge, struct gv_slice lin
 static enum gv_err disable(struct gv_merge *merge, struct gv_slice bytes, struct gv_buf *out)
 {
     merge->is_disabled = true;
-    enum gv_err err = gv_buf_append(out, gv_buf_slice(&merge->pending));
-    gv_buf_reset(&merge->pending);
+    enum gv_err err = gv_buf_append(out, gv_buf_slice(&merge->decode.pending));
+    gv_sse_deinit(&merge->decode);
     return err == GV_OK ? gv_buf_append(out, bytes) : err;
 }
 
 enum gv_err gv_merge_hold(struct gv_merge *merge, struct gv_slice bytes)
 {
-    enum gv_err err = gv_buf_append(&merge->pending, bytes);
-    merge->unscanned_bytes += err == GV_OK ? bytes.len : 0;
-    return err;
+    return gv_buf_append(&merge->decode.pending, bytes);
 }
 
 enum gv_err gv_merge_feed(struct gv_merge *merge, struct gv_slice bytes, struct gv_buf *out)
@@ -215,32 +181,19 @@ enum gv_err gv_merge_feed(struct gv_merge *merge, struct gv_slice bytes, struct 
     if (merge->is_disabled || gv_merge_hold(merge, bytes) != GV_OK) {
         return disable(merge, bytes, out);
     }
-    enum gv_err err = GV_OK;
-    while (merge->stream && err == GV_OK && merge->unscanned_bytes > 0) {
-        struct gv_slice pending = gv_buf_slice(&merge->pending);
-        const uint8_t *end = memchr(pending.data + pending.len - merge->unscanned_bytes, '\n',
-                                    merge->unscanned_bytes);
-        if (end == NULL) {
-            break;
-        }
-        struct gv_slice line = gv_slice_of(pending.data, (size_t)(end - pending.data) + 1);
-        err = append_line(merge, line, out);
-        merge->unscanned_bytes = pending.len - line.len;
-        gv_buf_consume(&merge->pending, line.len);
-    }
-    if (merge->stream) {
-        merge->unscanned_bytes = 0;
-    }
-    return err;
+    struct passage passage = {merge, out};
+    return merge->stream ? gv_sse_feed(&merge->decode, gv_slice_of(NULL, 0), append_event, &passage)
+                         : GV_OK;
 }
 
 enum gv_err gv_merge_end(struct gv_merge *merge, struct gv_buf *out)
 {
-    struct gv_slice rest = gv_buf_slice(&merge->pending);
+    struct gv_slice rest = gv_buf_slice(&merge->decode.pending);
     enum gv_err err = GV_OK;
     if (rest.len > 0) {
-        err = merge->stream ? append_line(merge, rest, out) : append_whole(merge, rest, out);
+        err = merge->stream ? append_event(&(struct passage){merge, out}, rest)
+                            : append_whole(merge, rest, out);
     }
-    gv_buf_reset(&merge->pending);
+    gv_sse_deinit(&merge->decode);
     return err;
 }

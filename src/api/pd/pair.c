@@ -138,7 +138,7 @@ enum gv_err gv_pair_prefill_body(struct gv_slice body, struct gv_slice params, s
 bool gv_pair_hands_over(struct gv_slice answer)
 {
     struct gv_slice params;
-    return gv_splice_find(answer, "kv_transfer_params", &params) && !gv_slice_is(params, "null");
+    return gv_splice_find_set(answer, "kv_transfer_params", &params);
 }
 
 bool gv_pair_is_unfinished(struct gv_slice answer)
@@ -153,9 +153,6 @@ bool gv_pair_is_unfinished(struct gv_slice answer)
 enum gv_err gv_pair_decode_body(struct gv_slice body, struct gv_slice answer, struct gv_buf *out)
 {
     struct gv_splice_field field = {"kv_transfer_params", gv_slice_text("null")};
-    struct gv_slice found;
-    if (gv_splice_find(answer, field.name, &found)) {
-        field.value = found;
-    }
+    (void)gv_splice_find_set(answer, field.name, &field.value);
     return gv_splice(body, &field, 1, out);
 }

@@ -6,6 +6,7 @@
  * by moving the text behind them, which is cheaper than a second pass.
  */
 #include "grapevine/api/prompt.h"
+#include "api/formats/format.h"
 #include "api/request/canonical.h"
 #include "api/request/json.h"
 #include "api/request/media.h"
@@ -15,24 +16,8 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/http/escape.h"
 
-/* The fields that come before everything else in the canonical prompt, in this order. Each changes
- * the tokens at the start of the prompt, or the part of the KV cache that the engine looks in. */
-enum leading {
-    LEADING_LORA = 0,
-    LEADING_SALT,
-    LEADING_EXTRA_KEY,
-    LEADING_EFFORT,
-    LEADING_THINKING,
-    LEADING_TEMPLATE,
-    LEADING_TEMPLATE_ARGS,
-    LEADING_DOCUMENTS,
-    LEADING_SPECIAL_TOKENS,
-    LEADING_TRUNCATION,
-    LEADING_MEDIA_ARGS,
-    LEADING_TOOLS,
-    LEADING_FUNCTIONS,
-    LEADING_COUNT
-};
+#define LEADING_FIRST GV_FIELD_LORA
+#define LEADING_COUNT (GV_FIELD_COUNT - LEADING_FIRST)
 
 struct gv_prompt_reader {
     struct gv_json *json;                     /* owned */
@@ -43,7 +28,7 @@ struct gv_prompt_reader {
 
 /* The state of one gv_prompt_read(). */
 struct reading {
-    enum gv_api api;
+    const struct gv_api_spec *spec;
     struct gv_prompt_reader *reader;
     enum gv_problem problem;
     struct gv_slice model;                  /* raw, in the text of the JSON parser */
@@ -64,18 +49,6 @@ struct reading {
     enum gv_tag prompt_tag;
     struct gv_slice media[GV_MEDIA_COUNT]; /* beside the prompt; raw, for all prompts of a batch */
 };
-
-/* Sets of APIs. */
-#define ON(api)      (1u << (api))
-#define ON_ANY       ((1u << GV_API_COUNT) - 1)
-#define ON_CHAT      ON(GV_API_CHAT)
-#define ON_GENERATE  ON(GV_API_GENERATE)
-#define ON_RESPONSES ON(GV_API_RESPONSES)
-#define ON_MESSAGES  ON(GV_API_MESSAGES)
-#define ON_OTHER     ON(GV_API_OTHER)
-#define ON_OPENAI    (ON_CHAT | ON(GV_API_COMPLETIONS))
-#define ON_TEXT      (ON_OPENAI | ON_GENERATE)
-#define ON_DIALOG    (ON_CHAT | ON_RESPONSES | ON_MESSAGES | ON_OTHER)
 
 /* Refuse a value by which the router cannot route. `what` is the place of the value. */
 static enum gv_err refuse(struct reading *reading, const char *what, enum gv_json_kind kind,
@@ -209,101 +182,35 @@ static enum gv_err on_effort_member(void *owner, struct gv_slice name, struct gv
 {
     struct reading *reading = owner;
     if (gv_slice_is(name, "effort") || gv_slice_is(name, "reasoning_effort")) {
-        return gv_message_value(value, &reading->leading[LEADING_EFFORT]);
+        return gv_message_value(value, &reading->leading[GV_FIELD_EFFORT - LEADING_FIRST]);
     }
     if (gv_slice_is(name, "enabled") || gv_slice_is(name, "enable")) {
-        return gv_message_value(value, &reading->leading[LEADING_THINKING]);
+        return gv_message_value(value, &reading->leading[GV_FIELD_THINKING - LEADING_FIRST]);
     }
     return GV_OK;
 }
 
-/* The top-level members that routing uses. */
-enum field {
-    FIELD_NONE = 0,
-    FIELD_MODEL,
-    FIELD_STREAM,
-    FIELD_MESSAGES,
-    FIELD_INPUT,    /* messages, or the text of one */
-    FIELD_SYSTEM,   /* a system prompt beside the messages */
-    FIELD_EFFORT,   /* an object that has the reasoning effort */
-    FIELD_PREVIOUS, /* see gv_prompt.previous */
-    FIELD_PROMPT,
-    FIELD_N,
-    FIELD_MAX_TOKENS,
-    FIELD_SAMPLING,
-    FIELD_LOGPROBS,
-    FIELD_ROUTER, /* see gv_prompt.has_router_fields */
-    FIELD_IMAGES, /* this and the next two are beside a plain prompt */
-    FIELD_AUDIO,
-    FIELD_VIDEO,
-    FIELD_LEADING /* the first of the leading fields: FIELD_LEADING + enum leading */
+/* The members that engines take in any API. */
+static const struct gv_api_field common_fields[] = {
+    {GV_SLICE("model"), GV_FIELD_MODEL},
+    {GV_SLICE("lora_path"), GV_FIELD_LORA},
+    {GV_SLICE("cache_salt"), GV_FIELD_SALT},
+    {GV_SLICE("rid"), GV_FIELD_ROUTER},
+    {GV_SLICE("data_parallel_rank"), GV_FIELD_ROUTER},
+    {GV_SLICE("routed_dp_rank"), GV_FIELD_ROUTER},
+    {GV_SLICE("disagg_prefill_dp_rank"), GV_FIELD_ROUTER},
+    {GV_SLICE("bootstrap_host"), GV_FIELD_ROUTER},
+    {GV_SLICE("bootstrap_port"), GV_FIELD_ROUTER},
+    {GV_SLICE("bootstrap_room"), GV_FIELD_ROUTER},
+    {.field = GV_FIELD_NONE},
 };
 
-static const struct {
-    struct gv_slice name;
-    unsigned endpoints;
-    int field;
-} fields[] = {
-    {GV_SLICE("model"), ON_ANY, FIELD_MODEL},
-    {GV_SLICE("stream"), ON_TEXT | ON_DIALOG, FIELD_STREAM},
-    {GV_SLICE("messages"), ON_CHAT | ON_MESSAGES | ON_OTHER, FIELD_MESSAGES},
-    {GV_SLICE("input"), ON_RESPONSES, FIELD_INPUT},
-    {GV_SLICE("system"), ON_MESSAGES | ON_OTHER, FIELD_SYSTEM},
-    {GV_SLICE("instructions"), ON_RESPONSES | ON_OTHER, FIELD_SYSTEM},
-    {GV_SLICE("previous_response_id"), ON_RESPONSES, FIELD_PREVIOUS},
-    {GV_SLICE("prompt"), ON(GV_API_COMPLETIONS) | ON_OTHER, FIELD_PROMPT},
-    {GV_SLICE("text"), ON_GENERATE | ON(GV_API_CLASSIFY) | ON_OTHER, FIELD_PROMPT},
-    {GV_SLICE("input_ids"), ON_GENERATE | ON_CHAT | ON(GV_API_CLASSIFY) | ON_OTHER, FIELD_PROMPT},
-    {GV_SLICE("input"), ON(GV_API_EMBEDDINGS) | ON(GV_API_CLASSIFY) | ON_OTHER, FIELD_PROMPT},
-    {GV_SLICE("query"), ON(GV_API_RERANK) | ON_OTHER, FIELD_PROMPT},
-    {GV_SLICE("queries"), ON_OTHER, FIELD_PROMPT}, /* this and the next two: scores */
-    {GV_SLICE("text_1"), ON_OTHER, FIELD_PROMPT},
-    {GV_SLICE("data_1"), ON_OTHER, FIELD_PROMPT},
-    {GV_SLICE("texts"), ON_OTHER, FIELD_PROMPT},   /* /v2/embed */
-    {GV_SLICE("content"), ON_OTHER, FIELD_PROMPT}, /* /tokenize of llama.cpp */
-    {GV_SLICE("tokens"), ON_OTHER, FIELD_PROMPT},  /* /detokenize */
-    {GV_SLICE("n"), ON_OPENAI, FIELD_N},
-    {GV_SLICE("max_tokens"), ON_OPENAI | ON_MESSAGES, FIELD_MAX_TOKENS},
-    {GV_SLICE("max_completion_tokens"), ON_OPENAI, FIELD_MAX_TOKENS},
-    {GV_SLICE("max_output_tokens"), ON_RESPONSES, FIELD_MAX_TOKENS},
-    {GV_SLICE("n_predict"), ON(GV_API_COMPLETIONS), FIELD_MAX_TOKENS},
-    {GV_SLICE("sampling_params"), ON_TEXT, FIELD_SAMPLING},
-    {GV_SLICE("logprobs"), ON_OPENAI, FIELD_LOGPROBS},
-    {GV_SLICE("return_logprob"), ON_TEXT, FIELD_LOGPROBS},
-    {GV_SLICE("rid"), ON_ANY, FIELD_ROUTER},
-    {GV_SLICE("data_parallel_rank"), ON_ANY, FIELD_ROUTER},
-    {GV_SLICE("routed_dp_rank"), ON_ANY, FIELD_ROUTER},
-    {GV_SLICE("disagg_prefill_dp_rank"), ON_ANY, FIELD_ROUTER},
-    {GV_SLICE("bootstrap_host"), ON_ANY, FIELD_ROUTER},
-    {GV_SLICE("bootstrap_port"), ON_ANY, FIELD_ROUTER},
-    {GV_SLICE("bootstrap_room"), ON_ANY, FIELD_ROUTER},
-    {GV_SLICE("lora_path"), ON_ANY, FIELD_LEADING + LEADING_LORA},
-    {GV_SLICE("cache_salt"), ON_ANY, FIELD_LEADING + LEADING_SALT},
-    {GV_SLICE("extra_key"), ON_TEXT | ON_RESPONSES, FIELD_LEADING + LEADING_EXTRA_KEY},
-    {GV_SLICE("reasoning_effort"), ON_CHAT | ON_OTHER, FIELD_LEADING + LEADING_EFFORT},
-    {GV_SLICE("reasoning"), ON_CHAT | ON_RESPONSES, FIELD_EFFORT},
-    {GV_SLICE("output_config"), ON_MESSAGES, FIELD_EFFORT},
-    {GV_SLICE("chat_template"), ON_CHAT | ON_OTHER, FIELD_LEADING + LEADING_TEMPLATE},
-    {GV_SLICE("chat_template_kwargs"), ON_DIALOG, FIELD_LEADING + LEADING_TEMPLATE_ARGS},
-    {GV_SLICE("documents"), ON_CHAT, FIELD_LEADING + LEADING_DOCUMENTS},
-    {GV_SLICE("add_special_tokens"), ON_OPENAI, FIELD_LEADING + LEADING_SPECIAL_TOKENS},
-    {GV_SLICE("truncate_prompt_tokens"), ON_OPENAI, FIELD_LEADING + LEADING_TRUNCATION},
-    {GV_SLICE("mm_processor_kwargs"), ON_OPENAI, FIELD_LEADING + LEADING_MEDIA_ARGS},
-    {GV_SLICE("tools"), ON_DIALOG, FIELD_LEADING + LEADING_TOOLS},
-    {GV_SLICE("functions"), ON_CHAT, FIELD_LEADING + LEADING_FUNCTIONS},
-    {GV_SLICE("image_data"), ON_GENERATE, FIELD_IMAGES},
-    {GV_SLICE("audio_data"), ON_GENERATE, FIELD_AUDIO},
-    {GV_SLICE("video_data"), ON_GENERATE, FIELD_VIDEO},
-};
-
-static int field_of(struct gv_slice name, enum gv_api api)
+static enum gv_field_use field_of(const struct gv_api_field *row, struct gv_slice name)
 {
-    for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
-        if ((fields[i].endpoints & ON(api)) != 0 && gv_slice_equal(name, fields[i].name)) {
-            return fields[i].field;
-        }
+    while (row->field != GV_FIELD_NONE && !gv_slice_equal(name, row->name)) {
+        row += 1;
     }
-    return FIELD_NONE;
+    return row->field;
 }
 
 static enum gv_err read_model(struct reading *reading, struct gv_json_value *value)
@@ -312,7 +219,7 @@ static enum gv_err read_model(struct reading *reading, struct gv_json_value *val
     struct gv_slice raw;
     enum gv_err err = gv_message_value(value, &raw);
     if (err == GV_OK && kind != GV_JSON_STRING && kind != GV_JSON_NULL) {
-        if (reading->api == GV_API_OTHER) {
+        if (reading->spec->is_opaque) {
             return GV_OK; /* whatever it means there */
         }
         return refuse(reading, "\"model\"", kind, raw, "a string");
@@ -324,78 +231,73 @@ static enum gv_err read_model(struct reading *reading, struct gv_json_value *val
 static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_value *value)
 {
     struct reading *reading = owner;
-    int field = field_of(name, reading->api);
+    enum gv_field_use field = field_of(reading->spec->fields, name);
+    field = field == GV_FIELD_NONE ? field_of(common_fields, name) : field;
     reading->may_steer = reading->may_steer || gv_steering_concerns(name);
-    if (field == FIELD_NONE) {
-        return GV_OK;
-    }
-    if (field >= FIELD_LEADING) {
-        return gv_message_value(value, &reading->leading[field - FIELD_LEADING]);
-    }
     enum gv_err err;
-    switch ((enum field)field) {
-    case FIELD_MODEL:
+    switch ((int)field) {
+    case GV_FIELD_NONE:
+        return GV_OK;
+    case GV_FIELD_MODEL:
         return read_model(reading, value);
-    case FIELD_STREAM:
+    case GV_FIELD_STREAM:
         return read_flag(value, &reading->stream);
-    case FIELD_MESSAGES:
+    case GV_FIELD_MESSAGES:
         return gv_messages_read(&reading->messages, value);
-    case FIELD_INPUT:
+    case GV_FIELD_INPUT:
         return gv_messages_read_input(&reading->messages, value);
-    case FIELD_SYSTEM:
+    case GV_FIELD_SYSTEM:
         return gv_messages_read_system(&reading->messages, value);
-    case FIELD_EFFORT:
+    case GV_FIELD_REASONING:
         return gv_json_kind(value) == GV_JSON_OBJECT
                    ? gv_json_members(value, on_effort_member, reading)
                    : GV_OK;
-    case FIELD_PREVIOUS:
+    case GV_FIELD_PREVIOUS:
         return gv_message_value(value, &reading->previous);
-    case FIELD_PROMPT:
+    case GV_FIELD_PROMPT:
         return read_prompt(reading, value);
-    case FIELD_LOGPROBS:
+    case GV_FIELD_LOGPROBS:
         return read_logprobs(reading, value);
-    case FIELD_SAMPLING:
+    case GV_FIELD_SAMPLING:
         return gv_json_kind(value) == GV_JSON_ARRAY ? gv_json_items(value, on_sampling, reading)
                                                     : on_sampling(reading, value);
-    case FIELD_N:
+    case GV_FIELD_N:
         err = read_count(value, &reading->n);
         reading->several_answers |= reading->n > 1;
         return err;
-    case FIELD_ROUTER:
+    case GV_FIELD_ROUTER:
         reading->has_router_fields = true;
         return GV_OK;
-    case FIELD_MAX_TOKENS:
+    case GV_FIELD_MAX_TOKENS:
         return read_count(value, &reading->max_tokens);
-    case FIELD_IMAGES:
+    case GV_FIELD_IMAGES:
         return gv_message_value(value, &reading->media[GV_MEDIA_IMAGE]);
-    case FIELD_AUDIO:
+    case GV_FIELD_AUDIO:
         return gv_message_value(value, &reading->media[GV_MEDIA_AUDIO]);
-    case FIELD_VIDEO:
+    case GV_FIELD_VIDEO:
         return gv_message_value(value, &reading->media[GV_MEDIA_VIDEO]);
-    case FIELD_NONE:
-    case FIELD_LEADING:
-        break;
+    default:
+        return gv_message_value(value, &reading->leading[field - LEADING_FIRST]);
     }
-    return GV_OK;
 }
 
 /* Insert the leading fields at the front, the last one first. */
 static enum gv_err write_leading(struct reading *reading)
 {
-    static const enum gv_tag tags[LEADING_COUNT] = {
-        [LEADING_LORA] = GV_TAG_LORA,
-        [LEADING_SALT] = GV_TAG_SALT,
-        [LEADING_EXTRA_KEY] = GV_TAG_EXTRA_KEY,
-        [LEADING_EFFORT] = GV_TAG_EFFORT,
-        [LEADING_THINKING] = GV_TAG_TEMPLATE_ARGS,
-        [LEADING_TEMPLATE] = GV_TAG_TEMPLATE,
-        [LEADING_TEMPLATE_ARGS] = GV_TAG_TEMPLATE_ARGS,
-        [LEADING_DOCUMENTS] = GV_TAG_DOCUMENTS,
-        [LEADING_SPECIAL_TOKENS] = GV_TAG_SPECIAL_TOKENS,
-        [LEADING_TRUNCATION] = GV_TAG_TRUNCATION,
-        [LEADING_MEDIA_ARGS] = GV_TAG_MEDIA_ARGS,
-        [LEADING_TOOLS] = GV_TAG_TOOLS,
-        [LEADING_FUNCTIONS] = GV_TAG_TOOLS,
+    static const enum gv_tag tags[GV_FIELD_COUNT] = {
+        [GV_FIELD_LORA] = GV_TAG_LORA,
+        [GV_FIELD_SALT] = GV_TAG_SALT,
+        [GV_FIELD_EXTRA_KEY] = GV_TAG_EXTRA_KEY,
+        [GV_FIELD_EFFORT] = GV_TAG_EFFORT,
+        [GV_FIELD_THINKING] = GV_TAG_TEMPLATE_ARGS,
+        [GV_FIELD_TEMPLATE] = GV_TAG_TEMPLATE,
+        [GV_FIELD_TEMPLATE_ARGS] = GV_TAG_TEMPLATE_ARGS,
+        [GV_FIELD_DOCUMENTS] = GV_TAG_DOCUMENTS,
+        [GV_FIELD_SPECIAL_TOKENS] = GV_TAG_SPECIAL_TOKENS,
+        [GV_FIELD_TRUNCATION] = GV_TAG_TRUNCATION,
+        [GV_FIELD_MEDIA_ARGS] = GV_TAG_MEDIA_ARGS,
+        [GV_FIELD_TOOLS] = GV_TAG_TOOLS,
+        [GV_FIELD_FUNCTIONS] = GV_TAG_TOOLS,
     };
     struct gv_messages *messages = &reading->messages;
     for (int leading = LEADING_COUNT; leading-- > 0;) {
@@ -403,11 +305,12 @@ static enum gv_err write_leading(struct reading *reading)
         if (piece.data == NULL) {
             continue;
         }
-        enum gv_err err = gv_canonical_insert(messages->text, 0, tags[leading], piece);
+        enum gv_err err =
+            gv_canonical_insert(messages->text, 0, tags[LEADING_FIRST + leading], piece);
         if (err != GV_OK) {
             return err;
         }
-        size_t bytes = gv_canonical_bytes(tags[leading], piece);
+        size_t bytes = gv_canonical_bytes(tags[LEADING_FIRST + leading], piece);
         messages->answer_from += bytes;
         messages->answer_to += bytes;
     }
@@ -520,12 +423,11 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
     size_t asked = reading->messages.answer_from;
     size_t answered = reading->messages.answer_to;
     bool is_answered = answered > asked && answered <= text->len;
-    bool keeps = (ON(reading->api) & (ON_TEXT | ON_RESPONSES | ON_MESSAGES)) != 0;
     *prompt = (struct gv_prompt){
         .model = model_of(reading, body),
         .previous = in_body(reading, reading->previous, body),
         .stream = reading->stream,
-        .records = keeps && reading->previous.len == 0,
+        .records = reading->spec->is_cached && reading->previous.len == 0,
         .logprobs = reading->logprobs,
         .several_answers = reading->several_answers,
         .has_router_fields = reading->has_router_fields,
@@ -542,8 +444,10 @@ enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api, str
                            struct gv_buf *text, struct gv_prompt *prompt, enum gv_problem *problem)
 {
     GV_ASSERT(api >= 0 && api < GV_API_COUNT);
-    struct reading reading = {
-        .api = api, .reader = reader, .problem = GV_PROBLEM_BAD_JSON, .messages = {.text = text}};
+    struct reading reading = {.spec = gv_api_get(api),
+                              .reader = reader,
+                              .problem = GV_PROBLEM_BAD_JSON,
+                              .messages = {.text = text}};
     gv_buf_clear(text);
     reader->detail[0] = '\0';
     size_t spare = body.data != NULL && body.data == reader->padded ? GV_PROMPT_SPARE_BYTES : 0;
@@ -554,7 +458,7 @@ enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api, str
         return GV_OK;
     }
     gv_buf_clear(text);
-    if (err == GV_EINVAL && api == GV_API_OTHER) {
+    if (err == GV_EINVAL && reading.spec->is_opaque) {
         *prompt = (struct gv_prompt){.may_steer = true, .canonical = gv_buf_slice(text)};
         return GV_OK;
     }

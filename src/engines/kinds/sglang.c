@@ -268,7 +268,6 @@ const struct gv_engine gv_engine_sglang = {
     .name = "sglang",
     .owned_by = {"sglang", "nvidia"}, /* NVIDIA's builds of SGLang say "nvidia" */
     .metric_prefix = "sglang:",
-    .rerank_path = "/v1/rerank",
     .read_metrics = read_metrics,
     .questions = questions,
     .loads = {{"/v1/loads?include=core,queues,memory", read_loads},

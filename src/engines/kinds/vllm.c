@@ -172,7 +172,6 @@ const struct gv_engine gv_engine_vllm = {
     .name = "vllm",
     .owned_by = {"vllm"},
     .metric_prefix = "vllm:",
-    .classify_path = "/classify",
     .continues_chat = true,
     .tokenize_member = "prompt",
     .read_metrics = read_metrics,

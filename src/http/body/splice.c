@@ -513,6 +513,24 @@ bool gv_splice_find(struct gv_slice object, const char *name, struct gv_slice *v
     return found && match(&scanner, '}');
 }
 
+bool gv_splice_find_set(struct gv_slice object, const char *name, struct gv_slice *value)
+{
+    struct gv_slice found;
+    bool is_set = gv_splice_find(object, name, &found) && !gv_slice_is(found, "null");
+    if (is_set) {
+        *value = found;
+    }
+    return is_set;
+}
+
+uint64_t gv_splice_number(struct gv_slice object, const char *name, uint64_t missing)
+{
+    struct gv_slice value;
+    uint64_t number = 0;
+    return gv_splice_find(object, name, &value) && gv_slice_to_u64(value, &number) ? number
+                                                                                   : missing;
+}
+
 size_t gv_splice_error(struct gv_slice text)
 {
     struct scanner scanner = {.at = text.data, .end = text.data + text.len};

@@ -154,7 +154,7 @@ static const char *protocol_name(enum gv_access_protocol protocol)
 
 static const char *api_label(uint32_t api)
 {
-    return api == GV_ACCESS_LOCAL ? "local" : gv_api_name((enum gv_api)api);
+    return api == GV_ACCESS_LOCAL ? "local" : gv_api_get((enum gv_api)api)->name;
 }
 
 static void count(struct gv_access *access, const struct gv_access_record *record)

@@ -45,7 +45,7 @@ bool gv_client_can_start(const struct gv_client *client)
     struct gv_slice body = gv_buf_slice(&client->body);
     struct gv_slice model;
     bool is_beginning = body.len >= GV_UPLOAD_FIRST_BYTES && body.len < 4 * GV_UPLOAD_FIRST_BYTES;
-    return is_beginning && client->route == GV_ROUTE_WORKER && client->api == GV_API_OTHER &&
+    return is_beginning && client->route == GV_ROUTE_WORKER && gv_api_get(client->api)->is_opaque &&
            client->request_problem == GV_PROBLEM_NONE && !gv_steering_may_be_object(body) &&
            (!gv_plan_needs_model(gv_proxy_view(client->proxy)) ||
             gv_form_find(gv_head_find(&client->head, "content-type"), body, "model", &model));
@@ -84,7 +84,7 @@ static enum gv_err send_on(struct gv_client *client, struct gv_slice bytes)
 static bool is_form_that_steers(struct gv_client *client, struct gv_slice bytes)
 {
     static const struct gv_slice form = GV_SLICE("multipart/");
-    if (client->steering == GV_STEERING_NONE || client->api != GV_API_OTHER) {
+    if (client->steering == GV_STEERING_NONE || !gv_api_get(client->api)->is_opaque) {
         return false;
     }
     struct gv_slice type = gv_head_find(&client->head, "content-type");

@@ -162,14 +162,13 @@ static enum gv_problem find_engine_route(struct gv_client *client, const struct 
 /* Set client->route and client->api. Returns why the path is refused, or GV_PROBLEM_NONE. */
 static enum gv_problem find_route(struct gv_client *client, const struct gv_head *head)
 {
-    client->api = GV_API_OTHER;
     client->asks_description = false;
     bool is_known = gv_api_find(head->path, &client->api);
     bool is_probe = gv_slice_is(head->path, "/health") || gv_slice_is(head->path, "/liveness") ||
                     gv_slice_is(head->path, "/readiness");
     if (head->method == GV_METHOD_OPTIONS) {
         client->route = GV_ROUTE_OPTIONS;
-    } else if (client->api != GV_API_OTHER) {
+    } else if (!gv_api_get(client->api)->is_opaque) {
         client->route = GV_ROUTE_WORKER;
     } else if (is_probe) {
         client->route = GV_ROUTE_PROBE;
@@ -187,7 +186,7 @@ static bool is_compressed(const struct gv_client *client, const struct gv_head *
 {
     struct gv_slice coding = gv_head_find(head, "content-encoding");
     bool has_body = head->chunked || head->content_length > 0;
-    bool is_read = client->route != GV_ROUTE_WORKER || client->api != GV_API_OTHER ||
+    bool is_read = client->route != GV_ROUTE_WORKER || !gv_api_get(client->api)->is_opaque ||
                    client->steering != GV_STEERING_NONE;
     return has_body && is_read && coding.len > 0 &&
            !gv_slice_equal_nocase(coding, gv_slice_text("identity"));
@@ -215,7 +214,7 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
     if (problem != GV_PROBLEM_NONE) {
         return problem;
     }
-    if (client->route == GV_ROUTE_WORKER && client->api != GV_API_OTHER &&
+    if (client->route == GV_ROUTE_WORKER && !gv_api_get(client->api)->is_opaque &&
         head->method != GV_METHOD_POST) {
         return GV_PROBLEM_BAD_METHOD;
     }
@@ -226,7 +225,7 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
     if (head->method == GV_METHOD_OTHER) {
         return GV_PROBLEM_BAD_METHOD;
     }
-    if (client->route == GV_ROUTE_WORKER && client->tenant != NULL && !gv_path_is_harmless(head) &&
+    if (client->route == GV_ROUTE_WORKER && client->tenant != NULL && !gv_api_is_harmless(head) &&
         !is_opened_to_tenants(client, head)) {
         client->problem_detail = "a tenant reaches only the paths that are known to be harmless, "
                                  "and those that the router's --open-tenant-paths lists";
@@ -272,28 +271,7 @@ const char *gv_request_head_tenant(const struct gv_client *client)
 
 static const char *id_prefix(const struct gv_client *client)
 {
-    if (client->route != GV_ROUTE_WORKER) {
-        return "req-";
-    }
-    switch (client->api) {
-    case GV_API_CHAT:
-        return "chatcmpl-";
-    case GV_API_COMPLETIONS:
-        return "cmpl-";
-    case GV_API_GENERATE:
-        return "gnt-";
-    case GV_API_RESPONSES:
-        return "resp-";
-    case GV_API_MESSAGES:
-        return "msg_";
-    case GV_API_EMBEDDINGS:
-    case GV_API_RERANK:
-    case GV_API_CLASSIFY:
-    case GV_API_OTHER:
-    case GV_API_COUNT:
-        break;
-    }
-    return "req-";
+    return client->route == GV_ROUTE_WORKER ? gv_api_get(client->api)->id_prefix : "req-";
 }
 
 static const struct gv_head no_head = {.method = GV_METHOD_OTHER};
@@ -355,8 +333,8 @@ static const char *allowed_methods(const struct gv_client *client)
 {
     switch (client->route) {
     case GV_ROUTE_WORKER:
-        return client->api != GV_API_OTHER ? "POST, OPTIONS"
-                                           : "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS";
+        return !gv_api_get(client->api)->is_opaque ? "POST, OPTIONS"
+                                                   : "GET, HEAD, POST, PUT, PATCH, DELETE, OPTIONS";
     case GV_ROUTE_PROBE:
         return "GET, HEAD, OPTIONS";
     case GV_ROUTE_LOCAL:

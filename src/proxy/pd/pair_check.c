@@ -60,6 +60,6 @@ enum gv_handover gv_pair_check_handover(struct gv_request *request, struct gv_sl
     if (!hands_over && strcmp(config->pd_protocol, "vllm") == 0) {
         report_lost_prefill(request);
     }
-    gv_cached_tokens_begin(&request->cached_tokens, answer);
+    gv_cached_tokens_begin(&request->cached_tokens, request->client->api, answer);
     return gv_mooncake_is_used(config) ? GV_HANDOVER_ASK : GV_HANDOVER_READY;
 }

@@ -1,7 +1,6 @@
 /* broken_answer.c - see broken_answer.h. */
 #include "proxy/request/broken_answer.h"
 
-#include "grapevine/http/splice.h"
 #include "grapevine/net/work_queue.h"
 #include "proxy/request/leg_failure.h"
 #include "proxy/response/reply.h"
@@ -79,40 +78,11 @@ bool gv_broken_answer_move(struct gv_request *request, enum gv_cause cause)
 
 /* ---- errors inside a stream ---- */
 
-static const char error_start[] = "data: {\"error\"";
-
-/* Is it the engine's fault? Errors of the request have codes below 500. */
-static bool is_failure(struct gv_slice event)
-{
-    struct gv_slice json = gv_slice_trim(gv_slice_of(event.data + 5, event.len - 5));
-    struct gv_slice error;
-    struct gv_slice code;
-    uint64_t number = 0;
-    while (json.len > 0 && json.data[json.len - 1] <= ' ') {
-        json.len -= 1;
-    }
-    return gv_splice_find(json, "error", &error) &&
-           !(gv_splice_find(error, "code", &code) && gv_slice_to_u64(code, &number) &&
-             number < 500);
-}
-
 size_t gv_broken_answer_find_error(const struct gv_request *request, struct gv_slice bytes)
 {
-    static const char done[] = "data: [DONE]\n\n";
-    size_t len = sizeof done - 1;
-    bool is_last = bytes.len > len && memcmp(bytes.data + bytes.len - len, done, len) == 0;
-    if (request->continuation.state == GV_CONTINUATION_OFF ||
-        (!is_last && !gv_slice_starts_with(bytes, error_start))) {
-        return SIZE_MAX; /* so it is with almost all reads */
-    }
-    struct gv_slice rest = bytes;
-    struct gv_slice event;
-    while (gv_stream_event_next(&rest, &event)) {
-        if (gv_slice_starts_with(event, error_start) && is_failure(event)) {
-            return (size_t)(event.data - bytes.data);
-        }
-    }
-    return SIZE_MAX;
+    return request->continuation.state == GV_CONTINUATION_OFF
+               ? SIZE_MAX
+               : gv_stream_event_find_failure(request->client->api, bytes);
 }
 
 /* ---- memory ---- */

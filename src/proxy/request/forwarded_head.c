@@ -3,7 +3,6 @@
 
 #include "grapevine/base/text.h"
 #include "grapevine/config/key_file.h"
-#include "grapevine/engines/engine.h"
 #include "grapevine/http/forward.h"
 #include "grapevine/http/writer.h"
 #include "proxy/request/upload.h"
@@ -15,30 +14,11 @@ static const char rank_header[] = "X-Data-Parallel-Rank";
 
 void gv_forwarded_head_begin(struct gv_request *request)
 {
-    /* vLLM puts its own prefix in front of the id, whether there is one already or not. */
-    static const char *const prefixes[] = {"chatcmpl-", "cmpl-"};
-    const char *id = request->client->request_id;
-    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
-        size_t len = strlen(prefixes[i]);
-        id += strncmp(id, prefixes[i], len) == 0 ? len : 0;
-    }
+    const char *id = gv_api_bare_id(request->client->request_id);
     _Static_assert(sizeof request->attempt_id >= GV_REQUEST_ID_BYTES + 17, "a dash and 16 digits");
     char *at = stpcpy(stpcpy(request->attempt_id, id), "-");
     gv_text_hex(gv_prng_next(&request->proxy->prng), 16, at);
     at[16] = '\0';
-}
-
-/* The path that the engine has for this API, where there is only one. */
-static struct gv_slice path_of(const struct gv_request *request, const struct gv_worker *worker)
-{
-    const struct gv_engine *engine = gv_engine_find(worker->runtime);
-    const char *only = NULL;
-    if (request->client->api == GV_API_RERANK) {
-        only = engine->rerank_path;
-    } else if (request->client->api == GV_API_CLASSIFY) {
-        only = engine->classify_path;
-    }
-    return only != NULL ? gv_slice_text(only) : request->client->head.path;
 }
 
 /* The request target: the client's, with the engine's path, behind the path prefix of the worker's
@@ -49,7 +29,7 @@ static enum gv_err append_request_line(const struct gv_request *request,
 {
     const struct gv_head *head = &request->client->head;
     struct gv_slice authority = gv_slice_text(uri->authority);
-    struct gv_slice path = path_of(request, worker);
+    struct gv_slice path = gv_api_engine_path(request->client->api, worker->runtime, head->path);
     if (uri->prefix[0] == '\0' && path.data == head->path.data) {
         return gv_writer_request(out, head->method_text, head->target, authority);
     }
@@ -83,8 +63,9 @@ static enum gv_err append_forwarded(const struct gv_request *request,
     bool hides_key = gv_request_head_hides_key(request->client);
     bool strict = request->proxy->shared->config->header_policy_strict != 0;
     enum gv_err err = GV_OK;
-    struct gv_slice type = request->client->api == GV_API_OTHER ? gv_head_find(head, "content-type")
-                                                                : gv_slice_text("application/json");
+    struct gv_slice type = gv_api_get(request->client->api)->is_opaque
+                               ? gv_head_find(head, "content-type")
+                               : gv_slice_text("application/json");
     if (strict && type.len > 0) {
         err = gv_writer_header(out, gv_slice_text("Content-Type"), type);
     }

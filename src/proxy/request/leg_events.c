@@ -1,7 +1,6 @@
 /* leg_events.c - see leg_events.h. */
 #include "proxy/request/leg_events.h"
 
-#include "grapevine/api/rerank.h"
 #include "grapevine/http/date.h"
 #include "proxy/pd/merged_response.h"
 #include "proxy/pd/mooncake.h"
@@ -104,7 +103,7 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
     if (!is_success) {
         request->continuation.doubt = GV_CUT_REFUSED;
     }
-    if (head->status == 404 && request->client->api != GV_API_OTHER &&
+    if (head->status == 404 && !gv_api_get(request->client->api)->is_opaque &&
         request->plan.model.len > 0) {
         /* The engine may have unloaded an adapter. */
         gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
@@ -167,7 +166,7 @@ static void pass_whole(struct gv_request *request, uint32_t i, struct gv_slice b
     }
     bytes = gv_held_response_add(&request->held, bytes);
     if (bytes.len > 0) {
-        gv_usage_feed(&request->usage, bytes);
+        gv_usage_feed(&request->usage, request->client->api, bytes);
         pass_on(request, i, bytes);
     }
 }
@@ -180,10 +179,10 @@ static void relay_body(struct gv_request *request, uint32_t i, struct gv_slice b
     }
     bytes = gv_cached_tokens_correct(&request->cached_tokens, bytes, &request->proxy->corrected);
     if (request->is_merging && i == GV_LEG_DECODE) {
-        gv_usage_feed(&request->usage, bytes);
+        gv_usage_feed(&request->usage, request->client->api, bytes);
         gv_merged_response_body(request, bytes);
     } else if (request->is_collecting) {
-        gv_usage_feed(&request->usage, bytes);
+        gv_usage_feed(&request->usage, request->client->api, bytes);
         if (gv_collected_response_body(request, bytes) != GV_OK) {
             gv_leg_events_broke(request, i, GV_CAUSE_BAD); /* larger than any engine's response */
         }

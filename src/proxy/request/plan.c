@@ -141,36 +141,6 @@ static bool wants_pair(const struct gv_proxy_shared *shared, const struct gv_reg
     return !alone && serves_pairs(view, model);
 }
 
-/* How requests of an API are served where there are only pairs of prefill and decode workers. */
-enum pair_use {
-    PAIR_BOTH = 0, /* by a pair */
-    PAIR_ONE,      /* by one of them alone */
-    PAIR_NONE      /* not at all */
-};
-
-/* Of vLLM, only these APIs hand a KV cache over. Its decode workers compute a prompt themselves
- * when none was handed over. */
-static enum pair_use pair_use_of(enum gv_api api, bool is_sequential)
-{
-    switch (api) {
-    case GV_API_CHAT:
-    case GV_API_COMPLETIONS:
-    case GV_API_GENERATE:
-    case GV_API_RERANK:
-        return PAIR_BOTH;
-    case GV_API_RESPONSES:
-    case GV_API_MESSAGES:
-        return is_sequential ? PAIR_ONE : PAIR_BOTH;
-    case GV_API_OTHER:
-        return PAIR_ONE;
-    case GV_API_EMBEDDINGS:
-    case GV_API_CLASSIFY:
-    case GV_API_COUNT:
-        break;
-    }
-    return PAIR_NONE;
-}
-
 /* Fingerprints of the prompt up to the last answer in it: a number of whole blocks, which are those
  * of the chain, and usually a part of the next one. */
 static enum gv_err hash_asked(struct gv_plan_leg *leg, const struct gv_proxy_shared *shared,
@@ -280,10 +250,11 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
                          const struct gv_prompt *prompt, struct gv_slice body,
                          enum gv_problem *problem)
 {
+    const struct gv_api_spec *spec = gv_api_get(api);
     const char *default_model = "";
     struct named_model model = resolve_model(shared, view, prompt->model);
     if (model.routed.len == 0 && !find_default_model(view, &default_model)) {
-        if (api != GV_API_OTHER) {
+        if (!spec->is_opaque) {
             *problem = GV_PROBLEM_MISSING_MODEL;
             return GV_EINVAL;
         }
@@ -303,18 +274,13 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     plan->max_tokens = prompt->max_tokens;
     plan->leg_count = 1;
     if (wants_pair(shared, view, model.routed)) {
-        switch (pair_use_of(api, is_sequential)) {
-        case PAIR_BOTH:
+        if (spec->pair_use == GV_PAIR_USE_BOTH ||
+            (spec->pair_use == GV_PAIR_USE_CONCURRENT && !is_sequential)) {
             plan->leg_count = 2;
-            break;
-        case PAIR_ONE:
+        } else if (spec->pair_use != GV_PAIR_USE_NONE) {
             single = is_sequential ? GV_POOL_DECODE : GV_POOL_PREFILL;
-            break;
-        case PAIR_NONE:
-            if (model.is_unlisted && has_departed(shared, model.routed)) {
-                break; /* a regular worker may have served it */
-            }
-            *problem = GV_PROBLEM_NOT_IMPLEMENTED;
+        } else if (!model.is_unlisted || !has_departed(shared, model.routed)) {
+            *problem = GV_PROBLEM_NOT_IMPLEMENTED; /* no regular worker has served it either */
             return GV_EINVAL;
         }
     }

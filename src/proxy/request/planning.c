@@ -213,7 +213,7 @@ static bool is_json(const struct gv_request *request)
     const struct gv_head *head = &request->client->head;
     struct gv_slice body = gv_buf_slice(&request->body);
     enum gv_api api;
-    if (request->client->api != GV_API_OTHER) {
+    if (!gv_api_get(request->client->api)->is_opaque) {
         return true;
     }
     if (request->client->steering != GV_STEERING_NONE) {

@@ -12,7 +12,6 @@
  * the end of the loop's turn, and until then every function here may be called with it: the state
  * machine ignores the events.
  */
-#include "grapevine/api/rerank.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/date.h"
@@ -313,7 +312,7 @@ static struct gv_request *new_request(struct gv_client *client)
     gv_buf_init(&request->decode_body, GV_MEM_BUFFER, SIZE_MAX / 2);
     gv_merge_init(&request->merge);
     gv_buffered_response_init(&request->rewritten);
-    gv_buf_init(&request->collected, GV_MEM_BUFFER, GV_RERANK_BYTES_MAX);
+    gv_buf_init(&request->collected, GV_MEM_BUFFER, GV_API_REWRITTEN_BYTES_MAX);
     gv_held_response_init(&request->held, config->held_response_bytes);
     gv_buffered_response_init(&request->buffered);
     uint32_t attempts = config->disable_retries ? 1 : config->retry_max;

@@ -45,11 +45,9 @@ static void add_rank(struct additions *additions, uint32_t place, const char *na
     }
 }
 
-/* /v1/responses and /v1/messages have no field for it. */
 static bool takes_rid(const struct gv_request *request, const struct gv_engine *engine)
 {
-    bool has_field =
-        request->client->api != GV_API_RESPONSES && request->client->api != GV_API_MESSAGES;
+    bool has_field = gv_api_get(request->client->api)->takes_rid;
     return has_field && engine->abort_path != NULL && request->plan.batch_size == 0;
 }
 
@@ -110,12 +108,12 @@ static enum gv_err make_single(struct gv_request *request, const struct gv_worke
     const struct gv_engine *engine = gv_engine_find(worker->runtime);
     struct additions additions = {.count = 0};
     leg->body = gv_buf_slice(&request->body);
-    if (request->client->api == GV_API_OTHER) {
+    if (gv_api_get(request->client->api)->is_opaque) {
         return GV_OK; /* its fields are not known; it need not even be JSON */
     }
     if (engine->takes_rank_field) {
-        bool is_new = request->client->api == GV_API_MESSAGES; /* younger than the first name */
-        add_rank(&additions, 0, is_new ? "routed_dp_rank" : "data_parallel_rank", rank_of(leg));
+        const char *name = gv_api_get(request->client->api)->rank_field;
+        add_rank(&additions, 0, name != NULL ? name : "data_parallel_rank", rank_of(leg));
     }
     bool wanted = additions.count > 0 || request->proxy->shared->config->abort_requests;
     if (wanted && takes_rid(request, engine)) {

@@ -14,6 +14,7 @@
 
 #include "grapevine/api/cached_tokens.h"
 #include "grapevine/api/merge.h"
+#include "grapevine/api/stored.h"
 #include "grapevine/api/usage.h"
 #include "grapevine/upstream/upstream.h"
 #include "proxy/proxy_internal.h"
@@ -48,15 +49,6 @@ struct gv_leg {
     struct gv_slice front; /* the beginning of the body, when fields are added; sent with `head` */
     struct gv_slice body;  /* what follows; both are borrowed from buffers of the request */
     struct gv_slice rid;   /* raw JSON: the request id at the engine; empty: none */
-};
-
-/* The id of a response that the engine stores, while it arrives; see stored_response.h. */
-struct gv_new_id {
-    char text[128];
-    uint8_t len;
-    uint8_t matched;     /* characters of what precedes the id */
-    uint16_t seen_bytes; /* of the response */
-    bool is_read;        /* nothing more is looked for */
 };
 
 /* A body that is sent while it arrives, see upload.h. All zero: it arrived before. */

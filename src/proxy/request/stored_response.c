@@ -1,39 +1,9 @@
 /* stored_response.c - see stored_response.h. */
 #include "proxy/request/stored_response.h"
 
-#include "grapevine/api/path.h"
 #include "grapevine/base/mem.h"
 #include "proxy/request/abort.h"
 #include <stdio.h>
-
-/* Collections of what engines store. */
-static const char *const folders[] = {"/v1/responses/", "/v1/videos/"};
-#define FOLDER_COUNT (sizeof folders / sizeof folders[0])
-
-/* ---- ids ---- */
-
-static bool is_id(struct gv_slice text)
-{
-    return text.len <= GV_STORED_ID_BYTES_MAX && gv_path_is_id(text);
-}
-
-/* What the request names: the id, and the folder that it is in. false: nothing. */
-static bool find_named(const struct gv_request *request, struct gv_slice *id, const char **folder)
-{
-    struct gv_slice path = request->client->head.path;
-    *id = request->prompt.previous;
-    *folder = folders[0];
-    for (size_t i = 0; i < FOLDER_COUNT && id->len == 0; i++) {
-        if (gv_slice_starts_with(path, folders[i])) {
-            size_t from = strlen(folders[i]);
-            const uint8_t *slash = memchr(path.data + from, '/', path.len - from);
-            size_t to = slash == NULL ? path.len : (size_t)(slash - path.data);
-            *id = gv_slice_of(path.data + from, to - from);
-            *folder = folders[i];
-        }
-    }
-    return id->len > 0 && is_id(*id);
-}
 
 /* The key of the fingerprint is none of a trie, so no prompt has the same one. */
 static uint64_t fingerprint_of(const struct gv_proxy_shared *shared, struct gv_slice id)
@@ -127,51 +97,20 @@ static const struct gv_worker *look_up(const struct gv_proxy_shared *shared,
 
 bool gv_stored_response_is_made(const struct gv_request *request)
 {
-    const struct gv_head *head = &request->client->head;
-    bool is_made = gv_slice_is(head->path, "/v1/responses") ||
-                   (head->method == GV_METHOD_POST && gv_slice_is(head->path, "/v1/videos"));
-    return is_made && request->legs[request->retry.answer_leg].answer.status / 100 == 2;
-}
-
-/* Read one byte of the response. true: the id is complete. The id of the response is the value of
- * its first member "id", also in the first event of a stream. */
-static bool read_id(struct gv_new_id *id, uint8_t byte)
-{
-    static const char name[] = "\"id\"";
-    const uint8_t name_end = sizeof name - 1;
-    if (id->matched < name_end) {
-        id->matched = byte == (uint8_t)name[id->matched] ? (uint8_t)(id->matched + 1)
-                                                         : (uint8_t)(byte == '"');
-    } else if (id->matched == name_end) { /* between the name and the quote of its value */
-        id->matched = byte == '"'                  ? (uint8_t)(name_end + 1)
-                      : byte == ':' || byte == ' ' ? name_end
-                                                   : 0;
-    } else if (byte == '"') {
-        return true;
-    } else if (id->len < sizeof id->text) {
-        id->text[id->len++] = (char)byte;
-    } else {
-        id->is_read = true; /* longer than any engine's */
-    }
-    return false;
+    return gv_stored_is_made(request->client->api, &request->client->head) &&
+           request->legs[request->retry.answer_leg].answer.status / 100 == 2;
 }
 
 void gv_stored_response_feed(struct gv_request *request, struct gv_slice bytes)
 {
-    struct gv_new_id *id = &request->new_id;
-    for (size_t i = 0; i < bytes.len && !id->is_read; i++) {
-        if (read_id(id, bytes.data[i])) {
-            const struct gv_leg *leg = &request->legs[request->retry.answer_leg];
-            const struct gv_worker *worker =
-                gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
-            struct gv_slice text = gv_slice_of(id->text, id->len);
-            id->is_read = true;
-            if (worker != NULL && is_id(text)) {
-                record(request->proxy, worker, text);
-            }
+    struct gv_slice id;
+    if (gv_stored_read_id(&request->new_id, bytes, &id)) {
+        const struct gv_leg *leg = &request->legs[request->retry.answer_leg];
+        const struct gv_worker *worker =
+            gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
+        if (worker != NULL) {
+            record(request->proxy, worker, id);
         }
-        id->seen_bytes += 1;
-        id->is_read = id->is_read || id->seen_bytes >= GV_STORED_SCAN_BYTES;
     }
 }
 
@@ -292,8 +231,9 @@ bool gv_stored_response_find(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
     struct gv_slice id;
-    const char *folder;
-    if (!find_named(request, &id, &folder)) {
+    const char *collection = gv_stored_find(request->client->api, request->client->head.path,
+                                            request->prompt.previous, &id);
+    if (collection == NULL) {
         return false;
     }
     const struct gv_worker *worker = look_up(proxy->shared, gv_proxy_view(proxy), id);
@@ -308,7 +248,7 @@ bool gv_stored_response_find(struct gv_request *request)
     }
     lookup->request = request;
     lookup->view = gv_registry_acquire(proxy->shared->registry);
-    snprintf(lookup->path, sizeof lookup->path, "%s%.*s", folder, (int)id.len,
+    snprintf(lookup->path, sizeof lookup->path, "%s/%.*s", collection, (int)id.len,
              (const char *)id.data);
     for (uint32_t i = 0; i < GV_STORED_ASKED_MAX; i++) {
         lookup->questions[i].lookup = lookup;

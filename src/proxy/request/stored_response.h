@@ -17,8 +17,6 @@
 
 #include "proxy/request/request_internal.h"
 
-#define GV_STORED_ID_BYTES_MAX 128   /* of an id; longer ones are not looked up */
-#define GV_STORED_SCAN_BYTES   4096u /* of a response: its id is among the first */
 #define GV_STORED_ASKED_MAX    64u   /* engines that are asked at a time for one request */
 #define GV_STORED_MODELS_MAX   256u  /* in whose tries an id is looked up */
 #define GV_STORED_ASK_LIMIT_MS 3000u /* for the answer of one engine */

@@ -2,7 +2,6 @@
 #include "proxy/response/collected_response.h"
 
 #include "grapevine/api/description.h"
-#include "grapevine/api/rerank.h"
 
 /* The engine's headers are about a body that the client does not get. */
 static void set_json_head(struct gv_head *answer)
@@ -19,7 +18,7 @@ void gv_collected_response_begin(struct gv_request *request, const struct gv_hea
         request->rewritten.answer = *head;
         set_json_head(&request->rewritten.answer);
         request->is_collecting = true;
-    } else if (request->client->api == GV_API_RERANK && head->status == 200) {
+    } else if (gv_api_get(request->client->api)->rewrite != NULL && head->status == 200) {
         request->is_collecting = gv_head_find(head, "content-encoding").data == NULL &&
                                  gv_buffered_response_head(&request->rewritten, head) == GV_OK;
     }
@@ -36,8 +35,9 @@ enum gv_err gv_collected_response_end(struct gv_request *request, struct gv_buf 
     enum gv_err err =
         request->client->asks_description
             ? gv_description_answer(&request->rewritten.answer.status, body, out)
-            : gv_rerank_build(gv_buf_slice(&request->body), body, request->client->request_id,
-                              gv_clock_wall_ms() / 1000, out);
+            : gv_api_get(request->client->api)
+                  ->rewrite(gv_buf_slice(&request->body), body, request->client->request_id,
+                            gv_clock_wall_ms() / 1000, out);
     request->rewritten.answer.chunked = false;
     request->rewritten.answer.has_content_length = true;
     request->rewritten.answer.content_length = out->len;

@@ -1,6 +1,6 @@
 /*
  * collected_response.h - collects a response of an engine that is rewritten as a whole: the scores
- * for a rerank request (rerank.h), or the engine's description of itself (description.h).
+ * for a rerank request (api.h), or the engine's description of itself (description.h).
  *
  * Who may call: leg_events.c, reply.c. One thread.
  */
@@ -18,7 +18,7 @@ GV_MUST_USE enum gv_err gv_collected_response_body(struct gv_request *request,
                                                    struct gv_slice bytes);
 
 /** The response is complete: append the body for the client to `out`.
- * Errors: as gv_rerank_build() and gv_description_answer(). */
+ * Errors: as gv_api_rewrite_fn and gv_description_answer(). */
 GV_MUST_USE enum gv_err gv_collected_response_end(struct gv_request *request, struct gv_buf *out);
 
 /** Replace an engine's answer to a request for its description, which was buffered for a retry, by

@@ -10,8 +10,6 @@
 
 #define STAY_MS 1000u /* between two tries to leave a worker that is being removed */
 
-static const char done[] = "data: [DONE]\n\n";
-
 /* ---- the beginning ---- */
 
 static bool is_stream(const struct gv_head *head)
@@ -24,17 +22,15 @@ static bool is_stream(const struct gv_head *head)
 static enum gv_cut_reason judge_request(const struct gv_request *request)
 {
     const struct gv_plan *plan = &request->plan;
-    enum gv_api api = request->client->api;
-    bool is_known = api == GV_API_CHAT || api == GV_API_COMPLETIONS || api == GV_API_GENERATE;
-    bool is_batch = plan->batch_size > (api == GV_API_COMPLETIONS ? 1 : 0);
+    const struct gv_stream_format *format = gv_api_get(request->client->api)->stream;
     const char *wanted = request->proxy->shared->config->stream_continuation;
     if (wanted == NULL || strcmp(wanted, "on") != 0 || request->retry.limits.max_attempts == 1) {
         return GV_CUT_OFF;
     }
-    if (!is_known || !plan->stream) {
+    if (format == NULL || !plan->stream) {
         return GV_CUT_FORMAT;
     }
-    if (request->prompt.several_answers || is_batch) {
+    if (request->prompt.several_answers || plan->batch_size > format->batch_max) {
         return GV_CUT_SAMPLES;
     }
     return request->prompt.logprobs ? GV_CUT_LOGPROBS : GV_CUT_NONE;
@@ -54,7 +50,8 @@ void gv_continuation_begin(struct gv_request *request, const struct gv_head *hea
     gv_transcript_deinit(&continuation->transcript); /* of an attempt that failed */
     gv_transcript_init(&continuation->transcript, request->client->api,
                        request->proxy->shared->config->continuation_stream_bytes);
-    if (reason == GV_CUT_NONE && request->client->api == GV_API_COMPLETIONS) {
+    if (reason == GV_CUT_NONE &&
+        gv_api_get(request->client->api)->stream->limits.default_tokens > 0) {
         const struct gv_worker *worker = find_worker(request);
         continuation->has_no_default_limit =
             worker != NULL && gv_engine_find(worker->runtime)->has_no_default_limit;
@@ -158,10 +155,7 @@ static enum gv_cut_reason write_body(struct gv_request *request)
         gv_buf_clear(&request->pair_members);
         err = gv_pair_split(&request->body, &request->pair_members);
     }
-    return err == GV_OK       ? GV_CUT_NONE
-           : err == GV_EINVAL ? GV_CUT_PROMPT
-           : err == GV_ENOMEM ? GV_CUT_MEMORY
-                              : GV_CUT_SIZE;
+    return err == GV_EINVAL ? GV_CUT_PROMPT : gv_cut_reason_of(err);
 }
 
 static enum gv_cut_reason judge(struct gv_request *request)
@@ -198,35 +192,22 @@ bool gv_continuation_is_possible(struct gv_request *request)
 bool gv_continuation_is_complete(const struct gv_request *request, struct gv_slice *end)
 {
     const struct gv_continuation *continuation = &request->continuation;
-    const struct gv_transcript *transcript = &continuation->transcript;
-    if (continuation->state == GV_CONTINUATION_OFF || continuation->resumption == NULL) {
-        return false;
-    }
-    *end = gv_slice_text(transcript->is_done ? "" : done);
-    return transcript->is_done ||
-           (transcript->has_finish &&
-            (transcript->has_usage ||
-             !gv_continued_body_wants_usage(&continuation->resumption->original)));
+    return continuation->state != GV_CONTINUATION_OFF && continuation->resumption != NULL &&
+           gv_continued_body_is_answered(&continuation->resumption->original,
+                                         &continuation->transcript, end);
 }
 
 bool gv_continuation_has_end(struct gv_request *request)
 {
     struct gv_continuation *continuation = &request->continuation;
-    struct gv_transcript *transcript = &continuation->transcript;
-    struct gv_slice unread = gv_buf_slice(&transcript->unread);
-    size_t len = sizeof done - 1;
-    if (continuation->state == GV_CONTINUATION_OFF ||
-        (unread.len >= len && memcmp(unread.data + unread.len - len, done, len) == 0)) {
-        return true;
-    }
-    /* Not every engine sends [DONE], and what cannot be read is left as it is. */
-    return !gv_transcript_read(transcript) || transcript->is_done || transcript->has_finish ||
-           transcript->names.len == 0;
+    return continuation->state == GV_CONTINUATION_OFF ||
+           gv_transcript_has_end(&continuation->transcript);
 }
 
 bool gv_continuation_allows(const struct gv_request *request, const struct gv_worker *worker)
 {
-    if (!request->retry.has_begun || request->client->api != GV_API_CHAT) {
+    const struct gv_stream_format *format = gv_api_get(request->client->api)->stream;
+    if (!request->retry.has_begun || format == NULL || !format->is_templated) {
         return true;
     }
     const struct gv_engine *engine = gv_engine_find(worker->runtime);

@@ -151,14 +151,6 @@ void gv_trace_end_leg(struct gv_request *request, const struct gv_leg *leg)
 
 static void describe_inference(const struct gv_request *request, struct gv_otlp_attributes *to)
 {
-    static const char *const operations[GV_API_COUNT] = {
-        [GV_API_CHAT] = "chat",
-        [GV_API_RESPONSES] = "chat",
-        [GV_API_MESSAGES] = "chat",
-        [GV_API_COMPLETIONS] = "text_completion",
-        [GV_API_GENERATE] = "text_completion",
-        [GV_API_EMBEDDINGS] = "embeddings",
-    };
     static const char *const counts[GV_USAGE_COUNT] = {
         [GV_USAGE_CACHED] = "gen_ai.usage.cache_read.input_tokens",
         [GV_USAGE_PROMPT] = "gen_ai.usage.input_tokens",
@@ -166,7 +158,7 @@ static void describe_inference(const struct gv_request *request, struct gv_otlp_
     };
     enum gv_pool pool;
     struct gv_slice model;
-    gv_otlp_add_text(to, "gen_ai.operation.name", operations[request->client->api]);
+    gv_otlp_add_text(to, "gen_ai.operation.name", gv_api_get(request->client->api)->operation);
     if (request->planned &&
         gv_key_split(gv_slice_text(request->plan.legs[0].key), &pool, &model) == GV_OK) {
         gv_otlp_add_bytes(to, "gen_ai.request.model", model);
@@ -192,7 +184,7 @@ void gv_trace_end(struct gv_request *request, const struct gv_access_record *rec
 {
     /* Other paths may hold ids, and the names of spans must be few. */
     char name[64];
-    int route_len = record->api != GV_API_OTHER ? (int)record->path.len : 0;
+    int route_len = gv_api_get(request->client->api)->is_opaque ? 0 : (int)record->path.len;
     (void)snprintf(name, sizeof name, "%s%s%.*s", gv_method_name(request->client->head.method),
                    route_len > 0 ? " " : "", route_len, (const char *)record->path.data);
     struct gv_otlp_attributes attributes = {.count = 0};

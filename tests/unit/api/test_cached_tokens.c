@@ -11,7 +11,7 @@ static void expect_with(const char *prefill, const char *decode, size_t split, c
     size_t len = strlen(decode);
     gv_buf_init(&copy, GV_MEM_BUFFER, 1024);
     if (prefill != NULL) {
-        gv_cached_tokens_begin(&tokens, gv_slice_text(prefill));
+        gv_cached_tokens_begin(&tokens, GV_API_CHAT, gv_slice_text(prefill));
     }
     for (size_t from = 0; from < len; from = from == 0 && split > 0 ? split : len) {
         size_t to = from == 0 && split > 0 ? split : len;
@@ -55,5 +55,5 @@ static void other_text_is_left_alone(void)
     expect_with("{\"cached_tokens\":1000}", "{\"cached_tokens\":64}", 0, "{\"cached_tokens\":64}");
 }
 
-GV_SUITE("proxy/cached_tokens", GV_CASE(number_of_prefill_replaces_that_of_decode),
+GV_SUITE("api/cached_tokens", GV_CASE(number_of_prefill_replaces_that_of_decode),
          GV_CASE(missing_number_of_prefill_means_zero), GV_CASE(other_text_is_left_alone))

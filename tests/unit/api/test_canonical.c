@@ -198,7 +198,7 @@ static void long_token_lists_are_equal_with_and_without_spaces(void)
     fixture_free(&f);
 }
 
-GV_SUITE("http/canonical", GV_CASE(spaces_between_json_tokens_do_not_matter),
+GV_SUITE("api/canonical", GV_CASE(spaces_between_json_tokens_do_not_matter),
          GV_CASE(long_token_lists_are_equal_with_and_without_spaces),
          GV_CASE(one_prompt_has_one_canonical_text_however_it_is_escaped),
          GV_CASE(what_cannot_be_decoded_stays_escaped_in_one_way),

@@ -105,7 +105,7 @@ static void an_error_or_another_format_is_replaced(void)
     }
 }
 
-GV_SUITE("http/description", GV_CASE(numbers_switches_and_listed_texts_stay),
+GV_SUITE("api/description", GV_CASE(numbers_switches_and_listed_texts_stay),
          GV_CASE(every_other_text_is_redacted),
          GV_CASE(a_listed_text_is_redacted_if_it_has_credentials),
          GV_CASE(a_key_is_redacted_whatever_its_type), GV_CASE(nesting_is_followed_up_to_its_limit),

@@ -155,7 +155,7 @@ static void the_body_of_any_other_path_may_be_anything(void)
     fixture_free(&f);
 }
 
-GV_SUITE("http/dialog", GV_CASE(one_dialog_has_one_canonical_prompt_in_every_api),
+GV_SUITE("api/dialog", GV_CASE(one_dialog_has_one_canonical_prompt_in_every_api),
          GV_CASE(an_input_text_is_the_message_of_a_user),
          GV_CASE(the_last_of_two_system_prompts_counts),
          GV_CASE(a_line_for_billing_is_no_part_of_the_prompt),

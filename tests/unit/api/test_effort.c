@@ -40,5 +40,5 @@ static void many_items_of_any_kind_are_slow(void)
     }
 }
 
-GV_SUITE("http/effort", GV_CASE(text_is_quick_up_to_the_limit_of_bytes),
+GV_SUITE("api/effort", GV_CASE(text_is_quick_up_to_the_limit_of_bytes),
          GV_CASE(many_items_of_any_kind_are_slow))

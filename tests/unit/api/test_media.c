@@ -136,7 +136,7 @@ static void images_that_a_tool_returns_are_no_longer_than_others(void)
     fixture_free(&f);
 }
 
-GV_SUITE("http/media", GV_CASE(images_that_a_tool_returns_are_no_longer_than_others),
+GV_SUITE("api/media", GV_CASE(images_that_a_tool_returns_are_no_longer_than_others),
          GV_CASE(image_stands_where_the_text_has_its_placeholder),
          GV_CASE(image_stands_where_the_tokens_have_its_placeholder),
          GV_CASE(each_prompt_of_a_batch_has_its_own_images),

@@ -117,7 +117,7 @@ static void failed_allocation_leaves_the_response_unchanged(void)
     }
 }
 
-GV_SUITE("proxy/merge", GV_CASE(prefill_logprobs_are_put_before_those_of_decode),
+GV_SUITE("api/merge", GV_CASE(prefill_logprobs_are_put_before_those_of_decode),
          GV_CASE(batch_items_are_matched_by_index), GV_CASE(every_event_is_merged),
          GV_CASE(unknown_content_is_unchanged),
          GV_CASE(failed_allocation_leaves_the_response_unchanged))

@@ -109,7 +109,7 @@ static void vllm_body_is_split_into_what_changes_and_the_rest(void)
     gv_buf_deinit(&prefill);
 }
 
-GV_SUITE("proxy/pair", GV_CASE(vllm_body_is_split_into_what_changes_and_the_rest),
+GV_SUITE("api/pair", GV_CASE(vllm_body_is_split_into_what_changes_and_the_rest),
          GV_CASE(vllm_prefill_generates_one_token_and_keeps_the_cache),
          GV_CASE(vllm_decode_gets_the_kv_transfer_params_of_prefill_only),
          GV_CASE(single_prompt_gets_one_room_and_a_missing_port_is_null),

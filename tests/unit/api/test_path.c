@@ -143,7 +143,7 @@ static void everything_else_goes_to_one_worker(void)
     }
 }
 
-GV_SUITE("http/path", GV_CASE(one_path_has_one_normal_form),
+GV_SUITE("api/path", GV_CASE(one_path_has_one_normal_form),
          GV_CASE(a_path_that_is_too_long_has_no_normal_form),
          GV_CASE(administration_of_engines_is_closed), GV_CASE(some_closed_paths_may_be_read),
          GV_CASE(what_workers_must_have_alike_goes_to_all),

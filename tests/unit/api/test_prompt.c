@@ -529,14 +529,14 @@ static void every_engine_path_has_its_api(void)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         CU_ASSERT(gv_api_find(gv_slice_text(rows[i].path), &api));
         CU_ASSERT_EQUAL(api, rows[i].api);
-        CU_ASSERT_STRING_EQUAL(gv_api_name(api), rows[i].name);
+        CU_ASSERT_STRING_EQUAL(gv_api_get(api)->name, rows[i].name);
     }
     CU_ASSERT_FALSE(gv_api_find(gv_slice_text("/v1/models"), &api));
     CU_ASSERT_FALSE(gv_api_find(gv_slice_text("/generate/"), &api));
     CU_ASSERT_FALSE(gv_api_find(gv_slice_text(""), &api));
 }
 
-GV_SUITE("http/prompt", GV_CASE(a_chat_is_in_the_order_of_its_template),
+GV_SUITE("api/prompt", GV_CASE(a_chat_is_in_the_order_of_its_template),
          GV_CASE(the_order_of_fields_does_not_matter), GV_CASE(content_parts_keep_their_order),
          GV_CASE(a_message_without_content_still_counts),
          GV_CASE(different_requests_have_different_canonical_prompts),

@@ -1,5 +1,5 @@
 /* test_rerank.c - rerank responses made from the array of an engine. */
-#include "grapevine/api/rerank.h"
+#include "grapevine/api/api.h"
 #include "support/suite.h"
 
 #define ITEMS                                                                                      \
@@ -10,8 +10,8 @@ static void expect(const char *request, const char *answer, const char *expected
 {
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_BUFFER, 1 << 20);
-    enum gv_err err =
-        gv_rerank_build(gv_slice_text(request), gv_slice_text(answer), "rr-1", 7, &out);
+    enum gv_err err = gv_api_get(GV_API_RERANK)
+                          ->rewrite(gv_slice_text(request), gv_slice_text(answer), "rr-1", 7, &out);
     CU_ASSERT_EQUAL(err, expected == NULL ? GV_EINVAL : GV_OK);
     if (expected != NULL) {
         CU_ASSERT_TRUE(gv_slice_is(gv_buf_slice(&out), expected));
@@ -59,7 +59,8 @@ static void request_id_that_needs_escapes_is_left_out(void)
     for (size_t i = 0; i < sizeof ids / sizeof ids[0]; i++) {
         struct gv_buf out;
         gv_buf_init(&out, GV_MEM_BUFFER, 1 << 20);
-        CU_ASSERT_EQUAL(gv_rerank_build(gv_slice_text("{}"), gv_slice_text("[]"), ids[i], 7, &out),
+        CU_ASSERT_EQUAL(gv_api_get(GV_API_RERANK)
+                            ->rewrite(gv_slice_text("{}"), gv_slice_text("[]"), ids[i], 7, &out),
                         GV_OK);
         CU_ASSERT_TRUE(gv_slice_is(gv_buf_slice(&out),
                                    "{\"results\":[],\"model\":\"unknown\",\"usage\":null,"
@@ -68,7 +69,7 @@ static void request_id_that_needs_escapes_is_left_out(void)
     }
 }
 
-GV_SUITE("proxy/rerank", GV_CASE(array_of_scores_becomes_a_rerank_response),
+GV_SUITE("api/rerank", GV_CASE(array_of_scores_becomes_a_rerank_response),
          GV_CASE(top_k_and_return_documents_are_honoured),
          GV_CASE(object_is_unchanged_and_other_content_is_invalid),
          GV_CASE(request_id_that_needs_escapes_is_left_out))

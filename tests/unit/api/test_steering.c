@@ -190,7 +190,7 @@ static void the_field_of_a_form_is_found_wherever_it_is_cut(void)
     }
 }
 
-GV_SUITE("http/steering", GV_CASE(a_tenant_loses_more_than_the_client_of_a_pair),
+GV_SUITE("api/steering", GV_CASE(a_tenant_loses_more_than_the_client_of_a_pair),
          GV_CASE(names_are_compared_as_go_does),
          GV_CASE(fields_are_found_where_engines_look_and_nowhere_else),
          GV_CASE(what_is_not_one_object_is_refused),

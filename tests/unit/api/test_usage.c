@@ -7,7 +7,7 @@ static uint64_t count_in(const char *text, enum gv_usage_name name, size_t piece
     struct gv_usage usage = {0};
     for (size_t at = 0; at < strlen(text); at += piece) {
         size_t left = strlen(text) - at;
-        gv_usage_feed(&usage, gv_slice_of(text + at, left < piece ? left : piece));
+        gv_usage_feed(&usage, GV_API_CHAT, gv_slice_of(text + at, left < piece ? left : piece));
     }
     return usage.found[name] ? usage.tokens[name] : UINT64_MAX;
 }
@@ -34,6 +34,7 @@ static void prompt_and_cached_tokens_are_found_in_one_response(void)
     for (size_t piece = 1; piece < 60; piece++) {
         CU_ASSERT_EQUAL(count_in(text, GV_USAGE_PROMPT, piece), 101);
         CU_ASSERT_EQUAL(count_in(text, GV_USAGE_CACHED, piece), 64);
+        CU_ASSERT_EQUAL(count_in(text, GV_USAGE_OUTPUT, piece), 3);
     }
 }
 
@@ -45,6 +46,6 @@ static void generated_text_is_not_taken_for_a_count(void)
     }
 }
 
-GV_SUITE("proxy/usage", GV_CASE(cached_tokens_are_found_in_reads_of_any_size),
+GV_SUITE("api/usage", GV_CASE(cached_tokens_are_found_in_reads_of_any_size),
          GV_CASE(prompt_and_cached_tokens_are_found_in_one_response),
          GV_CASE(generated_text_is_not_taken_for_a_count))

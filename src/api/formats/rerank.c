@@ -1,10 +1,23 @@
-/* rerank.c - see rerank.h. The items of the engine are copied unchanged. */
-#include "grapevine/api/rerank.h"
+/*
+ * rerank.c - the scores of documents for a query.
+ *
+ * SGLang answers with a bare array of scores, but clients expect an object. It gets the items of
+ * the engine unchanged and in their order, and honours "top_k" and "return_documents". An answer
+ * that is an object already stays as it is.
+ */
+#include "api/formats/openai.h"
 
-#include "grapevine/http/splice.h"
 #include <inttypes.h>
 
 #define UNKNOWN "\"unknown\""
+
+static const struct gv_api_path paths[] = {
+    {"/rerank", POST},    {"/v1/rerank", POST},    {"/v2/rerank", POST},
+    {"/reranking", POST}, {"/v1/reranking", POST}, {0},
+};
+
+static const struct gv_api_field fields[] = {{GV_SLICE("query"), GV_FIELD_PROMPT},
+                                             {.field = GV_FIELD_NONE}};
 
 struct options {
     uint64_t max_results;
@@ -14,14 +27,12 @@ struct options {
 
 static struct options read_options(struct gv_slice request)
 {
-    struct options options = {.max_results = UINT64_MAX, .model = gv_slice_text(UNKNOWN)};
+    struct options options = {.model = gv_slice_text(UNKNOWN)};
     struct gv_slice value;
     if (gv_splice_find(request, "model", &value) && value.len > 2 && value.data[0] == '"') {
         options.model = value;
     }
-    if (gv_splice_find(request, "top_k", &value)) {
-        (void)gv_slice_to_u64(value, &options.max_results);
-    }
+    options.max_results = gv_splice_number(request, "top_k", UINT64_MAX);
     options.omits_documents =
         gv_splice_find(request, "return_documents", &value) && gv_slice_is(value, "false");
     return options;
@@ -97,8 +108,8 @@ static bool is_plain(const char *id)
     return true;
 }
 
-enum gv_err gv_rerank_build(struct gv_slice request, struct gv_slice answer, const char *id,
-                            uint64_t created_s, struct gv_buf *out)
+static enum gv_err rewrite(struct gv_slice request, struct gv_slice answer, const char *id,
+                           uint64_t created_s, struct gv_buf *out)
 {
     struct gv_slice text = gv_slice_trim(answer);
     while (text.len > 0 && (text.data[text.len - 1] == '\n' || text.data[text.len - 1] == '\r')) {
@@ -113,3 +124,16 @@ enum gv_err gv_rerank_build(struct gv_slice request, struct gv_slice answer, con
     struct options options = read_options(request);
     return build(&options, text, is_plain(id) ? id : "", created_s, out);
 }
+
+const struct gv_api_spec gv_api_rerank = {
+    .name = "rerank",
+    .id_prefix = "req-",
+    .paths = paths,
+    .fields = fields,
+    .pair_use = GV_PAIR_USE_BOTH,
+    .takes_rid = true,
+    .odd_engine = "sglang",
+    .odd_path = "/v1/rerank",
+    .usage = &gv_openai_usage,
+    .rewrite = rewrite,
+};

@@ -1,0 +1,56 @@
+/* stored.c - see stored.h. */
+#include "grapevine/api/stored.h"
+
+#include "grapevine/api/path.h"
+
+bool gv_stored_is_made(enum gv_api api, const struct gv_head *head)
+{
+    const char *collection = gv_api_get(api)->collection;
+    return collection != NULL && head->method == GV_METHOD_POST &&
+           gv_slice_is(head->path, collection);
+}
+
+bool gv_stored_read_id(struct gv_new_id *new_id, struct gv_slice bytes, struct gv_slice *id)
+{
+    static const struct gv_scan_names names = {{GV_SLICE("\"id\"")}, GV_SLICE("\"id\""), true};
+    size_t left = new_id->is_read ? 0 : GV_STORED_SCAN_BYTES - new_id->seen_bytes;
+    struct gv_scan_part part;
+    bytes.len = bytes.len < left ? bytes.len : left;
+    new_id->seen_bytes = (uint16_t)(new_id->seen_bytes + bytes.len);
+    new_id->is_read = bytes.len == left;
+    if (!gv_scan_next(&new_id->scan, &names, &bytes, &part)) {
+        return false;
+    }
+    *id = gv_slice_of(new_id->text, part.offset + part.bytes.len);
+    if (id->len > sizeof new_id->text) {
+        new_id->is_read = true; /* longer than any engine's */
+        return false;
+    }
+    memcpy(new_id->text + part.offset, part.bytes.data, part.bytes.len);
+    new_id->is_read = new_id->is_read || part.is_last;
+    return part.is_last && gv_path_is_id(*id);
+}
+
+/* The segment of `path` that follows `collection`; empty: there is none. */
+static struct gv_slice segment_below(const char *collection, struct gv_slice path)
+{
+    size_t from = collection == NULL ? path.len : strlen(collection) + 1;
+    if (from >= path.len || path.data[from - 1] != '/' || !gv_slice_starts_with(path, collection)) {
+        return gv_slice_of(NULL, 0);
+    }
+    const uint8_t *slash = memchr(path.data + from, '/', path.len - from);
+    return gv_slice_of(path.data + from,
+                       (slash == NULL ? path.len : (size_t)(slash - path.data)) - from);
+}
+
+const char *gv_stored_find(enum gv_api api, struct gv_slice path, struct gv_slice previous,
+                           struct gv_slice *id)
+{
+    const char *collection = gv_api_get(api)->collection;
+    *id = previous;
+    for (int i = 0; gv_api_get(api)->is_opaque && i < GV_API_COUNT && id->len == 0; i++) {
+        collection = gv_api_specs[i]->collection;
+        *id = segment_below(collection, path);
+    }
+    return id->len <= GV_STORED_ID_BYTES_MAX && gv_path_is_id(*id) ? collection : NULL;
+}

@@ -1,0 +1,22 @@
+/* classify.c - the classification of a text. */
+#include "api/formats/openai.h"
+
+static const struct gv_api_path paths[] = {{"/v1/classify", POST}, {0}};
+
+static const struct gv_api_field fields[] = {
+    {GV_SLICE("input"), GV_FIELD_PROMPT},
+    {GV_SLICE("text"), GV_FIELD_PROMPT},
+    {GV_SLICE("input_ids"), GV_FIELD_PROMPT},
+    {.field = GV_FIELD_NONE},
+};
+
+const struct gv_api_spec gv_api_classify = {
+    .name = "classify",
+    .id_prefix = "req-",
+    .paths = paths,
+    .fields = fields,
+    .takes_rid = true,
+    .odd_engine = "vllm",
+    .odd_path = "/classify",
+    .usage = &gv_openai_usage,
+};

@@ -1,0 +1,67 @@
+/* completions.c - OpenAI's completions of a text. An answer is continued as the end of the prompt.
+ */
+#include "api/formats/openai.h"
+
+static const struct gv_api_path paths[] = {
+    {"/v1/completions", POST}, {"/completion", POST}, {"/completions", POST}, {0}};
+
+static const struct gv_api_field fields[] = {
+    {GV_SLICE("prompt"), GV_FIELD_PROMPT},
+    GV_OPENAI_FIELDS,
+    {GV_SLICE("n_predict"), GV_FIELD_MAX_TOKENS},
+    {.field = GV_FIELD_NONE},
+};
+
+static void read_output(struct gv_stream_event *event, struct gv_slice name, struct gv_slice value)
+{
+    if (gv_slice_is(name, "text")) {
+        gv_openai_read_text(event, value, &event->text);
+    }
+}
+
+static void read_member(struct gv_stream_event *event, struct gv_slice name, struct gv_slice value)
+{
+    gv_openai_read_chunk(event, name, value, read_output);
+}
+
+static void read_event(struct gv_stream_event *event)
+{
+    gv_openai_read(event, read_member);
+}
+
+static bool extend(const struct gv_continued_body *continued,
+                   const struct gv_transcript *transcript, struct gv_insertion *insertion)
+{
+    struct gv_slice prompt;
+    return gv_splice_find(gv_buf_slice(&continued->base), "prompt", &prompt) &&
+           gv_insertion_extend(insertion, prompt, gv_transcript_solid(transcript));
+}
+
+static const struct gv_stream_format stream = {
+    .end = GV_OPENAI_END,
+    .error_start = GV_OPENAI_ERROR_START,
+    .batch_max = 1,
+    .limits = {.most = {"max_completion_tokens", "max_tokens", "n_predict"},
+               .usual = "max_tokens",
+               .least = "min_tokens",
+               .default_tokens = 16},
+    .read = read_event,
+    .take_options = gv_openai_take_options,
+    .judge = gv_openai_judge,
+    .extend = extend,
+    .edit = gv_openai_edit_chunk,
+};
+
+const struct gv_api_spec gv_api_completions = {
+    .name = "completions",
+    .operation = "text_completion",
+    .id_prefix = "cmpl-",
+    .is_prefix_added = true,
+    .paths = paths,
+    .fields = fields,
+    .is_cached = true,
+    .pair_use = GV_PAIR_USE_BOTH,
+    .takes_rid = true,
+    .usage = &gv_openai_usage,
+    .stream = &stream,
+};

@@ -1,0 +1,17 @@
+/* embeddings.c - OpenAI's embeddings. */
+#include "api/formats/openai.h"
+
+static const struct gv_api_path paths[] = {{"/v1/embeddings", POST}, {0}};
+
+static const struct gv_api_field fields[] = {{GV_SLICE("input"), GV_FIELD_PROMPT},
+                                             {.field = GV_FIELD_NONE}};
+
+const struct gv_api_spec gv_api_embeddings = {
+    .name = "embeddings",
+    .operation = "embeddings",
+    .id_prefix = "req-",
+    .paths = paths,
+    .fields = fields,
+    .takes_rid = true,
+    .usage = &gv_openai_usage,
+};

@@ -1,0 +1,67 @@
+/*
+ * format.h - the rows in which the file of an API lists its paths and the members of its requests.
+ * Each list ends with an empty row.
+ */
+#ifndef GV_API_FORMAT_H
+#define GV_API_FORMAT_H
+
+#include "grapevine/api/api.h"
+
+/* Sets of methods. With NO_QUERY, they count only for a request without a query. */
+#define NONE     0u
+#define GET      (1u << GV_METHOD_GET | 1u << GV_METHOD_HEAD)
+#define POST     (1u << GV_METHOD_POST)
+#define DELETE   (1u << GV_METHOD_DELETE)
+#define NO_QUERY (1u << GV_METHOD_COUNT)
+
+/* In a path, "{id}" stands for the id of something that an engine has stored, and a final '*' for
+ * any rest. Such a folder is never harmless: nobody knows what later versions will put into it. */
+struct gv_api_path {
+    const char *path;
+    unsigned harmless; /* the methods with which a tenant reaches it */
+};
+
+/* What a top-level member of a request means to routing. */
+enum gv_field_use {
+    GV_FIELD_NONE = 0,
+    GV_FIELD_MODEL,
+    GV_FIELD_STREAM,
+    GV_FIELD_MESSAGES,
+    GV_FIELD_INPUT,     /* messages, or the text of one */
+    GV_FIELD_SYSTEM,    /* a system prompt beside the messages */
+    GV_FIELD_REASONING, /* an object that has the reasoning effort */
+    GV_FIELD_PREVIOUS,  /* see gv_prompt.previous */
+    GV_FIELD_PROMPT,    /* a text or token ids, or a batch of them */
+    GV_FIELD_N,
+    GV_FIELD_MAX_TOKENS,
+    GV_FIELD_SAMPLING, /* SGLang's object with "n" and "max_new_tokens" */
+    GV_FIELD_LOGPROBS,
+    GV_FIELD_ROUTER, /* see gv_prompt.has_router_fields */
+    GV_FIELD_IMAGES, /* this and the next two are beside a plain prompt */
+    GV_FIELD_AUDIO,
+    GV_FIELD_VIDEO,
+    /* The leading fields come before everything else in the canonical prompt, in this order. Each
+     * changes the tokens at the start of the prompt, or the part of the KV cache that is used. */
+    GV_FIELD_LORA,
+    GV_FIELD_SALT,
+    GV_FIELD_EXTRA_KEY,
+    GV_FIELD_EFFORT,
+    GV_FIELD_THINKING,
+    GV_FIELD_TEMPLATE,
+    GV_FIELD_TEMPLATE_ARGS,
+    GV_FIELD_DOCUMENTS,
+    GV_FIELD_SPECIAL_TOKENS,
+    GV_FIELD_TRUNCATION,
+    GV_FIELD_MEDIA_ARGS,
+    GV_FIELD_TOOLS,
+    GV_FIELD_FUNCTIONS,
+    GV_FIELD_COUNT
+};
+
+/* Members that engines take in any API, such as "model", are listed in prompt.c. */
+struct gv_api_field {
+    struct gv_slice name;
+    enum gv_field_use field;
+};
+
+#endif

@@ -1,0 +1,201 @@
+/*
+ * generate.c - SGLang's own API for a text or token ids.
+ *
+ * Engines repeat the whole answer in each event, or say only what is new. From the second event on,
+ * the number of its ids tells which. An answer is continued as the end of "text", or of "input_ids"
+ * with the ids of its tokens.
+ */
+#include "api/formats/openai.h"
+
+static const struct gv_api_path paths[] = {{"/generate", POST}, {0}};
+
+static const struct gv_api_field fields[] = {
+    {GV_SLICE("text"), GV_FIELD_PROMPT},
+    {GV_SLICE("input_ids"), GV_FIELD_PROMPT},
+    {GV_SLICE("stream"), GV_FIELD_STREAM},
+    {GV_SLICE("sampling_params"), GV_FIELD_SAMPLING},
+    {GV_SLICE("return_logprob"), GV_FIELD_LOGPROBS},
+    {GV_SLICE("extra_key"), GV_FIELD_EXTRA_KEY},
+    {GV_SLICE("image_data"), GV_FIELD_IMAGES},
+    {GV_SLICE("audio_data"), GV_FIELD_AUDIO},
+    {GV_SLICE("video_data"), GV_FIELD_VIDEO},
+    {.field = GV_FIELD_NONE},
+};
+
+/* ---- reading events ---- */
+
+static void read_meta(struct gv_stream_event *event, struct gv_slice meta)
+{
+    struct gv_slice name;
+    struct gv_slice value;
+    event->verdict = GV_EVENT_PART;
+    event->usage = meta;
+    while (gv_splice_next_member(&meta, &name, &value)) {
+        if (gv_slice_is(name, "id")) {
+            event->id = value;
+        } else if (gv_slice_is(name, "finish_reason") && !gv_slice_is(value, "null")) {
+            event->finish = value;
+        } else if (gv_slice_is(name, "output_token_logprobs") ||
+                   gv_slice_is(name, "input_token_logprobs")) {
+            gv_cut_reason_note(&event->limit, GV_CUT_LOGPROBS);
+        }
+    }
+}
+
+static void read_member(struct gv_stream_event *event, struct gv_slice name, struct gv_slice value)
+{
+    if (gv_slice_is(name, "text")) {
+        event->has_choice = true;
+        gv_openai_read_text(event, value, &event->text);
+    } else if (gv_slice_is(name, "output_ids")) {
+        event->ids = value;
+    } else if (gv_slice_is(name, "meta_info")) {
+        read_meta(event, value);
+    } else if (gv_slice_is(name, "index") && !gv_slice_is(value, "0")) {
+        gv_cut_reason_note(&event->limit, GV_CUT_SAMPLES);
+    }
+}
+
+static void read_event(struct gv_stream_event *event)
+{
+    gv_openai_read(event, read_member);
+}
+
+/* The inside of the array output_ids; its data is NULL when there is none. */
+static struct gv_slice ids_of(const struct gv_stream_event *event)
+{
+    bool is_array = event->ids.len >= 2 && event->ids.data[0] == '[';
+    return is_array ? gv_slice_trim(gv_slice_of(event->ids.data + 1, event->ids.len - 2))
+                    : gv_slice_of(NULL, 0);
+}
+
+static bool has_all_ids(const struct gv_stream_event *event)
+{
+    struct gv_slice ids = ids_of(event);
+    uint64_t count = ids.len > 0 ? 1 : 0;
+    for (size_t i = 0; i < ids.len; i++) {
+        count += ids.data[i] == ',' ? 1 : 0;
+    }
+    return count == event->output_tokens;
+}
+
+static enum gv_cut_reason keep(struct gv_transcript *transcript,
+                               const struct gv_stream_event *event)
+{
+    struct gv_slice ids = ids_of(event);
+    if (transcript->ids.len > 0 && !transcript->is_delta && !transcript->is_cumulative) {
+        transcript->is_cumulative = has_all_ids(event);
+        transcript->is_delta = !transcript->is_cumulative;
+    }
+    if (!transcript->is_delta) {
+        gv_buf_clear(&transcript->text);
+        gv_buf_clear(&transcript->ids);
+    }
+    enum gv_err err = transcript->ids.len > 0 && ids.len > 0
+                          ? gv_buf_append(&transcript->ids, gv_slice_of(",", 1))
+                          : GV_OK;
+    if (err == GV_OK) {
+        err = gv_buf_append(&transcript->ids, ids);
+    }
+    err = err == GV_OK ? gv_buf_append(&transcript->text, event->text) : err;
+    transcript->solid_bytes = transcript->text.len; /* as in `ids`, white space is not left out */
+    transcript->solid_tokens = transcript->total_tokens;
+    transcript->has_usage = true; /* each event has the token counts */
+    return event->text.len > 0 && event->ids.len == 0 ? GV_CUT_FORMAT : gv_cut_reason_of(err);
+}
+
+/* ---- continuing ---- */
+
+static bool extend(const struct gv_continued_body *continued,
+                   const struct gv_transcript *transcript, struct gv_insertion *insertion)
+{
+    struct gv_slice base = gv_buf_slice(&continued->base);
+    struct gv_slice value;
+    if (!gv_splice_find_set(base, "input_ids", &value)) {
+        return gv_splice_find(base, "text", &value) && value.data[0] == '"' &&
+               gv_insertion_extend(insertion, value, gv_transcript_solid(transcript));
+    }
+    insertion->at = value.data + value.len - 1; /* before the closing bracket */
+    insertion->parts[0] = gv_slice_text(transcript->ids.len > 0 ? "," : "");
+    insertion->parts[1] = gv_buf_slice(&transcript->ids);
+    return value.data[0] == '[' && value.len > 2 && value.data[1] != '[';
+}
+
+/* Put `text` and `ids` in front of those of the event. */
+static void put_in_front(const struct gv_stream_event *event, struct gv_slice text,
+                         struct gv_slice ids, struct gv_edits *edits)
+{
+    struct gv_slice own = ids_of(event);
+    gv_edits_add(edits, gv_slice_of(event->text.data, 0), text, gv_slice_of(NULL, 0));
+    if (ids.len > 0 && own.data != NULL) {
+        gv_edits_add(edits, gv_slice_of(own.data, 0), ids,
+                     own.len > 0 ? gv_slice_text(",") : gv_slice_of(NULL, 0));
+    }
+}
+
+static enum gv_err edit(struct gv_resumed_stream *resumed, const struct gv_stream_event *event,
+                        struct gv_edits *edits)
+{
+    gv_openai_edit_usage(resumed, event, edits);
+    if (event->text.data == NULL) {
+        return GV_OK;
+    }
+    if (resumed->is_over) { /* the token that this worker made is one too many */
+        bool repeats = !resumed->is_unknown && resumed->is_cumulative;
+        struct gv_slice none = {NULL, 0};
+        gv_edits_add(edits, event->text, repeats ? gv_buf_slice(&resumed->known) : none, none);
+        if (ids_of(event).data != NULL) {
+            gv_edits_add(edits, ids_of(event), repeats ? gv_buf_slice(&resumed->known_ids) : none,
+                         none);
+        }
+        return GV_OK;
+    }
+    if (resumed->is_unknown && resumed->held_ids.len == 0 && event->finish.len == 0) {
+        edits->is_dropped = true; /* its text goes with the next one */
+        gv_buf_clear(&resumed->held);
+        gv_buf_clear(&resumed->held_ids);
+        enum gv_err err = gv_buf_append(&resumed->held, event->text);
+        return err == GV_OK ? gv_buf_append(&resumed->held_ids, ids_of(event)) : err;
+    }
+    if (resumed->is_unknown) {
+        resumed->is_unknown = false;
+        resumed->is_cumulative = has_all_ids(event);
+    }
+    if (resumed->is_cumulative) {
+        put_in_front(event, gv_buf_slice(&resumed->known), gv_buf_slice(&resumed->known_ids),
+                     edits);
+    } else {
+        put_in_front(event, gv_buf_slice(&resumed->held), gv_buf_slice(&resumed->held_ids), edits);
+    }
+    return GV_OK;
+}
+
+static const struct gv_stream_format stream = {
+    .end = GV_OPENAI_END,
+    .error_start = GV_OPENAI_ERROR_START,
+    .may_repeat = true,
+    .limits = {.inside = "sampling_params",
+               .most = {"max_new_tokens"},
+               .usual = "max_new_tokens",
+               .least = "min_new_tokens",
+               .default_tokens = 128},
+    .read = read_event,
+    .keep = keep,
+    .take_options = gv_openai_take_options,
+    .judge = gv_openai_judge,
+    .extend = extend,
+    .edit = edit,
+};
+
+const struct gv_api_spec gv_api_generate = {
+    .name = "generate",
+    .operation = "text_completion",
+    .id_prefix = "gnt-",
+    .paths = paths,
+    .fields = fields,
+    .is_cached = true,
+    .pair_use = GV_PAIR_USE_BOTH,
+    .takes_rid = true,
+    .usage = &gv_openai_usage,
+    .stream = &stream,
+};

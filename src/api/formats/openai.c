@@ -1,0 +1,302 @@
+/* openai.c - see openai.h. */
+#include "api/formats/openai.h"
+
+#include "grapevine/api/usage.h"
+
+const struct gv_scan_names gv_openai_usage = {
+    .names = {[GV_USAGE_CACHED] = GV_SLICE("\"cached_tokens\""),
+              [GV_USAGE_PROMPT] = GV_SLICE("\"prompt_tokens\""),
+              [GV_USAGE_OUTPUT] = GV_SLICE("\"completion_tokens\"")},
+    .ending = GV_SLICE("_tokens\""),
+};
+
+/* ---- reading events ---- */
+
+void gv_openai_read(struct gv_stream_event *event, gv_openai_member_fn on_member)
+{
+    struct gv_slice rest = event->json;
+    struct gv_slice name;
+    struct gv_slice value;
+    struct gv_slice error = {NULL, 0};
+    while (gv_splice_next_member(&rest, &name, &value)) {
+        if (!gv_slice_is(name, "error")) {
+            on_member(event, name, value);
+        } else if (!gv_slice_is(value, "null")) {
+            error = value;
+        }
+    }
+    if (gv_slice_is(event->json, "[DONE]")) {
+        event->verdict = GV_EVENT_END;
+    } else if (error.len > 0) { /* its code is a status */
+        bool is_rejected = gv_splice_number(error, "code", 500) < 500;
+        event->verdict = is_rejected ? GV_EVENT_REJECTED : GV_EVENT_FAILED;
+    }
+    if (event->usage.len > 0) {
+        event->prompt_tokens = gv_splice_number(event->usage, "prompt_tokens", 0);
+        event->output_tokens = gv_splice_number(event->usage, "completion_tokens", 0);
+    }
+}
+
+void gv_openai_read_text(struct gv_stream_event *event, struct gv_slice value,
+                         struct gv_slice *text)
+{
+    if (value.data[0] == '"') {
+        *text = gv_slice_of(value.data + 1, value.len - 2);
+    } else {
+        gv_cut_reason_note(&event->limit, GV_CUT_FORMAT);
+    }
+}
+
+static void read_choice(struct gv_stream_event *event, struct gv_slice choice,
+                        gv_openai_member_fn on_output)
+{
+    struct gv_slice name;
+    struct gv_slice value;
+    event->has_choice = true;
+    while (gv_splice_next_member(&choice, &name, &value)) {
+        if (gv_slice_is(value, "null")) {
+            continue;
+        }
+        if (gv_slice_is(name, "finish_reason")) {
+            event->finish = value;
+            event->is_at_limit = gv_slice_is(value, "\"length\"");
+        } else if (gv_slice_is(name, "logprobs")) {
+            gv_cut_reason_note(&event->limit, GV_CUT_LOGPROBS);
+        } else if (gv_slice_is(name, "index") && !gv_slice_is(value, "0")) {
+            gv_cut_reason_note(&event->limit, GV_CUT_SAMPLES);
+        } else {
+            on_output(event, name, value);
+        }
+    }
+}
+
+void gv_openai_read_chunk(struct gv_stream_event *event, struct gv_slice name,
+                          struct gv_slice value, gv_openai_member_fn on_output)
+{
+    struct gv_slice choice;
+    if (gv_slice_is(value, "null")) {
+        return;
+    }
+    if (gv_slice_is(name, "choices")) {
+        event->verdict = GV_EVENT_PART;
+        if (gv_splice_next(&value, &choice)) {
+            read_choice(event, choice, on_output);
+        }
+        if (gv_splice_next(&value, &choice)) {
+            gv_cut_reason_note(&event->limit, GV_CUT_SAMPLES);
+        }
+    } else if (gv_slice_is(name, "id")) {
+        event->id = value;
+    } else if (gv_slice_is(name, "created")) {
+        event->created = value;
+    } else if (gv_slice_is(name, "model")) {
+        event->model = value;
+    } else if (gv_slice_is(name, "usage")) {
+        event->usage = value;
+    }
+}
+
+/* ---- what cannot be continued ---- */
+
+/* A member that makes the answer one that cannot be continued, unless it has a harmless value. */
+struct obstacle {
+    const char *name;
+    const char *harmless; /* beside null; "": none */
+    enum gv_cut_reason reason;
+};
+
+static const struct obstacle obstacles[] = {
+    {"best_of", "1", GV_CUT_SAMPLES},
+    {"n", "1", GV_CUT_SAMPLES},
+    {"n_cmpl", "1", GV_CUT_SAMPLES},
+    {"use_beam_search", "false", GV_CUT_SAMPLES},
+    {"logprobs", "false", GV_CUT_LOGPROBS},
+    {"top_logprobs", "0", GV_CUT_LOGPROBS},
+    {"prompt_logprobs", "", GV_CUT_LOGPROBS},
+    {"n_probs", "0", GV_CUT_LOGPROBS},
+    {"return_token_ids", "false", GV_CUT_LOGPROBS},
+    {"return_logprob", "false", GV_CUT_LOGPROBS},
+    {"guided_json", "", GV_CUT_STRUCTURED},
+    {"guided_regex", "", GV_CUT_STRUCTURED},
+    {"guided_choice", "", GV_CUT_STRUCTURED},
+    {"guided_grammar", "", GV_CUT_STRUCTURED},
+    {"guided_json_object", "false", GV_CUT_STRUCTURED},
+    {"structured_outputs", "", GV_CUT_STRUCTURED},
+    {"structural_tag", "", GV_CUT_STRUCTURED},
+    {"json_schema", "", GV_CUT_STRUCTURED},
+    {"regex", "", GV_CUT_STRUCTURED},
+    {"ebnf", "", GV_CUT_STRUCTURED},
+    {"grammar", "\"\"", GV_CUT_STRUCTURED},
+    {"truncate_prompt_tokens", "", GV_CUT_PROMPT},
+    {"echo", "false", GV_CUT_PROMPT},
+    {"suffix", "\"\"", GV_CUT_PROMPT},
+    {"prompt_embeds", "", GV_CUT_PROMPT},
+    {"input_embeds", "", GV_CUT_PROMPT},
+};
+#define OBSTACLE_COUNT (sizeof obstacles / sizeof obstacles[0])
+
+/* Members that are changed, or read in another way. */
+static const char *const others[] = {
+    "continue_final_message",
+    "add_generation_prompt",
+    "max_tokens",
+    "max_completion_tokens",
+    "n_predict",
+    "min_tokens",
+    "stream_options",
+    "response_format",
+    "tool_choice",
+    "sampling_params",
+};
+#define OTHER_COUNT (sizeof others / sizeof others[0])
+
+enum gv_err gv_openai_take_options(struct gv_buf *body, struct gv_buf *options)
+{
+    const char *names[OBSTACLE_COUNT + OTHER_COUNT];
+    for (size_t i = 0; i < OBSTACLE_COUNT; i++) {
+        names[i] = obstacles[i].name;
+    }
+    memcpy(names + OBSTACLE_COUNT, others, sizeof others);
+    return gv_splice_take(body, names, sizeof names / sizeof names[0], options);
+}
+
+static enum gv_cut_reason find_obstacle(struct gv_slice object)
+{
+    struct gv_slice value;
+    for (size_t i = 0; i < OBSTACLE_COUNT; i++) {
+        if (gv_splice_find_set(object, obstacles[i].name, &value) &&
+            !gv_slice_is(value, obstacles[i].harmless)) {
+            return obstacles[i].reason;
+        }
+    }
+    return GV_CUT_NONE;
+}
+
+/* Is the form of the answer prescribed? */
+static bool is_structured(struct gv_slice options)
+{
+    struct gv_slice format;
+    struct gv_slice type;
+    struct gv_slice choice;
+    bool has_format = gv_splice_find_set(options, "response_format", &format) &&
+                      !(gv_splice_find_set(format, "type", &type) && gv_slice_is(type, "\"text\""));
+    bool has_tool = gv_splice_find_set(options, "tool_choice", &choice) &&
+                    !gv_slice_is(choice, "\"auto\"") && !gv_slice_is(choice, "\"none\"");
+    return has_format || has_tool;
+}
+
+enum gv_cut_reason gv_openai_judge(struct gv_continued_body *continued)
+{
+    struct gv_slice options = gv_buf_slice(&continued->options);
+    struct gv_slice value;
+    continued->wants_usage = gv_splice_find_set(options, "stream_options", &value) &&
+                             gv_splice_find_set(value, "include_usage", &value) &&
+                             gv_slice_is(value, "true");
+    enum gv_cut_reason reason = find_obstacle(options);
+    if (reason == GV_CUT_NONE && gv_splice_find_set(options, "sampling_params", &value)) {
+        reason = find_obstacle(value);
+    }
+    return reason == GV_CUT_NONE && is_structured(options) ? GV_CUT_STRUCTURED : reason;
+}
+
+/* ---- the events of the next worker ---- */
+
+/* The count `name`, or 0. It is in `*object`: the member `group` of `usage`, or `usage` itself. */
+static uint64_t find_detail(struct gv_slice usage, const char *group, const char *name,
+                            struct gv_slice *object)
+{
+    struct gv_slice value;
+    *object = gv_splice_find(usage, group, &value) && value.data[0] == '{' ? value : usage;
+    return gv_splice_number(*object, name, 0);
+}
+
+/* What this worker's prompt has of the answer counts as made. */
+void gv_openai_edit_usage(const struct gv_resumed_stream *resumed,
+                          const struct gv_stream_event *event, struct gv_edits *edits)
+{
+    uint64_t prompt = event->prompt_tokens;
+    uint64_t made = event->output_tokens;
+    if (prompt == 0) {
+        return;
+    }
+    uint64_t of_client = prompt > resumed->text_tokens ? prompt - resumed->text_tokens : 0;
+    prompt = resumed->prompt_tokens > 0 ? resumed->prompt_tokens : of_client;
+    made = resumed->is_over ? resumed->total_tokens : resumed->text_tokens + made;
+    gv_edits_set_number(edits, event->usage, "prompt_tokens", prompt);
+    gv_edits_set_number(edits, event->usage, "completion_tokens", made);
+    gv_edits_set_number(edits, event->usage, "total_tokens", prompt + made);
+    struct gv_slice details;
+    if (find_detail(event->usage, "prompt_tokens_details", "cached_tokens", &details) > prompt) {
+        gv_edits_set_number(edits, details, "cached_tokens", prompt);
+    }
+    /* vLLM counts the text that follows a finished reasoning as reasoning. */
+    uint64_t more =
+        find_detail(event->usage, "completion_tokens_details", "reasoning_tokens", &details);
+    gv_edits_set_number(edits, details, "reasoning_tokens",
+                        resumed->reasoning_tokens + (resumed->has_text ? 0 : more));
+}
+
+/* The part of new text that the client does not have: white space that is made again is left out.
+ */
+static struct gv_slice skip_known_space(struct gv_resumed_stream *resumed, struct gv_slice text)
+{
+    struct gv_slice known = gv_buf_slice(&resumed->known);
+    size_t first_bytes = known.data[0] == '\\' ? 2 : 1;
+    if (text.len < first_bytes || memcmp(text.data, known.data, first_bytes) != 0) {
+        gv_buf_consume(&resumed->known, resumed->trimmable_bytes); /* the template kept them */
+        known = gv_buf_slice(&resumed->known);
+    }
+    resumed->trimmable_bytes = 0;
+    size_t same = 0;
+    while (same < text.len && same < known.len && text.data[same] == known.data[same]) {
+        same += 1;
+    }
+    /* Half of an escape such as \n belongs to the next character. */
+    bool is_half = same > 0 && text.data[same - 1] == '\\';
+    same -= is_half ? 1 : 0;
+    gv_buf_consume(&resumed->known, same == text.len ? same : known.len);
+    return gv_slice_of(text.data + same, text.len - same);
+}
+
+/* false: the event has nothing for the client. */
+static bool edit_text(struct gv_resumed_stream *resumed, const struct gv_stream_event *event,
+                      struct gv_edits *edits)
+{
+    struct gv_slice text = event->text;
+    bool had_text = text.len > 0;
+    if (!event->has_choice) {
+        return true; /* token counts */
+    }
+    bool has_more = event->reasoning.len > 0 || event->limit == GV_CUT_TOOLS;
+    if (has_more && !resumed->is_over) {
+        return true;
+    }
+    if (resumed->is_over) {
+        text.len = 0;
+    } else if (had_text && resumed->known.len > 0) {
+        text = skip_known_space(resumed, text);
+    }
+    if ((event->finish.len == 0 || resumed->has_finish) &&
+        (text.len == 0 && (had_text || event->has_role || resumed->is_over))) {
+        return false;
+    }
+    if (event->has_role || has_more) {
+        gv_edits_add(edits, event->delta, gv_slice_text("{\"content\":\""), text);
+        struct gv_slice behind = gv_slice_of(event->delta.data + event->delta.len, 0);
+        gv_edits_add(edits, behind, gv_slice_text("\"}"), gv_slice_of(NULL, 0));
+    } else if (had_text) {
+        gv_edits_add(edits, event->text, text, gv_slice_of(NULL, 0));
+    }
+    return true;
+}
+
+enum gv_err gv_openai_edit_chunk(struct gv_resumed_stream *resumed,
+                                 const struct gv_stream_event *event, struct gv_edits *edits)
+{
+    edits->is_dropped = !edit_text(resumed, event, edits);
+    if (resumed->is_over) {
+        gv_edits_replace(edits, event->finish, gv_slice_text("\"length\""));
+    }
+    gv_openai_edit_usage(resumed, event, edits);
+    return GV_OK;
+}

@@ -1,0 +1,61 @@
+/*
+ * openai.h - what the APIs share that follow OpenAI's: the names of token counts, errors, the end
+ * of a stream, chunks with "choices", and the options that engines take for sampling. The functions
+ * are those of a struct gv_stream_format, or parts of them. Pure.
+ */
+#ifndef GV_API_OPENAI_H
+#define GV_API_OPENAI_H
+
+#include "api/continuation/edits.h"
+#include "api/formats/format.h"
+#include "grapevine/api/continued_body.h"
+#include "grapevine/api/resumed_stream.h"
+
+#define GV_OPENAI_END         GV_SLICE("data: [DONE]\n\n")
+#define GV_OPENAI_ERROR_START GV_SLICE("data: {\"error\"")
+
+/* The rows of the members that a chat and a completion have alike. */
+/* clang-format off */
+#define GV_OPENAI_FIELDS \
+    {GV_SLICE("stream"), GV_FIELD_STREAM}, \
+    {GV_SLICE("n"), GV_FIELD_N}, \
+    {GV_SLICE("max_tokens"), GV_FIELD_MAX_TOKENS}, \
+    {GV_SLICE("max_completion_tokens"), GV_FIELD_MAX_TOKENS}, \
+    {GV_SLICE("sampling_params"), GV_FIELD_SAMPLING}, \
+    {GV_SLICE("logprobs"), GV_FIELD_LOGPROBS}, \
+    {GV_SLICE("return_logprob"), GV_FIELD_LOGPROBS}, \
+    {GV_SLICE("extra_key"), GV_FIELD_EXTRA_KEY}, \
+    {GV_SLICE("add_special_tokens"), GV_FIELD_SPECIAL_TOKENS}, \
+    {GV_SLICE("truncate_prompt_tokens"), GV_FIELD_TRUNCATION}, \
+    {GV_SLICE("mm_processor_kwargs"), GV_FIELD_MEDIA_ARGS}
+/* clang-format on */
+
+extern const struct gv_scan_names gv_openai_usage;
+
+typedef void (*gv_openai_member_fn)(struct gv_stream_event *event, struct gv_slice name,
+                                    struct gv_slice value);
+
+/** Read the end of the stream or an error; `on_member` gets all other members. */
+void gv_openai_read(struct gv_stream_event *event, gv_openai_member_fn on_member);
+
+/** Read a member of a chunk; `on_output` gets those of its choice that may have the output. */
+void gv_openai_read_chunk(struct gv_stream_event *event, struct gv_slice name,
+                          struct gv_slice value, gv_openai_member_fn on_output);
+
+/** Set `*text` to the inside of `value`, which must be a string. */
+void gv_openai_read_text(struct gv_stream_event *event, struct gv_slice value,
+                         struct gv_slice *text);
+
+GV_MUST_USE enum gv_err gv_openai_take_options(struct gv_buf *body, struct gv_buf *options);
+enum gv_cut_reason gv_openai_judge(struct gv_continued_body *continued);
+
+/** Make the token counts of an event those of the whole answer. */
+void gv_openai_edit_usage(const struct gv_resumed_stream *resumed,
+                          const struct gv_stream_event *event, struct gv_edits *edits);
+
+/** The same, and its text. */
+GV_MUST_USE enum gv_err gv_openai_edit_chunk(struct gv_resumed_stream *resumed,
+                                             const struct gv_stream_event *event,
+                                             struct gv_edits *edits);
+
+#endif
