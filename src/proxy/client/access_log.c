@@ -190,6 +190,13 @@ static void observe_delays(struct gv_access *access, const struct gv_access_dela
     }
 }
 
+const char *gv_access_outcome_name(const struct gv_access_record *record)
+{
+    static const char *const names[] = {"ok", "cut", "client_gone"};
+    return record->outcome == GV_OUTCOME_PROBLEM ? gv_problem_code(record->problem)
+                                                 : names[record->outcome];
+}
+
 void gv_access_write(struct gv_access *access, const struct gv_access_record *record)
 {
     GV_ASSERT(record->api <= GV_ACCESS_LOCAL);
@@ -203,7 +210,7 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
     count(access, record);
     observe_delays(access, delays);
     bool has_failed =
-        record->status >= 400 || record->retry_count > 0 || strcmp(record->outcome, "ok") != 0;
+        record->status >= 400 || record->retry_count > 0 || record->outcome != GV_OUTCOME_OK;
     if (!gv_access_output_wants(level, has_failed)) {
         return;
     }
@@ -212,7 +219,7 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
         GV_BYTES("method", record->method),
         GV_BYTES("path", record->path),
         GV_UINT("status", record->status),
-        GV_STR("outcome", record->outcome),
+        GV_STR("outcome", gv_access_outcome_name(record)),
         GV_STR("worker", record->worker),
         GV_STR("prefill", record->prefill),
         GV_STR("key", record->key != NULL ? record->key : ""),

@@ -55,17 +55,26 @@ struct gv_access_delays {
     bool is_whole; /* it was sent to one worker, once: all four times are valid */
 };
 
+/* How a request has ended. */
+enum gv_outcome {
+    GV_OUTCOME_OK = 0,      /* the client got a whole response, of whatever status */
+    GV_OUTCOME_CUT,         /* the response broke off after its head */
+    GV_OUTCOME_CLIENT_GONE, /* the client disconnected */
+    GV_OUTCOME_PROBLEM      /* the router answered with an error */
+};
+
 /* One request that has ended. */
 struct gv_access_record {
     uint32_t api; /* enum gv_api, or GV_ACCESS_LOCAL */
     struct gv_slice method;
     struct gv_slice path; /* without query */
     uint16_t status;      /* sent to the client; 499: it disconnected before */
-    const char *outcome;  /* "ok", "cut", "client_gone", or a problem's code; static */
-    const char *worker;   /* URL of the worker that answered; "" none */
-    const char *prefill;  /* URL; "" none */
-    const char *key;      /* "pool::model" of the answering worker; "" or NULL none */
-    const struct gv_decision *decision;         /* that chose the worker; NULL none */
+    enum gv_outcome outcome;
+    enum gv_problem problem;            /* with GV_OUTCOME_PROBLEM */
+    const char *worker;                 /* URL of the worker that answered; "" none */
+    const char *prefill;                /* URL; "" none */
+    const char *key;                    /* "pool::model" of the answering worker; "" or NULL none */
+    const struct gv_decision *decision; /* that chose the worker; NULL none */
     const struct gv_decision *prefill_decision; /* NULL none */
     uint64_t
         predicted_tokens; /* cached at the worker that computes the prompt, as the trie predicts */
@@ -82,6 +91,9 @@ struct gv_access_record {
     enum gv_access_protocol protocol;
     bool is_routine; /* a successful readiness probe: logged at debug level only */
 };
+
+/** "ok", "cut", "client_gone", or the code of the problem; static. */
+const char *gv_access_outcome_name(const struct gv_access_record *record);
 
 /** Register the metrics. May be called repeatedly. Errors: as gv_metric_register(). */
 GV_MUST_USE enum gv_err gv_access_register(void);

@@ -105,7 +105,7 @@ bool gv_client_gets_header(const struct gv_client *client, const struct gv_head 
            !gv_slice_equal_nocase(name, gv_slice_text("x-request-id"));
 }
 
-static void write_access_log(struct gv_client *client, uint16_t status, const char *outcome,
+static void write_access_log(struct gv_client *client, uint16_t status, enum gv_problem problem,
                              size_t bytes)
 {
     struct gv_head none = {.method = GV_METHOD_OTHER};
@@ -117,7 +117,8 @@ static void write_access_log(struct gv_client *client, uint16_t status, const ch
         .method = head->method_text,
         .path = head->path,
         .status = status,
-        .outcome = outcome,
+        .outcome = problem == GV_PROBLEM_NONE ? GV_OUTCOME_OK : GV_OUTCOME_PROBLEM,
+        .problem = problem,
         .worker = "",
         .prefill = "",
         .total_us = client->is_complete ? now_us - client->started_us : 0,
@@ -179,7 +180,7 @@ void gv_client_answer(struct gv_client *client, enum gv_problem problem, const c
     } else {
         uint16_t status = gv_problem_status(problem);
         if (client->request == NULL) {
-            write_access_log(client, status, gv_problem_code(problem), 0);
+            write_access_log(client, status, problem, 0);
         }
         struct gv_client_response response = {
             .status = status,
@@ -214,7 +215,7 @@ void gv_client_reply(struct gv_client *client, uint16_t status, const char *cont
         gv_client_close(client);
         return;
     }
-    write_access_log(client, status, "ok", body.len);
+    write_access_log(client, status, GV_PROBLEM_NONE, body.len);
     send_whole(
         client,
         (struct gv_client_response){.status = status, .lines = gv_buf_slice(lines), .close = close},

@@ -50,8 +50,8 @@ void gv_recent_free(struct gv_recent *recent)
 /* A client that disconnects is no failure. An answer that breaks off after its head is one. */
 static bool has_failed(const struct gv_access_record *record)
 {
-    return (record->status >= 400 || strcmp(record->outcome, "ok") != 0) &&
-           strcmp(record->outcome, "client_gone") != 0;
+    return (record->status >= 400 || record->outcome != GV_OUTCOME_OK) &&
+           record->outcome != GV_OUTCOME_CLIENT_GONE;
 }
 
 static void copy_text(const char *text, char *copy, size_t size)
@@ -67,7 +67,7 @@ static void fill(struct gv_recent_request *request, const struct gv_access_recor
     request->ended_at_ms = now_ms;
     request->first_byte_us = record->first_byte_us;
     request->total_us = record->total_us;
-    request->outcome = record->outcome;
+    request->outcome = gv_access_outcome_name(record);
     request->status = record->status;
     request->has_failed = has_failed(record);
     request->retry_count = record->retry_count;

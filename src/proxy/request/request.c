@@ -110,7 +110,7 @@ static void finish(struct gv_request *request)
 static void cut(struct gv_request *request)
 {
     struct gv_slice rest = gv_continuation_rest(request);
-    request->outcome = "cut";
+    request->outcome = GV_OUTCOME_CUT;
     gv_continuation_cut(request);
     if (rest.len > 0) {
         gv_reply_sent(request, gv_relay_body(&request->relay, rest));
@@ -133,20 +133,20 @@ static void apply_end(struct gv_request *request, const struct gv_retry_effects 
     struct gv_client *client = request->client;
     bool close = gv_client_must_close(client);
     bool is_refused = request->problem != GV_PROBLEM_NONE; /* see gv_client_refuse() */
-    request->outcome = is_refused ? gv_problem_code(request->problem) : "client_gone";
+    request->outcome = is_refused ? GV_OUTCOME_PROBLEM : GV_OUTCOME_CLIENT_GONE;
     if (effects->problem != GV_PROBLEM_NONE) {
         request->problem = problem_for_client(request, effects->problem);
-        request->outcome = gv_problem_code(request->problem);
+        request->outcome = GV_OUTCOME_PROBLEM;
         gv_client_answer(client, request->problem, request->detail);
     } else if (effects->send_buffered) {
         request->sent_buffered = true;
-        request->outcome = "ok";
+        request->outcome = GV_OUTCOME_OK;
         gv_reply_buffered(request);
         close = request->relay.close;
     } else if (effects->cut) {
         cut(request);
     } else if (effects->finish) {
-        request->outcome = "ok";
+        request->outcome = GV_OUTCOME_OK;
         close = request->relay.close;
         enum gv_err err = gv_relay_end(&request->relay);
         if (err != GV_OK && err != GV_EFULL) {
@@ -303,7 +303,6 @@ static struct gv_request *new_request(struct gv_client *client)
     gv_list_init(&request->link);
     request->client = client;
     request->proxy = proxy;
-    request->outcome = "ok";
     request->body = client->body; /* moved */
     gv_buf_init(&client->body, GV_MEM_BUFFER, request->body.max_bytes);
     gv_upload_begin(request);

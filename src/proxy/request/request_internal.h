@@ -111,7 +111,7 @@ struct gv_request {
     bool planned;              /* `plan` is initialised */
     bool panics;               /* a worker that is not eligible was tried, see panic.h */
     enum gv_problem problem;   /* the error that the client got; NONE: none */
-    const char *outcome;
+    enum gv_outcome outcome;
     char *detail; /* owned: explains an error to the client; NULL: nothing does */
 };
 

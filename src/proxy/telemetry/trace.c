@@ -173,11 +173,11 @@ static void describe_inference(const struct gv_request *request, struct gv_otlp_
 /* By the conventions, a 4xx is the client's failure and not that of the span. */
 static const char *error_of(const struct gv_access_record *record)
 {
-    if (record->status < 500 && strcmp(record->outcome, "cut") != 0) {
+    if (record->status < 500 && record->outcome != GV_OUTCOME_CUT) {
         return NULL;
     }
-    bool is_relayed = strcmp(record->outcome, "ok") == 0;
-    return is_relayed ? gv_cause_name(GV_CAUSE_STATUS) : record->outcome;
+    bool is_relayed = record->outcome == GV_OUTCOME_OK;
+    return is_relayed ? gv_cause_name(GV_CAUSE_STATUS) : gv_access_outcome_name(record);
 }
 
 void gv_trace_end(struct gv_request *request, const struct gv_access_record *record)
@@ -202,7 +202,7 @@ void gv_trace_end(struct gv_request *request, const struct gv_access_record *rec
     gv_otlp_add_bytes(&attributes, "url.path", record->path);
     gv_otlp_add_number(&attributes, "http.response.status_code", record->status);
     gv_otlp_add_text(&attributes, "error.type", span.error);
-    gv_otlp_add_text(&attributes, "grapevine.outcome", record->outcome);
+    gv_otlp_add_text(&attributes, "grapevine.outcome", gv_access_outcome_name(record));
     gv_otlp_add_text(&attributes, "grapevine.request_id", record->request_id);
     gv_otlp_add_text(&attributes, "grapevine.tenant", record->tenant);
     gv_otlp_add_number(&attributes, "grapevine.retries", record->retry_count);

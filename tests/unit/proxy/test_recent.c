@@ -16,7 +16,7 @@ static struct gv_recent *recent_of(uint32_t room)
     return recent;
 }
 
-static void add(struct gv_recent *recent, const char *id, uint16_t status, const char *outcome,
+static void add(struct gv_recent *recent, const char *id, uint16_t status, enum gv_outcome outcome,
                 uint64_t now_ms)
 {
     const struct gv_access_record record = {.request_id = id, .status = status, .outcome = outcome};
@@ -41,12 +41,12 @@ static const char *ids_of(struct gv_recent *recent)
 static void a_request_is_overwritten_after_a_second_and_not_before(void)
 {
     struct gv_recent *recent = recent_of(2);
-    add(recent, "a", 200, "ok", 10);
-    add(recent, "b", 200, "ok", 20);
-    add(recent, "c", 200, "ok", 1009);
+    add(recent, "a", 200, GV_OUTCOME_OK, 10);
+    add(recent, "b", 200, GV_OUTCOME_OK, 20);
+    add(recent, "c", 200, GV_OUTCOME_OK, 1009);
     CU_ASSERT_STRING_EQUAL(ids_of(recent), "ba");
-    add(recent, "d", 200, "ok", 1010);
-    add(recent, "e", 200, "ok", 1010);
+    add(recent, "d", 200, GV_OUTCOME_OK, 1010);
+    add(recent, "e", 200, GV_OUTCOME_OK, 1010);
     CU_ASSERT_STRING_EQUAL(ids_of(recent), "db");
     gv_recent_free(recent);
 }
@@ -54,11 +54,11 @@ static void a_request_is_overwritten_after_a_second_and_not_before(void)
 static void good_requests_do_not_push_out_failed_ones(void)
 {
     struct gv_recent *recent = recent_of(2);
-    add(recent, "a", 500, "ok", 0);
-    add(recent, "b", 200, "cut", 0);
-    add(recent, "c", 200, "ok", 2000);
-    add(recent, "d", 499, "client_gone", 4000);
-    add(recent, "e", 200, "ok", 6000);
+    add(recent, "a", 500, GV_OUTCOME_OK, 0);
+    add(recent, "b", 200, GV_OUTCOME_CUT, 0);
+    add(recent, "c", 200, GV_OUTCOME_OK, 2000);
+    add(recent, "d", 499, GV_OUTCOME_CLIENT_GONE, 4000);
+    add(recent, "e", 200, GV_OUTCOME_OK, 6000);
     CU_ASSERT_STRING_EQUAL(ids_of(recent), "edb!a!");
     gv_recent_free(recent);
 }
@@ -66,7 +66,7 @@ static void good_requests_do_not_push_out_failed_ones(void)
 static void without_room_nothing_is_kept(void)
 {
     struct gv_recent *recent = recent_of(0);
-    add(recent, "a", 200, "ok", 0);
+    add(recent, "a", 200, GV_OUTCOME_OK, 0);
     CU_ASSERT_STRING_EQUAL(ids_of(recent), "");
     gv_recent_free(recent);
 }
@@ -74,7 +74,7 @@ static void without_room_nothing_is_kept(void)
 static void *add_many(void *recent)
 {
     for (uint64_t i = 0; i < 2000; i++) {
-        add(recent, "x", 200, "ok", 400 * i);
+        add(recent, "x", 200, GV_OUTCOME_OK, 400 * i);
     }
     return NULL;
 }
@@ -83,7 +83,7 @@ static void loops_add_while_the_admin_api_copies(void)
 {
     struct gv_recent *recent = recent_of(1);
     pthread_t threads[2];
-    add(recent, "x", 200, "ok", 0);
+    add(recent, "x", 200, GV_OUTCOME_OK, 0);
     for (size_t i = 0; i < 2; i++) {
         CU_ASSERT_EQUAL_FATAL(pthread_create(&threads[i], NULL, add_many, recent), 0);
     }
