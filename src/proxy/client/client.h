@@ -220,6 +220,10 @@ bool gv_client_must_close(const struct gv_client *client);
 /** End the connection or stream at once. */
 void gv_client_close(struct gv_client *client);
 
+/** Stop reading the body of the current request, and go on. */
+void gv_client_pause_body(struct gv_client *client);
+void gv_client_resume_body(struct gv_client *client);
+
 /** The protocol of the client, in the version of its current request. */
 enum gv_access_protocol gv_client_protocol(const struct gv_client *client);
 
@@ -232,10 +236,6 @@ GV_MUST_USE enum gv_err gv_client_store_body(struct gv_client *client, struct gv
 /** Has enough of a large body without a prompt arrived to send the request? The rest then follows,
  * see upload.h. */
 bool gv_client_can_start(const struct gv_client *client);
-
-/** Stop reading the body of the current request, and go on. */
-void gv_client_pause_body(struct gv_client *client);
-void gv_client_resume_body(struct gv_client *client);
 
 /* ---- http1.c ---- */
 

@@ -51,23 +51,6 @@ bool gv_client_can_start(const struct gv_client *client)
             gv_form_find(gv_head_find(&client->head, "content-type"), body, "model", &model));
 }
 
-void gv_client_pause_body(struct gv_client *client)
-{
-    if (!client->is_paused && !client->is_complete) {
-        client->is_paused = true;
-        client->protocol->pause(client);
-    }
-}
-
-void gv_client_resume_body(struct gv_client *client)
-{
-    if (client->is_paused && !client->is_complete) {
-        client->is_paused = false;
-        gv_minimum_rate_begin(&client->body_rate, gv_loop_now_ms(client->proxy->loop));
-        client->protocol->resume(client);
-    }
-}
-
 /* The request is under way already. */
 static enum gv_err send_on(struct gv_client *client, struct gv_slice bytes)
 {
