@@ -1,4 +1,4 @@
--- chat.lua - what wrk asks for `tools/bench proxy`: bench_load's 2 KB chat POSTs, whose prompts share their first three quarters.
+-- chat.lua - what wrk asks for `tools/bench proxy`: the 2 KB chat POSTs of `loadgen measure`, whose prompts share their first three quarters.
 --
 --     wrk -s chat.lua URL -- [close]      close: a connection of its own for each request
 --

@@ -20,7 +20,7 @@ EVENT_BYTES = 220
 
 
 def write_chat(file: Path, **fields: object) -> Path:
-    chat = {"messages": [{"role": "user", "content": "word " * 400}], **fields}  # bench_origin reads only the end
+    chat = {"messages": [{"role": "user", "content": "word " * 400}], **fields}  # the engine reads only the end
     file.write_text(json.dumps(chat, separators=(",", ":")))
     return file
 

@@ -6,9 +6,8 @@
 row() {
     local name=$1 count=$2 continuation=$3 said
     shift 3
-    said=$("$bin/idle" --count "$count" --idle-secs 4 --every-secs 0.2 --rest-secs 12 --window 20 "$@" -- "$bin/grapevine" \
-        --host 127.0.0.1 --port 0 --prometheus-host 127.0.0.1 --prometheus-port 0 --threads 1 --log-level error \
-        --drain-settle-secs 0 --pool-idle-timeout-secs 2 --stream-continuation "$continuation" 2>"$scratch/idle.log")
+    said=$("$bin/loadgen" idle --count "$count" --idle-secs 4 --every-secs 0.2 --rest-secs 12 --window 20 "$@" \
+        -- --pool-idle-timeout-secs 2 --stream-continuation "$continuation" 2>"$scratch/idle.log")
     awk -F = -v name="$count, $name" -v n="$count" -v on="$continuation" '
         function grown(when, what) { return v[when "_" what "_kb"] - v["start_" what "_kb"] }
         { v[$1] = $2 }
@@ -26,7 +25,7 @@ main() {
         *) echo "tools/bench: unknown argument '$1'" >&2 && exit 2 ;;
         esac
     done
-    prepare grapevine idle
+    prepare grapevine loadgen
     machine
     printf 'growth of resident memory; "kept" for continuation and "counted" are metrics of the router\n\n'
     printf '%-26s %12s %12s %8s %12s %12s %8s\n' "streams, body" continuation "KiB a stream" kept "MiB in all" "12 s later" counted

@@ -120,7 +120,7 @@ def main() -> None:
     parts = set(options.only.split(","))
     if not parts <= set(PARTS.split(",")):
         parser.error(f"--only takes some of {PARTS}, not {options.only}")
-    build(*PROGRAMS, "mockworker", "replay")
+    build(*PROGRAMS, "replay")
     peers = [Contender(router.package, tuple(install(router))) for router in ROUTERS]
     isolate()
     contenders = [Contender("grapevine"), *peers, Contender("HAProxy")]

@@ -7,7 +7,7 @@ cpu_of_continuation() {
     local said state
     for _ in $(seq 9); do
         for state in on off; do
-            said=$(GRAPEVINE_STREAM_CONTINUATION=$state "$bin/storm" continue --calm --engines 3 --streams 500 --words 400 --pace-ms 10)
+            said=$(GRAPEVINE_STREAM_CONTINUATION=$state "$bin/loadgen" continue --calm --engines 3 --streams 500 --words 400 --pace-ms 10)
             note "$state" "$(value cpu_us_per_event)"
         done
     done
@@ -25,17 +25,17 @@ main() {
         *) echo "tools/bench: unknown argument '$1'" >&2 && exit 2 ;;
         esac
     done
-    prepare grapevine storm
+    prepare grapevine loadgen
     machine
     if wanted continuation; then
         printf '%s streams of 10 s, 2,000 at once; one of 6 engines is killed, stopped or removed every 6.5 s\n\n' "$streams"
-        "$bin/storm" continue --streams "$streams" --at-once 2000 --seed "$seed"
+        "$bin/loadgen" continue --streams "$streams" --at-once 2000 --seed "$seed"
         echo
     fi
     if wanted cpu; then cpu_of_continuation; fi
     wanted bytes || return 0
     printf 'P9: %s events through one loop; engines reset, end, stall and cut anywhere, clients leave and stall\n\n' "$events"
-    "$bin/storm" --events "$events" --seed "$seed"
+    "$bin/loadgen" storm --events "$events" --seed "$seed"
     printf '\nP8: 64 streams of an event each 20 ms; half of the clients leave while their engine is silent\n\n'
-    "$bin/storm" --calm --pace-ms 20 --clients 64 --events 2e5 --seed "$seed"
+    "$bin/loadgen" storm --calm --pace-ms 20 --clients 64 --events 2e5 --seed "$seed"
 }

@@ -6,17 +6,17 @@
 #     needs; emulated, so it takes its time (N/100 seconds, at most --wait 1200 for the opening and as many
 #     for the end)
 
-# busy_streams: `count` streams through a router on one core; the line of bench_load goes to `said`.
+# busy_streams: `count` streams through a router on one core; the line of loadgen goes to `said`.
 busy_streams() {
-    local other_core=$(($(nproc) > 1 ? 1 : 0)) urls=() port
-    start "$other_core" origin "$bin/bench_origin" --ports 4 --gap-us 100
+    local other_core=$(($(nproc) > 1 ? 1 : 0)) urls=() address port
+    start "$other_core" origin "$bin/mockworker" instant --count 4 --gap-us 100
     await "start of the origin" has_line origin
-    for port in $(sed -n 's/.*ready on //p' "$scratch/origin.out"); do urls+=("http://127.0.0.1:$port"); done
+    for address in $(sed -n 's/.*ready on //p' "$scratch/origin.out"); do urls+=("http://$address"); done
     port=$(free_port)
     start 0 router "$bin/grapevine" --host 127.0.0.1 --port "$port" --prometheus-host 127.0.0.1 --prometheus-port 0 \
         --policy cache_aware --worker-urls "${urls[@]}"
     await "readiness of grapevine" answers "$port" /readiness
-    said=$(taskset -c "$other_core" "$bin/bench_load" --port "$port" --pid "$started" --seconds "$seconds" \
+    said=$(taskset -c "$other_core" "$bin/loadgen" measure --port "$port" --pid "$started" --seconds "$seconds" \
         --connections "$count" --stream 1000000)
     [ "$(value failed)" = 0 ] || { echo "tools/bench: answers other than 200: $said" >&2 && exit 1; }
 }
@@ -49,7 +49,7 @@ main() {
         echo "tools/bench: a process may have $most descriptors here; a stream needs two of the router" >&2
         count=$(((most - 200) / 2))
     fi
-    prepare grapevine bench_load bench_origin
+    prepare grapevine loadgen mockworker
     busy_streams
     machine
     printf '%s streams through one loop, each with an event each %s s; kernel memory of sockets not counted\n\n' \
@@ -63,21 +63,20 @@ main() {
     printf '\ngoal (P7): 24 KB a stream, 1.5 GB for 50,000\n'
 }
 
-# idle_streams: with the options of main; the streams of tools/idle, here or in a virtual machine.
+# idle_streams: with the options of main; the streams of `loadgen idle`, here or in a virtual machine.
 idle_streams() {
     local code=0 run said name verdict
     # What an operator asks while they idle. The machine is slow: so are the times that a peer is allowed.
-    # shellcheck disable=SC2016  # for the shell that idle starts
-    run=(idle --count "$count" --idle-secs "$seconds" --every-secs "$every" --wait-secs "$wait"
+    # shellcheck disable=SC2016  # for the shell that loadgen starts
+    run=(loadgen idle --count "$count" --idle-secs "$seconds" --every-secs "$every" --wait-secs "$wait"
         --meanwhile 'vinectl --endpoint "http://$GV_METRICS" --timeout 60 status'
-        -- grapevine --host 127.0.0.1 --port 0 --prometheus-host 127.0.0.1 --prometheus-port 0 --threads 1 --policy cache_aware
-        --log-level error --drain-settle-secs 0 --max-connections $((count + 1000)) --connect-timeout-secs 60
+        -- --policy cache_aware --max-connections $((count + 1000)) --connect-timeout-secs 60
         --health-check-timeout-secs 60 --tcp-keepalive-secs 1800 --client-idle-timeout-secs 3600 --stream-idle-timeout-secs $((seconds * 2 + wait * 3)) --request-timeout-secs $((seconds * 2 + wait * 3)))
-    prepare grapevine vinectl idle
+    prepare grapevine vinectl loadgen
     if [ "$where" = vm ]; then
         tools/setup --bench
         tests/bench/in_vm --memory "$memory" --timeout $((seconds + wait * 3 + 120)) --accel "$accel" \
-            --with "$bin/idle" --with "$bin/grapevine" --with "$bin/vinectl" -- "${run[@]}" >"$scratch/said" || code=$?
+            --with "$bin/loadgen" --with "$bin/grapevine" --with "$bin/vinectl" -- "${run[@]}" >"$scratch/said" || code=$?
     else
         PATH=$(cd "$bin" && pwd):$PATH "${run[@]}" >"$scratch/said" || code=$?
     fi

@@ -5,8 +5,11 @@
  * (scheduler.h), has a prefix cache and reports cached tokens, and fails on request (control.c).
  * One process can be many engines, each on its own port. When all ports are open it prints one line
  * to stdout: "mockworker: ready on 127.0.0.1:9001 127.0.0.1:9002".
+ *
+ * `mockworker instant` and `mockworker words` follow a script instead (script/script.h).
  */
 #include "mock.h"
+#include "script/script.h"
 #include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
@@ -512,6 +515,9 @@ static void print_ready(const struct mock *mock)
 
 int main(int argc, char **argv)
 {
+    if (argc > 1) {
+        script_run(argv + 1);
+    }
     struct mock mock = {.options = options_of(argc, argv)};
     (void)signal(SIGPIPE, SIG_IGN);
     (void)gv_raise_file_limit();

@@ -1,27 +1,10 @@
 /*
- * test_idle.c - runs the program idle: streams that are silent for a while must be delivered
+ * test_idle.c - runs `loadgen idle`: streams that are silent for a while must be delivered
  * completely, and leave no state in the router. `tools/bench streams --vm` does the same with tens
  * of thousands of streams.
  */
 #include "support/process.h"
 #include "support/suite.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-
-#define ROUTER                                                                                     \
-    "--host", "127.0.0.1", "--port", "0", "--prometheus-host", "127.0.0.1", "--prometheus-port",   \
-        "0", "--log-level", "error", "--drain-settle-secs", "0", "--threads"
-
-/* The path of the router in this build. */
-static const char *router_path(void)
-{
-    static char path[512];
-    const char *bin = getenv("GV_BIN");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(bin);
-    snprintf(path, sizeof path, "%s/grapevine", bin);
-    return path;
-}
 
 static void run_idle(const char *const *argv, const char *verdict, int code)
 {
@@ -33,34 +16,34 @@ static void run_idle(const char *const *argv, const char *verdict, int code)
 
 static void silent_streams_are_delivered_completely(void)
 {
-    const char *const argv[] = {
-        "idle", "--count",     "400",  "--idle-secs", "1", "--meanwhile", "test -n \"$GV_METRICS\"",
-        "--",   router_path(), ROUTER, "1",           NULL};
+    const char *const argv[] = {"loadgen",     "idle", "--count",     "400",
+                                "--idle-secs", "1",    "--meanwhile", "test -n \"$GV_METRICS\"",
+                                NULL};
     run_idle(argv, "verdict=good", 0);
 }
 
 static void slow_streams_on_two_loops_are_delivered_completely(void)
 {
-    const char *const argv[] = {"idle",        "--count",      "300",  "--idle-secs",
-                                "1",           "--every-secs", "0.25", "--",
-                                router_path(), ROUTER,         "2",    NULL};
+    const char *const argv[] = {
+        "loadgen",      "idle", "--count", "300",       "--idle-secs", "1",
+        "--every-secs", "0.25", "--",      "--threads", "2",           NULL};
     run_idle(argv, "verdict=good", 0);
 }
 
 static void streams_over_http2_are_delivered_completely(void)
 {
-    const char *const argv[] = {"idle", "--count",     "150",  "--idle-secs", "0.5", "--http2",
-                                "--",   router_path(), ROUTER, "1",           NULL};
+    const char *const argv[] = {"loadgen",     "idle", "--count", "150",
+                                "--idle-secs", "0.5",  "--http2", NULL};
     run_idle(argv, "verdict=good", 0);
 }
 
 /* Shows that the checks of the tests above can fail. */
 static void streams_ended_by_a_timeout_are_reported(void)
 {
-    const char *const argv[] = {"idle",        "--count",     "50", "--idle-secs",
-                                "2",           "--wait-secs", "5",  "--",
-                                router_path(), ROUTER,        "1",  "--stream-idle-timeout-secs",
-                                "0.2",         NULL};
+    const char *const argv[] = {
+        "loadgen", "idle",        "--count", "50", "--idle-secs",
+        "2",       "--wait-secs", "5",       "--", "--stream-idle-timeout-secs",
+        "0.2",     NULL};
     run_idle(argv, "verdict=BAD", 1);
 }
 

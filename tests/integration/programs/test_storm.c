@@ -1,5 +1,5 @@
 /*
- * test_storm.c - runs the program storm: a million events while engines and clients have faults.
+ * test_storm.c - runs `loadgen storm`: a million events while engines and clients have faults.
  * None may be lost, repeated or reordered, and no state may be left in the router.
  */
 #include "support/process.h"
@@ -19,21 +19,23 @@ static void run_storm(const char *const *argv)
 
 static void a_million_events_with_faults_arrive_once_and_in_order(void)
 {
-    const char *const argv[] = {"storm", "--events", "1e6", NULL};
+    const char *const argv[] = {"loadgen", "storm", "--events", "1e6", NULL};
     run_storm(argv);
 }
 
 static void two_loops_with_faults_leave_no_request_behind(void)
 {
-    const char *const argv[] = {"storm", "--events",  "2e5", "--seed",    "7",  "--threads",
-                                "2",     "--clients", "200", "--engines", "12", NULL};
+    const char *const argv[] = {"loadgen",   "storm",     "--events", "2e5",       "--seed",
+                                "7",         "--threads", "2",        "--clients", "200",
+                                "--engines", "12",        NULL};
     run_storm(argv);
 }
 
 static void connections_of_silent_engines_are_closed_after_a_disconnect(void)
 {
-    const char *const argv[] = {"storm",     "--events", "3e4",       "--calm", "--pace-ms", "5",
-                                "--clients", "40",       "--engines", "2",      NULL};
+    const char *const argv[] = {"loadgen", "storm",     "--events", "3e4",
+                                "--calm",  "--pace-ms", "5",        "--clients",
+                                "40",      "--engines", "2",        NULL};
     run_storm(argv);
 }
 

@@ -1,4 +1,4 @@
-"""Starts grapevine, HAProxy and nginx in front of engines, and drives them with bench_load."""
+"""Starts grapevine, HAProxy and nginx in front of engines, and drives them with loadgen."""
 
 import math
 import re
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from .run import BIN, OTHER_CORE, PROXY_CORE, BenchmarkError, Process, Processes, ask, free_port, output_of
 
-PROGRAMS = ("grapevine", "bench_load", "bench_origin")
+PROGRAMS = ("grapevine", "loadgen", "mockworker")
 
 
 def as_flags(options: dict[str, float]) -> list[str]:
@@ -24,13 +24,14 @@ def read_figures(text: str) -> dict[str, float]:
 
 
 def load(port: int, **options: float) -> dict[str, float]:
-    """Run bench_load, whose first comment explains the options and the figures."""
-    return read_figures(output_of("taskset", "-c", OTHER_CORE, BIN / "bench_load", "--port", port, *as_flags(options)))
+    """Run `loadgen measure`. Its source explains the figures."""
+    command = (BIN / "loadgen", "measure", "--port", port, *as_flags(options))
+    return read_figures(output_of("taskset", "-c", OTHER_CORE, *command))
 
 
 def start_origin(group: Processes, ports: int = 4, **options: float) -> list[int]:
     """Engines that take no time to think. Returns their ports."""
-    return group.start({OTHER_CORE}, BIN / "bench_origin", "--ports", ports, *as_flags(options)).ready_ports()
+    return group.start({OTHER_CORE}, BIN / "mockworker", "instant", "--count", ports, *as_flags(options)).ready_ports()
 
 
 def haproxy_version() -> str:

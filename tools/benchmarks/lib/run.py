@@ -88,7 +88,7 @@ class Process:
             time.sleep(0.05)
 
     def ready_ports(self) -> list[int]:
-        """Wait for the line in which bench_origin and mockworker name their ports."""
+        """Wait for the line in which mockworker names its ports."""
         line = re.compile(r"ready on (.*)\n")
         self.wait_until(lambda: line.search(self.log.read_text()))
         return [int(word.rpartition(":")[2]) for word in line.findall(self.log.read_text())[0].split()]
