@@ -9,7 +9,6 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
-#define READ_BYTES      (64 * 1024)
 #define HEAD_BYTES      4096
 #define PER_ADDRESS_MAX 20000 /* connections from one address: local ports are limited */
 
@@ -124,7 +123,7 @@ static bool send_some(struct client *client)
 
 static void on_ready(struct source *source, uint32_t events)
 {
-    static uint8_t bytes[READ_BYTES];
+    static uint8_t bytes[CLIENT_READ_BYTES];
     struct client *client = GV_CONTAINER(source, struct client, source);
     if (events == EPOLLOUT) {
         (void)send_some(client); /* the next read reports a failure */
@@ -133,8 +132,8 @@ static void on_ready(struct source *source, uint32_t events)
     if (source->events == 0) {
         return; /* the owner has stopped reading; an error waits, too */
     }
-    ssize_t got =
-        recv(source->fd, bytes, client->read_max > 0 ? client->read_max : READ_BYTES, MSG_DONTWAIT);
+    ssize_t got = recv(source->fd, bytes,
+                       client->read_max > 0 ? client->read_max : CLIENT_READ_BYTES, MSG_DONTWAIT);
     client->progress_ns = poller_now_ns;
     if (got > 0) {
         take_bytes(client, gv_slice_of(bytes, (size_t)got));

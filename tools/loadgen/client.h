@@ -10,6 +10,7 @@
 #include "grapevine/base/list.h"
 
 #define CLIENT_CHAT          "POST /v1/chat/completions"
+#define CLIENT_READ_BYTES    (64 * 1024)
 #define CLIENT_HTTP2_STREAMS 100 /* of a connection */
 
 struct client;

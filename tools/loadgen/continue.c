@@ -121,22 +121,23 @@ static const char *check_event(struct reader *reader, const char *event)
     return strstr(event, wanted) != NULL ? NULL : "not the next word";
 }
 
-static void on_event(void *owner, struct gv_slice data)
+static enum gv_err on_event(void *owner, struct gv_slice bytes)
 {
     struct reader *reader = owner;
     char event[EVENT_BYTES] = "";
-    (void)gv_slice_copy_text(data, event, sizeof event);
-    if (reader->problem == NULL && (reader->problem = check_event(reader, event)) != NULL &&
-        checked.violations < CHECKED_VIOLATIONS_SHOWN) {
+    (void)gv_slice_copy_text(gv_sse_data(bytes), event, sizeof event);
+    reader->problem = check_event(reader, event);
+    if (reader->problem != NULL && checked.violations < CHECKED_VIOLATIONS_SHOWN) {
         fprintf(stderr, "loadgen: stream %u got: %.300s\n", reader->stream, event);
     }
+    return reader->problem == NULL ? GV_OK : GV_EPROTO;
 }
 
 static const char *on_body(struct client *client, struct gv_slice bytes)
 {
     struct reader *reader = GV_CONTAINER(client, struct reader, client);
-    gv_sse_feed(&reader->sse, bytes, on_event, reader);
-    return reader->problem;
+    enum gv_err err = gv_sse_feed(&reader->sse, bytes, on_event, reader);
+    return err == GV_OK || reader->problem != NULL ? reader->problem : "an event has no end";
 }
 
 static void on_end(struct client *client, const char *problem)
@@ -176,7 +177,7 @@ static void start_streams(struct reader *readers)
             *reader = (struct reader){.client = {.events = &events, .port = router.http_port},
                                       .stream = started++,
                                       .event_ns = poller_now_ns};
-            gv_sse_init(&reader->sse, EVENT_BYTES);
+            gv_sse_init(&reader->sse, EVENT_BYTES + CLIENT_READ_BYTES);
             client_ask(&reader->client);
             count += 1;
         }
