@@ -8,16 +8,9 @@
 #include "grapevine/api/path.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/base/encoding.h"
 
 /* ---- the normal form ---- */
-
-static int hex(char c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
 
 /* Decode the escapes in `text`, whose letters are lower case. false: there was none. A '%' without
  * two digits is an ordinary character, as it is for engines. */
@@ -26,8 +19,8 @@ static bool decode_once(char *text)
     bool found = false;
     char *to = text;
     for (const char *from = text; *from != '\0';) {
-        int high = *from == '%' ? hex(from[1]) : -1;
-        int low = high >= 0 ? hex(from[2]) : -1;
+        int high = *from == '%' ? gv_encoding_hex_digit((uint8_t)from[1]) : -1;
+        int low = high >= 0 ? gv_encoding_hex_digit((uint8_t)from[2]) : -1;
         char c = *from;
         if (low >= 0) {
             c = (char)(high * 16 + low);

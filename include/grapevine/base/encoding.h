@@ -34,4 +34,14 @@ enum gv_encoding_form {
 GV_MUST_USE enum gv_err gv_encoding_append_visible(struct gv_buf *out, struct gv_slice text,
                                                    enum gv_encoding_form form);
 
+/** The value of a hexadecimal digit, or -1 for another character. */
+static inline int gv_encoding_hex_digit(uint8_t c)
+{
+    if (c >= '0' && c <= '9') {
+        return c - '0';
+    }
+    uint8_t lower = c | 0x20;
+    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
+}
+
 #endif

@@ -65,6 +65,10 @@ bool gv_splice_find_set(struct gv_slice object, const char *name, struct gv_slic
 /** The whole number that is the member `name` of `object`; `missing`: it has none. */
 uint64_t gv_splice_number(struct gv_slice object, const char *name, uint64_t missing);
 
+/** Append `count` pieces of a text. Errors: as gv_buf_append(); nothing was appended then. */
+GV_MUST_USE enum gv_err gv_splice_append(const struct gv_slice *pieces, size_t count,
+                                         struct gv_buf *out);
+
 /** The offset of the first error in `text`, which should be one JSON value. text.len: it ends too
  * early; SIZE_MAX: there is no error. */
 size_t gv_splice_error(struct gv_slice text);

@@ -3,6 +3,7 @@
  * models, and what the registry knows of a worker.
  */
 #include "admin/admin_internal.h"
+#include "grapevine/base/encoding.h"
 #include "grapevine/proxy/readiness.h"
 
 #include <string.h>
@@ -86,19 +87,15 @@ void gv_info_api_models(const struct gv_admin_parts *parts, const struct gv_admi
     gv_response_json(response, 200, json_pack("{s:s, s:o}", "object", "list", "data", models));
 }
 
-static int hex_value(char c)
-{
-    c = (char)(c | 0x20);
-    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* Is the rest of a path, which may be percent-encoded, the name of `model`? */
 static bool is_name_of(const char *rest, const char *model)
 {
     for (; *rest != '\0' && *model != '\0'; model++) {
         char c = *rest++;
-        if (c == '%' && hex_value(rest[0]) >= 0 && hex_value(rest[1]) >= 0) {
-            c = (char)(hex_value(rest[0]) * 16 + hex_value(rest[1]));
+        int high = c == '%' ? gv_encoding_hex_digit((uint8_t)rest[0]) : -1;
+        int low = high >= 0 ? gv_encoding_hex_digit((uint8_t)rest[1]) : -1;
+        if (low >= 0) {
+            c = (char)(high * 16 + low);
             rest += 2;
         }
         if (c != *model) {

@@ -42,7 +42,7 @@ static bool find_name(struct gv_scan *scan, const struct gv_scan_names *names,
         }
         for (uint32_t i = 0; i < GV_SCAN_NAMES_MAX; i++) {
             struct gv_slice name = names->names[i];
-            if (name.len > 0 && name.len <= to &&
+            if (name.len > 0 && name.len <= to && bytes->data[to - name.len] == '"' &&
                 memcmp(bytes->data + to - name.len, name.data, name.len) == 0) {
                 *scan = (struct gv_scan){.state = GV_SCAN_BEHIND_NAME, .name = i};
                 skip(bytes, to);

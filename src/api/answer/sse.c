@@ -35,6 +35,7 @@ bool gv_sse_next(struct gv_slice *bytes, struct gv_slice *event)
 
 size_t gv_sse_whole_bytes(struct gv_slice bytes, size_t searched)
 {
+    GV_ASSERT(bytes.data != NULL || bytes.len == 0);
     size_t len = bytes.len;
     while (len > searched && !ends_event(bytes.data, len)) {
         len -= 1;

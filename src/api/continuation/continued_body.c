@@ -182,21 +182,17 @@ enum gv_err gv_continued_body_write(const struct gv_continued_body *continued,
         err = out->len > 1 ? gv_buf_append_text(out, ",") : GV_OK;
     }
     struct gv_slice base = gv_buf_slice(&continued->base);
-    const uint8_t *brace = memchr(base.data, '{', base.len);
+    const uint8_t *brace = base.data != NULL ? memchr(base.data, '{', base.len) : NULL;
     GV_ASSERT(brace != NULL); /* gv_splice_take() has found that it is an object */
-    struct gv_slice parts[GV_INSERTION_PARTS_MAX + 2] = {
-        gv_slice_of(brace + 1, (size_t)(insertion.at - brace - 1)),
-        [GV_INSERTION_PARTS_MAX + 1] =
-            gv_slice_of(insertion.at, (size_t)(base.data + base.len - insertion.at)),
-    };
+    struct gv_slice before = gv_slice_of(brace + 1, (size_t)(insertion.at - brace - 1));
+    struct gv_slice after =
+        gv_slice_of(insertion.at, (size_t)(base.data + base.len - insertion.at));
     size_t bytes = base.len + GV_PROMPT_SPARE_BYTES;
     for (size_t i = 0; i < GV_INSERTION_PARTS_MAX; i++) {
-        parts[i + 1] = insertion.parts[i];
         bytes += insertion.parts[i].len;
     }
     err = err == GV_OK ? gv_buf_fit(out, bytes) : err;
-    for (size_t i = 0; i < sizeof parts / sizeof parts[0] && err == GV_OK; i++) {
-        err = gv_buf_append(out, parts[i]);
-    }
-    return err;
+    err = err == GV_OK ? gv_buf_append(out, before) : err;
+    err = err == GV_OK ? gv_splice_append(insertion.parts, GV_INSERTION_PARTS_MAX, out) : err;
+    return err == GV_OK ? gv_buf_append(out, after) : err;
 }

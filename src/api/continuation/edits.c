@@ -35,21 +35,17 @@ void gv_edits_set_number(struct gv_edits *edits, struct gv_slice object, const c
 
 enum gv_err gv_edits_write(const struct gv_edits *edits, struct gv_slice event, struct gv_buf *out)
 {
+    struct gv_slice pieces[3 * GV_EDITS_MAX + 1];
+    size_t count = 0;
     const uint8_t *at = event.data;
-    size_t had = out->len;
-    enum gv_err err = GV_OK;
-    for (size_t i = 0; i < edits->count && err == GV_OK; i++) {
-        const struct gv_edit *edit = &edits->edits[i];
-        err = gv_buf_append(out, gv_slice_of(at, (size_t)(edit->old.data - at)));
-        err = err == GV_OK ? gv_buf_append(out, edit->first) : err;
-        err = err == GV_OK ? gv_buf_append(out, edit->second) : err;
+    for (const struct gv_edit *edit = edits->edits; edit < edits->edits + edits->count; edit++) {
+        pieces[count++] = gv_slice_of(at, (size_t)(edit->old.data - at));
+        pieces[count++] = edit->first;
+        pieces[count++] = edit->second;
         at = edit->old.data + edit->old.len;
     }
-    if (err == GV_OK) {
-        err = gv_buf_append(out, gv_slice_of(at, (size_t)(event.data + event.len - at)));
-    }
-    out->len = err == GV_OK ? out->len : had;
-    return err;
+    pieces[count++] = gv_slice_of(at, (size_t)(event.data + event.len - at));
+    return gv_splice_append(pieces, count, out);
 }
 
 bool gv_insertion_extend(struct gv_insertion *insertion, struct gv_slice value,

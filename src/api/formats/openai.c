@@ -241,10 +241,11 @@ void gv_openai_edit_usage(const struct gv_resumed_stream *resumed,
 static struct gv_slice skip_known_space(struct gv_resumed_stream *resumed, struct gv_slice text)
 {
     struct gv_slice known = gv_buf_slice(&resumed->known);
+    GV_ASSERT(known.data != NULL);
     size_t first_bytes = known.data[0] == '\\' ? 2 : 1;
     if (text.len < first_bytes || memcmp(text.data, known.data, first_bytes) != 0) {
         gv_buf_consume(&resumed->known, resumed->trimmable_bytes); /* the template kept them */
-        known = gv_buf_slice(&resumed->known);
+        known = gv_slice_of(known.data + resumed->trimmable_bytes, resumed->known.len);
     }
     resumed->trimmable_bytes = 0;
     size_t same = 0;

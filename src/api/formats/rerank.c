@@ -81,19 +81,13 @@ static enum gv_err build(const struct options *options, struct gv_slice array, c
     if (err == GV_OK) {
         err = append_items(array, options, out);
     }
-    if (err == GV_OK) {
-        err = gv_buf_append_text(out, "],\"model\":");
-    }
-    if (err == GV_OK) {
-        err = gv_buf_append(out, options->model);
-    }
-    if (err == GV_OK) {
-        err = gv_buf_append_format(out,
-                                   ",\"usage\":null,\"object\":\"rerank\",\"id\":\"%s\","
-                                   "\"created\":%" PRIu64 "}",
-                                   id, created_s);
-    }
-    return err;
+    return err != GV_OK
+               ? err
+               : gv_buf_append_format(
+                     out,
+                     "],\"model\":%.*s,\"usage\":null,\"object\":\"rerank\",\"id\":\"%s\","
+                     "\"created\":%" PRIu64 "}",
+                     (int)options->model.len, (const char *)options->model.data, id, created_s);
 }
 
 /* Can `id` be a JSON string without escapes? A client's request id may contain tabs, and bytes that

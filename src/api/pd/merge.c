@@ -94,23 +94,6 @@ static struct gv_slice items_of(struct gv_slice array)
     return gv_slice_trim(gv_slice_of(array.data + 1, array.len - 2));
 }
 
-static enum gv_err append_joined(struct gv_slice first, struct gv_slice second, struct gv_buf *out)
-{
-    first = items_of(first);
-    second = second.data[0] == '[' ? items_of(second) : gv_slice_of(NULL, 0);
-    enum gv_err err = gv_buf_append_text(out, "[");
-    if (err == GV_OK) {
-        err = gv_buf_append(out, first);
-    }
-    if (err == GV_OK && first.len > 0 && second.len > 0) {
-        err = gv_buf_append_text(out, ",");
-    }
-    if (err == GV_OK) {
-        err = gv_buf_append(out, second);
-    }
-    return err == GV_OK ? gv_buf_append_text(out, "]") : err;
-}
-
 /* Append `text`. In `object`, which is a part of it, the log-probabilities of prefill are put
  * before those of decode. */
 static enum gv_err append_merged(const struct gv_merge *merge, struct gv_slice text,
@@ -124,11 +107,18 @@ static enum gv_err append_merged(const struct gv_merge *merge, struct gv_slice t
         return gv_buf_append(out, text);
     }
     size_t before = (size_t)(own.data - text.data);
-    enum gv_err err = gv_buf_append(out, gv_slice_of(text.data, before));
-    if (err == GV_OK) {
-        err = append_joined(merge->logprobs[index], own, out);
-    }
-    return err == GV_OK ? gv_buf_append(out, behind(text, before + own.len)) : err;
+    struct gv_slice first = items_of(merge->logprobs[index]);
+    struct gv_slice second = own.data[0] == '[' ? items_of(own) : gv_slice_of(NULL, 0);
+    const struct gv_slice pieces[] = {
+        gv_slice_of(text.data, before),
+        GV_SLICE("["),
+        first,
+        gv_slice_text(first.len > 0 && second.len > 0 ? "," : ""),
+        second,
+        GV_SLICE("]"),
+        behind(text, before + own.len),
+    };
+    return gv_splice_append(pieces, sizeof pieces / sizeof pieces[0], out);
 }
 
 /* Append a complete response: an object, or an array of objects. */

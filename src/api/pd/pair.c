@@ -3,24 +3,10 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/http/splice.h"
-#include <inttypes.h>
 
 bool gv_pair_is_sequential(const char *protocol)
 {
     return protocol != NULL && strncmp(protocol, "vllm", 4) == 0; /* vllm-store, too */
-}
-
-static enum gv_err append_host(const struct gv_pair_bootstrap *bootstrap, struct gv_buf *out)
-{
-    return gv_buf_append_format(out, "\"%s\"", bootstrap->host);
-}
-
-static enum gv_err append_port(const struct gv_pair_bootstrap *bootstrap, struct gv_buf *out)
-{
-    if (bootstrap->port < 0) {
-        return gv_buf_append_text(out, "null");
-    }
-    return gv_buf_append_format(out, "%" PRId32, bootstrap->port);
 }
 
 enum field {
@@ -33,18 +19,14 @@ enum field {
 static enum gv_err append_item(const struct gv_pair_bootstrap *bootstrap, enum field field,
                                uint32_t i, struct gv_buf *out)
 {
-    switch (field) {
-    case FIELD_HOST:
-        return append_host(bootstrap, out);
-    case FIELD_PORT:
-        return append_port(bootstrap, out);
-    case FIELD_ROOM:
-        return gv_buf_append_format(out, "%" PRIu64, bootstrap->rooms[i] & GV_PAIR_ROOM_MASK);
-    case FIELD_COUNT:
-        break;
+    if (field == FIELD_HOST) {
+        return gv_buf_append_format(out, "\"%s\"", bootstrap->host);
     }
-    GV_ASSERT(!"a bootstrap field");
-    return GV_EINVAL;
+    if (field == FIELD_ROOM) {
+        return gv_buf_append_u64(out, bootstrap->rooms[i] & GV_PAIR_ROOM_MASK);
+    }
+    return bootstrap->port < 0 ? gv_buf_append_text(out, "null")
+                               : gv_buf_append_u64(out, (uint64_t)bootstrap->port);
 }
 
 /* Append one value, or for a batch an array with one value per item. */
@@ -54,14 +36,10 @@ static enum gv_err append_value(const struct gv_pair_bootstrap *bootstrap, enum 
     if (bootstrap->batch_size == 0) {
         return append_item(bootstrap, field, 0, out);
     }
-    enum gv_err err = gv_buf_append_text(out, "[");
+    enum gv_err err = GV_OK;
     for (uint32_t i = 0; i < bootstrap->batch_size && err == GV_OK; i++) {
-        if (i > 0) {
-            err = gv_buf_append_text(out, ",");
-        }
-        if (err == GV_OK) {
-            err = append_item(bootstrap, field, i, out);
-        }
+        err = gv_buf_append_text(out, i == 0 ? "[" : ",");
+        err = err == GV_OK ? append_item(bootstrap, field, i, out) : err;
     }
     return err == GV_OK ? gv_buf_append_text(out, "]") : err;
 }

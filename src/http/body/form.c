@@ -1,6 +1,8 @@
 /* form.c - see form.h. */
 #include "grapevine/http/form.h"
 
+#include "grapevine/base/encoding.h"
+
 #define BOUNDARY_BYTES_MAX 70 /* RFC 2046, 5.1.1 */
 
 /* Skip to what follows the next `needle`, ignoring case. false: there is none. */
@@ -115,15 +117,6 @@ bool gv_form_find(struct gv_slice content_type, struct gv_slice body, const char
 
 /* ---- queries ---- */
 
-static int hex(uint8_t c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
-
 /* Decode `text` into `value`. false: it does not fit, or is malformed. */
 static bool decode(struct gv_slice text, char *value, size_t size)
 {
@@ -131,8 +124,8 @@ static bool decode(struct gv_slice text, char *value, size_t size)
     for (size_t i = 0; i < text.len; i++) {
         int c = text.data[i] == '+' ? ' ' : text.data[i];
         if (c == '%') {
-            int high = i + 2 < text.len ? hex(text.data[i + 1]) : -1;
-            int low = i + 2 < text.len ? hex(text.data[i + 2]) : -1;
+            int high = i + 2 < text.len ? gv_encoding_hex_digit(text.data[i + 1]) : -1;
+            int low = i + 2 < text.len ? gv_encoding_hex_digit(text.data[i + 2]) : -1;
             c = high < 0 || low < 0 ? 0 : high * 16 + low;
             i += 2;
         }

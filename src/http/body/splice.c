@@ -7,8 +7,8 @@
  */
 #include "grapevine/http/splice.h"
 #include "grapevine/base/assert.h"
+#include "grapevine/base/encoding.h"
 #include "grapevine/http/escape.h"
-#include "http/parser/token.h"
 
 #define DEPTH_MAX 1024
 
@@ -59,7 +59,7 @@ static bool skip_escape(struct scanner *scanner)
         return c != 0 && strchr("\"\\/bfnrt", c) != NULL;
     }
     for (int i = 0; i < 4; i++) {
-        if (scanner->at == scanner->end || gv_token_hex(*scanner->at) < 0) {
+        if (scanner->at == scanner->end || gv_encoding_hex_digit(*scanner->at) < 0) {
             return false;
         }
         scanner->at += 1;
@@ -235,6 +235,70 @@ static bool skip_value(struct scanner *scanner)
     return true;
 }
 
+/* The members of an object, one after the other. */
+struct members {
+    struct scanner scanner;
+    bool has_more;
+    bool is_broken;
+    struct gv_slice whole; /* of the last one: from its name to the end of its value */
+    struct gv_slice name;
+    struct gv_slice value;
+    const uint8_t *comma; /* behind it; NULL: there is none */
+};
+
+static void begin_members(struct members *members, struct gv_slice object)
+{
+    struct scanner *scanner = &members->scanner;
+    *scanner = (struct scanner){.at = object.data, .end = object.data + object.len};
+    skip_blanks(scanner);
+    members->is_broken = !match(scanner, '{');
+    skip_blanks(scanner);
+    members->has_more = !members->is_broken && scanner->at < scanner->end && *scanner->at != '}';
+}
+
+/* Skip a member. `*value` is its value, without the blanks before it. */
+static bool skip_member(struct scanner *scanner, struct gv_slice *name, struct gv_slice *value)
+{
+    if (!skip_name(scanner, name)) {
+        return false;
+    }
+    skip_blanks(scanner);
+    const uint8_t *from = scanner->at;
+    bool is_valid = skip_value(scanner);
+    *value = gv_slice_of(from, (size_t)(scanner->at - from));
+    return is_valid;
+}
+
+static bool next_member(struct members *members)
+{
+    struct scanner *scanner = &members->scanner;
+    if (!members->has_more) {
+        return false;
+    }
+    skip_blanks(scanner);
+    const uint8_t *from = scanner->at;
+    members->is_broken = !skip_member(scanner, &members->name, &members->value);
+    members->whole = gv_slice_of(from, (size_t)(scanner->at - from));
+    skip_blanks(scanner);
+    members->has_more = !members->is_broken && match(scanner, ',');
+    members->comma = members->has_more ? scanner->at - 1 : NULL;
+    return !members->is_broken;
+}
+
+/* After the last member: was the object valid? */
+static bool is_closed(struct members *members)
+{
+    return !members->is_broken && match(&members->scanner, '}');
+}
+
+/* The same, and nothing follows it. */
+static bool is_all(struct members *members)
+{
+    bool is_valid = is_closed(members);
+    skip_blanks(&members->scanner);
+    return is_valid && members->scanner.at == members->scanner.end;
+}
+
 static bool is_replaced(struct gv_slice name, const struct gv_splice_field *fields, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -281,89 +345,41 @@ static enum gv_err flush(struct kept *kept, struct gv_buf *out)
     return err;
 }
 
-/* Copy the members of the top-level object except the replaced ones. Starts behind its '{' and ends
- * behind its '}'. */
-static enum gv_err copy_members(struct scanner *scanner, const struct gv_splice_field *fields,
-                                size_t count, struct gv_buf *out)
-{
-    struct kept kept = {.needs_comma = count > 0};
-    skip_blanks(scanner);
-    bool more = scanner->at < scanner->end && *scanner->at != '}';
-    while (more) {
-        skip_blanks(scanner);
-        const uint8_t *from = scanner->at;
-        struct gv_slice name;
-        if (!skip_name(scanner, &name) || !skip_value(scanner)) {
-            return GV_EINVAL;
-        }
-        if (is_replaced(name, fields, count)) {
-            enum gv_err err = flush(&kept, out);
-            if (err != GV_OK) {
-                return err;
-            }
-        } else {
-            kept.from = kept.from == NULL ? from : kept.from;
-            kept.to = scanner->at;
-        }
-        skip_blanks(scanner);
-        more = match(scanner, ',');
-    }
-    if (!match(scanner, '}')) {
-        return GV_EINVAL;
-    }
-    return flush(&kept, out);
-}
-
-static enum gv_err splice(struct scanner *scanner, const struct gv_splice_field *fields,
-                          size_t count, struct gv_buf *out)
-{
-    skip_blanks(scanner);
-    if (!match(scanner, '{')) {
-        return GV_EINVAL;
-    }
-    enum gv_err err = gv_buf_append(out, gv_slice_of("{", 1));
-    if (err == GV_OK) {
-        err = append_fields(fields, count, out);
-    }
-    if (err == GV_OK) {
-        err = copy_members(scanner, fields, count, out);
-    }
-    skip_blanks(scanner);
-    if (err == GV_OK && scanner->at != scanner->end) {
-        err = GV_EINVAL; /* data behind the object */
-    }
-    return err == GV_OK ? gv_buf_append(out, gv_slice_of("}", 1)) : err;
-}
-
 enum gv_err gv_splice(struct gv_slice body, const struct gv_splice_field *fields, size_t count,
                       struct gv_buf *out)
 {
-    if (body.len == 0) {
-        return GV_EINVAL;
-    }
-    struct scanner scanner = {.at = body.data, .end = body.data + body.len};
+    struct members members;
+    struct kept kept = {.needs_comma = count > 0};
     size_t had = out->len;
-    enum gv_err err = splice(&scanner, fields, count, out);
-    if (err != GV_OK) {
-        GV_ASSERT(out->len >= had);
-        out->len = had; /* remove the incomplete output */
+    begin_members(&members, body);
+    enum gv_err err = members.is_broken ? GV_EINVAL : gv_buf_append_text(out, "{");
+    err = err == GV_OK ? append_fields(fields, count, out) : err;
+    while (err == GV_OK && next_member(&members)) {
+        if (is_replaced(members.name, fields, count)) {
+            err = flush(&kept, out);
+        } else {
+            kept.from = kept.from == NULL ? members.whole.data : kept.from;
+            kept.to = members.whole.data + members.whole.len;
+        }
     }
+    if (err == GV_OK) {
+        err = is_all(&members) ? flush(&kept, out) : GV_EINVAL;
+    }
+    err = err == GV_OK ? gv_buf_append_text(out, "}") : err;
+    out->len = err == GV_OK ? out->len : had; /* no incomplete output */
     return err;
 }
 
 enum gv_err gv_splice_front(struct gv_slice body, struct gv_buf *fields, struct gv_slice *rest)
 {
-    struct scanner scanner = {.at = body.data, .end = body.data + body.len};
+    struct members members;
     struct gv_slice added = gv_buf_slice(fields);
     GV_ASSERT(added.len > 2 && added.data[0] == '{' && added.data[added.len - 1] == '}');
-    skip_blanks(&scanner);
-    bool is_object = match(&scanner, '{');
-    GV_ASSERT(is_object);
-    skip_blanks(&scanner);
-    bool is_empty = scanner.at < scanner.end && *scanner.at == '}';
-    *rest = gv_slice_of(scanner.at, (size_t)(scanner.end - scanner.at));
+    begin_members(&members, body);
+    GV_ASSERT(!members.is_broken);
+    *rest = gv_slice_of(members.scanner.at, (size_t)(members.scanner.end - members.scanner.at));
     fields->len -= 1; /* the closing brace */
-    return is_empty ? GV_OK : gv_buf_append_text(fields, ",");
+    return members.has_more ? gv_buf_append_text(fields, ",") : GV_OK;
 }
 
 static bool is_named(struct gv_slice name, const char *const *names, size_t count)
@@ -379,73 +395,34 @@ static bool is_named(struct gv_slice name, const char *const *names, size_t coun
 static enum gv_err copy_named(struct gv_slice body, const char *const *names, size_t count,
                               struct gv_buf *taken)
 {
-    struct scanner scanner = {.at = body.data, .end = body.data + body.len};
-    skip_blanks(&scanner);
-    bool more = match(&scanner, '{');
-    enum gv_err err = more ? GV_OK : GV_EINVAL;
-    skip_blanks(&scanner);
-    more = more && scanner.at < scanner.end && *scanner.at != '}';
-    while (more && err == GV_OK) {
-        skip_blanks(&scanner);
-        const uint8_t *from = scanner.at;
-        struct gv_slice name;
-        if (!skip_name(&scanner, &name) || !skip_value(&scanner)) {
-            return GV_EINVAL;
-        }
-        if (is_named(name, names, count)) {
+    struct members members;
+    enum gv_err err = GV_OK;
+    for (begin_members(&members, body); err == GV_OK && next_member(&members);) {
+        if (is_named(members.name, names, count)) {
             err = gv_buf_append_text(taken, ",");
-            if (err == GV_OK) {
-                err = gv_buf_append(taken, gv_slice_of(from, (size_t)(scanner.at - from)));
-            }
+            err = err == GV_OK ? gv_buf_append(taken, members.whole) : err;
         }
-        skip_blanks(&scanner);
-        more = match(&scanner, ',');
     }
-    bool is_whole = err != GV_OK || match(&scanner, '}');
-    skip_blanks(&scanner);
-    return is_whole && (err != GV_OK || scanner.at == scanner.end) ? err : GV_EINVAL;
+    return err != GV_OK || is_all(&members) ? err : GV_EINVAL;
 }
 
 /* Of the commas, the one behind the last member that stays goes as well. */
 bool gv_splice_blank(uint8_t *data, size_t len, gv_splice_choose_fn is_chosen, void *owner)
 {
-    struct scanner scanner = {.at = data, .end = data + len};
-    uint8_t *last_comma = NULL;
-    skip_blanks(&scanner);
-    if (!match(&scanner, '{')) {
-        return false;
-    }
-    skip_blanks(&scanner);
-    bool more = scanner.at < scanner.end && *scanner.at != '}';
-    while (more) {
-        struct gv_slice name;
-        skip_blanks(&scanner);
-        size_t from = (size_t)(scanner.at - data);
-        bool has_name = skip_name(&scanner, &name);
-        skip_blanks(&scanner);
-        const uint8_t *value = scanner.at;
-        if (!has_name || !skip_value(&scanner)) {
-            return false;
-        }
-        size_t to = (size_t)(scanner.at - data);
-        skip_blanks(&scanner);
-        more = match(&scanner, ',');
-        uint8_t *comma = more ? data + (scanner.at - data) - 1 : NULL;
-        if (!is_chosen(owner, name, gv_slice_of(value, (size_t)(data + to - value)))) {
-            last_comma = comma;
+    struct members members;
+    const uint8_t *last_comma = NULL;
+    for (begin_members(&members, gv_slice_of(data, len)); next_member(&members);) {
+        if (!is_chosen(owner, members.name, members.value)) {
+            last_comma = members.comma;
             continue;
         }
-        memset(data + from, ' ', to - from);
+        memset(data + (members.whole.data - data), ' ', members.whole.len);
+        const uint8_t *comma = members.comma != NULL ? members.comma : last_comma;
         if (comma != NULL) {
-            *comma = ' ';
-        }
-        if (!more && last_comma != NULL) {
-            *last_comma = ' ';
+            data[comma - data] = ' ';
         }
     }
-    bool is_closed = match(&scanner, '}');
-    skip_blanks(&scanner);
-    return is_closed && scanner.at == scanner.end;
+    return is_all(&members);
 }
 
 struct names {
@@ -465,7 +442,7 @@ enum gv_err gv_splice_take(struct gv_buf *body, const char *const *names, size_t
 {
     struct gv_slice text = gv_buf_slice(body);
     size_t had = taken->len;
-    enum gv_err err = text.len == 0 ? GV_EINVAL : copy_named(text, names, count, taken);
+    enum gv_err err = copy_named(text, names, count, taken);
     bool is_found = taken->len > had;
     if (err == GV_OK) {
         err = gv_buf_append_text(taken, is_found ? "}" : "{}");
@@ -485,32 +462,15 @@ enum gv_err gv_splice_take(struct gv_buf *body, const char *const *names, size_t
 
 bool gv_splice_find(struct gv_slice object, const char *name, struct gv_slice *value)
 {
-    struct scanner scanner = {.at = object.data, .end = object.data + object.len};
-    skip_blanks(&scanner);
-    if (object.len == 0 || !match(&scanner, '{')) {
-        return false;
-    }
-    skip_blanks(&scanner);
+    struct members members;
     bool found = false;
-    bool more = scanner.at < scanner.end && *scanner.at != '}';
-    while (more) {
-        struct gv_slice at;
-        if (!skip_name(&scanner, &at)) {
-            return false;
-        }
-        skip_blanks(&scanner);
-        const uint8_t *from = scanner.at;
-        if (!skip_value(&scanner)) {
-            return false;
-        }
-        if (gv_escape_equals(at, name)) {
-            *value = gv_slice_of(from, (size_t)(scanner.at - from));
+    for (begin_members(&members, object); next_member(&members);) {
+        if (gv_escape_equals(members.name, name)) {
+            *value = members.value;
             found = true;
         }
-        skip_blanks(&scanner);
-        more = match(&scanner, ',');
     }
-    return found && match(&scanner, '}');
+    return found && is_closed(&members);
 }
 
 bool gv_splice_find_set(struct gv_slice object, const char *name, struct gv_slice *value)
@@ -529,6 +489,17 @@ uint64_t gv_splice_number(struct gv_slice object, const char *name, uint64_t mis
     uint64_t number = 0;
     return gv_splice_find(object, name, &value) && gv_slice_to_u64(value, &number) ? number
                                                                                    : missing;
+}
+
+enum gv_err gv_splice_append(const struct gv_slice *pieces, size_t count, struct gv_buf *out)
+{
+    size_t had = out->len;
+    enum gv_err err = GV_OK;
+    for (size_t i = 0; i < count && err == GV_OK; i++) {
+        err = gv_buf_append(out, pieces[i]);
+    }
+    out->len = err == GV_OK ? out->len : had;
+    return err;
 }
 
 size_t gv_splice_error(struct gv_slice text)
@@ -567,17 +538,9 @@ bool gv_splice_next_member(struct gv_slice *object, struct gv_slice *name, struc
     if (object->len == 0 || !(match(&scanner, '{') || match(&scanner, ','))) {
         return false;
     }
-    struct gv_slice found;
-    if (!skip_name(&scanner, &found)) {
+    if (!skip_member(&scanner, name, value)) {
         return false;
     }
-    skip_blanks(&scanner);
-    const uint8_t *from = scanner.at;
-    if (!skip_value(&scanner)) {
-        return false;
-    }
-    *name = found;
-    *value = gv_slice_of(from, (size_t)(scanner.at - from));
     *object = gv_slice_of(scanner.at, (size_t)(scanner.end - scanner.at));
     return true;
 }

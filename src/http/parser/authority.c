@@ -2,7 +2,7 @@
  * authority.c - parses host[:port] and [ipv6][:port].
  */
 #include "http/parser/authority.h"
-#include "http/parser/token.h"
+#include "grapevine/base/encoding.h"
 
 #define HOST_BYTES_MAX  255
 #define PORT_DIGITS_MAX 5
@@ -27,7 +27,7 @@ static bool is_v6(struct gv_slice host)
     for (size_t i = 0; i < host.len; i++) {
         if (host.data[i] == ':') {
             colons += 1;
-        } else if (host.data[i] != '.' && gv_token_hex(host.data[i]) < 0) {
+        } else if (host.data[i] != '.' && gv_encoding_hex_digit(host.data[i]) < 0) {
             return false;
         }
     }

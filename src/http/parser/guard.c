@@ -4,6 +4,7 @@
  */
 #include "http/parser/guard.h"
 #include "grapevine/base/assert.h"
+#include "grapevine/base/encoding.h"
 #include "http/parser/line.h"
 #include "http/parser/token.h"
 
@@ -252,7 +253,7 @@ static enum gv_err count_extension(struct gv_guard *guard)
 /* Process a byte of a chunk size, or the ';' or CR behind it. */
 static enum gv_err step_size(struct gv_guard *guard, uint8_t c, enum gv_guard_kind *kind)
 {
-    int digit = gv_token_hex(c);
+    int digit = gv_encoding_hex_digit(c);
     if (digit >= 0 && guard->size_digits < CHUNK_SIZE_DIGITS_MAX) {
         guard->size_digits += 1;
         guard->left_bytes = (guard->left_bytes << 4) | (uint64_t)digit;

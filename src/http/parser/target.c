@@ -2,6 +2,7 @@
  * target.c - validates request targets and converts absolute-form to origin-form.
  */
 #include "http/parser/target.h"
+#include "grapevine/base/encoding.h"
 #include "http/parser/token.h"
 
 /* Are all characters allowed in a URI, all escapes complete, and none of them %00? */
@@ -17,8 +18,8 @@ static bool is_clean(struct gv_slice text)
         if (text.len - i < 3) {
             return false;
         }
-        int high = gv_token_hex(text.data[i + 1]);
-        int low = gv_token_hex(text.data[i + 2]);
+        int high = gv_encoding_hex_digit(text.data[i + 1]);
+        int low = gv_encoding_hex_digit(text.data[i + 2]);
         if (high < 0 || low < 0 || (high == 0 && low == 0)) {
             return false;
         }

@@ -58,16 +58,6 @@ bool gv_token_is_value(struct gv_slice text);
 /** May `c` occur in a path or query (RFC 3986: pchar, '/', '?' and '%')? */
 bool gv_token_is_uri_char(uint8_t c);
 
-/** The value of a hexadecimal digit, or -1 for another character. */
-static inline int gv_token_hex(uint8_t c)
-{
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    uint8_t lower = c | 0x20;
-    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
-
 /** Take the next element of a comma-separated list from `*rest`, trimmed. false: none is left. */
 bool gv_token_list_next(struct gv_slice *rest, struct gv_slice *item);
 

@@ -28,7 +28,9 @@ static enum gv_err feed(const char *bytes, size_t cut, size_t step, const char *
         err = gv_sse_feed(&sse, gv_slice_of(bytes + at, take), on_event, &log);
         at += take;
     }
-    CU_ASSERT(gv_slice_is(gv_buf_slice(&log), wanted));
+    char text[512];
+    (void)gv_slice_copy_text(gv_buf_slice(&log), text, sizeof text);
+    CU_ASSERT_STRING_EQUAL(text, wanted);
     gv_sse_deinit(&sse);
     gv_buf_deinit(&log);
     return err;
