@@ -240,7 +240,7 @@ static enum gv_err open_parts(struct gv_mesh *mesh)
         err = gv_commands_open(mesh);
     }
     if (err == GV_OK) {
-        err = gv_publish_open(mesh);
+        err = gv_rounds_open(mesh);
     }
     if (err == GV_OK && mesh->enabled) {
         err = gv_seeds_open(mesh);
@@ -307,7 +307,7 @@ void gv_mesh_close(struct gv_mesh *mesh)
     mesh->closing = true;
     gv_saved_workers_save(mesh);
     gv_seeds_close(mesh->seeds);
-    gv_publish_close(mesh);
+    gv_rounds_close(mesh);
     gv_commands_close(mesh);
     gv_announcement_close(mesh);
     gv_timer_close(mesh->refresh_timer);

@@ -14,6 +14,7 @@
  *     keys.c             the key ring, and changes to it while the node runs
  *
  *     sync/              between the engine and the data that this node routes by
+ *       rounds.c           the timers that drive the others
  *       commands.c         calls from any thread, carried out on the mesh thread
  *       publish.c          operations of this node's tries, to the engine
  *       own_loads.c        loads of this node, to the engine
@@ -178,18 +179,26 @@ bool gv_commands_poll(struct gv_mesh *mesh);
  */
 
 struct gv_publish {
-    struct gv_timer *round_timer;
-    struct gv_timer *sweep_timer;
-    struct gv_timer *behind_timer; /* owned; more sweeps while many entries are dead */
-    bool is_republishing;          /* lost operations are published again, from the tries */
+    bool is_republishing; /* lost operations are published again, from the tries */
     uint32_t republish_since_stamp;
     struct gv_tries_cursor republish_cursor;
 };
 
-GV_MUST_USE enum gv_err gv_publish_open(struct gv_mesh *mesh);
-void gv_publish_close(struct gv_mesh *mesh);
 /** Give an operation of this node to the engine, in pieces that fit a message. */
 void gv_publish_operation(struct gv_mesh *mesh, const struct gv_operation *operation);
+/** Publish a slice of the operations that were lost. */
+void gv_publish_lost(struct gv_mesh *mesh);
+
+/* ---- sync/rounds.c ---- */
+
+struct gv_rounds {
+    struct gv_timer *round_timer;
+    struct gv_timer *sweep_timer;
+    struct gv_timer *behind_timer; /* owned; more sweeps while many entries are dead */
+};
+
+GV_MUST_USE enum gv_err gv_rounds_open(struct gv_mesh *mesh);
+void gv_rounds_close(struct gv_mesh *mesh);
 
 /* ---- sync/own_loads.c --------------------------------------------------------------------------
  */
@@ -551,6 +560,7 @@ struct gv_mesh {
     struct gv_announcement announcement;
     struct gv_view view;
     struct gv_commands commands;
+    struct gv_rounds rounds;
     struct gv_publish publish;
     struct gv_own_loads own_loads;
     struct gv_apply apply;

@@ -1,0 +1,91 @@
+/*
+ * rounds.c - the rounds in which everything that this node publishes leaves, and the housekeeping
+ * of the tries between them.
+ */
+#include "mesh/mesh_internal.h"
+
+#define IDLE_ROUND_MS 25 /* without requests in flight */
+
+/* One round: the engine holds back what it is given until the end, then sends it in one batch. */
+static void on_round_time(void *owner)
+{
+    struct gv_mesh *mesh = owner;
+    gv_gossip_hold(mesh->gossip);
+    gv_commands_handle_all(mesh);
+    gv_own_loads_publish(mesh);
+    gv_quota_sync_exchange(mesh);
+    if (mesh->listed_workers.has_new_removal) { /* before the worker passes its health checks */
+        gv_listed_workers_reconcile(mesh, gv_mesh_now());
+    }
+    gv_worker_records_withdraw_opinions(mesh);
+    gv_gossip_release(mesh->gossip, gv_mesh_now());
+    gv_estimator_update(&mesh->estimator, gv_mesh_now().now_ms);
+    gv_mesh_settle(mesh);
+    uint64_t wait_ms = mesh->own_loads.is_busy ? GV_MESH_BUSY_MS : IDLE_ROUND_MS;
+    if (gv_commands_poll(mesh)) {
+        wait_ms = GV_MESH_ROUND_MS;
+    }
+    gv_timer_start(mesh->rounds.round_timer, wait_ms, 0);
+}
+
+/* One slice of the tries' housekeeping. While many entries are dead, the next one follows soon. */
+static void sweep(struct gv_mesh *mesh)
+{
+    struct gv_operation watermarks[GV_MESH_SWEEP_WATERMARKS];
+    uint32_t count = gv_tries_sweep(mesh->options.tries, gv_clock_wall_ms(), watermarks,
+                                    GV_MESH_SWEEP_WATERMARKS);
+    for (uint32_t i = 0; i < count && mesh->enabled; i++) {
+        gv_publish_operation(mesh, &watermarks[i]);
+    }
+    if (gv_tries_sweep_is_behind(mesh->options.tries)) {
+        gv_timer_start(mesh->rounds.behind_timer, GV_MESH_SWEEP_BEHIND_MS, 0);
+    }
+}
+
+static void on_behind_time(void *owner)
+{
+    struct gv_mesh *mesh = owner;
+    sweep(mesh);
+    if (mesh->enabled) {
+        gv_mesh_settle(mesh);
+    }
+}
+
+static void on_sweep_time(void *owner)
+{
+    struct gv_mesh *mesh = owner;
+    sweep(mesh);
+    gv_reclaim_look(mesh, gv_mesh_now());
+    if (!mesh->enabled) {
+        return;
+    }
+    gv_publish_lost(mesh);
+    gv_mesh_settle(mesh);
+}
+
+enum gv_err gv_rounds_open(struct gv_mesh *mesh)
+{
+    struct gv_rounds *rounds = &mesh->rounds;
+    enum gv_err err = gv_timer_open(mesh->loop, on_round_time, mesh, &rounds->round_timer);
+    if (err == GV_OK) {
+        err = gv_timer_open(mesh->loop, on_sweep_time, mesh, &rounds->sweep_timer);
+    }
+    if (err == GV_OK) {
+        err = gv_timer_open(mesh->loop, on_behind_time, mesh, &rounds->behind_timer);
+    }
+    if (err == GV_OK) {
+        gv_timer_start(rounds->round_timer, IDLE_ROUND_MS, 0);
+        gv_timer_start(rounds->sweep_timer, GV_MESH_SWEEP_MS, GV_MESH_SWEEP_MS);
+    }
+    return err;
+}
+
+void gv_rounds_close(struct gv_mesh *mesh)
+{
+    gv_timer_close(mesh->rounds.round_timer);
+    gv_timer_close(mesh->rounds.sweep_timer);
+    gv_timer_close(mesh->rounds.behind_timer);
+    mesh->rounds.round_timer = NULL;
+    mesh->rounds.sweep_timer = NULL;
+    mesh->rounds.behind_timer = NULL;
+}
