@@ -13,7 +13,82 @@
 #include "grapevine/base/mem.h"
 
 #define PROTOCOL_VERSION  1
+#define JUMP_MS           1000 /* of the wall clock; logs are swept after one that is as large */
 #define SCRATCH_BYTES_MAX (16 * 1024 * 1024)
+
+/* ---- events of membership ---- */
+
+static void on_alive(struct gv_gossip *gossip, struct gv_peer *peer)
+{
+    gv_log_gc_revive(gossip, peer);
+    gv_pull_resume_node_state(gossip, peer);
+}
+
+static void on_gone(struct gv_gossip *gossip, struct gv_peer *peer)
+{
+    gv_records_withdraw(gossip, peer);
+    gv_pull_has_node_state(peer);
+}
+
+/* The node state that came over this session was taken for the earlier start's. */
+static void on_restarted(struct gv_gossip *gossip, struct gv_peer *peer)
+{
+    gv_pull_node_state(gossip, peer->session, 1);
+}
+
+static void on_refuted(struct gv_gossip *gossip)
+{
+    if (gv_neighbours_is_relaying(gossip)) {
+        gv_records_resend_own(gossip);
+    }
+}
+
+static void on_session_opened(struct gv_gossip *gossip, struct gv_peer_session *session)
+{
+    gv_relay_session_opened(gossip, session);
+    gv_spanning_tree_invalidate(gossip);
+    gv_replication_wake(gossip);
+    gv_anti_entropy_send_state(gossip, session);
+}
+
+static void on_session_closed(struct gv_gossip *gossip, struct gv_peer_session *session)
+{
+    gv_snapshot_session_closed(gossip, session);
+    gv_spanning_tree_session_closed(gossip, session);
+}
+
+static void on_disconnected(struct gv_gossip *gossip, struct gv_peer *peer)
+{
+    gv_peer_manager_on_disconnect(gossip, peer);
+    gv_members_notify(gossip, peer);
+}
+
+static void on_clock_jumped(struct gv_gossip *gossip, int64_t jump_ms)
+{
+    if (jump_ms <= -JUMP_MS || jump_ms >= JUMP_MS) {
+        gv_log_gc_sweep_soon(gossip);
+    }
+    if (jump_ms < 0) {
+        uint64_t back_ms = (uint64_t)-jump_ms;
+        gv_workers_redate(gossip, back_ms);
+        gv_settings_redate(gossip, back_ms);
+    }
+}
+
+static const struct gv_membership_events membership_events = {
+    .on_members_changed = gv_neighbours_invalidate,
+    .on_alive = on_alive,
+    .on_gone = on_gone,
+    .on_restarted = on_restarted,
+    .on_removed = gv_records_drop,
+    .on_refuted = on_refuted,
+    .on_session_opened = on_session_opened,
+    .on_session_closed = on_session_closed,
+    .on_disconnected = on_disconnected,
+    .on_clock_jumped = on_clock_jumped,
+};
+
+/* ---- start and end ---- */
 
 static void default_u32(uint32_t *value, uint32_t otherwise)
 {
@@ -108,6 +183,7 @@ enum gv_err gv_gossip_new(const struct gv_gossip_options *options,
         options->detector == NULL ? gv_gossip_detector_default : *options->detector;
     made->options.detector = NULL; /* borrowed for this call only */
     made->store = *store;
+    made->events = &membership_events;
     made->now.now_ms = now_ms;
     gv_prng_init(&made->prng, options->seed);
     init_components(made);
@@ -281,7 +357,7 @@ static enum gv_err dispatch(struct gv_gossip *gossip, struct gv_peer_session *se
         gv_settings_on_settings(gossip, session, message->settings);
         break;
     case MESH__MESSAGE__BODY_NODE_STATE:
-        gv_records_on_node_state(gossip, session, message->node_state);
+        gv_pull_on_node_state(gossip, session, message->node_state);
         break;
     case MESH__MESSAGE__BODY_DIGEST:
         gv_anti_entropy_on_digest(gossip, session, message->digest);
@@ -299,7 +375,9 @@ static enum gv_err dispatch(struct gv_gossip *gossip, struct gv_peer_session *se
         gv_state_digest_on_want(gossip, session, message->want);
         break;
     case MESH__MESSAGE__BODY_TREE:
-        gv_spanning_tree_on_tree(gossip, session, message->tree);
+        if (gv_spanning_tree_on_tree(gossip, session, message->tree)) {
+            gv_relay_announce_soon(gossip, session);
+        }
         break;
     case MESH__MESSAGE__BODY_ANNOUNCE:
         gv_pull_on_announce(gossip, session, message->announce);

@@ -2,6 +2,7 @@
  * gossip_internal.h - the state of one engine, put together from the state of its components.
  *
  *     engine.c                      the public calls; hands each event to the components, in order
+ *     events.h                      what members and sessions report, for engine.c to hand on
  *     wire.h                        messages become effects
  *
  *     membership/members.h          the members, and how their records merge
@@ -39,6 +40,7 @@
 #define GV_GOSSIP_GOSSIP_INTERNAL_H
 
 #include "gossip/codec.h"
+#include "gossip/events.h"
 #include "gossip/limits.h"
 #include "gossip/membership/clock_check.h"
 #include "gossip/membership/detector.h"
@@ -110,7 +112,8 @@ struct gv_peer_session {
 struct gv_gossip {
     struct gv_gossip_options options;
     struct gv_gossip_detector detector_options;
-    struct gv_gossip_store store; /* a copy; its owner is borrowed */
+    struct gv_gossip_store store;              /* a copy; its owner is borrowed */
+    const struct gv_membership_events *events; /* static */
     struct gv_gossip_counters counters;
     struct gv_prng prng;
     struct gv_now now;        /* of the present event */
@@ -181,6 +184,13 @@ static inline struct gv_peer_session *gv_sessions_at(const struct gv_gossip *gos
 static inline bool gv_neighbours_is_relaying(const struct gv_gossip *gossip)
 {
     return gossip->neighbours.is_relaying;
+}
+
+/** Does the topology ask for a session with this member? */
+static inline bool gv_neighbours_wants_session(const struct gv_gossip *gossip,
+                                               const struct gv_peer *peer)
+{
+    return !gossip->neighbours.is_relaying || peer->neighbours.is_neighbour;
 }
 
 #endif

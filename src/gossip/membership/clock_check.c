@@ -21,7 +21,6 @@
 #define COMPARE_MS       5000 /* between comparisons that may clear a mark */
 #define COMPARE_FIRST_MS 900  /* the first ones: one repairs, the next one confirms */
 #define FIRST_MAX        4
-#define JUMP_MS          1000
 #define AGREE_MS         30000 /* clocks this close agree; stamps are refused from 60 s */
 
 void gv_clock_check_note_clock(struct gv_gossip *gossip, struct gv_peer_session *session,
@@ -175,16 +174,4 @@ uint64_t gv_clock_check_redate(const struct gv_gossip *gossip, uint64_t version_
     }
     uint64_t written_ms = version_ms > back_ms ? version_ms - back_ms : 1;
     return written_ms < wall_ms ? written_ms : wall_ms;
-}
-
-void gv_clock_check_jumped(struct gv_gossip *gossip, int64_t jump_ms)
-{
-    if (jump_ms <= -JUMP_MS || jump_ms >= JUMP_MS) {
-        gv_log_gc_sweep_soon(gossip);
-    }
-    if (jump_ms < 0) {
-        uint64_t back_ms = (uint64_t)-jump_ms;
-        gv_workers_redate(gossip, back_ms);
-        gv_settings_redate(gossip, back_ms);
-    }
 }

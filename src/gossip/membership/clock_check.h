@@ -54,9 +54,6 @@ bool gv_clock_check_is_comparison_due(struct gv_gossip *gossip);
 bool gv_clock_check_can_clear_marks(struct gv_gossip *gossip, const struct gv_peer_session *session,
                                     const Mesh__Digest *digest);
 
-/** This node's wall clock was set by `jump_ms`. */
-void gv_clock_check_jumped(struct gv_gossip *gossip, int64_t jump_ms);
-
 /**
  * The version that a record should have after this node's clock was set back by `back_ms`. It
  * differs from `version_ms` only when everybody would refuse that one as too far ahead.

@@ -405,7 +405,7 @@ void gv_detector_watch_self(struct gv_gossip *gossip)
     int64_t offset_ms = (int64_t)gossip->now.wall_ms - (int64_t)gossip->now.now_ms;
     int64_t jump_ms = offset_ms - detector->wall_offset_ms;
     detector->wall_offset_ms = offset_ms;
-    gv_clock_check_jumped(gossip, jump_ms);
+    gossip->events->on_clock_jumped(gossip, jump_ms);
     bool has_lagged = gossip->now.now_ms > detector->round_at_ms + LAG_MS &&
                       detector->lagged_at_ms != detector->round_at_ms;
     if (has_lagged) {

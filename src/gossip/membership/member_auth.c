@@ -118,7 +118,7 @@ void gv_member_auth_take_over(struct gv_gossip *gossip, struct gv_peer *peer)
 {
     gv_wire_log(gossip, GV_LOG_WARN, "member.new_key", peer->member.name);
     gv_sessions_close_all_with(gossip, peer, "its name has a new key");
-    gv_records_withdraw(gossip, peer);
+    gossip->events->on_gone(gossip, peer);
     gv_detector_forget(gossip, peer);
     peer->member.incarnation = 0;
     gv_members_set_boot(gossip, peer, 0);

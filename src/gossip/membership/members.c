@@ -20,7 +20,7 @@ void gv_members_deinit(struct gv_gossip *gossip)
 {
     struct gv_members *members = &gossip->members;
     for (uint32_t i = 0; i < members->count; i++) {
-        gv_records_drop(gossip, members->list[i]);
+        gossip->events->on_removed(gossip, members->list[i]);
         gv_mem_free(GV_MEM_GOSSIP, members->list[i]);
     }
     gv_mem_free(GV_MEM_GOSSIP, members->list);
@@ -174,7 +174,7 @@ void gv_members_remove(struct gv_gossip *gossip, struct gv_peer *peer)
     (void)gv_map_take(&members->by_name, gv_slice_text(peer->member.name));
     gv_dissemination_forget(gossip, peer);
     gv_members_invalidate(gossip);
-    gv_records_drop(gossip, peer);
+    gossip->events->on_removed(gossip, peer);
     gv_mem_free(GV_MEM_GOSSIP, peer);
 }
 
@@ -207,7 +207,7 @@ bool gv_members_is_incarnation_sane(const struct gv_gossip *gossip, uint64_t inc
 void gv_members_invalidate(struct gv_gossip *gossip)
 {
     gv_dissemination_invalidate(gossip);
-    gv_neighbours_invalidate(gossip);
+    gossip->events->on_members_changed(gossip);
 }
 
 static void index_boot(struct gv_gossip *gossip, struct gv_peer *peer)
@@ -293,7 +293,7 @@ void gv_members_set_status(struct gv_gossip *gossip, struct gv_peer *peer,
     peer->status_at_ms = gossip->now.now_ms;
     log_status(gossip, peer);
     if (status == GV_MEMBER_DEAD || status == GV_MEMBER_LEFT) {
-        gv_records_withdraw(gossip, peer);
+        gossip->events->on_gone(gossip, peer);
     }
     if (status == GV_MEMBER_DEAD) {
         gv_sessions_close_all_with(gossip, peer, "member dead");
@@ -301,8 +301,7 @@ void gv_members_set_status(struct gv_gossip *gossip, struct gv_peer *peer,
     }
     if (status == GV_MEMBER_ALIVE) {
         gv_suspicion_clear(peer);
-        gv_log_gc_revive(gossip, peer);
-        gv_pull_resume_node_state(gossip, peer);
+        gossip->events->on_alive(gossip, peer);
     }
 }
 
@@ -339,9 +338,7 @@ void gv_members_refute(struct gv_gossip *gossip, uint64_t above)
     self->incarnation = (above > self->incarnation ? above : self->incarnation) + 1;
     gv_members_invalidate(gossip);
     gv_member_auth_sign_self(gossip);
-    if (gv_neighbours_is_relaying(gossip)) {
-        gv_records_resend_own(gossip);
-    }
+    gossip->events->on_refuted(gossip);
     gv_dissemination_send(gossip, gossip->self);
 }
 
@@ -386,14 +383,13 @@ static void copy_record(struct gv_gossip *gossip, struct gv_peer *peer,
     bool has_restarted = member->boot_id != record->boot_id;
     gv_members_invalidate(gossip);
     if (has_restarted) {
-        gv_records_withdraw(gossip, peer);
+        gossip->events->on_gone(gossip, peer);
         member->rtt_us = 0;
     }
     gv_members_set_boot(gossip, peer, record->boot_id);
     gv_sessions_choose(gossip, peer);
     if (has_restarted && peer->session != NULL) {
-        /* The node state that came over this session was taken for the earlier start's. */
-        gv_pull_node_state(gossip, peer->session, 1);
+        gossip->events->on_restarted(gossip, peer);
     }
     member->incarnation = record->incarnation;
     member->gossip_addr = record->gossip_addr;

@@ -2,8 +2,7 @@
  * members.h - the members that this node knows, itself among them.
  *
  * Records from other nodes are merged here, in the order of SWIM (member.h). The status of a member
- * changes in one function, gv_members_set_status(), which informs the other components. Private to
- * gossip.
+ * changes in one function, gv_members_set_status(), which reports it (events.h). Private to gossip.
  */
 #ifndef GV_GOSSIP_MEMBERS_H
 #define GV_GOSSIP_MEMBERS_H

@@ -237,8 +237,3 @@ void gv_neighbours_invalidate(struct gv_gossip *gossip)
 {
     gossip->neighbours.is_dirty = true;
 }
-
-bool gv_neighbours_wants_session(const struct gv_gossip *gossip, const struct gv_peer *peer)
-{
-    return !gossip->neighbours.is_relaying || peer->neighbours.is_neighbour;
-}

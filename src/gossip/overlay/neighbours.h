@@ -38,7 +38,4 @@ uint64_t gv_neighbours_wake_at(const struct gv_gossip *gossip);
 /** A member came, went or changed: compute the neighbours again. */
 void gv_neighbours_invalidate(struct gv_gossip *gossip);
 
-/** Does the topology ask for a session with this member? */
-bool gv_neighbours_wants_session(const struct gv_gossip *gossip, const struct gv_peer *peer);
-
 #endif

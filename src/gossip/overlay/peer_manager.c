@@ -538,7 +538,7 @@ void gv_gossip_opened(struct gv_gossip *gossip, uint64_t session_id, bool outgoi
     if (peer->member.status == GV_MEMBER_SUSPECT) {
         gv_suspicion_set_deadline(gossip, peer);
     }
-    gv_anti_entropy_send_state(gossip, session);
+    gossip->events->on_session_opened(gossip, session);
     resolve_crossing(gossip, session);
     gv_members_notify(gossip, peer);
 }

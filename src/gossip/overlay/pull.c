@@ -335,3 +335,32 @@ uint64_t gv_pull_wake_at(const struct gv_gossip *gossip)
     return pull->is_pulling_states && pull->states_at_ms < pull->logs_at_ms ? pull->states_at_ms
                                                                             : pull->logs_at_ms;
 }
+
+void gv_pull_on_node_state(struct gv_gossip *gossip, struct gv_peer_session *session,
+                           const Mesh__NodeState *state)
+{
+    bool is_senders = state->node[0] == '\0';
+    struct gv_peer *peer = is_senders ? session->peer : gv_members_find(gossip, state->node);
+    uint64_t boot_id = is_senders ? session->boot_id : state->boot_id;
+    if (peer == NULL || peer == gossip->self || boot_id != peer->member.boot_id) {
+        return; /* of an earlier start */
+    }
+    if (peer->member.status >= GV_MEMBER_DEAD) {
+        if (peer == session->peer) {
+            gv_pull_node_state(gossip, session, state->sequence);
+        }
+        return;
+    }
+    if (!gv_relay_accepts_node_state(gossip, session, peer)) {
+        gv_member_auth_reject(gossip, peer->member.name, NULL);
+        return;
+    }
+    bool is_new = gv_records_note_sequence(gossip, peer, state);
+    if (state->whole && peer == session->peer) {
+        gv_pull_has_node_state(peer);
+    }
+    if (is_new && gv_neighbours_is_relaying(gossip) && !is_senders && !state->whole) {
+        gv_relay_forward(gossip, session);
+    }
+    gv_records_merge(gossip, peer, state);
+}

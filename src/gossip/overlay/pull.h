@@ -68,4 +68,8 @@ bool gv_pull_has_requested_node_state(const struct gv_gossip *gossip,
                                       const struct gv_peer_session *session,
                                       const struct gv_peer *peer);
 
+/** A node state has come, requested or not. If it may be used, it is forwarded and merged. */
+void gv_pull_on_node_state(struct gv_gossip *gossip, struct gv_peer_session *session,
+                           const Mesh__NodeState *state);
+
 #endif

@@ -85,9 +85,6 @@ struct gv_peer_session *gv_sessions_add(struct gv_gossip *gossip, uint64_t id, b
     sessions->ids[sessions->count] = id;
     sessions->list[sessions->count++] = session;
     gv_sessions_choose(gossip, peer);
-    gv_relay_session_opened(gossip, session);
-    gv_spanning_tree_invalidate(gossip);
-    gv_replication_wake(gossip);
     return session;
 }
 
@@ -109,13 +106,11 @@ void gv_sessions_remove(struct gv_gossip *gossip, struct gv_peer_session *sessio
 {
     struct gv_peer *peer = session->peer;
     take_out(&gossip->sessions, session);
-    gv_snapshot_session_closed(gossip, session);
-    gv_spanning_tree_session_closed(gossip, session);
+    gossip->events->on_session_closed(gossip, session);
     gv_sessions_choose(gossip, peer);
     gv_mem_free(GV_MEM_GOSSIP, session);
     if (peer->session == NULL) {
-        gv_peer_manager_on_disconnect(gossip, peer);
-        gv_members_notify(gossip, peer);
+        gossip->events->on_disconnected(gossip, peer);
     }
 }
 

@@ -29,7 +29,7 @@ bool gv_sessions_any_with(const struct gv_gossip *gossip, const struct gv_peer *
 /** Set peer->session to the newest session with its present boot; NULL when there is none. */
 void gv_sessions_choose(struct gv_gossip *gossip, struct gv_peer *peer);
 
-/** A session that has just opened. NULL: out of memory. */
+/** A session that has just opened; the caller reports it. NULL: out of memory. */
 struct gv_peer_session *gv_sessions_add(struct gv_gossip *gossip, uint64_t id, bool outgoing,
                                         struct gv_peer *peer, uint64_t boot_id);
 

@@ -117,7 +117,7 @@ void gv_spanning_tree_update(struct gv_gossip *gossip)
     }
 }
 
-void gv_spanning_tree_on_tree(struct gv_gossip *gossip, struct gv_peer_session *session,
+bool gv_spanning_tree_on_tree(struct gv_gossip *gossip, struct gv_peer_session *session,
                               const Mesh__Tree *tree)
 {
     struct gv_spanning_tree_session *peer = &session->tree;
@@ -128,8 +128,8 @@ void gv_spanning_tree_on_tree(struct gv_gossip *gossip, struct gv_peer_session *
     peer->is_child = tree->child;
     if (!is_same) {
         gossip->tree.is_dirty = true;
-        gv_relay_announce_soon(gossip, session);
     }
+    return !is_same;
 }
 
 void gv_spanning_tree_session_closed(struct gv_gossip *gossip,

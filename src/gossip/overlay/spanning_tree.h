@@ -45,8 +45,8 @@ void gv_spanning_tree_invalidate(struct gv_gossip *gossip);
 /** Choose the parent again if anything has changed, and tell the peers for which that is new. */
 void gv_spanning_tree_update(struct gv_gossip *gossip);
 
-/** The peer sends its own position in the tree. */
-void gv_spanning_tree_on_tree(struct gv_gossip *gossip, struct gv_peer_session *session,
+/** The peer sends its own position in the tree. true: it is another than before. */
+bool gv_spanning_tree_on_tree(struct gv_gossip *gossip, struct gv_peer_session *session,
                               const Mesh__Tree *tree);
 
 /** `session` is about to be freed. */

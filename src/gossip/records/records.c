@@ -454,46 +454,23 @@ static void merge_list(struct gv_gossip *gossip, struct gv_peer *peer,
     replace_list(gossip, peer, &list);
 }
 
-/* The message may be used: note how far the node's state is complete, and forward the message. */
-static void note_message(struct gv_gossip *gossip, struct gv_peer *peer,
-                         struct gv_peer_session *session, const Mesh__NodeState *state)
+bool gv_records_note_sequence(struct gv_gossip *gossip, struct gv_peer *peer,
+                              const Mesh__NodeState *state)
 {
     struct gv_records_peer *records = &peer->records;
     bool is_next = state->whole || state->sequence == records->sequence + 1;
+    bool is_new = state->sequence > records->highest_sequence;
     if (is_next && state->sequence > records->sequence) {
         set_sequence(gossip, peer, state->sequence);
     }
-    if (state->whole && peer == session->peer) {
-        gv_pull_has_node_state(peer);
-    }
-    if (state->sequence > records->highest_sequence) {
+    if (is_new) {
         records->highest_sequence = state->sequence;
-        if (gv_neighbours_is_relaying(gossip) && state->node[0] != '\0' && !state->whole) {
-            gv_relay_forward(gossip, session);
-        }
     }
+    return is_new;
 }
 
-void gv_records_on_node_state(struct gv_gossip *gossip, struct gv_peer_session *session,
-                              const Mesh__NodeState *state)
+void gv_records_merge(struct gv_gossip *gossip, struct gv_peer *peer, const Mesh__NodeState *state)
 {
-    bool is_senders = state->node[0] == '\0';
-    struct gv_peer *peer = is_senders ? session->peer : gv_members_find(gossip, state->node);
-    uint64_t boot_id = is_senders ? session->boot_id : state->boot_id;
-    if (peer == NULL || peer == gossip->self || boot_id != peer->member.boot_id) {
-        return; /* of an earlier start */
-    }
-    if (peer->member.status >= GV_MEMBER_DEAD) {
-        if (peer == session->peer) {
-            gv_pull_node_state(gossip, session, state->sequence);
-        }
-        return;
-    }
-    if (!gv_relay_accepts_node_state(gossip, session, peer)) {
-        gv_member_auth_reject(gossip, peer->member.name, NULL);
-        return;
-    }
-    note_message(gossip, peer, session, state);
     merge_list(gossip, peer, state->list);
     for (size_t i = 0; i < state->n_loads; i++) {
         merge_load(gossip, peer, state->loads[i], state->sequence);
@@ -568,7 +545,6 @@ void gv_records_withdraw(struct gv_gossip *gossip, struct gv_peer *peer)
     replace_list(gossip, peer, &(struct gv_worker_list){.version = 0});
     peer->records.sequence = 0;
     peer->records.highest_sequence = 0;
-    gv_pull_has_node_state(peer);
     gv_records_drop(gossip, peer);
 }
 

@@ -49,8 +49,13 @@ const struct gv_worker_list *gv_records_list(const struct gv_peer *peer);
 /** Other nodes took this one for dead and dropped its state: send all of it again. */
 void gv_records_resend_own(struct gv_gossip *gossip);
 
-void gv_records_on_node_state(struct gv_gossip *gossip, struct gv_peer_session *session,
+/** Note how far the state of `peer` is complete with this message. true: none that came before had
+ * so high a number. */
+bool gv_records_note_sequence(struct gv_gossip *gossip, struct gv_peer *peer,
                               const Mesh__NodeState *state);
+
+/** Merge the list and the rows of a message of `peer`. */
+void gv_records_merge(struct gv_gossip *gossip, struct gv_peer *peer, const Mesh__NodeState *state);
 
 /** The peer lacks a part of some node's state: send it all that we have of it. */
 void gv_records_on_state_request(struct gv_gossip *gossip, struct gv_peer_session *session,
