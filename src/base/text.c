@@ -80,3 +80,13 @@ bool gv_text_is_clean(struct gv_slice text)
 {
     return is_all_characters(text, false);
 }
+
+int gv_text_compare(struct gv_slice a, struct gv_slice b)
+{
+    size_t shared = a.len < b.len ? a.len : b.len;
+    int order = shared == 0 ? 0 : memcmp(a.data, b.data, shared);
+    if (order != 0) {
+        return order;
+    }
+    return a.len < b.len ? -1 : a.len > b.len ? 1 : 0;
+}

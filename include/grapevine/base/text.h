@@ -75,4 +75,7 @@ bool gv_text_is_utf8(struct gv_slice text);
 /** Is it valid UTF-8 without control characters, so that it may also be logged and displayed? */
 bool gv_text_is_clean(struct gv_slice text);
 
+/** As strcmp(): by unsigned bytes, and a prefix comes first. */
+int gv_text_compare(struct gv_slice a, struct gv_slice b);
+
 #endif

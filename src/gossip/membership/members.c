@@ -3,6 +3,7 @@
  */
 #include "gossip/gossip_internal.h"
 #include "gossip/membership/member.h"
+#include "grapevine/base/array.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 
@@ -28,31 +29,17 @@ void gv_members_deinit(struct gv_gossip *gossip)
     gv_map_deinit(&members->by_name);
 }
 
-/* Index of `name`, or the index that it would have. */
-static uint32_t search(const struct gv_members *members, const char *name, bool *found)
+static int compare_name(const void *item, const void *name)
 {
-    uint32_t low = 0, high = members->count;
-    *found = false;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        int order = strcmp(members->list[middle]->member.name, name);
-        if (order == 0) {
-            *found = true;
-            return middle;
-        }
-        if (order < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    return strcmp((*(const struct gv_peer *const *)item)->member.name, name);
 }
 
 uint32_t gv_members_index_of(const struct gv_gossip *gossip, const char *name)
 {
     bool found;
-    return search(&gossip->members, name, &found);
+    const struct gv_members *members = &gossip->members;
+    return gv_array_search(members->list, members->count, sizeof(void *), compare_name, name,
+                           &found);
 }
 
 struct gv_peer *gv_members_find(const struct gv_gossip *gossip, const char *name)
@@ -148,10 +135,7 @@ struct gv_peer *gv_members_open(struct gv_gossip *gossip, const char *name)
         return NULL;
     }
     uint32_t at = gv_members_index_of(gossip, name);
-    memmove(members->list + at + 1, members->list + at,
-            (members->count - at) * sizeof(struct gv_peer *));
-    members->list[at] = peer;
-    members->count += 1;
+    gv_array_insert(members->list, &members->count, sizeof(void *), at, &peer);
     count(&members->counts, peer->member.status, 1);
     gv_detector_reshuffle(gossip);
     gv_members_invalidate(gossip);
@@ -161,13 +145,10 @@ struct gv_peer *gv_members_open(struct gv_gossip *gossip, const char *name)
 void gv_members_remove(struct gv_gossip *gossip, struct gv_peer *peer)
 {
     struct gv_members *members = &gossip->members;
-    bool found;
-    uint32_t at = search(members, peer->member.name, &found);
-    GV_ASSERT(found && members->list[at] == peer && peer != gossip->self);
+    uint32_t at = gv_members_index_of(gossip, peer->member.name);
+    GV_ASSERT(at < members->count && members->list[at] == peer && peer != gossip->self);
     gv_detector_forget(gossip, peer);
-    memmove(members->list + at, members->list + at + 1,
-            (members->count - at - 1) * sizeof(struct gv_peer *));
-    members->count -= 1;
+    gv_array_remove(members->list, &members->count, sizeof(void *), at);
     count(&members->counts, peer->member.status, UINT32_MAX);
     gv_detector_reshuffle(gossip);
     gv_members_set_boot(gossip, peer, 0);

@@ -4,6 +4,7 @@
 #include "gossip/records/lww_register.h"
 
 #include "gossip/limits.h"
+#include "grapevine/base/array.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/mem.h"
@@ -22,17 +23,6 @@ struct gv_worker_entry {
     size_t bytes; /* as it travels */
     char text[];
 };
-
-/* By unsigned bytes; a prefix comes first. */
-static int compare(struct gv_slice a, struct gv_slice b)
-{
-    size_t shared = a.len < b.len ? a.len : b.len;
-    int order = shared == 0 ? 0 : memcmp(a.data, b.data, shared);
-    if (order != 0) {
-        return order;
-    }
-    return a.len < b.len ? -1 : a.len > b.len ? 1 : 0;
-}
 
 void gv_worker_table_init(struct gv_worker_table *table)
 {
@@ -65,25 +55,15 @@ const struct gv_gossip_worker *gv_worker_table_at(const struct gv_worker_table *
     return &table->entries[i]->record;
 }
 
-/* Index of `url`, or the index that it would have. */
+static int compare_url(const void *item, const void *url)
+{
+    const struct gv_worker_entry *const *entry = item;
+    return gv_text_compare((*entry)->record.url, *(const struct gv_slice *)url);
+}
+
 static uint32_t search(const struct gv_worker_table *table, struct gv_slice url, bool *found)
 {
-    uint32_t low = 0, high = table->count;
-    *found = false;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        int order = compare(table->entries[middle]->record.url, url);
-        if (order == 0) {
-            *found = true;
-            return middle;
-        }
-        if (order < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    return gv_array_search(table->entries, table->count, sizeof(void *), compare_url, &url, found);
 }
 
 const struct gv_gossip_worker *gv_worker_table_find(const struct gv_worker_table *table,
@@ -226,7 +206,7 @@ static bool is_newer(const struct gv_gossip_worker *a, const struct gv_gossip_wo
     if (a->version_ms != b->version_ms) {
         return a->version_ms > b->version_ms;
     }
-    return compare(a->origin, b->origin) > 0;
+    return gv_text_compare(a->origin, b->origin) > 0;
 }
 
 /* A deleted record needs only what it takes to win over older ones. */
@@ -241,36 +221,23 @@ static struct gv_gossip_worker without_details(const struct gv_gossip_worker *wo
                                      .bootstrap_port = -1};
 }
 
+static int compare_age(const void *item, const void *key)
+{
+    const struct gv_gossip_worker *there = &(*(const struct gv_worker_entry *const *)item)->record;
+    const struct gv_gossip_worker *record = key;
+    if (there->version_ms != record->version_ms) {
+        return there->version_ms < record->version_ms ? -1 : 1;
+    }
+    return gv_text_compare(there->url, record->url);
+}
+
 /* The number of tombstones that are older than `record`. */
 static uint32_t older_tombstones(const struct gv_worker_table *table,
                                  const struct gv_gossip_worker *record)
 {
-    uint32_t low = 0, high = table->tombstone_count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        const struct gv_gossip_worker *there = &table->tombstones[middle]->record;
-        if (there->version_ms < record->version_ms ||
-            (there->version_ms == record->version_ms && compare(there->url, record->url) < 0)) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
-}
-
-static void insert_at(struct gv_worker_entry **array, uint32_t *count, uint32_t at,
-                      struct gv_worker_entry *entry)
-{
-    memmove(array + at + 1, array + at, (*count - at) * sizeof(struct gv_worker_entry *));
-    array[at] = entry;
-    *count += 1;
-}
-
-static void remove_at(struct gv_worker_entry **array, uint32_t *count, uint32_t at)
-{
-    *count -= 1;
-    memmove(array + at, array + at + 1, (*count - at) * sizeof(struct gv_worker_entry *));
+    bool found;
+    return gv_array_search(table->tombstones, table->tombstone_count, sizeof(void *), compare_age,
+                           record, &found);
 }
 
 static void link_entry(struct gv_worker_table *table, struct gv_worker_entry *entry)
@@ -278,10 +245,10 @@ static void link_entry(struct gv_worker_table *table, struct gv_worker_entry *en
     bool found;
     uint32_t at = search(table, entry->record.url, &found);
     GV_ASSERT(!found && table->count < table->room);
-    insert_at(table->entries, &table->count, at, entry);
+    gv_array_insert(table->entries, &table->count, sizeof(void *), at, &entry);
     if (entry->record.deleted) {
-        insert_at(table->tombstones, &table->tombstone_count,
-                  older_tombstones(table, &entry->record), entry);
+        gv_array_insert(table->tombstones, &table->tombstone_count, sizeof(void *),
+                        older_tombstones(table, &entry->record), &entry);
     }
     table->bytes += entry->bytes;
     table->hash_sum += entry->hash;
@@ -292,10 +259,10 @@ static void unlink_entry(struct gv_worker_table *table, const struct gv_worker_e
     bool found;
     uint32_t at = search(table, entry->record.url, &found);
     GV_ASSERT(found);
-    remove_at(table->entries, &table->count, at);
+    gv_array_remove(table->entries, &table->count, sizeof(void *), at);
     if (entry->record.deleted) {
-        remove_at(table->tombstones, &table->tombstone_count,
-                  older_tombstones(table, &entry->record));
+        gv_array_remove(table->tombstones, &table->tombstone_count, sizeof(void *),
+                        older_tombstones(table, &entry->record));
     }
     table->bytes -= entry->bytes;
     table->hash_sum -= entry->hash;

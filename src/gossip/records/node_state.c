@@ -3,8 +3,10 @@
  */
 #include "gossip/records/node_state.h"
 
+#include "grapevine/base/array.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/base/text.h"
 
 /* ---- the table ---------------------------------------------------------------------------------
  */
@@ -44,36 +46,15 @@ static struct gv_node_state_row *make_row(struct gv_slice url)
     return row;
 }
 
-/* As strcmp(), but `b` need not end with a NUL. */
-static int compare(const char *a, struct gv_slice b)
+static int compare_url(const void *item, const void *url)
 {
-    size_t len = strlen(a), shared = len < b.len ? len : b.len;
-    int order = shared == 0 ? 0 : memcmp(a, b.data, shared);
-    if (order != 0) {
-        return order;
-    }
-    return len < b.len ? -1 : len > b.len ? 1 : 0;
+    const struct gv_node_state_row *const *row = item;
+    return gv_text_compare(gv_slice_text((*row)->url), *(const struct gv_slice *)url);
 }
 
-/* Index of `url`, or the index that it would have. */
 static uint32_t search(const struct gv_node_state *state, struct gv_slice url, bool *found)
 {
-    uint32_t low = 0, high = state->count;
-    *found = false;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        int order = compare(state->rows[middle]->url, url);
-        if (order == 0) {
-            *found = true;
-            return middle;
-        }
-        if (order < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    return gv_array_search(state->rows, state->count, sizeof(void *), compare_url, &url, found);
 }
 
 struct gv_node_state_row *gv_node_state_find(const struct gv_node_state *state, struct gv_slice url)
@@ -113,10 +94,7 @@ struct gv_node_state_row *gv_node_state_open(struct gv_node_state *state, struct
     if (row == NULL) {
         return NULL;
     }
-    memmove(state->rows + at + 1, state->rows + at,
-            (state->count - at) * sizeof(struct gv_node_state_row *));
-    state->rows[at] = row;
-    state->count += 1;
+    gv_array_insert(state->rows, &state->count, sizeof(void *), at, &row);
     return row;
 }
 
@@ -124,9 +102,7 @@ void gv_node_state_remove(struct gv_node_state *state, uint32_t at)
 {
     GV_ASSERT(at < state->count);
     free_row(state->rows[at]);
-    state->count -= 1;
-    memmove(state->rows + at, state->rows + at + 1,
-            (state->count - at) * sizeof(struct gv_node_state_row *));
+    gv_array_remove(state->rows, &state->count, sizeof(void *), at);
 }
 
 bool gv_node_state_remove_url(struct gv_node_state *state, struct gv_slice url)

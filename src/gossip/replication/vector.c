@@ -4,6 +4,7 @@
 #include "gossip/replication/vector.h"
 
 #include "gossip/limits.h"
+#include "grapevine/base/array.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/mem.h"
@@ -24,30 +25,25 @@ void gv_vector_deinit(struct gv_vector *vector)
     *vector = (struct gv_vector){0};
 }
 
-/* Index of (name, boot), or where it belongs. */
+struct key {
+    const char *name;
+    uint64_t boot_id;
+};
+
+static int compare_origin(const void *item, const void *wanted)
+{
+    const struct gv_origin *origin = *(const struct gv_origin *const *)item;
+    const struct key *key = wanted;
+    int order = strcmp(origin->name, key->name);
+    return order != 0 ? order : (origin->boot_id > key->boot_id) - (origin->boot_id < key->boot_id);
+}
+
 static uint32_t place(const struct gv_vector *vector, const char *name, uint64_t boot_id,
                       bool *found)
 {
-    uint32_t low = 0, high = vector->count;
-    *found = false;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        const struct gv_origin *at = vector->origins[middle];
-        int order = strcmp(at->name, name);
-        if (order == 0) {
-            order = at->boot_id < boot_id ? -1 : at->boot_id > boot_id ? 1 : 0;
-        }
-        if (order == 0) {
-            *found = true;
-            return middle;
-        }
-        if (order < 0) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low;
+    const struct key key = {.name = name, .boot_id = boot_id};
+    return gv_array_search(vector->origins, vector->count, sizeof(void *), compare_origin, &key,
+                           found);
 }
 
 static struct gv_slice boot_key(const uint64_t *boot_id)
@@ -103,10 +99,7 @@ struct gv_origin *gv_vector_open(struct gv_vector *vector, const char *name, uin
     origin->boot_id = boot_id;
     origin->vector = vector;
     uint32_t at = place(vector, name, boot_id, &found);
-    memmove(vector->origins + at + 1, vector->origins + at,
-            (vector->count - at) * sizeof(struct gv_origin *));
-    vector->origins[at] = origin;
-    vector->count += 1;
+    gv_array_insert(vector->origins, &vector->count, sizeof(void *), at, &origin);
     return origin;
 }
 
@@ -167,9 +160,7 @@ void gv_vector_remove(struct gv_vector *vector, struct gv_origin *origin)
     }
     vector->sums[0] -= origin->counted[0];
     vector->sums[1] -= origin->counted[1];
-    memmove(vector->origins + at, vector->origins + at + 1,
-            (vector->count - at - 1) * sizeof(struct gv_origin *));
-    vector->count -= 1;
+    gv_array_remove(vector->origins, &vector->count, sizeof(void *), at);
     gv_mem_free(GV_MEM_GOSSIP, origin);
 }
 

@@ -6,6 +6,7 @@
  */
 #include "grapevine/routing/registry.h"
 
+#include "grapevine/base/array.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
@@ -95,27 +96,19 @@ uint64_t gv_registry_version(const struct gv_registry *registry)
     return atomic_load_explicit(&registry->version, memory_order_acquire);
 }
 
+static int compare_url(const void *item, const void *key)
+{
+    const char *there = ((const struct gv_worker *)item)->url;
+    const struct gv_slice *url = key;
+    int order = strncmp(there, (const char *)url->data, url->len);
+    return order != 0 ? order : there[url->len] != '\0';
+}
+
 /* The position of `url` in the sorted workers, or where it would be inserted. */
 static uint32_t place_of(const struct gv_registry_view *view, struct gv_slice url, bool *found)
 {
-    uint32_t low = 0;
-    uint32_t high = view->count;
-    *found = false;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        const char *there = view->workers[middle].url;
-        int order = strncmp(there, (const char *)url.data, url.len);
-        if (order == 0 && there[url.len] == '\0') {
-            *found = true;
-            return middle;
-        }
-        if (order < 0) {
-            low = middle + 1;
-        } else {
-            high = middle; /* also if `url` is only the beginning of it */
-        }
-    }
-    return low;
+    return gv_array_search(view->workers, view->count, sizeof view->workers[0], compare_url, &url,
+                           found);
 }
 
 /* ---- indexes ---- */
