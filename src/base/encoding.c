@@ -118,12 +118,8 @@ static enum gv_err append_escape(struct gv_buf *out, uint32_t code)
     if (code == '\n' || code == '\t' || code == '\r') {
         return gv_buf_append_text(out, code == '\n' ? "\\n" : code == '\t' ? "\\t" : "\\r");
     }
-    if (code >= 0x10000) { /* as JSON has it */
-        code -= 0x10000;
-        return gv_buf_append_format(out, "\\u%04x\\u%04x", 0xd800 + (code >> 10),
-                                    0xdc00 + (code & 0x3ff));
-    }
-    return gv_buf_append_format(out, "\\u%04x", code);
+    char escape[GV_TEXT_ESCAPE_BYTES];
+    return gv_buf_append(out, gv_slice_of(escape, gv_text_escape(code, escape)));
 }
 
 enum gv_err gv_encoding_append_visible(struct gv_buf *out, struct gv_slice text,

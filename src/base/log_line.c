@@ -78,13 +78,8 @@ static char *put_character(char *at, const uint8_t *data, size_t len, enum gv_lo
     if (len > 0 && !gv_text_is_deceptive(code)) {
         return put(at, data, len);
     }
-    if (form == GV_LOG_LINE_JSON && code >= 0x10000) { /* as a surrogate pair */
-        code -= 0x10000;
-        return at + snprintf(at, NUMBER_BYTES, "\\u%04x\\u%04x", 0xd800 + (code >> 10),
-                             0xdc00 + (code & 0x3ff));
-    }
     if (form == GV_LOG_LINE_JSON) {
-        return at + snprintf(at, NUMBER_BYTES, "\\u%04x", code);
+        return at + gv_text_escape(code, at);
     }
     for (size_t i = 0; i == 0 || i < len; i++) {
         at += snprintf(at, NUMBER_BYTES, "\\x%02x", (unsigned)data[i]);

@@ -3,6 +3,8 @@
  */
 #include "grapevine/base/text.h"
 
+#include <stdio.h>
+
 size_t gv_text_character(const uint8_t *data, size_t len)
 {
     uint8_t first = data[0];
@@ -89,4 +91,23 @@ int gv_text_compare(struct gv_slice a, struct gv_slice b)
         return order;
     }
     return a.len < b.len ? -1 : a.len > b.len ? 1 : 0;
+}
+
+struct gv_slice gv_text_take_line(struct gv_slice *text)
+{
+    const uint8_t *end = text->len == 0 ? NULL : memchr(text->data, '\n', text->len);
+    struct gv_slice line =
+        gv_slice_of(text->data, end == NULL ? text->len : (size_t)(end - text->data));
+    *text =
+        end == NULL ? gv_slice_of(text->data, 0) : gv_slice_of(end + 1, text->len - line.len - 1);
+    return line;
+}
+
+size_t gv_text_escape(uint32_t code, char out[GV_TEXT_ESCAPE_BYTES])
+{
+    int len = code < 0x10000
+                  ? snprintf(out, GV_TEXT_ESCAPE_BYTES, "\\u%04x", code)
+                  : snprintf(out, GV_TEXT_ESCAPE_BYTES, "\\u%04x\\u%04x",
+                             0xd800 + ((code - 0x10000) >> 10 & 0x3ff), 0xdc00 + (code & 0x3ff));
+    return (size_t)len;
 }

@@ -55,16 +55,13 @@ static const char *likely_cause(const struct reading *reading, yaml_mark_t mark)
         {"\xef\xbb\xbf", "; the line has an invisible character (U+FEFF); remove it"},
         {"```", "; remove the lines with ``` around the configuration"}};
     struct gv_slice rest = reading->text;
-    for (size_t line = 0; line < mark.line && rest.len > 0; line++) {
-        const uint8_t *end = memchr(rest.data, '\n', rest.len);
-        size_t len = end == NULL ? rest.len : (size_t)(end - rest.data) + 1;
-        rest = gv_slice_of(rest.data + len, rest.len - len);
+    for (size_t i = 0; i < mark.line && rest.len > 0; i++) {
+        (void)gv_text_take_line(&rest);
     }
-    const uint8_t *end = rest.len == 0 ? NULL : memchr(rest.data, '\n', rest.len);
-    size_t len = end == NULL ? rest.len : (size_t)(end - rest.data);
-    for (size_t i = 0; len > 0 && i < sizeof causes / sizeof causes[0]; i++) {
-        const char *found = strstr((const char *)rest.data, causes[i].text);
-        if (found != NULL && (size_t)(found - (const char *)rest.data) < len) {
+    struct gv_slice line = gv_text_take_line(&rest);
+    for (size_t i = 0; line.len > 0 && i < sizeof causes / sizeof causes[0]; i++) {
+        const char *found = strstr((const char *)line.data, causes[i].text);
+        if (found != NULL && (size_t)(found - (const char *)line.data) < line.len) {
             return causes[i].cause;
         }
     }

@@ -4,6 +4,7 @@
 #include "crypto/crypto_internal.h"
 #include "crypto/keyring_internal.h"
 #include "grapevine/base/encoding.h"
+#include "grapevine/base/text.h"
 #include <stdio.h>
 
 #define KEY_TEXT_BYTES 45 /* base64 of 32 bytes and a NUL */
@@ -56,12 +57,8 @@ static struct gv_slice next_word(struct gv_slice *rest)
 /* Remove the next line from the front of `rest`, and return it without newline and comment. */
 static struct gv_slice next_line(struct gv_slice *rest)
 {
-    const uint8_t *end = memchr(rest->data, '\n', rest->len);
-    size_t len = end == NULL ? rest->len : (size_t)(end - rest->data);
-    struct gv_slice line = gv_slice_of(rest->data, len);
-    size_t taken = end == NULL ? len : len + 1;
-    *rest = gv_slice_of(rest->data + taken, rest->len - taken);
-    const uint8_t *comment = len == 0 ? NULL : memchr(line.data, '#', len);
+    struct gv_slice line = gv_text_take_line(rest);
+    const uint8_t *comment = line.len == 0 ? NULL : memchr(line.data, '#', line.len);
     if (comment != NULL) {
         line.len = (size_t)(comment - line.data);
     }

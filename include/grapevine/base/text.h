@@ -78,4 +78,12 @@ bool gv_text_is_clean(struct gv_slice text);
 /** As strcmp(): by unsigned bytes, and a prefix comes first. */
 int gv_text_compare(struct gv_slice a, struct gv_slice b);
 
+/** Take the first line off `text`, and return it without its '\n'. */
+struct gv_slice gv_text_take_line(struct gv_slice *text);
+
+#define GV_TEXT_ESCAPE_BYTES 13 /* with the NUL */
+
+/** Write a character as an escape of JSON, or as two for a surrogate pair. Returns the length. */
+size_t gv_text_escape(uint32_t code, char out[GV_TEXT_ESCAPE_BYTES]);
+
 #endif

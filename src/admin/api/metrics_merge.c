@@ -4,6 +4,7 @@
 #include "admin/api/metrics_merge.h"
 
 #include "admin/admin_internal.h"
+#include "grapevine/base/text.h"
 
 #include <string.h>
 
@@ -143,12 +144,9 @@ enum gv_err gv_metrics_merge_add(struct gv_metrics_merge *merge, struct gv_slice
     struct gv_metrics_group *group = NULL;
     enum gv_err err = GV_OK;
     while (page.len > 0 && err == GV_OK) {
-        const uint8_t *end = memchr(page.data, '\n', page.len);
-        size_t len = end == NULL ? page.len : (size_t)(end - page.data);
-        size_t used = end == NULL ? len : len + 1;
-        len -= len > 0 && page.data[len - 1] == '\r' ? 1 : 0;
-        struct gv_slice line = gv_slice_trim(gv_slice_of(page.data, len));
-        page = gv_slice_of(page.data + used, page.len - used);
+        struct gv_slice line = gv_text_take_line(&page);
+        line.len -= line.len > 0 && line.data[line.len - 1] == '\r' ? 1 : 0;
+        line = gv_slice_trim(line);
         if (line.len > 0 && memchr(line.data, '\0', line.len) == NULL) {
             err = line.data[0] == '#' ? add_comment(merge, line, &group)
                                       : add_sample(merge, line, group, worker);

@@ -1,6 +1,8 @@
 /* scrape.c - see scrape.h. */
 #include "engines/kinds/scrape.h"
 
+#include "grapevine/base/text.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,16 +10,6 @@
 #define VALUE_MAX   1e18
 #define START_MAX_S 1e12 /* more seconds would not fit as milliseconds */
 #define RANK_MAX    65535
-
-static struct gv_slice take_line(struct gv_slice *text)
-{
-    const uint8_t *end = text->len == 0 ? NULL : memchr(text->data, '\n', text->len);
-    size_t len = end == NULL ? text->len : (size_t)(end - text->data);
-    struct gv_slice line = gv_slice_of(text->data, len);
-    size_t used = end == NULL ? len : len + 1;
-    *text = gv_slice_of(text->data + used, text->len - used);
-    return line;
-}
 
 static bool read_number(struct gv_slice slice, double *value)
 {
@@ -78,7 +70,7 @@ static bool read_line(struct gv_slice line, struct gv_scrape_sample *sample)
 bool gv_scrape_next(struct gv_slice *text, struct gv_scrape_sample *sample)
 {
     while (text->len > 0) {
-        if (read_line(take_line(text), sample)) {
+        if (read_line(gv_text_take_line(text), sample)) {
             return true;
         }
     }

@@ -11,6 +11,7 @@
  *     member 10.0.0.2:39527 node-b
  */
 #include "grapevine/base/buf.h"
+#include "grapevine/base/text.h"
 #include "mesh/mesh_internal.h"
 
 #include <errno.h>
@@ -63,11 +64,7 @@ static void read_text(struct gv_saved_state *state, struct gv_slice text)
         return;
     }
     while (text.len > 0) {
-        const uint8_t *end = memchr(text.data, '\n', text.len);
-        size_t len = end == NULL ? text.len : (size_t)(end - text.data);
-        read_line(state, gv_slice_of(text.data, len));
-        size_t used = end == NULL ? len : len + 1;
-        text = gv_slice_of(text.data + used, text.len - used);
+        read_line(state, gv_text_take_line(&text));
     }
 }
 
