@@ -64,6 +64,11 @@ struct gv_reconciler_actions {
 void gv_gossip_reconcile(struct gv_gossip *gossip, const struct gv_reconciler_actions *actions,
                          struct gv_now now);
 
+/** The record, deleted or not, of the rank of `engine` that follows `after`, the URL of another; of
+ * the first if `after` is empty or `engine`. NULL: there is no further one. */
+const struct gv_gossip_worker *gv_gossip_next_rank(const struct gv_gossip *gossip,
+                                                   struct gv_slice engine, struct gv_slice after);
+
 /** The record of the worker, or else that of its first rank; NULL: all are missing or deleted. */
 const struct gv_gossip_worker *gv_gossip_find_engine(const struct gv_gossip *gossip,
                                                      struct gv_slice url);

@@ -86,25 +86,23 @@ bool gv_gossip_may_list(const struct gv_gossip *gossip, const char *node, struct
 
 /* ---- the records of an engine ---- */
 
-/* The record of the rank that follows `after`, or of the first; NULL: there is no further one. */
-static const struct gv_gossip_worker *next_rank(const struct gv_gossip *gossip,
-                                                struct gv_slice engine,
-                                                const struct gv_gossip_worker *after)
+const struct gv_gossip_worker *gv_gossip_next_rank(const struct gv_gossip *gossip,
+                                                   struct gv_slice engine, struct gv_slice after)
 {
     char prefix[URL_BYTES + 1];
     (void)gv_slice_copy_text(engine, prefix, URL_BYTES);
     memcpy(prefix + strlen(prefix), "@", 2);
     const struct gv_gossip_worker *rank =
-        gv_gossip_next_worker(gossip, after != NULL ? after->url : gv_slice_text(prefix));
+        gv_gossip_next_worker(gossip, after.len > engine.len ? after : gv_slice_text(prefix));
     return rank != NULL && gv_slice_starts_with(rank->url, prefix) ? rank : NULL;
 }
 
 static const struct gv_gossip_worker *find_rank(const struct gv_gossip *gossip,
                                                 struct gv_slice engine)
 {
-    const struct gv_gossip_worker *rank = next_rank(gossip, engine, NULL);
+    const struct gv_gossip_worker *rank = gv_gossip_next_rank(gossip, engine, engine);
     while (rank != NULL && rank->deleted) {
-        rank = next_rank(gossip, engine, rank);
+        rank = gv_gossip_next_rank(gossip, engine, rank->url);
     }
     return rank;
 }
@@ -123,8 +121,8 @@ static uint64_t absence_ms(const struct pass *pass, struct gv_slice url)
 {
     const struct gv_gossip_worker *record = gv_gossip_find_worker(pass->gossip, url);
     uint64_t deleted_at_ms = record != NULL && record->by_operator ? record->version_ms : 0;
-    for (record = next_rank(pass->gossip, url, NULL); record != NULL;
-         record = next_rank(pass->gossip, url, record)) {
+    for (record = gv_gossip_next_rank(pass->gossip, url, url); record != NULL;
+         record = gv_gossip_next_rank(pass->gossip, url, record->url)) {
         if (record->by_operator && record->version_ms > deleted_at_ms) {
             deleted_at_ms = record->version_ms;
         }

@@ -233,14 +233,13 @@ static bool write_ranks(struct gv_mesh *mesh, const struct gv_worker *engine, ui
         return false;
     }
     struct gv_worker rank = *engine;
-    char prefix[GV_WORKER_URL_MAX + 1];
-    (void)snprintf(prefix, sizeof prefix, "%s@", engine->url);
-    while (record != NULL && gv_slice_starts_with(record->url, prefix)) {
+    while (record != NULL) {
         (void)gv_slice_copy_text(record->url, rank.url, sizeof rank.url);
         if (!record->deleted && !record->by_operator) {
             gv_worker_records_write_listed(mesh, &rank, description);
         }
-        record = gv_gossip_next_worker(mesh->gossip, gv_slice_text(rank.url));
+        record =
+            gv_gossip_next_rank(mesh->gossip, gv_slice_text(engine->url), gv_slice_text(rank.url));
     }
     return true;
 }

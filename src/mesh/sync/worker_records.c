@@ -447,14 +447,10 @@ void gv_worker_records_delete(struct gv_mesh *mesh, const char *url, enum gv_del
 const struct gv_gossip_worker *
 gv_worker_records_next(const struct gv_mesh *mesh, const char *engine, char url[GV_WORKER_URL_MAX])
 {
-    char ranks[GV_WORKER_URL_MAX + 1];
-    (void)snprintf(ranks, sizeof ranks, "%s@", engine);
     const struct gv_gossip_worker *from =
         url[0] == '\0' ? gv_gossip_find_worker(mesh->gossip, gv_slice_text(engine)) : NULL;
     if (from == NULL) {
-        bool is_rank = gv_slice_starts_with(gv_slice_text(url), ranks);
-        from = gv_gossip_next_worker(mesh->gossip, gv_slice_text(is_rank ? url : ranks));
-        from = from != NULL && gv_slice_starts_with(from->url, ranks) ? from : NULL;
+        from = gv_gossip_next_rank(mesh->gossip, gv_slice_text(engine), gv_slice_text(url));
     }
     if (from != NULL) {
         gv_slice_copy_text(from->url, url, GV_WORKER_URL_MAX);
