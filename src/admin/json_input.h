@@ -29,4 +29,11 @@ json_t *gv_json_input_find(const json_t *object, const char *name);
 /** The text of `value` without blanks around it; borrowed. Empty also if it is no text. */
 struct gv_slice gv_json_input_text(const json_t *value);
 
+/** The text of the member with exactly this name; "" when it is absent or no string. Borrowed. */
+static inline const char *gv_json_input_member_text(const json_t *json, const char *name)
+{
+    const char *text = json_string_value(json_object_get(json, name));
+    return text != NULL ? text : "";
+}
+
 #endif

@@ -40,6 +40,13 @@ struct gv_loading {
     bool has_full_list;                /* there was an error about too many values */
 };
 
+/** The place of the option in the table, and in the arrays above. */
+static inline size_t gv_option_index(const struct gv_option *option)
+{
+    size_t count;
+    return (size_t)(option - gv_option_table(&count));
+}
+
 /** Add an error message of one line. The configuration is invalid then. */
 void gv_config_error(struct gv_loading *loading, const char *format, ...) GV_PRINTF(2, 3);
 

@@ -18,15 +18,9 @@ _Static_assert(GV_KEY_WHY_BYTES == GV_CONFIG_WHY_BYTES, "one buffer serves for b
 
 /* ---- the placeholder of --print-config ---- */
 
-static size_t index_of(const struct gv_option *option)
-{
-    size_t count;
-    return (size_t)(option - gv_option_table(&count));
-}
-
 void gv_config_forget_placeholder(struct gv_loading *loading, const struct gv_option *option)
 {
-    char **place = &loading->placeholders[index_of(option)];
+    char **place = &loading->placeholders[gv_option_index(option)];
     gv_mem_free(GV_MEM_GENERAL, *place);
     *place = NULL;
 }
@@ -39,7 +33,7 @@ bool gv_config_take_placeholder(struct gv_loading *loading, const struct gv_opti
     }
     gv_config_forget_placeholder(loading, option);
     char *place = gv_mem_copy_text(GV_MEM_GENERAL, named);
-    loading->placeholders[index_of(option)] = place;
+    loading->placeholders[gv_option_index(option)] = place;
     if (place == NULL) {
         gv_config_error(loading, "out of memory");
     }

@@ -17,12 +17,6 @@ static void *field_of(struct gv_config *config, const struct gv_option *option)
     return (char *)config + option->offset;
 }
 
-static size_t index_of(const struct gv_option *option)
-{
-    size_t count;
-    return (size_t)(option - gv_option_table(&count));
-}
-
 /* ---- numbers ---- */
 
 struct unit {
@@ -381,10 +375,10 @@ void gv_config_clear(struct gv_loading *loading, const struct gv_option *option)
 void gv_config_begin_list(struct gv_loading *loading, const struct gv_option *option,
                           enum gv_option_origin origin)
 {
-    if (loading->origins[index_of(option)] == origin) {
+    if (loading->origins[gv_option_index(option)] == origin) {
         return;
     }
-    loading->origins[index_of(option)] = origin;
+    loading->origins[gv_option_index(option)] = origin;
     gv_config_forget_placeholder(loading, option);
     gv_config_clear(loading, option);
 }

@@ -63,10 +63,8 @@ void gv_mesh_metrics_refresh(struct gv_mesh *mesh)
     for (size_t i = 0; i < COUNT(own); i++) {
         set(&own_families[i], own[i]);
     }
-    static const char *const status_names[GV_MEMBER_STATUS_COUNT] = {"alive", "suspect", "dead",
-                                                                     "left"};
     for (unsigned i = 0; i < GV_MEMBER_STATUS_COUNT; i++) {
-        const char *labels[] = {status_names[i]};
+        const char *labels[] = {gv_member_status_name((enum gv_member_status)i)};
         gv_metric_set(gv_metric_get(&members_family, labels), now->status_count[i]);
     }
     set(&sessions_family, now->session_count);

@@ -149,6 +149,9 @@ enum gv_member_status {
     GV_MEMBER_STATUS_COUNT
 };
 
+/** "alive", "suspect", "dead", "left". */
+const char *gv_member_status_name(enum gv_member_status status);
+
 struct gv_member {
     char name[GV_NODE_NAME_MAX];
     uint64_t boot_id; /* random for each start */

@@ -116,6 +116,13 @@ GV_MUST_USE enum gv_err gv_mesh_publish_list(struct gv_mesh *mesh, uint32_t sile
 #define GV_MESH_REASON_DRAINED "drained" /* it stays, until an operator undrains or removes it */
 #define GV_MESH_REASON_REMOVED "removed" /* it goes when its requests have ended */
 
+/* It is listed only until its requests have ended. */
+static inline bool gv_mesh_is_removed(const struct gv_worker *worker)
+{
+    return worker->state == GV_WORKER_DRAINING &&
+           strcmp(worker->reason, GV_MESH_REASON_REMOVED) == 0;
+}
+
 enum gv_worker_action {
     GV_ACTION_DRAIN = 0, /* no node gives it new requests, whoever writes its record again */
     GV_ACTION_UNDRAIN,

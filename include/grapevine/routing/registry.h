@@ -59,13 +59,10 @@ bool gv_registry_url(struct gv_registry *registry, uint32_t index, char url[GV_W
 /** All assigned indexes are below this. */
 uint32_t gv_registry_index_end(struct gv_registry *registry);
 
-/** Is the index assigned, but neither to a worker in the current view nor to the engine of one? */
-bool gv_registry_index_is_idle(struct gv_registry *registry, uint32_t index);
-
 /**
- * Let an idle index be assigned anew. The caller has made sure that nothing refers to it any more,
- * and that everything that is kept by index is as new. false: the index is not idle; nothing has
- * changed.
+ * Let an idle index, which no worker of the current view has, nor the engine of one, be assigned
+ * anew. The caller has made sure that nothing refers to it any more, and that everything that is
+ * kept by index is as new. false: the index is not idle; nothing has changed.
  */
 bool gv_registry_free_index(struct gv_registry *registry, uint32_t index);
 

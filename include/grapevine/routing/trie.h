@@ -38,7 +38,6 @@ GV_MUST_USE enum gv_err gv_trie_new(const char *key, struct gv_mem_budget *budge
                                     struct gv_epochs *epochs, struct gv_trie **trie);
 void gv_trie_free(struct gv_trie *trie);
 
-const char *gv_trie_key(const struct gv_trie *trie);
 const struct gv_watermarks *gv_trie_watermarks(const struct gv_trie *trie);
 
 /** As gv_watermarks_set_ghosts(). */

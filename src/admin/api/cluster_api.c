@@ -16,13 +16,6 @@
 
 #define TREES_MAX 1024u
 
-static const char *const status_names[GV_MEMBER_STATUS_COUNT] = {
-    [GV_MEMBER_ALIVE] = "alive",
-    [GV_MEMBER_SUSPECT] = "suspect",
-    [GV_MEMBER_DEAD] = "dead",
-    [GV_MEMBER_LEFT] = "left",
-};
-
 static json_t *hex(const uint8_t bytes[16])
 {
     char text[33];
@@ -47,9 +40,9 @@ static json_t *member_json(const struct gv_mesh_view *view, const struct gv_memb
 {
     json_t *json =
         json_pack("{s:s, s:s, s:b, s:b, s:b, s:s, s:s}", "name", member->name, "status",
-                  status_names[member->status], "self", strcmp(member->name, view->node) == 0,
-                  "ready", (int)member->ready, "connected", (int)member->connected, "http_url",
-                  member->http_url, "version", member->version);
+                  gv_member_status_name(member->status), "self",
+                  strcmp(member->name, view->node) == 0, "ready", (int)member->ready, "connected",
+                  (int)member->connected, "http_url", member->http_url, "version", member->version);
     if (json != NULL) {
         json_object_set_new(json, "address", address(&member->gossip_addr));
         json_object_set_new(json, "incarnation", number(member->incarnation));
@@ -246,7 +239,7 @@ static void forget(const struct gv_admin_parts *parts, const struct gv_mesh_view
     if (member != NULL && member->status < GV_MEMBER_DEAD) {
         gv_response_error(response, 409, "NODE_IS_ALIVE",
                           "node %s is %s; only one that is dead or has left can be forgotten", name,
-                          status_names[member->status]);
+                          gv_member_status_name(member->status));
     } else if (member != NULL && gv_mesh_forget_member(parts->mesh, name) != GV_OK) {
         gv_response_problem(response, GV_PROBLEM_OVERLOADED, "too much waits for the mesh");
     } else {

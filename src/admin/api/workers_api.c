@@ -202,13 +202,6 @@ static bool find(const struct gv_admin_parts *parts, const struct gv_admin_reque
     return selection->count > 0;
 }
 
-/* It is listed only until its requests have ended. */
-static bool is_removed(const struct gv_worker *worker)
-{
-    return worker->state == GV_WORKER_DRAINING &&
-           strcmp(worker->reason, GV_MESH_REASON_REMOVED) == 0;
-}
-
 /* As find(), without removed workers, which a change would bring back. */
 static bool find_present(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                          struct gv_response *response, struct selection *selection)
@@ -218,7 +211,7 @@ static bool find_present(const struct gv_admin_parts *parts, const struct gv_adm
     }
     uint32_t kept = 0;
     for (uint32_t i = 0; i < selection->count; i++) {
-        if (!is_removed(&selection->workers[i])) {
+        if (!gv_mesh_is_removed(&selection->workers[i])) {
             selection->workers[kept++] = selection->workers[i];
         }
     }
@@ -342,10 +335,10 @@ static bool is_active(const struct gv_admin_parts *parts, const char *url)
 {
     const struct gv_registry_view *view = gv_registry_acquire(parts->shared->registry);
     const struct gv_worker *known = gv_registry_find(view, gv_slice_text(url));
-    bool active = known != NULL && !is_removed(known);
+    bool active = known != NULL && !gv_mesh_is_removed(known);
     for (uint32_t i = 0; i < view->count && !active; i++) { /* or a rank of this engine is active */
         active = gv_slice_is(gv_worker_engine_url(view->workers[i].url), url) &&
-                 !is_removed(&view->workers[i]);
+                 !gv_mesh_is_removed(&view->workers[i]);
     }
     gv_registry_release(parts->shared->registry, view);
     return active;
@@ -469,8 +462,9 @@ static void unmark(const struct gv_admin_parts *parts, const struct gv_worker *w
                    uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        enum gv_err err =
-            is_removed(&workers[i]) ? GV_OK : gv_registry_put(parts->shared->registry, &workers[i]);
+        enum gv_err err = gv_mesh_is_removed(&workers[i])
+                              ? GV_OK
+                              : gv_registry_put(parts->shared->registry, &workers[i]);
         (void)err; /* the caller reports the first error */
     }
 }

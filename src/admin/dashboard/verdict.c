@@ -1,6 +1,8 @@
 /* verdict.c - see verdict.h. */
 #include "admin/dashboard/verdict.h"
 
+#include "admin/json_input.h"
+
 #include <string.h>
 
 enum alarm_level {
@@ -21,15 +23,9 @@ struct findings {
     size_t draining_count;
 };
 
-static const char *text_of(const json_t *json, const char *name)
-{
-    const char *text = json_string_value(json_object_get(json, name));
-    return text != NULL ? text : "";
-}
-
 static bool is_in_state(const json_t *json, const char *state)
 {
-    return strcmp(text_of(json, "state"), state) == 0;
+    return strcmp(gv_json_input_member_text(json, "state"), state) == 0;
 }
 
 /* `text` is moved. */
@@ -50,44 +46,48 @@ static void add_alarm(struct findings *findings, enum alarm_level level, const c
 /* "Worker URL is not ready: REASON" */
 static json_t *describe_state(const char *noun, const char *name, const json_t *json)
 {
-    const char *reason = text_of(json, "reason");
+    const char *reason = gv_json_input_member_text(json, "reason");
     const char *state = is_in_state(json, "not_ready") ? "not ready"
                         : is_in_state(json, "failed")  ? "not used"
-                                                       : text_of(json, "state");
+                                                       : gv_json_input_member_text(json, "state");
     return json_sprintf("%s %s is %s%s%s", noun, name, state, reason[0] != '\0' ? ": " : "",
                         reason);
 }
 
 static void judge_node(struct findings *findings, const json_t *node, const json_t *first)
 {
-    const char *name = text_of(node, "name");
+    const char *name = gv_json_input_member_text(node, "name");
     size_t at;
     json_t *alarm;
     findings->node_count += 1;
     if (is_in_state(node, "ready")) {
         findings->ready_node_count += 1;
     } else {
-        add_alarm(findings, WARNING, text_of(node, "state"), describe_state("Node", name, node));
+        add_alarm(findings, WARNING, gv_json_input_member_text(node, "state"),
+                  describe_state("Node", name, node));
     }
-    if (text_of(node, "no_report")[0] != '\0') {
+    if (gv_json_input_member_text(node, "no_report")[0] != '\0') {
         add_alarm(findings, NOTICE, "report",
                   json_sprintf("The figures lack the traffic of %s: %s", name,
-                               text_of(node, "no_report")));
+                               gv_json_input_member_text(node, "no_report")));
     }
-    if (strcmp(text_of(node, "version"), text_of(first, "version")) != 0) {
+    if (strcmp(gv_json_input_member_text(node, "version"),
+               gv_json_input_member_text(first, "version")) != 0) {
         add_alarm(findings, NOTICE, "version",
                   json_sprintf("Node %s has version %s, but %s has %s", name,
-                               text_of(node, "version"), text_of(first, "name"),
-                               text_of(first, "version")));
+                               gv_json_input_member_text(node, "version"),
+                               gv_json_input_member_text(first, "name"),
+                               gv_json_input_member_text(first, "version")));
     }
     json_array_foreach(json_object_get(node, "alarms"), at, alarm)
     {
         enum alarm_level level = CRITICAL;
-        while (level < NOTICE && strcmp(level_names[level], text_of(alarm, "level")) != 0) {
+        while (level < NOTICE &&
+               strcmp(level_names[level], gv_json_input_member_text(alarm, "level")) != 0) {
             level++;
         }
-        add_alarm(findings, level, text_of(alarm, "text"),
-                  json_sprintf("Node %s: %s", name, text_of(alarm, "text")));
+        add_alarm(findings, level, gv_json_input_member_text(alarm, "text"),
+                  json_sprintf("Node %s: %s", name, gv_json_input_member_text(alarm, "text")));
     }
 }
 
@@ -108,13 +108,14 @@ static void judge_group(struct findings *findings, const json_t *group)
         } else {
             faulty_count += 1;
             add_alarm(findings, WARNING, "worker",
-                      describe_state("Worker", text_of(worker, "url"), worker));
+                      describe_state("Worker", gv_json_input_member_text(worker, "url"), worker));
         }
     }
-    if (serving_count == 0 && text_of(group, "model")[0] != '\0') {
+    if (serving_count == 0 && gv_json_input_member_text(group, "model")[0] != '\0') {
         add_alarm(findings, faulty_count > 0 ? CRITICAL : NOTICE, "model",
-                  json_sprintf("No %s worker of the model %s is ready", text_of(group, "pool"),
-                               text_of(group, "model")));
+                  json_sprintf("No %s worker of the model %s is ready",
+                               gv_json_input_member_text(group, "pool"),
+                               gv_json_input_member_text(group, "model")));
     }
 }
 

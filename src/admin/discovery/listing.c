@@ -8,12 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static bool is_removed(const struct gv_worker *worker)
-{
-    return worker->state == GV_WORKER_DRAINING &&
-           strcmp(worker->reason, GV_MESH_REASON_REMOVED) == 0;
-}
-
 static int compare_prefix(const void *prefix, const void *worker)
 {
     return strncmp(prefix, ((const struct gv_worker *)worker)->url, strlen(prefix));
@@ -22,12 +16,12 @@ static int compare_prefix(const void *prefix, const void *worker)
 const struct gv_worker *gv_listing_find(const struct gv_registry_view *view, const char *url)
 {
     const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(url));
-    if ((worker == NULL || is_removed(worker)) && view->count > 0) {
+    if ((worker == NULL || gv_mesh_is_removed(worker)) && view->count > 0) {
         char ranks[GV_WORKER_URL_MAX + 1];
         (void)snprintf(ranks, sizeof ranks, "%s@", url);
         worker = bsearch(ranks, view->workers, view->count, sizeof *worker, compare_prefix);
     }
-    return worker == NULL || is_removed(worker) ? NULL : worker;
+    return worker == NULL || gv_mesh_is_removed(worker) ? NULL : worker;
 }
 
 bool gv_listing_has(const json_t *workers, const struct gv_worker *worker)

@@ -13,7 +13,4 @@
 /** Does `record` replace `known`? */
 bool gv_member_supersedes(const struct gv_member *record, const struct gv_member *known);
 
-/** "alive", "suspect", "dead", "left". */
-const char *gv_member_status_name(enum gv_member_status status);
-
 #endif

@@ -43,11 +43,6 @@ void gv_trie_free(struct gv_trie *trie)
     gv_mem_budget_free(trie->budget, trie, sizeof *trie);
 }
 
-const char *gv_trie_key(const struct gv_trie *trie)
-{
-    return trie->key;
-}
-
 const struct gv_watermarks *gv_trie_watermarks(const struct gv_trie *trie)
 {
     return &trie->watermarks;

@@ -160,15 +160,6 @@ static bool is_in_use(const struct gv_registry_view *view, const char *url)
     return place < view->count && gv_slice_is(gv_worker_engine_url(view->workers[place].url), url);
 }
 
-bool gv_registry_index_is_idle(struct gv_registry *registry, uint32_t index)
-{
-    gv_mutex_lock(&registry->lock);
-    const char *url = gv_worker_indexes_url(&registry->indexes, index);
-    bool is_idle = url != NULL && !is_in_use(&registry->snapshots.current->view, url);
-    gv_mutex_unlock(&registry->lock);
-    return is_idle;
-}
-
 bool gv_registry_free_index(struct gv_registry *registry, uint32_t index)
 {
     gv_mutex_lock(&registry->lock);
