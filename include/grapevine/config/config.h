@@ -60,7 +60,7 @@ struct gv_config {
     char *unknown_model;                        /* "pass" or "refuse" */
     uint64_t model_memory_ms;                   /* after its last worker has gone; 1 h; 0: none */
     char *forward_paths;                        /* "all" or "known" */
-    struct gv_config_list open_engine_paths;    /* closed otherwise, see http/path.h */
+    struct gv_config_list open_engine_paths;    /* closed otherwise, see api/path.h */
     struct gv_config_list open_tenant_paths;    /* rules, see struct gv_path_rule */
     char *error_codes;                          /* "0.2" or "0.1", see http/problem.h */
     uint32_t error_code_set;                    /* derived: an enum gv_problem_codes */

@@ -6,7 +6,7 @@
  * Slices are the raw bytes of the text with their escapes. The text is copied once, unless it has
  * the padding that simdjson needs.
  *
- * Pure; one thread per reader. Private to api/, for prompt.c.
+ * Pure; one thread per reader.
  */
 #ifndef GV_API_JSON_H
 #define GV_API_JSON_H

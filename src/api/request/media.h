@@ -6,8 +6,7 @@
  * the token of that name. What comes before is shared with prompts that have other images. Which
  * token it is differs from model to model, and routers have no tokenizer. So a placeholder is
  * recognised by its number: it occurs as often as there are images. Of several such tokens the one
- * with the highest id is taken, because vocabularies end with their special tokens. Pure. Private
- * to http/, for prompt.c.
+ * with the highest id is taken, because vocabularies end with their special tokens. Pure.
  */
 #ifndef GV_API_MEDIA_H
 #define GV_API_MEDIA_H

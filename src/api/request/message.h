@@ -4,8 +4,7 @@
  *
  * Engines turn a request to /v1/messages or /v1/responses into a chat before they apply the chat
  * template. So the same dialog has the same canonical text here, too: a system prompt beside the
- * messages becomes the first message, and an input text the message of a user. Pure. Private to
- * http/, for prompt.c.
+ * messages becomes the first message, and an input text the message of a user. Pure.
  */
 #ifndef GV_API_MESSAGE_H
 #define GV_API_MESSAGE_H

@@ -1,7 +1,7 @@
 /*
  * refusal.h - says in an error message what is wrong with a JSON body: which value, or which place.
  *
- * Pure. Private to api/, for prompt.c.
+ * Pure.
  */
 #ifndef GV_API_REFUSAL_H
 #define GV_API_REFUSAL_H

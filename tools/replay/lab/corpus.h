@@ -6,7 +6,7 @@
  * hundreds of times faster than by block.
  *
  * Blocks are identified by the product's fingerprints (routing/fingerprint). A prompt with text
- * becomes a request body, which http/body/prompt reads as in a router. For a trace that has only
+ * becomes a request body, which api/prompt reads as in a router. For a trace that has only
  * block ids, each id is divided into blocks of LAB_BLOCK_TOKENS, and the fingerprints are computed
  * over 16 bytes per block: the id and the block's index in it. Equal ids give equal fingerprints,
  * as equal text would.
@@ -58,7 +58,7 @@ struct corpus {
     uint64_t tokens;  /* of all prompts */
 };
 
-/** Convert a trace. False: out of memory, or http/body/prompt refuses a text. */
+/** Convert a trace. False: out of memory, or api/prompt refuses a text. */
 bool corpus_make(struct corpus *corpus, const struct trace *trace, const struct options *options);
 void corpus_free(struct corpus *corpus);
 

@@ -2,7 +2,7 @@
  * lab.h - `replay lab`: compares routing methods over one trace and one set of simulated engines,
  * in virtual time.
  *
- * The product's own code: fingerprints of prompts (http/body/prompt, routing/fingerprint), tries,
+ * The product's own code: fingerprints of prompts (api/prompt, routing/fingerprint), tries,
  * policies, loads and the registry (routing/), and the mesh, with one gossip engine per router over
  * the simulated network of tools/vinesim. Simulated: engines (engine.h), network and clients. The
  * result depends only on options, trace and seed, not on the machine.
