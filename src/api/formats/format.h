@@ -37,7 +37,7 @@ enum gv_field_use {
     GV_FIELD_SAMPLING, /* SGLang's object with "n" and "max_new_tokens" */
     GV_FIELD_LOGPROBS,
     GV_FIELD_ROUTER, /* see gv_prompt.has_router_fields */
-    GV_FIELD_IMAGES, /* this and the next two are beside a plain prompt */
+    GV_FIELD_IMAGES, /* this and the next two, in the order of enum gv_media, are beside a prompt */
     GV_FIELD_AUDIO,
     GV_FIELD_VIDEO,
     /* The leading fields come before everything else in the canonical prompt, in this order. Each

@@ -16,9 +16,6 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/http/escape.h"
 
-#define LEADING_FIRST GV_FIELD_LORA
-#define LEADING_COUNT (GV_FIELD_COUNT - LEADING_FIRST)
-
 struct gv_prompt_reader {
     struct gv_json *json;                     /* owned */
     const uint8_t *padded;                    /* the body that has padding behind it; NULL: none */
@@ -31,9 +28,9 @@ struct reading {
     const struct gv_api_spec *spec;
     struct gv_prompt_reader *reader;
     enum gv_problem problem;
-    struct gv_slice model;                  /* raw, in the text of the JSON parser */
-    struct gv_slice previous;               /* the same */
-    struct gv_slice leading[LEADING_COUNT]; /* raw JSON values; empty when absent */
+    /* Values that are used at the end, in the text of the JSON parser; empty when absent. Media are
+     * those of all prompts of a batch. */
+    struct gv_slice raw[GV_FIELD_COUNT];
     bool stream;
     bool logprobs;
     bool several_answers;
@@ -47,7 +44,6 @@ struct reading {
     size_t prompt_bytes;         /* of its normal form */
     uint32_t prompt_index;       /* in the batch */
     enum gv_tag prompt_tag;
-    struct gv_slice media[GV_MEDIA_COUNT]; /* beside the prompt; raw, for all prompts of a batch */
 };
 
 /* Refuse a value by which the router cannot route. `what` is the place of the value. */
@@ -182,10 +178,10 @@ static enum gv_err on_effort_member(void *owner, struct gv_slice name, struct gv
 {
     struct reading *reading = owner;
     if (gv_slice_is(name, "effort") || gv_slice_is(name, "reasoning_effort")) {
-        return gv_message_value(value, &reading->leading[GV_FIELD_EFFORT - LEADING_FIRST]);
+        return gv_message_value(value, &reading->raw[GV_FIELD_EFFORT]);
     }
     if (gv_slice_is(name, "enabled") || gv_slice_is(name, "enable")) {
-        return gv_message_value(value, &reading->leading[GV_FIELD_THINKING - LEADING_FIRST]);
+        return gv_message_value(value, &reading->raw[GV_FIELD_THINKING]);
     }
     return GV_OK;
 }
@@ -224,7 +220,7 @@ static enum gv_err read_model(struct reading *reading, struct gv_json_value *val
         }
         return refuse(reading, "\"model\"", kind, raw, "a string");
     }
-    reading->model = raw;
+    reading->raw[GV_FIELD_MODEL] = raw;
     return err;
 }
 
@@ -252,8 +248,6 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
         return gv_json_kind(value) == GV_JSON_OBJECT
                    ? gv_json_members(value, on_effort_member, reading)
                    : GV_OK;
-    case GV_FIELD_PREVIOUS:
-        return gv_message_value(value, &reading->previous);
     case GV_FIELD_PROMPT:
         return read_prompt(reading, value);
     case GV_FIELD_LOGPROBS:
@@ -270,14 +264,8 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
         return GV_OK;
     case GV_FIELD_MAX_TOKENS:
         return read_count(value, &reading->max_tokens);
-    case GV_FIELD_IMAGES:
-        return gv_message_value(value, &reading->media[GV_MEDIA_IMAGE]);
-    case GV_FIELD_AUDIO:
-        return gv_message_value(value, &reading->media[GV_MEDIA_AUDIO]);
-    case GV_FIELD_VIDEO:
-        return gv_message_value(value, &reading->media[GV_MEDIA_VIDEO]);
     default:
-        return gv_message_value(value, &reading->leading[field - LEADING_FIRST]);
+        return gv_message_value(value, &reading->raw[field]);
     }
 }
 
@@ -300,17 +288,16 @@ static enum gv_err write_leading(struct reading *reading)
         [GV_FIELD_FUNCTIONS] = GV_TAG_TOOLS,
     };
     struct gv_messages *messages = &reading->messages;
-    for (int leading = LEADING_COUNT; leading-- > 0;) {
-        struct gv_slice piece = reading->leading[leading];
+    for (int leading = GV_FIELD_COUNT; leading-- > GV_FIELD_LORA;) {
+        struct gv_slice piece = reading->raw[leading];
         if (piece.data == NULL) {
             continue;
         }
-        enum gv_err err =
-            gv_canonical_insert(messages->text, 0, tags[LEADING_FIRST + leading], piece);
+        enum gv_err err = gv_canonical_insert(messages->text, 0, tags[leading], piece);
         if (err != GV_OK) {
             return err;
         }
-        size_t bytes = gv_canonical_bytes(tags[LEADING_FIRST + leading], piece);
+        size_t bytes = gv_canonical_bytes(tags[leading], piece);
         messages->answer_from += bytes;
         messages->answer_to += bytes;
     }
@@ -322,9 +309,9 @@ static enum gv_err write_prompt(struct reading *reading)
 {
     struct gv_slice media[GV_MEDIA_COUNT];
     for (uint32_t kind = 0; kind < GV_MEDIA_COUNT; kind++) {
-        media[kind] = reading->item_count > 0
-                          ? gv_media_of_prompt(reading->media[kind], reading->prompt_index)
-                          : reading->media[kind];
+        struct gv_slice all = reading->raw[GV_FIELD_IMAGES + kind];
+        media[kind] =
+            reading->item_count > 0 ? gv_media_of_prompt(all, reading->prompt_index) : all;
     }
     return gv_media_append_prompt(reading->messages.text, reading->prompt_tag, reading->prompt,
                                   media);
@@ -400,7 +387,7 @@ static struct gv_slice in_body(const struct reading *reading, struct gv_slice ra
 static struct gv_slice model_of(const struct reading *reading, struct gv_slice body)
 {
     struct gv_prompt_reader *reader = reading->reader;
-    struct gv_slice model = reading->model;
+    struct gv_slice model = reading->raw[GV_FIELD_MODEL];
     if (model.len == 0) {
         return model;
     }
@@ -425,9 +412,9 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
     bool is_answered = answered > asked && answered <= text->len;
     *prompt = (struct gv_prompt){
         .model = model_of(reading, body),
-        .previous = in_body(reading, reading->previous, body),
+        .previous = in_body(reading, reading->raw[GV_FIELD_PREVIOUS], body),
         .stream = reading->stream,
-        .records = reading->spec->is_cached && reading->previous.len == 0,
+        .records = reading->spec->is_cached && reading->raw[GV_FIELD_PREVIOUS].len == 0,
         .logprobs = reading->logprobs,
         .several_answers = reading->several_answers,
         .has_router_fields = reading->has_router_fields,

@@ -129,6 +129,8 @@ static void text_and_token_numbers_of_generate_are_extended(void)
           "{\"sampling_params\":{\"max_new_tokens\":6,\"top_k\":1},\"text\":\"onceso_far\"}");
     check(GV_API_GENERATE, "{\"input_ids\":[1,2]}", "",
           "{\"sampling_params\":{\"max_new_tokens\":125},\"input_ids\":[1,2,7,8]}");
+    check(GV_API_GENERATE, "{\"text\":\"once\",\"sampling_params\":null}", "",
+          "{\"sampling_params\":{\"max_new_tokens\":125},\"text\":\"onceso_far\"}");
 }
 
 /* With the protocol of vLLM, these members were taken out of the body of a pair before. */
