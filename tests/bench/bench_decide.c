@@ -15,10 +15,10 @@
  * all decisions, which shows whether two versions decide alike.
  */
 #define _GNU_SOURCE
+#include "common/flags.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/proxy/plan.h"
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -211,46 +211,23 @@ static void measure(const char *policy, uint32_t workers, uint32_t rounds, bool 
 
 int main(int argc, char **argv)
 {
-    static const struct option names[] = {
-        {"policy", required_argument, NULL, 'p'},  {"rounds", required_argument, NULL, 'r'},
-        {"workers", required_argument, NULL, 'w'}, {"full", no_argument, NULL, 'f'},
-        {"idle", no_argument, NULL, 'i'},          {NULL, 0, NULL, 0}};
     const char *policy = "prefix_cost";
-    unsigned long rounds = 5000;
-    unsigned long workers = 0;
-    bool is_full = false;
-    bool is_idle = false;
-    for (int name; (name = getopt_long(argc, argv, "", names, NULL)) != -1;) {
-        switch (name) {
-        case 'p':
-            policy = optarg;
-            break;
-        case 'r':
-            rounds = strtoul(optarg, NULL, 10);
-            break;
-        case 'w':
-            workers = strtoul(optarg, NULL, 10);
-            break;
-        case 'f':
-            is_full = true;
-            break;
-        case 'i':
-            is_idle = true;
-            break;
-        default:
-            return 2;
-        }
-    }
-    if (rounds < 100 || rounds > ROUNDS_MAX || workers > GV_WORKERS_MAX) {
-        fprintf(stderr, "bench_decide: --rounds 100 to %u, --workers 1 to %u\n", ROUNDS_MAX,
-                GV_WORKERS_MAX);
-        return 2;
-    }
+    uint32_t rounds = 5000, workers = 0;
+    bool is_full = false, is_idle = false;
+    const struct flag flags[] = {
+        {"--policy NAME", "(prefix_cost)", .text = &policy},
+        {"--rounds N", "decisions (5000)", .u32 = &rounds, .min = 100, .max = ROUNDS_MAX},
+        {"--workers N", "(16, 160 and 1600)", .u32 = &workers, .max = GV_WORKERS_MAX},
+        {"--full", "the KV cache of every worker is full", .on = &is_full},
+        {"--idle", "one in sixteen workers has a request", .on = &is_idle},
+        {.name = NULL}};
+    (void)argc;
+    flags_read("bench_decide", "the time to choose a worker", flags, argv);
     for (uint32_t count = 16; workers == 0 && count <= 1600; count *= 10) {
-        measure(policy, count, (uint32_t)rounds, is_full, is_idle);
+        measure(policy, count, rounds, is_full, is_idle);
     }
     if (workers > 0) {
-        measure(policy, (uint32_t)workers, (uint32_t)rounds, is_full, is_idle);
+        measure(policy, workers, rounds, is_full, is_idle);
     }
     return 0;
 }

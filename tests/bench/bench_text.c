@@ -9,10 +9,10 @@
  * microseconds: scan, hash, decide, total (these three: text to decision) and record.
  */
 #define _GNU_SOURCE
+#include "common/flags.h"
 #include "grapevine/api/prompt.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/proxy/plan.h"
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -192,26 +192,15 @@ static int by_value(const void *a, const void *b)
 
 int main(int argc, char **argv)
 {
-    static const struct option names[] = {{"body-bytes", required_argument, NULL, 'b'},
-                                          {"rounds", required_argument, NULL, 'r'},
-                                          {NULL, 0, NULL, 0}};
     static const char *const steps[STEP_COUNT] = {"scan", "hash", "decide", "total", "record"};
     size_t bytes = 400000;
     uint32_t rounds = 500;
-    for (int name; (name = getopt_long(argc, argv, "", names, NULL)) != -1;) {
-        if (name == 'b') {
-            bytes = strtoul(optarg, NULL, 10);
-        } else if (name == 'r') {
-            rounds = (uint32_t)strtoul(optarg, NULL, 10);
-        } else {
-            return 2;
-        }
-    }
-    if (bytes < 10000 || bytes > MAX_BYTES / 2 || rounds <= WORKERS || rounds > SAMPLES_MAX) {
-        fprintf(stderr, "bench_text: --body-bytes 10000 to %u, --rounds %d to %d\n", MAX_BYTES / 2,
-                WORKERS + 1, SAMPLES_MAX);
-        return 2;
-    }
+    const struct flag flags[] = {
+        {"--body-bytes B", "(400000)", .u64 = &bytes, .min = 10000, .max = MAX_BYTES / 2.0},
+        {"--rounds N", "(500)", .u32 = &rounds, .min = WORKERS + 1, .max = SAMPLES_MAX},
+        {.name = NULL}};
+    (void)argc;
+    flags_read("bench_text", "the time from a body to a decision", flags, argv);
     struct parts parts;
     struct gv_buf body;
     setup(&parts);

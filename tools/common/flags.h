@@ -21,11 +21,13 @@ struct flag {
     uint32_t *u32;
     uint64_t *u64; /* whole numbers may be written as 1e6 */
     double *real;
-    double min, max;           /* of a number; a max of 0 is the largest of its type */
+    double min, max;           /* of a number; a max of 0 is the largest whole one of its type */
     const char *const *names;  /* ended by NULL: the value is one of them, and u32 gets its index */
     bool (*read)(char *value); /* false: the value is not what `takes` says */
     const char *takes;
 };
+
+#define FLAG_NAMES(...) .names = ((const char *const[]){__VA_ARGS__, NULL})
 
 /** Read the flags in argv[1...]. `program` names the tool in messages; --help prints `summary` and
  * the table, and exits. */

@@ -8,409 +8,153 @@
  *
  * `mockworker instant` and `mockworker words` follow a script instead (script/script.h).
  */
+#include "common/flags.h"
 #include "mock.h"
 #include "script/script.h"
-#include <getopt.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-static const char help[] =
-    "mockworker - an inference engine without the inference\n"
-    "\n"
-    "  --host ADDR              address to listen on (127.0.0.1)\n"
-    "  --port N                 port of the first engine; 0: the kernel chooses (9000)\n"
-    "  --count N                engines, on ports N, N+1, ... (1)\n"
-    "  --model A[,B...]         served model; further ones are listed as well (mock-model)\n"
-    "  --strict-model           answer 404 to other models\n"
-    "  --block-tokens N         tokens per cached block (16)\n"
-    "  --bytes-per-token N      bytes of prompt that are a token (4)\n"
-    "  --capacity-tokens N      tokens the prefix cache holds at most; 0: no cache (524288)\n"
-    "  --kv-tokens N            KV memory, for running requests and what is cached; without it "
-    "the\n"
-    "                           request that came last is preempted (as --capacity-tokens; 0: no\n"
-    "                           limit)\n"
-    "  --told-tokens N          tokens it says that its KV memory holds (as many as it does)\n"
-    "  --host-tokens N          tokens that it keeps in the host's memory, as a second tier (0)\n"
-    "  --load-tps N             tokens a second that it loads from there; 0: at once (50000)\n"
-    "  --max-running N          requests that run at once, per rank; others wait (256)\n"
-    "  --decode-ms X            an iteration takes so long: one token for each of them (6.5)\n"
-    "  --per-running-ms X       and so much longer for each request in it (0.75)\n"
-    "  --prefill-tps N          and as long as N prompt tokens a second take; 0: none (5000)\n"
-    "  --batch-tokens N         tokens of one iteration, so of a prompt at once (2048)\n"
-    "  --prefill-first          no request decodes while a prompt can be computed, as in SGLang\n"
-    "  --speed X                run X times as fast; 0: nothing takes time (1)\n"
-    "  --output-tokens N        tokens made when the request does not say (8)\n"
-    "  --output-tokens-max N    tokens made at most (4096)\n"
-    "  --role R                 regular, prefill or decode (regular)\n"
-    "  --bootstrap-port N       prefill: port of the first engine's rooms; 0: the kernel chooses "
-    "(8998)\n"
-    "  --kv-events N            publish KV cache events on port N and replay them on N+1, the "
-    "next\n"
-    "                           engine on N+2 ...; 0: the kernel chooses (none are published)\n"
-    "  --pd-timeout-ms N        how long a leg waits for its other leg (5000)\n"
-    "  --pd-protocol P          sglang (rooms) or vllm (kv_transfer_params) (sglang)\n"
-    "  --kind K                 whose API it has: sglang, vllm, trtllm, llamacpp or openai\n"
-    "                           (sglang)\n"
-    "  --dp-size N              data-parallel ranks it says it has (1)\n"
-    "  --worker-api-key KEY     demand \"Authorization: Bearer KEY\"\n"
-    "  --tls-cert FILE          speak HTTPS with this certificate (PEM), read again on SIGHUP\n"
-    "  --tls-key FILE           its key\n"
-    "  --tls-client-ca FILE     demand certificates that this authority vouches for\n"
-    "  --help\n"
-    "\n"
-    "Control: POST /_mock/fault, /_mock/reset, /_mock/restart; GET /_mock/stats. Add ?port=N to\n"
-    "reach another engine of the same process.\n";
-
-enum option_name {
-    OPT_HOST = 1,
-    OPT_PORT,
-    OPT_COUNT,
-    OPT_MODEL,
-    OPT_STRICT_MODEL,
-    OPT_BLOCK_TOKENS,
-    OPT_CAPACITY_TOKENS,
-    OPT_REPORTED_TOKENS,
-    OPT_HOST_TOKENS,
-    OPT_LOAD_TPS,
-    OPT_PREFILL_TPS,
-    OPT_DECODE_MS,
-    OPT_SPEED,
-    OPT_OUTPUT_TOKENS,
-    OPT_OUTPUT_TOKENS_MAX,
-    OPT_MAX_RUNNING,
-    OPT_KV_TOKENS,
-    OPT_PER_RUNNING_MS,
-    OPT_BATCH_TOKENS,
-    OPT_PREFILL_FIRST,
-    OPT_ROLE,
-    OPT_BOOTSTRAP_PORT,
-    OPT_PD_TIMEOUT_MS,
-    OPT_PD_PROTOCOL,
-    OPT_WORKER_API_KEY,
-    OPT_KIND,
-    OPT_DP_SIZE,
-    OPT_TLS_CERT,
-    OPT_TLS_KEY,
-    OPT_TLS_CLIENT_CA,
-    OPT_BYTES_PER_TOKEN,
-    OPT_KV_EVENTS,
-    OPT_HELP
+static struct mock_options given = {
+    .host = "127.0.0.1",
+    .port = 9000,
+    .worker_count = 1,
+    .models = {"mock-model"},
+    .model_count = 1,
+    .engine = {.block_tokens = 16, .batch = {.max_batched_tokens = 2048, .cache_tokens = 524288}},
+    .kv_tokens = UINT64_MAX,
+    .output_tokens = 8,
+    .output_tokens_max = 4096,
+    .max_running = 256,
+    .dp_size = 1,
+    .bootstrap_port = 8998,
+    .pd_timeout_ms = 5000,
 };
 
-static const struct option long_options[] = {
-    {"host", required_argument, NULL, OPT_HOST},
-    {"port", required_argument, NULL, OPT_PORT},
-    {"count", required_argument, NULL, OPT_COUNT},
-    {"model", required_argument, NULL, OPT_MODEL},
-    {"strict-model", no_argument, NULL, OPT_STRICT_MODEL},
-    {"block-tokens", required_argument, NULL, OPT_BLOCK_TOKENS},
-    {"capacity-tokens", required_argument, NULL, OPT_CAPACITY_TOKENS},
-    {"host-tokens", required_argument, NULL, OPT_HOST_TOKENS},
-    {"load-tps", required_argument, NULL, OPT_LOAD_TPS},
-    {"told-tokens", required_argument, NULL, OPT_REPORTED_TOKENS},
-    {"prefill-tps", required_argument, NULL, OPT_PREFILL_TPS},
-    {"decode-ms", required_argument, NULL, OPT_DECODE_MS},
-    {"speed", required_argument, NULL, OPT_SPEED},
-    {"output-tokens", required_argument, NULL, OPT_OUTPUT_TOKENS},
-    {"output-tokens-max", required_argument, NULL, OPT_OUTPUT_TOKENS_MAX},
-    {"max-running", required_argument, NULL, OPT_MAX_RUNNING},
-    {"kv-tokens", required_argument, NULL, OPT_KV_TOKENS},
-    {"per-running-ms", required_argument, NULL, OPT_PER_RUNNING_MS},
-    {"batch-tokens", required_argument, NULL, OPT_BATCH_TOKENS},
-    {"prefill-first", no_argument, NULL, OPT_PREFILL_FIRST},
-    {"role", required_argument, NULL, OPT_ROLE},
-    {"bootstrap-port", required_argument, NULL, OPT_BOOTSTRAP_PORT},
-    {"pd-timeout-ms", required_argument, NULL, OPT_PD_TIMEOUT_MS},
-    {"pd-protocol", required_argument, NULL, OPT_PD_PROTOCOL},
-    {"worker-api-key", required_argument, NULL, OPT_WORKER_API_KEY},
-    {"kind", required_argument, NULL, OPT_KIND},
-    {"dp-size", required_argument, NULL, OPT_DP_SIZE},
-    {"tls-cert", required_argument, NULL, OPT_TLS_CERT},
-    {"tls-key", required_argument, NULL, OPT_TLS_KEY},
-    {"tls-client-ca", required_argument, NULL, OPT_TLS_CLIENT_CA},
-    {"bytes-per-token", required_argument, NULL, OPT_BYTES_PER_TOKEN},
-    {"kv-events", required_argument, NULL, OPT_KV_EVENTS},
-    {"help", no_argument, NULL, OPT_HELP},
-    {NULL, 0, NULL, 0},
-};
-
-/* Timing options as given. set_batch() converts them to limits of the scheduler. */
-struct timing {
-    double prefill_tps;
-    double load_tps;
-    double decode_ms;
-    double per_running_ms;
-    double speed;
-};
-
-static GV_NORETURN void bad(const char *what, const char *text)
-{
-    (void)fprintf(stderr, "mockworker: %s: '%s' (try --help)\n", what, text);
-    exit(2);
-}
-
-static uint64_t number(const char *text, uint64_t min, uint64_t max, const char *what)
-{
-    uint64_t value = 0;
-    if (!gv_slice_to_u64(gv_slice_text(text), &value) || value < min || value > max) {
-        bad(what, text);
-    }
-    return value;
-}
-
-static double real(const char *text, const char *what)
-{
-    char *end = NULL;
-    double value = strtod(text, &end);
-    if (end == text || *end != '\0' || !(value >= 0) || value > 1e12) {
-        bad(what, text);
-    }
-    return value;
-}
-
-static enum mock_role role_of(const char *text)
-{
-    if (strcmp(text, "regular") == 0) {
-        return MOCK_REGULAR;
-    }
-    if (strcmp(text, "prefill") == 0) {
-        return MOCK_PREFILL;
-    }
-    if (strcmp(text, "decode") == 0) {
-        return MOCK_DECODE;
-    }
-    bad("--role is regular, prefill or decode", text);
-}
-
-static enum mock_kind kind_of(const char *text)
-{
-    static const char *const names[] = {"sglang", "vllm", "openai", "trtllm", "llamacpp"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (strcmp(text, names[i]) == 0) {
-            return (enum mock_kind)i;
-        }
-    }
-    bad("--kind is sglang, vllm, openai, trtllm or llamacpp", text);
-}
+/* Measured on vLLM 0.32.0 with a Llama of 4 layers and hidden size 256 on one CPU thread: 6.5 ms a
+ * step and 0.75 ms for each running request, 0.2 ms for a prompt token (up to a length of about
+ * 1,000 tokens; attention makes it 0.38 ms at 4,096 and 0.64 ms at 8,000), and 2,048 tokens in a
+ * step. A model twice as wide and deep: 16 ms and 2.3 ms. */
+static double prefill_tps = 5000, load_tps = 50000, decode_ms = 6.5, per_running_ms = 0.75;
+static double speed = 1;
+static uint32_t pd_protocol;
 
 /* Cuts the argument in place: argv lives as long as the program. */
-static void read_models(struct mock_options *options, char *text)
+static bool read_models(char *list)
 {
-    options->model_count = 0;
     char *rest = NULL;
-    for (char *at = strtok_r(text, ",", &rest); at != NULL; at = strtok_r(NULL, ",", &rest)) {
-        if (options->model_count == MOCK_MODELS_MAX) {
-            bad("too many models", at);
-        }
-        options->models[options->model_count++] = at;
+    char *at = strtok_r(list, ",", &rest);
+    for (given.model_count = 0; at != NULL && given.model_count < MOCK_MODELS_MAX;
+         at = strtok_r(NULL, ",", &rest)) {
+        given.models[given.model_count++] = at;
     }
-    if (options->model_count == 0) {
-        bad("--model needs a name", text);
-    }
+    return given.model_count > 0 && at == NULL;
 }
 
-static void read_port_option(struct mock_options *options, int name)
-{
-    if (name == OPT_PORT) {
-        options->port = (uint16_t)number(optarg, 0, UINT16_MAX, "--port");
-    } else {
-        options->bootstrap_port = (uint16_t)number(optarg, 0, UINT16_MAX, "--bootstrap-port");
-    }
-}
-
-static void read_batch_option(struct mock_options *options, struct timing *timing, int name)
-{
-    switch (name) {
-    case OPT_PREFILL_TPS:
-        timing->prefill_tps = real(optarg, "--prefill-tps");
-        break;
-    case OPT_LOAD_TPS:
-        timing->load_tps = real(optarg, "--load-tps");
-        break;
-    case OPT_DECODE_MS:
-        timing->decode_ms = real(optarg, "--decode-ms");
-        break;
-    case OPT_PER_RUNNING_MS:
-        timing->per_running_ms = real(optarg, "--per-running-ms");
-        break;
-    case OPT_SPEED:
-        timing->speed = real(optarg, "--speed");
-        break;
-    case OPT_MAX_RUNNING:
-        options->max_running = (uint32_t)number(optarg, 1, 1U << 20, "--max-running");
-        break;
-    case OPT_KV_TOKENS:
-        options->kv_tokens = number(optarg, 0, 1ULL << 40, "--kv-tokens");
-        break;
-    case OPT_BATCH_TOKENS:
-        options->engine.batch.max_batched_tokens =
-            (uint32_t)number(optarg, 1, 1U << 30, "--batch-tokens");
-        break;
-    case OPT_PREFILL_FIRST:
-        options->engine.batch.prefill_first = true;
-        break;
-    default: /* getopt_long() has printed what is wrong */
-        exit(2);
-    }
-}
-
-static void read_engine_option(struct mock_options *options, struct timing *timing, int name)
-{
-    switch (name) {
-    case OPT_BLOCK_TOKENS:
-        options->engine.block_tokens = (uint32_t)number(optarg, 1, 1U << 20, "--block-tokens");
-        break;
-    case OPT_CAPACITY_TOKENS:
-        options->engine.batch.cache_tokens = number(optarg, 0, 1ULL << 40, "--capacity-tokens");
-        break;
-    case OPT_KV_EVENTS:
-        options->has_kv_events = true;
-        options->kv_events_port = (uint16_t)number(optarg, 0, UINT16_MAX - 1, "--kv-events");
-        break;
-    case OPT_HOST_TOKENS:
-        options->engine.host_tokens = number(optarg, 0, 1ULL << 40, "--host-tokens");
-        break;
-    case OPT_REPORTED_TOKENS:
-        options->reported_tokens = number(optarg, 1, 1ULL << 40, "--told-tokens");
-        break;
-    case OPT_OUTPUT_TOKENS:
-        options->output_tokens = (uint32_t)number(optarg, 1, 1U << 20, "--output-tokens");
-        break;
-    case OPT_OUTPUT_TOKENS_MAX:
-        options->output_tokens_max = (uint32_t)number(optarg, 1, 1U << 20, "--output-tokens-max");
-        break;
-    case OPT_KIND:
-        options->kind = kind_of(optarg);
-        break;
-    case OPT_BYTES_PER_TOKEN:
-        options->engine.bytes_per_token = (uint32_t)number(optarg, 1, 1024, "--bytes-per-token");
-        break;
-    case OPT_DP_SIZE:
-        options->dp_size = (uint32_t)number(optarg, 1, MOCK_RANKS_MAX, "--dp-size");
-        break;
-    default:
-        read_batch_option(options, timing, name);
-    }
-}
-
-static void read_options(struct mock_options *options, struct timing *timing, int argc, char **argv)
-{
-    int name;
-    while ((name = getopt_long(argc, argv, "", long_options, NULL)) != -1) {
-        switch (name) {
-        case OPT_HELP:
-            (void)fputs(help, stdout);
-            exit(0);
-        case OPT_HOST:
-            options->host = optarg;
-            break;
-        case OPT_PORT:
-        case OPT_BOOTSTRAP_PORT:
-            read_port_option(options, name);
-            break;
-        case OPT_COUNT:
-            options->worker_count = (uint32_t)number(optarg, 1, MOCK_WORKERS_MAX, "--count");
-            break;
-        case OPT_MODEL:
-            read_models(options, optarg);
-            break;
-        case OPT_STRICT_MODEL:
-            options->strict_model = true;
-            break;
-        case OPT_ROLE:
-            options->role = role_of(optarg);
-            break;
-        case OPT_PD_TIMEOUT_MS:
-            options->pd_timeout_ms = number(optarg, 1, 3600000, "--pd-timeout-ms");
-            break;
-        case OPT_PD_PROTOCOL:
-            options->vllm = strcmp(optarg, "vllm") == 0;
-            if (!options->vllm && strcmp(optarg, "sglang") != 0) {
-                bad("--pd-protocol is sglang or vllm", optarg);
-            }
-            break;
-        case OPT_WORKER_API_KEY:
-            options->api_key = optarg;
-            break;
-        case OPT_TLS_CERT:
-            options->tls_cert = optarg;
-            break;
-        case OPT_TLS_KEY:
-            options->tls_key = optarg;
-            break;
-        case OPT_TLS_CLIENT_CA:
-            options->tls_client_ca = optarg;
-            break;
-        default:
-            read_engine_option(options, timing, name);
-        }
-    }
-    if (optind < argc) {
-        bad("no arguments are taken", argv[optind]);
-    }
-}
+static const struct flag flags[] = {
+    {"--host ADDR", "address to listen on (127.0.0.1)", .text = &given.host},
+    {"--port N", "port of the first engine; 0: the kernel chooses (9000)", .u16 = &given.port},
+    {"--count N", "engines, on ports N, N+1, ... (1)", .u32 = &given.worker_count, .min = 1,
+     .max = MOCK_WORKERS_MAX},
+    {"--model A[,B...]", "served model; further ones are listed as well (mock-model)",
+     .read = read_models, .takes = "1 to 2048 names"},
+    {"--strict-model", "answer 404 to other models", .on = &given.strict_model},
+    {"--block-tokens N", "tokens per cached block (16)", .u32 = &given.engine.block_tokens,
+     .min = 1, .max = 0x1p20},
+    {"--bytes-per-token N", "bytes of prompt that are a token (4)",
+     .u32 = &given.engine.bytes_per_token, .min = 1, .max = 1024},
+    {"--capacity-tokens N", "tokens the prefix cache holds at most; 0: no cache (524288)",
+     .u64 = &given.engine.batch.cache_tokens, .max = 0x1p40},
+    {"--kv-tokens N",
+     "KV memory, for running requests and what is cached; without it the request that came last is "
+     "preempted (as --capacity-tokens; 0: no limit)",
+     .u64 = &given.kv_tokens, .max = 0x1p40},
+    {"--told-tokens N", "tokens it says that its KV memory holds (as many as it does)",
+     .u64 = &given.reported_tokens, .min = 1, .max = 0x1p40},
+    {"--host-tokens N", "tokens that it keeps in the host's memory, as a second tier (0)",
+     .u64 = &given.engine.host_tokens, .max = 0x1p40},
+    {"--load-tps N", "tokens a second that it loads from there; 0: at once (50000)",
+     .real = &load_tps},
+    {"--max-running N", "requests that run at once, per rank; others wait (256)",
+     .u32 = &given.max_running, .min = 1, .max = 0x1p20},
+    {"--decode-ms X", "an iteration takes so long: one token for each of them (6.5)",
+     .real = &decode_ms},
+    {"--per-running-ms X", "and so much longer for each request in it (0.75)",
+     .real = &per_running_ms},
+    {"--prefill-tps N", "and as long as N prompt tokens a second take; 0: none (5000)",
+     .real = &prefill_tps},
+    {"--batch-tokens N", "tokens of one iteration, so of a prompt at once (2048)",
+     .u32 = &given.engine.batch.max_batched_tokens, .min = 1, .max = 0x1p30},
+    {"--prefill-first", "no request decodes while a prompt can be computed, as in SGLang",
+     .on = &given.engine.batch.prefill_first},
+    {"--speed X", "run X times as fast; 0: nothing takes time (1)", .real = &speed},
+    {"--output-tokens N", "tokens made when the request does not say (8)",
+     .u32 = &given.output_tokens, .min = 1, .max = 0x1p20},
+    {"--output-tokens-max N", "tokens made at most (4096)", .u32 = &given.output_tokens_max,
+     .min = 1, .max = 0x1p20},
+    {"--role R", "regular, prefill or decode (regular)", .u32 = &given.role,
+     FLAG_NAMES("regular", "prefill", "decode")},
+    {"--bootstrap-port N",
+     "prefill: port of the first engine's rooms; 0: the kernel chooses (8998)",
+     .u16 = &given.bootstrap_port},
+    {"--kv-events N",
+     "publish KV cache events on port N and replay them on N+1, the next engine on N+2 ...; 0: the "
+     "kernel chooses (none are published)",
+     .on = &given.has_kv_events, .u16 = &given.kv_events_port, .max = UINT16_MAX - 1},
+    {"--pd-timeout-ms N", "how long a leg waits for its other leg (5000)",
+     .u64 = &given.pd_timeout_ms, .min = 1, .max = 3600000},
+    {"--pd-protocol P", "sglang (rooms) or vllm (kv_transfer_params) (sglang)", .u32 = &pd_protocol,
+     FLAG_NAMES("sglang", "vllm")},
+    {"--kind K", "whose API it has: sglang, vllm, trtllm, llamacpp or openai (sglang)",
+     .u32 = &given.kind, FLAG_NAMES("sglang", "vllm", "openai", "trtllm", "llamacpp")},
+    {"--dp-size N", "data-parallel ranks it says it has (1)", .u32 = &given.dp_size, .min = 1,
+     .max = MOCK_RANKS_MAX},
+    {"--worker-api-key KEY", "demand \"Authorization: Bearer KEY\"", .text = &given.api_key},
+    {"--tls-cert FILE", "speak HTTPS with this certificate (PEM), read again on SIGHUP",
+     .text = &given.tls_cert},
+    {"--tls-key FILE", "its key", .text = &given.tls_key},
+    {"--tls-client-ca FILE", "demand certificates that this authority vouches for",
+     .text = &given.tls_client_ca},
+    {.name = "",
+     .help = "Control: POST /_mock/fault, /_mock/reset, /_mock/restart; GET /_mock/stats. Add "
+             "?port=N to\n"
+             "reach another engine of the same process."},
+    {.name = NULL}};
 
 /* The limits of the scheduler, from all options together. */
-static void set_batch(struct mock_options *options, const struct timing *timing)
+static void set_batch(struct sched_limits *batch)
 {
-    struct sched_limits *batch = &options->engine.batch;
-    if (timing->speed > 0 && timing->prefill_tps > 0) {
-        batch->prefill_us_per_token = 1e6 / timing->prefill_tps / timing->speed;
+    if (speed > 0) {
+        batch->prefill_us_per_token = prefill_tps > 0 ? 1e6 / prefill_tps / speed : 0;
+        batch->load_us_per_token = load_tps > 0 ? 1e6 / load_tps / speed : 0;
+        batch->step_us = decode_ms * 1000 / speed;
+        batch->per_running_us = per_running_ms * 1000 / speed;
     }
-    if (timing->speed > 0 && timing->load_tps > 0) {
-        batch->load_us_per_token = 1e6 / timing->load_tps / timing->speed;
+    if (given.kv_tokens == UINT64_MAX) { /* not given */
+        given.kv_tokens = batch->cache_tokens;
     }
-    if (timing->speed > 0) {
-        batch->step_us = timing->decode_ms * 1000 / timing->speed;
-        batch->per_running_us = timing->per_running_ms * 1000 / timing->speed;
-    }
-    if (options->kv_tokens == UINT64_MAX) { /* not given */
-        options->kv_tokens = batch->cache_tokens;
-    }
-    batch->memory_tokens = options->kv_tokens == 0 ? UINT64_MAX / 2 : options->kv_tokens;
-    batch->max_running = options->max_running * options->dp_size;
+    batch->memory_tokens = given.kv_tokens == 0 ? UINT64_MAX / 2 : given.kv_tokens;
+    batch->max_running = given.max_running * given.dp_size;
 }
 
-static struct mock_options options_of(int argc, char **argv)
+static struct mock_options options_of(char **argv)
 {
-    struct mock_options options = {
-        .host = "127.0.0.1",
-        .port = 9000,
-        .worker_count = 1,
-        .models = {"mock-model"},
-        .model_count = 1,
-        .engine = {.block_tokens = 16,
-                   .batch = {.max_batched_tokens = 2048, .cache_tokens = 524288}},
-        .kv_tokens = UINT64_MAX,
-        .output_tokens = 8,
-        .output_tokens_max = 4096,
-        .max_running = 256,
-        .dp_size = 1,
-        .bootstrap_port = 8998,
-        .pd_timeout_ms = 5000,
-    };
-    /* Measured on vLLM 0.32.0 with a Llama of 4 layers and hidden size 256 on one CPU thread: 6.5
-     * ms a step and 0.75 ms for each running request, 0.2 ms for a prompt token (up to a length of
-     * about 1,000 tokens; attention makes it 0.38 ms at 4,096 and 0.64 ms at 8,000), and 2,048
-     * tokens in a step. A model twice as wide and deep: 16 ms and 2.3 ms. */
-    struct timing timing = {.prefill_tps = 5000,
-                            .load_tps = 50000,
-                            .decode_ms = 6.5,
-                            .per_running_ms = 0.75,
-                            .speed = 1};
-    read_options(&options, &timing, argc, argv);
-    set_batch(&options, &timing);
-    if ((options.port != 0 && options.port + options.worker_count - 1 > UINT16_MAX) ||
-        (options.bootstrap_port != 0 &&
-         options.bootstrap_port + options.worker_count - 1 > UINT16_MAX)) {
-        bad("ports would run past 65535 with --count", "");
+    flags_read(
+        "mockworker",
+        "an inference engine without the inference\n"
+        "mockworker instant|words - engines that follow a script (mockworker instant --help)",
+        flags, argv);
+    given.vllm = pd_protocol == 1;
+    set_batch(&given.engine.batch);
+    if (given.port + given.worker_count - 1 > UINT16_MAX ||
+        given.bootstrap_port + given.worker_count - 1 > UINT16_MAX) {
+        flags_refuse("ports would run past 65535 with --count");
     }
-    if ((options.tls_cert == NULL) != (options.tls_key == NULL) ||
-        (options.tls_client_ca != NULL && options.tls_cert == NULL)) {
-        bad("--tls-cert and --tls-key go together", "");
+    if ((given.tls_cert == NULL) != (given.tls_key == NULL) ||
+        (given.tls_client_ca != NULL && given.tls_cert == NULL)) {
+        flags_refuse("--tls-cert and --tls-key go together");
     }
-    return options;
+    return given;
 }
 
 static void on_stop(void *owner, int signum)
@@ -429,19 +173,18 @@ static void on_hangup(void *owner, int signum)
 
 static enum gv_err open_tls(struct mock *mock)
 {
-    const struct mock_options *given = &mock->options;
-    if (given->tls_cert == NULL) {
+    if (given.tls_cert == NULL) {
         return GV_OK;
     }
     char error[GV_TLS_TROUBLE_BYTES];
     struct gv_tls_options options = {
         .name = "clients",
         .side = GV_TLS_ACCEPTING,
-        .cert_path = given->tls_cert,
-        .key_path = given->tls_key,
-        .ca_paths = (char *const *)&given->tls_client_ca,
-        .ca_count = given->tls_client_ca == NULL ? 0 : 1,
-        .proof = given->tls_client_ca == NULL ? GV_TLS_PROOF_NONE : GV_TLS_PROOF_REQUIRED,
+        .cert_path = given.tls_cert,
+        .key_path = given.tls_key,
+        .ca_paths = (char *const *)&given.tls_client_ca,
+        .ca_count = given.tls_client_ca == NULL ? 0 : 1,
+        .proof = given.tls_client_ca == NULL ? GV_TLS_PROOF_NONE : GV_TLS_PROOF_REQUIRED,
     };
     enum gv_err err = gv_tls_open(&options, &mock->tls, error);
     if (err != GV_OK) {
@@ -518,7 +261,7 @@ int main(int argc, char **argv)
     if (argc > 1) {
         script_run(argv + 1);
     }
-    struct mock mock = {.options = options_of(argc, argv)};
+    struct mock mock = {.options = options_of(argv)};
     (void)signal(SIGPIPE, SIG_IGN);
     (void)gv_raise_file_limit();
     gv_buf_init(&mock.prompt, GV_MEM_BUFFER, 2 * (size_t)MOCK_BODY_BYTES_MAX);

@@ -91,7 +91,7 @@ struct mock_options {
     const char *api_key;  /* NULL: none needed */
     const char *tls_cert; /* NULL: plain HTTP; the bootstrap port never has TLS */
     const char *tls_key;
-    char *tls_client_ca; /* NULL: clients need no certificate */
+    const char *tls_client_ca; /* NULL: clients need no certificate */
 };
 
 struct mock {

@@ -9,8 +9,7 @@
 #include <stdio.h>
 
 struct agree {
-    struct gv_loop *loop; /* borrowed, like everything up to the timer */
-    struct options *options;
+    struct options *options; /* borrowed, like everything up to the timer */
     const struct trace *trace;
     struct measured *measured;
     drive_fn on_done;
@@ -80,13 +79,8 @@ static enum gv_err ask_one(struct agree *agree, size_t router)
     }
     *explain_call = (struct explain_call){.agree = agree, .router = router};
     const struct call_request ask = {
-        .router = &agree->options->routers[router],
-        .target = agree->target,
-        .api_key = agree->options->api_key,
-        .timeout_ms = agree->options->timeout_ms,
-        .body = gv_buf_slice(&agree->body),
-    };
-    enum gv_err err = call_start(agree->loop, &ask, on_call, explain_call);
+        .router = router, .target = agree->target, .body = gv_buf_slice(&agree->body)};
+    enum gv_err err = call_start(agree->options, &ask, on_call, explain_call);
     if (err != GV_OK) {
         gv_mem_free(GV_MEM_GENERAL, explain_call);
     }
@@ -125,7 +119,6 @@ enum gv_err agree_start(struct gv_loop *loop, struct options *options, const str
     if (agree == NULL) {
         return GV_ENOMEM;
     }
-    agree->loop = loop;
     agree->options = options;
     agree->trace = trace;
     agree->measured = measured;

@@ -10,8 +10,7 @@
 #include "replay.h"
 
 struct drive {
-    struct gv_loop *loop; /* borrowed, like everything up to the timer */
-    struct options *options;
+    struct options *options; /* borrowed, like everything up to the timer */
     const struct trace *trace;
     struct measured *measured;
     drive_fn on_done;
@@ -112,14 +111,10 @@ static enum gv_err send(struct attempt *attempt)
     if (err != GV_OK) {
         return err;
     }
-    const struct call_request ask = {
-        .router = &options->routers[attempt->router],
-        .target = text_target(options->endpoint),
-        .api_key = options->api_key,
-        .timeout_ms = options->timeout_ms,
-        .body = gv_buf_slice(&drive->body),
-    };
-    return call_start(drive->loop, &ask, on_call, attempt);
+    const struct call_request ask = {.router = attempt->router,
+                                     .target = text_target(options->endpoint),
+                                     .body = gv_buf_slice(&drive->body)};
+    return call_start(options, &ask, on_call, attempt);
 }
 
 static void on_call(void *owner, const struct call_result *done)
@@ -221,8 +216,7 @@ enum gv_err drive_start(struct gv_loop *loop, struct options *options, const str
         gv_mem_free(GV_MEM_GENERAL, drive);
         return GV_ENOMEM;
     }
-    *drive = (struct drive){.loop = loop,
-                            .options = options,
+    *drive = (struct drive){.options = options,
                             .trace = trace,
                             .measured = measured,
                             .on_done = on_done,

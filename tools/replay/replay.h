@@ -12,6 +12,7 @@
 #include "grapevine/http/uri.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/net/resolve.h"
+#include "grapevine/upstream/http_call.h"
 
 #define REPLAY_ROUTERS_MAX 64
 #define REPLAY_WORKERS_MAX 1024
@@ -39,8 +40,8 @@ enum replay_spread {
 
 struct router {
     struct gv_uri uri;
-    struct gv_addr addr;
-    uint64_t sent; /* first attempts */
+    struct gv_endpoint *endpoint; /* borrowed from options.client */
+    uint64_t sent;                /* first attempts */
 };
 
 struct options {
@@ -48,10 +49,11 @@ struct options {
     enum trace_format format;
     struct router routers[REPLAY_ROUTERS_MAX];
     size_t router_count;
-    size_t request_max; /* of the trace; SIZE_MAX: all */
-    bool dry;           /* send no requests: only check agreement and compute possible hit rates */
-    double rate;        /* requests per second; 0: the trace's own times */
-    double speed;       /* factor by which the trace's own times are accelerated */
+    struct gv_http_client *client; /* owned, while requests are sent */
+    size_t request_max;            /* of the trace; SIZE_MAX: all */
+    bool dry;     /* send no requests: only check agreement and compute possible hit rates */
+    double rate;  /* requests per second; 0: the trace's own times */
+    double speed; /* factor by which the trace's own times are accelerated */
     enum replay_endpoint endpoint;
     enum replay_spread spread;
     bool stream;
@@ -61,7 +63,7 @@ struct options {
     uint32_t output_max; /* tokens asked for at most */
     const char *model;
     const char *api_key; /* NULL: none */
-    uint64_t timeout_ms;
+    uint64_t timeout_s;
     uint32_t agreement_count;
     uint64_t quiet_ms;       /* pause before the agreement is checked */
     uint64_t pool_tokens;    /* size of a second cache for the possible hit rate; 0: none */
@@ -199,15 +201,13 @@ struct call_result {
 };
 typedef void (*call_fn)(void *owner, const struct call_result *done);
 struct call_request {
-    const struct router *router;
+    size_t router; /* index in options.routers */
     const char *target;
-    const char *api_key;
-    uint64_t timeout_ms;
     struct gv_slice body; /* copied */
 };
 /** Send the request. `on_done` is called exactly once, never from inside this function. Errors:
  * GV_ENOMEM, GV_EFULL; then it is not called. */
-GV_MUST_USE enum gv_err call_start(struct gv_loop *loop, const struct call_request *ask,
+GV_MUST_USE enum gv_err call_start(const struct options *options, const struct call_request *ask,
                                    call_fn on_done, void *owner);
 
 /* drive.c: sends the trace. `on_done` is called once, after the last answer. */

@@ -242,6 +242,6 @@ bool lab_plot(const struct lab_options *options, const struct lab_possible *poss
               const struct lab_result *results, uint32_t count);
 
 /** The subcommand; an exit code. */
-int lab_main(int argc, char **argv);
+int lab_main(char **argv);
 
 #endif

@@ -1,172 +1,19 @@
 /*
  * options.c - `replay lab`: reads the command line, runs all contenders and prints the report.
  */
+#include "common/flags.h"
 #include "grapevine/routing/fingerprint.h"
 #include "grapevine/routing/policy.h"
 #include "lab.h"
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
-
-static const char help[] =
-    "replay lab - ways to route compared over one trace, in virtual time\n"
-    "\n"
-    "  --trace FILE|NAME        a trace of replay; or a load in which turns follow answers:\n"
-    "                           published, published-agents (what SMG publishes its figures on),\n"
-    "                           shared (one system prompt, short questions, a closed loop); or\n"
-    "                           made up: turns, root, hot, chats, agents, pairs\n"
-    "  --requests N             only the first N (all; made up: 6000)\n"
-    "  --skip N                 but for the first N: what was not looked at before\n"
-    "  --seconds N              published, shared: clients send so long (60)\n"
-    "  --clients N              shared: for each engine (14)\n"
-    "  --rate R                 R requests per second instead of the trace's times (made up: 20);\n"
-    "                           published: sessions per second (2.55 for each engine)\n"
-    "  --speed X                the trace's times, X times as fast (1)\n"
-    "  --session-spread-s N     agentic: sessions start within so many seconds (600)\n"
-    "  --gap-max-s N            a session's requests are at most so far apart (as in the trace)\n"
-    "  --seed S                 of everything drawn at random (1)\n"
-    "\n"
-    "  --routers N              1 to 16 (8)\n"
-    "  --engines N              4 to 240 (16)\n"
-    "An engine; the loads published and shared bring their own:\n"
-    "  --cache-tokens N         KV memory, for running requests and cached prefixes (524288)\n"
-    "  --told X                 an engine reports X times as much (1)\n"
-    "  --slots N                requests that it runs at once (256)\n"
-    "  --decode-ms X            an iteration takes so long: one token for each of them (12)\n"
-    "  --per-running-ms X       and so much longer for each request in it (0.1)\n"
-    "  --prefill R              and as long as R prompt tokens a second take (8000)\n"
-    "  --batch-tokens N         tokens of one iteration, so of a prompt at once (2048)\n"
-    "  --prefill-first          no request decodes while a prompt can be computed, as in SGLang\n"
-    "  --poll-ms N              how often an engine is asked how busy it is; 0: never (10000)\n"
-    "\n"
-    "  --contenders A,B,...     NAME[:BLOCKS][@ROUTERS]: a policy, with the BLOCKS that\n"
-    "                           prefix_hash hashes (a usual choice)\n"
-    "  --situation S            calm, worker-churn, router-churn, partition, stall, restart,\n"
-    "                           foreign, slow\n"
-    "  --knowledge K            what our routers go by: the capacity that engines have \"told\", "
-    "also\n"
-    "                           their \"answers\", also their cache \"events\"; or the \"truth\",\n"
-    "                           to measure the others by (answers)\n"
-    "  --no-prefix-sync         routers do not tell each other who holds what\n"
-    "  --no-load-sync           nor how busy engines are\n"
-    "  --load-age-ms N          loads are told only so often\n"
-    "  --delay-us N             one-way delay of the mesh, at least (200)\n"
-    "  --jitter-us N            and on top, mean (800)\n"
-    "  --loss X                 share of packets lost (0)\n"
-    "  --cache-threshold X, --balance-abs-threshold N, --balance-rel-threshold X: as the product\n"
-    "\n"
-    "  --json                   for programs\n"
-    "  --svg FILE               and draw it\n"
-    "  --help\n";
 
 /* The default of --contenders. */
 static const char usual_contenders[] =
     "cache_aware@1,prefix_cost@1,round_robin,least_load,prefix_hash:4,prefix_hash:12,"
     "prefix_hash:32,consistent_hashing,cache_aware,prefix_cost";
 
-enum option_name {
-    OPT_TRACE = 1,
-    OPT_REQUESTS,
-    OPT_SKIP,
-    OPT_RATE,
-    OPT_SPEED,
-    OPT_SESSION_SPREAD_S,
-    OPT_GAP_MAX_S,
-    OPT_SEED,
-    OPT_ROUTERS,
-    OPT_ENGINES,
-    OPT_CACHE_TOKENS,
-    OPT_TOLD,
-    OPT_KNOWLEDGE,
-    OPT_PREFILL,
-    OPT_DECODE_MS,
-    OPT_SLOTS,
-    OPT_PER_RUNNING_MS,
-    OPT_BATCH_TOKENS,
-    OPT_PREFILL_FIRST,
-    OPT_POLL_MS,
-    OPT_SECONDS,
-    OPT_CLIENTS,
-    OPT_CONTENDERS,
-    OPT_SITUATION,
-    OPT_NO_PREFIX_SYNC,
-    OPT_NO_LOAD_SYNC,
-    OPT_LOAD_AGE_MS,
-    OPT_DELAY_US,
-    OPT_JITTER_US,
-    OPT_LOSS,
-    OPT_CACHE_THRESHOLD,
-    OPT_BALANCE_ABS,
-    OPT_BALANCE_REL,
-    OPT_JSON,
-    OPT_SVG,
-    OPT_HELP
-};
-
-static const struct option long_options[] = {
-    {"trace", required_argument, NULL, OPT_TRACE},
-    {"requests", required_argument, NULL, OPT_REQUESTS},
-    {"skip", required_argument, NULL, OPT_SKIP},
-    {"rate", required_argument, NULL, OPT_RATE},
-    {"speed", required_argument, NULL, OPT_SPEED},
-    {"session-spread-s", required_argument, NULL, OPT_SESSION_SPREAD_S},
-    {"gap-max-s", required_argument, NULL, OPT_GAP_MAX_S},
-    {"seed", required_argument, NULL, OPT_SEED},
-    {"routers", required_argument, NULL, OPT_ROUTERS},
-    {"engines", required_argument, NULL, OPT_ENGINES},
-    {"cache-tokens", required_argument, NULL, OPT_CACHE_TOKENS},
-    {"told", required_argument, NULL, OPT_TOLD},
-    {"knowledge", required_argument, NULL, OPT_KNOWLEDGE},
-    {"prefill", required_argument, NULL, OPT_PREFILL},
-    {"decode-ms", required_argument, NULL, OPT_DECODE_MS},
-    {"slots", required_argument, NULL, OPT_SLOTS},
-    {"per-running-ms", required_argument, NULL, OPT_PER_RUNNING_MS},
-    {"batch-tokens", required_argument, NULL, OPT_BATCH_TOKENS},
-    {"prefill-first", no_argument, NULL, OPT_PREFILL_FIRST},
-    {"poll-ms", required_argument, NULL, OPT_POLL_MS},
-    {"seconds", required_argument, NULL, OPT_SECONDS},
-    {"clients", required_argument, NULL, OPT_CLIENTS},
-    {"contenders", required_argument, NULL, OPT_CONTENDERS},
-    {"situation", required_argument, NULL, OPT_SITUATION},
-    {"no-prefix-sync", no_argument, NULL, OPT_NO_PREFIX_SYNC},
-    {"no-load-sync", no_argument, NULL, OPT_NO_LOAD_SYNC},
-    {"load-age-ms", required_argument, NULL, OPT_LOAD_AGE_MS},
-    {"delay-us", required_argument, NULL, OPT_DELAY_US},
-    {"jitter-us", required_argument, NULL, OPT_JITTER_US},
-    {"loss", required_argument, NULL, OPT_LOSS},
-    {"cache-threshold", required_argument, NULL, OPT_CACHE_THRESHOLD},
-    {"balance-abs-threshold", required_argument, NULL, OPT_BALANCE_ABS},
-    {"balance-rel-threshold", required_argument, NULL, OPT_BALANCE_REL},
-    {"json", no_argument, NULL, OPT_JSON},
-    {"svg", required_argument, NULL, OPT_SVG},
-    {"help", no_argument, NULL, OPT_HELP},
-    {NULL, 0, NULL, 0},
-};
-
-static GV_NORETURN void bad(const char *what, const char *text)
-{
-    (void)fprintf(stderr, "replay lab: %s: '%s' (try --help)\n", what, text);
-    exit(2);
-}
-
-static uint64_t whole(const char *what, uint64_t min, uint64_t max)
-{
-    uint64_t value = 0;
-    if (!gv_slice_to_u64(gv_slice_text(optarg), &value) || value < min || value > max) {
-        bad(what, optarg);
-    }
-    return value;
-}
-
-static double real(const char *what, double min, double max)
-{
-    char *rest = NULL;
-    double value = strtod(optarg, &rest);
-    if (rest == optarg || *rest != '\0' || !(value >= min) || value > max) {
-        bad(what, optarg);
-    }
-    return value;
-}
+static struct lab_options given; /* by the command line */
 
 /* ---- contenders --------------------------------------------------------------------------------
  */
@@ -217,18 +64,17 @@ bool lab_contender_parse(const char *text, struct lab_contender *contender)
     return true;
 }
 
-static void read_contenders(struct lab_options *options, const char *list)
+static void read_contenders(const char *list)
 {
     char text[LAB_CONTENDERS_MAX * LAB_NAME_BYTES];
     char *rest = NULL;
     (void)snprintf(text, sizeof text, "%s", list);
-    options->contender_count = 0;
     for (char *at = strtok_r(text, ",", &rest); at != NULL; at = strtok_r(NULL, ",", &rest)) {
-        if (options->contender_count == LAB_CONTENDERS_MAX ||
-            !lab_contender_parse(at, &options->contenders[options->contender_count])) {
-            bad("no such contender", at);
+        struct lab_contender *contender = &given.contenders[given.contender_count];
+        if (given.contender_count++ == LAB_CONTENDERS_MAX || !lab_contender_parse(at, contender)) {
+            flags_refuse("no such contender: %s", at);
         }
-        options->contender_count += 1;
+        contender->routers = contender->routers == 0 ? given.routers : contender->routers;
     }
 }
 
@@ -262,210 +108,104 @@ void lab_options_init(struct lab_options *options)
     };
 }
 
-static enum lab_situation read_situation(void)
-{
-    for (int i = 0; i < LAB_SITUATION_COUNT; i++) {
-        if (strcmp(lab_situation_name((enum lab_situation)i), optarg) == 0) {
-            return (enum lab_situation)i;
-        }
-    }
-    bad("no such situation", optarg);
-}
+/* Values that the options have in another form. Below 0: not given. */
+static double decode_ms = -1, per_running_ms = -1, prefill_per_s = -1;
+static bool has_cache_tokens;
+static const char *contenders = usual_contenders;
 
-static enum lab_knowledge read_knowledge(void)
-{
-    static const char *const names[LAB_KNOWLEDGE_COUNT] = {[LAB_ANSWERS] = "answers",
-                                                           [LAB_TOLD] = "told",
-                                                           [LAB_EVENTS] = "events",
-                                                           [LAB_TRUTH] = "truth"};
-    for (int i = 0; i < LAB_KNOWLEDGE_COUNT; i++) {
-        if (strcmp(names[i], optarg) == 0) {
-            return (enum lab_knowledge)i;
-        }
-    }
-    bad("no such knowledge", optarg);
-}
+#define SITUATION_NAME(name, text, meaning) text,
 
-static void read_policy_option(struct lab_options *options, int name)
-{
-    switch (name) {
-    case OPT_CACHE_THRESHOLD:
-        options->cache_threshold = real("--cache-threshold", 0, 1);
-        break;
-    case OPT_BALANCE_ABS:
-        options->balance_abs = (uint32_t)whole("--balance-abs-threshold", 0, UINT32_MAX);
-        break;
-    case OPT_BALANCE_REL:
-        options->balance_rel = real("--balance-rel-threshold", 1, 1e9);
-        break;
-    case OPT_JSON:
-        options->json = true;
-        break;
-    case OPT_SVG:
-        options->svg_file = optarg;
-        break;
-    default: /* getopt_long() has printed what is wrong */
-        exit(2);
-    }
-}
+static const struct flag flags[] = {
+    {"--trace FILE|NAME",
+     "a trace of replay; or a load in which turns follow answers: published, published-agents "
+     "(what SMG publishes its figures on), shared (one system prompt, short questions, a closed "
+     "loop); or made up: turns, root, hot, chats, agents, pairs",
+     .text = &given.trace.trace_file},
+    {"--requests N", "only the first N (all; made up: 6000)", .u64 = &given.trace.request_max,
+     .min = 1},
+    {"--skip N", "but for the first N: what was not looked at before", .u64 = &given.skip_count},
+    {"--seconds N", "published, shared: clients send so long (60)", .real = &given.end_s,
+     .min = 1e-3, .max = 1e6},
+    {"--clients N", "shared: for each engine (14)", .u32 = &given.clients, .min = 1, .max = 10000},
+    {"--rate R",
+     "R requests per second instead of the trace's times (made up: 20); published: sessions per "
+     "second (2.55 for each engine)",
+     .real = &given.trace.rate, .min = 1e-6, .max = 1e9},
+    {"--speed X", "the trace's times, X times as fast (1)", .real = &given.trace.speed, .min = 1e-6,
+     .max = 1e9},
+    {"--session-spread-s N", "agentic: sessions start within so many seconds (600)",
+     .real = &given.trace.session_spread_s, .max = 1e9},
+    {"--gap-max-s N", "a session's requests are at most so far apart (as in the trace)",
+     .real = &given.gap_max_s, .min = 1e-6, .max = 1e9},
+    {"--seed S", "of everything drawn at random (1)", .u64 = &given.trace.seed},
+    {"--routers N", "1 to 16 (8)", .u32 = &given.routers, .min = 1, .max = LAB_ROUTERS_MAX},
+    {"--engines N", "4 to 240 (16)", .u32 = &given.engines, .min = 4, .max = 240},
+    {.name = "", .help = "An engine; the loads published and shared bring their own:"},
+    {"--cache-tokens N", "KV memory, for running requests and cached prefixes (524288)",
+     .u64 = &given.engine.memory_tokens, .min = LAB_BLOCK_TOKENS, .on = &has_cache_tokens},
+    {"--told X", "an engine reports X times as much (1)", .real = &given.told, .min = 0.01,
+     .max = 100},
+    {"--slots N", "requests that it runs at once (256)", .u32 = &given.engine.max_running, .min = 1,
+     .max = 1e6},
+    {"--decode-ms X", "an iteration takes so long: one token for each of them (12)",
+     .real = &decode_ms, .max = 1e6},
+    {"--per-running-ms X", "and so much longer for each request in it (0.1)",
+     .real = &per_running_ms, .max = 1e6},
+    {"--prefill R", "and as long as R prompt tokens a second take (8000)", .real = &prefill_per_s,
+     .min = 1, .max = 1e9},
+    {"--batch-tokens N", "tokens of one iteration, so of a prompt at once (2048)",
+     .u32 = &given.engine.max_batched_tokens, .min = 1, .max = 1e6},
+    {"--prefill-first", "no request decodes while a prompt can be computed, as in SGLang",
+     .on = &given.engine.prefill_first},
+    {"--poll-ms N", "how often an engine is asked how busy it is; 0: never (10000)",
+     .u64 = &given.poll_ms, .max = 3600000},
+    {.name = "", .help = "The routers:"},
+    {"--contenders A,B,...",
+     "NAME[:BLOCKS][@ROUTERS]: a policy, with the BLOCKS that prefix_hash hashes (a usual choice)",
+     .text = &contenders},
+    {"--situation S", "calm, worker-churn, router-churn, partition, stall, restart, foreign, slow",
+     .u32 = &given.situation,
+     .names = (const char *const[]){LAB_SITUATION_LIST(SITUATION_NAME) NULL}},
+    {"--knowledge K",
+     "what our routers go by: the capacity that engines have \"told\", also their \"answers\", "
+     "also their cache \"events\"; or the \"truth\", to measure the others by (answers)",
+     .u32 = &given.knowledge, FLAG_NAMES("answers", "told", "events", "truth")},
+    {"--no-prefix-sync", "routers do not tell each other who holds what",
+     .on = &given.no_prefix_sync},
+    {"--no-load-sync", "nor how busy engines are", .on = &given.no_load_sync},
+    {"--load-age-ms N", "loads are told only so often", .u32 = &given.load_age_ms, .min = 1,
+     .max = 3600000},
+    {"--delay-us N", "one-way delay of the mesh, at least (200)", .u32 = &given.delay_us, .min = 1,
+     .max = 6e7},
+    {"--jitter-us N", "and on top, mean (800)", .u32 = &given.jitter_us, .max = 6e7},
+    {"--loss X", "share of packets lost (0)", .real = &given.loss, .max = 0.5},
+    {"--cache-threshold X", "as the product", .real = &given.cache_threshold, .max = 1},
+    {"--balance-abs-threshold N", "as the product", .u32 = &given.balance_abs},
+    {"--balance-rel-threshold X", "as the product", .real = &given.balance_rel, .min = 1,
+     .max = 1e9},
+    {.name = "", .help = "The result:"},
+    {"--json", "for programs", .on = &given.json},
+    {"--svg FILE", "and draw it", .text = &given.svg_file},
+    {.name = NULL}};
 
-static void read_mesh_option(struct lab_options *options, int name)
+static void read_options(char **argv)
 {
-    switch (name) {
-    case OPT_CONTENDERS:
-        read_contenders(options, optarg);
-        break;
-    case OPT_SITUATION:
-        options->situation = read_situation();
-        break;
-    case OPT_NO_PREFIX_SYNC:
-        options->no_prefix_sync = true;
-        break;
-    case OPT_NO_LOAD_SYNC:
-        options->no_load_sync = true;
-        break;
-    case OPT_LOAD_AGE_MS:
-        options->load_age_ms = (uint32_t)whole("--load-age-ms", 1, 3600000);
-        break;
-    case OPT_DELAY_US:
-        options->delay_us = (uint32_t)whole("--delay-us", 1, 60000000);
-        break;
-    case OPT_JITTER_US:
-        options->jitter_us = (uint32_t)whole("--jitter-us", 0, 60000000);
-        break;
-    case OPT_LOSS:
-        options->loss = real("--loss", 0, 0.5);
-        break;
-    default:
-        read_policy_option(options, name);
+    static const char summary[] = "ways to route compared over one trace, in virtual time";
+    struct sched_limits *engine = &given.engine;
+    lab_options_init(&given);
+    flags_read("replay lab", summary, flags, argv);
+    if (given.trace.trace_file == NULL) {
+        flags_refuse("--trace is needed");
     }
-}
-
-static void read_engine_option(struct lab_options *options, int name)
-{
-    struct sched_limits *engine = &options->engine;
-    switch (name) {
-    case OPT_CACHE_TOKENS:
-        engine->memory_tokens = whole("--cache-tokens", LAB_BLOCK_TOKENS, UINT64_MAX);
-        engine->cache_tokens = engine->memory_tokens;
-        break;
-    case OPT_TOLD:
-        options->told = real("--told", 0.01, 100);
-        break;
-    case OPT_KNOWLEDGE:
-        options->knowledge = read_knowledge();
-        break;
-    case OPT_PREFILL:
-        engine->prefill_us_per_token = 1e6 / real("--prefill", 1, 1e9);
-        break;
-    case OPT_DECODE_MS:
-        engine->step_us = 1000 * real("--decode-ms", 0, 1e6);
-        break;
-    case OPT_PER_RUNNING_MS:
-        engine->per_running_us = 1000 * real("--per-running-ms", 0, 1e6);
-        break;
-    case OPT_SLOTS:
-        engine->max_running = (uint32_t)whole("--slots", 1, 1000000);
-        break;
-    case OPT_BATCH_TOKENS:
-        engine->max_batched_tokens = (uint32_t)whole("--batch-tokens", 1, 1000000);
-        break;
-    case OPT_PREFILL_FIRST:
-        engine->prefill_first = true;
-        break;
-    default:
-        read_mesh_option(options, name);
-    }
-}
-
-static void read_registry_option(struct lab_options *options, int name)
-{
-    switch (name) {
-    case OPT_ROUTERS:
-        options->routers = (uint32_t)whole("--routers", 1, LAB_ROUTERS_MAX);
-        break;
-    case OPT_ENGINES:
-        options->engines = (uint32_t)whole("--engines", 4, 240);
-        break;
-    case OPT_POLL_MS:
-        options->poll_ms = whole("--poll-ms", 0, 3600000);
-        break;
-    case OPT_SECONDS:
-        options->end_s = real("--seconds", 1e-3, 1e6);
-        break;
-    case OPT_CLIENTS:
-        options->clients = (uint32_t)whole("--clients", 1, 10000);
-        break;
-    default:
-        read_engine_option(options, name);
-    }
-}
-
-/* A named load sets the options of its engines. Other options override them in any order, so
- * --trace is read first. */
-static void read_load(struct lab_options *options, int argc, char **argv)
-{
-    int name;
-    opterr = 0; /* read_options() prints errors */
-    while ((name = getopt_long(argc, argv, "", long_options, NULL)) != -1) {
-        if (name == OPT_TRACE) {
-            (void)lab_load_options(optarg, options);
-        }
-    }
-    opterr = 1;
-    optind = 1;
-}
-
-static void read_options(struct lab_options *options, int argc, char **argv)
-{
-    int name;
-    read_load(options, argc, argv);
-    while ((name = getopt_long(argc, argv, "", long_options, NULL)) != -1) {
-        switch (name) {
-        case OPT_HELP:
-            (void)fputs(help, stdout);
-            exit(0);
-        case OPT_TRACE:
-            options->trace.trace_file = optarg;
-            break;
-        case OPT_REQUESTS:
-            options->trace.request_max = whole("--requests", 1, SIZE_MAX);
-            break;
-        case OPT_SKIP:
-            options->skip_count = whole("--skip", 0, SIZE_MAX);
-            break;
-        case OPT_RATE:
-            options->trace.rate = real("--rate", 1e-6, 1e9);
-            break;
-        case OPT_SPEED:
-            options->trace.speed = real("--speed", 1e-6, 1e9);
-            break;
-        case OPT_SESSION_SPREAD_S:
-            options->trace.session_spread_s = real("--session-spread-s", 0, 1e9);
-            break;
-        case OPT_GAP_MAX_S:
-            options->gap_max_s = real("--gap-max-s", 1e-6, 1e9);
-            break;
-        case OPT_SEED:
-            options->trace.seed = whole("--seed", 0, UINT64_MAX);
-            break;
-        default:
-            read_registry_option(options, name);
-        }
-    }
-    if (optind < argc) {
-        bad("no arguments are taken", argv[optind]);
-    }
-    if (options->trace.trace_file == NULL) {
-        bad("--trace is needed", "");
-    }
-    if (options->contender_count == 0) {
-        read_contenders(options, usual_contenders);
-    }
-    for (uint32_t i = 0; i < options->contender_count; i++) {
-        struct lab_contender *contender = &options->contenders[i];
-        contender->routers = contender->routers == 0 ? options->routers : contender->routers;
-    }
+    /* A named load sets the options of its engines, and flags override them. */
+    (void)lab_load_options(given.trace.trace_file, &given);
+    flags_read("replay lab", summary, flags, argv);
+    engine->cache_tokens = has_cache_tokens ? engine->memory_tokens : engine->cache_tokens;
+    engine->step_us = decode_ms < 0 ? engine->step_us : 1000 * decode_ms;
+    engine->per_running_us = per_running_ms < 0 ? engine->per_running_us : 1000 * per_running_ms;
+    engine->prefill_us_per_token =
+        prefill_per_s < 0 ? engine->prefill_us_per_token : 1e6 / prefill_per_s;
+    read_contenders(contenders);
 }
 
 size_t lab_skip(struct trace *trace, size_t count)
@@ -520,23 +260,21 @@ static bool run_all(const struct lab_options *options, const struct corpus *corp
     return true;
 }
 
-int lab_main(int argc, char **argv)
+int lab_main(char **argv)
 {
-    static struct lab_options options;
     static struct lab_result results[LAB_CONTENDERS_MAX];
     struct corpus corpus;
     struct lab_possible possible;
-    lab_options_init(&options);
-    read_options(&options, argc, argv);
-    if (!read_corpus(&options, &corpus)) {
+    read_options(argv);
+    if (!read_corpus(&given, &corpus)) {
         return 2;
     }
-    lab_possible(&options, &corpus, &possible);
-    bool good = run_all(&options, &corpus, results);
+    lab_possible(&given, &corpus, &possible);
+    bool good = run_all(&given, &corpus, results);
     if (good) {
-        lab_print(&options, &corpus, &possible, results, options.contender_count);
-        good = options.svg_file == NULL ||
-               lab_plot(&options, &possible, results, options.contender_count);
+        lab_print(&given, &corpus, &possible, results, given.contender_count);
+        good =
+            given.svg_file == NULL || lab_plot(&given, &possible, results, given.contender_count);
     }
     corpus_free(&corpus);
     return good ? 0 : 2;
