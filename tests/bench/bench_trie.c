@@ -9,6 +9,7 @@
  * the workers as a router that keeps a session on its worker would; then matches over all prompts,
  * against all workers.
  */
+#include "common/poller.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/fingerprint.h"
 #include "grapevine/routing/tries.h"
@@ -33,13 +34,6 @@ struct prompts {
 };
 
 static struct prompts prompts;
-
-static uint64_t now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * UINT64_C(1000000000) + (uint64_t)now.tv_nsec;
-}
 
 /* CPU time of this process, so that other processes do not distort the result. */
 static uint64_t used_ns(void)
@@ -142,9 +136,9 @@ static uint64_t worst_ns(void)
     struct gv_tries *tries = tries_new();
     uint64_t worst = 0;
     for (uint32_t i = 0; i < prompts.total; i++) {
-        uint64_t began = now_ns();
+        uint64_t began = clock_ns();
         record(tries, i);
-        uint64_t one = now_ns() - began;
+        uint64_t one = clock_ns() - began;
         worst = one > worst ? one : worst;
     }
     gv_tries_free(tries);
@@ -183,8 +177,8 @@ static uint64_t clock_p50(void)
 {
     for (uint32_t i = 0; i < prompts.total; i++) {
         copy_chain(strided(i));
-        uint64_t began = now_ns();
-        took[i] = now_ns() - began;
+        uint64_t began = clock_ns();
+        took[i] = clock_ns() - began;
     }
     return figures_of(prompts.total).p50;
 }
@@ -197,9 +191,9 @@ static struct figures match_singly(struct gv_tries *tries, uint64_t *held)
     for (uint32_t i = 0; i < prompts.total; i++) {
         uint32_t at = strided(i);
         copy_chain(at);
-        uint64_t began = now_ns();
+        uint64_t began = clock_ns();
         gv_tries_match(tries, KEY, copied, prompts.count[at], workers, WORKERS, depths);
-        took[i] = now_ns() - began;
+        took[i] = clock_ns() - began;
         *held += depths[prompts.worker[at]];
     }
     return figures_of(prompts.total);
@@ -224,11 +218,11 @@ static struct figures match_together(struct gv_tries *tries)
         if (filled < BATCH) {
             continue;
         }
-        uint64_t began = now_ns();
+        uint64_t began = clock_ns();
         for (uint32_t j = 0; j < BATCH; j++) {
             gv_tries_match(tries, KEY, chains[j], counts[j], workers, WORKERS, depths);
         }
-        took[batches] = (now_ns() - began) * 10 / BATCH;
+        took[batches] = (clock_ns() - began) * 10 / BATCH;
         batches++;
         filled = 0;
     }

@@ -20,6 +20,7 @@
  * a sweep every 50 ms; then the node is idle for 30 seconds. A line for each kind of call has the
  * CPU time of the longest ones in microseconds.
  */
+#include "common/poller.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/tries.h"
 
@@ -51,13 +52,6 @@ static uint32_t prompt_count;
 static struct gv_tries *tries;
 static _Atomic bool is_busy, is_over;
 static _Atomic uint64_t written_blocks, written;
-
-static uint64_t now_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * UINT64_C(1000000000) + (uint64_t)now.tv_nsec;
-}
 
 static struct gv_tries *tries_of(size_t bytes)
 {
@@ -167,8 +161,8 @@ static void *write_main(void *argument)
 /* Only read the clock: how long does the system interrupt this thread? */
 static void read_clock(struct samples *control, uint64_t until)
 {
-    for (uint64_t before = now_ns(); before < until;) {
-        uint64_t after = now_ns();
+    for (uint64_t before = clock_ns(); before < until;) {
+        uint64_t after = clock_ns();
         keep(control, after - before);
         before = after;
     }
@@ -182,12 +176,12 @@ static void match_until(struct samples *samples, struct gv_prng *prng, uint64_t 
     for (uint32_t i = 0; i < READERS; i++) {
         workers[i] = i;
     }
-    while (now_ns() < until) {
+    while (clock_ns() < until) {
         const struct prompt *prompt = &prompts[gv_prng_below(prng, prompt_count)];
         memcpy(asked, prompt->chain, prompt->count * sizeof *asked);
-        uint64_t began = now_ns();
+        uint64_t began = clock_ns();
         gv_tries_match(tries, KEY, asked, prompt->count, workers, READERS, depths);
-        keep(samples, now_ns() - began);
+        keep(samples, clock_ns() - began);
         uint32_t deepest = 0;
         for (uint32_t i = 0; i < READERS; i++) {
             deepest = depths[i] > deepest ? depths[i] : deepest;
@@ -237,16 +231,16 @@ static int readers(double seconds)
         }
     }
     gv_prng_init(&prng, 3);
-    uint64_t end = now_ns() + (uint64_t)(seconds * 1e9);
-    for (uint32_t turn = 0; now_ns() < end; turn++) {
-        uint64_t now = now_ns();
+    uint64_t end = clock_ns() + (uint64_t)(seconds * 1e9);
+    for (uint32_t turn = 0; clock_ns() < end; turn++) {
+        uint64_t now = clock_ns();
         is_busy = turn % 3 != 0;
         if (turn % 3 == 2) {
             read_clock(&samples[2], now + TURN_NS);
         } else {
             match_until(&samples[turn % 3], &prng, now + TURN_NS);
         }
-        samples[turn % 3].whole_ns += now_ns() - now;
+        samples[turn % 3].whole_ns += clock_ns() - now;
     }
     is_over = true;
     for (uint32_t i = 0; i < writers; i++) {
@@ -304,9 +298,9 @@ static int churn(double minutes, size_t cap)
     uint64_t over = 0, operations = 0, refused = 0;
     tries = tries_of(cap);
     gv_prng_init(&prng, 5);
-    uint64_t began = now_ns();
+    uint64_t began = clock_ns();
     uint64_t next = began;
-    while (now_ns() - began < (uint64_t)(minutes * 60e9)) {
+    while (clock_ns() - began < (uint64_t)(minutes * 60e9)) {
         for (uint32_t i = 0; i < 200; i++, operations++) {
             uint32_t which = (uint32_t)gv_prng_below(&prng, OPEN);
             struct conversation *conversation = &conversations[which];
@@ -329,13 +323,13 @@ static int churn(double minutes, size_t cap)
             }
             over += gv_tries_bytes(tries) > cap ? 1 : 0;
         }
-        if (now_ns() >= next) {
+        if (clock_ns() >= next) {
             gv_tries_stats(tries, &stats);
             refused = stats.refused;
             printf(
                 "churn at_s %.0f operations %llu bytes %llu entries %llu blocks %llu rss_kib %ld "
                 "over %llu refused %llu evictions %llu\n",
-                (double)(now_ns() - began) / 1e9, (unsigned long long)operations,
+                (double)(clock_ns() - began) / 1e9, (unsigned long long)operations,
                 (unsigned long long)stats.bytes, (unsigned long long)stats.entries,
                 (unsigned long long)stats.blocks, resident_kib(), (unsigned long long)over,
                 (unsigned long long)refused, (unsigned long long)stats.evictions);

@@ -160,15 +160,6 @@ static long entries_of(struct gv_world_node *node)
     return gv_world_number(node, "/grapevine/v1/status", "\"forest\"", "entries");
 }
 
-static bool says_ready(void *owner)
-{
-    struct gv_reply reply;
-    gv_talk_ask(((struct gv_world_node *)owner)->port, "GET", "/readiness", NULL, NULL, &reply);
-    bool ready = reply.status == 200;
-    gv_reply_deinit(&reply);
-    return ready;
-}
-
 static void clients_survive_a_killed_node_and_it_returns_with_full_tries(void)
 {
     struct gv_world world;
@@ -191,7 +182,7 @@ static void clients_survive_a_killed_node_and_it_returns_with_full_tries(void)
     CU_ASSERT_TRUE(entries > 0);
 
     CU_ASSERT_TRUE_FATAL(gv_world_restart_node(&world, &world.nodes[2], NULL));
-    CU_ASSERT_TRUE_FATAL(gv_test_await(says_ready, &world.nodes[2], 0));
+    CU_ASSERT_TRUE_FATAL(gv_test_await(gv_world_node_is_ready, &world.nodes[2], 0));
     CU_ASSERT_EQUAL(entries_of(&world.nodes[2]), entries); /* a node is ready when it is synced */
     CU_ASSERT_TRUE(gv_world_await_members(&world, 3));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));

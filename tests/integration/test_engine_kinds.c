@@ -108,13 +108,9 @@ static void stop(struct gv_rig *rig, struct gv_fake *fake)
 static int chat(struct gv_rig *rig, const char *model)
 {
     char body[200];
-    struct gv_reply reply;
     snprintf(body, sizeof body,
              "{\"model\":\"%s\",\"messages\":[{\"role\":\"user\",\"content\":\"hello\"}]}", model);
-    gv_talk_ask(rig->port, "POST", GV_RIG_CHAT, NULL, body, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(rig->port, "POST", GV_RIG_CHAT, NULL, body);
 }
 
 /* ---- llama.cpp ---- */

@@ -45,11 +45,7 @@ static bool await_number(struct gv_world_node *node, const char *path, const cha
 
 static bool says(struct gv_world_node *node, const char *path, const char *text)
 {
-    struct gv_reply reply;
-    gv_talk_ask(node->port, "GET", path, NULL, NULL, &reply);
-    bool does = reply.body != NULL && strstr(reply.body, text) != NULL;
-    gv_reply_deinit(&reply);
-    return does;
+    return gv_talk_says(node->port, path, text);
 }
 
 static int chat(struct gv_world_node *node, int seed, char *worker)

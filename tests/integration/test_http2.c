@@ -311,11 +311,7 @@ static void head_request_gets_the_length_without_a_body(void)
 
 static int status_by_http1(const struct gv_rig *rig, const char *headers)
 {
-    struct gv_reply reply;
-    gv_talk_ask(rig->port, "POST", CHAT, headers, body, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(rig->port, "POST", CHAT, headers, body);
 }
 
 static void key_may_stand_in_either_header(void)

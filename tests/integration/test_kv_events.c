@@ -152,11 +152,8 @@ static bool all_show(void *owner)
     const char *const *text = owner;
     bool all = true;
     for (size_t i = 0; i < world.node_count; i++) {
-        struct gv_reply reply;
         if (is_running(i)) {
-            gv_talk_ask(world.nodes[i].port, "GET", WORKERS, NULL, NULL, &reply);
-            all = all && strstr(reply.body, *text) != NULL;
-            gv_reply_deinit(&reply);
+            all = all && gv_talk_says(world.nodes[i].port, WORKERS, *text);
         }
     }
     return all;
@@ -363,14 +360,10 @@ static int set_label(const char *value)
     char id[64];
     char path[80];
     char body[80];
-    struct gv_reply reply;
     gv_world_worker_id(&world.nodes[0], world.workers[0].url, id);
     snprintf(path, sizeof path, "/workers/%s", id);
     snprintf(body, sizeof body, "{\"labels\":{\"kv_events\":%s}}", value);
-    gv_talk_ask(world.nodes[0].port, "PATCH", path, NULL, body, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(world.nodes[0].port, "PATCH", path, NULL, body);
 }
 
 static void a_new_listener_keeps_what_came_after_an_old_flush(void)

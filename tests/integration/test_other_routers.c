@@ -142,11 +142,7 @@ struct expectation {
 static bool is_met(void *owner)
 {
     const struct expectation *wanted = owner;
-    struct gv_reply reply;
-    gv_talk_ask(wanted->node->port, "GET", "/readiness", NULL, NULL, &reply);
-    bool good = strstr(reply.body, wanted->readiness) != NULL;
-    gv_reply_deinit(&reply);
-    return good;
+    return gv_talk_says(wanted->node->port, "/readiness", wanted->readiness);
 }
 
 static bool await_readiness(struct gv_world_node *node, const char *readiness)

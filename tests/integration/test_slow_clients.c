@@ -13,13 +13,6 @@
 
 static const char head[] = "POST /v1/chat/completions HTTP/1.1\r\nHost: x\r\n";
 
-static bool reply_ok(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}");
-    return true;
-}
-
 /* Has a response arrived, or the end of the connection? */
 static bool has_response(int fd)
 {
@@ -35,7 +28,7 @@ static int send_slowly(uint32_t min_rate, const char *framing, const char *piece
     struct gv_reply reply;
     char text[512];
     gv_rig_init(&rig);
-    gv_fake_start(&fake, reply_ok);
+    gv_fake_start(&fake, gv_fake_ok);
     gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
     rig.config.client_body_timeout_ms = 500;
     rig.config.client_body_min_rate = min_rate;

@@ -95,11 +95,7 @@ static void stop_after(int count)
 
 static int ask(const char *headers)
 {
-    struct gv_reply reply;
-    gv_talk_ask(rig.port, "POST", GV_RIG_CHAT, headers, GV_RIG_BODY, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(rig.port, "POST", GV_RIG_CHAT, headers, GV_RIG_BODY);
 }
 
 static const char *text_of(const json_t *object, const char *key)

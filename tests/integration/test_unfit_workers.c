@@ -34,14 +34,11 @@ static bool reply_broken(struct gv_fake *fake, int fd)
 
 static int send_chat(struct gv_rig *rig, const char *word, int number)
 {
-    struct gv_reply reply;
     char body[160];
     snprintf(body, sizeof body,
              "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"%s %d\"}]}", word,
              number);
-    gv_talk_ask(rig->port, "POST", GV_RIG_CHAT, NULL, body, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
+    int status = gv_talk_status(rig->port, "POST", GV_RIG_CHAT, NULL, body);
     CU_ASSERT_TRUE(gv_test_await(gv_rig_is_unloaded, rig, 0)); /* the breakers have the outcome */
     return status;
 }
@@ -160,11 +157,7 @@ struct wanted {
 static bool shows(void *owner)
 {
     const struct wanted *wanted = owner;
-    struct gv_reply reply;
-    gv_talk_ask(wanted->port, "GET", wanted->path, NULL, NULL, &reply);
-    bool so = strstr(reply.body, wanted->text) != NULL;
-    gv_reply_deinit(&reply);
-    return so;
+    return gv_talk_says(wanted->port, wanted->path, wanted->text);
 }
 
 static bool await_text(uint16_t port, const char *path, const char *text)

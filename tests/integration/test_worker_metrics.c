@@ -54,18 +54,14 @@ static void stop(void)
 /* A request is counted after its answer was sent, but before the loop reads the next one. */
 static void await_count(void)
 {
-    struct gv_reply reply;
-    gv_talk_ask(rig.port, "GET", "/liveness", NULL, NULL, &reply);
-    gv_reply_deinit(&reply);
+    (void)gv_talk_status(rig.port, "GET", "/liveness", NULL, NULL);
 }
 
 static void ask(const char *model)
 {
     char body[128];
-    struct gv_reply reply;
     snprintf(body, sizeof body, "{\"model\":\"%s\",\"prompt\":\"hello\"}", model);
-    gv_talk_ask(rig.port, "POST", "/v1/completions", NULL, body, &reply);
-    gv_reply_deinit(&reply);
+    (void)gv_talk_status(rig.port, "POST", "/v1/completions", NULL, body);
     await_count();
 }
 

@@ -32,6 +32,13 @@ void gv_fake_say(int fd, const char *text)
     (void)gv_talk_send_text(fd, text);
 }
 
+bool gv_fake_ok(struct gv_fake *fake, int fd)
+{
+    (void)fake;
+    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}");
+    return true;
+}
+
 static size_t body_length(const char *request)
 {
     const char *at = strstr(request, "Content-Length: ");
@@ -63,7 +70,8 @@ static void *serve_connection(void *owner)
     char *request = calloc(1, sizeof line.fake->request);
     answered = request;
     bool open = true;
-    while (open && read_request(line.fd, request, sizeof line.fake->request)) {
+    while (open &&
+           (line.fake->reply_reads || read_request(line.fd, request, sizeof line.fake->request))) {
         pthread_mutex_lock(&line.fake->lock);
         memcpy(line.fake->request, request, sizeof line.fake->request);
         pthread_mutex_unlock(&line.fake->lock);
@@ -108,6 +116,12 @@ void gv_fake_start(struct gv_fake *fake, gv_fake_fn reply)
     fake->listener = gv_talk_listen(64, &fake->port);
     snprintf(fake->url, sizeof fake->url, "http://127.0.0.1:%u", fake->port);
     pthread_create(&fake->accepting, NULL, accept_connections, fake);
+}
+
+void gv_fake_start_reading(struct gv_fake *fake, gv_fake_fn reply)
+{
+    gv_fake_start(fake, reply);
+    fake->reply_reads = true; /* nobody knows the port yet */
 }
 
 void gv_fake_stop(struct gv_fake *fake)

@@ -25,6 +25,7 @@ struct gv_fake {
     uint16_t port;
     char url[64];
     gv_fake_fn reply;
+    atomic_bool reply_reads;
     pthread_t accepting;
     pthread_t lines[GV_FAKE_LINES_MAX];
     int fds[GV_FAKE_LINES_MAX];
@@ -39,6 +40,9 @@ struct gv_fake {
 /** Listen on a port of its own and answer with `reply`. */
 void gv_fake_start(struct gv_fake *fake, gv_fake_fn reply);
 
+/** The same, but `reply` also reads each request: for bodies that `request` cannot hold. */
+void gv_fake_start_reading(struct gv_fake *fake, gv_fake_fn reply);
+
 /** Close everything and wait for its threads. */
 void gv_fake_stop(struct gv_fake *fake);
 
@@ -48,6 +52,9 @@ bool gv_fake_was_sent(struct gv_fake *fake, const char *text);
 
 /** The number after `name` in the last request, as text; "" if there is none. */
 void gv_fake_number(struct gv_fake *fake, const char *name, char *digits, size_t size);
+
+/** A reply function: 200 and an empty JSON object. */
+bool gv_fake_ok(struct gv_fake *fake, int fd);
 
 /** Send a text from a reply function. */
 void gv_fake_say(int fd, const char *text);

@@ -238,6 +238,25 @@ void gv_talk_ask(uint16_t port, const char *method, const char *path, const char
     close(fd);
 }
 
+int gv_talk_status(uint16_t port, const char *method, const char *path, const char *headers,
+                   const char *body)
+{
+    struct gv_reply reply;
+    gv_talk_ask(port, method, path, headers, body, &reply);
+    int status = reply.status;
+    gv_reply_deinit(&reply);
+    return status;
+}
+
+bool gv_talk_says(uint16_t port, const char *path, const char *text)
+{
+    struct gv_reply reply;
+    gv_talk_ask(port, "GET", path, NULL, NULL, &reply);
+    bool says = strstr(reply.body, text) != NULL;
+    gv_reply_deinit(&reply);
+    return says;
+}
+
 void gv_reply_deinit(struct gv_reply *reply)
 {
     free(reply->head);

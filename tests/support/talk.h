@@ -44,6 +44,13 @@ void gv_talk_read(int fd, struct gv_reply *reply);
 void gv_talk_ask(uint16_t port, const char *method, const char *path, const char *headers,
                  const char *body, struct gv_reply *reply);
 
+/** As gv_talk_ask(), for the status alone. */
+int gv_talk_status(uint16_t port, const char *method, const char *path, const char *headers,
+                   const char *body);
+
+/** Does the body of the response to GET `path` contain `text`? */
+bool gv_talk_says(uint16_t port, const char *path, const char *text);
+
 void gv_reply_deinit(struct gv_reply *reply);
 
 /** Copy the value of a response header. False: there is none. */

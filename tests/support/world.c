@@ -217,6 +217,12 @@ bool gv_world_await_ready(struct gv_world *world)
     return gv_test_await(is_ready, world, 0);
 }
 
+bool gv_world_node_is_ready(void *node)
+{
+    uint16_t port = ((struct gv_world_node *)node)->port;
+    return gv_talk_status(port, "GET", "/readiness", NULL, NULL) == 200;
+}
+
 static bool has_started(void *owner)
 {
     struct gv_world_node *node = owner;
@@ -334,13 +340,9 @@ int gv_world_remove_worker(struct gv_world_node *node, const char *url)
 {
     char id[64];
     char path[96];
-    struct gv_reply reply;
     gv_world_worker_id(node, url, id);
     snprintf(path, sizeof path, "/workers/%s", id);
-    gv_talk_ask(node->port, "DELETE", path, NULL, NULL, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(node->port, "DELETE", path, NULL, NULL);
 }
 
 long gv_world_number(struct gv_world_node *node, const char *path, const char *after,
@@ -428,11 +430,7 @@ void gv_world_fault(struct gv_world_worker *worker, const char *json)
 
 bool gv_world_was_sent(struct gv_world_worker *worker, const char *text)
 {
-    struct gv_reply reply;
-    gv_talk_ask(worker->port, "GET", "/_mock/stats", NULL, NULL, &reply);
-    bool was = strstr(reply.body, text) != NULL;
-    gv_reply_deinit(&reply);
-    return was;
+    return gv_talk_says(worker->port, "/_mock/stats", text);
 }
 
 long gv_world_stat(struct gv_world_worker *worker, const char *name)

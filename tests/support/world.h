@@ -62,6 +62,9 @@ bool gv_world_restart_node(struct gv_world *world, struct gv_world_node *node,
  */
 bool gv_world_await_ready(struct gv_world *world);
 
+/** Does /readiness of the node answer 200? For gv_test_await(). */
+bool gv_world_node_is_ready(void *node);
+
 /** Wait until the node accepts requests, even if there is no worker for them. */
 bool gv_world_await_started(struct gv_world_node *node);
 

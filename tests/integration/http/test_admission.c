@@ -418,23 +418,10 @@ static bool reply_but_chats(struct gv_fake *fake, int fd)
     return true;
 }
 
-static bool takes_requests(void *owner)
-{
-    struct gv_reply reply;
-    gv_talk_ask(((struct gv_world_node *)owner)->port, "GET", "/readiness", NULL, NULL, &reply);
-    bool takes = reply.status == 200;
-    gv_reply_deinit(&reply);
-    return takes;
-}
-
 static bool has_one_that_waits(void *owner)
 {
-    struct gv_reply reply;
     struct gv_world_node *node = owner;
-    gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
-    bool has = strstr(reply.body, "\ngv_admission_waiting 1\n") != NULL;
-    gv_reply_deinit(&reply);
-    return has;
+    return gv_talk_says(node->metrics_port, "/metrics", "\ngv_admission_waiting 1\n");
 }
 
 /* When the running request ends, the waiting one would start, while its client is being closed. */
@@ -454,7 +441,7 @@ static void a_node_stops_while_one_request_runs_and_another_waits(void)
                            "0",
                            NULL};
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(takes_requests, node, 0));
+    CU_ASSERT_TRUE_FATAL(gv_test_await(gv_world_node_is_ready, node, 0));
     int first = gv_world_send_chat(node, "one", false);
     int second = gv_world_send_chat(node, "two", false);
     CU_ASSERT(gv_test_await(has_one_that_waits, node, 0));

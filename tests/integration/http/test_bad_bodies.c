@@ -17,13 +17,6 @@
 #define COMPLETE "/v1/completions"
 #define SAY      "{\"role\":\"user\",\"content\":\"hi\"}"
 
-static bool reply_ok(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}");
-    return true;
-}
-
 struct row {
     const char *path;
     const char *body;
@@ -39,7 +32,7 @@ struct row {
 static void begin(struct gv_rig *rig, struct gv_fake *fake)
 {
     gv_rig_init(rig);
-    gv_fake_start(fake, reply_ok);
+    gv_fake_start(fake, gv_fake_ok);
     gv_rig_add_worker(rig, fake->url, GV_POOL_REGULAR, GV_WORKER_READY);
 }
 

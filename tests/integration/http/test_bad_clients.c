@@ -21,13 +21,6 @@
 #define REQUEST HEAD "Content-Length: 15\r\n\r\n" BODY
 #define PROBE   "GET /liveness HTTP/1.1\r\nHost: x\r\n\r\n"
 
-static bool reply_ok(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}");
-    return true;
-}
-
 /* No byte until the router closes the connection. */
 static bool reply_never(struct gv_fake *fake, int fd)
 {
@@ -90,7 +83,7 @@ static void a_head_that_never_ends_is_408_even_if_bytes_keep_arriving(void)
     static const char *const pieces[] = {"", "a", "X: y\r\n"};
     struct gv_rig rig;
     struct gv_fake fake;
-    begin(&rig, &fake, reply_ok);
+    begin(&rig, &fake, gv_fake_ok);
     rig.config.client_head_timeout_ms = 400;
     rig.config.max_header_count = 256;
     rig.config.max_head_bytes = 1 << 20;
@@ -116,7 +109,7 @@ static void a_missing_body_is_408_and_allocates_no_memory(void)
 {
     struct gv_rig rig;
     struct gv_fake fake;
-    begin(&rig, &fake, reply_ok);
+    begin(&rig, &fake, gv_fake_ok);
     rig.config.client_body_timeout_ms = 300;
     rig.config.max_payload_bytes = 512u << 20;
     gv_rig_start(&rig);
@@ -139,7 +132,7 @@ static void a_silent_connection_is_closed_without_an_answer(void)
     struct gv_rig rig;
     struct gv_fake fake;
     struct gv_reply reply;
-    begin(&rig, &fake, reply_ok);
+    begin(&rig, &fake, gv_fake_ok);
     rig.config.client_idle_timeout_ms = 300;
     gv_rig_start(&rig);
     int silent = gv_talk_connect(rig.port);
@@ -194,7 +187,7 @@ static void an_answer_sent_before_the_half_close_arrives(void)
 {
     struct gv_rig rig;
     struct gv_fake fake;
-    begin(&rig, &fake, reply_ok);
+    begin(&rig, &fake, gv_fake_ok);
     gv_rig_start(&rig);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, PROBE));
@@ -211,7 +204,7 @@ static void a_reset_during_a_request_leaves_no_state(void)
     struct gv_rig rig;
     struct gv_fake fake;
     struct gv_reply reply;
-    begin(&rig, &fake, reply_ok);
+    begin(&rig, &fake, gv_fake_ok);
     gv_rig_start(&rig);
     for (size_t cut = 0; cut < sizeof REQUEST - 1; cut++) {
         int fd = gv_talk_connect(rig.port);
@@ -337,7 +330,7 @@ static void ten_thousand_pipelined_requests_are_answered_in_order(void)
     };
     struct gv_rig rig;
     struct gv_fake fake;
-    begin(&rig, &fake, reply_ok);
+    begin(&rig, &fake, gv_fake_ok);
     gv_rig_start(&rig);
     char *all = malloc(COUNT * 256);
     size_t len = 0;
@@ -467,7 +460,7 @@ static void a_connection_over_the_limit_is_503_and_the_others_continue(void)
     struct gv_fake fake;
     struct gv_reply reply;
     int fds[4];
-    begin(&rig, &fake, reply_ok);
+    begin(&rig, &fake, gv_fake_ok);
     rig.config.max_connections = 4;
     gv_rig_start(&rig);
     for (size_t i = 0; i < 4; i++) { /* at the limit */

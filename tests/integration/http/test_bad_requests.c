@@ -40,13 +40,6 @@ struct row {
         text, sizeof(text) - 1, status                                                             \
     }
 
-static bool reply_ok(struct gv_fake *fake, int fd)
-{
-    (void)fake;
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}");
-    return true;
-}
-
 /* Everything until the end of the connection, NUL-terminated. */
 static char *read_all(int fd)
 {
@@ -124,7 +117,7 @@ static void check_with(struct gv_rig *rig, struct gv_fake *fake, const struct ro
 static void begin(struct gv_rig *rig, struct gv_fake *fake)
 {
     gv_rig_init(rig);
-    gv_fake_start(fake, reply_ok);
+    gv_fake_start(fake, gv_fake_ok);
     gv_rig_add_worker(rig, fake->url, GV_POOL_REGULAR, GV_WORKER_READY);
 }
 

@@ -22,11 +22,7 @@ static void set_keys(struct gv_config_list *list, char **keys)
 
 static int status_with(struct gv_rig *rig, const char *headers)
 {
-    struct gv_reply reply;
-    gv_talk_ask(rig->port, "POST", GV_RIG_CHAT, headers, GV_RIG_BODY, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(rig->port, "POST", GV_RIG_CHAT, headers, GV_RIG_BODY);
 }
 
 /* ---- keys ---- */

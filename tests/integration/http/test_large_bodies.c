@@ -3,28 +3,22 @@
  * which that is done.
  */
 #include "grapevine/api/effort.h"
+#include "support/fake.h"
 #include "support/rig.h"
 #include "support/suite.h"
 #include "support/talk.h"
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #define CHAT "/v1/chat/completions"
 
-/* A worker that answers each request with the length and the sum of the bytes of its body. */
-struct worker {
-    int listener;
-    char url[64];
-    pthread_t thread;
-};
-
-static bool answer_one(int fd)
+/* Answer with the length and the sum of the bytes of the request's body. */
+static bool answer_one(struct gv_fake *fake, int fd)
 {
-    static char piece[1 << 16];
+    (void)fake;
+    char piece[1 << 16];
     char head[4096];
     if (!gv_talk_read_until(fd, "\r\n\r\n", head, sizeof head)) {
         return false;
@@ -56,36 +50,19 @@ static bool answer_one(int fd)
     return gv_talk_send_text(fd, answer);
 }
 
-static void *serve(void *owner)
+static void begin(struct gv_rig *rig, struct gv_fake *worker)
 {
-    struct worker *worker = owner;
-    int fd;
-    while ((fd = accept(worker->listener, NULL, NULL)) >= 0) {
-        while (answer_one(fd)) {
-        }
-        close(fd);
-    }
-    return NULL;
-}
-
-static void begin(struct gv_rig *rig, struct worker *worker)
-{
-    uint16_t port;
-    worker->listener = gv_talk_listen(16, &port);
-    snprintf(worker->url, sizeof worker->url, "http://127.0.0.1:%u", port);
-    CU_ASSERT_EQUAL_FATAL(pthread_create(&worker->thread, NULL, serve, worker), 0);
+    gv_fake_start_reading(worker, answer_one);
     gv_rig_init(rig);
     rig->config.max_payload_bytes = 64u << 20;
     gv_rig_add_worker(rig, worker->url, GV_POOL_REGULAR, GV_WORKER_READY);
     gv_rig_start(rig);
 }
 
-static void end(struct gv_rig *rig, struct worker *worker)
+static void end(struct gv_rig *rig, struct gv_fake *worker)
 {
     gv_rig_stop(rig);
-    shutdown(worker->listener, SHUT_RDWR);
-    pthread_join(worker->thread, NULL);
-    close(worker->listener);
+    gv_fake_stop(worker);
 }
 
 /* A chat request of exactly `len` bytes. Owned by the caller. */
@@ -109,7 +86,7 @@ static void body_reaches_the_worker_whole_wherever_it_was_read(void)
     static const size_t lengths[] = {GV_EFFORT_LOW_BYTES, GV_EFFORT_LOW_BYTES + 1,
                                      18 * GV_EFFORT_LOW_BYTES};
     struct gv_rig rig;
-    struct worker worker;
+    struct gv_fake worker;
     begin(&rig, &worker);
     for (size_t i = 0; i < sizeof lengths / sizeof lengths[0]; i++) {
         struct gv_reply reply;
@@ -132,7 +109,7 @@ static void body_reaches_the_worker_whole_wherever_it_was_read(void)
 static void large_body_that_is_invalid_is_refused_with_the_reason(void)
 {
     struct gv_rig rig;
-    struct worker worker;
+    struct gv_fake worker;
     struct gv_reply reply;
     begin(&rig, &worker);
     char *body = body_of(GV_EFFORT_LOW_BYTES + 1);
@@ -149,7 +126,7 @@ static void large_body_that_is_invalid_is_refused_with_the_reason(void)
 static void client_that_leaves_while_its_body_is_read_leaves_nothing_behind(void)
 {
     struct gv_rig rig;
-    struct worker worker;
+    struct gv_fake worker;
     size_t len = 16u << 20;
     char head[128];
     char *body = body_of(len);

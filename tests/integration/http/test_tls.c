@@ -119,11 +119,7 @@ static struct gv_world_node *start_node(const char *const *flags)
 
 static bool metrics_contain(uint16_t port, const char *path, const char *words)
 {
-    struct gv_reply reply;
-    gv_talk_ask(port, "GET", path, NULL, NULL, &reply);
-    bool found = strstr(reply.body, words) != NULL;
-    gv_reply_deinit(&reply);
-    return found;
+    return gv_talk_says(port, path, words);
 }
 
 struct goal {
@@ -151,11 +147,7 @@ static bool node_reports(const struct gv_world_node *node, const char *path, con
 static bool is_ready(void *owner)
 {
     const struct gv_world_node *node = owner;
-    struct gv_reply reply;
-    gv_talk_ask(node->metrics_port, "GET", "/readiness", NULL, NULL, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status == 200;
+    return gv_talk_status(node->metrics_port, "GET", "/readiness", NULL, NULL) == 200;
 }
 
 static bool counts(const struct gv_world_node *node, const char *of, const char *outcome)

@@ -33,11 +33,7 @@ static int chat(struct gv_world_node *node, int seed, char *worker)
 
 static int status_of(uint16_t port, const char *path)
 {
-    struct gv_reply reply;
-    gv_talk_ask(port, "GET", path, NULL, NULL, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(port, "GET", path, NULL, NULL);
 }
 
 /* For gv_test_await(): does this path return this status and text? */

@@ -54,11 +54,7 @@ static int chat(struct gv_world_node *node, int seed)
 
 static bool metrics_contain(struct gv_world_node *node, const char *text)
 {
-    struct gv_reply reply;
-    gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
-    bool said = strstr(reply.body, text) != NULL;
-    gv_reply_deinit(&reply);
-    return said;
+    return gv_talk_says(node->metrics_port, "/metrics", text);
 }
 
 /* Has the engine aborted every request that it got? A leg may be ended before its request is sent.

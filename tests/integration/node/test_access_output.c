@@ -44,9 +44,7 @@ static struct gv_world_node *start(const char *target, const char *flag)
 static void ask(const struct gv_world_node *node, const char *path, int count)
 {
     for (int i = 0; i < count; i++) {
-        struct gv_reply reply;
-        gv_talk_ask(node->port, "GET", path, NULL, NULL, &reply);
-        gv_reply_deinit(&reply);
+        (void)gv_talk_status(node->port, "GET", path, NULL, NULL);
     }
 }
 

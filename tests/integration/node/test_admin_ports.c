@@ -16,14 +16,10 @@ static struct gv_world world;
 static int status_with(uint16_t port, const char *path, const char *key)
 {
     char header[100] = "";
-    struct gv_reply reply;
     if (key != NULL) {
         (void)snprintf(header, sizeof header, "Authorization: Bearer %s\r\n", key);
     }
-    gv_talk_ask(port, "GET", path, header, NULL, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(port, "GET", path, header, NULL);
 }
 
 /* /metrics has the names of all tenants. Scrapers use the admin port, and have no key. */

@@ -42,11 +42,7 @@ static long of_worker(int node, const char *name)
 
 static bool all_nodes_report(int node, const char *words)
 {
-    struct gv_reply reply;
-    gv_talk_ask(world.nodes[node].port, "GET", "/grapevine/v1/workers", NULL, NULL, &reply);
-    bool found = strstr(reply.body, words) != NULL;
-    gv_reply_deinit(&reply);
-    return found;
+    return gv_talk_says(world.nodes[node].port, "/grapevine/v1/workers", words);
 }
 
 /* For gv_test_await(): all nodes assume the same capacity for the worker, below the reported one.

@@ -166,12 +166,8 @@ static bool is_set(void *owner)
 
 static bool is_ready_status(void *owner)
 {
-    struct gv_reply reply;
-    gv_talk_ask(((struct gv_world_node *)owner)->metrics_port, "GET", "/readiness", NULL, NULL,
-                &reply);
-    bool ready = reply.status == 200;
-    gv_reply_deinit(&reply);
-    return ready;
+    return gv_talk_status(((struct gv_world_node *)owner)->metrics_port, "GET", "/readiness", NULL,
+                          NULL) == 200;
 }
 
 /* Create the files that node.yaml names, in the folder in which the nodes are started. */

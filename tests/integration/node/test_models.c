@@ -22,15 +22,11 @@ static void list_models(char *text, size_t size, const char *first, const char *
 static int chat(struct gv_world_node *node, const char *first, int number)
 {
     char body[200];
-    struct gv_reply reply;
     (void)snprintf(body, sizeof body,
                    "{\"model\":\"%s-%d\",\"max_tokens\":1,"
                    "\"messages\":[{\"role\":\"user\",\"content\":\"hello\"}]}",
                    first, number);
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, body, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(node->port, "POST", "/v1/chat/completions", NULL, body);
 }
 
 static void every_adapter_of_an_engine_is_served_on_every_node(void)
@@ -121,11 +117,7 @@ static void a_model_gets_a_trie_only_after_an_engine_has_answered_for_it(void)
 
 static bool lists_the_adapter(void *owner)
 {
-    struct gv_reply reply;
-    gv_talk_ask(((struct gv_world_node *)owner)->port, "GET", "/v1/models", NULL, NULL, &reply);
-    bool does = strstr(reply.body, "\"late-1\"") != NULL;
-    gv_reply_deinit(&reply);
-    return does;
+    return gv_talk_says(((struct gv_world_node *)owner)->port, "/v1/models", "\"late-1\"");
 }
 
 /* Until the name is listed, the engine gets it as an unknown name for its only model. */

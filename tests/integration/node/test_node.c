@@ -26,11 +26,7 @@ static struct gv_world_node *start(int workers, const char *const *flags)
 
 static int status_of(uint16_t port, const char *path)
 {
-    struct gv_reply reply;
-    gv_talk_ask(port, "GET", path, NULL, NULL, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(port, "GET", path, NULL, NULL);
 }
 
 static void without_workers_a_node_is_alive_but_not_ready(void)

@@ -171,12 +171,9 @@ static void a_request_right_after_the_start_waits_and_is_served(void)
 /* Send `path` to the node before anything else comes to it; the status. */
 static int ask_first(const char *path)
 {
-    struct gv_reply reply;
     memset(&world, 0, sizeof world);
     gv_world_add_worker(&world, "regular");
-    gv_talk_ask(gv_world_add_node(&world, NULL)->port, "GET", path, NULL, NULL, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
+    int status = gv_talk_status(gv_world_add_node(&world, NULL)->port, "GET", path, NULL, NULL);
     gv_world_end(&world);
     return status;
 }
@@ -213,11 +210,7 @@ struct wanted {
 static bool is_healthy(void *owner)
 {
     const struct wanted *wanted = owner;
-    struct gv_reply reply;
-    gv_talk_ask(wanted->node->port, "GET", wanted->path, NULL, NULL, &reply);
-    bool healthy = strstr(reply.body, "\"is_healthy\":true") != NULL;
-    gv_reply_deinit(&reply);
-    return healthy;
+    return gv_talk_says(wanted->node->port, wanted->path, "\"is_healthy\":true");
 }
 
 /* The other node has heard of the worker, but its own health checks are still under way. */

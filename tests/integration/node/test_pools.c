@@ -60,10 +60,7 @@ static bool is_gone_everywhere(void *owner)
 {
     struct removal *removal = owner;
     for (size_t i = 0; i < removal->world->node_count; i++) {
-        struct gv_reply reply;
-        gv_talk_ask(removal->world->nodes[i].port, "GET", "/workers", NULL, NULL, &reply);
-        bool there = strstr(reply.body, removal->id) != NULL;
-        gv_reply_deinit(&reply);
+        bool there = gv_talk_says(removal->world->nodes[i].port, "/workers", removal->id);
         if (there) {
             return false;
         }

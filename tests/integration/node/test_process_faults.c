@@ -93,11 +93,7 @@ static void without_descriptors_a_node_waits_without_using_cpu(void)
 
 static bool is_alive(void *owner)
 {
-    struct gv_reply reply;
-    gv_talk_ask(*(uint16_t *)owner, "GET", "/liveness", NULL, NULL, &reply);
-    bool alive = reply.status == 200;
-    gv_reply_deinit(&reply);
-    return alive;
+    return gv_talk_status(*(uint16_t *)owner, "GET", "/liveness", NULL, NULL) == 200;
 }
 
 /* Everything received until the end of the connection must be one answer. */

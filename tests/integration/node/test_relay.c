@@ -211,15 +211,6 @@ static bool is_flushing(void *owner)
     return gv_fake_was_sent(owner, "POST /flush_cache ");
 }
 
-static bool takes_requests(void *owner)
-{
-    struct gv_reply reply;
-    gv_talk_ask(((struct gv_world_node *)owner)->port, "GET", "/readiness", NULL, NULL, &reply);
-    bool takes = reply.status == 200;
-    gv_reply_deinit(&reply);
-    return takes;
-}
-
 static void a_node_stops_while_a_worker_has_not_answered(void)
 {
     static struct gv_fake fake;
@@ -233,7 +224,7 @@ static void a_node_stops_while_a_worker_has_not_answered(void)
                            "0",
                            NULL};
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(takes_requests, node, 0));
+    CU_ASSERT_TRUE_FATAL(gv_test_await(gv_world_node_is_ready, node, 0));
     int data = gv_talk_connect(node->port);
     int admin = gv_talk_connect(node->metrics_port);
     static const char flush[] =
@@ -256,11 +247,7 @@ static void a_node_stops_while_a_worker_has_not_answered(void)
 
 static int status_of(uint16_t port, const char *path)
 {
-    struct gv_reply reply;
-    gv_talk_ask(port, "GET", path, NULL, NULL, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(port, "GET", path, NULL, NULL);
 }
 
 /* Open a connection, send a request, and keep the connection. Retries while the node has not yet

@@ -28,12 +28,8 @@ static const char *write_keys(const char *name, const char *text)
 static int ask(uint16_t port, const char *path, const char *key)
 {
     char header[100];
-    struct gv_reply reply;
     (void)snprintf(header, sizeof header, "Authorization: Bearer %s\r\n", key);
-    gv_talk_ask(port, "GET", path, header, NULL, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
+    return gv_talk_status(port, "GET", path, header, NULL);
 }
 
 static struct gv_world_node *start(const char *const *flags)

@@ -27,15 +27,6 @@ static void start(struct gv_world *world)
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
 }
 
-static bool is_ready_status(void *owner)
-{
-    struct gv_reply reply;
-    gv_talk_ask(((struct gv_world_node *)owner)->port, "GET", "/readiness", NULL, NULL, &reply);
-    bool ready = reply.status == 200;
-    gv_reply_deinit(&reply);
-    return ready;
-}
-
 /* The share of prompt tokens since the last call that the engines had cached. */
 struct meter {
     struct gv_world *world;
@@ -74,7 +65,7 @@ static void a_rolling_restart_under_load_loses_no_request_and_no_trie(void)
         CU_ASSERT_TRUE(
             gv_traffic_await_answered(&traffic, traffic.answered + GV_TRAFFIC_CONVERSATIONS));
         CU_ASSERT_TRUE_FATAL(gv_world_restart_node(&world, node, NULL));
-        CU_ASSERT_TRUE_FATAL(gv_test_await(is_ready_status, node, 0));
+        CU_ASSERT_TRUE_FATAL(gv_test_await(gv_world_node_is_ready, node, 0));
     }
     gv_traffic_finish(&traffic, first + 5L * GV_TRAFFIC_WINDOW);
     next = gv_traffic_await(&traffic);

@@ -132,10 +132,8 @@ static bool is_seen_dead(void *owner)
     struct gv_world *world = owner;
     bool dead = true;
     for (int i = 0; i < 2; i++) {
-        struct gv_reply reply;
-        gv_talk_ask(world->nodes[i].port, "GET", "/grapevine/v1/nodes", NULL, NULL, &reply);
-        dead = dead && strstr(reply.body, "\"status\":\"dead\"") != NULL;
-        gv_reply_deinit(&reply);
+        dead = dead &&
+               gv_talk_says(world->nodes[i].port, "/grapevine/v1/nodes", "\"status\":\"dead\"");
     }
     return dead;
 }
