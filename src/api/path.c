@@ -27,7 +27,7 @@ static bool decode_once(char *text)
             found = true;
         }
         from += low >= 0 ? 3 : 1;
-        *to++ = c != '\0' ? c : '#'; /* nothing behind a NUL counts */
+        *to++ = (char)(c != '\0' ? c : '#'); /* nothing behind a NUL counts */
     }
     *to = '\0';
     return found;

@@ -13,10 +13,11 @@ static enum gv_err copy_known(struct gv_resumed_stream *resumed,
         resumed->trimmable_bytes = transcript->solid_bytes - from;
     }
     enum gv_err err =
-        from == text.len
+        text.data == NULL
             ? GV_OK
             : gv_buf_append(&resumed->known, gv_slice_of(text.data + from, text.len - from));
-    return err == GV_OK ? gv_buf_append(&resumed->known_ids, gv_buf_slice(&transcript->ids)) : err;
+    struct gv_slice ids = gv_buf_slice(&transcript->ids);
+    return err == GV_OK && ids.data != NULL ? gv_buf_append(&resumed->known_ids, ids) : err;
 }
 
 enum gv_err gv_resumed_stream_init(struct gv_resumed_stream *resumed,
