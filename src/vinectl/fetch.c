@@ -56,6 +56,13 @@ static void finish(struct transfer *transfer, enum gv_err err)
     }
 }
 
+static void on_head(void *owner, const struct gv_head *head)
+{
+    if (head->has_content_length && head->content_length > REPLY_MAX) {
+        finish(owner, GV_ETOOBIG);
+    }
+}
+
 static void on_body(void *owner, struct gv_slice bytes)
 {
     struct transfer *transfer = owner;
@@ -95,6 +102,7 @@ static void call_next(struct transfer *transfer, enum gv_err err)
         .path = fetch->path,
         .json = fetch->body,
         .timeout_ms = GV_HTTP_CALL_NO_TIMEOUT,
+        .on_head = on_head,
         .on_body = on_body,
         .on_done = on_done,
         .owner = transfer};
@@ -112,13 +120,12 @@ static void call_next(struct transfer *transfer, enum gv_err err)
 
 static void describe_lookup(struct transfer *transfer, enum gv_err err)
 {
-    snprintf(
-        transfer->fetch->detail, sizeof transfer->fetch->detail,
-        err == GV_ENOTFOUND || err == GV_EINVAL
-            ? "there is no host '%.150s'; is the name right?"
-            : "the host '%.150s' was not found: no name destination answered; is the network up, "
-              "and /etc/resolv.conf right?",
-        transfer->destination.uri.host);
+    snprintf(transfer->fetch->detail, sizeof transfer->fetch->detail,
+             err == GV_ENOTFOUND || err == GV_EINVAL
+                 ? "there is no host '%.150s'; is the name right?"
+                 : "the host '%.150s' was not found: no name server answered; is the network up, "
+                   "and /etc/resolv.conf right?",
+             transfer->destination.uri.host);
 }
 
 static bool is_secure(const struct fetch *fetch)
