@@ -197,9 +197,6 @@ void gv_request_start(struct gv_client *client);
 /** The client has disconnected: end the request. */
 void gv_request_client_gone(struct gv_request *request);
 
-/** The client has read what was queued for it: read on from the worker. */
-void gv_request_client_drained(struct gv_request *request);
-
 void gv_request_tick(struct gv_request *request, uint64_t now_ms);
 
 /* ---- backoff.c ---- */

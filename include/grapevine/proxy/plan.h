@@ -29,6 +29,12 @@ GV_MUST_USE enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy
                                      const struct gv_prompt *prompt, struct gv_slice body,
                                      enum gv_problem *problem);
 
+/** Can a pair serve the request as it was planned? Engines do not report these cases: they would
+ * wait forever. Returns GV_PROBLEM_NONE, or the error for the client, explained in `detail`. */
+enum gv_problem gv_plan_check_pair(const struct gv_plan *plan, const struct gv_config *config,
+                                   const struct gv_prompt *prompt,
+                                   char detail[GV_PROMPT_DETAIL_BYTES]);
+
 void gv_plan_deinit(struct gv_plan *plan);
 
 /** Do the workers serve different models, so that a request must name one? */

@@ -119,7 +119,7 @@ void gv_client_cancel(struct gv_client *client)
 void gv_client_drained(struct gv_client *client)
 {
     if (client->request != NULL) {
-        gv_request_client_drained(client->request);
+        gv_relay_resume(client->request);
     }
 }
 

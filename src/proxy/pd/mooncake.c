@@ -21,7 +21,8 @@ struct gv_mooncake {
 
 struct gv_mooncake_query {
     struct gv_list link;
-    struct gv_request *request; /* borrowed; NULL once it has ended */
+    struct gv_request *request;        /* borrowed; NULL once it has ended */
+    struct gv_mooncake_query **holder; /* borrowed: points to this query; valid with `request` */
     gv_mooncake_fn on_done;
     int32_t rank;      /* of the prefill worker; -1: it has none */
     char address[300]; /* of the bootstrap service, as a URL */
@@ -123,7 +124,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         free_query(query);
         return;
     }
-    request->query = NULL;
+    *query->holder = NULL;
     if (response->status != 200 || !find_engine(query, response->body, &id) ||
         gv_buf_append_format(&answer,
                              "{\"kv_transfer_params\":{\"do_remote_decode\":false,"
@@ -148,7 +149,8 @@ static int32_t bootstrap_port_of(struct gv_request *request)
                                                         : (int32_t)GV_MOONCAKE_PORT;
 }
 
-bool gv_mooncake_ask(struct gv_request *request, gv_mooncake_fn on_done)
+bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **holder,
+                     gv_mooncake_fn on_done)
 {
     struct gv_mooncake *mooncake = request->proxy->mooncake;
     const struct gv_leg *leg = &request->legs[GV_LEG_PREFILL];
@@ -182,15 +184,16 @@ bool gv_mooncake_ask(struct gv_request *request, gv_mooncake_fn on_done)
         gv_mem_free(GV_MEM_NET, query);
         return false;
     }
-    request->query = query;
+    query->holder = holder;
+    *holder = query;
     gv_list_add(&mooncake->queries, &query->link);
     return true;
 }
 
-void gv_mooncake_forget(struct gv_request *request)
+void gv_mooncake_forget(struct gv_mooncake_query **query)
 {
-    if (request->query != NULL) {
-        request->query->request = NULL;
-        request->query = NULL;
+    if (*query != NULL) {
+        (*query)->request = NULL;
+        *query = NULL;
     }
 }

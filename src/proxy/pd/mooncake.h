@@ -9,7 +9,7 @@
  *     bootstrap service ---> engine_id
  *     decode <--- transfer_id, engine_id, address of the bootstrap service
  *
- * Who may call: proxy.c opens and closes it, request.c and request_body.c use it. One thread.
+ * One thread.
  */
 #ifndef GV_PROXY_MOONCAKE_H
 #define GV_PROXY_MOONCAKE_H
@@ -40,11 +40,12 @@ void gv_mooncake_close(struct gv_mooncake *mooncake);
 GV_MUST_USE enum gv_err gv_mooncake_prefill_params(const struct gv_request *request,
                                                    struct gv_buf *out);
 
-/** Ask which engine has computed the prompt. `on_done` comes later, unless the request ends before.
- * false: it could not be asked, and request->detail says why. */
-bool gv_mooncake_ask(struct gv_request *request, gv_mooncake_fn on_done);
+/** Ask which engine has computed the prompt. `*holder` is the query until `on_done` comes, or until
+ * it is forgotten. false: it could not be asked, and request->detail says why. */
+bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **holder,
+                     gv_mooncake_fn on_done);
 
-/** The request has ended: forget its query, if there is one. */
-void gv_mooncake_forget(struct gv_request *request);
+/** The attempt is over: forget its query, if there is one, and set `*query` to NULL. */
+void gv_mooncake_forget(struct gv_mooncake_query **query);
 
 #endif

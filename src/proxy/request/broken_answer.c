@@ -3,7 +3,6 @@
 
 #include "grapevine/net/work_queue.h"
 #include "proxy/request/leg_failure.h"
-#include "proxy/response/reply.h"
 
 static bool is_relaying(const struct gv_request *request)
 {
@@ -23,7 +22,7 @@ bool gv_broken_answer_judge(struct gv_request *request, uint32_t i, struct gv_re
         return false;
     }
     if (end.len > 0) {
-        gv_reply_sent(request, gv_relay_body(&request->relay, end));
+        gv_relay_body(request, end);
     }
     gv_request_run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i},
                    gv_slice_of(NULL, 0));
@@ -103,8 +102,9 @@ static void release_bodies(struct gv_request *request)
     }
     gv_leg_failure_remember_body(request);
     gv_work_free_buf(request->proxy->loop, &request->body);
-    gv_work_free_buf(request->proxy->loop, &request->pair_body);
-    gv_work_free_buf(request->proxy->loop, &request->decode_body);
+    for (uint32_t i = 0; i < request->plan.leg_count; i++) {
+        gv_work_free_buf(request->proxy->loop, &request->legs[i].added);
+    }
 }
 
 /* May `room` bytes be kept for one more answer? Each loop has an equal share of the node's limit.

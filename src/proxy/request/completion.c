@@ -48,14 +48,8 @@ static void learn(struct gv_request *request, const struct gv_leg *leg, uint64_t
 
 static uint16_t status_of(const struct gv_request *request)
 {
-    if (request->sent_buffered) {
-        return request->buffered.answer.status;
-    }
-    if (request->continuation.state == GV_CONTINUATION_RESUMING) {
-        return 200; /* the head of a later attempt is not the client's */
-    }
     if (request->relay.started) {
-        return request->legs[request->retry.answer_leg].answer.status;
+        return request->relay.status;
     }
     return request->problem != GV_PROBLEM_NONE ? gv_problem_status(request->problem) : 499;
 }

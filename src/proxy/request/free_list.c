@@ -25,6 +25,7 @@ enum gv_err gv_free_list_reserve_legs(struct gv_request *request, uint32_t count
     for (uint32_t i = request->leg_room; i < count; i++) {
         legs[i] = (struct gv_leg){.endpoint = NULL};
         gv_buf_init(&legs[i].head, GV_MEM_REQUEST, GV_REQUEST_HEAD_BYTES_MAX);
+        gv_buf_init(&legs[i].added, GV_MEM_BUFFER, SIZE_MAX / 2);
     }
     request->legs = legs;
     request->leg_room = count;
@@ -51,7 +52,7 @@ struct gv_request *gv_free_list_take(struct gv_proxy *proxy)
     for (uint32_t i = 0; i < request->leg_room; i++) {
         struct gv_buf head = request->legs[i].head;
         gv_buf_clear(&head);
-        request->legs[i] = (struct gv_leg){.head = head};
+        request->legs[i] = (struct gv_leg){.head = head, .added = request->legs[i].added};
     }
     return request;
 }

@@ -2,15 +2,12 @@
 #include "proxy/request/leg_events.h"
 
 #include "grapevine/http/date.h"
-#include "proxy/pd/merged_response.h"
+#include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
-#include "proxy/pd/pair_check.h"
 #include "proxy/request/abort.h"
 #include "proxy/request/broken_answer.h"
 #include "proxy/request/leg_failure.h"
 #include "proxy/request/stored_response.h"
-#include "proxy/response/collected_response.h"
-#include "proxy/response/reply.h"
 
 #define RETRY_AFTER_MAX_S UINT64_C(86400)
 
@@ -72,7 +69,6 @@ static bool begin_answer(struct gv_request *request, const struct gv_head *head)
     if (request->retry.has_begun) {
         return gv_continuation_accepts(request, head);
     }
-    gv_held_response_begin(&request->held, head);
     gv_continuation_begin(request, head);
     return true;
 }
@@ -112,12 +108,12 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
         read_retry_after(head, &event);
         gv_legs_find_alternatives(request, leg->worker, &event);
     }
-    if (gv_merged_response_is_wanted(request) && i == GV_LEG_DECODE && head->status / 100 == 2) {
-        gv_merged_response_begin(request, head);
-    } else if (i == request->retry.answer_leg) {
-        gv_collected_response_begin(request, head);
-    }
     run(request, event);
+    bool is_answer = gv_retry_state(&request->retry) == GV_RETRY_WAITING && leg->has_head &&
+                     i == request->retry.answer_leg && !request->retry.is_buffering;
+    if (is_answer && gv_filters_open(&request->filters, request, &leg->answer) != GV_OK) {
+        gv_client_close(request->client);
+    }
 }
 
 /* ---- the body ---- */
@@ -133,62 +129,55 @@ static void buffer_body(struct gv_request *request, uint32_t i, struct gv_slice 
     }
 }
 
-/* Bytes for the client: the first ones begin the response, or continue it after a break. */
-static void pass_on(struct gv_request *request, uint32_t i, struct gv_slice bytes)
+/* Do what the filters ask for. The first bytes begin the response, or continue it after a break. */
+static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_slice bytes)
 {
-    if (gv_retry_state(&request->retry) == GV_RETRY_RELAYING) {
-        gv_reply_sent(request, gv_relay_body(&request->relay, bytes));
-    } else {
-        gv_request_run(request, (struct gv_retry_event){.kind = GV_RETRY_BODY, .leg = i}, bytes);
-    }
-}
-
-/* The same of an answer that may have to be asked for again: only whole events, or a whole body. */
-static void pass_whole(struct gv_request *request, uint32_t i, struct gv_slice bytes)
-{
-    size_t error_at = gv_broken_answer_find_error(request, bytes);
-    if (error_at != SIZE_MAX && error_at > 0) {
-        pass_whole(request, i, gv_slice_of(bytes.data, error_at));
-        bytes = gv_slice_of(bytes.data + error_at, bytes.len - error_at);
-    }
-    if (error_at != SIZE_MAX && gv_broken_answer_move(request, GV_CAUSE_CLOSED)) {
+    uint32_t i = request->retry.answer_leg;
+    switch (flow) {
+    case GV_FLOW_PASS:
+        break;
+    case GV_FLOW_WAIT:
+        gv_upstream_pause(&request->legs[i].upstream);
         return;
-    }
-    enum gv_err err = gv_continuation_pass(request, &bytes);
-    if (err == GV_EINVAL) {
-        request->continuation.doubt = GV_CUT_REFUSED;
+    case GV_FLOW_BAD:
         gv_leg_events_broke(request, i, GV_CAUSE_BAD);
         return;
-    }
-    if (err != GV_OK) {
-        gv_client_close(request->client); /* no memory; its on_closed ends the request */
+    case GV_FLOW_NO_MEMORY:
+        gv_client_close(request->client); /* which ends the request */
         return;
     }
-    bytes = gv_held_response_add(&request->held, bytes);
-    if (bytes.len > 0) {
-        gv_usage_feed(&request->usage, request->client->api, bytes);
-        pass_on(request, i, bytes);
+    if (gv_retry_state(&request->retry) == GV_RETRY_RELAYING) {
+        gv_relay_body(request, bytes);
+    } else if (bytes.len > 0) {
+        gv_request_run(request, (struct gv_retry_event){.kind = GV_RETRY_BODY, .leg = i}, bytes);
+    }
+    if (request->filters.has_end) {
+        run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i});
     }
 }
 
-/* Bytes of the response that the client gets. */
-static void relay_body(struct gv_request *request, uint32_t i, struct gv_slice bytes)
+static void relay(struct gv_request *request, struct gv_slice bytes)
 {
-    if (!request->new_id.is_read && gv_stored_response_is_made(request)) {
-        gv_stored_response_feed(request, bytes);
-    }
-    bytes = gv_cached_tokens_correct(&request->cached_tokens, bytes, &request->proxy->corrected);
-    if (request->is_merging && i == GV_LEG_DECODE) {
-        gv_usage_feed(&request->usage, request->client->api, bytes);
-        gv_merged_response_body(request, bytes);
-    } else if (request->is_collecting) {
-        gv_usage_feed(&request->usage, request->client->api, bytes);
-        if (gv_collected_response_body(request, bytes) != GV_OK) {
-            gv_leg_events_broke(request, i, GV_CAUSE_BAD); /* larger than any engine's response */
+    enum gv_flow flow = gv_filters_data(&request->filters, request, &bytes);
+    pass_on(request, flow, bytes);
+}
+
+/* An engine may say in its stream that it has failed. The client gets that only if no other worker
+ * continues the answer. */
+static void relay_body(struct gv_request *request, struct gv_slice bytes)
+{
+    size_t error_at = gv_broken_answer_find_error(request, bytes);
+    if (error_at != SIZE_MAX) {
+        if (error_at > 0) {
+            relay(request, gv_slice_of(bytes.data, error_at));
+            bytes = gv_slice_of(bytes.data + error_at, bytes.len - error_at);
         }
-    } else {
-        pass_whole(request, i, bytes);
+        bool has_failed = gv_request_answer_leg(request)->upstream.phase != GV_UPSTREAM_ANSWERING;
+        if (has_failed || gv_broken_answer_move(request, GV_CAUSE_CLOSED)) {
+            return;
+        }
     }
+    relay(request, bytes);
 }
 
 static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
@@ -201,9 +190,9 @@ static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
     if (request->retry.is_buffering) {
         buffer_body(request, i, bytes);
     } else if (i == request->retry.answer_leg) {
-        relay_body(request, i, bytes);
-    } else if (gv_merged_response_is_wanted(request) || gv_legs_are_sequential(request)) {
-        gv_merge_prefill(&request->merge, bytes);
+        relay_body(request, bytes);
+    } else {
+        gv_handover_add(request->handover, bytes);
     }
 }
 
@@ -233,100 +222,64 @@ static void on_mooncake_answer(struct gv_request *request, struct gv_slice answe
     }
 }
 
-/* vLLM: prefill has answered, and decode is asked next. */
-static void hand_over(struct gv_request *request)
-{
-    struct gv_slice answer = gv_slice_trim(gv_buf_slice(&request->merge.prefill));
-    switch (gv_pair_check_handover(request, answer)) {
-    case GV_HANDOVER_READY:
-        start_decode(request, answer);
-        return;
-    case GV_HANDOVER_ASK:
-        if (!gv_mooncake_ask(request, on_mooncake_answer)) {
-            refuse_handover(request);
-        }
-        return;
-    }
-}
-
-/* The response of prefill is complete. */
+/* The response of prefill is complete: decode is asked, or its answer may go on. */
 static void end_prefill(struct gv_request *request)
 {
-    if (gv_merged_response_is_wanted(request)) {
-        gv_merged_response_prefill_end(request);
-    } else if (gv_legs_are_sequential(request)) {
-        hand_over(request);
+    struct gv_slice bytes;
+    request->handover->is_complete = true;
+    if (request->filters.is_waiting) {
+        gv_upstream_resume(&request->legs[GV_LEG_DECODE].upstream, gv_request_now_ms(request));
+        enum gv_flow flow = gv_filters_resume(&request->filters, request, &bytes);
+        pass_on(request, flow, bytes);
+    } else if (!request->handover->is_sequential) {
+        return;
+    } else if (gv_handover_is_ready(request)) {
+        start_decode(request, gv_handover_answer(request->handover));
+    } else if (!gv_mooncake_ask(request, &request->handover->query, on_mooncake_answer)) {
+        refuse_handover(request);
     }
 }
 
-/* The engine's response is complete: send the client the one that is made of it. */
-static void end_collecting(struct gv_request *request, uint32_t i)
+/* The response for the client is complete, but the answer in it may not be. */
+static void end_answer(struct gv_request *request, uint32_t i)
 {
-    struct gv_buf out;
-    gv_buf_init(&out, GV_MEM_BUFFER, SIZE_MAX / 2);
-    if (gv_collected_response_end(request, &out) != GV_OK) {
-        gv_leg_events_broke(request, i, GV_CAUSE_BAD);
-    } else {
-        gv_leg_release(request, &request->legs[i]);
-        gv_request_run(request, (struct gv_retry_event){.kind = GV_RETRY_BODY, .leg = i},
-                       gv_buf_slice(&out));
-        run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i});
-    }
-    gv_buf_deinit(&out);
-}
-
-/* The response is complete. false: the answer is not, and that is dealt with. */
-static bool end_answer(struct gv_request *request, uint32_t i)
-{
+    struct gv_slice bytes = gv_slice_of(NULL, 0);
     bool is_waiting = gv_retry_state(&request->retry) == GV_RETRY_WAITING;
-    if (is_waiting && request->retry.has_begun) {
+    if (is_waiting && request->retry.has_begun) { /* it ended without continuing the answer */
         request->continuation.doubt = GV_CUT_REFUSED;
-        gv_leg_events_broke(request, i,
-                            GV_CAUSE_CLOSED); /* it ended without continuing the answer */
-        return false;
+        gv_leg_events_broke(request, i, GV_CAUSE_CLOSED);
+        return;
     }
     if (!is_waiting && !gv_continuation_has_end(request) &&
         gv_broken_answer_move(request, GV_CAUSE_CLOSED)) {
-        return false;
+        return;
     }
-    struct gv_slice rest = gv_continuation_rest(request);
-    if (rest.len > 0) {
-        pass_on(request, i, rest); /* the last event has no blank line behind it */
+    enum gv_flow flow = gv_filters_end(&request->filters, request, &bytes);
+    if (flow != GV_FLOW_BAD) {
+        gv_leg_release(request, &request->legs[i]);
     }
-    return true;
+    pass_on(request, flow, bytes);
 }
 
 static void on_end(void *owner, uint32_t i)
 {
     struct gv_request *request = owner;
     struct gv_leg *leg = &request->legs[i];
+    struct gv_retry_event event = {.kind = GV_RETRY_END, .leg = i};
     gv_activity_serve(request->proxy->shared->activity, leg->endpoint->engine,
                       gv_request_now_ms(request));
     gv_leg_first_byte(request, leg);
-    if (request->is_collecting && !request->retry.is_buffering && i == request->retry.answer_leg) {
-        end_collecting(request, i);
-        return;
-    }
-    if (i == request->retry.answer_leg && !end_answer(request, i)) {
-        return;
-    }
-    gv_leg_release(request, leg);
-    struct gv_retry_event event = {.kind = GV_RETRY_END, .leg = i};
     if (request->retry.is_buffering) {
+        gv_leg_release(request, leg);
         event.kind = request->buffered.headers != NULL ? GV_RETRY_END : GV_RETRY_BUFFER_FULL;
         gv_legs_find_alternatives(request, leg->worker, &event);
         run(request, event);
-    } else if (request->is_merging && i == GV_LEG_DECODE) {
-        request->decode_done = true;
-        if (request->prefill_done) {
-            gv_merged_response_forward(request, (struct gv_slice){.data = NULL, .len = 0}, true);
-        }
+    } else if (i == request->retry.answer_leg) {
+        end_answer(request, i);
     } else {
-        bool is_prefill = i != request->retry.answer_leg;
+        gv_leg_release(request, leg);
         run(request, event);
-        if (is_prefill) {
-            end_prefill(request);
-        }
+        end_prefill(request);
     }
 }
 

@@ -1,7 +1,7 @@
 /* legs.c - see legs.h. */
 #include "proxy/request/legs.h"
 
-#include "grapevine/api/pair.h"
+#include "proxy/pd/handover.h"
 
 #include "proxy/request/abort.h"
 #include "proxy/request/forwarded_head.h"
@@ -234,12 +234,6 @@ void gv_legs_readmit(struct gv_request *request, uint32_t index)
 
 /* ---- choosing ---- */
 
-bool gv_legs_are_sequential(const struct gv_request *request)
-{
-    return request->plan.leg_count == 2 &&
-           gv_pair_is_sequential(request->proxy->shared->config->pd_protocol);
-}
-
 /* Pick the worker of leg `i`. The legs of an attempt use the same view. */
 static enum gv_problem pick_leg(struct gv_request *request, const struct gv_placement_query *query,
                                 const struct gv_worker **worker)
@@ -287,7 +281,7 @@ enum gv_err gv_legs_write(struct gv_request *request)
             return GV_ECLOSED;
         }
     }
-    bool is_sequential = gv_legs_are_sequential(request);
+    bool is_sequential = gv_handover_is_sequential(request);
     gv_forwarded_head_begin(request);
     enum gv_err err = gv_request_body_make(request, workers, is_sequential);
     for (uint32_t i = 0; i < (is_sequential ? 1 : count) && err == GV_OK; i++) {
@@ -387,7 +381,7 @@ static bool start_leg(struct gv_request *request, uint32_t i,
 bool gv_legs_start(struct gv_request *request, const struct gv_upstream_events *events,
                    uint32_t *broken)
 {
-    uint32_t count = gv_legs_are_sequential(request) ? 1 : request->plan.leg_count;
+    uint32_t count = gv_handover_is_sequential(request) ? 1 : request->plan.leg_count;
     for (uint32_t i = 0; i < count; i++) {
         if (!start_leg(request, i, events)) {
             *broken = i;

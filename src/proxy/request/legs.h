@@ -61,9 +61,6 @@ enum gv_problem gv_legs_choose(struct gv_request *request);
  * Errors: GV_ECLOSED a worker was removed; GV_EINVAL, GV_ENOMEM, GV_ETOOBIG. */
 GV_MUST_USE enum gv_err gv_legs_write(struct gv_request *request);
 
-/** Is decode asked only after prefill has answered (--pd-protocol vllm)? */
-bool gv_legs_are_sequential(const struct gv_request *request);
-
 /** Prefill has answered `answer`: send the request to decode. false: it could not be sent. */
 bool gv_legs_start_decode(struct gv_request *request, struct gv_slice answer,
                           const struct gv_upstream_events *events);
@@ -74,9 +71,6 @@ bool gv_legs_start(struct gv_request *request, const struct gv_upstream_events *
                    uint32_t *broken);
 
 /* ---- request.c ---- */
-
-/** The time of the request's loop. */
-uint64_t gv_request_now_ms(const struct gv_request *request);
 
 /** Pass `event` to the retry state machine and carry out the effects. `first` are the body bytes
  * that came with it. Does nothing once the request has ended. */

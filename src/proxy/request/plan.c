@@ -6,6 +6,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/routing/departed_models.h"
+#include <stdio.h>
 
 static bool pool_serves(const struct gv_registry_view *view, enum gv_pool pool,
                         struct gv_slice model)
@@ -296,6 +297,31 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
         gv_plan_deinit(plan);
     }
     return err;
+}
+
+/* SGLang makes n samples of a prompt under one room number, where all but one would wait forever
+ * for their KV cache. */
+enum gv_problem gv_plan_check_pair(const struct gv_plan *plan, const struct gv_config *config,
+                                   const struct gv_prompt *prompt,
+                                   char detail[GV_PROMPT_DETAIL_BYTES])
+{
+    if (plan->leg_count < 2) {
+        return GV_PROBLEM_NONE;
+    }
+    if (!gv_pair_is_sequential(config->pd_protocol) && prompt->several_answers) {
+        snprintf(detail, GV_PROMPT_DETAIL_BYTES,
+                 "'n' must be 1 with separate prefill and decode workers; send one request for "
+                 "each sample");
+        return GV_PROBLEM_BAD_VALUE;
+    }
+    if (plan->batch_size > GV_PAIR_BATCH_MAX) {
+        snprintf(detail, GV_PROMPT_DETAIL_BYTES,
+                 "%u prompts in one request; with separate prefill and decode workers there may be "
+                 "%u",
+                 plan->batch_size, GV_PAIR_BATCH_MAX);
+        return GV_PROBLEM_BAD_VALUE;
+    }
+    return GV_PROBLEM_NONE;
 }
 
 void gv_plan_deinit(struct gv_plan *plan)

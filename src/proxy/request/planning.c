@@ -7,6 +7,7 @@
 #include "grapevine/http/charset.h"
 #include "grapevine/http/form.h"
 #include "grapevine/net/work_queue.h"
+#include "proxy/pd/handover.h"
 #include "proxy/request/free_list.h"
 #include "proxy/request/leg_failure.h"
 #include "proxy/request/stored_response.h"
@@ -77,16 +78,25 @@ static enum gv_problem read_body(const struct reading *reading)
     if (err != GV_OK) {
         return problem_of(err, problem);
     }
+    problem = gv_plan_check_pair(reading->plan, reading->shared->config, reading->prompt,
+                                 reading->detail);
+    if (problem != GV_PROBLEM_NONE) {
+        gv_plan_deinit(reading->plan);
+        return problem;
+    }
     return split_for_pair(reading);
 }
 
 /* ---- the end; on the loop ---- */
 
 /* The plan is made, or `problem` and `detail` say why not. */
-static void finish(struct gv_request *request, enum gv_problem problem, const char *detail)
+static void finish(struct gv_request *request, enum gv_problem problem, const char *detail,
+                   struct gv_buf *members)
 {
-    if (problem == GV_PROBLEM_NONE &&
-        gv_free_list_reserve_legs(request, request->plan.leg_count) != GV_OK) {
+    if (problem == GV_PROBLEM_NONE && request->plan.leg_count == 2 &&
+        (gv_free_list_reserve_legs(request, 2) != GV_OK ||
+         gv_handover_new(request, members) != GV_OK)) {
+        gv_buf_deinit(members);
         gv_plan_deinit(&request->plan);
         problem = GV_PROBLEM_OVERLOADED;
     }
@@ -159,11 +169,10 @@ static void on_done(void *owner)
     if (request != NULL) {
         request->planning = NULL;
         request->body = planning->body;
-        request->pair_members = planning->pair_members;
         request->prompt = planning->prompt;
         request->plan = planning->plan;
         request->body_fingerprint = planning->body_fingerprint;
-        finish(request, problem, planning->detail);
+        finish(request, problem, planning->detail, &planning->pair_members);
     } else {
         if (problem == GV_PROBLEM_NONE) {
             gv_plan_deinit(&planning->plan);
@@ -188,7 +197,7 @@ static bool start_elsewhere(struct gv_request *request)
     planning->api = request->client->api;
     planning->steering = request->client->steering;
     planning->body = request->body;
-    planning->pair_members = request->pair_members;
+    gv_buf_init(&planning->pair_members, GV_MEM_BUFFER, SIZE_MAX / 2);
     planning->view = gv_registry_acquire(proxy->shared->registry);
     if (gv_work_start(proxy->loop, run, on_done, planning) != GV_OK) {
         gv_registry_release(proxy->shared->registry, planning->view);
@@ -251,13 +260,15 @@ void gv_planning_start(struct gv_request *request)
     /* Pairs may have been added while the body arrived. */
     request->client->steering = gv_request_head_steering(request->client);
     if (!is_json(request)) {
-        finish(request, plan_without_prompt(request), "");
+        finish(request, plan_without_prompt(request), "", NULL);
         return;
     }
     if (!gv_effort_is_low(gv_buf_slice(&request->body)) && start_elsewhere(request)) {
         return;
     }
     char detail[GV_PROMPT_DETAIL_BYTES];
+    struct gv_buf members;
+    gv_buf_init(&members, GV_MEM_BUFFER, SIZE_MAX / 2);
     struct reading reading = {.shared = proxy->shared,
                               .view = gv_proxy_view(proxy),
                               .reader = proxy->reader,
@@ -265,7 +276,7 @@ void gv_planning_start(struct gv_request *request)
                               .api = request->client->api,
                               .steering = request->client->steering,
                               .body = &request->body,
-                              .pair_members = &request->pair_members,
+                              .pair_members = &members,
                               .prompt = &request->prompt,
                               .plan = &request->plan,
                               .detail = detail};
@@ -273,7 +284,7 @@ void gv_planning_start(struct gv_request *request)
     if (proxy->prompt_text.room > GV_PROXY_TEXT_KEEP_BYTES) {
         gv_buf_reset(&proxy->prompt_text);
     }
-    finish(request, problem, detail);
+    finish(request, problem, detail, &members);
 }
 
 void gv_planning_cancel(struct gv_request *request)

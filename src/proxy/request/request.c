@@ -18,9 +18,8 @@
 #include "grapevine/http/writer.h"
 #include "grapevine/net/work_queue.h"
 #include "grapevine/proxy/admission.h"
-#include "proxy/pd/merged_response.h"
+#include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
-#include "proxy/pd/pair_check.h"
 #include "proxy/request/abort.h"
 #include "proxy/request/backoff.h"
 #include "proxy/request/broken_answer.h"
@@ -32,16 +31,9 @@
 #include "proxy/request/stored_response.h"
 #include "proxy/request/token_count.h"
 #include "proxy/request/upload.h"
-#include "proxy/response/collected_response.h"
-#include "proxy/response/reply.h"
 #include "proxy/telemetry/trace.h"
 #include <stdarg.h>
 #include <stdio.h>
-
-uint64_t gv_request_now_ms(const struct gv_request *request)
-{
-    return gv_loop_now_ms(request->proxy->loop);
-}
 
 void gv_request_set_detail(struct gv_request *request, const char *format, ...)
 {
@@ -74,7 +66,6 @@ static void finish(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
     request->client->request = NULL;
-    gv_mooncake_forget(request);
     gv_completion_record(request);
     gv_backoff_end(request);
     for (uint32_t i = 0; i < request->leg_room; i++) {
@@ -82,23 +73,22 @@ static void finish(struct gv_request *request)
             gv_leg_release(request, &request->legs[i]);
         }
     }
+    for (uint32_t i = 0; i < request->leg_room; i++) {
+        gv_work_free_buf(proxy->loop, &request->legs[i].added);
+    }
     gv_mem_free(GV_MEM_REQUEST, request->trace);
     request->trace = NULL;
     gv_planning_cancel(request);
     gv_continuation_drop(request, GV_CUT_NONE);
-    gv_held_response_deinit(&request->held);
+    gv_filters_reset(&request->filters);
+    gv_handover_free(request->handover);
+    request->handover = NULL;
     if (request->planned) {
         gv_plan_deinit(&request->plan);
     }
     gv_timer_close(request->timer);
     gv_work_free_buf(proxy->loop, &request->body);
-    gv_buf_deinit(&request->pair_members);
-    gv_work_free_buf(proxy->loop, &request->pair_body);
-    gv_work_free_buf(proxy->loop, &request->decode_body);
     gv_buffered_response_drop(&request->buffered);
-    gv_buffered_response_drop(&request->rewritten);
-    gv_merge_deinit(&request->merge);
-    gv_buf_deinit(&request->collected);
     proxy->active_count -= 1;
     if (request->holds_permit) {
         release_permit(proxy);
@@ -113,7 +103,7 @@ static void cut(struct gv_request *request)
     request->outcome = GV_OUTCOME_CUT;
     gv_continuation_cut(request);
     if (rest.len > 0) {
-        gv_reply_sent(request, gv_relay_body(&request->relay, rest));
+        gv_relay_body(request, rest);
     }
 }
 
@@ -125,6 +115,20 @@ static enum gv_problem problem_for_client(const struct gv_request *request, enum
         problem == GV_PROBLEM_UPSTREAM_TIMEOUT || problem == GV_PROBLEM_PREFILL_FAILED;
     return request->panics && is_upstream ? gv_plan_problem(&request->plan, GV_PICK_NO_WORKER)
                                           : problem;
+}
+
+/* No retry is left: the client gets the error of a worker that was buffered before one. */
+static void send_buffered(struct gv_request *request)
+{
+    struct gv_buffered_response *buffered = &request->buffered;
+    struct gv_slice body = gv_buf_slice(&buffered->body);
+    gv_buffered_response_set_length(buffered, body.len);
+    if (gv_filters_open(&request->filters, request, &buffered->answer) == GV_OK &&
+        gv_filters_end(&request->filters, request, &body) == GV_FLOW_PASS) {
+        gv_relay_start(request, request->filters.head, false, body);
+    } else {
+        gv_client_close(request->client);
+    }
 }
 
 /* Send the client what is left of its response, end the request, and let the client go on. */
@@ -139,19 +143,15 @@ static void apply_end(struct gv_request *request, const struct gv_retry_effects 
         request->outcome = GV_OUTCOME_PROBLEM;
         gv_client_answer(client, request->problem, request->detail);
     } else if (effects->send_buffered) {
-        request->sent_buffered = true;
         request->outcome = GV_OUTCOME_OK;
-        gv_reply_buffered(request);
+        send_buffered(request);
         close = request->relay.close;
     } else if (effects->cut) {
         cut(request);
     } else if (effects->finish) {
         request->outcome = GV_OUTCOME_OK;
         close = request->relay.close;
-        enum gv_err err = gv_relay_end(&request->relay);
-        if (err != GV_OK && err != GV_EFULL) {
-            gv_client_close(client);
-        }
+        gv_relay_end(request);
     }
     finish(request);
     if (effects->cut && request->relay.framing == GV_WRITER_UNTIL_CLOSE) {
@@ -169,18 +169,13 @@ static void apply_end(struct gv_request *request, const struct gv_retry_effects 
  * what failed. */
 static bool start_attempt(struct gv_request *request, struct gv_retry_event *next)
 {
-    gv_merge_reset(&request->merge);
-    request->is_merging = false;
-    request->is_collecting = false;
-    request->prefill_done = false;
-    request->decode_done = false;
-    request->cached_tokens = (struct gv_cached_tokens){.digits = ""};
+    gv_filters_reset(&request->filters);
+    gv_handover_reset(request);
     bool can_begin = true;
     if (request->retry.has_begun) {
         can_begin = gv_continuation_prepare(request) == GV_OK;
     } else if (request->retry.attempt > 0) { /* forget the answer of the last attempt */
         gv_continuation_drop(request, GV_CUT_NONE);
-        gv_held_response_deinit(&request->held);
     }
     enum gv_problem problem = can_begin ? gv_legs_choose(request) : GV_PROBLEM_OVERLOADED;
     if (request->decided_us == 0) {
@@ -223,7 +218,7 @@ static uint64_t first_byte_at(const struct gv_request *request,
                               const struct gv_retry_effects *effects)
 {
     const struct gv_leg *leg = &request->legs[effects->relay_leg];
-    bool is_unchanged = !request->is_merging && !request->is_collecting;
+    bool is_unchanged = request->filters.head == &leg->answer;
     return is_unchanged && leg->first_byte_us > 0 ? leg->upstream.sent_us + leg->first_byte_us
                                                   : gv_clock_us();
 }
@@ -231,13 +226,8 @@ static uint64_t first_byte_at(const struct gv_request *request,
 static void apply_relay(struct gv_request *request, const struct gv_retry_effects *effects,
                         struct gv_slice first)
 {
-    bool is_rewritten =
-        request->is_collecting || (request->is_merging && effects->relay_leg == GV_LEG_DECODE);
     request->first_byte_us = first_byte_at(request, effects) - request->client->started_us;
-    gv_reply_start(request,
-                   is_rewritten ? &request->rewritten.answer
-                                : &request->legs[effects->relay_leg].answer,
-                   first);
+    gv_relay_start(request, request->filters.head, true, first);
 }
 
 /* Carry out the effects of one step. true: `*next` is the next event. */
@@ -271,7 +261,7 @@ static bool apply(struct gv_request *request, const struct gv_retry_effects *eff
         apply_relay(request, effects, first);
     } else if (effects->resume) {
         gv_continuation_resumed(request);
-        gv_reply_sent(request, gv_relay_body(&request->relay, first));
+        gv_relay_body(request, first);
     }
     if (effects->ended) {
         apply_end(request, effects);
@@ -306,13 +296,6 @@ static struct gv_request *new_request(struct gv_client *client)
     request->body = client->body; /* moved */
     gv_buf_init(&client->body, GV_MEM_BUFFER, request->body.max_bytes);
     gv_upload_begin(request);
-    gv_buf_init(&request->pair_members, GV_MEM_BUFFER, SIZE_MAX / 2);
-    gv_buf_init(&request->pair_body, GV_MEM_BUFFER, SIZE_MAX / 2);
-    gv_buf_init(&request->decode_body, GV_MEM_BUFFER, SIZE_MAX / 2);
-    gv_merge_init(&request->merge);
-    gv_buffered_response_init(&request->rewritten);
-    gv_buf_init(&request->collected, GV_MEM_BUFFER, GV_API_REWRITTEN_BYTES_MAX);
-    gv_held_response_init(&request->held, config->held_response_bytes);
     gv_buffered_response_init(&request->buffered);
     uint32_t attempts = config->disable_retries ? 1 : config->retry_max;
     struct gv_retry_limits limits = {
@@ -352,9 +335,6 @@ void gv_request_planned(struct gv_request *request, enum gv_problem problem)
     if (request->planned && request->plan.is_unlisted) { /* an engine may have just loaded it */
         gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
     }
-    if (request->planned) {
-        problem = gv_pair_check_request(request);
-    }
     if (problem != GV_PROBLEM_NONE) {
         event = (struct gv_retry_event){.kind = GV_RETRY_NOT_PICKED, .problem = problem};
     } else if (!start_attempt(request, &event)) {
@@ -366,15 +346,6 @@ void gv_request_planned(struct gv_request *request, enum gv_problem problem)
 void gv_request_client_gone(struct gv_request *request)
 {
     run(request, (struct gv_retry_event){.kind = GV_RETRY_CLIENT_GONE});
-}
-
-void gv_request_client_drained(struct gv_request *request)
-{
-    request->stalled_since_ms = 0;
-    if (request->relay.started) {
-        struct gv_leg *leg = &request->legs[request->retry.answer_leg];
-        gv_upstream_resume(&leg->upstream, gv_request_now_ms(request));
-    }
 }
 
 /* ---- the tick ---- */
@@ -423,8 +394,8 @@ static void check_silence(struct gv_request *request, uint64_t now_ms)
 void gv_request_tick(struct gv_request *request, uint64_t now_ms)
 {
     uint64_t idle_ms = request->proxy->shared->config->stream_idle_timeout_ms;
-    if (request->stalled_since_ms > 0 && idle_ms > 0 &&
-        now_ms >= request->stalled_since_ms + idle_ms) {
+    if (request->relay.stalled_since_ms > 0 && idle_ms > 0 &&
+        now_ms >= request->relay.stalled_since_ms + idle_ms) {
         gv_client_close(request->client);
         return;
     }

@@ -6,6 +6,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/http/splice.h"
+#include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -122,19 +123,19 @@ static enum gv_err make_single(struct gv_request *request, const struct gv_worke
     if (additions.count == 0) {
         return GV_OK;
     }
-    gv_buf_clear(&request->pair_body);
-    enum gv_err err =
-        gv_splice(base_of(request), additions.fields, additions.count, &request->pair_body);
-    return err == GV_OK ? join(request, leg, &request->pair_body) : err;
+    gv_buf_clear(&leg->added);
+    enum gv_err err = gv_splice(base_of(request), additions.fields, additions.count, &leg->added);
+    return err == GV_OK ? join(request, leg, &leg->added) : err;
 }
 
 /* ---- prefill and decode at the same time ---- */
 
 static enum gv_err make_pair_leg(struct gv_request *request, uint32_t i,
                                  struct gv_pair_bootstrap *bootstrap,
-                                 const struct gv_engine *engine, struct gv_buf *out)
+                                 const struct gv_engine *engine)
 {
     struct gv_leg *leg = &request->legs[i];
+    struct gv_buf *out = &leg->added;
     struct additions additions = {.count = 0};
     int32_t prefill_rank = rank_of(&request->legs[GV_LEG_PREFILL]);
     if (i == GV_LEG_DECODE) {
@@ -171,14 +172,13 @@ static enum gv_err make_pair(struct gv_request *request, const struct gv_worker 
                                           gv_engine_find(workers[1]->runtime)};
     bool same = rank_of(prefill) < 0 && rank_of(decode) < 0 &&
                 takes_rid(request, engines[0]) == takes_rid(request, engines[1]);
-    enum gv_err err =
-        make_pair_leg(request, GV_LEG_PREFILL, &bootstrap, engines[0], &request->pair_body);
+    enum gv_err err = make_pair_leg(request, GV_LEG_PREFILL, &bootstrap, engines[0]);
     if (same) {
         decode->front = prefill->front;
         decode->body = prefill->body;
         decode->rid = prefill->rid;
     } else if (err == GV_OK) {
-        err = make_pair_leg(request, GV_LEG_DECODE, &bootstrap, engines[1], &request->decode_body);
+        err = make_pair_leg(request, GV_LEG_DECODE, &bootstrap, engines[1]);
     }
     gv_mem_free(GV_MEM_REQUEST, rooms);
     return err;
@@ -188,19 +188,19 @@ static enum gv_err make_pair(struct gv_request *request, const struct gv_worker 
 
 static enum gv_err make_prefill(struct gv_request *request)
 {
+    struct gv_leg *leg = &request->legs[GV_LEG_PREFILL];
     struct gv_buf params;
     gv_buf_init(&params, GV_MEM_REQUEST, PARAMS_BYTES);
     enum gv_err err = gv_mooncake_is_used(request->proxy->shared->config)
                           ? gv_mooncake_prefill_params(request, &params)
                           : gv_buf_append_text(&params, GV_PAIR_PREFILL_PARAMS);
-    gv_buf_clear(&request->pair_body);
+    gv_buf_clear(&leg->added);
     if (err == GV_OK) {
-        err = gv_pair_prefill_body(gv_buf_slice(&request->pair_members), gv_buf_slice(&params),
-                                   &request->pair_body);
+        err = gv_pair_prefill_body(gv_buf_slice(&request->handover->members), gv_buf_slice(&params),
+                                   &leg->added);
     }
     gv_buf_deinit(&params);
-    return err == GV_OK ? put_in_front(request, &request->legs[GV_LEG_PREFILL], &request->pair_body)
-                        : err;
+    return err == GV_OK ? put_in_front(request, leg, &leg->added) : err;
 }
 
 /* ---- */
@@ -225,13 +225,12 @@ enum gv_err gv_request_body_make(struct gv_request *request, const struct gv_wor
 /* The kv_transfer_params of a batch are not used: there is one set of them for many prompts. */
 enum gv_err gv_request_body_make_decode(struct gv_request *request, struct gv_slice answer)
 {
+    struct gv_leg *leg = &request->legs[GV_LEG_DECODE];
     if (request->plan.batch_size > 1) {
         answer.len = 0;
     }
-    gv_buf_clear(&request->decode_body);
+    gv_buf_clear(&leg->added);
     enum gv_err err =
-        gv_pair_decode_body(gv_buf_slice(&request->pair_members), answer, &request->decode_body);
-    return err == GV_OK
-               ? put_in_front(request, &request->legs[GV_LEG_DECODE], &request->decode_body)
-               : err;
+        gv_pair_decode_body(gv_buf_slice(&request->handover->members), answer, &leg->added);
+    return err == GV_OK ? put_in_front(request, leg, &leg->added) : err;
 }

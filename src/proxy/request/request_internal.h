@@ -12,15 +12,12 @@
 #ifndef GV_PROXY_REQUEST_INTERNAL_H
 #define GV_PROXY_REQUEST_INTERNAL_H
 
-#include "grapevine/api/cached_tokens.h"
-#include "grapevine/api/merge.h"
-#include "grapevine/api/stored.h"
 #include "grapevine/api/usage.h"
 #include "grapevine/upstream/upstream.h"
+#include "proxy/filters/chain.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/response/buffered_response.h"
 #include "proxy/response/continuation.h"
-#include "proxy/response/held_response.h"
 #include "proxy/response/relay.h"
 
 #define GV_REQUEST_EXCLUDED_MAX   200           /* two legs of every attempt */
@@ -46,6 +43,7 @@ struct gv_leg {
     bool has_head;
     struct gv_head answer; /* the response head; its slices are valid until the leg ends */
     struct gv_buf head;    /* owned: the head of the upstream request */
+    struct gv_buf added;   /* owned: the fields that are added to the body, or the body with them */
     struct gv_slice front; /* the beginning of the body, when fields are added; sent with `head` */
     struct gv_slice body;  /* what follows; both are borrowed from buffers of the request */
     struct gv_slice rid;   /* raw JSON: the request id at the engine; empty: none */
@@ -69,32 +67,20 @@ struct gv_request {
         *planning; /* borrowed: makes the plan on another thread; NULL: it does not */
     struct gv_stored_lookup *lookup; /* owned: asks who has a stored response; NULL: nobody does */
     struct gv_trace *trace;          /* owned; NULL: the request is not traced */
-    struct gv_new_id new_id;
     struct gv_upload upload;
-    uint64_t body_fingerprint;  /* of a large body, see gv_leg_failure_fingerprint(); 0: unknown */
-    struct gv_buf body;         /* owned: as the client sent it, or as another worker gets it to
-                                   continue the answer; empty when no attempt can follow */
-    struct gv_buf pair_members; /* owned: vLLM pairs: what was taken out of `body`, see pair.h */
-    struct gv_buf pair_body;    /* owned: with added fields; of both legs, or of prefill alone */
-    struct gv_buf decode_body;  /* owned: the body of the decode leg, where it differs */
+    uint64_t body_fingerprint; /* of a large body, see gv_leg_failure_fingerprint(); 0: unknown */
+    struct gv_buf body;        /* owned: as the client sent it, or as another worker gets it to
+                                  continue the answer; empty when no attempt can follow */
+    struct gv_handover *handover;              /* owned; NULL unless the plan has two legs */
     char attempt_id[GV_REQUEST_ID_BYTES + 24]; /* x-request-id of this attempt at the engines */
     char own_rid[48];    /* raw JSON: the request id made for this attempt; "" none */
     struct gv_leg *legs; /* owned */
     uint32_t leg_room;   /* of `legs`: at least 1, and at least plan.leg_count */
     struct gv_relay relay;
-    struct gv_buffered_response buffered;  /* a response with a retryable status */
-    struct gv_buffered_response rewritten; /* the head of a merged or collected response */
-    struct gv_merge merge;
+    struct gv_buffered_response buffered; /* a response with a retryable status */
+    struct gv_filters filters;
     struct gv_continuation continuation; /* of a streamed answer */
-    struct gv_held_response held;        /* an answer that is not streamed */
-    struct gv_buf collected; /* owned: the engine's response, see collected_response.h */
-    bool is_collecting;      /* the response goes to `collected` */
-    bool is_merging;         /* the response of decode passes through `merge` */
-    bool prefill_done;       /* the response of prefill is complete and was read by `merge` */
-    bool decode_done;        /* the response of decode is complete and waits for that of prefill */
-    struct gv_mooncake_query *query;       /* borrowed; NULL: none is under way */
-    struct gv_cached_tokens cached_tokens; /* corrects the response of decode */
-    struct gv_timer *timer;                /* owned; NULL until a backoff is needed */
+    struct gv_timer *timer;              /* owned; NULL until a backoff is needed */
     struct gv_list link; /* in proxy->backing_off while in BACKOFF, in proxy->ended at the end */
     struct gv_leg_failure failures[GV_REQUEST_FAILURES_MAX];
     uint32_t failure_count;
@@ -105,15 +91,24 @@ struct gv_request {
     uint64_t admitted_us;      /* when admission let the request through */
     uint64_t decided_us;       /* when the first worker was chosen */
     uint64_t first_byte_us;    /* since the last byte of the client's request; 0: none yet */
-    uint64_t stalled_since_ms; /* when the client stopped reading; 0: it reads */
     struct gv_usage usage;     /* token counts that the engine reported */
-    bool sent_buffered;        /* the client got the buffered response */
     bool planned;              /* `plan` is initialised */
     bool panics;               /* a worker that is not eligible was tried, see panic.h */
     enum gv_problem problem;   /* the error that the client got; NONE: none */
     enum gv_outcome outcome;
     char *detail; /* owned: explains an error to the client; NULL: nothing does */
 };
+
+static inline uint64_t gv_request_now_ms(const struct gv_request *request)
+{
+    return gv_loop_now_ms(request->proxy->loop);
+}
+
+/** The leg whose response is the client's. */
+static inline struct gv_leg *gv_request_answer_leg(const struct gv_request *request)
+{
+    return &request->legs[request->retry.answer_leg];
+}
 
 /** Replace request->detail. Without memory for it, the client gets the error alone. */
 void gv_request_set_detail(struct gv_request *request, const char *format, ...) GV_PRINTF(2, 3);

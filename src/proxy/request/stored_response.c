@@ -1,6 +1,7 @@
 /* stored_response.c - see stored_response.h. */
 #include "proxy/request/stored_response.h"
 
+#include "grapevine/api/stored.h"
 #include "grapevine/base/mem.h"
 #include "proxy/request/abort.h"
 #include <stdio.h>
@@ -93,24 +94,11 @@ static const struct gv_worker *look_up(const struct gv_proxy_shared *shared,
     return found;
 }
 
-/* ---- the id of a new response ---- */
-
-bool gv_stored_response_is_made(const struct gv_request *request)
+void gv_stored_response_record(struct gv_proxy *proxy, uint32_t worker, struct gv_slice id)
 {
-    return gv_stored_is_made(request->client->api, &request->client->head) &&
-           request->legs[request->retry.answer_leg].answer.status / 100 == 2;
-}
-
-void gv_stored_response_feed(struct gv_request *request, struct gv_slice bytes)
-{
-    struct gv_slice id;
-    if (gv_stored_read_id(&request->new_id, bytes, &id)) {
-        const struct gv_leg *leg = &request->legs[request->retry.answer_leg];
-        const struct gv_worker *worker =
-            gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
-        if (worker != NULL) {
-            record(request->proxy, worker, id);
-        }
+    const struct gv_worker *found = gv_registry_find_index(gv_proxy_view(proxy), worker);
+    if (found != NULL) {
+        record(proxy, found, id);
     }
 }
 

@@ -21,12 +21,8 @@
 #define GV_STORED_MODELS_MAX   256u  /* in whose tries an id is looked up */
 #define GV_STORED_ASK_LIMIT_MS 3000u /* for the answer of one engine */
 
-/** Does the answer to this request begin with the id of something that the engine stores? */
-bool gv_stored_response_is_made(const struct gv_request *request);
-
-/** Bytes of the response to such a request are about to be sent to the client: record its id once
- * it is complete. */
-void gv_stored_response_feed(struct gv_request *request, struct gv_slice bytes);
+/** Record that the worker with this index has stored the response `id`. */
+void gv_stored_response_record(struct gv_proxy *proxy, uint32_t worker, struct gv_slice id);
 
 /**
  * If the request names a stored response, bind its plan to the engine that has it. true: the

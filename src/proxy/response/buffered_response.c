@@ -46,3 +46,10 @@ enum gv_err gv_buffered_response_head(struct gv_buffered_response *buffered,
     buffered->answer.headers = buffered->headers;
     return GV_OK;
 }
+
+void gv_buffered_response_set_length(struct gv_buffered_response *buffered, uint64_t bytes)
+{
+    buffered->answer.chunked = false;
+    buffered->answer.has_content_length = true;
+    buffered->answer.content_length = bytes;
+}

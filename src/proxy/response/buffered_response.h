@@ -1,8 +1,6 @@
 /*
  * buffered_response.h - a copy of a worker's response that outlives its connection: the head, and
  * maybe the body.
- *
- * Who may call: request.c, merged_response.c, collected_response.c. One thread.
  */
 #ifndef GV_PROXY_BUFFERED_RESPONSE_H
 #define GV_PROXY_BUFFERED_RESPONSE_H
@@ -29,5 +27,8 @@ void gv_buffered_response_drop(struct gv_buffered_response *buffered);
 /** Copy a response head. Errors: as gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_buffered_response_head(struct gv_buffered_response *buffered,
                                                   const struct gv_head *head);
+
+/** Its body has `bytes`, however the worker has framed it. */
+void gv_buffered_response_set_length(struct gv_buffered_response *buffered, uint64_t bytes);
 
 #endif

@@ -5,6 +5,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/net/work_queue.h"
+#include "proxy/pd/handover.h"
 #include "proxy/request/leg_failure.h"
 #include "proxy/request/legs.h"
 
@@ -133,9 +134,10 @@ static enum gv_cut_reason keep_original(struct gv_request *request)
     continuation->resumption = resumption;
     gv_http_calls_init(&resumption->calls);
     gv_leg_failure_remember_body(request);
-    enum gv_cut_reason reason =
-        gv_continued_body_init(&resumption->original, request->client->api, &request->body,
-                               gv_buf_slice(&request->pair_members));
+    struct gv_slice members = request->handover != NULL ? gv_buf_slice(&request->handover->members)
+                                                        : gv_slice_of(NULL, 0);
+    enum gv_cut_reason reason = gv_continued_body_init(&resumption->original, request->client->api,
+                                                       &request->body, members);
     resumption->original.has_no_default_limit = continuation->has_no_default_limit;
     return reason;
 }
@@ -151,9 +153,9 @@ static enum gv_cut_reason write_body(struct gv_request *request)
     gv_buf_reset(&request->body);
     enum gv_err err = gv_continued_body_write(&resumption->original, transcript,
                                               resumption->is_over, &request->body);
-    if (err == GV_OK && gv_legs_are_sequential(request)) {
-        gv_buf_clear(&request->pair_members);
-        err = gv_pair_split(&request->body, &request->pair_members);
+    if (err == GV_OK && gv_handover_is_sequential(request)) {
+        gv_buf_clear(&request->handover->members);
+        err = gv_pair_split(&request->body, &request->handover->members);
     }
     return err == GV_EINVAL ? GV_CUT_PROMPT : gv_cut_reason_of(err);
 }

@@ -3,6 +3,10 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/http/writer.h"
+#include "proxy/response/decision_headers.h"
+
+/* Sent at a time. A filter may pass on more than a protocol can frame at once. */
+#define PIECE_BYTES (256u * 1024)
 
 static uint64_t framing_of(const struct gv_head *request, const struct gv_head *answer)
 {
@@ -18,38 +22,102 @@ static uint64_t framing_of(const struct gv_head *request, const struct gv_head *
     return request->version_minor == 0 ? GV_WRITER_UNTIL_CLOSE : GV_WRITER_CHUNKED;
 }
 
-enum gv_err gv_relay_start(struct gv_relay *relay, struct gv_client *client,
-                           const struct gv_relay_start *start)
+/* Bytes were sent with the result `err`. false: the client is closed. */
+static bool check_sent(struct gv_request *request, enum gv_err err)
 {
+    if (err == GV_EFULL) {
+        gv_upstream_pause(&gv_request_answer_leg(request)->upstream);
+        if (request->relay.stalled_since_ms == 0) {
+            request->relay.stalled_since_ms = gv_request_now_ms(request);
+        }
+    } else if (err != GV_OK) {
+        gv_client_close(request->client);
+        return false;
+    }
+    return true;
+}
+
+/* Take the next piece off the front of `*bytes`. */
+static struct gv_slice take_piece(struct gv_relay *relay, struct gv_slice *bytes)
+{
+    struct gv_slice piece = *bytes;
+    bytes->len = 0;
+    if (piece.len > PIECE_BYTES) {
+        *bytes = gv_slice_of(piece.data + PIECE_BYTES, piece.len - PIECE_BYTES);
+        piece.len = PIECE_BYTES;
+    }
+    relay->body_bytes += piece.len;
+    return piece;
+}
+
+static enum gv_err write_own_lines(const struct gv_request *request, const struct gv_head *answer,
+                                   bool is_current, struct gv_buf *out)
+{
+    gv_buf_clear(out);
+    enum gv_err err = gv_request_head_lines(request->client, GV_PROBLEM_NONE, out);
+    if (err == GV_OK && gv_head_find(answer, "date").data == NULL) {
+        err = gv_request_head_date(request->proxy, out); /* RFC 9110, 6.6.1 */
+    }
+    if (err == GV_OK && is_current && request->proxy->shared->config->decision_headers) {
+        err = gv_decision_headers_append(request, out);
+    }
+    return err;
+}
+
+void gv_relay_start(struct gv_request *request, const struct gv_head *answer, bool is_current,
+                    struct gv_slice first)
+{
+    struct gv_client *client = request->client;
+    struct gv_relay *relay = &request->relay;
+    struct gv_buf *lines = &request->proxy->header_lines;
     GV_ASSERT(!relay->started);
-    relay->client = client;
-    relay->framing = framing_of(&client->head, start->answer);
-    relay->close = gv_client_must_close(client) || relay->framing == GV_WRITER_UNTIL_CLOSE;
     relay->started = true;
-    relay->body_bytes = start->first.len;
-    struct gv_client_response response = {
-        .status = start->answer->status,
-        .worker = start->answer,
-        .lines = start->extra,
-        .framing = relay->framing,
-        .close = relay->close,
-    };
-    bool has_body = relay->framing != GV_WRITER_NO_BODY;
-    return client->protocol->send_head(
-        client, &response, gv_slice_of(start->first.data, has_body ? start->first.len : 0));
+    relay->status = answer->status;
+    relay->framing = framing_of(&client->head, answer);
+    relay->close = gv_client_must_close(client) || relay->framing == GV_WRITER_UNTIL_CLOSE;
+    if (relay->framing == GV_WRITER_NO_BODY) {
+        first.len = 0;
+    }
+    enum gv_err err = write_own_lines(request, answer, is_current, lines);
+    if (err == GV_OK) {
+        struct gv_client_response response = {.status = answer->status,
+                                              .worker = answer,
+                                              .lines = gv_buf_slice(lines),
+                                              .framing = relay->framing,
+                                              .close = relay->close};
+        err = client->protocol->send_head(client, &response, take_piece(relay, &first));
+    }
+    if (check_sent(request, err)) {
+        gv_relay_body(request, first);
+    }
 }
 
-enum gv_err gv_relay_body(struct gv_relay *relay, struct gv_slice bytes)
+void gv_relay_body(struct gv_request *request, struct gv_slice bytes)
 {
-    GV_ASSERT(relay->started);
-    relay->body_bytes += bytes.len;
-    return relay->framing == GV_WRITER_NO_BODY
-               ? GV_OK
-               : relay->client->protocol->send_body(relay->client, relay->framing, bytes);
+    struct gv_client *client = request->client;
+    struct gv_relay *relay = &request->relay;
+    bool is_open = relay->framing != GV_WRITER_NO_BODY;
+    while (bytes.len > 0 && is_open) {
+        GV_ASSERT(relay->started);
+        is_open = check_sent(request, client->protocol->send_body(client, relay->framing,
+                                                                  take_piece(relay, &bytes)));
+    }
 }
 
-enum gv_err gv_relay_end(struct gv_relay *relay)
+void gv_relay_end(struct gv_request *request)
 {
-    GV_ASSERT(relay->started);
-    return relay->client->protocol->send_end(relay->client, relay->framing);
+    struct gv_client *client = request->client;
+    GV_ASSERT(request->relay.started);
+    enum gv_err err = client->protocol->send_end(client, request->relay.framing);
+    if (err != GV_OK && err != GV_EFULL) {
+        gv_client_close(client);
+    }
+}
+
+void gv_relay_resume(struct gv_request *request)
+{
+    request->relay.stalled_since_ms = 0;
+    if (request->relay.started) {
+        gv_upstream_resume(&gv_request_answer_leg(request)->upstream, gv_request_now_ms(request));
+    }
 }

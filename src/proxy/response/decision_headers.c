@@ -1,23 +1,9 @@
-/* reply.c - see reply.h. */
-#include "proxy/response/reply.h"
+/* decision_headers.c - see decision_headers.h. */
+#include "proxy/response/decision_headers.h"
 
 #include "grapevine/http/writer.h"
 #include "proxy/request/completion.h"
-#include "proxy/response/collected_response.h"
 #include <stdio.h>
-
-void gv_reply_sent(struct gv_request *request, enum gv_err err)
-{
-    if (err == GV_EFULL) {
-        struct gv_leg *leg = &request->legs[request->retry.answer_leg];
-        gv_upstream_pause(&leg->upstream);
-        if (request->stalled_since_ms == 0) {
-            request->stalled_since_ms = gv_request_now_ms(request);
-        }
-    } else if (err != GV_OK) {
-        gv_client_close(request->client); /* its on_closed ends the request */
-    }
-}
 
 static enum gv_err append_header(struct gv_buf *out, const char *name, const char *value)
 {
@@ -55,7 +41,7 @@ static enum gv_err append_leg(const struct gv_request *request, const struct gv_
     return err;
 }
 
-static enum gv_err append_decision(const struct gv_request *request, struct gv_buf *out)
+enum gv_err gv_decision_headers_append(const struct gv_request *request, struct gv_buf *out)
 {
     const struct gv_leg *leg = &request->legs[request->plan.leg_count - 1];
     enum gv_err err = append_header(out, "x-grapevine-worker", leg->endpoint->url);
@@ -73,37 +59,4 @@ static enum gv_err append_decision(const struct gv_request *request, struct gv_b
         err = append_header(out, "x-grapevine-node", request->proxy->shared->node_name);
     }
     return err;
-}
-
-void gv_reply_start(struct gv_request *request, const struct gv_head *answer, struct gv_slice first)
-{
-    struct gv_client *client = request->client;
-    struct gv_buf *extra = &request->proxy->header_lines;
-    gv_buf_clear(extra);
-    enum gv_err err = gv_request_head_lines(client, GV_PROBLEM_NONE, extra);
-    if (err == GV_OK && gv_head_find(answer, "date").data == NULL) {
-        err = gv_request_head_date(client->proxy, extra); /* RFC 9110, 6.6.1 */
-    }
-    if (err == GV_OK && request->proxy->shared->config->decision_headers &&
-        !request->sent_buffered) {
-        err = append_decision(request, extra);
-    }
-    if (err == GV_OK) {
-        struct gv_relay_start start = {
-            .answer = answer, .extra = gv_buf_slice(extra), .first = first};
-        err = gv_relay_start(&request->relay, client, &start);
-    }
-    gv_reply_sent(request, err);
-}
-
-void gv_reply_buffered(struct gv_request *request)
-{
-    struct gv_buffered_response *buffered = &request->buffered;
-    if (request->client->asks_description) {
-        gv_collected_response_replace(buffered);
-    }
-    buffered->answer.chunked = false;
-    buffered->answer.has_content_length = true;
-    buffered->answer.content_length = buffered->body.len;
-    gv_reply_start(request, &buffered->answer, gv_buf_slice(&buffered->body));
 }

@@ -1,0 +1,80 @@
+/*
+ * rewriting.c - a filter that collects an answer and replaces it as a whole: that of an API with a
+ * `rewrite` function, such as the scores for reranking, or an engine's description of itself
+ * (api/description.h), which may have secrets.
+ */
+#include "grapevine/api/description.h"
+#include "proxy/request/request_internal.h"
+
+struct rewriting {
+    struct gv_buffered_response copy; /* of the head */
+    struct gv_buf collected;          /* owned: the engine's body */
+    struct gv_buf out;                /* owned: the client's */
+};
+
+static bool applies(const struct gv_request *request, const struct gv_head *head)
+{
+    return request->client->asks_description ||
+           (gv_api_get(request->client->api)->rewrite != NULL && head->status == 200 &&
+            gv_head_find(head, "content-encoding").data == NULL);
+}
+
+static enum gv_err on_head(void *state, struct gv_request *request, const struct gv_head **head)
+{
+    static const struct gv_header json = {GV_SLICE("Content-Type"), GV_SLICE("application/json")};
+    struct rewriting *rewriting = state;
+    struct gv_head kept = **head;
+    if (request->client->asks_description) { /* the engine's fields are about another body */
+        kept.headers = &json;
+        kept.header_count = 1;
+    }
+    kept.has_content_length = false; /* known at the end */
+    gv_buffered_response_init(&rewriting->copy);
+    gv_buf_init(&rewriting->collected, GV_MEM_BUFFER, GV_API_REWRITTEN_BYTES_MAX);
+    gv_buf_init(&rewriting->out, GV_MEM_BUFFER, SIZE_MAX / 2);
+    *head = &rewriting->copy.answer;
+    return gv_buffered_response_head(&rewriting->copy, &kept);
+}
+
+static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_slice *bytes)
+{
+    struct rewriting *rewriting = state;
+    (void)request;
+    enum gv_err err = gv_buf_append(&rewriting->collected, *bytes);
+    bytes->len = 0;
+    return err == GV_OK ? GV_FLOW_PASS : GV_FLOW_BAD; /* larger than any engine's answer */
+}
+
+static enum gv_flow on_end(void *state, struct gv_request *request, struct gv_slice *bytes)
+{
+    struct rewriting *rewriting = state;
+    const struct gv_client *client = request->client;
+    if (on_data(state, request, bytes) != GV_FLOW_PASS) {
+        return GV_FLOW_BAD;
+    }
+    struct gv_slice body = gv_buf_slice(&rewriting->collected);
+    enum gv_err err =
+        client->asks_description
+            ? gv_description_answer(&rewriting->copy.answer.status, body, &rewriting->out)
+            : gv_api_get(client->api)
+                  ->rewrite(gv_buf_slice(&request->body), body, client->request_id,
+                            gv_clock_wall_ms() / 1000, &rewriting->out);
+    *bytes = gv_buf_slice(&rewriting->out);
+    gv_buffered_response_set_length(&rewriting->copy, bytes->len);
+    return err == GV_OK ? GV_FLOW_PASS : GV_FLOW_BAD;
+}
+
+static void reset(void *state)
+{
+    struct rewriting *rewriting = state;
+    gv_buffered_response_drop(&rewriting->copy);
+    gv_buf_deinit(&rewriting->collected);
+    gv_buf_deinit(&rewriting->out);
+}
+
+const struct gv_filter gv_filter_rewriting = {.state_bytes = sizeof(struct rewriting),
+                                              .applies = applies,
+                                              .head = on_head,
+                                              .data = on_data,
+                                              .end = on_end,
+                                              .reset = reset};

@@ -1,0 +1,85 @@
+/* handover.c - see handover.h. */
+#include "proxy/pd/handover.h"
+
+#include "grapevine/api/merge.h"
+#include "grapevine/api/pair.h"
+#include "grapevine/base/log.h"
+#include "proxy/pd/mooncake.h"
+
+enum gv_err gv_handover_new(struct gv_request *request, struct gv_buf *members)
+{
+    struct gv_handover *handover = gv_mem_new(GV_MEM_REQUEST, sizeof *handover);
+    if (handover == NULL) {
+        return GV_ENOMEM;
+    }
+    handover->members = *members;
+    gv_buf_init(members, members->kind, members->max_bytes);
+    gv_buf_init(&handover->answer, GV_MEM_BUFFER, GV_MERGE_BYTES_MAX);
+    handover->is_sequential = gv_pair_is_sequential(request->proxy->shared->config->pd_protocol);
+    request->handover = handover;
+    return GV_OK;
+}
+
+void gv_handover_free(struct gv_handover *handover)
+{
+    if (handover != NULL) {
+        gv_mooncake_forget(&handover->query);
+        gv_buf_deinit(&handover->members);
+        gv_buf_deinit(&handover->answer);
+        gv_mem_free(GV_MEM_REQUEST, handover);
+    }
+}
+
+void gv_handover_reset(struct gv_request *request)
+{
+    struct gv_handover *handover = request->handover;
+    if (handover != NULL) {
+        gv_mooncake_forget(&handover->query);
+        gv_buf_reset(&handover->answer);
+        handover->keeps_answer = handover->is_sequential || request->prompt.logprobs;
+        handover->is_complete = false;
+        handover->has_cache = false;
+    }
+}
+
+void gv_handover_add(struct gv_handover *handover, struct gv_slice bytes)
+{
+    if (handover->keeps_answer && gv_buf_append(&handover->answer, bytes) != GV_OK) {
+        handover->keeps_answer = false; /* decode does without it */
+        gv_buf_reset(&handover->answer);
+    }
+}
+
+/*
+ * Prefill has computed the prompt and said nothing of where the KV cache is. Decode finds it in a
+ * store that both share, or computes the prompt again: the answer is right either way, so the
+ * request goes on, and the log says what may be wrong.
+ */
+static void report_lost_prefill(struct gv_request *request)
+{
+    const struct gv_endpoint *prefill = request->legs[GV_LEG_PREFILL].endpoint;
+    if (!request->proxy->warned_of_lost_prefill) {
+        request->proxy->warned_of_lost_prefill = true;
+        gv_log(GV_LOG_ERROR, "pair.lost_prefill", GV_STR("worker", prefill->url),
+               GV_STR("advice", "it returns no kv_transfer_params, so decode may compute each "
+                                "prompt again: use the NixlConnector, or --pd-protocol "
+                                "vllm-mooncake, or vllm-store where both share a KV store"));
+    }
+}
+
+/* The kv_transfer_params of a batch are not used, see request_body.c: decode computes its prompts.
+ * When the first token has ended the answer, there is nothing to hand over either. */
+bool gv_handover_is_ready(struct gv_request *request)
+{
+    struct gv_slice answer = gv_handover_answer(request->handover);
+    const struct gv_config *config = request->proxy->shared->config;
+    bool hands_over = gv_pair_hands_over(answer);
+    if (request->plan.batch_size > 1 || (!hands_over && !gv_pair_is_unfinished(answer))) {
+        return true;
+    }
+    if (!hands_over && strcmp(config->pd_protocol, "vllm") == 0) {
+        report_lost_prefill(request);
+    }
+    request->handover->has_cache = true;
+    return !gv_mooncake_is_used(config);
+}

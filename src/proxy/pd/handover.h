@@ -1,0 +1,51 @@
+/*
+ * handover.h - what the decode leg of a request needs from its prefill leg.
+ *
+ * SGLang's workers are asked at the same time and pass the KV cache between them; the answer of
+ * prefill is needed only for its log-probabilities. vLLM's are asked in turn, and that answer says
+ * where decode finds the KV cache. One thread.
+ */
+#ifndef GV_PROXY_HANDOVER_H
+#define GV_PROXY_HANDOVER_H
+
+#include "proxy/request/request_internal.h"
+
+struct gv_mooncake_query;
+
+struct gv_handover {
+    struct gv_buf members; /* owned: vLLM: what was taken out of the request's body, see pair.h */
+    struct gv_buf answer;  /* owned: the body of prefill's response, where it is needed */
+    struct gv_mooncake_query *query; /* borrowed; NULL: none is under way */
+    bool is_sequential;              /* decode is asked after prefill has answered */
+    bool keeps_answer;               /* it is needed, and has not been too large */
+    bool is_complete;                /* prefill has answered */
+    bool has_cache;                  /* vLLM: decode gets a KV cache that prefill has computed */
+};
+
+/** Set request->handover for a plan with two legs; `members` are moved. Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_handover_new(struct gv_request *request, struct gv_buf *members);
+
+/** NULL is fine. */
+void gv_handover_free(struct gv_handover *handover);
+
+/** An attempt begins. */
+void gv_handover_reset(struct gv_request *request);
+
+/** Bytes of prefill's response have arrived. */
+void gv_handover_add(struct gv_handover *handover, struct gv_slice bytes);
+
+static inline struct gv_slice gv_handover_answer(const struct gv_handover *handover)
+{
+    return gv_slice_trim(gv_buf_slice(&handover->answer));
+}
+
+static inline bool gv_handover_is_sequential(const struct gv_request *request)
+{
+    return request->handover != NULL && request->handover->is_sequential;
+}
+
+/** vLLM: prefill has answered. true: decode can go on with that answer; false: the bootstrap
+ * service knows what it needs, see mooncake.h. */
+bool gv_handover_is_ready(struct gv_request *request);
+
+#endif
