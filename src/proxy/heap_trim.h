@@ -11,7 +11,7 @@
  *       | /
  *       +---------- time
  *
- * Pure. Who may call: proxy.c, for one proxy of the process.
+ * Pure. One proxy of the process has it.
  */
 #ifndef GV_PROXY_HEAP_TRIM_H
 #define GV_PROXY_HEAP_TRIM_H

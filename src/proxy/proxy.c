@@ -10,7 +10,9 @@
 #include "proxy/pd/mooncake.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/request/abort.h"
-#include "proxy/request/free_list.h"
+#include "proxy/request/gate.h"
+#include "proxy/request/lifetime.h"
+#include "proxy/request/waiting.h"
 #include "proxy/response/continuation.h"
 #include "proxy/telemetry/exporter.h"
 #include <stdio.h>
@@ -36,7 +38,7 @@ static void free_proxy(struct gv_proxy *proxy)
     gv_buf_deinit(&proxy->corrected);
     gv_buf_deinit(&proxy->header_lines);
     gv_mem_free(GV_MEM_NET, proxy->placement.eligible);
-    gv_free_list_deinit(proxy);
+    gv_requests_free(proxy);
     gv_series_cache_deinit(&proxy->series);
     gv_mem_free(GV_MEM_NET, proxy);
 }
@@ -69,12 +71,12 @@ static void on_turn_end(void *owner)
     struct gv_proxy *proxy = owner;
     if (proxy->has_release) {
         proxy->has_release = false;
-        gv_requests_wake(proxy);
+        gv_wait_wake_all(proxy);
     }
     gv_http1_resume(proxy);
     gv_http2_flush(proxy);
-    gv_free_list_reap(proxy);
-    if (proxy->client_count > 0 || proxy->call_count > 0 || proxy->wait_count > 0 ||
+    gv_requests_reap(proxy);
+    if (proxy->client_count > 0 || proxy->call_count > 0 || proxy->ticket_count > 0 ||
         proxy->planning_count > 0) {
         return;
     }
@@ -182,11 +184,11 @@ static void on_message(void *owner, void *message)
         gv_pending_call_deliver(message);
         return;
     case GV_MESSAGE_ADMITTED:
-        gv_admission_wait_deliver(message);
+        gv_gate_deliver(message);
         return;
     case GV_MESSAGE_REGISTRY:
         gv_registry_watcher_rearm(&proxy->watcher);
-        gv_requests_wake(proxy);
+        gv_wait_wake_all(proxy);
         return;
     case GV_MESSAGE_DRAIN:
         begin_drain(proxy, message);
@@ -331,8 +333,7 @@ static enum gv_err open_parts(struct gv_proxy *proxy)
     }
     if (err == GV_OK) {
         /* One place each for the registry's message, a drain and a close. */
-        uint32_t most =
-            GV_LOCAL_CALLS_MAX + GV_ADMISSION_WAITING_MAX + GV_ADMISSION_WAITS_EXTRA + 3;
+        uint32_t most = GV_LOCAL_CALLS_MAX + GV_ADMISSION_WAITING_MAX + GV_TICKETS_EXTRA + 3;
         err = gv_inbox_open(proxy->loop, most, on_message, proxy, &proxy->inbox);
     }
     if (err == GV_OK) {
@@ -405,7 +406,7 @@ static void init(struct gv_proxy *proxy, struct gv_loop *loop, const struct gv_p
     gv_list_init(&proxy->connections);
     gv_list_init(&proxy->resuming);
     gv_list_init(&proxy->writing);
-    gv_list_init(&proxy->backing_off);
+    gv_list_init(&proxy->waiting);
     gv_list_init(&proxy->ended);
     gv_http_calls_init(&proxy->aborts);
     gv_series_cache_init(&proxy->series, config->metrics_max_pairs);

@@ -47,7 +47,7 @@
 #define GV_CLIENT_DRAIN_IDLE_MS     1000u  /* in a drain, for requests that are on their way */
 #define GV_CLIENT_WORKER_WAIT_MS    2000u  /* for the first health check of the only workers */
 #define GV_FREE_LIST_MAX            64u    /* requests whose memory a loop keeps for reuse */
-#define GV_ADMISSION_WAITS_EXTRA    1024u  /* admitted, but not yet delivered to the loop */
+#define GV_TICKETS_EXTRA            1024u  /* admitted, but not yet delivered to the loop */
 #define GV_RETRY_RESERVE            10u    /* retries of a loop before any traffic */
 #define GV_RETRY_BURST              100u   /* retries that a loop may save up */
 #define GV_RETRY_FLOOR_PER_S        3u     /* retries that a loop may always send */
@@ -82,7 +82,7 @@ struct gv_proxy {
     struct gv_buf corrected;         /* owned: bytes of a response, see cached_tokens.h */
     struct gv_buf header_lines;      /* owned: header lines of the router being written */
     struct gv_placement placement;   /* owns its working memory; follows `shared` */
-    struct gv_request *free_requests[GV_FREE_LIST_MAX]; /* owned; see free_list.h */
+    struct gv_request *free_requests[GV_FREE_LIST_MAX]; /* owned; see lifetime.h */
     uint32_t free_count;
     struct gv_inbox *inbox;              /* owned */
     struct gv_list_walk tick_walk;       /* through `connections` */
@@ -95,7 +95,7 @@ struct gv_proxy {
     struct gv_list connections;          /* owned: those of clients */
     struct gv_list resuming;             /* HTTP/1.1 connections whose pipelined bytes are next */
     struct gv_list writing;              /* HTTP/2 connections with frames to send */
-    struct gv_list backing_off;          /* requests in BACKOFF */
+    struct gv_list waiting;              /* requests that wait for a worker, see waiting.h */
     struct gv_list ended;                /* owned: requests that ended in this turn of the loop */
     struct gv_turn_hook turn_end;
     struct gv_registry_watcher watcher;
@@ -105,7 +105,7 @@ struct gv_proxy {
     uint32_t http2_count;        /* of them, those that speak HTTP/2 */
     uint32_t active_count;       /* requests and pending calls */
     uint32_t call_count;         /* pending calls */
-    uint32_t wait_count;         /* requests that wait for admission */
+    uint32_t ticket_count;       /* places in the queue of admission, see gate.h */
     uint32_t planning_count;     /* bodies that are read on another thread, see planning.h */
     uint64_t request_count;
     uint64_t serial; /* of the last request */
@@ -190,33 +190,14 @@ GV_MUST_USE enum gv_err gv_request_head_date(struct gv_proxy *proxy, struct gv_b
 
 /* ---- request.c ---- */
 
-/** Send the client's request, which is complete and was admitted, to a worker. client->body is
- * moved. */
+/** Send the client's request, which is complete or has begun as an upload, to a worker.
+ * client->body is moved. */
 void gv_request_start(struct gv_client *client);
 
 /** The client has disconnected: end the request. */
 void gv_request_client_gone(struct gv_request *request);
 
 void gv_request_tick(struct gv_request *request, uint64_t now_ms);
-
-/* ---- backoff.c ---- */
-
-/** The registry has changed: requests in BACKOFF look for a worker. */
-void gv_requests_wake(struct gv_proxy *proxy);
-
-/* ---- admission_wait.c ---- */
-
-/** Start the client's request as soon as admission lets it through. */
-void gv_admission_wait_start(struct gv_client *client);
-
-/** The request was admitted. Frees the wait. */
-void gv_admission_wait_deliver(struct gv_admission_wait *wait);
-
-/** The client has disconnected. */
-void gv_admission_wait_cancel(struct gv_admission_wait *wait);
-
-/** The request has waited for `age_ms`: answer it when that is too long. */
-void gv_admission_wait_tick(struct gv_admission_wait *wait, uint64_t age_ms);
 
 /* ---- readiness.c ---- */
 

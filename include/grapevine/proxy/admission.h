@@ -11,8 +11,7 @@
  * response is complete), and requests per second (a token bucket that holds the tokens of one
  * second). Requests above a limit wait in a queue, first in, first out.
  *
- * Who may call: admission_wait.c and request.c of the proxy; main makes the only instance. Any
- * thread.
+ * A node has one instance. Any thread.
  */
 #ifndef GV_PROXY_ADMISSION_H
 #define GV_PROXY_ADMISSION_H

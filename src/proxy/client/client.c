@@ -39,7 +39,7 @@ void gv_client_init(struct gv_client *client, const struct gv_client_connection 
 
 void gv_client_deinit(struct gv_client *client)
 {
-    GV_ASSERT(client->request == NULL && client->call == NULL && client->wait == NULL);
+    GV_ASSERT(client->request == NULL && client->call == NULL);
     gv_work_free_buf(client->proxy->loop, &client->body);
 }
 
@@ -85,7 +85,7 @@ void gv_client_cut(struct gv_client *client)
 void gv_client_done(struct gv_client *client, bool close)
 {
     if (client->state != GV_CLIENT_CLOSED) {
-        GV_ASSERT(client->request == NULL && client->call == NULL && client->wait == NULL);
+        GV_ASSERT(client->request == NULL && client->call == NULL);
         client->protocol->done(client, close);
     }
 }

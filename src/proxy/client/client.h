@@ -35,7 +35,6 @@
  * answers itself is complete at once, and a client may ask for it on many streams. */
 #define GV_HTTP2_UNREAD_BYTES_MAX (64u * 1024 * 1024)
 
-struct gv_admission_wait;
 struct gv_client;
 struct gv_client_connection;
 struct gv_pending_call;
@@ -108,13 +107,12 @@ enum gv_client_route {
 
 struct gv_client {
     const struct gv_client_protocol *protocol;
-    struct gv_proxy *proxy;         /* borrowed */
-    struct gv_stream *stream;       /* borrowed: of the connection; for its address */
-    struct gv_request *request;     /* owned; NULL: none */
-    struct gv_pending_call *call;   /* borrowed; NULL: none */
-    struct gv_admission_wait *wait; /* borrowed; NULL: none */
-    struct gv_buf body;             /* owned: of the request that arrives */
-    const uint8_t *data_end; /* HTTP/1.1: end of the bytes just read from `stream`, or NULL */
+    struct gv_proxy *proxy;       /* borrowed */
+    struct gv_stream *stream;     /* borrowed: of the connection; for its address */
+    struct gv_request *request;   /* owned; NULL: none */
+    struct gv_pending_call *call; /* borrowed; NULL: none */
+    struct gv_buf body;           /* owned: of the request that arrives */
+    const uint8_t *data_end;      /* HTTP/1.1: end of the bytes just read from `stream`, or NULL */
     struct gv_minimum_rate body_rate;
     struct gv_head head; /* of the current request; its slices are valid until the next one */
     enum gv_client_state state;
@@ -128,7 +126,6 @@ struct gv_client {
     const char *problem_detail;      /* static; what request_problem leaves open; NULL: nothing */
     uint64_t since_ms;               /* when the state began, or a request head last progressed */
     uint64_t started_us;             /* when the last byte of the request arrived */
-    bool awaits_start;               /* the request waits for the node's start, or for a worker */
     char request_id[GV_REQUEST_ID_BYTES];
     bool asks_description; /* of an engine; the answer is filtered, see description.h */
     bool has_head;

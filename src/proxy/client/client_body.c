@@ -51,19 +51,6 @@ bool gv_client_can_start(const struct gv_client *client)
             gv_form_find(gv_head_find(&client->head, "content-type"), body, "model", &model));
 }
 
-/* The request is under way already. */
-static enum gv_err send_on(struct gv_client *client, struct gv_slice bytes)
-{
-    if (client->request != NULL) {
-        return gv_upload_add(client->request, bytes);
-    }
-    enum gv_err err = gv_buf_append(&client->body, bytes); /* it waits for admission */
-    if (client->body.len > GV_UPLOAD_HIGH_BYTES) {
-        gv_client_pause_body(client);
-    }
-    return err;
-}
-
 static bool is_form_that_steers(struct gv_client *client, struct gv_slice bytes)
 {
     static const struct gv_slice form = GV_SLICE("multipart/");
@@ -92,8 +79,8 @@ enum gv_err gv_client_store_body(struct gv_client *client, struct gv_slice bytes
             GV_STEERING_FORM_FIELD " can steer an engine; leave it out of the form";
         return GV_EREFUSED;
     }
-    if (client->state == GV_CLIENT_BUSY) {
-        return send_on(client, bytes);
+    if (client->state == GV_CLIENT_BUSY) { /* the request is under way already */
+        return client->request != NULL ? gv_upload_add(client->request, bytes) : GV_OK;
     }
     if (is_whole_body(client, bytes) && gv_stream_keep(client->stream, bytes, &client->body)) {
         return GV_OK;

@@ -4,7 +4,7 @@
  * A body is too slow when no byte arrives for a while, or when all of it takes too long for its
  * size. The second limit stops clients that send single bytes to hold a connection (slowloris).
  *
- * Pure. Who may call: client.c. One thread.
+ * Pure. One thread.
  */
 #ifndef GV_PROXY_MINIMUM_RATE_H
 #define GV_PROXY_MINIMUM_RATE_H

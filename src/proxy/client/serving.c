@@ -86,7 +86,7 @@ void gv_client_serve(struct gv_client *client)
     }
     switch (client->route) {
     case GV_ROUTE_WORKER:
-        gv_admission_wait_start(client);
+        gv_request_start(client);
         return;
     case GV_ROUTE_PROBE:
         gv_readiness_probe(client);
@@ -110,9 +110,6 @@ void gv_client_cancel(struct gv_client *client)
     if (client->call != NULL) {
         gv_pending_call_detach(client->call);
         client->call = NULL;
-    }
-    if (client->wait != NULL) {
-        gv_admission_wait_cancel(client->wait);
     }
 }
 
@@ -142,10 +139,5 @@ void gv_client_tick(struct gv_client *client, uint64_t now_ms)
         gv_client_refuse(client, GV_PROBLEM_REQUEST_TIMEOUT, NULL);
     } else if (client->request != NULL) {
         gv_request_tick(client->request, now_ms);
-    } else if (client->wait != NULL) {
-        gv_admission_wait_tick(client->wait,
-                               now_ms > client->since_ms ? now_ms - client->since_ms : 0);
-    } else if (client->state == GV_CLIENT_BUSY && client->awaits_start) {
-        gv_admission_wait_start(client);
     }
 }

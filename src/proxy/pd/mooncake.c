@@ -72,7 +72,7 @@ void gv_mooncake_close(struct gv_mooncake *mooncake)
 /* The random part of the attempt's id, which is new for every attempt. */
 static const char *transfer_id(const struct gv_request *request)
 {
-    return request->attempt_id + strlen(request->attempt_id) - ID_DIGITS;
+    return request->ids.attempt + strlen(request->ids.attempt) - ID_DIGITS;
 }
 
 /* One transfer id stands for one prompt. Those of a batch are computed by decode. */

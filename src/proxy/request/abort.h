@@ -5,7 +5,7 @@
  * id (abort_path in engine.h) are also sent that id. This is best effort: the number and the time
  * of these calls are bounded, the body of the answer is ignored, and every outcome is counted.
  *
- * Who may call: legs.c, request.c, proxy.c. One thread.
+ * One thread.
  */
 #ifndef GV_PROXY_ABORT_H
 #define GV_PROXY_ABORT_H

@@ -4,7 +4,7 @@
  * Either nothing essential is missing, and the router ends the stream itself; or another worker
  * continues it (continuation.h), if the retry state machine finds one; or it is cut.
  *
- * Who may call: request.c. One thread.
+ * One thread.
  */
 #ifndef GV_PROXY_BROKEN_ANSWER_H
 #define GV_PROXY_BROKEN_ANSWER_H
@@ -12,24 +12,19 @@
 #include "proxy/request/legs.h"
 
 /** Leg `i` has failed; its worker is released. Set event->can_continue. true: the answer was all
- * there, and the request has ended. */
+ * there, and the client has got its end. */
 bool gv_broken_answer_judge(struct gv_request *request, uint32_t i, struct gv_retry_event *event);
 
 /** As gv_legs_find_alternatives(); if the answer has begun, for a worker that can continue it. */
 void gv_broken_answer_find_worker(struct gv_request *request, uint32_t but,
                                   struct gv_retry_event *event);
 
-/** The worker of the answer still answers, but it should not: let another one continue, if that is
- * possible now. true: it does, or the request has ended. */
-bool gv_broken_answer_move(struct gv_request *request, enum gv_cause cause);
+/** The worker of the answer still answers, but it should not: the event that lets another one
+ * continue, if that is possible now. */
+struct gv_retry_event gv_broken_answer_move(struct gv_request *request, enum gv_cause cause);
 
 /** Where in `bytes`, which begin with an event, does an engine say that it has failed? SIZE_MAX:
  * nowhere. vLLM does that when its engine process has died: the stream ends in good order. */
 size_t gv_broken_answer_find_error(const struct gv_request *request, struct gv_slice bytes);
-
-/** Count the memory that is kept to continue the answer, and free it if it exceeds a limit, or if
- * requests use half of --max-buffer-memory: new requests are worth more than the end of a rare
- * failure. Free the request's body when no attempt can need it; short requests end before that. */
-void gv_broken_answer_tick(struct gv_request *request);
 
 #endif

@@ -3,7 +3,7 @@
 
 #include "grapevine/base/log.h"
 #include "grapevine/proxy/recent.h"
-#include "proxy/request/legs.h"
+#include "proxy/request/gate.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
 
@@ -20,16 +20,18 @@ uint64_t gv_completion_predicted(const struct gv_request *request, const struct 
 
 /* Tell placement what the answer shows of the worker of `leg`. A response that was paused for a
  * slow client says nothing about how fast the engine generates. */
-static void learn(struct gv_request *request, const struct gv_leg *leg, uint64_t now_us)
+static void learn(struct gv_request *request, const struct gv_leg *leg,
+                  const struct gv_access_record *record)
 {
     const struct gv_usage *usage = &request->usage;
+    uint64_t now_us = request->client->started_us + record->total_us;
     uint64_t pieces = request->plan.stream ? usage->piece_count : 0;
     uint64_t output = usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : pieces;
     struct gv_placement_answer answer = {
         .prompt_tokens = reported(usage, GV_USAGE_PROMPT),
         .cached_tokens = reported(usage, GV_USAGE_CACHED),
         .has_cached = usage->found[GV_USAGE_CACHED],
-        .is_timed = leg->upstream.sent_us > 0 && request->outcome == GV_OUTCOME_OK,
+        .is_timed = leg->upstream.sent_us > 0 && record->outcome == GV_OUTCOME_OK,
         .first_us = leg->first_byte_us,
         .total_us = now_us - leg->upstream.sent_us,
         .output_tokens = leg->upstream.was_paused ? 0 : output,
@@ -65,16 +67,19 @@ static struct gv_access_delays delays_of(const struct gv_request *request)
     const struct gv_leg *first = &request->legs[0];
     bool sent = first->endpoint != NULL && first->upstream.sent_us > 0;
     return (struct gv_access_delays){
-        .wait_us = between(received_us, request->admitted_us),
-        .decide_us = between(request->admitted_us, request->decided_us),
+        .wait_us = between(received_us, request->times.admitted_us),
+        .decide_us = between(request->times.admitted_us, request->times.decided_us),
         .connect_us = sent ? between(first->upstream.begun_us, first->upstream.sent_us) : 0,
         .total_us = sent ? between(received_us, first->upstream.sent_us) : 0,
         .is_whole = sent && request->retry.attempt == 1,
     };
 }
 
-void gv_completion_record(struct gv_request *request)
+void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
 {
+    if (!gv_gate_is_open(request) && outcome == GV_OUTCOME_CLIENT_GONE) {
+        return;
+    }
     struct gv_client *client = request->client;
     const struct gv_usage *usage = &request->usage;
     bool is_pair = request->plan.leg_count == 2;
@@ -86,7 +91,7 @@ void gv_completion_record(struct gv_request *request)
         .method = client->head.method_text,
         .path = client->head.path,
         .status = status_of(request),
-        .outcome = request->outcome,
+        .outcome = outcome,
         .problem = request->problem,
         .worker = leg->endpoint != NULL ? leg->endpoint->url : "",
         .prefill = is_pair && prompt_leg->endpoint != NULL ? prompt_leg->endpoint->url : "",
@@ -99,7 +104,7 @@ void gv_completion_record(struct gv_request *request)
         .has_cached = usage->found[GV_USAGE_CACHED],
         .cached_tokens = usage->tokens[GV_USAGE_CACHED],
         .delays = delays_of(request),
-        .first_byte_us = request->first_byte_us,
+        .first_byte_us = request->times.first_byte_us,
         .total_us = gv_clock_us() - client->started_us,
         .body_bytes = request->relay.body_bytes,
         .retry_count = attempts > 0 ? attempts - 1 : 0,
@@ -109,6 +114,9 @@ void gv_completion_record(struct gv_request *request)
         .protocol = gv_client_protocol(client),
     };
     gv_access_write(&request->proxy->access, &record);
+    if (!gv_gate_is_open(request)) {
+        return;
+    }
     gv_recent_add(request->proxy->shared->recent, &record, gv_loop_now_ms(request->proxy->loop));
     if (request->trace != NULL) {
         gv_trace_end(request, &record);
@@ -120,7 +128,7 @@ void gv_completion_record(struct gv_request *request)
     if (record.status == 200 && request->continuation.count == 0) {
         gv_leg_metrics_count_tokens(request, record.predicted_tokens);
         for (uint32_t i = 0; i < request->plan.leg_count; i++) {
-            learn(request, &request->legs[i], client->started_us + record.total_us);
+            learn(request, &request->legs[i], &record);
         }
     }
 }

@@ -1,9 +1,11 @@
 /* explain.c - see explain.h. */
 #include "grapevine/proxy/explain.h"
 
+#include "grapevine/api/stored.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/proxy/plan.h"
+#include "proxy/request/stored_response.h"
 #include <stdio.h>
 
 static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_placement *placement,
@@ -41,22 +43,43 @@ static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_place
     return GV_OK;
 }
 
+/* Errors: GV_EINVAL `explain` says why the request has no plan; GV_ENOMEM. */
+static enum gv_err make_plan(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                             struct gv_prompt_reader *reader, enum gv_api api, struct gv_slice body,
+                             struct gv_plan *plan)
+{
+    struct gv_buf text;
+    struct gv_prompt prompt;
+    struct gv_slice id;
+    gv_buf_init(&text, GV_MEM_REQUEST, shared->config->max_payload_bytes * 2);
+    enum gv_err err = gv_prompt_read(reader, api, body, &text, &prompt, &explain->problem);
+    if (err == GV_OK) {
+        err = gv_plan_make(plan, shared, explain->view, api, &prompt, body, &explain->problem);
+    }
+    gv_buf_deinit(&text);
+    if (err != GV_OK) {
+        snprintf(explain->detail, sizeof explain->detail, "%s", gv_prompt_reader_detail(reader));
+        return err;
+    }
+    explain->problem = gv_plan_check_pair(plan, shared->config, &prompt, explain->detail);
+    if (explain->problem != GV_PROBLEM_NONE) {
+        gv_plan_deinit(plan);
+        return GV_EINVAL;
+    }
+    if (gv_stored_find(api, gv_slice_text(""), prompt.previous, &id) != NULL) {
+        (void)gv_stored_response_bind(shared, explain->view, id, plan);
+    }
+    return GV_OK;
+}
+
 static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_proxy_shared *shared,
                                 struct gv_prompt_reader *reader, enum gv_api api,
                                 struct gv_slice body, struct gv_explain_headers headers)
 {
-    struct gv_buf text;
     struct gv_plan plan;
-    gv_buf_init(&text, GV_MEM_REQUEST, shared->config->max_payload_bytes * 2);
-    enum gv_err err =
-        gv_plan_init(&plan, shared, explain->view, reader, &text, api, body, &explain->problem);
-    gv_buf_deinit(&text);
-    if (err == GV_EINVAL) {
-        snprintf(explain->detail, sizeof explain->detail, "%s", gv_prompt_reader_detail(reader));
-        return GV_OK; /* `problem` says it */
-    }
+    enum gv_err err = make_plan(explain, shared, reader, api, body, &plan);
     if (err != GV_OK) {
-        return err;
+        return err == GV_EINVAL ? GV_OK : err;
     }
     (void)gv_slice_copy_text(plan.model, explain->model, sizeof explain->model);
     const struct gv_worker **eligible =

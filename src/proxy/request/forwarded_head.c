@@ -15,8 +15,8 @@ static const char rank_header[] = "X-Data-Parallel-Rank";
 void gv_forwarded_head_begin(struct gv_request *request)
 {
     const char *id = gv_api_bare_id(request->client->request_id);
-    _Static_assert(sizeof request->attempt_id >= GV_REQUEST_ID_BYTES + 17, "a dash and 16 digits");
-    char *at = stpcpy(stpcpy(request->attempt_id, id), "-");
+    _Static_assert(sizeof request->ids.attempt >= GV_REQUEST_ID_BYTES + 17, "a dash and 16 digits");
+    char *at = stpcpy(stpcpy(request->ids.attempt, id), "-");
     gv_text_hex(gv_prng_next(&request->proxy->prng), 16, at);
     at[16] = '\0';
 }
@@ -101,7 +101,7 @@ static enum gv_err append_own(const struct gv_request *request, const struct gv_
     }
     if (err == GV_OK) {
         err = gv_writer_header(out, gv_slice_text("x-request-id"),
-                               gv_slice_text(request->attempt_id));
+                               gv_slice_text(request->ids.attempt));
     }
     if (err == GV_OK && rank >= 0) {
         char value[16];

@@ -2,7 +2,7 @@
  * forwarded_head.h - the head of an upstream request: the client's header fields that may be
  * forwarded, and those that the router adds.
  *
- * Who may call: legs.c. One thread.
+ * One thread.
  */
 #ifndef GV_PROXY_FORWARDED_HEAD_H
 #define GV_PROXY_FORWARDED_HEAD_H

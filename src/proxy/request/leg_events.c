@@ -2,19 +2,12 @@
 #include "proxy/request/leg_events.h"
 
 #include "grapevine/http/date.h"
-#include "proxy/pd/handover.h"
-#include "proxy/pd/mooncake.h"
 #include "proxy/request/abort.h"
 #include "proxy/request/broken_answer.h"
 #include "proxy/request/leg_failure.h"
-#include "proxy/request/stored_response.h"
+#include "proxy/request/upload.h"
 
 #define RETRY_AFTER_MAX_S UINT64_C(86400)
-
-static void run(struct gv_request *request, struct gv_retry_event event)
-{
-    gv_request_run(request, event, gv_slice_of(NULL, 0));
-}
 
 /* ---- failures ---- */
 
@@ -28,7 +21,8 @@ struct gv_retry_event gv_leg_events_not_sent(struct gv_request *request, uint32_
     return event;
 }
 
-void gv_leg_events_broke(struct gv_request *request, uint32_t i, enum gv_cause cause)
+struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i,
+                                          enum gv_cause cause)
 {
     struct gv_leg *leg = &request->legs[i];
     struct gv_retry_event event = {.kind = GV_RETRY_FAILED, .leg = i, .cause = cause};
@@ -40,15 +34,10 @@ void gv_leg_events_broke(struct gv_request *request, uint32_t i, enum gv_cause c
     gv_leg_failure_report(request, i, cause); /* before gv_leg_release() reports by the status */
     gv_leg_release(request, leg);
     if (gv_broken_answer_judge(request, i, &event)) {
-        return;
+        return (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i};
     }
     gv_broken_answer_find_worker(request, gv_leg_exclusion(request, leg, cause), &event);
-    run(request, event);
-}
-
-static void on_broke(void *owner, uint32_t i, enum gv_cause cause)
-{
-    gv_leg_events_broke(owner, i, cause);
+    return event;
 }
 
 /* ---- the head ---- */
@@ -73,9 +62,9 @@ static bool begin_answer(struct gv_request *request, const struct gv_head *head)
     return true;
 }
 
-static void on_head(void *owner, uint32_t i, const struct gv_head *head)
+struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i,
+                                         const struct gv_head *head)
 {
-    struct gv_request *request = owner;
     struct gv_leg *leg = &request->legs[i];
     leg->answer = *head;
     leg->has_head = true;
@@ -93,8 +82,7 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
     }
     if (is_success && i == request->retry.answer_leg && !begin_answer(request, head)) {
         request->continuation.doubt = GV_CUT_REFUSED;
-        gv_leg_events_broke(request, i, GV_CAUSE_BAD);
-        return;
+        return gv_leg_events_broke(request, i, GV_CAUSE_BAD);
     }
     if (!is_success) {
         request->continuation.doubt = GV_CUT_REFUSED;
@@ -108,179 +96,67 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
         read_retry_after(head, &event);
         gv_legs_find_alternatives(request, leg->worker, &event);
     }
-    run(request, event);
-    bool is_answer = gv_retry_state(&request->retry) == GV_RETRY_WAITING && leg->has_head &&
-                     i == request->retry.answer_leg && !request->retry.is_buffering;
-    if (is_answer && gv_filters_open(&request->filters, request, &leg->answer) != GV_OK) {
-        gv_client_close(request->client);
-    }
+    return event;
 }
 
-/* ---- the body ---- */
-
-/* Bytes of a response with a retryable status. */
-static void buffer_body(struct gv_request *request, uint32_t i, struct gv_slice bytes)
+struct gv_retry_event gv_leg_events_buffered(struct gv_request *request, uint32_t i, bool has_ended)
 {
-    struct gv_buffered_response *buffered = &request->buffered;
-    if (buffered->headers == NULL || gv_buf_append(&buffered->body, bytes) != GV_OK) {
-        struct gv_retry_event event = {.kind = GV_RETRY_BUFFER_FULL, .leg = i};
-        gv_legs_find_alternatives(request, request->legs[i].worker, &event);
-        run(request, event);
-    }
+    bool is_whole = has_ended && request->failures.buffered.headers != NULL;
+    struct gv_retry_event event = {.kind = is_whole ? GV_RETRY_END : GV_RETRY_BUFFER_FULL,
+                                   .leg = i};
+    gv_legs_find_alternatives(request, request->legs[i].worker, &event);
+    return event;
 }
 
-/* Do what the filters ask for. The first bytes begin the response, or continue it after a break. */
-static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_slice bytes)
+/* ---- time ---- */
+
+struct gv_retry_event gv_leg_events_tick(struct gv_request *request)
 {
-    uint32_t i = request->retry.answer_leg;
-    switch (flow) {
-    case GV_FLOW_PASS:
-        break;
-    case GV_FLOW_WAIT:
-        gv_upstream_pause(&request->legs[i].upstream);
-        return;
-    case GV_FLOW_BAD:
-        gv_leg_events_broke(request, i, GV_CAUSE_BAD);
-        return;
-    case GV_FLOW_NO_MEMORY:
-        gv_client_close(request->client); /* which ends the request */
-        return;
+    struct gv_retry_event event = {.kind = GV_RETRY_TICK};
+    if (request->retry.is_buffering) {
+        gv_legs_find_alternatives(request, request->legs[request->retry.buffer_leg].worker, &event);
+    } else if (gv_retry_state(&request->retry) == GV_RETRY_BACKOFF) {
+        gv_legs_find_alternatives(request, GV_LEGS_NO_WORKER, &event);
     }
-    if (gv_retry_state(&request->retry) == GV_RETRY_RELAYING) {
-        gv_relay_body(request, bytes);
-    } else if (bytes.len > 0) {
-        gv_request_run(request, (struct gv_retry_event){.kind = GV_RETRY_BODY, .leg = i}, bytes);
-    }
-    if (request->filters.has_end) {
-        run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i});
-    }
+    return event;
 }
 
-static void relay(struct gv_request *request, struct gv_slice bytes)
+/* Was the leg sent to an unhealthy worker whose engine has sent nothing at all since? */
+static bool is_tried_in_vain(const struct gv_request *request, const struct gv_leg *leg,
+                             uint64_t now_ms)
 {
-    enum gv_flow flow = gv_filters_data(&request->filters, request, &bytes);
-    pass_on(request, flow, bytes);
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    uint64_t limit_ms = shared->config->worker_silence_ms;
+    return leg->reservation.panics && limit_ms > 0 && leg->upstream.phase == GV_UPSTREAM_WAITING &&
+           now_ms >= leg->upstream.since_ms + limit_ms &&
+           gv_activity_heard_at(shared->activity, leg->endpoint->engine) <= leg->upstream.since_ms;
 }
 
-/* An engine may say in its stream that it has failed. The client gets that only if no other worker
- * continues the answer. */
-static void relay_body(struct gv_request *request, struct gv_slice bytes)
+bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
+                                struct gv_retry_event *event)
 {
-    size_t error_at = gv_broken_answer_find_error(request, bytes);
-    if (error_at != SIZE_MAX) {
-        if (error_at > 0) {
-            relay(request, gv_slice_of(bytes.data, error_at));
-            bytes = gv_slice_of(bytes.data + error_at, bytes.len - error_at);
+    struct gv_activity *activity = request->proxy->shared->activity;
+    if (request->upload.is_open) {
+        gv_upload_drained(request);
+        return false; /* the engine waits for the client */
+    }
+    for (uint32_t i = 0; i < request->retry.leg_count; i++) {
+        struct gv_leg *leg = &request->legs[i];
+        if (leg->upstream.phase != GV_UPSTREAM_CONNECTING &&
+            leg->upstream.phase != GV_UPSTREAM_WAITING) {
+            continue;
         }
-        bool has_failed = gv_request_answer_leg(request)->upstream.phase != GV_UPSTREAM_ANSWERING;
-        if (has_failed || gv_broken_answer_move(request, GV_CAUSE_CLOSED)) {
-            return;
+        gv_activity_await(activity, leg->endpoint->engine, now_ms);
+        if (is_tried_in_vain(request, leg, now_ms)) {
+            gv_upstream_cancel(&leg->upstream);
+            *event = gv_leg_events_broke(request, i, GV_CAUSE_TIMEOUT);
+            return true;
+        }
+        if (gv_activity_is_silent(activity, leg->endpoint->engine)) {
+            *event = (struct gv_retry_event){.kind = GV_RETRY_SILENT, .leg = i};
+            gv_legs_find_alternatives(request, leg->endpoint->engine, event);
+            return true;
         }
     }
-    relay(request, bytes);
+    return false;
 }
-
-static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
-{
-    struct gv_request *request = owner;
-    struct gv_leg *leg = &request->legs[i];
-    gv_activity_serve(request->proxy->shared->activity, leg->endpoint->engine,
-                      gv_request_now_ms(request));
-    gv_leg_first_byte(request, leg);
-    if (request->retry.is_buffering) {
-        buffer_body(request, i, bytes);
-    } else if (i == request->retry.answer_leg) {
-        relay_body(request, bytes);
-    } else {
-        gv_handover_add(request->handover, bytes);
-    }
-}
-
-/* ---- the end ---- */
-
-/* vLLM: decode cannot get the KV cache; request->detail says why. */
-static void refuse_handover(struct gv_request *request)
-{
-    run(request,
-        (struct gv_retry_event){.kind = GV_RETRY_REFUSED, .problem = GV_PROBLEM_PREFILL_FAILED});
-}
-
-/* vLLM: `answer` says where decode finds the KV cache. */
-static void start_decode(struct gv_request *request, struct gv_slice answer)
-{
-    if (!gv_legs_start_decode(request, answer, &gv_leg_events)) {
-        run(request, gv_leg_events_not_sent(request, GV_LEG_DECODE));
-    }
-}
-
-static void on_mooncake_answer(struct gv_request *request, struct gv_slice answer)
-{
-    if (answer.len > 0) {
-        start_decode(request, answer);
-    } else {
-        refuse_handover(request);
-    }
-}
-
-/* The response of prefill is complete: decode is asked, or its answer may go on. */
-static void end_prefill(struct gv_request *request)
-{
-    struct gv_slice bytes;
-    request->handover->is_complete = true;
-    if (request->filters.is_waiting) {
-        gv_upstream_resume(&request->legs[GV_LEG_DECODE].upstream, gv_request_now_ms(request));
-        enum gv_flow flow = gv_filters_resume(&request->filters, request, &bytes);
-        pass_on(request, flow, bytes);
-    } else if (!request->handover->is_sequential) {
-        return;
-    } else if (gv_handover_is_ready(request)) {
-        start_decode(request, gv_handover_answer(request->handover));
-    } else if (!gv_mooncake_ask(request, &request->handover->query, on_mooncake_answer)) {
-        refuse_handover(request);
-    }
-}
-
-/* The response for the client is complete, but the answer in it may not be. */
-static void end_answer(struct gv_request *request, uint32_t i)
-{
-    struct gv_slice bytes = gv_slice_of(NULL, 0);
-    bool is_waiting = gv_retry_state(&request->retry) == GV_RETRY_WAITING;
-    if (is_waiting && request->retry.has_begun) { /* it ended without continuing the answer */
-        request->continuation.doubt = GV_CUT_REFUSED;
-        gv_leg_events_broke(request, i, GV_CAUSE_CLOSED);
-        return;
-    }
-    if (!is_waiting && !gv_continuation_has_end(request) &&
-        gv_broken_answer_move(request, GV_CAUSE_CLOSED)) {
-        return;
-    }
-    enum gv_flow flow = gv_filters_end(&request->filters, request, &bytes);
-    if (flow != GV_FLOW_BAD) {
-        gv_leg_release(request, &request->legs[i]);
-    }
-    pass_on(request, flow, bytes);
-}
-
-static void on_end(void *owner, uint32_t i)
-{
-    struct gv_request *request = owner;
-    struct gv_leg *leg = &request->legs[i];
-    struct gv_retry_event event = {.kind = GV_RETRY_END, .leg = i};
-    gv_activity_serve(request->proxy->shared->activity, leg->endpoint->engine,
-                      gv_request_now_ms(request));
-    gv_leg_first_byte(request, leg);
-    if (request->retry.is_buffering) {
-        gv_leg_release(request, leg);
-        event.kind = request->buffered.headers != NULL ? GV_RETRY_END : GV_RETRY_BUFFER_FULL;
-        gv_legs_find_alternatives(request, leg->worker, &event);
-        run(request, event);
-    } else if (i == request->retry.answer_leg) {
-        end_answer(request, i);
-    } else {
-        gv_leg_release(request, leg);
-        run(request, event);
-        end_prefill(request);
-    }
-}
-
-const struct gv_upstream_events gv_leg_events = {on_head, on_body, on_end, on_broke};

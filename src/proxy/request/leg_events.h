@@ -1,24 +1,34 @@
 /*
- * leg_events.h - what the worker of a leg does, as events of the retry state machine: its head, its
- * body, its end, or a failure.
- *
- * On their way to the client the bytes pass everything that may change them: counts of cached
- * tokens, the merged answer of a pair, a continued stream, a held answer.
- *
- * Who may call: request.c. One thread.
+ * leg_events.h - turns what the worker of a leg does, or fails to do, into an event of the retry
+ * state machine, with what that needs to know of other workers. One thread.
  */
 #ifndef GV_PROXY_LEG_EVENTS_H
 #define GV_PROXY_LEG_EVENTS_H
 
 #include "proxy/request/legs.h"
 
-/** For gv_legs_start(): the owner is the request. */
-extern const struct gv_upstream_events gv_leg_events;
-
-/** Leg `i` could not be sent. Returns the event that says so. */
+/** Leg `i` could not be sent. It is released. */
 struct gv_retry_event gv_leg_events_not_sent(struct gv_request *request, uint32_t i);
 
-/** Leg `i` has failed by `cause`: end it, and continue or repeat the request elsewhere. */
-void gv_leg_events_broke(struct gv_request *request, uint32_t i, enum gv_cause cause);
+/** Leg `i` has failed by `cause`. It is released. If nothing of its answer is missing that a worker
+ * would have to make, the client gets the rest, and the event is the end. */
+struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i,
+                                          enum gv_cause cause);
+
+/** The response head of leg `i` has arrived. */
+struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i,
+                                         const struct gv_head *head);
+
+/** The response that is buffered before a retry has ended, or else is too large. */
+struct gv_retry_event gv_leg_events_buffered(struct gv_request *request, uint32_t i,
+                                             bool has_ended);
+
+/** Time has passed, or the workers have changed. */
+struct gv_retry_event gv_leg_events_tick(struct gv_request *request);
+
+/** Tell the activity table which engines owe this request a first byte. true: one has gone silent,
+ * and `*event` is set. */
+bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
+                                struct gv_retry_event *event);
 
 #endif

@@ -2,7 +2,7 @@
 #include "proxy/request/leg_failure.h"
 
 #include "grapevine/base/log.h"
-#include "grapevine/routing/fingerprint.h"
+#include "proxy/request/request_body.h"
 
 #define KIND_CAUSE 1000u /* added to a cause; above every status */
 
@@ -26,24 +26,6 @@ static uint32_t kind_of(const struct gv_leg *leg, enum gv_cause cause)
         break;
     }
     return 0;
-}
-
-uint64_t gv_leg_failure_fingerprint(const struct gv_fingerprint_secret *secret,
-                                    struct gv_slice body)
-{
-    uint32_t block_bytes = body.len < UINT32_MAX ? (uint32_t)body.len : UINT32_MAX;
-    block_bytes = block_bytes < 16 ? 16 : block_bytes; /* one block for the whole body */
-    uint64_t fingerprint = 0;
-    (void)gv_fingerprint_chain(secret, "", body, block_bytes, &fingerprint, 1);
-    return fingerprint;
-}
-
-void gv_leg_failure_remember_body(struct gv_request *request)
-{
-    if (request->body_fingerprint == 0) {
-        request->body_fingerprint = gv_leg_failure_fingerprint(request->proxy->shared->secret,
-                                                               gv_buf_slice(&request->body));
-    }
 }
 
 /* Log the new state of a breaker, if a revised failure has changed it. */
@@ -73,8 +55,8 @@ static void discount(struct gv_request *request, struct gv_leg_failure *failure)
 static bool discount_alike(struct gv_request *request, const struct gv_leg_failure *latest)
 {
     bool found = false;
-    for (uint32_t i = 0; i < request->failure_count; i++) {
-        struct gv_leg_failure *earlier = &request->failures[i];
+    for (uint32_t i = 0; i < request->failures.count; i++) {
+        struct gv_leg_failure *earlier = &request->failures.list[i];
         if (earlier->leg == latest->leg && earlier->kind == latest->kind &&
             earlier->worker != latest->worker) {
             discount(request, earlier);
@@ -107,22 +89,22 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
     }
     /* A failure is not counted when the same request has failed at this worker before, or when no
      * retry is left that could show whose fault it is. */
-    gv_leg_failure_remember_body(request);
-    bool is_known = gv_breakers_know_failure(breakers, leg->worker, request->body_fingerprint,
-                                             gv_request_now_ms(request));
+    gv_request_body_remember(request);
+    bool is_known = gv_breakers_know_failure(
+        breakers, leg->worker, request->failures.body_fingerprint, gv_request_now_ms(request));
     bool can_retry = gv_budget_left(&request->proxy->budget) > 0;
     latest.is_counted = !discount_alike(request, &latest) && !is_known && can_retry;
     gv_leg_report(request, leg, latest.is_counted ? GV_BREAKER_FAILED : GV_BREAKER_NEUTRAL);
-    if (request->failure_count < GV_REQUEST_FAILURES_MAX) {
-        request->failures[request->failure_count++] = latest;
+    if (request->failures.count < GV_REQUEST_FAILURES_MAX) {
+        request->failures.list[request->failures.count++] = latest;
     }
 }
 
 void gv_leg_failure_revise(struct gv_request *request, uint32_t i)
 {
     struct gv_breakers *breakers = request->proxy->shared->breakers;
-    for (uint32_t at = 0; at < request->failure_count; at++) {
-        struct gv_leg_failure *failure = &request->failures[at];
+    for (uint32_t at = 0; at < request->failures.count; at++) {
+        struct gv_leg_failure *failure = &request->failures.list[at];
         const struct gv_endpoint *endpoint =
             gv_endpoint_find(request->proxy->endpoints, failure->worker);
         if (failure->leg == i && !failure->is_counted &&
@@ -137,7 +119,9 @@ void gv_leg_failure_revise(struct gv_request *request, uint32_t i)
     }
 }
 
-void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effects *effects)
+/* Report effects->failed_leg to the breakers (also of the other ranks, when the engine failed), to
+ * health checks and to the log, and exclude its worker from further attempts. */
+static void note_failure(struct gv_request *request, const struct gv_retry_effects *effects)
 {
     struct gv_leg *leg = &request->legs[effects->failed_leg];
     gv_leg_failure_report(request, (uint32_t)effects->failed_leg, effects->cause);
@@ -145,7 +129,7 @@ void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effe
                                  ? leg->endpoint->engine /* all its ranks */
                                  : gv_leg_exclusion(request, leg, effects->cause));
     if (effects->is_throttled) {
-        request->throttled_worker = leg->worker;
+        request->failures.throttled_worker = leg->worker;
     }
     if (effects->cause == GV_CAUSE_CONNECT || effects->cause == GV_CAUSE_TLS) {
         gv_leg_report_ranks(request, leg);
@@ -157,7 +141,7 @@ void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effe
     bool is_explained = effects->cause == GV_CAUSE_TLS || effects->cause == GV_CAUSE_BAD ||
                         effects->cause == GV_CAUSE_CONNECT || effects->cause == GV_CAUSE_TIMEOUT;
     const char *why = is_explained ? leg->endpoint->trouble : "";
-    if (!request->panics) {
+    if (!request->failures.has_panicked) {
         bool is_known = effects->cause == GV_CAUSE_BAD && why[0] != '\0';
         gv_request_set_detail(request, "worker %s: %s", leg->endpoint->id,
                               is_known ? why : gv_cause_name(effects->cause));
@@ -168,4 +152,46 @@ void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effe
            GV_UINT("attempt", request->retry.attempt),
            GV_FLAG("retry", effects->retry || effects->buffer || effects->back_off),
            GV_STR("request_id", request->client->request_id));
+}
+
+void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effects *effects)
+{
+    struct gv_buffered_response *buffered = &request->failures.buffered;
+    if (effects->failed_leg >= 0) {
+        note_failure(request, effects);
+    }
+    if (effects->retry) {
+        if (!request->retry.has_begun) {
+            (void)gv_budget_spend(&request->proxy->budget);
+        }
+        gv_access_retry(&request->proxy->access, effects->cause);
+    }
+    if (effects->readmit) {
+        gv_legs_readmit(request, request->failures.throttled_worker);
+    }
+    if (effects->buffer &&
+        gv_buffered_response_head(buffered, &request->legs[request->retry.buffer_leg].answer) !=
+            GV_OK) {
+        gv_buffered_response_drop(buffered); /* it counts as too large */
+    }
+    for (uint32_t i = 0; i < request->leg_room; i++) {
+        if (!effects->cancel[i]) {
+            continue;
+        }
+        if (effects->failed_leg >= 0 && effects->failed_leg != (int32_t)i) {
+            /* It is cancelled because the other leg has failed. */
+            gv_leg_report(request, &request->legs[i], GV_BREAKER_NEUTRAL);
+        }
+        gv_leg_release(request, &request->legs[i]);
+    }
+}
+
+enum gv_problem gv_leg_failure_problem(const struct gv_request *request, enum gv_problem problem)
+{
+    bool is_upstream =
+        problem == GV_PROBLEM_UPSTREAM_CONNECT || problem == GV_PROBLEM_UPSTREAM_CLOSED ||
+        problem == GV_PROBLEM_UPSTREAM_TIMEOUT || problem == GV_PROBLEM_PREFILL_FAILED;
+    return request->failures.has_panicked && is_upstream
+               ? gv_plan_problem(&request->plan, GV_PICK_NO_WORKER)
+               : problem;
 }

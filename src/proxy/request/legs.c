@@ -1,12 +1,8 @@
 /* legs.c - see legs.h. */
 #include "proxy/request/legs.h"
 
-#include "proxy/pd/handover.h"
-
 #include "proxy/request/abort.h"
-#include "proxy/request/forwarded_head.h"
-#include "proxy/request/request_body.h"
-#include "proxy/request/upload.h"
+#include "proxy/request/sending.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
 
@@ -58,12 +54,14 @@ void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg)
 
 /* ---- progress and release ---- */
 
-void gv_leg_first_byte(struct gv_request *request, struct gv_leg *leg)
+void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg)
 {
+    gv_activity_serve(request->proxy->shared->activity, leg->endpoint->engine,
+                      gv_request_now_ms(request));
     if (leg->reservation.has_load && leg->first_byte_us == 0) {
         leg->first_byte_us = gv_clock_us() - leg->upstream.sent_us;
+        gv_placement_first_output(&request->proxy->placement, &leg->reservation);
     }
-    gv_placement_first_output(&request->proxy->placement, &leg->reservation);
 }
 
 /*
@@ -142,9 +140,9 @@ static struct gv_placement_query query_of(struct gv_request *request, uint32_t l
         .random = gv_prng_next(&request->proxy->prng),
         .now_ms = gv_request_now_ms(request),
         .wall_ms = gv_clock_wall_ms(),
-        .has_panicked = request->panics,
-        .excluded = request->excluded,
-        .excluded_count = request->excluded_count,
+        .has_panicked = request->failures.has_panicked,
+        .excluded = request->failures.excluded,
+        .excluded_count = request->failures.excluded_count,
         .allows = request->retry.has_begun ? can_continue : NULL,
         .owner = request,
     };
@@ -178,23 +176,24 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
     const struct gv_placement *placement = &request->proxy->placement;
     const struct gv_registry_view *view = gv_proxy_view(request->proxy);
     uint32_t excluded[GV_REQUEST_EXCLUDED_MAX + 1];
-    for (uint32_t i = 0; i < request->excluded_count; i++) {
-        excluded[i] = request->excluded[i];
+    for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
+        excluded[i] = request->failures.excluded[i];
     }
-    excluded[request->excluded_count] = but;
+    excluded[request->failures.excluded_count] = but;
     event->has_another = true;
     event->may_recover = may_repeat(request);
     for (uint32_t i = 0; i < request->plan.leg_count && event->may_recover; i++) {
         struct gv_placement_query query = query_of(request, i);
         query.excluded = excluded;
-        query.excluded_count = request->excluded_count + (but == GV_LEGS_NO_WORKER ? 0 : 1);
+        query.excluded_count =
+            request->failures.excluded_count + (but == GV_LEGS_NO_WORKER ? 0 : 1);
         bool has_another = gv_placement_has_another(placement, view, &query);
         event->has_another = event->has_another && has_another;
         event->may_recover = has_another || gv_placement_may_recover(placement, view, &query);
     }
     event->has_another = event->has_another && event->may_recover;
     event->budget_spent = gv_budget_left(&request->proxy->budget) == 0 ||
-                          request->excluded_count == GV_REQUEST_EXCLUDED_MAX;
+                          request->failures.excluded_count == GV_REQUEST_EXCLUDED_MAX;
     event->jitter = gv_prng_unit(&request->proxy->prng);
 }
 
@@ -209,24 +208,27 @@ uint32_t gv_leg_exclusion(const struct gv_request *request, const struct gv_leg 
 
 void gv_legs_exclude(struct gv_request *request, uint32_t index)
 {
-    for (uint32_t i = 0; i < request->excluded_count; i++) {
-        if (request->excluded[i] == index) {
+    for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
+        if (request->failures.excluded[i] == index) {
             return;
         }
     }
-    if (request->excluded == NULL) { /* without memory, a worker may be tried twice */
-        request->excluded = gv_mem_new(GV_MEM_REQUEST, GV_REQUEST_EXCLUDED_MAX * sizeof index);
+    if (request->failures.excluded == NULL) { /* without memory, a worker may be tried twice */
+        request->failures.excluded =
+            gv_mem_new(GV_MEM_REQUEST, GV_REQUEST_EXCLUDED_MAX * sizeof index);
     }
-    if (request->excluded != NULL && request->excluded_count < GV_REQUEST_EXCLUDED_MAX) {
-        request->excluded[request->excluded_count++] = index;
+    if (request->failures.excluded != NULL &&
+        request->failures.excluded_count < GV_REQUEST_EXCLUDED_MAX) {
+        request->failures.excluded[request->failures.excluded_count++] = index;
     }
 }
 
 void gv_legs_readmit(struct gv_request *request, uint32_t index)
 {
-    for (uint32_t i = 0; i < request->excluded_count; i++) {
-        if (request->excluded[i] == index) {
-            request->excluded[i] = request->excluded[--request->excluded_count];
+    for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
+        if (request->failures.excluded[i] == index) {
+            request->failures.excluded[i] =
+                request->failures.excluded[--request->failures.excluded_count];
             return;
         }
     }
@@ -253,7 +255,7 @@ static enum gv_problem pick_leg(struct gv_request *request, const struct gv_plac
                GV_STR("why", request->detail),
                GV_UINT("tried_per_second", proxy->shared->config->panic_per_second));
     }
-    request->panics = request->panics || leg->reservation.panics;
+    request->failures.has_panicked = request->failures.has_panicked || leg->reservation.panics;
     if (pick.result != GV_PICK_PLACED) {
         return gv_plan_problem(&request->plan, pick.result);
     }
@@ -269,25 +271,6 @@ static enum gv_problem pick_leg(struct gv_request *request, const struct gv_plac
     return err == GV_OK       ? GV_PROBLEM_NONE
            : err == GV_ENOMEM ? GV_PROBLEM_OVERLOADED
                               : GV_PROBLEM_UPSTREAM_CONNECT;
-}
-
-enum gv_err gv_legs_write(struct gv_request *request)
-{
-    uint32_t count = request->plan.leg_count;
-    const struct gv_worker *workers[GV_RETRY_LEGS_MAX] = {NULL};
-    for (uint32_t i = 0; i < count; i++) {
-        workers[i] = gv_registry_find_index(request->proxy->view, request->legs[i].worker);
-        if (workers[i] == NULL) {
-            return GV_ECLOSED;
-        }
-    }
-    bool is_sequential = gv_handover_is_sequential(request);
-    gv_forwarded_head_begin(request);
-    enum gv_err err = gv_request_body_make(request, workers, is_sequential);
-    for (uint32_t i = 0; i < (is_sequential ? 1 : count) && err == GV_OK; i++) {
-        err = gv_forwarded_head_write(request, &request->legs[i], workers[i]);
-    }
-    return err;
 }
 
 /* Policy passthrough uses the first worker only. Say so once when there are others. */
@@ -323,7 +306,7 @@ enum gv_problem gv_legs_choose(struct gv_request *request)
         query = query_of(request, i);
         problem = pick_leg(request, &query, &workers[i]);
     }
-    enum gv_err err = problem == GV_PROBLEM_NONE ? gv_legs_write(request) : GV_OK;
+    enum gv_err err = problem == GV_PROBLEM_NONE ? gv_sending_write(request) : GV_OK;
     if (err != GV_OK) {
         problem = err == GV_ENOMEM ? GV_PROBLEM_OVERLOADED : GV_PROBLEM_BAD_FIELD;
     }
@@ -339,70 +322,4 @@ enum gv_problem gv_legs_choose(struct gv_request *request)
         warn_of_idle_workers(proxy, plan->legs[i].pool, &reservation->decision);
     }
     return problem;
-}
-
-/* ---- sending ---- */
-
-static struct gv_upstream_limits limits_of(const struct gv_request *request, uint32_t i)
-{
-    const struct gv_config *config = request->proxy->shared->config;
-    uint64_t leg_ms = 0; /* the first-byte timeout of this leg; 0: the common one */
-    if (request->plan.leg_count == 2) {
-        leg_ms = i == GV_LEG_PREFILL ? config->prefill_first_byte_ms : config->decode_first_byte_ms;
-    }
-    return (struct gv_upstream_limits){
-        .connect_ms = config->connect_timeout_ms,
-        .first_byte_ms = leg_ms > 0 ? leg_ms : config->first_byte_timeout_ms,
-        .idle_ms = config->stream_idle_timeout_ms,
-    };
-}
-
-static bool start_leg(struct gv_request *request, uint32_t i,
-                      const struct gv_upstream_events *events)
-{
-    struct gv_leg *leg = &request->legs[i];
-    struct gv_upstream_request sent = {
-        .head = gv_buf_slice(&leg->head),
-        .body = leg->body,
-        .head_only = request->client->head.method == GV_METHOD_HEAD,
-        .is_open = request->upload.is_open,
-        .on_drained = gv_upload_drained,
-    };
-    enum gv_err err = gv_upstream_start(&leg->upstream, leg->endpoint, sent, limits_of(request, i),
-                                        events, request, i);
-    if (err == GV_EFULL || err == GV_ENOMEM) {
-        gv_leg_report(request, leg, GV_BREAKER_NEUTRAL); /* the router lacks resources */
-    } else if (err != GV_OK) {
-        leg->cause = GV_CAUSE_CONNECT;
-    }
-    return err == GV_OK;
-}
-
-bool gv_legs_start(struct gv_request *request, const struct gv_upstream_events *events,
-                   uint32_t *broken)
-{
-    uint32_t count = gv_handover_is_sequential(request) ? 1 : request->plan.leg_count;
-    for (uint32_t i = 0; i < count; i++) {
-        if (!start_leg(request, i, events)) {
-            *broken = i;
-            return false;
-        }
-    }
-    return true;
-}
-
-bool gv_legs_start_decode(struct gv_request *request, struct gv_slice answer,
-                          const struct gv_upstream_events *events)
-{
-    struct gv_leg *leg = &request->legs[GV_LEG_DECODE];
-    const struct gv_worker *worker =
-        gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
-    if (worker == NULL) {
-        return false; /* removed from the registry while prefill was computing */
-    }
-    enum gv_err err = gv_request_body_make_decode(request, answer);
-    if (err == GV_OK) {
-        err = gv_forwarded_head_write(request, leg, worker);
-    }
-    return err == GV_OK && start_leg(request, GV_LEG_DECODE, events);
 }

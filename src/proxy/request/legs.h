@@ -1,10 +1,7 @@
 /*
- * legs.h - the legs of a request: choose their workers, send them, and release what they hold.
- *
- * request.c decides when, this file carries it out. What a leg takes (a place in the load table, an
- * admission by a circuit breaker) is given back exactly once, by gv_leg_release().
- *
- * Who may call: the files of src/proxy/request/, and the responses that request.c sends.
+ * legs.h - the proxy's side of placement (routing/placement.h): picks the workers of a request's
+ * legs, finds out whether others are left, and logs what their breakers do. What a leg holds is
+ * given back exactly once, by gv_leg_release(). One thread.
  */
 #ifndef GV_PROXY_LEGS_H
 #define GV_PROXY_LEGS_H
@@ -22,8 +19,8 @@ enum gv_breaker_outcome gv_leg_outcome(uint16_t status);
  * that was done when the request was sent. */
 void gv_leg_on_success(struct gv_request *request, uint32_t i);
 
-/** The first body byte has arrived, so the worker has computed the prompt: reduce its load. */
-void gv_leg_first_byte(struct gv_request *request, struct gv_leg *leg);
+/** The worker has sent a part of its answer, or the end. With the first, its load is reduced. */
+void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg);
 
 /** End the leg if it still runs, and give back what it holds. Harmless when repeated. */
 void gv_leg_release(struct gv_request *request, struct gv_leg *leg);
@@ -56,24 +53,5 @@ void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg);
  * counted.
  */
 enum gv_problem gv_legs_choose(struct gv_request *request);
-
-/** Write the requests to the chosen workers again, because request->body has changed.
- * Errors: GV_ECLOSED a worker was removed; GV_EINVAL, GV_ENOMEM, GV_ETOOBIG. */
-GV_MUST_USE enum gv_err gv_legs_write(struct gv_request *request);
-
-/** Prefill has answered `answer`: send the request to decode. false: it could not be sent. */
-bool gv_legs_start_decode(struct gv_request *request, struct gv_slice answer,
-                          const struct gv_upstream_events *events);
-
-/** Send the requests to the chosen workers; of sequential legs only the first. false: leg `*broken`
- * could not be sent; those before it were. */
-bool gv_legs_start(struct gv_request *request, const struct gv_upstream_events *events,
-                   uint32_t *broken);
-
-/* ---- request.c ---- */
-
-/** Pass `event` to the retry state machine and carry out the effects. `first` are the body bytes
- * that came with it. Does nothing once the request has ended. */
-void gv_request_run(struct gv_request *request, struct gv_retry_event event, struct gv_slice first);
 
 #endif

@@ -8,9 +8,8 @@
 #include "grapevine/http/form.h"
 #include "grapevine/net/work_queue.h"
 #include "proxy/pd/handover.h"
-#include "proxy/request/free_list.h"
-#include "proxy/request/leg_failure.h"
-#include "proxy/request/stored_response.h"
+#include "proxy/request/gate.h"
+#include "proxy/request/request_body.h"
 #include <stdio.h>
 
 /* What one reading needs, and its result. */
@@ -22,7 +21,7 @@ struct reading {
     enum gv_api api;
     enum gv_steering steering;
     struct gv_buf *body;
-    struct gv_buf *pair_members; /* see struct gv_request */
+    struct gv_buf *pair_members; /* see struct gv_handover; NULL: leave them in the body */
     struct gv_prompt *prompt;
     struct gv_plan *plan; /* set when the result is GV_PROBLEM_NONE */
     char *detail;         /* GV_PROMPT_DETAIL_BYTES, for the client; "" without */
@@ -39,7 +38,7 @@ static enum gv_problem problem_of(enum gv_err err, enum gv_problem problem)
  * taken out of it. */
 static enum gv_problem split_for_pair(const struct reading *reading)
 {
-    if (reading->plan->leg_count < 2 ||
+    if (reading->pair_members == NULL || reading->plan->leg_count < 2 ||
         !gv_pair_is_sequential(reading->shared->config->pd_protocol)) {
         return GV_PROBLEM_NONE;
     }
@@ -94,20 +93,17 @@ static void finish(struct gv_request *request, enum gv_problem problem, const ch
                    struct gv_buf *members)
 {
     if (problem == GV_PROBLEM_NONE && request->plan.leg_count == 2 &&
-        (gv_free_list_reserve_legs(request, 2) != GV_OK ||
+        (gv_request_reserve_legs(request, 2) != GV_OK ||
          gv_handover_new(request, members) != GV_OK)) {
         gv_buf_deinit(members);
-        gv_plan_deinit(&request->plan);
         problem = GV_PROBLEM_OVERLOADED;
     }
+    request->reading.problem = problem;
     if (problem != GV_PROBLEM_NONE) {
-        request->plan.leg_count = 0;
-        gv_request_set_detail(request, "%s", detail);
-        gv_request_planned(request, problem);
-        return;
+        gv_planning_drop(request);
     }
-    if (!gv_stored_response_find(request)) {
-        gv_request_planned(request, GV_PROBLEM_NONE);
+    if (problem != GV_PROBLEM_NONE && request->reading.early_shared == NULL) {
+        gv_request_set_detail(request, "%s", detail);
     }
 }
 
@@ -124,6 +120,8 @@ struct gv_planning {
     enum gv_steering steering;
     enum gv_problem problem;
     struct gv_prompt prompt;
+    bool is_early;
+    gv_request_fn on_read;
     struct gv_plan plan;
     uint64_t body_fingerprint;
     char detail[GV_PROMPT_DETAIL_BYTES];
@@ -147,13 +145,13 @@ static void run(void *owner)
                               .api = planning->api,
                               .steering = planning->steering,
                               .body = &planning->body,
-                              .pair_members = &planning->pair_members,
+                              .pair_members = planning->is_early ? NULL : &planning->pair_members,
                               .prompt = &planning->prompt,
                               .plan = &planning->plan,
                               .detail = planning->detail};
     planning->problem = read_body(&reading);
     planning->body_fingerprint =
-        gv_leg_failure_fingerprint(shared->secret, gv_buf_slice(&planning->body));
+        gv_request_body_fingerprint(shared->secret, gv_buf_slice(&planning->body));
     gv_buf_deinit(&text);
     gv_prompt_reader_free(reader);
 }
@@ -167,12 +165,13 @@ static void on_done(void *owner)
     proxy->planning_count -= 1;
     gv_registry_release(proxy->shared->registry, planning->view);
     if (request != NULL) {
-        request->planning = NULL;
+        request->reading.job = NULL;
         request->body = planning->body;
         request->prompt = planning->prompt;
         request->plan = planning->plan;
-        request->body_fingerprint = planning->body_fingerprint;
+        request->failures.body_fingerprint = planning->body_fingerprint;
         finish(request, problem, planning->detail, &planning->pair_members);
+        planning->on_read(request);
     } else {
         if (problem == GV_PROBLEM_NONE) {
             gv_plan_deinit(&planning->plan);
@@ -184,7 +183,7 @@ static void on_done(void *owner)
 }
 
 /* false: memory is short, and nothing has changed. */
-static bool start_elsewhere(struct gv_request *request)
+static bool start_elsewhere(struct gv_request *request, gv_request_fn on_read)
 {
     struct gv_proxy *proxy = request->proxy;
     struct gv_planning *planning = gv_mem_new(GV_MEM_REQUEST, sizeof *planning);
@@ -194,6 +193,8 @@ static bool start_elsewhere(struct gv_request *request)
     planning->proxy = proxy;
     planning->shared = proxy->shared;
     planning->request = request;
+    planning->on_read = on_read;
+    planning->is_early = request->reading.early_shared != NULL;
     planning->api = request->client->api;
     planning->steering = request->client->steering;
     planning->body = request->body;
@@ -205,7 +206,7 @@ static bool start_elsewhere(struct gv_request *request)
         return false;
     }
     gv_buf_init(&request->body, request->body.kind, request->body.max_bytes);
-    request->planning = planning;
+    request->reading.job = planning;
     proxy->planning_count += 1;
     return true;
 }
@@ -251,21 +252,15 @@ static enum gv_problem plan_without_prompt(struct gv_request *request)
     }
     enum gv_err err = gv_plan_make(&request->plan, shared, gv_proxy_view(request->proxy),
                                    request->client->api, &prompt, body, &problem);
+    if (err == GV_OK && request->upload.is_open) { /* the body moves as it grows */
+        err = gv_plan_own_model(&request->plan);
+    }
     return err == GV_OK ? GV_PROBLEM_NONE : problem_of(err, problem);
 }
 
-void gv_planning_start(struct gv_request *request)
+static void read_here(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
-    /* Pairs may have been added while the body arrived. */
-    request->client->steering = gv_request_head_steering(request->client);
-    if (!is_json(request)) {
-        finish(request, plan_without_prompt(request), "", NULL);
-        return;
-    }
-    if (!gv_effort_is_low(gv_buf_slice(&request->body)) && start_elsewhere(request)) {
-        return;
-    }
     char detail[GV_PROMPT_DETAIL_BYTES];
     struct gv_buf members;
     gv_buf_init(&members, GV_MEM_BUFFER, SIZE_MAX / 2);
@@ -276,7 +271,8 @@ void gv_planning_start(struct gv_request *request)
                               .api = request->client->api,
                               .steering = request->client->steering,
                               .body = &request->body,
-                              .pair_members = &members,
+                              .pair_members =
+                                  request->reading.early_shared == NULL ? &members : NULL,
                               .prompt = &request->prompt,
                               .plan = &request->plan,
                               .detail = detail};
@@ -287,11 +283,49 @@ void gv_planning_start(struct gv_request *request)
     finish(request, problem, detail, &members);
 }
 
-void gv_planning_cancel(struct gv_request *request)
+void gv_planning_start(struct gv_request *request, gv_request_fn on_read)
 {
-    if (request->planning != NULL) {
-        request->planning->request = NULL;
-        request->planning = NULL;
+    struct gv_reading *reading = &request->reading;
+    if (reading->early_shared != NULL) {
+        gv_planning_drop(request);
+        reading->early_shared = NULL;
+    } else if (!gv_gate_is_open(request)) {
+        reading->early_shared = request->proxy->shared;
+        reading->early_version = gv_proxy_view(request->proxy)->version;
     }
-    gv_stored_response_cancel(request);
+    /* Pairs may have been added while the body arrived. */
+    request->client->steering = gv_request_head_steering(request->client);
+    if (!is_json(request)) {
+        finish(request, plan_without_prompt(request), "", NULL);
+    } else if (gv_effort_is_low(gv_buf_slice(&request->body)) ||
+               !start_elsewhere(request, on_read)) {
+        read_here(request);
+    } else {
+        return;
+    }
+    on_read(request);
+}
+
+/* An early reading leaves the body whole, so that it can be read again. With the protocol of vLLM
+ * it must be, to take the members out. An error is reported only by a reading that counts. */
+bool gv_planning_is_outdated(struct gv_request *request)
+{
+    const struct gv_reading *reading = &request->reading;
+    return reading->early_shared != NULL &&
+           (reading->problem != GV_PROBLEM_NONE ||
+            reading->early_shared != request->proxy->shared ||
+            reading->early_version != gv_proxy_view(request->proxy)->version ||
+            gv_handover_is_sequential(request));
+}
+
+void gv_planning_drop(struct gv_request *request)
+{
+    if (request->reading.job != NULL) {
+        request->reading.job->request = NULL;
+        request->reading.job = NULL;
+    }
+    gv_handover_free(request->handover);
+    request->handover = NULL;
+    gv_plan_deinit(&request->plan);
+    request->plan.leg_count = 0;
 }

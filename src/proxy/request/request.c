@@ -1,159 +1,377 @@
 /*
- * request.c - runs one proxied request: passes events to the retry state machine (retry.h) and
- * carries out the effects.
+ * request.c - the phases of a request that is for a worker, in their order.
  *
- * Events come from the client, the upstreams (leg_events.c), a timer and the tick. All go through
- * gv_request_run(), which carries out effects in one place (apply()). When an effect fails at once
- * (no worker, no memory for a connection), that is the next event of the same loop, so there is no
- * recursion.
+ *     read ----> place ----> send ----> relay ----> finish
+ *                ^  |         |          |            ^
+ *                |  +- waits  |          |            |
+ *                +------------+----------+------------+
+ *                 a retry or a continuation      every path ends here
  *
- * What a request takes is given back exactly once: the load and the breaker's epoch of a leg in
- * gv_leg_release(), everything else in finish(). The memory of an ended request is reused only at
- * the end of the loop's turn, and until then every function here may be called with it: the state
- * machine ignores the events.
+ * This file says what happens when; the files that it calls say how, and none calls back except
+ * through a function that it was given. Whether a failure leads to another attempt is decided by
+ * the retry state machine (retry.h): run(), at the end, passes it an event and enters the phase
+ * that it names.
+ *
+ * One thread: the loop of the proxy. The memory of a request that has finished is reused only at
+ * the end of the loop's turn, and until then the state machine ignores its events.
  */
-#include "grapevine/base/assert.h"
-#include "grapevine/base/mem.h"
-#include "grapevine/http/date.h"
-#include "grapevine/http/writer.h"
-#include "grapevine/net/work_queue.h"
-#include "grapevine/proxy/admission.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
-#include "proxy/request/abort.h"
-#include "proxy/request/backoff.h"
+#include "proxy/request/body_memory.h"
 #include "proxy/request/broken_answer.h"
 #include "proxy/request/completion.h"
-#include "proxy/request/free_list.h"
+#include "proxy/request/gate.h"
 #include "proxy/request/leg_events.h"
 #include "proxy/request/leg_failure.h"
+#include "proxy/request/lifetime.h"
 #include "proxy/request/planning.h"
+#include "proxy/request/sending.h"
 #include "proxy/request/stored_response.h"
 #include "proxy/request/token_count.h"
-#include "proxy/request/upload.h"
-#include "proxy/telemetry/trace.h"
-#include <stdarg.h>
-#include <stdio.h>
+#include "proxy/request/waiting.h"
 
-void gv_request_set_detail(struct gv_request *request, const char *format, ...)
-{
-    char text[GV_PLACEMENT_DETAIL_BYTES];
-    va_list args;
-    va_start(args, format);
-    int len = vsnprintf(text, sizeof text, format, args);
-    va_end(args);
-    gv_mem_free(GV_MEM_REQUEST, request->detail);
-    request->detail = len > 0 ? gv_mem_copy_text(GV_MEM_REQUEST, text) : NULL;
-}
+static void wake(struct gv_request *request);
+static void place_first(struct gv_request *request);
+static bool send_legs(struct gv_request *request, struct gv_retry_event *failure);
+static void run_with(struct gv_request *request, struct gv_retry_event event,
+                     struct gv_slice first);
+
+static void on_head(void *owner, uint32_t i, const struct gv_head *head);
+static void on_body(void *owner, uint32_t i, struct gv_slice bytes);
+static void on_end(void *owner, uint32_t i);
+static void on_broke(void *owner, uint32_t i, enum gv_cause cause);
+static const struct gv_upstream_events relay_events = {on_head, on_body, on_end, on_broke};
 
 static void run(struct gv_request *request, struct gv_retry_event event)
 {
-    gv_request_run(request, event, (struct gv_slice){.data = NULL, .len = 0});
+    run_with(request, event, gv_slice_of(NULL, 0));
 }
 
-/* ---- the end ---- */
-
-/* Every request that gv_request_start() gets holds a permit, if admission is limited. */
-static void release_permit(struct gv_proxy *proxy)
+/* End a request that has no worker with an error; request->detail explains it. */
+static void refuse(struct gv_request *request, enum gv_problem problem)
 {
-    if (proxy->shared->admission != NULL) {
-        gv_admission_leave(proxy->shared->admission, gv_clock_us());
+    run(request, (struct gv_retry_event){.kind = GV_RETRY_NOT_PICKED, .problem = problem});
+}
+
+/* ---- read: the limits of the node judge the head, then the body becomes a plan ---- */
+
+/* false: the request was refused. Otherwise the gate is open, or wake() follows. */
+static bool ask_gate(struct gv_request *request)
+{
+    enum gv_problem problem = gv_gate_ask(request);
+    if (problem != GV_PROBLEM_NONE) {
+        refuse(request, problem);
+    }
+    return problem == GV_PROBLEM_NONE;
+}
+
+/* The body is read, or the gate has opened. The request goes on when both have happened. */
+static void on_read(struct gv_request *request)
+{
+    if (!gv_gate_is_open(request) || gv_planning_is_running(request)) {
+        return;
+    }
+    if (gv_planning_is_outdated(request)) {
+        gv_planning_start(request, on_read);
+    } else if (request->reading.problem != GV_PROBLEM_NONE) {
+        refuse(request, request->reading.problem);
+    } else if (!gv_stored_response_find(request, place_first)) {
+        place_first(request);
     }
 }
 
-/* Give back everything that the request holds. Its memory is left to the end of the turn. */
-static void finish(struct gv_request *request)
+void gv_request_start(struct gv_client *client)
 {
-    struct gv_proxy *proxy = request->proxy;
-    request->client->request = NULL;
-    gv_completion_record(request);
-    gv_backoff_end(request);
-    for (uint32_t i = 0; i < request->leg_room; i++) {
-        if (request->legs[i].endpoint != NULL) {
-            gv_leg_release(request, &request->legs[i]);
-        }
+    struct gv_request *request = gv_request_new(client, wake);
+    if (request == NULL) {
+        gv_client_answer(client, GV_PROBLEM_OVERLOADED, NULL);
+        gv_client_done(client, gv_client_must_close(client));
+    } else if (ask_gate(request)) {
+        gv_planning_start(request, on_read);
     }
-    for (uint32_t i = 0; i < request->leg_room; i++) {
-        gv_work_free_buf(proxy->loop, &request->legs[i].added);
+}
+
+/* ---- place: a worker for each leg ---- */
+
+/* Time has passed, or something has happened that the request may wait for; see waiting.h. */
+static void wake(struct gv_request *request)
+{
+    if (gv_gate_is_open(request)) {
+        run(request, gv_leg_events_tick(request));
+    } else if (ask_gate(request)) {
+        on_read(request);
     }
-    gv_mem_free(GV_MEM_REQUEST, request->trace);
-    request->trace = NULL;
-    gv_planning_cancel(request);
-    gv_continuation_drop(request, GV_CUT_NONE);
+}
+
+/* Begin an attempt. false: `*failure` says why it is not on its way. */
+static bool place(struct gv_request *request, struct gv_retry_event *failure)
+{
     gv_filters_reset(&request->filters);
-    gv_handover_free(request->handover);
-    request->handover = NULL;
-    if (request->planned) {
-        gv_plan_deinit(&request->plan);
+    gv_handover_reset(request);
+    enum gv_problem problem = gv_continuation_begin_attempt(request) == GV_OK
+                                  ? gv_legs_choose(request)
+                                  : GV_PROBLEM_OVERLOADED;
+    if (request->times.decided_us == 0) {
+        request->times.decided_us = gv_clock_us();
     }
-    gv_timer_close(request->timer);
-    gv_work_free_buf(proxy->loop, &request->body);
-    gv_buffered_response_drop(&request->buffered);
-    proxy->active_count -= 1;
-    if (request->holds_permit) {
-        release_permit(proxy);
+    if (problem != GV_PROBLEM_NONE) {
+        *failure = (struct gv_retry_event){.kind = GV_RETRY_NOT_PICKED, .problem = problem};
+        return false;
     }
-    gv_list_add(&proxy->ended, &request->link);
+    struct gv_retry_event picked = {.kind = GV_RETRY_PICKED, .leg_count = request->plan.leg_count};
+    struct gv_retry_effects none;
+    gv_retry_step(&request->retry, &picked, gv_request_now_ms(request), &none);
+    return send_legs(request, failure);
 }
 
-/* The answer cannot be completed. The client gets what has arrived of it. */
-static void cut(struct gv_request *request)
+static void place_first(struct gv_request *request)
 {
-    struct gv_slice rest = gv_continuation_rest(request);
-    request->outcome = GV_OUTCOME_CUT;
-    gv_continuation_cut(request);
-    if (rest.len > 0) {
-        gv_relay_body(request, rest);
+    struct gv_retry_event failure;
+    if (request->plan.is_unlisted) { /* an engine may have just loaded it */
+        gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
+    }
+    if (!place(request, &failure)) {
+        run(request, failure);
     }
 }
 
-/* When no unhealthy worker could answer either, the client is told that none is available. */
-static enum gv_problem problem_for_client(const struct gv_request *request, enum gv_problem problem)
+/* ---- send: the request, as its workers need it ---- */
+
+/* The worker that continues an answer has counted its tokens; see token_count.h for `err`. */
+static void on_counted(struct gv_request *request, enum gv_err err)
 {
-    bool is_upstream =
-        problem == GV_PROBLEM_UPSTREAM_CONNECT || problem == GV_PROBLEM_UPSTREAM_CLOSED ||
-        problem == GV_PROBLEM_UPSTREAM_TIMEOUT || problem == GV_PROBLEM_PREFILL_FAILED;
-    return request->panics && is_upstream ? gv_plan_problem(&request->plan, GV_PICK_NO_WORKER)
-                                          : problem;
+    uint32_t broken = request->retry.answer_leg;
+    if (err == GV_EREFUSED) {
+        run(request, (struct gv_retry_event){.kind = GV_RETRY_REFUSED});
+    } else if (err != GV_OK || !gv_sending_start(request, &relay_events, &broken)) {
+        run(request, gv_leg_events_not_sent(request, broken));
+    }
 }
 
-/* No retry is left: the client gets the error of a worker that was buffered before one. */
-static void send_buffered(struct gv_request *request)
+static bool send_legs(struct gv_request *request, struct gv_retry_event *failure)
 {
-    struct gv_buffered_response *buffered = &request->buffered;
-    struct gv_slice body = gv_buf_slice(&buffered->body);
-    gv_buffered_response_set_length(buffered, body.len);
-    if (gv_filters_open(&request->filters, request, &buffered->answer) == GV_OK &&
-        gv_filters_end(&request->filters, request, &body) == GV_FLOW_PASS) {
-        gv_relay_start(request, request->filters.head, false, body);
+    uint32_t broken = 0;
+    if (gv_token_count_start(request, on_counted) ||
+        gv_sending_start(request, &relay_events, &broken)) {
+        return true;
+    }
+    *failure = gv_leg_events_not_sent(request, broken);
+    return false;
+}
+
+/* vLLM: prefill's `answer` says where decode finds the KV cache. */
+static void send_decode(struct gv_request *request, struct gv_slice answer)
+{
+    if (!gv_sending_start_decode(request, answer, &relay_events)) {
+        run(request, gv_leg_events_not_sent(request, GV_LEG_DECODE));
+    }
+}
+
+/* The same with Mooncake. Without an `answer`, request->detail says why there is none. */
+static void on_mooncake(struct gv_request *request, struct gv_slice answer)
+{
+    if (answer.len > 0) {
+        send_decode(request, answer);
     } else {
+        run(request, (struct gv_retry_event){.kind = GV_RETRY_REFUSED,
+                                             .problem = GV_PROBLEM_PREFILL_FAILED});
+    }
+}
+
+/* ---- relay: the answer, through the filters to the client ---- */
+
+static bool is_relaying(const struct gv_request *request)
+{
+    return gv_retry_state(&request->retry) == GV_RETRY_RELAYING;
+}
+
+static void on_broke(void *owner, uint32_t i, enum gv_cause cause)
+{
+    run(owner, gv_leg_events_broke(owner, i, cause));
+}
+
+/* The worker still answers, but it should not: let another one continue, if that is possible now.
+ * true: it does, or the request has finished. */
+static bool move_answer(struct gv_request *request, enum gv_cause cause)
+{
+    if (!is_relaying(request)) {
+        return false;
+    }
+    run(request, gv_broken_answer_move(request, cause));
+    if (is_relaying(request) && cause != GV_CAUSE_DRAINED) {
+        gv_continuation_cut(request); /* the client gets the end that the worker has sent */
+    }
+    return !is_relaying(request);
+}
+
+/* Do what the filters ask for. The first bytes begin the response, or continue it after a break. */
+static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_slice bytes)
+{
+    uint32_t i = request->retry.answer_leg;
+    switch (flow) {
+    case GV_FLOW_PASS:
+        break;
+    case GV_FLOW_WAIT:
+        gv_upstream_pause(&request->legs[i].upstream);
+        return;
+    case GV_FLOW_BAD:
+        on_broke(request, i, GV_CAUSE_BAD);
+        return;
+    case GV_FLOW_NO_MEMORY:
+        gv_client_close(request->client); /* which ends the request */
+        return;
+    }
+    if (is_relaying(request)) {
+        gv_relay_body(request, bytes);
+    } else if (bytes.len > 0) {
+        run_with(request, (struct gv_retry_event){.kind = GV_RETRY_BODY, .leg = i}, bytes);
+    }
+    if (request->filters.has_end) {
+        run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i});
+    }
+}
+
+static void filter_body(struct gv_request *request, struct gv_slice bytes)
+{
+    enum gv_flow flow = gv_filters_data(&request->filters, request, &bytes);
+    pass_on(request, flow, bytes);
+}
+
+static void on_head(void *owner, uint32_t i, const struct gv_head *head)
+{
+    struct gv_request *request = owner;
+    const struct gv_leg *leg = &request->legs[i];
+    run(request, gv_leg_events_head(request, i, head));
+    bool is_answer = gv_retry_state(&request->retry) == GV_RETRY_WAITING && leg->has_head &&
+                     i == request->retry.answer_leg && !request->retry.is_buffering;
+    if (is_answer && gv_filters_open(&request->filters, request, &leg->answer) != GV_OK) {
         gv_client_close(request->client);
     }
 }
 
-/* Send the client what is left of its response, end the request, and let the client go on. */
-static void apply_end(struct gv_request *request, const struct gv_retry_effects *effects)
+/* An engine may say in its stream that it has failed. The client gets that only if no other worker
+ * continues the answer. */
+static void relay_body(struct gv_request *request, struct gv_slice bytes)
+{
+    size_t error_at = gv_broken_answer_find_error(request, bytes);
+    if (error_at != SIZE_MAX) {
+        if (error_at > 0) {
+            filter_body(request, gv_slice_of(bytes.data, error_at));
+            bytes = gv_slice_of(bytes.data + error_at, bytes.len - error_at);
+        }
+        bool is_over = gv_request_answer_leg(request)->upstream.phase != GV_UPSTREAM_ANSWERING;
+        if (is_over || move_answer(request, GV_CAUSE_CLOSED)) {
+            return;
+        }
+    }
+    filter_body(request, bytes);
+}
+
+static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
+{
+    struct gv_request *request = owner;
+    gv_leg_on_output(request, &request->legs[i]);
+    if (request->retry.is_buffering) {
+        if (!gv_buffered_response_add(&request->failures.buffered, bytes)) {
+            run(request, gv_leg_events_buffered(request, i, false));
+        }
+    } else if (i == request->retry.answer_leg) {
+        relay_body(request, bytes);
+    } else {
+        gv_handover_add(request->handover, bytes);
+    }
+}
+
+/* The response for the client is complete, but the answer in it may not be. */
+static void end_answer(struct gv_request *request, uint32_t i)
+{
+    struct gv_slice bytes = gv_slice_of(NULL, 0);
+    if (!is_relaying(request) && request->retry.has_begun) { /* it has continued nothing */
+        request->continuation.doubt = GV_CUT_REFUSED;
+        on_broke(request, i, GV_CAUSE_CLOSED);
+        return;
+    }
+    if (is_relaying(request) && !gv_continuation_has_end(request) &&
+        move_answer(request, GV_CAUSE_CLOSED)) {
+        return;
+    }
+    enum gv_flow flow = gv_filters_end(&request->filters, request, &bytes);
+    if (flow != GV_FLOW_BAD) {
+        gv_leg_release(request, &request->legs[i]);
+    }
+    pass_on(request, flow, bytes);
+}
+
+/* The response of prefill is complete: the answer of decode may go on, or decode is asked. */
+static void end_prefill(struct gv_request *request)
+{
+    struct gv_slice bytes = gv_slice_of(NULL, 0);
+    request->handover->is_complete = true;
+    if (request->filters.is_waiting) {
+        gv_upstream_resume(&request->legs[GV_LEG_DECODE].upstream, gv_request_now_ms(request));
+        enum gv_flow flow = gv_filters_resume(&request->filters, request, &bytes);
+        pass_on(request, flow, bytes);
+    } else if (!request->handover->is_sequential) {
+        return;
+    } else if (gv_handover_is_ready(request)) {
+        send_decode(request, gv_handover_answer(request->handover));
+    } else if (!gv_mooncake_ask(request, &request->handover->query, on_mooncake)) {
+        on_mooncake(request, bytes);
+    }
+}
+
+static void on_end(void *owner, uint32_t i)
+{
+    struct gv_request *request = owner;
+    struct gv_leg *leg = &request->legs[i];
+    gv_leg_on_output(request, leg);
+    if (request->retry.is_buffering) {
+        gv_leg_release(request, leg);
+        run(request, gv_leg_events_buffered(request, i, true));
+    } else if (i == request->retry.answer_leg) {
+        end_answer(request, i);
+    } else {
+        gv_leg_release(request, leg);
+        run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i});
+        end_prefill(request);
+    }
+}
+
+/* ---- finish: the rest of the response, the log, and all that the request holds ---- */
+
+static enum gv_outcome end_response(struct gv_request *request,
+                                    const struct gv_retry_effects *effects)
+{
+    if (effects->problem != GV_PROBLEM_NONE) {
+        request->problem = gv_leg_failure_problem(request, effects->problem);
+        gv_client_answer(request->client, request->problem, request->detail);
+        return GV_OUTCOME_PROBLEM;
+    }
+    if (effects->cut) { /* the client gets what has arrived */
+        gv_continuation_cut(request);
+        gv_relay_body(request, gv_continuation_rest(request));
+        return GV_OUTCOME_CUT;
+    }
+    if (effects->send_buffered) {
+        gv_relay_buffered(request, &request->failures.buffered);
+        return GV_OUTCOME_OK;
+    }
+    if (effects->finish) {
+        gv_relay_end(request);
+        return GV_OUTCOME_OK;
+    }
+    bool is_refused = request->problem != GV_PROBLEM_NONE; /* by gv_client_refuse() */
+    return is_refused ? GV_OUTCOME_PROBLEM : GV_OUTCOME_CLIENT_GONE;
+}
+
+static void finish(struct gv_request *request, const struct gv_retry_effects *effects)
 {
     struct gv_client *client = request->client;
-    bool close = gv_client_must_close(client);
-    bool is_refused = request->problem != GV_PROBLEM_NONE; /* see gv_client_refuse() */
-    request->outcome = is_refused ? GV_OUTCOME_PROBLEM : GV_OUTCOME_CLIENT_GONE;
-    if (effects->problem != GV_PROBLEM_NONE) {
-        request->problem = problem_for_client(request, effects->problem);
-        request->outcome = GV_OUTCOME_PROBLEM;
-        gv_client_answer(client, request->problem, request->detail);
-    } else if (effects->send_buffered) {
-        request->outcome = GV_OUTCOME_OK;
-        send_buffered(request);
-        close = request->relay.close;
-    } else if (effects->cut) {
-        cut(request);
-    } else if (effects->finish) {
-        request->outcome = GV_OUTCOME_OK;
-        close = request->relay.close;
-        gv_relay_end(request);
-    }
-    finish(request);
+    bool close = request->relay.started ? request->relay.close : gv_client_must_close(client);
+    enum gv_outcome outcome = end_response(request, effects);
+    client->request = NULL;
+    gv_completion_record(request, outcome);
+    gv_request_end(request);
     if (effects->cut && request->relay.framing == GV_WRITER_UNTIL_CLOSE) {
         gv_client_reset(client);
     } else if (effects->cut) {
@@ -163,184 +381,32 @@ static void apply_end(struct gv_request *request, const struct gv_retry_effects 
     }
 }
 
-/* ---- attempts ---- */
+/* ---- from phase to phase ---- */
 
-/* Choose workers and send them the request. false: all legs are on their way; true: `*next` says
- * what failed. */
-static bool start_attempt(struct gv_request *request, struct gv_retry_event *next)
+/* Pass `event` to the retry state machine, and do what it says. `first` are the body bytes that
+ * came with the event. An attempt that fails at once is the next event, so there is no recursion.
+ */
+static void run_with(struct gv_request *request, struct gv_retry_event event, struct gv_slice first)
 {
-    gv_filters_reset(&request->filters);
-    gv_handover_reset(request);
-    bool can_begin = true;
-    if (request->retry.has_begun) {
-        can_begin = gv_continuation_prepare(request) == GV_OK;
-    } else if (request->retry.attempt > 0) { /* forget the answer of the last attempt */
-        gv_continuation_drop(request, GV_CUT_NONE);
-    }
-    enum gv_problem problem = can_begin ? gv_legs_choose(request) : GV_PROBLEM_OVERLOADED;
-    if (request->decided_us == 0) {
-        request->decided_us = gv_clock_us();
-    }
-    if (problem != GV_PROBLEM_NONE) {
-        *next = (struct gv_retry_event){.kind = GV_RETRY_NOT_PICKED, .problem = problem};
-        return true;
-    }
-    struct gv_retry_event picked = {.kind = GV_RETRY_PICKED, .leg_count = request->plan.leg_count};
-    struct gv_retry_effects none;
-    gv_retry_step(&request->retry, &picked, gv_request_now_ms(request), &none);
-    uint32_t broken = 0;
-    if (gv_token_count_start(request) || gv_legs_start(request, &gv_leg_events, &broken)) {
-        return false;
-    }
-    *next = gv_leg_events_not_sent(request, broken);
-    return true;
-}
-
-/* ---- effects ---- */
-
-static void cancel_legs(struct gv_request *request, const struct gv_retry_effects *effects)
-{
-    for (uint32_t i = 0; i < request->leg_room; i++) {
-        if (!effects->cancel[i]) {
-            continue;
-        }
-        if (effects->failed_leg >= 0 && effects->failed_leg != (int32_t)i) {
-            /* It is cancelled because the other leg has failed. */
-            gv_leg_report(request, &request->legs[i], GV_BREAKER_NEUTRAL);
-        }
-        gv_leg_release(request, &request->legs[i]);
-    }
-}
-
-/* When did the first byte arrive? Where the bytes of a leg are passed on at once,
- * gv_leg_first_byte() has just taken the time. */
-static uint64_t first_byte_at(const struct gv_request *request,
-                              const struct gv_retry_effects *effects)
-{
-    const struct gv_leg *leg = &request->legs[effects->relay_leg];
-    bool is_unchanged = request->filters.head == &leg->answer;
-    return is_unchanged && leg->first_byte_us > 0 ? leg->upstream.sent_us + leg->first_byte_us
-                                                  : gv_clock_us();
-}
-
-static void apply_relay(struct gv_request *request, const struct gv_retry_effects *effects,
-                        struct gv_slice first)
-{
-    request->first_byte_us = first_byte_at(request, effects) - request->client->started_us;
-    gv_relay_start(request, request->filters.head, true, first);
-}
-
-/* Carry out the effects of one step. true: `*next` is the next event. */
-static bool apply(struct gv_request *request, const struct gv_retry_effects *effects,
-                  struct gv_slice first, struct gv_retry_event *next)
-{
-    if (effects->failed_leg >= 0) {
-        gv_leg_failure_apply(request, effects);
-    }
-    if (effects->retry) {
-        if (!request->retry.has_begun) {
-            (void)gv_budget_spend(&request->proxy->budget);
-        }
-        gv_access_retry(&request->proxy->access, effects->cause);
-    }
-    if (effects->buffer &&
-        gv_buffered_response_head(&request->buffered,
-                                  &request->legs[request->retry.buffer_leg].answer) != GV_OK) {
-        gv_buffered_response_drop(&request->buffered); /* buffer_body() or on_end() reports it */
-    }
-    cancel_legs(request, effects);
-    if (effects->back_off) {
-        gv_backoff_begin(request);
-    } else if (effects->pick) {
-        gv_backoff_end(request);
-    }
-    if (effects->readmit) {
-        gv_legs_readmit(request, request->throttled_worker);
-    }
-    if (effects->relay) {
-        apply_relay(request, effects, first);
-    } else if (effects->resume) {
-        gv_continuation_resumed(request);
-        gv_relay_body(request, first);
-    }
-    if (effects->ended) {
-        apply_end(request, effects);
-        return false;
-    }
-    return effects->pick && start_attempt(request, next);
-}
-
-void gv_request_run(struct gv_request *request, struct gv_retry_event event, struct gv_slice first)
-{
-    bool more = true;
-    while (more) {
-        struct gv_retry_effects effects;
+    struct gv_retry_effects effects;
+    do {
         gv_retry_step(&request->retry, &event, gv_request_now_ms(request), &effects);
-        more = apply(request, &effects, first, &event);
-    }
-}
-
-/* ---- events of the client ---- */
-
-static struct gv_request *new_request(struct gv_client *client)
-{
-    struct gv_proxy *proxy = client->proxy;
-    const struct gv_config *config = proxy->shared->config;
-    struct gv_request *request = gv_free_list_take(proxy);
-    if (request == NULL) {
-        return NULL;
-    }
-    gv_list_init(&request->link);
-    request->client = client;
-    request->proxy = proxy;
-    request->body = client->body; /* moved */
-    gv_buf_init(&client->body, GV_MEM_BUFFER, request->body.max_bytes);
-    gv_upload_begin(request);
-    gv_buffered_response_init(&request->buffered);
-    uint32_t attempts = config->disable_retries ? 1 : config->retry_max;
-    struct gv_retry_limits limits = {
-        .max_attempts = attempts < 1 ? 1 : attempts,
-        .initial_backoff_ms = config->retry_initial_backoff_ms,
-        .max_backoff_ms = config->retry_max_backoff_ms,
-        .backoff_multiplier = config->retry_backoff_multiplier,
-        .jitter_factor = config->retry_jitter_factor,
-        .total_ms = config->request_timeout_ms,
-    };
-    gv_retry_init(&request->retry, limits, gv_loop_now_ms(proxy->loop), ++proxy->serial);
-    proxy->active_count += 1;
-    client->request = request;
-    return request;
-}
-
-void gv_request_start(struct gv_client *client)
-{
-    struct gv_request *request = new_request(client);
-    if (request == NULL) {
-        release_permit(client->proxy);
-        gv_client_answer(client, GV_PROBLEM_OVERLOADED, NULL);
-        gv_client_done(client, gv_client_must_close(client));
-        return;
-    }
-    request->holds_permit = request->proxy->shared->admission != NULL;
-    request->admitted_us = request->holds_permit ? gv_clock_us() : client->started_us;
-    gv_trace_begin(request);
-    gv_budget_earn(&request->proxy->budget);
-    gv_planning_start(request);
-}
-
-void gv_request_planned(struct gv_request *request, enum gv_problem problem)
-{
-    struct gv_retry_event event;
-    request->planned = problem == GV_PROBLEM_NONE;
-    if (request->planned && request->plan.is_unlisted) { /* an engine may have just loaded it */
-        gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
-    }
-    if (problem != GV_PROBLEM_NONE) {
-        event = (struct gv_retry_event){.kind = GV_RETRY_NOT_PICKED, .problem = problem};
-    } else if (!start_attempt(request, &event)) {
-        return;
-    }
-    run(request, event);
+        gv_leg_failure_apply(request, &effects);
+        if (effects.back_off) {
+            gv_wait_for_worker(request, request->retry.wake_at_ms);
+        } else if (effects.pick) {
+            gv_wait_end(request);
+        }
+        if (effects.relay) {
+            gv_relay_start(request, first);
+        } else if (effects.resume) {
+            gv_continuation_resumed(request);
+            gv_relay_body(request, first);
+        }
+        if (effects.ended) {
+            finish(request, &effects);
+        }
+    } while (effects.pick && !place(request, &event));
 }
 
 void gv_request_client_gone(struct gv_request *request)
@@ -348,72 +414,23 @@ void gv_request_client_gone(struct gv_request *request)
     run(request, (struct gv_retry_event){.kind = GV_RETRY_CLIENT_GONE});
 }
 
-/* ---- the tick ---- */
-
-/* Was the leg sent to an unhealthy worker whose engine has sent nothing at all since? */
-static bool is_tried_in_vain(const struct gv_request *request, const struct gv_leg *leg,
-                             uint64_t now_ms)
-{
-    const struct gv_proxy_shared *shared = request->proxy->shared;
-    uint64_t limit_ms = shared->config->worker_silence_ms;
-    return leg->reservation.panics && limit_ms > 0 && leg->upstream.phase == GV_UPSTREAM_WAITING &&
-           now_ms >= leg->upstream.since_ms + limit_ms &&
-           gv_activity_heard_at(shared->activity, leg->endpoint->engine) <= leg->upstream.since_ms;
-}
-
-/* Tell the activity table which engines owe this request a first byte, and leave one that has gone
- * silent. */
-static void check_silence(struct gv_request *request, uint64_t now_ms)
-{
-    struct gv_activity *activity = request->proxy->shared->activity;
-    if (request->upload.is_open) {
-        gv_upload_drained(request);
-        return; /* the engine waits for the client */
-    }
-    for (uint32_t i = 0; i < request->plan.leg_count; i++) {
-        struct gv_leg *leg = &request->legs[i];
-        if (leg->upstream.phase != GV_UPSTREAM_CONNECTING &&
-            leg->upstream.phase != GV_UPSTREAM_WAITING) {
-            continue;
-        }
-        gv_activity_await(activity, leg->endpoint->engine, now_ms);
-        if (is_tried_in_vain(request, leg, now_ms)) {
-            gv_upstream_cancel(&leg->upstream);
-            gv_leg_events_broke(request, i, GV_CAUSE_TIMEOUT);
-            return;
-        }
-        if (gv_activity_is_silent(activity, leg->endpoint->engine)) {
-            struct gv_retry_event event = {.kind = GV_RETRY_SILENT, .leg = i};
-            gv_legs_find_alternatives(request, leg->endpoint->engine, &event);
-            run(request, event);
-            return;
-        }
-    }
-}
-
 void gv_request_tick(struct gv_request *request, uint64_t now_ms)
 {
-    uint64_t idle_ms = request->proxy->shared->config->stream_idle_timeout_ms;
-    if (request->relay.stalled_since_ms > 0 && idle_ms > 0 &&
-        now_ms >= request->relay.stalled_since_ms + idle_ms) {
+    struct gv_retry_event silence;
+    if (gv_relay_is_stalled(request, now_ms)) {
         gv_client_close(request->client);
         return;
     }
-    for (uint32_t i = 0; i < request->plan.leg_count; i++) {
+    for (uint32_t i = 0; i < request->retry.leg_count; i++) {
         gv_upstream_tick(&request->legs[i].upstream, now_ms);
     }
-    check_silence(request, now_ms);
+    if (gv_leg_events_find_silence(request, now_ms, &silence)) {
+        run(request, silence);
+    }
     gv_token_count_tick(request, now_ms);
-    gv_broken_answer_tick(request);
-    if (gv_continuation_must_move(request, now_ms) &&
-        !gv_broken_answer_move(request, GV_CAUSE_DRAINED)) {
+    gv_body_memory_tick(request);
+    if (gv_continuation_must_move(request, now_ms) && !move_answer(request, GV_CAUSE_DRAINED)) {
         gv_continuation_stay(request, now_ms);
     }
-    struct gv_retry_event event = {.kind = GV_RETRY_TICK};
-    if (request->retry.is_buffering) {
-        gv_legs_find_alternatives(request, request->legs[request->retry.buffer_leg].worker, &event);
-    } else if (gv_retry_state(&request->retry) == GV_RETRY_BACKOFF) {
-        gv_legs_find_alternatives(request, GV_LEGS_NO_WORKER, &event);
-    }
-    run(request, event);
+    wake(request);
 }

@@ -65,13 +65,13 @@ static void add_rid(struct gv_request *request, struct gv_leg *leg, struct addit
     if (has_id || request->prompt.several_answers) {
         return;
     }
-    if (request->own_rid[0] == '\0') {
+    if (request->ids.rid[0] == '\0') {
         uint64_t random[2];
         gv_random_bytes(random, sizeof random);
-        snprintf(request->own_rid, sizeof request->own_rid, "\"gv-%016" PRIx64 "%016" PRIx64 "\"",
+        snprintf(request->ids.rid, sizeof request->ids.rid, "\"gv-%016" PRIx64 "%016" PRIx64 "\"",
                  random[0], random[1]);
     }
-    leg->rid = gv_slice_text(request->own_rid);
+    leg->rid = gv_slice_text(request->ids.rid);
     add(additions, "rid", leg->rid);
 }
 
@@ -208,7 +208,7 @@ static enum gv_err make_prefill(struct gv_request *request)
 enum gv_err gv_request_body_make(struct gv_request *request, const struct gv_worker *const *workers,
                                  bool in_turn)
 {
-    request->own_rid[0] = '\0'; /* every attempt has an id of its own */
+    request->ids.rid[0] = '\0'; /* every attempt has an id of its own */
     for (uint32_t i = 0; i < request->leg_room; i++) {
         request->legs[i].rid = gv_slice_of(NULL, 0);
         request->legs[i].front = gv_slice_of(NULL, 0);
@@ -233,4 +233,24 @@ enum gv_err gv_request_body_make_decode(struct gv_request *request, struct gv_sl
     enum gv_err err =
         gv_pair_decode_body(gv_buf_slice(&request->handover->members), answer, &leg->added);
     return err == GV_OK ? put_in_front(request, leg, &leg->added) : err;
+}
+
+/* ---- telling bodies apart ---- */
+
+uint64_t gv_request_body_fingerprint(const struct gv_fingerprint_secret *secret,
+                                     struct gv_slice body)
+{
+    uint32_t block_bytes = body.len < UINT32_MAX ? (uint32_t)body.len : UINT32_MAX;
+    block_bytes = block_bytes < 16 ? 16 : block_bytes; /* one block for the whole body */
+    uint64_t fingerprint = 0;
+    (void)gv_fingerprint_chain(secret, "", body, block_bytes, &fingerprint, 1);
+    return fingerprint;
+}
+
+void gv_request_body_remember(struct gv_request *request)
+{
+    if (request->failures.body_fingerprint == 0) {
+        request->failures.body_fingerprint = gv_request_body_fingerprint(
+            request->proxy->shared->secret, gv_buf_slice(&request->body));
+    }
 }

@@ -6,7 +6,7 @@
  * in the fields that its kind understands. Where fields are added anyway, or --abort-requests is
  * set, an engine that can abort by request id also gets one, unless the client has set it.
  *
- * Who may call: legs.c, request.c.
+ * One thread.
  */
 #ifndef GV_PROXY_REQUEST_BODY_H
 #define GV_PROXY_REQUEST_BODY_H
@@ -25,5 +25,12 @@ GV_MUST_USE enum gv_err gv_request_body_make(struct gv_request *request,
 /** Set the body of the decode leg, once prefill has answered `answer`. Errors: the same. */
 GV_MUST_USE enum gv_err gv_request_body_make_decode(struct gv_request *request,
                                                     struct gv_slice answer);
+
+/** Equal bodies have equal fingerprints. Any thread. */
+uint64_t gv_request_body_fingerprint(const struct gv_fingerprint_secret *secret,
+                                     struct gv_slice body);
+
+/** Compute the fingerprint of request->body, if that was not done, before the body changes. */
+void gv_request_body_remember(struct gv_request *request);
 
 #endif

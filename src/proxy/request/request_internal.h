@@ -2,9 +2,9 @@
  * request_internal.h - a proxied request and its legs, as the files of src/proxy/request/ share
  * them.
  *
- * request.c owns the request and decides when something happens; the other files carry out one part
- * each. A leg is the upstream attempt of one request at one worker; a prefill/decode request has
- * two. One thread: the loop of the proxy.
+ * request.c says when something happens; the other files carry out one part each. A leg is the
+ * attempt of one request at one worker; a prefill/decode request has two. One thread: the loop of
+ * the proxy.
  *
  * A request that has ended has given back everything but its memory, which is reused at the end of
  * the loop's turn. Calls with it are harmless until then.
@@ -57,46 +57,80 @@ struct gv_upload {
     uint64_t body_bytes; /* announced, unless chunked */
 };
 
+typedef void (*gv_request_fn)(struct gv_request *request);
+
+/* The making of the plan, see planning.h. */
+struct gv_reading {
+    struct gv_planning *job;         /* borrowed: reads on another thread; NULL: it does not */
+    struct gv_stored_lookup *lookup; /* owned: asks who has a stored response; NULL: nobody does */
+    enum gv_problem problem;         /* why there is no plan; NONE: there is one */
+    /* What a plan that was made before the gate opened rests on; NULL: it was made after. */
+    const struct gv_proxy_shared *early_shared;
+    uint64_t early_version; /* of the registry */
+};
+
+/* See waiting.h and gate.h. */
+struct gv_wait {
+    gv_request_fn on_wake;
+    struct gv_timer *timer;   /* owned; NULL until a backoff is needed */
+    struct gv_ticket *ticket; /* borrowed: its place in the queue of admission; NULL: it has none */
+    bool holds_permit;        /* not while admission is unlimited */
+};
+
+/* What earlier attempts have left, see leg_failure.h. */
+struct gv_failures {
+    struct gv_leg_failure list[GV_REQUEST_FAILURES_MAX];
+    uint32_t count;
+    uint32_t excluded_count;
+    uint32_t *excluded; /* owned: indexes of workers, or of engines; NULL until one has failed */
+    uint32_t throttled_worker;            /* the worker that throttled last */
+    bool has_panicked;                    /* an unhealthy worker was tried */
+    uint64_t body_fingerprint;            /* see gv_request_body_remember(); 0: unknown */
+    struct gv_buffered_response buffered; /* a response with a retryable status */
+};
+
+/* What the engines of the present attempt know it by. */
+struct gv_attempt_ids {
+    char attempt[GV_REQUEST_ID_BYTES + 24]; /* x-request-id */
+    char rid[48];                           /* raw JSON: the field "rid"; "": none was made */
+};
+
+struct gv_request_times {
+    uint64_t admitted_us;   /* when the gate opened; 0: it has not */
+    uint64_t decided_us;    /* when the first worker was chosen */
+    uint64_t first_byte_us; /* since the last byte of the client's request; 0: none yet */
+};
+
 struct gv_request {
     struct gv_client *client; /* borrowed; may be used until the request has ended */
     struct gv_proxy *proxy;   /* borrowed */
-    struct gv_retry retry;
+    struct gv_list link;      /* in proxy->waiting, or in proxy->ended at the end */
+    /* read */
+    struct gv_buf body; /* owned: as the client sent it, or as another worker gets it to continue
+                           the answer; empty when no attempt can follow */
+    struct gv_upload upload;
+    struct gv_reading reading;
     struct gv_prompt prompt; /* what the body asks for; its text is not kept */
     struct gv_plan plan;
-    struct gv_planning
-        *planning; /* borrowed: makes the plan on another thread; NULL: it does not */
-    struct gv_stored_lookup *lookup; /* owned: asks who has a stored response; NULL: nobody does */
-    struct gv_trace *trace;          /* owned; NULL: the request is not traced */
-    struct gv_upload upload;
-    uint64_t body_fingerprint; /* of a large body, see gv_leg_failure_fingerprint(); 0: unknown */
-    struct gv_buf body;        /* owned: as the client sent it, or as another worker gets it to
-                                  continue the answer; empty when no attempt can follow */
-    struct gv_handover *handover;              /* owned; NULL unless the plan has two legs */
-    char attempt_id[GV_REQUEST_ID_BYTES + 24]; /* x-request-id of this attempt at the engines */
-    char own_rid[48];    /* raw JSON: the request id made for this attempt; "" none */
+    /* place */
+    struct gv_wait wait;
+    struct gv_retry retry;
+    struct gv_failures failures;
+    /* send */
     struct gv_leg *legs; /* owned */
     uint32_t leg_room;   /* of `legs`: at least 1, and at least plan.leg_count */
-    struct gv_relay relay;
-    struct gv_buffered_response buffered; /* a response with a retryable status */
+    struct gv_attempt_ids ids;
+    struct gv_handover *handover; /* owned; NULL unless the plan has two legs */
+    /* relay */
     struct gv_filters filters;
-    struct gv_continuation continuation; /* of a streamed answer */
-    struct gv_timer *timer;              /* owned; NULL until a backoff is needed */
-    struct gv_list link; /* in proxy->backing_off while in BACKOFF, in proxy->ended at the end */
-    struct gv_leg_failure failures[GV_REQUEST_FAILURES_MAX];
-    uint32_t failure_count;
-    uint32_t *excluded; /* owned: indexes of workers, or of engines; NULL until one has failed */
-    uint32_t excluded_count;
-    uint32_t throttled_worker; /* the worker that throttled last */
-    bool holds_permit;         /* not if admission was unlimited at its start */
-    uint64_t admitted_us;      /* when admission let the request through */
-    uint64_t decided_us;       /* when the first worker was chosen */
-    uint64_t first_byte_us;    /* since the last byte of the client's request; 0: none yet */
-    struct gv_usage usage;     /* token counts that the engine reported */
-    bool planned;              /* `plan` is initialised */
-    bool panics;               /* a worker that is not eligible was tried, see panic.h */
-    enum gv_problem problem;   /* the error that the client got; NONE: none */
-    enum gv_outcome outcome;
-    char *detail; /* owned: explains an error to the client; NULL: nothing does */
+    struct gv_continuation continuation;
+    struct gv_relay relay;
+    /* finish */
+    struct gv_usage usage; /* token counts that the engine reported */
+    struct gv_request_times times;
+    struct gv_trace *trace;  /* owned; NULL: the request is not traced */
+    enum gv_problem problem; /* the error that the client got; NONE: none */
+    char *detail;            /* owned: explains an error to the client; NULL: nothing does */
 };
 
 static inline uint64_t gv_request_now_ms(const struct gv_request *request)
@@ -113,7 +147,7 @@ static inline struct gv_leg *gv_request_answer_leg(const struct gv_request *requ
 /** Replace request->detail. Without memory for it, the client gets the error alone. */
 void gv_request_set_detail(struct gv_request *request, const char *format, ...) GV_PRINTF(2, 3);
 
-/** The body was read: choose workers, or answer with `problem` and request->detail. */
-void gv_request_planned(struct gv_request *request, enum gv_problem problem);
+/** Make room for `count` legs. They may move, so only before any attempt. Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_request_reserve_legs(struct gv_request *request, uint32_t count);
 
 #endif

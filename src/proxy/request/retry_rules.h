@@ -2,7 +2,7 @@
  * retry_rules.h - the conditions of the retry state machine: is another attempt allowed, when does
  * it begin, and what is the client told if there is none?
  *
- * Pure. Who may call: retry.c.
+ * Pure.
  */
 #ifndef GV_PROXY_RETRY_RULES_H
 #define GV_PROXY_RETRY_RULES_H

@@ -104,9 +104,8 @@ void gv_stored_response_record(struct gv_proxy *proxy, uint32_t worker, struct g
 
 /* ---- binding a plan to an engine ---- */
 
-static void bind(struct gv_request *request, const struct gv_worker *worker)
+static void bind(struct gv_plan *plan, const struct gv_worker *worker)
 {
-    struct gv_plan *plan = &request->plan;
     plan->has_holder = true;
     plan->holder = worker->engine;
     char key[GV_KEY_MAX];
@@ -117,6 +116,17 @@ static void bind(struct gv_request *request, const struct gv_worker *worker)
         plan->legs[0].key = copy;
         plan->legs[0].pool = worker->pool;
     }
+}
+
+bool gv_stored_response_bind(const struct gv_proxy_shared *shared,
+                             const struct gv_registry_view *view, struct gv_slice id,
+                             struct gv_plan *plan)
+{
+    const struct gv_worker *worker = look_up(shared, view, id);
+    if (worker != NULL) {
+        bind(plan, worker);
+    }
+    return worker != NULL;
 }
 
 /* ---- asking the engines ---- */
@@ -131,7 +141,8 @@ struct question {
 struct gv_stored_lookup {
     struct gv_request *request;          /* borrowed; owns the lookup */
     const struct gv_registry_view *view; /* a reference */
-    uint32_t next;                       /* place in the view of the next worker to ask */
+    gv_request_fn on_done;
+    uint32_t next; /* place in the view of the next worker to ask */
     uint32_t pending_count;
     char path[GV_STORED_ID_BYTES_MAX + 32];
     struct question questions[GV_STORED_ASKED_MAX];
@@ -144,7 +155,7 @@ static void free_lookup(struct gv_stored_lookup *lookup)
         gv_http_call_cancel(lookup->questions[i].call);
     }
     gv_registry_release(request->proxy->shared->registry, lookup->view);
-    request->lookup = NULL;
+    request->reading.lookup = NULL;
     gv_mem_free(GV_MEM_REQUEST, lookup);
 }
 
@@ -205,28 +216,25 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     if (has_it) {
         const struct gv_worker *worker = gv_registry_find_index(lookup->view, question->worker);
         record(request->proxy, worker, gv_slice_text(strrchr(lookup->path, '/') + 1));
-        bind(request, worker);
+        bind(&request->plan, worker);
     } else {
         ask_more(lookup);
     }
     if (has_it || lookup->pending_count == 0) {
+        gv_request_fn on_done = lookup->on_done;
         free_lookup(lookup);
-        gv_request_planned(request, GV_PROBLEM_NONE);
+        on_done(request);
     }
 }
 
-bool gv_stored_response_find(struct gv_request *request)
+bool gv_stored_response_find(struct gv_request *request, gv_request_fn on_done)
 {
     struct gv_proxy *proxy = request->proxy;
     struct gv_slice id;
     const char *collection = gv_stored_find(request->client->api, request->client->head.path,
                                             request->prompt.previous, &id);
-    if (collection == NULL) {
-        return false;
-    }
-    const struct gv_worker *worker = look_up(proxy->shared, gv_proxy_view(proxy), id);
-    if (worker != NULL) {
-        bind(request, worker);
+    if (collection == NULL ||
+        gv_stored_response_bind(proxy->shared, gv_proxy_view(proxy), id, &request->plan)) {
         return false;
     }
     bool is_busy = proxy->aborts.count >= GV_ABORTS_MAX / 2; /* leave room for what calls are for */
@@ -235,13 +243,14 @@ bool gv_stored_response_find(struct gv_request *request)
         return false;
     }
     lookup->request = request;
+    lookup->on_done = on_done;
     lookup->view = gv_registry_acquire(proxy->shared->registry);
     snprintf(lookup->path, sizeof lookup->path, "%s/%.*s", collection, (int)id.len,
              (const char *)id.data);
     for (uint32_t i = 0; i < GV_STORED_ASKED_MAX; i++) {
         lookup->questions[i].lookup = lookup;
     }
-    request->lookup = lookup;
+    request->reading.lookup = lookup;
     ask_more(lookup);
     if (lookup->pending_count == 0) {
         free_lookup(lookup);
@@ -252,8 +261,7 @@ bool gv_stored_response_find(struct gv_request *request)
 
 void gv_stored_response_cancel(struct gv_request *request)
 {
-    if (request->lookup != NULL) {
-        free_lookup(request->lookup);
-        gv_plan_deinit(&request->plan); /* it is the request's after gv_request_planned() only */
+    if (request->reading.lookup != NULL) {
+        free_lookup(request->reading.lookup);
     }
 }

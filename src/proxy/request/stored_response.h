@@ -10,7 +10,7 @@
  * it as they forget prompts. A node that does not know an id, because the operation is on its way
  * or the entry was evicted, asks all engines at once, and records who has it.
  *
- * Who may call: planning.c, request.c. One thread: the loop of the request.
+ * One thread.
  */
 #ifndef GV_PROXY_STORED_RESPONSE_H
 #define GV_PROXY_STORED_RESPONSE_H
@@ -24,14 +24,19 @@
 /** Record that the worker with this index has stored the response `id`. */
 void gv_stored_response_record(struct gv_proxy *proxy, uint32_t worker, struct gv_slice id);
 
+/** Bind `plan` to the engine that the tries have for `id`. false: they have none. Any thread. */
+bool gv_stored_response_bind(const struct gv_proxy_shared *shared,
+                             const struct gv_registry_view *view, struct gv_slice id,
+                             struct gv_plan *plan);
+
 /**
  * If the request names a stored response, bind its plan to the engine that has it. true: the
- * engines are being asked, and gv_request_planned() follows. When no engine has it, the plan stays
+ * engines are being asked, and `on_done` follows. When no engine has it, the plan stays
  * open, and any engine tells the client so.
  */
-bool gv_stored_response_find(struct gv_request *request);
+bool gv_stored_response_find(struct gv_request *request, gv_request_fn on_done);
 
-/** The request has ended: ask no more, and free the plan. Harmless when nobody is asked. */
+/** The request has ended: ask no more. Harmless when nobody is asked. */
 void gv_stored_response_cancel(struct gv_request *request);
 
 #endif

@@ -3,7 +3,7 @@
 
 #include "grapevine/engines/engine.h"
 #include "grapevine/http/splice.h"
-#include "proxy/request/leg_events.h"
+#include "proxy/request/sending.h"
 
 #define TOKEN_BYTES_MAX 8u    /* of a token in the answer; each byte of a text may be one */
 #define OTHER_BYTES_MAX 1024u /* of the rest of the answer */
@@ -23,22 +23,19 @@ static uint64_t count_in(const struct gv_http_call_response *response)
 }
 
 /* `count` is 0 if it is unknown. */
-static void start_legs(struct gv_request *request, uint64_t count)
+static void go_on(struct gv_request *request, uint64_t count)
 {
-    uint32_t broken = request->retry.answer_leg;
-    bool is_new = count > 0 && count != request->continuation.transcript.solid_tokens;
-    struct gv_slice none = {NULL, 0};
-    if (is_new && gv_continuation_recount(request, count) != GV_OK) {
-        gv_request_run(request, (struct gv_retry_event){.kind = GV_RETRY_REFUSED}, none);
-    } else if ((is_new && gv_legs_write(request) != GV_OK) ||
-               !gv_legs_start(request, &gv_leg_events, &broken)) {
-        gv_request_run(request, gv_leg_events_not_sent(request, broken), none);
+    enum gv_err err = GV_OK;
+    if (count > 0 && count != request->continuation.transcript.solid_tokens) {
+        err = gv_continuation_recount(request, count) == GV_OK ? gv_sending_write(request)
+                                                               : GV_EREFUSED;
     }
+    request->continuation.resumption->on_counted(request, err);
 }
 
 static void on_done(void *owner, const struct gv_http_call_response *response)
 {
-    start_legs(owner, count_in(response));
+    go_on(owner, count_in(response));
 }
 
 /* A line break stands for the token that ends the reasoning. */
@@ -62,7 +59,7 @@ static enum gv_err write_question(const struct gv_continuation *continuation, co
     return err;
 }
 
-bool gv_token_count_start(struct gv_request *request)
+bool gv_token_count_start(struct gv_request *request, gv_token_count_fn on_counted)
 {
     const struct gv_transcript *transcript = &request->continuation.transcript;
     struct gv_resumption *resumption = request->continuation.resumption;
@@ -90,6 +87,7 @@ bool gv_token_count_start(struct gv_request *request)
         .owner = request,
     };
     err = err == GV_OK ? gv_http_call_start(&resumption->calls, endpoint, &call, NULL) : err;
+    resumption->on_counted = on_counted;
     resumption->called_at_ms = gv_request_now_ms(request);
     gv_buf_deinit(&json);
     return err == GV_OK;
@@ -102,6 +100,6 @@ void gv_token_count_tick(struct gv_request *request, uint64_t now_ms)
     if (resumption != NULL && resumption->calls.count > 0 &&
         now_ms >= resumption->called_at_ms + request->proxy->shared->config->connect_timeout_ms) {
         gv_http_calls_cancel(&resumption->calls);
-        start_legs(request, 0);
+        go_on(request, 0);
     }
 }

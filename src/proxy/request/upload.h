@@ -13,7 +13,7 @@
  * Another worker can get the request as long as its whole body is kept, which is up to
  * GV_UPLOAD_KEPT_BYTES. After that a failure of the worker is reported to the client.
  *
- * Who may call: client_body.c, client.c, request.c, legs.c. One thread.
+ * One thread.
  */
 #ifndef GV_PROXY_UPLOAD_H
 #define GV_PROXY_UPLOAD_H

@@ -47,6 +47,11 @@ enum gv_err gv_buffered_response_head(struct gv_buffered_response *buffered,
     return GV_OK;
 }
 
+bool gv_buffered_response_add(struct gv_buffered_response *buffered, struct gv_slice bytes)
+{
+    return buffered->headers != NULL && gv_buf_append(&buffered->body, bytes) == GV_OK;
+}
+
 void gv_buffered_response_set_length(struct gv_buffered_response *buffered, uint64_t bytes)
 {
     buffered->answer.chunked = false;

@@ -6,8 +6,7 @@
 #include "grapevine/engines/engine.h"
 #include "grapevine/net/work_queue.h"
 #include "proxy/pd/handover.h"
-#include "proxy/request/leg_failure.h"
-#include "proxy/request/legs.h"
+#include "proxy/request/request_body.h"
 
 #define STAY_MS 1000u /* between two tries to leave a worker that is being removed */
 
@@ -133,7 +132,7 @@ static enum gv_cut_reason keep_original(struct gv_request *request)
     }
     continuation->resumption = resumption;
     gv_http_calls_init(&resumption->calls);
-    gv_leg_failure_remember_body(request);
+    gv_request_body_remember(request);
     struct gv_slice members = request->handover != NULL ? gv_buf_slice(&request->handover->members)
                                                         : gv_slice_of(NULL, 0);
     enum gv_cut_reason reason = gv_continued_body_init(&resumption->original, request->client->api,
@@ -218,7 +217,8 @@ bool gv_continuation_allows(const struct gv_request *request, const struct gv_wo
                : engine->continues_chat;
 }
 
-enum gv_err gv_continuation_prepare(struct gv_request *request)
+/* Get ready for the events of the next worker. */
+static enum gv_err prepare(struct gv_request *request)
 {
     struct gv_continuation *continuation = &request->continuation;
     struct gv_resumption *resumption = continuation->resumption;
@@ -235,12 +235,23 @@ enum gv_err gv_continuation_prepare(struct gv_request *request)
                                   resumption->is_over);
 }
 
+enum gv_err gv_continuation_begin_attempt(struct gv_request *request)
+{
+    if (request->retry.has_begun) {
+        return prepare(request);
+    }
+    if (request->retry.attempt > 0) {
+        gv_continuation_drop(request, GV_CUT_NONE);
+    }
+    return GV_OK;
+}
+
 enum gv_err gv_continuation_recount(struct gv_request *request, uint64_t tokens)
 {
     struct gv_continuation *continuation = &request->continuation;
     gv_transcript_recount(&continuation->transcript, tokens);
     continuation->reason = write_body(request);
-    return continuation->reason == GV_CUT_NONE ? gv_continuation_prepare(request) : GV_EINVAL;
+    return continuation->reason == GV_CUT_NONE ? prepare(request) : GV_EINVAL;
 }
 
 /* ---- the end ---- */

@@ -36,6 +36,7 @@ struct gv_resumption {
     struct gv_continued_body original; /* the client's request */
     struct gv_resumed_stream stream;   /* while RESUMING */
     struct gv_http_calls calls;        /* at most one, see token_count.h */
+    void (*on_counted)(struct gv_request *request, enum gv_err err);
     uint64_t called_at_ms;
     bool is_over; /* only the end of the answer is missing */
 };
@@ -83,8 +84,9 @@ bool gv_continuation_has_end(struct gv_request *request);
 /** May this worker continue the answer? Not every kind of engine can. */
 bool gv_continuation_allows(const struct gv_request *request, const struct gv_worker *worker);
 
-/** Get ready for the events of the next worker. Errors: the answer must be cut. */
-GV_MUST_USE enum gv_err gv_continuation_prepare(struct gv_request *request);
+/** An attempt begins: get ready for the events that continue the answer, or forget one of which the
+ * client has got nothing. Errors: the answer must be cut. */
+GV_MUST_USE enum gv_err gv_continuation_begin_attempt(struct gv_request *request);
 
 /** The next worker has counted the tokens of the answer so far: write request->body anew.
  * Errors: the answer must be cut. */

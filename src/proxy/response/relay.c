@@ -2,7 +2,6 @@
 #include "proxy/response/relay.h"
 
 #include "grapevine/base/assert.h"
-#include "grapevine/http/writer.h"
 #include "proxy/response/decision_headers.h"
 
 /* Sent at a time. A filter may pass on more than a protocol can frame at once. */
@@ -64,9 +63,10 @@ static enum gv_err write_own_lines(const struct gv_request *request, const struc
     return err;
 }
 
-void gv_relay_start(struct gv_request *request, const struct gv_head *answer, bool is_current,
-                    struct gv_slice first)
+/* `is_current`: the response is of the present attempt, which --decision-headers describe. */
+static void start(struct gv_request *request, bool is_current, struct gv_slice first)
 {
+    const struct gv_head *answer = request->filters.head;
     struct gv_client *client = request->client;
     struct gv_relay *relay = &request->relay;
     struct gv_buf *lines = &request->proxy->header_lines;
@@ -89,6 +89,28 @@ void gv_relay_start(struct gv_request *request, const struct gv_head *answer, bo
     }
     if (check_sent(request, err)) {
         gv_relay_body(request, first);
+    }
+}
+
+void gv_relay_start(struct gv_request *request, struct gv_slice first)
+{
+    /* Where the filters have left the response as it is, its leg has just taken the time. */
+    const struct gv_leg *leg = gv_request_answer_leg(request);
+    bool is_timed = request->filters.head == &leg->answer && leg->first_byte_us > 0;
+    uint64_t now_us = is_timed ? leg->upstream.sent_us + leg->first_byte_us : gv_clock_us();
+    request->times.first_byte_us = now_us - request->client->started_us;
+    start(request, true, first);
+}
+
+void gv_relay_buffered(struct gv_request *request, struct gv_buffered_response *buffered)
+{
+    struct gv_slice body = gv_buf_slice(&buffered->body);
+    gv_buffered_response_set_length(buffered, body.len);
+    if (gv_filters_open(&request->filters, request, &buffered->answer) == GV_OK &&
+        gv_filters_end(&request->filters, request, &body) == GV_FLOW_PASS) {
+        start(request, false, body);
+    } else {
+        gv_client_close(request->client);
     }
 }
 
@@ -120,4 +142,11 @@ void gv_relay_resume(struct gv_request *request)
     if (request->relay.started) {
         gv_upstream_resume(&gv_request_answer_leg(request)->upstream, gv_request_now_ms(request));
     }
+}
+
+bool gv_relay_is_stalled(const struct gv_request *request, uint64_t now_ms)
+{
+    uint64_t idle_ms = request->proxy->shared->config->stream_idle_timeout_ms;
+    uint64_t since_ms = request->relay.stalled_since_ms;
+    return since_ms > 0 && idle_ms > 0 && now_ms >= since_ms + idle_ms;
 }

@@ -10,7 +10,8 @@
 #ifndef GV_PROXY_RELAY_H
 #define GV_PROXY_RELAY_H
 
-#include "grapevine/http/head.h"
+#include "grapevine/http/writer.h"
+#include "proxy/response/buffered_response.h"
 
 struct gv_request;
 
@@ -23,10 +24,11 @@ struct gv_relay {
     bool started;
 };
 
-/** Send the head `answer` with the `first` bytes of its body. `is_current`: it is of the present
- * attempt, so that --decision-headers can describe it. */
-void gv_relay_start(struct gv_request *request, const struct gv_head *answer, bool is_current,
-                    struct gv_slice first);
+/** Send the head that the filters have left, with the `first` bytes of the body. */
+void gv_relay_start(struct gv_request *request, struct gv_slice first);
+
+/** Send a whole response of an earlier attempt, through the filters. */
+void gv_relay_buffered(struct gv_request *request, struct gv_buffered_response *buffered);
 
 void gv_relay_body(struct gv_request *request, struct gv_slice bytes);
 
@@ -35,5 +37,8 @@ void gv_relay_end(struct gv_request *request);
 
 /** The client has read what was queued for it: read on from the worker. */
 void gv_relay_resume(struct gv_request *request);
+
+/** Has the client read nothing for --stream-idle-timeout-secs? */
+bool gv_relay_is_stalled(const struct gv_request *request, uint64_t now_ms);
 
 #endif

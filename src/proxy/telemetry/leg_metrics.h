@@ -1,7 +1,7 @@
 /*
  * leg_metrics.h - adds the legs of a request to the metrics of their workers.
  *
- * Who may call: the files of src/proxy/request/. One thread.
+ * One thread.
  */
 #ifndef GV_PROXY_LEG_METRICS_H
 #define GV_PROXY_LEG_METRICS_H

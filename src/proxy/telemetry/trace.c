@@ -159,7 +159,7 @@ static void describe_inference(const struct gv_request *request, struct gv_otlp_
     enum gv_pool pool;
     struct gv_slice model;
     gv_otlp_add_text(to, "gen_ai.operation.name", gv_api_get(request->client->api)->operation);
-    if (request->planned &&
+    if (request->plan.leg_count > 0 &&
         gv_key_split(gv_slice_text(request->plan.legs[0].key), &pool, &model) == GV_OK) {
         gv_otlp_add_bytes(to, "gen_ai.request.model", model);
     }
@@ -208,6 +208,6 @@ void gv_trace_end(struct gv_request *request, const struct gv_access_record *rec
     gv_otlp_add_number(&attributes, "grapevine.retries", record->retry_count);
     describe_inference(request, &attributes);
     export_span(request, span);
-    export_phase(request, &span, "wait", span.start_us, request->admitted_us);
-    export_phase(request, &span, "decide", request->admitted_us, request->decided_us);
+    export_phase(request, &span, "wait", span.start_us, request->times.admitted_us);
+    export_phase(request, &span, "decide", request->times.admitted_us, request->times.decided_us);
 }

@@ -12,7 +12,7 @@
  * A span is made when it has ended, from the times that requests keep anyway. All functions but the
  * first are for requests whose `trace` is set.
  *
- * Who may call: the files of src/proxy/request/. One thread.
+ * One thread.
  */
 #ifndef GV_PROXY_TRACE_H
 #define GV_PROXY_TRACE_H
