@@ -101,12 +101,14 @@ static void three_routers_spread_the_trace_of_the_demo_as_one_does(void)
 }
 
 /* The caches are too small for everything that is repeated. Small changes move the mean latency of
- * one run by a tenth, so several seeds are averaged. */
+ * one run by a tenth, and its hit rate by 1.4 % (standard deviation, "turns"), so several seeds are
+ * averaged. */
 static void eight_routers_do_as_well_as_one(void)
 {
     static const char *const traces[] = {"turns", "root", "chats"};
     for (size_t i = 0; i < sizeof traces / sizeof traces[0]; i++) {
         double first_ms[2] = {0, 0};
+        double hit_rates[2] = {0, 0};
         for (uint64_t seed = 1; seed <= 4; seed++) {
             static struct bench bench;
             bench_open_seed(&bench, traces[i], 2500, 13, 100000, seed);
@@ -116,12 +118,15 @@ static void eight_routers_do_as_well_as_one(void)
             struct lab_result turns = run(&bench, "round_robin");
             first_ms[0] += lab_first_ms(&one);
             first_ms[1] += lab_first_ms(&eight);
-            CU_ASSERT(lab_hit_rate(&eight) >= 0.98 * lab_hit_rate(&one));
+            hit_rates[0] += lab_hit_rate(&one);
+            hit_rates[1] += lab_hit_rate(&eight);
+            CU_ASSERT(lab_hit_rate(&eight) >= 0.96 * lab_hit_rate(&one));
             CU_ASSERT(lab_hit_rate(&eight) >= 1.2 * lab_hit_rate(&turns));
             CU_ASSERT(lab_first_ms(&turns) >= 1.5 * lab_first_ms(&eight));
             CU_ASSERT_EQUAL(eight.failed + eight.retries, 0);
             bench_close(&bench);
         }
+        CU_ASSERT(hit_rates[1] >= 0.98 * hit_rates[0]);
         CU_ASSERT(first_ms[1] <= 1.05 * first_ms[0]);
     }
 }

@@ -239,6 +239,24 @@ static bool set_path(struct builder *builder, struct corpus_prompt *prompt)
     return true;
 }
 
+static bool link_sessions(struct corpus *corpus)
+{
+    struct gv_map latest; /* session -> prompt */
+    gv_map_init(&latest, GV_MEM_GENERAL, SIZE_MAX / 2, NULL);
+    bool good = true;
+    for (uint32_t i = 0; good && i < corpus->prompt_count; i++) {
+        struct corpus_prompt *prompt = &corpus->prompts[i];
+        struct gv_slice key = gv_slice_of(&prompt->session, sizeof prompt->session);
+        const struct corpus_prompt *last = gv_map_take(&latest, key);
+        bool has_last = last != NULL && prompt->session != 0;
+        prompt->previous = has_last ? (uint32_t)(last - corpus->prompts) : LAB_NONE;
+        prompt->previous = prompt->follows ? i - 1 : prompt->previous;
+        good = gv_map_put(&latest, key, prompt) == GV_OK;
+    }
+    gv_map_deinit(&latest);
+    return good;
+}
+
 static bool open_builder(struct builder *builder, struct corpus *corpus, size_t count)
 {
     const uint8_t key[32] = {0};
@@ -263,6 +281,7 @@ bool corpus_make(struct corpus *corpus, const struct trace *trace, const struct 
     for (size_t i = 0; good && i < trace->request_count; i++) {
         good = set_path(&builder, &corpus->prompts[i]);
     }
+    good = good && link_sessions(corpus);
     gv_map_deinit(&builder.first);
     gv_buf_deinit(&builder.body);
     gv_buf_deinit(&builder.text);

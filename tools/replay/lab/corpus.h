@@ -32,6 +32,7 @@ struct corpus_prompt {
     uint64_t at_us; /* arrival; with `follows`: time after the end of the previous answer */
     bool follows;   /* it is the next turn of the prompt before it in the corpus */
     uint64_t session;
+    uint32_t previous; /* the prompt before it in its session; LAB_NONE */
     uint64_t tokens;
     uint32_t output_tokens;
     uint32_t block_count; /* fingerprints; the last block may be partial */

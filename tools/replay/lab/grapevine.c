@@ -1,34 +1,22 @@
 /*
- * grapevine.c - our routers, made of the product's parts: each has a registry, a load table, a
- * policy and tries, and they are connected by the product's gossip engine over a simulated network.
+ * grapevine.c - our routers, made of the product's parts with the product's default options. Each
+ * places requests and learns from answers with routing/placement, and estimates caches and speeds
+ * with routing/estimator. The product's gossip engine connects them over a simulated network.
  *
- * They behave like nodes: load is counted when an engine is chosen, decisions are inserted into the
- * tries and published, changed loads are published every few milliseconds, and the tries are swept
- * in small steps.
+ * This file stands for the threads of a node: it calls these parts when the proxy and the mesh do.
+ * Operations and loads cross the network. What routers have measured of engines, and the engines'
+ * own reports, reach all routers without delay.
  */
-#include "grapevine/routing/policy.h"
+#include "grapevine/routing/estimator.h"
+#include "grapevine/routing/placement.h"
 #include "knowledge.h"
+#include "mesh/sync/intervals.h"
 #include "vinesim/world.h"
 
-#define KEY            "regular::lab"
-#define PUBLISH_US     5000    /* as mesh/mesh_internal.h while busy */
-#define SWEEP_US       50000   /* as mesh/mesh_internal.h */
-#define SHARE_US       1000000 /* as mesh/mesh_internal.h */
-#define SETTLE_MS      3000    /* for the routers to find each other, before the trace begins */
-#define WATERMARKS_MAX 16
-#define MIN_AGE_S      10
-#define TOUCH_S        5
-#define AHEAD_S        60
-#define TRIE_BYTES     ((size_t)1 << 30)
-#define MANUAL_IDLE_MS 14400000 /* as --manual-max-idle-secs */
-#define MANUAL_KEYS    262144
-
-/* What a router stores of a request until its end, as the product does. */
-struct sent {
-    struct gv_load_served served;
-    uint64_t missing_tokens; /* that its engine had to compute */
-    struct lab_recall recall;
-};
+#define MODEL           "lab"
+#define STEP_US         (GV_MESH_BUSY_MS * UINT64_C(1000))
+#define SETTLE_MS       3000 /* for the routers to find each other, before the trace begins */
+#define BYTES_PER_TOKEN (LAB_BLOCK_BYTES / LAB_BLOCK_TOKENS)
 
 /* The loads that the other routers report for one engine. */
 struct received {
@@ -36,11 +24,14 @@ struct received {
     uint64_t bytes[LAB_ROUTERS_MAX];
 };
 
+/* Zeros while the router is down. */
 struct router_node {
-    struct gv_registry *registry; /* owned, like the next three; NULL while the router is down */
-    struct gv_load_table *load;
-    struct gv_policy *policy;
-    const struct gv_registry_view *view;
+    struct grapevine *grapevine; /* borrowed */
+    uint32_t number;
+    struct gv_placement placement; /* owns its registry, load table and breakers */
+    struct gv_policy *policy;      /* owned */
+    struct gv_estimator estimator;
+    struct gv_load_prompts remote[LAB_ENGINES_MAX]; /* what the other routers have measured */
     struct received received[LAB_ENGINES_MAX];
     bool changed[LAB_ENGINES_MAX]; /* own load since the last publish_loads() */
     bool any_changed;
@@ -52,19 +43,30 @@ struct grapevine {
     struct world *world; /* owned; borrows the guest */
     struct router_node routers[LAB_ROUTERS_MAX];
     bool engine_up[LAB_ENGINES_MAX];
-    uint64_t start_us; /* of the trace, in the world's time */
-    uint64_t step_at_us, publish_at_us, sweep_at_us;
+    uint64_t told_tokens[LAB_ENGINES_MAX]; /* the capacity that each reports */
+    uint64_t start_us;                     /* of the trace, in the world's time */
+    uint64_t step_at_us, publish_at_us, sweep_at_us, estimate_at_us;
+    struct gv_fingerprint_secret secret; /* of routing keys */
     const struct gv_worker *eligible[LAB_ENGINES_MAX];
-    uint64_t bytes_before; /* sent before the trace began */
-    uint64_t share_at_us;
+    uint64_t bytes_before;                          /* sent before the trace began */
     uint64_t wall_ms;                               /* the time of the routers */
     struct lab_listener listeners[LAB_ENGINES_MAX]; /* of LAB_EVENTS */
-    struct sent *sent;                              /* owned; by prompt */
-    uint32_t *last_turns;       /* owned; by prompt: the one before it in its session; LAB_NONE */
-    uint64_t *asked;            /* owned: room for the chain of that one */
-    struct lab_pending pending; /* of LAB_TRUTH */
-    uint32_t held[LAB_ENGINES_MAX]; /* the same, of the present prompt */
+    struct gv_reservation *reservations;            /* owned; by prompt */
+    uint64_t *chain; /* owned: room for the fingerprints of a prompt, */
+    uint64_t *asked; /* and for those of the one before it */
+    struct lab_truth truth;
 };
+
+static bool is_up(const struct router_node *router)
+{
+    return router->grapevine != NULL;
+}
+
+/* The monotonic clock of the routers, on which 0 means never. */
+static uint64_t ms_of(uint64_t now_us)
+{
+    return now_us / 1000 + 1;
+}
 
 /* The load of another router has arrived over the mesh. */
 static void load_changed(void *owner, uint32_t node, uint32_t about, uint32_t worker,
@@ -72,7 +74,7 @@ static void load_changed(void *owner, uint32_t node, uint32_t about, uint32_t wo
 {
     struct grapevine *grapevine = owner;
     struct router_node *router = &grapevine->routers[node];
-    if (router->load == NULL || about == node || about >= LAB_ROUTERS_MAX) {
+    if (!is_up(router) || about == node || about >= LAB_ROUTERS_MAX) {
         return;
     }
     struct received *received = &router->received[worker];
@@ -84,87 +86,128 @@ static void load_changed(void *owner, uint32_t node, uint32_t about, uint32_t wo
         count += received->count[i];
         bytes += received->bytes[i];
     }
-    gv_load_set_remote(router->load, worker, count, bytes);
+    gv_load_set_remote(router->placement.load, worker, count, bytes);
 }
 
 /* ---- routers -----------------------------------------------------------------------------------
  */
 
-static struct gv_policy_options policy_options(const struct lab_context *context)
+static void publish(void *owner, const struct gv_operation *operation)
 {
-    const struct lab_options *options = context->options;
-    return (struct gv_policy_options){.cache_threshold = options->cache_threshold,
-                                      .balance_abs_threshold = options->balance_abs,
-                                      .balance_rel_threshold = options->balance_rel,
-                                      .usage_spread = 1,
-                                      .usage_most = 1,
-                                      .load_bound = 1.25,
-                                      .block_bytes = LAB_BLOCK_BYTES,
-                                      .hash_blocks = context->contender->hash_blocks,
-                                      .assignment = GV_ASSIGN_MIN_LOAD,
-                                      .manual_idle_ms = MANUAL_IDLE_MS,
-                                      .manual_key_max = MANUAL_KEYS};
+    const struct router_node *router = owner;
+    const struct lab_context *context = &router->grapevine->context;
+    if (!context->options->no_prefix_sync && context->contender->routers > 1) {
+        world_publish_operation(router->grapevine->world, router->number, operation);
+    }
 }
 
 static bool put_engine(struct router_node *router, uint32_t engine)
 {
-    static struct gv_worker worker; /* large */
-    struct gv_slice url = gv_slice_text(world_worker_url(engine));
+    static const char *const models[] = {MODEL};
+    struct gv_worker worker;
     gv_worker_blank(&worker);
-    (void)gv_slice_copy_text(url, worker.url, sizeof worker.url);
-    return gv_registry_put(router->registry, &worker) == GV_OK &&
-           gv_registry_set_state(router->registry, url, GV_WORKER_READY, "", 1) == GV_OK;
-}
-
-static void refresh_view(struct router_node *router)
-{
-    if (router->view != NULL) {
-        gv_registry_release(router->registry, router->view);
-    }
-    router->view = gv_registry_acquire(router->registry);
-}
-
-static uint64_t told_blocks(const struct lab_options *options)
-{
-    double tokens = (double)options->engine.cache_tokens * options->told;
-    return (uint64_t)(tokens / LAB_BLOCK_TOKENS) + 1;
+    worker.state = GV_WORKER_READY;
+    worker.model_count = 1;
+    worker.models = models;
+    worker.capacity_tokens = router->grapevine->told_tokens[engine];
+    (void)gv_slice_copy_text(gv_slice_text(world_worker_url(engine)), worker.url,
+                             sizeof worker.url);
+    return gv_registry_put(router->placement.registry, &worker) == GV_OK;
 }
 
 /* Create what a running node has besides the mesh. Engines get the same index in all routers. */
 static bool open_router(struct grapevine *grapevine, uint32_t number)
 {
-    struct router_node *router = &grapevine->routers[number];
+    static struct gv_policy *const keyed[GV_POOL_COUNT];
     const struct lab_context *context = &grapevine->context;
-    struct gv_tries *tries = grapevine->world->nodes[number].tries;
-    if (gv_registry_new(&router->registry) != GV_OK || gv_load_new(&router->load) != GV_OK ||
-        gv_policy_new(context->contender->policy, policy_options(context), tries, router->load,
+    const struct lab_options *options = context->options;
+    struct router_node *router = &grapevine->routers[number];
+    struct gv_placement *placement = &router->placement;
+    router->grapevine = grapevine;
+    router->number = number;
+    *placement = (struct gv_placement){.tries = grapevine->world->nodes[number].tries,
+                                       .policies = &router->policy, /* of the only pool */
+                                       .keyed = keyed,
+                                       .secret = &grapevine->secret,
+                                       .block_bytes = LAB_BLOCK_BYTES,
+                                       .eligible = grapevine->eligible,
+                                       .publish = publish,
+                                       .owner = router};
+    struct gv_policy_options policy = options->policy;
+    policy.hash_blocks = context->contender->hash_blocks;
+    policy.report_stale_ms = options->poll_ms * GV_LOAD_STALE_INTERVALS;
+    if (gv_registry_new(&placement->registry) != GV_OK || gv_load_new(&placement->load) != GV_OK ||
+        gv_breakers_new(options->breakers, &placement->breakers) != GV_OK ||
+        gv_policy_new(context->contender->policy, policy, placement->tries, placement->load,
                       &router->policy) != GV_OK) {
         return false;
     }
     for (uint32_t i = 0; i < context->engine_count; i++) {
         uint32_t index;
-        if (gv_registry_index(router->registry, gv_slice_text(world_worker_url(i)), &index) !=
+        if (gv_registry_index(placement->registry, gv_slice_text(world_worker_url(i)), &index) !=
                 GV_OK ||
             index != i || (grapevine->engine_up[i] && !put_engine(router, i))) {
             return false;
         }
-        gv_tries_set_capacity(tries, i, told_blocks(context->options));
     }
-    refresh_view(router);
-    return true;
+    struct gv_estimator_options estimator = {.registry = placement->registry,
+                                             .tries = placement->tries,
+                                             .load = placement->load,
+                                             .remote = router->remote,
+                                             .max_tree_bytes =
+                                                 options->tries.worker_blocks * LAB_BLOCK_BYTES,
+                                             .block_bytes = LAB_BLOCK_BYTES};
+    return gv_estimator_init(&router->estimator, estimator) == GV_OK;
 }
 
 static void close_router(struct router_node *router)
 {
-    if (router->view != NULL) {
-        gv_registry_release(router->registry, router->view);
-    }
+    gv_estimator_deinit(&router->estimator);
     gv_policy_free(router->policy);
-    gv_load_free(router->load);
-    if (router->registry != NULL) {
-        gv_registry_free(router->registry);
+    gv_breakers_free(router->placement.breakers);
+    gv_load_free(router->placement.load);
+    if (router->placement.registry != NULL) {
+        gv_registry_free(router->placement.registry);
     }
-    *router = (struct router_node){.registry = NULL};
+    *router = (struct router_node){.grapevine = NULL};
+}
+
+/* Add or remove an engine in all registries. The first router that is up publishes the removal. */
+static void set_engine(void *state, uint32_t engine, bool up)
+{
+    struct grapevine *grapevine = state;
+    bool told = false;
+    grapevine->engine_up[engine] = up;
+    for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
+        struct router_node *router = &grapevine->routers[i];
+        if (!is_up(router)) {
+            continue;
+        }
+        if (up) {
+            GV_ASSERT(put_engine(router, engine));
+        } else {
+            GV_ASSERT(gv_registry_remove(router->placement.registry,
+                                         gv_slice_text(world_worker_url(engine))) == GV_OK);
+        }
+        if (!up && !told) {
+            struct gv_operation operation;
+            gv_tries_forget(router->placement.tries, "*", engine, GV_WATERMARK_REMOVED,
+                            world_now(grapevine->world, i).wall_ms, &operation);
+            publish(router, &operation);
+            told = true;
+        }
+    }
+}
+
+/* The router that polls an engine and listens to its events: the first that is up, in turn. */
+static struct router_node *watcher_of(struct grapevine *grapevine, uint32_t engine)
+{
+    uint32_t count = grapevine->context.contender->routers;
+    uint32_t number = engine % count;
+    for (uint32_t tried = 1; tried < count && !is_up(&grapevine->routers[number]); tried++) {
+        number = (number + 1) % count;
+    }
+    return is_up(&grapevine->routers[number]) ? &grapevine->routers[number] : NULL;
 }
 
 /* ---- time --------------------------------------------------------------------------------------
@@ -183,7 +226,7 @@ static void publish_loads(struct grapevine *grapevine, uint32_t number)
             continue;
         }
         router->changed[i] = false;
-        struct gv_load load = gv_load_get(router->load, i);
+        struct gv_load load = gv_load_get(router->placement.load, i);
         struct gv_gossip_load record = {.worker = gv_slice_text(world_worker_url(i)),
                                         .count = load.own_count,
                                         .bytes = load.own_bytes};
@@ -192,167 +235,120 @@ static void publish_loads(struct grapevine *grapevine, uint32_t number)
     world_settle(grapevine->world, number);
 }
 
-static void publish(struct grapevine *grapevine, uint32_t number,
-                    const struct gv_operation *operation)
+/* Slices that a node does between two steps, because many entries are dead, are done together. */
+static void sweep(struct router_node *router, bool is_due)
 {
-    if (!grapevine->context.options->no_prefix_sync && grapevine->context.contender->routers > 1) {
-        world_publish_operation(grapevine->world, number, operation);
+    struct gv_operation watermarks[GV_MESH_SWEEP_WATERMARKS];
+    struct gv_tries *tries = router->placement.tries;
+    uint64_t wall_ms = world_now(router->grapevine->world, router->number).wall_ms;
+    for (uint32_t ms = 0; ms < GV_MESH_BUSY_MS && (is_due || gv_tries_sweep_is_behind(tries));
+         ms += GV_MESH_SWEEP_BEHIND_MS) {
+        uint32_t count = gv_tries_sweep(tries, wall_ms, watermarks, GV_MESH_SWEEP_WATERMARKS);
+        for (uint32_t i = 0; i < count; i++) {
+            publish(router, &watermarks[i]);
+        }
+        is_due = false;
     }
 }
 
-static void sweep(struct grapevine *grapevine, uint32_t number)
+static void follow_events(struct grapevine *grapevine, uint32_t engine, uint64_t now_ms)
 {
-    struct gv_operation watermarks[WATERMARKS_MAX];
-    struct world *world = grapevine->world;
-    uint32_t count = gv_tries_sweep(world->nodes[number].tries, world_now(world, number).wall_ms,
-                                    watermarks, WATERMARKS_MAX);
+    struct router_node *watcher = watcher_of(grapevine, engine);
+    for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
+        struct router_node *router = &grapevine->routers[i];
+        const struct gv_kv_listener_options node = {.tries = router->placement.tries,
+                                                    .load = router->placement.load,
+                                                    .publish = publish,
+                                                    .owner = router};
+        if (router == watcher) {
+            lab_listener_conclude(&grapevine->listeners[engine], &node, now_ms);
+        } else if (is_up(router)) {
+            gv_engine_cache_set_events(gv_load_cache(node.load, engine),
+                                       &(struct gv_cache_events){.state = GV_EVENTS_NONE});
+        }
+    }
+}
+
+/* Give each router the sums of what the others have measured of an engine. */
+static void share_measurements(struct grapevine *grapevine, uint32_t engine)
+{
+    uint32_t count = grapevine->context.contender->routers;
     for (uint32_t i = 0; i < count; i++) {
-        publish(grapevine, number, &watermarks[i]);
+        grapevine->routers[i].remote[engine] = (struct gv_load_prompts){.bytes = 0};
     }
-}
-
-/* As mesh/sync/capacity.c: combine the service times that all routers have measured. Here the
- * result reaches them without delay. */
-static void share_service_times(struct grapevine *grapevine)
-{
-    struct gv_load_prompts kind = {.bytes = 0};
-    static struct gv_load_prompts each[LAB_ENGINES_MAX];
-    uint32_t engines = grapevine->context.engine_count;
-    memset(each, 0, sizeof each);
-    for (uint32_t i = 0; i < engines; i++) {
-        for (uint32_t j = 0; j < grapevine->context.contender->routers; j++) {
-            struct gv_load_table *load = grapevine->routers[j].load;
-            if (load != NULL) {
-                struct gv_load_prompts own = gv_load_own_prompts(load, i);
-                each[i].prefill_bytes += own.prefill_bytes;
-                each[i].prefill_us += own.prefill_us;
-                gv_service_add(&each[i].service, &own.service);
-            }
-        }
-        kind.prefill_bytes += each[i].prefill_bytes;
-        kind.prefill_us += each[i].prefill_us;
-        gv_service_add(&kind.service, &each[i].service);
-    }
-    struct gv_service_time time =
-        gv_service_time_of(&kind.service, gv_prefill_speed(kind.prefill_bytes, kind.prefill_us));
-    for (uint32_t i = 0; i < engines; i++) {
-        struct gv_load_belief trusted_start = {.service =
-                                                   gv_service_time_own(&time, &each[i].service),
-                                               .trust_permille = GV_TRUST_FULL};
-        for (uint32_t j = 0; j < grapevine->context.contender->routers; j++) {
-            if (grapevine->routers[j].load != NULL) {
-                gv_load_believe(grapevine->routers[j].load, i, trusted_start);
-            }
-        }
-    }
-}
-
-/* The first router that is up, and `engine` or later in turn, listens to it. */
-static uint32_t listener_of(const struct grapevine *grapevine, uint32_t engine)
-{
-    uint32_t routers = grapevine->context.contender->routers;
-    uint32_t router = engine % routers;
-    while (grapevine->routers[router].registry == NULL) {
-        router = (router + 1) % routers;
-    }
-    return router;
-}
-
-static void follow_events(struct grapevine *grapevine, uint32_t engine)
-{
-    struct gv_operation operations[WATERMARKS_MAX];
-    uint32_t router = listener_of(grapevine, engine);
-    uint32_t count =
-        lab_listener_conclude(&grapevine->listeners[engine], grapevine->world->nodes[router].tries,
-                              KEY, engine, operations, WATERMARKS_MAX);
     for (uint32_t i = 0; i < count; i++) {
-        publish(grapevine, router, &operations[i]);
-    }
-}
-
-/* What an engine has room for: at this moment, since others may use a part of its cache. */
-static void set_true_sizes(struct grapevine *grapevine)
-{
-    for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
-        uint64_t tokens = grapevine->context.engines[i].sched.limits.cache_tokens;
-        for (uint32_t j = 0; j < grapevine->context.contender->routers; j++) {
-            if (grapevine->routers[j].registry != NULL) {
-                gv_tries_set_capacity(grapevine->world->nodes[j].tries, i,
-                                      tokens / LAB_BLOCK_TOKENS + 1);
+        const struct router_node *router = &grapevine->routers[i];
+        if (!is_up(router)) {
+            continue;
+        }
+        struct gv_load_prompts own = gv_load_own_prompts(router->placement.load, engine);
+        own.cache_size = router->estimator.sizes[engine];
+        for (uint32_t other = 0; other < count; other++) {
+            if (other != i) {
+                gv_estimator_add(&grapevine->routers[other].remote[engine], &own);
             }
         }
     }
 }
 
-/* As mesh/sync/capacity.c: what an engine holds, by the estimates of all routers. */
-static void share_cache_sizes(struct grapevine *grapevine)
+/* What the routers' next estimates are based on. */
+static void prepare_estimates(struct grapevine *grapevine, uint64_t now_ms)
 {
-    const struct lab_options *options = grapevine->context.options;
-    uint64_t told = told_blocks(options);
-    uint32_t routers = grapevine->context.contender->routers;
-    for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
-        struct gv_cache_size sum = {.weight = 0};
-        if (options->knowledge == LAB_EVENTS) {
-            follow_events(grapevine, i);
-            uint32_t router = listener_of(grapevine, i);
-            uint64_t live = gv_tries_live_blocks(grapevine->world->nodes[router].tries, KEY, i);
-            sum = gv_engine_cache_size_heard(gv_load_cache(grapevine->routers[router].load, i),
-                                             &grapevine->listeners[i].events,
-                                             1.0 / LAB_BLOCK_TOKENS, told, live);
+    const struct lab_context *context = &grapevine->context;
+    enum lab_knowledge knowledge = context->options->knowledge;
+    for (uint32_t engine = 0; engine < context->engine_count; engine++) {
+        if (!grapevine->engine_up[engine]) {
+            continue;
         }
-        for (uint32_t j = 0; j < routers; j++) {
-            if (grapevine->routers[j].load != NULL) {
-                struct gv_cache_size own =
-                    gv_engine_cache_size(gv_load_cache(grapevine->routers[j].load, i), told);
-                sum.weight += own.weight;
-                sum.level += own.level;
-            }
+        if (knowledge == LAB_EVENTS) {
+            follow_events(grapevine, engine, now_ms);
         }
-        for (uint32_t j = 0; j < routers; j++) {
-            if (grapevine->routers[j].registry != NULL) {
-                gv_tries_set_capacity(grapevine->world->nodes[j].tries, i,
-                                      gv_cache_size_blocks(sum, told));
-            }
+        uint64_t tokens = context->engines[engine].sched.limits.cache_tokens;
+        if (knowledge == LAB_TRUTH && tokens != grapevine->told_tokens[engine]) {
+            grapevine->told_tokens[engine] = tokens; /* others use a part of the cache */
+            set_engine(grapevine, engine, true);
         }
+        share_measurements(grapevine, engine);
     }
+}
+
+static void step(struct grapevine *grapevine)
+{
+    const struct lab_context *context = &grapevine->context;
+    uint64_t at_us = grapevine->step_at_us;
+    uint64_t now_ms = ms_of(at_us - grapevine->start_us);
+    uint64_t age_us = (uint64_t)context->options->load_age_ms * 1000;
+    bool publishes = grapevine->publish_at_us <= at_us;
+    bool sweeps = grapevine->sweep_at_us <= at_us;
+    world_run_until(grapevine->world, at_us);
+    if (grapevine->estimate_at_us <= at_us) {
+        grapevine->wall_ms = world_now(grapevine->world, 0).wall_ms;
+        prepare_estimates(grapevine, now_ms);
+        grapevine->estimate_at_us += GV_ESTIMATOR_INTERVAL_MS * UINT64_C(1000);
+    }
+    for (uint32_t i = 0; i < context->contender->routers; i++) {
+        struct router_node *router = &grapevine->routers[i];
+        if (!is_up(router)) {
+            continue;
+        }
+        if (publishes) {
+            publish_loads(grapevine, i);
+        }
+        sweep(router, sweeps);
+        gv_estimator_update(&router->estimator, now_ms);
+    }
+    grapevine->sweep_at_us += sweeps ? GV_MESH_SWEEP_MS * UINT64_C(1000) : 0;
+    grapevine->publish_at_us += !publishes ? 0 : age_us > STEP_US ? age_us : STEP_US;
+    grapevine->step_at_us += STEP_US;
 }
 
 static void advance(void *state, uint64_t now_us)
 {
     struct grapevine *grapevine = state;
-    uint64_t until_us = grapevine->start_us + now_us;
-    uint64_t age_us = (uint64_t)grapevine->context.options->load_age_ms * 1000;
-    uint64_t publish_us = age_us > PUBLISH_US ? age_us : PUBLISH_US;
-    while (grapevine->step_at_us <= until_us) {
-        world_run_until(grapevine->world, grapevine->step_at_us);
-        bool publishes = grapevine->publish_at_us <= grapevine->step_at_us;
-        bool sweeps = grapevine->sweep_at_us <= grapevine->step_at_us;
-        for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
-            if (grapevine->routers[i].registry != NULL) {
-                if (publishes) {
-                    publish_loads(grapevine, i);
-                }
-                if (sweeps) {
-                    sweep(grapevine, i);
-                }
-            }
-        }
-        if (grapevine->share_at_us <= grapevine->step_at_us) {
-            grapevine->wall_ms = world_now(grapevine->world, 0).wall_ms;
-            share_service_times(grapevine);
-            enum lab_knowledge knowledge = grapevine->context.options->knowledge;
-            if (knowledge == LAB_TRUTH) {
-                set_true_sizes(grapevine);
-            } else if (knowledge != LAB_TOLD) {
-                share_cache_sizes(grapevine);
-            }
-            grapevine->share_at_us = grapevine->step_at_us + SHARE_US;
-        }
-        grapevine->sweep_at_us += sweeps ? SWEEP_US : 0;
-        grapevine->publish_at_us += publishes ? publish_us : 0;
-        grapevine->step_at_us += PUBLISH_US;
+    while (grapevine->step_at_us <= grapevine->start_us + now_us) {
+        step(grapevine);
     }
-    world_run_until(grapevine->world, until_us);
+    world_run_until(grapevine->world, grapevine->start_us + now_us);
 }
 
 /* ---- requests ----------------------------------------------------------------------------------
@@ -364,208 +360,156 @@ static void mark_load_changed(struct router_node *router, uint32_t engine)
     router->any_changed = true;
 }
 
-static uint32_t find_eligible(struct grapevine *grapevine, const struct router_node *router,
-                              uint32_t avoid)
+static struct gv_reservation *reservation_of(struct grapevine *grapevine,
+                                             const struct corpus_prompt *prompt)
 {
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < router->view->count; i++) {
-        const struct gv_worker *worker = &router->view->workers[i];
-        if (worker->state == GV_WORKER_READY && worker->index != avoid) {
-            grapevine->eligible[count++] = worker;
-        }
-    }
-    return count;
+    return &grapevine->reservations[prompt - grapevine->context.corpus->prompts];
 }
 
-/* If this prompt continues the previous one of its session, add that: this prompt contains its
- * answer.
- */
-static void add_turn(struct grapevine *grapevine, const struct lab_query *query,
-                     struct gv_policy_request *request)
+/* The plan of a streamed request. It borrows the room for one chain. */
+static struct gv_plan plan_of(const struct router_node *router, const struct corpus_prompt *prompt)
+{
+    static char key[] = "regular::" MODEL;
+    struct gv_plan plan = {.model = gv_slice_text(MODEL),
+                           .stream = true,
+                           .records = true,
+                           .text_bytes = prompt->tokens * BYTES_PER_TOKEN,
+                           .leg_count = 1,
+                           .legs = {{.pool = GV_POOL_REGULAR, .key = key}}};
+    if (gv_policy_uses_prefix(router->policy)) {
+        plan.legs[0].chain = router->grapevine->chain;
+        plan.legs[0].count = prompt->block_count;
+        corpus_chain(router->grapevine->context.corpus, prompt, plan.legs[0].chain);
+    }
+    return plan;
+}
+
+/* If this prompt continues the previous one of its session, it contains the answer to that. */
+static void add_turn(struct grapevine *grapevine, const struct corpus_prompt *prompt,
+                     struct gv_plan *plan)
 {
     const struct corpus *corpus = grapevine->context.corpus;
-    uint32_t last = grapevine->last_turns[query->prompt - corpus->prompts];
-    if (last == LAB_NONE || request->count == 0) {
+    struct gv_plan_leg *leg = &plan->legs[0];
+    if (prompt->previous == LAB_NONE || leg->count == 0) {
         return;
     }
-    const struct corpus_prompt *asked = &corpus->prompts[last];
+    const struct corpus_prompt *asked = &corpus->prompts[prompt->previous];
     corpus_chain(corpus, asked, grapevine->asked);
     uint32_t whole = asked->full_count;
     uint64_t tokens = asked->tokens + asked->output_tokens;
-    if (whole < request->count && tokens <= query->prompt->tokens &&
-        (whole == 0 || grapevine->asked[whole - 1] == request->chain[whole - 1])) {
-        request->asked = grapevine->asked;
-        request->asked_count = asked->block_count;
-        request->answered_bytes = tokens * LAB_BLOCK_BYTES / LAB_BLOCK_TOKENS;
+    if (whole < leg->count && tokens <= prompt->tokens &&
+        (whole == 0 || grapevine->asked[whole - 1] == leg->chain[whole - 1])) {
+        leg->asked = grapevine->asked;
+        leg->asked_count = asked->block_count;
+        plan->answered_bytes = tokens * BYTES_PER_TOKEN;
     }
 }
 
-/* What each eligible engine has of the prompt. */
-static void tell_truth(struct grapevine *grapevine, const struct lab_query *query,
-                       struct gv_policy_request *request)
-{
-    if (grapevine->context.options->knowledge != LAB_TRUTH || request->count == 0) {
-        return;
-    }
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        uint32_t engine = request->eligible[i]->index;
-        grapevine->held[i] = lab_truth(&grapevine->pending, &grapevine->context.engines[engine],
-                                       engine, query->prompt);
-    }
-    request->held = grapevine->held;
-    /* As for the others, a request is a next turn if an engine has the prompt before it. */
-    request->answered_bytes =
-        request->asked_count > 1 ? (uint64_t)(request->asked_count - 1) * LAB_BLOCK_BYTES : 0;
-}
-
-static uint32_t choose(void *state, const struct lab_query *query, uint64_t *bytes)
+static uint32_t choose(void *state, const struct lab_query *request, uint64_t *bytes)
 {
     struct grapevine *grapevine = state;
-    struct router_node *router = &grapevine->routers[query->router];
-    struct world *world = grapevine->world;
-    const struct corpus_prompt *prompt = query->prompt;
-    bool by_prefix = gv_policy_uses_prefix(router->policy);
-    struct gv_policy_request request = {
-        .key = KEY,
-        .pool = GV_POOL_REGULAR,
-        .chain = by_prefix ? query->chain : NULL,
-        .count = by_prefix ? prompt->block_count : 0,
-        .prompt_bytes = prompt->tokens * LAB_BLOCK_BYTES / LAB_BLOCK_TOKENS,
-        .eligible = grapevine->eligible,
-        .eligible_count = find_eligible(grapevine, router, query->avoid),
-        .routing_key = prompt->session == 0 ? 1 : prompt->session,
-        .random = query->random,
-        .now_ms = query->now_us / 1000 + 1};
-    add_turn(grapevine, query, &request);
-    tell_truth(grapevine, query, &request);
-    struct gv_decision decision = {.candidates = NULL};
-    gv_policy_decide(router->policy, &request, &decision);
-    if (decision.rule == GV_RULE_NONE) {
-        return LAB_NONE;
+    struct router_node *router = &grapevine->routers[request->router];
+    const struct gv_placement *placement = &router->placement;
+    const struct corpus_prompt *prompt = request->prompt;
+    struct gv_plan plan = plan_of(router, prompt);
+    struct gv_placement_query query = {
+        .plan = &plan,
+        .routing_key = gv_slice_of(&prompt->session, sizeof prompt->session),
+        .random = request->random,
+        .now_ms = ms_of(request->now_us),
+        .wall_ms = world_now(grapevine->world, request->router).wall_ms,
+        .excluded = &request->avoid,
+        .excluded_count = request->avoid != LAB_NONE,
+        .owner = &grapevine->truth};
+    add_turn(grapevine, prompt, &plan);
+    if (grapevine->context.options->knowledge == LAB_TRUTH && plan.legs[0].count > 0) {
+        uint64_t asked = plan.legs[0].asked_count;
+        /* As for the others, a request is a next turn if an engine has the prompt before it. */
+        plan.answered_bytes = asked > 1 ? (asked - 1) * LAB_BLOCK_BYTES : 0;
+        grapevine->truth.prompt = prompt;
+        query.find_held = lab_truth_find_held;
     }
-    lab_pending_add(&grapevine->pending, decision.worker, prompt);
-    *bytes = request.prompt_bytes - decision.held_bytes;
-    grapevine->sent[prompt - grapevine->context.corpus->prompts] =
-        (struct sent){.served = {.load = decision.load, .queued_bytes = decision.queued_bytes},
-                      .missing_tokens = 0};
-    struct gv_load load = gv_load_get(router->load, decision.worker);
-    struct lab_recall *recall =
-        &grapevine->sent[prompt - grapevine->context.corpus->prompts].recall;
-    *recall = (struct lab_recall){
-        .is_checkable = load.own_bytes + load.remote_bytes == 0 && request.count > 0,
-        .prompt = request.count > 0 ? request.chain[request.count - 1] : 0,
-        .predicted_tokens = decision.held_bytes * LAB_BLOCK_TOKENS / LAB_BLOCK_BYTES,
-        .sent_wall_ms = world_now(world, query->router).wall_ms};
-    recall->is_known = request.count > 0 &&
-                       gv_tries_recall(world->nodes[query->router].tries, KEY, request.chain,
-                                       request.count, decision.worker, &recall->part) &&
-                       recall->part.newer * LAB_BLOCK_BYTES >= decision.queued_bytes;
-    gv_load_take(router->load, decision.worker, *bytes);
-    mark_load_changed(router, decision.worker);
-    struct gv_operation operation;
-    if (gv_policy_uses_trie(router->policy) && request.count > 0 &&
-        gv_tries_record(world->nodes[query->router].tries, KEY, request.chain, request.count,
-                        decision.worker, world_now(world, query->router).wall_ms, &operation)) {
-        publish(grapevine, query->router, &operation);
+    struct gv_reservation *reservation = reservation_of(grapevine, prompt);
+    *reservation = (struct gv_reservation){.has_load = false}; /* its last router may have died */
+    const struct gv_registry_view *view = gv_registry_acquire(placement->registry);
+    struct gv_pick pick = gv_placement_pick(placement, view, &query, reservation);
+    uint32_t engine = pick.result == GV_PICK_PLACED ? pick.worker->index : LAB_NONE;
+    if (engine != LAB_NONE) {
+        gv_placement_record(placement, &plan, pick.worker, query.routing_key, reservation);
+        mark_load_changed(router, engine);
+        lab_truth_add(&grapevine->truth, engine, prompt);
+        *bytes = reservation->uncached_bytes;
     }
-    return decision.worker;
+    gv_registry_release(placement->registry, view);
+    return engine;
 }
 
 static void on_first_token(void *state, const struct lab_progress *answer)
 {
     struct grapevine *grapevine = state;
     struct router_node *router = &grapevine->routers[answer->router];
-    grapevine->sent[answer->prompt - grapevine->context.corpus->prompts].missing_tokens =
-        answer->prompt_tokens - answer->cached_tokens;
-    lab_pending_remove(&grapevine->pending, answer->engine, answer->prompt);
-    struct gv_operation operation;
-    const struct sent *sent = &grapevine->sent[answer->prompt - grapevine->context.corpus->prompts];
-    enum lab_knowledge knowledge = grapevine->context.options->knowledge;
-    if (knowledge != LAB_TOLD && knowledge != LAB_TRUTH &&
-        lab_recall_compare(&sent->recall, answer, router->load,
-                           grapevine->world->nodes[answer->router].tries, &operation)) {
-        publish(grapevine, answer->router, &operation);
-    }
+    lab_truth_remove(&grapevine->truth, answer->engine, answer->prompt);
+    gv_placement_first_output(&router->placement, reservation_of(grapevine, answer->prompt));
     if (answer->bytes > 0) {
-        gv_load_first_byte(router->load, answer->engine, answer->bytes);
         mark_load_changed(router, answer->engine);
     }
 }
 
-static void handle_end(void *state, const struct lab_progress *answer)
+/* Engines tell the usage at the end of a stream, so nothing is learnt from one that breaks. */
+static void handle_end(void *state, const struct lab_progress *end)
 {
     struct grapevine *grapevine = state;
-    struct router_node *router = &grapevine->routers[answer->router];
-    struct sent *sent = &grapevine->sent[answer->prompt - grapevine->context.corpus->prompts];
-    lab_pending_remove(&grapevine->pending, answer->engine, answer->prompt);
-    gv_load_give(router->load, answer->engine, answer->bytes);
-    mark_load_changed(router, answer->engine);
-    if (answer->is_broken || answer->first_us == 0) {
+    struct router_node *router = &grapevine->routers[end->router];
+    struct gv_reservation *reservation = reservation_of(grapevine, end->prompt);
+    lab_truth_remove(&grapevine->truth, end->engine, end->prompt);
+    (void)gv_placement_finish(&router->placement, reservation,
+                              end->is_broken ? GV_BREAKER_FAILED : GV_BREAKER_GOOD,
+                              ms_of(end->now_us));
+    mark_load_changed(router, end->engine);
+    if (end->is_broken) {
         return;
     }
-    sent->served.missing_bytes = sent->missing_tokens * LAB_BLOCK_BYTES / LAB_BLOCK_TOKENS;
-    sent->served.is_stream = true;
-    sent->served.first_us = answer->first_us;
-    sent->served.total_us = answer->first_us + answer->stream_us;
-    sent->served.tokens = answer->output_tokens;
-    gv_load_note_served(router->load, answer->engine, &sent->served);
+    enum lab_knowledge knowledge = grapevine->context.options->knowledge;
+    struct gv_plan plan = plan_of(router, end->prompt);
+    struct gv_placement_answer answer = {.prompt_tokens = end->prompt_tokens,
+                                         .cached_tokens = end->cached_tokens,
+                                         .has_cached =
+                                             knowledge == LAB_ANSWERS || knowledge == LAB_EVENTS,
+                                         .is_timed = true,
+                                         .first_us = end->first_us,
+                                         .total_us = end->first_us + end->stream_us,
+                                         .output_tokens = end->output_tokens,
+                                         .now_ms = ms_of(end->now_us)};
+    (void)gv_placement_learn(&router->placement, &plan, reservation, &answer);
 }
 
-/* As engines/load_poll: requests that no router has sent are foreign load. */
-static void on_engine_load(void *state, const struct lab_engine_load *received)
+/* Requests that the polling router does not know of are foreign load. */
+static void on_engine_load(void *state, const struct lab_engine_load *polled)
 {
     struct grapevine *grapevine = state;
-    grapevine->listeners[received->engine].has_queue = received->waiting > 0;
+    const struct router_node *watcher = watcher_of(grapevine, polled->engine);
+    if (watcher == NULL) {
+        return;
+    }
+    struct gv_load load = gv_load_get(watcher->placement.load, polled->engine);
+    uint32_t ours = load.own_count + load.remote_count;
+    uint32_t all = polled->running + polled->waiting;
+    struct gv_load_report report = {
+        .at_ms = ms_of(polled->now_us),
+        .running = polled->running,
+        .waiting = polled->waiting,
+        .foreign = all > ours ? all - ours : 0,
+        .usage_permille = (uint32_t)(polled->used_tokens * 1000 / polled->memory_tokens),
+        .used_tokens = polled->used_tokens};
     for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
-        struct router_node *router = &grapevine->routers[i];
-        if (router->load == NULL) {
-            continue;
+        if (is_up(&grapevine->routers[i])) {
+            gv_load_hear(grapevine->routers[i].placement.load, polled->engine, &report);
         }
-        struct gv_load load = gv_load_get(router->load, received->engine);
-        uint32_t ours = load.own_count + load.remote_count;
-        uint32_t theirs = received->running + received->waiting;
-        struct gv_load_report report = {
-            .at_ms = received->now_us / 1000 + 1,
-            .running = received->running,
-            .waiting = received->waiting,
-            .foreign = theirs > ours ? theirs - ours : 0,
-            .usage_permille = (uint32_t)(received->used_tokens * 1000 / received->memory_tokens),
-            .used_tokens = received->used_tokens,
-            .is_own = i == received->engine % grapevine->context.contender->routers};
-        gv_load_hear(router->load, received->engine, &report);
     }
 }
 
 /* ---- situations --------------------------------------------------------------------------------
  */
-
-/* Add or remove an engine in all registries. The first router that is up publishes the removal. */
-static void set_engine(void *state, uint32_t engine, bool up)
-{
-    struct grapevine *grapevine = state;
-    bool told = false;
-    grapevine->engine_up[engine] = up;
-    for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
-        struct router_node *router = &grapevine->routers[i];
-        if (router->registry == NULL) {
-            continue;
-        }
-        if (up) {
-            GV_ASSERT(put_engine(router, engine));
-        } else {
-            GV_ASSERT(gv_registry_remove(router->registry,
-                                         gv_slice_text(world_worker_url(engine))) == GV_OK);
-        }
-        refresh_view(router);
-        if (!up && !told) {
-            struct gv_operation operation;
-            gv_tries_forget(grapevine->world->nodes[i].tries, "*", engine, GV_WATERMARK_REMOVED,
-                            world_now(grapevine->world, i).wall_ms, &operation);
-            publish(grapevine, i, &operation);
-            told = true;
-        }
-    }
-}
 
 static void set_router(void *state, uint32_t number, bool up)
 {
@@ -629,9 +573,9 @@ static void free_state(void *state)
     if (grapevine->world != NULL) {
         world_free(grapevine->world);
     }
-    lab_pending_deinit(&grapevine->pending);
-    gv_mem_free(GV_MEM_GENERAL, grapevine->sent);
-    gv_mem_free(GV_MEM_GENERAL, grapevine->last_turns);
+    lab_truth_deinit(&grapevine->truth);
+    gv_mem_free(GV_MEM_GENERAL, grapevine->reservations);
+    gv_mem_free(GV_MEM_GENERAL, grapevine->chain);
     gv_mem_free(GV_MEM_GENERAL, grapevine->asked);
     gv_mem_free(GV_MEM_GENERAL, grapevine);
 }
@@ -640,53 +584,16 @@ static struct world_options world_options(struct grapevine *grapevine)
 {
     const struct lab_context *context = &grapevine->context;
     const struct lab_options *options = context->options;
-    grapevine->workload = (struct world_workload){
-        .owner = grapevine,
-        .worker_count = context->engine_count,
-        .limits = {.max_bytes = TRIE_BYTES,
-                   .touch_interval_s = TOUCH_S,
-                   .max_keys = 16,
-                   .worker_blocks = told_blocks(options),
-                   .ghost_percent = options->knowledge == LAB_TOLD ? 0 : 100,
-                   .min_age_s = MIN_AGE_S,
-                   .max_ahead_s = AHEAD_S},
-        .load_changed = load_changed};
+    grapevine->workload = (struct world_workload){.owner = grapevine,
+                                                  .worker_count = context->engine_count,
+                                                  .limits = options->tries,
+                                                  .load_changed = load_changed};
     return (struct world_options){.node_count = context->contender->routers,
                                   .seed = options->trace.seed,
                                   .loss = options->loss,
                                   .delay_us = options->delay_us,
                                   .jitter_us = options->jitter_us,
                                   .workload = &grapevine->workload};
-}
-
-/* Find the previous prompt of the same session for each prompt. False: out of memory. */
-static bool find_turns(struct grapevine *grapevine)
-{
-    const struct corpus *corpus = grapevine->context.corpus;
-    size_t count = corpus->prompt_count;
-    grapevine->sent = gv_mem_new(GV_MEM_GENERAL, (count + 1) * sizeof *grapevine->sent);
-    grapevine->last_turns = gv_mem_new(GV_MEM_GENERAL, (count + 1) * sizeof(uint32_t));
-    grapevine->asked = gv_mem_new(GV_MEM_GENERAL, (corpus->longest + 1) * sizeof(uint64_t));
-    uint32_t *places = gv_mem_new(GV_MEM_GENERAL, (count + 1) * sizeof *places);
-    struct gv_map sessions;
-    gv_map_init(&sessions, GV_MEM_GENERAL, SIZE_MAX / 2, NULL);
-    bool good = grapevine->sent != NULL && grapevine->last_turns != NULL &&
-                grapevine->asked != NULL && places != NULL;
-    for (uint32_t i = 0; good && i < count; i++) {
-        uint64_t session = corpus->prompts[i].session;
-        struct gv_slice key = gv_slice_of(&session, sizeof session);
-        uint32_t *last = gv_map_find(&sessions, key);
-        grapevine->last_turns[i] = last != NULL && session != 0 ? *last : LAB_NONE;
-        grapevine->last_turns[i] = corpus->prompts[i].follows ? i - 1 : grapevine->last_turns[i];
-        if (last == NULL) {
-            last = &places[i];
-            good = gv_map_put(&sessions, key, last) == GV_OK;
-        }
-        *last = i;
-    }
-    gv_map_deinit(&sessions);
-    gv_mem_free(GV_MEM_GENERAL, places);
-    return good;
 }
 
 void *lab_grapevine_new(const struct lab_context *context)
@@ -696,13 +603,22 @@ void *lab_grapevine_new(const struct lab_context *context)
         return NULL;
     }
     grapevine->context = *context;
-    for (uint32_t i = 0; i < context->engines_at_first; i++) {
-        grapevine->engine_up[i] = true;
+    gv_fingerprint_secret_init(&grapevine->secret, (const uint8_t[32]){0});
+    double told = context->options->knowledge == LAB_TRUTH ? 1 : context->options->told;
+    for (uint32_t i = 0; i < context->engine_count; i++) {
+        grapevine->engine_up[i] = i < context->engines_at_first;
+        grapevine->told_tokens[i] =
+            (uint64_t)((double)context->options->engine.cache_tokens * told);
     }
     struct world_options options = world_options(grapevine);
     grapevine->world = world_new(&options);
-    if (grapevine->world == NULL || !find_turns(grapevine) ||
-        !lab_pending_init(&grapevine->pending, context->corpus)) {
+    const struct corpus *corpus = context->corpus;
+    grapevine->reservations =
+        gv_mem_new(GV_MEM_GENERAL, corpus->prompt_count * sizeof *grapevine->reservations);
+    grapevine->chain = gv_mem_new(GV_MEM_GENERAL, (corpus->longest + 1) * sizeof(uint64_t));
+    grapevine->asked = gv_mem_new(GV_MEM_GENERAL, (corpus->longest + 1) * sizeof(uint64_t));
+    if (grapevine->world == NULL || grapevine->reservations == NULL || grapevine->chain == NULL ||
+        grapevine->asked == NULL || !lab_truth_init(&grapevine->truth, context)) {
         free_state(grapevine);
         return NULL;
     }
@@ -716,14 +632,14 @@ void *lab_grapevine_new(const struct lab_context *context)
     }
     for (uint32_t i = 0; i < context->engine_count && context->options->knowledge == LAB_EVENTS;
          i++) {
-        lab_listener_open(&grapevine->listeners[i], &context->engines[i], &grapevine->wall_ms);
+        lab_listener_open(&grapevine->listeners[i], &context->engines[i], i, &grapevine->wall_ms);
     }
     grapevine->wall_ms = world_now(grapevine->world, 0).wall_ms;
     grapevine->start_us = grapevine->world->now_us;
-    grapevine->step_at_us = grapevine->start_us + PUBLISH_US;
+    grapevine->step_at_us = grapevine->start_us + STEP_US;
     grapevine->publish_at_us = grapevine->step_at_us;
-    grapevine->sweep_at_us = grapevine->start_us + SWEEP_US;
-    grapevine->share_at_us = grapevine->start_us + SHARE_US;
+    grapevine->sweep_at_us = grapevine->start_us + GV_MESH_SWEEP_MS * UINT64_C(1000);
+    grapevine->estimate_at_us = grapevine->step_at_us;
     grapevine->bytes_before = grapevine->world->session_bytes + grapevine->world->packet_bytes;
     return grapevine;
 }

@@ -2,10 +2,10 @@
  * lab.h - `replay lab`: compares routing methods over one trace and one set of simulated engines,
  * in virtual time.
  *
- * The product's own code: fingerprints of prompts (api/prompt, routing/fingerprint), tries,
- * policies, loads and the registry (routing/), and the mesh, with one gossip engine per router over
- * the simulated network of tools/vinesim. Simulated: engines (engine.h), network and clients. The
- * result depends only on options, trace and seed, not on the machine.
+ * The product's own code: fingerprints of prompts, placement with all that it rests on and learns
+ * (routing/), and one gossip engine per router over the simulated network of tools/vinesim.
+ * Simulated: engines (engine.h), network and clients. The result depends only on options, trace and
+ * seed, not on the machine.
  *
  *     lab_main         options -> corpus -> a run per contender -> report
  *     lab_load         what clients send: loads.c, synthetic.c, or a trace file
@@ -18,6 +18,7 @@
 #include "engine.h"
 #include "grapevine/base/hist.h"
 #include "grapevine/base/prng.h"
+#include "grapevine/config/routing.h"
 
 #define LAB_ROUTERS_MAX    16
 #define LAB_ENGINES_MAX    480 /* 240, and their replacements */
@@ -81,10 +82,10 @@ struct lab_options {
     uint32_t load_age_ms; /* interval at which routers exchange loads; 0: the product's */
     uint32_t delay_us, jitter_us;
     double loss;
-    /* options of our policies; 0: the product's default */
-    double cache_threshold;
-    uint32_t balance_abs;
-    double balance_rel;
+    /* of our routers; the product's defaults at first */
+    struct gv_policy_options policy;
+    struct gv_tries_limits tries;
+    struct gv_breaker_limits breakers;
     struct lab_contender contenders[LAB_CONTENDERS_MAX];
     uint32_t contender_count;
     bool json;
@@ -132,7 +133,6 @@ struct lab_possible {
 /* A request that a router must send to an engine. */
 struct lab_query {
     const struct corpus_prompt *prompt;
-    const uint64_t *chain;
     uint32_t router;
     uint32_t avoid; /* engine on which it has failed; LAB_NONE */
     uint64_t random;

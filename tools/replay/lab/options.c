@@ -2,11 +2,13 @@
  * options.c - `replay lab`: reads the command line, runs all contenders and prints the report.
  */
 #include "common/flags.h"
+#include "grapevine/config/reload.h"
 #include "grapevine/routing/fingerprint.h"
-#include "grapevine/routing/policy.h"
 #include "lab.h"
 #include <stdio.h>
 #include <stdlib.h>
+
+#define NOTES_BYTES_MAX 4096
 
 /* The default of --contenders. */
 static const char usual_contenders[] =
@@ -81,8 +83,22 @@ static void read_contenders(const char *list)
 /* ---- other options -----------------------------------------------------------------------------
  */
 
+/* The configuration of a node that is started without options. */
+static void load_defaults(struct gv_config *config)
+{
+    static char name[] = "grapevine";
+    struct gv_buf notes; /* it warns that there are no workers */
+    gv_buf_init(&notes, GV_MEM_GENERAL, NOTES_BYTES_MAX);
+    enum gv_config_outcome outcome =
+        gv_config_load_into(1, (char *[]){name, NULL}, (char *[]){NULL}, config, &notes, &notes);
+    GV_ASSERT(outcome == GV_CONFIG_RUN && config->block_bytes == LAB_BLOCK_BYTES);
+    gv_buf_deinit(&notes);
+}
+
 void lab_options_init(struct lab_options *options)
 {
+    struct gv_config config;
+    load_defaults(&config);
     *options = (struct lab_options){
         .trace = {.request_max = SIZE_MAX,
                   .speed = 1,
@@ -101,11 +117,12 @@ void lab_options_init(struct lab_options *options)
                    .memory_tokens = 524288,
                    .cache_tokens = 524288},
         .told = 1,
-        .poll_ms = 10000,
-        .cache_threshold = 0.3,
-        .balance_abs = 64,
-        .balance_rel = 1.5,
+        .poll_ms = config.load_monitor_interval_ms,
+        .policy = gv_config_policy_options(&config),
+        .tries = gv_config_tries_limits(&config),
+        .breakers = gv_config_breaker_limits(&config),
     };
+    gv_config_deinit(&config);
 }
 
 /* Values that the options have in another form. Below 0: not given. */
@@ -179,10 +196,10 @@ static const struct flag flags[] = {
      .max = 6e7},
     {"--jitter-us N", "and on top, mean (800)", .u32 = &given.jitter_us, .max = 6e7},
     {"--loss X", "share of packets lost (0)", .real = &given.loss, .max = 0.5},
-    {"--cache-threshold X", "as the product", .real = &given.cache_threshold, .max = 1},
-    {"--balance-abs-threshold N", "as the product", .u32 = &given.balance_abs},
-    {"--balance-rel-threshold X", "as the product", .real = &given.balance_rel, .min = 1,
-     .max = 1e9},
+    {"--cache-threshold X", "as the product", .real = &given.policy.cache_threshold, .max = 1},
+    {"--balance-abs-threshold N", "as the product", .u32 = &given.policy.balance_abs_threshold},
+    {"--balance-rel-threshold X", "as the product", .real = &given.policy.balance_rel_threshold,
+     .min = 1, .max = 1e9},
     {.name = "", .help = "The result:"},
     {"--json", "for programs", .on = &given.json},
     {"--svg FILE", "and draw it", .text = &given.svg_file},

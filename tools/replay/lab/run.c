@@ -47,7 +47,6 @@ struct lab {
     struct flight *
         *flights; /* owned; allocated one by one, because engines keep pointers to them */
     uint32_t flight_count, flight_capacity, free_flight;
-    uint64_t *chain; /* owned */
     struct gv_prng prng;
     uint64_t now_us;
     uint64_t span_us;      /* of the arrivals */
@@ -135,12 +134,10 @@ static void send(struct lab *lab, struct flight *flight, uint32_t avoid)
 {
     flight->router = next_router(lab);
     struct lab_query query = {.prompt = flight->job.prompt,
-                              .chain = lab->chain,
                               .router = flight->router,
                               .avoid = avoid,
                               .random = gv_prng_next(&lab->prng),
                               .now_us = lab->now_us};
-    corpus_chain(lab->corpus, query.prompt, lab->chain);
     flight->bytes = 0;
     flight->sent_us = lab->now_us;
     flight->engine = flight->router == LAB_NONE
@@ -480,8 +477,7 @@ static bool open_lab(struct lab *lab)
     uint32_t later = options->situation == LAB_WORKER_CHURN ? options->engines / 3 : 0;
     lab->engine_count = options->engines + later;
     lab->engines = gv_mem_new(GV_MEM_GENERAL, lab->engine_count * sizeof *lab->engines);
-    lab->chain = gv_mem_new(GV_MEM_GENERAL, (lab->corpus->longest + 1) * sizeof *lab->chain);
-    if (lab->engines == NULL || lab->chain == NULL) {
+    if (lab->engines == NULL) {
         return false;
     }
     for (uint32_t i = 0; i < lab->engine_count; i++) {
@@ -552,7 +548,6 @@ bool lab_run(const struct lab_options *options, const struct corpus *corpus,
     queue_deinit(&lab->turns);
     gv_mem_free(GV_MEM_GENERAL, lab->flights);
     gv_mem_free(GV_MEM_GENERAL, lab->engines);
-    gv_mem_free(GV_MEM_GENERAL, lab->chain);
     gv_mem_free(GV_MEM_GENERAL, lab);
     return good;
 }
