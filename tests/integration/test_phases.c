@@ -1,0 +1,244 @@
+/*
+ * test_phases.c - what holds across the phases of a request: it may wait between any two, and each
+ * attempt begins anew.
+ */
+#include "grapevine/api/effort.h"
+#include "grapevine/proxy/admission.h"
+#include "grapevine/proxy/explain.h"
+#include "support/replies.h"
+#include "support/suite.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#define ITEMS_OF_A_LARGE_BODY (2 * GV_EFFORT_LOW_ITEMS) /* it is read on another thread */
+
+static struct gv_rig rig;
+static struct gv_fake fakes[GV_POOL_COUNT];
+
+static void add_fake(enum gv_pool pool)
+{
+    gv_rig_add_worker(&rig, fakes[pool].url, pool, GV_WORKER_READY);
+}
+
+/* ---- waiting at the gate ---- */
+
+/* Start a node whose only permit the test holds, and a fake for each pool. */
+static void start_full(const char *pd_protocol)
+{
+    static char protocol[16];
+    struct gv_waiter unused = {.on_admitted = NULL};
+    struct gv_admission_limits limits = {.running_max = 1, .waiting_max = 1};
+    gv_rig_init(&rig);
+    (void)snprintf(protocol, sizeof protocol, "%s", pd_protocol);
+    rig.config.pd_protocol = protocol;
+    rig.config.queue_timeout_ms = 600000;
+    CU_ASSERT_EQUAL_FATAL(gv_admission_new(limits, gv_clock_us(), &rig.shared.admission), GV_OK);
+    CU_ASSERT_EQUAL(gv_admission_enter(rig.shared.admission, &unused, gv_clock_us()),
+                    GV_ADMISSION_ADMITTED);
+    for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
+        gv_fake_start(&fakes[pool], gv_fake_hello);
+    }
+    gv_rig_start(&rig);
+}
+
+static bool has_waiters(void *count)
+{
+    struct gv_admission_stats stats;
+    gv_admission_stats(rig.shared.admission, &stats);
+    return stats.waiting == *(uint32_t *)count;
+}
+
+static void stop_full(void)
+{
+    struct gv_admission_stats stats;
+    gv_rig_stop(&rig);
+    gv_admission_stats(rig.shared.admission, &stats);
+    CU_ASSERT(stats.running == 0 && stats.waiting == 0);
+    gv_admission_free(rig.shared.admission);
+    for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
+        gv_fake_stop(&fakes[pool]);
+    }
+}
+
+/* Send a chat that has `members` and so many numbers, and wait until it is queued. */
+static int queue_chat(const char *members, uint32_t items)
+{
+    static char body[4 * ITEMS_OF_A_LARGE_BODY];
+    char head[128];
+    char *at = stpcpy(stpcpy(stpcpy(body, "{"), members), "\"messages\":[],\"numbers\":[");
+    for (uint32_t i = 0; i < items; i++) {
+        at = stpcpy(at, "1,");
+    }
+    (void)stpcpy(at, "1]}");
+    CU_ASSERT_EQUAL(gv_effort_is_low(gv_slice_text(body)), items == 0);
+    (void)snprintf(head, sizeof head, "POST %s HTTP/1.1\r\nHost: a\r\nContent-Length: %zu\r\n\r\n",
+                   GV_RIG_CHAT, strlen(body));
+    int fd = gv_talk_connect(rig.port);
+    CU_ASSERT_FATAL(gv_talk_send_text(fd, head) && gv_talk_send_text(fd, body));
+    CU_ASSERT_FATAL(gv_test_await(has_waiters, &(uint32_t){1}, 0));
+    return fd;
+}
+
+/* Give the permit to the request on `fd`, and check its answer. */
+static void let_through(int fd, int status, const char *text)
+{
+    struct gv_reply reply;
+    gv_admission_leave(rig.shared.admission, gv_clock_us());
+    gv_talk_read(fd, &reply);
+    CU_ASSERT_EQUAL(reply.status, status);
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, text));
+    gv_reply_deinit(&reply);
+    close(fd);
+}
+
+static void check_workers_after_wait(const char *protocol, bool is_pair, bool is_late,
+                                     uint32_t items)
+{
+    int fd = -1;
+    start_full(protocol);
+    for (int step = 0; step < 2; step++) {
+        if (step == !is_late) {
+            fd = queue_chat("\"model\":\"m\",\"max_tokens\":77,", items);
+        } else if (is_pair) {
+            add_fake(GV_POOL_PREFILL);
+            add_fake(GV_POOL_DECODE);
+        } else {
+            add_fake(GV_POOL_REGULAR);
+        }
+    }
+    let_through(fd, 200, "");
+    char tokens[16];
+    gv_fake_number(&fakes[is_pair ? GV_POOL_DECODE : GV_POOL_REGULAR], "\"max_tokens\":", tokens,
+                   sizeof tokens);
+    CU_ASSERT_STRING_EQUAL(tokens, "77");
+    if (is_pair && strcmp(protocol, "vllm") == 0) {
+        gv_fake_number(&fakes[GV_POOL_PREFILL], "\"max_tokens\":", tokens, sizeof tokens);
+        CU_ASSERT_STRING_EQUAL(tokens, "1");
+        CU_ASSERT_FALSE(gv_fake_was_sent(&fakes[GV_POOL_PREFILL], "\"max_tokens\":77"));
+    }
+    stop_full();
+}
+
+static void request_that_has_waited_goes_to_the_workers_that_there_are_then(void)
+{
+    for (unsigned i = 0; i < 16; i++) {
+        check_workers_after_wait(i & 1 ? "vllm" : "sglang", i & 2, i & 4,
+                                 i & 8 ? ITEMS_OF_A_LARGE_BODY : 0);
+    }
+}
+
+static void bad_body_that_has_waited_gets_its_error_with_the_reason(void)
+{
+    for (uint32_t items = 0; items <= ITEMS_OF_A_LARGE_BODY; items += ITEMS_OF_A_LARGE_BODY) {
+        start_full("sglang");
+        add_fake(GV_POOL_REGULAR);
+        let_through(queue_chat("\"model\":7,", items), 400, "not a string");
+        stop_full();
+    }
+}
+
+static void client_that_leaves_the_queue_leaves_nothing_behind(void)
+{
+    for (uint32_t items = 0; items <= ITEMS_OF_A_LARGE_BODY; items += ITEMS_OF_A_LARGE_BODY) {
+        start_full("vllm");
+        add_fake(GV_POOL_PREFILL);
+        add_fake(GV_POOL_DECODE);
+        gv_talk_reset(queue_chat("\"model\":\"m\",", items));
+        CU_ASSERT(gv_test_await(has_waiters, &(uint32_t){0}, 0));
+        gv_admission_leave(rig.shared.admission, gv_clock_us());
+        CU_ASSERT_EQUAL(atomic_load(&fakes[GV_POOL_PREFILL].request_count), 0);
+        stop_full();
+    }
+}
+
+/* ---- attempts ---- */
+
+/* The first answer of all breaks behind its id. */
+static bool reply_stored(struct gv_fake *fake, int fd)
+{
+    static atomic_bool has_broken;
+    bool breaks = !atomic_exchange(&has_broken, true);
+    (void)fake;
+    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 15\r\n\r\n");
+    gv_fake_say(fd, breaks ? "{\"id\":\"resp_1\"" : "{\"id\":\"resp_2\"}");
+    return !breaks;
+}
+
+static void explain(const char *path, const char *body, struct gv_explain *result)
+{
+    enum gv_api api;
+    struct gv_explain_headers none = {.routing_key = gv_slice_text("")};
+    CU_ASSERT_FATAL(gv_api_find(gv_slice_text(path), &api));
+    CU_ASSERT_EQUAL_FATAL(gv_explain_init(result, &rig.shared, api, gv_slice_text(body), none),
+                          GV_OK);
+}
+
+static void id_of_a_response_is_that_of_the_attempt_that_made_it(void)
+{
+    struct gv_reply reply;
+    struct gv_explain next;
+    char worker[GV_WORKER_URL_MAX];
+    gv_rig_init(&rig);
+    for (int i = 0; i < GV_POOL_COUNT; i++) {
+        gv_fake_start(&fakes[i], reply_stored);
+        gv_rig_add_worker(&rig, fakes[i].url, GV_POOL_REGULAR, GV_WORKER_READY);
+    }
+    gv_rig_start(&rig);
+    gv_talk_ask(rig.port, "POST", "/v1/responses", NULL, "{\"input\":\"a\"}", &reply);
+    CU_ASSERT_STRING_EQUAL(reply.body, "{\"id\":\"resp_2\"}");
+    CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
+    explain("/v1/responses", "{\"input\":\"b\",\"previous_response_id\":\"resp_2\"}", &next);
+    CU_ASSERT_STRING_EQUAL(next.legs[0].worker, worker);
+    CU_ASSERT_EQUAL(next.legs[0].decision.eligible_count, 1);
+    gv_explain_deinit(&next);
+    gv_reply_deinit(&reply);
+    gv_rig_stop(&rig);
+    for (int i = 0; i < GV_POOL_COUNT; i++) {
+        gv_fake_stop(&fakes[i]);
+    }
+}
+
+static void explain_names_the_worker_of_a_request_while_breakers_are_open(void)
+{
+    gv_rig_init(&rig);
+    rig.config.cb_failure_threshold = 1;
+    rig.config.panic_per_second = 1000;
+    for (int i = 0; i < GV_POOL_COUNT; i++) {
+        gv_fake_start(&fakes[i], gv_fake_hello);
+        gv_rig_add_worker(&rig, fakes[i].url, GV_POOL_REGULAR, GV_WORKER_READY);
+    }
+    gv_rig_start(&rig);
+    for (uint32_t open = 0; open < GV_POOL_COUNT; open++) {
+        bool panics = open + 1 == GV_POOL_COUNT;
+        (void)gv_breakers_hear_failure(rig.breakers, open, gv_clock_us() / 1000);
+        CU_ASSERT_EQUAL_FATAL(gv_breakers_state(rig.breakers, open), GV_BREAKER_OPEN);
+        for (uint32_t i = 0; i < (panics ? 1 : 20); i++) {
+            char body[64];
+            char worker[GV_WORKER_URL_MAX];
+            struct gv_explain named;
+            struct gv_reply reply;
+            (void)snprintf(body, sizeof body, "{\"prompt\":\"%u and %u\"}", i, open);
+            explain("/v1/completions", body, &named);
+            gv_talk_ask(rig.port, "POST", "/v1/completions", NULL, body, &reply);
+            CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
+            CU_ASSERT_STRING_EQUAL(named.legs[0].worker, worker);
+            CU_ASSERT_EQUAL(named.legs[0].panics, panics);
+            gv_explain_deinit(&named);
+            gv_reply_deinit(&reply);
+            CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
+        }
+    }
+    gv_rig_stop(&rig);
+    for (int i = 0; i < GV_POOL_COUNT; i++) {
+        gv_fake_stop(&fakes[i]);
+    }
+}
+
+GV_SUITE("integration/phases",
+         GV_CASE(request_that_has_waited_goes_to_the_workers_that_there_are_then),
+         GV_CASE(bad_body_that_has_waited_gets_its_error_with_the_reason),
+         GV_CASE(client_that_leaves_the_queue_leaves_nothing_behind),
+         GV_CASE(id_of_a_response_is_that_of_the_attempt_that_made_it),
+         GV_CASE(explain_names_the_worker_of_a_request_while_breakers_are_open))
