@@ -57,6 +57,10 @@ void gv_prompt_reader_free(struct gv_prompt_reader *reader);
  */
 void gv_prompt_reader_lend(struct gv_prompt_reader *reader, struct gv_buf *buf);
 
+/** Announce that nothing is taken out of the next body. Its members are then not compared with the
+ * names of steering.h, which is 3 % of a small request, and `may_steer` is true. */
+void gv_prompt_reader_skip_steering(struct gv_prompt_reader *reader);
+
 /**
  * Read the `body` of a request to `api`. The canonical prompt replaces the content of `text` and is
  * cut at the limit of this buffer. When a key occurs twice, the last one counts, as in the engines.

@@ -60,8 +60,12 @@ static void note_cut_name(struct gv_scan *scan, const struct gv_scan_names *name
 {
     for (size_t len = 1; len <= bytes.len && len < GV_SCAN_NAME_BYTES_MAX; len++) {
         struct gv_slice tail = gv_slice_of(bytes.data + bytes.len - len, len);
-        scan->bytes = 0;
-        if (tail.data[0] == '\n' || (tail.data[0] == '"' && read_name(scan, names, &tail))) {
+        if (tail.data[0] == '"') {
+            scan->bytes = 0;
+            (void)read_name(scan, names, &tail);
+            return;
+        }
+        if (tail.data[0] == '\n') {
             return;
         }
     }

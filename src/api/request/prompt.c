@@ -19,6 +19,7 @@
 struct gv_prompt_reader {
     struct gv_json *json;                     /* owned */
     const uint8_t *padded;                    /* the body that has padding behind it; NULL: none */
+    bool skips_steering;                      /* in the next read */
     uint8_t model[GV_PROMPT_MODEL_BYTES_MAX]; /* a model name whose escapes were decoded */
     char detail[GV_PROMPT_DETAIL_BYTES];
 };
@@ -427,18 +428,25 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
     };
 }
 
+void gv_prompt_reader_skip_steering(struct gv_prompt_reader *reader)
+{
+    reader->skips_steering = true;
+}
+
 enum gv_err gv_prompt_read(struct gv_prompt_reader *reader, enum gv_api api, struct gv_slice body,
                            struct gv_buf *text, struct gv_prompt *prompt, enum gv_problem *problem)
 {
     GV_ASSERT(api >= 0 && api < GV_API_COUNT);
     struct reading reading = {.spec = gv_api_get(api),
                               .reader = reader,
+                              .may_steer = reader->skips_steering,
                               .problem = GV_PROBLEM_BAD_JSON,
                               .messages = {.text = text}};
     gv_buf_clear(text);
     reader->detail[0] = '\0';
     size_t spare = body.data != NULL && body.data == reader->padded ? GV_PROMPT_SPARE_BYTES : 0;
     reader->padded = NULL;
+    reader->skips_steering = false;
     enum gv_err err = read_body(&reading, body, spare);
     if (err == GV_OK) {
         set_prompt(&reading, body, prompt);

@@ -59,6 +59,9 @@ static enum gv_problem read_body(const struct reading *reading)
         return problem_of(err, problem);
     }
     gv_prompt_reader_lend(reading->reader, reading->body);
+    if (reading->steering == GV_STEERING_NONE) {
+        gv_prompt_reader_skip_steering(reading->reader);
+    }
     struct gv_slice body = gv_buf_slice(reading->body);
     err = gv_prompt_read(reading->reader, reading->api, body, reading->text, reading->prompt,
                          &problem);
