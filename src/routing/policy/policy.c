@@ -6,7 +6,6 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/routing/fingerprint.h"
 #include "routing/policy/facts.h"
 
 #define POLICY_ROW(name) &gv_policy_##name,
@@ -96,11 +95,6 @@ void gv_policy_tune(struct gv_policy *policy, double cache_threshold,
                           memory_order_relaxed);
 }
 
-double gv_policy_cache_threshold(const struct gv_policy *policy)
-{
-    return atomic_load_explicit(&policy->cache_threshold, memory_order_relaxed);
-}
-
 const char *gv_policy_name(const struct gv_policy *policy)
 {
     return policy->row->name;
@@ -119,84 +113,6 @@ bool gv_policy_uses_trie(const struct gv_policy *policy)
 bool gv_policy_obeys_target(const struct gv_policy *policy)
 {
     return policy->row->obeys_target;
-}
-
-uint64_t gv_policy_weight(const struct gv_policy_request *request, uint32_t place, uint64_t seed)
-{
-    return gv_fingerprint_rendezvous(seed, gv_slice_text(request->eligible[place]->url));
-}
-
-uint64_t gv_policy_seed(const struct gv_policy_request *request,
-                        const struct gv_policy_facts *facts)
-{
-    if (request->count == 0) {
-        return request->random;
-    }
-    uint32_t first_new = 0;
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        uint32_t depth = facts->depth[i];
-        first_new = depth > first_new ? depth : first_new;
-    }
-    return request->chain[first_new < request->count ? first_new : request->count - 1];
-}
-
-bool gv_policy_is_uneven(const struct gv_policy *policy, const struct gv_policy_request *request,
-                         const struct gv_policy_facts *facts, uint64_t *load_limit)
-{
-    uint32_t max_gap = atomic_load_explicit(&policy->balance_abs_threshold, memory_order_relaxed);
-    double max_ratio = atomic_load_explicit(&policy->balance_rel_threshold, memory_order_relaxed);
-    uint32_t lowest = UINT32_MAX;
-    uint32_t highest = 0;
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        uint32_t load = facts->load[i];
-        if (!facts->is_full[i]) {
-            lowest = load < lowest ? load : lowest;
-            highest = load > highest ? load : highest;
-        }
-    }
-    GV_ASSERT(lowest <= highest);
-    bool uneven = highest - lowest > max_gap && (double)highest > max_ratio * (double)lowest;
-    *load_limit = uneven ? (uint64_t)lowest + max_gap : highest;
-    return uneven || facts->any_full;
-}
-
-double gv_policy_load_limit(const struct gv_policy *policy, const struct gv_policy_request *request,
-                            const struct gv_policy_facts *facts)
-{
-    uint32_t lowest = UINT32_MAX;
-    uint64_t sum = 0;
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        uint32_t load = facts->load[i];
-        lowest = load < lowest ? load : lowest;
-        sum += load;
-    }
-    double bound = policy->options.load_bound > 1.0 ? policy->options.load_bound : 1.0;
-    double limit = bound * (double)sum / (double)request->eligible_count;
-    return limit > (double)lowest ? limit : (double)lowest; /* whatever the rounding */
-}
-
-uint32_t gv_policy_rendezvous(const struct gv_policy *policy,
-                              const struct gv_policy_request *request,
-                              const struct gv_policy_facts *facts, uint64_t seed)
-{
-    double limit = gv_policy_load_limit(policy, request, facts);
-    if (request->routing_key != 0 && limit < policy->row->key_load_limit_min) {
-        limit = policy->row->key_load_limit_min;
-    }
-    uint32_t best = GV_POLICY_NONE;
-    uint64_t best_weight = 0;
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        if ((double)facts->load[i] > limit) {
-            continue;
-        }
-        uint64_t weight = gv_policy_weight(request, i, seed);
-        if (best == GV_POLICY_NONE || weight > best_weight) {
-            best = i;
-            best_weight = weight;
-        }
-    }
-    GV_ASSERT(best < request->eligible_count);
-    return best;
 }
 
 /* ---- the decision ---- */
