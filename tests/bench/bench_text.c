@@ -132,7 +132,7 @@ static size_t write_body(struct gv_buf *body, size_t bytes)
     return mark_at;
 }
 
-/* Time the steps of gv_plan_init() separately. */
+/* Time the steps of making a plan separately. */
 static void time_parts(struct parts *parts, struct gv_buf *body, uint32_t sample)
 {
     struct gv_prompt prompt;
@@ -154,13 +154,16 @@ static void time_parts(struct parts *parts, struct gv_buf *body, uint32_t sample
 
 static void time_whole(struct parts *parts, struct gv_buf *body, uint32_t sample, uint64_t now_ms)
 {
+    struct gv_prompt prompt;
     struct gv_plan plan;
     struct gv_operation operation;
     enum gv_problem problem;
     double began = now_us();
     gv_prompt_reader_lend(parts->reader, body);
-    demand(gv_plan_init(&plan, &parts->shared, parts->view, parts->reader, &parts->text,
-                        GV_API_CHAT, gv_buf_slice(body), &problem) == GV_OK,
+    demand(gv_prompt_read(parts->reader, GV_API_CHAT, gv_buf_slice(body), &parts->text, &prompt,
+                          &problem) == GV_OK &&
+               gv_plan_make(&plan, &parts->shared, parts->view, GV_API_CHAT, &prompt,
+                            gv_buf_slice(body), &problem) == GV_OK,
            "no plan");
     double planned = now_us();
     static const struct gv_worker *eligible[GV_WORKERS_MAX];

@@ -1,6 +1,6 @@
 /*
  * plan.h - makes the plan of a request (routing/plan.h): resolves the name of its model, decides
- * between one worker and a pair, and hashes the prompt. Any thread; working memory is the caller's.
+ * between one worker and a pair, and hashes the prompt. Any thread.
  */
 #ifndef GV_PROXY_PLAN_H
 #define GV_PROXY_PLAN_H
@@ -9,21 +9,13 @@
 #include "grapevine/proxy/proxy.h"
 
 /**
- * Read `body`. `reader` and `text` are working memory that may be reused afterwards.
- * On GV_OK the plan must be given to gv_plan_deinit().
+ * Make the plan of a request whose `prompt` was read from `body`. The slices of the prompt are
+ * borrowed; its text and a model outside of `body` for the call only. On GV_OK the plan must be
+ * given to gv_plan_deinit().
  *
- * Errors: GV_EINVAL with `*problem`: invalid JSON, a field of the wrong type, an impossible model
- * name, no model while the workers serve different ones, or an API that a prefill/decode pair
- * cannot serve. GV_ENOMEM.
+ * Errors: GV_EINVAL with `*problem`: an impossible model name, no model while the workers serve
+ * different ones, or an API that a prefill/decode pair cannot serve. GV_ENOMEM.
  */
-GV_MUST_USE enum gv_err gv_plan_init(struct gv_plan *plan, const struct gv_proxy_shared *shared,
-                                     const struct gv_registry_view *view,
-                                     struct gv_prompt_reader *reader, struct gv_buf *text,
-                                     enum gv_api api, struct gv_slice body,
-                                     enum gv_problem *problem);
-
-/** The same for a request whose `prompt` is known already. Its slices are borrowed; the canonical
- * prompt and a model outside of `body` for the call only. */
 GV_MUST_USE enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *shared,
                                      const struct gv_registry_view *view, enum gv_api api,
                                      const struct gv_prompt *prompt, struct gv_slice body,

@@ -236,16 +236,6 @@ enum gv_err gv_plan_own_model(struct gv_plan *plan)
     return GV_OK;
 }
 
-enum gv_err gv_plan_init(struct gv_plan *plan, const struct gv_proxy_shared *shared,
-                         const struct gv_registry_view *view, struct gv_prompt_reader *reader,
-                         struct gv_buf *text, enum gv_api api, struct gv_slice body,
-                         enum gv_problem *problem)
-{
-    struct gv_prompt prompt;
-    enum gv_err err = gv_prompt_read(reader, api, body, text, &prompt, problem);
-    return err == GV_OK ? gv_plan_make(plan, shared, view, api, &prompt, body, problem) : err;
-}
-
 enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *shared,
                          const struct gv_registry_view *view, enum gv_api api,
                          const struct gv_prompt *prompt, struct gv_slice body,

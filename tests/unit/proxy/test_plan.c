@@ -76,6 +76,16 @@ static void teardown(struct fixture *fixture)
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_REQUEST), 0);
 }
 
+static enum gv_err read_plan(struct fixture *fixture, struct gv_plan *plan, enum gv_api api,
+                             struct gv_slice body, enum gv_problem *problem)
+{
+    struct gv_prompt prompt;
+    enum gv_err err = gv_prompt_read(fixture->reader, api, body, &fixture->text, &prompt, problem);
+    return err == GV_OK
+               ? gv_plan_make(plan, &fixture->shared, fixture->view, api, &prompt, body, problem)
+               : err;
+}
+
 static enum gv_problem make(struct fixture *fixture, struct gv_plan *plan, enum gv_api endpoint,
                             const char *body)
 {
@@ -83,8 +93,7 @@ static enum gv_problem make(struct fixture *fixture, struct gv_plan *plan, enum 
     if (fixture->view == NULL) {
         fixture->view = gv_registry_acquire(fixture->shared.registry);
     }
-    enum gv_err err = gv_plan_init(plan, &fixture->shared, fixture->view, fixture->reader,
-                                   &fixture->text, endpoint, gv_slice_text(body), &problem);
+    enum gv_err err = read_plan(fixture, plan, endpoint, gv_slice_text(body), &problem);
     CU_ASSERT_EQUAL(err, problem == GV_PROBLEM_NONE ? GV_OK : GV_EINVAL);
     return problem;
 }
@@ -437,8 +446,7 @@ static void failed_allocation_in_a_plan_leaks_nothing(void)
         enum gv_problem problem = GV_PROBLEM_NONE;
         gv_buf_reset(&fixture.text);
         gv_mem_fail_nth(n);
-        enum gv_err err = gv_plan_init(&plan, &fixture.shared, fixture.view, fixture.reader,
-                                       &fixture.text, GV_API_COMPLETIONS, body, &problem);
+        enum gv_err err = read_plan(&fixture, &plan, GV_API_COMPLETIONS, body, &problem);
         gv_mem_fail_nth(0);
         made = err == GV_OK;
         CU_ASSERT_TRUE(made || err == GV_ENOMEM);
