@@ -10,6 +10,7 @@
 #include "grapevine/net/timer.h"
 #include "support/suite.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #define HIGH_MARK 100000
@@ -23,14 +24,18 @@ struct side {
     const struct gv_stream_events *events; /* set by begin(); a test may replace it before the
                                               connection is made */
     struct gv_stream *stream;              /* NULL when closed */
-    char text[64];                         /* the first received bytes */
+    char text[256];                        /* the first received bytes */
+    char trouble[256];                     /* of the closed stream */
     size_t got_bytes;
+    size_t sent_bytes;    /* counted by the test */
+    bool is_out_of_order; /* byte i was not i % 251 */
     uint32_t opened, ended, drained, closed;
     enum gv_err why;
     bool echoes;
     bool finishes_at_end;
     bool starts_paused;
     bool is_refused; /* on_accept does not adopt the stream */
+    void (*after_data)(struct side *side, struct gv_slice bytes); /* may be NULL */
 };
 
 struct fixture {
@@ -40,12 +45,14 @@ struct fixture {
     struct side client;
     struct side server;
     uint32_t accepted;
+    void (*on_accepted)(struct fixture *fixture); /* may be NULL */
     bool (*is_done)(struct fixture *fixture);
 };
 
 static inline void look(struct fixture *fixture)
 {
     if (fixture->is_done != NULL && fixture->is_done(fixture)) {
+        fixture->is_done = NULL; /* a second stop would end the next run */
         gv_loop_stop(fixture->loop);
     }
 }
@@ -60,12 +67,18 @@ static inline void on_open(void *owner)
 static inline void on_data(void *owner, struct gv_slice bytes)
 {
     struct side *side = owner;
-    for (size_t i = 0; i < bytes.len && side->got_bytes + i + 1 < sizeof side->text; i++) {
-        side->text[side->got_bytes + i] = (char)bytes.data[i];
+    for (size_t i = 0; i < bytes.len; i++) {
+        if (side->got_bytes + i + 1 < sizeof side->text) {
+            side->text[side->got_bytes + i] = (char)bytes.data[i];
+        }
+        side->is_out_of_order |= bytes.data[i] != (uint8_t)((side->got_bytes + i) % 251);
     }
     side->got_bytes += bytes.len;
     if (side->echoes) {
         CU_ASSERT_EQUAL(gv_stream_send(side->stream, bytes), GV_OK);
+    }
+    if (side->after_data != NULL) {
+        side->after_data(side, bytes);
     }
     look(side->fixture);
 }
@@ -92,6 +105,7 @@ static inline void on_closed(void *owner, enum gv_err why)
     struct side *side = owner;
     side->closed += 1;
     side->why = why;
+    (void)snprintf(side->trouble, sizeof side->trouble, "%s", gv_stream_trouble(side->stream));
     side->stream = NULL;
     look(side->fixture);
 }
@@ -115,6 +129,9 @@ static inline void on_accept(void *owner, struct gv_stream *stream)
             gv_stream_pause(stream);
         }
     }
+    if (fixture->on_accepted != NULL) {
+        fixture->on_accepted(fixture);
+    }
     look(fixture);
 }
 
@@ -125,7 +142,8 @@ static inline void on_tick(void *owner)
     look(owner);
 }
 
-static inline void begin(struct fixture *fixture)
+/* Listen, with TLS unless `tls` is NULL. */
+static inline void begin_listening(struct fixture *fixture, struct gv_tls *tls)
 {
     memset(fixture, 0, sizeof *fixture);
     fixture->client.fixture = fixture;
@@ -133,12 +151,17 @@ static inline void begin(struct fixture *fixture)
     fixture->client.events = &events;
     fixture->server.events = &events;
     CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &fixture->loop), GV_OK);
-    struct gv_listener_options options = {.addr = loopback};
+    struct gv_listener_options options = {.addr = loopback, .tls = tls};
     CU_ASSERT_EQUAL_FATAL(
         gv_listener_open(fixture->loop, options, on_accept, fixture, &fixture->listener), GV_OK);
     /* A timer checks conditions that no callback reports, such as a full queue. */
     CU_ASSERT_EQUAL_FATAL(gv_timer_open(fixture->loop, on_tick, fixture, &fixture->tick), GV_OK);
     gv_timer_start(fixture->tick, 1, 1);
+}
+
+static inline void begin(struct fixture *fixture)
+{
+    begin_listening(fixture, NULL);
 }
 
 static inline void connect_to(struct fixture *fixture, struct gv_addr addr)
@@ -152,7 +175,6 @@ static inline void run_until(struct fixture *fixture, bool (*is_done)(struct fix
 {
     fixture->is_done = is_done;
     gv_loop_run(fixture->loop);
-    fixture->is_done = NULL;
 }
 
 static inline bool both_open(struct fixture *fixture)
@@ -160,11 +182,16 @@ static inline bool both_open(struct fixture *fixture)
     return fixture->client.opened == 1 && fixture->accepted == 1;
 }
 
+static inline void connect_ends(struct fixture *fixture)
+{
+    connect_to(fixture, gv_listener_addr(fixture->listener));
+    run_until(fixture, both_open);
+}
+
 static inline void begin_connected(struct fixture *fixture)
 {
     begin(fixture);
-    connect_to(fixture, gv_listener_addr(fixture->listener));
-    run_until(fixture, both_open);
+    connect_ends(fixture);
 }
 
 static inline void end(struct fixture *fixture)
@@ -182,6 +209,11 @@ static inline bool both_closed(struct fixture *fixture)
 static inline bool client_closed(struct fixture *fixture)
 {
     return fixture->client.closed == 1;
+}
+
+static inline bool server_closed(struct fixture *fixture)
+{
+    return fixture->server.closed == 1;
 }
 
 static inline bool client_ended(struct fixture *fixture)

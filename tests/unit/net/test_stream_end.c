@@ -24,11 +24,6 @@ static void finish_sends_the_queue_before_closing(void)
     end(&fixture);
 }
 
-static bool server_closed(struct fixture *fixture)
-{
-    return fixture->server.closed == 1;
-}
-
 static void finish_closes_after_its_time_limit(void)
 {
     struct fixture fixture;
@@ -48,8 +43,7 @@ static void a_half_closed_stream_can_still_send(void)
 {
     struct fixture fixture;
     begin(&fixture);
-    connect_to(&fixture, gv_listener_addr(fixture.listener));
-    run_until(&fixture, both_open);
+    connect_ends(&fixture);
     gv_stream_finish(fixture.client.stream, 5000);
     run_until(&fixture, server_ended);
     CU_ASSERT_EQUAL(fixture.server.closed, 0);
@@ -67,8 +61,7 @@ static void without_on_end_the_stream_closes_with_the_peer(void)
     struct fixture fixture;
     begin(&fixture);
     fixture.server.events = &simple_events;
-    connect_to(&fixture, gv_listener_addr(fixture.listener));
-    run_until(&fixture, both_open);
+    connect_ends(&fixture);
     gv_stream_close(fixture.client.stream);
     run_until(&fixture, both_closed);
     CU_ASSERT_EQUAL(fixture.server.ended, 0);
@@ -81,8 +74,7 @@ static void a_paused_stream_notices_a_reset_and_an_end(void)
     struct fixture fixture;
     begin(&fixture);
     fixture.server.starts_paused = true;
-    connect_to(&fixture, gv_listener_addr(fixture.listener));
-    run_until(&fixture, both_open);
+    connect_ends(&fixture);
     gv_stream_reset(fixture.client.stream);
     run_until(&fixture, both_closed);
     CU_ASSERT_EQUAL(fixture.server.why, GV_ECLOSED);
@@ -90,8 +82,7 @@ static void a_paused_stream_notices_a_reset_and_an_end(void)
 
     begin(&fixture);
     fixture.server.starts_paused = true;
-    connect_to(&fixture, gv_listener_addr(fixture.listener));
-    run_until(&fixture, both_open);
+    connect_ends(&fixture);
     gv_stream_finish(fixture.client.stream, 5000);
     run_until(&fixture, server_ended);
     CU_ASSERT_EQUAL(fixture.server.closed, 0);
@@ -104,8 +95,7 @@ static void an_end_waits_for_unread_data_of_a_paused_stream(void)
     struct fixture fixture;
     begin(&fixture);
     fixture.server.starts_paused = true;
-    connect_to(&fixture, gv_listener_addr(fixture.listener));
-    run_until(&fixture, both_open);
+    connect_ends(&fixture);
     CU_ASSERT_EQUAL(gv_stream_send(fixture.client.stream, gv_slice_text("abc")), GV_OK);
     gv_stream_finish(fixture.client.stream, 1000);
     run_until(&fixture, client_closed); /* 500 ms: longer than two checks of paused streams */

@@ -1,22 +1,12 @@
 /*
  * TCP keep-alive options of streams.
  */
-#include "grapevine/base/mem.h"
-#include "grapevine/net/listener.h"
-#include "grapevine/net/stream.h"
-#include "support/suite.h"
+#include "ends.h"
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #define FD_MAX 256
-
-static const struct gv_stream_limits limits = {.high_mark_bytes = 1000, .low_mark_bytes = 100};
-
-struct fixture {
-    struct gv_loop *loop;
-    uint32_t opened;
-};
 
 static int option(int fd, int level, int name)
 {
@@ -43,59 +33,17 @@ static uint32_t count_and_check_keepalive(int silence_s)
     return count;
 }
 
-static void on_both(struct fixture *fixture)
-{
-    if (++fixture->opened == 2) {
-        gv_loop_stop(fixture->loop);
-    }
-}
-
-static void on_open(void *owner)
-{
-    on_both(owner);
-}
-
-static void on_data(void *owner, struct gv_slice bytes)
-{
-    (void)owner;
-    (void)bytes;
-}
-
-static void on_closed(void *owner, enum gv_err why)
-{
-    (void)owner;
-    (void)why;
-}
-
-static const struct gv_stream_events events = {
-    .on_open = on_open, .on_data = on_data, .on_closed = on_closed};
-
-static void on_accept(void *owner, struct gv_stream *stream)
-{
-    gv_stream_adopt(stream, &events, owner, limits);
-    on_both(owner);
-}
-
 /* Open a connection over loopback. Returns how many of its ends use keep-alive. */
 static uint32_t count_keepalive_ends(const uint32_t *keepalive_s)
 {
-    struct fixture fixture = {.opened = 0};
-    struct gv_listener *listener;
-    struct gv_stream *stream;
-    struct gv_listener_options options = {.addr = {.family = 4, .ip = {127, 0, 0, 1}}};
-    CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &fixture.loop), GV_OK);
+    struct fixture fixture;
+    begin(&fixture);
     if (keepalive_s != NULL) {
         gv_loop_set_keepalive(fixture.loop, *keepalive_s);
     }
-    CU_ASSERT_EQUAL_FATAL(gv_listener_open(fixture.loop, options, on_accept, &fixture, &listener),
-                          GV_OK);
-    struct gv_addr at = gv_listener_addr(listener);
-    CU_ASSERT_EQUAL_FATAL(gv_stream_connect(fixture.loop, &at, &events, &fixture, limits, &stream),
-                          GV_OK);
-    gv_loop_run(fixture.loop);
+    connect_ends(&fixture);
     uint32_t count = count_and_check_keepalive(keepalive_s != NULL ? (int)*keepalive_s : 30);
-    gv_loop_free(fixture.loop);
-    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_NET), 0);
+    end(&fixture);
     return count;
 }
 

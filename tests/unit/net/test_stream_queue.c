@@ -7,8 +7,7 @@
 #define PIECE_COUNT 40 /* more than the 32 KiB that are held back at most */
 
 /* The data is a counter, so that its order can be checked. */
-static size_t order_sent, order_got;
-static bool order_broken;
+static size_t order_sent;
 static void (*after_pieces)(struct side *side);
 
 static void on_data_send_pieces(void *owner, struct gv_slice bytes)
@@ -30,37 +29,22 @@ static void on_data_send_pieces(void *owner, struct gv_slice bytes)
     look(side->fixture);
 }
 
-static void on_data_in_order(void *owner, struct gv_slice bytes)
-{
-    struct side *side = owner;
-    for (size_t i = 0; i < bytes.len; i++) {
-        order_broken |= bytes.data[i] != (uint8_t)(order_got++ % 251);
-    }
-    look(side->fixture);
-}
-
 static bool client_got_pieces(struct fixture *fixture)
 {
-    (void)fixture;
-    return order_got >= (size_t)PIECE_COUNT * PIECE_BYTES;
+    return fixture->client.got_bytes >= (size_t)PIECE_COUNT * PIECE_BYTES;
 }
 
 static void send_pieces(struct fixture *fixture, void (*then)(struct side *side))
 {
-    static struct gv_stream_events sending, reading;
+    static struct gv_stream_events sending;
     sending = events;
     sending.on_data = on_data_send_pieces;
-    reading = simple_events;
-    reading.on_data = on_data_in_order;
     order_sent = 0;
-    order_got = 0;
-    order_broken = false;
     after_pieces = then;
     begin(fixture);
     fixture->server.events = &sending;
-    fixture->client.events = &reading;
-    connect_to(fixture, gv_listener_addr(fixture->listener));
-    run_until(fixture, both_open);
+    fixture->client.events = &simple_events;
+    connect_ends(fixture);
     CU_ASSERT_EQUAL(gv_stream_send(fixture->client.stream, gv_slice_text("go")), GV_OK);
 }
 
@@ -69,8 +53,8 @@ static void small_writes_during_on_data_are_combined_in_order(void)
     struct fixture fixture;
     send_pieces(&fixture, NULL);
     run_until(&fixture, client_got_pieces);
-    CU_ASSERT_EQUAL(order_got, order_sent);
-    CU_ASSERT_FALSE(order_broken);
+    CU_ASSERT_EQUAL(fixture.client.got_bytes, order_sent);
+    CU_ASSERT_FALSE(fixture.client.is_out_of_order);
     CU_ASSERT_EQUAL(gv_stream_queued_bytes(fixture.server.stream), 0);
     end(&fixture);
 }
@@ -90,14 +74,14 @@ static void combined_writes_are_sent_before_close_and_finish(void)
     struct fixture fixture;
     send_pieces(&fixture, close_server);
     run_until(&fixture, client_closed);
-    CU_ASSERT_EQUAL(order_got, (size_t)PIECE_COUNT * PIECE_BYTES);
-    CU_ASSERT_FALSE(order_broken);
+    CU_ASSERT_EQUAL(fixture.client.got_bytes, (size_t)PIECE_COUNT * PIECE_BYTES);
+    CU_ASSERT_FALSE(fixture.client.is_out_of_order);
     end(&fixture);
     send_pieces(&fixture, finish_server);
     run_until(&fixture, client_closed);
-    CU_ASSERT_EQUAL(order_got, (size_t)PIECE_COUNT * PIECE_BYTES);
+    CU_ASSERT_EQUAL(fixture.client.got_bytes, (size_t)PIECE_COUNT * PIECE_BYTES);
     CU_ASSERT_EQUAL(fixture.client.why, GV_OK);
-    CU_ASSERT_FALSE(order_broken);
+    CU_ASSERT_FALSE(fixture.client.is_out_of_order);
     end(&fixture);
 }
 
@@ -112,7 +96,7 @@ static void combined_writes_are_sent_before_a_reset(void)
     struct fixture fixture;
     send_pieces(&fixture, reset_server);
     run_until(&fixture, client_closed);
-    CU_ASSERT_FALSE(order_broken);
+    CU_ASSERT_FALSE(fixture.client.is_out_of_order);
     CU_ASSERT_NOT_EQUAL(fixture.client.why, GV_OK);
     end(&fixture);
 }
@@ -156,8 +140,7 @@ static void a_full_queue_reports_once_when_it_has_drained(void)
     struct fixture fixture;
     begin(&fixture);
     fixture.server.starts_paused = true;
-    connect_to(&fixture, gv_listener_addr(fixture.listener));
-    run_until(&fixture, both_open);
+    connect_ends(&fixture);
     fill(&fixture.client);
     CU_ASSERT_EQUAL(fixture.server.got_bytes, 0);
     CU_ASSERT_EQUAL(fixture.client.drained, 0);

@@ -33,8 +33,7 @@ static void writing_to_a_closed_connection_reports_it(void)
     struct fixture fixture;
     begin(&fixture);
     fixture.server.starts_paused = true;
-    connect_to(&fixture, gv_listener_addr(fixture.listener));
-    run_until(&fixture, both_open);
+    connect_ends(&fixture);
     CU_ASSERT_EQUAL(gv_stream_send(fixture.client.stream, gv_slice_text("unread")), GV_OK);
     gv_stream_reset(fixture.client.stream);
     gv_stream_close(fixture.client.stream); /* twice is harmless */
@@ -65,8 +64,7 @@ static void a_reset_closes_a_stream_with_a_full_queue(void)
     struct fixture fixture;
     begin(&fixture);
     fixture.server.starts_paused = true;
-    connect_to(&fixture, gv_listener_addr(fixture.listener));
-    run_until(&fixture, both_open);
+    connect_ends(&fixture);
     fill(&fixture.client);
     gv_stream_reset(fixture.server.stream);
     run_until(&fixture, both_closed);

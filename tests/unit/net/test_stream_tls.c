@@ -1,59 +1,14 @@
 /*
  * Streams with TLS over loopback: they behave like plain ones.
  */
-#include "grapevine/base/mem.h"
-#include "grapevine/net/listener.h"
-#include "grapevine/net/timer.h"
+#include "ends.h"
 #include "net/stream/stream_internal.h"
 #include "net/tls/tls_session.h"
 #include "support/certs.h"
-#include "support/suite.h"
-#include <stdio.h>
-#include <string.h>
 
-#define HIGH_MARK   100000
-#define LOW_MARK    10000
 #define PIECE_BYTES 1000
-static const struct gv_stream_limits limits = {.high_mark_bytes = HIGH_MARK,
-                                               .low_mark_bytes = LOW_MARK};
-static const struct gv_addr loopback = {.family = 4, .ip = {127, 0, 0, 1}};
 
-struct side {
-    struct fixture *fixture;
-    struct gv_stream *stream; /* NULL when closed */
-    char text[256];           /* the first received bytes */
-    char trouble[256];
-    size_t got_bytes, sent_bytes;
-    uint32_t opened, ended, drained, closed;
-    enum gv_err why;
-    bool is_out_of_order;
-    bool sends_pieces; /* as a response to data */
-};
-
-struct fixture {
-    struct gv_loop *loop;
-    struct gv_listener *listener;
-    struct gv_timer *tick;
-    struct gv_tls *server_tls, *client_tls;
-    struct side client, server;
-    void (*on_accepted)(struct fixture *fixture);
-    bool (*is_done)(struct fixture *fixture);
-};
-
-static void look(struct fixture *fixture)
-{
-    if (fixture->is_done != NULL && fixture->is_done(fixture)) {
-        fixture->is_done = NULL; /* a second stop would end the next run */
-        gv_loop_stop(fixture->loop);
-    }
-}
-
-static void on_open(void *owner)
-{
-    struct side *side = owner;
-    side->opened += 1;
-    look(side->fixture);
-}
+static struct gv_tls *server_tls, *client_tls;
 
 static enum gv_err send_counted(struct side *side, size_t count)
 {
@@ -65,75 +20,12 @@ static enum gv_err send_counted(struct side *side, size_t count)
                            gv_slice_of(bytes + count / 3, count - count / 3));
 }
 
-static void on_data(void *owner, struct gv_slice bytes)
-{
-    struct side *side = owner;
-    for (size_t i = 0; i < bytes.len; i++) {
-        if (side->got_bytes + i + 1 < sizeof side->text) {
-            side->text[side->got_bytes + i] = (char)bytes.data[i];
-        }
-        side->is_out_of_order |= bytes.data[i] != (uint8_t)((side->got_bytes + i) % 251);
-    }
-    side->got_bytes += bytes.len;
-    for (size_t i = 0; side->sends_pieces && i < 40; i++) {
-        CU_ASSERT_EQUAL(send_counted(side, PIECE_BYTES), GV_OK);
-    }
-    look(side->fixture);
-}
-
-static void on_end(void *owner)
-{
-    struct side *side = owner;
-    side->ended += 1;
-    gv_stream_finish(side->stream, 5000);
-    look(side->fixture);
-}
-
-static void on_drain(void *owner)
-{
-    struct side *side = owner;
-    side->drained += 1;
-    look(side->fixture);
-}
-
-static void on_closed(void *owner, enum gv_err why)
-{
-    struct side *side = owner;
-    side->closed += 1;
-    side->why = why;
-    (void)snprintf(side->trouble, sizeof side->trouble, "%s", gv_stream_trouble(side->stream));
-    side->stream = NULL;
-    look(side->fixture);
-}
-
-static const struct gv_stream_events events = {on_open, on_data, on_end, on_drain, on_closed};
-
-static void on_accept(void *owner, struct gv_stream *stream)
-{
-    struct fixture *fixture = owner;
-    fixture->server.stream = stream;
-    gv_stream_adopt(stream, &events, &fixture->server, limits);
-    if (fixture->on_accepted != NULL) {
-        fixture->on_accepted(fixture);
-    }
-    look(fixture);
-}
-
-static void on_tick(void *owner)
-{
-    look(owner);
-}
-
 static void begin_with(struct fixture *fixture, struct gv_tls_options server,
                        struct gv_tls_options client)
 {
     static const char *ca[1];
     char trouble[GV_TLS_TROUBLE_BYTES];
     ca[0] = gv_cert("ca.pem");
-    memset(fixture, 0, sizeof *fixture);
-    fixture->client.fixture = fixture;
-    fixture->server.fixture = fixture;
-    CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &fixture->loop), GV_OK);
     server.name = "test-server";
     server.key_path = gv_cert("server.key");
     server.cert_path = gv_cert("server.pem");
@@ -142,33 +34,21 @@ static void begin_with(struct fixture *fixture, struct gv_tls_options server,
     client.side = GV_TLS_CONNECTING;
     client.ca_paths = (char *const *)(uintptr_t)ca;
     client.ca_count = 1;
-    CU_ASSERT_EQUAL_FATAL(gv_tls_open(&server, &fixture->server_tls, trouble), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_tls_open(&client, &fixture->client_tls, trouble), GV_OK);
-    struct gv_listener_options options = {.addr = loopback, .tls = fixture->server_tls};
-    CU_ASSERT_EQUAL_FATAL(
-        gv_listener_open(fixture->loop, options, on_accept, fixture, &fixture->listener), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_timer_open(fixture->loop, on_tick, fixture, &fixture->tick), GV_OK);
-    gv_timer_start(fixture->tick, 1, 1);
+    CU_ASSERT_EQUAL_FATAL(gv_tls_open(&server, &server_tls, trouble), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_tls_open(&client, &client_tls, trouble), GV_OK);
+    begin_listening(fixture, server_tls);
+    fixture->client.finishes_at_end = true;
+    fixture->server.finishes_at_end = true;
 }
 
 static const struct gv_tls_options default_options = {.name = "test"};
 
 static void connect_as(struct fixture *fixture, const char *host)
 {
-    struct gv_addr addr = gv_listener_addr(fixture->listener);
-    CU_ASSERT_EQUAL_FATAL(gv_stream_connect(fixture->loop, &addr, &events, &fixture->client, limits,
-                                            &fixture->client.stream),
-                          GV_OK);
+    connect_to(fixture, gv_listener_addr(fixture->listener));
     if (host != NULL) {
-        CU_ASSERT_EQUAL_FATAL(gv_stream_secure(fixture->client.stream, fixture->client_tls, host),
-                              GV_OK);
+        CU_ASSERT_EQUAL_FATAL(gv_stream_secure(fixture->client.stream, client_tls, host), GV_OK);
     }
-}
-
-static void run_until(struct fixture *fixture, bool (*is_done)(struct fixture *fixture))
-{
-    fixture->is_done = is_done;
-    gv_loop_run(fixture->loop);
 }
 
 static bool client_open(struct fixture *fixture)
@@ -176,18 +56,18 @@ static bool client_open(struct fixture *fixture)
     return fixture->client.opened == 1;
 }
 
-static void begin_connected(struct fixture *fixture)
+static void begin_secure(struct fixture *fixture)
 {
     begin_with(fixture, default_options, default_options);
     connect_as(fixture, "localhost");
     run_until(fixture, client_open);
 }
 
-static void end(struct fixture *fixture)
+static void end_secure(struct fixture *fixture)
 {
     gv_loop_free(fixture->loop);
-    gv_tls_free(fixture->server_tls);
-    gv_tls_free(fixture->client_tls);
+    gv_tls_free(server_tls);
+    gv_tls_free(client_tls);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_NET), 0);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_BUFFER), 0);
 }
@@ -202,20 +82,10 @@ static bool client_has_all(struct fixture *fixture)
     return fixture->client.got_bytes > 0 && fixture->client.got_bytes == fixture->server.sent_bytes;
 }
 
-static bool both_closed(struct fixture *fixture)
-{
-    return fixture->client.closed == 1 && fixture->server.closed == 1;
-}
-
-static bool client_closed(struct fixture *fixture)
-{
-    return fixture->client.closed == 1;
-}
-
 static void tls_streams_transfer_data_and_ends_both_ways(void)
 {
     struct fixture fixture;
-    begin_connected(&fixture);
+    begin_secure(&fixture);
     CU_ASSERT_EQUAL(send_counted(&fixture.client, PIECE_BYTES), GV_OK);
     run_until(&fixture, server_has_all);
     CU_ASSERT_EQUAL(send_counted(&fixture.server, PIECE_BYTES), GV_OK);
@@ -230,7 +100,7 @@ static void tls_streams_transfer_data_and_ends_both_ways(void)
     CU_ASSERT_EQUAL(fixture.client.why, GV_OK);
     CU_ASSERT_EQUAL(fixture.server.why, GV_OK);
     CU_ASSERT_EQUAL(fixture.server.opened, 0); /* not for accepted streams */
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static void server_sends_early(struct fixture *fixture)
@@ -251,7 +121,7 @@ static void data_sent_before_the_handshake_arrives(void)
     run_until(&fixture, server_has_all);
     CU_ASSERT_FALSE(fixture.server.is_out_of_order || fixture.client.is_out_of_order);
     CU_ASSERT_EQUAL(gv_stream_queued_bytes(fixture.client.stream), 0);
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static void server_sends_and_finishes(struct fixture *fixture)
@@ -270,7 +140,7 @@ static void finish_before_the_handshake_sends_all_data(void)
     CU_ASSERT_EQUAL(fixture.client.got_bytes, PIECE_BYTES);
     CU_ASSERT_EQUAL(fixture.client.ended, 1);
     CU_ASSERT_EQUAL(fixture.client.why, GV_OK);
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static bool client_drained(struct fixture *fixture)
@@ -281,7 +151,7 @@ static bool client_drained(struct fixture *fixture)
 static void a_paused_reader_fills_the_queue_of_the_writer(void)
 {
     struct fixture fixture;
-    begin_connected(&fixture);
+    begin_secure(&fixture);
     gv_stream_pause(fixture.server.stream);
     enum gv_err err = GV_OK;
     while (gv_stream_queued_bytes(fixture.client.stream) <= HIGH_MARK) {
@@ -296,30 +166,33 @@ static void a_paused_reader_fills_the_queue_of_the_writer(void)
     run_until(&fixture, server_has_all);
     CU_ASSERT_FALSE(fixture.server.is_out_of_order);
     CU_ASSERT_EQUAL(fixture.client.drained, 1);
-    end(&fixture);
+    end_secure(&fixture);
+}
+
+static void send_pieces(struct side *side, struct gv_slice bytes)
+{
+    (void)bytes;
+    for (size_t i = 0; i < 40; i++) {
+        CU_ASSERT_EQUAL(send_counted(side, PIECE_BYTES), GV_OK);
+    }
 }
 
 static void small_writes_during_on_data_arrive_in_order(void)
 {
     struct fixture fixture;
-    begin_connected(&fixture);
-    fixture.server.sends_pieces = true;
+    begin_secure(&fixture);
+    fixture.server.after_data = send_pieces;
     CU_ASSERT_EQUAL(send_counted(&fixture.client, 30), GV_OK);
     run_until(&fixture, client_has_all);
     CU_ASSERT_EQUAL(fixture.client.got_bytes, 40 * PIECE_BYTES);
     CU_ASSERT_FALSE(fixture.client.is_out_of_order);
-    end(&fixture);
-}
-
-static bool server_closed(struct fixture *fixture)
-{
-    return fixture->server.closed == 1;
+    end_secure(&fixture);
 }
 
 static void an_end_without_close_notify_is_an_error(void)
 {
     struct fixture fixture;
-    begin_connected(&fixture);
+    begin_secure(&fixture);
     CU_ASSERT_EQUAL(send_counted(&fixture.server, PIECE_BYTES), GV_OK);
     run_until(&fixture, client_has_all); /* unread data would cause a reset */
     CU_ASSERT_EQUAL(send_counted(&fixture.client, PIECE_BYTES), GV_OK);
@@ -328,30 +201,30 @@ static void an_end_without_close_notify_is_an_error(void)
     CU_ASSERT_EQUAL(fixture.server.got_bytes, PIECE_BYTES);
     CU_ASSERT_EQUAL(fixture.server.ended, 0);
     CU_ASSERT_EQUAL(fixture.server.why, GV_EPROTO);
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static void close_sends_close_notify(void)
 {
     struct fixture fixture;
-    begin_connected(&fixture);
+    begin_secure(&fixture);
     CU_ASSERT_EQUAL(send_counted(&fixture.server, PIECE_BYTES), GV_OK);
     run_until(&fixture, client_has_all); /* unread data would cause a reset */
     gv_stream_close(fixture.client.stream);
     run_until(&fixture, server_closed);
     CU_ASSERT_EQUAL(fixture.server.ended, 1);
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static void a_reset_is_an_error(void)
 {
     struct fixture fixture;
-    begin_connected(&fixture);
+    begin_secure(&fixture);
     gv_stream_reset(fixture.client.stream);
     run_until(&fixture, server_closed);
     CU_ASSERT_EQUAL(fixture.server.ended, 0);
     CU_ASSERT_EQUAL(fixture.server.why, GV_ECLOSED);
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static void a_rejected_certificate_is_described(void)
@@ -365,7 +238,7 @@ static void a_rejected_certificate_is_described(void)
     CU_ASSERT_STRING_EQUAL(fixture.client.trouble, "certificate of /CN=server: hostname mismatch");
     CU_ASSERT_EQUAL(fixture.server.why, GV_EAUTH);
     CU_ASSERT_PTR_NOT_NULL(strstr(fixture.server.trouble, "refused by the peer"));
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static void a_handshake_has_a_time_limit(void)
@@ -377,7 +250,7 @@ static void a_handshake_has_a_time_limit(void)
     run_until(&fixture, both_closed);
     CU_ASSERT_EQUAL(fixture.server.why, GV_ETIMEOUT);
     CU_ASSERT_STRING_EQUAL(fixture.server.trouble, "TLS: the handshake took too long");
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static uint64_t wait_until_ms;
@@ -400,7 +273,7 @@ static void the_time_limit_ends_with_the_handshake(void)
     connect_as(&fixture, "localhost");
     run_until(&fixture, client_open_or_closed);
     while (fixture.client.opened == 0) { /* on a busy machine: double the timeout */
-        end(&fixture);
+        end_secure(&fixture);
         limited.handshake_timeout_ms *= 2;
         begin_with(&fixture, default_options, limited);
         connect_as(&fixture, "localhost");
@@ -411,12 +284,7 @@ static void the_time_limit_ends_with_the_handshake(void)
     CU_ASSERT_EQUAL(fixture.client.closed, 0);
     CU_ASSERT_EQUAL(send_counted(&fixture.client, PIECE_BYTES), GV_OK);
     run_until(&fixture, server_has_all);
-    end(&fixture);
-}
-
-static void pause_server(struct fixture *fixture)
-{
-    gv_stream_pause(fixture->server.stream);
+    end_secure(&fixture);
 }
 
 static void a_client_closes_when_the_server_does_not_answer(void)
@@ -424,12 +292,12 @@ static void a_client_closes_when_the_server_does_not_answer(void)
     struct fixture fixture;
     struct gv_tls_options short_timeout = {.name = "test", .handshake_timeout_ms = 30};
     begin_with(&fixture, default_options, short_timeout);
-    fixture.on_accepted = pause_server;
+    fixture.server.starts_paused = true;
     connect_as(&fixture, "localhost");
     run_until(&fixture, client_closed);
     CU_ASSERT_EQUAL(fixture.client.why, GV_ETIMEOUT);
     CU_ASSERT_EQUAL(fixture.client.opened, 0);
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static void plain_http_gets_an_error_response(void)
@@ -445,7 +313,7 @@ static void plain_http_gets_an_error_response(void)
     CU_ASSERT_EQUAL(fixture.client.ended, 1);
     CU_ASSERT_EQUAL(fixture.server.why, GV_EPROTO);
     CU_ASSERT_EQUAL(fixture.server.got_bytes, 0);
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static void invalid_data_gets_an_alert_and_closes(void)
@@ -462,7 +330,7 @@ static void invalid_data_gets_an_alert_and_closes(void)
     run_until(&fixture, both_closed);
     CU_ASSERT_EQUAL(fixture.server.why, GV_EPROTO);
     CU_ASSERT_EQUAL(fixture.server.got_bytes, 0);
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static void a_handshake_over_the_limit_is_reset(void)
@@ -471,18 +339,17 @@ static void a_handshake_over_the_limit_is_reset(void)
     struct gv_tls_options few = {.name = "test", .handshakes_max = 1};
     struct gv_tls_session *other = NULL;
     begin_with(&fixture, few, default_options);
-    CU_ASSERT_EQUAL_FATAL(gv_tls_session_new(fixture.server_tls, NULL, NULL, &other), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_tls_session_new(server_tls, NULL, NULL, &other), GV_OK);
     connect_as(&fixture, "localhost");
     run_until(&fixture, client_closed);
     CU_ASSERT(fixture.client.why != GV_OK);
     CU_ASSERT_EQUAL(fixture.client.opened, 0);
     CU_ASSERT_PTR_NULL(fixture.server.stream);
     gv_tls_session_free(other);
-    memset(&fixture.client, 0, sizeof fixture.client);
-    fixture.client.fixture = &fixture;
+    fixture.client = (struct side){.fixture = &fixture, .events = &events, .finishes_at_end = true};
     connect_as(&fixture, "localhost");
     run_until(&fixture, client_open);
-    end(&fixture);
+    end_secure(&fixture);
 }
 
 static void freeing_a_loop_ends_its_handshakes(void)
@@ -490,10 +357,10 @@ static void freeing_a_loop_ends_its_handshakes(void)
     struct fixture fixture;
     struct gv_tls_options slow = {.name = "test", .handshake_timeout_ms = 60000};
     begin_with(&fixture, slow, slow);
-    fixture.on_accepted = pause_server;
+    fixture.server.starts_paused = true;
     connect_as(&fixture, "localhost");
     CU_ASSERT_EQUAL(send_counted(&fixture.client, PIECE_BYTES), GV_OK);
-    end(&fixture);
+    end_secure(&fixture);
     CU_ASSERT_EQUAL(fixture.client.closed, 1);
 }
 

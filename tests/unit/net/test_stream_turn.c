@@ -60,8 +60,7 @@ static void a_busy_stream_has_a_share_of_each_turn(void)
     fixture.client.events = &sending;
     fixture.server.events = &counting;
     gv_loop_add_turn_hook(fixture.loop, &hook);
-    connect_to(&fixture, gv_listener_addr(fixture.listener));
-    run_until(&fixture, both_open);
+    connect_ends(&fixture);
     send_on(&fixture.client);
     run_until(&fixture, server_has_all);
     CU_ASSERT(most_sent > 0 && most_sent <= 2 * (GV_STREAM_TURN_SENT_BYTES + PIECE_BYTES));

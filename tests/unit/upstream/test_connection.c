@@ -1,10 +1,8 @@
 /*
  * test_connection.c - when an idle connection to a worker may carry the next request.
  */
-#include "grapevine/base/mem.h"
-#include "grapevine/upstream/connection.h"
-#include "support/suite.h"
-#include <netinet/in.h>
+#include "pool.h"
+#include "support/talk.h"
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -21,9 +19,7 @@ enum action {
 };
 
 struct world {
-    struct gv_loop *loop;
-    struct gv_endpoints *endpoints;
-    struct gv_endpoint *endpoint;
+    struct pool pool;
     struct gv_connection *connection;
     int listen_fd;
     int worker_fd;
@@ -45,28 +41,8 @@ static void on_ready(void *user)
     struct world *world = user;
     world->worker_fd = accept(world->listen_fd, NULL, NULL);
     CU_ASSERT_FATAL(world->worker_fd >= 0);
-    CU_ASSERT_EQUAL(gv_connection_send(world->connection, gv_slice_text("GET / HTTP/1.1\r\n\r\n"),
-                                       gv_slice_text("")),
-                    GV_OK);
-    gv_connection_sent(world->connection);
+    send_request(world->connection);
     send_text(world, response);
-}
-
-static void on_head(void *user, const struct gv_head *head)
-{
-    (void)user;
-    CU_ASSERT_EQUAL(head->status, 200);
-}
-
-static void on_body(void *user, struct gv_slice bytes)
-{
-    (void)user;
-    CU_ASSERT(gv_slice_is(bytes, "ok"));
-}
-
-static void on_drain(void *user)
-{
-    (void)user;
 }
 
 static void on_lost(void *user, enum gv_cause cause, bool replaceable)
@@ -79,16 +55,16 @@ static void on_lost(void *user, enum gv_cause cause, bool replaceable)
 
 static void on_end(void *user);
 
-static const struct gv_connection_events events = {on_ready, on_head,  on_body,
-                                                   on_end,   on_drain, on_lost};
+static const struct gv_connection_events events = {on_ready, on_head, on_body,
+                                                   on_end,   ignore,  on_lost};
 
 static void replace_worker(struct world *world)
 {
     struct gv_worker worker = {.index = 0};
     snprintf(worker.url, sizeof worker.url, "http://127.0.0.1:%u/next",
-             (unsigned)world->endpoint->uri.port);
-    CU_ASSERT_EQUAL(gv_endpoint_get(world->endpoints, &worker, &world->endpoint), GV_OK);
-    CU_ASSERT_STRING_EQUAL(world->endpoint->url, worker.url);
+             (unsigned)world->pool.endpoint->uri.port);
+    CU_ASSERT_EQUAL(gv_endpoint_get(world->pool.endpoints, &worker, &world->pool.endpoint), GV_OK);
+    CU_ASSERT_STRING_EQUAL(world->pool.endpoint->url, worker.url);
 }
 
 /* The connection is idle now. Loopback delivers at once, but the loop has not read yet what the
@@ -114,17 +90,13 @@ static void on_end(void *user)
         replace_worker(world);
         break;
     }
-    CU_ASSERT_EQUAL(gv_endpoints_idle_count(world->endpoints), world->action == NEW_WORKER ? 0 : 1);
-    CU_ASSERT_EQUAL_FATAL(gv_connection_take(world->endpoint, false, &events, world,
+    CU_ASSERT_EQUAL(gv_endpoints_idle_count(world->pool.endpoints),
+                    world->action == NEW_WORKER ? 0 : 1);
+    CU_ASSERT_EQUAL_FATAL(gv_connection_take(world->pool.endpoint, false, &events, world,
                                              &world->connection, &world->was_ready),
                           GV_OK);
-    CU_ASSERT_EQUAL(gv_endpoints_idle_count(world->endpoints), 0);
-    gv_loop_stop(world->loop);
-}
-
-static void on_closed(void *owner)
-{
-    (void)owner;
+    CU_ASSERT_EQUAL(gv_endpoints_idle_count(world->pool.endpoints), 0);
+    gv_loop_stop(world->pool.loop);
 }
 
 static void use_twice(struct world *world, enum action action)
@@ -132,28 +104,18 @@ static void use_twice(struct world *world, enum action action)
     memset(world, 0, sizeof *world);
     world->action = action;
     world->worker_fd = -1;
-    world->listen_fd = socket(AF_INET, SOCK_STREAM, 0);
-    struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    socklen_t len = sizeof addr;
-    CU_ASSERT_FATAL(bind(world->listen_fd, (struct sockaddr *)&addr, len) == 0);
-    CU_ASSERT_FATAL(listen(world->listen_fd, 8) == 0);
-    CU_ASSERT_FATAL(getsockname(world->listen_fd, (struct sockaddr *)&addr, &len) == 0);
-    CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &world->loop), GV_OK);
-    struct gv_config config = {.pool_idle_per_worker = 4};
-    CU_ASSERT_EQUAL_FATAL(gv_endpoints_open(world->loop, &config, NULL, NULL, &world->endpoints),
-                          GV_OK);
-    struct gv_worker worker = {.index = 0};
-    snprintf(worker.url, sizeof worker.url, "http://127.0.0.1:%u", ntohs(addr.sin_port));
-    CU_ASSERT_EQUAL_FATAL(gv_endpoint_get(world->endpoints, &worker, &world->endpoint), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_connection_take(world->endpoint, false, &events, world,
+    uint16_t port;
+    world->listen_fd = gv_talk_listen(8, &port);
+    CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &world->pool.loop), GV_OK);
+    open_pool(&world->pool, port, NULL);
+    CU_ASSERT_EQUAL_FATAL(gv_connection_take(world->pool.endpoint, false, &events, world,
                                              &world->connection, &world->was_ready),
                           GV_OK);
     CU_ASSERT_FALSE(world->was_ready);
-    gv_loop_run(world->loop);
+    gv_loop_run(world->pool.loop);
     CU_ASSERT_EQUAL(world->end_count, 1);
     CU_ASSERT_EQUAL(world->lost_count, 0);
-    gv_endpoints_close(world->endpoints, on_closed, NULL);
-    gv_loop_free(world->loop);
+    close_pool(&world->pool);
     close(world->worker_fd);
     close(world->listen_fd);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_NET), 0);

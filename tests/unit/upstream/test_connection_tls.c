@@ -1,12 +1,10 @@
 /*
  * test_connection_tls.c - TLS connections to workers: reuse, truncation, certificates.
  */
-#include "grapevine/base/mem.h"
 #include "grapevine/net/listener.h"
-#include "grapevine/upstream/connection.h"
 #include "net/stream/stream_internal.h"
+#include "pool.h"
 #include "support/certs.h"
-#include "support/suite.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -22,12 +20,10 @@ enum ending {
 };
 
 struct world {
-    struct gv_loop *loop;
+    struct pool pool;
     struct gv_listener *listener;
     struct gv_tls *worker_tls;
     struct gv_tls *own_tls;
-    struct gv_endpoints *endpoints;
-    struct gv_endpoint *endpoint;
     struct gv_connection *connection;
     struct gv_stream *worker; /* its end of the newest connection */
     const char *response;
@@ -82,41 +78,16 @@ static void on_accept(void *owner, struct gv_stream *stream)
 
 /* ---- the user of the connection ---- */
 
-static void send_request(struct world *world)
-{
-    CU_ASSERT_EQUAL(gv_connection_send(world->connection, gv_slice_text("GET / HTTP/1.1\r\n\r\n"),
-                                       gv_slice_text("")),
-                    GV_OK);
-    gv_connection_sent(world->connection);
-}
-
 static void on_ready(void *user)
 {
-    send_request(user);
-}
-
-static void on_head(void *user, const struct gv_head *head)
-{
-    (void)user;
-    CU_ASSERT_EQUAL(head->status, 200);
-}
-
-static void on_body(void *user, struct gv_slice bytes)
-{
-    (void)user;
-    CU_ASSERT(gv_slice_is(bytes, "ok"));
+    send_request(((struct world *)user)->connection);
 }
 
 static void on_end(void *user)
 {
     struct world *world = user;
     world->end_count += 1;
-    gv_loop_stop(world->loop);
-}
-
-static void on_drain(void *user)
-{
-    (void)user;
+    gv_loop_stop(world->pool.loop);
 }
 
 static void on_lost(void *user, enum gv_cause cause, bool replaceable)
@@ -125,15 +96,13 @@ static void on_lost(void *user, enum gv_cause cause, bool replaceable)
     CU_ASSERT_FALSE(replaceable);
     world->lost_count += 1;
     world->cause = cause;
-    gv_loop_stop(world->loop);
+    gv_loop_stop(world->pool.loop);
 }
 
-static const struct gv_connection_events events = {on_ready, on_head,  on_body,
-                                                   on_end,   on_drain, on_lost};
+static const struct gv_connection_events events = {on_ready, on_head, on_body,
+                                                   on_end,   ignore,  on_lost};
 
 /* ---- the world ---- */
-
-static const struct gv_config config = {.pool_idle_per_worker = 4};
 
 static void begin(struct world *world, const char *cert, const char *key)
 {
@@ -150,42 +119,31 @@ static void begin(struct world *world, const char *cert, const char *key)
                                   .ca_count = 1};
     CU_ASSERT_EQUAL_FATAL(gv_tls_open(&theirs, &world->worker_tls, trouble), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_tls_open(&ours, &world->own_tls, trouble), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &world->loop), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &world->pool.loop), GV_OK);
     struct gv_listener_options options = {.addr = {.family = 4, .ip = {127, 0, 0, 1}},
                                           .tls = world->worker_tls};
     CU_ASSERT_EQUAL_FATAL(
-        gv_listener_open(world->loop, options, on_accept, world, &world->listener), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(
-        gv_endpoints_open(world->loop, &config, world->own_tls, NULL, &world->endpoints), GV_OK);
-    struct gv_worker worker = {.index = 0};
-    snprintf(worker.url, sizeof worker.url, "https://127.0.0.1:%u",
-             gv_listener_addr(world->listener).port);
-    CU_ASSERT_EQUAL_FATAL(gv_endpoint_get(world->endpoints, &worker, &world->endpoint), GV_OK);
+        gv_listener_open(world->pool.loop, options, on_accept, world, &world->listener), GV_OK);
+    open_pool(&world->pool, gv_listener_addr(world->listener).port, world->own_tls);
 }
 
 /* One request. Returns whether it went over an idle connection. */
 static bool use(struct world *world)
 {
     bool is_ready = false;
-    CU_ASSERT_EQUAL_FATAL(
-        gv_connection_take(world->endpoint, false, &events, world, &world->connection, &is_ready),
-        GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_connection_take(world->pool.endpoint, false, &events, world,
+                                             &world->connection, &is_ready),
+                          GV_OK);
     if (is_ready) {
-        send_request(world);
+        send_request(world->connection);
     }
-    gv_loop_run(world->loop);
+    gv_loop_run(world->pool.loop);
     return is_ready;
-}
-
-static void on_closed(void *owner)
-{
-    (void)owner;
 }
 
 static void end(struct world *world)
 {
-    gv_endpoints_close(world->endpoints, on_closed, NULL);
-    gv_loop_free(world->loop);
+    close_pool(&world->pool);
     gv_tls_free(world->worker_tls);
     gv_tls_free(world->own_tls);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_NET), 0);
@@ -259,7 +217,7 @@ static void expired_certificate_fails_with_a_reason(void)
     (void)use(&world);
     CU_ASSERT_EQUAL(world.lost_count, 1);
     CU_ASSERT_EQUAL(world.cause, GV_CAUSE_TLS);
-    CU_ASSERT_STRING_EQUAL(world.endpoint->trouble,
+    CU_ASSERT_STRING_EQUAL(world.pool.endpoint->trouble,
                            "certificate of /CN=expired: certificate has expired");
     end(&world);
 }
@@ -271,9 +229,10 @@ static void https_without_tls_settings_is_unsupported(void)
     struct gv_endpoints *plain = NULL;
     struct gv_endpoint *endpoint = NULL;
     struct gv_worker worker = {.index = 0, .url = "https://127.0.0.1:1"};
-    CU_ASSERT_EQUAL_FATAL(gv_endpoints_open(world.loop, &config, NULL, NULL, &plain), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_endpoints_open(world.pool.loop, &pool_config, NULL, NULL, &plain),
+                          GV_OK);
     CU_ASSERT_EQUAL(gv_endpoint_get(plain, &worker, &endpoint), GV_EUNSUPPORTED);
-    gv_endpoints_close(plain, on_closed, NULL);
+    gv_endpoints_close(plain, ignore, NULL);
     end(&world);
 }
 

@@ -1,10 +1,9 @@
 /*
  * test_http_call.c - small requests to workers: limits of bytes and time, and how a call ends.
  */
-#include "grapevine/base/mem.h"
 #include "grapevine/upstream/http_call.h"
-#include "support/suite.h"
-#include <netinet/in.h>
+#include "pool.h"
+#include "support/talk.h"
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -14,12 +13,9 @@
 
 /* A worker that has accepted nothing yet, and the calls to it. */
 struct world {
-    struct gv_loop *loop;
-    struct gv_endpoints *endpoints;
-    struct gv_endpoint *endpoint;
+    struct pool pool;
     struct gv_http_calls calls;
     struct gv_http_call *call;
-    struct gv_worker worker;
     const char *api_key; /* of the calls; NULL: the worker's */
     char request[8192];  /* the last one that was answered */
     int listen_fd;
@@ -37,12 +33,12 @@ static void on_done(void *owner, const struct gv_http_call_response *response)
                                                  .status = response->status,
                                                  .is_truncated = response->is_truncated};
     CU_ASSERT(gv_slice_copy_text(response->body, world->body, sizeof world->body));
-    gv_loop_stop(world->loop);
+    gv_loop_stop(world->pool.loop);
 }
 
 static enum gv_err start(struct world *world, const char *path)
 {
-    struct gv_http_call_request request = {.worker = &world->worker,
+    struct gv_http_call_request request = {.worker = &world->pool.worker,
                                            .api_key = world->api_key,
                                            .method = "GET",
                                            .path = path,
@@ -50,39 +46,23 @@ static enum gv_err start(struct world *world, const char *path)
                                            .timeout_ms = 1000,
                                            .on_done = on_done,
                                            .owner = world};
-    return gv_http_call_start(&world->calls, world->endpoint, &request, &world->call);
+    return gv_http_call_start(&world->calls, world->pool.endpoint, &request, &world->call);
 }
 
 static void begin(struct world *world)
 {
-    static const struct gv_config config = {.pool_idle_per_worker = 4};
-    struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    socklen_t len = sizeof addr;
+    uint16_t port;
     memset(world, 0, sizeof *world);
-    world->listen_fd = socket(AF_INET, SOCK_STREAM, 0);
-    CU_ASSERT_FATAL(bind(world->listen_fd, (struct sockaddr *)&addr, len) == 0);
-    CU_ASSERT_FATAL(listen(world->listen_fd, 8) == 0);
-    CU_ASSERT_FATAL(getsockname(world->listen_fd, (struct sockaddr *)&addr, &len) == 0);
-    snprintf(world->worker.url, sizeof world->worker.url, "http://127.0.0.1:%u",
-             ntohs(addr.sin_port));
+    world->listen_fd = gv_talk_listen(8, &port);
     gv_http_calls_init(&world->calls);
-    CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &world->loop), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_endpoints_open(world->loop, &config, NULL, NULL, &world->endpoints),
-                          GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_endpoint_get(world->endpoints, &world->worker, &world->endpoint),
-                          GV_OK);
-}
-
-static void on_closed(void *owner)
-{
-    (void)owner;
+    CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &world->pool.loop), GV_OK);
+    open_pool(&world->pool, port, NULL);
 }
 
 static void end(struct world *world)
 {
     CU_ASSERT_EQUAL(world->calls.count, 0);
-    gv_endpoints_close(world->endpoints, on_closed, NULL);
-    gv_loop_free(world->loop);
+    close_pool(&world->pool);
     close(world->listen_fd);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_NET), 0);
 }
@@ -97,7 +77,7 @@ static void call_once(struct world *world, const char *response)
     CU_ASSERT_FATAL(fd >= 0);
     CU_ASSERT_EQUAL(send(fd, response, strlen(response), 0), (ssize_t)strlen(response));
     shutdown(fd, SHUT_WR);
-    gv_loop_run(world->loop);
+    gv_loop_run(world->pool.loop);
     CU_ASSERT_EQUAL(world->done_count, 1);
     CU_ASSERT_EQUAL(world->calls.count, 0);
     CU_ASSERT(recv(fd, world->request, sizeof world->request - 1, 0) > 0);
@@ -142,7 +122,7 @@ static void call_ends_at_its_deadline(void)
 {
     struct world world;
     begin(&world);
-    uint64_t now_ms = gv_loop_now_ms(world.loop);
+    uint64_t now_ms = gv_loop_now_ms(world.pool.loop);
     CU_ASSERT_EQUAL_FATAL(start(&world, "/"), GV_OK);
     gv_http_calls_expire(&world.calls, now_ms + 999);
     CU_ASSERT_EQUAL(world.done_count, 0);
@@ -183,7 +163,7 @@ static void on_first_bytes(void *owner, struct gv_slice bytes)
     struct world *world = owner;
     CU_ASSERT(gv_slice_copy_text(bytes, world->body, sizeof world->body));
     gv_http_call_cancel(world->call);
-    gv_loop_stop(world->loop);
+    gv_loop_stop(world->pool.loop);
 }
 
 static void answer_of_a_server_is_passed_on_before_its_end(void)
@@ -193,7 +173,7 @@ static void answer_of_a_server_is_passed_on_before_its_end(void)
     struct gv_http_client *client;
     struct gv_endpoint *endpoint;
     begin(&world);
-    struct gv_destination server = {.addr = world.endpoint->addrs[0]};
+    struct gv_destination server = {.addr = world.pool.endpoint->addrs[0]};
     struct gv_http_call_request request = {.method = "GET",
                                            .path = "/pods",
                                            .timeout_ms = GV_HTTP_CALL_NO_TIMEOUT,
@@ -201,12 +181,12 @@ static void answer_of_a_server_is_passed_on_before_its_end(void)
                                            .on_done = on_done,
                                            .owner = &world};
     CU_ASSERT_EQUAL_FATAL(gv_uri_parse(gv_slice_text("http://api.invalid/v1"), &server.uri), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_http_client_open(world.loop, NULL, NULL, &client), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_http_client_open(world.pool.loop, NULL, NULL, &client), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_http_client_add(client, &server, &endpoint), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_http_client_start(client, endpoint, &request, &world.call), GV_OK);
     int fd = accept(world.listen_fd, NULL, NULL);
     CU_ASSERT_EQUAL(send(fd, response, strlen(response), 0), (ssize_t)strlen(response));
-    gv_loop_run(world.loop);
+    gv_loop_run(world.pool.loop);
     CU_ASSERT_STRING_EQUAL(world.body, "a");
     CU_ASSERT_EQUAL(world.done_count, 0);
     CU_ASSERT(recv(fd, world.request, sizeof world.request - 1, 0) > 0);
@@ -225,7 +205,7 @@ static void key_of_the_call_replaces_that_of_the_worker(void)
     static char key[KEY_MAX + 2];
     struct world world;
     begin(&world);
-    snprintf(world.worker.api_key, sizeof world.worker.api_key, "of-the-worker");
+    snprintf(world.pool.worker.api_key, sizeof world.pool.worker.api_key, "of-the-worker");
     memset(key, 'k', KEY_MAX);
     world.api_key = key;
     call_once(&world, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
