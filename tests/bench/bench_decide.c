@@ -16,30 +16,15 @@
  */
 #define _GNU_SOURCE
 #include "common/flags.h"
-#include "grapevine/base/mem.h"
 #include "grapevine/base/prng.h"
-#include "grapevine/proxy/plan.h"
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <time.h>
+#include "node.h"
 
 #define ROUNDS_MAX   100000u
 #define BLOCKS       24u
 #define SHARED       12u
 #define SESSIONS     4096u
-#define BLOCK_BYTES  256u
 #define PROMPT_BYTES ((uint64_t)BLOCKS * BLOCK_BYTES)
 #define OTHER_BYTES  (512u << 10)
-#define WALL_MS      ((GV_STAMP_EPOCH_S + 1000) * 1000)
-
-struct node {
-    struct gv_config config;
-    struct gv_fingerprint_secret secret;
-    struct gv_proxy_shared shared;
-    const struct gv_registry_view *view;
-    struct gv_prng prng;
-};
 
 /* A request in flight. */
 struct sent {
@@ -47,96 +32,32 @@ struct sent {
     uint64_t bytes;
 };
 
-static double samples[ROUNDS_MAX];
+static struct gv_prng prng;
+static uint64_t samples[ROUNDS_MAX];
 static struct sent in_flight[2 * GV_WORKERS_MAX];
 static uint8_t other_memory[OTHER_BYTES];
 static volatile uint64_t other_sum; /* so that the reads are not left out */
 
-static double now_us(void)
+static void open_with(struct node *node, const char *policy, uint32_t workers, bool is_full)
 {
-    struct timespec now;
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (double)now.tv_sec * 1e6 + (double)now.tv_nsec / 1e3;
-}
-
-static void demand(bool holds, const char *what)
-{
-    if (!holds) {
-        fprintf(stderr, "bench_decide: %s\n", what);
-        exit(1);
-    }
-}
-
-static void add_workers(struct node *node, uint32_t count)
-{
-    static const char *const model = "m";
-    for (uint32_t i = 0; i < count; i++) {
-        struct gv_worker worker = {.pool = GV_POOL_REGULAR,
-                                   .state = GV_WORKER_READY,
-                                   .bootstrap_port = -1,
-                                   .model_count = 1,
-                                   .models = &model};
-        snprintf(worker.url, sizeof worker.url, "http://10.0.%u.%u:8000", i / 250, i % 250 + 1);
-        demand(gv_registry_put(node->shared.registry, &worker) == GV_OK, "no worker");
-    }
-    node->view = gv_registry_acquire(node->shared.registry);
-}
-
-static void open_node(struct node *node, const char *policy, uint32_t workers, bool is_full)
-{
-    static const uint8_t key[32] = {1};
-    struct gv_tries_limits limits = {.max_bytes = 1u << 30,
-                                     .touch_interval_s = 5,
-                                     .max_keys = 8,
-                                     .worker_blocks = is_full ? 64 : 1u << 20,
-                                     .min_age_s = 10,
-                                     .max_ahead_s = 60};
-    struct gv_policy_options options = {.cache_threshold = 0.3,
-                                        .balance_abs_threshold = 64,
-                                        .balance_rel_threshold = 1.5,
-                                        .usage_spread = 1,
-                                        .usage_most = 1,
-                                        .report_stale_ms = 3000,
-                                        .load_bound = 1.25,
-                                        .block_bytes = BLOCK_BYTES,
-                                        .hash_blocks = 4,
-                                        .manual_idle_ms = 1000,
-                                        .manual_key_max = 1000};
-    struct gv_breaker_limits breaker = {
-        .trip_count = 5, .window_ms = 10000, .cooldown_ms = 1000, .close_count = 1};
-    struct gv_proxy_shared *shared = &node->shared;
-    memset(node, 0, sizeof *node);
-    node->config.block_bytes = BLOCK_BYTES;
-    gv_fingerprint_secret_init(&node->secret, key);
-    gv_prng_init(&node->prng, 7);
-    shared->config = &node->config;
-    shared->secret = &node->secret;
-    demand(gv_registry_new(&shared->registry) == GV_OK && gv_load_new(&shared->load) == GV_OK &&
-               gv_tries_new(limits, &shared->tries) == GV_OK &&
-               gv_breakers_new(breaker, &shared->breakers) == GV_OK,
-           "no memory");
-    demand(gv_policy_new(policy, options, shared->tries, shared->load,
-                         &shared->policies[GV_POOL_REGULAR]) == GV_OK,
-           "no such policy");
-    add_workers(node, workers);
-}
-
-static void close_node(struct node *node)
-{
-    gv_registry_release(node->shared.registry, node->view);
-    gv_policy_free(node->shared.policies[GV_POOL_REGULAR]);
-    gv_breakers_free(node->shared.breakers);
-    gv_tries_free(node->shared.tries);
-    gv_load_free(node->shared.load);
-    gv_registry_free(node->shared.registry);
+    struct gv_policy_options options = gv_usual_policy(BLOCK_BYTES);
+    options.usage_spread = 1;
+    options.usage_most = 1;
+    options.report_stale_ms = 3000;
+    options.hash_blocks = 4;
+    options.manual_idle_ms = 1000;
+    options.manual_key_max = 1000;
+    open_node(node, policy, options, gv_usual_tries(1u << 30, 8, is_full ? 64 : 1u << 20));
+    add_workers(node, workers, "m");
+    gv_prng_init(&prng, 7);
 }
 
 /* A prompt: the start of one of many sessions, then blocks that are new. */
-static void make_chain(struct node *node, uint64_t chain[BLOCKS])
+static void make_chain(uint64_t chain[BLOCKS])
 {
-    uint64_t session = gv_prng_next(&node->prng) % SESSIONS;
+    uint64_t session = gv_prng_next(&prng) % SESSIONS;
     for (uint32_t i = 0; i < BLOCKS; i++) {
-        chain[i] = i < SHARED ? (session + 1) << 32 | (i + 1) : gv_prng_next(&node->prng) | 1;
+        chain[i] = i < SHARED ? (session + 1) << 32 | (i + 1) : gv_prng_next(&prng) | 1;
     }
 }
 
@@ -149,8 +70,8 @@ static void do_other_work(void)
     other_sum = sum;
 }
 
-/* Decide about one request. Returns the time that took. */
-static double decide(struct node *node, uint64_t chain[BLOCKS], struct gv_decision *decision)
+/* Decide about one request. Returns the nanoseconds that took. */
+static uint64_t decide(struct node *node, uint64_t chain[BLOCKS], struct gv_decision *decision)
 {
     static const struct gv_worker *eligible[GV_WORKERS_MAX];
     struct gv_plan plan = {.model = gv_slice_text("m"), .text_bytes = PROMPT_BYTES, .leg_count = 1};
@@ -158,22 +79,15 @@ static double decide(struct node *node, uint64_t chain[BLOCKS], struct gv_decisi
         (struct gv_plan_leg){.key = "regular::m", .chain = chain, .count = BLOCKS, .asked = NULL};
     struct gv_placement placement = gv_proxy_placement(&node->shared, eligible);
     struct gv_placement_query query = {
-        .plan = &plan, .random = gv_prng_next(&node->prng), .now_ms = 1000, .wall_ms = WALL_MS};
+        .plan = &plan, .random = gv_prng_next(&prng), .now_ms = 1000, .wall_ms = WALL_MS};
     struct gv_reservation reservation = {.has_load = false};
     do_other_work();
-    double began = now_us();
+    uint64_t began = clock_ns();
     struct gv_pick pick = gv_placement_pick(&placement, node->view, &query, &reservation);
-    double ended = now_us();
+    uint64_t ended = clock_ns();
     demand(pick.result == GV_PICK_PLACED, "no decision");
     *decision = reservation.decision;
     return ended - began;
-}
-
-static int by_value(const void *a, const void *b)
-{
-    double x = *(const double *)a;
-    double y = *(const double *)b;
-    return (x > y) - (x < y);
 }
 
 static void measure(const char *policy, uint32_t workers, uint32_t rounds, bool is_full,
@@ -183,29 +97,28 @@ static void measure(const char *policy, uint32_t workers, uint32_t rounds, bool 
     uint64_t hash = 0;
     uint32_t flying = is_idle ? (workers + 15) / 16 : 2 * workers;
     uint32_t warm_up = flying + 2 * SESSIONS;
-    open_node(&node, policy, workers, is_full);
+    open_with(&node, policy, workers, is_full);
     for (uint32_t i = 0; i < warm_up + rounds; i++) {
         uint64_t chain[BLOCKS];
         struct gv_decision decision;
         struct gv_operation operation;
         struct sent *sent = &in_flight[i % flying];
-        make_chain(&node, chain);
+        make_chain(chain);
         if (i >= flying) {
             gv_load_give(node.shared.load, sent->worker, sent->bytes);
         }
-        double took_us = decide(&node, chain, &decision);
-        samples[i < warm_up ? 0 : i - warm_up] = took_us;
+        samples[i < warm_up ? 0 : i - warm_up] = decide(&node, chain, &decision);
         hash = (hash ^ decision.worker) * UINT64_C(0x9E3779B97F4A7C15);
         hash ^= hash >> 29;
         *sent = (struct sent){decision.worker, PROMPT_BYTES - decision.held_bytes};
         (void)gv_tries_record(node.shared.tries, "regular::m", chain, BLOCKS, sent->worker,
                               WALL_MS + i, &operation);
     }
-    qsort(samples, rounds, sizeof samples[0], by_value);
+    struct quantiles ns = quantiles_of(samples, rounds);
     printf("policy=%s workers=%u full=%d idle=%d p01_us=%.1f p50_us=%.1f p99_us=%.1f "
            "decisions=%016llx\n",
-           policy, workers, is_full, is_idle, samples[rounds / 100], samples[rounds / 2],
-           samples[rounds - 1 - rounds / 100], (unsigned long long)hash);
+           policy, workers, is_full, is_idle, thousands(ns.p01), thousands(ns.p50),
+           thousands(ns.p99), (unsigned long long)hash);
     close_node(&node);
 }
 

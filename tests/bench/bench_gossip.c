@@ -12,6 +12,7 @@
  * are killed and restarted, and an empty node joins two that have a million entries.
  */
 #define _GNU_SOURCE
+#include "bench.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/crypto/keyring.h"
@@ -20,10 +21,7 @@
 
 #include <inttypes.h>
 #include <sched.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define NODES        3
 #define WORKERS      4
@@ -71,18 +69,18 @@ static uint64_t chain[CHAIN_MAX];
 static uint64_t samples[SAMPLES_MAX];
 static struct gv_prng prng;
 
-static void fail(const char *what)
-{
-    fprintf(stderr, "bench_gossip: %s\n", what);
-    exit(1);
-}
-
-static void demand(enum gv_err err, const char *what)
+static void demand_ok(enum gv_err err, const char *what)
 {
     if (err != GV_OK) {
         fprintf(stderr, "bench_gossip: %s: %s\n", what, gv_err_name(err));
         exit(1);
     }
+}
+
+/* End the benchmark if a wait that began at `began_us` has taken too long. */
+static void keep_patience(uint64_t began_us, const char *what)
+{
+    demand(gv_clock_us() - began_us <= PATIENCE_US, what);
 }
 
 static void sleep_us(uint64_t us)
@@ -94,17 +92,10 @@ static void sleep_us(uint64_t us)
 
 /* ---- measures ---- */
 
-static uint64_t cpu_us_of(clockid_t clock)
-{
-    struct timespec spent;
-    clock_gettime(clock, &spent);
-    return (uint64_t)spent.tv_sec * SECOND_US + (uint64_t)spent.tv_nsec / 1000;
-}
-
 /* CPU time of all loops: that of the process minus this thread's. */
 static uint64_t mesh_cpu_us(void)
 {
-    return cpu_us_of(CLOCK_PROCESS_CPUTIME_ID) - cpu_us_of(CLOCK_THREAD_CPUTIME_ID);
+    return (cpu_ns(CLOCK_PROCESS_CPUTIME_ID) - cpu_ns(CLOCK_THREAD_CPUTIME_ID)) / 1000;
 }
 
 /* Bytes on the loopback interface, including all headers. */
@@ -127,25 +118,17 @@ static uint64_t wire_bytes(void)
 static struct gv_gossip_counters counters_of(const struct node *node)
 {
     struct gv_mesh_view view;
-    demand(gv_mesh_view_get(node->mesh, &view), "view");
+    demand_ok(gv_mesh_view_get(node->mesh, &view), "view");
     struct gv_gossip_counters counters = view.gossip;
     gv_mesh_view_deinit(&view);
     return counters;
 }
 
-static int by_value(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a;
-    uint64_t y = *(const uint64_t *)b;
-    return x < y ? -1 : x > y;
-}
-
 static void print_samples(const char *id, const char *what, uint32_t count, const char *goal)
 {
-    qsort(samples, count, sizeof samples[0], by_value);
-    printf("%-4s %-52s p50 %8.2f   p99 %8.2f   max %8.2f   %s\n", id, what,
-           (double)samples[count / 2] / 1000.0, (double)samples[count - 1 - count / 100] / 1000.0,
-           (double)samples[count - 1] / 1000.0, goal);
+    struct quantiles us = quantiles_of(samples, count);
+    printf("%-4s %-52s p50 %8.2f   p99 %8.2f   max %8.2f   %s\n", id, what, thousands(us.p50),
+           thousands(us.p99), thousands(us.worst), goal);
     fflush(stdout);
 }
 
@@ -159,12 +142,7 @@ static void print_value(const char *id, const char *what, double value, const ch
 
 static void open_node(struct node *node, uint32_t number, const struct node *towards)
 {
-    struct gv_tries_limits limits = {.max_bytes = TRIES_BYTES,
-                                     .touch_interval_s = 5,
-                                     .max_keys = 16,
-                                     .worker_blocks = UINT64_C(1) << 32,
-                                     .min_age_s = 10,
-                                     .max_ahead_s = 60};
+    struct gv_tries_limits limits = gv_usual_tries(TRIES_BYTES, 16, UINT64_C(1) << 32);
     memset(node, 0, sizeof *node);
     snprintf(node->name, sizeof node->name, "node-%u", (unsigned)number);
     node->config = (struct gv_config){.host = "127.0.0.1",
@@ -186,10 +164,10 @@ static void open_node(struct node *node, uint32_t number, const struct node *tow
         node->seeds[0] = node->seed;
         node->config.seeds = (struct gv_config_list){.items = node->seeds, .count = 1};
     }
-    demand(gv_registry_new(&node->registry), "fleet");
-    demand(gv_tries_new(limits, &node->tries), "forest");
-    demand(gv_load_new(&node->load), "load");
-    demand(gv_loop_new(node->name, &node->loop), "loop");
+    demand_ok(gv_registry_new(&node->registry), "fleet");
+    demand_ok(gv_tries_new(limits, &node->tries), "forest");
+    demand_ok(gv_load_new(&node->load), "load");
+    demand_ok(gv_loop_new(node->name, &node->loop), "loop");
     struct gv_mesh_options options = {.config = &node->config,
                                       .node = node->name,
                                       .http_url = "http://127.0.0.1:1",
@@ -197,8 +175,8 @@ static void open_node(struct node *node, uint32_t number, const struct node *tow
                                       .registry = node->registry,
                                       .tries = node->tries,
                                       .load = node->load};
-    demand(gv_mesh_open(node->loop, &options, &node->mesh), "cluster");
-    demand(gv_loop_start(node->loop), "thread");
+    demand_ok(gv_mesh_open(node->loop, &options, &node->mesh), "cluster");
+    demand_ok(gv_loop_start(node->loop), "thread");
 }
 
 static void freeze(struct node *node)
@@ -225,7 +203,7 @@ static void kill_node(struct node *node)
 static uint32_t count_members(const struct node *node, enum gv_member_status status)
 {
     struct gv_mesh_view view;
-    demand(gv_mesh_view_get(node->mesh, &view), "view");
+    demand_ok(gv_mesh_view_get(node->mesh, &view), "view");
     uint32_t count = view.status_count[status];
     gv_mesh_view_deinit(&view);
     return count;
@@ -237,9 +215,7 @@ static uint64_t await_alive(uint32_t node_count, uint32_t alive)
     uint64_t began = gv_clock_us();
     for (uint32_t i = 0; i < node_count; i++) {
         while (count_members(&nodes[i], GV_MEMBER_ALIVE) != alive) {
-            if (gv_clock_us() - began > PATIENCE_US) {
-                fail("the nodes do not agree on who is alive");
-            }
+            keep_patience(began, "the nodes do not agree on who is alive");
             sleep_us(500);
         }
     }
@@ -250,7 +226,7 @@ static uint64_t await_dead(uint64_t began)
 {
     for (uint32_t i = 0; i < 2; i++) {
         while (count_members(&nodes[i], GV_MEMBER_DEAD) == 0) {
-            demand(gv_clock_us() - began > PATIENCE_US ? GV_ETIMEOUT : GV_OK, "a dead node");
+            keep_patience(began, "a dead node");
             sleep_us(500);
         }
     }
@@ -261,7 +237,7 @@ static void await_synced(const struct node *node)
 {
     uint64_t began = gv_clock_us();
     while (!gv_mesh_is_synced(node->mesh)) {
-        demand(gv_clock_us() - began > PATIENCE_US ? GV_ETIMEOUT : GV_OK, "a node out of step");
+        keep_patience(began, "a node out of step");
         sleep_us(200);
     }
 }
@@ -271,7 +247,8 @@ static void find_workers(struct node *node)
     for (uint32_t i = 0; i < WORKERS; i++) {
         char url[64];
         snprintf(url, sizeof url, "http://10.0.0.%u:8000", (unsigned)i + 1);
-        demand(gv_registry_index(node->registry, gv_slice_text(url), &node->workers[i]), "index");
+        demand_ok(gv_registry_index(node->registry, gv_slice_text(url), &node->workers[i]),
+                  "index");
     }
 }
 
@@ -280,7 +257,7 @@ static void put_workers(void)
     for (uint32_t i = 0; i < WORKERS; i++) {
         struct gv_worker worker = {.pool = GV_POOL_REGULAR, .bootstrap_port = -1, .priority = 50};
         snprintf(worker.url, sizeof worker.url, "http://10.0.0.%u:8000", (unsigned)i + 1);
-        demand(gv_mesh_put_worker(nodes[0].mesh, &worker), "worker");
+        demand_ok(gv_mesh_put_worker(nodes[0].mesh, &worker), "worker");
     }
     for (uint32_t n = 0; n < NODES; n++) {
         uint32_t count = 0;
@@ -288,9 +265,7 @@ static void put_workers(void)
             const struct gv_registry_view *view = gv_registry_acquire(nodes[n].registry);
             count = view->count;
             gv_registry_release(nodes[n].registry, view);
-            if (gv_clock_us() - began > PATIENCE_US) {
-                fail("the workers are not known everywhere");
-            }
+            keep_patience(began, "the workers are not known everywhere");
             sleep_us(1000);
         }
         find_workers(&nodes[n]);
@@ -309,10 +284,9 @@ static void make_chain(const struct shape *shape)
 static void publish(struct node *node, uint32_t worker, uint32_t blocks)
 {
     struct gv_operation operation;
-    if (!gv_tries_record(node->tries, KEY, chain, blocks, node->workers[worker], gv_clock_wall_ms(),
-                         &operation)) {
-        fail("a new prompt makes no operation");
-    }
+    demand(gv_tries_record(node->tries, KEY, chain, blocks, node->workers[worker],
+                           gv_clock_wall_ms(), &operation),
+           "a new prompt makes no operation");
     gv_mesh_publish(node->mesh, &operation);
 }
 
@@ -334,9 +308,7 @@ static void begin_shape(const struct shape *shape)
         uint64_t began = gv_clock_us();
         for (uint32_t n = 1; n < NODES; n++) {
             while (!holds(&nodes[n], w, shape->blocks)) {
-                if (gv_clock_us() - began > PATIENCE_US) {
-                    fail("a prompt does not arrive");
-                }
+                keep_patience(began, "a prompt does not arrive");
                 sched_yield();
             }
         }
@@ -366,9 +338,7 @@ static void measure_visibility(const char *id, const struct shape *shape)
         publish(&nodes[i % NODES], i % WORKERS, shape->blocks);
         for (uint32_t n = 0; n < NODES; n++) {
             while (!holds(&nodes[n], i % WORKERS, shape->blocks)) {
-                if (gv_clock_us() - began > PATIENCE_US) {
-                    fail("a prompt does not arrive");
-                }
+                keep_patience(began, "a prompt does not arrive");
                 sched_yield();
             }
         }
@@ -422,9 +392,8 @@ static void measure_rush(const struct shape *shape)
             added->began_us = gv_clock_us();
             publish(&nodes[i % NODES], added->worker, shape->blocks);
         }
-        if (pending_count == PENDING_MAX || gv_clock_us() - began > PATIENCE_US) {
-            fail("prompts do not arrive as fast as they are published");
-        }
+        demand(pending_count < PENDING_MAX && gv_clock_us() - began <= PATIENCE_US,
+               "prompts do not arrive as fast as they are published");
     }
     snprintf(what, sizeof what, "visible on all, ms (%s, %" PRIu64 "/s)", shape->name, shape->rate);
     print_samples("G1", what, done, "goal: p99 25");
@@ -561,8 +530,8 @@ static void begin(void)
     gv_log_set_level(GV_LOG_ERROR);
     gv_prng_init(&prng, 1);
     ring = gv_keyring_new();
-    demand(ring == NULL ? GV_ENOMEM : GV_OK, "key ring");
-    demand(gv_keyring_generate(ring, &id), "key");
+    demand_ok(ring == NULL ? GV_ENOMEM : GV_OK, "key ring");
+    demand_ok(gv_keyring_generate(ring, &id), "key");
     for (uint32_t i = 0; i < NODES; i++) {
         open_node(&nodes[i], i, i > 0 ? &nodes[0] : NULL);
     }

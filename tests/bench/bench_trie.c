@@ -9,20 +9,15 @@
  * the workers as a router that keeps a session on its worker would; then matches over all prompts,
  * against all workers.
  */
-#include "common/poller.h"
-#include "grapevine/base/prng.h"
+#include "bench.h"
 #include "grapevine/routing/fingerprint.h"
-#include "grapevine/routing/tries.h"
 
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #define WORKERS      16
 #define KEY          "regular::m"
-#define WALL         ((GV_STAMP_EPOCH_S + 1000) * 1000)
 #define PROMPTS_MAX  40000
+#define TRIES_BYTES  ((size_t)8 << 30)
 #define BATCH        64
 #define BATCH_BLOCKS 64u /* blocks of each prompt in a batch, at most */
 
@@ -34,14 +29,6 @@ struct prompts {
 };
 
 static struct prompts prompts;
-
-/* CPU time of this process, so that other processes do not distort the result. */
-static uint64_t used_ns(void)
-{
-    struct timespec used;
-    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
-    return (uint64_t)used.tv_sec * UINT64_C(1000000000) + (uint64_t)used.tv_nsec;
-}
 
 static uint64_t mix(uint64_t a, uint64_t b)
 {
@@ -57,10 +44,7 @@ static void add(const uint64_t *chain, uint32_t count, uint32_t worker)
     if (prompts.total == PROMPTS_MAX || count == 0) {
         return;
     }
-    uint64_t *copy = malloc(count * sizeof *copy);
-    if (copy == NULL) {
-        abort();
-    }
+    uint64_t *copy = allocate(count, sizeof *copy);
     memcpy(copy, chain, count * sizeof *copy);
     prompts.chain[prompts.total] = copy;
     prompts.count[prompts.total] = count;
@@ -76,13 +60,6 @@ static void free_prompts(void)
     prompts.total = 0;
 }
 
-static int by_value(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a;
-    uint64_t y = *(const uint64_t *)b;
-    return x < y ? -1 : x > y;
-}
-
 static uint64_t copied[GV_FINGERPRINTS_MAX];
 
 /* A router has just computed the chain when it uses the trie, so the chain is in the CPU cache and
@@ -92,48 +69,33 @@ static void copy_chain(uint32_t prompt)
     memcpy(copied, prompts.chain[prompt], prompts.count[prompt] * sizeof *copied);
 }
 
-static struct gv_tries *tries_new(void)
-{
-    struct gv_tries_limits limits = {.max_bytes = (size_t)8 << 30,
-                                     .touch_interval_s = 5,
-                                     .max_keys = 4,
-                                     .worker_blocks = UINT64_MAX,
-                                     .min_age_s = 10,
-                                     .max_ahead_s = 60};
-    struct gv_tries *tries = NULL;
-    if (gv_tries_new(limits, &tries) != GV_OK) {
-        abort();
-    }
-    return tries;
-}
-
 static void record(struct gv_tries *tries, uint32_t prompt)
 {
     struct gv_operation op;
     copy_chain(prompt);
     gv_tries_record(tries, KEY, copied, prompts.count[prompt], prompts.worker[prompt],
-                    WALL + (uint64_t)prompt * 300, &op);
+                    WALL_MS + (uint64_t)prompt * 300, &op);
 }
 
 /* CPU time of all inserts, without the time to copy the chains. */
 static uint64_t insert_ns(struct gv_tries *tries)
 {
-    uint64_t start = used_ns();
+    uint64_t start = cpu_ns(CLOCK_PROCESS_CPUTIME_ID);
     for (uint32_t i = 0; i < prompts.total; i++) {
         copy_chain(i);
     }
-    uint64_t copy_ns = used_ns() - start;
-    start = used_ns();
+    uint64_t copy_ns = cpu_ns(CLOCK_PROCESS_CPUTIME_ID) - start;
+    start = cpu_ns(CLOCK_PROCESS_CPUTIME_ID);
     for (uint32_t i = 0; i < prompts.total; i++) {
         record(tries, i);
     }
-    return used_ns() - start - copy_ns;
+    return cpu_ns(CLOCK_PROCESS_CPUTIME_ID) - start - copy_ns;
 }
 
 /* The longest insert. This is a separate pass, because each insert is timed. */
 static uint64_t worst_ns(void)
 {
-    struct gv_tries *tries = tries_new();
+    struct gv_tries *tries = tries_of(TRIES_BYTES);
     uint64_t worst = 0;
     for (uint32_t i = 0; i < prompts.total; i++) {
         uint64_t began = clock_ns();
@@ -153,8 +115,7 @@ static uint32_t strided(uint32_t i)
 
 struct figures {
     double mean;
-    uint64_t p50;
-    uint64_t p99;
+    struct quantiles at;
 };
 
 static uint32_t workers[WORKERS];
@@ -162,13 +123,10 @@ static uint64_t took[PROMPTS_MAX];
 
 static struct figures figures_of(uint32_t count)
 {
-    struct figures figures = {0};
+    struct figures figures = {.at = quantiles_of(took, count)};
     for (uint32_t i = 0; i < count; i++) {
         figures.mean += (double)took[i] / count;
     }
-    qsort(took, count, sizeof took[0], by_value);
-    figures.p50 = took[count / 2];
-    figures.p99 = took[count - 1 - count / 100];
     return figures;
 }
 
@@ -180,7 +138,7 @@ static uint64_t clock_p50(void)
         uint64_t began = clock_ns();
         took[i] = clock_ns() - began;
     }
-    return figures_of(prompts.total).p50;
+    return figures_of(prompts.total).at.p50;
 }
 
 /* Time each match separately. The result includes one read of the clock. */
@@ -231,7 +189,7 @@ static struct figures match_together(struct gv_tries *tries)
 
 static void run(const char *name)
 {
-    struct gv_tries *tries = tries_new();
+    struct gv_tries *tries = tries_of(TRIES_BYTES);
     struct gv_tries_stats before;
     struct gv_tries_stats after;
     gv_tries_stats(tries, &before);
@@ -251,38 +209,17 @@ static void run(const char *name)
            (double)insert / new_blocks, (double)insert / prompts.total / 1000.0,
            (double)worst_ns() / 1000.0);
     printf("%-24s match mean %.0f ns, p50 %llu ns, p99 %llu ns, clock %llu ns\n", name, single.mean,
-           (unsigned long long)single.p50, (unsigned long long)single.p99,
+           (unsigned long long)single.at.p50, (unsigned long long)single.at.p99,
            (unsigned long long)clock_p50());
     if (blocks / prompts.total <= BATCH_BLOCKS / 2) {
         struct figures together = match_together(tries);
         printf("%-24s match of %u together: each mean %.1f ns, p50 %.1f ns, p99 %.1f ns\n", name,
-               BATCH, together.mean / 10, (double)together.p50 / 10, (double)together.p99 / 10);
+               BATCH, together.mean / 10, (double)together.at.p50 / 10,
+               (double)together.at.p99 / 10);
     }
     printf("%-24s memory %.2f bytes per block\n", name,
            (double)(after.bytes - before.bytes) / new_blocks);
     gv_tries_free(tries);
-}
-
-/* Sessions that grow with each turn and sometimes branch, like the agentic trace. */
-static void make_agentic(void)
-{
-    static uint64_t chain[GV_FINGERPRINTS_MAX];
-    struct gv_prng prng;
-    gv_prng_init(&prng, 1);
-    for (uint32_t session = 0; session < 120; session++) {
-        uint32_t count = 0;
-        for (uint32_t turn = 0; turn < 50; turn++) {
-            if (turn % 9 == 8) { /* a branch: the last part is replaced */
-                count -= count / 5;
-            }
-            uint32_t more = 40 + (uint32_t)gv_prng_below(&prng, 120);
-            for (uint32_t i = 0; i < more; i++) {
-                chain[count] = gv_prng_next(&prng) | 1;
-                count++;
-            }
-            add(chain, count, session);
-        }
-    }
 }
 
 static void make_chat(void)
@@ -367,7 +304,7 @@ int main(int argc, char **argv)
     for (uint32_t i = 0; i < WORKERS; i++) {
         workers[i] = i;
     }
-    make_agentic();
+    make_agentic(add);
     run("synthetic agentic");
     free_prompts();
     make_chat();

@@ -20,22 +20,15 @@
  * a sweep every 50 ms; then the node is idle for 30 seconds. A line for each kind of call has the
  * CPU time of the longest ones in microseconds.
  */
-#include "common/poller.h"
-#include "grapevine/base/prng.h"
-#include "grapevine/routing/tries.h"
+#include "bench.h"
 
+#include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #define KEY         "regular::m"
-#define WALL        ((GV_STAMP_EPOCH_S + 1000) * 1000)
-#define SESSIONS    120u
-#define TURNS       50u
 #define BLOCKS_MAX  8192u
 #define READERS     16u /* workers that hold the prompts */
 #define TURN_NS     UINT64_C(100000000)
@@ -47,58 +40,26 @@ struct prompt {
     uint32_t count;
 };
 
-static struct prompt prompts[SESSIONS * TURNS];
+static struct prompt prompts[AGENT_SESSIONS * AGENT_TURNS];
 static uint32_t prompt_count;
 static struct gv_tries *tries;
 static _Atomic bool is_busy, is_over;
 static _Atomic uint64_t written_blocks, written;
 
-static struct gv_tries *tries_of(size_t bytes)
+static void record(const uint64_t *chain, uint32_t count, uint32_t session)
 {
-    struct gv_tries *made = NULL;
-    struct gv_tries_limits limits = {.max_bytes = bytes,
-                                     .touch_interval_s = 5,
-                                     .max_keys = 4,
-                                     .worker_blocks = UINT64_MAX,
-                                     .min_age_s = 10,
-                                     .max_ahead_s = 60};
-    if (gv_tries_new(limits, &made) != GV_OK) {
-        abort();
-    }
-    return made;
-}
-
-/* Record sessions that grow with each turn and sometimes branch. */
-static void record_sessions(void)
-{
-    static uint64_t chain[BLOCKS_MAX];
-    struct gv_prng prng;
     struct gv_operation op;
-    gv_prng_init(&prng, 1);
-    for (uint32_t session = 0; session < SESSIONS; session++) {
-        uint32_t count = 0;
-        for (uint32_t turn = 0; turn < TURNS; turn++) {
-            count -= turn % 9 == 8 ? count / 5 : 0;
-            uint32_t more = 40 + (uint32_t)gv_prng_below(&prng, 120);
-            for (uint32_t i = 0; i < more && count < BLOCKS_MAX; i++) {
-                chain[count++] = gv_prng_next(&prng) | 1;
-            }
-            struct prompt *prompt = &prompts[prompt_count++];
-            prompt->chain = malloc(count * sizeof *chain);
-            if (prompt->chain == NULL) {
-                abort();
-            }
-            memcpy(prompt->chain, chain, count * sizeof *chain);
-            prompt->count = count;
-            gv_tries_record(tries, KEY, chain, count, session % READERS, WALL, &op);
-        }
-    }
+    struct prompt *prompt = &prompts[prompt_count++];
+    prompt->chain = allocate(count, sizeof *chain);
+    memcpy(prompt->chain, chain, count * sizeof *chain);
+    prompt->count = count;
+    gv_tries_record(tries, KEY, chain, count, session % READERS, WALL_MS, &op);
 }
 
 /* ---- readers ---- */
 
 struct samples {
-    uint32_t *ns;
+    uint64_t *ns;
     uint32_t count;
     uint64_t over_50us;
     uint64_t whole_ns; /* duration of all turns */
@@ -107,16 +68,9 @@ struct samples {
 static void keep(struct samples *samples, uint64_t ns)
 {
     if (samples->count < SAMPLES_MAX) {
-        samples->ns[samples->count++] = ns < UINT32_MAX ? (uint32_t)ns : UINT32_MAX;
+        samples->ns[samples->count++] = ns;
     }
     samples->over_50us += ns > 50000 ? 1 : 0;
-}
-
-static int by_value(const void *a, const void *b)
-{
-    uint32_t x = *(const uint32_t *)a;
-    uint32_t y = *(const uint32_t *)b;
-    return x < y ? -1 : x > y;
 }
 
 static void *write_main(void *argument)
@@ -124,10 +78,7 @@ static void *write_main(void *argument)
     static _Atomic uint64_t steps;
     struct gv_prng prng;
     gv_prng_init(&prng, 100 + *(const uint32_t *)argument);
-    uint64_t *chain = malloc(BLOCKS_MAX * sizeof *chain);
-    if (chain == NULL) {
-        abort();
-    }
+    uint64_t *chain = allocate(BLOCKS_MAX, sizeof *chain);
     while (!is_over) {
         if (!is_busy) {
             struct timespec nap = {.tv_nsec = 1000000};
@@ -145,7 +96,7 @@ static void *write_main(void *argument)
         struct gv_operation op;
         struct gv_operation ops[16];
         uint64_t step = atomic_fetch_add(&steps, 1);
-        uint64_t wall = WALL + step * 10; /* 100 prompts per second of simulated time */
+        uint64_t wall = WALL_MS + step * 10; /* 100 prompts per second of simulated time */
         gv_tries_record(tries, KEY, chain, count, READERS + (uint32_t)gv_prng_below(&prng, READERS),
                         wall, &op);
         if (step % 100 == 99) {
@@ -186,20 +137,17 @@ static void match_until(struct samples *samples, struct gv_prng *prng, uint64_t 
         for (uint32_t i = 0; i < READERS; i++) {
             deepest = depths[i] > deepest ? depths[i] : deepest;
         }
-        if (deepest != prompt->count) {
-            fprintf(stderr, "bench_tries: a prompt that is held was not found\n");
-            exit(1);
-        }
+        demand(deepest == prompt->count, "a prompt that is held was not found");
     }
 }
 
 static void print_quantiles(const char *name, struct samples *samples)
 {
-    qsort(samples->ns, samples->count, sizeof samples->ns[0], by_value);
-    uint32_t n = samples->count;
-    printf("%s count %u p50 %u p99 %u p999 %u worst %u over50us_per_s %.1f\n", name, n,
-           samples->ns[n / 2], samples->ns[n - 1 - n / 100], samples->ns[n - 1 - n / 1000],
-           samples->ns[n - 1], 1e9 * (double)samples->over_50us / (double)samples->whole_ns);
+    struct quantiles ns = quantiles_of(samples->ns, samples->count);
+    printf("%s count %u p50 %" PRIu64 " p99 %" PRIu64 " p999 %" PRIu64 " worst %" PRIu64
+           " over50us_per_s %.1f\n",
+           name, samples->count, ns.p50, ns.p99, ns.p999, ns.worst,
+           1e9 * (double)samples->over_50us / (double)samples->whole_ns);
 }
 
 static int readers(double seconds)
@@ -212,23 +160,17 @@ static int readers(double seconds)
     uint32_t writers = cores > 1 ? (uint32_t)cores - 1 : 1;
     writers = writers < WRITERS_MAX ? writers : WRITERS_MAX;
     for (int i = 0; i < 3; i++) {
-        samples[i] = (struct samples){.ns = malloc(SAMPLES_MAX * sizeof(uint32_t))};
-        if (samples[i].ns == NULL) {
-            abort();
-        }
-        memset(samples[i].ns, 0,
-               SAMPLES_MAX * sizeof(uint32_t)); /* so there are no page faults later */
+        samples[i] = (struct samples){.ns = allocate(SAMPLES_MAX, sizeof(uint64_t))};
+        memset(samples[i].ns, 0, SAMPLES_MAX * sizeof(uint64_t)); /* no page faults later */
     }
     tries = tries_of((size_t)1 << 30);
-    record_sessions();
+    make_agentic(record);
     for (uint32_t i = 0; i < READERS; i++) {
         gv_tries_set_capacity(tries, READERS + i, 20000);
     }
     for (uint32_t i = 0; i < writers; i++) {
         numbers[i] = i;
-        if (pthread_create(&threads[i], NULL, write_main, &numbers[i]) != 0) {
-            abort();
-        }
+        demand(pthread_create(&threads[i], NULL, write_main, &numbers[i]) == 0, "no thread");
     }
     gv_prng_init(&prng, 3);
     uint64_t end = clock_ns() + (uint64_t)(seconds * 1e9);
@@ -314,10 +256,8 @@ static int churn(double minutes, size_t cap)
             conversation->count =
                 conversation->count < BLOCKS_MAX ? conversation->count : BLOCKS_MAX;
             make_chain(conversation, chain);
-            uint64_t wall = WALL + operations * 5; /* 200 per second of simulated time */
-            bool was =
-                gv_tries_record(tries, KEY, chain, conversation->count, which % 16, wall, &op);
-            (void)was;
+            uint64_t wall = WALL_MS + operations * 5; /* 200 per second of simulated time */
+            (void)gv_tries_record(tries, KEY, chain, conversation->count, which % 16, wall, &op);
             if (i % 20 == 19) { /* ten times per second */
                 gv_tries_sweep(tries, wall, made, 16);
             }
@@ -345,21 +285,14 @@ static int churn(double minutes, size_t cap)
 
 #define USUAL_CAPACITY 262144u /* blocks: --max-tree-size by default */
 
-static uint64_t cpu_ns(void)
-{
-    struct timespec now;
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
-    return (uint64_t)now.tv_sec * UINT64_C(1000000000) + (uint64_t)now.tv_nsec;
-}
-
 static void print_longest(const char *when, const char *what, struct samples *samples)
 {
-    qsort(samples->ns, samples->count, sizeof samples->ns[0], by_value);
+    struct quantiles ns = quantiles_of(samples->ns, samples->count);
     uint32_t n = samples->count;
-    printf("%s %s count %u p99 %u p999 %u worst", when, what, n,
-           samples->ns[n - 1 - n / 100] / 1000, samples->ns[n - 1 - n / 1000] / 1000);
+    printf("%s %s count %u p99 %" PRIu64 " p999 %" PRIu64 " worst", when, what, n, ns.p99 / 1000,
+           ns.p999 / 1000);
     for (uint32_t i = 1; i <= 5 && i <= n; i++) {
-        printf(" %u", samples->ns[n - i] / 1000);
+        printf(" %" PRIu64, samples->ns[n - i] / 1000);
     }
     printf("\n");
     samples->count = 0;
@@ -368,9 +301,9 @@ static void print_longest(const char *when, const char *what, struct samples *sa
 static void sweep_once(struct samples *sweeps, uint64_t wall_ms)
 {
     struct gv_operation made[16];
-    uint64_t began = cpu_ns();
+    uint64_t began = cpu_ns(CLOCK_THREAD_CPUTIME_ID);
     (void)gv_tries_sweep(tries, wall_ms, made, 16);
-    keep(sweeps, cpu_ns() - began);
+    keep(sweeps, cpu_ns(CLOCK_THREAD_CPUTIME_ID) - began);
 }
 
 static int slices(uint32_t prompt_max)
@@ -378,13 +311,10 @@ static int slices(uint32_t prompt_max)
     static const uint32_t blocks[] = {8, 256};
     static const char *const names[] = {"2KB", "64KB"};
     static uint64_t chain[BLOCKS_MAX];
-    struct samples records = {.ns = calloc(SAMPLES_MAX, sizeof(uint32_t))};
-    struct samples sweeps = {.ns = calloc(SAMPLES_MAX, sizeof(uint32_t))};
+    struct samples records = {.ns = allocate(SAMPLES_MAX, sizeof(uint64_t))};
+    struct samples sweeps = {.ns = allocate(SAMPLES_MAX, sizeof(uint64_t))};
     struct gv_prng prng;
-    uint64_t wall_ms = WALL;
-    if (records.ns == NULL || sweeps.ns == NULL) {
-        abort();
-    }
+    uint64_t wall_ms = WALL_MS;
     tries = tries_of((size_t)1 << 30);
     gv_prng_init(&prng, 11);
     for (uint32_t i = 0; i < 4; i++) {
@@ -399,9 +329,9 @@ static int slices(uint32_t prompt_max)
                     is_common ? (uint64_t)(kind + 1) << 32 | (j + 1) : gv_prng_next(&prng) | 1;
             }
             wall_ms += i % 10 == 0 ? 1 : 0;
-            uint64_t began = cpu_ns();
+            uint64_t began = cpu_ns(CLOCK_THREAD_CPUTIME_ID);
             (void)gv_tries_record(tries, KEY, chain, blocks[kind], i % 4, wall_ms, &op);
-            keep(&records, cpu_ns() - began);
+            keep(&records, cpu_ns(CLOCK_THREAD_CPUTIME_ID) - began);
             if (i % 500 == 0) {
                 sweep_once(&sweeps, wall_ms);
             }

@@ -6,6 +6,7 @@
 #include "grapevine/routing/fingerprint.h"
 #include "grapevine/routing/policy.h"
 #include "support/suite.h"
+#include "support/usual_limits.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -247,12 +248,7 @@ static void open_fleet(struct fleet *fleet, uint32_t seed)
                                         .load_bound = 1.25,
                                         .block_bytes = BLOCK_BYTES}};
     gv_prng_init(&fleet->prng, seed);
-    struct gv_tries_limits limits = {.max_bytes = 64u << 20,
-                                     .touch_interval_s = 5,
-                                     .max_keys = 8,
-                                     .worker_blocks = seed % 2 == 0 ? 30 : 10000,
-                                     .min_age_s = 10,
-                                     .max_ahead_s = 60};
+    struct gv_tries_limits limits = gv_usual_tries(64u << 20, 8, seed % 2 == 0 ? 30 : 10000);
     CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &fleet->tries), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_load_new(&fleet->load), GV_OK);
     CU_ASSERT_EQUAL_FATAL(

@@ -6,6 +6,7 @@
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/tries.h"
 #include "support/suite.h"
+#include "support/usual_limits.h"
 
 #include <string.h>
 
@@ -139,12 +140,7 @@ static bool is_live(const struct model *model, int k, int node, int w)
 static struct gv_tries *tries_new(void)
 {
     struct gv_tries *tries = NULL;
-    struct gv_tries_limits limits = {.max_bytes = 8 << 20,
-                                     .touch_interval_s = 5,
-                                     .max_keys = 4,
-                                     .worker_blocks = UINT64_MAX,
-                                     .min_age_s = 10,
-                                     .max_ahead_s = 60};
+    struct gv_tries_limits limits = gv_usual_tries(8 << 20, 4, UINT64_MAX);
     CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &tries), GV_OK);
     return tries;
 }

@@ -3,6 +3,7 @@
  */
 #include "mesh/mesh_internal.h"
 #include "support/suite.h"
+#include "support/usual_limits.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -17,12 +18,7 @@ static struct gv_now now;
 
 static void begin(void)
 {
-    struct gv_tries_limits limits = {.max_bytes = (size_t)64 << 20,
-                                     .touch_interval_s = 5,
-                                     .max_keys = 1024,
-                                     .worker_blocks = 10000,
-                                     .min_age_s = 10,
-                                     .max_ahead_s = 60};
+    struct gv_tries_limits limits = gv_usual_tries((size_t)64 << 20, 1024, 10000);
     static const struct gv_config config = {.worker_api_key = NULL};
     memset(&mesh, 0, sizeof mesh);
     gv_log_set_level(GV_LOG_ERROR);

@@ -8,6 +8,7 @@
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/policy.h"
 #include "support/suite.h"
+#include "support/usual_limits.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -40,13 +41,8 @@ static inline struct fixture fixture_with(const char *name, uint32_t count,
                                           struct gv_policy_options options)
 {
     struct fixture fixture = {.count = count};
-    struct gv_tries_limits limits = {.max_bytes = 16 << 20,
-                                     .touch_interval_s = 5,
-                                     .max_keys = 8,
-                                     .worker_blocks = UINT64_MAX,
-                                     .ghost_percent = 100,
-                                     .min_age_s = 10,
-                                     .max_ahead_s = 60};
+    struct gv_tries_limits limits = gv_usual_tries(16 << 20, 8, UINT64_MAX);
+    limits.ghost_percent = 100;
     CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &fixture.tries), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_load_new(&fixture.load), GV_OK);
     CU_ASSERT_EQUAL_FATAL(

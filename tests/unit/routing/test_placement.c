@@ -2,6 +2,7 @@
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/placement.h"
 #include "support/suite.h"
+#include "support/usual_limits.h"
 #include <stdio.h>
 
 #define WALL_MS     ((GV_STAMP_EPOCH_S + 1000) * 1000)
@@ -62,18 +63,9 @@ static void open_node(struct node *node, const char *policy, uint32_t count, con
                                        .publish = publish,
                                        .on_release = on_release,
                                        .owner = node};
-    struct gv_tries_limits tries = {.max_bytes = 16u << 20,
-                                    .touch_interval_s = 5,
-                                    .max_keys = 8,
-                                    .worker_blocks = 1u << 20,
-                                    .min_age_s = 10,
-                                    .max_ahead_s = 60};
+    struct gv_tries_limits tries = gv_usual_tries(16u << 20, 8, 1u << 20);
     struct gv_breaker_limits breakers = {1, 2, 10000, COOLDOWN_MS};
-    struct gv_policy_options options = {.cache_threshold = 0.3,
-                                        .balance_abs_threshold = 64,
-                                        .balance_rel_threshold = 1.5,
-                                        .load_bound = 1.25,
-                                        .block_bytes = BLOCK_BYTES};
+    struct gv_policy_options options = gv_usual_policy(BLOCK_BYTES);
     gv_fingerprint_secret_init(&node->secret, key);
     CU_ASSERT_FATAL(gv_registry_new(&placement->registry) == GV_OK &&
                     gv_tries_new(tries, &placement->tries) == GV_OK &&

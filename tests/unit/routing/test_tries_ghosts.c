@@ -1,6 +1,7 @@
 /*
  * test_tries_ghosts.c - entries beyond a worker's capacity: not counted as cached, but remembered.
  */
+#include "support/usual_limits.h"
 #include "unit/routing/tries_fixture.h"
 
 #define PROMPTS 40
@@ -16,13 +17,8 @@ static void fill_chain(uint64_t chain[BLOCKS], uint64_t prompt)
 /* 40 prompts of 10 blocks, one per second, for a worker with room for 100 blocks. */
 static struct gv_tries *filled(void)
 {
-    struct gv_tries_limits limits = {.max_bytes = 1 << 20,
-                                     .touch_interval_s = 5,
-                                     .max_keys = 16,
-                                     .worker_blocks = 100,
-                                     .ghost_percent = 100,
-                                     .min_age_s = 10,
-                                     .max_ahead_s = 60};
+    struct gv_tries_limits limits = gv_usual_tries(1 << 20, 16, 100);
+    limits.ghost_percent = 100;
     struct gv_tries *tries;
     struct gv_operation op;
     uint64_t chain[BLOCKS];

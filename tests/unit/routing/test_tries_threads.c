@@ -7,6 +7,7 @@
 #include "grapevine/routing/registry.h"
 #include "grapevine/routing/tries.h"
 #include "support/suite.h"
+#include "support/usual_limits.h"
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -79,12 +80,8 @@ static void *sweep_main(void *argument)
 static struct gv_tries *tries_of(size_t max_bytes)
 {
     struct gv_tries *tries = NULL;
-    struct gv_tries_limits limits = {.max_bytes = max_bytes,
-                                     .touch_interval_s = 5,
-                                     .max_keys = 8,
-                                     .worker_blocks = 20000,
-                                     .min_age_s = 10,
-                                     .max_ahead_s = 600};
+    struct gv_tries_limits limits = gv_usual_tries(max_bytes, 8, 20000);
+    limits.max_ahead_s = 600;
     CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &tries), GV_OK);
     return tries;
 }

@@ -7,6 +7,7 @@
 
 #include "grapevine/routing/tries.h"
 #include "support/suite.h"
+#include "support/usual_limits.h"
 
 #include <string.h>
 
@@ -16,12 +17,7 @@
 static inline struct gv_tries *tries_of(size_t max_bytes)
 {
     struct gv_tries *tries = NULL;
-    struct gv_tries_limits limits = {.max_bytes = max_bytes,
-                                     .touch_interval_s = 5,
-                                     .max_keys = 8,
-                                     .worker_blocks = UINT64_MAX,
-                                     .min_age_s = 10,
-                                     .max_ahead_s = 60};
+    struct gv_tries_limits limits = gv_usual_tries(max_bytes, 8, UINT64_MAX);
     CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &tries), GV_OK);
     return tries;
 }
