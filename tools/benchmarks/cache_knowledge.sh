@@ -37,15 +37,7 @@ rows() {
 
 main() {
     local traces=traces only='' routers=3 seed=1
-    while [ $# -gt 0 ]; do
-        case $1 in
-        --traces) traces=${2:?} && shift 2 ;;
-        --only) only=${2:?} && shift 2 ;;
-        --routers) routers=${2:?} && shift 2 ;;
-        --seed) seed=${2:?} && shift 2 ;;
-        *) echo "tools/bench: cache-knowledge: unknown option '$1'" >&2 && exit 2 ;;
-        esac
-    done
+    read_options "traces only routers seed" "$@"
     prepare replay
     printf 'The hit rate with perfect knowledge, and the share of it with each source of knowledge.\n\n'
     printf '%-32s %8s %8s %8s\n' "" perfect answers events

@@ -3,14 +3,7 @@
 
 main() {
     local minutes=10 cap=64 flat=2
-    while [ $# -gt 0 ]; do
-        case $1 in
-        --minutes) minutes=${2:?} && shift 2 ;;
-        --cap) cap=${2:?} && shift 2 ;;
-        --flat) flat=${2:?} && shift 2 ;;
-        *) echo "tools/bench: unknown argument '$1'" >&2 && exit 2 ;;
-        esac
-    done
+    read_options "minutes cap flat" "$@"
     prepare bench_tries
     machine
     printf 'one trie, 400 conversations at full rate against a cap of %s MiB; chats of 60 and of 2,000 blocks in turns;\n' "$cap"

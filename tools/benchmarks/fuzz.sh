@@ -19,13 +19,7 @@ fuzz_one() {
 # --inputs are for each of codec, packet and session opening; engine and key ring get a tenth of them.
 main() {
     local inputs=200000 datagrams=10000000 target bad=0
-    while [ $# -gt 0 ]; do
-        case $1 in
-        --inputs) inputs=${2:?} && shift 2 ;;
-        --datagrams) datagrams=${2:?} && shift 2 ;;
-        *) echo "tools/bench: unknown argument '$1'" >&2 && exit 2 ;;
-        esac
-    done
+    read_options "inputs datagrams" "$@"
     prepare bench_forge
     tools/setup --bench
     tools/build fuzz fuzz_codec fuzz_packet fuzz_session fuzz_gossip fuzz_keyring fuzz_request fuzz_http2 fuzz_response fuzz_prompt fuzz_splice fuzz_sse fuzz_continuation >"$scratch/build-fuzz.log" 2>&1 ||

@@ -19,12 +19,7 @@ row() {
 
 main() {
     local count=5000
-    while [ $# -gt 0 ]; do
-        case $1 in
-        --count) count=${2:?} && shift 2 ;;
-        *) echo "tools/bench: unknown argument '$1'" >&2 && exit 2 ;;
-        esac
-    done
+    read_options "count" "$@"
     prepare grapevine loadgen
     machine
     printf 'growth of resident memory; "kept" for continuation and "counted" are metrics of the router\n\n'

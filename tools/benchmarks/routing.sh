@@ -17,13 +17,7 @@ routing_table() {
 
 main() {
     local traces=traces only='' all
-    while [ $# -gt 0 ]; do
-        case $1 in
-        --traces) traces=$2 && shift 2 ;;
-        --only) only=$2 && shift 2 ;;
-        *) echo "tools/bench: routing: unknown option '$1'" >&2 && exit 2 ;;
-        esac
-    done
+    read_options "traces only" "$@"
     prepare replay
     machine
     all=prefix_cost@1,prefix_cost,cache_aware,least_load

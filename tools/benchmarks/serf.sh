@@ -3,12 +3,7 @@
 
 main() {
     local nodes=5
-    while [ $# -gt 0 ]; do
-        case $1 in
-        --nodes) nodes=${2:?} && shift 2 ;;
-        *) echo "tools/bench: unknown argument '$1'" >&2 && exit 2 ;;
-        esac
-    done
+    read_options "nodes" "$@"
     [ "$(id -u)" -eq 0 ] || { echo "tools/bench: serf needs root, for hosts of its own (network namespaces)" >&2 && exit 2; }
     prepare grapevine vinectl
     tools/setup --bench

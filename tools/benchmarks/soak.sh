@@ -54,11 +54,8 @@ soak_verdict() {
 }
 
 start_soak() {
-    local i port urls=() mesh=() seeds=()
-    "$bin/mockworker" --port 0 --count 4 --speed 0 >"$scratch/engines.out" 2>"$scratch/engines.log" &
-    pids+=("$!")
-    await "start of the engines" has_line engines
-    for port in $(sed -n 's/.*ready on //p' "$scratch/engines.out"); do urls+=("http://$port"); done
+    local i urls=() mesh=() seeds=()
+    start_engines 4
     soak_pids=() soak_ports=() soak_metrics=() soak_routers='' soak_round=0
     for i in 0 1 2; do
         [ "$i" -eq 0 ] || seeds=(--seeds "${mesh[0]}")
@@ -78,16 +75,7 @@ start_soak() {
 
 main() {
     local minutes=30 rate=200 interval=10 warm_up=220000 flat=2 round rounds settle
-    while [ $# -gt 0 ]; do
-        case $1 in
-        --minutes) minutes=${2:?} && shift 2 ;;
-        --rate) rate=${2:?} && shift 2 ;;
-        --interval) interval=${2:?} && shift 2 ;;
-        --warm-up) warm_up=${2:?} && shift 2 ;;
-        --flat) flat=${2:?} && shift 2 ;;
-        *) echo "tools/bench: unknown argument '$1'" >&2 && exit 2 ;;
-        esac
-    done
+    read_options "minutes rate interval warm-up flat" "$@"
     # What the warm-up left dies and is buried within half a minute: the first rows are shown, not judged.
     settle=$(awk -v m="$minutes" 'BEGIN { print int(m * 60 / 3 < 60 ? m * 60 / 3 : 60) }')
     rounds=$(awk -v m="$minutes" -v s="$interval" 'BEGIN { r = int(m * 60 / s); print (r < 3 ? 3 : r) }')

@@ -16,15 +16,7 @@ cpu_of_continuation() {
 
 main() {
     local events=1e7 streams=10000 seed=1 only=all
-    while [ $# -gt 0 ]; do
-        case $1 in
-        --events) events=${2:?} && shift 2 ;;
-        --streams) streams=${2:?} && shift 2 ;;
-        --only) only=${2:?} && shift 2 ;;
-        --seed) seed=${2:?} && shift 2 ;;
-        *) echo "tools/bench: unknown argument '$1'" >&2 && exit 2 ;;
-        esac
-    done
+    read_options "events streams only seed" "$@"
     prepare grapevine loadgen
     machine
     if wanted continuation; then

@@ -8,10 +8,9 @@
 
 # busy_streams: `count` streams through a router on one core; the line of loadgen goes to `said`.
 busy_streams() {
-    local other_core=$(($(nproc) > 1 ? 1 : 0)) urls=() address port
+    local other_core=$(($(nproc) > 1 ? 1 : 0)) urls=() port
     start "$other_core" origin "$bin/mockworker" instant --count 4 --gap-us 100
-    await "start of the origin" has_line origin
-    for address in $(sed -n 's/.*ready on //p' "$scratch/origin.out"); do urls+=("http://$address"); done
+    await_engines origin
     port=$(free_port)
     start 0 router "$bin/grapevine" --host 127.0.0.1 --port "$port" --prometheus-host 127.0.0.1 --prometheus-port 0 \
         --policy cache_aware --worker-urls "${urls[@]}"

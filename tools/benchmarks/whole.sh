@@ -24,16 +24,6 @@ start_meshed() {
     whole_mesh=$(sed -n 's/.* mesh=\([^ ]*\).*/\1/p' "$scratch/whole$i.out")
 }
 
-# start_engines COUNT: engines that take no time, in one process; their addresses go to `urls`.
-start_engines() {
-    local port
-    "$bin/mockworker" --port 0 --count "$1" --speed 0 >"$scratch/engines.out" 2>"$scratch/engines.log" &
-    pids+=("$!")
-    await "start of the engines" has_line engines
-    urls=()
-    for port in $(sed -n 's/.*ready on //p' "$scratch/engines.out"); do urls+=("http://$port"); done
-}
-
 whole_start() {
     local round began seeds i
     start_engines 4
@@ -118,15 +108,7 @@ whole_build() {
 main() {
     local only=start,restart,memory rounds=10 rate=823 urls=()
     seconds=30
-    while [ $# -gt 0 ]; do
-        case $1 in
-        --only) only=${2:?} && shift 2 ;;
-        --rounds) rounds=${2:?} && shift 2 ;;
-        --rate) rate=${2:?} && shift 2 ;;
-        --seconds) seconds=${2:?} && shift 2 ;;
-        *) echo "tools/bench: unknown argument '$1'" >&2 && exit 2 ;;
-        esac
-    done
+    read_options "only rounds rate seconds" "$@"
     prepare grapevine mockworker replay vinectl test_integration.rolling
     : >"$scratch/figures"
     machine

@@ -6,16 +6,30 @@ scratch=
 pids=()
 
 on_exit() {
-    local code=$? pid
+    local code=$?
     trap - EXIT INT TERM
-    for pid in "${pids[@]}"; do kill -KILL "$pid" 2>/dev/null || true; done
-    for pid in "${pids[@]}"; do wait "$pid" 2>/dev/null || true; done
+    stop_all
     if [ "$code" -eq 0 ]; then
         rm -rf "$scratch"
     else
         echo "tools/bench: failed (exit code $code); logs are in $scratch" >&2
     fi
     exit "$code"
+}
+
+# read_options "NAME..." ARGUMENTS...: the value of each --NAME goes to the variable NAME, with _ for -.
+read_options() {
+    local known_names=" $1 " option_name
+    shift
+    while [ $# -gt 0 ]; do
+        option_name=${1#--}
+        if [[ $1 != --* || $known_names != *" $option_name "* ]]; then
+            echo "tools/bench: unknown argument '$1'" >&2
+            exit 2
+        fi
+        printf -v "${option_name//-/_}" %s "${2:?}"
+        shift 2
+    done
 }
 
 prepare() {
@@ -90,6 +104,21 @@ await() {
         fi
         sleep 0.05
     done
+}
+
+# await_engines NAME: wait for the mockworker that was started as NAME; its addresses go to `urls`.
+await_engines() {
+    local address
+    await "start of the $1" has_line "$1"
+    urls=()
+    for address in $(sed -n 's/.*ready on //p' "$scratch/$1.out"); do urls+=("http://$address"); done
+}
+
+# start_engines COUNT: engines that take no time, in one process; their addresses go to `urls`.
+start_engines() {
+    "$bin/mockworker" --port 0 --count "$1" --speed 0 >"$scratch/engines.out" 2>"$scratch/engines.log" &
+    pids+=("$!")
+    await_engines engines
 }
 
 has_line() { [ -s "$scratch/$1.out" ]; }
