@@ -13,6 +13,12 @@
 
 #include <mesh.pb-c.h>
 
+/** A message with this body, from which it borrows: GV_MESSAGE(TREE, tree, &tree). */
+#define GV_MESSAGE(KIND, field, body)                                                              \
+    ((Mesh__Message){.base = PROTOBUF_C_MESSAGE_INIT(&mesh__message__descriptor),                  \
+                     .body_case = MESH__MESSAGE__BODY_##KIND,                                      \
+                     .field = (body)})
+
 /**
  * Unpack and check one message. `*message` and all it points to live in `arena`.
  * Errors: GV_ETOOBIG over GV_GOSSIP_FRAME_MAX; GV_EPROTO malformed or over a limit.

@@ -7,7 +7,7 @@
 #ifndef GV_TESTS_SCENARIO_CLUSTER_H
 #define GV_TESTS_SCENARIO_CLUSTER_H
 
-#include "support/suite.h"
+#include "support/gossip_peer.h"
 #include "vinesim/world.h"
 
 #include <string.h>
@@ -35,6 +35,13 @@ static inline void expect_agreement(struct world *world, uint64_t within_ms)
     CU_ASSERT(world_check_converges(world, within_ms, &took_ms));
     CU_ASSERT(world_check_no_gap(world));
     CU_ASSERT(world_check_no_resurrection(world));
+}
+
+/** Let nothing pass between two nodes. */
+static inline void cut(struct world *world, uint32_t a, uint32_t b)
+{
+    world_block(world, a, b, true);
+    world_block(world, b, a, true);
 }
 
 /** Does `node` know that `worker` has the prompt with the one block `print`? 0 or 1. */

@@ -13,15 +13,9 @@ static struct world *started(uint32_t nodes)
 
 static struct gv_member member_at(const struct world *world, uint32_t node, uint32_t about)
 {
-    struct gv_member members[64];
-    uint32_t count = gv_gossip_members(world->nodes[node].engine, members, 64);
-    for (uint32_t i = 0; i < count; i++) {
-        if (strcmp(members[i].name, world->nodes[about].name) == 0) {
-            return members[i];
-        }
-    }
-    CU_FAIL("no such member");
-    return (struct gv_member){.name = ""};
+    struct gv_member member = gv_peer_record(world->nodes[node].engine, world->nodes[about].name);
+    CU_ASSERT(member.status != GV_MEMBER_STATUS_COUNT);
+    return member;
 }
 
 static void operations_of_a_fast_clock_are_refused_until_it_is_right(void)
@@ -144,8 +138,7 @@ static void a_joining_node_inherits_the_mark_of_refused_operations(void)
     world_run(world, 1000);
     world_kill(world, 2);
     world_run(world, 3000);
-    world_block(world, 0, 2, true);
-    world_block(world, 2, 0, true);
+    cut(world, 0, 2);
     world_start(world, 2);
     world_run(world, 3000);
     CU_ASSERT_EQUAL(depth_at(world, 2, 0, refused_print), 0);

@@ -2,9 +2,8 @@
  * In a relaying mesh a member with the cluster key can forge operations of another node. Operations
  * that the node then really publishes have the same numbers, and pass for known.
  */
+#include "cluster.h"
 #include "gossip/gossip_internal.h"
-#include "support/suite.h"
-#include "vinesim/world.h"
 
 #include <string.h>
 
@@ -17,10 +16,8 @@
 
 static struct world *started(void)
 {
-    struct world *world = world_new(&(struct world_options){.node_count = NODES, .seed = 11});
-    CU_ASSERT_PTR_NOT_NULL_FATAL(world);
-    world_start_all(world);
-    world_run(world, 8000);
+    struct world *world =
+        start_cluster((struct world_options){.node_count = NODES, .seed = 11}, 8000);
     CU_ASSERT(world_publish(world, VICTIM, 0, 4) != 0);
     world_run(world, 1000);
     return world;
@@ -29,56 +26,31 @@ static struct world *started(void)
 /* One node accepts operations that the victim never published, and passes them on. */
 static void forge(struct world *world, uint32_t at)
 {
-    static uint8_t bytes[1 << 16];
     struct gv_gossip *engine = world->nodes[at].engine;
     struct gv_gossip *victim = world->nodes[VICTIM].engine;
-    uint64_t print = 77;
-    char key[] = "regular::llama", url[] = "http://w0:8000";
-    char *keys[] = {key}, *urls[] = {url};
-    Mesh__TreeOp operation = MESH__TREE_OP__INIT;
-    Mesh__TreeOp *operations[FORGED];
-    Mesh__Batch batch = MESH__BATCH__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
-    operation.kind =
-        MESH__OP_KIND__TOUCH; /* of an entry that does not exist, so that no trie changes */
-    operation.stamp = 1;
-    operation.depth = 3;
-    operation.fingerprints = &print;
-    operation.n_fingerprints = 1;
-    for (uint32_t i = 0; i < FORGED; i++) {
-        operations[i] = &operation;
-    }
-    batch.origin = victim->self->member.name;
-    batch.boot_id = victim->self->member.boot_id;
-    batch.first = victim->replication.log.last + 1;
-    batch.keys = keys;
-    batch.n_keys = 1;
-    batch.workers = urls;
-    batch.n_workers = 1;
-    batch.operations = operations;
-    batch.n_operations = FORGED;
-    message.body_case = MESH__MESSAGE__BODY_BATCH;
-    message.batch = &batch;
-    size_t len = mesh__message__pack(&message, bytes);
-    CU_ASSERT_EQUAL(gv_gossip_message(engine, gv_sessions_at(engine, 0)->id,
-                                      gv_slice_of(bytes, len), world_now(world, at)),
-                    GV_OK);
+    /* It touches an entry that does not exist, so that no trie changes. */
+    struct gv_peer_batch batch = {.origin = victim->self->member.name,
+                                  .boot_id = victim->self->member.boot_id,
+                                  .first = victim->replication.log.last + 1,
+                                  .count = FORGED,
+                                  .key = "regular::llama",
+                                  .worker = "http://w0:8000",
+                                  .kind = MESH__OP_KIND__TOUCH,
+                                  .stamp = 1,
+                                  .depth = 3,
+                                  .print = 77};
+    CU_ASSERT_EQUAL(
+        gv_peer_deliver_batch(engine, gv_sessions_at(engine, 0)->id, batch, world_now(world, at)),
+        GV_OK);
     world_settle(world, at);
     world_run(world, 1000);
-}
-
-static bool knows(const struct world *world, uint32_t node, uint64_t print)
-{
-    uint32_t worker = 0, depth = 0;
-    gv_tries_match(world->nodes[node].tries, "regular::llama", &print, 1, &worker, 1, &depth);
-    return depth == 1;
 }
 
 static uint32_t count_knowing(const struct world *world, uint64_t print)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < NODES; i++) {
-        count += knows(world, i, print);
+        count += depth_at(world, i, 0, print);
     }
     return count;
 }
@@ -90,7 +62,7 @@ static uint64_t publish(struct world *world)
     do {
         print = world_publish(world, VICTIM, 0, 1);
         world_run(world, 20);
-    } while (!knows(world, VICTIM, print));
+    } while (depth_at(world, VICTIM, 0, print) == 0);
     return print;
 }
 

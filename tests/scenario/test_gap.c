@@ -3,9 +3,7 @@
  * missing ones, the snapshot that is requested must reach back to the stamps below the gap.
  */
 #include "gossip/gossip_internal.h"
-#include "grapevine/gossip/engine.h"
-#include "support/null_store.h"
-#include "support/suite.h"
+#include "support/gossip_peer.h"
 
 #include <string.h>
 
@@ -67,51 +65,27 @@ static struct gv_gossip *connect_peer(uint32_t *count)
 
 static void deliver(struct gv_gossip *gossip, const Mesh__Message *message)
 {
-    uint8_t bytes[1024];
-    CU_ASSERT_FATAL(mesh__message__get_packed_size(message) <= sizeof bytes);
-    size_t len = mesh__message__pack(message, bytes);
-    CU_ASSERT_EQUAL(gv_gossip_message(gossip, 1, gv_slice_of(bytes, len), now), GV_OK);
+    CU_ASSERT_EQUAL(gv_peer_deliver(gossip, 1, message, now), GV_OK);
 }
 
 /* Peer "b" sends `count` operations of its log from sequence `first` on, all with this stamp. */
 static void send_batch(struct gv_gossip *gossip, uint64_t first, uint32_t count, uint32_t stamp)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
-    Mesh__Batch batch = MESH__BATCH__INIT;
-    Mesh__TreeOp op = MESH__TREE_OP__INIT;
-    Mesh__TreeOp *ops[16];
-    char key[] = "regular::m", worker[] = "http://w", name[] = "b";
-    char *keys[] = {key}, *workers[] = {worker};
-    uint64_t prints[] = {first};
-    CU_ASSERT_FATAL(count <= 16);
-    op.stamp = stamp;
-    op.fingerprints = prints;
-    op.n_fingerprints = 1;
-    for (uint32_t i = 0; i < count; i++) {
-        ops[i] = &op;
-    }
-    batch.origin = name;
-    batch.boot_id = BOOT;
-    batch.first = first;
-    batch.operations = ops;
-    batch.n_operations = count;
-    batch.keys = keys;
-    batch.n_keys = 1;
-    batch.workers = workers;
-    batch.n_workers = 1;
-    message.body_case = MESH__MESSAGE__BODY_BATCH;
-    message.batch = &batch;
-    deliver(gossip, &message);
+    struct gv_peer_batch batch = {.origin = "b",
+                                  .boot_id = BOOT,
+                                  .first = first,
+                                  .count = count,
+                                  .stamp = stamp,
+                                  .print = first};
+    CU_ASSERT_EQUAL(gv_peer_deliver_batch(gossip, 1, batch, now), GV_OK);
 }
 
 static uint32_t send_range_gone(struct gv_gossip *gossip, uint64_t *id)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__RangeGone gone = MESH__RANGE_GONE__INIT;
     gone.boot_id = BOOT;
     gone.oldest = 10;
-    message.body_case = MESH__MESSAGE__BODY_RANGE_GONE;
-    message.range_gone = &gone;
+    Mesh__Message message = GV_MESSAGE(RANGE_GONE, range_gone, &gone);
     (void)requested_since(gossip, id);
     deliver(gossip, &message);
     return requested_since(gossip, id);
@@ -169,18 +143,6 @@ static void a_snapshot_covers_a_log_that_ends_up_to_a_minute_earlier(void)
     }
 }
 
-static uint64_t applied_of_b(const struct gv_gossip *gossip)
-{
-    struct gv_member members[4];
-    uint32_t count = gv_gossip_members(gossip, members, 4);
-    for (uint32_t i = 0; i < count; i++) {
-        if (strcmp(members[i].name, "b") == 0) {
-            return members[i].applied;
-        }
-    }
-    return 0;
-}
-
 /* The operations above the gap join the position, and so does their stamp. */
 static void a_snapshot_joins_the_operations_above_the_gap(void)
 {
@@ -191,7 +153,6 @@ static void a_snapshot_joins_the_operations_above_the_gap(void)
     send_batch(gossip, 10, 1, NEW);
     CU_ASSERT_EQUAL(send_range_gone(gossip, &id), OLD - MARGIN);
     char name[] = "b";
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__SnapshotChunk chunk = MESH__SNAPSHOT_CHUNK__INIT;
     Mesh__Position position = MESH__POSITION__INIT;
     Mesh__Position *positions[] = {&position};
@@ -202,16 +163,15 @@ static void a_snapshot_joins_the_operations_above_the_gap(void)
     chunk.id = id;
     chunk.positions = positions;
     chunk.n_positions = 1;
-    message.body_case = MESH__MESSAGE__BODY_SNAPSHOT_CHUNK;
-    message.snapshot_chunk = &chunk;
+    Mesh__Message message = GV_MESSAGE(SNAPSHOT_CHUNK, snapshot_chunk, &chunk);
     deliver(gossip, &message);
-    CU_ASSERT_EQUAL(applied_of_b(gossip), 2);
+    CU_ASSERT_EQUAL(gv_peer_record(gossip, "b").applied, 2);
     chunk.positions = NULL;
     chunk.n_positions = 0;
     chunk.number = 1;
     chunk.last = true;
     deliver(gossip, &message);
-    CU_ASSERT_EQUAL(applied_of_b(gossip), 10);
+    CU_ASSERT_EQUAL(gv_peer_record(gossip, "b").applied, 10);
     gv_gossip_free(gossip);
 }
 

@@ -105,8 +105,7 @@ static void a_node_that_lags_beyond_the_log_takes_a_snapshot(void)
 {
     struct world *world = started(2, 32);
     uint64_t snapshots = world_counters(world, 0).snapshots_sent;
-    world_block(world, 0, 1, true);
-    world_block(world, 1, 0, true);
+    cut(world, 0, 1);
     world_run(world, 4000);
     for (uint32_t i = 0; i < 200; i++) {
         (void)world_publish(world, 0, i, 8);
@@ -122,8 +121,7 @@ static void a_node_that_lags_within_the_log_gets_the_missing_range(void)
 {
     struct world *world = started(2, 32);
     uint64_t snapshots = world_counters(world, 0).snapshots_sent;
-    world_block(world, 0, 1, true);
-    world_block(world, 1, 0, true);
+    cut(world, 0, 1);
     world_run(world, 4000);
     for (uint32_t i = 0; i < 32; i++) {
         CU_ASSERT(world_publish(world, 0, i, 8) != 0);
@@ -142,8 +140,7 @@ static uint64_t snapshots_after_a_partition(uint64_t ms)
     uint64_t snapshots = world_counters(world, 0).snapshots_sent;
     uint64_t old_print = world_publish(world, 1, 0, 1);
     world_run(world, 100);
-    world_block(world, 0, 1, true);
-    world_block(world, 1, 0, true);
+    cut(world, 0, 1);
     world_run(world, 4000);
     world_forget(world, 0, 0);
     uint64_t new_print = world_publish(world, 0, 2, 1);

@@ -60,8 +60,7 @@ static void the_log_of_a_node_that_was_cut_off_for_long_counts_again(void)
     struct world *world = started(3);
     CU_ASSERT(world_publish(world, 2, 0, 4) != 0);
     for (uint32_t i = 0; i < 2; i++) {
-        world_block(world, i, 2, true);
-        world_block(world, 2, i, true);
+        cut(world, i, 2);
     }
     world_run(world, 20000);
     CU_ASSERT(world_publish(world, 0, 1, 4) != 0);

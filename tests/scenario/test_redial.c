@@ -1,8 +1,6 @@
 /* A peer accepts every session and closes it at once, for instance because another node has our
  * name there. It is dialed again, but not as fast as the network allows. */
-#include "grapevine/gossip/engine.h"
-#include "support/null_store.h"
-#include "support/suite.h"
+#include "support/gossip_peer.h"
 
 #include <string.h>
 
@@ -14,18 +12,13 @@
 
 static struct gv_gossip *make(const char *name, uint16_t port)
 {
-    const struct gv_gossip_store store = gv_null_store();
-    struct gv_gossip_options options = {
-        .cluster_id = "test",
-        .boot_id = port,
-        .incarnation = START_WALL,
-        .block_bytes = 256,
-        .gossip_addr = {.family = 4, .ip = {10, 0, 0, 1}, .port = port},
-        .seed = port};
-    struct gv_gossip *engine = NULL;
-    (void)gv_slice_copy_text(gv_slice_text(name), options.node, sizeof options.node);
-    CU_ASSERT_EQUAL_FATAL(gv_gossip_new(&options, &store, 0, &engine), GV_OK);
-    return engine;
+    struct gv_gossip_options options = {.cluster_id = "test",
+                                        .boot_id = port,
+                                        .incarnation = START_WALL,
+                                        .block_bytes = 256,
+                                        .gossip_addr = gv_peer_addr(port),
+                                        .seed = port};
+    return gv_peer_engine(name, options, gv_null_store(), 0);
 }
 
 /* Returns how many connections the engine asked for. */

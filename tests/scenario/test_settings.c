@@ -143,8 +143,7 @@ static void a_setting_survives_restarts_while_one_node_lives(void)
 static void after_a_partition_the_newest_setting_wins(void)
 {
     struct world *world = started(2);
-    world_block(world, 0, 1, true);
-    world_block(world, 1, 0, true);
+    cut(world, 0, 1);
     world_run(world, 5000);
     CU_ASSERT_EQUAL(put(world, 0, "a", "older"), GV_OK);
     world_run(world, 3000);

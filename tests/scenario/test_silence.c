@@ -4,9 +4,7 @@
  * A member can be alive by its datagrams while its TCP session is stuck. The other side closes such
  * a session, so that a new one is opened.
  */
-#include "grapevine/gossip/engine.h"
-#include "support/null_store.h"
-#include "support/suite.h"
+#include "support/gossip_peer.h"
 
 #include <string.h>
 
@@ -29,16 +27,13 @@ static void make(struct node *node, const char *name, uint16_t port)
     struct gv_gossip_store store = gv_null_store();
     store.owner = node;
     store.member_changed = member_changed;
-    struct gv_gossip_options options = {
-        .cluster_id = "test",
-        .boot_id = port,
-        .incarnation = 1000,
-        .block_bytes = 256,
-        .gossip_addr = {.family = 4, .ip = {10, 0, 0, 1}, .port = port},
-        .seed = port};
-    (void)gv_slice_copy_text(gv_slice_text(name), options.node, sizeof options.node);
-    *node = (struct node){.engine = NULL};
-    CU_ASSERT_EQUAL_FATAL(gv_gossip_new(&options, &store, 0, &node->engine), GV_OK);
+    struct gv_gossip_options options = {.cluster_id = "test",
+                                        .boot_id = port,
+                                        .incarnation = 1000,
+                                        .block_bytes = 256,
+                                        .gossip_addr = gv_peer_addr(port),
+                                        .seed = port};
+    *node = (struct node){.engine = gv_peer_engine(name, options, store, 0)};
 }
 
 /* Deliver the output of `from` to `to`: all datagrams, and session messages if `with_messages`. */

@@ -111,10 +111,7 @@ static void send_packet(struct gv_gossip *gossip, struct gv_peer *to, Mesh__Pack
         packet->opinion_incarnation = to->member.incarnation;
     }
     if (over != NULL) {
-        Mesh__Message message = MESH__MESSAGE__INIT;
-        message.body_case = MESH__MESSAGE__BODY_PACKET;
-        message.packet = packet;
-        gv_wire_send(gossip, over, &message);
+        gv_wire_send(gossip, over, &GV_MESSAGE(PACKET, packet, packet));
     } else if (to->member.gossip_addr.family != 0) {
         gv_dissemination_piggyback(gossip, to, packet, &piggyback);
         gv_wire_datagram(gossip, to, packet);

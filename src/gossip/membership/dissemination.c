@@ -88,13 +88,10 @@ void gv_dissemination_send(struct gv_gossip *gossip, struct gv_peer *peer)
         add_pending(gossip, peer, 0);
         return;
     }
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__Member record;
     Mesh__Address addr;
     gv_members_encode(peer, &addr, &record);
-    message.body_case = MESH__MESSAGE__BODY_MEMBER;
-    message.member = &record;
-    gv_wire_broadcast(gossip, &message, NULL, NULL);
+    gv_wire_broadcast(gossip, &GV_MESSAGE(MEMBER, member, &record), NULL, NULL);
 }
 
 /* While relaying nothing is piggybacked here: datagrams would carry to and fro for minutes what a
@@ -139,15 +136,13 @@ static bool gets_all(const struct gv_gossip *gossip, const struct gv_peer_sessio
 static void send_bundle(struct gv_gossip *gossip, struct gv_peer_session *session,
                         struct bundle *bundle)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__Members members = MESH__MEMBERS__INIT;
     if (bundle->count == 0) {
         return;
     }
     members.members = bundle->pointers;
     members.n_members = bundle->count;
-    message.body_case = MESH__MESSAGE__BODY_MEMBERS;
-    message.members = &members;
+    Mesh__Message message = GV_MESSAGE(MEMBERS, members, &members);
     if (session == NULL) {
         gv_wire_broadcast(gossip, &message, NULL, gets_all);
     } else {
@@ -296,16 +291,13 @@ uint64_t gv_dissemination_digest(struct gv_gossip *gossip)
 void gv_dissemination_send_sums(struct gv_gossip *gossip, struct gv_peer_session *session,
                                 bool is_answer)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__Roster roster = MESH__ROSTER__INIT;
     uint64_t sums[GV_MEMBERS_SUMS];
     memcpy(sums, gv_dissemination_bucket_sums(gossip), sizeof sums);
     roster.sums = sums;
     roster.n_sums = GV_MEMBERS_SUMS;
     roster.answer = is_answer;
-    message.body_case = MESH__MESSAGE__BODY_ROSTER;
-    message.roster = &roster;
-    gv_wire_send(gossip, session, &message);
+    gv_wire_send(gossip, session, &GV_MESSAGE(ROSTER, roster, &roster));
 }
 
 /* Members that are gone are sent too, because the peer may take them for alive. */

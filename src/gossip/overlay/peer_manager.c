@@ -472,7 +472,6 @@ static struct gv_peer *open_peer(struct gv_gossip *gossip, struct gv_peer *known
 static void send_holder(struct gv_gossip *gossip, uint64_t session_id, struct gv_peer *holder)
 {
     struct gv_peer_session refused = {.id = session_id, .peer = holder};
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__Members members = MESH__MEMBERS__INIT;
     Mesh__Address addr;
     Mesh__Member record;
@@ -480,9 +479,7 @@ static void send_holder(struct gv_gossip *gossip, uint64_t session_id, struct gv
     gv_codec_member_out(&holder->member, "", &addr, &record);
     members.members = records;
     members.n_members = 1;
-    message.body_case = MESH__MESSAGE__BODY_MEMBERS;
-    message.members = &members;
-    gv_wire_send(gossip, &refused, &message);
+    gv_wire_send(gossip, &refused, &GV_MESSAGE(MEMBERS, members, &members));
 }
 
 void gv_gossip_opened(struct gv_gossip *gossip, uint64_t session_id, bool outgoing,

@@ -83,14 +83,11 @@ static bool request_range(struct gv_gossip *gossip, struct gv_origin *origin)
     if (gv_origin_gap(origin, &gap_first, &gap_last) && gap_last < last) {
         last = gap_last;
     }
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__RangeRequest request = MESH__RANGE_REQUEST__INIT;
     request.boot_id = origin->boot_id;
     request.first = first;
     request.last = last;
-    message.body_case = MESH__MESSAGE__BODY_RANGE_REQUEST;
-    message.range_request = &request;
-    gv_wire_send(gossip, source, &message);
+    gv_wire_send(gossip, source, &GV_MESSAGE(RANGE_REQUEST, range_request, &request));
     gossip->counters.ranges_pulled += 1;
     origin->pull.ask_count += 1;
     origin->pull.asked_at_ms = gossip->now.now_ms;
@@ -225,15 +222,12 @@ void gv_pull_has_node_state(struct gv_peer *peer)
 static void request_node_state(struct gv_gossip *gossip, struct gv_peer *peer,
                                struct gv_peer_session *source)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__StateRequest request = MESH__STATE_REQUEST__INIT;
     peer->pull.asked_at_ms = gossip->now.now_ms;
     peer->pull.ask_count += 1;
     peer->pull.source = source->id;
     request.boot_id = peer->member.boot_id;
-    message.body_case = MESH__MESSAGE__BODY_STATE_REQUEST;
-    message.state_request = &request;
-    gv_wire_send(gossip, source, &message);
+    gv_wire_send(gossip, source, &GV_MESSAGE(STATE_REQUEST, state_request, &request));
 }
 
 /*

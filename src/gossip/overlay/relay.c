@@ -96,12 +96,10 @@ void gv_relay_forward(struct gv_gossip *gossip, const struct gv_peer_session *fr
 static void send_announce(struct gv_gossip *gossip, struct gv_peer_session *session,
                           Mesh__Announce *announce)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     if (announce->n_logs + announce->n_sayers == 0) {
         return;
     }
-    message.body_case = MESH__MESSAGE__BODY_ANNOUNCE;
-    message.announce = announce;
+    Mesh__Message message = GV_MESSAGE(ANNOUNCE, announce, announce);
     gossip->counters.announcements_sent += 1;
     gv_wire_send(gossip, session, &message);
 }
@@ -267,12 +265,9 @@ void gv_relay_check_own_position(struct gv_gossip *gossip, uint64_t claimed)
 static void send_range_gone(struct gv_gossip *gossip, struct gv_peer_session *session,
                             uint64_t boot_id)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__RangeGone gone = MESH__RANGE_GONE__INIT;
     gone.boot_id = boot_id;
-    message.body_case = MESH__MESSAGE__BODY_RANGE_GONE;
-    message.range_gone = &gone;
-    gv_wire_send(gossip, session, &message);
+    gv_wire_send(gossip, session, &GV_MESSAGE(RANGE_GONE, range_gone, &gone));
 }
 
 /* The peer gets the cached batches that overlap the range, as they came. If they do not cover it,

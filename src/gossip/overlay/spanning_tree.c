@@ -91,14 +91,11 @@ static void tell(struct gv_gossip *gossip, struct gv_peer_session *session)
     state->sent_root = root;
     state->sent_distance = distance;
     state->sent_child = is_child;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__Tree tree = MESH__TREE__INIT;
     tree.root = root;
     tree.distance = distance;
     tree.child = is_child;
-    message.body_case = MESH__MESSAGE__BODY_TREE;
-    message.tree = &tree;
-    gv_wire_send(gossip, session, &message);
+    gv_wire_send(gossip, session, &GV_MESSAGE(TREE, tree, &tree));
 }
 
 void gv_spanning_tree_update(struct gv_gossip *gossip)

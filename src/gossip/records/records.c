@@ -143,7 +143,6 @@ static void send_own_message(struct gv_gossip *gossip, struct gv_peer_session *s
                              Mesh__NodeState *state)
 {
     struct gv_records *records = &gossip->records;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     if (session == NULL || records->sequence == 0) {
         set_sequence(gossip, gossip->self, ++records->sequence);
     }
@@ -152,8 +151,7 @@ static void send_own_message(struct gv_gossip *gossip, struct gv_peer_session *s
         state->node = gossip->self->member.name;
         state->boot_id = gossip->self->member.boot_id;
     }
-    message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
-    message.node_state = state;
+    Mesh__Message message = GV_MESSAGE(NODE_STATE, node_state, state);
     if (session != NULL) {
         gv_wire_send(gossip, session, &message);
     } else {
@@ -483,13 +481,10 @@ void gv_records_merge(struct gv_gossip *gossip, struct gv_peer *peer, const Mesh
 static void send_state_of(struct gv_gossip *gossip, struct gv_peer_session *session,
                           struct gv_peer *peer, Mesh__NodeState *state)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     state->sequence = peer->records.sequence;
     state->node = peer->member.name;
     state->boot_id = peer->member.boot_id;
-    message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
-    message.node_state = state;
-    gv_wire_send(gossip, session, &message);
+    gv_wire_send(gossip, session, &GV_MESSAGE(NODE_STATE, node_state, state));
 }
 
 void gv_records_on_state_request(struct gv_gossip *gossip, struct gv_peer_session *session,

@@ -66,7 +66,6 @@ static void send_rows(struct gv_gossip *gossip, const struct gv_gossip_setting *
     Mesh__Setting rows[GV_SETTINGS_MAX];
     Mesh__Setting *list[GV_SETTINGS_MAX];
     Mesh__Settings settings = MESH__SETTINGS__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     if (count == 0) {
         return;
     }
@@ -82,8 +81,7 @@ static void send_rows(struct gv_gossip *gossip, const struct gv_gossip_setting *
     }
     settings.settings = list;
     settings.n_settings = count;
-    message.body_case = MESH__MESSAGE__BODY_SETTINGS;
-    message.settings = &settings;
+    Mesh__Message message = GV_MESSAGE(SETTINGS, settings, &settings);
     if (to != NULL) {
         gv_wire_send(gossip, to, &message);
     } else {

@@ -39,12 +39,10 @@ static void send_list(struct gv_gossip *gossip, struct gv_peer_session *to, Mesh
     if (count == 0) {
         return;
     }
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__Workers workers = MESH__WORKERS__INIT;
     workers.workers = list;
     workers.n_workers = count;
-    message.body_case = MESH__MESSAGE__BODY_WORKERS;
-    message.workers = &workers;
+    Mesh__Message message = GV_MESSAGE(WORKERS, workers, &workers);
     if (to != NULL) {
         gv_wire_send(gossip, to, &message);
     } else {

@@ -140,7 +140,6 @@ static bool add_members(struct gv_gossip *gossip, Mesh__State *state)
 
 void gv_anti_entropy_send_state(struct gv_gossip *gossip, struct gv_peer_session *session)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__State state = MESH__STATE__INIT;
     uint64_t sums[GV_MEMBERS_SUMS];
     bool sends_sums = gv_members_count(gossip) > STATE_MEMBERS_MAX;
@@ -159,9 +158,7 @@ void gv_anti_entropy_send_state(struct gv_gossip *gossip, struct gv_peer_session
     }
     state.synced = gossip->synced;
     state.published = gv_replication_announce(gossip, session);
-    message.body_case = MESH__MESSAGE__BODY_STATE;
-    message.state = &state;
-    gv_wire_send(gossip, session, &message);
+    gv_wire_send(gossip, session, &GV_MESSAGE(STATE, state, &state));
     if (sends_sums) {
         gv_dissemination_send_tombstones(gossip, session);
     }
@@ -234,9 +231,7 @@ static void make_digest(struct gv_gossip *gossip, uint8_t *live, bool is_fresh,
 static void send_digest(struct gv_gossip *gossip, struct gv_peer_session *session,
                         Mesh__Digest *digest)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
-    message.body_case = MESH__MESSAGE__BODY_DIGEST;
-    message.digest = digest;
+    Mesh__Message message = GV_MESSAGE(DIGEST, digest, digest);
     /* While relaying, announcements tell this. */
     digest->sent = gv_neighbours_is_relaying(gossip) ? 0 : gv_replication_sent(session);
     gv_wire_send(gossip, session, &message);
@@ -281,7 +276,6 @@ void gv_anti_entropy_demand_comparison(struct gv_gossip *gossip)
 
 static void send_vector(struct gv_gossip *gossip, struct gv_peer_session *session, bool is_answer)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__Vector vector = MESH__VECTOR__INIT;
     gv_arena_reset(&gossip->scratch);
     vector.positions = gv_anti_entropy_positions(gossip, &vector.n_positions);
@@ -289,9 +283,7 @@ static void send_vector(struct gv_gossip *gossip, struct gv_peer_session *sessio
     if (vector.positions == NULL) {
         return;
     }
-    message.body_case = MESH__MESSAGE__BODY_VECTOR;
-    message.vector = &vector;
-    gv_wire_send(gossip, session, &message);
+    gv_wire_send(gossip, session, &GV_MESSAGE(VECTOR, vector, &vector));
 }
 
 /* The peer tells how far it has sent us its own log: request whatever has been lost. */

@@ -130,15 +130,12 @@ void gv_replication_flush(struct gv_gossip *gossip, bool at_once)
         if (!is_due && gv_oplog_bytes_from(log, first, batch_bytes) < batch_bytes) {
             return;
         }
-        Mesh__Message message = MESH__MESSAGE__INIT;
         Mesh__Batch batch;
         uint64_t last = make_batch(gossip, first, log->last, batch_bytes, &batch);
         if (last == 0) {
             return; /* out of memory: tried again at the next event */
         }
-        message.body_case = MESH__MESSAGE__BODY_BATCH;
-        message.batch = &batch;
-        broadcast_batch(gossip, &message, replication->flushed, last);
+        broadcast_batch(gossip, &GV_MESSAGE(BATCH, batch, &batch), replication->flushed, last);
         replication->flushed = last;
         replication->flushed_at_ms = gossip->now.now_ms;
         gv_origin_touch(gossip->own_log); /* to be announced */
@@ -172,13 +169,10 @@ uint64_t gv_replication_wake_at(const struct gv_gossip *gossip)
 
 static void send_range_gone(struct gv_gossip *gossip, struct gv_peer_session *session)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__RangeGone gone = MESH__RANGE_GONE__INIT;
     gone.boot_id = gossip->self->member.boot_id;
     gone.oldest = gossip->replication.log.oldest;
-    message.body_case = MESH__MESSAGE__BODY_RANGE_GONE;
-    message.range_gone = &gone;
-    gv_wire_send(gossip, session, &message);
+    gv_wire_send(gossip, session, &GV_MESSAGE(RANGE_GONE, range_gone, &gone));
 }
 
 /* Send one message with our log from *next on, and advance *next; false: out of memory. */
@@ -190,15 +184,12 @@ static bool send_range(struct gv_gossip *gossip, struct gv_peer_session *session
         *next = last + 1;
         return true;
     }
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__Batch batch;
     uint64_t reached = make_batch(gossip, *next, last, GV_RANGE_BYTES, &batch);
     if (reached == 0) {
         return false;
     }
-    message.body_case = MESH__MESSAGE__BODY_BATCH;
-    message.batch = &batch;
-    gv_wire_send(gossip, session, &message);
+    gv_wire_send(gossip, session, &GV_MESSAGE(BATCH, batch, &batch));
     gossip->counters.ranges_sent += 1;
     *next = reached + 1;
     return true;
@@ -378,12 +369,9 @@ void gv_replication_request_range(struct gv_gossip *gossip, struct gv_peer_sessi
         return;
     }
     state->asked_at_ms = now_ms;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__RangeRequest request = MESH__RANGE_REQUEST__INIT;
     request.boot_id = session->boot_id;
     request.first = first;
     request.last = last;
-    message.body_case = MESH__MESSAGE__BODY_RANGE_REQUEST;
-    message.range_request = &request;
-    gv_wire_send(gossip, session, &message);
+    gv_wire_send(gossip, session, &GV_MESSAGE(RANGE_REQUEST, range_request, &request));
 }

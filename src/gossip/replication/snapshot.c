@@ -135,7 +135,6 @@ static void reset_dictionary(struct gv_intern *table)
 static void send_chunk(struct gv_gossip *gossip, struct gv_peer_session *session,
                        struct gv_snapshot_out *out)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__SnapshotChunk chunk = MESH__SNAPSHOT_CHUNK__INIT;
     bool is_filled;
     gv_arena_reset(&gossip->scratch);
@@ -149,9 +148,7 @@ static void send_chunk(struct gv_gossip *gossip, struct gv_peer_session *session
         is_filled = fill_chunk(gossip, out, &chunk);
     }
     if (is_filled) {
-        message.body_case = MESH__MESSAGE__BODY_SNAPSHOT_CHUNK;
-        message.snapshot_chunk = &chunk;
-        gv_wire_send(gossip, session, &message);
+        gv_wire_send(gossip, session, &GV_MESSAGE(SNAPSHOT_CHUNK, snapshot_chunk, &chunk));
         out->number += 1;
     }
     out->active = is_filled && !chunk.last;
@@ -229,7 +226,6 @@ static void request_from(struct gv_gossip *gossip, uint32_t number, struct gv_pe
     *donor = (struct gv_snapshot_donor){
         .session = session->id, .id = in->id, .heard_at_ms = gossip->now.now_ms};
     gossip->counters.snapshots_received += 1;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__SnapshotRequest request = MESH__SNAPSHOT_REQUEST__INIT;
     request.id = donor->id;
     request.since_stamp = in->since_stamp;
@@ -238,9 +234,7 @@ static void request_from(struct gv_gossip *gossip, uint32_t number, struct gv_pe
         request.buckets = buckets;
         request.n_buckets = GV_GOSSIP_BUCKETS / 64;
     }
-    message.body_case = MESH__MESSAGE__BODY_SNAPSHOT_REQUEST;
-    message.snapshot_request = &request;
-    gv_wire_send(gossip, session, &message);
+    gv_wire_send(gossip, session, &GV_MESSAGE(SNAPSHOT_REQUEST, snapshot_request, &request));
 }
 
 /* Is this peer a donor already, over whichever session? Two may be open when they have crossed. */

@@ -52,7 +52,6 @@ static void send_sums(struct gv_gossip *gossip, struct gv_peer_session *session)
     uint64_t sums[GV_GOSSIP_BUCKETS];
     gossip->counters.comparisons += 1;
     for (uint32_t i = 0; gossip->store.key_at(gossip->store.owner, i, &key); i++) {
-        Mesh__Message message = MESH__MESSAGE__INIT;
         Mesh__Sums body = MESH__SUMS__INIT;
         gv_arena_reset(&gossip->scratch);
         body.key = gv_arena_copy(&gossip->scratch, key);
@@ -62,9 +61,7 @@ static void send_sums(struct gv_gossip *gossip, struct gv_peer_session *session)
         }
         body.sums = sums;
         body.n_sums = GV_GOSSIP_BUCKETS;
-        message.body_case = MESH__MESSAGE__BODY_SUMS;
-        message.sums = &body;
-        gv_wire_send(gossip, session, &message);
+        gv_wire_send(gossip, session, &GV_MESSAGE(SUMS, sums, &body));
     }
 }
 
@@ -119,14 +116,11 @@ void gv_state_digest_on_sums(struct gv_gossip *gossip, struct gv_peer_session *s
     if (!is_different) {
         return;
     }
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__Want want = MESH__WANT__INIT;
     want.key = theirs->key;
     want.buckets = differing;
     want.n_buckets = GV_GOSSIP_BUCKETS / 64;
-    message.body_case = MESH__MESSAGE__BODY_WANT;
-    message.want = &want;
-    gv_wire_send(gossip, session, &message);
+    gv_wire_send(gossip, session, &GV_MESSAGE(WANT, want, &want));
     gv_snapshot_repair(gossip, session, gv_slice_text(theirs->key), differing);
 }
 

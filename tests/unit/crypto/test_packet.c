@@ -1,15 +1,6 @@
 /* Datagrams: accepted and rejected packets, and the limits of the replay window. */
 #include "grapevine/crypto/packet.h"
-#include "support/suite.h"
-
-static struct gv_keyring *fresh_ring(void)
-{
-    struct gv_key_id id;
-    struct gv_keyring *ring = gv_keyring_new();
-    CU_ASSERT_PTR_NOT_NULL_FATAL(ring);
-    CU_ASSERT_EQUAL(gv_keyring_generate(ring, &id), GV_OK);
-    return ring;
-}
+#include "pair.h"
 
 static struct gv_packet_box box_of(const struct gv_keyring *ring, const char *self)
 {

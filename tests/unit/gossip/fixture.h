@@ -8,8 +8,7 @@
 #define GV_TESTS_UNIT_GOSSIP_FIXTURE_H
 
 #include "gossip/gossip_internal.h"
-#include "support/null_store.h"
-#include "support/suite.h"
+#include "support/gossip_peer.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -46,20 +45,16 @@ static inline struct gv_gossip *engine(const char *name, uint8_t *key, uint64_t 
 {
     struct gv_gossip_store store = gv_null_store();
     struct gv_gossip_options options = fixture_options;
-    struct gv_gossip *made = NULL;
     store.apply = fixture_apply != NULL ? fixture_apply : store.apply;
     options.boot_id = boot_id;
     options.incarnation = WALL_MS + *key;
     options.block_bytes = 64;
-    options.gossip_addr = (struct gv_addr){.family = 4, .ip = {10, 0, 0, 1}};
-    options.gossip_addr.port = (uint16_t)(2000 + *key);
+    options.gossip_addr = gv_peer_addr((uint16_t)(2000 + *key));
     options.seed = 1;
     options.signer = (struct gv_gossip_signer){.owner = key, .sign = sign, .verify = verify};
     (void)gv_slice_copy_text(gv_slice_text("c"), options.cluster_id, sizeof options.cluster_id);
-    (void)gv_slice_copy_text(gv_slice_text(name), options.node, sizeof options.node);
     memset(options.signer.identity, *key, sizeof options.signer.identity);
-    CU_ASSERT_EQUAL_FATAL(gv_gossip_new(&options, &store, now.now_ms, &made), GV_OK);
-    return made;
+    return gv_peer_engine(name, options, store, now.now_ms);
 }
 
 static inline void begin(void)
@@ -101,14 +96,21 @@ static inline void advance(uint64_t ms)
     gv_gossip_tick(here, now);
 }
 
+/* `here` publishes an insertion of these blocks. */
+static inline void publish_prints(const uint64_t *prints, uint32_t count)
+{
+    struct gv_gossip_operation operation = {.key = gv_slice_text("regular::m"),
+                                            .worker = gv_slice_text("http://w"),
+                                            .stamp = STAMP_NOW,
+                                            .fingerprints = prints,
+                                            .count = count};
+    CU_ASSERT_EQUAL_FATAL(gv_gossip_publish(here, &operation, now), GV_OK);
+}
+
 /* Deliver a message from the peer of this session; returns what `here` makes of it. */
 static inline enum gv_err deliver(uint64_t session, const Mesh__Message *message)
 {
-    static uint8_t bytes[GV_GOSSIP_FRAME_MAX];
-    size_t len = mesh__message__get_packed_size(message);
-    CU_ASSERT_FATAL(len <= sizeof bytes);
-    (void)mesh__message__pack(message, bytes);
-    return gv_gossip_message(here, session, gv_slice_of(bytes, len), now);
+    return gv_peer_deliver(here, session, message, now);
 }
 
 static inline void send(uint64_t session, const Mesh__Message *message)
@@ -139,15 +141,12 @@ static inline Mesh__Message *next_sent(uint64_t session, Mesh__Message__BodyCase
 static inline void send_member(uint64_t session, const struct gv_member *other, uint8_t key)
 {
     struct gv_member member = *other;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__Member record;
     Mesh__Address addr;
     memset(member.identity, key, sizeof member.identity);
     memset(member.signature, key, sizeof member.signature);
     gv_codec_member_out(&member, "accuser", &addr, &record);
-    message.body_case = MESH__MESSAGE__BODY_MEMBER;
-    message.member = &record;
-    send(session, &message);
+    send(session, &GV_MESSAGE(MEMBER, member, &record));
 }
 
 /* The peer of this session sends so many members that the mesh relays: m00 with boot id 100, and so
@@ -155,9 +154,8 @@ static inline void send_member(uint64_t session, const struct gv_member *other, 
 static inline void send_many_members(uint64_t session)
 {
     for (uint64_t i = 0; i < MANY_MEMBERS; i++) {
-        struct gv_member member = {.boot_id = 100 + i,
-                                   .incarnation = WALL_MS,
-                                   .gossip_addr = {.family = 4, .ip = {10, 0, 0, 1}, .port = 3000}};
+        struct gv_member member = {
+            .boot_id = 100 + i, .incarnation = WALL_MS, .gossip_addr = gv_peer_addr(3000)};
         (void)snprintf(member.name, sizeof member.name, "m%02u", (unsigned)i);
         send_member(session, &member, 3);
     }
@@ -173,11 +171,8 @@ static inline void send_many_members(uint64_t session)
 static inline void send_state(uint64_t session, bool synced)
 {
     Mesh__State state = MESH__STATE__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     state.synced = synced;
-    message.body_case = MESH__MESSAGE__BODY_STATE;
-    message.state = &state;
-    send(session, &message);
+    send(session, &GV_MESSAGE(STATE, state, &state));
 }
 
 #endif

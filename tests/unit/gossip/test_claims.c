@@ -73,11 +73,9 @@ static void a_name_taken_over_by_another_key_leaves_no_stale_boot_id(void)
 static void send_loads(uint64_t session, uint64_t sequence, uint32_t first, uint32_t count)
 {
     static char urls[LOADS_PER_MESSAGE][32];
-    static uint8_t bytes[LOADS_PER_MESSAGE * 64];
     Mesh__Load rows[LOADS_PER_MESSAGE];
     Mesh__Load *loads[LOADS_PER_MESSAGE];
     Mesh__NodeState state = MESH__NODE_STATE__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     for (uint32_t i = 0; i < count; i++) {
         mesh__load__init(&rows[i]);
         (void)snprintf(urls[i], sizeof urls[i], "http://w%u", (unsigned)(first + i));
@@ -88,10 +86,7 @@ static void send_loads(uint64_t session, uint64_t sequence, uint32_t first, uint
     state.sequence = sequence;
     state.loads = loads;
     state.n_loads = count;
-    message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
-    message.node_state = &state;
-    size_t len = mesh__message__pack(&message, bytes);
-    CU_ASSERT_EQUAL(gv_gossip_message(here, session, gv_slice_of(bytes, len), now), GV_OK);
+    send(session, &GV_MESSAGE(NODE_STATE, node_state, &state));
     drain();
 }
 
@@ -190,7 +185,6 @@ static void write_workers(uint64_t session, uint32_t first, uint32_t count)
     char *models[GV_GOSSIP_MODELS_MAX], origin[] = "liar";
     Mesh__Worker rows[LOADS_PER_MESSAGE], *list[LOADS_PER_MESSAGE];
     Mesh__Workers workers = MESH__WORKERS__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     CU_ASSERT_FATAL(count <= LOADS_PER_MESSAGE);
     memset(model, 'm', GV_GOSSIP_MODEL_MAX);
     memset(labels, 'l', GV_GOSSIP_LABELS_MAX);
@@ -211,9 +205,7 @@ static void write_workers(uint64_t session, uint32_t first, uint32_t count)
     }
     workers.workers = list;
     workers.n_workers = count;
-    message.body_case = MESH__MESSAGE__BODY_WORKERS;
-    message.workers = &workers;
-    send(session, &message);
+    send(session, &GV_MESSAGE(WORKERS, workers, &workers));
     drain();
 }
 
@@ -252,15 +244,10 @@ static void a_full_table_of_workers_fits_into_the_queue_of_a_new_session(void)
 static void join_from(uint64_t session, uint32_t stamp)
 {
     char name[] = "gone";
-    Mesh__State state = MESH__STATE__INIT;
     Mesh__Position position = MESH__POSITION__INIT;
     Mesh__Position *positions[] = {&position};
     Mesh__SnapshotChunk chunk = MESH__SNAPSHOT_CHUNK__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
-    state.synced = true;
-    message.body_case = MESH__MESSAGE__BODY_STATE;
-    message.state = &state;
-    send(session, &message);
+    send_state(session, true);
     drain();
     CU_ASSERT_TRUE_FATAL(gv_snapshot_is_receiving(here));
     position.node = name;
@@ -271,8 +258,7 @@ static void join_from(uint64_t session, uint32_t stamp)
     chunk.id = here->snapshot.in.donors[0].id;
     chunk.positions = positions;
     chunk.n_positions = 1;
-    message.body_case = MESH__MESSAGE__BODY_SNAPSHOT_CHUNK;
-    message.snapshot_chunk = &chunk;
+    Mesh__Message message = GV_MESSAGE(SNAPSHOT_CHUNK, snapshot_chunk, &chunk);
     send(session, &message);
     chunk.number = 1;
     chunk.n_positions = 0;
@@ -311,7 +297,6 @@ static void a_vector_with_a_stamp_far_ahead_is_clamped_to_now(void)
     Mesh__Position position = MESH__POSITION__INIT;
     Mesh__Position *positions[] = {&position};
     Mesh__Vector vector = MESH__VECTOR__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     begin_with_limit();
     connect_peer("x", 2, 20, 1);
     join_from(1, STAMP_NOW);
@@ -322,9 +307,7 @@ static void a_vector_with_a_stamp_far_ahead_is_clamped_to_now(void)
     vector.positions = positions;
     vector.n_positions = 1;
     vector.answer = true;
-    message.body_case = MESH__MESSAGE__BODY_VECTOR;
-    message.vector = &vector;
-    send(1, &message);
+    send(1, &GV_MESSAGE(VECTOR, vector, &vector));
     drain();
     const struct gv_origin *origin = gv_vector_find(&here->vector, "gone", BOOT_GONE + 1);
     CU_ASSERT_PTR_NOT_NULL_FATAL(origin);
@@ -335,22 +318,13 @@ static void a_vector_with_a_stamp_far_ahead_is_clamped_to_now(void)
 /* The NodeState with one load that goes to this session now; to be freed. NULL: none. */
 static Mesh__Message *sent_load(uint64_t session)
 {
-    struct gv_effect effect;
-    Mesh__Message *found = NULL;
-    while (gv_gossip_next_effect(here, &effect)) {
-        if (effect.kind != GV_EFFECT_SEND || effect.session != session || found != NULL) {
-            continue;
-        }
-        Mesh__Message *message = mesh__message__unpack(NULL, effect.bytes.len, effect.bytes.data);
-        CU_ASSERT_PTR_NOT_NULL_FATAL(message);
-        if (message->body_case == MESH__MESSAGE__BODY_NODE_STATE &&
-            message->node_state->n_loads == 1) {
-            found = message;
-        } else {
-            mesh__message__free_unpacked(message, NULL);
-        }
+    Mesh__Message *message;
+    while ((message = next_sent(session, MESH__MESSAGE__BODY_NODE_STATE)) != NULL &&
+           message->node_state->n_loads != 1) {
+        mesh__message__free_unpacked(message, NULL);
     }
-    return found;
+    drain();
+    return message;
 }
 
 /* Capacity is computed from what all nodes have measured, so a relayed state must be complete. */

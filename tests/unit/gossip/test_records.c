@@ -120,16 +120,13 @@ static void write_setting(const char *name, uint64_t version_ms, const char *ori
     Mesh__Setting setting = MESH__SETTING__INIT;
     Mesh__Setting *list[] = {&setting};
     Mesh__Settings settings = MESH__SETTINGS__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     setting.name = (char *)(uintptr_t)name;
     setting.value = (char *)(uintptr_t)origin;
     setting.origin = (char *)(uintptr_t)origin;
     setting.version_ms = version_ms;
     settings.settings = list;
     settings.n_settings = 1;
-    message.body_case = MESH__MESSAGE__BODY_SETTINGS;
-    message.settings = &settings;
-    send(1, &message);
+    send(1, &GV_MESSAGE(SETTINGS, settings, &settings));
     drain();
 }
 
@@ -164,15 +161,12 @@ static void write_worker(const char *name, uint64_t version_ms)
     Mesh__Worker worker = MESH__WORKER__INIT;
     Mesh__Worker *list[] = {&worker};
     Mesh__Workers workers = MESH__WORKERS__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     worker.url = (char *)(uintptr_t)name;
     worker.origin = origin;
     worker.version_ms = version_ms;
     workers.workers = list;
     workers.n_workers = 1;
-    message.body_case = MESH__MESSAGE__BODY_WORKERS;
-    message.workers = &workers;
-    send(1, &message);
+    send(1, &GV_MESSAGE(WORKERS, workers, &workers));
     drain();
 }
 
@@ -217,15 +211,12 @@ static uint32_t load_after(uint64_t sequence, uint32_t count)
     Mesh__Load load = MESH__LOAD__INIT;
     Mesh__Load *loads[] = {&load};
     Mesh__NodeState state = MESH__NODE_STATE__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     load.worker = url;
     load.count = count;
     state.sequence = sequence;
     state.loads = loads;
     state.n_loads = 1;
-    message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
-    message.node_state = &state;
-    send(1, &message);
+    send(1, &GV_MESSAGE(NODE_STATE, node_state, &state));
     drain();
     return gv_node_state_find(&gv_members_find(here, "x")->records.state, gv_slice_text(url))
         ->count;
@@ -263,12 +254,9 @@ static void the_loads_of_a_forgotten_worker_leave_no_memory_behind(void)
 static void send_whole_state(uint64_t session, uint64_t sequence)
 {
     Mesh__NodeState state = MESH__NODE_STATE__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     state.sequence = sequence;
     state.whole = true;
-    message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
-    message.node_state = &state;
-    send(session, &message);
+    send(session, &GV_MESSAGE(NODE_STATE, node_state, &state));
 }
 
 /* How many requests for the state of node a go to these sessions now? */
@@ -372,14 +360,11 @@ static void a_nodes_state_is_requested_again_after_a_duplicate_name_is_resolved(
 static void announce(uint64_t session, uint64_t boot_id, uint64_t said)
 {
     Mesh__Announce announced = MESH__ANNOUNCE__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     announced.sayers = &boot_id;
     announced.n_sayers = 1;
     announced.said = &said;
     announced.n_said = 1;
-    message.body_case = MESH__MESSAGE__BODY_ANNOUNCE;
-    message.announce = &announced;
-    send(session, &message);
+    send(session, &GV_MESSAGE(ANNOUNCE, announce, &announced));
 }
 
 /* Each node announces a state once. When the session of the last announcer has closed, another peer

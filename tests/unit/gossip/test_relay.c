@@ -1,23 +1,11 @@
 /* How often positions are announced to a session. */
 #include "fixture.h"
 
-static void publish(void)
-{
-    uint64_t print = 77;
-    struct gv_gossip_operation operation = {.kind = 0, /* insert */
-                                            .key = gv_slice_text("regular::m"),
-                                            .worker = gv_slice_text("http://w"),
-                                            .stamp = STAMP_NOW,
-                                            .fingerprints = &print,
-                                            .count = 1};
-    CU_ASSERT_EQUAL(gv_gossip_publish(here, &operation, now), GV_OK);
-}
-
 /* Our log moves every 10 ms. How long until the next announcement to the session? */
 static uint64_t announced_after_ms(uint64_t session)
 {
     for (uint64_t ms = 10; ms <= 1000; ms += 10) {
-        publish();
+        publish_prints(&(uint64_t){77}, 1);
         advance(10);
         Mesh__Message *message = next_sent(session, MESH__MESSAGE__BODY_ANNOUNCE);
         if (message != NULL) {
@@ -32,12 +20,9 @@ static uint64_t announced_after_ms(uint64_t session)
 static void send_position(uint64_t session, uint32_t distance)
 {
     Mesh__Tree tree = MESH__TREE__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     tree.root = here->tree.root;
     tree.distance = distance;
-    message.body_case = MESH__MESSAGE__BODY_TREE;
-    message.tree = &tree;
-    send(session, &message);
+    send(session, &GV_MESSAGE(TREE, tree, &tree));
     drain();
 }
 
@@ -70,12 +55,10 @@ static void announcements_start_quickly_and_slow_down(void)
 static void a_range_request_makes_announcements_quick_again(void)
 {
     Mesh__RangeRequest request = MESH__RANGE_REQUEST__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     request.boot_id = 100; /* the log of m00 */
     request.first = 1;
     request.last = 1;
-    message.body_case = MESH__MESSAGE__BODY_RANGE_REQUEST;
-    message.range_request = &request;
+    Mesh__Message message = GV_MESSAGE(RANGE_REQUEST, range_request, &request);
     begin_relaying();
     send_position(1, 1);
     while (announced_after_ms(1) < 200) {

@@ -16,28 +16,9 @@ static void count_applied(void *owner, const struct gv_gossip_operation *operati
 /* The peer x sends operation `sequence` of its log. */
 static void send_operation(uint64_t sequence, uint32_t stamp)
 {
-    uint64_t print = 77;
-    char origin[] = "x", key[] = "regular::m", url[] = "http://w";
-    char *keys[] = {key}, *urls[] = {url};
-    Mesh__TreeOp operation = MESH__TREE_OP__INIT;
-    Mesh__TreeOp *operations[] = {&operation};
-    Mesh__Batch batch = MESH__BATCH__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
-    operation.stamp = stamp;
-    operation.fingerprints = &print;
-    operation.n_fingerprints = 1;
-    batch.origin = origin;
-    batch.boot_id = 20;
-    batch.first = sequence;
-    batch.keys = keys;
-    batch.n_keys = 1;
-    batch.workers = urls;
-    batch.n_workers = 1;
-    batch.operations = operations;
-    batch.n_operations = 1;
-    message.body_case = MESH__MESSAGE__BODY_BATCH;
-    message.batch = &batch;
-    send(1, &message);
+    struct gv_peer_batch batch = {
+        .origin = "x", .boot_id = 20, .first = sequence, .count = 1, .stamp = stamp, .print = 77};
+    CU_ASSERT_EQUAL(gv_peer_deliver_batch(here, 1, batch, now), GV_OK);
     drain();
 }
 
@@ -87,26 +68,25 @@ static void a_stamp_over_a_minute_ahead_is_refused_and_counted(void)
 static void publish(uint32_t count)
 {
     static const uint64_t print = 5;
-    struct gv_gossip_operation operation = {.key = gv_slice_text("regular::m"),
-                                            .worker = gv_slice_text("http://w"),
-                                            .stamp = STAMP_NOW,
-                                            .fingerprints = &print,
-                                            .count = 1};
     for (uint32_t i = 0; i < count; i++) {
-        CU_ASSERT_EQUAL_FATAL(gv_gossip_publish(here, &operation, now), GV_OK);
+        publish_prints(&print, 1);
     }
+}
+
+static void publish_zeros(uint32_t count)
+{
+    static const uint64_t prints[4096];
+    CU_ASSERT_FATAL(count <= 4096);
+    publish_prints(prints, count);
 }
 
 static void request_range(uint64_t first, uint64_t last)
 {
     Mesh__RangeRequest request = MESH__RANGE_REQUEST__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     request.boot_id = 1;
     request.first = first;
     request.last = last;
-    message.body_case = MESH__MESSAGE__BODY_RANGE_REQUEST;
-    message.range_request = &request;
-    send(1, &message);
+    send(1, &GV_MESSAGE(RANGE_REQUEST, range_request, &request));
 }
 
 /* Which of our operations are sent to the peer now: bit 0 is the first. */
@@ -183,18 +163,6 @@ static void a_session_with_a_full_queue_is_skipped_and_catches_up_later(void)
     end();
 }
 
-static void publish_prints(uint32_t count)
-{
-    static uint64_t prints[4096];
-    struct gv_gossip_operation operation = {.key = gv_slice_text("regular::m"),
-                                            .worker = gv_slice_text("http://w"),
-                                            .stamp = STAMP_NOW,
-                                            .fingerprints = prints,
-                                            .count = count};
-    CU_ASSERT_FATAL(count <= 4096);
-    CU_ASSERT_EQUAL_FATAL(gv_gossip_publish(here, &operation, now), GV_OK);
-}
-
 /* Both sides of both limits: 5 ms after the last batch, and 16 KiB, where an operation counts 32
  * bytes and 8 for each fingerprint. */
 static void a_batch_leaves_after_5_ms_or_at_16_kib(void)
@@ -203,20 +171,20 @@ static void a_batch_leaves_after_5_ms_or_at_16_kib(void)
     connect_peer("x", 2, 20, 1);
     send_state(1, true);
     drain();
-    publish_prints(1);
+    publish_zeros(1);
     CU_ASSERT_EQUAL(sent_operations(), 1); /* the last batch is long ago: at once */
-    publish_prints(1);
+    publish_zeros(1);
     CU_ASSERT_EQUAL(sent_operations(), 0);
     advance(4);
     CU_ASSERT_EQUAL(sent_operations(), 0);
     CU_ASSERT_EQUAL(gv_gossip_wake_at(here), now.now_ms + 1);
     advance(1);
     CU_ASSERT_EQUAL(sent_operations(), 2);
-    publish_prints(2043);
+    publish_zeros(2043);
     CU_ASSERT_EQUAL(sent_operations(), 0); /* 16,376 bytes */
     advance(5);
     CU_ASSERT_EQUAL(sent_operations(), 4);
-    publish_prints(2044);
+    publish_zeros(2044);
     CU_ASSERT_EQUAL(sent_operations(), 8); /* 16,384 */
     advance(1000);
     uint64_t sent = gv_gossip_counters(here)->batches_sent;

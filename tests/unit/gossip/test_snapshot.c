@@ -19,7 +19,6 @@ static enum gv_err send_chunk(uint64_t session, uint32_t part, uint64_t number,
     char name[] = "gone";
     Mesh__Position rows[4], *positions[4];
     Mesh__SnapshotChunk chunk = MESH__SNAPSHOT_CHUNK__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     for (size_t i = 0; i < count; i++) {
         mesh__position__init(&rows[i]);
         rows[i].node = name;
@@ -35,9 +34,7 @@ static enum gv_err send_chunk(uint64_t session, uint32_t part, uint64_t number,
     chunk.positions = positions;
     chunk.n_positions = count;
     chunk.last = count == 0;
-    message.body_case = MESH__MESSAGE__BODY_SNAPSHOT_CHUNK;
-    message.snapshot_chunk = &chunk;
-    enum gv_err err = deliver(session, &message);
+    enum gv_err err = deliver(session, &GV_MESSAGE(SNAPSHOT_CHUNK, snapshot_chunk, &chunk));
     drain();
     return err;
 }

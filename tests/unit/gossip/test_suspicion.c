@@ -3,8 +3,7 @@
  * member whose session still brings messages is not declared dead, for ten seconds.
  */
 #include "gossip/gossip_internal.h"
-#include "support/null_store.h"
-#include "support/suite.h"
+#include "support/gossip_peer.h"
 
 #include <stdio.h>
 
@@ -17,17 +16,12 @@ static struct gv_gossip *here;
 
 static struct gv_gossip *engine(const char *name, uint64_t boot_id)
 {
-    const struct gv_gossip_store store = gv_null_store();
-    struct gv_gossip_options options = {
-        .cluster_id = "c",
-        .boot_id = boot_id,
-        .incarnation = boot_id,
-        .gossip_addr = {.family = 4, .ip = {10, 0, 0, 1}, .port = (uint16_t)boot_id},
-        .seed = 1};
-    struct gv_gossip *made = NULL;
-    (void)gv_slice_copy_text(gv_slice_text(name), options.node, sizeof options.node);
-    CU_ASSERT_EQUAL_FATAL(gv_gossip_new(&options, &store, 0, &made), GV_OK);
-    return made;
+    struct gv_gossip_options options = {.cluster_id = "c",
+                                        .boot_id = boot_id,
+                                        .incarnation = boot_id,
+                                        .gossip_addr = gv_peer_addr((uint16_t)boot_id),
+                                        .seed = 1};
+    return gv_peer_engine(name, options, gv_null_store(), 0);
 }
 
 /* Nine members, all with a session; the first `suspects` of the others do not answer probes. */

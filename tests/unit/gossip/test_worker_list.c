@@ -13,7 +13,6 @@ static uint32_t descriptions[GV_WORKER_LIST_MAX + 1];
 /* Node b sends the first of `hashes` and `descriptions`. */
 static enum gv_err deliver_list(uint64_t version, size_t hash_count, size_t description_count)
 {
-    Mesh__Message message = MESH__MESSAGE__INIT;
     Mesh__NodeState state = MESH__NODE_STATE__INIT;
     Mesh__WorkerList list = MESH__WORKER_LIST__INIT;
     list.version = version;
@@ -23,9 +22,7 @@ static enum gv_err deliver_list(uint64_t version, size_t hash_count, size_t desc
     list.n_descriptions = description_count;
     state.sequence = version;
     state.list = &list;
-    message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
-    message.node_state = &state;
-    return deliver(1, &message);
+    return deliver(1, &GV_MESSAGE(NODE_STATE, node_state, &state));
 }
 
 static void newest_list_of_a_node_counts_in_any_order(void)

@@ -8,9 +8,7 @@
 #define GV_TESTS_UNIT_MESH_ROGUE_H
 
 #include "grapevine/crypto/identity.h"
-#include "grapevine/gossip/engine.h"
-#include "support/null_store.h"
-#include "support/suite.h"
+#include "support/gossip_peer.h"
 
 #include <mesh.pb-c.h>
 #include <string.h>
@@ -54,21 +52,17 @@ static inline struct gv_gossip *engine(const char *name, uint16_t port, struct g
 {
     struct gv_gossip_store store = gv_null_store();
     store.load_changed = load_changed;
-    struct gv_gossip_options options = {
-        .boot_id = boot_id,
-        .incarnation = WALL_MS + boot_id,
-        .block_bytes = 64,
-        .gossip_addr = {.family = 4, .ip = {10, 0, 0, 1}, .port = port},
-        .seed = 1,
-        .member_max = member_max,
-        .sync_timeout_ms = 100,
-        .signer = {.owner = key, .sign = sign, .verify = verify}};
-    struct gv_gossip *made = NULL;
-    (void)gv_slice_copy_text(gv_slice_text(name), options.node, sizeof options.node);
+    struct gv_gossip_options options = {.boot_id = boot_id,
+                                        .incarnation = WALL_MS + boot_id,
+                                        .block_bytes = 64,
+                                        .gossip_addr = gv_peer_addr(port),
+                                        .seed = 1,
+                                        .member_max = member_max,
+                                        .sync_timeout_ms = 100,
+                                        .signer = {.owner = key, .sign = sign, .verify = verify}};
     (void)gv_slice_copy_text(gv_slice_text(mesh), options.cluster_id, sizeof options.cluster_id);
     memcpy(options.signer.identity, gv_identity_public(key), GV_IDENTITY_BYTES);
-    CU_ASSERT_EQUAL_FATAL(gv_gossip_new(&options, &store, now.now_ms, &made), GV_OK);
-    return made;
+    return gv_peer_engine(name, options, store, now.now_ms);
 }
 
 /* Does the engine close the session? Drains its effects. */
@@ -122,15 +116,12 @@ static inline void end(void)
 
 static inline struct gv_member seen(const char *name)
 {
-    struct gv_member members[8];
-    struct gv_member none = {.status = GV_MEMBER_STATUS_COUNT};
-    uint32_t count = gv_gossip_members(here, members, 8);
-    for (uint32_t i = 0; i < count; i++) {
-        if (strcmp(members[i].name, name) == 0) {
-            return members[i];
-        }
-    }
-    return none;
+    return gv_peer_record(here, name);
+}
+
+static inline enum gv_err send(uint64_t session, const Mesh__Message *message)
+{
+    return gv_peer_deliver(here, session, message, now);
 }
 
 /* A member record that the rogue sends: the true one, to be changed by the test. */
@@ -161,12 +152,7 @@ static inline void prepare(struct lie *lie, const char *name)
 
 static inline void tell(struct lie *lie)
 {
-    uint8_t bytes[1024];
-    Mesh__Message message = MESH__MESSAGE__INIT;
-    message.body_case = MESH__MESSAGE__BODY_MEMBER;
-    message.member = &lie->member;
-    size_t len = mesh__message__pack(&message, bytes);
-    CU_ASSERT_EQUAL(gv_gossip_message(here, 2, gv_slice_of(bytes, len), now), GV_OK);
+    CU_ASSERT_EQUAL(send(2, &GV_MESSAGE(MEMBER, member, &lie->member)), GV_OK);
     (void)closes(here, 0);
 }
 
@@ -175,20 +161,11 @@ static inline uint64_t forged(void)
     return gv_gossip_counters(here)->forged;
 }
 
-static inline enum gv_err send(uint64_t session, const Mesh__Message *message)
-{
-    uint8_t bytes[1024];
-    size_t len = mesh__message__pack(message, bytes);
-    return gv_gossip_message(here, session, gv_slice_of(bytes, len), now);
-}
-
 /* Let `ms` pass while both members send messages. */
 static inline void keep_talking(uint64_t ms)
 {
     Mesh__Announce nothing = MESH__ANNOUNCE__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
-    message.body_case = MESH__MESSAGE__BODY_ANNOUNCE;
-    message.announce = &nothing;
+    Mesh__Message message = GV_MESSAGE(ANNOUNCE, announce, &nothing);
     for (uint64_t i = 0; i < ms; i += 50) {
         now.now_ms += 50;
         now.wall_ms += 50;

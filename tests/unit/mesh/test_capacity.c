@@ -2,8 +2,7 @@
  * test_capacity.c - a worker's share of a trie: the reported capacity in tokens, times the bytes
  * per token that all nodes have seen. All nodes must compute the same number.
  */
-#include "mesh/mesh_internal.h"
-#include "support/suite.h"
+#include "parts.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -14,49 +13,25 @@
 #define MOST        100000 /* blocks that --max-tree-size allows */
 #define DEFAULT     777    /* of the tries, for a worker without a reported capacity */
 
-static struct gv_mesh mesh;
 static struct gv_config config;
 
 static void begin(void)
 {
     struct gv_tries_limits limits = {
         .max_bytes = 1 << 20, .max_keys = 8, .worker_blocks = DEFAULT, .max_ahead_s = 60};
-    memset(&mesh, 0, sizeof mesh);
     memset(&config, 0, sizeof config);
     config.block_bytes = BLOCK_BYTES;
     config.max_tree_bytes = (uint64_t)MOST * BLOCK_BYTES;
-    mesh.options.config = &config;
-    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&mesh.options.registry), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_load_new(&mesh.options.load), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &mesh.options.tries), GV_OK);
-    (void)snprintf(mesh.node, sizeof mesh.node, "here");
-    gv_worker_records_open(&mesh);
-    CU_ASSERT_EQUAL_FATAL(gv_remote_state_open(&mesh), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_capacity_open(&mesh), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_own_loads_open(&mesh), GV_OK);
-}
-
-static void end(void)
-{
-    gv_own_loads_free(&mesh);
-    gv_estimator_deinit(&mesh.estimator);
-    gv_remote_state_free(&mesh);
-    gv_worker_records_free(&mesh);
-    gv_tries_free(mesh.options.tries);
-    gv_load_free(mesh.options.load);
-    gv_registry_free(mesh.options.registry);
+    open_parts(&config, limits);
 }
 
 static uint32_t put(const char *url, const char *model, uint64_t tokens)
 {
     struct gv_worker worker = {
         .bootstrap_port = -1, .capacity_tokens = tokens, .model_count = 1, .models = &model};
-    uint32_t index;
     (void)snprintf(worker.url, sizeof worker.url, "%s", url);
     CU_ASSERT_EQUAL_FATAL(gv_registry_put(mesh.options.registry, &worker), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_registry_index(mesh.options.registry, gv_slice_text(url), &index),
-                          GV_OK);
-    return index;
+    return index_of(url);
 }
 
 static uint64_t share(uint32_t index)
@@ -76,7 +51,7 @@ static void a_share_is_the_reported_capacity_up_to_max_tree_size(void)
     CU_ASSERT_EQUAL(share(put(WORKER, "m", (uint64_t)MOST * 16 - 16)), MOST - 1);
     CU_ASSERT_EQUAL(share(put(WORKER, "m", (uint64_t)MOST * 16 + 16)), MOST);
     CU_ASSERT_EQUAL(share(put(WORKER, "m", UINT64_MAX)), MOST);
-    end();
+    close_parts();
 }
 
 /* Both sides of the least number of tokens, and of the limits of the ratio. */
@@ -92,7 +67,7 @@ static void bytes_per_token_follow_from_counted_prompts(void)
         uint32_t index = put(WORKER, "m", 16000);
         gv_load_note_prompt(mesh.options.load, index, rows[i].bytes, rows[i].tokens);
         CU_ASSERT_EQUAL(share(index), rows[i].blocks);
-        end();
+        close_parts();
     }
 }
 
@@ -112,7 +87,7 @@ static void bytes_per_token_are_learned_from_all_nodes_and_workers_of_a_model(vo
     CU_ASSERT_EQUAL(share(of_another), 1000);
     gv_remote_state_remove_node(&mesh, "x");
     CU_ASSERT_EQUAL(share(index), 1000);
-    end();
+    close_parts();
 }
 
 static void answer(uint32_t index, uint32_t count, uint64_t token_us)
@@ -156,7 +131,7 @@ static void a_worker_that_was_slow_is_tried_again(void)
                     1000);
     answer(slow, GV_SERVICE_ANSWERS_MIN / 2, 50000); /* it is still slow */
     CU_ASSERT(token_ms(slow) > 3 * token_ms(usual));
-    end();
+    close_parts();
 }
 
 GV_SUITE("mesh/capacity", GV_CASE(a_share_is_the_reported_capacity_up_to_max_tree_size),

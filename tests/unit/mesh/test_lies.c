@@ -6,37 +6,13 @@
 /* A false batch would make this node skip the true operations of that log. */
 static void operations_of_a_log_are_accepted_only_from_its_node(void)
 {
-    uint8_t bytes[1024];
-    uint64_t print = 5;
-    char key[] = "regular::m";
-    char url[] = "http://w";
-    char *keys_of[] = {key};
-    char *urls[] = {url};
-    char name[] = "x";
-    Mesh__TreeOp operation = MESH__TREE_OP__INIT;
-    Mesh__TreeOp *operations[] = {&operation};
-    Mesh__Batch batch = MESH__BATCH__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
+    struct gv_peer_batch batch = {.origin = "x", .boot_id = 2, .first = 1, .count = 1, .print = 5};
     begin();
-    operation.fingerprints = &print;
-    operation.n_fingerprints = 1;
-    batch.origin = name;
-    batch.boot_id = 2;
-    batch.first = 1;
-    batch.keys = keys_of;
-    batch.n_keys = 1;
-    batch.workers = urls;
-    batch.n_workers = 1;
-    batch.operations = operations;
-    batch.n_operations = 1;
-    message.body_case = MESH__MESSAGE__BODY_BATCH;
-    message.batch = &batch;
-    size_t len = mesh__message__pack(&message, bytes);
-    CU_ASSERT_EQUAL(gv_gossip_message(here, 2, gv_slice_of(bytes, len), now), GV_OK);
+    CU_ASSERT_EQUAL(gv_peer_deliver_batch(here, 2, batch, now), GV_OK);
     CU_ASSERT_EQUAL(gv_gossip_counters(here)->operations_applied, 0);
     CU_ASSERT_EQUAL(seen("x").applied, 0);
     CU_ASSERT_EQUAL(forged(), 1);
-    CU_ASSERT_EQUAL(gv_gossip_message(here, 1, gv_slice_of(bytes, len), now), GV_OK);
+    CU_ASSERT_EQUAL(gv_peer_deliver_batch(here, 1, batch, now), GV_OK);
     CU_ASSERT_EQUAL(gv_gossip_counters(here)->operations_applied, 1);
     end();
 }
@@ -47,15 +23,13 @@ static void a_false_announcement_causes_no_pull_of_a_log_that_arrives_directly(v
 {
     uint64_t boot = 2, far = 1000;
     Mesh__Announce announce = MESH__ANNOUNCE__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     begin();
     announce.logs = &boot;
     announce.applied = &far;
     announce.sayers = &boot;
     announce.said = &far;
     announce.n_logs = announce.n_applied = announce.n_sayers = announce.n_said = 1;
-    message.body_case = MESH__MESSAGE__BODY_ANNOUNCE;
-    message.announce = &announce;
+    Mesh__Message message = GV_MESSAGE(ANNOUNCE, announce, &announce);
     keep_talking(200);
     CU_ASSERT_TRUE(gv_gossip_is_ready(here));
     CU_ASSERT_EQUAL(send(2, &message), GV_OK);
@@ -72,7 +46,6 @@ static void loads_are_accepted_only_from_their_node(void)
     Mesh__Load load = MESH__LOAD__INIT;
     Mesh__Load *loads[] = {&load};
     Mesh__NodeState state = MESH__NODE_STATE__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     begin();
     load.worker = url;
     load.count = 7;
@@ -82,8 +55,7 @@ static void loads_are_accepted_only_from_their_node(void)
     state.whole = true;
     state.loads = loads;
     state.n_loads = 1;
-    message.body_case = MESH__MESSAGE__BODY_NODE_STATE;
-    message.node_state = &state;
+    Mesh__Message message = GV_MESSAGE(NODE_STATE, node_state, &state);
     CU_ASSERT_EQUAL(send(2, &message), GV_OK);
     CU_ASSERT_EQUAL(loads_heard, 0);
     CU_ASSERT_EQUAL(forged(), 1);
@@ -102,7 +74,6 @@ static void log_positions_above_the_limit_are_a_protocol_error(void)
     Mesh__Position position = MESH__POSITION__INIT;
     Mesh__Position *positions[] = {&position};
     Mesh__Vector vector = MESH__VECTOR__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     begin();
     position.node = name;
     position.boot_id = 9;
@@ -110,8 +81,7 @@ static void log_positions_above_the_limit_are_a_protocol_error(void)
     vector.positions = positions;
     vector.n_positions = 1;
     vector.answer = true;
-    message.body_case = MESH__MESSAGE__BODY_VECTOR;
-    message.vector = &vector;
+    Mesh__Message message = GV_MESSAGE(VECTOR, vector, &vector);
     CU_ASSERT_EQUAL(send(2, &message), GV_OK);
     position.applied = most + 1;
     CU_ASSERT_EQUAL(send(2, &message), GV_EPROTO);
@@ -160,7 +130,6 @@ static void worker_records_with_unprintable_texts_are_refused(void)
             Mesh__Worker worker = MESH__WORKER__INIT;
             Mesh__Worker *list[] = {&worker};
             Mesh__Workers workers = MESH__WORKERS__INIT;
-            Mesh__Message message = MESH__MESSAGE__INIT;
             worker.url = (char *)(uintptr_t)rows[i].url;
             worker.origin = origin;
             worker.version_ms = ++version;
@@ -170,8 +139,7 @@ static void worker_records_with_unprintable_texts_are_refused(void)
             worker.n_models = field == 2 && text[0] != '\0';
             workers.workers = list;
             workers.n_workers = 1;
-            message.body_case = MESH__MESSAGE__BODY_WORKERS;
-            message.workers = &workers;
+            Mesh__Message message = GV_MESSAGE(WORKERS, workers, &workers);
             uint64_t refused = gv_gossip_counters(here)->records_refused;
             CU_ASSERT_EQUAL(send(2, &message), GV_OK);
             CU_ASSERT_EQUAL(gv_gossip_counters(here)->records_refused, refused + !rows[i].is_good);
@@ -205,25 +173,21 @@ static void a_full_member_list_drops_a_dead_member_for_a_new_one(void)
 /* Otherwise one member could use up all probes of this node, and direct them at one address. */
 static void repeated_probe_requests_for_one_node_send_one_probe(void)
 {
-    uint8_t bytes[1024];
     uint32_t sent = 0;
     char target[] = "x";
     struct lie own;
     Mesh__Packet packet = MESH__PACKET__INIT;
-    Mesh__Message message = MESH__MESSAGE__INIT;
     begin();
     prepare(&own, "rogue");
     own.member.accuser = (char *)(uintptr_t) "";
     packet.kind = MESH__PACKET_KIND__PING_REQ;
     packet.target = target;
     packet.self = &own.member;
-    message.body_case = MESH__MESSAGE__BODY_PACKET;
-    message.packet = &packet;
+    Mesh__Message message = GV_MESSAGE(PACKET, packet, &packet);
     for (uint64_t i = 1; i <= 100; i++) {
         struct gv_effect effect;
         packet.number = i;
-        size_t len = mesh__message__pack(&message, bytes);
-        CU_ASSERT_EQUAL(gv_gossip_message(here, 2, gv_slice_of(bytes, len), now), GV_OK);
+        CU_ASSERT_EQUAL(send(2, &message), GV_OK);
         while (gv_gossip_next_effect(here, &effect)) {
             sent += effect.kind == GV_EFFECT_PACKET && strcmp(effect.node, "x") == 0;
         }

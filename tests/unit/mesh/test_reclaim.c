@@ -1,8 +1,7 @@
 /*
  * test_reclaim.c - workers and models that come and go leave nothing behind. Time is simulated.
  */
-#include "mesh/mesh_internal.h"
-#include "support/suite.h"
+#include "parts.h"
 #include "support/usual_limits.h"
 
 #include <stdio.h>
@@ -13,24 +12,14 @@
 #define WORKERS_A_MODEL 10
 #define STEP_MS         3000 /* from one new worker to the next */
 
-static struct gv_mesh mesh;
 static struct gv_now now;
 
 static void begin(void)
 {
     struct gv_tries_limits limits = gv_usual_tries((size_t)64 << 20, 1024, 10000);
     static const struct gv_config config = {.worker_api_key = NULL};
-    memset(&mesh, 0, sizeof mesh);
     gv_log_set_level(GV_LOG_ERROR);
-    mesh.options.config = &config;
-    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&mesh.options.registry), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_load_new(&mesh.options.load), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &mesh.options.tries), GV_OK);
-    (void)snprintf(mesh.node, sizeof mesh.node, "here");
-    gv_worker_records_open(&mesh);
-    CU_ASSERT_EQUAL_FATAL(gv_remote_state_open(&mesh), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_capacity_open(&mesh), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_own_loads_open(&mesh), GV_OK);
+    open_parts(&config, limits);
     CU_ASSERT_EQUAL_FATAL(gv_reclaim_open(&mesh), GV_OK);
     now = gv_mesh_now();
 }
@@ -38,13 +27,7 @@ static void begin(void)
 static void end(void)
 {
     gv_reclaim_free(&mesh);
-    gv_own_loads_free(&mesh);
-    gv_estimator_deinit(&mesh.estimator);
-    gv_remote_state_free(&mesh);
-    gv_worker_records_free(&mesh);
-    gv_tries_free(mesh.options.tries);
-    gv_load_free(mesh.options.load);
-    gv_registry_free(mesh.options.registry);
+    close_parts();
 }
 
 static void pass(uint64_t ms)
@@ -55,14 +38,6 @@ static void pass(uint64_t ms)
     (void)gv_tries_sweep(mesh.options.tries, now.wall_ms, watermarks, 16);
     gv_worker_records_settle(&mesh, UINT64_MAX); /* removals are dated by the real clock */
     gv_reclaim_look(&mesh, now);
-}
-
-static uint32_t index_of(const char *url)
-{
-    uint32_t index = GV_WORKERS_MAX;
-    CU_ASSERT_EQUAL_FATAL(gv_registry_index(mesh.options.registry, gv_slice_text(url), &index),
-                          GV_OK);
-    return index;
 }
 
 static void write_record(const char *url, const char *model, bool is_deleted)

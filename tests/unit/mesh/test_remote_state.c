@@ -4,8 +4,7 @@
  */
 #include "gossip/gossip_internal.h"
 #include "grapevine/routing/quota.h"
-#include "mesh/mesh_internal.h"
-#include "support/suite.h"
+#include "parts.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -15,26 +14,12 @@
 
 #define MEMBERS_MAX 2048 /* the most that a mesh can have */
 
-static struct gv_mesh mesh;
 static struct gv_gossip_store store;
 
 static void begin(void)
 {
-    memset(&mesh, 0, sizeof mesh);
-    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&mesh.options.registry), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_load_new(&mesh.options.load), GV_OK);
-    (void)snprintf(mesh.node, sizeof mesh.node, "here");
-    gv_worker_records_open(&mesh);
-    CU_ASSERT_EQUAL_FATAL(gv_remote_state_open(&mesh), GV_OK);
+    open_records();
     store = gv_apply_store(&mesh);
-}
-
-static void end(void)
-{
-    gv_remote_state_free(&mesh);
-    gv_worker_records_free(&mesh);
-    gv_load_free(mesh.options.load);
-    gv_registry_free(mesh.options.registry);
 }
 
 static void say_load(const char *node, uint32_t count, uint64_t number)
@@ -54,10 +39,7 @@ static void say_load(const char *node, uint32_t count, uint64_t number)
 
 static struct gv_load heard(void)
 {
-    uint32_t index;
-    CU_ASSERT_EQUAL_FATAL(gv_registry_index(mesh.options.registry, gv_slice_text(WORKER), &index),
-                          GV_OK);
-    return gv_load_get(mesh.options.load, index);
+    return gv_load_get(mesh.options.load, index_of(WORKER));
 }
 
 /* The largest number of nodes publishes the largest numbers; the sums must not wrap. */
@@ -85,7 +67,7 @@ static void false_loads_cannot_hide_the_loads_of_other_nodes(void)
     }
     CU_ASSERT_EQUAL(heard().remote_count, 5);
     CU_ASSERT_EQUAL(heard().remote_bytes, 700);
-    end();
+    close_records();
 }
 
 static void say_health(const char *node, const char *worker, uint64_t since_ms)
@@ -129,7 +111,7 @@ static void a_withdrawn_opinion_is_removed(void)
     CU_ASSERT_EQUAL(opinions(), 1);
     say_health("x", WORKER, 2000);
     CU_ASSERT_EQUAL(opinions(), 2);
-    end();
+    close_records();
 }
 
 static void opinions_of_a_worker_are_removed_with_it(void)
@@ -148,7 +130,7 @@ static void opinions_of_a_worker_are_removed_with_it(void)
     write_record(WORKER, false);
     say_health("y", WORKER, 3000);
     CU_ASSERT_EQUAL(opinions(), 2);
-    end();
+    close_records();
 }
 
 /* Without that, a node that joins after the record of the removal has expired would show it. */
@@ -177,7 +159,7 @@ static void a_node_withdraws_its_opinion_of_a_removed_worker(void)
     CU_ASSERT_EQUAL(said->since_ms, 0);
     CU_ASSERT_STRING_EQUAL(said->reason, "");
     gv_gossip_free(mesh.gossip);
-    end();
+    close_records();
 }
 
 static void say_demand(const char *node, uint64_t milli)
@@ -210,7 +192,7 @@ static void tenant_demands_are_limited_per_node_and_removed_with_it(void)
     CU_ASSERT_EQUAL(mesh.quota_sync.demands.count, 1);
     gv_quota_sync_free(&mesh);
     gv_quota_free(mesh.options.quota);
-    end();
+    close_records();
 }
 
 GV_SUITE("mesh/remote_state", GV_CASE(tenant_demands_are_limited_per_node_and_removed_with_it),
