@@ -224,7 +224,7 @@ static enum gv_err open_all(struct mock *mock)
         err = read_history_prefix(mock);
     }
     if (err == GV_OK) {
-        err = gv_resolver_open(mock->loop, &mock->resolver);
+        err = gv_http_client_open(mock->loop, NULL, NULL, &mock->client);
     }
     for (int i = 0; err == GV_OK && i < 2; i++) {
         err = gv_signal_open(mock->loop, i == 0 ? SIGINT : SIGTERM, on_stop, mock);
@@ -278,7 +278,7 @@ int main(int argc, char **argv)
         worker_close(&mock.workers[i]);
     }
     if (mock.loop != NULL) {
-        gv_resolver_close(mock.resolver);
+        gv_http_client_close(mock.client);
         gv_loop_free(mock.loop);
     }
     gv_tls_free(mock.tls);

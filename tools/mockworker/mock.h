@@ -16,8 +16,8 @@
 #include "grapevine/http/parser.h"
 #include "grapevine/net/listener.h"
 #include "grapevine/net/loop.h"
-#include "grapevine/net/resolve.h"
 #include "grapevine/net/timer.h"
+#include "grapevine/upstream/http_call.h"
 #include "kv_events.h"
 #include <jansson.h>
 
@@ -27,6 +27,7 @@
 #define MOCK_BODY_BYTES_MAX  (64U << 20)  /* of a request */
 #define MOCK_REPLY_BYTES_MAX (256U << 20) /* of one answer */
 #define MOCK_RANKS_MAX       64
+#define MOCK_PREFILLS_MAX    4096 /* bootstrap ports that one process calls */
 #define MOCK_ROOMS_MAX       1024 /* bootstrap rooms of one request */
 
 enum mock_role {
@@ -96,8 +97,10 @@ struct mock_options {
 
 struct mock {
     struct mock_options options;
-    struct gv_loop *loop;            /* owned */
-    struct gv_resolver *resolver;    /* owned; NULL unless a decode engine */
+    struct gv_loop *loop;                            /* owned */
+    struct gv_http_client *client;                   /* owned: for the requests of decode engines */
+    struct gv_endpoint *prefills[MOCK_PREFILLS_MAX]; /* of `client` */
+    uint32_t prefill_count;
     struct gv_tls *tls;              /* owned; NULL: plain */
     struct gv_prompt_reader *reader; /* owned */
     struct gv_buf prompt;            /* owned: canonical text of the request being read */

@@ -3,7 +3,6 @@
  * the decode engine. See room.h.
  */
 #include "room.h"
-#include "grapevine/http/writer.h"
 #include "job.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,7 +32,7 @@ static bool read_one(struct job *job, uint32_t item)
     const json_t *host = field_of(job, "bootstrap_host", item);
     const json_t *port = field_of(job, "bootstrap_port", item);
     const json_t *number = field_of(job, "bootstrap_room", item);
-    if (!json_is_string(host) || json_string_length(host) >= sizeof room->host) {
+    if (!json_is_string(host) || json_string_length(host) > ROOM_HOST_MAX) {
         return set_error(job, "bootstrap_host is missing, no text, or not one per item");
     }
     if (!json_is_integer(port) || json_integer_value(port) < 1 ||
@@ -46,7 +45,9 @@ static bool read_one(struct job *job, uint32_t item)
     room->job = job;
     room->number = (uint64_t)json_integer_value(number);
     room->port = (uint16_t)json_integer_value(port);
-    (void)snprintf(room->host, sizeof room->host, "%s", json_string_value(host));
+    bool v6 = strchr(json_string_value(host), ':') != NULL;
+    (void)snprintf(room->authority, sizeof room->authority, "%s%s%s:%u", v6 ? "[" : "",
+                   json_string_value(host), v6 ? "]" : "", room->port);
     for (uint32_t i = 0; i < item; i++) {
         if (job->rooms[i].number == room->number) {
             return set_error(job, "two items of a batch have the same bootstrap_room");
@@ -174,179 +175,82 @@ uint64_t room_run_due(struct mock_worker *worker, uint64_t now_us)
 
 /* --- the decode engine's side --- */
 
-/* One GET request. It frees itself after its last callback. */
-struct room_fetch {
-    struct room *room; /* borrowed; NULL: the job has ended, the result is dropped */
-    struct gv_loop *loop;
-    struct gv_stream *stream; /* owned; NULL before the connect and after the close */
-    struct gv_parser *parser; /* owned */
-    struct gv_buf body;       /* owned */
-    char target[40];
-    char host[280];
-    uint16_t status;
-    bool complete;
-};
-
-static void free_fetch(struct room_fetch *fetch)
+static void fail_fetch(struct room *room, const char *reason)
 {
-    gv_parser_free(fetch->parser);
-    gv_buf_deinit(&fetch->body);
-    gv_mem_free(GV_MEM_GENERAL, fetch);
+    (void)snprintf(room->job->error, sizeof room->job->error, "bootstrap room %llu at %s: %s",
+                   (unsigned long long)room->number, room->authority, reason);
+    job_on_room(room->job, room, false, 0);
 }
 
-/* Report the result to the job, once. `reason`: why the request failed; NULL: there is a response.
- */
-static void finish_fetch(struct room_fetch *fetch, const char *reason)
+static void on_fetched(void *owner, const struct gv_http_call_response *response)
 {
-    struct room *room = fetch->room;
-    if (room == NULL) {
+    struct room *room = owner;
+    if (response->cause != GV_CAUSE_NONE) {
+        fail_fetch(room,
+                   gv_err_text(response->loss.err == GV_OK ? GV_ECLOSED : response->loss.err));
         return;
     }
-    struct job *job = room->job;
-    fetch->room = NULL;
-    room->fetch = NULL;
-    json_t *json =
-        json_loadb((const char *)gv_buf_slice(&fetch->body).data, fetch->body.len, 0, NULL);
+    json_t *json = json_loadb((const char *)response->body.data, response->body.len, 0, NULL);
     const json_t *cached = json_object_get(json, "cached_tokens");
-    bool ok = reason == NULL && fetch->status == 200 && json_is_integer(cached);
-    uint64_t tokens = ok ? (uint64_t)json_integer_value(cached) : 0;
+    if (response->status == 200 && json_is_integer(cached)) {
+        job_on_room(room->job, room, true, (uint64_t)json_integer_value(cached));
+    } else {
+        fail_fetch(room, "no prefill request with this room has come");
+    }
     json_decref(json);
-    if (!ok) {
-        (void)snprintf(job->error, sizeof job->error, "bootstrap room %llu at %s: %s",
-                       (unsigned long long)room->number, fetch->host,
-                       reason != NULL ? reason : "no prefill request with this room has come");
-    }
-    job_on_room(job, room, ok, tokens);
 }
 
-static enum gv_err on_head(void *owner, const struct gv_head *head)
+/* The endpoint of the room's bootstrap port, which is made at its first use. */
+static enum gv_err find_prefill(struct mock *mock, const struct room *room,
+                                struct gv_endpoint **endpoint)
 {
-    struct room_fetch *fetch = owner;
-    fetch->status = head->status;
-    return GV_OK;
-}
-
-static enum gv_err on_body(void *owner, struct gv_slice bytes)
-{
-    struct room_fetch *fetch = owner;
-    return gv_buf_append(&fetch->body, bytes);
-}
-
-static enum gv_err on_message_end(void *owner)
-{
-    struct room_fetch *fetch = owner;
-    fetch->complete = true;
-    return GV_OK;
-}
-
-static const struct gv_parser_events parser_events = {
-    .on_head = on_head,
-    .on_body = on_body,
-    .on_message_end = on_message_end,
-};
-
-static const struct gv_parser_limits limits = {
-    .head_bytes = ROOM_ANSWER_BYTES_MAX,
-    .uri_bytes = ROOM_ANSWER_BYTES_MAX,
-    .header_count = 64,
-    .body_bytes = ROOM_ANSWER_BYTES_MAX,
-    .chunk_ext_bytes = ROOM_ANSWER_BYTES_MAX,
-    .trailer_bytes = ROOM_ANSWER_BYTES_MAX,
-};
-
-static void on_open(void *owner)
-{
-    struct room_fetch *fetch = owner;
-    struct gv_buf out;
-    gv_buf_init(&out, GV_MEM_BUFFER, ROOM_ANSWER_BYTES_MAX);
-    enum gv_err err = gv_writer_request(&out, gv_slice_text("GET"), gv_slice_text(fetch->target),
-                                        gv_slice_text(fetch->host));
-    if (err == GV_OK) {
-        err = gv_writer_end_head(&out, GV_WRITER_NO_BODY, true);
-    }
-    if (err == GV_OK) {
-        err = gv_stream_send(fetch->stream, gv_buf_slice(&out));
-    }
-    gv_buf_deinit(&out);
-    if (err != GV_OK) {
-        gv_stream_close(fetch->stream);
-    }
-}
-
-static void on_data(void *owner, struct gv_slice bytes)
-{
-    struct room_fetch *fetch = owner;
-    size_t used = 0;
-    enum gv_err err = fetch->complete ? GV_EPROTO : gv_parser_feed(fetch->parser, bytes, &used);
-    if (err != GV_OK || fetch->complete) {
-        gv_stream_close(fetch->stream);
-    }
-}
-
-static void on_closed(void *owner, enum gv_err why)
-{
-    struct room_fetch *fetch = owner;
-    fetch->stream = NULL;
-    finish_fetch(fetch, fetch->complete ? NULL : gv_err_text(why == GV_OK ? GV_ECLOSED : why));
-    free_fetch(fetch);
-}
-
-static const struct gv_stream_events stream_events = {
-    .on_open = on_open,
-    .on_data = on_data,
-    .on_closed = on_closed,
-};
-
-static void on_resolved(void *owner, enum gv_err err, const struct gv_addr *addrs, size_t count,
-                        uint32_t ttl_s)
-{
-    (void)ttl_s;
-    struct room_fetch *fetch = owner;
-    if (err == GV_OK && count > 0 && fetch->room != NULL) {
-        const struct gv_stream_limits marks = {.high_mark_bytes = 1 << 16, .low_mark_bytes = 1};
-        err =
-            gv_stream_connect(fetch->loop, &addrs[0], &stream_events, fetch, marks, &fetch->stream);
-        if (err == GV_OK) {
-            return;
+    char url[sizeof "http://" + sizeof room->authority];
+    struct gv_destination destination = {.tls_name = NULL};
+    (void)snprintf(url, sizeof url, "http://%s", room->authority);
+    enum gv_err err = gv_uri_parse(gv_slice_text(url), &destination.uri);
+    for (uint32_t i = 0; err == GV_OK && i < mock->prefill_count; i++) {
+        *endpoint = mock->prefills[i];
+        if ((*endpoint)->uri.port == room->port &&
+            strcmp((*endpoint)->uri.host, destination.uri.host) == 0) {
+            return GV_OK;
         }
     }
-    finish_fetch(fetch, gv_err_text(err == GV_OK ? GV_ENOTFOUND : err));
-    free_fetch(fetch);
+    if (err == GV_OK) {
+        err = mock->prefill_count == MOCK_PREFILLS_MAX
+                  ? GV_EFULL
+                  : gv_http_client_add(mock->client, &destination, endpoint);
+    }
+    if (err == GV_OK) {
+        mock->prefills[mock->prefill_count++] = *endpoint;
+    }
+    return err;
 }
 
-static void fetch_one(struct job *job, struct room *room)
+/* The call has no deadline of its own, because the job has one. */
+static void fetch_one(struct mock *mock, struct room *room)
 {
-    struct mock *mock = job->worker->mock;
-    struct room_fetch *fetch = gv_mem_new(GV_MEM_GENERAL, sizeof *fetch);
-    if (fetch == NULL) {
-        (void)set_error(job, "out of memory");
-        job_on_room(job, room, false, 0);
-        return;
-    }
-    room->fetch = fetch;
-    fetch->room = room;
-    fetch->loop = mock->loop;
-    gv_buf_init(&fetch->body, GV_MEM_BUFFER, ROOM_ANSWER_BYTES_MAX);
-    (void)snprintf(fetch->target, sizeof fetch->target, "/room/%llu",
-                   (unsigned long long)room->number);
-    bool v6 = strchr(room->host, ':') != NULL;
-    (void)snprintf(fetch->host, sizeof fetch->host, "%s%s%s:%u", v6 ? "[" : "", room->host,
-                   v6 ? "]" : "", room->port);
-    enum gv_err err =
-        gv_parser_new(GV_PARSER_RESPONSE, limits, &parser_events, fetch, &fetch->parser);
+    char path[40];
+    struct gv_endpoint *endpoint = NULL;
+    (void)snprintf(path, sizeof path, "/room/%llu", (unsigned long long)room->number);
+    struct gv_http_call_request request = {.method = "GET",
+                                           .path = path,
+                                           .body_max_bytes = ROOM_ANSWER_BYTES_MAX,
+                                           .timeout_ms = GV_HTTP_CALL_NO_TIMEOUT,
+                                           .on_done = on_fetched,
+                                           .owner = room};
+    enum gv_err err = find_prefill(mock, room, &endpoint);
     if (err == GV_OK) {
-        err = gv_resolve(mock->resolver, room->host, room->port, on_resolved, fetch);
+        err = gv_http_client_start(mock->client, endpoint, &request, &room->fetch);
     }
     if (err != GV_OK) {
-        finish_fetch(fetch, gv_err_text(err));
-        free_fetch(fetch);
+        fail_fetch(room, gv_err_text(err));
     }
 }
 
 void room_fetch_all(struct job *job)
 {
     for (uint32_t i = 0; i < job->room_count; i++) {
-        fetch_one(job, &job->rooms[i]);
+        fetch_one(job->worker->mock, &job->rooms[i]);
     }
 }
 
@@ -355,12 +259,6 @@ void room_release_all(struct job *job)
     for (uint32_t i = 0; i < job->room_count; i++) {
         struct room *room = &job->rooms[i];
         gv_list_remove(&room->link);
-        if (room->fetch != NULL) {
-            room->fetch->room = NULL;
-            if (room->fetch->stream != NULL) {
-                gv_stream_close(room->fetch->stream);
-            }
-            room->fetch = NULL;
-        }
+        gv_http_call_cancel(room->fetch);
     }
 }

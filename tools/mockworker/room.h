@@ -11,18 +11,19 @@
 
 #include "mock.h"
 
+#define ROOM_HOST_MAX 255 /* bytes */
+
 struct job;
-struct room_fetch;
 
 struct room {
     struct gv_list link; /* prefill: in the worker's rooms */
     struct job *job;     /* borrowed */
     uint64_t number;
-    char host[256];
+    char authority[ROOM_HOST_MAX + sizeof "[]:65535"]; /* of the bootstrap port */
     uint16_t port;
-    bool ready;               /* prefill: the prompt is computed */
-    bool done;                /* the KV blocks are transferred */
-    struct room_fetch *fetch; /* decode: the request under way; NULL: none */
+    bool ready;                 /* prefill: the prompt is computed */
+    bool done;                  /* the KV blocks are transferred */
+    struct gv_http_call *fetch; /* decode: the request under way; NULL: none */
 };
 
 /**
