@@ -105,6 +105,14 @@ static inline void picked(struct scenario *scenario, uint32_t legs)
     step(scenario, 0, (struct gv_retry_event){.kind = GV_RETRY_PICKED, .leg_count = legs});
 }
 
+/* The same request as begin(), whose first attempt has `legs` legs and is under way. */
+static inline struct scenario sent(uint32_t attempts, uint32_t legs)
+{
+    struct scenario scenario = begin(attempts);
+    picked(&scenario, legs);
+    return scenario;
+}
+
 static inline void not_picked(struct scenario *scenario, enum gv_problem problem)
 {
     step(scenario, 0, (struct gv_retry_event){.kind = GV_RETRY_NOT_PICKED, .problem = problem});

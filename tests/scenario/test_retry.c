@@ -5,8 +5,7 @@
 
 static void response_is_relayed_and_ends_the_request(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(3, 1);
     head(&scenario, 0, 200, true);
     body(&scenario, 0);
     body(&scenario, 0);
@@ -16,8 +15,7 @@ static void response_is_relayed_and_ends_the_request(void)
 
 static void response_without_body_is_relayed_at_its_end(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(3, 1);
     head(&scenario, 0, 204, true);
     end(&scenario, 0);
     EXPECT(scenario, "relay 0; finish; end; ");
@@ -25,8 +23,7 @@ static void response_without_body_is_relayed_at_its_end(void)
 
 static void no_retry_after_the_first_body_byte(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(3, 1);
     head(&scenario, 0, 200, true);
     body(&scenario, 0);
     fail(&scenario, 0, GV_CAUSE_TIMEOUT, true);
@@ -35,13 +32,11 @@ static void no_retry_after_the_first_body_byte(void)
 
 static void disconnect_or_deadline_ends_the_request_while_a_response_is_buffered(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(3, 1);
     head(&scenario, 0, 503, true);
     client_gone(&scenario);
     EXPECT(scenario, "fail 0 status; buffer 0; cancel 0; end; ");
-    scenario = begin(3);
-    picked(&scenario, 1);
+    scenario = sent(3, 1);
     head(&scenario, 0, 503, true);
     tick(&scenario, 10000);
     EXPECT(scenario, "fail 0 status; buffer 0; fail 0 timeout; cancel 0; "
@@ -52,8 +47,7 @@ static void status_that_is_not_retryable_is_relayed_and_is_no_failure(void)
 {
     static const uint16_t statuses[] = {301, 400, 401, 404, 422, 501, 505};
     for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++) {
-        struct scenario scenario = begin(2);
-        picked(&scenario, 1);
+        struct scenario scenario = sent(2, 1);
         head(&scenario, 0, statuses[i], true);
         body(&scenario, 0);
         end(&scenario, 0);
@@ -63,8 +57,7 @@ static void status_that_is_not_retryable_is_relayed_and_is_no_failure(void)
 
 static void disconnect_cancels_every_leg(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 2);
+    struct scenario scenario = sent(3, 2);
     client_gone(&scenario);
     EXPECT(scenario, "cancel 0; cancel 1; end; ");
     end(&scenario, 1);
@@ -73,8 +66,7 @@ static void disconnect_cancels_every_leg(void)
 
 static void disconnect_during_backoff_ends_the_request(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(3, 1);
     fail_may_recover(&scenario, GV_CAUSE_CONNECT);
     client_gone(&scenario);
     tick(&scenario, 1000);
@@ -83,14 +75,12 @@ static void disconnect_during_backoff_ends_the_request(void)
 
 static void total_timeout_ends_the_request_at_its_last_millisecond(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(3, 1);
     tick(&scenario, 9999);
     EXPECT(scenario, "");
     tick(&scenario, 1);
     EXPECT(scenario, "fail 0 timeout; cancel 0; answer upstream_timeout; end; ");
-    scenario = begin(3);
-    picked(&scenario, 1);
+    scenario = sent(3, 1);
     head(&scenario, 0, 200, true);
     body(&scenario, 0);
     tick(&scenario, 9998);
@@ -102,8 +92,7 @@ static void missing_worker_is_reported_at_first_and_the_failure_after_an_attempt
     struct scenario scenario = begin(3);
     not_picked(&scenario, GV_PROBLEM_NO_AVAILABLE);
     EXPECT(scenario, "answer no_available_workers; end; ");
-    scenario = begin(3);
-    picked(&scenario, 1);
+    scenario = sent(3, 1);
     fail(&scenario, 0, GV_CAUSE_CONNECT, true);
     not_picked(&scenario, GV_PROBLEM_NO_AVAILABLE);
     EXPECT(scenario, "fail 0 connect; pick; answer upstream_connect_failed; end; ");

@@ -5,12 +5,10 @@
 
 static void failure_of_the_only_worker_ends_the_request_at_once(void)
 {
-    struct scenario scenario = begin(5);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(5, 1);
     fail(&scenario, 0, GV_CAUSE_CONNECT, false);
     EXPECT(scenario, "fail 0 connect; answer upstream_connect_failed; end; ");
-    scenario = begin(5);
-    picked(&scenario, 1);
+    scenario = sent(5, 1);
     head(&scenario, 0, 500, false);
     body(&scenario, 0);
     end_without_another(&scenario, 0);
@@ -19,8 +17,7 @@ static void failure_of_the_only_worker_ends_the_request_at_once(void)
 
 static void connection_closed_before_the_first_byte_is_retried_at_another_worker(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(3, 1);
     head(&scenario, 0, 200, true);
     fail(&scenario, 0, GV_CAUSE_CLOSED, true);
     picked(&scenario, 1);
@@ -32,8 +29,7 @@ static void connection_closed_before_the_first_byte_is_retried_at_another_worker
 
 static void backoffs_grow_and_count_as_attempts_while_a_worker_may_recover(void)
 {
-    struct scenario scenario = begin(4);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(4, 1);
     fail_may_recover(&scenario, GV_CAUSE_CONNECT);
     tick_may_recover(&scenario, 49);
     tick_may_recover(&scenario, 1);
@@ -47,14 +43,12 @@ static void backoffs_grow_and_count_as_attempts_while_a_worker_may_recover(void)
 
 static void worker_that_recovers_during_backoff_gets_the_request_at_once(void)
 {
-    struct scenario scenario = begin(2);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(2, 1);
     fail_may_recover(&scenario, GV_CAUSE_CONNECT);
     recover(&scenario, 10);
     picked(&scenario, 1);
     EXPECT(scenario, "fail 0 connect; wait 50; pick; ");
-    scenario = begin(3);
-    picked(&scenario, 1);
+    scenario = sent(3, 1);
     fail_may_recover(&scenario, GV_CAUSE_CONNECT);
     step(
         &scenario, 10, /* but not when the retry budget is spent */
@@ -66,15 +60,13 @@ static void worker_that_recovers_during_backoff_gets_the_request_at_once(void)
 
 static void buffered_response_is_sent_when_no_worker_recovers(void)
 {
-    struct scenario scenario = begin(2);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(2, 1);
     step(&scenario, 1,
          (struct gv_retry_event){.kind = GV_RETRY_HEAD, .status = 500, .may_recover = true});
     step(&scenario, 1, (struct gv_retry_event){.kind = GV_RETRY_END, .may_recover = true});
     tick_may_recover(&scenario, 50);
     EXPECT(scenario, "fail 0 status; buffer 0; wait 50; send buffered; end; ");
-    scenario = begin(2);
-    picked(&scenario, 1);
+    scenario = sent(2, 1);
     step(&scenario, 1,
          (struct gv_retry_event){.kind = GV_RETRY_HEAD, .status = 500, .may_recover = true});
     step(&scenario, 1, (struct gv_retry_event){.kind = GV_RETRY_BUFFER_FULL, .may_recover = true});
@@ -91,8 +83,7 @@ static void request_that_crashed_three_workers_is_not_retried(void)
     }
     EXPECT(scenario, "fail 0 closed; pick; fail 0 closed; pick; fail 0 closed; "
                      "answer upstream_closed; end; ");
-    scenario = begin(5);
-    picked(&scenario, 1);
+    scenario = sent(5, 1);
     crash(&scenario);
     picked(&scenario, 1);
     crash(&scenario);
@@ -106,8 +97,7 @@ static void request_that_crashed_three_workers_is_not_retried(void)
 
 static void error_is_that_of_the_last_attempt(void)
 {
-    struct scenario scenario = begin(2);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(2, 1);
     fail(&scenario, 0, GV_CAUSE_CONNECT, true);
     picked(&scenario, 1);
     fail(&scenario, 0, GV_CAUSE_TIMEOUT, true);
@@ -118,8 +108,7 @@ static void retryable_status_is_retried_and_relayed_after_the_last_attempt(void)
 {
     static const uint16_t statuses[] = {408, 429, 500, 502, 503, 504};
     for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++) {
-        struct scenario scenario = begin(2);
-        picked(&scenario, 1);
+        struct scenario scenario = sent(2, 1);
         head(&scenario, 0, statuses[i], true);
         body(&scenario, 0);
         end(&scenario, 0);
@@ -134,14 +123,12 @@ static void retryable_status_is_retried_and_relayed_after_the_last_attempt(void)
 
 static void buffered_response_is_sent_when_the_next_attempt_fails(void)
 {
-    struct scenario scenario = begin(2);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(2, 1);
     head(&scenario, 0, 503, true);
     end(&scenario, 0);
     not_picked(&scenario, GV_PROBLEM_NO_AVAILABLE);
     EXPECT(scenario, "fail 0 status; buffer 0; pick; send buffered; end; ");
-    scenario = begin(2);
-    picked(&scenario, 1);
+    scenario = sent(2, 1);
     head(&scenario, 0, 429, true);
     end(&scenario, 0);
     picked(&scenario, 1);
@@ -152,8 +139,7 @@ static void buffered_response_is_sent_when_the_next_attempt_fails(void)
 
 static void retry_follows_when_the_response_cannot_be_buffered(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(3, 1);
     head(&scenario, 0, 500, true);
     step(&scenario, 0, (struct gv_retry_event){.kind = GV_RETRY_BUFFER_FULL, .has_another = true});
     picked(&scenario, 1);
@@ -164,8 +150,7 @@ static void retry_follows_when_the_response_cannot_be_buffered(void)
     not_picked(&scenario, GV_PROBLEM_NO_AVAILABLE);
     EXPECT(scenario, "fail 0 status; buffer 0; cancel 0; pick; "
                      "fail 0 status; buffer 0; cancel 0; pick; answer no_available_workers; end; ");
-    scenario = begin(3);
-    picked(&scenario, 1);
+    scenario = sent(3, 1);
     head(&scenario, 0, 500, true);
     fail(&scenario, 0, GV_CAUSE_CLOSED, true);
     picked(&scenario, 1);
@@ -174,8 +159,7 @@ static void retry_follows_when_the_response_cannot_be_buffered(void)
 
 static void throttling_worker_is_asked_again_within_the_longest_backoff(void)
 {
-    struct scenario scenario = begin(4);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(4, 1);
     throttled(&scenario, 70);
     tick(&scenario, 69);
     tick(&scenario, 1);
@@ -183,13 +167,11 @@ static void throttling_worker_is_asked_again_within_the_longest_backoff(void)
     throttled(&scenario, 101); /* over the longest backoff; the head arrives 1 ms before the end */
     EXPECT(scenario, "fail 0 status; buffer 0; wait 69; readmit; pick; "
                      "fail 0 status; relay 0; finish; end; ");
-    scenario = begin(4);
-    picked(&scenario, 1);
+    scenario = sent(4, 1);
     throttled(&scenario, 100);
     tick(&scenario, 99);
     EXPECT(scenario, "fail 0 status; buffer 0; wait 99; readmit; pick; ");
-    scenario = begin(4);
-    picked(&scenario, 1);
+    scenario = sent(4, 1);
     throttled(&scenario, 0); /* Retry-After: 0 means after the backoff */
     tick(&scenario, 50);
     EXPECT(scenario, "fail 0 status; buffer 0; wait 50; readmit; pick; ");
@@ -202,8 +184,7 @@ static void silent_engine_is_left_only_when_another_worker_is_eligible(void)
         .kind = GV_RETRY_SILENT, .has_another = true, .may_recover = true, .budget_spent = true};
     const struct gv_retry_event silent = {
         .kind = GV_RETRY_SILENT, .has_another = true, .may_recover = true};
-    struct scenario scenario = begin(3);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(3, 1);
     step(&scenario, 100, no_other);
     step(&scenario, 100, no_budget);
     EXPECT(scenario, "");
@@ -218,8 +199,7 @@ static void silent_engine_is_left_only_when_another_worker_is_eligible(void)
     end(&scenario, 0);
     EXPECT(scenario, "fail 0 silent; cancel 0; pick; fail 0 silent; cancel 0; pick; "
                      "relay 0; finish; end; ");
-    scenario = begin(3);
-    picked(&scenario, 2);
+    scenario = sent(3, 2);
     step(&scenario, 100, silent);
     EXPECT(scenario, "fail 0 silent; cancel 0; cancel 1; pick; ");
 }
@@ -238,8 +218,7 @@ static void only_429_and_503_with_retry_after_mean_throttled(void)
 
 static void retry_at_another_worker_does_not_wait_for_retry_after(void)
 {
-    struct scenario scenario = begin(4);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(4, 1);
     step(&scenario, 1,
          (struct gv_retry_event){.kind = GV_RETRY_HEAD,
                                  .status = 429,
@@ -252,8 +231,7 @@ static void retry_at_another_worker_does_not_wait_for_retry_after(void)
 
 static void long_retry_after_does_not_lengthen_the_backoff(void)
 {
-    struct scenario scenario = begin(4);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(4, 1);
     step(&scenario, 1,
          (struct gv_retry_event){.kind = GV_RETRY_HEAD,
                                  .status = 429,
@@ -284,16 +262,14 @@ static void only_a_throttling_worker_is_marked_as_throttled(void)
 
 static void no_retry_when_the_budget_is_spent(void)
 {
-    struct scenario scenario = begin(5);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(5, 1);
     step(&scenario, 1,
          (struct gv_retry_event){.kind = GV_RETRY_FAILED,
                                  .cause = GV_CAUSE_CONNECT,
                                  .has_another = true,
                                  .budget_spent = true});
     EXPECT(scenario, "fail 0 connect; answer upstream_connect_failed; end; ");
-    scenario = begin(5);
-    picked(&scenario, 1);
+    scenario = sent(5, 1);
     step(&scenario, 1,
          (struct gv_retry_event){
              .kind = GV_RETRY_HEAD, .status = 503, .has_another = true, .budget_spent = true});
@@ -304,13 +280,11 @@ static void no_retry_when_the_budget_is_spent(void)
 
 static void no_backoff_that_would_end_after_the_total_timeout(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 1);
+    struct scenario scenario = sent(3, 1);
     tick(&scenario, 9950);
     fail_may_recover(&scenario, GV_CAUSE_CONNECT);
     EXPECT(scenario, "fail 0 connect; answer upstream_connect_failed; end; ");
-    scenario = begin(3);
-    picked(&scenario, 1);
+    scenario = sent(3, 1);
     tick(&scenario, 9948);
     fail_may_recover(&scenario, GV_CAUSE_CONNECT);
     EXPECT(scenario, "fail 0 connect; wait 50; ");

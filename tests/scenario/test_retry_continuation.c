@@ -20,8 +20,7 @@ static void break_off(struct scenario *scenario, uint32_t leg)
 
 static struct scenario relaying(uint32_t attempts, uint32_t legs)
 {
-    struct scenario scenario = begin(attempts);
-    picked(&scenario, legs);
+    struct scenario scenario = sent(attempts, legs);
     head(&scenario, legs - 1, 200, true);
     body(&scenario, legs - 1);
     return scenario;

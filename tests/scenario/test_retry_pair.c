@@ -5,8 +5,7 @@
 
 static void decode_response_is_relayed_in_any_order_of_the_legs(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 2);
+    struct scenario scenario = sent(3, 2);
     head(&scenario, GV_LEG_DECODE, 200, true);
     head(&scenario, GV_LEG_PREFILL, 200, true);
     body(&scenario, GV_LEG_PREFILL);
@@ -18,8 +17,7 @@ static void decode_response_is_relayed_in_any_order_of_the_legs(void)
 
 static void prefill_is_cancelled_when_decode_has_answered(void)
 {
-    struct scenario scenario = begin(3);
-    picked(&scenario, 2);
+    struct scenario scenario = sent(3, 2);
     head(&scenario, GV_LEG_DECODE, 200, true);
     body(&scenario, GV_LEG_DECODE);
     end(&scenario, GV_LEG_DECODE);
@@ -28,8 +26,7 @@ static void prefill_is_cancelled_when_decode_has_answered(void)
 
 static void failed_prefill_cancels_decode_and_another_pair_is_tried(void)
 {
-    struct scenario scenario = begin(2);
-    picked(&scenario, 2);
+    struct scenario scenario = sent(2, 2);
     head(&scenario, GV_LEG_DECODE, 200, true);
     fail(&scenario, GV_LEG_PREFILL, GV_CAUSE_CLOSED, true);
     picked(&scenario, 2);
@@ -40,8 +37,7 @@ static void failed_prefill_cancels_decode_and_another_pair_is_tried(void)
 
 static void failed_decode_cancels_prefill_which_has_not_failed(void)
 {
-    struct scenario scenario = begin(2);
-    picked(&scenario, 2);
+    struct scenario scenario = sent(2, 2);
     fail(&scenario, GV_LEG_DECODE, GV_CAUSE_CONNECT, true);
     picked(&scenario, 2);
     head(&scenario, GV_LEG_DECODE, 503, true);
@@ -53,8 +49,7 @@ static void failed_decode_cancels_prefill_which_has_not_failed(void)
 
 static void client_error_of_prefill_is_relayed(void)
 {
-    struct scenario scenario = begin(2);
-    picked(&scenario, 2);
+    struct scenario scenario = sent(2, 2);
     head(&scenario, GV_LEG_PREFILL, 422, true);
     body(&scenario, GV_LEG_PREFILL);
     end(&scenario, GV_LEG_PREFILL);
@@ -63,13 +58,11 @@ static void client_error_of_prefill_is_relayed(void)
 
 static void prefill_response_is_buffered_only_when_it_is_a_4xx(void)
 {
-    struct scenario scenario = begin(2);
-    picked(&scenario, 2);
+    struct scenario scenario = sent(2, 2);
     head(&scenario, GV_LEG_PREFILL, 500, true);
     not_picked(&scenario, GV_PROBLEM_NO_PAIR);
     EXPECT(scenario, "fail 0 status; cancel 0; cancel 1; pick; answer prefill_failed; end; ");
-    scenario = begin(2);
-    picked(&scenario, 2);
+    scenario = sent(2, 2);
     head(&scenario, GV_LEG_PREFILL, 429, true);
     end(&scenario, GV_LEG_PREFILL);
     not_picked(&scenario, GV_PROBLEM_NO_PAIR);
@@ -78,15 +71,13 @@ static void prefill_response_is_buffered_only_when_it_is_a_4xx(void)
 
 static void prefill_failure_after_the_first_decode_byte_does_not_cut_the_response(void)
 {
-    struct scenario scenario = begin(2);
-    picked(&scenario, 2);
+    struct scenario scenario = sent(2, 2);
     head(&scenario, GV_LEG_DECODE, 200, true);
     body(&scenario, GV_LEG_DECODE);
     fail(&scenario, GV_LEG_PREFILL, GV_CAUSE_CLOSED, true);
     end(&scenario, GV_LEG_DECODE);
     EXPECT(scenario, "relay 1; fail 0 closed; finish; end; ");
-    scenario = begin(2);
-    picked(&scenario, 2);
+    scenario = sent(2, 2);
     head(&scenario, GV_LEG_DECODE, 200, true);
     body(&scenario, GV_LEG_DECODE);
     head(&scenario, GV_LEG_PREFILL, 500, true);

@@ -11,6 +11,7 @@
 #include "support/process.h"
 #include "support/suite.h"
 #include "support/talk.h"
+#include "support/usual_limits.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -27,6 +28,7 @@ struct fixture {
     struct gv_fingerprint_secret secret;
     uint16_t port;
     bool ready;
+    char words[16000]; /* the body of the last answer to ask() */
 };
 
 static inline void publish(void *owner, const struct gv_operation *operation)
@@ -59,21 +61,10 @@ static inline void set_up(struct fixture *fixture, char *const *flags)
     CU_ASSERT_EQUAL_FATAL(gv_load_new(&shared->load), GV_OK);
     CU_ASSERT_EQUAL_FATAL(
         gv_breakers_new(gv_config_breaker_limits(&fixture->config), &shared->breakers), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_tries_new((struct gv_tries_limits){.max_bytes = 1 << 24,
-                                                                .touch_interval_s = 5,
-                                                                .max_keys = 16,
-                                                                .worker_blocks = 1000,
-                                                                .min_age_s = 10,
-                                                                .max_ahead_s = 60},
-                                       &shared->tries),
-                          GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_tries_new(gv_usual_tries(1 << 24, 16, 1000), &shared->tries), GV_OK);
     for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
-        CU_ASSERT_EQUAL_FATAL(gv_policy_new("cache_aware",
-                                            (struct gv_policy_options){.cache_threshold = 0.3,
-                                                                       .balance_abs_threshold = 64,
-                                                                       .balance_rel_threshold = 1.5,
-                                                                       .load_bound = 1.25},
-                                            shared->tries, shared->load, &shared->policies[pool]),
+        CU_ASSERT_EQUAL_FATAL(gv_policy_new("cache_aware", gv_usual_policy(0), shared->tries,
+                                            shared->load, &shared->policies[pool]),
                               GV_OK);
     }
     const uint8_t zeros[32] = {0};
@@ -125,17 +116,21 @@ static inline void tear_down(struct fixture *fixture)
 }
 
 static inline int ask(struct fixture *fixture, const char *method, const char *path,
-                      const char *headers, const char *body, char *words, size_t size)
+                      const char *headers, const char *body)
 {
     struct gv_reply reply;
     gv_talk_ask(fixture->port, method, path, headers, body, &reply);
     int status = reply.status;
     CU_ASSERT_TRUE(reply.whole);
-    if (words != NULL) {
-        snprintf(words, size, "%s", reply.body);
-    }
+    snprintf(fixture->words, sizeof fixture->words, "%s", reply.body);
     gv_reply_deinit(&reply);
     return status;
+}
+
+/* Does the last answer contain `text`? */
+static inline bool says(const struct fixture *fixture, const char *text)
+{
+    return strstr(fixture->words, text) != NULL;
 }
 
 struct waiting {
@@ -147,9 +142,8 @@ struct waiting {
 static inline bool list_says(void *owner)
 {
     const struct waiting *waiting = owner;
-    char words[4000];
-    ask(waiting->fixture, "GET", "/workers", NULL, NULL, words, sizeof words);
-    return (strstr(words, waiting->words) != NULL) == waiting->wanted;
+    ask(waiting->fixture, "GET", "/workers", NULL, NULL);
+    return says(waiting->fixture, waiting->words) == waiting->wanted;
 }
 
 #endif

@@ -11,19 +11,18 @@ static void mesh_keys_are_changed_only_with_an_api_key(void)
     static const char bearer[] = "Authorization: Bearer sesame\r\n";
     struct fixture fixture;
     set_up(&fixture, NULL); /* everything else is open on this node */
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/grapevine/v1/keys", NULL, NULL, NULL, 0), 200);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/use", NULL, id, NULL, 0), 403);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/retire", NULL, id, NULL, 0), 403);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/install", NULL, id, NULL, 0), 403);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/grapevine/v1/keys", NULL, NULL), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/use", NULL, id), 403);
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/retire", NULL, id), 403);
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/install", NULL, id), 403);
     tear_down(&fixture);
     char *flags[] = {"--api-key", "sesame", NULL};
     set_up(&fixture, flags);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/grapevine/v1/keys", NULL, NULL, NULL, 0), 401);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/use", NULL, id, NULL, 0), 401);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/use", bearer, id, NULL, 0), 409);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/use", bearer, "[]", NULL, 0), 400);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/use", bearer, "{\"id\":1}", NULL, 0),
-                    400);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/grapevine/v1/keys", NULL, NULL), 401);
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/use", NULL, id), 401);
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/use", bearer, id), 409);
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/use", bearer, "[]"), 400);
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/keys/use", bearer, "{\"id\":1}"), 400);
     tear_down(&fixture);
 }
 
@@ -101,7 +100,7 @@ static void users_may_read_admins_may_change_and_wrong_keys_are_refused(void)
     for (size_t i = 0; i < sizeof doors / sizeof doors[0]; i++) {
         for (size_t k = 0; k < sizeof callers / sizeof callers[0]; k++) {
             int status = ask(&fixture, doors[i].method, doors[i].path, callers[k].header,
-                             strcmp(doors[i].method, "POST") == 0 ? "{" : NULL, NULL, 0);
+                             strcmp(doors[i].method, "POST") == 0 ? "{" : NULL);
             int refused = doors[i].need == CHANGE         ? callers[k].change
                           : doors[i].need == READ         ? callers[k].read
                           : doors[i].need == NO_WRONG_KEY ? callers[k].models
@@ -128,17 +127,15 @@ static void metrics_need_a_key_only_with_the_option(void)
                       "--prometheus-require-key",
                       NULL};
     set_up(&fixture, open);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", NULL, NULL, NULL, 0), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", NULL, NULL), 200);
     tear_down(&fixture);
     set_up(&fixture, closed);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", NULL, NULL, NULL, 0), 401);
-    CU_ASSERT_EQUAL(
-        ask(&fixture, "GET", "/metrics", "Authorization: Bearer wrong\r\n", NULL, NULL, 0), 401);
-    CU_ASSERT_EQUAL(
-        ask(&fixture, "GET", "/metrics", "Authorization: Bearer sesame\r\n", NULL, NULL, 0), 200);
-    CU_ASSERT_EQUAL(
-        ask(&fixture, "GET", "/metrics", "Authorization: Bearer bobs\r\n", NULL, NULL, 0), 200);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/readiness", NULL, NULL, NULL, 0), 503); /* not a 401 */
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", NULL, NULL), 401);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", "Authorization: Bearer wrong\r\n", NULL), 401);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", "Authorization: Bearer sesame\r\n", NULL),
+                    200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", "Authorization: Bearer bobs\r\n", NULL), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/readiness", NULL, NULL), 503); /* not a 401 */
     tear_down(&fixture);
 }
 
@@ -200,18 +197,16 @@ static void a_page_of_another_site_cannot_change_a_node_without_keys(void)
     char path[80];
     snprintf(path, sizeof path, "/workers/%s", known.id);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, cases[i].headers, worker, NULL, 0),
-                        cases[i].status);
+        CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, cases[i].headers, worker), cases[i].status);
     }
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, cases[0].headers, NULL, NULL, 0), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, cases[0].headers, NULL), 200);
     snprintf(own, sizeof own, "Origin: http://127.0.0.1:%u\r\n", (unsigned)fixture.port);
-    CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, own, worker, NULL, 0), 202);
+    CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, own, worker), 202);
     tear_down(&fixture);
     char *keyed[] = {"--api-key", "sesame", NULL}; /* which a foreign page does not know */
     set_up(&fixture, keyed);
     CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers",
-                        "Origin: https://ui.example\r\nAuthorization: Bearer sesame\r\n", worker,
-                        NULL, 0),
+                        "Origin: https://ui.example\r\nAuthorization: Bearer sesame\r\n", worker),
                     202);
     tear_down(&fixture);
 }
@@ -221,23 +216,21 @@ static void paths_that_are_not_public_need_an_api_key(void)
     struct fixture fixture;
     char *flags[] = {"--api-key", "sesame", NULL};
     set_up(&fixture, flags);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", NULL, NULL, NULL, 0), 401);
-    CU_ASSERT_EQUAL(
-        ask(&fixture, "GET", "/workers", "Authorization: Bearer sesam\r\n", NULL, NULL, 0), 401);
-    CU_ASSERT_EQUAL(
-        ask(&fixture, "GET", "/workers", "Authorization: bearer sesame\r\n", NULL, NULL, 0), 200);
-    CU_ASSERT_EQUAL(
-        ask(&fixture, "GET", "/workers", "Authorization: Bearer sesame\r\n", NULL, NULL, 0), 200);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/grapevine/v1/status", NULL, NULL, NULL, 0), 401);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", NULL, NULL, NULL, 0), 200);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/health", NULL, NULL, NULL, 0), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", NULL, NULL), 401);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", "Authorization: Bearer sesam\r\n", NULL), 401);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", "Authorization: bearer sesame\r\n", NULL),
+                    200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", "Authorization: Bearer sesame\r\n", NULL),
+                    200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/grapevine/v1/status", NULL, NULL), 401);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/metrics", NULL, NULL), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/health", NULL, NULL), 200);
     tear_down(&fixture);
 }
 
 static void with_control_plane_keys_those_of_clients_open_nothing(void)
 {
     struct fixture fixture;
-    char words[1000];
     char *flags[] = {"--api-key",
                      "sesame",
                      "--control-plane-api-keys",
@@ -253,22 +246,19 @@ static void with_control_plane_keys_those_of_clients_open_nothing(void)
     CU_ASSERT_TRUE(gv_reply_header(&reply, "WWW-Authenticate", value, sizeof value));
     CU_ASSERT_STRING_EQUAL(value, "Bearer realm=\"control-plane\"");
     gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", "Authorization: Bearer sesame\r\n", NULL,
-                        words, sizeof words),
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", "Authorization: Bearer sesame\r\n", NULL),
                     401); /* the clients' */
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "Invalid authentication token"));
-    CU_ASSERT_EQUAL(
-        ask(&fixture, "GET", "/workers", "Authorization: Bearer a:b\r\n", NULL, NULL, 0), 200);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", "Authorization: Bearer a\r\n", NULL, NULL, 0),
-                    401);
+    CU_ASSERT_TRUE(says(&fixture, "Invalid authentication token"));
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", "Authorization: Bearer a:b\r\n", NULL), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers", "Authorization: Bearer a\r\n", NULL), 401);
     CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", "Authorization: Bearer bobs\r\n",
-                        "{\"url\":\"http://127.0.0.1:9\"}", words, sizeof words),
+                        "{\"url\":\"http://127.0.0.1:9\"}"),
                     403);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "Admin role required for control plane access"));
+    CU_ASSERT_TRUE(says(&fixture, "Admin role required for control plane access"));
     CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", "Authorization: Bearer a:b\r\n",
-                        "{\"url\":\"http://127.0.0.1:9\"}", NULL, 0),
+                        "{\"url\":\"http://127.0.0.1:9\"}"),
                     202);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/health", NULL, NULL, NULL, 0), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/health", NULL, NULL), 200);
     tear_down(&fixture);
 }
 

@@ -95,11 +95,9 @@ static void add_worker(struct fixture *fixture, char path[80])
 static void refuses(struct fixture *fixture, const char *method, const char *path, const char *body,
                     const char *wanted)
 {
-    char words[1000];
-    CU_ASSERT_EQUAL(
-        ask(fixture, method, path, "Authorization: Bearer k\r\n", body, words, sizeof words), 400);
-    if (strstr(words, wanted) == NULL) {
-        printf("%s: %s\n", body, words);
+    CU_ASSERT_EQUAL(ask(fixture, method, path, "Authorization: Bearer k\r\n", body), 400);
+    if (strstr(fixture->words, wanted) == NULL) {
+        printf("%s: %s\n", body, fixture->words);
         CU_FAIL("the answer names the cause");
     }
 }
@@ -117,7 +115,7 @@ static void a_patched_key_is_checked_as_the_flags_are(void)
     (void)snprintf(body, sizeof body, "{\"api_key\":\"%0256d\"}", 0);
     refuses(&fixture, "PATCH", path, body, "at most 255 bytes");
     (void)snprintf(body, sizeof body, "{\"api_key\":\"%0255d\"}", 0);
-    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, body, NULL, 0), 202);
+    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, body), 202);
     tear_down(&fixture);
 }
 

@@ -9,13 +9,12 @@
 static void unknown_paths_are_404_and_wrong_methods_405(void)
 {
     struct fixture fixture;
-    char words[1000];
     set_up(&fixture, NULL);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/nothing", NULL, NULL, words, sizeof words), 404);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"unknown_url\""));
-    CU_ASSERT_EQUAL(ask(&fixture, "DELETE", "/workers", NULL, NULL, words, sizeof words), 405);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/metrics", NULL, "{}", words, sizeof words), 405);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers/a/b", NULL, NULL, words, sizeof words), 404);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/nothing", NULL, NULL), 404);
+    CU_ASSERT_TRUE(says(&fixture, "\"unknown_url\""));
+    CU_ASSERT_EQUAL(ask(&fixture, "DELETE", "/workers", NULL, NULL), 405);
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/metrics", NULL, "{}"), 405);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers/a/b", NULL, NULL), 404);
     tear_down(&fixture);
 }
 
@@ -68,66 +67,57 @@ static void only_a_body_that_is_read_is_stored(void)
 static void probes_are_open_and_readiness_needs_a_ready_worker(void)
 {
     struct fixture fixture;
-    char words[1000];
     set_up(&fixture, NULL);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/health", NULL, NULL, words, sizeof words), 200);
-    CU_ASSERT_STRING_EQUAL(words, "OK");
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/readiness", NULL, NULL, words, sizeof words), 503);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "insufficient healthy workers"));
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/health", NULL, NULL), 200);
+    CU_ASSERT_STRING_EQUAL(fixture.words, "OK");
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/readiness", NULL, NULL), 503);
+    CU_ASSERT_TRUE(says(&fixture, "insufficient healthy workers"));
     struct gv_worker worker = {
         .url = "http://127.0.0.1:9", .model_count = 1, .models = (const char *const[]){"m"}};
     CU_ASSERT_EQUAL(gv_registry_put(fixture.shared.registry, &worker), GV_OK);
     CU_ASSERT_EQUAL(gv_registry_set_state(fixture.shared.registry, gv_slice_text(worker.url),
                                           GV_WORKER_READY, "", 1),
                     GV_OK);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/readiness", NULL, NULL, words, sizeof words), 200);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/v1/models", NULL, NULL, words, sizeof words), 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"id\":\"m\""));
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/v1/models/m", NULL, NULL, words, sizeof words), 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"id\":\"m\""));
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/v1/models/m/m", NULL, NULL, words, sizeof words), 404);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/readiness", NULL, NULL), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/v1/models", NULL, NULL), 200);
+    CU_ASSERT_TRUE(says(&fixture, "\"id\":\"m\""));
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/v1/models/m", NULL, NULL), 200);
+    CU_ASSERT_TRUE(says(&fixture, "\"id\":\"m\""));
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/v1/models/m/m", NULL, NULL), 404);
     fixture.ready = false;
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/readiness", NULL, NULL, words, sizeof words), 503);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "syncing"));
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/readiness", NULL, NULL), 503);
+    CU_ASSERT_TRUE(says(&fixture, "syncing"));
     tear_down(&fixture);
 }
 
 static void a_worker_is_added_shown_changed_and_removed(void)
 {
     struct fixture fixture;
-    char words[4000];
     char id[40] = "";
     char path[80];
     set_up(&fixture, NULL);
     CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL,
-                        "{\"url\":\"http://127.0.0.1:9101\",\"models\":[\"m\"],\"priority\":7}",
-                        words, sizeof words),
+                        "{\"url\":\"http://127.0.0.1:9101\",\"models\":[\"m\"],\"priority\":7}"),
                     202);
-    const char *at = strstr(words, "\"worker_id\":\"");
+    const char *at = strstr(fixture.words, "\"worker_id\":\"");
     CU_ASSERT_PTR_NOT_NULL_FATAL(at);
     snprintf(id, sizeof id, "%.36s", at + sizeof "\"worker_id\":\"" - 1);
     snprintf(path, sizeof path, "/workers/%s", id);
     struct waiting waiting = {.fixture = &fixture, .words = id, .wanted = true};
     CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL, words, sizeof words), 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"priority\":7"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"status\":\"pending\""));
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, "{\"url\":\"http://127.0.0.1:9101\"}",
-                        words, sizeof words),
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL), 200);
+    CU_ASSERT_TRUE(says(&fixture, "\"priority\":7"));
+    CU_ASSERT_TRUE(says(&fixture, "\"status\":\"pending\""));
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, "{\"url\":\"http://127.0.0.1:9101\"}"),
                     409);
-    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"priority\":1000}", words, sizeof words),
-                    202);
+    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"priority\":1000}"), 202);
     waiting.words = "\"priority\":1000";
     CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
-    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"priority\":1001}", words, sizeof words),
-                    400);
-    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"url\":\"x\"}", words, sizeof words),
-                    400);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "'url' cannot be patched"));
-    CU_ASSERT_EQUAL(
-        ask(&fixture, "PUT", path, NULL, "{\"url\":\"http://127.0.0.1:1\"}", words, sizeof words),
-        400);
-    CU_ASSERT_EQUAL(ask(&fixture, "DELETE", path, NULL, NULL, words, sizeof words), 202);
+    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"priority\":1001}"), 400);
+    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"url\":\"x\"}"), 400);
+    CU_ASSERT_TRUE(says(&fixture, "'url' cannot be patched"));
+    CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, NULL, "{\"url\":\"http://127.0.0.1:1\"}"), 400);
+    CU_ASSERT_EQUAL(ask(&fixture, "DELETE", path, NULL, NULL), 202);
     tear_down(&fixture);
 }
 
@@ -135,33 +125,31 @@ static void a_worker_is_added_shown_changed_and_removed(void)
 static void an_accepted_worker_is_listed_at_once_with_its_job_status(void)
 {
     struct fixture fixture;
-    char words[4000];
     char path[80];
     set_up(&fixture, NULL);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, "{\"url\":\"http://127.0.0.1:9102\"}",
-                        words, sizeof words),
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, "{\"url\":\"http://127.0.0.1:9102\"}"),
                     202);
-    const char *at = strstr(words, "\"worker_id\":\"");
+    const char *at = strstr(fixture.words, "\"worker_id\":\"");
     CU_ASSERT_PTR_NOT_NULL_FATAL(at);
     snprintf(path, sizeof path, "/workers/%.36s", at + sizeof "\"worker_id\":\"" - 1);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL, words, sizeof words), 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"status\":\"pending\""));
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"job_type\":\"AddWorker\""));
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"is_healthy\":false"));
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL), 200);
+    CU_ASSERT_TRUE(says(&fixture, "\"status\":\"pending\""));
+    CU_ASSERT_TRUE(says(&fixture, "\"job_type\":\"AddWorker\""));
+    CU_ASSERT_TRUE(says(&fixture, "\"is_healthy\":false"));
     struct waiting waiting = {
         .fixture = &fixture, .words = "\"status\":\"processing\"", .wanted = true};
     CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
     struct gv_slice url = gv_slice_text("http://127.0.0.1:9102");
     CU_ASSERT_EQUAL(gv_registry_set_state(fixture.shared.registry, url, GV_WORKER_REFUSED, "no", 1),
                     GV_OK);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL, words, sizeof words), 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"status\":\"failed\""));
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"message\":\"no\""));
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL), 200);
+    CU_ASSERT_TRUE(says(&fixture, "\"status\":\"failed\""));
+    CU_ASSERT_TRUE(says(&fixture, "\"message\":\"no\""));
     CU_ASSERT_EQUAL(gv_registry_set_state(fixture.shared.registry, url, GV_WORKER_READY, "", 1),
                     GV_OK);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL, words, sizeof words), 200);
-    CU_ASSERT_PTR_NULL(strstr(words, "job_status")); /* done */
-    CU_ASSERT_EQUAL(ask(&fixture, "DELETE", path, NULL, NULL, words, sizeof words), 202);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL), 200);
+    CU_ASSERT_FALSE(says(&fixture, "job_status")); /* done */
+    CU_ASSERT_EQUAL(ask(&fixture, "DELETE", path, NULL, NULL), 202);
     tear_down(&fixture);
 }
 
@@ -188,26 +176,25 @@ static void a_patch_changes_only_the_fields_it_has(void)
                                         "\"bootstrap_port\":8998",
                                         "\"priority\":50"};
     struct fixture fixture;
-    char words[4000];
     char path[80];
     set_up(&fixture, NULL);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, spec, words, sizeof words), 202);
-    const char *at = strstr(words, "\"worker_id\":\"");
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, spec), 202);
+    const char *at = strstr(fixture.words, "\"worker_id\":\"");
     CU_ASSERT_PTR_NOT_NULL_FATAL(at);
     snprintf(path, sizeof path, "/workers/%.36s", at + sizeof "\"worker_id\":\"" - 1);
     struct waiting waiting = {.fixture = &fixture, .words = "\"rack\":\"7\"", .wanted = true};
     CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
     for (size_t i = 0; i < sizeof wrongs / sizeof wrongs[0]; i++) {
-        CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, wrongs[i], NULL, 0), 400);
+        CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, wrongs[i]), 400);
     }
-    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, patch, words, sizeof words), 202);
+    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, patch), 202);
     waiting.words = "\"cost\":2.5";
     CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL, words, sizeof words), 200);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL), 200);
     for (size_t i = 0; i < sizeof after / sizeof after[0]; i++) {
-        CU_ASSERT_PTR_NOT_NULL(strstr(words, after[i]));
+        CU_ASSERT_TRUE(says(&fixture, after[i]));
     }
-    CU_ASSERT_PTR_NULL(strstr(words, "secret"));
+    CU_ASSERT_FALSE(says(&fixture, "secret"));
     tear_down(&fixture);
 }
 
@@ -215,15 +202,13 @@ static void a_patch_changes_only_the_fields_it_has(void)
 static void labels_and_health_settings_have_limits(void)
 {
     struct fixture fixture;
-    char words[4000];
     char path[80];
     char labels[600];
     char patch[700];
     set_up(&fixture, NULL);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, "{\"url\":\"http://127.0.0.1:9105\"}",
-                        words, sizeof words),
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, "{\"url\":\"http://127.0.0.1:9105\"}"),
                     202);
-    const char *at = strstr(words, "\"worker_id\":\"");
+    const char *at = strstr(fixture.words, "\"worker_id\":\"");
     CU_ASSERT_PTR_NOT_NULL_FATAL(at);
     snprintf(path, sizeof path, "/workers/%.36s", at + sizeof "\"worker_id\":\"" - 1);
     struct waiting waiting = {.fixture = &fixture, .words = ":9105", .wanted = true};
@@ -234,7 +219,7 @@ static void labels_and_health_settings_have_limits(void)
         CU_ASSERT_EQUAL(strlen(labels), (size_t)len);
         snprintf(patch, sizeof patch, "{\"labels\":%s,\"health\":{\"check_interval_secs\":86400}}",
                  labels);
-        CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, patch, NULL, 0), len <= 511 ? 202 : 400);
+        CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, patch), len <= 511 ? 202 : 400);
     }
     waiting.words = labels;
     CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
@@ -247,14 +232,13 @@ static void labels_and_health_settings_have_limits(void)
 static void an_engine_id_selects_all_ranks_of_the_engine(void)
 {
     struct fixture fixture;
-    char words[4000];
     char path[80];
     struct gv_worker engine = {.url = "http://127.0.0.1:9104"};
     set_up(&fixture, NULL);
     for (int i = 0; i < 2; i++) {
         char spec[GV_WORKER_URL_MAX + 32];
         snprintf(spec, sizeof spec, "{\"url\":\"%s@%d\"}", engine.url, i);
-        CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, spec, NULL, 0), 202);
+        CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, spec), 202);
         struct waiting waiting = {.fixture = &fixture,
                                   .words = i == 0 ? "\"dp_rank\":0" : "\"dp_rank\":1",
                                   .wanted = true};
@@ -262,19 +246,17 @@ static void an_engine_id_selects_all_ranks_of_the_engine(void)
     }
     gv_worker_identify(&engine);
     snprintf(path, sizeof path, "/workers/%s", engine.id);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL, words, sizeof words), 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"url\":\"http://127.0.0.1:9104\""));
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"dp_size\":2"));
-    CU_ASSERT_EQUAL(
-        ask(&fixture, "POST", "/workers", NULL, "{\"url\":\"http://127.0.0.1:9104\"}", NULL, 0),
-        409);
-    CU_ASSERT_EQUAL(
-        ask(&fixture, "PUT", path, NULL, "{\"url\":\"http://127.0.0.1:9104\"}", NULL, 0), 400);
-    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"priority\":3}", NULL, 0), 202);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL), 200);
+    CU_ASSERT_TRUE(says(&fixture, "\"url\":\"http://127.0.0.1:9104\""));
+    CU_ASSERT_TRUE(says(&fixture, "\"dp_size\":2"));
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, "{\"url\":\"http://127.0.0.1:9104\"}"),
+                    409);
+    CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, NULL, "{\"url\":\"http://127.0.0.1:9104\"}"), 400);
+    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"priority\":3}"), 202);
     struct waiting old = {.fixture = &fixture, .words = "\"priority\":50", .wanted = false};
     CU_ASSERT_TRUE(gv_test_await(list_says, &old, 0)); /* of both */
-    CU_ASSERT_EQUAL(ask(&fixture, "DELETE", path, NULL, NULL, words, sizeof words), 202);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"url\":\"http://127.0.0.1:9104\""));
+    CU_ASSERT_EQUAL(ask(&fixture, "DELETE", path, NULL, NULL), 202);
+    CU_ASSERT_TRUE(says(&fixture, "\"url\":\"http://127.0.0.1:9104\""));
     struct waiting gone = {.fixture = &fixture, .words = "9104@", .wanted = false};
     CU_ASSERT_TRUE(gv_test_await(list_says, &gone, 0));
     tear_down(&fixture);
@@ -309,20 +291,17 @@ static void a_malformed_worker_is_refused_with_the_name_of_the_field(void)
         {"{\"url\":\"http://h\",\"api_key\":\"\u00e4\"}", "'api_key' has a byte"},
     };
     struct fixture fixture;
-    char words[1000];
     set_up(&fixture, NULL);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, cases[i].body, words, sizeof words),
-                        400);
-        if (strstr(words, cases[i].words) == NULL) {
-            printf("%s: %s\n", cases[i].body, words);
+        CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, cases[i].body), 400);
+        if (strstr(fixture.words, cases[i].words) == NULL) {
+            printf("%s: %s\n", cases[i].body, fixture.words);
             CU_FAIL("the answer names the field");
         }
     }
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers/x", NULL, NULL, words, sizeof words), 400);
-    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers/00000000-0000-8000-8000-000000000000", NULL,
-                        NULL, words, sizeof words),
-                    404);
+    CU_ASSERT_EQUAL(ask(&fixture, "GET", "/workers/x", NULL, NULL), 400);
+    CU_ASSERT_EQUAL(
+        ask(&fixture, "GET", "/workers/00000000-0000-8000-8000-000000000000", NULL, NULL), 404);
     tear_down(&fixture);
 }
 
@@ -336,16 +315,15 @@ static void a_field_that_is_null_counts_as_absent(void)
     static const char patch[] =
         "{\"url\":null,\"model_id\":null,\"worker_type\":null,\"priority\":8,\"cost\":null}";
     struct fixture fixture;
-    char words[4000];
     char path[80];
     set_up(&fixture, NULL);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, spec, words, sizeof words), 202);
-    const char *at = strstr(words, "\"worker_id\":\"");
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, spec), 202);
+    const char *at = strstr(fixture.words, "\"worker_id\":\"");
     CU_ASSERT_PTR_NOT_NULL_FATAL(at);
     snprintf(path, sizeof path, "/workers/%.36s", at + sizeof "\"worker_id\":\"" - 1);
     struct waiting waiting = {.fixture = &fixture, .words = "\"priority\":50", .wanted = true};
     CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
-    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, patch, NULL, 0), 202);
+    CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, patch), 202);
     waiting.words = "\"priority\":8";
     CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
     tear_down(&fixture);
@@ -356,16 +334,14 @@ static void a_client_reads_the_settings_that_it_has_written(void)
 {
     static const char path[] = "/grapevine/v1/settings/cache-threshold";
     struct fixture fixture;
-    char words[16000];
     set_up(&fixture, NULL);
     for (int i = 0; i < 50; i++) {
-        CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, NULL, "{\"value\":\"0.9\"}", NULL, 0), 200);
-        CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, NULL, "{\"value\":\"0.7\"}", NULL, 0), 200);
-        CU_ASSERT_EQUAL(
-            ask(&fixture, "GET", "/grapevine/v1/settings", NULL, NULL, words, sizeof words), 200);
-        CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"name\":\"cache-threshold\",\"value\":\"0.7\""));
-        CU_ASSERT_EQUAL(ask(&fixture, "DELETE", path, NULL, NULL, NULL, 0), 200);
-        CU_ASSERT_EQUAL(ask(&fixture, "DELETE", path, NULL, NULL, NULL, 0), 400); /* is not set */
+        CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, NULL, "{\"value\":\"0.9\"}"), 200);
+        CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, NULL, "{\"value\":\"0.7\"}"), 200);
+        CU_ASSERT_EQUAL(ask(&fixture, "GET", "/grapevine/v1/settings", NULL, NULL), 200);
+        CU_ASSERT_TRUE(says(&fixture, "\"name\":\"cache-threshold\",\"value\":\"0.7\""));
+        CU_ASSERT_EQUAL(ask(&fixture, "DELETE", path, NULL, NULL), 200);
+        CU_ASSERT_EQUAL(ask(&fixture, "DELETE", path, NULL, NULL), 400); /* is not set */
     }
     tear_down(&fixture);
 }
@@ -375,7 +351,6 @@ static void an_engine_that_fails_is_named_by_its_id(void)
 {
     static const char *const paths[] = {"/get_model_info", "/get_server_info", "/health_generate"};
     struct fixture fixture;
-    char words[1000];
     set_up(&fixture, NULL);
     struct gv_worker worker = {.url = "http://127.0.0.1:9"};
     CU_ASSERT_EQUAL_FATAL(gv_registry_put(fixture.shared.registry, &worker), GV_OK);
@@ -384,9 +359,9 @@ static void an_engine_that_fails_is_named_by_its_id(void)
                     GV_OK);
     gv_worker_identify(&worker);
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        CU_ASSERT_EQUAL(ask(&fixture, "GET", paths[i], NULL, NULL, words, sizeof words), 502);
-        CU_ASSERT_PTR_NOT_NULL(strstr(words, worker.id));
-        CU_ASSERT_PTR_NULL(strstr(words, "127.0.0.1"));
+        CU_ASSERT_EQUAL(ask(&fixture, "GET", paths[i], NULL, NULL), 502);
+        CU_ASSERT_TRUE(says(&fixture, worker.id));
+        CU_ASSERT_FALSE(says(&fixture, "127.0.0.1"));
     }
     tear_down(&fixture);
 }
@@ -394,14 +369,12 @@ static void an_engine_that_fails_is_named_by_its_id(void)
 static void explain_returns_the_chosen_worker_and_the_candidates(void)
 {
     struct fixture fixture;
-    char words[4000];
     static const char body[] = "{\"model\":\"m\",\"messages\":[{\"role\":\"user\","
                                "\"content\":\"hello\"}]}";
     set_up(&fixture, NULL);
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/explain", NULL, body, words, sizeof words),
-                    200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"worker\":\"\""));
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"problem\":\"no_available_workers\""));
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/explain", NULL, body), 200);
+    CU_ASSERT_TRUE(says(&fixture, "\"worker\":\"\""));
+    CU_ASSERT_TRUE(says(&fixture, "\"problem\":\"no_available_workers\""));
     for (int i = 0; i < 2; i++) {
         struct gv_worker worker = {.model_count = 1, .models = (const char *const[]){"m"}};
         snprintf(worker.url, sizeof worker.url, "http://127.0.0.1:%d", 9 + i);
@@ -410,13 +383,11 @@ static void explain_returns_the_chosen_worker_and_the_candidates(void)
                                               GV_WORKER_READY, "", 1),
                         GV_OK);
     }
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/explain", NULL, body, words, sizeof words),
-                    200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"key\":\"regular::m\""));
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"rule\":\"miss\""));
-    CU_ASSERT_PTR_NOT_NULL(strstr(words, "\"eligible\":2"));
-    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/explain?endpoint=%2Fnope", NULL, body,
-                        words, sizeof words),
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/explain", NULL, body), 200);
+    CU_ASSERT_TRUE(says(&fixture, "\"key\":\"regular::m\""));
+    CU_ASSERT_TRUE(says(&fixture, "\"rule\":\"miss\""));
+    CU_ASSERT_TRUE(says(&fixture, "\"eligible\":2"));
+    CU_ASSERT_EQUAL(ask(&fixture, "POST", "/grapevine/v1/explain?endpoint=%2Fnope", NULL, body),
                     400);
     tear_down(&fixture);
 }
