@@ -290,6 +290,30 @@ const json_t *answers_own(const struct answers *answers)
     return own;
 }
 
+json_t *answers_json(const struct answers *answers)
+{
+    json_t *list = json_array();
+    for (size_t i = 0; i < answers->count; i++) {
+        if (answers->items[i].json != NULL) {
+            json_array_append(list, answers->items[i].json);
+        }
+    }
+    return list;
+}
+
+const json_t *answer_member(const struct answer *answer, const char *name)
+{
+    size_t at;
+    json_t *node;
+    json_array_foreach(json_object_get(answer->json, "nodes"), at, node)
+    {
+        if (strcmp(text_of(node, "name"), name) == 0) {
+            return node;
+        }
+    }
+    return NULL;
+}
+
 enum outcome answers_outcome(const struct answers *answers, bool is_good)
 {
     return answers->silent > 0 ? OUTCOME_PARTIAL : is_good ? OUTCOME_OK : OUTCOME_DEGRADED;

@@ -50,6 +50,12 @@ void ask_complain_of_all(const struct answers *answers);
 /** The answer of the node that listed the members, else any; borrowed. NULL: there is none. */
 const json_t *answers_own(const struct answers *answers);
 
+/** A new array of the answers that came. */
+json_t *answers_json(const struct answers *answers);
+
+/** What a node's list of members says about this one; borrowed. NULL: it is not listed. */
+const json_t *answer_member(const struct answer *answer, const char *name);
+
 /** The exit code of a command that found everything in order on the nodes that answered, or not. */
 enum outcome answers_outcome(const struct answers *answers, bool is_good);
 

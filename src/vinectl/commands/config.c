@@ -189,18 +189,6 @@ static void print_all_options(const struct context *context, const struct answer
         answers->silent > 0 ? "PARTIAL: " : "", json_object_size(wanted), answers->answered);
 }
 
-/* The answers that there are, as an array. */
-static json_t *answers_json(const struct answers *answers)
-{
-    json_t *list = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        if (answers->items[i].json != NULL) {
-            json_array_append(list, answers->items[i].json);
-        }
-    }
-    return list;
-}
-
 static enum outcome show_all(const struct context *context, json_t *wanted)
 {
     struct answers answers;

@@ -161,14 +161,8 @@ static size_t print_nodes(const struct context *context, const struct answers *a
 
 static void print_all_json(const struct answers *answers, const char *worker, bool agree)
 {
-    json_t *list = json_array();
-    for (size_t i = 0; i < answers->count; i++) {
-        if (answers->items[i].json != NULL) {
-            json_array_append(list, answers->items[i].json);
-        }
-    }
-    print_verdict_json(
-        answers, json_pack("{s:b, s:s, s:o}", "agree", agree, "worker", worker, "nodes", list));
+    print_verdict_json(answers, json_pack("{s:b, s:s, s:o}", "agree", agree, "worker", worker,
+                                          "nodes", answers_json(answers)));
 }
 
 static enum outcome print_verdict(const struct context *context, const struct answers *answers)

@@ -19,15 +19,7 @@ static const struct question list_nodes = {.path = "/grapevine/v1/nodes"};
 /* The status of `name` in a node's list; "": it is not listed. */
 static const char *status_in(const struct answer *answer, const char *name)
 {
-    size_t at;
-    json_t *member;
-    json_array_foreach(json_object_get(answer->json, "nodes"), at, member)
-    {
-        if (strcmp(text_of(member, "name"), name) == 0) {
-            return text_of(member, "status");
-        }
-    }
-    return "";
+    return text_of(answer_member(answer, name), "status");
 }
 
 /* false: a message was printed. A node that is only cut off from the others lists itself as alive.

@@ -36,20 +36,6 @@ static void add_name(struct names *names, const char *name)
     names->items[names->count++] = name;
 }
 
-/* The entry of `name` in `answer`; NULL: there is none. */
-static const json_t *view_of(const struct answer *answer, const char *name)
-{
-    size_t at;
-    json_t *node;
-    json_array_foreach(json_object_get(answer->json, "nodes"), at, node)
-    {
-        if (strcmp(text_of(node, "name"), name) == 0) {
-            return node;
-        }
-    }
-    return NULL;
-}
-
 /* "open": alive with a session; "alive": without one; else "suspect", "dead", "left", "unknown" or
  * "self". */
 static const char *state_name(const json_t *node)
@@ -104,8 +90,8 @@ static void add_finding(struct findings *findings, const struct context *context
 static void check_pair(const struct context *context, const struct answer *a,
                        const struct answer *b, struct findings *findings)
 {
-    const char *of_b = state_name(view_of(a, b->node));
-    const char *of_a = state_name(view_of(b, a->node));
+    const char *of_b = state_name(answer_member(a, b->node));
+    const char *of_a = state_name(answer_member(b, a->node));
     const char *const texts[4] = {a->node, of_b, b->node, of_a};
     if (is_reachable(of_b) && is_reachable(of_a)) {
         return;
@@ -143,7 +129,7 @@ static void print_matrix(const struct context *context, const struct answers *an
         for (size_t k = 0; k < names->count; k++) {
             table_text(&table, answer == NULL || answer->json == NULL
                                    ? "?"
-                                   : state_name(view_of(answer, names->items[k])));
+                                   : state_name(answer_member(answer, names->items[k])));
         }
     }
     table_print(&table, context->headers);
@@ -161,7 +147,7 @@ static json_t *matrix_json(const struct answers *answers, const struct names *na
         for (size_t k = 0; k < names->count; k++) {
             json_object_set_new(
                 row, names->items[k],
-                json_string(state_name(view_of(&answers->items[i], names->items[k]))));
+                json_string(state_name(answer_member(&answers->items[i], names->items[k]))));
         }
         json_object_set_new(matrix, answers->items[i].node, row);
     }
