@@ -74,12 +74,6 @@ const char *gv_problem_text(enum gv_problem problem)
     return row_of(problem)->text;
 }
 
-const char *gv_problem_advice(enum gv_problem problem)
-{
-    GV_ASSERT(problem >= 0 && problem < GV_PROBLEM_COUNT);
-    return advices[problem] == NULL ? "" : advices[problem];
-}
-
 /* Append `text` as the content of a JSON string. A byte that is not valid UTF-8 becomes '?'. */
 static enum gv_err append_escaped(struct gv_buf *out, const char *text)
 {

@@ -136,7 +136,6 @@ static void fill(const struct gv_mesh *mesh, struct gv_view_picture *picture)
     view->synced = mesh->synced;
     view->ready = mesh->announcement.announced.ready;
     view->leaving = mesh->announcement.announced.leaving;
-    view->taken_at_ms = gv_clock_wall_ms();
 }
 
 /* Make `fresh` the current picture. Returns the one before it, or NULL when a reader still has

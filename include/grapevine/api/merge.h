@@ -33,9 +33,6 @@ struct gv_merge {
 void gv_merge_init(struct gv_merge *merge);
 void gv_merge_deinit(struct gv_merge *merge);
 
-/** Start again, for a new attempt. */
-void gv_merge_reset(struct gv_merge *merge);
-
 /** Add bytes of prefill's response. */
 void gv_merge_prefill(struct gv_merge *merge, struct gv_slice bytes);
 

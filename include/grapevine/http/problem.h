@@ -118,9 +118,6 @@ uint16_t gv_problem_status(enum gv_problem problem);
 const char *gv_problem_code(enum gv_problem problem); /* static */
 const char *gv_problem_text(enum gv_problem problem); /* static */
 
-/** What the client can do about it, where the text does not say so; "" without. Static. */
-const char *gv_problem_advice(enum gv_problem problem);
-
 /** Append the JSON body. Its message is the text, `detail` (may be NULL; it is escaped) and the
  * advice. */
 GV_MUST_USE enum gv_err gv_problem_body(enum gv_problem problem, enum gv_problem_codes codes,

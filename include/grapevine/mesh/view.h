@@ -90,8 +90,7 @@ struct gv_mesh_view {
     bool leaving;
     uint8_t digest[16]; /* equal on nodes that applied the same, see gv_gossip_digest() */
     bool alarms[GV_ALARM_COUNT];
-    bool clock_is_right;  /* it agrees with half of the peers or more, or there are none */
-    uint64_t taken_at_ms; /* wall clock */
+    bool clock_is_right; /* it agrees with half of the peers or more, or there are none */
     struct gv_gossip_counters gossip;
     struct gv_mesh_counters mesh;
     uint32_t status_count[GV_MEMBER_STATUS_COUNT]; /* members by status, with this node */

@@ -61,8 +61,7 @@ uint32_t gv_stamp_from_wall_ms(uint64_t wall_ms);
 /** Does the operation refer to an anchor, and stay within the maximum depth? */
 bool gv_operation_is_anchored(const struct gv_operation *operation);
 
-/** "insert", and "removed" / "restarted" / ... */
-const char *gv_operation_name(enum gv_operation_kind kind);
+/** "removed" / "restarted" / ... */
 const char *gv_watermark_reason_name(enum gv_watermark_reason reason);
 
 #endif

@@ -18,12 +18,6 @@ void gv_merge_deinit(struct gv_merge *merge)
     gv_sse_deinit(&merge->decode);
 }
 
-void gv_merge_reset(struct gv_merge *merge)
-{
-    gv_merge_deinit(merge);
-    gv_merge_init(merge);
-}
-
 /* ---- the response of prefill ---- */
 
 void gv_merge_prefill(struct gv_merge *merge, struct gv_slice bytes)

@@ -25,19 +25,6 @@ bool gv_operation_is_anchored(const struct gv_operation *operation)
             (operation->depth == 0) == (operation->parent == 0));
 }
 
-const char *gv_operation_name(enum gv_operation_kind kind)
-{
-    switch (kind) {
-    case GV_OPERATION_INSERT:
-        return "insert";
-    case GV_OPERATION_TOUCH:
-        return "touch";
-    case GV_OPERATION_REMOVE:
-        return "remove";
-    }
-    return "?";
-}
-
 const char *gv_watermark_reason_name(enum gv_watermark_reason reason)
 {
     static const char *const names[GV_WATERMARK_REASON_COUNT] = {

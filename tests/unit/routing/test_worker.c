@@ -73,7 +73,6 @@ static void every_value_has_a_name(void)
     for (int i = 0; i < GV_WATERMARK_REASON_COUNT; i++) {
         CU_ASSERT_PTR_NOT_NULL(gv_watermark_reason_name((enum gv_watermark_reason)i));
     }
-    CU_ASSERT_STRING_EQUAL(gv_operation_name(GV_OPERATION_TOUCH), "touch");
 }
 
 static void stamps_count_from_2020_and_stop_at_both_ends(void)
