@@ -261,20 +261,21 @@ static void a_new_prompt_goes_where_it_evicts_the_oldest_entries(void)
     fixture_free(&fixture);
 }
 
+static const struct gv_policy_request decode_request = {.key = "decode::m",
+                                                        .pool = GV_POOL_DECODE,
+                                                        .chain = path,
+                                                        .count = 20,
+                                                        .prompt_bytes = 20 * BLOCK};
+
 static void for_decode_the_number_of_requests_decides(void)
 {
     struct fixture fixture = fixture_of("prefix_cost", 4);
-    struct gv_policy_request request = {.key = "decode::m",
-                                        .pool = GV_POOL_DECODE,
-                                        .chain = path,
-                                        .count = 20,
-                                        .prompt_bytes = 20 * BLOCK};
     record(&fixture, "decode::m", path, 20, 1);
     take(&fixture, 0, 5);
     take(&fixture, 1, 7);
     take(&fixture, 2, 1);
     take(&fixture, 3, 5);
-    CU_ASSERT_EQUAL(decide_on(&fixture, request).worker, 2);
+    CU_ASSERT_EQUAL(decide_on(&fixture, decode_request).worker, 2);
     fixture_free(&fixture);
 }
 
@@ -283,16 +284,11 @@ static void for_decode_the_number_of_requests_decides(void)
 static void a_decode_worker_is_kept_until_it_has_four_requests_more(void)
 {
     struct fixture fixture = fixture_of("prefix_cost", 2);
-    struct gv_policy_request request = {.key = "decode::m",
-                                        .pool = GV_POOL_DECODE,
-                                        .chain = path,
-                                        .count = 20,
-                                        .prompt_bytes = 20 * BLOCK};
-    uint32_t first = decide_on(&fixture, request).worker;
+    uint32_t first = decide_on(&fixture, decode_request).worker;
     take(&fixture, first, 3);
-    CU_ASSERT_EQUAL(decide_on(&fixture, request).worker, first);
+    CU_ASSERT_EQUAL(decide_on(&fixture, decode_request).worker, first);
     take(&fixture, first, 1);
-    CU_ASSERT_EQUAL(decide_on(&fixture, request).worker, 1 - first);
+    CU_ASSERT_EQUAL(decide_on(&fixture, decode_request).worker, 1 - first);
     fixture_free(&fixture);
 }
 
@@ -301,16 +297,11 @@ static void a_decode_worker_that_holds_the_prompt_is_kept_while_loads_are_near(v
 {
     for (uint32_t holder = 0; holder < 2; holder++) {
         struct fixture fixture = fixture_of("prefix_cost", 2);
-        struct gv_policy_request request = {.key = "decode::m",
-                                            .pool = GV_POOL_DECODE,
-                                            .chain = path,
-                                            .count = 20,
-                                            .prompt_bytes = 20 * BLOCK};
         record(&fixture, "decode::m", path, 20, holder);
         take(&fixture, holder, 3);
-        CU_ASSERT_EQUAL(decide_on(&fixture, request).worker, holder);
+        CU_ASSERT_EQUAL(decide_on(&fixture, decode_request).worker, holder);
         take(&fixture, holder, 3);
-        CU_ASSERT_EQUAL(decide_on(&fixture, request).worker, 1 - holder);
+        CU_ASSERT_EQUAL(decide_on(&fixture, decode_request).worker, 1 - holder);
         fixture_free(&fixture);
     }
 }
