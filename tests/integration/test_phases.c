@@ -5,6 +5,7 @@
 #include "grapevine/api/effort.h"
 #include "grapevine/proxy/admission.h"
 #include "grapevine/proxy/explain.h"
+#include "proxy/request/upload.h"
 #include "support/replies.h"
 #include "support/suite.h"
 #include <stdio.h>
@@ -153,6 +154,36 @@ static void client_that_leaves_the_queue_leaves_nothing_behind(void)
     }
 }
 
+/* The name is a part of the body, which moves as it grows. */
+static void upload_that_goes_on_while_it_waits_keeps_its_model(void)
+{
+    static char sound[GV_UPLOAD_FIRST_BYTES + 1];
+    static const char *const models[] = {"other", "m"};
+    static const char form[] = "--b\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\nm\r\n"
+                               "--b\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\n";
+    char head[256];
+    start_full("sglang");
+    for (int i = 0; i < 2; i++) {
+        struct gv_worker worker = {
+            .state = GV_WORKER_READY, .model_count = 1, .models = &models[i]};
+        (void)snprintf(worker.url, sizeof worker.url, "%s", fakes[i].url);
+        CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig.registry, &worker), GV_OK);
+    }
+    memset(sound, 'x', sizeof sound - 1);
+    (void)snprintf(head, sizeof head,
+                   "POST /v1/audio/transcriptions HTTP/1.1\r\nHost: a\r\nContent-Length: %zu\r\n"
+                   "Content-Type: multipart/form-data; boundary=b\r\n\r\n",
+                   strlen(form) + 3 * strlen(sound));
+    int fd = gv_talk_connect(rig.port);
+    CU_ASSERT(gv_talk_send_text(fd, head) && gv_talk_send_text(fd, form) &&
+              gv_talk_send_text(fd, sound));
+    CU_ASSERT_FATAL(gv_test_await(has_waiters, &(uint32_t){1}, 0));
+    CU_ASSERT(gv_talk_send_text(fd, sound) && gv_talk_send_text(fd, sound));
+    let_through(fd, 200, "");
+    CU_ASSERT_EQUAL(atomic_load(&fakes[1].request_count), 1);
+    stop_full();
+}
+
 /* ---- attempts ---- */
 
 /* The first answer of all breaks behind its id. */
@@ -240,5 +271,6 @@ GV_SUITE("integration/phases",
          GV_CASE(request_that_has_waited_goes_to_the_workers_that_there_are_then),
          GV_CASE(bad_body_that_has_waited_gets_its_error_with_the_reason),
          GV_CASE(client_that_leaves_the_queue_leaves_nothing_behind),
+         GV_CASE(upload_that_goes_on_while_it_waits_keeps_its_model),
          GV_CASE(id_of_a_response_is_that_of_the_attempt_that_made_it),
          GV_CASE(explain_names_the_worker_of_a_request_while_breakers_are_open))

@@ -288,7 +288,7 @@ static void warn_of_idle_workers(struct gv_proxy *proxy, enum gv_pool pool,
 void gv_leg_on_success(struct gv_request *request, uint32_t i)
 {
     struct gv_reservation *reservation = &request->legs[i].reservation;
-    if (reservation->is_unrecorded) { /* which is rare, and the search for the key is not free */
+    if (reservation->is_unrecorded) { /* most requests are spared the search for the key */
         gv_placement_accepted(&request->proxy->placement, &request->plan, routing_key_of(request),
                               reservation);
     }

@@ -118,13 +118,13 @@ struct gv_planning {
     const struct gv_proxy_shared *shared; /* borrowed; a reload may replace that of the proxy */
     const struct gv_registry_view *view;  /* a reference */
     struct gv_buf body;                   /* owned: that of the request, until it is read */
-    struct gv_buf pair_members;           /* owned: the same */
+    struct gv_buf pair_members;           /* owned: what is taken out of it */
+    gv_request_fn on_read;
+    bool is_early; /* the gate was not open at the start */
     enum gv_api api;
     enum gv_steering steering;
     enum gv_problem problem;
     struct gv_prompt prompt;
-    bool is_early;
-    gv_request_fn on_read;
     struct gv_plan plan;
     uint64_t body_fingerprint;
     char detail[GV_PROMPT_DETAIL_BYTES];

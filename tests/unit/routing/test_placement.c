@@ -218,17 +218,13 @@ static void dry_pick_names_what_the_next_request_gets(void)
 {
     uint32_t refused = 0;
     uint32_t panicked = 0;
+    const char *const *policy = gv_policy_names();
     for (uint64_t seed = 0; seed < 60; seed++) {
-        const char *const *policies = gv_policy_names();
-        size_t policy_count = 0;
-        while (policies[policy_count] != NULL) {
-            policy_count += 1;
-        }
+        policy = policy[1] != NULL ? policy + 1 : gv_policy_names();
         struct node node;
         struct gv_prng prng;
         gv_prng_init(&prng, seed);
-        open_node(&node, policies[seed % policy_count],
-                  1 + (uint32_t)(gv_prng_next(&prng) % WORKERS_MAX), "m");
+        open_node(&node, *policy, 1 + (uint32_t)(gv_prng_next(&prng) % WORKERS_MAX), "m");
         for (int i = 0; i < 100; i++) {
             struct gv_reservation dry;
             struct gv_reservation real;
