@@ -15,19 +15,12 @@
 
 static const char body[] = "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"x\"}]}";
 
-static inline void start(struct gv_rig *rig, struct gv_fake *fake, gv_fake_fn reply)
+static inline struct gv_fake *start(struct gv_rig *rig, gv_fake_fn reply)
 {
-    gv_rig_init(rig);
-    gv_fake_start(fake, reply);
-    gv_rig_add_worker(rig, fake->url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *fake = gv_rig_init_with(rig, reply);
     rig->config.http2_max_streams = STREAMS;
     rig->config.http2_max_resets = 20;
-}
-
-static inline void stop(struct gv_rig *rig, struct gv_fake *fake)
-{
-    gv_rig_stop(rig);
-    gv_fake_stop(fake);
+    return fake;
 }
 
 static inline struct gv_h2_reply *ask(struct gv_h2_talk *talk)

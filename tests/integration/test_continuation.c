@@ -3,6 +3,7 @@
  * stream that it would have got without that, byte for byte.
  */
 #include "continuation_engine.h"
+#include "support/process.h"
 
 #define WORDS 6
 #define USAGE "\"stream_options\":{\"include_usage\":true},"
@@ -164,12 +165,6 @@ static void events_are_counted_when_the_next_engine_does_not_count_tokens(void)
     end(&rig);
 }
 
-static bool is_counting(void *owner)
-{
-    (void)owner;
-    return tokenize_count > 0;
-}
-
 static void client_that_leaves_while_tokens_are_counted_ends_the_request(void)
 {
     struct gv_rig rig;
@@ -179,7 +174,7 @@ static void client_that_leaves_while_tokens_are_counted_ends_the_request(void)
     gv_rig_start(&rig);
     expect_failures(WITH({.after = 3}));
     int fd = open_stream(&rig, 100);
-    CU_ASSERT(gv_test_await(is_counting, NULL, 0));
+    GV_AWAIT(tokenize_count > 0);
     gv_talk_reset(fd);
     CU_ASSERT(gv_test_await(gv_fake_saw_the_end, &engines[1 - first_engine], 0));
     CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));

@@ -3,18 +3,13 @@
  * when the decode worker of a pair dies.
  */
 #include "continuation_engine.h"
+#include "support/process.h"
 
 #define WORDS 6
 
 static void set_state(struct gv_rig *rig, const char *url, enum gv_worker_state state)
 {
     CU_ASSERT_EQUAL(gv_registry_set_state(rig->registry, gv_slice_text(url), state, "", 1), GV_OK);
-}
-
-static bool has_second_request(void *owner)
-{
-    (void)owner;
-    return atomic_load(&request_count) == 2;
 }
 
 /* The engine stalls after two words, and its worker is removed meanwhile. */
@@ -30,7 +25,7 @@ static void stream_leaves_a_worker_that_is_removed_after_the_drain_timeout(void)
     int fd = open_stream(&rig, 100);
     uint64_t began_ms = gv_test_now_ms();
     set_state(&rig, engines[atomic_load(&first_engine)].url, GV_WORKER_DRAINING);
-    CU_ASSERT_TRUE(gv_test_await(has_second_request, NULL, 0));
+    GV_AWAIT(atomic_load(&request_count) == 2);
     CU_ASSERT(gv_test_now_ms() - began_ms >= 300);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "[DONE]", seen, sizeof seen));
     CU_ASSERT_PTR_NOT_NULL(strstr(seen, " w2"));
@@ -70,12 +65,8 @@ static bool prefill_reply(struct gv_fake *fake, int fd)
 {
     static const char answer[] = "{\"choices\":[{\"finish_reason\":\"length\"}],"
                                  "\"kv_transfer_params\":{\"do_remote_prefill\":true}}";
-    char head[128];
     (void)fake;
-    snprintf(head, sizeof head, "HTTP/1.1 200 OK\r\nContent-Length: %zu\r\n\r\n",
-             sizeof answer - 1);
-    gv_fake_say(fd, head);
-    gv_fake_say(fd, answer);
+    gv_fake_answer(fd, 200, answer);
     return true;
 }
 

@@ -21,13 +21,11 @@ static const char *engine_key; /* "": none is wanted */
 static atomic_int asked_count; /* requests for `counted_path` */
 static const char *counted_path;
 
-static void say(int fd, int status, const char *body)
+static void play(const struct answer *answers, const char *key, const char *counted)
 {
-    char head[128];
-    snprintf(head, sizeof head, "HTTP/1.1 %d x\r\nContent-Length: %zu\r\n\r\n", status,
-             strlen(body));
-    gv_fake_say(fd, head);
-    gv_fake_say(fd, body);
+    script = answers;
+    engine_key = key;
+    counted_path = counted;
 }
 
 static bool reply_by_script(struct gv_fake *fake, int fd)
@@ -38,33 +36,19 @@ static bool reply_by_script(struct gv_fake *fake, int fd)
     snprintf(begin, sizeof begin, "Bearer %s\r\n", engine_key);
     bool has_key = gv_fake_was_sent(fake, begin);
     if (gv_fake_was_sent(fake, "POST ")) {
-        say(fd, engine_key[0] == '\0' || has_key ? 200 : 401, "{}");
+        gv_fake_answer(fd, engine_key[0] == '\0' || has_key ? 200 : 401, "{}");
         return true;
     }
     for (const struct answer *at = script; at->path != NULL; at++) {
         snprintf(begin, sizeof begin, "GET %s ", at->path);
         if (gv_fake_was_sent(fake, begin)) {
             int status = has_key ? 200 : at->status;
-            say(fd, status, status == 200 ? at->body : "{\"error\":\"no\"}");
+            gv_fake_answer(fd, status, status == 200 ? at->body : "{\"error\":\"no\"}");
             return true;
         }
     }
-    say(fd, 404, "{}");
+    gv_fake_answer(fd, 404, "{}");
     return true;
-}
-
-struct wanted {
-    struct gv_rig *rig;
-    enum gv_worker_state state;
-};
-
-static bool has_state(void *owner)
-{
-    const struct wanted *wanted = owner;
-    const struct gv_registry_view *view = gv_registry_acquire(wanted->rig->registry);
-    bool does = view->workers[0].state == wanted->state;
-    gv_registry_release(wanted->rig->registry, view);
-    return does;
 }
 
 static char first_model[GV_WORKER_MODEL_MAX]; /* of the worker that was read last; "" none */
@@ -80,8 +64,8 @@ static void read_worker(struct gv_rig *rig, struct gv_worker *worker)
 
 /* Probe one fake engine until its worker is in `state`; `*worker` is what the registry then has.
  * `client_key`: the router's --api-key, or NULL. */
-static void start(struct gv_rig *rig, struct gv_fake *fake, char *client_key,
-                  enum gv_worker_state state, struct gv_worker *worker)
+static void start(struct gv_rig *rig, char *client_key, enum gv_worker_state state,
+                  struct gv_worker *worker)
 {
     static char *keys[1];
     atomic_store(&asked_count, 0);
@@ -90,19 +74,12 @@ static void start(struct gv_rig *rig, struct gv_fake *fake, char *client_key,
     rig->config.api_keys = (struct gv_config_list){keys, client_key != NULL ? 1 : 0};
     rig->config.load_monitor_interval_ms = 50;
     rig->config.health_interval_ms = 900000;
-    gv_fake_start(fake, reply_by_script);
-    gv_rig_add_worker(rig, fake->url, GV_POOL_REGULAR, GV_WORKER_PENDING);
+    struct gv_fake *fake =
+        gv_rig_add_fake_as(rig, reply_by_script, GV_POOL_REGULAR, GV_WORKER_PENDING);
     gv_rig_probe(rig);
     gv_rig_start(rig);
-    struct wanted wanted = {rig, state};
-    CU_ASSERT_TRUE(gv_test_await(has_state, &wanted, 0));
+    GV_AWAIT(gv_rig_has_state(rig, fake->url, state));
     read_worker(rig, worker);
-}
-
-static void stop(struct gv_rig *rig, struct gv_fake *fake)
-{
-    gv_rig_stop(rig);
-    gv_fake_stop(fake);
 }
 
 static int chat(struct gv_rig *rig, const char *model)
@@ -133,12 +110,9 @@ static void llamacpp_has_slots_and_takes_any_model_name(void)
         {"/health", 200, "{}"}, {"/v1/models", 200, LLAMA_MODELS}, {"/props", 200, LLAMA_PROPS},
         {"/metrics", 501, ""},  {"/slots", 200, LLAMA_SLOTS},      {NULL, 0, NULL}};
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_worker worker;
-    script = answers;
-    engine_key = "";
-    counted_path = "/server_info";
-    start(&rig, &fake, NULL, GV_WORKER_READY, &worker);
+    play(answers, "", "/server_info");
+    start(&rig, NULL, GV_WORKER_READY, &worker);
     CU_ASSERT_STRING_EQUAL(worker.runtime, "llamacpp");
     CU_ASSERT_STRING_EQUAL(first_model, "tiny.gguf");
     CU_ASSERT_EQUAL(worker.capacity_tokens, 4096);
@@ -153,7 +127,7 @@ static void llamacpp_has_slots_and_takes_any_model_name(void)
         GV_OK);
     CU_ASSERT_EQUAL(chat(&rig, "tiny.gguf"), 200);
     CU_ASSERT_EQUAL(chat(&rig, "gpt-4"), 404); /* beside another model, the name must be right */
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* Its list of models is open to all, so only another path tells that a key is wanted. */
@@ -165,14 +139,11 @@ static void llamacpp_that_wants_an_unknown_key_is_refused(void)
                                             {"/props", 401, LLAMA_PROPS},
                                             {NULL, 0, NULL}};
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_worker worker;
-    script = answers;
-    engine_key = "secret";
-    counted_path = "";
-    start(&rig, &fake, wrong, GV_WORKER_REFUSED, &worker);
+    play(answers, "secret", "");
+    start(&rig, wrong, GV_WORKER_REFUSED, &worker);
     CU_ASSERT_PTR_NOT_NULL(strstr(worker.reason, "--worker-api-key"));
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* ---- TensorRT-LLM ---- */
@@ -187,16 +158,13 @@ static void metrics_of_tensorrt_llm_are_never_asked_for(void)
         {"/metrics", 200, "[]"},
         {NULL, 0, NULL}};
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_worker worker;
-    script = answers;
-    engine_key = "";
-    counted_path = "/metrics";
-    start(&rig, &fake, NULL, GV_WORKER_READY, &worker);
+    play(answers, "", "/metrics");
+    start(&rig, NULL, GV_WORKER_READY, &worker);
     CU_ASSERT_STRING_EQUAL(worker.runtime, "trtllm");
     CU_ASSERT_EQUAL(chat(&rig, "m"), 200);
     CU_ASSERT_EQUAL(atomic_load(&asked_count), 0);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static bool is_tensorrt_llm(void *rig)
@@ -215,25 +183,21 @@ static void owner_of_the_models_corrects_a_kind_that_was_guessed(void)
         {"/version", 200, "{\"version\":\"1.2\"}"},
         {NULL, 0, NULL}};
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_worker worker;
-    script = answers + 1;
-    engine_key = "";
-    counted_path = "";
+    play(answers + 1, "", "");
     gv_rig_init(&rig);
-    gv_fake_start(&fake, reply_by_script);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_PENDING);
+    struct gv_fake *fake =
+        gv_rig_add_fake_as(&rig, reply_by_script, GV_POOL_REGULAR, GV_WORKER_PENDING);
     rig.config.health_interval_ms = 100;
     rig.config.health_timeout_ms = GV_PROCESS_DEADLINE_MS;
     gv_rig_probe(&rig);
     gv_rig_start(&rig);
-    struct wanted ready = {&rig, GV_WORKER_READY};
-    CU_ASSERT_TRUE(gv_test_await(has_state, &ready, 0));
+    GV_AWAIT(gv_rig_has_state(&rig, fake->url, GV_WORKER_READY));
     read_worker(&rig, &worker);
     CU_ASSERT_STRING_EQUAL(worker.runtime, "vllm");
     script = answers;
     CU_ASSERT_TRUE(gv_test_await(is_tensorrt_llm, &rig, 0));
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* ---- SGLang ---- */
@@ -254,15 +218,12 @@ static void old_paths_of_sglang_are_asked_only_if_the_new_ones_are_missing(void)
         {NULL, 0, NULL}};
     for (int i = 0; i < 2; i++) {
         struct gv_rig rig;
-        struct gv_fake fake;
         struct gv_worker worker;
-        script = i == 0 ? recent : old;
-        engine_key = "";
-        counted_path = "/get_server_info";
-        start(&rig, &fake, NULL, GV_WORKER_READY, &worker);
+        play(i == 0 ? recent : old, "", "/get_server_info");
+        start(&rig, NULL, GV_WORKER_READY, &worker);
         CU_ASSERT_EQUAL(worker.capacity_tokens, 70);
         CU_ASSERT_EQUAL(atomic_load(&asked_count) > 0, i == 1);
-        stop(&rig, &fake);
+        gv_rig_stop(&rig);
     }
 }
 
@@ -275,24 +236,16 @@ static void old_path_for_the_model_is_asked_only_if_the_new_one_is_missing(void)
                                             {NULL, 0, NULL}};
     for (int i = 0; i < 2; i++) {
         struct gv_rig rig;
-        struct gv_fake fake;
         struct gv_worker worker;
-        script = answers + i;
-        engine_key = "";
-        counted_path = "/get_model_info";
-        start(&rig, &fake, NULL, GV_WORKER_READY, &worker);
+        play(answers + i, "", "/get_model_info");
+        start(&rig, NULL, GV_WORKER_READY, &worker);
         CU_ASSERT_STRING_EQUAL(first_model, "m");
         CU_ASSERT_EQUAL(atomic_load(&asked_count) > 0, i == 1);
-        stop(&rig, &fake);
+        gv_rig_stop(&rig);
     }
 }
 
 /* ---- models that come and go ---- */
-
-static bool serves_adapter(void *owner)
-{
-    return chat(owner, "adapter") == 200;
-}
 
 /* The health checks would notice the adapter after a quarter of an hour. */
 static void request_for_an_unknown_model_makes_the_router_ask_for_the_models(void)
@@ -306,15 +259,12 @@ static void request_for_an_unknown_model_makes_the_router_ask_for_the_models(voi
          "{\"data\":[{\"id\":\"m\",\"owned_by\":\"vllm\"},{\"id\":\"adapter\"}]}"},
         {NULL, 0, NULL}};
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_worker worker;
-    script = before;
-    engine_key = "";
-    counted_path = "/v1/models";
-    start(&rig, &fake, NULL, GV_WORKER_READY, &worker);
+    play(before, "", "/v1/models");
+    start(&rig, NULL, GV_WORKER_READY, &worker);
     CU_ASSERT_EQUAL(chat(&rig, "adapter"), 404);
     script = after;
-    CU_ASSERT_TRUE(gv_test_await(serves_adapter, &rig, 0));
+    GV_AWAIT(chat(&rig, "adapter") == 200);
     CU_ASSERT_EQUAL(chat(&rig, "m"), 200);
     uint64_t since_us = gv_clock_us();
     int count = atomic_load(&asked_count);
@@ -323,7 +273,7 @@ static void request_for_an_unknown_model_makes_the_router_ask_for_the_models(voi
     }
     uint64_t seconds = (gv_clock_us() - since_us) / 1000000;
     CU_ASSERT_TRUE(atomic_load(&asked_count) - count <= (int)seconds + 1);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static void models_beyond_the_limit_are_counted_in_the_log(void)
@@ -333,20 +283,17 @@ static void models_beyond_the_limit_are_counted_in_the_log(void)
         {"/health", 200, "{}"}, {"/v1/models", 200, list}, {NULL, 0, NULL}};
     for (unsigned beyond = 0; beyond <= 1; beyond++) {
         struct gv_rig rig;
-        struct gv_fake fake;
         struct gv_worker worker;
         char *at = stpcpy(list, "{\"data\":[");
         for (unsigned i = 0; i < GV_WORKER_MODELS_MAX + beyond; i++) {
             at += snprintf(at, 20, "{\"id\":\"a%u\"},", i);
         }
         (void)stpcpy(at - 1, "]}");
-        script = answers;
-        engine_key = "";
-        counted_path = "";
+        play(answers, "", "");
         gv_capture_open();
-        start(&rig, &fake, NULL, GV_WORKER_READY, &worker);
+        start(&rig, NULL, GV_WORKER_READY, &worker);
         CU_ASSERT_EQUAL(worker.model_count, GV_WORKER_MODELS_MAX);
-        stop(&rig, &fake);
+        gv_rig_stop(&rig);
         CU_ASSERT_EQUAL(gv_capture_lines("worker.models_ignored", "", ""), (int)beyond);
         CU_ASSERT_EQUAL(gv_capture_lines(" count=1 ", "max_models=1024", ""), (int)beyond);
         gv_capture_close();
@@ -371,49 +318,36 @@ static void engine_that_wants_an_unknown_key_has_a_reason_that_names_the_flag(vo
     } rows[] = {{wrong, GV_WORKER_REFUSED}, {NULL, GV_WORKER_READY}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_rig rig;
-        struct gv_fake fake;
         struct gv_worker worker;
-        script = guarded;
-        engine_key = "secret";
-        counted_path = "";
-        start(&rig, &fake, rows[i].client_key, rows[i].state, &worker);
+        play(guarded, "secret", "");
+        start(&rig, rows[i].client_key, rows[i].state, &worker);
         CU_ASSERT_PTR_NOT_NULL(strstr(worker.reason, "--worker-api-key"));
         CU_ASSERT_EQUAL(worker.model_count, 0);
-        stop(&rig, &fake);
+        gv_rig_stop(&rig);
     }
-}
-
-static bool is_refused(void *owner)
-{
-    struct gv_worker worker;
-    read_worker(owner, &worker);
-    return worker.state == GV_WORKER_REFUSED;
 }
 
 /* Its models are unknown, so it would attract the requests of a model that another worker has. */
 static void engine_that_wants_an_unknown_key_is_refused_beside_one_that_lists_its_models(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_worker other;
-    script = guarded;
-    engine_key = "secret";
-    counted_path = "";
+    play(guarded, "secret", "");
     gv_rig_init(&rig);
     rig.config.health_interval_ms = 100;
-    gv_fake_start(&fake, reply_by_script);
     gv_worker_blank(&other);
     static const char *const models[] = {"m"};
     other.models = models;
     other.model_count = 1;
     snprintf(other.url, sizeof other.url, "http://zz.invalid:1");
     other.state = GV_WORKER_DRAINING;
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_PENDING);
+    struct gv_fake *fake =
+        gv_rig_add_fake_as(&rig, reply_by_script, GV_POOL_REGULAR, GV_WORKER_PENDING);
     CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig.registry, &other), GV_OK);
     gv_rig_probe(&rig);
     gv_rig_start(&rig);
-    CU_ASSERT_TRUE(gv_test_await(is_refused, &rig, 0));
-    stop(&rig, &fake);
+    GV_AWAIT(gv_rig_has_state(&rig, fake->url, GV_WORKER_REFUSED));
+    gv_rig_stop(&rig);
 }
 
 /* A worker without a key of its own gets the client's, which is the router's --api-key. */
@@ -421,15 +355,12 @@ static void engine_that_takes_the_key_of_the_clients_is_ready(void)
 {
     static char key[] = "secret";
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_worker worker;
-    script = guarded;
-    engine_key = "secret";
-    counted_path = "";
-    start(&rig, &fake, key, GV_WORKER_READY, &worker);
+    play(guarded, "secret", "");
+    start(&rig, key, GV_WORKER_READY, &worker);
     CU_ASSERT_STRING_EQUAL(first_model, "m");
     CU_ASSERT_EQUAL(worker.capacity_tokens, 70);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* Clients may bring a key that the router does not know. Then --model says what the worker serves,
@@ -437,77 +368,60 @@ static void engine_that_takes_the_key_of_the_clients_is_ready(void)
 static void engine_with_an_unknown_key_is_ready_if_its_model_is_given(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_worker worker;
     static char model[] = "m";
-    script = guarded;
-    engine_key = "secret";
-    counted_path = "";
+    play(guarded, "secret", "");
     gv_rig_init(&rig);
     rig.config.model = model;
-    gv_fake_start(&fake, reply_by_script);
+    struct gv_fake *fake = gv_rig_start_fake(&rig, reply_by_script);
     gv_worker_blank(&worker);
     worker.source = GV_SOURCE_FLAG;
-    snprintf(worker.url, sizeof worker.url, "%s", fake.url);
+    snprintf(worker.url, sizeof worker.url, "%s", fake->url);
     CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig.registry, &worker), GV_OK);
     gv_rig_probe(&rig);
     gv_rig_start(&rig);
-    struct wanted ready = {&rig, GV_WORKER_READY};
-    CU_ASSERT_TRUE(gv_test_await(has_state, &ready, 0));
+    GV_AWAIT(gv_rig_has_state(&rig, fake->url, GV_WORKER_READY));
     read_worker(&rig, &worker);
     CU_ASSERT_STRING_EQUAL(first_model, "m");
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static bool reply_open(struct gv_fake *fake, int fd)
 {
     (void)fake;
-    say(fd, 200, "{\"data\":[{\"id\":\"m\",\"owned_by\":\"vllm\"}]}");
+    gv_fake_answer(fd, 200, "{\"data\":[{\"id\":\"m\",\"owned_by\":\"vllm\"}]}");
     return true;
 }
 
-struct wanted_counts {
-    struct gv_rig *rig;
-    uint32_t ready, refused;
-};
-
-static bool has_counts(void *owner)
+static bool has_counts(struct gv_rig *rig, uint32_t ready, uint32_t refused)
 {
-    const struct wanted_counts *wanted = owner;
-    const struct gv_registry_view *view = gv_registry_acquire(wanted->rig->registry);
+    const struct gv_registry_view *view = gv_registry_acquire(rig->registry);
     uint32_t counts[GV_WORKER_STATE_COUNT] = {0};
     for (uint32_t i = 0; i < view->count; i++) {
         counts[view->workers[i].state] += 1;
     }
-    gv_registry_release(wanted->rig->registry, view);
-    return counts[GV_WORKER_READY] == wanted->ready && counts[GV_WORKER_REFUSED] == wanted->refused;
+    gv_registry_release(rig->registry, view);
+    return counts[GV_WORKER_READY] == ready && counts[GV_WORKER_REFUSED] == refused;
 }
 
 /* Its next regular health check is a quarter of an hour away. */
 static void engine_that_wants_an_unknown_key_is_refused_when_another_lists_its_models_later(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    struct gv_fake open;
     struct gv_worker worker;
-    script = guarded;
-    engine_key = "secret";
-    counted_path = "";
-    start(&rig, &fake, NULL, GV_WORKER_READY, &worker);
-    gv_fake_start(&open, reply_open);
-    gv_rig_add_worker(&rig, open.url, GV_POOL_REGULAR, GV_WORKER_PENDING);
-    struct wanted_counts wanted = {&rig, .ready = 1, .refused = 1};
-    CU_ASSERT_TRUE(gv_test_await(has_counts, &wanted, 0));
+    play(guarded, "secret", "");
+    start(&rig, NULL, GV_WORKER_READY, &worker);
+    gv_rig_add_fake_as(&rig, reply_open, GV_POOL_REGULAR, GV_WORKER_PENDING);
+    GV_AWAIT(has_counts(&rig, 1, 1));
     CU_ASSERT_EQUAL(chat(&rig, "m"), 200);
-    stop(&rig, &fake);
-    gv_fake_stop(&open);
+    gv_rig_stop(&rig);
 }
 
 static bool reply_as_guarded_llamacpp(struct gv_fake *fake, int fd)
 {
     bool is_open =
         gv_fake_was_sent(fake, "GET /health ") || gv_fake_was_sent(fake, "GET /v1/models ");
-    say(fd, is_open ? 200 : 401, LLAMA_MODELS);
+    gv_fake_answer(fd, is_open ? 200 : 401, LLAMA_MODELS);
     return true;
 }
 
@@ -515,18 +429,14 @@ static bool reply_as_guarded_llamacpp(struct gv_fake *fake, int fd)
 static void engines_that_all_list_their_models_and_want_a_key_are_ready(void)
 {
     struct gv_rig rig;
-    struct gv_fake fakes[2];
     gv_rig_init(&rig);
     gv_rig_probe(&rig);
     gv_rig_start(&rig);
     for (uint32_t i = 0; i < 2; i++) {
-        gv_fake_start(&fakes[i], reply_as_guarded_llamacpp);
-        gv_rig_add_worker(&rig, fakes[i].url, GV_POOL_REGULAR, GV_WORKER_PENDING);
-        struct wanted_counts wanted = {&rig, .ready = i + 1, .refused = 0};
-        CU_ASSERT_TRUE(gv_test_await(has_counts, &wanted, 0));
+        gv_rig_add_fake_as(&rig, reply_as_guarded_llamacpp, GV_POOL_REGULAR, GV_WORKER_PENDING);
+        GV_AWAIT(has_counts(&rig, i + 1, 0));
     }
-    stop(&rig, &fakes[0]);
-    gv_fake_stop(&fakes[1]);
+    gv_rig_stop(&rig);
 }
 
 GV_SUITE("integration/engine_kinds", GV_CASE(llamacpp_has_slots_and_takes_any_model_name),

@@ -67,10 +67,9 @@ static bool break_off(struct gv_fake *fake, int fd)
 static void hundred_streams_of_one_connection_equal_http1(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply expected;
     static struct gv_h2_talk talk;
-    start(&rig, &fake, reply_events);
+    start(&rig, reply_events);
     rig.config.pool_idle_per_worker = STREAMS;
     gv_rig_start(&rig);
     gv_talk_ask(rig.port, "POST", CHAT, NULL, body, &expected);
@@ -90,16 +89,15 @@ static void hundred_streams_of_one_connection_equal_http1(void)
     }
     gv_h2_talk_close(&talk);
     gv_reply_deinit(&expected);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static void response_has_no_field_of_a_connection(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
     char value[64] = "";
-    start(&rig, &fake, reply_ok);
+    start(&rig, reply_ok);
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
     const struct gv_h2_reply *reply = ask(&talk);
@@ -113,15 +111,14 @@ static void response_has_no_field_of_a_connection(void)
     CU_ASSERT_FALSE(gv_h2_reply_header(reply, "keep-alive", value, sizeof value));
     CU_ASSERT_FALSE(gv_h2_reply_header(reply, "transfer-encoding", value, sizeof value));
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static void response_that_a_worker_breaks_off_ends_in_a_reset(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
-    start(&rig, &fake, break_off);
+    start(&rig, break_off);
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
     const struct gv_h2_reply *reply = ask(&talk);
@@ -131,7 +128,7 @@ static void response_that_a_worker_breaks_off_ends_in_a_reset(void)
     CU_ASSERT_FALSE(reply->is_whole);
     CU_ASSERT_NOT_EQUAL(reply->reset, 0);
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static size_t stalled_at(void)
@@ -149,11 +146,10 @@ static size_t stalled_at(void)
 static void unread_stream_pauses_its_worker_and_no_other(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
     atomic_store(&flood_count, 0);
     atomic_store(&flooded, 0);
-    start(&rig, &fake, flood_first);
+    start(&rig, flood_first);
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *unread = ask(&talk);
@@ -174,7 +170,7 @@ static void unread_stream_pauses_its_worker_and_no_other(void)
     CU_ASSERT_EQUAL(unread->body_len, FLOOD_BYTES);
     CU_ASSERT(unread->is_whole);
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* ---- requests ---- */
@@ -182,9 +178,8 @@ static void unread_stream_pauses_its_worker_and_no_other(void)
 static void worker_gets_an_http1_request(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
-    start(&rig, &fake, reply_ok);
+    struct gv_fake *fake = start(&rig, reply_ok);
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
     const struct gv_h2_reply *reply = gv_h2_talk_ask(
@@ -192,15 +187,15 @@ static void worker_gets_an_http1_request(void)
         sizeof body - 1);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
     CU_ASSERT_EQUAL(reply->status, 200);
-    CU_ASSERT(gv_fake_was_sent(&fake, "POST " CHAT "?a=b HTTP/1.1\r\nHost: 127.0.0.1:"));
-    CU_ASSERT(gv_fake_was_sent(&fake, "\r\ncookie: a=1; b=2\r\n"));
-    CU_ASSERT(gv_fake_was_sent(&fake, "\r\nx-mine: yes\r\n"));
-    CU_ASSERT(gv_fake_was_sent(&fake, body));
-    CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "trailers"));
-    CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "router")); /* the authority */
-    CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "\r\n:"));
+    CU_ASSERT(gv_fake_was_sent(fake, "POST " CHAT "?a=b HTTP/1.1\r\nHost: 127.0.0.1:"));
+    CU_ASSERT(gv_fake_was_sent(fake, "\r\ncookie: a=1; b=2\r\n"));
+    CU_ASSERT(gv_fake_was_sent(fake, "\r\nx-mine: yes\r\n"));
+    CU_ASSERT(gv_fake_was_sent(fake, body));
+    CU_ASSERT_FALSE(gv_fake_was_sent(fake, "trailers"));
+    CU_ASSERT_FALSE(gv_fake_was_sent(fake, "router")); /* the authority */
+    CU_ASSERT_FALSE(gv_fake_was_sent(fake, "\r\n:"));
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* Each with the status of HTTP/1.1; nothing reaches a worker. */
@@ -219,9 +214,8 @@ static void refused_request_leaves_the_connection_usable(void)
         {"POST", "/nothing", NULL, 404},
     };
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
-    start(&rig, &fake, reply_ok);
+    struct gv_fake *fake = start(&rig, reply_ok);
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -232,21 +226,20 @@ static void refused_request_leaves_the_connection_usable(void)
         CU_ASSERT(reply->is_whole);
         CU_ASSERT_PTR_NOT_NULL(reply->body);
     }
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 0);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 0);
     const struct gv_h2_reply *reply = ask(&talk);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
     CU_ASSERT_EQUAL(reply->status, 200);
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static void body_at_the_limit_passes_and_one_byte_more_is_413(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     static struct gv_h2_talk talk;
     static char large[100001];
-    start(&rig, &fake, reply_ok);
+    start(&rig, reply_ok);
     gv_rig_start(&rig);
     memset(large, ' ', sizeof large);
     memcpy(large, body, sizeof body - 1);
@@ -264,15 +257,14 @@ static void body_at_the_limit_passes_and_one_byte_more_is_413(void)
         CU_ASSERT_EQUAL(reply->status, extra == 0 ? 200 : 413);
     }
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static void client_that_expects_100_gets_it_or_the_refusal(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
-    start(&rig, &fake, reply_ok);
+    start(&rig, reply_ok);
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
     const struct gv_h2_reply *reply =
@@ -285,16 +277,15 @@ static void client_that_expects_100_gets_it_or_the_refusal(void)
     CU_ASSERT_EQUAL(reply->status, 405);
     CU_ASSERT_FALSE(reply->got_continue);
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static void head_request_gets_the_length_without_a_body(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
     char value[32] = "";
-    start(&rig, &fake, reply_ok);
+    start(&rig, reply_ok);
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
     const struct gv_h2_reply *reply = gv_h2_talk_ask(&talk, "HEAD", "/health", NULL, NULL, 0);
@@ -304,7 +295,7 @@ static void head_request_gets_the_length_without_a_body(void)
     CU_ASSERT_STRING_EQUAL(value, "2");
     CU_ASSERT_EQUAL(reply->body_len, 0);
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* ---- what both protocols share ---- */
@@ -326,9 +317,8 @@ static void key_may_stand_in_either_header(void)
     static char key[] = "sesame";
     static char *keys[] = {key};
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
-    start(&rig, &fake, reply_ok);
+    start(&rig, reply_ok);
     rig.config.api_keys.items = keys;
     rig.config.api_keys.count = 1;
     gv_rig_start(&rig);
@@ -344,7 +334,7 @@ static void key_may_stand_in_either_header(void)
         CU_ASSERT_EQUAL(status_by_http1(&rig, line), rows[i].status);
     }
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static atomic_bool knows_workers;
@@ -358,11 +348,10 @@ static bool has_started(void *owner)
 static void requests_wait_until_the_node_has_started(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
     struct gv_reply old;
     atomic_store(&knows_workers, false);
-    start(&rig, &fake, reply_ok);
+    struct gv_fake *fake = start(&rig, reply_ok);
     struct gv_proxy_events events = *rig.shared.events;
     events.has_started = has_started;
     rig.shared.events = &events;
@@ -380,7 +369,7 @@ static void requests_wait_until_the_node_has_started(void)
     const struct gv_h2_reply *health = gv_h2_talk_ask(&talk, "GET", "/health", NULL, NULL, 0);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, health));
     CU_ASSERT_FALSE(first->is_closed);
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 0);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 0);
     atomic_store(&knows_workers, true);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, first));
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, second));
@@ -391,21 +380,14 @@ static void requests_wait_until_the_node_has_started(void)
     gv_reply_deinit(&old);
     close(fd);
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
-}
-
-static bool has_lost_one(void *owner)
-{
-    struct gv_fake *fake = owner;
-    return atomic_load(&fake->gone_count) == 1;
+    gv_rig_stop(&rig);
 }
 
 static void cancelled_stream_ends_the_workers_request_alone(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
-    start(&rig, &fake, begin_and_wait);
+    struct gv_fake *fake = start(&rig, begin_and_wait);
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *first = ask(&talk);
@@ -414,20 +396,19 @@ static void cancelled_stream_ends_the_workers_request_alone(void)
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_has_body, second));
     gv_h2_talk_cancel(&talk, first);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, first));
-    CU_ASSERT(gv_test_await(has_lost_one, &fake, 0));
+    GV_AWAIT(atomic_load(&fake->gone_count) == 1);
     CU_ASSERT_FALSE(second->is_closed);
     gv_h2_talk_close(&talk); /* ends the other */
-    stop(&rig, &fake);
-    CU_ASSERT_EQUAL(atomic_load(&fake.gone_count), 2);
+    gv_rig_stop(&rig);
+    CU_ASSERT_EQUAL(atomic_load(&fake->gone_count), 2);
 }
 
 static void access_log_names_the_protocol(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
     struct gv_reply old;
-    start(&rig, &fake, reply_ok);
+    start(&rig, reply_ok);
     gv_rig_start(&rig);
     gv_capture_open();
     gv_talk_ask(rig.port, "POST", CHAT, NULL, body, &old);
@@ -437,7 +418,7 @@ static void access_log_names_the_protocol(void)
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed,
                                gv_h2_talk_ask(&talk, "GET", "/nothing", NULL, NULL, 0)));
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
     CU_ASSERT_EQUAL(gv_capture_lines(" access ", "path=" CHAT, "protocol=HTTP/1.1"), 1);
     CU_ASSERT_EQUAL(gv_capture_lines(" access ", "path=" CHAT, "protocol=HTTP/2"), 1);
     CU_ASSERT_EQUAL(gv_capture_lines(" access ", "path=/nothing", "protocol=HTTP/2"), 1);

@@ -13,9 +13,8 @@
 static void client_that_resets_too_much_is_sent_away(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     static struct gv_h2_talk talk;
-    start(&rig, &fake, begin_and_wait);
+    start(&rig, begin_and_wait);
     gv_rig_start(&rig);
     gv_capture_open();
     gv_h2_talk_open(&talk, rig.port);
@@ -31,7 +30,7 @@ static void client_that_resets_too_much_is_sent_away(void)
     CU_ASSERT(gv_h2_talk_await_end(&talk));
     CU_ASSERT_EQUAL(talk.goaway, 11); /* ENHANCE_YOUR_CALM */
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
     CU_ASSERT_EQUAL(gv_capture_lines("http2.ended", "client=127.0.0.1", "why=too_many_resets"), 1);
     gv_capture_close();
     struct gv_buf metrics;
@@ -45,30 +44,14 @@ static void client_that_resets_too_much_is_sent_away(void)
     gv_buf_deinit(&metrics);
 }
 
-static void on_drained(void *owner)
-{
-    atomic_store(&((struct gv_rig *)owner)->drained, true);
-}
-
-static bool is_drained(void *owner)
-{
-    return atomic_load(&((struct gv_rig *)owner)->drained);
-}
-
 /* Answers when the test says so. */
 static atomic_bool may_end;
-
-static bool has_leave(void *owner)
-{
-    (void)owner;
-    return atomic_load(&may_end);
-}
 
 static bool end_later(struct gv_fake *fake, int fd)
 {
     (void)fake;
     gv_fake_say(fd, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n");
-    CU_ASSERT(gv_test_await(has_leave, NULL, 0));
+    GV_AWAIT(atomic_load(&may_end));
     gv_fake_say(fd, "5\r\nworld\r\n0\r\n\r\n");
     return true;
 }
@@ -76,11 +59,10 @@ static bool end_later(struct gv_fake *fake, int fd)
 static void drain_completes_streams_and_closes_idle_connections(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
     struct gv_h2_talk idle;
     atomic_store(&may_end, false);
-    start(&rig, &fake, end_later);
+    start(&rig, end_later);
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
     gv_h2_talk_open(&idle, rig.port);
@@ -88,28 +70,27 @@ static void drain_completes_streams_and_closes_idle_connections(void)
     CU_ASSERT(gv_h2_talk_await(&idle, gv_h2_is_closed, health));
     const struct gv_h2_reply *reply = ask(&talk);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_has_body, reply));
-    gv_proxy_drain(rig.proxy, 0, on_drained, &rig);
+    gv_proxy_drain(rig.proxy, 0, gv_rig_on_drained, &rig);
     CU_ASSERT(gv_h2_talk_await_end(&idle));
     CU_ASSERT_EQUAL(idle.goaways, 1); /* of two: nghttp2 reads nothing behind the first */
     CU_ASSERT_EQUAL(idle.goaway, 0);
-    CU_ASSERT_FALSE(is_drained(&rig));
+    CU_ASSERT_FALSE(atomic_load(&rig.drained));
     atomic_store(&may_end, true);
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
     CU_ASSERT(reply->is_whole);
     CU_ASSERT_EQUAL(reply->body_len, 10);
     CU_ASSERT(gv_h2_talk_await_end(&talk));
-    CU_ASSERT(gv_test_await(is_drained, &rig, 0));
+    GV_AWAIT(atomic_load(&rig.drained));
     gv_h2_talk_close(&talk);
     gv_h2_talk_close(&idle);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static void idle_connection_is_closed_after_its_timeout(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_h2_talk talk;
-    start(&rig, &fake, reply_ok);
+    start(&rig, reply_ok);
     rig.config.client_idle_timeout_ms = 200;
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
@@ -119,15 +100,14 @@ static void idle_connection_is_closed_after_its_timeout(void)
     CU_ASSERT_EQUAL(talk.goaways, 1);
     CU_ASSERT_EQUAL(talk.goaway, 0);
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static void without_http2_its_preface_gets_505(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    start(&rig, &fake, reply_ok);
+    start(&rig, reply_ok);
     rig.config.http2_max_streams = 0;
     gv_rig_start(&rig);
     int fd = gv_talk_connect(rig.port);
@@ -136,16 +116,15 @@ static void without_http2_its_preface_gets_505(void)
     CU_ASSERT_EQUAL(reply.status, 505);
     gv_reply_deinit(&reply);
     close(fd);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* The preface begins like a request, and may come in pieces. */
 static void preface_is_recognised_byte_by_byte(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_buf wire;
-    start(&rig, &fake, reply_ok);
+    start(&rig, reply_ok);
     gv_rig_start(&rig);
     gv_buf_init(&wire, GV_MEM_GENERAL, 4096);
     gv_h2_put_preface(&wire);
@@ -159,7 +138,7 @@ static void preface_is_recognised_byte_by_byte(void)
     CU_ASSERT(gv_talk_read_until(fd, "OK", answer, sizeof answer) || answer[0] == '\0');
     close(fd);
     gv_buf_deinit(&wire);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 #define PAGE_BYTES (1u << 20)
@@ -189,10 +168,9 @@ static void client_that_reads_nothing_cannot_fill_the_memory(void)
 {
     static const struct gv_proxy_events events = {.is_ready = is_always_ready, .local = reply_page};
     struct gv_rig rig;
-    struct gv_fake fake;
     static struct gv_h2_talk talk;
     uint32_t refused = 0;
-    start(&rig, &fake, reply_ok);
+    start(&rig, reply_ok);
     rig.shared.events = &events;
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
@@ -212,7 +190,7 @@ static void client_that_reads_nothing_cannot_fill_the_memory(void)
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, last));
     CU_ASSERT_EQUAL(last->status, 200);
     gv_h2_talk_close(&talk);
-    stop(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 GV_SUITE("integration/http2_limits", GV_CASE(client_that_reads_nothing_cannot_fill_the_memory),

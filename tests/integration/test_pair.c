@@ -10,12 +10,21 @@
 
 #define ROOM "\"bootstrap_room\":"
 
-static struct gv_fake *prefill_worker; /* that decode waits for */
+static struct gv_fake *prefill; /* of the rig */
+static struct gv_fake *decode;
+
+static void init_pair(struct gv_rig *rig, gv_fake_fn prefill_reply, gv_fake_fn decode_reply)
+{
+    gv_rig_init(rig);
+    prefill = gv_rig_add_fake_as(rig, prefill_reply, GV_POOL_PREFILL, GV_WORKER_READY);
+    decode = gv_rig_add_fake_as(rig, decode_reply, GV_POOL_DECODE, GV_WORKER_READY);
+    rig->config.pd_disaggregation = 1;
+}
 
 /* Like an engine: wait until prefill has the request. */
 static bool reply_stream_after_prefill(struct gv_fake *fake, int fd)
 {
-    while (atomic_load(&prefill_worker->request_count) < atomic_load(&fake->request_count)) {
+    while (atomic_load(&prefill->request_count) < atomic_load(&fake->request_count)) {
         gv_test_pause();
     }
     return gv_fake_stream(fake, fd);
@@ -24,17 +33,9 @@ static bool reply_stream_after_prefill(struct gv_fake *fake, int fd)
 static void both_legs_get_the_same_new_bootstrap_room_and_decode_answers(void)
 {
     struct gv_rig rig;
-    struct gv_fake prefill;
-    struct gv_fake decode;
     struct gv_reply reply;
     char rooms[2][2][32];
-    gv_rig_init(&rig);
-    gv_fake_start(&prefill, gv_fake_hello);
-    gv_fake_start(&decode, reply_stream_after_prefill);
-    prefill_worker = &prefill;
-    gv_rig_add_worker(&rig, prefill.url, GV_POOL_PREFILL, GV_WORKER_READY);
-    gv_rig_add_worker(&rig, decode.url, GV_POOL_DECODE, GV_WORKER_READY);
-    rig.config.pd_disaggregation = 1;
+    init_pair(&rig, gv_fake_hello, reply_stream_after_prefill);
     gv_rig_start(&rig);
     for (int i = 0; i < 2; i++) {
         gv_talk_ask(rig.port, "POST", GV_RIG_CHAT, NULL,
@@ -44,114 +45,70 @@ static void both_legs_get_the_same_new_bootstrap_room_and_decode_answers(void)
         CU_ASSERT_EQUAL(reply.status, 200);
         CU_ASSERT_STRING_EQUAL(reply.body, GV_FAKE_EVENTS);
         gv_reply_deinit(&reply);
-        gv_fake_number(&prefill, ROOM, rooms[i][0], sizeof rooms[i][0]);
-        gv_fake_number(&decode, ROOM, rooms[i][1], sizeof rooms[i][1]);
+        gv_fake_number(prefill, ROOM, rooms[i][0], sizeof rooms[i][0]);
+        gv_fake_number(decode, ROOM, rooms[i][1], sizeof rooms[i][1]);
         CU_ASSERT_STRING_EQUAL(rooms[i][0], rooms[i][1]);
         CU_ASSERT(strlen(rooms[i][0]) > 1);
     }
     CU_ASSERT_STRING_NOT_EQUAL(rooms[0][0], rooms[1][0]);
-    CU_ASSERT_FALSE(gv_fake_was_sent(&decode, "evil"));
-    CU_ASSERT(gv_fake_was_sent(&decode, "\"bootstrap_host\":\"127.0.0.1\""));
-    CU_ASSERT(gv_fake_was_sent(&prefill, "\"bootstrap_port\":8998"));
+    CU_ASSERT_FALSE(gv_fake_was_sent(decode, "evil"));
+    CU_ASSERT(gv_fake_was_sent(decode, "\"bootstrap_host\":\"127.0.0.1\""));
+    CU_ASSERT(gv_fake_was_sent(prefill, "\"bootstrap_port\":8998"));
     CU_ASSERT_EQUAL(atomic_load(&rig.published),
                     2); /* one per pool; the repeated prompt publishes nothing new */
     gv_rig_stop(&rig);
-    gv_fake_stop(&prefill);
-    gv_fake_stop(&decode);
 }
 
 static void failed_prefill_cancels_decode_and_gets_prefill_failed(void)
 {
     struct gv_rig rig;
-    struct gv_fake prefill;
-    struct gv_fake decode;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&prefill, gv_fake_busy);
-    gv_fake_start(&decode, gv_fake_never);
-    gv_rig_add_worker(&rig, prefill.url, GV_POOL_PREFILL, GV_WORKER_READY);
-    gv_rig_add_worker(&rig, decode.url, GV_POOL_DECODE, GV_WORKER_READY);
-    rig.config.pd_disaggregation = 1;
+    init_pair(&rig, gv_fake_busy, gv_fake_never);
     rig.config.disable_retries = 1;
     gv_rig_start(&rig);
     gv_rig_chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 502);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "prefill_failed"));
     gv_reply_deinit(&reply);
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, &decode, 0));
+    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, decode, 0));
     gv_rig_stop(&rig);
-    gv_fake_stop(&prefill);
-    gv_fake_stop(&decode);
 }
 
 static void response_400_of_prefill_is_relayed(void)
 {
     struct gv_rig rig;
-    struct gv_fake prefill;
-    struct gv_fake decode;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&prefill, gv_fake_bad_request);
-    gv_fake_start(&decode, gv_fake_never);
-    gv_rig_add_worker(&rig, prefill.url, GV_POOL_PREFILL, GV_WORKER_READY);
-    gv_rig_add_worker(&rig, decode.url, GV_POOL_DECODE, GV_WORKER_READY);
-    rig.config.pd_disaggregation = 1;
+    init_pair(&rig, gv_fake_bad_request, gv_fake_never);
     gv_rig_start(&rig);
     gv_rig_chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 400);
     CU_ASSERT_STRING_EQUAL(reply.body, "not that!");
     gv_reply_deinit(&reply);
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, &decode, 0));
+    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, decode, 0));
     gv_rig_stop(&rig);
-    gv_fake_stop(&prefill);
-    gv_fake_stop(&decode);
 }
 
 static void response_400_of_decode_is_relayed_and_cancels_prefill(void)
 {
     struct gv_rig rig;
-    struct gv_fake prefill;
-    struct gv_fake decode;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&prefill, gv_fake_never);
-    gv_fake_start(&decode, gv_fake_bad_request);
-    gv_rig_add_worker(&rig, prefill.url, GV_POOL_PREFILL, GV_WORKER_READY);
-    gv_rig_add_worker(&rig, decode.url, GV_POOL_DECODE, GV_WORKER_READY);
-    rig.config.pd_disaggregation = 1;
+    init_pair(&rig, gv_fake_never, gv_fake_bad_request);
     gv_rig_start(&rig);
     gv_rig_chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 400);
     CU_ASSERT_STRING_EQUAL(reply.body, "not that!");
     gv_reply_deinit(&reply);
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, &prefill, 0));
+    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, prefill, 0));
     gv_rig_stop(&rig);
-    gv_fake_stop(&prefill);
-    gv_fake_stop(&decode);
 }
 
 /* ---- what a pair cannot serve ---- */
 
-static struct gv_fake prefill_fake;
-static struct gv_fake decode_fake;
-
 static void start_pair(struct gv_rig *rig, const char *protocol, gv_fake_fn answer)
 {
-    gv_rig_init(rig);
-    gv_fake_start(&prefill_fake, answer);
-    gv_fake_start(&decode_fake, gv_fake_hello);
-    gv_rig_add_worker(rig, prefill_fake.url, GV_POOL_PREFILL, GV_WORKER_READY);
-    gv_rig_add_worker(rig, decode_fake.url, GV_POOL_DECODE, GV_WORKER_READY);
-    rig->config.pd_disaggregation = 1;
+    init_pair(rig, answer, gv_fake_hello);
     rig->config.pd_protocol = (char *)(uintptr_t)protocol;
     gv_rig_start(rig);
-}
-
-static void stop_pair(struct gv_rig *rig)
-{
-    gv_rig_stop(rig);
-    gv_fake_stop(&prefill_fake);
-    gv_fake_stop(&decode_fake);
 }
 
 static void several_samples_of_a_prompt_are_refused_by_sglang_pairs(void)
@@ -178,7 +135,7 @@ static void several_samples_of_a_prompt_are_refused_by_sglang_pairs(void)
         CU_ASSERT_EQUAL(strstr(reply.body, "'n' must be 1") != NULL, rows[i].status == 400);
         gv_reply_deinit(&reply);
     }
-    stop_pair(&rig);
+    gv_rig_stop(&rig);
 }
 
 static bool reply_unfinished(struct gv_fake *fake, int fd)
@@ -195,11 +152,6 @@ static bool reply_finished(struct gv_fake *fake, int fd)
     gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 38\r\n\r\n"
                     "{\"choices\":[{\"finish_reason\":\"stop\"}]}");
     return true;
-}
-
-static bool is_logged_or_absent(void *expected)
-{
-    return gv_capture_lines("pair.lost_prefill", "vllm-store", "") == *(const int *)expected;
 }
 
 /* Decode may have to compute the prompt a second time, which nobody would notice. Where the first
@@ -223,10 +175,10 @@ static void prefill_that_hands_nothing_over_is_logged(void)
         start_pair(&rig, rows[i].protocol, rows[i].prefill);
         gv_rig_chat(&rig, &reply);
         CU_ASSERT_EQUAL(reply.status, 200);
-        CU_ASSERT_EQUAL(atomic_load(&decode_fake.request_count), 1);
+        CU_ASSERT_EQUAL(atomic_load(&decode->request_count), 1);
         gv_reply_deinit(&reply);
-        stop_pair(&rig);
-        CU_ASSERT_TRUE(gv_test_await(is_logged_or_absent, (void *)&rows[i].logged, 0));
+        gv_rig_stop(&rig);
+        GV_AWAIT(gv_capture_lines("pair.lost_prefill", "vllm-store", "") == rows[i].logged);
         gv_capture_close();
     }
 }
@@ -248,88 +200,72 @@ static void add_prefill_with_bootstrap(struct gv_rig *rig, const struct gv_fake 
     worker.pool = GV_POOL_PREFILL;
     worker.state = GV_WORKER_READY;
     worker.bootstrap_port = bootstrap->port;
-    snprintf(worker.url, sizeof worker.url, "%s", prefill_fake.url);
+    snprintf(worker.url, sizeof worker.url, "%s", prefill->url);
     CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig->registry, &worker), GV_OK);
 }
 
-static void start_mooncake(struct gv_rig *rig, struct gv_fake *bootstrap, gv_fake_fn answer)
+/* Returns the bootstrap service. */
+static struct gv_fake *start_mooncake(struct gv_rig *rig, gv_fake_fn answer)
 {
     static char protocol[] = "vllm-mooncake";
     gv_rig_init(rig);
-    gv_fake_start(&prefill_fake, reply_unfinished);
-    gv_fake_start(&decode_fake, gv_fake_hello);
-    gv_fake_start(bootstrap, answer);
+    prefill = gv_rig_start_fake(rig, reply_unfinished);
+    struct gv_fake *bootstrap = gv_rig_start_fake(rig, answer);
     add_prefill_with_bootstrap(rig, bootstrap);
-    gv_rig_add_worker(rig, decode_fake.url, GV_POOL_DECODE, GV_WORKER_READY);
+    decode = gv_rig_add_fake_as(rig, gv_fake_hello, GV_POOL_DECODE, GV_WORKER_READY);
     rig->config.pd_disaggregation = 1;
     rig->config.pd_protocol = protocol;
     gv_rig_start(rig);
+    return bootstrap;
 }
 
 static void mooncake_decode_learns_which_engine_has_the_cache(void)
 {
     struct gv_rig rig;
-    struct gv_fake bootstrap;
     char text[400];
-    start_mooncake(&rig, &bootstrap, reply_engines);
+    struct gv_fake *bootstrap = start_mooncake(&rig, reply_engines);
     for (int i = 0; i < 2; i++) {
         struct gv_reply reply;
         gv_rig_chat(&rig, &reply);
         CU_ASSERT_EQUAL(reply.status, 200);
         gv_reply_deinit(&reply);
-        CU_ASSERT(gv_fake_was_sent(&bootstrap, "GET /query HTTP/1.1"));
-        pthread_mutex_lock(&prefill_fake.lock);
-        const char *id = strstr(prefill_fake.request, "\"transfer_id\":\"gv-");
+        CU_ASSERT(gv_fake_was_sent(bootstrap, "GET /query HTTP/1.1"));
+        pthread_mutex_lock(&prefill->lock);
+        const char *id = strstr(prefill->request, "\"transfer_id\":\"gv-");
         snprintf(text, sizeof text, "%.34s", id != NULL ? id : "no transfer id");
-        pthread_mutex_unlock(&prefill_fake.lock);
-        CU_ASSERT(gv_fake_was_sent(&prefill_fake, "\"do_remote_decode\":true"));
-        CU_ASSERT(gv_fake_was_sent(&decode_fake, text));
-        CU_ASSERT(gv_fake_was_sent(&decode_fake, "\"do_remote_prefill\":true"));
-        CU_ASSERT(gv_fake_was_sent(&decode_fake, "\"remote_engine_id\":\"engine-7\""));
-        snprintf(text, sizeof text, "\"remote_bootstrap_addr\":\"%s\"", bootstrap.url);
-        CU_ASSERT(gv_fake_was_sent(&decode_fake, text));
+        pthread_mutex_unlock(&prefill->lock);
+        CU_ASSERT(gv_fake_was_sent(prefill, "\"do_remote_decode\":true"));
+        CU_ASSERT(gv_fake_was_sent(decode, text));
+        CU_ASSERT(gv_fake_was_sent(decode, "\"do_remote_prefill\":true"));
+        CU_ASSERT(gv_fake_was_sent(decode, "\"remote_engine_id\":\"engine-7\""));
+        snprintf(text, sizeof text, "\"remote_bootstrap_addr\":\"%s\"", bootstrap->url);
+        CU_ASSERT(gv_fake_was_sent(decode, text));
     }
-    stop_pair(&rig);
-    gv_fake_stop(&bootstrap);
+    gv_rig_stop(&rig);
 }
 
 static void silent_mooncake_bootstrap_service_is_named_in_the_error(void)
 {
     struct gv_rig rig;
-    struct gv_fake bootstrap;
     struct gv_reply reply;
-    start_mooncake(&rig, &bootstrap, gv_fake_busy);
+    start_mooncake(&rig, gv_fake_busy);
     gv_rig_chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 502);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "bootstrap service of worker"));
-    CU_ASSERT_EQUAL(atomic_load(&decode_fake.request_count), 0);
+    CU_ASSERT_EQUAL(atomic_load(&decode->request_count), 0);
     gv_reply_deinit(&reply);
-    stop_pair(&rig);
-    gv_fake_stop(&bootstrap);
-}
-
-static bool was_asked(void *owner)
-{
-    struct gv_fake *fake = owner;
-    return atomic_load(&fake->request_count) > 0;
+    gv_rig_stop(&rig);
 }
 
 static void disconnect_while_the_bootstrap_service_is_asked_leaves_nothing(void)
 {
     struct gv_rig rig;
-    struct gv_fake bootstrap;
-    char request[512];
-    start_mooncake(&rig, &bootstrap, gv_fake_never);
-    int fd = gv_talk_connect(rig.port);
-    snprintf(request, sizeof request,
-             "POST " GV_RIG_CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s",
-             strlen(GV_RIG_BODY), GV_RIG_BODY);
-    CU_ASSERT(gv_talk_send_text(fd, request));
-    CU_ASSERT(gv_test_await(was_asked, &bootstrap, 0));
+    struct gv_fake *bootstrap = start_mooncake(&rig, gv_fake_never);
+    int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
+    GV_AWAIT(atomic_load(&bootstrap->request_count) > 0);
     close(fd);
     CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
-    stop_pair(&rig);
-    gv_fake_stop(&bootstrap);
+    gv_rig_stop(&rig);
 }
 
 GV_SUITE("integration/pair", GV_CASE(both_legs_get_the_same_new_bootstrap_room_and_decode_answers),

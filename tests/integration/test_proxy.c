@@ -10,24 +10,14 @@
 #include <string.h>
 #include <unistd.h>
 
-static void on_drained(void *owner)
-{
-    struct gv_rig *rig = owner;
-    atomic_store(&rig->drained, true);
-}
-
 /* ---- one worker ---- */
 
 static void response_is_relayed_unchanged_with_the_request_id(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
     char value[128];
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_hello);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_hello);
     gv_talk_ask(rig.port, "POST", GV_RIG_CHAT,
                 "Content-Type: application/json\r\nX-Request-Id: my-id\r\nX-Other: kept\r\n",
                 GV_RIG_BODY, &reply);
@@ -38,19 +28,18 @@ static void response_is_relayed_unchanged_with_the_request_id(void)
     CU_ASSERT(gv_reply_header(&reply, "x-request-id", value, sizeof value));
     CU_ASSERT_STRING_EQUAL(value, "my-id");
     CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", value, sizeof value));
-    CU_ASSERT_STRING_EQUAL(value, fake.url);
+    CU_ASSERT_STRING_EQUAL(value, fake->url);
     CU_ASSERT(gv_reply_header(&reply, "x-grapevine-node", value, sizeof value));
     CU_ASSERT_STRING_EQUAL(value, "n1");
     gv_reply_deinit(&reply);
     char host[64];
-    snprintf(host, sizeof host, "Host: 127.0.0.1:%u\r\n", fake.port);
-    CU_ASSERT(gv_fake_was_sent(&fake, host));
-    CU_ASSERT(gv_fake_was_sent(&fake, "my-id"));
-    CU_ASSERT(gv_fake_was_sent(&fake, "X-Other: kept"));
-    CU_ASSERT(gv_fake_was_sent(&fake, GV_RIG_BODY));
+    snprintf(host, sizeof host, "Host: 127.0.0.1:%u\r\n", fake->port);
+    CU_ASSERT(gv_fake_was_sent(fake, host));
+    CU_ASSERT(gv_fake_was_sent(fake, "my-id"));
+    CU_ASSERT(gv_fake_was_sent(fake, "X-Other: kept"));
+    CU_ASSERT(gv_fake_was_sent(fake, GV_RIG_BODY));
     CU_ASSERT_EQUAL(atomic_load(&rig.published), 1);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void read_sent_id(struct gv_fake *fake, char id[200])
@@ -66,12 +55,8 @@ static void read_sent_id(struct gv_fake *fake, char id[200])
 static void engines_get_an_id_of_each_attempt_and_clients_get_their_own(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     char ids[3][200];
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_hello);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_hello);
     for (int i = 0; i < 3; i++) {
         struct gv_reply reply;
         char value[128];
@@ -81,14 +66,13 @@ static void engines_get_an_id_of_each_attempt_and_clients_get_their_own(void)
         CU_ASSERT(gv_reply_header(&reply, "x-request-id", value, sizeof value));
         CU_ASSERT(i == 2 || strcmp(value, "chatcmpl-again") == 0);
         gv_reply_deinit(&reply);
-        read_sent_id(&fake, ids[i]);
+        read_sent_id(fake, ids[i]);
         CU_ASSERT_PTR_NULL(strstr(ids[i], "chatcmpl-"));
     }
     CU_ASSERT_EQUAL(strncmp(ids[0], "again-", 6), 0);
     CU_ASSERT_EQUAL(strncmp(ids[1], "again-", 6), 0);
     CU_ASSERT_STRING_NOT_EQUAL(ids[0], ids[1]);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 /* SGLang has /v1/rerank only, vLLM /classify only. */
@@ -107,53 +91,39 @@ static void engine_gets_the_path_that_it_has(void)
         {"openai", "/v1/classify", "POST /v1/classify HTTP/1.1"},
     };
     struct gv_rig rig;
-    struct gv_fake fake;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_hello);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_hello);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_reply reply;
-        CU_ASSERT_EQUAL_FATAL(gv_registry_set_metadata(rig.registry, gv_slice_text(fake.url), NULL,
+        CU_ASSERT_EQUAL_FATAL(gv_registry_set_metadata(rig.registry, gv_slice_text(fake->url), NULL,
                                                        rows[i].runtime, 0),
                               GV_OK);
         gv_talk_ask(rig.port, "POST", rows[i].asked, NULL,
                     "{\"query\":\"a\",\"documents\":[\"b\"],\"input\":\"c\"}", &reply);
         CU_ASSERT_EQUAL(reply.status, 200);
         gv_reply_deinit(&reply);
-        CU_ASSERT(gv_fake_was_sent(&fake, rows[i].sent));
+        CU_ASSERT(gv_fake_was_sent(fake, rows[i].sent));
     }
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void stream_is_relayed_byte_for_byte(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_stream);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    gv_rig_start_with(&rig, gv_fake_stream);
     gv_rig_chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT(reply.whole);
     CU_ASSERT_STRING_EQUAL(reply.body, GV_FAKE_EVENTS);
     gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void response_to_http_1_0_ends_with_the_connection(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_stream);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    gv_rig_start_with(&rig, gv_fake_stream);
     int fd = gv_talk_connect(rig.port);
     char request[512];
     snprintf(request, sizeof request,
@@ -167,17 +137,13 @@ static void response_to_http_1_0_ends_with_the_connection(void)
     gv_reply_deinit(&reply);
     close(fd);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void body_above_the_limit_gets_413_and_one_at_the_limit_is_served(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_hello);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_hello);
     rig.config.max_payload_bytes = strlen(GV_RIG_BODY);
     gv_rig_start(&rig);
     gv_rig_chat(&rig, &reply);
@@ -186,19 +152,14 @@ static void body_above_the_limit_gets_413_and_one_at_the_limit_is_served(void)
     gv_talk_ask(rig.port, "POST", GV_RIG_CHAT, NULL, GV_RIG_BODY " ", &reply);
     CU_ASSERT_EQUAL(reply.status, 413);
     gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 1);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 1);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void pipelined_requests_are_answered_in_order_on_one_worker_connection(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_hello);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_hello);
     int fd = gv_talk_connect(rig.port);
     char three[4096] = "";
     size_t len = 0;
@@ -225,19 +186,15 @@ static void pipelined_requests_are_answered_in_order_on_one_worker_connection(vo
     CU_ASSERT(strstr(first, "hello") < second);
     CU_ASSERT(strstr(second, "hello") < last);
     close(fd);
-    CU_ASSERT_EQUAL(atomic_load(&fake.line_count), 1);
+    CU_ASSERT_EQUAL(atomic_load(&fake->line_count), 1);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void idle_connection_closed_by_the_worker_is_replaced_silently(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_hello_and_close);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    gv_rig_init_with(&rig, gv_fake_hello_and_close);
     rig.config.disable_retries = 1;
     gv_rig_start(&rig);
     for (int i = 0; i < 20; i++) {
@@ -246,68 +203,48 @@ static void idle_connection_closed_by_the_worker_is_replaced_silently(void)
         gv_reply_deinit(&reply);
     }
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void disconnect_ends_the_request_at_the_worker(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_one_event);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
-    int fd = gv_talk_connect(rig.port);
-    char request[512];
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_one_event);
     char got[512];
-    snprintf(request, sizeof request,
-             "POST " GV_RIG_CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s",
-             strlen(GV_RIG_BODY), GV_RIG_BODY);
-    CU_ASSERT(gv_talk_send_text(fd, request));
+    int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
     CU_ASSERT(read(fd, got, sizeof got) > 0);
     CU_ASSERT_EQUAL(gv_load_own_total(rig.load), 1);
     close(fd);
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, &fake, 0));
+    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, fake, 0));
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void incomplete_response_is_cut_and_not_terminated(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_cut);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_cut);
     gv_rig_chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_FALSE(reply.whole);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "data: x"));
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 1);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 1);
     gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void worker_without_a_first_byte_gets_the_client_a_504(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_never);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_never);
     rig.config.first_byte_timeout_ms = 200;
     rig.config.disable_retries = 1;
     gv_rig_start(&rig);
     gv_rig_chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 504);
     gv_reply_deinit(&reply);
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, &fake, 0));
+    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, fake, 0));
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 /* ---- back-pressure ---- */
@@ -348,18 +285,9 @@ static void await_stall(void)
 static void client_that_does_not_read_pauses_the_worker(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, reply_flood);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    gv_rig_start_with(&rig, reply_flood);
     atomic_store(&flooded, 0);
-    int fd = gv_talk_connect(rig.port);
-    char request[512];
-    snprintf(request, sizeof request,
-             "POST " GV_RIG_CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s",
-             strlen(GV_RIG_BODY), GV_RIG_BODY);
-    CU_ASSERT(gv_talk_send_text(fd, request));
+    int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
     await_stall();
     CU_ASSERT(atomic_load(&flooded) < FLOOD_BYTES);
     CU_ASSERT(gv_mem_used(GV_MEM_NET) + gv_mem_used(GV_MEM_BUFFER) < (4u << 20));
@@ -371,7 +299,6 @@ static void client_that_does_not_read_pauses_the_worker(void)
     gv_reply_deinit(&reply);
     close(fd);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 /* ---- several workers ---- */
@@ -379,15 +306,9 @@ static void client_that_does_not_read_pauses_the_worker(void)
 static void refused_connection_is_retried_at_another_worker(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    struct gv_fake dead;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_hello);
-    gv_fake_start(&dead, gv_fake_hello);
-    gv_fake_stop(&dead);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_add_worker(&rig, dead.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_hello);
+    gv_rig_add_dead_worker(&rig);
     gv_rig_start(&rig);
     for (int i = 0; i < 8; i++) {
         char body[256];
@@ -398,20 +319,16 @@ static void refused_connection_is_retried_at_another_worker(void)
         CU_ASSERT_EQUAL(reply.status, 200);
         gv_reply_deinit(&reply);
     }
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 8);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 8);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void refused_connection_without_another_worker_gets_502(void)
 {
     struct gv_rig rig;
-    struct gv_fake dead;
     struct gv_reply reply;
     gv_rig_init(&rig);
-    gv_fake_start(&dead, gv_fake_hello);
-    gv_fake_stop(&dead);
-    gv_rig_add_worker(&rig, dead.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    gv_rig_add_dead_worker(&rig);
     gv_rig_start(&rig);
     gv_rig_chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 502);
@@ -423,41 +340,28 @@ static void refused_connection_without_another_worker_gets_502(void)
 static void response_503_is_retried_at_another_worker_or_relayed(void)
 {
     struct gv_rig rig;
-    struct gv_fake busy;
-    struct gv_fake good;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&busy, gv_fake_busy);
-    gv_fake_start(&good, gv_fake_hello);
-    gv_rig_add_worker(&rig, busy.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    struct gv_fake *busy = gv_rig_start_with(&rig, gv_fake_busy);
     gv_rig_chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 503);
     CU_ASSERT_STRING_EQUAL(reply.body, "busy now");
-    CU_ASSERT_EQUAL(atomic_load(&busy.request_count), 1);
+    CU_ASSERT_EQUAL(atomic_load(&busy->request_count), 1);
     gv_reply_deinit(&reply);
-    gv_rig_add_worker(&rig, good.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    gv_rig_add_fake(&rig, gv_fake_hello);
     gv_rig_chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT(atomic_load(&busy.request_count) <=
+    CU_ASSERT(atomic_load(&busy->request_count) <=
               2); /* an excluded worker gets no second attempt */
     gv_reply_deinit(&reply);
     gv_rig_stop(&rig);
-    gv_fake_stop(&busy);
-    gv_fake_stop(&good);
 }
 
 static void connection_closed_before_the_first_token_is_retried(void)
 {
     struct gv_rig rig;
-    struct gv_fake bad;
-    struct gv_fake good;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&bad, gv_fake_head_and_die);
-    gv_fake_start(&good, gv_fake_stream);
-    gv_rig_add_worker(&rig, bad.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_add_worker(&rig, good.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    gv_rig_init_with(&rig, gv_fake_head_and_die);
+    gv_rig_add_fake(&rig, gv_fake_stream);
     gv_rig_start(&rig);
     for (int i = 0; i < 8; i++) {
         char body[256];
@@ -470,8 +374,6 @@ static void connection_closed_before_the_first_token_is_retried(void)
         gv_reply_deinit(&reply);
     }
     gv_rig_stop(&rig);
-    gv_fake_stop(&bad);
-    gv_fake_stop(&good);
 }
 
 static void error_explains_why_no_worker_can_serve_the_request(void)
@@ -545,41 +447,20 @@ static void probes_local_paths_and_api_keys(void)
     gv_rig_stop(&rig);
 }
 
-static bool is_drained(void *owner)
-{
-    struct gv_rig *rig = owner;
-    return atomic_load(&rig->drained);
-}
-
-static bool is_loaded(void *owner)
-{
-    return !gv_rig_is_unloaded(owner);
-}
-
 static void drain_waits_for_the_last_request(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_one_event);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
-    int fd = gv_talk_connect(rig.port);
-    char request[512];
-    snprintf(request, sizeof request,
-             "POST " GV_RIG_CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s",
-             strlen(GV_RIG_BODY), GV_RIG_BODY);
-    CU_ASSERT(gv_talk_send_text(fd, request));
-    CU_ASSERT(gv_test_await(is_loaded, &rig, 0));
-    gv_proxy_drain(rig.proxy, 0, on_drained, &rig);
+    gv_rig_start_with(&rig, gv_fake_one_event);
+    int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
+    GV_AWAIT(!gv_rig_is_unloaded(&rig));
+    gv_proxy_drain(rig.proxy, 0, gv_rig_on_drained, &rig);
     while (gv_talk_connect(rig.port) >= 0) {
         gv_test_pause();
     }
     CU_ASSERT_FALSE(atomic_load(&rig.drained));
     close(fd);
-    CU_ASSERT(gv_test_await(is_drained, &rig, 0));
+    GV_AWAIT(atomic_load(&rig.drained));
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void explain_decides_like_a_request_and_records_nothing(void)

@@ -22,16 +22,10 @@ static bool reply_throttled(struct gv_fake *fake, int fd)
 static void buffered_response_is_relayed_whole_after_the_last_attempt(void)
 {
     struct gv_rig rig;
-    struct gv_fake busy;
-    struct gv_fake dead;
     struct gv_reply reply;
     char value[32];
-    gv_rig_init(&rig);
-    gv_fake_start(&busy, reply_throttled);
-    gv_fake_start(&dead, gv_fake_hello);
-    gv_fake_stop(&dead);
-    gv_rig_add_worker(&rig, busy.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_add_worker(&rig, dead.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    gv_rig_init_with(&rig, reply_throttled);
+    gv_rig_add_dead_worker(&rig);
     rig.config.retry_max = 2;
     gv_rig_start(&rig);
     for (int i = 0; i < 8; i++) { /* either worker may be chosen first */
@@ -49,7 +43,6 @@ static void buffered_response_is_relayed_whole_after_the_last_attempt(void)
         gv_reply_deinit(&reply);
     }
     gv_rig_stop(&rig);
-    gv_fake_stop(&busy);
 }
 
 /* Send a request with a new body: a breaker counts repeated failures of the same body once. */
@@ -72,40 +65,29 @@ static void ask_for(struct gv_rig *rig, int status)
     CU_ASSERT(gv_test_await(gv_rig_is_unloaded, rig, 0)); /* the breaker has the outcome */
 }
 
-static enum gv_breaker_state breaker_of(struct gv_rig *rig, const char *url)
-{
-    uint32_t index = 0;
-    CU_ASSERT_EQUAL(gv_registry_index(rig->registry, gv_slice_text(url), &index), GV_OK);
-    return gv_breakers_state(rig->breakers, index);
-}
-
 static void repeated_503_is_relayed_and_opens_the_breaker(void)
 {
     struct gv_rig rig;
-    struct gv_fake busy;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&busy, gv_fake_busy);
-    gv_rig_add_worker(&rig, busy.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *busy = gv_rig_init_with(&rig, gv_fake_busy);
     rig.config.cb_failure_threshold = 2;
     gv_rig_start(&rig);
-    CU_ASSERT_EQUAL(breaker_of(&rig, busy.url), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, busy->url), GV_BREAKER_CLOSED);
     for (int i = 1; i <= 2; i++) { /* one attempt each: no other worker may become eligible */
         ask_new(&rig, &reply);
         CU_ASSERT_EQUAL(reply.status, 503);
         CU_ASSERT_STRING_EQUAL(reply.body, "busy now");
         gv_reply_deinit(&reply);
         CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
-        CU_ASSERT_EQUAL(atomic_load(&busy.request_count), i);
+        CU_ASSERT_EQUAL(atomic_load(&busy->request_count), i);
     }
-    CU_ASSERT_EQUAL(breaker_of(&rig, busy.url), GV_BREAKER_OPEN);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, busy->url), GV_BREAKER_OPEN);
     ask_new(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 503);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "1 with an open breaker"));
     gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(atomic_load(&busy.request_count), 2);
+    CU_ASSERT_EQUAL(atomic_load(&busy->request_count), 2);
     gv_rig_stop(&rig);
-    gv_fake_stop(&busy);
 }
 
 static atomic_bool is_healthy;
@@ -118,10 +100,7 @@ static bool reply_cut_or_hello(struct gv_fake *fake, int fd)
 static void broken_streams_open_the_breaker_and_successful_trials_close_it(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, reply_cut_or_hello);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *fake = gv_rig_init_with(&rig, reply_cut_or_hello);
     rig.config.cb_failure_threshold = 2;
     rig.config.cb_success_threshold = 2;
     rig.config.cb_timeout_ms = 1;
@@ -130,32 +109,27 @@ static void broken_streams_open_the_breaker_and_successful_trials_close_it(void)
     atomic_store(&is_healthy, false);
     ask_for(&rig, 200);
     ask_for(&rig, 200);
-    CU_ASSERT_EQUAL(breaker_of(&rig, fake.url), GV_BREAKER_OPEN);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, fake->url), GV_BREAKER_OPEN);
     atomic_store(&is_healthy, true);
     gv_test_pause();
     ask_for(&rig, 200);
-    CU_ASSERT_EQUAL(breaker_of(&rig, fake.url), GV_BREAKER_TRIAL);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, fake->url), GV_BREAKER_TRIAL);
     ask_for(&rig, 200);
-    CU_ASSERT_EQUAL(breaker_of(&rig, fake.url), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, fake->url), GV_BREAKER_CLOSED);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void response_400_does_not_open_the_breaker(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_bad_request);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_bad_request);
     rig.config.cb_failure_threshold = 1;
     gv_rig_start(&rig);
     for (int i = 0; i < 5; i++) {
         ask_for(&rig, 400);
     }
-    CU_ASSERT_EQUAL(breaker_of(&rig, fake.url), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, fake->url), GV_BREAKER_CLOSED);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 /* Throttle without Retry-After. */
@@ -169,10 +143,7 @@ static bool reply_too_many(struct gv_fake *fake, int fd)
 static void retries_end_when_the_budget_is_spent(void)
 {
     struct gv_rig rig;
-    struct gv_fake busy;
-    gv_rig_init(&rig);
-    gv_fake_start(&busy, reply_too_many);
-    gv_rig_add_worker(&rig, busy.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *busy = gv_rig_init_with(&rig, reply_too_many);
     rig.config.retry_budget_ratio = 0;
     rig.config.retry_max = 100;
     rig.config.cb_failure_threshold = 10000;
@@ -180,10 +151,9 @@ static void retries_end_when_the_budget_is_spent(void)
     rig.config.retry_max_backoff_ms = 0;
     gv_rig_start(&rig);
     ask_for(&rig, 429);
-    int count = atomic_load(&busy.request_count);
+    int count = atomic_load(&busy->request_count);
     CU_ASSERT(count >= 11 && count < 100); /* the reserve, and the retries earned in the meantime */
     gv_rig_stop(&rig);
-    gv_fake_stop(&busy);
 }
 
 /* Throttle the first request, and answer the others. */
@@ -196,15 +166,10 @@ static bool reply_429_once(struct gv_fake *fake, int fd)
 static void only_worker_is_asked_again_after_429(void)
 {
     struct gv_rig rig;
-    struct gv_fake busy;
-    gv_rig_init(&rig);
-    gv_fake_start(&busy, reply_429_once);
-    gv_rig_add_worker(&rig, busy.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    struct gv_fake *busy = gv_rig_start_with(&rig, reply_429_once);
     ask_for(&rig, 200);
-    CU_ASSERT_EQUAL(atomic_load(&busy.request_count), 2);
+    CU_ASSERT_EQUAL(atomic_load(&busy->request_count), 2);
     gv_rig_stop(&rig);
-    gv_fake_stop(&busy);
 }
 
 static struct gv_fake *_Atomic first_worker;
@@ -229,19 +194,16 @@ static bool reply_429_or_500(struct gv_fake *fake, int fd)
 static void throttling_worker_is_asked_again_and_a_failed_one_is_not(void)
 {
     struct gv_rig rig;
-    struct gv_fake fakes[2];
     gv_rig_init(&rig);
     for (int i = 0; i < 2; i++) {
-        gv_fake_start(&fakes[i], reply_429_or_500);
-        gv_rig_add_worker(&rig, fakes[i].url, GV_POOL_REGULAR, GV_WORKER_READY);
+        gv_rig_add_fake(&rig, reply_429_or_500);
     }
     gv_rig_start(&rig);
     ask_for(&rig, 200);
     CU_ASSERT_EQUAL(atomic_load(&retried_count), 0);
-    CU_ASSERT_EQUAL(atomic_load(&fakes[0].request_count) + atomic_load(&fakes[1].request_count), 3);
+    CU_ASSERT_EQUAL(
+        atomic_load(&rig.fakes[0].request_count) + atomic_load(&rig.fakes[1].request_count), 3);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fakes[0]);
-    gv_fake_stop(&fakes[1]);
 }
 
 /* Close the connection after the whole request has arrived. */
@@ -255,25 +217,20 @@ static bool reply_by_closing(struct gv_fake *fake, int fd)
 static void request_that_crashes_workers_crashes_three_of_five(void)
 {
     struct gv_rig rig;
-    struct gv_fake fakes[5];
     int crashes = 0;
     gv_rig_init(&rig);
     for (int i = 0; i < 5; i++) {
-        gv_fake_start(&fakes[i], reply_by_closing);
-        gv_rig_add_worker(&rig, fakes[i].url, GV_POOL_REGULAR, GV_WORKER_READY);
+        gv_rig_add_fake(&rig, reply_by_closing);
     }
     rig.config.retry_max = 5;
     gv_rig_start(&rig);
     ask_for(&rig, 502);
     for (int i = 0; i < 5; i++) {
-        CU_ASSERT(atomic_load(&fakes[i].request_count) <= 1);
-        crashes += atomic_load(&fakes[i].request_count);
+        CU_ASSERT(atomic_load(&rig.fakes[i].request_count) <= 1);
+        crashes += atomic_load(&rig.fakes[i].request_count);
     }
     CU_ASSERT_EQUAL(crashes, GV_RETRY_CRASHES_MAX);
     gv_rig_stop(&rig);
-    for (int i = 0; i < 5; i++) {
-        gv_fake_stop(&fakes[i]);
-    }
 }
 
 /* ---- an answer that is not streamed breaks after its head ---- */
@@ -322,13 +279,11 @@ static bool is_asked_again(struct gv_rig *rig, size_t bytes, size_t sent)
 static void answer_that_breaks_in_its_body_is_asked_for_again(void)
 {
     struct gv_rig rig;
-    struct gv_fake fakes[2];
     size_t most = 300000;
     gv_rig_init(&rig);
     rig.config.held_response_bytes = most;
     for (int i = 0; i < 2; i++) {
-        gv_fake_start(&fakes[i], reply_in_part_first);
-        gv_rig_add_worker(&rig, fakes[i].url, GV_POOL_REGULAR, GV_WORKER_READY);
+        gv_rig_add_fake(&rig, reply_in_part_first);
     }
     rig.config.cb_failure_threshold = 100;
     gv_rig_start(&rig);
@@ -338,8 +293,6 @@ static void answer_that_breaks_in_its_body_is_asked_for_again(void)
     CU_ASSERT_TRUE(is_asked_again(&rig, most, most - 1));
     CU_ASSERT_FALSE(is_asked_again(&rig, most + 1, most));
     gv_rig_stop(&rig);
-    gv_fake_stop(&fakes[0]);
-    gv_fake_stop(&fakes[1]);
 }
 
 struct recovery {
@@ -365,27 +318,21 @@ static void *recover(void *arg)
 static void worker_that_recovers_during_backoff_gets_the_request_at_once(void)
 {
     struct gv_rig rig;
-    struct gv_fake closing;
-    struct gv_fake other;
     pthread_t thread;
-    gv_rig_init(&rig);
-    gv_fake_start(&closing, reply_by_closing);
-    gv_fake_start(&other, gv_fake_hello);
-    gv_rig_add_worker(&rig, closing.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_add_worker(&rig, other.url, GV_POOL_REGULAR, GV_WORKER_NOT_READY);
+    struct gv_fake *closing = gv_rig_init_with(&rig, reply_by_closing);
+    struct gv_fake *other =
+        gv_rig_add_fake_as(&rig, gv_fake_hello, GV_POOL_REGULAR, GV_WORKER_NOT_READY);
     rig.config.retry_initial_backoff_ms = 60000;
     rig.config.retry_max_backoff_ms = 60000;
     rig.config.request_timeout_ms = 600000;
     gv_rig_start(&rig);
-    struct recovery recovery = {&rig, &closing, other.url};
+    struct recovery recovery = {&rig, closing, other->url};
     CU_ASSERT_EQUAL_FATAL(pthread_create(&thread, NULL, recover, &recovery), 0);
     ask_for(&rig, 200);
     pthread_join(thread, NULL);
-    CU_ASSERT_EQUAL(atomic_load(&closing.request_count), 1);
-    CU_ASSERT_EQUAL(atomic_load(&other.request_count), 1);
+    CU_ASSERT_EQUAL(atomic_load(&closing->request_count), 1);
+    CU_ASSERT_EQUAL(atomic_load(&other->request_count), 1);
     gv_rig_stop(&rig);
-    gv_fake_stop(&closing);
-    gv_fake_stop(&other);
 }
 
 static void refused_connection_to_one_rank_counts_for_all_ranks_of_the_engine(void)
@@ -403,11 +350,11 @@ static void refused_connection_to_one_rank_counts_for_all_ranks_of_the_engine(vo
     rig.config.cb_failure_threshold = 2;
     gv_rig_start(&rig);
     ask_for(&rig, 502);
-    CU_ASSERT_EQUAL(breaker_of(&rig, urls[0]), GV_BREAKER_CLOSED); /* one failure, not two */
-    CU_ASSERT_EQUAL(breaker_of(&rig, urls[1]), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, urls[0]), GV_BREAKER_CLOSED); /* one failure, not two */
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, urls[1]), GV_BREAKER_CLOSED);
     ask_for(&rig, 502);
-    CU_ASSERT_EQUAL(breaker_of(&rig, urls[0]), GV_BREAKER_OPEN);
-    CU_ASSERT_EQUAL(breaker_of(&rig, urls[1]), GV_BREAKER_OPEN);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, urls[0]), GV_BREAKER_OPEN);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, urls[1]), GV_BREAKER_OPEN);
     gv_rig_stop(&rig);
 }
 

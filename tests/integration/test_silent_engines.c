@@ -134,28 +134,16 @@ static bool reply_busy(struct gv_fake *fake, int fd)
     return true;
 }
 
-static bool has_answered_often(void *owner)
-{
-    (void)owner;
-    return atomic_load(&answered_count) >= 4;
-}
-
-static bool has_changed_state(void *owner)
-{
-    return atomic_load(&((struct gv_rig *)owner)->opinions) > 0;
-}
-
 /* A single failed probe would make the worker not ready. */
-static void start_busy(struct gv_rig *rig, struct gv_fake *fake, gv_fake_fn reply, uint64_t busy_ms,
-                       uint64_t timeout_ms, enum gv_worker_state state)
+static void start_busy(struct gv_rig *rig, gv_fake_fn reply, uint64_t busy_ms, uint64_t timeout_ms,
+                       enum gv_worker_state state)
 {
     gv_rig_init(rig);
     atomic_store(&answered_count, 0);
-    gv_fake_start(fake, reply);
     rig->config.worker_busy_ms = busy_ms;
     rig->config.health_timeout_ms = timeout_ms;
     rig->config.health_failure_threshold = 1;
-    gv_rig_add_worker(rig, fake->url, GV_POOL_REGULAR, state);
+    gv_rig_add_fake_as(rig, reply, GV_POOL_REGULAR, state);
     gv_rig_probe(rig);
     gv_rig_start(rig);
 }
@@ -163,12 +151,10 @@ static void start_busy(struct gv_rig *rig, struct gv_fake *fake, gv_fake_fn repl
 static void engine_that_answers_all_but_its_probe_stays_ready(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    start_busy(&rig, &fake, reply_busy, 3600000, 50, GV_WORKER_READY);
-    CU_ASSERT_TRUE(gv_test_await(has_answered_often, NULL, 0));
+    start_busy(&rig, reply_busy, 3600000, 50, GV_WORKER_READY);
+    GV_AWAIT(atomic_load(&answered_count) >= 4);
     CU_ASSERT_EQUAL(atomic_load(&rig.opinions), 0);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 /* The engine has a time limit of its own for its health, as SGLang does. */
@@ -182,48 +168,36 @@ static bool reply_late(struct gv_fake *fake, int fd)
     return reply_busy(fake, fd);
 }
 
-static bool has_answered(void *owner)
-{
-    (void)owner;
-    return atomic_load(&answered_count) > 0;
-}
-
 static void engine_whose_probe_fails_after_seconds_is_busy(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    start_busy(&rig, &fake, reply_late, 3600000, 60000, GV_WORKER_READY);
-    CU_ASSERT_TRUE(gv_test_await(has_answered, NULL, 0)); /* the question after the probe */
+    start_busy(&rig, reply_late, 3600000, 60000, GV_WORKER_READY);
+    GV_AWAIT(atomic_load(&answered_count) > 0); /* the question after the probe */
     CU_ASSERT_EQUAL(atomic_load(&rig.opinions), 0);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void busy_engine_is_ready_for_a_router_that_has_just_started(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    start_busy(&rig, &fake, reply_busy, 3600000, 50, GV_WORKER_PENDING);
-    CU_ASSERT_TRUE(gv_test_await(has_changed_state, &rig, 0));
+    start_busy(&rig, reply_busy, 3600000, 50, GV_WORKER_PENDING);
+    GV_AWAIT(atomic_load(&rig.opinions) > 0);
     const struct gv_registry_view *view = gv_registry_acquire(rig.registry);
     CU_ASSERT_EQUAL(view->workers[0].state, GV_WORKER_READY);
     gv_registry_release(rig.registry, view);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 static void engine_that_is_busy_for_too_long_is_not_ready(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    start_busy(&rig, &fake, reply_busy, 200, 50, GV_WORKER_READY);
-    CU_ASSERT_TRUE(gv_test_await(has_changed_state, &rig, 0));
+    start_busy(&rig, reply_busy, 200, 50, GV_WORKER_READY);
+    GV_AWAIT(atomic_load(&rig.opinions) > 0);
     const struct gv_registry_view *view = gv_registry_acquire(rig.registry);
     CU_ASSERT_EQUAL(view->workers[0].state, GV_WORKER_NOT_READY);
     CU_ASSERT_STRING_EQUAL(view->workers[0].reason, "health probe: timeout");
     gv_registry_release(rig.registry, view);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 /* ---- an engine that answers nothing but its clients ---- */
@@ -257,40 +231,27 @@ static bool reply_to_clients_only(struct gv_fake *fake, int fd)
     return is_probe;
 }
 
-static bool is_positive(void *count)
-{
-    return atomic_load((atomic_int *)count) > 0;
-}
-
-static bool was_probed_again(void *owner)
-{
-    (void)owner;
-    return atomic_load(&probe_count) > 1;
-}
-
 /* The question after a probe has two seconds. An answer that came later proves nothing. */
 static void engine_that_answers_only_its_clients_stays_ready(void)
 {
     for (int late = 0; late <= 1; late++) {
         struct gv_rig rig;
-        struct gv_fake fake;
         struct gv_reply reply;
         uint64_t begun_ms = gv_test_now_ms();
         serves_late = late == 1;
         atomic_store(&probe_count, 0);
         atomic_store(&question_count, 0);
         atomic_store(&has_served, false);
-        start_busy(&rig, &fake, reply_to_clients_only, 3600000, 600000, GV_WORKER_READY);
-        CU_ASSERT_TRUE(gv_test_await(is_positive, serves_late ? &question_count : &probe_count, 0));
+        start_busy(&rig, reply_to_clients_only, 3600000, 600000, GV_WORKER_READY);
+        GV_AWAIT(atomic_load(serves_late ? &question_count : &probe_count) > 0);
         gv_test_pause(); /* the clock of the loop counts milliseconds */
         gv_rig_chat(&rig, &reply);
         bool is_in_time = !serves_late || gv_test_now_ms() < begun_ms + 4000;
         atomic_store(&has_served, true);
-        CU_ASSERT_TRUE(gv_test_await(was_probed_again, NULL, 0));
+        GV_AWAIT(atomic_load(&probe_count) > 1);
         CU_ASSERT_TRUE(!is_in_time || (reply.status == 200 && atomic_load(&rig.opinions) == 0));
         gv_reply_deinit(&reply);
         gv_rig_stop(&rig);
-        gv_fake_stop(&fake);
     }
 }
 

@@ -24,12 +24,9 @@ static bool has_response(int fd)
 static int send_slowly(uint32_t min_rate, const char *framing, const char *piece, size_t pieces)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
     char text[512];
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_ok);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.client_body_timeout_ms = 500;
     rig.config.client_body_min_rate = min_rate;
     gv_rig_start(&rig);
@@ -44,9 +41,8 @@ static int send_slowly(uint32_t min_rate, const char *framing, const char *piece
     int status = reply.status;
     gv_reply_deinit(&reply);
     close(fd);
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), status == 200 ? 1 : 0);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), status == 200 ? 1 : 0);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
     return status;
 }
 

@@ -62,16 +62,6 @@ static uint64_t queued_bytes(const struct gv_rig *rig)
     return stats.queued_bytes;
 }
 
-static bool has_queue(void *owner)
-{
-    return queued_bytes(owner) > 0;
-}
-
-static bool has_no_queue(void *owner)
-{
-    return queued_bytes(owner) == 0;
-}
-
 /* The largest queue seen until the transfer has stalled. */
 static uint64_t largest_queue(const struct gv_rig *rig)
 {
@@ -88,31 +78,16 @@ static uint64_t largest_queue(const struct gv_rig *rig)
     return most;
 }
 
-static int ask(const struct gv_rig *rig)
-{
-    char request[512];
-    int fd = gv_talk_connect(rig->port);
-    snprintf(request, sizeof request,
-             "POST /v1/chat/completions HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s",
-             strlen(body), body);
-    CU_ASSERT(gv_talk_send_text(fd, request));
-    return fd;
-}
-
 static void stall(gv_fake_fn reply, uint32_t clients, bool reads_in_the_end)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     int fds[STALLED];
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, reply);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    gv_rig_start_with(&rig, reply);
     atomic_store(&flooded, 0);
     for (uint32_t i = 0; i < clients; i++) {
-        fds[i] = ask(&rig);
+        fds[i] = gv_talk_post(rig.port, "/v1/chat/completions", body);
     }
-    CU_ASSERT(gv_test_await(has_queue, &rig, 0));
+    GV_AWAIT(queued_bytes(&rig) > 0);
     CU_ASSERT(largest_queue(&rig) <= (uint64_t)clients * BOUND_BYTES);
     CU_ASSERT(atomic_load(&flooded) < (size_t)clients * FLOOD_BYTES);
     for (uint32_t i = 0; i < clients; i++) {
@@ -124,9 +99,8 @@ static void stall(gv_fake_fn reply, uint32_t clients, bool reads_in_the_end)
         }
         close(fds[i]);
     }
-    CU_ASSERT(gv_test_await(has_no_queue, &rig, 0));
+    GV_AWAIT(queued_bytes(&rig) == 0);
     gv_rig_stop(&rig); /* asserts that no request, load or memory is left */
-    gv_fake_stop(&fake);
 }
 
 static void router_queues_at_most_64_kib_for_a_stalled_client(void)

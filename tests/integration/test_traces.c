@@ -13,8 +13,8 @@
 #define SPAN_COUNT    7 /* of a request with one attempt */
 
 static struct gv_rig rig;
-static struct gv_fake worker;
-static struct gv_fake collector;
+static struct gv_fake *worker;
+static struct gv_fake *collector;
 static char endpoint[96];
 static json_t *spans; /* that the collector has accepted; under its lock while it runs */
 static atomic_int collector_status;
@@ -22,7 +22,6 @@ static const char *collector_answer;
 
 static bool collect(struct gv_fake *fake, int fd)
 {
-    char answer[256];
     json_t *batch = NULL;
     int status = collector_status;
     pthread_mutex_lock(&fake->lock);
@@ -33,9 +32,7 @@ static bool collect(struct gv_fake *fake, int fd)
     }
     json_decref(body);
     pthread_mutex_unlock(&fake->lock);
-    snprintf(answer, sizeof answer, "HTTP/1.1 %d X\r\nContent-Length: %zu\r\n\r\n%s", status,
-             strlen(collector_answer), collector_answer);
-    gv_fake_say(fd, answer);
+    gv_fake_answer(fd, status, collector_answer);
     return true;
 }
 
@@ -73,11 +70,9 @@ static void prepare(gv_fake_fn worker_reply, gv_fake_fn collector_reply)
     spans = json_array();
     collector_status = 200;
     collector_answer = "{}";
-    gv_rig_init(&rig);
-    gv_fake_start(&worker, worker_reply);
-    gv_fake_start(&collector, collector_reply);
-    gv_rig_add_worker(&rig, worker.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    snprintf(endpoint, sizeof endpoint, "%s/v1/traces", collector.url);
+    worker = gv_rig_init_with(&rig, worker_reply);
+    collector = gv_rig_start_fake(&rig, collector_reply);
+    snprintf(endpoint, sizeof endpoint, "%s/v1/traces", collector->url);
     rig.config.enable_trace = 1;
     rig.config.otlp_endpoint = endpoint;
     rig.config.trace_sampling_ratio = 1;
@@ -89,8 +84,6 @@ static void stop_after(int count)
 {
     CU_ASSERT(gv_test_await(are_counted, &count, 0));
     gv_rig_stop(&rig);
-    gv_fake_stop(&worker);
-    gv_fake_stop(&collector);
 }
 
 static int ask(const char *headers)
@@ -145,12 +138,12 @@ static void spans_lie_between_that_of_the_client_and_that_of_the_engine(void)
     CU_ASSERT(is_inside(find_span("stream", 0), attempt));
     snprintf(header, sizeof header, "traceparent: 00-" TRACE_ID "-%s-01\r\n",
              text_of(attempt, "spanId"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(worker.request, header));
-    CU_ASSERT_PTR_NOT_NULL(strstr(worker.request, "tracestate: a=b\r\n"));
-    CU_ASSERT_PTR_NULL(strstr(worker.request, CLIENT_SPAN));
-    CU_ASSERT_PTR_NOT_NULL(strstr(collector.request, "POST /v1/traces HTTP"));
-    CU_ASSERT_PTR_NOT_NULL(strstr(collector.request, "Bearer collector-key"));
-    CU_ASSERT_PTR_NULL(strstr(collector.request, "hello there"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(worker->request, header));
+    CU_ASSERT_PTR_NOT_NULL(strstr(worker->request, "tracestate: a=b\r\n"));
+    CU_ASSERT_PTR_NULL(strstr(worker->request, CLIENT_SPAN));
+    CU_ASSERT_PTR_NOT_NULL(strstr(collector->request, "POST /v1/traces HTTP"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(collector->request, "Bearer collector-key"));
+    CU_ASSERT_PTR_NULL(strstr(collector->request, "hello there"));
 }
 
 static void an_invalid_traceparent_begins_a_new_trace(void)
@@ -161,7 +154,7 @@ static void an_invalid_traceparent_begins_a_new_trace(void)
     stop_after(SPAN_COUNT);
     CU_ASSERT_EQUAL(strlen(text_of(find_span(REQUEST_SPAN, 0), "traceId")), 32);
     CU_ASSERT_STRING_EQUAL(text_of(find_span(REQUEST_SPAN, 0), "parentSpanId"), "");
-    CU_ASSERT_PTR_NULL(strstr(worker.request, "tracestate"));
+    CU_ASSERT_PTR_NULL(strstr(worker->request, "tracestate"));
 }
 
 static void the_client_decides_on_sampling_unless_it_is_ignored(void)
@@ -180,8 +173,8 @@ static void the_client_decides_on_sampling_unless_it_is_ignored(void)
         rig.config.trace_ignore_parent = cases[i].ignores_parent;
         gv_rig_start(&rig);
         CU_ASSERT_EQUAL(ask(cases[i].header), 200);
-        bool is_unchanged = cases[i].header != NULL ? gv_fake_was_sent(&worker, cases[i].header)
-                                                    : !gv_fake_was_sent(&worker, "traceparent");
+        bool is_unchanged = cases[i].header != NULL ? gv_fake_was_sent(worker, cases[i].header)
+                                                    : !gv_fake_was_sent(worker, "traceparent");
         CU_ASSERT_EQUAL(is_unchanged, !cases[i].is_traced);
         stop_after(0);
     }
@@ -207,11 +200,6 @@ static void each_attempt_has_a_span_with_its_failure(void)
     CU_ASSERT_PTR_NOT_NULL(json_object_get(find_span(REQUEST_SPAN, 0), "status"));
 }
 
-static bool was_asked_twice(void *owner)
-{
-    return ((struct gv_fake *)owner)->request_count >= 2;
-}
-
 static void ask_during_an_outage(uint64_t queue_bytes, int requests)
 {
     prepare(gv_fake_hello, collect);
@@ -221,7 +209,7 @@ static void ask_during_an_outage(uint64_t queue_bytes, int requests)
     for (int i = 0; i < requests; i++) {
         CU_ASSERT_EQUAL(ask(NULL), 200);
     }
-    CU_ASSERT(gv_test_await(was_asked_twice, &collector, 0));
+    GV_AWAIT(collector->request_count >= 2);
     collector_status = 200;
     stop_after(requests * SPAN_COUNT);
 }
@@ -247,17 +235,7 @@ static void rejected_spans_are_counted_and_not_sent_again(void)
     CU_ASSERT_EQUAL(ask(NULL), 200);
     stop_after(2 * SPAN_COUNT);
     CU_ASSERT_EQUAL(counted().rejected, SPAN_COUNT + 2);
-    CU_ASSERT_EQUAL(collector.request_count, 2);
-}
-
-static void on_drained(void *owner)
-{
-    ((struct gv_rig *)owner)->drained = true;
-}
-
-static bool is_drained(void *owner)
-{
-    return ((struct gv_rig *)owner)->drained;
+    CU_ASSERT_EQUAL(collector->request_count, 2);
 }
 
 static void a_drain_sends_the_last_spans_and_ends_without_an_answer(void)
@@ -265,10 +243,10 @@ static void a_drain_sends_the_last_spans_and_ends_without_an_answer(void)
     prepare(gv_fake_hello, gv_fake_never);
     gv_rig_start(&rig);
     CU_ASSERT_EQUAL(ask(NULL), 200);
-    gv_proxy_drain(rig.proxy, 0, on_drained, &rig);
-    CU_ASSERT(gv_test_await(is_drained, &rig, 0));
+    gv_proxy_drain(rig.proxy, 0, gv_rig_on_drained, &rig);
+    GV_AWAIT(atomic_load(&rig.drained));
     stop_after(0);
-    CU_ASSERT_PTR_NOT_NULL(strstr(collector.request, REQUEST_SPAN));
+    CU_ASSERT_PTR_NOT_NULL(strstr(collector->request, REQUEST_SPAN));
 }
 
 GV_SUITE("traces", GV_CASE(spans_lie_between_that_of_the_client_and_that_of_the_engine),

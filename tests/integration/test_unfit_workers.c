@@ -43,20 +43,12 @@ static int send_chat(struct gv_rig *rig, const char *word, int number)
     return status;
 }
 
-static enum gv_breaker_state breaker_of(struct gv_rig *rig, const char *url)
-{
-    uint32_t index = 0;
-    CU_ASSERT_EQUAL(gv_registry_index(rig->registry, gv_slice_text(url), &index), GV_OK);
-    return gv_breakers_state(rig->breakers, index);
-}
-
-static void start_with(struct gv_rig *rig, struct gv_fake *fakes, const gv_fake_fn *replies,
-                       int count, double budget_ratio)
+static void start_with(struct gv_rig *rig, const gv_fake_fn *replies, int count,
+                       double budget_ratio)
 {
     gv_rig_init(rig);
     for (int i = 0; i < count; i++) {
-        gv_fake_start(&fakes[i], replies[i]);
-        gv_rig_add_worker(rig, fakes[i].url, GV_POOL_REGULAR, GV_WORKER_READY);
+        gv_rig_add_fake(rig, replies[i]);
     }
     rig->config.cb_failure_threshold = 3;
     rig->config.retry_budget_ratio = budget_ratio;
@@ -64,32 +56,23 @@ static void start_with(struct gv_rig *rig, struct gv_fake *fakes, const gv_fake_
 }
 
 /* With a budget that allows each request a retry at every worker. */
-static void start(struct gv_rig *rig, struct gv_fake *fakes, const gv_fake_fn *replies, int count)
+static void start(struct gv_rig *rig, const gv_fake_fn *replies, int count)
 {
-    start_with(rig, fakes, replies, count, 10);
-}
-
-static void stop(struct gv_rig *rig, struct gv_fake *fakes, int count)
-{
-    gv_rig_stop(rig);
-    for (int i = 0; i < count; i++) {
-        gv_fake_stop(&fakes[i]);
-    }
+    start_with(rig, replies, count, 10);
 }
 
 static void errors_that_all_workers_return_open_no_breaker(void)
 {
     static const gv_fake_fn replies[] = {reply_odd, reply_odd};
     struct gv_rig rig;
-    struct gv_fake fakes[2];
-    start(&rig, fakes, replies, 2);
+    start(&rig, replies, 2);
     for (int i = 0; i < 10; i++) {
         CU_ASSERT_EQUAL(send_chat(&rig, "odd", i), 500);
     }
-    CU_ASSERT_EQUAL(breaker_of(&rig, fakes[0].url), GV_BREAKER_CLOSED);
-    CU_ASSERT_EQUAL(breaker_of(&rig, fakes[1].url), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[0].url), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[1].url), GV_BREAKER_CLOSED);
     CU_ASSERT_EQUAL(send_chat(&rig, "sane", 1), 200);
-    stop(&rig, fakes, 2);
+    gv_rig_stop(&rig);
 }
 
 /* Without a retry budget most requests are answered by one engine alone. */
@@ -97,15 +80,14 @@ static void many_such_errors_open_no_breaker_without_retries(void)
 {
     static const gv_fake_fn replies[] = {reply_odd, reply_odd};
     struct gv_rig rig;
-    struct gv_fake fakes[2];
-    start_with(&rig, fakes, replies, 2, 0);
+    start_with(&rig, replies, 2, 0);
     for (int i = 0; i < 100; i++) {
         CU_ASSERT_EQUAL(send_chat(&rig, "odd", i), 500);
-        CU_ASSERT_EQUAL(breaker_of(&rig, fakes[0].url), GV_BREAKER_CLOSED);
-        CU_ASSERT_EQUAL(breaker_of(&rig, fakes[1].url), GV_BREAKER_CLOSED);
+        CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[0].url), GV_BREAKER_CLOSED);
+        CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[1].url), GV_BREAKER_CLOSED);
     }
     CU_ASSERT_EQUAL(send_chat(&rig, "sane", 1), 200);
-    stop(&rig, fakes, 2);
+    gv_rig_stop(&rig);
 }
 
 /* With a single worker there is nothing to compare with, so repeats of one request count once. */
@@ -113,16 +95,15 @@ static void repeats_of_one_request_do_not_open_the_breaker_of_the_only_worker(vo
 {
     static const gv_fake_fn replies[] = {reply_odd};
     struct gv_rig rig;
-    struct gv_fake fake;
-    start(&rig, &fake, replies, 1);
+    start(&rig, replies, 1);
     for (int i = 0; i < 10; i++) {
         CU_ASSERT_EQUAL(send_chat(&rig, "odd", 1), 500);
     }
-    CU_ASSERT_EQUAL(breaker_of(&rig, fake.url), GV_BREAKER_CLOSED);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[0].url), GV_BREAKER_CLOSED);
     CU_ASSERT_EQUAL(send_chat(&rig, "odd", 2), 500);
     CU_ASSERT_EQUAL(send_chat(&rig, "odd", 3), 500); /* the third different one */
-    CU_ASSERT_EQUAL(breaker_of(&rig, fake.url), GV_BREAKER_OPEN);
-    stop(&rig, &fake, 1);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[0].url), GV_BREAKER_OPEN);
+    gv_rig_stop(&rig);
 }
 
 /* Two of three workers fail. A success of the third shows that the request is not the cause. */
@@ -130,17 +111,16 @@ static void errors_where_another_worker_succeeds_open_the_breaker(void)
 {
     static const gv_fake_fn replies[] = {reply_broken, reply_broken, gv_fake_hello};
     struct gv_rig rig;
-    struct gv_fake fakes[3];
-    start(&rig, fakes, replies, 3);
-    for (int i = 0; i < 500 && (breaker_of(&rig, fakes[0].url) != GV_BREAKER_OPEN ||
-                                breaker_of(&rig, fakes[1].url) != GV_BREAKER_OPEN);
+    start(&rig, replies, 3);
+    for (int i = 0; i < 500 && (gv_rig_breaker(&rig, rig.fakes[0].url) != GV_BREAKER_OPEN ||
+                                gv_rig_breaker(&rig, rig.fakes[1].url) != GV_BREAKER_OPEN);
          i++) {
         CU_ASSERT_EQUAL(send_chat(&rig, "sane", i), 200);
     }
-    CU_ASSERT_EQUAL(breaker_of(&rig, fakes[0].url), GV_BREAKER_OPEN);
-    CU_ASSERT_EQUAL(breaker_of(&rig, fakes[1].url), GV_BREAKER_OPEN);
-    CU_ASSERT_EQUAL(breaker_of(&rig, fakes[2].url), GV_BREAKER_CLOSED);
-    stop(&rig, fakes, 3);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[0].url), GV_BREAKER_OPEN);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[1].url), GV_BREAKER_OPEN);
+    CU_ASSERT_EQUAL(gv_rig_breaker(&rig, rig.fakes[2].url), GV_BREAKER_CLOSED);
+    gv_rig_stop(&rig);
 }
 
 /* ---- panic mode ---- */

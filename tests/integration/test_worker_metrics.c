@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 static struct gv_rig rig;
-static struct gv_fake fake;
+static struct gv_fake *fake;
 
 static bool reply_with_usage(struct gv_fake *self, int fd)
 {
@@ -22,7 +22,7 @@ static bool reply_with_usage(struct gv_fake *self, int fd)
 static void list_models(const char *first, const char *second)
 {
     const char *const models[] = {first, second};
-    CU_ASSERT_EQUAL(gv_registry_set_models(rig.registry, gv_slice_text(fake.url), models,
+    CU_ASSERT_EQUAL(gv_registry_set_models(rig.registry, gv_slice_text(fake->url), models,
                                            second != NULL ? 2 : 1),
                     GV_OK);
 }
@@ -40,15 +40,8 @@ static void start(gv_fake_fn reply, uint32_t pairs_max)
     prune(); /* the series of earlier cases */
     rig.config.metrics_max_pairs = pairs_max;
     rig.config.disable_retries = 1;
-    gv_fake_start(&fake, reply);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    fake = gv_rig_add_fake(&rig, reply);
     gv_rig_start(&rig);
-}
-
-static void stop(void)
-{
-    gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 /* A request is counted after its answer was sent, but before the loop reads the next one. */
@@ -114,7 +107,7 @@ static void each_model_has_its_requests_times_and_tokens(void)
     CU_ASSERT_EQUAL(sum(a.first_token, GV_WORKER_METRICS_BUCKETS), 2);
     CU_ASSERT_EQUAL(sum(a.duration, GV_WORKER_METRICS_BUCKETS), 2);
     CU_ASSERT_EQUAL(figures_of("b").output_tokens, 7);
-    stop();
+    gv_rig_stop(&rig);
 }
 
 static void a_failed_attempt_is_counted_once_and_has_no_duration(void)
@@ -134,7 +127,7 @@ static void a_failed_attempt_is_counted_once_and_has_no_duration(void)
         CU_ASSERT_EQUAL(a.requests[cases[i].outcome], 1);
         CU_ASSERT_EQUAL(sum(a.requests, GV_ATTEMPT_OUTCOME_COUNT), 1);
         CU_ASSERT_EQUAL(sum(a.duration, GV_WORKER_METRICS_BUCKETS), 0);
-        stop();
+        gv_rig_stop(&rig);
     }
 }
 
@@ -151,7 +144,7 @@ static void a_client_that_leaves_is_not_an_error_of_the_worker(void)
     await_count();
     CU_ASSERT_EQUAL(figures_of("unknown").requests[GV_ATTEMPT_CANCELLED], 1);
     CU_ASSERT_EQUAL(figures_of("unknown").output_tokens, 1); /* estimated */
-    stop();
+    gv_rig_stop(&rig);
 }
 
 static void a_name_that_no_worker_lists_makes_no_series(void)
@@ -160,7 +153,7 @@ static void a_name_that_no_worker_lists_makes_no_series(void)
     ask("invented");
     CU_ASSERT_EQUAL(figures_of("unknown").requests[GV_ATTEMPT_OK], 1);
     CU_ASSERT_FALSE(is_exported("invented"));
-    stop();
+    gv_rig_stop(&rig);
 }
 
 static void pairs_beyond_the_limit_share_a_series_until_a_model_is_unloaded(void)
@@ -177,7 +170,7 @@ static void pairs_beyond_the_limit_share_a_series_until_a_model_is_unloaded(void
     CU_ASSERT_FALSE(is_exported("model=\"a\""));
     ask("b");
     CU_ASSERT_EQUAL(figures_of("b").requests[GV_ATTEMPT_OK], 1);
-    stop();
+    gv_rig_stop(&rig);
 }
 
 /* ---- a real node ---- */

@@ -32,6 +32,27 @@ void gv_fake_say(int fd, const char *text)
     (void)gv_talk_send_text(fd, text);
 }
 
+/* In one write: a second one would wait for the acknowledgement of the first. */
+static void answer(int fd, int status, const char *headers, const char *body)
+{
+    size_t size = strlen(body) + 128;
+    char *text = malloc(size);
+    snprintf(text, size, "HTTP/1.1 %d %s\r\n%sContent-Length: %zu\r\n\r\n%s", status,
+             status == 200 ? "OK" : "Other", headers, strlen(body), body);
+    gv_fake_say(fd, text);
+    free(text);
+}
+
+void gv_fake_answer(int fd, int status, const char *body)
+{
+    answer(fd, status, "", body);
+}
+
+void gv_fake_answer_json(int fd, const char *body)
+{
+    answer(fd, 200, "Content-Type: application/json\r\n", body);
+}
+
 bool gv_fake_ok(struct gv_fake *fake, int fd)
 {
     (void)fake;

@@ -59,4 +59,8 @@ bool gv_fake_ok(struct gv_fake *fake, int fd);
 /** Send a text from a reply function. */
 void gv_fake_say(int fd, const char *text);
 
+/** Send a whole response from a reply function: without a Content-Type, or as 200 and JSON. */
+void gv_fake_answer(int fd, int status, const char *body);
+void gv_fake_answer_json(int fd, const char *body);
+
 #endif

@@ -201,6 +201,18 @@ int gv_process_wait(struct gv_process *process)
                                       : 128 + WTERMSIG(process->status);
 }
 
+int gv_process_run(struct gv_process *process, const char *name, const char *const *argv)
+{
+    CU_ASSERT_TRUE_FATAL(gv_process_start(process, name, argv));
+    return gv_process_wait(process);
+}
+
+int gv_process_stop(struct gv_process *process)
+{
+    gv_process_signal(process, SIGTERM);
+    return gv_process_wait(process);
+}
+
 void gv_process_kill(struct gv_process *process)
 {
     if (process->pid != 0) {

@@ -8,6 +8,7 @@
 #ifndef GV_TESTS_SUPPORT_PROCESS_H
 #define GV_TESTS_SUPPORT_PROCESS_H
 
+#include "support/suite.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -45,6 +46,12 @@ void gv_process_signal(struct gv_process *process, int signum);
  * (then it is killed). */
 int gv_process_wait(struct gv_process *process);
 
+/** Start `argv` and wait until it ends, as gv_process_wait(). */
+int gv_process_run(struct gv_process *process, const char *name, const char *const *argv);
+
+/** Send SIGTERM and wait until the process ends, as gv_process_wait(). */
+int gv_process_stop(struct gv_process *process);
+
 /** Kill and reap the process. No effect if it is not running. */
 void gv_process_kill(struct gv_process *process);
 
@@ -64,6 +71,20 @@ void gv_test_pause(void);
 /** Poll `condition` until it holds. False: `deadline_ms` (0: GV_PROCESS_DEADLINE_MS) have passed.
  */
 bool gv_test_await(bool (*condition)(void *owner), void *owner, uint64_t deadline_ms);
+
+/** Poll an expression until it holds, and fail at this line if GV_PROCESS_DEADLINE_MS pass first.
+ * The expression is not evaluated again once it has held. */
+#define GV_AWAIT(condition)       GV_AWAIT_AS(condition, "GV_AWAIT(" #condition ")", CU_FALSE)
+#define GV_AWAIT_FATAL(condition) GV_AWAIT_AS(condition, "GV_AWAIT(" #condition ")", CU_TRUE)
+#define GV_AWAIT_AS(condition, text, is_fatal)                                                     \
+    do {                                                                                           \
+        uint64_t gv_until_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;                          \
+        bool gv_holds;                                                                             \
+        while (!(gv_holds = (condition)) && gv_test_now_ms() <= gv_until_ms) {                     \
+            gv_test_pause();                                                                       \
+        }                                                                                          \
+        CU_assertImplementation(gv_holds, __LINE__, text, __FILE__, "", is_fatal);                 \
+    } while (0)
 
 /** A new folder for this test program, removed at its end if all cases passed. */
 const char *gv_test_folder(void);

@@ -100,3 +100,11 @@ void gv_rig_chat(struct gv_rig *rig, struct gv_reply *reply)
     gv_talk_ask(rig->port, "POST", GV_RIG_CHAT, "Content-Type: application/json\r\n", GV_RIG_BODY,
                 reply);
 }
+
+int gv_rig_chat_status(struct gv_rig *rig)
+{
+    struct gv_reply reply;
+    gv_rig_chat(rig, &reply);
+    gv_reply_deinit(&reply);
+    return reply.status;
+}

@@ -50,4 +50,7 @@ bool gv_fake_saw_the_end(void *owner);
 /** Send GV_RIG_BODY to the proxy of the rig. Call gv_reply_deinit() on the reply. */
 void gv_rig_chat(struct gv_rig *rig, struct gv_reply *reply);
 
+/** The same, for the status alone. */
+int gv_rig_chat_status(struct gv_rig *rig);
+
 #endif

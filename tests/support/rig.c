@@ -132,6 +132,48 @@ void gv_rig_init(struct gv_rig *rig)
     CU_ASSERT_EQUAL_FATAL(gv_loop_new("test", &rig->loop), GV_OK);
 }
 
+struct gv_fake *gv_rig_start_fake(struct gv_rig *rig, gv_fake_fn reply)
+{
+    CU_ASSERT_FATAL(rig->fake_count < GV_RIG_FAKES_MAX);
+    struct gv_fake *fake = &rig->fakes[rig->fake_count++];
+    gv_fake_start(fake, reply);
+    return fake;
+}
+
+struct gv_fake *gv_rig_add_fake_as(struct gv_rig *rig, gv_fake_fn reply, enum gv_pool pool,
+                                   enum gv_worker_state state)
+{
+    struct gv_fake *fake = gv_rig_start_fake(rig, reply);
+    gv_rig_add_worker(rig, fake->url, pool, state);
+    return fake;
+}
+
+struct gv_fake *gv_rig_add_fake(struct gv_rig *rig, gv_fake_fn reply)
+{
+    return gv_rig_add_fake_as(rig, reply, GV_POOL_REGULAR, GV_WORKER_READY);
+}
+
+void gv_rig_add_dead_worker(struct gv_rig *rig)
+{
+    struct gv_fake dead;
+    gv_fake_start(&dead, gv_fake_ok);
+    gv_fake_stop(&dead);
+    gv_rig_add_worker(rig, dead.url, GV_POOL_REGULAR, GV_WORKER_READY);
+}
+
+struct gv_fake *gv_rig_init_with(struct gv_rig *rig, gv_fake_fn reply)
+{
+    gv_rig_init(rig);
+    return gv_rig_add_fake(rig, reply);
+}
+
+struct gv_fake *gv_rig_start_with(struct gv_rig *rig, gv_fake_fn reply)
+{
+    struct gv_fake *fake = gv_rig_init_with(rig, reply);
+    gv_rig_start(rig);
+    return fake;
+}
+
 static void on_opinion(void *owner, const struct gv_worker *worker)
 {
     struct gv_rig *rig = owner;
@@ -182,6 +224,28 @@ bool gv_rig_is_unloaded(void *owner)
     return gv_load_own_total(rig->load) == 0;
 }
 
+bool gv_rig_has_state(struct gv_rig *rig, const char *url, enum gv_worker_state state)
+{
+    const struct gv_registry_view *view = gv_registry_acquire(rig->registry);
+    const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(url));
+    bool has = worker != NULL && worker->state == state;
+    gv_registry_release(rig->registry, view);
+    return has;
+}
+
+enum gv_breaker_state gv_rig_breaker(struct gv_rig *rig, const char *url)
+{
+    uint32_t index = 0;
+    CU_ASSERT_EQUAL(gv_registry_index(rig->registry, gv_slice_text(url), &index), GV_OK);
+    return gv_breakers_state(rig->breakers, index);
+}
+
+void gv_rig_on_drained(void *owner)
+{
+    struct gv_rig *rig = owner;
+    atomic_store(&rig->drained, true);
+}
+
 void gv_rig_stop(struct gv_rig *rig)
 {
     CU_ASSERT(gv_test_await(gv_rig_is_unloaded, rig, 0));
@@ -200,4 +264,7 @@ void gv_rig_stop(struct gv_rig *rig)
     gv_panic_free(rig->panic);
     gv_registry_free(rig->registry);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_REQUEST), 0);
+    for (size_t i = 0; i < rig->fake_count; i++) {
+        gv_fake_stop(&rig->fakes[i]);
+    }
 }

@@ -9,7 +9,10 @@
 
 #include "grapevine/engines/probe.h"
 #include "grapevine/proxy/proxy.h"
+#include "support/fake.h"
 #include <stdatomic.h>
+
+#define GV_RIG_FAKES_MAX 5
 
 struct gv_rig {
     struct gv_config config;
@@ -25,6 +28,8 @@ struct gv_rig {
     struct gv_loop *loop;
     struct gv_proxy *proxy;
     struct gv_probe *probe;
+    struct gv_fake fakes[GV_RIG_FAKES_MAX];
+    size_t fake_count;
     uint16_t port;
     atomic_uint connection_count;
     atomic_int published;
@@ -40,6 +45,23 @@ void gv_rig_init(struct gv_rig *rig);
 void gv_rig_add_worker(struct gv_rig *rig, const char *url, enum gv_pool pool,
                        enum gv_worker_state state);
 
+/** Start a fake that answers with `reply`. gv_rig_stop() stops it; its counters stay readable. */
+struct gv_fake *gv_rig_start_fake(struct gv_rig *rig, gv_fake_fn reply);
+
+/** The same, and add it as a worker. */
+struct gv_fake *gv_rig_add_fake_as(struct gv_rig *rig, gv_fake_fn reply, enum gv_pool pool,
+                                   enum gv_worker_state state);
+
+/** The same for a regular worker that is ready. */
+struct gv_fake *gv_rig_add_fake(struct gv_rig *rig, gv_fake_fn reply);
+
+/** Add a regular worker that counts as ready, but refuses connections. */
+void gv_rig_add_dead_worker(struct gv_rig *rig);
+
+/** gv_rig_init() and gv_rig_add_fake(); the second one also calls gv_rig_start(). */
+struct gv_fake *gv_rig_init_with(struct gv_rig *rig, gv_fake_fn reply);
+struct gv_fake *gv_rig_start_with(struct gv_rig *rig, gv_fake_fn reply);
+
 /** Start health checks; opinions are counted. Between init and start. */
 void gv_rig_probe(struct gv_rig *rig);
 
@@ -48,6 +70,15 @@ void gv_rig_start(struct gv_rig *rig);
 
 /** Is no request in flight? `owner` is the rig. */
 bool gv_rig_is_unloaded(void *owner);
+
+/** Is the worker at `url` in `state`? */
+bool gv_rig_has_state(struct gv_rig *rig, const char *url, enum gv_worker_state state);
+
+/** The state of the breaker of the worker at `url`. */
+enum gv_breaker_state gv_rig_breaker(struct gv_rig *rig, const char *url);
+
+/** For gv_proxy_drain(): sets `drained`. `owner` is the rig. */
+void gv_rig_on_drained(void *owner);
 
 /** Wait until no request is in flight, then close and free everything. */
 void gv_rig_stop(struct gv_rig *rig);

@@ -214,6 +214,25 @@ void gv_talk_read(int fd, struct gv_reply *reply)
     free(input.data);
 }
 
+int gv_talk_read_status(int fd)
+{
+    struct gv_reply reply;
+    gv_talk_read(fd, &reply);
+    gv_reply_deinit(&reply);
+    return reply.status;
+}
+
+int gv_talk_post(uint16_t port, const char *path, const char *body)
+{
+    char request[4096];
+    int len = snprintf(request, sizeof request,
+                       "POST %s HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s", path,
+                       strlen(body), body);
+    int fd = gv_talk_connect(port);
+    CU_ASSERT((size_t)len < sizeof request && gv_talk_send_text(fd, request));
+    return fd;
+}
+
 void gv_talk_ask(uint16_t port, const char *method, const char *path, const char *headers,
                  const char *body, struct gv_reply *reply)
 {
@@ -246,6 +265,29 @@ int gv_talk_status(uint16_t port, const char *method, const char *path, const ch
     int status = reply.status;
     gv_reply_deinit(&reply);
     return status;
+}
+
+int gv_talk_get(uint16_t port, const char *path)
+{
+    return gv_talk_status(port, "GET", path, NULL, NULL);
+}
+
+bool gv_talk_answers(uint16_t port, const char *path, int status, const char *text)
+{
+    struct gv_reply reply;
+    gv_talk_ask(port, "GET", path, NULL, NULL, &reply);
+    bool answers = reply.status == status && strstr(reply.body, text) != NULL;
+    gv_reply_deinit(&reply);
+    return answers;
+}
+
+bool gv_talk_accepts(uint16_t port)
+{
+    int fd = gv_talk_connect(port);
+    if (fd >= 0) {
+        close(fd);
+    }
+    return fd >= 0;
 }
 
 bool gv_talk_says(uint16_t port, const char *path, const char *text)

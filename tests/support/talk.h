@@ -4,9 +4,11 @@
 #ifndef GV_TESTS_SUPPORT_TALK_H
 #define GV_TESTS_SUPPORT_TALK_H
 
+#include "support/suite.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <string.h>
 
 struct gv_reply {
     int status;      /* 0: no answer */
@@ -39,6 +41,12 @@ void gv_talk_reset(int fd);
 /** Read one response. Always call gv_reply_deinit() on it. */
 void gv_talk_read(int fd, struct gv_reply *reply);
 
+/** Read one response, for the status alone. */
+int gv_talk_read_status(int fd);
+
+/** POST `body` on a connection of its own, without reading the answer; returns the connection. */
+int gv_talk_post(uint16_t port, const char *path, const char *body);
+
 /** Send one request on a connection of its own, and read the response. `headers` are lines that end
  * with CRLF, or NULL; `body` may be NULL. Host and Content-Length are added. */
 void gv_talk_ask(uint16_t port, const char *method, const char *path, const char *headers,
@@ -47,6 +55,15 @@ void gv_talk_ask(uint16_t port, const char *method, const char *path, const char
 /** As gv_talk_ask(), for the status alone. */
 int gv_talk_status(uint16_t port, const char *method, const char *path, const char *headers,
                    const char *body);
+
+/** The status of the response to GET `path`. */
+int gv_talk_get(uint16_t port, const char *path);
+
+/** Does GET `path` get `status`, and a body that contains `text`? */
+bool gv_talk_answers(uint16_t port, const char *path, int status, const char *text);
+
+/** Does the port accept a connection? */
+bool gv_talk_accepts(uint16_t port);
 
 /** Does the body of the response to GET `path` contain `text`? */
 bool gv_talk_says(uint16_t port, const char *path, const char *text);
@@ -62,5 +79,21 @@ bool gv_reply_text(const struct gv_reply *reply, const char *name, char *value, 
 
 /** The number of the first "name":number in the body; -1: there is none. */
 long gv_reply_number(const struct gv_reply *reply, const char *name);
+
+/** Assert the status of a reply and that its body contains `text`, then deinit it. */
+#define GV_CONSUME_REPLY(reply, code, text)                                                        \
+    do {                                                                                           \
+        CU_ASSERT_EQUAL((reply)->status, code);                                                    \
+        CU_ASSERT_PTR_NOT_NULL(strstr((reply)->body, text));                                       \
+        gv_reply_deinit(reply);                                                                    \
+    } while (0)
+
+/** Assert that a reply has a header, and its value. */
+#define GV_ASSERT_HEADER(reply, name, wanted)                                                      \
+    do {                                                                                           \
+        char gv_value[1024] = "";                                                                  \
+        CU_ASSERT(gv_reply_header(reply, name, gv_value, sizeof gv_value));                        \
+        CU_ASSERT_STRING_EQUAL(gv_value, wanted);                                                  \
+    } while (0)
 
 #endif

@@ -233,15 +233,35 @@ static bool has_started(void *owner)
     return started;
 }
 
-struct gv_world_node *gv_world_start(struct gv_world *world, int workers, const char *const *flags)
+void gv_world_init(struct gv_world *world, int workers, const char *const *worker_flags)
 {
     memset(world, 0, sizeof *world);
+    world->worker_flags = worker_flags;
     for (int i = 0; i < workers; i++) {
         gv_world_add_worker(world, "regular");
     }
+}
+
+struct gv_world_node *gv_world_add_ready_node(struct gv_world *world, const char *const *flags)
+{
     struct gv_world_node *node = gv_world_add_node(world, flags);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
     return node;
+}
+
+void gv_world_add_cluster(struct gv_world *world, int count, const char *const *flags)
+{
+    for (int i = 0; i < count; i++) {
+        gv_world_add_node(world, flags);
+    }
+    CU_ASSERT_TRUE_FATAL(gv_world_await_members(world, count));
+    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
+}
+
+struct gv_world_node *gv_world_start(struct gv_world *world, int workers, const char *const *flags)
+{
+    gv_world_init(world, workers, NULL);
+    return gv_world_add_ready_node(world, flags);
 }
 
 bool gv_world_await_started(struct gv_world_node *node)
@@ -386,6 +406,16 @@ int gv_world_chat(struct gv_world_node *node, const char *prompt, char *worker, 
         printf("chat on %s: %d %s\n", node->name, reply.status, reply.body);
     }
     gv_reply_deinit(&reply);
+    return status;
+}
+
+int gv_world_chat_seeded(struct gv_world_node *node, int seed, size_t bytes, char *worker,
+                         size_t size)
+{
+    char *prompt = malloc(bytes);
+    gv_world_prompt(prompt, bytes, seed);
+    int status = gv_world_chat(node, prompt, worker, size);
+    free(prompt);
     return status;
 }
 

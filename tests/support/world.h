@@ -37,6 +37,9 @@ struct gv_world {
     const char *const *worker_flags; /* the same for engines, from the next start on */
 };
 
+/** Initialise the world, and start `workers` regular engines with `worker_flags` (or NULL). */
+void gv_world_init(struct gv_world *world, int workers, const char *const *worker_flags);
+
 /** Start an engine of `role` ("regular", "prefill" or "decode") that answers without delay. */
 struct gv_world_worker *gv_world_add_worker(struct gv_world *world, const char *role);
 
@@ -49,6 +52,12 @@ struct gv_world_worker *gv_world_worker_at(struct gv_world *world, const char *u
 /** Start a node with all workers started so far and all earlier nodes as seeds, and wait until it
  * listens. `flags` (NULL-terminated, or NULL) are appended last. */
 struct gv_world_node *gv_world_add_node(struct gv_world *world, const char *const *flags);
+
+/** The same, and wait as gv_world_await_ready() does. */
+struct gv_world_node *gv_world_add_ready_node(struct gv_world *world, const char *const *flags);
+
+/** Start the `count` nodes of a world, and wait until they see each other and are ready. */
+void gv_world_add_cluster(struct gv_world *world, int count, const char *const *flags);
 
 /** Initialise the world with `workers` regular engines and one node with `flags`, and wait until it
  * is ready for requests. */
@@ -77,6 +86,10 @@ bool gv_world_await_agreement(struct gv_world *world);
 /** Send a chat request with `prompt`. Returns the status, and in `worker` the worker that answered
  * (from x-grapevine-worker). */
 int gv_world_chat(struct gv_world_node *node, const char *prompt, char *worker, size_t size);
+
+/** The same with a prompt of up to `bytes` that gv_world_prompt() generates from `seed`. */
+int gv_world_chat_seeded(struct gv_world_node *node, int seed, size_t bytes, char *worker,
+                         size_t size);
 
 /** Send a chat request on a connection of its own, without reading the answer; returns the
  * connection. */

@@ -21,7 +21,7 @@
 #define WORD_BYTES 200
 
 static struct gv_rig rig;
-static struct gv_fake fake;
+static struct gv_fake *fake;
 static FILE *lines;
 
 static bool reply_hello(struct gv_fake *worker, int fd)
@@ -37,16 +37,13 @@ static void begin(void)
     CU_ASSERT_PTR_NOT_NULL_FATAL(lines);
     struct gv_log_options options = {.level = GV_LOG_INFO, .fd = fileno(lines)};
     CU_ASSERT_EQUAL_FATAL(gv_log_open(options), GV_OK);
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, reply_hello);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    fake = gv_rig_init_with(&rig, reply_hello);
 }
 
 /* The whole log, after the rig is closed and the log is flushed. */
 static char *end(void)
 {
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
     gv_log_close();
     char *text = calloc(1, LOG_BYTES);
     CU_ASSERT_PTR_NOT_NULL_FATAL(text);
@@ -102,7 +99,7 @@ static void the_access_line_names_client_worker_and_reason(void)
     CU_ASSERT_EQUAL(reply.status, 200);
     gv_reply_deinit(&reply);
     client_word(fd, client);
-    snprintf(worker, sizeof worker, " worker=%s ", fake.url);
+    snprintf(worker, sizeof worker, " worker=%s ", fake->url);
     close(fd);
     char *text = end();
     const char *const words[] = {client,

@@ -22,12 +22,6 @@ static atomic_bool may_answer;
 static atomic_int inside;
 static atomic_int inside_most;
 
-static bool is_answer_allowed(void *owner)
-{
-    (void)owner;
-    return atomic_load(&may_answer);
-}
-
 /* Answer when the test allows it, and count the requests that wait for that. */
 static bool reply_when_allowed(struct gv_fake *fake, int fd)
 {
@@ -36,7 +30,7 @@ static bool reply_when_allowed(struct gv_fake *fake, int fd)
     int most = atomic_load(&inside_most);
     while (now > most && !atomic_compare_exchange_weak(&inside_most, &most, now)) {
     }
-    CU_ASSERT(gv_test_await(is_answer_allowed, NULL, 0));
+    GV_AWAIT(atomic_load(&may_answer));
     atomic_fetch_sub(&inside, 1);
     gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello");
     return true;
@@ -44,7 +38,7 @@ static bool reply_when_allowed(struct gv_fake *fake, int fd)
 
 struct fixture {
     struct gv_rig rig;
-    struct gv_fake fake;
+    struct gv_fake *fake;
     struct gv_admission *admission;
 };
 
@@ -55,9 +49,7 @@ static void begin(struct gv_admission_limits limits)
     atomic_store(&may_answer, false);
     atomic_store(&inside, 0);
     atomic_store(&inside_most, 0);
-    gv_rig_init(&fixture.rig);
-    gv_fake_start(&fixture.fake, reply_when_allowed);
-    gv_rig_add_worker(&fixture.rig, fixture.fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    fixture.fake = gv_rig_init_with(&fixture.rig, reply_when_allowed);
     CU_ASSERT_EQUAL_FATAL(gv_admission_new(limits, gv_clock_us(), &fixture.admission), GV_OK);
     fixture.rig.shared.admission = fixture.admission;
     fixture.rig.config.queue_size = limits.waiting_max;
@@ -79,54 +71,17 @@ static bool is_empty(void *owner)
     return stats().running == 0 && stats().waiting == 0;
 }
 
-static bool one_runs(void *owner)
-{
-    (void)owner;
-    return stats().running == 1;
-}
-
-static bool one_waits(void *owner)
-{
-    (void)owner;
-    return stats().waiting == 1;
-}
-
-static bool none_waits(void *owner)
-{
-    (void)owner;
-    return stats().waiting == 0;
-}
-
-static bool worker_has_one(void *owner)
-{
-    (void)owner;
-    return atomic_load(&inside) == 1;
-}
-
-static bool worker_has_none(void *owner)
-{
-    (void)owner;
-    return atomic_load(&inside) == 0;
-}
-
 static void end(void)
 {
     CU_ASSERT(gv_test_await(is_empty, NULL, 0));
     gv_rig_stop(&fixture.rig);
-    gv_fake_stop(&fixture.fake);
     gv_admission_free(fixture.admission);
 }
 
 /* Send a request on a connection of its own, without reading the answer. */
 static int ask(void)
 {
-    char request[512];
-    int fd = gv_talk_connect(fixture.rig.port);
-    snprintf(request, sizeof request,
-             "POST " CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s", strlen(BODY),
-             BODY);
-    CU_ASSERT(gv_talk_send_text(fd, request));
-    return fd;
+    return gv_talk_post(fixture.rig.port, CHAT, BODY);
 }
 
 static void expect(int fd, int status, const char *code)
@@ -150,17 +105,17 @@ static void requests_over_the_limit_wait_and_over_the_queue_get_429(void)
     begin((struct gv_admission_limits){.running_max = 1, .waiting_max = 1});
     gv_rig_start(&fixture.rig);
     int first = ask();
-    CU_ASSERT(gv_test_await(one_runs, NULL, 0));
+    GV_AWAIT(stats().running == 1);
     int second = ask();
-    CU_ASSERT(gv_test_await(one_waits, NULL, 0));
+    GV_AWAIT(stats().waiting == 1);
     int third = ask();
     expect(third, 429, "admission_queue_full");
     struct gv_reply reply; /* requests that go to no worker are not limited */
     gv_talk_ask(fixture.rig.port, "GET", "/v1/models", NULL, NULL, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
     gv_reply_deinit(&reply);
-    CU_ASSERT(gv_test_await(worker_has_one, NULL, 0));
-    CU_ASSERT_EQUAL(atomic_load(&fixture.fake.request_count), 1);
+    GV_AWAIT(atomic_load(&inside) == 1);
+    CU_ASSERT_EQUAL(atomic_load(&fixture.fake->request_count), 1);
     atomic_store(&may_answer, true);
     expect(first, 200, NULL);
     expect(second, 200, NULL);
@@ -177,7 +132,7 @@ static void a_queue_timeout_is_408_and_keeps_the_connection(void)
     fixture.rig.config.queue_timeout_ms = 150;
     gv_rig_start(&fixture.rig);
     int first = ask();
-    CU_ASSERT(gv_test_await(one_runs, NULL, 0));
+    GV_AWAIT(stats().running == 1);
     int second = ask();
     expect(second, 408, "admission_queue_timeout");
     CU_ASSERT_EQUAL(stats().waiting, 0);
@@ -195,17 +150,17 @@ static void a_disconnect_in_the_queue_frees_its_place(void)
     begin((struct gv_admission_limits){.running_max = 1, .waiting_max = 1});
     gv_rig_start(&fixture.rig);
     int first = ask();
-    CU_ASSERT(gv_test_await(one_runs, NULL, 0));
+    GV_AWAIT(stats().running == 1);
     int second = ask();
-    CU_ASSERT(gv_test_await(one_waits, NULL, 0));
+    GV_AWAIT(stats().waiting == 1);
     close(second);
-    CU_ASSERT(gv_test_await(none_waits, NULL, 0));
+    GV_AWAIT(stats().waiting == 0);
     int third = ask();
-    CU_ASSERT(gv_test_await(one_waits, NULL, 0));
+    GV_AWAIT(stats().waiting == 1);
     atomic_store(&may_answer, true);
     expect(first, 200, NULL);
     expect(third, 200, NULL);
-    CU_ASSERT_EQUAL(atomic_load(&fixture.fake.request_count), 2);
+    CU_ASSERT_EQUAL(atomic_load(&fixture.fake->request_count), 2);
     close(first);
     close(third);
     end();
@@ -216,7 +171,7 @@ static void a_disconnect_during_a_silent_answer_frees_its_place(void)
     begin((struct gv_admission_limits){.running_max = 1});
     gv_rig_start(&fixture.rig);
     int first = ask();
-    CU_ASSERT(gv_test_await(one_runs, NULL, 0));
+    GV_AWAIT(stats().running == 1);
     close(first);
     CU_ASSERT(gv_test_await(is_empty, NULL, 0));
     atomic_store(&may_answer, true);
@@ -243,9 +198,9 @@ static void a_refusal_names_the_limit_that_was_reached(void)
     begin((struct gv_admission_limits){.running_max = 1, .waiting_max = 1});
     gv_rig_start(&fixture.rig);
     int first = ask();
-    CU_ASSERT(gv_test_await(one_runs, NULL, 0));
+    GV_AWAIT(stats().running == 1);
     int second = ask();
-    CU_ASSERT(gv_test_await(one_waits, NULL, 0));
+    GV_AWAIT(stats().waiting == 1);
     expect_words("1 are under way (--max-concurrent-requests), 1 wait (--queue-size)");
     atomic_store(&may_answer, true);
     expect(first, 200, NULL);
@@ -359,7 +314,7 @@ static void after_many_disconnects_no_request_is_counted(void)
     run_load(true, &answered, &refused);
     CU_ASSERT(answered > 0);
     CU_ASSERT(gv_test_await(is_empty, NULL, 0));
-    CU_ASSERT(gv_test_await(worker_has_none, NULL, 0));
+    GV_AWAIT(atomic_load(&inside) == 0);
     end();
 }
 
@@ -413,44 +368,30 @@ static bool reply_but_chats(struct gv_fake *fake, int fd)
     if (gv_fake_was_sent(fake, "POST " CHAT)) {
         return read(fd, &byte, 1) > 0;
     }
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n"
-                    "\r\n{}");
+    gv_fake_answer_json(fd, "{}");
     return true;
-}
-
-static bool has_one_that_waits(void *owner)
-{
-    struct gv_world_node *node = owner;
-    return gv_talk_says(node->metrics_port, "/metrics", "\ngv_admission_waiting 1\n");
 }
 
 /* When the running request ends, the waiting one would start, while its client is being closed. */
 static void a_node_stops_while_one_request_runs_and_another_waits(void)
 {
     memset(&world, 0, sizeof world);
-    gv_fake_start(&fixture.fake, reply_but_chats);
-    const char *flags[] = {"--worker-urls",
-                           fixture.fake.url,
-                           "--max-concurrent-requests",
-                           "1",
-                           "--threads",
-                           "1",
-                           "--drain-settle-secs",
-                           "0",
-                           "--shutdown-grace-period-secs",
-                           "0",
-                           NULL};
+    static struct gv_fake fake;
+    gv_fake_start(&fake, reply_but_chats);
+    const char *flags[] = {
+        "--worker-urls",       fake.url, "--max-concurrent-requests",    "1", "--threads", "1",
+        "--drain-settle-secs", "0",      "--shutdown-grace-period-secs", "0", NULL};
     struct gv_world_node *node = gv_world_add_node(&world, flags);
     CU_ASSERT_TRUE_FATAL(gv_test_await(gv_world_node_is_ready, node, 0));
     int first = gv_world_send_chat(node, "one", false);
     int second = gv_world_send_chat(node, "two", false);
-    CU_ASSERT(gv_test_await(has_one_that_waits, node, 0));
+    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics", "\ngv_admission_waiting 1\n"));
     gv_process_signal(&node->process, 15);
     CU_ASSERT_EQUAL(gv_process_wait(&node->process), 0);
     close(first);
     close(second);
     gv_world_end(&world);
-    gv_fake_stop(&fixture.fake);
+    gv_fake_stop(&fake);
 }
 
 GV_SUITE("integration/admission", GV_CASE(requests_over_the_limit_wait_and_over_the_queue_get_429),

@@ -63,19 +63,12 @@ static bool reply_next(struct gv_fake *fake, int fd)
     return ending == STAYS;
 }
 
-static void begin(struct gv_rig *rig, struct gv_fake *fake, gv_fake_fn reply)
+static struct gv_fake *begin(struct gv_rig *rig, gv_fake_fn reply)
 {
-    gv_rig_init(rig);
-    gv_fake_start(fake, reply);
-    gv_rig_add_worker(rig, fake->url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *fake = gv_rig_init_with(rig, reply);
     rig->config.disable_retries = 1;
     rig->config.disable_circuit_breaker = 1;
-}
-
-static void end(struct gv_rig *rig, struct gv_fake *fake)
-{
-    gv_rig_stop(rig);
-    gv_fake_stop(fake);
+    return fake;
 }
 
 static void chat(struct gv_rig *rig, struct gv_reply *reply)
@@ -132,14 +125,13 @@ static void check_row(struct gv_rig *rig, const struct row *row)
 static void check(const struct row *rows, size_t count)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake, reply_next);
+    begin(&rig, reply_next);
     gv_rig_start(&rig);
     CU_ASSERT(count > 0);
     for (size_t i = 0; i < count; i++) {
         check_row(&rig, &rows[i]);
     }
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 #define CHECK(rows) check(rows, sizeof(rows) / sizeof(rows)[0])
@@ -203,8 +195,7 @@ static void error_names_the_rule_that_the_answer_breaks(void)
         {"HTTP/2.0 200 OK\r\n\r\n", "only HTTP/1.0 and HTTP/1.1 are spoken here"},
     };
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake, reply_next);
+    begin(&rig, reply_next);
     gv_rig_start(&rig);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_reply reply;
@@ -216,7 +207,7 @@ static void error_names_the_rule_that_the_answer_breaks(void)
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, wanted));
         gv_reply_deinit(&reply);
     }
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* Once its head is sent, an answer can only be cut, and must not look complete. If all of it
@@ -272,8 +263,7 @@ static void unusual_but_valid_answers_pass_and_extra_bytes_are_dropped(void)
 static void check_every_byte(const char *whole, size_t head, enum ending ending)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake, reply_next);
+    begin(&rig, reply_next);
     gv_rig_start(&rig);
     size_t len = strlen(whole);
     for (size_t cut = 0; cut < len; cut++) {
@@ -291,7 +281,7 @@ static void check_every_byte(const char *whole, size_t head, enum ending ending)
         gv_reply_deinit(&reply);
     }
     next_request_succeeds(&rig);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 #define SIZED   OK200 "Content-Length: 4\r\n\r\nabcd"
@@ -331,17 +321,16 @@ static void an_endless_head_is_502_and_uses_no_memory(void)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct gv_rig rig;
-        struct gv_fake fake;
         struct gv_reply reply;
         endless = rows[i];
-        begin(&rig, &fake, reply_endlessly);
+        struct gv_fake *fake = begin(&rig, reply_endlessly);
         gv_rig_start(&rig);
         chat(&rig, &reply);
         CU_ASSERT_EQUAL(reply.status, 502);
         CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) + gv_mem_used(GV_MEM_NET) < (4u << 20));
         gv_reply_deinit(&reply);
-        end(&rig, &fake);
-        CU_ASSERT_EQUAL(atomic_load(&fake.gone_count), 1);
+        gv_rig_stop(&rig);
+        CU_ASSERT_EQUAL(atomic_load(&fake->gone_count), 1);
     }
 }
 
@@ -349,20 +338,19 @@ static void an_endless_head_is_502_and_uses_no_memory(void)
 static int status_of_head(size_t value)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
     char *text = malloc(value + 128);
     char *at = stpcpy(text, OK200 "Content-Length: 0\r\nX: ");
     memset(at, 'a', value);
     (void)stpcpy(at + value, "\r\n\r\n");
-    begin(&rig, &fake, reply_next);
+    begin(&rig, reply_next);
     gv_rig_start(&rig);
     answer_with(text, strlen(text), STAYS);
     chat(&rig, &reply);
     int status = reply.status;
     gv_reply_deinit(&reply);
     next_request_succeeds(&rig);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
     free(text);
     return status;
 }
@@ -396,8 +384,7 @@ static bool reply_long_line(struct gv_fake *fake, int fd)
 static void an_event_of_ten_megabytes_passes_without_being_buffered(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake, reply_long_line);
+    begin(&rig, reply_long_line);
     gv_rig_start(&rig);
     static char bytes[64 * 1024];
     size_t before = gv_mem_used(GV_MEM_BUFFER) + gv_mem_used(GV_MEM_NET);
@@ -416,7 +403,7 @@ static void an_event_of_ten_megabytes_passes_without_being_buffered(void)
     CU_ASSERT(count > LINE_BYTES + 6);
     CU_ASSERT(most < before + (3u << 20));
     close(fd);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* ---- slow answers ---- */
@@ -435,16 +422,15 @@ static bool reply_slowly(struct gv_fake *fake, int fd)
 static void a_head_sent_too_slowly_is_504(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    begin(&rig, &fake, reply_slowly);
+    struct gv_fake *fake = begin(&rig, reply_slowly);
     rig.config.first_byte_timeout_ms = 300;
     gv_rig_start(&rig);
     chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 504);
     gv_reply_deinit(&reply);
-    end(&rig, &fake);
-    CU_ASSERT_EQUAL(atomic_load(&fake.gone_count), 1);
+    gv_rig_stop(&rig);
+    CU_ASSERT_EQUAL(atomic_load(&fake->gone_count), 1);
 }
 
 GV_SUITE("integration/bad_answers",

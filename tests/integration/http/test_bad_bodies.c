@@ -29,19 +29,6 @@ struct row {
         path, body, sizeof(body) - 1, status                                                       \
     }
 
-static void begin(struct gv_rig *rig, struct gv_fake *fake)
-{
-    gv_rig_init(rig);
-    gv_fake_start(fake, gv_fake_ok);
-    gv_rig_add_worker(rig, fake->url, GV_POOL_REGULAR, GV_WORKER_READY);
-}
-
-static void end(struct gv_rig *rig, struct gv_fake *fake)
-{
-    gv_rig_stop(rig);
-    gv_fake_stop(fake);
-}
-
 static void send_request(int fd, const char *path, const char *body, size_t len)
 {
     char head[256];
@@ -56,10 +43,8 @@ static void send_request(int fd, const char *path, const char *body, size_t len)
 static void check(const struct row *rows, size_t count)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     int served = 0;
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(count > 0);
     for (size_t i = 0; i < count; i++) {
@@ -72,15 +57,15 @@ static void check(const struct row *rows, size_t count)
         CU_ASSERT_EQUAL(reply.status, rows[i].status);
         if (rows[i].status == 200) {
             served += 1;
-            CU_ASSERT(gv_fake_was_sent(&fake, rows[i].body)); /* unchanged */
+            CU_ASSERT(gv_fake_was_sent(fake, rows[i].body)); /* unchanged */
         } else {
             CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"invalid_request_error\""));
         }
-        CU_ASSERT_EQUAL(atomic_load(&fake.request_count), served);
+        CU_ASSERT_EQUAL(atomic_load(&fake->request_count), served);
         gv_reply_deinit(&reply);
     }
     close(fd);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 #define CHECK(rows) check(rows, sizeof(rows) / sizeof(rows)[0])
@@ -138,15 +123,13 @@ static void other_fields_of_the_wrong_type_are_left_to_the_engine(void)
 static void error_names_the_field_its_value_and_the_type_that_it_needs(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
+    gv_rig_start_with(&rig, gv_fake_ok);
     gv_talk_ask(rig.port, "POST", CHAT, NULL, "{\"model\":7}", &reply);
     CU_ASSERT_EQUAL(reply.status, 400);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\\\"model\\\" is the number 7, not a string"));
     gv_reply_deinit(&reply);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* As programs on Windows save a file. The engine gets plain UTF-8 and its length. */
@@ -154,9 +137,7 @@ static void body_in_utf16_or_with_a_byte_order_mark_is_taken(void)
 {
     static const char plain[] = "{\"messages\":[]}";
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
     for (int i = 0; i < 2; i++) {
         struct gv_reply reply;
@@ -173,12 +154,12 @@ static void body_in_utf16_or_with_a_byte_order_mark_is_taken(void)
         send_request(fd, CHAT, body, len);
         gv_talk_read(fd, &reply);
         CU_ASSERT_EQUAL(reply.status, 200);
-        CU_ASSERT(gv_fake_was_sent(&fake, "Content-Length: 15\r\n"));
-        CU_ASSERT(gv_fake_was_sent(&fake, "\r\n\r\n{\"messages\":[]}"));
+        CU_ASSERT(gv_fake_was_sent(fake, "Content-Length: 15\r\n"));
+        CU_ASSERT(gv_fake_was_sent(fake, "\r\n\r\n{\"messages\":[]}"));
         gv_reply_deinit(&reply);
     }
     close(fd);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* The answer comes before the body is read, so the client may be sending it still. */
@@ -186,9 +167,7 @@ static void compressed_body_is_refused_with_the_name_of_its_encoding(void)
 {
     static const char *const codings[] = {"gzip", "deflate", "zstd", "br", "identity"};
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     for (size_t i = 0; i < sizeof codings / sizeof codings[0]; i++) {
         struct gv_reply reply;
         char header[64];
@@ -203,8 +182,8 @@ static void compressed_body_is_refused_with_the_name_of_its_encoding(void)
         }
         gv_reply_deinit(&reply);
     }
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 1);
-    end(&rig, &fake);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 1);
+    gv_rig_stop(&rig);
 }
 
 /* Fields that routing does not read are left to the engine. */
@@ -241,8 +220,7 @@ static void json_of_a_hundred_thousand_levels_is_only_refused(void)
 {
     static const char *const fields[] = {"x", "tools", "prompt"};
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake);
+    gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.max_payload_bytes = 1 << 20;
     gv_rig_start(&rig);
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
@@ -257,7 +235,7 @@ static void json_of_a_hundred_thousand_levels_is_only_refused(void)
     gv_talk_ask(rig.port, "POST", CHAT, NULL, "{\"messages\":[]}", &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
     gv_reply_deinit(&reply);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* Text and an image of 20 MB as base64. A body one byte over the limit is refused before it is
@@ -265,10 +243,8 @@ static void json_of_a_hundred_thousand_levels_is_only_refused(void)
 static void a_body_over_the_limit_is_refused_by_its_length(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     static const char *const lengths[] = {"104857600", "536870913", "9223372036854775807"};
     for (size_t i = 0; i < sizeof lengths / sizeof lengths[0]; i++) {
         char head[256];
@@ -282,16 +258,15 @@ static void a_body_over_the_limit_is_refused_by_its_length(void)
         CU_ASSERT(gv_talk_read_end(fd));
         close(fd);
     }
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 0);
-    end(&rig, &fake);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 0);
+    gv_rig_stop(&rig);
 }
 
 /* Requests that the router answers itself have a smaller limit. */
 static void bodies_answered_by_the_router_are_limited_to_eight_megabytes(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake);
+    gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.max_payload_bytes = 512u << 20;
     gv_rig_start(&rig);
     char *body = malloc(GV_LOCAL_BODY_MAX + 1);
@@ -313,7 +288,7 @@ static void bodies_answered_by_the_router_are_limited_to_eight_megabytes(void)
         close(fd);
     }
     free(body);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* The engine gets the same body with its length, however it was divided into chunks. */
@@ -323,11 +298,9 @@ static void a_chunked_body_arrives_complete_however_it_is_cut(void)
                                "\"gr\303\274n \\u00e4\"}],\"stream\":false}";
     size_t len = sizeof body - 1;
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
     char length[64];
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     snprintf(length, sizeof length, "Content-Length: %zu\r\n", len);
     int fd = gv_talk_connect(rig.port);
     for (size_t cut = 0; cut < len; cut++) { /* 0: each byte is a chunk */
@@ -344,13 +317,13 @@ static void a_chunked_body_arrives_complete_however_it_is_cut(void)
         gv_talk_read(fd, &reply);
         CU_ASSERT_EQUAL(reply.status, 200);
         gv_reply_deinit(&reply);
-        CU_ASSERT(gv_fake_was_sent(&fake, body));
-        CU_ASSERT(gv_fake_was_sent(&fake, length));
-        CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "hunked"));
+        CU_ASSERT(gv_fake_was_sent(fake, body));
+        CU_ASSERT(gv_fake_was_sent(fake, length));
+        CU_ASSERT_FALSE(gv_fake_was_sent(fake, "hunked"));
     }
     close(fd);
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), (int)len);
-    end(&rig, &fake);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), (int)len);
+    gv_rig_stop(&rig);
 }
 
 /* The same divisions, but of the bytes on the wire. */
@@ -359,10 +332,8 @@ static void a_request_sent_byte_by_byte_is_the_same_request(void)
     static const char text[] =
         "POST " CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: 15\r\n\r\n{\"messages\":[]}";
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
     for (size_t cut = 0; cut < sizeof text - 1; cut += 7) {
         for (size_t from = 0; from < sizeof text - 1;) {
@@ -373,10 +344,10 @@ static void a_request_sent_byte_by_byte_is_the_same_request(void)
         gv_talk_read(fd, &reply);
         CU_ASSERT_EQUAL(reply.status, 200);
         gv_reply_deinit(&reply);
-        CU_ASSERT(gv_fake_was_sent(&fake, "{\"messages\":[]}"));
+        CU_ASSERT(gv_fake_was_sent(fake, "{\"messages\":[]}"));
     }
     close(fd);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 #define TEXT(text) gv_slice_of("" text, sizeof(text) - 1)
@@ -390,9 +361,7 @@ static void body_in_utf32_is_refused_with_the_name_of_its_encoding(void)
         TEXT("\0\0\xfe\xff\0\0\0{\0\0\0}"),
     };
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
+    gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
     for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
         struct gv_reply reply;
@@ -403,7 +372,7 @@ static void body_in_utf32_is_refused_with_the_name_of_its_encoding(void)
         gv_reply_deinit(&reply);
     }
     close(fd);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static bool has_no_route(const char *path)
@@ -422,9 +391,8 @@ static void body_in_another_encoding_names_its_model_at_every_known_path(void)
         TEXT("\0{\0\"\0m\0o\0d\0e\0l\0\"\0:\0\"\0x\0\"\0}"),
     };
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake);
-    CU_ASSERT_EQUAL(gv_registry_set_metadata(rig.registry, gv_slice_text(fake.url), "m", NULL, 0),
+    struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
+    CU_ASSERT_EQUAL(gv_registry_set_metadata(rig.registry, gv_slice_text(fake->url), "m", NULL, 0),
                     GV_OK);
     struct gv_proxy_events events = *rig.shared.events;
     events.has_route = has_no_route;
@@ -442,11 +410,11 @@ static void body_in_another_encoding_names_its_model_at_every_known_path(void)
         gv_talk_read(fd, &reply);
         CU_ASSERT_EQUAL(reply.status, 200);
         snprintf(length, sizeof length, "Content-Length: %zu\r\n", bodies[i].len);
-        CU_ASSERT(gv_fake_was_sent(&fake, length));
+        CU_ASSERT(gv_fake_was_sent(fake, length));
         gv_reply_deinit(&reply);
     }
     close(fd);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 GV_SUITE("integration/bad_bodies", GV_CASE(invalid_json_is_refused_and_keeps_the_connection),

@@ -6,6 +6,7 @@
 #include "grapevine/base/mem.h"
 #include "support/fake.h"
 #include "support/process.h"
+#include "support/replies.h"
 #include "support/rig.h"
 #include "support/suite.h"
 #include "support/talk.h"
@@ -21,16 +22,6 @@
 #define REQUEST HEAD "Content-Length: 15\r\n\r\n" BODY
 #define PROBE   "GET /liveness HTTP/1.1\r\nHost: x\r\n\r\n"
 
-/* No byte until the router closes the connection. */
-static bool reply_never(struct gv_fake *fake, int fd)
-{
-    char byte;
-    if (read(fd, &byte, 1) <= 0) {
-        atomic_fetch_add(&fake->gone_count, 1);
-    }
-    return false;
-}
-
 static atomic_bool may_end;
 
 /* One event, and the rest when the test allows it. */
@@ -44,19 +35,6 @@ static bool reply_held_stream(struct gv_fake *fake, int fd)
     }
     gv_fake_say(fd, "e\r\ndata: [DONE]\n\n\r\n0\r\n\r\n");
     return true;
-}
-
-static void begin(struct gv_rig *rig, struct gv_fake *fake, gv_fake_fn reply)
-{
-    gv_rig_init(rig);
-    gv_fake_start(fake, reply);
-    gv_rig_add_worker(rig, fake->url, GV_POOL_REGULAR, GV_WORKER_READY);
-}
-
-static void end(struct gv_rig *rig, struct gv_fake *fake)
-{
-    gv_rig_stop(rig);
-    gv_fake_stop(fake);
 }
 
 /* Read an answer, after which the connection must end; its status. */
@@ -82,8 +60,7 @@ static void a_head_that_never_ends_is_408_even_if_bytes_keep_arriving(void)
 {
     static const char *const pieces[] = {"", "a", "X: y\r\n"};
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake, gv_fake_ok);
+    struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.client_head_timeout_ms = 400;
     rig.config.max_header_count = 256;
     rig.config.max_head_bytes = 1 << 20;
@@ -101,15 +78,14 @@ static void a_head_that_never_ends_is_408_even_if_bytes_keep_arriving(void)
         CU_ASSERT_EQUAL(last_status(fd), 408);
         close(fd);
     }
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 0);
-    end(&rig, &fake);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 0);
+    gv_rig_stop(&rig);
 }
 
 static void a_missing_body_is_408_and_allocates_no_memory(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake, gv_fake_ok);
+    struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.client_body_timeout_ms = 300;
     rig.config.max_payload_bytes = 512u << 20;
     gv_rig_start(&rig);
@@ -123,16 +99,15 @@ static void a_missing_body_is_408_and_allocates_no_memory(void)
         CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) + gv_mem_used(GV_MEM_NET) < (8u << 20));
         close(fds[i]);
     }
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 0);
-    end(&rig, &fake);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 0);
+    gv_rig_stop(&rig);
 }
 
 static void a_silent_connection_is_closed_without_an_answer(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    begin(&rig, &fake, gv_fake_ok);
+    gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.client_idle_timeout_ms = 300;
     gv_rig_start(&rig);
     int silent = gv_talk_connect(rig.port);
@@ -146,7 +121,7 @@ static void a_silent_connection_is_closed_without_an_answer(void)
     CU_ASSERT_EQUAL(recv(resting, &byte, 1, 0), 0);
     close(silent);
     close(resting);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* ---- disconnects ---- */
@@ -167,34 +142,30 @@ static bool worker_has_one_more(void *owner)
 static void a_half_closed_connection_counts_as_a_disconnect(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake, reply_never);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_never);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, REQUEST));
-    CU_ASSERT(gv_test_await(worker_has_one_more, &fake, 0));
+    CU_ASSERT(gv_test_await(worker_has_one_more, fake, 0));
     CU_ASSERT_EQUAL(shutdown(fd, SHUT_WR), 0);
     char byte;
     CU_ASSERT_EQUAL(recv(fd, &byte, 1, 0), 0);
-    CU_ASSERT(gv_test_await(worker_saw_the_end, &fake, 0));
+    CU_ASSERT(gv_test_await(worker_saw_the_end, fake, 0));
     CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
     close(fd);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* An answer that was sent before the half close is delivered. */
 static void an_answer_sent_before_the_half_close_arrives(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake, gv_fake_ok);
-    gv_rig_start(&rig);
+    gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, PROBE));
     CU_ASSERT_EQUAL(shutdown(fd, SHUT_WR), 0);
     CU_ASSERT_EQUAL(last_status(fd), 200);
     close(fd);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* A reset at any time before the worker has the request: the worker never gets it, and no state is
@@ -202,10 +173,8 @@ static void an_answer_sent_before_the_half_close_arrives(void)
 static void a_reset_during_a_request_leaves_no_state(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    begin(&rig, &fake, gv_fake_ok);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     for (size_t cut = 0; cut < sizeof REQUEST - 1; cut++) {
         int fd = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send(fd, REQUEST, cut));
@@ -214,47 +183,45 @@ static void a_reset_during_a_request_leaves_no_state(void)
     gv_talk_ask(rig.port, "POST", "/v1/chat/completions", NULL, BODY, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
     gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 1);
-    end(&rig, &fake);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 1);
+    gv_rig_stop(&rig);
 }
 
 static void a_reset_before_the_answer_ends_the_workers_request(void)
 {
     static const char *const ahead[] = {"", PROBE, REQUEST, "POST /v1", HEAD "Content-Length: 9"};
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake, reply_never);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_never);
     for (size_t i = 0; i < sizeof ahead / sizeof ahead[0];
          i++) { /* with pipelined requests behind it */
         int fd = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send_text(fd, REQUEST));
         CU_ASSERT(gv_talk_send_text(fd, ahead[i]));
-        CU_ASSERT(gv_test_await(worker_has_one_more, &fake, 0));
+        CU_ASSERT(gv_test_await(worker_has_one_more, fake, 0));
         gv_talk_reset(fd);
-        CU_ASSERT(gv_test_await(worker_saw_the_end, &fake, 0));
+        CU_ASSERT(gv_test_await(worker_saw_the_end, fake, 0));
         CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
-        CU_ASSERT_EQUAL(atomic_load(&fake.request_count), (int)i + 1);
+        CU_ASSERT_EQUAL(atomic_load(&fake->request_count), (int)i + 1);
     }
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static bool reply_head_then_never(struct gv_fake *fake, int fd)
 {
     gv_fake_say(fd, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n");
-    return reply_never(fake, fd);
+    return gv_fake_never(fake, fd);
 }
 
 static bool reply_event_then_never(struct gv_fake *fake, int fd)
 {
     gv_fake_say(fd, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n9\r\ndata: a\n\n\r\n");
-    return reply_never(fake, fd);
+    return gv_fake_never(fake, fd);
 }
 
 static bool reply_half_a_chunk_then_never(struct gv_fake *fake, int fd)
 {
     gv_fake_say(fd, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nff\r\ndata");
-    return reply_never(fake, fd);
+    return gv_fake_never(fake, fd);
 }
 
 static void a_reset_during_an_answer_ends_the_workers_request(void)
@@ -263,20 +230,18 @@ static void a_reset_during_an_answer_ends_the_workers_request(void)
                                          reply_half_a_chunk_then_never};
     for (size_t i = 0; i < sizeof replies / sizeof replies[0]; i++) {
         struct gv_rig rig;
-        struct gv_fake fake;
-        begin(&rig, &fake, replies[i]);
-        gv_rig_start(&rig);
+        struct gv_fake *fake = gv_rig_start_with(&rig, replies[i]);
         int fd = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send_text(fd, REQUEST));
-        CU_ASSERT(gv_test_await(worker_has_one_more, &fake, 0));
+        CU_ASSERT(gv_test_await(worker_has_one_more, fake, 0));
         if (i > 0) { /* a head is held back until a byte of the body follows, since an empty answer
                         can be retried */
             char byte;
             CU_ASSERT_EQUAL(recv(fd, &byte, 1, 0), 1);
         }
         gv_talk_reset(fd);
-        CU_ASSERT(gv_test_await(worker_saw_the_end, &fake, 0));
-        end(&rig, &fake);
+        CU_ASSERT(gv_test_await(worker_saw_the_end, fake, 0));
+        gv_rig_stop(&rig);
     }
 }
 
@@ -329,9 +294,7 @@ static void ten_thousand_pipelined_requests_are_answered_in_order(void)
         COUNT = 10000
     };
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake, gv_fake_ok);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     char *all = malloc(COUNT * 256);
     size_t len = 0;
     for (size_t i = 0; i < COUNT; i++) {
@@ -340,20 +303,18 @@ static void ten_thousand_pipelined_requests_are_answered_in_order(void)
     }
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT_EQUAL(pipeline(fd, all, len, COUNT), COUNT);
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), COUNT);
-    CU_ASSERT_EQUAL(atomic_load(&fake.line_count), 1);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), COUNT);
+    CU_ASSERT_EQUAL(atomic_load(&fake->line_count), 1);
     close(fd);
     free(all);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static void requests_pipelined_after_a_stream_wait_for_its_end(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     char got[4096];
-    begin(&rig, &fake, reply_held_stream);
-    gv_rig_start(&rig);
+    gv_rig_start_with(&rig, reply_held_stream);
     atomic_store(&may_end, false);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, REQUEST PROBE "BREW / HTTP/1.1\r\nHost: x\r\n\r\n"));
@@ -366,7 +327,7 @@ static void requests_pipelined_after_a_stream_wait_for_its_end(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(done, "HTTP/1.1 501 "));
     CU_ASSERT(gv_talk_read_end(fd));
     close(fd);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 /* Send probes without reading, until no byte was accepted for a while. Returns the bytes sent. */
@@ -392,12 +353,6 @@ static size_t send_without_reading(int fd, size_t most)
 
 static atomic_size_t wanted_bytes;
 
-static bool has_buffered(void *owner)
-{
-    (void)owner;
-    return gv_mem_used(GV_MEM_BUFFER) >= atomic_load(&wanted_bytes);
-}
-
 /* Up to --max-pipelined-bytes everything is accepted; beyond that, the kernel holds the rest. */
 static void pipelined_bytes_are_buffered_up_to_their_limit(void)
 {
@@ -405,8 +360,7 @@ static void pipelined_bytes_are_buffered_up_to_their_limit(void)
     static const size_t slack = 1024 * 1024; /* for one read, and for the growth of the buffer */
     for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
         struct gv_rig rig;
-        struct gv_fake fake;
-        begin(&rig, &fake, reply_held_stream);
+        gv_rig_init_with(&rig, reply_held_stream);
         rig.config.max_pipelined_bytes = limits[i];
         gv_rig_start(&rig);
         atomic_store(&may_end, false);
@@ -421,14 +375,14 @@ static void pipelined_bytes_are_buffered_up_to_their_limit(void)
             /* `before` may include the chunk of the send queue that the event has just left. */
             atomic_store(&wanted_bytes, before + sent - 17 * 1024);
             CU_ASSERT_EQUAL(sent, limits[i]);
-            CU_ASSERT(gv_test_await(has_buffered, NULL, 0));
+            GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) >= atomic_load(&wanted_bytes));
         } else {
             CU_ASSERT(sent < (64u << 20));
             CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) < before + limits[i] + slack);
         }
         gv_talk_reset(fd);
         atomic_store(&may_end, true);
-        end(&rig, &fake);
+        gv_rig_stop(&rig);
     }
 }
 
@@ -457,10 +411,9 @@ static bool is_served(void *owner)
 static void a_connection_over_the_limit_is_503_and_the_others_continue(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
     int fds[4];
-    begin(&rig, &fake, gv_fake_ok);
+    gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.max_connections = 4;
     gv_rig_start(&rig);
     for (size_t i = 0; i < 4; i++) { /* at the limit */
@@ -482,7 +435,7 @@ static void a_connection_over_the_limit_is_503_and_the_others_continue(void)
     for (size_t i = 1; i < 4; i++) {
         close(fds[i]);
     }
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 GV_SUITE("integration/bad_clients",

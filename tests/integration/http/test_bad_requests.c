@@ -114,27 +114,12 @@ static void check_with(struct gv_rig *rig, struct gv_fake *fake, const struct ro
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), served);
 }
 
-static void begin(struct gv_rig *rig, struct gv_fake *fake)
-{
-    gv_rig_init(rig);
-    gv_fake_start(fake, gv_fake_ok);
-    gv_rig_add_worker(rig, fake->url, GV_POOL_REGULAR, GV_WORKER_READY);
-}
-
-static void end(struct gv_rig *rig, struct gv_fake *fake)
-{
-    gv_rig_stop(rig);
-    gv_fake_stop(fake);
-}
-
 static void check(const struct row *rows, size_t count)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
-    check_with(&rig, &fake, rows, count);
-    end(&rig, &fake);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
+    check_with(&rig, fake, rows, count);
+    gv_rig_stop(&rig);
 }
 
 #define CHECK(rows) check(rows, sizeof(rows) / sizeof(rows)[0])
@@ -169,9 +154,7 @@ static void a_content_length_that_is_not_one_number_is_refused(void)
     CHECK(rows);
     /* a body longer than its length: the rest is an invalid request */
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
+    gv_rig_start_with(&rig, gv_fake_ok);
     int statuses[4] = {0};
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, P CL "\r\n" J "X: y\r\n" BEHIND));
@@ -181,7 +164,7 @@ static void a_content_length_that_is_not_one_number_is_refused(void)
     CU_ASSERT_EQUAL(statuses[1], 400);
     free(text);
     close(fd);
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static void transfer_codings_other_than_chunked_are_refused(void)
@@ -345,19 +328,17 @@ static void expect_and_upgrade_are_answered_or_refused(void)
     };
     CHECK(rows);
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     /* without the body it gets 100 Continue, and waits */
     char got[2048];
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, P CL "Expect: 100-continue\r\n\r\n"));
     CU_ASSERT(gv_talk_read_until(fd, "\r\n\r\n", got, sizeof got));
     CU_ASSERT_STRING_EQUAL(got, "HTTP/1.1 100 Continue\r\n\r\n");
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 0);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 0);
     CU_ASSERT(gv_talk_send_text(fd, J));
     CU_ASSERT(gv_talk_read_until(fd, "{}", got, sizeof got));
-    CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "Expect"));
+    CU_ASSERT_FALSE(gv_fake_was_sent(fake, "Expect"));
     close(fd);
     /* "close" together with "keep-alive" means close: one answer, and the rest is not read */
     fd = gv_talk_connect(rig.port);
@@ -368,9 +349,9 @@ static void expect_and_upgrade_are_answered_or_refused(void)
     CU_ASSERT_EQUAL(statuses[0], 200);
     free(text);
     close(fd);
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 2);
-    CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "keep-alive"));
-    end(&rig, &fake);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 2);
+    CU_ASSERT_FALSE(gv_fake_was_sent(fake, "keep-alive"));
+    gv_rig_stop(&rig);
 }
 
 /* ---- limits: the largest accepted and the smallest refused value ---- */
@@ -392,8 +373,7 @@ static struct row repeated(int status, const char *before, const char *piece, si
 static void each_limit_is_exact(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake);
+    struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.max_head_bytes = 2048;
     rig.config.max_header_count = 20;
     rig.config.max_uri_bytes = 256;
@@ -432,18 +412,17 @@ static void each_limit_is_exact(void)
         repeated(431, P TE "\r\nf\r\n" J "\r\n0\r\nX: ", "a", 80 - 4, "\r\n\r\n"),
         repeated(431, P TE "\r\nf\r\n" J "\r\n0\r\n", "X: y\r\n", 1 << 16, "\r\n"), /* endless */
     };
-    check_with(&rig, &fake, rows, sizeof rows / sizeof rows[0]);
+    check_with(&rig, fake, rows, sizeof rows / sizeof rows[0]);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         free((char *)(uintptr_t)rows[i].bytes);
     }
-    end(&rig, &fake);
+    gv_rig_stop(&rig);
 }
 
 static void limits_of_zero_refuse_everything(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
-    begin(&rig, &fake);
+    struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.max_chunk_ext_bytes = 0;
     rig.config.max_trailer_bytes = 0;
     gv_rig_start(&rig);
@@ -452,8 +431,8 @@ static void limits_of_zero_refuse_everything(void)
         ROW(400, P TE "\r\nf;\r\n" J "\r\n0\r\n\r\n"),
         ROW(431, P TE "\r\nf\r\n" J "\r\n0\r\nX:\r\n\r\n"),
     };
-    check_with(&rig, &fake, rows, sizeof rows / sizeof rows[0]);
-    end(&rig, &fake);
+    check_with(&rig, fake, rows, sizeof rows / sizeof rows[0]);
+    gv_rig_stop(&rig);
 }
 
 /* ---- random bytes ---- */
@@ -461,10 +440,8 @@ static void limits_of_zero_refuse_everything(void)
 static void random_bytes_are_refused_and_reach_no_worker(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     uint64_t seed = 88172645463325252u;
-    begin(&rig, &fake);
-    gv_rig_start(&rig);
+    struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     for (int i = 0; i < 300; i++) {
         uint8_t bytes[64];
         for (size_t k = 0; k < sizeof bytes; k++) {
@@ -482,8 +459,8 @@ static void random_bytes_are_refused_and_reach_no_worker(void)
         free(text);
         close(fd);
     }
-    CU_ASSERT_EQUAL(atomic_load(&fake.request_count), 0);
-    end(&rig, &fake);
+    CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 0);
+    gv_rig_stop(&rig);
 }
 
 GV_SUITE("integration/bad_requests", GV_CASE(a_content_length_that_is_not_one_number_is_refused),

@@ -30,12 +30,9 @@ static int status_with(struct gv_rig *rig, const char *headers)
 static void scheme_of_a_key_ignores_case_and_takes_several_spaces(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     static char key[] = "sesame";
     static char *keys[] = {key};
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_hello);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    gv_rig_init_with(&rig, gv_fake_hello);
     set_keys(&rig.config.api_keys, keys);
     gv_rig_start(&rig);
     CU_ASSERT_EQUAL(status_with(&rig, "Authorization: Bearer sesame\r\n"), 200);
@@ -46,19 +43,15 @@ static void scheme_of_a_key_ignores_case_and_takes_several_spaces(void)
     CU_ASSERT_EQUAL(status_with(&rig, "Authorization: Basic sesame\r\n"), 401);
     CU_ASSERT_EQUAL(status_with(&rig, "Authorization: Bearer\r\n"), 401);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 /* A key that only the engine knows is passed on. */
 static void key_of_an_operator_reaches_no_worker(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     static char key[] = "1:ann:admin:open-sesame";
     static char *keys[] = {key};
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_hello);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_hello);
     set_keys(&rig.config.control_keys, keys);
     gv_rig_start(&rig);
     static const char *const headers[] = {
@@ -67,12 +60,11 @@ static void key_of_an_operator_reaches_no_worker(void)
         "Authorization: Bearer other\r\nx-api-key: open-sesame\r\n"};
     for (size_t i = 0; i < sizeof headers / sizeof headers[0]; i++) {
         CU_ASSERT_EQUAL(status_with(&rig, headers[i]), 200);
-        CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "sesame"));
+        CU_ASSERT_FALSE(gv_fake_was_sent(fake, "sesame"));
     }
     CU_ASSERT_EQUAL(status_with(&rig, "Authorization: Bearer engine-key\r\n"), 200);
-    CU_ASSERT(gv_fake_was_sent(&fake, "Authorization: Bearer engine-key\r\n"));
+    CU_ASSERT(gv_fake_was_sent(fake, "Authorization: Bearer engine-key\r\n"));
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 /* ---- refusals ---- */
@@ -177,18 +169,6 @@ static void every_response_has_one_date_and_that_of_an_engine_is_kept(void)
 
 /* ---- memory ---- */
 
-static bool has_stored_the_hog(void *owner)
-{
-    (void)owner;
-    return gv_mem_used(GV_MEM_BUFFER) > HOG_BYTES - BUDGET_BYTES;
-}
-
-static bool has_given_back_the_hog(void *owner)
-{
-    (void)owner;
-    return gv_mem_used(GV_MEM_BUFFER) < BUDGET_BYTES;
-}
-
 /* Send a body that is complete but for its last byte. */
 static int start_hog(const struct gv_rig *rig)
 {
@@ -201,7 +181,7 @@ static int start_hog(const struct gv_rig *rig)
              HOG_BYTES + 1);
     CU_ASSERT(gv_talk_send_text(fd, head));
     CU_ASSERT(gv_talk_send(fd, body, sizeof body));
-    CU_ASSERT(gv_test_await(has_stored_the_hog, NULL, 0));
+    GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) > HOG_BYTES - BUDGET_BYTES);
     return fd;
 }
 
@@ -210,11 +190,8 @@ static int start_hog(const struct gv_rig *rig)
 static void bodies_share_one_budget_and_bodies_that_nobody_reads_need_none(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, gv_fake_hello);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    gv_rig_init_with(&rig, gv_fake_hello);
     rig.config.max_buffer_bytes = BUDGET_BYTES;
     rig.config.max_payload_bytes = 2 * HOG_BYTES;
     gv_rig_start(&rig);
@@ -231,10 +208,9 @@ static void bodies_share_one_budget_and_bodies_that_nobody_reads_need_none(void)
     CU_ASSERT_EQUAL(reply.status, 200);
     gv_reply_deinit(&reply);
     close(hog);
-    CU_ASSERT(gv_test_await(has_given_back_the_hog, NULL, 0));
+    GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) < BUDGET_BYTES);
     CU_ASSERT_EQUAL(status_with(&rig, NULL), 200);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 /* The head is sent in one piece with another request, so it has been read alone when that one is

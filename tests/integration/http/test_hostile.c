@@ -97,12 +97,9 @@ static void answers_that_are_not_read_use_limited_memory(void)
 static void a_shortage_of_descriptors_does_not_open_a_workers_breaker(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     struct gv_reply reply;
     char request[512];
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, reply_hello);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
+    gv_rig_init_with(&rig, reply_hello);
     rig.config.disable_retries = 1;
     rig.config.cb_failure_threshold = 1;
     gv_rig_start(&rig);
@@ -130,7 +127,6 @@ static void a_shortage_of_descriptors_does_not_open_a_workers_breaker(void)
     gv_reply_deinit(&reply);
     close(fd);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 /* ---- a cut answer that could look complete ---- */
@@ -146,13 +142,9 @@ static bool reply_cut(struct gv_fake *fake, int fd)
 static void a_cut_answer_to_http_1_0_ends_with_a_reset(void)
 {
     struct gv_rig rig;
-    struct gv_fake fake;
     char request[512];
     char got[4096];
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, reply_cut);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-    gv_rig_start(&rig);
+    gv_rig_start_with(&rig, reply_cut);
     int fd = gv_talk_connect(rig.port);
     snprintf(request, sizeof request, "POST " CHAT " HTTP/1.0\r\nContent-Length: %zu\r\n\r\n%s",
              strlen(BODY), BODY);
@@ -165,7 +157,6 @@ static void a_cut_answer_to_http_1_0_ends_with_a_reset(void)
     CU_ASSERT_EQUAL(errno, ECONNRESET);
     close(fd);
     gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
 }
 
 GV_SUITE("integration/hostile", GV_CASE(answers_that_are_not_read_use_limited_memory),

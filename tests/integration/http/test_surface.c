@@ -15,7 +15,7 @@
 #define BODY "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"hello there\"}]}"
 
 static struct gv_rig rig;
-static struct gv_fake fake;
+static struct gv_fake *fake;
 
 static bool reply_hello(struct gv_fake *worker, int fd)
 {
@@ -39,19 +39,6 @@ static bool reply_error(struct gv_fake *worker, int fd)
     return true;
 }
 
-static void begin(gv_fake_fn reply)
-{
-    gv_rig_init(&rig);
-    gv_fake_start(&fake, reply);
-    gv_rig_add_worker(&rig, fake.url, GV_POOL_REGULAR, GV_WORKER_READY);
-}
-
-static void end(void)
-{
-    gv_rig_stop(&rig);
-    gv_fake_stop(&fake);
-}
-
 static void expect_header(const struct gv_reply *reply, const char *name, const char *wanted)
 {
     char value[256] = "";
@@ -67,7 +54,7 @@ static void cors_requests_of_other_origins_are_answered(void)
     static char key[] = "sesame";
     static char *keys[] = {key};
     struct gv_reply reply;
-    begin(reply_hello);
+    fake = gv_rig_init_with(&rig, reply_hello);
     rig.config.api_keys.items = keys;
     rig.config.api_keys.count = 1;
     gv_rig_start(&rig);
@@ -93,7 +80,7 @@ static void cors_requests_of_other_origins_are_answered(void)
     gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer sesame\r\n", BODY, &reply);
     expect_header(&reply, "Access-Control-Allow-Origin", "https://worker");
     gv_reply_deinit(&reply);
-    end();
+    gv_rig_stop(&rig);
 }
 
 /* A tenant's key is a secret between the tenant and the router. Other keys are passed on, because
@@ -106,7 +93,7 @@ static void a_tenants_key_reaches_no_worker(void)
     static char *shared_keys[] = {shared_key};
     struct gv_tenants *tenants;
     struct gv_reply reply;
-    begin(reply_hello);
+    fake = gv_rig_init_with(&rig, reply_hello);
     rig.config.tenant_api_keys.items = keys;
     rig.config.tenant_api_keys.count = 1;
     rig.config.api_keys.items = shared_keys;
@@ -117,12 +104,12 @@ static void a_tenants_key_reaches_no_worker(void)
     gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer sk-acme\r\n", BODY, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
     gv_reply_deinit(&reply);
-    CU_ASSERT_FALSE(gv_fake_was_sent(&fake, "sk-acme"));
+    CU_ASSERT_FALSE(gv_fake_was_sent(fake, "sk-acme"));
     gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer sesame\r\n", BODY, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
     gv_reply_deinit(&reply);
-    CU_ASSERT_TRUE(gv_fake_was_sent(&fake, "Bearer sesame"));
-    end();
+    CU_ASSERT_TRUE(gv_fake_was_sent(fake, "Bearer sesame"));
+    gv_rig_stop(&rig);
     gv_tenants_free(tenants);
 }
 
@@ -147,7 +134,7 @@ static void operator_keys_are_checked_by_the_control_plane_only(void)
         {"GET", CHAT, 401, 401},
     };
     for (int with = 0; with <= 1; with++) {
-        begin(reply_hello);
+        fake = gv_rig_init_with(&rig, reply_hello);
         rig.config.api_keys.items = keys;
         rig.config.api_keys.count = 1;
         rig.config.control_keys.items = operators;
@@ -160,7 +147,7 @@ static void operator_keys_are_checked_by_the_control_plane_only(void)
             CU_ASSERT_EQUAL(reply.status, with ? rows[i].with : rows[i].without);
             gv_reply_deinit(&reply);
         }
-        end();
+        gv_rig_stop(&rig);
     }
 }
 
@@ -169,7 +156,7 @@ static void with_a_list_only_its_origins_are_allowed(void)
     static char origin[] = "https://a";
     static char *origins[] = {origin};
     struct gv_reply reply;
-    begin(reply_hello);
+    fake = gv_rig_init_with(&rig, reply_hello);
     rig.config.cors_allowed_origins.items = origins;
     rig.config.cors_allowed_origins.count = 1;
     gv_rig_start(&rig);
@@ -181,14 +168,13 @@ static void with_a_list_only_its_origins_are_allowed(void)
     expect_header(&reply, "Access-Control-Allow-Origin", NULL);
     expect_header(&reply, "Vary", "Origin");
     gv_reply_deinit(&reply);
-    end();
+    gv_rig_stop(&rig);
 }
 
 static void head_is_get_without_a_body(void)
 {
     char got[4096];
-    begin(reply_hello);
-    gv_rig_start(&rig);
+    fake = gv_rig_start_with(&rig, reply_hello);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, "HEAD /health HTTP/1.1\r\nHost: x\r\n\r\n"
                                     "HEAD /v1/models HTTP/1.1\r\nHost: x\r\n\r\n"
@@ -214,7 +200,7 @@ static void head_is_get_without_a_body(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(got, "HTTP/1.1 405 "));
     CU_ASSERT_PTR_NOT_NULL(strstr(got, "Allow: POST, OPTIONS\r\n"));
     close(fd);
-    end();
+    gv_rig_stop(&rig);
 }
 
 static void the_request_id_comes_from_the_first_configured_header(void)
@@ -223,18 +209,18 @@ static void the_request_id_comes_from_the_first_configured_header(void)
     static char second[] = "x-request-id";
     static char *names[] = {first, second};
     struct gv_reply reply;
-    begin(reply_hello);
+    fake = gv_rig_init_with(&rig, reply_hello);
     rig.config.request_id_headers.items = names;
     rig.config.request_id_headers.count = 2;
     gv_rig_start(&rig);
     gv_talk_ask(rig.port, "POST", CHAT, "X-Request-Id: two\r\nX-Own-Id: one\r\n", BODY, &reply);
     expect_header(&reply, "x-request-id", "one");
-    CU_ASSERT(gv_fake_was_sent(&fake, "x-request-id: one-"));
+    CU_ASSERT(gv_fake_was_sent(fake, "x-request-id: one-"));
     gv_reply_deinit(&reply);
     gv_talk_ask(rig.port, "POST", CHAT, "X-Correlation-Id: no\r\n", BODY, &reply);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, "x-request-id: chatcmpl-"));
     gv_reply_deinit(&reply);
-    end();
+    gv_rig_stop(&rig);
 }
 
 static void each_endpoint_has_its_prefix_of_ids(void)
@@ -247,8 +233,7 @@ static void each_endpoint_has_its_prefix_of_ids(void)
                  {"/generate", "x-request-id: gnt-"},
                  {"/v1/embeddings", "x-request-id: req-"}};
     struct gv_reply reply;
-    begin(reply_hello);
-    gv_rig_start(&rig);
+    fake = gv_rig_start_with(&rig, reply_hello);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         gv_talk_ask(rig.port, "POST", cases[i].path, NULL,
                     "{\"model\":\"m\",\"prompt\":\"a\",\"text\":\"a\",\"input\":\"a\","
@@ -258,7 +243,7 @@ static void each_endpoint_has_its_prefix_of_ids(void)
         CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, cases[i].prefix));
         gv_reply_deinit(&reply);
     }
-    end();
+    gv_rig_stop(&rig);
 }
 
 static void trace_headers_pass_both_header_policies_and_cookies_one(void)
@@ -267,32 +252,31 @@ static void trace_headers_pass_both_header_policies_and_cookies_one(void)
                                 "X-Request-Id-Part: 7\r\n";
     struct gv_reply reply;
     for (uint32_t strict = 0; strict < 2; strict++) {
-        begin(reply_hello);
+        fake = gv_rig_init_with(&rig, reply_hello);
         rig.config.header_policy_strict = strict;
         gv_rig_start(&rig);
         gv_talk_ask(rig.port, "POST", CHAT, lines, BODY, &reply);
         CU_ASSERT_EQUAL(reply.status, 200);
         gv_reply_deinit(&reply);
-        CU_ASSERT(gv_fake_was_sent(&fake, "traceparent: 00-1-2-01\r\n"));
-        CU_ASSERT(gv_fake_was_sent(&fake, "tracestate: a=b\r\n"));
-        CU_ASSERT(gv_fake_was_sent(&fake, "X-Request-Id-Part: 7\r\n"));
-        CU_ASSERT(gv_fake_was_sent(&fake, "Content-Type: application/json\r\n"));
-        CU_ASSERT_EQUAL(gv_fake_was_sent(&fake, "Cookie: c\r\n"), strict == 0);
-        end();
+        CU_ASSERT(gv_fake_was_sent(fake, "traceparent: 00-1-2-01\r\n"));
+        CU_ASSERT(gv_fake_was_sent(fake, "tracestate: a=b\r\n"));
+        CU_ASSERT(gv_fake_was_sent(fake, "X-Request-Id-Part: 7\r\n"));
+        CU_ASSERT(gv_fake_was_sent(fake, "Content-Type: application/json\r\n"));
+        CU_ASSERT_EQUAL(gv_fake_was_sent(fake, "Cookie: c\r\n"), strict == 0);
+        gv_rig_stop(&rig);
     }
 }
 
 static void a_workers_error_is_passed_on_byte_for_byte(void)
 {
     struct gv_reply reply;
-    begin(reply_error);
-    gv_rig_start(&rig);
+    fake = gv_rig_start_with(&rig, reply_error);
     gv_talk_ask(rig.port, "POST", CHAT, NULL, BODY, &reply);
     CU_ASSERT_EQUAL(reply.status, 422);
     CU_ASSERT_STRING_EQUAL(reply.body, ERROR_BODY);
     expect_header(&reply, "Content-Type", "application/problem+json");
     gv_reply_deinit(&reply);
-    end();
+    gv_rig_stop(&rig);
 }
 
 /* Where the workers are is for the log. */
