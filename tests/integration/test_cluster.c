@@ -77,7 +77,7 @@ static bool is_ready_with_two(void *owner)
 {
     struct gv_world *world = owner;
     for (size_t i = 0; i < world->node_count; i++) {
-        if (gv_world_number(&world->nodes[i], "/readiness", "", "healthy_workers") != 2) {
+        if (gv_world_healthy(&world->nodes[i]) != 2) {
             return false;
         }
     }
@@ -87,11 +87,8 @@ static bool is_ready_with_two(void *owner)
 static void add_worker(struct gv_world_node *node, const char *url)
 {
     char body[700];
-    struct gv_reply reply;
     snprintf(body, sizeof body, "{\"url\":\"%s\"}", url);
-    gv_talk_ask(node->port, "POST", "/workers", NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 202);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/workers", NULL, body), 202);
 }
 
 static void a_removed_worker_is_chosen_by_no_node_and_returns_without_entries(void)

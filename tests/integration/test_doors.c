@@ -150,9 +150,7 @@ static void a_tenant_reaches_no_unknown_path_method_or_spelling(void)
         expect_reach("clients", routes[i][0], routes[i][1]);
     }
     gv_talk_ask(node->port, "GET", "/metrics2", "x-api-key: tenant-" SECRET "\r\n", NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 403);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "--open-tenant-paths"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 403, "--open-tenant-paths");
     gv_world_end(&world);
 }
 
@@ -305,9 +303,7 @@ static void a_description_keeps_its_fields_and_an_error_its_status(void)
         gv_reply_deinit(&reply);
         engine_status = 500;
         gv_talk_ask(node->port, "GET", paths[i], TENANT, NULL, &reply);
-        CU_ASSERT_EQUAL(reply.status, 500);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "no_description"));
-        gv_reply_deinit(&reply);
+        GV_CONSUME_REPLY(&reply, 500, "no_description");
     }
     gv_world_end(&world);
     gv_fake_stop(&fake);

@@ -20,34 +20,6 @@ static struct gv_world_worker *add_engine(const char *role, const char *const *f
     return gv_world_add_worker(&world, role);
 }
 
-/* A number in an answer of the admin API: the first with this name behind the text `after`. */
-struct wanted {
-    struct gv_world_node *node;
-    const char *path;
-    const char *after;
-    const char *name;
-    long value;
-};
-
-static bool has_number(void *owner)
-{
-    const struct wanted *wanted = owner;
-    return gv_world_number(wanted->node, wanted->path, wanted->after, wanted->name) ==
-           wanted->value;
-}
-
-static bool await_number(struct gv_world_node *node, const char *path, const char *after,
-                         const char *name, long value)
-{
-    struct wanted wanted = {node, path, after, name, value};
-    return gv_test_await(has_number, &wanted, 0);
-}
-
-static bool says(struct gv_world_node *node, const char *path, const char *text)
-{
-    return gv_talk_says(node->port, path, text);
-}
-
 static int chat(struct gv_world_node *node, int seed, char *worker)
 {
     char prompt[TEXT_BYTES];
@@ -75,7 +47,7 @@ static void each_kind_of_engine_is_known_by_its_answers(void)
         add_engine("regular", kinds[i].flags);
         struct gv_world_node *node = gv_world_add_node(&world, NULL);
         CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-        CU_ASSERT_TRUE(says(node, workers_path, kinds[i].runtime));
+        CU_ASSERT_TRUE(gv_talk_says(node->port, workers_path, kinds[i].runtime));
         CU_ASSERT_EQUAL(gv_world_number(node, workers_path, "", "capacity_tokens"),
                         kinds[i].capacity);
         CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
@@ -106,14 +78,14 @@ static void requests_from_elsewhere_count_as_load_on_all_nodes(void)
         struct gv_world_node *one = gv_world_add_node(&world, often);
         struct gv_world_node *two = gv_world_add_node(&world, often);
         CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-        CU_ASSERT_TRUE(await_number(one, workers_path, "\"engine\"", "foreign", 0));
+        GV_AWAIT(gv_world_number(one, workers_path, "\"engine\"", "foreign") == 0);
         struct gv_world_node direct = {.port = engine->port};
         int fd = gv_world_send_chat(&direct, "a request from elsewhere", true);
-        CU_ASSERT_TRUE(await_number(one, workers_path, "\"engine\"", "foreign", 1));
-        CU_ASSERT_TRUE(await_number(two, workers_path, "\"engine\"", "foreign", 1));
-        CU_ASSERT_TRUE(says(two, "/get_loads", "\"age_ms\""));
+        GV_AWAIT(gv_world_number(one, workers_path, "\"engine\"", "foreign") == 1);
+        GV_AWAIT(gv_world_number(two, workers_path, "\"engine\"", "foreign") == 1);
+        CU_ASSERT_TRUE(gv_talk_says(two->port, "/get_loads", "\"age_ms\""));
         close(fd);
-        CU_ASSERT_TRUE(await_number(two, workers_path, "\"engine\"", "foreign", 0));
+        GV_AWAIT(gv_world_number(two, workers_path, "\"engine\"", "foreign") == 0);
         int own = gv_world_send_chat(one, "a request of the cluster", true);
         CU_ASSERT_TRUE(gv_test_await(runs_one_request_of_the_cluster, two, 0));
         close(own);
@@ -129,11 +101,11 @@ static void dp_aware_makes_each_rank_a_worker(void)
     memset(&world, 0, sizeof world);
     struct gv_world_worker *engine = add_engine("regular", ranked);
     struct gv_world_node *node = gv_world_add_node(&world, aware);
-    CU_ASSERT_TRUE_FATAL(await_number(node, "/readiness", "", "healthy_workers", 3));
+    GV_AWAIT_FATAL(gv_world_healthy(node) == 3);
     CU_ASSERT_EQUAL(gv_world_number(node, "/workers", "", "total"), 3);
     char whole[80];
     snprintf(whole, sizeof whole, "\"url\":\"%s\"", engine->url);
-    CU_ASSERT_FALSE(says(node, "/workers", whole)); /* replaced by its ranks */
+    CU_ASSERT_FALSE(gv_talk_says(node->port, "/workers", whole)); /* replaced by its ranks */
     CU_ASSERT_EQUAL(gv_world_number(node, workers_path, "", "capacity_tokens"), 524288);
     char first[600];
     char again[600];
@@ -149,11 +121,10 @@ static void dp_aware_makes_each_rank_a_worker(void)
     }
     char told[64];
     snprintf(told, sizeof told, "\"rank_requests\":[%ld,%ld,%ld]", counts[0], counts[1], counts[2]);
-    struct gv_world_node direct = {.port = engine->port};
-    CU_ASSERT_TRUE(says(&direct, "/_mock/stats", told));
-    CU_ASSERT_TRUE(says(&direct, "/_mock/stats", "\\\"data_parallel_rank\\\":"));
-    CU_ASSERT_TRUE(says(&direct, "/_mock/stats", "[\"X-Data-Parallel-Rank\",\""));
-    CU_ASSERT_TRUE(await_number(node, workers_path, "\"engine\"", "running", 0));
+    CU_ASSERT_TRUE(gv_world_was_sent(engine, told));
+    CU_ASSERT_TRUE(gv_world_was_sent(engine, "\\\"data_parallel_rank\\\":"));
+    CU_ASSERT_TRUE(gv_world_was_sent(engine, "[\"X-Data-Parallel-Rank\",\""));
+    GV_AWAIT(gv_world_number(node, workers_path, "\"engine\"", "running") == 0);
     gv_world_end(&world);
 }
 
@@ -165,7 +136,7 @@ static void dp_aware_finds_the_ranks_of_vllm(void)
     memset(&world, 0, sizeof world);
     struct gv_world_worker *engine = add_engine("regular", ranked);
     struct gv_world_node *node = gv_world_add_node(&world, aware);
-    CU_ASSERT_TRUE_FATAL(await_number(node, "/readiness", "", "healthy_workers", 2));
+    GV_AWAIT_FATAL(gv_world_healthy(node) == 2);
     CU_ASSERT_EQUAL(gv_world_number(node, workers_path, "", "capacity_tokens"), 524288);
     char worker[600];
     char again[600];
@@ -182,9 +153,8 @@ static void dp_aware_finds_the_ranks_of_vllm(void)
     char told[64];
     snprintf(told, sizeof told, "\"rank_requests\":[%ld,%ld]", counts[0], counts[1]);
     CU_ASSERT_TRUE(counts[0] > 0 && counts[1] > 0);
-    struct gv_world_node direct = {.port = engine->port};
-    CU_ASSERT_TRUE(says(&direct, "/_mock/stats", told));
-    CU_ASSERT_FALSE(says(&direct, "/_mock/stats", "data_parallel_rank"));
+    CU_ASSERT_TRUE(gv_world_was_sent(engine, told));
+    CU_ASSERT_FALSE(gv_world_was_sent(engine, "data_parallel_rank"));
     gv_world_end(&world);
 }
 
@@ -196,14 +166,12 @@ static void prefill_and_decode_requests_name_their_ranks(void)
     struct gv_world_worker *prefill = add_engine("prefill", ranked);
     struct gv_world_worker *decode = add_engine("decode", ranked);
     struct gv_world_node *node = gv_world_add_node(&world, aware);
-    CU_ASSERT_TRUE_FATAL(await_number(node, "/readiness", "", "healthy_workers", 4));
+    GV_AWAIT_FATAL(gv_world_healthy(node) == 4);
     CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
-    struct gv_world_node at_prefill = {.port = prefill->port};
-    struct gv_world_node at_decode = {.port = decode->port};
-    CU_ASSERT_TRUE(says(&at_prefill, "/_mock/stats", "\\\"routed_dp_rank\\\":"));
-    CU_ASSERT_FALSE(says(&at_prefill, "/_mock/stats", "disagg_prefill_dp_rank"));
-    CU_ASSERT_TRUE(says(&at_decode, "/_mock/stats", "\\\"routed_dp_rank\\\":"));
-    CU_ASSERT_TRUE(says(&at_decode, "/_mock/stats", "\\\"disagg_prefill_dp_rank\\\":"));
+    CU_ASSERT_TRUE(gv_world_was_sent(prefill, "\\\"routed_dp_rank\\\":"));
+    CU_ASSERT_FALSE(gv_world_was_sent(prefill, "disagg_prefill_dp_rank"));
+    CU_ASSERT_TRUE(gv_world_was_sent(decode, "\\\"routed_dp_rank\\\":"));
+    CU_ASSERT_TRUE(gv_world_was_sent(decode, "\\\"disagg_prefill_dp_rank\\\":"));
     gv_world_end(&world);
 }
 
@@ -238,8 +206,7 @@ static void client_disconnect_aborts_by_id_with_abort_requests_only(void)
         gv_world_fault(engine, NEVER);
         int fd = gv_world_send_chat(node, "the client leaves", true);
         CU_ASSERT_TRUE(gv_world_await_stat(engine, "requests", 2));
-        struct gv_world_node direct = {.port = engine->port};
-        CU_ASSERT_EQUAL(says(&direct, "/_mock/stats", "\\\"rid\\\":\\\"gv-"), i == 0);
+        CU_ASSERT_EQUAL(gv_world_was_sent(engine, "\\\"rid\\\":\\\"gv-"), i == 0);
         close(fd);
         CU_ASSERT_TRUE(gv_world_await_stat(engine, "in_flight", 0));
         if (i == 0) {
@@ -262,15 +229,15 @@ static void all_nodes_agree_on_capacity_from_reported_tokens(void)
     struct gv_world_node *one = gv_world_add_node(&world, NULL);
     struct gv_world_node *two = gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-    CU_ASSERT_TRUE(await_number(one, workers_path, "", "capacity_blocks", 40000 * 4 / 256));
-    CU_ASSERT_TRUE(await_number(two, workers_path, "", "capacity_blocks", 40000 * 4 / 256));
+    GV_AWAIT(gv_world_number(one, workers_path, "", "capacity_blocks") == 40000 * 4 / 256);
+    GV_AWAIT(gv_world_number(two, workers_path, "", "capacity_blocks") == 40000 * 4 / 256);
     static char prompt[20001];
     memset(prompt, 'a', sizeof prompt - 1);
     CU_ASSERT_EQUAL(gv_world_chat(one, prompt, NULL, 0), 200);
-    CU_ASSERT_TRUE(await_number(one, workers_path, "", "capacity_blocks", 40000 * 2 / 256));
-    CU_ASSERT_TRUE(await_number(two, workers_path, "", "capacity_blocks", 40000 * 2 / 256));
+    GV_AWAIT(gv_world_number(one, workers_path, "", "capacity_blocks") == 40000 * 2 / 256);
+    GV_AWAIT(gv_world_number(two, workers_path, "", "capacity_blocks") == 40000 * 2 / 256);
     struct gv_world_node *late = gv_world_add_node(&world, NULL); /* it has routed no request */
-    CU_ASSERT_TRUE(await_number(late, workers_path, "", "capacity_blocks", 40000 * 2 / 256));
+    GV_AWAIT(gv_world_number(late, workers_path, "", "capacity_blocks") == 40000 * 2 / 256);
     gv_world_end(&world);
 }
 
@@ -284,14 +251,14 @@ static void models_are_described_as_by_their_engine(void)
     struct gv_world_node *node = gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        CU_ASSERT_TRUE(says(node, paths[i], "\"id\":\"org/m\""));
-        CU_ASSERT_TRUE(says(node, paths[i], "\"root\":\"org/m\""));
-        CU_ASSERT_TRUE(says(node, paths[i], "\"parent\":null"));
-        CU_ASSERT_TRUE(says(node, paths[i], "\"permission\":[]"));
+        CU_ASSERT_TRUE(gv_talk_says(node->port, paths[i], "\"id\":\"org/m\""));
+        CU_ASSERT_TRUE(gv_talk_says(node->port, paths[i], "\"root\":\"org/m\""));
+        CU_ASSERT_TRUE(gv_talk_says(node->port, paths[i], "\"parent\":null"));
+        CU_ASSERT_TRUE(gv_talk_says(node->port, paths[i], "\"permission\":[]"));
         CU_ASSERT_TRUE(gv_world_number(node, paths[i], "", "created") > 0);
         CU_ASSERT_EQUAL(gv_world_number(node, paths[i], "", "max_model_len"), 131072);
     }
-    CU_ASSERT_TRUE(says(node, "/v1/models/org", "model_not_found"));
+    CU_ASSERT_TRUE(gv_talk_says(node->port, "/v1/models/org", "model_not_found"));
     gv_world_end(&world);
 }
 
@@ -323,14 +290,12 @@ static void each_attempt_has_an_id_of_its_own_and_the_log_has_the_clients(void)
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     struct gv_reply reply;
     char ids[2][32] = {"", ""};
-    char own[64] = "";
     for (int i = 0; i < 2; i++) {
         gv_world_fault(&world.workers[i], "{\"kind\":\"error\",\"status\":500,\"count\":0}");
     }
     gv_talk_ask(node->port, "POST", "/v1/completions", "X-Request-Id: cmpl-mine\r\n",
                 "{\"prompt\":\"hi\"}", &reply);
-    CU_ASSERT_TRUE(gv_reply_header(&reply, "x-request-id", own, sizeof own));
-    CU_ASSERT_STRING_EQUAL(own, "cmpl-mine");
+    GV_ASSERT_HEADER(&reply, "x-request-id", "cmpl-mine");
     gv_reply_deinit(&reply);
     for (int i = 0; i < 2; i++) {
         gv_talk_ask(world.workers[i].port, "GET", "/_mock/stats", NULL, NULL, &reply);

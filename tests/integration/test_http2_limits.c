@@ -106,15 +106,12 @@ static void idle_connection_is_closed_after_its_timeout(void)
 static void without_http2_its_preface_gets_505(void)
 {
     struct gv_rig rig;
-    struct gv_reply reply;
     start(&rig, reply_ok);
     rig.config.http2_max_streams = 0;
     gv_rig_start(&rig);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"));
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 505);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 505);
     close(fd);
     gv_rig_stop(&rig);
 }

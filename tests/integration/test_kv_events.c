@@ -39,10 +39,7 @@ static struct gv_world_worker *start_programs(const char *const *worker_flags)
 
 static void register_worker(const char *body)
 {
-    struct gv_reply reply;
-    gv_talk_ask(world.nodes[0].port, "POST", "/workers", NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 202);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(world.nodes[0].port, "POST", "/workers", NULL, body), 202);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
 }
 
@@ -193,15 +190,7 @@ static void another_node_listens_when_the_listener_is_killed(void)
 
 static void order(const char *path, const char *body)
 {
-    struct gv_reply reply;
-    gv_talk_ask(world.workers[0].port, "POST", path, NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
-}
-
-static bool has_published_more(void *count)
-{
-    return gv_world_stat(&world.workers[0], "kv_event_batches") > *(long *)count;
+    CU_ASSERT_EQUAL(gv_talk_status(world.workers[0].port, "POST", path, NULL, body), 200);
 }
 
 /* Lose a batch: that of this prompt, or one of earlier prompts that was still to be published. */
@@ -210,7 +199,7 @@ static void lose(int seed, const char *body)
     order("/_mock/lose-events", body);
     long published = gv_world_stat(&world.workers[0], "kv_event_batches");
     chat(seed, 1);
-    CU_ASSERT_TRUE(gv_test_await(has_published_more, &published, 0));
+    GV_AWAIT(gv_world_stat(&world.workers[0], "kv_event_batches") > published);
 }
 
 static void lost_events_are_had_again(void)

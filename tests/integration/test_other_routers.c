@@ -73,12 +73,11 @@ static void the_key_for_workers_goes_before_that_of_clients(void)
     world.worker_flags = engine;
     struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    struct gv_reply reply;
     CU_ASSERT_TRUE(gv_world_await_ready(&world));
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions", "Authorization: Bearer for-clients\r\n",
-                "{\"messages\":[{\"role\":\"user\",\"content\":\"hello\"}]}", &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions",
+                                   "Authorization: Bearer for-clients\r\n",
+                                   "{\"messages\":[{\"role\":\"user\",\"content\":\"hello\"}]}"),
+                    200);
     CU_ASSERT_TRUE(gv_world_was_sent(worker, "[\"Authorization\",\"Bearer for-engines\"]"));
     CU_ASSERT_FALSE(gv_world_was_sent(worker, "for-clients"));
     world.worker_flags = NULL;
@@ -134,23 +133,6 @@ static void write_workers(const char *text)
     CU_ASSERT_EQUAL(rename(next, file_path), 0);
 }
 
-struct expectation {
-    struct gv_world_node *node;
-    const char *readiness;
-};
-
-static bool is_met(void *owner)
-{
-    const struct expectation *wanted = owner;
-    return gv_talk_says(wanted->node->port, "/readiness", wanted->readiness);
-}
-
-static bool await_readiness(struct gv_world_node *node, const char *readiness)
-{
-    struct expectation wanted = {.node = node, .readiness = readiness};
-    return gv_test_await(is_met, &wanted, 0);
-}
-
 static void workers_of_a_file_follow_its_changes(void)
 {
     const char *const flags[] = {"--discovery-provider", "file", "--discovery-file", file_path,
@@ -162,17 +144,17 @@ static void workers_of_a_file_follow_its_changes(void)
     const char *two = gv_world_add_worker(&world, "regular")->url;
     (void)snprintf(text, sizeof text, "{\"version\":1,\"workers\":[{\"url\":\"%s\"}]}", one);
     write_workers(text);
-    CU_ASSERT_TRUE(await_readiness(node, "\"healthy_workers\":1,\"total_workers\":1"));
+    GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"healthy_workers\":1,\"total_workers\":1"));
     (void)snprintf(text, sizeof text, "{\"workers\":[{\"url\":\"%s\"},{\"url\":\"%s/\"}]}", two,
                    one);
     write_workers(text);
-    CU_ASSERT_TRUE(await_readiness(node, "\"healthy_workers\":2,\"total_workers\":2"));
+    GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"healthy_workers\":2,\"total_workers\":2"));
     write_workers("{\"workers\":["); /* half written: nothing changes */
     CU_ASSERT_TRUE(gv_process_await(&node->process, "near end of file", NULL, 0));
-    CU_ASSERT_TRUE(await_readiness(node, "\"total_workers\":2"));
+    GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"total_workers\":2"));
     (void)snprintf(text, sizeof text, "{\"workers\":[{\"url\":\"%s\"}]}", two);
     write_workers(text);
-    CU_ASSERT_TRUE(await_readiness(node, "\"healthy_workers\":1,\"total_workers\":1"));
+    GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"healthy_workers\":1,\"total_workers\":1"));
     CU_ASSERT_TRUE(says(node, "/workers", 200, two));
     gv_world_end(&world);
 }

@@ -67,9 +67,7 @@ static void failed_prefill_cancels_decode_and_gets_prefill_failed(void)
     rig.config.disable_retries = 1;
     gv_rig_start(&rig);
     gv_rig_chat(&rig, &reply);
-    CU_ASSERT_EQUAL(reply.status, 502);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "prefill_failed"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 502, "prefill_failed");
     CU_ASSERT(gv_test_await(gv_fake_saw_the_end, decode, 0));
     gv_rig_stop(&rig);
 }
@@ -225,10 +223,7 @@ static void mooncake_decode_learns_which_engine_has_the_cache(void)
     char text[400];
     struct gv_fake *bootstrap = start_mooncake(&rig, reply_engines);
     for (int i = 0; i < 2; i++) {
-        struct gv_reply reply;
-        gv_rig_chat(&rig, &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_rig_chat_status(&rig), 200);
         CU_ASSERT(gv_fake_was_sent(bootstrap, "GET /query HTTP/1.1"));
         pthread_mutex_lock(&prefill->lock);
         const char *id = strstr(prefill->request, "\"transfer_id\":\"gv-");

@@ -40,16 +40,6 @@ static void begin(void)
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
 }
 
-static bool listens(void *owner)
-{
-    struct gv_world_worker *worker = owner;
-    int fd = gv_talk_connect(worker->port);
-    if (fd >= 0) {
-        close(fd);
-    }
-    return fd >= 0;
-}
-
 /* Inject `fault` into `leg`: the client gets `status` or `other`, as a whole response or a cut one.
  */
 static void fail(int leg, const char *fault, int status, int other, bool whole)
@@ -64,7 +54,7 @@ static void fail(int leg, const char *fault, int status, int other, bool whole)
     CU_ASSERT_EQUAL(reply.whole, whole);
     gv_reply_deinit(&reply);
     close(fd);
-    CU_ASSERT_TRUE(gv_test_await(listens, &world.workers[leg], 0));
+    GV_AWAIT(gv_talk_accepts(world.workers[leg].port));
     gv_world_order(&world.workers[leg], "reset");
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     fd = gv_world_send_chat(&world.nodes[0], "tell me more", true);
@@ -160,9 +150,7 @@ static void missing_logprobs_of_prefill_get_prefill_failed(void)
     snprintf(body, sizeof body, request_format, "\"stream\":true,");
     gv_world_fault(&world.workers[0], "{\"kind\":\"close_mid_stream\",\"after_bytes\":10}");
     gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 502);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "prefill_failed"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 502, "prefill_failed");
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
 }
 

@@ -101,12 +101,9 @@ static void kv_transfer_params_are_used_for_one_prompt_and_not_for_a_batch(void)
     static const char *const prompts[] = {"[\"tell me\"]", "[\"tell me\",\"tell us\"]"};
     struct gv_world_node *node = start(no_retries);
     for (int i = 0; i < 2; i++) {
-        struct gv_reply reply;
         char body[128];
         snprintf(body, sizeof body, "{\"prompt\":%s,\"max_tokens\":5}", prompts[i]);
-        gv_talk_ask(node->port, "POST", "/v1/completions", NULL, body, &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/completions", NULL, body), 200);
         CU_ASSERT_TRUE(gv_world_was_sent(prefill, "do_remote_decode"));
         CU_ASSERT_EQUAL(gv_world_was_sent(decode, "remote_engine_id"), i == 0);
     }
@@ -120,12 +117,9 @@ static void kv_transfer_params_are_used_for_one_prompt_and_not_for_a_batch(void)
 static void fails(struct gv_world_node *node, struct gv_world_worker *worker, const char *fault,
                   int status, long decodes)
 {
-    struct gv_reply reply;
     gv_world_fault(worker, fault);
     int fd = gv_world_send_chat(node, "tell me", true);
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, status);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), status);
     close(fd);
     gv_world_order(worker, "reset");
     CU_ASSERT_TRUE(gv_world_await_idle(&world));

@@ -42,6 +42,14 @@ static int ask(uint16_t port, const char *method, const char *path, const char *
     return reply->status;
 }
 
+static int status_of(uint16_t port, const char *method, const char *path, const char *body)
+{
+    struct gv_reply reply;
+    ask(port, method, path, body, &reply);
+    gv_reply_deinit(&reply);
+    return reply.status;
+}
+
 /* ---- the table ---- */
 
 #define USER  "\"messages\":[{\"role\":\"user\",\"content\":\"hi\"}]"
@@ -188,8 +196,7 @@ static void only_known_paths_pass_if_that_is_configured(void)
     struct gv_world world;
     struct gv_reply reply;
     struct gv_world_node *node = begin(&world, vllm, 1, flags);
-    CU_ASSERT_EQUAL(ask(node->port, "GET", "/version", NULL, &reply), 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(status_of(node->port, "GET", "/version", NULL), 200);
     CU_ASSERT_EQUAL(ask(node->port, "GET", "/never/heard/of", NULL, &reply), 404);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "--forward-paths"));
     gv_reply_deinit(&reply);
@@ -234,8 +241,7 @@ static void an_opened_path_reaches_all_workers_and_needs_an_operators_key(void)
     struct gv_world world;
     struct gv_reply reply;
     struct gv_world_node *node = begin(&world, sglang, 2, flags);
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/start_profile", "{}", &reply), 401);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(status_of(node->port, "POST", "/start_profile", "{}"), 401);
     gv_talk_ask(node->port, "POST", "/start_profile", JSON "Authorization: Bearer secret\r\n",
                 "{\"num_steps\":3}", &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
@@ -243,8 +249,7 @@ static void an_opened_path_reaches_all_workers_and_needs_an_operators_key(void)
     CU_ASSERT(gv_world_was_sent(&world.workers[0], "num_steps"));
     CU_ASSERT(gv_world_was_sent(&world.workers[1], "num_steps"));
     gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/stop_profile", "{}", &reply), 403);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(status_of(node->port, "POST", "/stop_profile", "{}"), 403);
     gv_world_end(&world);
 }
 
@@ -272,17 +277,12 @@ static void a_key_may_come_as_x_api_key(void)
     static const char *const flags[] = {"--api-key", "sesame", NULL};
     static const char body[] = "{" MODEL ",\"max_tokens\":3," USER "}";
     struct gv_world world;
-    struct gv_reply reply;
     struct gv_world_node *node = begin(&world, sglang, 1, flags);
-    gv_talk_ask(node->port, "POST", "/v1/messages", "x-api-key: sesame\r\n", body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(node->port, "POST", "/v1/messages", "x-api-key: wrong\r\n", body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 401);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(node->port, "GET", "/version", NULL, NULL, &reply); /* every path needs the key */
-    CU_ASSERT_EQUAL(reply.status, 401);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(node->port, "POST", "/v1/messages", "x-api-key: sesame\r\n", body), 200);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(node->port, "POST", "/v1/messages", "x-api-key: wrong\r\n", body), 401);
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/version"), 401); /* every path needs the key */
     gv_world_end(&world);
 }
 
@@ -342,18 +342,14 @@ static void a_request_without_a_model_is_answered_where_models_differ(void)
     gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-    CU_ASSERT_EQUAL(ask(node->port, "GET", "/version", NULL, &reply), 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(status_of(node->port, "GET", "/version", NULL), 200);
     for (int i = 0; i < 6; i++) { /* the query names the model */
-        char worker[600];
         CU_ASSERT_EQUAL(ask(node->port, "GET", "/ping?model=%6fther", NULL, &reply), 200);
-        CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
-        CU_ASSERT_STRING_EQUAL(worker, world.workers[1].url);
+        GV_ASSERT_HEADER(&reply, "x-grapevine-worker", world.workers[1].url);
         gv_reply_deinit(&reply);
         CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/audio/transcriptions", FORM_BODY, &reply),
                         200);
-        CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
-        CU_ASSERT_STRING_EQUAL(worker, world.workers[0].url);
+        GV_ASSERT_HEADER(&reply, "x-grapevine-worker", world.workers[0].url);
         gv_reply_deinit(&reply);
     }
     gv_world_end(&world);
@@ -370,8 +366,7 @@ static void one_worker_of_a_pair_answers_what_needs_no_pair(void)
     struct gv_world_node *node = gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     CU_ASSERT_EQUAL(ask(node->port, "POST", "/tokenize", "{\"prompt\":\"hi\"}", &reply), 200);
-    CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
-    CU_ASSERT_STRING_EQUAL(worker, world.workers[0].url);
+    GV_ASSERT_HEADER(&reply, "x-grapevine-worker", world.workers[0].url);
     gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL(
         ask(node->port, "POST", "/v1/messages", "{" MODEL ",\"max_tokens\":3," USER "}", &reply),
@@ -402,9 +397,7 @@ static void adapters_are_loaded_and_unloaded_at_all_workers(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "cannot be found"));
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "workers_failed"));
     gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/v1/load_lora_adapter?model=nobody", load, &reply),
-                    404);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(status_of(node->port, "POST", "/v1/load_lora_adapter?model=nobody", load), 404);
     gv_world_end(&world);
 }
 
@@ -417,8 +410,7 @@ static void what_all_workers_answer_alike_is_in_the_answer(void)
     CU_ASSERT_EQUAL(ask(node->port, "POST", "/load_lora_adapter", load, &reply), 200);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "{\"success\":true"));
     gv_reply_deinit(&reply);
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/abort_request", "{\"rid\":\"x\"}", &reply), 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(status_of(node->port, "POST", "/abort_request", "{\"rid\":\"x\"}"), 200);
     CU_ASSERT_EQUAL(gv_world_sum(&world, "aborts"), 2);
     gv_world_end(&world);
 }
@@ -426,7 +418,6 @@ static void what_all_workers_answer_alike_is_in_the_answer(void)
 static void an_emptied_cache_is_forgotten(void)
 {
     struct gv_world world;
-    struct gv_reply reply;
     char prompt[2000];
     char worker[600];
     char match[32];
@@ -436,8 +427,7 @@ static void an_emptied_cache_is_forgotten(void)
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
     CU_ASSERT(atoi(match) > 0);
-    CU_ASSERT_EQUAL(ask(node->port, "POST", "/reset_prefix_cache", NULL, &reply), 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(status_of(node->port, "POST", "/reset_prefix_cache", NULL), 200);
     send_dialog(node->port, "/v1/responses", before, prompt, "\"}", worker, match);
     CU_ASSERT_EQUAL(atoi(match), 0);
     gv_world_end(&world);
@@ -460,10 +450,8 @@ static void the_list_of_models_refuses_a_wrong_key_in_either_header(void)
     struct gv_world world;
     struct gv_world_node *node = begin(&world, sglang, 1, flags);
     for (size_t i = 0; i < 2 * (sizeof keys / sizeof keys[0]); i++) {
-        struct gv_reply reply;
-        gv_talk_ask(node->port, "GET", paths[i % 2], keys[i / 2].header, NULL, &reply);
-        CU_ASSERT_EQUAL(reply.status, keys[i / 2].status);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_status(node->port, "GET", paths[i % 2], keys[i / 2].header, NULL),
+                        keys[i / 2].status);
     }
     gv_world_end(&world);
 }

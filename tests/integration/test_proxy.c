@@ -16,7 +16,6 @@ static void response_is_relayed_unchanged_with_the_request_id(void)
 {
     struct gv_rig rig;
     struct gv_reply reply;
-    char value[128];
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_hello);
     gv_talk_ask(rig.port, "POST", GV_RIG_CHAT,
                 "Content-Type: application/json\r\nX-Request-Id: my-id\r\nX-Other: kept\r\n",
@@ -25,12 +24,9 @@ static void response_is_relayed_unchanged_with_the_request_id(void)
     CU_ASSERT(reply.whole);
     CU_ASSERT_STRING_EQUAL(reply.body, "{\"say\":\"hello\"}");
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.head, "X-Engine: a\r\nX-Engine: b\r\n"));
-    CU_ASSERT(gv_reply_header(&reply, "x-request-id", value, sizeof value));
-    CU_ASSERT_STRING_EQUAL(value, "my-id");
-    CU_ASSERT(gv_reply_header(&reply, "x-grapevine-worker", value, sizeof value));
-    CU_ASSERT_STRING_EQUAL(value, fake->url);
-    CU_ASSERT(gv_reply_header(&reply, "x-grapevine-node", value, sizeof value));
-    CU_ASSERT_STRING_EQUAL(value, "n1");
+    GV_ASSERT_HEADER(&reply, "x-request-id", "my-id");
+    GV_ASSERT_HEADER(&reply, "x-grapevine-worker", fake->url);
+    GV_ASSERT_HEADER(&reply, "x-grapevine-node", "n1");
     gv_reply_deinit(&reply);
     char host[64];
     snprintf(host, sizeof host, "Host: 127.0.0.1:%u\r\n", fake->port);
@@ -93,14 +89,12 @@ static void engine_gets_the_path_that_it_has(void)
     struct gv_rig rig;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_hello);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct gv_reply reply;
         CU_ASSERT_EQUAL_FATAL(gv_registry_set_metadata(rig.registry, gv_slice_text(fake->url), NULL,
                                                        rows[i].runtime, 0),
                               GV_OK);
-        gv_talk_ask(rig.port, "POST", rows[i].asked, NULL,
-                    "{\"query\":\"a\",\"documents\":[\"b\"],\"input\":\"c\"}", &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", rows[i].asked, NULL,
+                                       "{\"query\":\"a\",\"documents\":[\"b\"],\"input\":\"c\"}"),
+                        200);
         CU_ASSERT(gv_fake_was_sent(fake, rows[i].sent));
     }
     gv_rig_stop(&rig);
@@ -142,16 +136,11 @@ static void response_to_http_1_0_ends_with_the_connection(void)
 static void body_above_the_limit_gets_413_and_one_at_the_limit_is_served(void)
 {
     struct gv_rig rig;
-    struct gv_reply reply;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_hello);
     rig.config.max_payload_bytes = strlen(GV_RIG_BODY);
     gv_rig_start(&rig);
-    gv_rig_chat(&rig, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "POST", GV_RIG_CHAT, NULL, GV_RIG_BODY " ", &reply);
-    CU_ASSERT_EQUAL(reply.status, 413);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_rig_chat_status(&rig), 200);
+    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", GV_RIG_CHAT, NULL, GV_RIG_BODY " "), 413);
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 1);
     gv_rig_stop(&rig);
 }
@@ -193,14 +182,11 @@ static void pipelined_requests_are_answered_in_order_on_one_worker_connection(vo
 static void idle_connection_closed_by_the_worker_is_replaced_silently(void)
 {
     struct gv_rig rig;
-    struct gv_reply reply;
     gv_rig_init_with(&rig, gv_fake_hello_and_close);
     rig.config.disable_retries = 1;
     gv_rig_start(&rig);
     for (int i = 0; i < 20; i++) {
-        gv_rig_chat(&rig, &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_rig_chat_status(&rig), 200);
     }
     gv_rig_stop(&rig);
 }
@@ -235,14 +221,11 @@ static void incomplete_response_is_cut_and_not_terminated(void)
 static void worker_without_a_first_byte_gets_the_client_a_504(void)
 {
     struct gv_rig rig;
-    struct gv_reply reply;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_never);
     rig.config.first_byte_timeout_ms = 200;
     rig.config.disable_retries = 1;
     gv_rig_start(&rig);
-    gv_rig_chat(&rig, &reply);
-    CU_ASSERT_EQUAL(reply.status, 504);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_rig_chat_status(&rig), 504);
     CU_ASSERT(gv_test_await(gv_fake_saw_the_end, fake, 0));
     gv_rig_stop(&rig);
 }
@@ -306,7 +289,6 @@ static void client_that_does_not_read_pauses_the_worker(void)
 static void refused_connection_is_retried_at_another_worker(void)
 {
     struct gv_rig rig;
-    struct gv_reply reply;
     struct gv_fake *fake = gv_rig_init_with(&rig, gv_fake_hello);
     gv_rig_add_dead_worker(&rig);
     gv_rig_start(&rig);
@@ -315,9 +297,7 @@ static void refused_connection_is_retried_at_another_worker(void)
         snprintf(body, sizeof body,
                  "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"%d words\"}]}",
                  i);
-        gv_talk_ask(rig.port, "POST", GV_RIG_CHAT, NULL, body, &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", GV_RIG_CHAT, NULL, body), 200);
     }
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 8);
     gv_rig_stop(&rig);
@@ -331,9 +311,7 @@ static void refused_connection_without_another_worker_gets_502(void)
     gv_rig_add_dead_worker(&rig);
     gv_rig_start(&rig);
     gv_rig_chat(&rig, &reply);
-    CU_ASSERT_EQUAL(reply.status, 502);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "upstream_connect_failed"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 502, "upstream_connect_failed");
     gv_rig_stop(&rig);
 }
 
@@ -382,9 +360,7 @@ static void error_explains_why_no_worker_can_serve_the_request(void)
     struct gv_reply reply;
     gv_rig_init(&rig);
     gv_rig_start(&rig);
-    gv_rig_chat(&rig, &reply);
-    CU_ASSERT_EQUAL(reply.status, 503);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_rig_chat_status(&rig), 503);
     gv_rig_add_worker(&rig, "http://127.0.0.1:9", GV_POOL_REGULAR, GV_WORKER_NOT_READY);
     gv_rig_chat(&rig, &reply);
     CU_ASSERT_EQUAL(reply.status, 503);
@@ -395,15 +371,9 @@ static void error_explains_why_no_worker_can_serve_the_request(void)
                               rig.registry, gv_slice_text("http://127.0.0.1:9"), "other", NULL, 0),
                           GV_OK);
     gv_rig_chat(&rig, &reply);
-    CU_ASSERT_EQUAL(reply.status, 404);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "model_not_found"));
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "POST", GV_RIG_CHAT, NULL, "{\"model\":", &reply);
-    CU_ASSERT_EQUAL(reply.status, 400);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "GET", GV_RIG_CHAT, NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 405);
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 404, "model_not_found");
+    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", GV_RIG_CHAT, NULL, "{\"model\":"), 400);
+    CU_ASSERT_EQUAL(gv_talk_get(rig.port, GV_RIG_CHAT), 405);
     gv_rig_stop(&rig);
 }
 
@@ -419,13 +389,9 @@ static void probes_local_paths_and_api_keys(void)
     rig.config.api_keys.items = keys;
     rig.config.api_keys.count = 1;
     gv_rig_start(&rig);
-    gv_talk_ask(rig.port, "GET", "/health", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_get(rig.port, "/health"), 200);
     gv_talk_ask(rig.port, "GET", "/readiness", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 503);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "insufficient healthy workers"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 503, "insufficient healthy workers");
     gv_rig_add_worker(&rig, "http://127.0.0.1:9", GV_POOL_REGULAR, GV_WORKER_READY);
     gv_talk_ask(rig.port, "GET", "/readiness", NULL, NULL, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
@@ -435,15 +401,11 @@ static void probes_local_paths_and_api_keys(void)
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_STRING_EQUAL(reply.body, "{\"object\":\"list\"}");
     gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "GET", "/no/such", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 401);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "GET", "/no/such", "Authorization: Bearer sesam\r\n", NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 401);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "GET", "/no/such", "Authorization: Bearer sesame\r\n", NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 404);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_get(rig.port, "/no/such"), 401);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(rig.port, "GET", "/no/such", "Authorization: Bearer sesam\r\n", NULL), 401);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(rig.port, "GET", "/no/such", "Authorization: Bearer sesame\r\n", NULL), 404);
     gv_rig_stop(&rig);
 }
 

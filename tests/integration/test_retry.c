@@ -37,8 +37,7 @@ static void buffered_response_is_relayed_whole_after_the_last_attempt(void)
         CU_ASSERT_EQUAL(reply.status, 429);
         CU_ASSERT(reply.whole);
         CU_ASSERT_STRING_EQUAL(reply.body, "come again");
-        CU_ASSERT(gv_reply_header(&reply, "retry-after", value, sizeof value));
-        CU_ASSERT_STRING_EQUAL(value, "1");
+        GV_ASSERT_HEADER(&reply, "retry-after", "1");
         CU_ASSERT(gv_reply_header(&reply, "x-quota", value, sizeof value));
         gv_reply_deinit(&reply);
     }
@@ -83,9 +82,7 @@ static void repeated_503_is_relayed_and_opens_the_breaker(void)
     }
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, busy->url), GV_BREAKER_OPEN);
     ask_new(&rig, &reply);
-    CU_ASSERT_EQUAL(reply.status, 503);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "1 with an open breaker"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 503, "1 with an open breaker");
     CU_ASSERT_EQUAL(atomic_load(&busy->request_count), 2);
     gv_rig_stop(&rig);
 }

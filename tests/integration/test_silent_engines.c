@@ -91,10 +91,7 @@ static void request_waits_for_a_stopped_engine_that_is_the_only_one(void)
         gv_test_pause();
     }
     gv_process_signal(&world.workers[0].process, SIGCONT);
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     close(fd);
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "requests"), 1);
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "silent for"));

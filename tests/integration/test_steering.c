@@ -30,12 +30,8 @@ static struct gv_fake engines[2];
 
 static bool answer(struct gv_fake *fake, int fd)
 {
-    static const char body[] = "{\"kv_transfer_params\":{}}";
-    char text[128];
     (void)fake;
-    snprintf(text, sizeof text, "HTTP/1.1 200 OK\r\nContent-Length: %zu\r\n\r\n%s", strlen(body),
-             body);
-    gv_fake_say(fd, text);
+    gv_fake_answer(fd, 200, "{\"kv_transfer_params\":{}}");
     return true;
 }
 
@@ -81,7 +77,6 @@ static bool was_sent(const char *text)
 static int post(const char *path, const char *headers, const char *body, size_t len)
 {
     char head[1024];
-    struct gv_reply reply;
     for (size_t i = 0; i < 2; i++) {
         pthread_mutex_lock(&engines[i].lock);
         engines[i].request[0] = '\0';
@@ -92,10 +87,8 @@ static int post(const char *path, const char *headers, const char *body, size_t 
              path, headers, len);
     gv_talk_send_text(fd, head);
     gv_talk_send(fd, body, len);
-    gv_talk_read(fd, &reply);
+    int status = gv_talk_read_status(fd);
     close(fd);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
     return status;
 }
 

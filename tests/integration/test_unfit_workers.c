@@ -128,24 +128,6 @@ static void errors_where_another_worker_succeeds_open_the_breaker(void)
 static const char *const quick_probes[] = {"--health-check-interval-secs", "0.1",
                                            "--health-failure-threshold", "2", NULL};
 
-struct wanted {
-    uint16_t port;
-    const char *path;
-    const char *text;
-};
-
-static bool shows(void *owner)
-{
-    const struct wanted *wanted = owner;
-    return gv_talk_says(wanted->port, wanted->path, wanted->text);
-}
-
-static bool await_text(uint16_t port, const char *path, const char *text)
-{
-    struct wanted wanted = {port, path, text};
-    return gv_test_await(shows, &wanted, 0);
-}
-
 static int chat(struct gv_world_node *node, int seed)
 {
     char prompt[900];
@@ -160,11 +142,11 @@ static void expect_panic_is_shown(struct gv_world_node *node)
     char endpoint[64];
     snprintf(endpoint, sizeof endpoint, "http://127.0.0.1:%u", node->port);
     const char *argv[] = {"vinectl", "--endpoint", endpoint, "workers", NULL};
-    CU_ASSERT_TRUE(await_text(node->port, "/readiness", "\"panic\":true"));
-    CU_ASSERT_TRUE(await_text(node->port, "/grapevine/v1/workers", "\"panic\":{\"active\":true,"));
-    CU_ASSERT_TRUE(await_text(node->metrics_port, "/metrics", "\ngv_panic_active 1\n"));
-    CU_ASSERT_TRUE(
-        await_text(node->metrics_port, "/metrics", "\ngv_panic_requests_total{result=\"tried\"} "));
+    GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"panic\":true"));
+    GV_AWAIT(gv_talk_says(node->port, "/grapevine/v1/workers", "\"panic\":{\"active\":true,"));
+    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics", "\ngv_panic_active 1\n"));
+    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics",
+                          "\ngv_panic_requests_total{result=\"tried\"} "));
     CU_ASSERT_TRUE_FATAL(gv_process_start(&vinectl, "vinectl", argv));
     CU_ASSERT_NOT_EQUAL(gv_process_wait(&vinectl), 0);
     CU_ASSERT_TRUE(gv_process_has_said(&vinectl, "PANIC: no worker is fit for some requests"));
@@ -178,7 +160,7 @@ static void workers_with_failing_probes_serve_when_there_is_no_other(void)
     for (int i = 0; i < 2; i++) {
         gv_world_fault(&world.workers[i], "{\"kind\":\"health_down\",\"count\":0,\"status\":500}");
     }
-    CU_ASSERT_TRUE(await_text(node->port, "/readiness", "insufficient healthy workers"));
+    GV_AWAIT(gv_talk_says(node->port, "/readiness", "insufficient healthy workers"));
     CU_ASSERT_EQUAL(chat(node, 1), 200);
     expect_panic_is_shown(node);
     gv_world_end(&world);
@@ -194,7 +176,7 @@ static void worker_with_an_open_breaker_serves_when_there_is_no_other(void)
     for (int i = 0; i < 10; i++) {
         CU_ASSERT_EQUAL(chat(node, i), 500);
     }
-    CU_ASSERT_TRUE(await_text(node->port, "/grapevine/v1/workers", "\"breaker\":\"open\""));
+    GV_AWAIT(gv_talk_says(node->port, "/grapevine/v1/workers", "\"breaker\":\"open\""));
     CU_ASSERT_EQUAL(chat(node, 10), 200);
     expect_panic_is_shown(node);
     gv_world_end(&world);
@@ -209,7 +191,7 @@ static void dead_workers_get_only_a_few_requests_per_second(void)
     struct gv_world_node *node = gv_world_start(&world, 2, quick_probes);
     gv_process_kill(&world.workers[0].process);
     gv_process_kill(&world.workers[1].process);
-    CU_ASSERT_TRUE(await_text(node->port, "/readiness", "insufficient healthy workers"));
+    GV_AWAIT(gv_talk_says(node->port, "/readiness", "insufficient healthy workers"));
     uint64_t begun_ms = gv_test_now_ms();
     for (int i = 0; i < REQUESTS; i++) {
         CU_ASSERT_EQUAL(chat(node, i), 503);
@@ -219,7 +201,7 @@ static void dead_workers_get_only_a_few_requests_per_second(void)
     CU_ASSERT_TRUE(tried >= 1);
     CU_ASSERT_TRUE(tried <= 5 + 5 * seconds);
     gv_world_restart_worker(&world, &world.workers[0]);
-    CU_ASSERT_TRUE(await_text(node->port, "/readiness", "\"healthy_workers\":1"));
+    GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"healthy_workers\":1"));
     CU_ASSERT_EQUAL(chat(node, 1), 200);
     gv_world_end(&world);
 }
@@ -234,10 +216,7 @@ static void draining_worker_gets_no_requests_even_if_it_is_the_only_one(void)
     CU_ASSERT_TRUE_FATAL(gv_world_await_stat(&world.workers[0], "requests", 1));
     CU_ASSERT_EQUAL(gv_world_remove_worker(node, world.workers[0].url), 202);
     CU_ASSERT_EQUAL(chat(node, 2), 503);
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "requests"), 1);
     gv_world_end(&world);
 }

@@ -379,6 +379,11 @@ long gv_world_number(struct gv_world_node *node, const char *path, const char *a
     return number;
 }
 
+long gv_world_healthy(struct gv_world_node *node)
+{
+    return gv_world_number(node, "/readiness", "", "healthy_workers");
+}
+
 char *gv_world_chat_body(const char *prompt, bool stream)
 {
     size_t size = strlen(prompt) + 200;

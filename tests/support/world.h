@@ -113,6 +113,9 @@ int gv_world_remove_worker(struct gv_world_node *node, const char *url);
 long gv_world_number(struct gv_world_node *node, const char *path, const char *after,
                      const char *name);
 
+/** The number of workers that /readiness of the node counts as healthy. */
+long gv_world_healthy(struct gv_world_node *node);
+
 /** A chat request body with this prompt. The caller frees it. */
 char *gv_world_chat_body(const char *prompt, bool stream);
 

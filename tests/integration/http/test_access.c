@@ -93,11 +93,8 @@ static void the_access_line_names_client_worker_and_reason(void)
     begin();
     gv_rig_start(&rig);
     int fd = gv_talk_connect(rig.port);
-    struct gv_reply reply;
     CU_ASSERT(gv_talk_send_text(fd, REQUEST));
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     client_word(fd, client);
     snprintf(worker, sizeof worker, " worker=%s ", fake->url);
     close(fd);
@@ -127,9 +124,7 @@ static void an_unparsable_request_gets_a_request_id(void)
     int fd = gv_talk_connect(rig.port);
     struct gv_reply reply;
     CU_ASSERT(gv_talk_send_text(fd, REQUEST));
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     CU_ASSERT(gv_talk_send_text(fd, "POST / HTTP/1.1\r\nHost: x\r\nX-Request-Id : two\r\n\r\n"));
     gv_talk_read(fd, &reply);
     CU_ASSERT_EQUAL(reply.status, 400);
@@ -158,8 +153,7 @@ static void a_refused_key_is_answered_with_the_accepted_scheme(void)
     struct gv_reply reply;
     gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer wrong\r\n", BODY, &reply);
     CU_ASSERT_EQUAL(reply.status, 401);
-    CU_ASSERT_TRUE(gv_reply_header(&reply, "WWW-Authenticate", value, sizeof value));
-    CU_ASSERT_STRING_EQUAL(value, "Bearer");
+    GV_ASSERT_HEADER(&reply, "WWW-Authenticate", "Bearer");
     gv_reply_deinit(&reply);
     gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer sesame\r\n", BODY, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);

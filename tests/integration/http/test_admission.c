@@ -87,15 +87,12 @@ static int ask(void)
 static void expect(int fd, int status, const char *code)
 {
     struct gv_reply reply;
-    char value[64] = "";
     gv_talk_read(fd, &reply);
     CU_ASSERT_EQUAL(reply.status, status);
     CU_ASSERT(reply.whole);
     if (code != NULL) {
-        CU_ASSERT(gv_reply_header(&reply, "X-SMG-Error-Code", value, sizeof value));
-        CU_ASSERT_STRING_EQUAL(value, code);
-        CU_ASSERT(gv_reply_header(&reply, "Retry-After", value, sizeof value));
-        CU_ASSERT_STRING_EQUAL(value, "1");
+        GV_ASSERT_HEADER(&reply, "X-SMG-Error-Code", code);
+        GV_ASSERT_HEADER(&reply, "Retry-After", "1");
     }
     gv_reply_deinit(&reply);
 }
@@ -110,10 +107,8 @@ static void requests_over_the_limit_wait_and_over_the_queue_get_429(void)
     GV_AWAIT(stats().waiting == 1);
     int third = ask();
     expect(third, 429, "admission_queue_full");
-    struct gv_reply reply; /* requests that go to no worker are not limited */
-    gv_talk_ask(fixture.rig.port, "GET", "/v1/models", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    /* requests that go to no worker are not limited */
+    CU_ASSERT_EQUAL(gv_talk_get(fixture.rig.port, "/v1/models"), 200);
     GV_AWAIT(atomic_load(&inside) == 1);
     CU_ASSERT_EQUAL(atomic_load(&fixture.fake->request_count), 1);
     atomic_store(&may_answer, true);
@@ -187,9 +182,7 @@ static void expect_words(const char *words)
     struct gv_reply reply;
     int fd = ask();
     gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 429);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, words));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 429, words);
     close(fd);
 }
 

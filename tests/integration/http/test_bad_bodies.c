@@ -126,9 +126,7 @@ static void error_names_the_field_its_value_and_the_type_that_it_needs(void)
     struct gv_reply reply;
     gv_rig_start_with(&rig, gv_fake_ok);
     gv_talk_ask(rig.port, "POST", CHAT, NULL, "{\"model\":7}", &reply);
-    CU_ASSERT_EQUAL(reply.status, 400);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\\\"model\\\" is the number 7, not a string"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 400, "\\\"model\\\" is the number 7, not a string");
     gv_rig_stop(&rig);
 }
 
@@ -231,10 +229,7 @@ static void json_of_a_hundred_thousand_levels_is_only_refused(void)
         gv_reply_deinit(&reply);
         free(body);
     }
-    struct gv_reply reply;
-    gv_talk_ask(rig.port, "POST", CHAT, NULL, "{\"messages\":[]}", &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", CHAT, NULL, "{\"messages\":[]}"), 200);
     gv_rig_stop(&rig);
 }
 
@@ -243,7 +238,6 @@ static void json_of_a_hundred_thousand_levels_is_only_refused(void)
 static void a_body_over_the_limit_is_refused_by_its_length(void)
 {
     struct gv_rig rig;
-    struct gv_reply reply;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     static const char *const lengths[] = {"104857600", "536870913", "9223372036854775807"};
     for (size_t i = 0; i < sizeof lengths / sizeof lengths[0]; i++) {
@@ -252,9 +246,7 @@ static void a_body_over_the_limit_is_refused_by_its_length(void)
                  "POST " CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: %s\r\n\r\n", lengths[i]);
         int fd = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send_text(fd, head)); /* without any byte of the body */
-        gv_talk_read(fd, &reply);
-        CU_ASSERT_EQUAL(reply.status, 413);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_read_status(fd), 413);
         CU_ASSERT(gv_talk_read_end(fd));
         close(fd);
     }
@@ -272,7 +264,6 @@ static void bodies_answered_by_the_router_are_limited_to_eight_megabytes(void)
     char *body = malloc(GV_LOCAL_BODY_MAX + 1);
     memset(body, ' ', GV_LOCAL_BODY_MAX + 1);
     for (size_t more = 0; more < 2; more++) {
-        struct gv_reply reply;
         char head[128];
         int fd = gv_talk_connect(rig.port);
         snprintf(head, sizeof head,
@@ -282,9 +273,7 @@ static void bodies_answered_by_the_router_are_limited_to_eight_megabytes(void)
         if (more == 0) {
             CU_ASSERT(gv_talk_send(fd, body, GV_LOCAL_BODY_MAX));
         }
-        gv_talk_read(fd, &reply);
-        CU_ASSERT_EQUAL(reply.status, more == 0 ? 404 : 413);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_read_status(fd), more == 0 ? 404 : 413);
         close(fd);
     }
     free(body);
@@ -298,7 +287,6 @@ static void a_chunked_body_arrives_complete_however_it_is_cut(void)
                                "\"gr\303\274n \\u00e4\"}],\"stream\":false}";
     size_t len = sizeof body - 1;
     struct gv_rig rig;
-    struct gv_reply reply;
     char length[64];
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     snprintf(length, sizeof length, "Content-Length: %zu\r\n", len);
@@ -314,9 +302,7 @@ static void a_chunked_body_arrives_complete_however_it_is_cut(void)
         at = stpcpy(at, "0\r\n\r\n");
         CU_ASSERT_FATAL(at < text + sizeof text);
         CU_ASSERT(gv_talk_send_text(fd, text));
-        gv_talk_read(fd, &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
         CU_ASSERT(gv_fake_was_sent(fake, body));
         CU_ASSERT(gv_fake_was_sent(fake, length));
         CU_ASSERT_FALSE(gv_fake_was_sent(fake, "hunked"));
@@ -332,7 +318,6 @@ static void a_request_sent_byte_by_byte_is_the_same_request(void)
     static const char text[] =
         "POST " CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: 15\r\n\r\n{\"messages\":[]}";
     struct gv_rig rig;
-    struct gv_reply reply;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     int fd = gv_talk_connect(rig.port);
     for (size_t cut = 0; cut < sizeof text - 1; cut += 7) {
@@ -341,9 +326,7 @@ static void a_request_sent_byte_by_byte_is_the_same_request(void)
             CU_ASSERT(gv_talk_send(fd, text + from, take)); /* TCP_NODELAY */
             from += take;
         }
-        gv_talk_read(fd, &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
         CU_ASSERT(gv_fake_was_sent(fake, "{\"messages\":[]}"));
     }
     close(fd);
@@ -367,9 +350,7 @@ static void body_in_utf32_is_refused_with_the_name_of_its_encoding(void)
         struct gv_reply reply;
         send_request(fd, CHAT, (const char *)bodies[i].data, bodies[i].len);
         gv_talk_read(fd, &reply);
-        CU_ASSERT_EQUAL(reply.status, 400);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "it is UTF-32"));
-        gv_reply_deinit(&reply);
+        GV_CONSUME_REPLY(&reply, 400, "it is UTF-32");
     }
     close(fd);
     gv_rig_stop(&rig);

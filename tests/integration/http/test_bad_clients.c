@@ -106,16 +106,13 @@ static void a_missing_body_is_408_and_allocates_no_memory(void)
 static void a_silent_connection_is_closed_without_an_answer(void)
 {
     struct gv_rig rig;
-    struct gv_reply reply;
     gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.client_idle_timeout_ms = 300;
     gv_rig_start(&rig);
     int silent = gv_talk_connect(rig.port);
     int resting = gv_talk_connect(rig.port); /* the same between two requests */
     CU_ASSERT(gv_talk_send_text(resting, REQUEST));
-    gv_talk_read(resting, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(resting), 200);
     char byte;
     CU_ASSERT_EQUAL(recv(silent, &byte, 1, 0), 0);
     CU_ASSERT_EQUAL(recv(resting, &byte, 1, 0), 0);
@@ -173,16 +170,13 @@ static void an_answer_sent_before_the_half_close_arrives(void)
 static void a_reset_during_a_request_leaves_no_state(void)
 {
     struct gv_rig rig;
-    struct gv_reply reply;
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_ok);
     for (size_t cut = 0; cut < sizeof REQUEST - 1; cut++) {
         int fd = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send(fd, REQUEST, cut));
         gv_talk_reset(fd);
     }
-    gv_talk_ask(rig.port, "POST", "/v1/chat/completions", NULL, BODY, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", "/v1/chat/completions", NULL, BODY), 200);
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 1);
     gv_rig_stop(&rig);
 }
@@ -397,12 +391,9 @@ struct retrying {
 static bool is_served(void *owner)
 {
     struct retrying *client = owner;
-    struct gv_reply reply;
     int fd = gv_talk_connect(client->port);
     (void)gv_talk_send_text(fd, REQUEST);
-    gv_talk_read(fd, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
+    int status = gv_talk_read_status(fd);
     close(client->fd);
     client->fd = fd;
     return status == 200;
@@ -411,7 +402,6 @@ static bool is_served(void *owner)
 static void a_connection_over_the_limit_is_503_and_the_others_continue(void)
 {
     struct gv_rig rig;
-    struct gv_reply reply;
     int fds[4];
     gv_rig_init_with(&rig, gv_fake_ok);
     rig.config.max_connections = 4;
@@ -419,16 +409,12 @@ static void a_connection_over_the_limit_is_503_and_the_others_continue(void)
     for (size_t i = 0; i < 4; i++) { /* at the limit */
         fds[i] = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send_text(fds[i], REQUEST));
-        gv_talk_read(fds[i], &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_read_status(fds[i]), 200);
     }
     struct retrying fifth = {.port = rig.port, .fd = gv_talk_connect(rig.port)};
     CU_ASSERT_EQUAL(last_status(fifth.fd), 503);
     CU_ASSERT(gv_talk_send_text(fds[0], REQUEST));
-    gv_talk_read(fds[0], &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fds[0]), 200);
     close(fds[0]);
     CU_ASSERT(gv_test_await(is_served, &fifth, 0)); /* refused connections take no place */
     close(fifth.fd);

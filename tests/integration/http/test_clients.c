@@ -90,9 +90,7 @@ static void refused_request_that_arrived_whole_keeps_its_connection(void)
         gv_reply_deinit(&reply);
     }
     CU_ASSERT(gv_talk_send_text(fd, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n"));
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     close(fd);
     gv_rig_stop(&rig);
 }
@@ -108,17 +106,12 @@ static void connection_ends_at_once_after_a_malformed_request(void)
     gv_rig_init(&rig);
     gv_rig_start(&rig);
     for (size_t i = 0; i < sizeof requests / sizeof requests[0]; i++) {
-        struct gv_reply reply;
         char byte;
         int fd = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send_text(fd, requests[i]));
-        gv_talk_read(fd, &reply);
-        CU_ASSERT_EQUAL(reply.status, 400);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_read_status(fd), 400);
         for (int turn = 0; turn < 2; turn++) {
-            gv_talk_ask(rig.port, "GET", "/liveness", NULL, NULL, &reply);
-            CU_ASSERT_EQUAL(reply.status, 200);
-            gv_reply_deinit(&reply);
+            CU_ASSERT_EQUAL(gv_talk_get(rig.port, "/liveness"), 200);
         }
         CU_ASSERT_EQUAL(recv(fd, &byte, 1, MSG_DONTWAIT), 0);
         close(fd);
@@ -198,15 +191,9 @@ static void bodies_share_one_budget_and_bodies_that_nobody_reads_need_none(void)
     CU_ASSERT_EQUAL(status_with(&rig, NULL), 200);
     int hog = start_hog(&rig);
     gv_rig_chat(&rig, &reply);
-    CU_ASSERT_EQUAL(reply.status, 503);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "--max-buffer-memory"));
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "GET", "/health", NULL, GV_RIG_BODY, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(rig.port, "GET", "/v1/models", NULL, GV_RIG_BODY, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 503, "--max-buffer-memory");
+    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "GET", "/health", NULL, GV_RIG_BODY), 200);
+    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "GET", "/v1/models", NULL, GV_RIG_BODY), 200);
     close(hog);
     GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) < BUDGET_BYTES);
     CU_ASSERT_EQUAL(status_with(&rig, NULL), 200);

@@ -109,9 +109,7 @@ static void a_shortage_of_descriptors_does_not_open_a_workers_breaker(void)
              BODY);
     CU_ASSERT(
         gv_talk_send_text(fd, PROBE)); /* after an answer, the connection has its descriptor */
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     struct rlimit before;
     CU_ASSERT_EQUAL_FATAL(getrlimit(RLIMIT_NOFILE, &before), 0);
     struct rlimit none = {.rlim_cur = 3, .rlim_max = before.rlim_max};
@@ -122,9 +120,7 @@ static void a_shortage_of_descriptors_does_not_open_a_workers_breaker(void)
     CU_ASSERT_EQUAL(reply.status, 502);
     gv_reply_deinit(&reply);
     CU_ASSERT(gv_talk_send_text(fd, request));
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200); /* the breaker is still closed */
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200); /* the breaker is still closed */
     close(fd);
     gv_rig_stop(&rig);
 }

@@ -115,9 +115,7 @@ static void large_body_that_is_invalid_is_refused_with_the_reason(void)
     char *body = body_of(GV_EFFORT_LOW_BYTES + 1);
     body[100] = '\xff';
     gv_talk_ask(rig.port, "POST", CHAT, NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 400);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "it is not UTF-8"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 400, "it is not UTF-8");
     free(body);
     end(&rig, &worker);
 }

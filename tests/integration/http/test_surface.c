@@ -92,7 +92,6 @@ static void a_tenants_key_reaches_no_worker(void)
     static char shared_key[] = "sesame";
     static char *shared_keys[] = {shared_key};
     struct gv_tenants *tenants;
-    struct gv_reply reply;
     fake = gv_rig_init_with(&rig, reply_hello);
     rig.config.tenant_api_keys.items = keys;
     rig.config.tenant_api_keys.count = 1;
@@ -101,13 +100,11 @@ static void a_tenants_key_reaches_no_worker(void)
     CU_ASSERT_EQUAL_FATAL(gv_tenants_new(&rig.config, NULL, &tenants), GV_OK);
     rig.shared.tenants = tenants;
     gv_rig_start(&rig);
-    gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer sk-acme\r\n", BODY, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(rig.port, "POST", CHAT, "Authorization: Bearer sk-acme\r\n", BODY), 200);
     CU_ASSERT_FALSE(gv_fake_was_sent(fake, "sk-acme"));
-    gv_talk_ask(rig.port, "POST", CHAT, "Authorization: Bearer sesame\r\n", BODY, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(rig.port, "POST", CHAT, "Authorization: Bearer sesame\r\n", BODY), 200);
     CU_ASSERT_TRUE(gv_fake_was_sent(fake, "Bearer sesame"));
     gv_rig_stop(&rig);
     gv_tenants_free(tenants);
@@ -141,11 +138,9 @@ static void operator_keys_are_checked_by_the_control_plane_only(void)
         rig.config.control_keys.count = (size_t)with;
         gv_rig_start(&rig);
         for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-            struct gv_reply reply;
-            gv_talk_ask(rig.port, rows[i].method, rows[i].path, "Authorization: Bearer anns\r\n",
-                        NULL, &reply);
-            CU_ASSERT_EQUAL(reply.status, with ? rows[i].with : rows[i].without);
-            gv_reply_deinit(&reply);
+            CU_ASSERT_EQUAL(gv_talk_status(rig.port, rows[i].method, rows[i].path,
+                                           "Authorization: Bearer anns\r\n", NULL),
+                            with ? rows[i].with : rows[i].without);
         }
         gv_rig_stop(&rig);
     }
@@ -250,14 +245,11 @@ static void trace_headers_pass_both_header_policies_and_cookies_one(void)
 {
     static const char lines[] = "traceparent: 00-1-2-01\r\ntracestate: a=b\r\nCookie: c\r\n"
                                 "X-Request-Id-Part: 7\r\n";
-    struct gv_reply reply;
     for (uint32_t strict = 0; strict < 2; strict++) {
         fake = gv_rig_init_with(&rig, reply_hello);
         rig.config.header_policy_strict = strict;
         gv_rig_start(&rig);
-        gv_talk_ask(rig.port, "POST", CHAT, lines, BODY, &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", CHAT, lines, BODY), 200);
         CU_ASSERT(gv_fake_was_sent(fake, "traceparent: 00-1-2-01\r\n"));
         CU_ASSERT(gv_fake_was_sent(fake, "tracestate: a=b\r\n"));
         CU_ASSERT(gv_fake_was_sent(fake, "X-Request-Id-Part: 7\r\n"));

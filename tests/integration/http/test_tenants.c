@@ -87,17 +87,15 @@ static void start_three(struct gv_world *world)
 static void a_tenants_key_allows_requests_but_no_administration(void)
 {
     struct gv_world world;
-    struct gv_reply reply;
     start_three(&world);
     CU_ASSERT_EQUAL(status_of(&world.nodes[0], "sk-acme"), 200);
     CU_ASSERT_EQUAL(status_of(&world.nodes[0], "sk-umb"), 200);
     CU_ASSERT_EQUAL(status_of(&world.nodes[0], "sk-acm"), 401);
     CU_ASSERT_EQUAL(status_of(&world.nodes[0], "acme:sk-acme"), 401);
     CU_ASSERT_EQUAL(status_of(&world.nodes[0], NULL), 401);
-    gv_talk_ask(world.nodes[0].metrics_port, "GET", "/workers", "Authorization: Bearer sk-acme\r\n",
-                NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 401);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(world.nodes[0].metrics_port, "GET", "/workers",
+                                   "Authorization: Bearer sk-acme\r\n", NULL),
+                    401);
     gv_world_end(&world);
 }
 
@@ -146,11 +144,6 @@ static bool has_most_of_rate(void *owner)
     return share_of(owner) > 0.9 * RATE;
 }
 
-static bool has_whole_rate(void *owner)
-{
-    return share_of(owner) == RATE;
-}
-
 static void a_single_busy_node_gets_nearly_the_whole_rate(void)
 {
     struct gv_world world;
@@ -158,7 +151,7 @@ static void a_single_busy_node_gets_nearly_the_whole_rate(void)
     CU_ASSERT_TRUE(gv_test_await(has_most_of_rate, &world.nodes[1], 0));
     gv_process_kill(&world.nodes[0].process);
     gv_process_kill(&world.nodes[2].process);
-    CU_ASSERT_TRUE(gv_test_await(has_whole_rate, &world.nodes[1], 0));
+    GV_AWAIT(share_of(&world.nodes[1]) == RATE);
     gv_world_end(&world);
 }
 

@@ -117,45 +117,12 @@ static struct gv_world_node *start_node(const char *const *flags)
     return gv_world_add_node(&world, flags);
 }
 
-static bool metrics_contain(uint16_t port, const char *path, const char *words)
-{
-    return gv_talk_says(port, path, words);
-}
-
-struct goal {
-    const struct gv_world_node *node;
-    const char *path;
-    const char *words;
-};
-
-static bool is_fulfilled(void *owner)
-{
-    const struct goal *goal = owner;
-    return metrics_contain(goal->node->metrics_port, goal->path, goal->words);
-}
-
-static bool node_reports(const struct gv_world_node *node, const char *path, const char *words)
-{
-    struct goal goal = {node, path, words};
-    bool came = gv_test_await(is_fulfilled, &goal, 0);
-    if (!came) {
-        printf("never said on %s: %s\n", path, words);
-    }
-    return came;
-}
-
-static bool is_ready(void *owner)
-{
-    const struct gv_world_node *node = owner;
-    return gv_talk_status(node->metrics_port, "GET", "/readiness", NULL, NULL) == 200;
-}
-
 static bool counts(const struct gv_world_node *node, const char *of, const char *outcome)
 {
     char line[160];
     (void)snprintf(line, sizeof line, "gv_tls_handshakes_total{of=\"%s\",outcome=\"%s\"} 0\n", of,
                    outcome);
-    return !metrics_contain(node->metrics_port, "/metrics", line);
+    return !gv_talk_says(node->metrics_port, "/metrics", line);
 }
 
 /* Start a node with HTTPS on its data port, and one engine without it. */
@@ -170,7 +137,7 @@ static struct gv_world_node *start_https(const char *const *more)
     memset(&world, 0, sizeof world);
     gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(is_ready, node, 0));
+    GV_AWAIT_FATAL(gv_talk_get(node->metrics_port, "/readiness") == 200);
     return node;
 }
 
@@ -194,8 +161,8 @@ static void clients_are_answered_over_https(void)
                     200);
     CU_ASSERT(counts(node, "clients", "ok"));
     CU_ASSERT(counts(node, "clients", "no_common_version"));
-    CU_ASSERT(metrics_contain(node->metrics_port, "/metrics",
-                              "gv_tls_certificate_expires_seconds{of=\"clients\"} 4"));
+    CU_ASSERT(gv_talk_says(node->metrics_port, "/metrics",
+                           "gv_tls_certificate_expires_seconds{of=\"clients\"} 4"));
     gv_world_end(&world);
 }
 
@@ -252,12 +219,6 @@ static void plain_http_on_the_tls_port_is_answered_and_closed(void)
     gv_world_end(&world);
 }
 
-static bool is_healthy(void *owner)
-{
-    const struct gv_world_node *node = owner;
-    return ask(node->port, "/health") == 200;
-}
-
 /* A ClientHello that arrives byte by byte counts as a handshake until the timeout. */
 static void a_slow_handshake_times_out_and_delays_no_other_client(void)
 {
@@ -265,16 +226,11 @@ static void a_slow_handshake_times_out_and_delays_no_other_client(void)
         ARGS("--threads", "1", "--tls-handshake-timeout-secs", "0.5", "--tls-max-handshakes", "2"));
     int slow = gv_talk_connect(node->port);
     CU_ASSERT_TRUE(gv_talk_send(slow, "\x16", 1));
-    CU_ASSERT_TRUE(gv_test_await(is_healthy, node, 0)); /* at once, unless the machine is busy */
+    GV_AWAIT(ask(node->port, "/health") == 200); /* at once, unless the machine is busy */
     CU_ASSERT_TRUE(gv_talk_read_end(slow));
     (void)close(slow);
     CU_ASSERT(counts(node, "clients", "timeout"));
     gv_world_end(&world);
-}
-
-static bool is_over_the_limit(void *owner)
-{
-    return counts(owner, "clients", "too_many");
 }
 
 static void handshakes_beyond_the_limit_are_reset(void)
@@ -283,17 +239,13 @@ static void handshakes_beyond_the_limit_are_reset(void)
         ARGS("--threads", "1", "--tls-handshake-timeout-secs", "60", "--tls-max-handshakes", "2"));
     int silent[2] = {gv_talk_connect(node->port), gv_talk_connect(node->port)};
     CU_ASSERT_EQUAL(ask(node->port, "/health"), 0);
-    CU_ASSERT_TRUE(gv_test_await(is_over_the_limit, node, 0));
+    GV_AWAIT(counts(node, "clients", "too_many"));
     (void)close(silent[0]);
     (void)close(silent[1]);
-    CU_ASSERT_TRUE(node_reports(node, "/metrics", "gv_tls_handshakes_active{of=\"clients\"} 0\n"));
+    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics",
+                          "gv_tls_handshakes_active{of=\"clients\"} 0\n"));
     CU_ASSERT_EQUAL(ask(node->port, "/health"), 200);
     gv_world_end(&world);
-}
-
-static bool has_many_handshakes(void *owner)
-{
-    return counts(owner, "clients", "too_many_of_address");
 }
 
 /* Silent connections of one address must leave handshakes for others. */
@@ -303,10 +255,10 @@ static void one_address_cannot_use_up_all_handshakes(void)
                                                   "60", "--tls-max-handshakes-per-address", "2"));
     int silent[2] = {gv_talk_connect(node->port), gv_talk_connect(node->port)};
     CU_ASSERT_EQUAL(ask(node->port, "/health"), 0);
-    CU_ASSERT_TRUE(gv_test_await(has_many_handshakes, node, 0));
+    GV_AWAIT(counts(node, "clients", "too_many_of_address"));
     CU_ASSERT_FALSE(counts(node, "clients", "too_many"));
     (void)close(silent[0]);
-    CU_ASSERT_TRUE(gv_test_await(is_healthy, node, 0));
+    GV_AWAIT(ask(node->port, "/health") == 200);
     (void)close(silent[1]);
     gv_world_end(&world);
 }
@@ -377,7 +329,7 @@ static void certificates_are_renewed_without_a_failed_request(void)
     /* The change of the files is noticed without a signal. Then invalid files change nothing and
      * raise an alarm. */
     char words[160];
-    CU_ASSERT_TRUE(node_reports(node, "/metrics", "gv_tls_files_bad{of=\"clients\"} 0\n"));
+    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics", "gv_tls_files_bad{of=\"clients\"} 0\n"));
     (void)snprintf(words, sizeof words, "subject: CN=renewed");
     bool renewed = false;
     uint64_t until_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;
@@ -391,7 +343,7 @@ static void certificates_are_renewed_without_a_failed_request(void)
     CU_ASSERT_TRUE(renewed);
     CU_ASSERT(gv_cert_replace("garbage.pem", cert));
     gv_process_signal(&node->process, SIGHUP);
-    CU_ASSERT_TRUE(node_reports(node, "/metrics", "gv_tls_files_bad{of=\"clients\"} 1\n"));
+    GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics", "gv_tls_files_bad{of=\"clients\"} 1\n"));
     CU_ASSERT_TRUE(gv_process_has_said(&node->process, "tls.files_bad"));
     CU_ASSERT_EQUAL(ask(node->port, "/health"), 200);
     gv_world_end(&world);
@@ -426,10 +378,10 @@ static void workers_are_used_over_https(void)
                         gv_cert("client.key"), "--policy", "round_robin"));
     (void)snprintf(body, sizeof body, "{\"url\":\"%s\"}", url_of("127.0.0.1", closed.port, ""));
     struct gv_reply reply;
-    gv_talk_ask(node->port, "POST", "/workers", "Content-Type: application/json\r\n", body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 202);
-    gv_reply_deinit(&reply);
-    CU_ASSERT_TRUE(node_reports(node, "/readiness", "\"healthy_workers\":2"));
+    CU_ASSERT_EQUAL(
+        gv_talk_status(node->port, "POST", "/workers", "Content-Type: application/json\r\n", body),
+        202);
+    GV_AWAIT(gv_talk_says(node->metrics_port, "/readiness", "\"healthy_workers\":2"));
     for (int i = 0; i < 10; i++) {
         gv_talk_ask(node->port, "POST", CHAT, "Content-Type: application/json\r\n",
                     i % 2 == 0 ? BODY : STREAM, &reply);
@@ -437,9 +389,7 @@ static void workers_are_used_over_https(void)
         CU_ASSERT_TRUE(reply.whole);
         gv_reply_deinit(&reply);
     }
-    gv_talk_ask(node->port, "GET", "/get_model_info", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/get_model_info"), 200);
     CU_ASSERT(counts(node, "workers", "ok"));
     /* Ten requests need no more connections than there are loops and engines. */
     CU_ASSERT_EQUAL(
@@ -475,12 +425,13 @@ static void a_worker_with_an_invalid_certificate_is_not_ready_and_has_a_reason(v
         "certificate of /CN=stranger: unable to get local issuer certificate",
         "refused by the peer: tlsv13 alert certificate required"};
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
-        CU_ASSERT_TRUE(node_reports(node, "/grapevine/v1/workers", reasons[i]));
+        printf("\n  %s", reasons[i]);
+        GV_AWAIT(gv_talk_says(node->metrics_port, "/grapevine/v1/workers", reasons[i]));
     }
     CU_ASSERT(counts(node, "workers", "certificate_expired"));
     CU_ASSERT(counts(node, "workers", "wrong_host"));
     CU_ASSERT(counts(node, "workers", "unknown_ca"));
-    CU_ASSERT_FALSE(is_ready(node));
+    CU_ASSERT_FALSE(gv_talk_get(node->metrics_port, "/readiness") == 200);
     gv_world_end(&world);
     end_engine(&expired);
     end_engine(&elsewhere);
@@ -504,15 +455,13 @@ static void a_failed_handshake_is_retried_like_a_refused_connection(void)
     struct gv_world_node *node =
         start_node(ARGS("--worker-urls", url, "--ca-cert-path", gv_cert("ca.pem"),
                         "--retry-max-retries", "2", "--retry-initial-backoff-ms", "1"));
-    CU_ASSERT_TRUE_FATAL(gv_test_await(is_ready, node, 0));
+    GV_AWAIT_FATAL(gv_talk_get(node->metrics_port, "/readiness") == 200);
     CU_ASSERT_FATAL(gv_cert_replace("expired.pem", cert) && gv_cert_replace("expired.key", key));
     gv_process_signal(&engine.process, SIGHUP);
     CU_ASSERT_TRUE(gv_process_await(&engine.process, "tls.expired", NULL, 0));
     struct gv_reply reply;
     gv_talk_ask(node->port, "POST", CHAT, "Content-Type: application/json\r\n", BODY, &reply);
-    CU_ASSERT_EQUAL(reply.status, 502);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "upstream_connect_failed"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 502, "upstream_connect_failed");
     CU_ASSERT_TRUE(gv_process_await(&node->process, "cause=tls", NULL, 0));
     CU_ASSERT_TRUE(gv_process_has_said(&node->process, "certificate has expired"));
     gv_world_end(&world);
@@ -549,10 +498,7 @@ static void vinectl_works_over_https(void)
                               "--key", gv_cert("client.key"))),
                     200);
     CU_ASSERT_PTR_NOT_NULL(strstr(said, "gv_tls_handshakes_total{of=\"admin\",outcome=\"ok\"}"));
-    struct gv_reply reply;
-    gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 400);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_get(node->metrics_port, "/metrics"), 400);
     char data[160];
     char admin[160];
     (void)snprintf(data, sizeof data, "%s", url_of("127.0.0.1", node->port, ""));

@@ -117,23 +117,6 @@ static void a_stream_counts_against_the_limit_until_its_end(void)
 
 #define NONE (-1L) /* not ready: there is no number */
 
-struct ready {
-    struct gv_world_node *node;
-    long healthy;
-};
-
-static bool has_healthy(void *owner)
-{
-    const struct ready *ready = owner;
-    return gv_world_number(ready->node, "/readiness", "", "healthy_workers") == ready->healthy;
-}
-
-static bool await_healthy(struct gv_world_node *node, long healthy)
-{
-    struct ready ready = {node, healthy};
-    return gv_test_await(has_healthy, &ready, 0);
-}
-
 /* smg-project/smg#1125: probes used another HTTP client than requests, without its certificates, so
  * engines that require a certificate never became ready. */
 static void probes_and_requests_use_the_same_client_certificate(void)
@@ -170,7 +153,7 @@ static void probes_and_requests_use_the_same_client_certificate(void)
                                  NULL};
     memset(&world, 0, sizeof world);
     struct gv_world_node *node = gv_world_add_node(&world, known);
-    CU_ASSERT_TRUE(await_healthy(node, 1)); /* that is the probe */
+    GV_AWAIT(gv_world_healthy(node) == 1); /* that is the probe */
     CU_ASSERT_EQUAL(gv_world_chat(node, "hello", worker, sizeof worker), 200);
     CU_ASSERT_STRING_EQUAL(worker, url);
     gv_world_end(&world);
@@ -180,7 +163,7 @@ static void probes_and_requests_use_the_same_client_certificate(void)
         "0.1",           NULL};
     node = gv_world_add_node(&world, unknown);
     CU_ASSERT_TRUE(gv_process_await(&node->process, "tls", NULL, 0));
-    CU_ASSERT_EQUAL(gv_world_number(node, "/readiness", "", "healthy_workers"), NONE);
+    CU_ASSERT_EQUAL(gv_world_healthy(node), NONE);
     gv_world_end(&world);
     CU_ASSERT_TRUE(gv_process_end(&process));
 }
@@ -292,7 +275,7 @@ static struct gv_world_node *start_named(uint16_t port, char *url, size_t size)
                                  NULL};
     memset(&world, 0, sizeof world);
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(await_healthy(node, 1));
+    GV_AWAIT_FATAL(gv_world_healthy(node) == 1);
     return node;
 }
 
@@ -308,10 +291,10 @@ static void an_engine_with_a_new_address_is_found_by_its_name(void)
     struct gv_world_node *node = start_named(port, url, sizeof url);
     CU_ASSERT_EQUAL(gv_world_chat(node, "at home", NULL, 0), 200);
     gv_process_kill(&first);
-    CU_ASSERT_TRUE(await_healthy(node, NONE)); /* not healthy while there is no engine */
+    GV_AWAIT(gv_world_healthy(node) == NONE); /* not healthy while there is no engine */
     (void)start_engine(&second, "127.0.0.2", port);
     atomic_store(&names.address, inet_addr("127.0.0.2"));
-    CU_ASSERT_TRUE(await_healthy(node, 1)); /* without any message to the router */
+    GV_AWAIT(gv_world_healthy(node) == 1); /* without any message to the router */
     CU_ASSERT_EQUAL(gv_world_chat(node, "at the new home", NULL, 0), 200);
     gv_world_end(&world);
     CU_ASSERT_TRUE(gv_process_end(&second));
@@ -370,7 +353,7 @@ static void a_failing_name_service_removes_no_engine(void)
         for (int i = 0; i < 5; i++) {
             CU_ASSERT_EQUAL(gv_world_chat(node, "without names", NULL, 0), 200);
         }
-        CU_ASSERT_EQUAL(gv_world_number(node, "/readiness", "", "healthy_workers"), 1);
+        CU_ASSERT_EQUAL(gv_world_healthy(node), 1);
     }
     gv_world_end(&world);
     CU_ASSERT_TRUE(gv_process_end(&engine));

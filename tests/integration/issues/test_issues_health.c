@@ -31,44 +31,14 @@ static int chat(struct gv_world_node *node, int seed, char *worker)
     return gv_world_chat(node, prompt, worker, URL_BYTES);
 }
 
-static int status_of(uint16_t port, const char *path)
-{
-    return gv_talk_status(port, "GET", path, NULL, NULL);
-}
-
-/* For gv_test_await(): does this path return this status and text? */
-struct wanted {
-    uint16_t port;
-    const char *path;
-    int status;
-    const char *text; /* in the body, or NULL */
-};
-
-static bool answers(void *owner)
-{
-    const struct wanted *wanted = owner;
-    struct gv_reply reply;
-    gv_talk_ask(wanted->port, "GET", wanted->path, NULL, NULL, &reply);
-    bool so = reply.status == wanted->status &&
-              (wanted->text == NULL || strstr(reply.body, wanted->text) != NULL);
-    gv_reply_deinit(&reply);
-    return so;
-}
-
-static bool await_answer(uint16_t port, const char *path, int status, const char *text)
-{
-    struct wanted wanted = {.port = port, .path = path, .status = status, .text = text};
-    return gv_test_await(answers, &wanted, 0);
-}
-
 /* sglang#12621: because of a wrong flag a router had no workers, and nothing said so. */
 static void a_router_without_workers_is_not_ready_and_says_so(void)
 {
     struct gv_world_node *node = gv_world_add_node(&world, NULL);
     struct gv_reply reply;
     CU_ASSERT_TRUE(gv_process_has_said(&node->process, "no workers were given"));
-    CU_ASSERT_EQUAL(status_of(node->port, "/liveness"), 200);
-    CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 503, "insufficient healthy workers"));
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/liveness"), 200);
+    GV_AWAIT(gv_talk_answers(node->port, "/readiness", 503, "insufficient healthy workers"));
     int fd = gv_world_send_chat(node, "anybody there?", false);
     gv_talk_read(fd, &reply);
     CU_ASSERT_EQUAL(reply.status, 503);
@@ -85,15 +55,15 @@ static void readiness_says_whether_a_request_can_be_routed_now(void)
 {
     struct gv_world_node *node = start(2, watchful);
     gv_process_kill(&world.workers[0].process);
-    CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 200, "\"healthy_workers\":1"));
+    GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1"));
     CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
     gv_process_kill(&world.workers[1].process);
-    CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 503, "insufficient healthy workers"));
-    CU_ASSERT_TRUE(
-        await_answer(node->metrics_port, "/readiness", 503, "insufficient healthy workers"));
-    CU_ASSERT_EQUAL(status_of(node->port, "/liveness"), 200);
+    GV_AWAIT(gv_talk_answers(node->port, "/readiness", 503, "insufficient healthy workers"));
+    GV_AWAIT(
+        gv_talk_answers(node->metrics_port, "/readiness", 503, "insufficient healthy workers"));
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/liveness"), 200);
     gv_world_restart_worker(&world, &world.workers[1]);
-    CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 200, "\"healthy_workers\":1"));
+    GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1"));
     CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
     gv_world_end(&world);
 }
@@ -112,18 +82,14 @@ static void the_error_and_the_worker_list_have_the_reason(void)
     struct gv_world_node *node = start(2, flags);
     gv_world_fault(&world.workers[0], "{\"kind\":\"health_down\",\"count\":0,\"status\":500}");
     gv_process_kill(&world.workers[1].process);
-    CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 503, NULL));
+    GV_AWAIT(gv_talk_get(node->port, "/readiness") == 503);
     struct gv_reply reply;
     int fd = gv_world_send_chat(node, "anybody there?", false);
     gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 503);
-    CU_ASSERT_PTR_NOT_NULL(
-        strstr(reply.body, "pool regular, model 'mock-model': 2 of 2 workers, 2 not_ready"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 503, "pool regular, model 'mock-model': 2 of 2 workers, 2 not_ready");
     close(fd);
-    CU_ASSERT_TRUE(
-        await_answer(node->port, "/grapevine/v1/workers", 200, "health probe: status 500"));
-    CU_ASSERT_TRUE(await_answer(node->port, "/grapevine/v1/workers", 200, "health probe: connect"));
+    GV_AWAIT(gv_talk_answers(node->port, "/grapevine/v1/workers", 200, "health probe: status 500"));
+    GV_AWAIT(gv_talk_answers(node->port, "/grapevine/v1/workers", 200, "health probe: connect"));
     gv_world_end(&world);
 }
 
@@ -137,18 +103,13 @@ static void a_restarted_worker_is_used_again_with_an_empty_cache(void)
     CU_ASSERT_TRUE(gv_world_number(node, "/grapevine/v1/workers", worker->url, "blocks") > 0);
     for (int i = 0; i < 3; i++) {
         gv_process_kill(&worker->process);
-        CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 503, NULL));
+        GV_AWAIT(gv_talk_get(node->port, "/readiness") == 503);
         gv_world_restart_worker(&world, worker);
         CU_ASSERT_TRUE(gv_world_await_ready(&world));
         CU_ASSERT_EQUAL(gv_world_number(node, "/grapevine/v1/workers", worker->url, "blocks"), 0);
         CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
     }
     gv_world_end(&world);
-}
-
-static bool lists_worker(void *owner)
-{
-    return gv_world_load(owner, world.workers[0].url) >= 0;
 }
 
 /* smg-project/smg#1102: a worker learned over the mesh was chosen before this router had reached
@@ -160,8 +121,8 @@ static void a_worker_learned_over_the_mesh_is_probed_before_it_is_used(void)
     struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     struct gv_world_node *friend = gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
-    CU_ASSERT_TRUE_FATAL(await_answer(friend->port, "/readiness", 200, "\"healthy_workers\":1"));
-    CU_ASSERT_TRUE_FATAL(gv_test_await(lists_worker, stranger, 0));
+    GV_AWAIT_FATAL(gv_talk_answers(friend->port, "/readiness", 200, "\"healthy_workers\":1"));
+    GV_AWAIT_FATAL(gv_world_load(stranger, world.workers[0].url) >= 0);
     for (int i = 0; i < 5; i++) {
         CU_ASSERT_EQUAL(chat(friend, i, NULL), 200);
     }
@@ -170,11 +131,9 @@ static void a_worker_learned_over_the_mesh_is_probed_before_it_is_used(void)
     struct gv_reply reply;
     int fd = gv_world_send_chat(stranger, "anybody there?", false);
     gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 503);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "1 of 1 workers"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 503, "1 of 1 workers");
     close(fd);
-    CU_ASSERT_EQUAL(status_of(stranger->port, "/readiness"), 503);
+    CU_ASSERT_EQUAL(gv_talk_get(stranger->port, "/readiness"), 503);
     CU_ASSERT_EQUAL(gv_world_stat(worker, "requests"), 5);
     gv_world_end(&world);
 }
@@ -197,10 +156,10 @@ static void metadata_requests_skip_a_dead_worker(void)
     gv_reply_deinit(&reply);
     gv_process_kill(&world.workers[first ? 0 : 1].process);
     const char *left = first ? "model-two" : "model-one";
-    CU_ASSERT_TRUE(await_answer(node->port, "/get_model_info", 200, left));
-    CU_ASSERT_TRUE(await_answer(node->port, "/get_server_info", 200, left));
+    GV_AWAIT(gv_talk_answers(node->port, "/get_model_info", 200, left));
+    GV_AWAIT(gv_talk_answers(node->port, "/get_server_info", 200, left));
     gv_process_kill(&world.workers[first ? 1 : 0].process);
-    CU_ASSERT_TRUE(await_answer(node->port, "/get_model_info", 503, "no worker is ready"));
+    GV_AWAIT(gv_talk_answers(node->port, "/get_model_info", 503, "no worker is ready"));
     gv_world_end(&world);
 }
 
@@ -216,9 +175,9 @@ static void a_worker_that_refuses_the_key_gets_no_requests(void)
     world.worker_flags = right;
     gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE(await_answer(node->port, "/grapevine/v1/workers", 200,
-                                "that it was registered with: set --worker-api-key"));
-    CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 200, "\"healthy_workers\":1,"));
+    GV_AWAIT(gv_talk_answers(node->port, "/grapevine/v1/workers", 200,
+                             "that it was registered with: set --worker-api-key"));
+    GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1,"));
     for (int i = 0; i < 30; i++) {
         CU_ASSERT_EQUAL(chat(node, i, NULL), 200);
     }
@@ -226,12 +185,10 @@ static void a_worker_that_refuses_the_key_gets_no_requests(void)
 
     char id[64];
     char path[96];
-    struct gv_reply reply;
     gv_world_worker_id(node, worker->url, id);
     snprintf(path, sizeof path, "/workers/%s", id);
-    gv_talk_ask(node->port, "PATCH", path, NULL, "{\"api_key\":\"another\"}", &reply);
-    CU_ASSERT_EQUAL(reply.status, 202);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "PATCH", path, NULL, "{\"api_key\":\"another\"}"),
+                    202);
     CU_ASSERT_TRUE(gv_world_await_ready(&world));
     gv_world_end(&world);
 }
@@ -251,16 +208,15 @@ static void workers_get_the_only_client_key_unless_they_have_one(void)
     world.worker_flags = engine;
     struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 200, "\"healthy_workers\":1"));
-    CU_ASSERT_EQUAL(status_of(node->port, "/v1/models/mock-model"), 200);
+    GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1"));
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/v1/models/mock-model"), 200);
     static const char *const clients[] = {"Authorization: Bearer sesame\r\n",
                                           "Authorization: Bearer sk-acme\r\n"};
     for (size_t i = 0; i < 2; i++) {
-        struct gv_reply reply;
-        gv_talk_ask(node->port, "POST", "/v1/chat/completions", clients[i],
-                    "{\"messages\":[{\"role\":\"user\",\"content\":\"hello\"}]}", &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(
+            gv_talk_status(node->port, "POST", "/v1/chat/completions", clients[i],
+                           "{\"messages\":[{\"role\":\"user\",\"content\":\"hello\"}]}"),
+            200);
         CU_ASSERT_TRUE(gv_world_was_sent(worker, "[\"Authorization\",\"Bearer sesame\"]"));
         CU_ASSERT_FALSE(gv_world_was_sent(worker, "sk-"));
     }
@@ -280,7 +236,7 @@ static void a_draining_worker_gets_no_new_requests_and_finishes_the_others(void)
     int fd = gv_world_send_chat(node, prompt, false);
     CU_ASSERT_TRUE_FATAL(gv_world_await_stat(leaving, "requests", 2));
     CU_ASSERT_EQUAL(gv_world_remove_worker(node, home), 202);
-    CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 200, "\"healthy_workers\":1"));
+    GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1"));
     for (int i = 0; i < 10; i++) {
         char worker[URL_BYTES];
         CU_ASSERT_EQUAL(chat(node, i % 2, worker), 200);
@@ -294,7 +250,7 @@ static void a_draining_worker_gets_no_new_requests_and_finishes_the_others(void)
     close(fd);
     CU_ASSERT_EQUAL(gv_world_stat(leaving, "requests"), 2);
     CU_ASSERT_EQUAL(gv_world_stat(leaving, "aborted"), 0);
-    CU_ASSERT_TRUE(await_answer(node->port, "/workers", 200, "\"total\":1,"));
+    GV_AWAIT(gv_talk_answers(node->port, "/workers", 200, "\"total\":1,"));
     gv_world_end(&world);
 }
 
@@ -305,8 +261,8 @@ static void after_sigterm_a_node_is_unready_but_still_serves(void)
     static const char *const flags[] = {"--drain-settle-secs", "100", NULL};
     struct gv_world_node *node = start(1, flags);
     gv_process_signal(&node->process, SIGTERM);
-    CU_ASSERT_TRUE(await_answer(node->port, "/readiness", 503, "draining"));
-    CU_ASSERT_EQUAL(status_of(node->port, "/liveness"), 200);
+    GV_AWAIT(gv_talk_answers(node->port, "/readiness", 503, "draining"));
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/liveness"), 200);
     CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
     uint64_t second_at_ms = gv_test_now_ms();
     gv_process_signal(&node->process, SIGTERM);
@@ -347,7 +303,7 @@ static void the_admin_port_answers_while_the_data_port_is_full(void)
     gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, flags);
     /* Not on the data port, where this connection would count until the node has seen it close. */
-    CU_ASSERT_TRUE_FATAL(await_answer(node->metrics_port, "/readiness", 200, NULL));
+    GV_AWAIT_FATAL(gv_talk_get(node->metrics_port, "/readiness") == 200);
     int fds[CLIENTS];
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_before_head\",\"count\":0}");
     for (int i = 0; i < CLIENTS; i++) {
@@ -357,12 +313,12 @@ static void the_admin_port_answers_while_the_data_port_is_full(void)
                                         "Content-Type: application/json\r\nContent-Length: 41\r\n"
                                         "\r\n{\"model\":\"mock-model\",\"prompt\":\"hold on\"}");
     }
-    CU_ASSERT_TRUE(
-        await_answer(node->metrics_port, "/grapevine/v1/workers", 200, "\"in_flight_here\":20,"));
+    GV_AWAIT(gv_talk_answers(node->metrics_port, "/grapevine/v1/workers", 200,
+                             "\"in_flight_here\":20,"));
     static const char *const paths[] = {"/liveness", "/readiness", "/health",
                                         "/metrics",  "/workers",   "/grapevine/v1/status"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
-        CU_ASSERT_EQUAL(status_of(node->metrics_port, paths[i]), 200);
+        CU_ASSERT_EQUAL(gv_talk_get(node->metrics_port, paths[i]), 200);
     }
     for (int i = 0; i < CLIENTS; i++) {
         close(fds[i]);
@@ -377,16 +333,14 @@ static void workers_get_their_own_key_before_that_of_the_clients(void)
 {
     static const char *const engine[] = {"--worker-api-key", "theirs", NULL};
     static const char *const flags[] = {"--api-key", "sesame", "--worker-api-key", "theirs", NULL};
-    struct gv_reply reply;
     memset(&world, 0, sizeof world);
     world.worker_flags = engine;
     struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_node(&world, flags);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-    gv_talk_ask(node->port, "POST", "/v1/completions", "Authorization: Bearer sesame\r\n",
-                "{\"prompt\":\"hello\"}", &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/completions",
+                                   "Authorization: Bearer sesame\r\n", "{\"prompt\":\"hello\"}"),
+                    200);
     CU_ASSERT_FALSE(gv_world_was_sent(worker, "sesame"));
     gv_world_end(&world);
 }

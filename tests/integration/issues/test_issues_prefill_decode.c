@@ -52,11 +52,6 @@ static int chat(struct gv_world_node *node, int seed)
     return gv_world_chat(node, prompt, NULL, 0);
 }
 
-static bool metrics_contain(struct gv_world_node *node, const char *text)
-{
-    return gv_talk_says(node->metrics_port, "/metrics", text);
-}
-
 /* Has the engine aborted every request that it got? A leg may be ended before its request is sent.
  */
 static bool gave_up_all(void *owner)
@@ -94,7 +89,7 @@ static void fail_leg(struct gv_world_worker *failing, struct gv_world_worker *ot
     char counter[160];
     snprintf(counter, sizeof counter,
              "gv_upstream_errors_total{worker=\"%s\",cause=\"closed\"} 1\n", failing->url);
-    CU_ASSERT_TRUE(metrics_contain(node, counter));
+    CU_ASSERT_TRUE(gv_talk_says(node->metrics_port, "/metrics", counter));
     CU_ASSERT_EQUAL(chat(node, 1), 200);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     gv_world_end(&world);
@@ -145,9 +140,8 @@ static void bootstrap_fields_of_a_client_never_reach_an_engine(void)
                  "{\"model\":\"mock-model\",%s\"messages\":[{\"role\":\"user\",\"content\":\"go\"}]"
                  "}",
                  forged[i]);
-        gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, body, &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions", NULL, body),
+                        200);
         for (size_t w = 0; w < world.worker_count; w++) {
             gv_talk_ask(world.workers[w].port, "GET", "/_mock/stats", NULL, NULL, &reply);
             CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "bootstrap_room"));
@@ -378,18 +372,13 @@ static void after_many_faults_of_pairs_no_load_is_left(void)
     gv_world_end(&world);
 }
 
-static bool has_prefill_ready(void *owner)
-{
-    return gv_world_number(owner, "/grapevine/v1/status", "\"prefill\"", "ready") == 1;
-}
-
 /* vllm-project/aibrix#1351: the error was "failed to select worker pair", without a reason. */
 static void without_a_decode_worker_the_error_names_pool_and_states(void)
 {
     add_engines(1, 1);
     gv_world_fault(decode, "{\"kind\":\"health_down\",\"count\":0}");
     struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(has_prefill_ready, node, 0));
+    GV_AWAIT_FATAL(gv_world_number(node, "/grapevine/v1/status", "\"prefill\"", "ready") == 1);
     CU_ASSERT_TRUE_FATAL(gv_world_await_started(node));
     struct gv_reply reply;
     int fd = gv_world_send_chat(node, "tell me", false);
@@ -400,9 +389,7 @@ static void without_a_decode_worker_the_error_names_pool_and_states(void)
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "server_selection_failed"));
     gv_reply_deinit(&reply);
     close(fd);
-    gv_talk_ask(node->port, "GET", "/readiness", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 503);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/readiness"), 503);
     CU_ASSERT_EQUAL(gv_world_sum(&world, "requests"), 0);
     gv_world_order(decode, "reset");
     CU_ASSERT_TRUE(gv_world_await_ready(&world));
@@ -426,19 +413,15 @@ static void each_leg_uses_the_key_of_its_own_engine(void)
 
     char id[64];
     char path[96];
-    struct gv_reply reply;
     const char *client = "Authorization: Bearer client-secret\r\n";
     gv_world_worker_id(node, decode->url, id);
     snprintf(path, sizeof path, "/workers/%s", id);
-    gv_talk_ask(node->port, "PATCH", path, client, "{\"api_key\":\"for-decode\"}", &reply);
-    CU_ASSERT_EQUAL(reply.status, 202);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(node->port, "PATCH", path, client, "{\"api_key\":\"for-decode\"}"), 202);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
 
     char *body = gv_world_chat_body("tell me", false);
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions", client, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions", client, body), 200);
     free(body);
     CU_ASSERT_TRUE(gv_world_was_sent(prefill, "[\"Authorization\",\"Bearer for-prefill\"]"));
     CU_ASSERT_TRUE(gv_world_was_sent(decode, "[\"Authorization\",\"Bearer for-decode\"]"));

@@ -159,13 +159,10 @@ static void probes_and_requests_use_the_engines_key_not_the_clients(void)
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     struct gv_reply reply;
     char *body = gv_world_chat_body("tell me", false);
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 401);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions",
-                "Authorization: Bearer client-secret\r\n", body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions", NULL, body), 401);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions",
+                                   "Authorization: Bearer client-secret\r\n", body),
+                    200);
     free(body);
     gv_talk_ask(world.workers[0].port, "GET", "/_mock/stats", NULL, NULL, &reply);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "[\"Authorization\",\"Bearer engine-secret\"]"));
@@ -214,7 +211,6 @@ static void set_faults(int batch)
  */
 static int run_client(int fd, int seed)
 {
-    struct gv_reply reply;
     char seen[600];
     if (seed % 5 == 1) {
         close(fd);
@@ -225,10 +221,8 @@ static int run_client(int fd, int seed)
         gv_talk_reset(fd);
         return 0;
     }
-    gv_talk_read(fd, &reply);
+    int status = gv_talk_read_status(fd);
     close(fd);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
     return status;
 }
 

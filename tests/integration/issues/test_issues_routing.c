@@ -106,10 +106,7 @@ static void a_stalled_worker_gets_almost_no_new_prompts(void)
     gv_world_fault(stalled, NEVER);
     for (int i = 0; i < PROMPTS; i++) {
         if (hold(node, i) != stalled) {
-            struct gv_reply reply;
-            gv_talk_read(held[--held_count], &reply);
-            CU_ASSERT_EQUAL(reply.status, 200);
-            gv_reply_deinit(&reply);
+            CU_ASSERT_EQUAL(gv_talk_read_status(held[--held_count]), 200);
             close(held[held_count]);
         }
     }
@@ -199,10 +196,7 @@ static void a_stuck_worker_gets_no_more_than_the_threshold_with_any_policy(void)
         gv_world_fault(stuck, NEVER);
         for (int i = 0; i < PROMPTS; i++) {
             if (hold(node, i) != stuck) {
-                struct gv_reply reply;
-                gv_talk_read(held[--held_count], &reply);
-                CU_ASSERT_EQUAL(reply.status, 200);
-                gv_reply_deinit(&reply);
+                CU_ASSERT_EQUAL(gv_talk_read_status(held[--held_count]), 200);
                 close(held[held_count]);
             }
         }
@@ -395,11 +389,6 @@ static void an_unknown_model_is_refused_and_reaches_no_worker(void)
     gv_world_end(&world);
 }
 
-static bool knows_both(void *owner)
-{
-    return gv_world_number(owner, "/readiness", "", "healthy_workers") == 2;
-}
-
 /* vllm-project/router#299: workers that were discovered later were missing in the cache-aware
  * state. */
 static void a_worker_added_later_is_chosen_by_the_same_rules(void)
@@ -409,10 +398,8 @@ static void a_worker_added_later_is_chosen_by_the_same_rules(void)
     char body[700];
     struct gv_reply reply;
     snprintf(body, sizeof body, "{\"url\":\"%s\"}", late->url);
-    gv_talk_ask(node->port, "POST", "/workers", NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 202);
-    gv_reply_deinit(&reply);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(knows_both, node, 0));
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/workers", NULL, body), 202);
+    GV_AWAIT_FATAL(gv_world_healthy(node) == 2);
     int seed = -1;
     char worker[URL_BYTES] = "";
     while (strcmp(worker, late->url) != 0 && seed < 60) { /* until a cache miss reaches it */
@@ -427,8 +414,7 @@ static void a_worker_added_later_is_chosen_by_the_same_rules(void)
         int known;
         int asked;
         gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, again, &reply);
-        CU_ASSERT_TRUE(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
-        CU_ASSERT_STRING_EQUAL(worker, late->url);
+        GV_ASSERT_HEADER(&reply, "x-grapevine-worker", late->url);
         read_match(&reply, &known, &asked);
         CU_ASSERT_TRUE(asked > 0);
         CU_ASSERT_EQUAL(known, asked);

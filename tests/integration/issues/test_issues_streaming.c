@@ -175,10 +175,9 @@ static void the_host_header_is_that_of_the_engine(void)
     char wanted[64];
     struct gv_reply reply;
     char *body = gv_world_chat_body("tell me", false);
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions", "X-Forwarded-Host: public.example\r\n",
-                body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions",
+                                   "X-Forwarded-Host: public.example\r\n", body),
+                    200);
     free(body);
     gv_talk_ask(world.workers[0].port, "GET", "/_mock/stats", NULL, NULL, &reply);
     snprintf(wanted, sizeof wanted, "[\"Host\",\"127.0.0.1:%u\"]", (unsigned)world.workers[0].port);
@@ -213,9 +212,7 @@ static void a_body_at_the_limit_passes_and_one_byte_more_is_413(void)
     struct gv_world_node *node = start(1, flags);
     struct gv_reply reply;
     char *body = body_of(PAYLOAD_BYTES);
-    gv_talk_ask(node->port, "POST", "/v1/chat/completions", NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions", NULL, body), 200);
     free(body);
 
     char head[256];
@@ -239,9 +236,7 @@ static void a_body_at_the_limit_passes_and_one_byte_more_is_413(void)
     if (strcmp(connection, "close") == 0) {
         CU_ASSERT_TRUE(gv_talk_read_end(fd));
     } else { /* if the connection stays open, the next answer must belong to the next request */
-        gv_talk_read(fd, &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     }
     close(fd);
     free(body);

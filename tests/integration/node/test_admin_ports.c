@@ -67,20 +67,15 @@ static void a_foreign_page_adds_no_worker_over_either_port(void)
 {
     static const char page[] = "Origin: https://evil.example\r\nContent-Type: text/plain\r\n";
     static const char spec[] = "{\"url\":\"http://127.0.0.1:9\"}";
-    struct gv_reply reply;
     char own[100];
     memset(&world, 0, sizeof world);
     struct gv_world_node *node = gv_world_add_node(&world, NULL);
     for (int i = 0; i < 2; i++) {
         uint16_t port = i == 0 ? node->port : node->metrics_port;
-        gv_talk_ask(port, "POST", "/workers", page, spec, &reply);
-        CU_ASSERT_EQUAL(reply.status, 403);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_status(port, "POST", "/workers", page, spec), 403);
     }
     (void)snprintf(own, sizeof own, "Origin: http://127.0.0.1:%u\r\n", (unsigned)node->port);
-    gv_talk_ask(node->port, "POST", "/workers", own, spec, &reply);
-    CU_ASSERT_EQUAL(reply.status, 202);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/workers", own, spec), 202);
     gv_world_end(&world);
 }
 

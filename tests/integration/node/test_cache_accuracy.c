@@ -84,11 +84,6 @@ static void an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes(vo
     gv_world_end(&world);
 }
 
-static bool is_trusted_more(void *owner)
-{
-    return of_worker(0, "capacity_blocks") >= *(const long *)owner;
-}
-
 /* It says that it has room for 12 prompts, but has room for all. The first 8 of 23 are ghosts. */
 static void an_engine_that_caches_more_than_reported_gets_a_larger_share(void)
 {
@@ -102,7 +97,7 @@ static void an_engine_that_caches_more_than_reported_gets_a_larger_share(void)
         }
         chat(1, i % 23);
     }
-    CU_ASSERT_TRUE(gv_test_await(is_trusted_more, &wanted, 0));
+    GV_AWAIT(of_worker(0, "capacity_blocks") >= wanted);
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     CU_ASSERT_TRUE(all_nodes_report(0, "\"capacity_source\":\"answers\""));
     gv_world_end(&world);
@@ -124,10 +119,7 @@ static void a_flushed_cache_is_noticed_after_three_prompts(void)
     }
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     CU_ASSERT_TRUE(of_worker(2, "blocks") >= 8 * 3);
-    struct gv_reply reply;
-    gv_talk_ask(world.workers[0].port, "POST", "/flush_cache", NULL, "", &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(world.workers[0].port, "POST", "/flush_cache", NULL, ""), 200);
     chat(0, 1);
     chat(0, 2);
     CU_ASSERT_TRUE(of_worker(0, "blocks") >= 8 * 3); /* two could be chance */
@@ -196,16 +188,14 @@ static void stream(int node, int seed)
 {
     char prompt[20000];
     char body[20200];
-    struct gv_reply reply;
     gv_world_prompt(prompt, sizeof prompt, seed);
     snprintf(
         body, sizeof body,
         "{\"model\":\"mock-model\",\"stream\":true,\"stream_options\":{\"include_usage\":true},"
         "\"max_tokens\":2,\"messages\":[{\"role\":\"user\",\"content\":\"%s\"}]}",
         prompt);
-    gv_talk_ask(world.nodes[node].port, "POST", "/v1/chat/completions", NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(world.nodes[node].port, "POST", "/v1/chat/completions", NULL, body), 200);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
 }
 

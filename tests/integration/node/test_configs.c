@@ -164,12 +164,6 @@ static bool is_set(void *owner)
     return prints_settings(setting->node, setting->key_file, words);
 }
 
-static bool is_ready_status(void *owner)
-{
-    return gv_talk_status(((struct gv_world_node *)owner)->metrics_port, "GET", "/readiness", NULL,
-                          NULL) == 200;
-}
-
 /* Create the files that node.yaml names, in the folder in which the nodes are started. */
 static void make_guarded_files(void)
 {
@@ -205,7 +199,7 @@ static void the_guarded_config_serves_tenants_and_operators(void)
     gv_world_add_worker(&world, "regular");
     start_guarded(&world);
     for (int i = 0; i < 2; i++) {
-        CU_ASSERT_TRUE_FATAL(gv_test_await(is_ready_status, &world.nodes[i], 0));
+        GV_AWAIT_FATAL(gv_talk_get(world.nodes[i].metrics_port, "/readiness") == 200);
         CU_ASSERT_TRUE(is_answered(&world.nodes[i], "sk-acme-1", "200"));
         CU_ASSERT_TRUE(is_answered(&world.nodes[i], "sk-nobody", "401"));
     }

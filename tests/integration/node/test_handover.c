@@ -37,11 +37,6 @@ static void keep_busy(void *owner, void *message)
     }
 }
 
-static bool is_set(void *owner)
-{
-    return atomic_load((atomic_bool *)owner);
-}
-
 /* libuv runs timers before it reads sockets, so the idle time can be over when a request is there.
  */
 static void a_request_that_has_arrived_is_served_though_the_idle_time_is_over(void)
@@ -59,15 +54,13 @@ static void a_request_that_has_arrived_is_served_though_the_idle_time_is_over(vo
     uint64_t idle_since_ms = gv_test_now_ms();
     gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL_FATAL(gv_inbox_post(inbox, &rig), GV_OK);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(is_set, &is_busy, 0));
+    GV_AWAIT_FATAL(atomic_load(&is_busy));
     while (gv_test_now_ms() <= idle_since_ms + IDLE_MS) {
         gv_test_pause();
     }
     CU_ASSERT_TRUE(gv_talk_send_text(fd, PROBE));
     atomic_store(&may_go_on, true);
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     CU_ASSERT_TRUE(gv_talk_read_end(fd)); /* idle again, and closed in time */
     (void)close(fd);
     gv_rig_stop(&rig);
@@ -157,10 +150,7 @@ static int send_chat(uint16_t port)
 
 static void expect_answer(int fd)
 {
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     (void)close(fd);
 }
 

@@ -36,15 +36,12 @@ static struct gv_world_worker *start_engine(void)
 static int chat_with(const struct gv_world_node *node, const char *shown)
 {
     char *body = gv_world_chat_body("hello", false);
-    struct gv_reply reply;
     int fd = gv_talk_connect(node->port);
     CU_ASSERT(dprintf(fd,
                       "POST /v1/chat/completions HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s"
                       "\r\nContent-Length: %zu\r\n\r\n%s",
                       shown, strlen(body), body) > 0);
-    gv_talk_read(fd, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
+    int status = gv_talk_read_status(fd);
     (void)close(fd);
     free(body);
     return status;
@@ -59,11 +56,6 @@ static void the_only_client_key_reaches_the_engine_whole(void)
     gv_world_end(&world);
 }
 
-static bool is_served(void *node)
-{
-    return chat_with(node, "of-a-client") == 200;
-}
-
 /* The second node learns the worker over the mesh. */
 static void a_worker_key_reaches_the_engine_whole_from_every_node_and_after_a_reload(void)
 {
@@ -73,7 +65,7 @@ static void a_worker_key_reaches_the_engine_whole_from_every_node_and_after_a_re
     (void)gv_world_add_node(&world, ARGS("--worker-api-key-file", path));
     world.worker_count = 1;
     for (size_t i = 0; i < world.node_count; i++) {
-        CU_ASSERT_TRUE_FATAL(gv_test_await(is_served, &world.nodes[i], 0));
+        GV_AWAIT_FATAL(chat_with(&world.nodes[i], "of-a-client") == 200);
     }
     write_key('2');
     gv_process_kill(&engine->process);
@@ -82,7 +74,7 @@ static void a_worker_key_reaches_the_engine_whole_from_every_node_and_after_a_re
     }
     gv_world_restart_worker(&world, engine);
     for (size_t i = 0; i < world.node_count; i++) {
-        CU_ASSERT_TRUE(gv_test_await(is_served, &world.nodes[i], 0));
+        GV_AWAIT(chat_with(&world.nodes[i], "of-a-client") == 200);
     }
     gv_world_end(&world);
 }

@@ -53,7 +53,6 @@ static void all_models_of_a_registration_reach_every_node(void)
 {
     static struct gv_world world;
     static char body[ADAPTERS * 16 + 200];
-    struct gv_reply reply;
     (void)gv_world_start(&world, 1, NULL);
     struct gv_world_node *other = gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
@@ -61,9 +60,7 @@ static void all_models_of_a_registration_reach_every_node(void)
     size_t len = (size_t)snprintf(body, sizeof body, "{\"url\":\"%s\",\"models\":[\"", added->url);
     list_models(body + len, sizeof body - len - 4, "given", "\",\"");
     (void)strcat(body, "\"]}");
-    gv_talk_ask(world.nodes[0].port, "POST", "/workers", NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 202);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(world.nodes[0].port, "POST", "/workers", NULL, body), 202);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     for (int i = 0; i < ADAPTERS; i++) {
         CU_ASSERT_EQUAL(chat(other, "given", i), 200);
@@ -88,15 +85,12 @@ static int trie_count(struct gv_world_node *node)
 static struct gv_world_node *start_unchecked(struct gv_world *world, const char *const *engine)
 {
     char body[200];
-    struct gv_reply reply;
     struct gv_world_node *node = gv_world_add_node(world, NULL);
     world->worker_flags = engine;
     const struct gv_world_worker *worker = gv_world_add_worker(world, "regular");
     (void)snprintf(body, sizeof body, "{\"url\":\"%s\",\"health\":{\"disable_health_check\":true}}",
                    worker->url);
-    gv_talk_ask(node->port, "POST", "/workers", NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 202);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/workers", NULL, body), 202);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
     return node;
 }
@@ -133,11 +127,9 @@ static bool refuses_the_adapter(void *node)
 
 static void order_adapter(const struct gv_world_worker *worker, const char *path)
 {
-    struct gv_reply reply;
-    gv_talk_ask(worker->port, "POST", path, NULL, "{\"lora_name\":\"late-1\",\"lora_path\":\"/a\"}",
-                &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(worker->port, "POST", path, NULL,
+                                   "{\"lora_name\":\"late-1\",\"lora_path\":\"/a\"}"),
+                    200);
 }
 
 /* The engine gets its orders past the routers, whose next health checks are an hour away. The

@@ -24,16 +24,11 @@ static struct gv_world_node *start(int workers, const char *const *flags)
     return gv_world_add_node(&world, flags);
 }
 
-static int status_of(uint16_t port, const char *path)
-{
-    return gv_talk_status(port, "GET", path, NULL, NULL);
-}
-
 static void without_workers_a_node_is_alive_but_not_ready(void)
 {
     struct gv_world_node *node = start(0, NULL);
-    CU_ASSERT_EQUAL(status_of(node->port, "/liveness"), 200);
-    CU_ASSERT_EQUAL(status_of(node->port, "/readiness"), 503);
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/liveness"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/readiness"), 503);
     gv_world_end(&world);
 }
 
@@ -43,7 +38,7 @@ static void a_node_is_ready_when_it_has_probed_all_its_workers(void)
 {
     struct gv_world_node *node = start(4, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-    CU_ASSERT_EQUAL(gv_world_number(node, "/readiness", "", "healthy_workers"), 4);
+    CU_ASSERT_EQUAL(gv_world_healthy(node), 4);
     gv_world_end(&world);
 }
 
@@ -52,25 +47,8 @@ static void with_workers_a_node_becomes_ready_and_prints_its_ports(void)
     struct gv_world_node *node = start(1, NULL);
     CU_ASSERT_TRUE(node->port != 0 && node->mesh_port != 0 && node->metrics_port != 0);
     CU_ASSERT_TRUE(gv_world_await_ready(&world));
-    CU_ASSERT_EQUAL(status_of(node->metrics_port, "/metrics"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get(node->metrics_port, "/metrics"), 200);
     gv_world_end(&world);
-}
-
-static bool is_refusing(void *owner)
-{
-    const struct gv_world_node *node = owner;
-    int fd = gv_talk_connect(node->port);
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    return fd < 0;
-}
-
-/* 503 during the drain, or a closed port if this test is delayed until after it. */
-static bool is_unready(void *owner)
-{
-    const struct gv_world_node *node = owner;
-    return status_of(node->port, "/readiness") == 503 || is_refusing(owner);
 }
 
 /* Send a request and wait until the engine has it. Returns the connection. */
@@ -102,8 +80,9 @@ static void after_sigterm_requests_in_flight_end_and_new_ones_are_refused(void)
     gv_world_fault(&world.workers[0], "{\"kind\":\"slow\",\"ms\":3000}");
     int fd = ask(node);
     gv_process_signal(&node->process, SIGTERM);
-    CU_ASSERT_TRUE(gv_test_await(is_unready, node, 0));
-    CU_ASSERT_TRUE(gv_test_await(is_refusing, node, 0));
+    /* 503 during the drain, or a closed port if this test is delayed until after it. */
+    GV_AWAIT(gv_talk_get(node->port, "/readiness") == 503 || !gv_talk_accepts(node->port));
+    GV_AWAIT(!gv_talk_accepts(node->port));
     struct gv_reply reply;
     gv_talk_read(fd, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
@@ -132,12 +111,9 @@ static void an_inherited_socket_is_served_by_all_loops(void)
         "--prometheus-port", "0",  "--threads", "2",         "--node-name", "passed", NULL};
     struct gv_process process;
     CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "passed", argv));
-    struct gv_reply reply;
-    gv_talk_read(early, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(early), 200);
     for (int i = 0; i < 10; i++) {
-        CU_ASSERT_EQUAL(status_of(port, "/health"), 200);
+        CU_ASSERT_EQUAL(gv_talk_get(port, "/health"), 200);
     }
     (void)close(early);
     (void)close(fd);
@@ -217,7 +193,7 @@ static void of_two_nodes_with_one_name_the_newer_stops(void)
     struct gv_world_node *newer = gv_world_add_node(&world, flags);
     CU_ASSERT_EQUAL(gv_process_wait(&newer->process), 1);
     CU_ASSERT_TRUE(gv_process_has_said(&newer->process, "mesh.conflict"));
-    CU_ASSERT_EQUAL(status_of(older->port, "/readiness"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get(older->port, "/readiness"), 200);
     gv_world_end(&world);
 }
 
@@ -232,7 +208,7 @@ static void of_two_nodes_with_one_name_and_key_the_older_stops(void)
     struct gv_world_node *newer = gv_world_add_node(&world, flags);
     CU_ASSERT_EQUAL(gv_process_wait(&older->process), 1);
     CU_ASSERT_TRUE(gv_process_has_said(&older->process, "mesh.conflict"));
-    CU_ASSERT_EQUAL(status_of(newer->port, "/liveness"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get(newer->port, "/liveness"), 200);
     gv_world_end(&world);
 }
 

@@ -173,7 +173,7 @@ static int ask_first(const char *path)
 {
     memset(&world, 0, sizeof world);
     gv_world_add_worker(&world, "regular");
-    int status = gv_talk_status(gv_world_add_node(&world, NULL)->port, "GET", path, NULL, NULL);
+    int status = gv_talk_get(gv_world_add_node(&world, NULL)->port, path);
     gv_world_end(&world);
     return status;
 }
@@ -187,7 +187,6 @@ static void questions_about_models_wait_for_the_first_health_checks(void)
 
 static void an_engine_that_starts_after_the_node_serves_its_first_request(void)
 {
-    struct gv_reply reply;
     memset(&world, 0, sizeof world);
     struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     gv_process_kill(&worker->process);
@@ -195,22 +194,9 @@ static void an_engine_that_starts_after_the_node_serves_its_first_request(void)
     int fd = gv_world_send_chat(node, "hello", false);
     CU_ASSERT_TRUE(gv_process_await(&node->process, "state=not_ready", NULL, 0));
     gv_world_restart_worker(&world, worker);
-    gv_talk_read(fd, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     (void)close(fd);
     gv_world_end(&world);
-}
-
-struct wanted {
-    struct gv_world_node *node;
-    const char *path;
-};
-
-static bool is_healthy(void *owner)
-{
-    const struct wanted *wanted = owner;
-    return gv_talk_says(wanted->node->port, wanted->path, "\"is_healthy\":true");
 }
 
 /* The other node has heard of the worker, but its own health checks are still under way. */
@@ -233,8 +219,7 @@ static void a_worker_that_one_node_calls_healthy_gets_requests_of_all(void)
         CU_ASSERT_TRUE(gv_reply_text(&reply, "worker_id", id, sizeof id));
         gv_reply_deinit(&reply);
         (void)snprintf(path, sizeof path, "/workers/%s", id);
-        struct wanted wanted = {.node = node, .path = path};
-        CU_ASSERT_TRUE_FATAL(gv_test_await(is_healthy, &wanted, 0));
+        GV_AWAIT_FATAL(gv_talk_says(node->port, path, "\"is_healthy\":true"));
         CU_ASSERT_EQUAL(gv_world_chat(other, "hello", NULL, 0), 200);
         CU_ASSERT_EQUAL(gv_world_chat(node, "hello", NULL, 0), 200);
         gv_world_end(&world);

@@ -200,7 +200,6 @@ static void a_routing_key_has_the_same_worker_on_all_nodes(void)
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     char home[128];
-    char worker[128];
     CU_ASSERT_EQUAL(chat(one, key, home, sizeof home), 200);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
     struct gv_world_worker *busy = gv_world_worker_at(&world, home);
@@ -215,8 +214,7 @@ static void a_routing_key_has_the_same_worker_on_all_nodes(void)
     gv_talk_ask(other->port, "POST", "/v1/chat/completions", key, body, &reply);
     free(body);
     CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT_TRUE(gv_reply_header(&reply, "x-grapevine-worker", worker, sizeof worker));
-    CU_ASSERT_STRING_EQUAL(worker, home);
+    GV_ASSERT_HEADER(&reply, "x-grapevine-worker", home);
     CU_ASSERT_TRUE(
         gv_reply_header(&reply, "x-grapevine-predicted-tokens", predicted, sizeof predicted));
     CU_ASSERT_TRUE(atoi(predicted) > 0);

@@ -106,9 +106,8 @@ static void a_request_without_a_model_uses_the_only_model(void)
     start(&world);
     gv_world_prompt(prompt, sizeof prompt, 5);
     snprintf(body, sizeof body, "{\"messages\":[{\"role\":\"user\",\"content\":\"%s\"}]}", prompt);
-    gv_talk_ask(world.nodes[0].port, "POST", "/v1/chat/completions", NULL, body, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(world.nodes[0].port, "POST", "/v1/chat/completions", NULL, body),
+                    200);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
     CU_ASSERT_TRUE(entries_of(&world.nodes[1], "prefill::mock-model") > 5);
     CU_ASSERT_TRUE(entries_of(&world.nodes[2], "decode::mock-model") > 5);

@@ -51,11 +51,6 @@ static long used_ticks(pid_t pid)
     return user + system;
 }
 
-static bool has_passed(void *owner)
-{
-    return gv_test_now_ms() >= *(uint64_t *)owner;
-}
-
 /* Connections that cannot be accepted wait in the kernel, and the node does not spin. */
 static void without_descriptors_a_node_waits_without_using_cpu(void)
 {
@@ -76,25 +71,17 @@ static void without_descriptors_a_node_waits_without_using_cpu(void)
     CU_ASSERT_TRUE(gv_process_await(&node->process, "listener.pause", NULL, 0));
     long ticks = used_ticks(pid);
     uint64_t until_ms = gv_test_now_ms() + 1500;
-    CU_ASSERT_TRUE(gv_test_await(has_passed, &until_ms, 0));
+    GV_AWAIT(gv_test_now_ms() >= until_ms);
     CU_ASSERT_TRUE(used_ticks(pid) - ticks < 100); /* a spinning thread would use 150 */
     CU_ASSERT_EQUAL_FATAL(prlimit(pid, RLIMIT_NOFILE, &before, NULL), 0);
     for (int i = 0; i < CLIENTS; i++) { /* all are served, though late */
-        struct gv_reply reply;
-        gv_talk_read(fds[i], &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_read_status(fds[i]), 200);
         close(fds[i]);
     }
     gv_world_end(&world);
 }
 
 /* ---- standard files ---- */
-
-static bool is_alive(void *owner)
-{
-    return gv_talk_status(*(uint16_t *)owner, "GET", "/liveness", NULL, NULL) == 200;
-}
 
 /* Everything received until the end of the connection must be one answer. */
 static void has_only_the_answer(uint16_t port)
@@ -127,7 +114,7 @@ static void serves_with_files(const char *files)
     const char *const argv[] = {"/bin/bash", "-c", command, NULL};
     struct gv_process process;
     CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "bare", argv));
-    CU_ASSERT_TRUE_FATAL(gv_test_await(is_alive, &port, 0));
+    GV_AWAIT_FATAL(gv_talk_get(port, "/liveness") == 200);
     for (int i = 0; i < 20; i++) {
         has_only_the_answer(port);
     }
@@ -168,7 +155,6 @@ static void a_node_continues_after_sigstop_and_sigcont(void)
 {
     static const char *const slow[] = {"--speed",         "1", "--decode-ms", "100",
                                        "--output-tokens", "4", NULL};
-    struct gv_reply reply;
     char got[8192];
     memset(&world, 0, sizeof world);
     world.worker_flags = slow;
@@ -185,9 +171,7 @@ static void a_node_continues_after_sigstop_and_sigcont(void)
         gv_world_await_stat(&world.workers[0], "finished", 1)); /* the engine was not stopped */
     gv_process_signal(&node->process, SIGCONT);
     CU_ASSERT_TRUE(gv_talk_read_until(stream, "[DONE]", got, sizeof got));
-    gv_talk_read(waiting, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_read_status(waiting), 200);
     close(stream);
     close(waiting);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));

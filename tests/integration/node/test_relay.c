@@ -60,13 +60,9 @@ static void without_a_ready_worker_metadata_is_unavailable(void)
     memset(&world, 0, sizeof world);
     struct gv_world_node *node = gv_world_add_node(&world, NULL);
     struct gv_reply reply;
-    gv_talk_ask(node->port, "GET", "/get_model_info", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 503);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/get_model_info"), 503);
     gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "{\"workers\":[],"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 200, "{\"workers\":[],");
     gv_talk_ask(node->port, "POST", "/flush_cache", NULL, "", &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "workers_flushed"), 0);
@@ -87,9 +83,7 @@ static void loads_are_reported_per_worker_and_minus_one_if_unknown(void)
     gv_reply_deinit(&reply);
     gv_process_kill(&world.workers[1].process);
     gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"load\":-1"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 200, "\"load\":-1");
     gv_world_end(&world);
 }
 
@@ -169,11 +163,7 @@ static bool reply_too_many_tokens(struct gv_fake *fake, int fd)
                                 "{\"num_used_tokens\":9223372036854775807},"
                                 "{\"num_used_tokens\":7}]}";
     bool asked = gv_fake_was_sent(fake, "GET /v1/loads ");
-    char answer[512];
-    snprintf(answer, sizeof answer,
-             "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %zu\r\n\r\n%s",
-             asked ? sizeof loads - 1 : (size_t)2, asked ? loads : "{}");
-    gv_fake_say(fd, answer);
+    gv_fake_answer_json(fd, asked ? loads : "{}");
     return true;
 }
 
@@ -187,9 +177,7 @@ static void impossible_token_counts_are_ignored(void)
     struct gv_world_node *node = gv_world_add_node(&world, flags);
     struct gv_reply reply;
     gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "\"load\":7"));
-    gv_reply_deinit(&reply);
+    GV_CONSUME_REPLY(&reply, 200, "\"load\":7");
     gv_world_end(&world);
     gv_fake_stop(&fake);
 }
@@ -201,14 +189,8 @@ static bool reply_but_flush(struct gv_fake *fake, int fd)
     if (gv_fake_was_sent(fake, "POST /flush_cache ")) {
         return read(fd, &byte, 1) > 0;
     }
-    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n"
-                    "\r\n{}");
+    gv_fake_answer_json(fd, "{}");
     return true;
-}
-
-static bool is_flushing(void *owner)
-{
-    return gv_fake_was_sent(owner, "POST /flush_cache ");
 }
 
 static void a_node_stops_while_a_worker_has_not_answered(void)
@@ -231,7 +213,7 @@ static void a_node_stops_while_a_worker_has_not_answered(void)
         "POST /flush_cache HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n";
     CU_ASSERT(gv_talk_send_text(data, flush));
     CU_ASSERT(gv_talk_send_text(admin, flush));
-    CU_ASSERT(gv_test_await(is_flushing, &fake, 0));
+    GV_AWAIT(gv_fake_was_sent(&fake, "POST /flush_cache "));
     int gone = gv_talk_connect(node->metrics_port);
     CU_ASSERT(gv_talk_send_text(gone, flush));
     close(gone); /* a client that has disconnected gets no answer */
@@ -245,22 +227,14 @@ static void a_node_stops_while_a_worker_has_not_answered(void)
 
 /* ---- the port for probes ---- */
 
-static int status_of(uint16_t port, const char *path)
-{
-    return gv_talk_status(port, "GET", path, NULL, NULL);
-}
-
 /* Open a connection, send a request, and keep the connection. Retries while the node has not yet
  * noticed that an earlier client has gone. */
 static int hold(uint16_t port)
 {
     for (;;) {
-        struct gv_reply reply;
         int fd = gv_talk_connect(port);
         gv_talk_send_text(fd, "GET /health HTTP/1.1\r\nHost: x\r\n\r\n");
-        gv_talk_read(fd, &reply);
-        int status = reply.status;
-        gv_reply_deinit(&reply);
+        int status = gv_talk_read_status(fd);
         if (status == 200) {
             return fd;
         }
@@ -290,12 +264,12 @@ static void the_probe_port_answers_only_probes_even_at_the_connection_limit(void
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     int first = hold(node->port);
     int second = hold(node->port);
-    CU_ASSERT_EQUAL(status_of(node->port, "/health"), 503); /* no connection is free there */
-    CU_ASSERT_EQUAL(status_of(number, "/health"), 200);
-    CU_ASSERT_EQUAL(status_of(number, "/liveness"), 200);
-    CU_ASSERT_EQUAL(status_of(number, "/readiness"), 200);
-    CU_ASSERT_EQUAL(status_of(number, "/metrics"), 404);
-    CU_ASSERT_EQUAL(status_of(number, "/workers"), 404);
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/health"), 503); /* no connection is free there */
+    CU_ASSERT_EQUAL(gv_talk_get(number, "/health"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get(number, "/liveness"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get(number, "/readiness"), 200);
+    CU_ASSERT_EQUAL(gv_talk_get(number, "/metrics"), 404);
+    CU_ASSERT_EQUAL(gv_talk_get(number, "/workers"), 404);
     close(first);
     close(second);
     gv_world_end(&world);

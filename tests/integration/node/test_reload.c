@@ -153,15 +153,6 @@ static int reload_with(struct gv_world_node *node, const char *lines)
     return run(node->port, ARGS("reload"));
 }
 
-static int read_status(int fd)
-{
-    struct gv_reply reply;
-    gv_talk_read(fd, &reply);
-    int status = reply.status;
-    gv_reply_deinit(&reply);
-    return status;
-}
-
 static int hold_request(struct gv_world_node *node, long load)
 {
     long before = gv_world_stat(&engines.workers[0], "requests");
@@ -184,7 +175,7 @@ static void concurrency_limit_comes_shrinks_and_goes_under_running_requests(void
     CU_ASSERT_EQUAL(reload_with(node, "max_concurrent_requests: 1"), 0);
     fds[3] = gv_world_send_chat(node, "hello", false);
     CU_ASSERT_EQUAL(reload_with(node, ""), 0);
-    CU_ASSERT_EQUAL(read_status(fds[3]), 200);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fds[3]), 200);
     CU_ASSERT_TRUE(gv_world_await_load(node, engines.workers[0].url, 3)); /* none was cut */
     for (int i = 0; i < 4; i++) {
         close(fds[i]);
@@ -201,7 +192,7 @@ static int send_padded(int fd, int padding)
                    "%d\r\n\r\n{\"prompt\":\"%*s\"}",
                    padding + 13, padding, "x");
     CU_ASSERT_TRUE(gv_talk_send_text(fd, text));
-    return read_status(fd);
+    return gv_talk_read_status(fd);
 }
 
 static void payload_limit_changes_and_open_connections_stay(void)

@@ -25,24 +25,10 @@ static int ask(struct gv_world_node *node, const char *method, const char *name,
     return status;
 }
 
-/* For gv_test_await(): text that a node must return. */
-struct wanted {
-    struct gv_world_node *node;
-    const char *words;
-};
-
-static bool reports(void *owner)
+static bool reports(struct gv_world_node *node, const char *words)
 {
-    const struct wanted *wanted = owner;
     char text[8000];
-    return ask(wanted->node, "GET", "", NULL, text, sizeof text) == 200 &&
-           strstr(text, wanted->words) != NULL;
-}
-
-static bool await(struct gv_world_node *node, const char *words)
-{
-    struct wanted wanted = {.node = node, .words = words};
-    return gv_test_await(reports, &wanted, 0);
+    return ask(node, "GET", "", NULL, text, sizeof text) == 200 && strstr(text, words) != NULL;
 }
 
 static void explain(struct gv_world_node *node, const char *prompt, char *text, size_t size)
@@ -55,25 +41,12 @@ static void explain(struct gv_world_node *node, const char *prompt, char *text, 
     free(body);
 }
 
-struct decided {
-    struct gv_world_node *node;
-    const char *prompt;
-    const char *rule;
-};
-
-static bool decides(void *owner)
-{
-    const struct decided *wanted = owner;
-    char text[8000];
-    explain(wanted->node, wanted->prompt, text, sizeof text);
-    return strstr(text, wanted->rule) != NULL;
-}
-
 /* A node lists what it was told to write at once, and applies it some milliseconds later. */
-static bool await_rule(struct gv_world_node *node, const char *prompt, const char *rule)
+static bool decides(struct gv_world_node *node, const char *prompt, const char *rule)
 {
-    struct decided wanted = {.node = node, .prompt = prompt, .rule = rule};
-    return gv_test_await(decides, &wanted, 0);
+    char text[8000];
+    explain(node, prompt, text, sizeof text);
+    return strstr(text, rule) != NULL;
 }
 
 /* With the policy whose decisions show the effect of the threshold. */
@@ -107,14 +80,14 @@ static void a_setting_changes_decisions_on_all_nodes_until_it_is_unset(void)
     CU_ASSERT_EQUAL(
         ask(&world.nodes[0], "PUT", "cache-threshold", "{\"value\":1}", text, sizeof text), 200);
     for (int i = 0; i < 3; i++) {
-        CU_ASSERT_TRUE(await(&world.nodes[i], HELD));
-        CU_ASSERT_TRUE(await_rule(&world.nodes[i], prompt, "\"rule\":\"miss\""));
+        GV_AWAIT(reports(&world.nodes[i], HELD));
+        GV_AWAIT(decides(&world.nodes[i], prompt, "\"rule\":\"miss\""));
     }
     CU_ASSERT_EQUAL(ask(&world.nodes[2], "DELETE", "cache-threshold", NULL, text, sizeof text),
                     200);
     for (int i = 0; i < 3; i++) {
-        CU_ASSERT_TRUE(await(&world.nodes[i], "\"name\":\"cache-threshold\",\"value\":\"0.3\""));
-        CU_ASSERT_TRUE(await_rule(&world.nodes[i], prompt, "\"rule\":\"prefix\""));
+        GV_AWAIT(reports(&world.nodes[i], "\"name\":\"cache-threshold\",\"value\":\"0.3\""));
+        GV_AWAIT(decides(&world.nodes[i], prompt, "\"rule\":\"prefix\""));
     }
     CU_ASSERT_EQUAL(ask(&world.nodes[2], "DELETE", "cache-threshold", NULL, NULL, 0), 400);
     gv_world_end(&world);
@@ -128,12 +101,12 @@ static void a_setting_survives_its_writer_and_reaches_new_nodes(void)
                     200);
     CU_ASSERT_EQUAL(ask(&world.nodes[0], "PUT", "log-level", "{\"value\":\"debug\"}", NULL, 0),
                     200);
-    CU_ASSERT_TRUE_FATAL(await(&world.nodes[1], HELD));
-    CU_ASSERT_TRUE_FATAL(await(&world.nodes[1], "\"value\":\"debug\""));
+    GV_AWAIT_FATAL(reports(&world.nodes[1], HELD));
+    GV_AWAIT_FATAL(reports(&world.nodes[1], "\"value\":\"debug\""));
     gv_process_kill(&world.nodes[0].process);
     struct gv_world_node *late = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE(await(late, HELD));
-    CU_ASSERT_TRUE(await(late, "\"value\":\"debug\""));
+    GV_AWAIT(reports(late, HELD));
+    GV_AWAIT(reports(late, "\"value\":\"debug\""));
     gv_world_end(&world);
 }
 

@@ -66,10 +66,7 @@ static const char *const quick[] = {"--speed", "0", "--model", "m,n", "--count",
 
 static void order(const struct engines *engines, const char *fault)
 {
-    struct gv_reply reply;
-    gv_talk_ask(engines->ports[0], "POST", "/_mock/fault", NULL, fault, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(engines->ports[0], "POST", "/_mock/fault", NULL, fault), 200);
 }
 
 static long stat_of(uint16_t port, const char *name)
@@ -98,9 +95,8 @@ static void a_repeated_prompt_is_cached_until_a_flush(void)
     const long expected[] = {0, 32, 0};
     for (int i = 0; i < 3; i++) {
         if (i == 2) {
-            gv_talk_ask(engines.ports[0], "POST", "/flush_cache", NULL, NULL, &reply);
-            CU_ASSERT_EQUAL(reply.status, 200);
-            gv_reply_deinit(&reply);
+            CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", "/flush_cache", NULL, NULL),
+                            200);
         }
         gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, chat, &reply);
         CU_ASSERT_EQUAL(reply.status, 200);
@@ -167,40 +163,28 @@ static void every_endpoint_of_an_engine_answers(void)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         gv_talk_ask(engines.ports[0], rows[i].body == NULL ? "GET" : "POST", rows[i].path, NULL,
                     rows[i].body, &reply);
-        CU_ASSERT_EQUAL(reply.status, 200);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, rows[i].holds));
-        gv_reply_deinit(&reply);
+        GV_CONSUME_REPLY(&reply, 200, rows[i].holds);
     }
-    gv_talk_ask(engines.ports[0], "GET", "/nowhere", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 404);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, "{", &reply);
-    CU_ASSERT_EQUAL(reply.status, 400);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_get(engines.ports[0], "/nowhere"), 404);
+    CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", CHAT, NULL, "{"), 400);
     stop(&engines);
 }
 
 static void a_fault_applies_to_its_count_of_requests(void)
 {
     struct engines engines;
-    struct gv_reply reply;
     start(&engines, quick);
     order(&engines, "{\"kind\":\"error\",\"count\":2,\"status\":429}");
     const int expected[] = {429, 429, 200};
     for (int i = 0; i < 3; i++) {
-        gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, chat, &reply);
-        CU_ASSERT_EQUAL(reply.status, expected[i]);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", CHAT, NULL, chat), expected[i]);
     }
     order(&engines, "{\"kind\":\"health_down\"}");
-    gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, chat, &reply); /* not a health check */
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", CHAT, NULL, chat),
+                    200); /* not a health check */
     const int healths[] = {503, 200};
     for (int i = 0; i < 2; i++) {
-        gv_talk_ask(engines.ports[0], "GET", "/health", NULL, NULL, &reply);
-        CU_ASSERT_EQUAL(reply.status, healths[i]);
-        gv_reply_deinit(&reply);
+        CU_ASSERT_EQUAL(gv_talk_get(engines.ports[0], "/health"), healths[i]);
     }
     stop(&engines);
 }
@@ -211,9 +195,7 @@ static void faults_break_the_answer_at_their_byte(void)
     struct gv_reply reply;
     start(&engines, quick);
     order(&engines, "{\"kind\":\"close_before_head\"}");
-    gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, stream, &reply);
-    CU_ASSERT_EQUAL(reply.status, 0);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", CHAT, NULL, stream), 0);
     order(&engines, "{\"kind\":\"close_mid_stream\",\"after_bytes\":30}");
     gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, stream, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
@@ -267,20 +249,15 @@ static void a_disconnect_is_counted_at_once(void)
 static void a_refusing_engine_is_controlled_through_another_port(void)
 {
     struct engines engines;
-    struct gv_reply reply;
     char path[64];
     start(&engines, quick);
     snprintf(path, sizeof path, "/_mock/fault?port=%u", (unsigned)engines.ports[1]);
-    gv_talk_ask(engines.ports[0], "POST", path, NULL, "{\"kind\":\"refuse\",\"ms\":0}", &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(engines.ports[1], "GET", "/health", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 0);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(engines.ports[0], "POST", path, NULL, "{\"kind\":\"refuse\",\"ms\":0}"),
+        200);
+    CU_ASSERT_EQUAL(gv_talk_get(engines.ports[1], "/health"), 0);
     snprintf(path, sizeof path, "/_mock/reset?port=%u", (unsigned)engines.ports[1]);
-    gv_talk_ask(engines.ports[0], "POST", path, NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", path, NULL, NULL), 200);
     int fd = -1;
     for (uint64_t end_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;
          fd < 0 && gv_test_now_ms() < end_ms; gv_test_pause()) {
@@ -299,9 +276,7 @@ static void a_restart_empties_the_cache_and_changes_the_start_time(void)
     gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, chat, &reply);
     gv_reply_deinit(&reply);
     CU_ASSERT(stat_of(engines.ports[0], "cache_tokens_held") > 0);
-    gv_talk_ask(engines.ports[0], "POST", "/_mock/restart", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", "/_mock/restart", NULL, NULL), 200);
     CU_ASSERT_EQUAL(stat_of(engines.ports[0], "cache_tokens_held"), 0);
     CU_ASSERT_EQUAL(stat_of(engines.ports[0], "generation"), 1);
     stop(&engines);
@@ -311,17 +286,12 @@ static void the_api_key_is_needed_except_for_health_and_control(void)
 {
     static const char *const flags[] = {"--speed", "0", "--worker-api-key", "secret", NULL};
     struct engines engines;
-    struct gv_reply reply;
     start(&engines, flags);
-    gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, chat, &reply);
-    CU_ASSERT_EQUAL(reply.status, 401);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(engines.ports[0], "POST", CHAT, "Authorization: Bearer secret\r\n", chat, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
-    gv_talk_ask(engines.ports[0], "GET", "/health", NULL, NULL, &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", CHAT, NULL, chat), 401);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(engines.ports[0], "POST", CHAT, "Authorization: Bearer secret\r\n", chat),
+        200);
+    CU_ASSERT_EQUAL(gv_talk_get(engines.ports[0], "/health"), 200);
     stop(&engines);
 }
 
@@ -331,14 +301,8 @@ static void the_api_key_is_needed_except_for_health_and_control(void)
 static int open_stream(const struct engines *engines, const char *prompt)
 {
     char body[200];
-    char head[400];
     snprintf(body, sizeof body, "{\"prompt\":\"%s\",\"stream\":true,\"max_tokens\":4000}", prompt);
-    snprintf(head, sizeof head,
-             "POST /v1/completions HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s",
-             strlen(body), body);
-    int fd = gv_talk_connect(engines->ports[0]);
-    CU_ASSERT(gv_talk_send_text(fd, head));
-    return fd;
+    return gv_talk_post(engines->ports[0], "/v1/completions", body);
 }
 
 struct wanted {
@@ -501,12 +465,10 @@ static void a_leg_without_its_partner_fails_and_names_the_room(void)
              (unsigned)engines[0].bootstrap);
     for (int i = 0; i < 2; i++) {
         gv_talk_ask(engines[i].ports[0], "POST", "/generate", NULL, body, &reply);
-        CU_ASSERT_EQUAL(reply.status, 500);
-        CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, "room 4711"));
-        gv_reply_deinit(&reply);
-        gv_talk_ask(engines[i].ports[0], "POST", "/generate", NULL, "{\"text\":\"a\"}", &reply);
-        CU_ASSERT_EQUAL(reply.status, 400);
-        gv_reply_deinit(&reply);
+        GV_CONSUME_REPLY(&reply, 500, "room 4711");
+        CU_ASSERT_EQUAL(
+            gv_talk_status(engines[i].ports[0], "POST", "/generate", NULL, "{\"text\":\"a\"}"),
+            400);
     }
     stop(&engines[0]);
     stop(&engines[1]);
@@ -516,11 +478,10 @@ static void a_leg_without_its_partner_fails_and_names_the_room(void)
 static void a_prompt_may_hold_a_nul(void)
 {
     struct engines engines;
-    struct gv_reply reply;
     start(&engines, (const char *const[]){"--speed", "0", NULL});
-    gv_talk_ask(engines.ports[0], "POST", "/generate", NULL, "{\"text\":\"a\\u0000b\"}", &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(
+        gv_talk_status(engines.ports[0], "POST", "/generate", NULL, "{\"text\":\"a\\u0000b\"}"),
+        200);
     CU_ASSERT(gv_process_end(&engines.process));
 }
 

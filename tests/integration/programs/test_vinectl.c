@@ -348,7 +348,7 @@ static bool reply_fake_node(struct gv_fake *fake, int fd)
         }
         snprintf(body + len, sizeof body - len, "]}");
     }
-    say_json(fd, body);
+    gv_fake_answer_json(fd, body);
     return false;
 }
 

@@ -90,18 +90,18 @@ static size_t longest_line(void)
 static bool reply_long_names(struct gv_fake *fake, int fd)
 {
     (void)fake;
-    say_json(fd,
-             "{\"node\":" LONG_NODE ",\"ready\":true,\"http_url\":" LONG_URL
-             ",\"nodes\":[{\"name\":" LONG_NODE
-             ",\"status\":\"alive\",\"self\":true,\"http_url\":" LONG_URL "}],"
-             "\"workers\":[{\"url\":" LONG_URL ",\"model_id\":" LONG_MODEL
-             ",\"status\":\"not_ready\",\"reason\":\"its port is closed\"}],"
-             "\"groups\":[{\"model\":" LONG_MODEL ",\"workers\":[{\"url\":" LONG_URL "}]}],"
-             "\"trees\":[{\"key\":" LONG_MODEL ",\"workers\":[{\"worker\":" LONG_URL "}]}],"
-             "\"legs\":[{\"key\":" LONG_MODEL ",\"worker\":" LONG_URL
-             ",\"candidates\":[{\"worker\":" LONG_URL "}]}],"
-             "\"settings\":[{\"name\":\"balance-abs-threshold\",\"value\":" LONG_MODEL "}],"
-             "\"keys\":[\"0123456789abcdef\"],\"digest\":\"0123456789abcdef0123456789abcdef\"}");
+    gv_fake_answer_json(
+        fd, "{\"node\":" LONG_NODE ",\"ready\":true,\"http_url\":" LONG_URL
+            ",\"nodes\":[{\"name\":" LONG_NODE
+            ",\"status\":\"alive\",\"self\":true,\"http_url\":" LONG_URL "}],"
+            "\"workers\":[{\"url\":" LONG_URL ",\"model_id\":" LONG_MODEL
+            ",\"status\":\"not_ready\",\"reason\":\"its port is closed\"}],"
+            "\"groups\":[{\"model\":" LONG_MODEL ",\"workers\":[{\"url\":" LONG_URL "}]}],"
+            "\"trees\":[{\"key\":" LONG_MODEL ",\"workers\":[{\"worker\":" LONG_URL "}]}],"
+            "\"legs\":[{\"key\":" LONG_MODEL ",\"worker\":" LONG_URL
+            ",\"candidates\":[{\"worker\":" LONG_URL "}]}],"
+            "\"settings\":[{\"name\":\"balance-abs-threshold\",\"value\":" LONG_MODEL "}],"
+            "\"keys\":[\"0123456789abcdef\"],\"digest\":\"0123456789abcdef0123456789abcdef\"}");
     return false;
 }
 

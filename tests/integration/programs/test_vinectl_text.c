@@ -32,14 +32,10 @@ static bool reply_hostile_names(struct gv_fake *fake, int fd)
         "\"digest\":" HOSTILE ",\"applied\":true}";
     static const char error[] = "{\"error\":{\"message\":" HOSTILE "}}";
     if (gv_fake_was_sent(fake, "PUT /")) {
-        char head[64];
-        snprintf(head, sizeof head, "HTTP/1.1 500 Oops\r\nContent-Length: %zu\r\n\r\n",
-                 strlen(error));
-        gv_fake_say(fd, head);
-        gv_fake_say(fd, error);
+        gv_fake_answer(fd, 500, error);
         return false;
     }
-    say_json(fd, body);
+    gv_fake_answer_json(fd, body);
     return false;
 }
 
@@ -78,9 +74,10 @@ static void names_are_printed_with_escapes_by_every_command(void)
 static bool reply_dead_member(struct gv_fake *fake, int fd)
 {
     (void)fake;
-    say_json(fd, "{\"node\":\"a\",\"worker\":\"w\",\"nodes\":[{\"name\":\"a\",\"status\":\"alive\","
-                 "\"self\":true},"
-                 "{\"name\":\"b\",\"status\":\"dead\",\"ready\":true}]}");
+    gv_fake_answer_json(
+        fd, "{\"node\":\"a\",\"worker\":\"w\",\"nodes\":[{\"name\":\"a\",\"status\":\"alive\","
+            "\"self\":true},"
+            "{\"name\":\"b\",\"status\":\"dead\",\"ready\":true}]}");
     return false;
 }
 

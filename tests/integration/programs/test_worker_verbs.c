@@ -111,11 +111,10 @@ static void drained_worker_gets_no_request_from_any_node_until_it_is_undrained(v
     CU_ASSERT_EQUAL(verb(b, "undrain", url), 0);
     CU_ASSERT_TRUE(lists(a, "next-model"));
     CU_ASSERT_EQUAL(gv_world_chat(a, "hello", NULL, 0), 503); /* for the model that has gone */
-    struct gv_reply reply;
-    gv_talk_ask(a->port, "POST", "/v1/completions", "Content-Type: application/json\r\n",
-                "{\"model\":\"next-model\",\"prompt\":\"hello\"}", &reply);
-    CU_ASSERT_EQUAL(reply.status, 200);
-    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(a->port, "POST", "/v1/completions",
+                                   "Content-Type: application/json\r\n",
+                                   "{\"model\":\"next-model\",\"prompt\":\"hello\"}"),
+                    200);
     gv_world_end(&world);
 }
 

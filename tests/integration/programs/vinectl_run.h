@@ -60,15 +60,4 @@ static inline bool printed(const char *words)
     return found;
 }
 
-/* Answer a request to a fake node. */
-static inline void say_json(int fd, const char *body)
-{
-    char head[128];
-    snprintf(head, sizeof head,
-             "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %zu\r\n\r\n",
-             strlen(body));
-    gv_fake_say(fd, head);
-    gv_fake_say(fd, body);
-}
-
 #endif
