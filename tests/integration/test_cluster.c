@@ -12,15 +12,8 @@
 
 static void start(struct gv_world *world, int workers)
 {
-    memset(world, 0, sizeof *world);
-    for (int i = 0; i < workers; i++) {
-        gv_world_add_worker(world, "regular");
-    }
-    for (int i = 0; i < 3; i++) {
-        gv_world_add_node(world, NULL);
-    }
-    CU_ASSERT_TRUE_FATAL(gv_world_await_members(world, 3));
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
+    gv_world_init(world, workers, NULL);
+    gv_world_add_cluster(world, 3, NULL);
 }
 
 static void chat_some(struct gv_world *world, int count)
@@ -190,8 +183,7 @@ static void sigterm_drains_announces_the_leave_and_exits_with_0(void)
 {
     struct gv_world world;
     start(&world, 1);
-    gv_process_signal(&world.nodes[1].process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&world.nodes[1].process), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&world.nodes[1].process), 0);
     CU_ASSERT_TRUE(gv_world_await_members(&world, 2));
     struct gv_reply reply;
     gv_talk_ask(world.nodes[0].port, "GET", "/grapevine/v1/nodes", NULL, NULL, &reply);

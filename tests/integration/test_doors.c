@@ -33,9 +33,7 @@ static struct gv_world_node *start(const char *const *flags)
     memset(&world, 0, sizeof world);
     world.node_flags = keys;
     gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-    return node;
+    return gv_world_add_ready_node(&world, flags);
 }
 
 /* ---- who reaches what ---- */

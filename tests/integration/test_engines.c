@@ -43,10 +43,8 @@ static void each_kind_of_engine_is_known_by_its_answers(void)
         {{"--kind", "llamacpp", NULL}, "\"runtime_type\":\"llamacpp\"", 524288},
     };
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
-        memset(&world, 0, sizeof world);
-        add_engine("regular", kinds[i].flags);
-        struct gv_world_node *node = gv_world_add_node(&world, NULL);
-        CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+        gv_world_init(&world, 1, kinds[i].flags);
+        struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
         CU_ASSERT_TRUE(gv_talk_says(node->port, workers_path, kinds[i].runtime));
         CU_ASSERT_EQUAL(gv_world_number(node, workers_path, "", "capacity_tokens"),
                         kinds[i].capacity);
@@ -181,8 +179,7 @@ static void client_disconnect_aborts_prefill_and_decode(void)
     memset(&world, 0, sizeof world);
     struct gv_world_worker *prefill = add_engine("prefill", patient);
     struct gv_world_worker *decode = add_engine("decode", patient);
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
     gv_world_fault(prefill, NEVER);
     gv_world_fault(decode, NEVER);
     int fd = gv_world_send_chat(node, "the client leaves", true);
@@ -200,8 +197,7 @@ static void client_disconnect_aborts_by_id_with_abort_requests_only(void)
     for (int i = 0; i < 2; i++) {
         memset(&world, 0, sizeof world);
         struct gv_world_worker *engine = gv_world_add_worker(&world, "regular");
-        struct gv_world_node *node = gv_world_add_node(&world, i == 0 ? asked : NULL);
-        CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+        struct gv_world_node *node = gv_world_add_ready_node(&world, i == 0 ? asked : NULL);
         CU_ASSERT_EQUAL(chat(node, 1, NULL), 200); /* complete: nothing to abort */
         gv_world_fault(engine, NEVER);
         int fd = gv_world_send_chat(node, "the client leaves", true);
@@ -224,8 +220,7 @@ static void all_nodes_agree_on_capacity_from_reported_tokens(void)
 {
     static const char *const small[] = {"--capacity-tokens", "40000", "--bytes-per-token", "2",
                                         NULL};
-    memset(&world, 0, sizeof world);
-    add_engine("regular", small);
+    gv_world_init(&world, 1, small);
     struct gv_world_node *one = gv_world_add_node(&world, NULL);
     struct gv_world_node *two = gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
@@ -246,10 +241,8 @@ static void models_are_described_as_by_their_engine(void)
 {
     static const char *const flags[] = {"--kind", "vllm", "--model", "org/m", NULL};
     static const char *const paths[] = {"/v1/models", "/v1/models/org/m", "/v1/models/org%2Fm"};
-    memset(&world, 0, sizeof world);
-    add_engine("regular", flags);
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    gv_world_init(&world, 1, flags);
+    struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++) {
         CU_ASSERT_TRUE(gv_talk_says(node->port, paths[i], "\"id\":\"org/m\""));
         CU_ASSERT_TRUE(gv_talk_says(node->port, paths[i], "\"root\":\"org/m\""));
@@ -264,10 +257,7 @@ static void models_are_described_as_by_their_engine(void)
 
 static void rerank_response_is_built_from_the_scores_of_the_engine(void)
 {
-    memset(&world, 0, sizeof world);
-    gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     static const char *const paths[] = {"/rerank", "/v1/rerank"};
     for (int i = 0; i < 2; i++) {
         struct gv_reply reply;

@@ -4,6 +4,7 @@
  */
 #include "support/test_mesh.h"
 #include "grapevine/base/lock.h"
+#include "support/files.h"
 #include "support/log_capture.h"
 
 #include <math.h>
@@ -398,14 +399,8 @@ static void lost_operations_are_published_again(void)
 
 static bool file_says(const char *path, const char *what)
 {
-    char text[512] = "";
-    FILE *file = fopen(path, "r");
-    if (file != NULL) {
-        size_t got = fread(text, 1, sizeof text - 1, file);
-        text[got] = '\0';
-        (void)fclose(file);
-    }
-    return strstr(text, what) != NULL;
+    char text[512];
+    return gv_test_read(path, text, sizeof text) && strstr(text, what) != NULL;
 }
 
 static void a_node_with_a_state_directory_finds_the_others_without_a_seed(void)
@@ -437,10 +432,7 @@ static void a_node_with_a_state_directory_finds_the_others_without_a_seed(void)
     /* As if killed during a write: the old file counts, the incomplete new one is overwritten. */
     char half[168];
     (void)snprintf(half, sizeof half, "%s.new", path);
-    FILE *file = fopen(half, "w");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    (void)fputs("grapevine-mesh 1\nincarn", file);
-    (void)fclose(file);
+    gv_test_write(half, "grapevine-mesh 1\nincarn");
     gv_test_mesh_prepare(&nodes[1], "b");
     (void)snprintf(nodes[1].state_dir, sizeof nodes[1].state_dir, "%s", dir);
     gv_test_mesh_start(&nodes[1]);
@@ -469,10 +461,7 @@ static void a_malformed_state_file_is_logged_and_replaced(void)
         static struct gv_test_mesh_node node;
         const char *const files[] = {path, key_path};
         for (int k = 0; k < 2; k++) {
-            FILE *file = fopen(files[k], "w");
-            CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-            (void)fputs(texts[i], file);
-            (void)fclose(file);
+            gv_test_write(files[k], texts[i]);
             CU_ASSERT_EQUAL(chmod(files[k], k == 1 && i == 1 ? 0644 : 0600), 0);
         }
         gv_capture_open();

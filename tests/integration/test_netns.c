@@ -8,6 +8,7 @@
  * that is cut off can still serve. Skipped (exit code 77) without root.
  */
 #define _GNU_SOURCE
+#include "support/files.h"
 #include "support/hosts.h"
 #include "support/suite.h"
 
@@ -37,17 +38,7 @@ static void start_three(struct gv_hosts *hosts)
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_TRUE_FATAL(gv_hosts_start(hosts, i, "10.77.0.1", NULL));
     }
-    for (size_t i = 0; i < 3; i++) {
-        CU_ASSERT_TRUE_FATAL(gv_hosts_await_alive(hosts, i, 3));
-        CU_ASSERT_TRUE_FATAL(gv_hosts_await_ready(hosts, i));
-    }
-}
-
-static void chat_some(struct gv_hosts *hosts, size_t host, int from, int count)
-{
-    for (int i = from; i < from + count; i++) {
-        CU_ASSERT_EQUAL(gv_hosts_chat(hosts, host, i), 200);
-    }
+    gv_hosts_await_whole(hosts, 3);
 }
 
 static void end_in_agreement(struct gv_hosts *hosts, uint64_t healed_at_ms)
@@ -71,7 +62,7 @@ static void three_hosts_find_each_other_through_one_seed(void)
     struct gv_hosts hosts;
     start_three(&hosts);
     for (size_t i = 0; i < 3; i++) {
-        chat_some(&hosts, i, 10 * (int)i, 10);
+        gv_hosts_chat_some(&hosts, i, 10 * (int)i, 10);
     }
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
     CU_ASSERT_TRUE(gv_test_await(is_healthy, &hosts, 0));
@@ -105,7 +96,7 @@ static void an_unreachable_host_is_declared_dead_without_load_and_rejoins(void)
 {
     struct gv_hosts hosts;
     start_three(&hosts);
-    chat_some(&hosts, 0, 0, 10);
+    gv_hosts_chat_some(&hosts, 0, 0, 10);
     CU_ASSERT_TRUE_FATAL(gv_hosts_await_agreement(&hosts));
     gv_hosts_fault(&hosts, 2, "{\"kind\":\"hang_before_head\",\"count\":8}");
     int asking = gv_hosts_chat_begin(&hosts, 2, 500);
@@ -137,18 +128,18 @@ static void both_sides_of_a_partition_serve_requests_and_merge_afterwards(void)
 {
     struct gv_hosts hosts;
     start_three(&hosts);
-    chat_some(&hosts, 0, 0, 10);
+    gv_hosts_chat_some(&hosts, 0, 0, 10);
     CU_ASSERT_TRUE_FATAL(gv_hosts_await_agreement(&hosts));
     gv_lan_cut(&hosts.lan, 2, true);
     CU_ASSERT_TRUE(gv_hosts_await_alive(&hosts, 0, 2));
     CU_ASSERT_TRUE(gv_hosts_await_alive(&hosts, 2, 1));
     CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 0, "reachability", "--timeout=1"), 4);
-    chat_some(&hosts, 0, 100, 20);
-    chat_some(&hosts, 1, 200, 20);
-    chat_some(&hosts, 2, 300, 20);
+    gv_hosts_chat_some(&hosts, 0, 100, 20);
+    gv_hosts_chat_some(&hosts, 1, 200, 20);
+    gv_hosts_chat_some(&hosts, 2, 300, 20);
     /* A worker is removed on one side while the other still uses it; it must stay removed. */
     CU_ASSERT_EQUAL(gv_hosts_remove_worker(&hosts, 0, SECOND), 202);
-    chat_some(&hosts, 2, 400, 20);
+    gv_hosts_chat_some(&hosts, 2, 400, 20);
 
     uint64_t healed_at_ms = gv_test_now_ms();
     gv_lan_cut(&hosts.lan, 2, false);
@@ -184,8 +175,8 @@ static void a_one_way_link_failure_declares_no_reachable_node_dead(void)
     struct gv_hosts hosts;
     start_three(&hosts);
     gv_lan_deafen(&hosts.lan, 0, 2, true);
-    chat_some(&hosts, 0, 0, 10);
-    chat_some(&hosts, 2, 100, 10);
+    gv_hosts_chat_some(&hosts, 0, 0, 10);
+    gv_hosts_chat_some(&hosts, 2, 100, 10);
     /* Wait for several unanswered probes each way, which would be enough to declare a death. */
     struct probing probing = {.hosts = &hosts};
     for (size_t i = 0; i < 2; i++) {
@@ -214,7 +205,7 @@ static void a_paused_node_does_not_restore_a_removed_worker(void)
 {
     struct gv_hosts hosts;
     start_three(&hosts);
-    chat_some(&hosts, 1, 0, 20);
+    gv_hosts_chat_some(&hosts, 1, 0, 20);
     CU_ASSERT_TRUE_FATAL(gv_hosts_await_agreement(&hosts));
     gv_process_signal(&hosts.nodes[1], SIGSTOP);
     CU_ASSERT_TRUE(gv_hosts_await_status(&hosts, 0, 1, "dead"));
@@ -227,7 +218,7 @@ static void a_paused_node_does_not_restore_a_removed_worker(void)
         CU_ASSERT_TRUE(gv_hosts_await_without(&hosts, i, SECOND));
     }
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
-    chat_some(&hosts, 1, 100, 10);
+    gv_hosts_chat_some(&hosts, 1, 100, 10);
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_TRUE(gv_hosts_await_without(&hosts, i, SECOND));
     }
@@ -237,13 +228,8 @@ static void a_paused_node_does_not_restore_a_removed_worker(void)
 /* For gv_test_await(): does the state file name two other members? */
 static bool remembers_two(void *owner)
 {
-    char text[4096] = "";
-    FILE *file = fopen(owner, "re");
-    size_t len = file == NULL ? 0 : fread(text, 1, sizeof text - 1, file);
-    text[len] = '\0';
-    if (file != NULL) {
-        fclose(file);
-    }
+    char text[4096];
+    (void)gv_test_read(owner, text, sizeof text);
     const char *first = strstr(text, "\nmember ");
     return first != NULL && strstr(first + 1, "\nmember ") != NULL;
 }
@@ -343,7 +329,7 @@ static void unauthenticated_peers_are_disconnected_and_counted(void)
         strangers.items[i].fd = connect_mesh(&hosts, 0, 2);
     }
     CU_ASSERT_TRUE(send(strangers.items[2].fd, garbage, sizeof garbage - 1, MSG_NOSIGNAL) > 0);
-    chat_some(&hosts, 2, 0, 10);
+    gv_hosts_chat_some(&hosts, 2, 0, 10);
     CU_ASSERT_TRUE(gv_test_await(are_shut_out, &strangers, PROVE_BOUND_MS));
     for (size_t i = 0; i < 3; i++) {
         close(strangers.items[i].fd);
@@ -398,8 +384,8 @@ static bool start_apart(struct gv_hosts *hosts, const char *offset)
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_TRUE_FATAL(gv_hosts_await_alive(hosts, i, 3));
     }
-    chat_some(hosts, 0, 0, 10);
-    chat_some(hosts, 2, 100, 10);
+    gv_hosts_chat_some(hosts, 0, 0, 10);
+    gv_hosts_chat_some(hosts, 2, 100, 10);
     return true;
 }
 
@@ -428,7 +414,7 @@ static void a_node_with_an_early_clock_changes_no_other_clock(void)
     CU_ASSERT_EQUAL(refused_stamps(&hosts, 2), 0);
     CU_ASSERT_TRUE(gv_test_await(two_are_equal, &hosts, 0));
     long before = entries(&hosts, 0);
-    chat_some(&hosts, 1, 200, 10); /* still stamped with the right time */
+    gv_hosts_chat_some(&hosts, 1, 200, 10); /* still stamped with the right time */
     CU_ASSERT_TRUE(gv_test_await(two_are_equal, &hosts, 0));
     CU_ASSERT_TRUE(entries(&hosts, 0) > before);
     gv_hosts_close(&hosts);

@@ -7,6 +7,7 @@
  * program. Skipped (exit code 77) without root.
  */
 #define _GNU_SOURCE
+#include "support/files.h"
 #include "support/hosts.h"
 #include "support/suite.h"
 
@@ -23,21 +24,6 @@
 #define SKIPPED  77
 #define PAUSE_MS 30000
 
-static void chat_some(struct gv_hosts *hosts, size_t host, int from, int count)
-{
-    for (int i = from; i < from + count; i++) {
-        CU_ASSERT_EQUAL(gv_hosts_chat(hosts, host, i), 200);
-    }
-}
-
-static void await_whole(struct gv_hosts *hosts)
-{
-    for (size_t i = 0; i < 3; i++) {
-        CU_ASSERT_TRUE_FATAL(gv_hosts_await_alive(hosts, i, 3));
-        CU_ASSERT_TRUE_FATAL(gv_hosts_await_ready(hosts, i));
-    }
-}
-
 static void end_in_agreement(struct gv_hosts *hosts, uint64_t mended_at_ms)
 {
     CU_ASSERT_TRUE(gv_hosts_await_agreement(hosts));
@@ -53,13 +39,9 @@ static char clock_file[300];
 
 static void set_clock(const char *offset)
 {
-    char fresh[320];
-    (void)snprintf(fresh, sizeof fresh, "%s.new", clock_file);
-    FILE *file = fopen(fresh, "we");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    fprintf(file, "%s\n", offset);
-    fclose(file);
-    CU_ASSERT_EQUAL(rename(fresh, clock_file), 0);
+    char line[32];
+    (void)snprintf(line, sizeof line, "%s\n", offset);
+    gv_test_replace(clock_file, line);
 }
 
 /* Start three routers; set_clock() sets the clock of the third. false: libfaketime is missing. */
@@ -77,8 +59,8 @@ static bool start_with_a_clock_of_its_own(struct gv_hosts *hosts)
                                                                "FAKETIME_TIMESTAMP_FILE",
                                                                clock_file));
     }
-    await_whole(hosts);
-    chat_some(hosts, 0, 0, 10);
+    gv_hosts_await_whole(hosts, 3);
+    gv_hosts_chat_some(hosts, 0, 0, 10);
     CU_ASSERT_TRUE_FATAL(gv_hosts_await_agreement(hosts));
     return true;
 }
@@ -113,8 +95,8 @@ static void check_wrong_clock(const char *offset, long offset_ms, const char *wo
     CU_ASSERT_TRUE(gv_test_await(is_seen, &far, 0));
     CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0], "mesh.clocks_differ", NULL, 0));
     CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0], "alarm=clocks_differ", NULL, 0));
-    chat_some(&hosts, 0, 100, 10);
-    chat_some(&hosts, 2, 200, 10);
+    gv_hosts_chat_some(&hosts, 0, 100, 10);
+    gv_hosts_chat_some(&hosts, 2, 200, 10);
     /* The wrong clock is named, and vinectl does not report agreement. */
     CU_ASSERT_EQUAL(gv_hosts_vinectl(&hosts, 0, "status", NULL), 1);
     CU_ASSERT_TRUE(gv_hosts_vinectl_said(words));
@@ -126,7 +108,7 @@ static void check_wrong_clock(const char *offset, long offset_ms, const char *wo
     far = (struct far){&hosts, -20000, 20000};
     CU_ASSERT_TRUE(gv_test_await(is_seen, &far, 0));
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
-    chat_some(&hosts, 2, 300, 5); /* stamped with the right time, so all nodes accept it */
+    gv_hosts_chat_some(&hosts, 2, 300, 5); /* stamped with the right time, so all nodes accept it */
     end_in_agreement(&hosts, mended_at_ms);
 }
 
@@ -155,12 +137,12 @@ static void a_node_paused_for_30_s_synchronises_again(void)
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, "10.77.0.1", NULL));
     }
-    await_whole(&hosts);
-    chat_some(&hosts, 1, 0, 10);
+    gv_hosts_await_whole(&hosts, 3);
+    gv_hosts_chat_some(&hosts, 1, 0, 10);
     uint64_t until_ms = gv_test_now_ms() + PAUSE_MS;
     gv_process_signal(&hosts.nodes[2], SIGSTOP);
     CU_ASSERT_TRUE(gv_hosts_await_status(&hosts, 0, 2, "dead"));
-    chat_some(&hosts, 0, 100, 20);
+    gv_hosts_chat_some(&hosts, 0, 100, 20);
     CU_ASSERT_TRUE(gv_test_await(has_passed, &until_ms, 2 * PAUSE_MS));
     long deaths = gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "deaths");
     uint64_t mended_at_ms = gv_test_now_ms();
@@ -168,7 +150,7 @@ static void a_node_paused_for_30_s_synchronises_again(void)
     for (size_t i = 0; i < 3; i++) {
         CU_ASSERT_TRUE(gv_hosts_await_alive(&hosts, i, 3));
     }
-    chat_some(&hosts, 2, 200, 10);
+    gv_hosts_chat_some(&hosts, 2, 200, 10);
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
     /* After the pause it has declared nobody dead. */
     CU_ASSERT_EQUAL(gv_hosts_number(&hosts, 2, "/grapevine/v1/status", "", "deaths"), 0);
@@ -198,13 +180,8 @@ static bool fill(const char *dir)
 /* For gv_test_await(): does the state file name the third node? */
 static bool knows_the_third(void *owner)
 {
-    char text[4096] = "";
-    FILE *file = fopen(owner, "re");
-    size_t len = file == NULL ? 0 : fread(text, 1, sizeof text - 1, file);
-    text[len] = '\0';
-    if (file != NULL) {
-        fclose(file);
-    }
+    char text[4096];
+    (void)gv_test_read(owner, text, sizeof text);
     return strstr(text, " node-c") != NULL;
 }
 
@@ -232,8 +209,8 @@ static void a_full_disk_is_reported_and_the_state_is_written_once_there_is_room(
     for (size_t i = 1; i < 3; i++) {
         CU_ASSERT_TRUE_FATAL(gv_hosts_start(&hosts, i, "10.77.0.1", NULL));
     }
-    await_whole(&hosts);
-    chat_some(&hosts, 0, 0, 10);
+    gv_hosts_await_whole(&hosts, 3);
+    gv_hosts_chat_some(&hosts, 0, 0, 10);
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
     CU_ASSERT_FALSE(knows_the_third(state));
     CU_ASSERT_TRUE(gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "state_failed") >= 1);

@@ -5,6 +5,7 @@
  * Needs root and dnsmasq; skipped (exit code 77) without.
  */
 #define _GNU_SOURCE
+#include "support/files.h"
 #include "support/hosts.h"
 #include "support/suite.h"
 
@@ -22,14 +23,6 @@ struct dns {
     struct gv_process process;
     char path[256];
 };
-
-static void write_records(const struct dns *dns, const char *records)
-{
-    FILE *file = fopen(dns->path, "we");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    fputs(records, file);
-    fclose(file);
-}
 
 static void start_dns(struct gv_hosts *hosts, struct dns *dns, const char *records,
                       const char *const *flags)
@@ -51,7 +44,7 @@ static void start_dns(struct gv_hosts *hosts, struct dns *dns, const char *recor
     size_t count = 13;
     snprintf(dns->path, sizeof dns->path, "%s/records-%ld", gv_test_folder(), (long)getpid());
     snprintf(addn, sizeof addn, "--addn-hosts=%s", dns->path);
-    write_records(dns, records);
+    gv_test_write(dns->path, records);
     for (size_t i = 0; flags != NULL && flags[i] != NULL; i++) {
         argv[count++] = flags[i];
     }
@@ -63,7 +56,7 @@ static void start_dns(struct gv_hosts *hosts, struct dns *dns, const char *recor
 
 static void change_records(struct dns *dns, const char *records)
 {
-    write_records(dns, records);
+    gv_test_write(dns->path, records);
     gv_process_signal(&dns->process, SIGHUP);
 }
 

@@ -1,6 +1,7 @@
 /*
  * Command lines of SMG and vllm-router, with real engines behind them.
  */
+#include "support/files.h"
 #include "support/suite.h"
 #include "support/world.h"
 
@@ -121,18 +122,6 @@ static void without_health_checks_workers_count_as_ready(void)
 
 static char file_path[300];
 
-/* Replace the file at once, as editors and configuration maps do. */
-static void write_workers(const char *text)
-{
-    char next[310];
-    (void)snprintf(next, sizeof next, "%s.next", file_path);
-    FILE *file = fopen(next, "w");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    CU_ASSERT(fputs(text, file) >= 0);
-    CU_ASSERT_EQUAL(fclose(file), 0);
-    CU_ASSERT_EQUAL(rename(next, file_path), 0);
-}
-
 static void workers_of_a_file_follow_its_changes(void)
 {
     const char *const flags[] = {"--discovery-provider", "file", "--discovery-file", file_path,
@@ -143,17 +132,17 @@ static void workers_of_a_file_follow_its_changes(void)
     const char *one = gv_world_add_worker(&world, "regular")->url;
     const char *two = gv_world_add_worker(&world, "regular")->url;
     (void)snprintf(text, sizeof text, "{\"version\":1,\"workers\":[{\"url\":\"%s\"}]}", one);
-    write_workers(text);
+    gv_test_replace(file_path, text);
     GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"healthy_workers\":1,\"total_workers\":1"));
     (void)snprintf(text, sizeof text, "{\"workers\":[{\"url\":\"%s\"},{\"url\":\"%s/\"}]}", two,
                    one);
-    write_workers(text);
+    gv_test_replace(file_path, text);
     GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"healthy_workers\":2,\"total_workers\":2"));
-    write_workers("{\"workers\":["); /* half written: nothing changes */
+    gv_test_replace(file_path, "{\"workers\":["); /* half written: nothing changes */
     CU_ASSERT_TRUE(gv_process_await(&node->process, "near end of file", NULL, 0));
     GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"total_workers\":2"));
     (void)snprintf(text, sizeof text, "{\"workers\":[{\"url\":\"%s\"}]}", two);
-    write_workers(text);
+    gv_test_replace(file_path, text);
     GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"healthy_workers\":1,\"total_workers\":1"));
     CU_ASSERT_TRUE(says(node, "/workers", 200, two));
     gv_world_end(&world);

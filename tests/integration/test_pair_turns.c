@@ -37,9 +37,7 @@ static struct gv_world_node *start(const char *const *flags)
     world.worker_flags = engine_flags;
     prefill = gv_world_add_worker(&world, "prefill");
     decode = gv_world_add_worker(&world, "decode");
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-    return node;
+    return gv_world_add_ready_node(&world, flags);
 }
 
 static void decode_gets_the_kv_transfer_params_of_prefill(void)

@@ -24,14 +24,8 @@ static const char *const llamacpp[] = {"--kind", "llamacpp", NULL};
 static struct gv_world_node *begin(struct gv_world *world, const char *const *kind, int workers,
                                    const char *const *flags)
 {
-    memset(world, 0, sizeof *world);
-    world->worker_flags = kind;
-    for (int i = 0; i < workers; i++) {
-        gv_world_add_worker(world, "regular");
-    }
-    struct gv_world_node *node = gv_world_add_node(world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
-    return node;
+    gv_world_init(world, workers, kind);
+    return gv_world_add_ready_node(world, flags);
 }
 
 static int ask(uint16_t port, const char *method, const char *path, const char *body,
@@ -335,13 +329,10 @@ static void a_request_without_a_model_is_answered_where_models_differ(void)
                                         "other",  "--strict-model", NULL};
     struct gv_world world;
     struct gv_reply reply;
-    memset(&world, 0, sizeof world);
-    world.worker_flags = vllm;
-    gv_world_add_worker(&world, "regular");
+    gv_world_init(&world, 1, vllm);
     world.worker_flags = other;
     gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
     CU_ASSERT_EQUAL(status_of(node->port, "GET", "/version", NULL), 200);
     for (int i = 0; i < 6; i++) { /* the query names the model */
         CU_ASSERT_EQUAL(ask(node->port, "GET", "/ping?model=%6fther", NULL, &reply), 200);
@@ -363,8 +354,7 @@ static void one_worker_of_a_pair_answers_what_needs_no_pair(void)
     memset(&world, 0, sizeof world);
     gv_world_add_worker(&world, "prefill");
     gv_world_add_worker(&world, "decode");
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
     CU_ASSERT_EQUAL(ask(node->port, "POST", "/tokenize", "{\"prompt\":\"hi\"}", &reply), 200);
     GV_ASSERT_HEADER(&reply, "x-grapevine-worker", world.workers[0].url);
     gv_reply_deinit(&reply);

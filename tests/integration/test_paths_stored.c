@@ -15,11 +15,7 @@ static const char *const trtllm[] = {"--kind", "trtllm", NULL};
 
 static void begin(struct gv_world *world, const char *const *kind, int nodes)
 {
-    memset(world, 0, sizeof *world);
-    world->worker_flags = kind;
-    for (int i = 0; i < WORKERS; i++) {
-        gv_world_add_worker(world, "regular");
-    }
+    gv_world_init(world, WORKERS, kind);
     for (int i = 0; i < nodes; i++) {
         gv_world_add_node(world, NULL);
     }

@@ -66,8 +66,7 @@ static void prefill_moves_away_from_a_stopped_engine(void)
     prefills[0] = gv_world_add_worker(&world, "prefill");
     prefills[1] = gv_world_add_worker(&world, "prefill");
     gv_world_add_worker(&world, "decode");
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
     char prompt[900];
     gv_world_prompt(prompt, sizeof prompt, 2);
     CU_ASSERT_EQUAL(gv_world_chat(node, prompt, NULL, 0), 200);

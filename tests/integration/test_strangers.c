@@ -7,6 +7,7 @@
 #include "grapevine/crypto/session.h"
 #include "grapevine/mesh/mesh.h"
 #include "grapevine/mesh/view.h"
+#include "support/files.h"
 #include "support/null_store.h"
 #include "support/suite.h"
 
@@ -186,15 +187,8 @@ static void malformed_handshakes_are_all_counted_but_logged_once(void)
     }
     end();
     gv_log_close();
-    FILE *file = fopen(path, "re");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    char line[4096];
-    int count = 0;
-    while (fgets(line, sizeof line, file) != NULL) {
-        count += strstr(line, "session.broken") != NULL;
-    }
+    int count = gv_test_count_lines(path, "session.broken");
     CU_ASSERT_EQUAL(count, 1);
-    (void)fclose(file);
     (void)close(log);
     (void)unlink(path);
 }

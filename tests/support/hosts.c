@@ -1,4 +1,5 @@
 #include "support/hosts.h"
+#include "support/suite.h"
 
 #include "support/world.h"
 
@@ -244,6 +245,14 @@ static bool agree(void *owner)
     return true;
 }
 
+void gv_hosts_await_whole(struct gv_hosts *hosts, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        CU_ASSERT_TRUE_FATAL(gv_hosts_await_alive(hosts, i, (int)count));
+        CU_ASSERT_TRUE_FATAL(gv_hosts_await_ready(hosts, i));
+    }
+}
+
 bool gv_hosts_await_agreement(struct gv_hosts *hosts)
 {
     return gv_test_await(agree, hosts, 0);
@@ -258,6 +267,13 @@ int gv_hosts_chat(struct gv_hosts *hosts, size_t host, int seed)
     int status = gv_world_chat(&node, prompt, NULL, 0);
     gv_lan_leave(&hosts->lan);
     return status;
+}
+
+void gv_hosts_chat_some(struct gv_hosts *hosts, size_t host, int from, int count)
+{
+    for (int i = from; i < from + count; i++) {
+        CU_ASSERT_EQUAL(gv_hosts_chat(hosts, host, i), 200);
+    }
 }
 
 int gv_hosts_chat_begin(struct gv_hosts *hosts, size_t host, int seed)

@@ -46,13 +46,20 @@ bool gv_hosts_await_ready(struct gv_hosts *hosts, size_t host);
 bool gv_hosts_await_status(struct gv_hosts *hosts, size_t host, size_t about, const char *status);
 bool gv_hosts_await_without(struct gv_hosts *hosts, size_t host, const char *url);
 
+/** Wait until each of the first `count` routers sees that many alive and is ready, or end the case.
+ */
+void gv_hosts_await_whole(struct gv_hosts *hosts, size_t count);
+
 /** Wait until all running routers have the same digest and the same live entries. */
 bool gv_hosts_await_agreement(struct gv_hosts *hosts);
 
 /** Send a chat request whose text is generated from `seed`; the status. */
 int gv_hosts_chat(struct gv_hosts *hosts, size_t host, int seed);
 
-/** The same without waiting for the answer; returns the connection. */
+/** Send those of `count` seeds, beginning with `from`. Each must get 200. */
+void gv_hosts_chat_some(struct gv_hosts *hosts, size_t host, int from, int count);
+
+/** As gv_hosts_chat(), without waiting for the answer; returns the connection. */
 int gv_hosts_chat_begin(struct gv_hosts *hosts, size_t host, int seed);
 
 /** As gv_world_number() and gv_world_remove_worker(). A fault is set at both engines. */

@@ -414,16 +414,6 @@ int gv_world_chat(struct gv_world_node *node, const char *prompt, char *worker, 
     return status;
 }
 
-int gv_world_chat_seeded(struct gv_world_node *node, int seed, size_t bytes, char *worker,
-                         size_t size)
-{
-    char *prompt = malloc(bytes);
-    gv_world_prompt(prompt, bytes, seed);
-    int status = gv_world_chat(node, prompt, worker, size);
-    free(prompt);
-    return status;
-}
-
 int gv_world_send_chat(struct gv_world_node *node, const char *prompt, bool stream)
 {
     char head[256];

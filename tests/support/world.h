@@ -87,10 +87,6 @@ bool gv_world_await_agreement(struct gv_world *world);
  * (from x-grapevine-worker). */
 int gv_world_chat(struct gv_world_node *node, const char *prompt, char *worker, size_t size);
 
-/** The same with a prompt of up to `bytes` that gv_world_prompt() generates from `seed`. */
-int gv_world_chat_seeded(struct gv_world_node *node, int seed, size_t bytes, char *worker,
-                         size_t size);
-
 /** Send a chat request on a connection of its own, without reading the answer; returns the
  * connection. */
 int gv_world_send_chat(struct gv_world_node *node, const char *prompt, bool stream);

@@ -331,11 +331,8 @@ static void the_limits_apply_to_all_loops_of_a_node_together(void)
     static const char *const flags[] = {
         "--threads", "2", "--max-concurrent-requests", "1", "--queue-size", "2", NULL};
     static const char *const slow[] = {"--decode-ms", "20", NULL};
-    memset(&world, 0, sizeof world);
-    world.worker_flags = slow;
-    gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    gv_world_init(&world, 1, slow);
+    struct gv_world_node *node = gv_world_add_ready_node(&world, flags);
     int counts[2] = {0, 0};
     int fds[12];
     for (int i = 0; i < 12; i++) {
@@ -379,8 +376,7 @@ static void a_node_stops_while_one_request_runs_and_another_waits(void)
     int first = gv_world_send_chat(node, "one", false);
     int second = gv_world_send_chat(node, "two", false);
     GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics", "\ngv_admission_waiting 1\n"));
-    gv_process_signal(&node->process, 15);
-    CU_ASSERT_EQUAL(gv_process_wait(&node->process), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     close(first);
     close(second);
     gv_world_end(&world);

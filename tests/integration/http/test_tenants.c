@@ -73,8 +73,7 @@ static bool has_third(void *owner)
 
 static void start_three(struct gv_world *world)
 {
-    memset(world, 0, sizeof *world);
-    gv_world_add_worker(world, "regular");
+    gv_world_init(world, 1, NULL);
     for (int i = 0; i < 3; i++) {
         gv_world_add_node(world, flags);
     }

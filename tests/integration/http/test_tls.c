@@ -3,6 +3,7 @@
  * and workers, invalid certificates, and certificates that are renewed under load.
  */
 #include "support/certs.h"
+#include "support/files.h"
 #include "support/suite.h"
 #include "support/world.h"
 
@@ -25,17 +26,6 @@
 static struct gv_world world;
 static char said[TEXT_BYTES]; /* output of the last curl or vinectl */
 
-static void read_output(const struct gv_process *process)
-{
-    FILE *file = fopen(process->log, "re");
-    said[0] = '\0';
-    if (file != NULL) {
-        size_t len = fread(said, 1, sizeof said - 1, file);
-        said[len] = '\0';
-        fclose(file);
-    }
-}
-
 /* ---- curl ---- */
 
 static void start_curl(struct gv_process *curl, const char *url, const char *const *args)
@@ -56,7 +46,7 @@ static int curl(const char *url, const char *const *args)
     struct gv_process process;
     start_curl(&process, url, args);
     (void)gv_process_wait(&process);
-    read_output(&process);
+    (void)gv_test_read(process.log, said, sizeof said);
     const char *at = strstr(said, " status=");
     return at == NULL ? 0 : (int)strtol(at + 8, NULL, 10);
 }
@@ -134,8 +124,7 @@ static struct gv_world_node *start_https(const char *const *more)
     for (size_t i = 0; more[i] != NULL; i++) {
         flags[count++] = more[i];
     }
-    memset(&world, 0, sizeof world);
-    gv_world_add_worker(&world, "regular");
+    gv_world_init(&world, 1, NULL);
     struct gv_world_node *node = gv_world_add_node(&world, flags);
     GV_AWAIT_FATAL(gv_talk_get(node->metrics_port, "/readiness") == 200);
     return node;
@@ -299,8 +288,7 @@ static void certificates_are_renewed_without_a_failed_request(void)
     (void)snprintf(cert, sizeof cert, "%s", gv_cert("live.pem"));
     (void)snprintf(key, sizeof key, "%s", gv_cert("live.key"));
     CU_ASSERT_FATAL(gv_cert_replace("server.pem", cert) && gv_cert_replace("server.key", key));
-    memset(&world, 0, sizeof world);
-    gv_world_add_worker(&world, "regular");
+    gv_world_init(&world, 1, NULL);
     struct gv_world_node *node =
         gv_world_add_node(&world, ARGS("--tls-cert-path", cert, "--tls-key-path", key));
     struct gv_process clients[2];
@@ -318,7 +306,7 @@ static void certificates_are_renewed_without_a_failed_request(void)
     }
     for (int i = 0; i < 2; i++) {
         CU_ASSERT_EQUAL(gv_process_wait(&clients[i]), 0);
-        read_output(&clients[i]);
+        (void)gv_test_read(clients[i].log, said, sizeof said);
         size_t good = 0;
         for (const char *at = said; (at = strstr(at, " status=200")) != NULL; at++) {
             good += 1;
@@ -352,11 +340,11 @@ static void certificates_are_renewed_without_a_failed_request(void)
 static void a_node_with_an_unusable_certificate_does_not_start(void)
 {
     struct gv_process node;
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&node, "refused",
-                                          ARGS("grapevine", "--port", "0", "--prometheus-port", "0",
-                                               "--tls-cert-path", gv_cert("server.pem"),
-                                               "--tls-key-path", gv_cert("client.key"))));
-    CU_ASSERT_EQUAL(gv_process_wait(&node), 1);
+    CU_ASSERT_EQUAL(
+        gv_process_run(&node, "refused",
+                       ARGS("grapevine", "--port", "0", "--prometheus-port", "0", "--tls-cert-path",
+                            gv_cert("server.pem"), "--tls-key-path", gv_cert("client.key"))),
+        1);
     CU_ASSERT_TRUE(gv_process_has_said(&node, "tls.unusable"));
     CU_ASSERT_TRUE(gv_process_has_said(&node, "key values mismatch"));
 }
@@ -477,16 +465,14 @@ static int vinectl(const char *endpoint, const char *const *args)
         argv[4 + i] = args[i];
     }
     struct gv_process process;
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "vinectl", argv));
-    int code = gv_process_wait(&process);
-    read_output(&process);
+    int code = gv_process_run(&process, "vinectl", argv);
+    (void)gv_test_read(process.log, said, sizeof said);
     return code;
 }
 
 static void vinectl_works_over_https(void)
 {
-    memset(&world, 0, sizeof world);
-    gv_world_add_worker(&world, "regular");
+    gv_world_init(&world, 1, NULL);
     struct gv_world_node *node = gv_world_add_node(
         &world,
         ARGS("--tls-cert-path", gv_cert("server.pem"), "--tls-key-path", gv_cert("server.key"),

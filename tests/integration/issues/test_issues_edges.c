@@ -23,11 +23,6 @@
 
 static struct gv_world world;
 
-static struct gv_world_node *start(int workers, const char *const *flags)
-{
-    return gv_world_start(&world, workers, flags);
-}
-
 static int send_body(struct gv_world_node *node, const char *body)
 {
     char head[256];
@@ -56,7 +51,7 @@ static void a_request_id_of_a_client_is_never_used_to_abort(void)
     enum {
         COUNT = sizeof bodies / sizeof bodies[0]
     };
-    struct gv_world_node *node = start(1, flags);
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
     struct gv_world_worker *engine = &world.workers[0];
     gv_world_fault(engine, NEVER);
     int others = send_body(node, "{\"rid\":\"ab\",\"messages\":[]}");
@@ -90,7 +85,7 @@ static void a_stream_counts_against_the_limit_until_its_end(void)
     static const char *const flags[] = {"--max-concurrent-requests", "1", "--queue-size", "0",
                                         NULL};
     static const char hang[] = "{\"kind\":\"hang_mid_stream\",\"after_bytes\":500}";
-    struct gv_world_node *node = start(1, flags);
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
     char seen[8192];
     for (int i = 0; i < 2; i++) {
         gv_world_fault(&world.workers[0], hang);
@@ -382,8 +377,7 @@ static void flag_environment_and_file_mean_the_same(void)
         snprintf(command, sizeof command, "bin=%s; %s", bin == NULL ? "build/dev/bin" : bin,
                  ways[i]);
         const char *const argv[] = {"/bin/sh", "-c", command, NULL};
-        CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "config", argv));
-        CU_ASSERT_EQUAL(gv_process_wait(&process), 0);
+        CU_ASSERT_EQUAL(gv_process_run(&process, "config", argv), 0);
         CU_ASSERT_TRUE(gv_process_has_said(&process, "pd_disaggregation: true # "));
         CU_ASSERT_TRUE(gv_process_has_said(&process, "http://a:1"));
         CU_ASSERT_TRUE(gv_process_has_said(&process, "http://b:1"));
@@ -403,8 +397,7 @@ static void a_node_raises_its_limit_of_descriptors(void)
     static int fds[CLIENTS];
     struct rlimit before;
     CU_ASSERT_EQUAL_FATAL(getrlimit(RLIMIT_NOFILE, &before), 0);
-    memset(&world, 0, sizeof world);
-    gv_world_add_worker(&world, "regular");
+    gv_world_init(&world, 1, NULL);
     struct rlimit low = {.rlim_cur = SHELL_LIMIT, .rlim_max = before.rlim_max};
     CU_ASSERT_EQUAL_FATAL(setrlimit(RLIMIT_NOFILE, &low), 0); /* inherited by the node */
     struct gv_world_node *node = gv_world_add_node(&world, NULL);

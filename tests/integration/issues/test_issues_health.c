@@ -19,11 +19,6 @@ static const char *const watchful[] = {"--health-check-interval-secs", "0.1",
 
 static struct gv_world world;
 
-static struct gv_world_node *start(int workers, const char *const *flags)
-{
-    return gv_world_start(&world, workers, flags);
-}
-
 static int chat(struct gv_world_node *node, int seed, char *worker)
 {
     char prompt[900];
@@ -53,7 +48,7 @@ static void a_router_without_workers_is_not_ready_and_says_so(void)
  * reported good health. */
 static void readiness_says_whether_a_request_can_be_routed_now(void)
 {
-    struct gv_world_node *node = start(2, watchful);
+    struct gv_world_node *node = gv_world_start(&world, 2, watchful);
     gv_process_kill(&world.workers[0].process);
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1"));
     CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
@@ -79,7 +74,7 @@ static void the_error_and_the_worker_list_have_the_reason(void)
                                         "--panic-requests-per-second",
                                         "0",
                                         NULL};
-    struct gv_world_node *node = start(2, flags);
+    struct gv_world_node *node = gv_world_start(&world, 2, flags);
     gv_world_fault(&world.workers[0], "{\"kind\":\"health_down\",\"count\":0,\"status\":500}");
     gv_process_kill(&world.workers[1].process);
     GV_AWAIT(gv_talk_get(node->port, "/readiness") == 503);
@@ -97,7 +92,7 @@ static void the_error_and_the_worker_list_have_the_reason(void)
  * restart at the same address. */
 static void a_restarted_worker_is_used_again_with_an_empty_cache(void)
 {
-    struct gv_world_node *node = start(1, watchful);
+    struct gv_world_node *node = gv_world_start(&world, 1, watchful);
     struct gv_world_worker *worker = &world.workers[0];
     CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
     CU_ASSERT_TRUE(gv_world_number(node, "/grapevine/v1/workers", worker->url, "blocks") > 0);
@@ -147,8 +142,7 @@ static void metadata_requests_skip_a_dead_worker(void)
         world.worker_flags = models[i];
         gv_world_add_worker(&world, "regular");
     }
-    struct gv_world_node *node = gv_world_add_node(&world, watchful);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_add_ready_node(&world, watchful);
     struct gv_reply reply;
     gv_talk_ask(node->port, "GET", "/get_model_info", NULL, NULL, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
@@ -226,7 +220,7 @@ static void workers_get_the_only_client_key_unless_they_have_one(void)
 /* llm-d/llm-d-router#2188: pods that were about to stop still got new requests. */
 static void a_draining_worker_gets_no_new_requests_and_finishes_the_others(void)
 {
-    struct gv_world_node *node = start(2, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     char home[URL_BYTES];
     CU_ASSERT_EQUAL(chat(node, 1, home), 200);
     struct gv_world_worker *leaving = gv_world_worker_at(&world, home);
@@ -259,14 +253,13 @@ static void a_draining_worker_gets_no_new_requests_and_finishes_the_others(void)
 static void after_sigterm_a_node_is_unready_but_still_serves(void)
 {
     static const char *const flags[] = {"--drain-settle-secs", "100", NULL};
-    struct gv_world_node *node = start(1, flags);
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
     gv_process_signal(&node->process, SIGTERM);
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 503, "draining"));
     CU_ASSERT_EQUAL(gv_talk_get(node->port, "/liveness"), 200);
     CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
     uint64_t second_at_ms = gv_test_now_ms();
-    gv_process_signal(&node->process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&node->process), 1);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 1);
     CU_ASSERT_TRUE(gv_test_now_ms() - second_at_ms < 50000);
     gv_world_end(&world);
 }
@@ -277,8 +270,7 @@ static void after_sigterm_a_stream_under_way_is_completed(void)
     static const char *const leisurely[] = {"--speed", "1", "--decode-ms", "400", NULL};
     world.worker_flags = leisurely;
     gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
     char seen[8192];
     int fd = gv_world_send_chat(node, "tell me", true);
     CU_ASSERT_TRUE(gv_talk_read_until(fd, "{\"content\":", seen, sizeof seen));
@@ -336,8 +328,7 @@ static void workers_get_their_own_key_before_that_of_the_clients(void)
     memset(&world, 0, sizeof world);
     world.worker_flags = engine;
     struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_add_ready_node(&world, flags);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/completions",
                                    "Authorization: Bearer sesame\r\n", "{\"prompt\":\"hello\"}"),
                     200);

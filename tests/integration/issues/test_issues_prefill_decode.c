@@ -40,9 +40,7 @@ static void add_engines(int prefills, int decodes)
 static struct gv_world_node *start(int prefills, int decodes, const char *const *flags)
 {
     add_engines(prefills, decodes);
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-    return node;
+    return gv_world_add_ready_node(&world, flags);
 }
 
 static int chat(struct gv_world_node *node, int seed)

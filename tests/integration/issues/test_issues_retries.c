@@ -15,11 +15,6 @@
 
 static struct gv_world world;
 
-static struct gv_world_node *start(int workers, const char *const *flags)
-{
-    return gv_world_start(&world, workers, flags);
-}
-
 static int chat(struct gv_world_node *node, int seed, char *worker)
 {
     char prompt[600];
@@ -32,7 +27,7 @@ static void an_engine_that_hangs_gives_504_and_is_avoided(void)
 {
     static const char *const flags[] = {"--first-byte-timeout-secs", "0.5", "--disable-retries",
                                         NULL};
-    struct gv_world_node *node = start(1, flags);
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
     struct gv_reply reply;
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_before_head\"}");
     int fd = gv_world_send_chat(node, "tell me", false);
@@ -53,7 +48,7 @@ static void an_engine_that_hangs_gives_504_and_is_avoided(void)
 static void a_request_to_a_hanging_engine_is_retried_on_another(void)
 {
     static const char *const flags[] = {"--first-byte-timeout-secs", "0.5", NULL};
-    struct gv_world_node *node = start(2, flags);
+    struct gv_world_node *node = gv_world_start(&world, 2, flags);
     char home[URL_BYTES];
     char worker[URL_BYTES];
     CU_ASSERT_EQUAL(chat(node, 1, home), 200);
@@ -84,7 +79,7 @@ static void a_failed_attempt_is_retried_at_once_on_another_worker(void)
          * replaced without a retry. */
         "{\"kind\":\"error\",\"status\":503,\"count\":0}",
     };
-    struct gv_world_node *node = start(3, flags);
+    struct gv_world_node *node = gv_world_start(&world, 3, flags);
     uint64_t began_at_ms = gv_test_now_ms();
     for (size_t kind = 0; kind < sizeof faults / sizeof faults[0]; kind++) {
         gv_world_order(&world.workers[0], "reset");
@@ -112,7 +107,7 @@ static void a_failed_attempt_is_retried_at_once_on_another_worker(void)
 static void a_failing_worker_is_excluded_and_the_policy_still_applies(void)
 {
     static const char *const flags[] = {"--cb-failure-threshold", "3", NULL};
-    struct gv_world_node *node = start(3, flags);
+    struct gv_world_node *node = gv_world_start(&world, 3, flags);
     struct gv_world_worker *sick = &world.workers[1];
     gv_world_fault(sick, "{\"kind\":\"error\",\"status\":500,\"count\":0}");
     for (int i = 0; i < 90; i++) {
@@ -136,7 +131,7 @@ static void a_failing_worker_is_excluded_and_the_policy_still_applies(void)
 static void a_dead_pooled_connection_is_replaced_silently(void)
 {
     static const char *const flags[] = {"--disable-retries", NULL};
-    struct gv_world_node *node = start(1, flags);
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
     for (int i = 0; i < 60; i++) {
         CU_ASSERT_EQUAL(chat(node, i, NULL), 200);
         gv_world_order(&world.workers[0], "restart"); /* resets every connection */
@@ -152,11 +147,8 @@ static void probes_and_requests_use_the_engines_key_not_the_clients(void)
     static const char *const engine_flags[] = {"--worker-api-key", "engine-secret", NULL};
     static const char *const flags[] = {"--worker-api-key", "engine-secret", "--api-key",
                                         "client-secret", NULL};
-    memset(&world, 0, sizeof world);
-    world.worker_flags = engine_flags;
-    gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    gv_world_init(&world, 1, engine_flags);
+    struct gv_world_node *node = gv_world_add_ready_node(&world, flags);
     struct gv_reply reply;
     char *body = gv_world_chat_body("tell me", false);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions", NULL, body), 401);
@@ -250,7 +242,7 @@ static void after_many_aborts_and_faults_no_load_is_left(void)
                                         "--cb-timeout-duration-secs",
                                         "0.2",
                                         NULL};
-    struct gv_world_node *node = start(4, flags);
+    struct gv_world_node *node = gv_world_start(&world, 4, flags);
     int answered = 0;
     for (int batch = 0; batch < STORM_BATCHES; batch++) {
         int fds[STORM_CLIENTS];

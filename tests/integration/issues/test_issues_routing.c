@@ -17,11 +17,6 @@
 
 static struct gv_world world;
 
-static struct gv_world_node *start(int workers, const char *const *flags)
-{
-    return gv_world_start(&world, workers, flags);
-}
-
 /* ---- requests that stay in flight ---- */
 
 static int held[HELD_MAX];
@@ -101,7 +96,7 @@ static void a_stalled_worker_gets_almost_no_new_prompts(void)
     enum {
         PROMPTS = 200
     };
-    struct gv_world_node *node = start(4, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 4, NULL);
     struct gv_world_worker *stalled = &world.workers[2];
     gv_world_fault(stalled, NEVER);
     for (int i = 0; i < PROMPTS; i++) {
@@ -122,7 +117,7 @@ static void a_stalled_worker_gets_almost_no_new_prompts(void)
 /* sglang#32983: with one client at a time, every cache miss went to worker 0. */
 static void with_one_client_new_prompts_use_the_caches_of_all_workers(void)
 {
-    struct gv_world_node *node = start(4, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 4, NULL);
     char worker[URL_BYTES];
     for (int i = 0; i < 400; i++) {
         chat(node, i, worker);
@@ -135,7 +130,7 @@ static void with_one_client_new_prompts_use_the_caches_of_all_workers(void)
  * prefills looked idle, and the first one got everything. */
 static void load_is_counted_when_a_request_is_sent(void)
 {
-    struct gv_world_node *node = start(4, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 4, NULL);
     stall_all();
     for (int i = 0; i < 60; i++) {
         hold(node, i);
@@ -153,7 +148,7 @@ static void under_imbalance_a_prefix_is_followed_to_a_worker_with_capacity(void)
     /* The default policy weighs waiting against prefill times, which depend on this machine. */
     static const char *const flags[] = {"--policy", "cache_aware", "--balance-abs-threshold", "4",
                                         NULL};
-    struct gv_world_node *node = start(4, flags);
+    struct gv_world_node *node = gv_world_start(&world, 4, flags);
     char idle[URL_BYTES];
     char busy[URL_BYTES];
     int other = 1;
@@ -191,7 +186,7 @@ static void a_stuck_worker_gets_no_more_than_the_threshold_with_any_policy(void)
         const char *const flags[] = {
             "--policy", policies[p], "--balance-abs-threshold", "4", "--prefix-hash-load-factor",
             "1000",     NULL};
-        struct gv_world_node *node = start(3, flags);
+        struct gv_world_node *node = gv_world_start(&world, 3, flags);
         struct gv_world_worker *stuck = &world.workers[1];
         gv_world_fault(stuck, NEVER);
         for (int i = 0; i < PROMPTS; i++) {
@@ -211,7 +206,7 @@ static void a_stuck_worker_gets_no_more_than_the_threshold_with_any_policy(void)
 static void a_hot_prompt_spreads_before_its_worker_is_overloaded(void)
 {
     static const char *const flags[] = {"--balance-abs-threshold", "6", NULL};
-    struct gv_world_node *node = start(3, flags);
+    struct gv_world_node *node = gv_world_start(&world, 3, flags);
     stall_all();
     for (int i = 0; i < 45; i++) {
         hold(node, 1);
@@ -233,7 +228,7 @@ static void a_hot_prompt_spreads_before_its_worker_is_overloaded(void)
 static void round_robin_reaches_every_worker(void)
 {
     static const char *const flags[] = {"--policy", "round_robin", NULL};
-    struct gv_world_node *node = start(6, flags);
+    struct gv_world_node *node = gv_world_start(&world, 6, flags);
     for (int i = 0; i < 120; i++) {
         char worker[URL_BYTES];
         chat(node, 1, worker);
@@ -247,7 +242,7 @@ static void round_robin_reaches_every_worker(void)
 static void power_of_two_counts_the_requests_it_has_just_sent(void)
 {
     static const char *const flags[] = {"--policy", "power_of_two", NULL};
-    struct gv_world_node *node = start(4, flags);
+    struct gv_world_node *node = gv_world_start(&world, 4, flags);
     stall_all();
     for (int i = 0; i < 60; i++) {
         hold(node, 1);
@@ -263,7 +258,7 @@ static void requests_of_one_router_count_as_load_on_the_others(void)
 {
     /* The default policy would not send 13 requests to one of three workers. */
     static const char *const stubborn[] = {"--policy", "cache_aware", NULL};
-    struct gv_world_node *first = start(3, stubborn);
+    struct gv_world_node *first = gv_world_start(&world, 3, stubborn);
     struct gv_world_node *second = gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
@@ -289,7 +284,7 @@ static void requests_of_one_router_count_as_load_on_the_others(void)
  * of a conversation ever matched. */
 static void all_turns_of_a_conversation_use_the_same_worker(void)
 {
-    struct gv_world_node *node = start(4, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 4, NULL);
     static char turns[16000];
     char first[URL_BYTES] = "";
     int asked_before = 0;
@@ -343,7 +338,7 @@ static double metric(struct gv_world_node *node, const char *name)
  * whether its predictions were right. */
 static void predicted_cache_hits_are_confirmed_by_the_engines(void)
 {
-    struct gv_world_node *node = start(4, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 4, NULL);
     char worker[URL_BYTES];
     for (int round = 0; round < 5; round++) {
         for (int i = 0; i < 20; i++) {
@@ -363,12 +358,10 @@ static void predicted_cache_hits_are_confirmed_by_the_engines(void)
 static void an_unknown_model_is_refused_and_reaches_no_worker(void)
 {
     static const char *const other[] = {"--model", "another-model", NULL};
-    memset(&world, 0, sizeof world);
-    gv_world_add_worker(&world, "regular");
+    gv_world_init(&world, 1, NULL);
     world.worker_flags = other;
     gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
     static const struct {
         const char *body;
         int status;
@@ -393,7 +386,7 @@ static void an_unknown_model_is_refused_and_reaches_no_worker(void)
  * state. */
 static void a_worker_added_later_is_chosen_by_the_same_rules(void)
 {
-    struct gv_world_node *node = start(1, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     struct gv_world_worker *late = gv_world_add_worker(&world, "regular");
     char body[700];
     struct gv_reply reply;

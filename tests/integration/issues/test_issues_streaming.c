@@ -13,15 +13,10 @@
 
 static struct gv_world world;
 
-static struct gv_world_node *start(int workers, const char *const *flags)
-{
-    return gv_world_start(&world, workers, flags);
-}
-
 /* BerriAI/litellm#26102: the proxy buffered the stream and delivered all tokens at once. */
 static void the_first_token_arrives_before_the_last_is_generated(void)
 {
-    struct gv_world_node *node = start(1, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_mid_stream\",\"after_bytes\":800}");
     char seen[8192];
     int fd = gv_world_send_chat(node, "tell me", true);
@@ -38,7 +33,7 @@ static void the_first_token_arrives_before_the_last_is_generated(void)
 static void a_partial_event_is_passed_on_at_once(void)
 {
     static const char *const flags[] = {"--stream-continuation", "off", NULL};
-    struct gv_world_node *node = start(1, flags);
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_mid_stream\",\"after_bytes\":10}");
     char seen[8192];
     int fd = gv_world_send_chat(node, "tell me", true);
@@ -62,7 +57,7 @@ static void a_disconnect_at_any_time_ends_the_engines_request(void)
         {"{\"kind\":\"hang_mid_stream\",\"after_bytes\":800}", "\" the\""},
         {"{\"kind\":\"hang_mid_stream\",\"after_bytes\":1000000}", "[DONE]"},
     };
-    struct gv_world_node *node = start(1, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     struct gv_world_worker *engine = &world.workers[0];
     for (int i = 0; i < 10; i++) {
         char seen[8192];
@@ -92,7 +87,7 @@ static void a_disconnect_from_a_silent_stream_is_noticed(void)
     enum {
         CLIENTS = 12
     };
-    struct gv_world_node *node = start(2, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     int fds[CLIENTS];
     for (size_t i = 0; i < world.worker_count; i++) {
         gv_world_fault(&world.workers[i],
@@ -118,7 +113,7 @@ static void a_disconnect_from_a_silent_stream_is_noticed(void)
 static void a_stream_that_stalls_is_cut_and_does_not_look_complete(void)
 {
     static const char *const flags[] = {"--stream-idle-timeout-secs", "0.5", NULL};
-    struct gv_world_node *node = start(1, flags);
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_mid_stream\",\"after_bytes\":500}");
     struct gv_reply reply;
     int fd = gv_world_send_chat(node, "tell me", true);
@@ -138,7 +133,7 @@ static void a_stream_that_stalls_is_cut_and_does_not_look_complete(void)
 static void an_engines_error_message_is_passed_on_unchanged(void)
 {
     static const int statuses[] = {400, 401, 403, 404, 409, 413, 422};
-    struct gv_world_node *node = start(2, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     char *body = gv_world_chat_body("tell me", false);
     for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++) {
         struct gv_reply direct;
@@ -171,7 +166,7 @@ static void an_engines_error_message_is_passed_on_unchanged(void)
  * the client's Host header. */
 static void the_host_header_is_that_of_the_engine(void)
 {
-    struct gv_world_node *node = start(1, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     char wanted[64];
     struct gv_reply reply;
     char *body = gv_world_chat_body("tell me", false);
@@ -209,7 +204,7 @@ static char *body_of(size_t size)
 static void a_body_at_the_limit_passes_and_one_byte_more_is_413(void)
 {
     static const char *const flags[] = {"--max-payload-size", "4096", NULL};
-    struct gv_world_node *node = start(1, flags);
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
     struct gv_reply reply;
     char *body = body_of(PAYLOAD_BYTES);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/chat/completions", NULL, body), 200);
@@ -252,7 +247,7 @@ static void requests_in_flight_have_no_hidden_limit(void)
     enum {
         CLIENTS = 500
     };
-    struct gv_world_node *node = start(1, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     static int fds[CLIENTS];
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_before_head\",\"count\":0}");
     for (int i = 0; i < CLIENTS; i++) {

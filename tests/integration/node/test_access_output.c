@@ -1,6 +1,7 @@
 /*
  * test_access_output.c - the access log goes to a file that can be rotated, is sampled, or is off.
  */
+#include "support/files.h"
 #include "support/suite.h"
 #include "support/world.h"
 
@@ -51,26 +52,7 @@ static void ask(const struct gv_world_node *node, const char *path, int count)
 /* After its end, the node has written all lines. */
 static void stop(struct gv_world_node *node)
 {
-    gv_process_signal(&node->process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&node->process), 0);
-}
-
-static int count_lines(const char *path, const char *needle)
-{
-    char line[8192];
-    int count = 0;
-    FILE *file = fopen(path, "re");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    while (fgets(line, sizeof line, file) != NULL) {
-        count += strstr(line, needle) != NULL ? 1 : 0;
-    }
-    (void)fclose(file);
-    return count;
-}
-
-static bool has_three_lines(void *path)
-{
-    return count_lines(path, GOOD) == 3;
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
 }
 
 static void a_file_gets_the_lines_at_any_level_while_the_node_runs(void)
@@ -78,9 +60,9 @@ static void a_file_gets_the_lines_at_any_level_while_the_node_runs(void)
     char path[PATH_BYTES];
     struct gv_world_node *node = start(path_of(path, "levels"), "--log-level=error");
     ask(node, "/workers", 3);
-    CU_ASSERT_TRUE(gv_test_await(has_three_lines, path, 0));
+    GV_AWAIT(gv_test_count_lines(path, GOOD) == 3);
     stop(node);
-    CU_ASSERT_EQUAL(count_lines(node->process.log, GOOD), 0);
+    CU_ASSERT_EQUAL(gv_test_count_lines(node->process.log, GOOD), 0);
 }
 
 static void a_rotation_loses_no_line(void)
@@ -95,8 +77,8 @@ static void a_rotation_loses_no_line(void)
     CU_ASSERT_TRUE(gv_process_await(&node->process, "access_log.reopened", NULL, 0));
     ask(node, "/v1/embeddings", 1);
     stop(node);
-    CU_ASSERT_EQUAL(count_lines(rotated, GOOD) + count_lines(path, GOOD), 20);
-    CU_ASSERT_EQUAL(count_lines(path, FAILED), 1);
+    CU_ASSERT_EQUAL(gv_test_count_lines(rotated, GOOD) + gv_test_count_lines(path, GOOD), 20);
+    CU_ASSERT_EQUAL(gv_test_count_lines(path, FAILED), 1);
 }
 
 static void the_old_file_stays_when_the_new_one_cannot_be_opened(void)
@@ -110,7 +92,7 @@ static void the_old_file_stays_when_the_new_one_cannot_be_opened(void)
     CU_ASSERT_TRUE(gv_process_await(&node->process, "access_log.unusable", NULL, 0));
     ask(node, "/workers", 1);
     stop(node);
-    CU_ASSERT_EQUAL(count_lines(rotated, GOOD), 1);
+    CU_ASSERT_EQUAL(gv_test_count_lines(rotated, GOOD), 1);
     CU_ASSERT_EQUAL(rmdir(path), 0);
 }
 
@@ -120,9 +102,9 @@ static void a_sample_has_its_share_of_successes_and_all_failures(void)
     ask(node, "/workers", 200);
     ask(node, "/v1/embeddings", 20);
     stop(node);
-    int count = count_lines(node->process.log, GOOD);
+    int count = gv_test_count_lines(node->process.log, GOOD);
     CU_ASSERT_TRUE(count > 10 && count < 95); /* more than six standard deviations around 50 */
-    CU_ASSERT_EQUAL(count_lines(node->process.log, FAILED), 20);
+    CU_ASSERT_EQUAL(gv_test_count_lines(node->process.log, FAILED), 20);
 }
 
 static void off_writes_no_line(void)
@@ -131,7 +113,7 @@ static void off_writes_no_line(void)
     ask(node, "/workers", 1);
     ask(node, "/v1/embeddings", 1);
     stop(node);
-    CU_ASSERT_EQUAL(count_lines(node->process.log, " access "), 0);
+    CU_ASSERT_EQUAL(gv_test_count_lines(node->process.log, " access "), 0);
 }
 
 static void a_full_disk_is_reported(void)
@@ -147,8 +129,7 @@ static int exit_code_with(const char *target, const char *flag)
 {
     struct gv_process process;
     const char *const argv[] = {"grapevine", "--access-log", target, flag, NULL};
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "start", argv));
-    return gv_process_wait(&process);
+    return gv_process_run(&process, "start", argv);
 }
 
 static void a_missing_folder_is_refused_and_the_test_creates_no_file(void)

@@ -48,11 +48,7 @@ static void the_default_policy_explains_what_it_minimises(void)
 {
     char why[100] = "";
     struct gv_reply reply;
-    memset(&world, 0, sizeof world);
-    gv_world_add_worker(&world, "regular");
-    gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     char *body = gv_world_chat_body("hello", false);
     gv_talk_ask(node->port, "POST", "/grapevine/v1/explain", NULL, body, &reply);
     CU_ASSERT_TRUE(gv_reply_text(&reply, "why", why, sizeof why));

@@ -17,14 +17,8 @@ static struct gv_world world;
 
 static void start(const char *const *worker_flags)
 {
-    memset(&world, 0, sizeof world);
-    world.worker_flags = worker_flags;
-    gv_world_add_worker(&world, "regular");
-    for (int i = 0; i < 3; i++) {
-        gv_world_add_node(&world, NULL);
-    }
-    CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 3));
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    gv_world_init(&world, 1, worker_flags);
+    gv_world_add_cluster(&world, 3, NULL);
 }
 
 static void chat(int node, int seed)

@@ -3,6 +3,7 @@
  * as they are; flags only override addresses and ports for this machine.
  */
 #include "support/certs.h"
+#include "support/files.h"
 #include "support/ports.h"
 #include "support/suite.h"
 #include "support/world.h"
@@ -21,8 +22,7 @@ static void make_keys(void)
     snprintf(keys, sizeof keys, "%s/mesh.keys", gv_test_folder());
     if (access(keys, R_OK) != 0) {
         const char *const argv[] = {"vinectl", "keys", "generate", keys, NULL};
-        CU_ASSERT_TRUE_FATAL(gv_process_start(&vinectl, "keys", argv));
-        CU_ASSERT_EQUAL_FATAL(gv_process_wait(&vinectl), 0);
+        CU_ASSERT_EQUAL_FATAL(gv_process_run(&vinectl, "keys", argv), 0);
     }
 }
 
@@ -40,8 +40,7 @@ static void expect_valid(const char *file)
     path_of(file, path);
     const char *const argv[] = {"grapevine", "--config",      path, "--mesh-keyring",
                                 keys,        "--config-test", NULL};
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&router_path, "config-test", argv));
-    CU_ASSERT_EQUAL(gv_process_wait(&router_path), 0);
+    CU_ASSERT_EQUAL(gv_process_run(&router_path, "config-test", argv), 0);
 }
 
 /* Start a node from a file. Flags override the file, so everything specific to this machine is in
@@ -95,14 +94,7 @@ static void the_prefill_decode_config_serves(void)
 
 static const char *write_file(const char *name, const char *text)
 {
-    static char paths[4][200];
-    static size_t next;
-    char *path = paths[next++ % 4];
-    snprintf(path, sizeof paths[0], "%s/%s", gv_test_folder(), name);
-    FILE *file = fopen(path, "we");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    fputs(text, file);
-    fclose(file);
+    const char *path = gv_test_file(name, text);
     CU_ASSERT_EQUAL(chmod(path, 0600), 0);
     return path;
 }
@@ -130,8 +122,7 @@ static bool is_answered(const struct gv_world_node *node, const char *key, const
                                 body,
                                 url,
                                 NULL};
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&curl, "curl", argv));
-    (void)gv_process_wait(&curl);
+    (void)gv_process_run(&curl, "curl", argv);
     free(body);
     char wanted[32];
     snprintf(wanted, sizeof wanted, " status=%s", status);
@@ -147,8 +138,7 @@ static bool prints_settings(const struct gv_world_node *node, const char *key_fi
     snprintf(url, sizeof url, "http://127.0.0.1:%u", (unsigned)node->metrics_port);
     const char *const argv[] = {"vinectl",  "--endpoint", url,      "--api-key-file", key_file,
                                 "settings", words[0],     words[1], words[2],         NULL};
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&vinectl, "vinectl", argv));
-    (void)gv_process_wait(&vinectl);
+    (void)gv_process_run(&vinectl, "vinectl", argv);
     return gv_process_has_said(&vinectl, words[3]);
 }
 
@@ -167,12 +157,9 @@ static bool is_set(void *owner)
 /* Create the files that node.yaml names, in the folder in which the nodes are started. */
 static void make_guarded_files(void)
 {
-    char path[200];
     make_keys();
-    snprintf(path, sizeof path, "%s/router.pem", gv_test_folder());
-    CU_ASSERT_TRUE(gv_cert_replace("server.pem", path));
-    snprintf(path, sizeof path, "%s/router.key", gv_test_folder());
-    CU_ASSERT_TRUE(gv_cert_replace("server.key", path));
+    CU_ASSERT_TRUE(gv_cert_replace("server.pem", gv_test_path("router.pem")));
+    CU_ASSERT_TRUE(gv_cert_replace("server.key", gv_test_path("router.key")));
     (void)write_file("tenants.keys", "acme:sk-acme-1\n");
     (void)write_file("operators.keys", "op1:Olivia:admin:sk-op-1\n");
 }
@@ -300,8 +287,7 @@ static bool sees_three_alive(void *owner)
 {
     const char *const argv[] = {"vinectl", "--endpoint", owner, "nodes", NULL};
     struct gv_process vinectl;
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&vinectl, "vinectl", argv));
-    (void)gv_process_wait(&vinectl);
+    (void)gv_process_run(&vinectl, "vinectl", argv);
     return gv_process_has_said(&vinectl, "3 of 3 nodes alive");
 }
 

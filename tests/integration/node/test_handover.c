@@ -159,8 +159,7 @@ static void requests_wait_in_an_inherited_socket_while_no_router_can_serve_them(
     uint16_t port;
     char taken[8];
     struct gv_process process;
-    memset(&world, 0, sizeof world);
-    (void)gv_world_add_worker(&world, "regular");
+    gv_world_init(&world, 1, NULL);
     int listening = gv_talk_listen(64, &port);
     int first = send_chat(port);
     (void)snprintf(taken, sizeof taken, "%u", (unsigned)world.workers[0].port);
@@ -168,8 +167,7 @@ static void requests_wait_in_an_inherited_socket_while_no_router_can_serve_them(
     CU_ASSERT_EQUAL(gv_process_wait(&process), 1);
     start_with_socket(&process, listening, NULL, NULL);
     expect_answer(first);
-    gv_process_signal(&process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&process), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&process), 0);
     int second = send_chat(port); /* between two processes */
     start_with_socket(&process, listening, NULL, NULL);
     expect_answer(second);
@@ -189,8 +187,7 @@ static void every_inherited_tcp_socket_is_served_up_to_the_limit(void)
     char script[1024] = "exec";
     struct gv_process process;
     const char *bin = getenv("GV_BIN");
-    memset(&world, 0, sizeof world);
-    (void)gv_world_add_worker(&world, "regular");
+    gv_world_init(&world, 1, NULL);
     for (int i = 0; i < COUNT; i++) {
         int fd = i == 1 ? socket(AF_INET, SOCK_DGRAM, 0) : gv_talk_listen(64, &ports[i]);
         fds[i] = fcntl(fd, F_DUPFD, 100); /* out of the way of the numbers that they get */
@@ -206,8 +203,7 @@ static void every_inherited_tcp_socket_is_served_up_to_the_limit(void)
     expect_answer(send_chat(ports[0]));
     expect_answer(send_chat(ports[2]));
     expect_answer(send_chat(ports[COUNT - 2]));
-    gv_process_signal(&process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&process), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&process), 0);
     CU_ASSERT_TRUE(gv_process_has_said(&process, "node.socket_ignored"));
     CU_ASSERT_TRUE(gv_process_has_said(&process, "node.sockets_ignored"));
     for (int i = 0; i < COUNT; i++) {

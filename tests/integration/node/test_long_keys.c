@@ -3,6 +3,7 @@
  */
 #include "../programs/vinectl_run.h"
 #include "grapevine/config/key_file.h"
+#include "support/files.h"
 #include "support/world.h"
 
 #include <stdlib.h>
@@ -18,10 +19,7 @@ static void write_key(char last_byte)
     memset(key, 'k', GV_API_KEY_BYTES_MAX);
     key[GV_API_KEY_BYTES_MAX - 1] = last_byte;
     (void)snprintf(path, sizeof path, "%s/long.key", gv_test_folder());
-    FILE *file = fopen(path, "we");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    CU_ASSERT(fputs(key, file) >= 0);
-    CU_ASSERT_EQUAL(fclose(file), 0);
+    gv_test_write(path, key);
 }
 
 /* Start an engine that demands the key. */

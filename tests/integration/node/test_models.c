@@ -35,8 +35,7 @@ static void every_adapter_of_an_engine_is_served_on_every_node(void)
     list_models(models, sizeof models, "adapter", ",");
     const char *const engine[] = {"--model", models, "--strict-model", NULL};
     static struct gv_world world;
-    world.worker_flags = engine;
-    (void)gv_world_add_worker(&world, "regular");
+    gv_world_init(&world, 1, engine);
     (void)gv_world_add_node(&world, NULL);
     (void)gv_world_add_node(&world, NULL);
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
@@ -54,8 +53,7 @@ static void all_models_of_a_registration_reach_every_node(void)
     static struct gv_world world;
     static char body[ADAPTERS * 16 + 200];
     (void)gv_world_start(&world, 1, NULL);
-    struct gv_world_node *other = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *other = gv_world_add_ready_node(&world, NULL);
     struct gv_world_worker *added = gv_world_add_worker(&world, "regular");
     size_t len = (size_t)snprintf(body, sizeof body, "{\"url\":\"%s\",\"models\":[\"", added->url);
     list_models(body + len, sizeof body - len - 4, "given", "\",\"");

@@ -17,10 +17,7 @@ static struct gv_world world;
 
 static struct gv_world_node *start(int workers, const char *const *flags)
 {
-    memset(&world, 0, sizeof world);
-    for (int i = 0; i < workers; i++) {
-        gv_world_add_worker(&world, "regular");
-    }
+    gv_world_init(&world, workers, NULL);
     return gv_world_add_node(&world, flags);
 }
 
@@ -119,8 +116,7 @@ static void an_inherited_socket_is_served_by_all_loops(void)
     (void)close(fd);
     gv_process_signal(&process, SIGTERM);
     CU_ASSERT(gv_process_await(&process, "node.draining", NULL, 0));
-    gv_process_signal(&process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&process), 1);
+    CU_ASSERT_EQUAL(gv_process_stop(&process), 1);
 }
 
 static void a_second_signal_stops_the_node_at_once_with_1(void)
@@ -143,8 +139,7 @@ static void a_drain_ends_at_its_timeout(void)
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     gv_world_fault(&world.workers[0], "{\"kind\":\"hang_before_head\"}");
     int fd = ask(node);
-    gv_process_signal(&node->process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&node->process), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     CU_ASSERT_TRUE(gv_process_has_said(&node->process, "node.drain_cut"));
     (void)close(fd);
     gv_world_end(&world);
@@ -153,8 +148,7 @@ static void a_drain_ends_at_its_timeout(void)
 static int end_of(const char *const *argv, const char *reports)
 {
     struct gv_process process;
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "failing", argv));
-    int code = gv_process_wait(&process);
+    int code = gv_process_run(&process, "failing", argv);
     CU_ASSERT_TRUE(gv_process_has_said(&process, reports));
     return code;
 }

@@ -2,6 +2,7 @@
  * test_node_start.c - what a node does between its start and its first requests: it checks its
  * files, its port and its name, and makes requests wait until it knows its workers.
  */
+#include "support/files.h"
 #include "support/suite.h"
 #include "support/world.h"
 
@@ -13,20 +14,12 @@
 
 static struct gv_world world;
 
-/* Start grapevine with `argv`, which must end by itself; its exit code. */
-static int run(struct gv_process *process, const char *const *argv)
-{
-    CU_ASSERT_TRUE_FATAL(gv_process_start(process, "started", argv));
-    return gv_process_wait(process);
-}
-
 static void a_configuration_test_reads_every_file_of_a_start(void)
 {
-    char missing[300];
     struct gv_process process;
-    (void)snprintf(missing, sizeof missing, "%s/missing", gv_test_folder());
+    const char *missing = gv_test_path("missing");
     const char *const ring[] = {"grapevine", "--config-test", "--mesh-keyring", missing, NULL};
-    CU_ASSERT_EQUAL(run(&process, ring), 2);
+    CU_ASSERT_EQUAL(gv_process_run(&process, "started", ring), 2);
     CU_ASSERT_TRUE(gv_process_has_said(&process, "keyring.unusable"));
     CU_ASSERT_FALSE(gv_process_has_said(&process, "is good"));
     const char *const flags[][2] = {{"--tls-cert-path", "--tls-key-path"},
@@ -35,12 +28,12 @@ static void a_configuration_test_reads_every_file_of_a_start(void)
     for (size_t i = 0; i < 3; i++) {
         const char *const certs[] = {"grapevine", "--config-test", flags[i][0], missing,
                                      flags[i][1], missing,         NULL};
-        CU_ASSERT_EQUAL(run(&process, certs), 2);
+        CU_ASSERT_EQUAL(gv_process_run(&process, "started", certs), 2);
         CU_ASSERT_TRUE(gv_process_has_said(&process, "tls.unusable"));
         CU_ASSERT_TRUE(gv_process_has_said(&process, missing));
     }
     const char *const authority[] = {"grapevine", "--config-test", "--ca-cert-path", missing, NULL};
-    CU_ASSERT_EQUAL(run(&process, authority), 2);
+    CU_ASSERT_EQUAL(gv_process_run(&process, "started", authority), 2);
     const char *const token[] = {"grapevine",
                                  "--config-test",
                                  "--service-discovery",
@@ -51,23 +44,20 @@ static void a_configuration_test_reads_every_file_of_a_start(void)
                                  "--kubernetes-token-path",
                                  missing,
                                  NULL};
-    CU_ASSERT_EQUAL(run(&process, token), 2);
+    CU_ASSERT_EQUAL(gv_process_run(&process, "started", token), 2);
     CU_ASSERT_TRUE(gv_process_has_said(&process, "kubernetes.unusable"));
     const char *const seeds[] = {"grapevine", "--config-test",   "--mesh-insecure",
                                  "--seeds",   "127.0.0.1:99999", NULL};
-    CU_ASSERT_EQUAL(run(&process, seeds), 2);
+    CU_ASSERT_EQUAL(gv_process_run(&process, "started", seeds), 2);
     CU_ASSERT_TRUE(gv_process_has_said(&process, "seed.unusable"));
     const char *const workers[] = {"grapevine", "--config-test", "--discovery-file", missing, NULL};
-    CU_ASSERT_EQUAL(run(&process, workers), 0); /* it may appear later */
+    CU_ASSERT_EQUAL(gv_process_run(&process, "started", workers), 0); /* it may appear later */
     CU_ASSERT_TRUE(gv_process_has_said(&process, "worker_file.unusable"));
-    FILE *file = fopen(missing, "we");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    CU_ASSERT(fputs("{\"workers\":[{\"url\":\"ftp://x\"}]}", file) >= 0);
-    CU_ASSERT_EQUAL(fclose(file), 0);
-    CU_ASSERT_EQUAL(run(&process, workers), 2);
+    gv_test_write(missing, "{\"workers\":[{\"url\":\"ftp://x\"}]}");
+    CU_ASSERT_EQUAL(gv_process_run(&process, "started", workers), 2);
     CU_ASSERT_TRUE(gv_process_has_said(&process, "worker 1: field 'url' is not of the form"));
     const char *const good[] = {"grapevine", "--config-test", NULL};
-    CU_ASSERT_EQUAL(run(&process, good), 0);
+    CU_ASSERT_EQUAL(gv_process_run(&process, "started", good), 0);
     CU_ASSERT_TRUE(gv_process_has_said(&process, "the configuration is good"));
 }
 
@@ -89,11 +79,8 @@ static void a_configuration_test_does_not_call_an_empty_file_good(void)
     const char *const argv[] = {"grapevine", "--config", path, "--config-test", NULL};
     (void)snprintf(path, sizeof path, "%s/tested.yaml", gv_test_folder());
     for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
-        FILE *file = fopen(path, "we");
-        CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-        CU_ASSERT(fputs(files[i].text, file) >= 0);
-        CU_ASSERT_EQUAL(fclose(file), 0);
-        CU_ASSERT_EQUAL(run(&process, argv), files[i].code);
+        gv_test_write(path, files[i].text);
+        CU_ASSERT_EQUAL(gv_process_run(&process, "started", argv), files[i].code);
         CU_ASSERT_TRUE(gv_process_has_said(&process, files[i].message));
     }
 }
@@ -109,7 +96,7 @@ static void the_port_of_another_process_is_shared_only_on_request(void)
     const char *const argv[] = {"grapevine", "--host",    "127.0.0.1", "--prometheus-host",
                                 "127.0.0.1", "--port",    port,        "--prometheus-port",
                                 "0",         "--threads", "2",         NULL};
-    CU_ASSERT_EQUAL(run(&process, argv), 1);
+    CU_ASSERT_EQUAL(gv_process_run(&process, "started", argv), 1);
     CU_ASSERT_TRUE(gv_process_has_said(&process, "node.unbound"));
     CU_ASSERT_TRUE(gv_process_has_said(&process, "--reuse-port"));
     world.nodes[1].port = node->port;
@@ -134,7 +121,7 @@ static void a_node_whose_name_is_taken_stops_whichever_seed_it_has(void)
                                 "0",         "--mesh-host", "127.0.0.1", "--mesh-port",
                                 "0",         "--node-name", owner->name, "--seeds",
                                 seed,        NULL};
-    CU_ASSERT_EQUAL(run(&process, argv), 1);
+    CU_ASSERT_EQUAL(gv_process_run(&process, "started", argv), 1);
     CU_ASSERT_TRUE(gv_process_has_said(&process, "mesh.conflict"));
     CU_ASSERT_TRUE(gv_world_await_members(&world, 2));
     gv_world_end(&world);
@@ -159,8 +146,7 @@ static void a_node_that_was_replaced_takes_its_name_again(void)
 /* Nobody has to poll /readiness before the first request. */
 static void a_request_right_after_the_start_waits_and_is_served(void)
 {
-    memset(&world, 0, sizeof world);
-    gv_world_add_worker(&world, "regular");
+    gv_world_init(&world, 1, NULL);
     for (int i = 0; i < 3; i++) {
         struct gv_world_node *node = gv_world_add_node(&world, NULL);
         CU_ASSERT_EQUAL(gv_world_chat(node, "hello", NULL, 0), 200);
@@ -171,8 +157,7 @@ static void a_request_right_after_the_start_waits_and_is_served(void)
 /* Send `path` to the node before anything else comes to it; the status. */
 static int ask_first(const char *path)
 {
-    memset(&world, 0, sizeof world);
-    gv_world_add_worker(&world, "regular");
+    gv_world_init(&world, 1, NULL);
     int status = gv_talk_get(gv_world_add_node(&world, NULL)->port, path);
     gv_world_end(&world);
     return status;
@@ -231,16 +216,8 @@ static int count_lines(const char *event, const char *const *flags)
 {
     memset(&world, 0, sizeof world);
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    gv_process_signal(&node->process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&node->process), 0);
-    FILE *log = fopen(node->process.log, "re");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(log);
-    char line[2000];
-    int count = 0;
-    while (fgets(line, sizeof line, log) != NULL) {
-        count += strstr(line, event) != NULL;
-    }
-    (void)fclose(log);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
+    int count = gv_test_count_lines(node->process.log, event);
     gv_world_end(&world);
     return count;
 }

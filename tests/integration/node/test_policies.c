@@ -29,9 +29,7 @@ static struct gv_world_node *start_with(const char *policy, const char *role, co
     if (strcmp(role, "prefill") == 0) {
         gv_world_add_worker(&world, "decode");
     }
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-    return node;
+    return gv_world_add_ready_node(&world, flags);
 }
 
 static struct gv_world_node *start(const char *policy, const char *role)
@@ -191,10 +189,7 @@ static void a_routing_key_has_the_same_worker_on_all_nodes(void)
     static const char *const flags[] = {
         "--policy", "cache_aware", "--routing-key-override", "--assignment-mode", "min_load", NULL};
     static const char key[] = "X-SMG-Routing-Key: session\r\n";
-    memset(&world, 0, sizeof world);
-    for (int i = 0; i < WORKERS; i++) {
-        gv_world_add_worker(&world, "regular");
-    }
+    gv_world_init(&world, WORKERS, NULL);
     struct gv_world_node *one = gv_world_add_node(&world, flags);
     struct gv_world_node *other = gv_world_add_node(&world, flags);
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));

@@ -20,11 +20,7 @@ static void start(struct gv_world *world)
     gv_world_add_worker(world, "prefill");
     gv_world_add_worker(world, "decode");
     gv_world_add_worker(world, "decode");
-    for (int i = 0; i < 3; i++) {
-        gv_world_add_node(world, NULL);
-    }
-    CU_ASSERT_TRUE_FATAL(gv_world_await_members(world, 3));
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
+    gv_world_add_cluster(world, 3, NULL);
 }
 
 static void one_prompt_keeps_its_pair_for_1000_turns_on_three_nodes(void)

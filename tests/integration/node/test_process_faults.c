@@ -6,6 +6,7 @@
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* prlimit() */
 #endif
+#include "support/files.h"
 #include "support/ports.h"
 #include "support/suite.h"
 #include "support/world.h"
@@ -24,11 +25,6 @@
 
 static struct gv_world world;
 
-static struct gv_world_node *start(void)
-{
-    return gv_world_start(&world, 1, NULL);
-}
-
 /* ---- no descriptors left ---- */
 
 /* CPU time of the process in ticks of 10 ms. */
@@ -37,11 +33,7 @@ static long used_ticks(pid_t pid)
     char path[64];
     char text[1024] = "";
     snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    FILE *file = fopen(path, "re");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    size_t len = fread(text, 1, sizeof text - 1, file);
-    fclose(file);
-    text[len] = '\0';
+    CU_ASSERT_FATAL(gv_test_read(path, text, sizeof text));
     long user = 0;
     long system = 0;
     const char *at = strrchr(text, ')');
@@ -57,7 +49,7 @@ static void without_descriptors_a_node_waits_without_using_cpu(void)
     enum {
         CLIENTS = 5
     };
-    struct gv_world_node *node = start();
+    struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     pid_t pid = node->process.pid;
     struct rlimit before;
     int fds[CLIENTS];
@@ -118,8 +110,7 @@ static void serves_with_files(const char *files)
     for (int i = 0; i < 20; i++) {
         has_only_the_answer(port);
     }
-    gv_process_signal(&process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&process), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&process), 0);
 }
 
 static void with_closed_standard_files_logs_reach_no_connection(void)
@@ -139,7 +130,7 @@ static void a_full_or_unread_log_does_not_block_requests(void)
 
 static void ten_thousand_hangups_and_broken_pipes_change_nothing(void)
 {
-    struct gv_world_node *node = start();
+    struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     for (int i = 0; i < 10000; i++) {
         gv_process_signal(&node->process, i % 10 == 9 ? SIGPIPE : SIGHUP);
         if (i % 1000 == 0) {
@@ -156,11 +147,8 @@ static void a_node_continues_after_sigstop_and_sigcont(void)
     static const char *const slow[] = {"--speed",         "1", "--decode-ms", "100",
                                        "--output-tokens", "4", NULL};
     char got[8192];
-    memset(&world, 0, sizeof world);
-    world.worker_flags = slow;
-    gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    gv_world_init(&world, 1, slow);
+    struct gv_world_node *node = gv_world_add_ready_node(&world, NULL);
     int stream = gv_world_send_chat(node, "a stream", true);
     CU_ASSERT_TRUE(gv_talk_read_until(stream, "data: ", got, sizeof got));
     gv_process_signal(&node->process, SIGSTOP);

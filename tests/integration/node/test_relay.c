@@ -16,15 +16,10 @@
 
 static struct gv_world world;
 
-static struct gv_world_node *start(int workers, const char *const *flags)
-{
-    return gv_world_start(&world, workers, flags);
-}
-
 static void metadata_is_the_workers_answer_on_both_ports(void)
 {
     static const char *const paths[] = {"/get_model_info", "/get_server_info", "/health_generate"};
-    struct gv_world_node *node = start(1, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     const uint16_t ports[] = {node->port, node->metrics_port};
     for (size_t i = 0; i < 3; i++) {
         struct gv_reply own;
@@ -72,7 +67,7 @@ static void without_a_ready_worker_metadata_is_unavailable(void)
 
 static void loads_are_reported_per_worker_and_minus_one_if_unknown(void)
 {
-    struct gv_world_node *node = start(2, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     struct gv_reply reply;
     gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
@@ -102,7 +97,7 @@ static int matched(struct gv_world_node *node, const char *body)
 static void a_flush_empties_all_workers_and_the_tries(void)
 {
     static const char *const flags[] = {"--decision-headers", NULL};
-    struct gv_world_node *node = start(2, flags);
+    struct gv_world_node *node = gv_world_start(&world, 2, flags);
     char prompt[4096];
     gv_world_prompt(prompt, sizeof prompt, 7);
     char *body = gv_world_chat_body(prompt, false);
@@ -130,7 +125,7 @@ static void a_flush_empties_all_workers_and_the_tries(void)
  * order. */
 static void pipelined_admin_requests_are_answered_in_order(void)
 {
-    struct gv_world_node *node = start(1, NULL);
+    struct gv_world_node *node = gv_world_start(&world, 1, NULL);
     char got[65536];
     size_t have = 0;
     int fd = gv_talk_connect(node->metrics_port);
@@ -217,8 +212,7 @@ static void a_node_stops_while_a_worker_has_not_answered(void)
     int gone = gv_talk_connect(node->metrics_port);
     CU_ASSERT(gv_talk_send_text(gone, flush));
     close(gone); /* a client that has disconnected gets no answer */
-    gv_process_signal(&node->process, 15);
-    CU_ASSERT_EQUAL(gv_process_wait(&node->process), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     close(data);
     close(admin);
     gv_world_end(&world);
@@ -258,10 +252,7 @@ static void the_probe_port_answers_only_probes_even_at_the_connection_limit(void
                            "--api-key",
                            "k",
                            NULL};
-    memset(&world, 0, sizeof world);
-    gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_start(&world, 1, flags);
     int first = hold(node->port);
     int second = hold(node->port);
     CU_ASSERT_EQUAL(gv_talk_get(node->port, "/health"), 503); /* no connection is free there */

@@ -2,6 +2,7 @@
  * test_reload.c - SIGHUP and vinectl reload apply all changes of the configuration, or none.
  */
 #include "../programs/vinectl_run.h"
+#include "support/files.h"
 #include "support/world.h"
 
 #include <signal.h>
@@ -10,19 +11,6 @@
 #include <unistd.h>
 
 static struct gv_world world;
-
-static const char *write_keys(const char *name, const char *text)
-{
-    static char paths[4][200];
-    static size_t next;
-    char *path = paths[next++ % 4];
-    (void)snprintf(path, sizeof paths[0], "%s/%s", gv_test_folder(), name);
-    FILE *file = fopen(path, "we");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    CU_ASSERT(fputs(text, file) >= 0);
-    CU_ASSERT_EQUAL(fclose(file), 0);
-    return path;
-}
 
 /* The status of a GET with this key. */
 static int ask(uint16_t port, const char *path, const char *key)
@@ -47,16 +35,16 @@ static void reload(struct gv_world_node *node, const char *event)
 
 static void client_keys_are_read_again_on_sighup(void)
 {
-    const char *path = write_keys("clients", "first\n");
+    const char *path = gv_test_file("clients", "first\n");
     const char *const flags[] = {"--api-key-file", path, NULL};
     struct gv_world_node *node = start(flags);
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "first"), 200);
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "second"), 401);
-    (void)write_keys("clients", "first\nsecond\n");
+    (void)gv_test_file("clients", "first\nsecond\n");
     reload(node, "keys.replaced");
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "first"), 200);
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "second"), 200);
-    (void)write_keys("clients", "second\n");
+    (void)gv_test_file("clients", "second\n");
     reload(node, "keys.replaced node=");
     CU_ASSERT_TRUE(gv_process_await(&node->process, "clients=1", NULL, 0));
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "first"), 401);
@@ -68,15 +56,15 @@ static void client_keys_are_read_again_on_sighup(void)
 
 static void keys_of_tenants_and_operators_are_read_again(void)
 {
-    const char *tenants = write_keys("tenants", "acme:old-tenant\n");
-    const char *operators = write_keys("operators", "1:Olivia:admin:old-operator\n");
+    const char *tenants = gv_test_file("tenants", "acme:old-tenant\n");
+    const char *operators = gv_test_file("operators", "1:Olivia:admin:old-operator\n");
     const char *const flags[] = {"--tenant-api-keys-file", tenants, "--control-plane-api-keys-file",
                                  operators, NULL};
     struct gv_world_node *node = start(flags);
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "old-operator"), 200);
     CU_ASSERT_EQUAL(ask(node->port, "/v1/embeddings", "old-tenant"), 405); /* it got that far */
-    (void)write_keys("tenants", "acme:new-tenant\n");
-    (void)write_keys("operators", "1:Olivia:admin:new-operator\n");
+    (void)gv_test_file("tenants", "acme:new-tenant\n");
+    (void)gv_test_file("operators", "1:Olivia:admin:new-operator\n");
     reload(node, "keys.replaced");
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "old-operator"), 401);
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "new-operator"), 200);
@@ -90,13 +78,13 @@ static void bad_or_empty_key_file_leaves_the_old_keys(void)
 {
     static const char *const texts[] = {"", "# nothing\n", "\"quoted\"\n", "two words\n", NULL};
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
-        const char *path = write_keys("clients", "good\n");
+        const char *path = gv_test_file("clients", "good\n");
         const char *const flags[] = {"--api-key-file", path, NULL};
         struct gv_world_node *node = start(flags);
         if (texts[i] == NULL) {
             CU_ASSERT_EQUAL(remove(path), 0);
         } else {
-            (void)write_keys("clients", texts[i]);
+            (void)gv_test_file("clients", texts[i]);
         }
         reload(node, "reload.refused");
         CU_ASSERT_EQUAL(ask(node->port, "/workers", "good"), 200);
@@ -107,10 +95,10 @@ static void bad_or_empty_key_file_leaves_the_old_keys(void)
 
 static void last_key_of_a_kind_is_taken_away_by_a_restart_only(void)
 {
-    const char *path = write_keys("node.yaml", "control_plane_api_keys: '1:Olivia:admin:hers'\n");
+    const char *path = gv_test_file("node.yaml", "control_plane_api_keys: '1:Olivia:admin:hers'\n");
     const char *const flags[] = {"--config", path, NULL};
     struct gv_world_node *node = start(flags);
-    (void)write_keys("node.yaml", "queue_size: 7\n");
+    (void)gv_test_file("node.yaml", "queue_size: 7\n");
     reload(node, "only a restart takes away the last");
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "hers"), 200);
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "other"), 401);
@@ -126,7 +114,7 @@ static const char *write_config(const char *lines)
 {
     char text[1000];
     (void)snprintf(text, sizeof text, "worker_urls:\n- %s\n%s\n", engines.workers[0].url, lines);
-    return write_keys("node.yaml", text);
+    return gv_test_file("node.yaml", text);
 }
 
 static struct gv_world_node *begin(const char *lines)
@@ -141,8 +129,7 @@ static struct gv_world_node *begin(const char *lines)
 /* An orderly end frees all generations, and checks that no permit is left. */
 static void end(void)
 {
-    gv_process_signal(&world.nodes[0].process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&world.nodes[0].process), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&world.nodes[0].process), 0);
     gv_world_end(&world);
     gv_world_end(&engines);
 }
@@ -264,7 +251,7 @@ static void refused_reload_changes_nothing_and_says_why(void)
         CU_ASSERT_TRUE(printed(cases[i][1]) && said("REFUSED"));
         CU_ASSERT_EQUAL(gv_world_chat(node, "hello", NULL, 0), 200);
     }
-    (void)write_keys("node.yaml", "# caught while it is written\n");
+    (void)gv_test_file("node.yaml", "# caught while it is written\n");
     CU_ASSERT_EQUAL(run(node->port, ARGS("reload")), 1);
     CU_ASSERT(reload_with(node, "") == 0 && said("0 of 1 nodes asked had changes"));
     end();

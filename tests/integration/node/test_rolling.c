@@ -15,16 +15,8 @@ static const char *const at_work[] = {"--speed", "6", NULL}; /* requests overlap
 
 static void start(struct gv_world *world)
 {
-    memset(world, 0, sizeof *world);
-    world->worker_flags = at_work;
-    for (int i = 0; i < 3; i++) {
-        gv_world_add_worker(world, "regular");
-    }
-    for (int i = 0; i < 3; i++) {
-        gv_world_add_node(world, NULL);
-    }
-    CU_ASSERT_TRUE_FATAL(gv_world_await_members(world, 3));
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
+    gv_world_init(world, 3, at_work);
+    gv_world_add_cluster(world, 3, NULL);
 }
 
 /* The share of prompt tokens since the last call that the engines had cached. */
@@ -60,8 +52,7 @@ static void a_rolling_restart_under_load_loses_no_request_and_no_trie(void)
         struct gv_world_node *node = &world.nodes[i];
         CU_ASSERT_TRUE(
             gv_traffic_await_answered(&traffic, traffic.answered + GV_TRAFFIC_CONVERSATIONS));
-        gv_process_signal(&node->process, SIGTERM);
-        CU_ASSERT_EQUAL(gv_process_wait(&node->process), 0);
+        CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
         CU_ASSERT_TRUE(
             gv_traffic_await_answered(&traffic, traffic.answered + GV_TRAFFIC_CONVERSATIONS));
         CU_ASSERT_TRUE_FATAL(gv_world_restart_node(&world, node, NULL));

@@ -1,6 +1,7 @@
 /*
  * test_start_errors.c - a node that cannot start says which option is the cause, and what to do.
  */
+#include "support/files.h"
 #include "support/suite.h"
 #include "support/world.h"
 
@@ -22,8 +23,7 @@ static void fails(const char *flag, const char *value, const char *option, const
                                 "--threads", "1",
                                 flag,        value,
                                 NULL};
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "failing", argv));
-    CU_ASSERT_EQUAL(gv_process_wait(&process), 1);
+    CU_ASSERT_EQUAL(gv_process_run(&process, "failing", argv), 1);
     CU_ASSERT_TRUE(gv_process_has_said(&process, option));
     CU_ASSERT_TRUE(gv_process_has_said(&process, advice));
 }
@@ -54,17 +54,12 @@ static void a_mistake_in_the_file_of_workers_is_logged_without_the_key_beside_it
     } cases[] = {{"{\"workers\":[{\"url\":\"http://h\",\n\"api_key\" \"sesame\"}]}", 2},
                  {"{\"workers\":[{\"url\":\"http://h\",\n\"api_key\": sesame}]}", 2},
                  {"\xef\xbb\xbf{\"version\":null,\r\n\"Workers\":[]}", 0}};
-    char path[200];
-    (void)snprintf(path, sizeof path, "%s/workers.json", gv_test_folder());
+    const char *path = gv_test_path("workers.json");
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         const char *const argv[] = {"grapevine", "--config-test", "--discovery-file", path, NULL};
         struct gv_process process;
-        FILE *file = fopen(path, "we");
-        CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-        CU_ASSERT(fputs(cases[i].text, file) >= 0);
-        CU_ASSERT_EQUAL(fclose(file), 0);
-        CU_ASSERT_TRUE_FATAL(gv_process_start(&process, "tested", argv));
-        CU_ASSERT_EQUAL(gv_process_wait(&process), cases[i].code);
+        gv_test_write(path, cases[i].text);
+        CU_ASSERT_EQUAL(gv_process_run(&process, "tested", argv), cases[i].code);
         CU_ASSERT_EQUAL(gv_process_has_said(&process, "line 2, column"), cases[i].code != 0);
         CU_ASSERT_FALSE(gv_process_has_said(&process, "sesame"));
     }

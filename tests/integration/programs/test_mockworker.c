@@ -56,12 +56,6 @@ static void start(struct engines *engines, const char *const *flags)
     }
 }
 
-static void stop(struct engines *engines)
-{
-    gv_process_signal(&engines->process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&engines->process), 0);
-}
-
 static const char *const quick[] = {"--speed", "0", "--model", "m,n", "--count", "2", NULL};
 
 static void order(const struct engines *engines, const char *fault)
@@ -108,7 +102,7 @@ static void a_repeated_prompt_is_cached_until_a_flush(void)
     gv_talk_ask(engines.ports[1], "POST", CHAT, NULL, chat, &reply); /* a cache of its own */
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "cached_tokens"), 0);
     gv_reply_deinit(&reply);
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 static void a_stream_has_chunks_then_usage_then_done(void)
@@ -130,7 +124,7 @@ static void a_stream_has_chunks_then_usage_then_done(void)
     const char *done = strstr(reply.body, "data: [DONE]\n\n");
     CU_ASSERT(usage != NULL && done != NULL && usage < done && strlen(done) == 14);
     gv_reply_deinit(&reply);
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 static void every_endpoint_of_an_engine_answers(void)
@@ -167,7 +161,7 @@ static void every_endpoint_of_an_engine_answers(void)
     }
     CU_ASSERT_EQUAL(gv_talk_get(engines.ports[0], "/nowhere"), 404);
     CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", CHAT, NULL, "{"), 400);
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 static void a_fault_applies_to_its_count_of_requests(void)
@@ -186,7 +180,7 @@ static void a_fault_applies_to_its_count_of_requests(void)
     for (int i = 0; i < 2; i++) {
         CU_ASSERT_EQUAL(gv_talk_get(engines.ports[0], "/health"), healths[i]);
     }
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 static void faults_break_the_answer_at_their_byte(void)
@@ -217,7 +211,7 @@ static void faults_break_the_answer_at_their_byte(void)
     CU_ASSERT_EQUAL(byte, 'P'); /* of "HTP/" */
     close(fd);
     CU_ASSERT_EQUAL(stat_of(engines.ports[0], "requests"), 3);
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 static bool has_aborted(void *owner)
@@ -243,7 +237,7 @@ static void a_disconnect_is_counted_at_once(void)
     CU_ASSERT_EQUAL(stat_of(engines.ports[0], "in_flight"), 1);
     close(fd);
     CU_ASSERT(gv_test_await(has_aborted, &engines, 0));
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 static void a_refusing_engine_is_controlled_through_another_port(void)
@@ -265,7 +259,7 @@ static void a_refusing_engine_is_controlled_through_another_port(void)
     }
     CU_ASSERT(fd >= 0);
     close(fd);
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 static void a_restart_empties_the_cache_and_changes_the_start_time(void)
@@ -279,7 +273,7 @@ static void a_restart_empties_the_cache_and_changes_the_start_time(void)
     CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", "/_mock/restart", NULL, NULL), 200);
     CU_ASSERT_EQUAL(stat_of(engines.ports[0], "cache_tokens_held"), 0);
     CU_ASSERT_EQUAL(stat_of(engines.ports[0], "generation"), 1);
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 static void the_api_key_is_needed_except_for_health_and_control(void)
@@ -292,7 +286,7 @@ static void the_api_key_is_needed_except_for_health_and_control(void)
         gv_talk_status(engines.ports[0], "POST", CHAT, "Authorization: Bearer secret\r\n", chat),
         200);
     CU_ASSERT_EQUAL(gv_talk_get(engines.ports[0], "/health"), 200);
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 /* ---- concurrent requests ---- */
@@ -342,7 +336,7 @@ static void requests_over_max_running_wait_for_a_slot(void)
     CU_ASSERT(gv_test_await(reports, &next, 0));
     close(fds[1]);
     close(fds[2]);
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 /* Memory for 100 tokens and two answers of 4,000: the younger request is preempted long before one
@@ -365,7 +359,7 @@ static void without_kv_memory_a_request_is_preempted_and_counted(void)
     CU_ASSERT(gv_test_await(reports, &one, 0));
     close(fds[0]);
     close(fds[1]);
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 /* Two turns of a conversation. Of the second prompt everything but the new user message is cached.
@@ -392,7 +386,7 @@ static void the_next_turn_finds_the_last_answer_cached(void)
     gv_talk_ask(engines.ports[0], "POST", CHAT, NULL, body, &reply);
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "cached_tokens"), 96); /* 39 + 59, in whole blocks */
     gv_reply_deinit(&reply);
-    stop(&engines);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
 /* ---- prefill and decode ---- */
@@ -446,8 +440,8 @@ static void a_pair_meets_in_its_room_and_decode_reports_cached_tokens(void)
         gv_reply_deinit(&legs[0].reply);
         gv_reply_deinit(&legs[1].reply);
     }
-    stop(&prefill);
-    stop(&decode);
+    CU_ASSERT_EQUAL(gv_process_stop(&prefill.process), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&decode.process), 0);
 }
 
 static void a_leg_without_its_partner_fails_and_names_the_room(void)
@@ -470,8 +464,8 @@ static void a_leg_without_its_partner_fails_and_names_the_room(void)
             gv_talk_status(engines[i].ports[0], "POST", "/generate", NULL, "{\"text\":\"a\"}"),
             400);
     }
-    stop(&engines[0]);
-    stop(&engines[1]);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines[0].process), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&engines[1].process), 0);
 }
 
 /* Load tools make prompts of random tokens, and vocabularies have one for this character. */

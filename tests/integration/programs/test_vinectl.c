@@ -2,6 +2,7 @@
  * test_vinectl.c - vinectl against real nodes: verdicts and exit codes.
  */
 #include "support/fake.h"
+#include "support/files.h"
 #include "support/suite.h"
 #include "support/world.h"
 #include "vinectl_run.h"
@@ -14,14 +15,9 @@
 
 static void any_node_shows_the_whole_cluster_with_a_verdict(void)
 {
-    struct gv_world world = {.node_count = 0};
-    gv_world_add_worker(&world, "regular");
-    gv_world_add_worker(&world, "regular");
-    for (int i = 0; i < 3; i++) {
-        gv_world_add_node(&world, NULL);
-    }
-    CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 3));
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world world;
+    gv_world_init(&world, 2, NULL);
+    gv_world_add_cluster(&world, 3, NULL);
     CU_ASSERT_EQUAL(gv_world_chat(&world.nodes[0], "some words to remember", NULL, 0), 200);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
     for (int i = 0; i < 3; i++) {
@@ -41,13 +37,9 @@ static void any_node_shows_the_whole_cluster_with_a_verdict(void)
     CU_ASSERT_EQUAL(run(port, ARGS("diff", "--deep")), 0);
     CU_ASSERT_TRUE(said("healthy: all 3 nodes"));
 
-    char path[200];
-    snprintf(path, sizeof path, "%s/request.json", gv_test_folder());
-    FILE *file = fopen(path, "we");
+    const char *path = gv_test_path("request.json");
     char *body = gv_world_chat_body("some words to remember", false);
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    fputs(body, file);
-    fclose(file);
+    gv_test_write(path, body);
     free(body);
     CU_ASSERT_EQUAL(run(port, ARGS("explain", path)), 0);
     CU_ASSERT_TRUE(said("healthy: all 3 nodes that answered choose http://"));
@@ -90,17 +82,9 @@ static void a_worker_with_an_open_breaker_is_no_healthy_one(void)
 static void explain_accepts_routing_headers(void)
 {
     static const char *const flags[] = {"--policy", "consistent_hashing", NULL};
-    struct gv_world world = {.node_count = 0};
-    gv_world_add_worker(&world, "regular");
-    gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
-    char path[200];
-    snprintf(path, sizeof path, "%s/request.json", gv_test_folder());
-    FILE *file = fopen(path, "we");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    fputs("{\"model\":\"mock-model\",\"messages\":[]}", file);
-    fclose(file);
+    struct gv_world world;
+    struct gv_world_node *node = gv_world_start(&world, 2, flags);
+    const char *path = gv_test_file("request.json", "{\"model\":\"mock-model\",\"messages\":[]}");
     for (size_t i = 0; i < 2; i++) {
         char choice[128];
         snprintf(choice, sizeof choice, "healthy: all 1 nodes that answered choose %s",
@@ -295,15 +279,9 @@ static void an_unreachable_node_exits_with_3(void)
 static void a_cluster_with_an_api_key_requires_it(void)
 {
     struct gv_world world = {.node_count = 0};
-    char path[200];
-    snprintf(path, sizeof path, "%s/api.key", gv_test_folder());
-    FILE *file = fopen(path, "we");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    fputs("sesame\n", file);
-    fclose(file);
+    const char *path = gv_test_file("api.key", "sesame\n");
     gv_world_add_worker(&world, "regular");
-    struct gv_world_node *node = gv_world_add_node(&world, ARGS("--api-key", "sesame"));
-    CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
+    struct gv_world_node *node = gv_world_add_ready_node(&world, ARGS("--api-key", "sesame"));
     CU_ASSERT_EQUAL(run(node->port, ARGS("workers")), 5);
     CU_ASSERT_EQUAL(run(node->port, ARGS("--api-key-file", path, "workers")), 0);
     CU_ASSERT_EQUAL(gv_world_chat(node, "no key", NULL, 0), 401);
@@ -312,8 +290,7 @@ static void a_cluster_with_an_api_key_requires_it(void)
 
 static void key_rings_have_mode_0600_and_are_never_overwritten(void)
 {
-    char path[200];
-    snprintf(path, sizeof path, "%s/mesh.keys", gv_test_folder());
+    const char *path = gv_test_path("mesh.keys");
     CU_ASSERT_EQUAL(run(1, ARGS("keys", "generate", path)), 0);
     CU_ASSERT_TRUE(printed("For a new cluster, copy the file"));
     CU_ASSERT_TRUE(printed("To rotate the key of a running cluster, do not copy it"));
@@ -424,16 +401,11 @@ static void keys_are_rotated_on_all_nodes_step_by_step(void)
 {
     struct gv_world world = {.node_count = 0};
     char rings[3][200];
-    char fresh[200];
-    char key_file[200];
     char id[64] = "";
     char old[64] = "";
-    snprintf(key_file, sizeof key_file, "%s/rotate.key", gv_test_folder());
-    snprintf(fresh, sizeof fresh, "%s/fresh.keys", gv_test_folder());
-    FILE *file = fopen(key_file, "we");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    fputs("sesame\n", file);
-    fclose(file);
+    const char *key_file = gv_test_path("rotate.key");
+    const char *fresh = gv_test_path("fresh.keys");
+    gv_test_write(key_file, "sesame\n");
     snprintf(rings[0], sizeof rings[0], "%s/node0.keys", gv_test_folder());
     CU_ASSERT_EQUAL(run(1, ARGS("keys", "generate", rings[0])), 0);
     CU_ASSERT_EQUAL(run(1, ARGS("keys", "generate", fresh)), 0);
@@ -474,8 +446,7 @@ static void keys_are_rotated_on_all_nodes_step_by_step(void)
     CU_ASSERT_STRING_EQUAL(kept, id);
     CU_ASSERT_TRUE(gv_test_await(are_three_with_the_same_keys, &members, 0));
     /* A node that is down during the rotation keeps its old ring. */
-    gv_process_signal(&world.nodes[2].process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&world.nodes[2].process), 0);
+    CU_ASSERT_EQUAL(gv_process_stop(&world.nodes[2].process), 0);
     CU_ASSERT_EQUAL(run(port, ARGS("--api-key-file", key_file, "keys", "use", id)), 0);
     CU_ASSERT_TRUE(printed("1 nodes have left: whoever of them starts again needs the ring"));
     CU_ASSERT_TRUE(printed("done on all 2 nodes"));

@@ -2,6 +2,7 @@
  * test_vinectl_text.c - what vinectl reads from users' files and prints of what others have named.
  */
 #include "support/fake.h"
+#include "support/files.h"
 #include "support/suite.h"
 #include "support/world.h"
 #include "vinectl_run.h"
@@ -126,8 +127,7 @@ static void a_host_that_is_not_found_is_named(void)
     CU_ASSERT_EQUAL_FATAL(pthread_create(&thread, NULL, deny_names, &fd), 0);
     snprintf(servers, sizeof servers, "127.0.0.1:%u", (unsigned)ntohs(at.sin_port));
     setenv("GRAPEVINE_DNS_SERVERS", servers, 1);
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&vinectl, "vinectl", argv));
-    CU_ASSERT_EQUAL(gv_process_wait(&vinectl), 3);
+    CU_ASSERT_EQUAL(gv_process_run(&vinectl, "vinectl", argv), 3);
     CU_ASSERT_TRUE(gv_process_has_said(&vinectl, "there is no host 'no.such.host'; is the name"));
     (void)sendto(fd, "", 1, 0, (struct sockaddr *)&at, sizeof at); /* ends the thread */
     CU_ASSERT_EQUAL(pthread_join(thread, NULL), 0);
@@ -140,14 +140,6 @@ static void a_host_that_is_not_found_is_named(void)
 
 /* ---- keys ---- */
 
-static void write_text(const char *path, const char *text)
-{
-    FILE *file = fopen(path, "we");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    fputs(text, file);
-    fclose(file);
-}
-
 /* The same file with comments and CR LF, and the longest key that a router takes. */
 static void a_key_file_serves_router_and_vinectl(void)
 {
@@ -158,7 +150,7 @@ static void a_key_file_serves_router_and_vinectl(void)
     memset(text + len, 'k', 4096);
     memcpy(text + len + 4096, "\r\n", 3);
     snprintf(path, sizeof path, "%s/shared.keys", gv_test_folder());
-    write_text(path, text);
+    gv_test_write(path, text);
     struct gv_world_node *node = gv_world_add_node(&world, ARGS("--api-key-file", path));
     CU_ASSERT_EQUAL(run(node->port, ARGS("nodes")), 5);
     CU_ASSERT_EQUAL(run(node->port, ARGS("--api-key-file", path, "nodes")), 0);
@@ -169,7 +161,7 @@ static void a_key_file_serves_router_and_vinectl(void)
     setenv("VINECTL_API_KEY_FILE", quoted, 1);
     CU_ASSERT_EQUAL(run(node->port, ARGS("nodes")), 0);
     unsetenv("VINECTL_API_KEY_FILE");
-    write_text(path, "'k'\n");
+    gv_test_write(path, "'k'\n");
     CU_ASSERT_EQUAL(run(node->port, ARGS("--api-key-file", path, "nodes")), 2);
     CU_ASSERT_TRUE(said("shared.keys:1: the key is in quotes; write it without them"));
     gv_world_end(&world);
@@ -182,9 +174,7 @@ static void the_role_user_sees_all_that_vinectl_shows_and_changes_nothing(void)
         {"top"},    {"diff"},         {"gossip"},          {"reachability"},
         {"config"}, {"keys", "list"}, {"settings", "list"}};
     struct gv_world world = {.node_count = 0};
-    char path[200];
-    snprintf(path, sizeof path, "%s/user.key", gv_test_folder());
-    write_text(path, "bobs\n");
+    const char *path = gv_test_file("user.key", "bobs\n");
     const char *url = gv_world_add_worker(&world, "regular")->url;
     uint16_t port =
         gv_world_add_node(&world, ARGS("--control-plane-api-keys", "2:bob:user:bobs"))->port;

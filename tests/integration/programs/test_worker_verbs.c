@@ -2,6 +2,7 @@
  * test_worker_verbs.c - an operator adds, drains and removes workers with vinectl, and restarts
  * nodes in between.
  */
+#include "support/files.h"
 #include "support/world.h"
 #include "vinectl_run.h"
 
@@ -45,15 +46,9 @@ static int verb(struct gv_world_node *node, const char *name, const char *url)
     return run(node->port, ARGS("workers", name, url));
 }
 
-static void stop(struct gv_world_node *node)
-{
-    gv_process_signal(&node->process, SIGTERM);
-    CU_ASSERT_EQUAL(gv_process_wait(&node->process), 0);
-}
-
 static void restart(struct gv_world_node *node, const char *const *flags)
 {
-    stop(node);
+    CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     CU_ASSERT_TRUE_FATAL(gv_world_restart_node(&world, node, flags));
 }
 
@@ -155,14 +150,6 @@ static void configured_workers_stay_removed_and_drained_over_restarts(void)
     }
 }
 
-static void write_text(const char *path, const char *text)
-{
-    FILE *file = fopen(path, "we");
-    CU_ASSERT_PTR_NOT_NULL_FATAL(file);
-    CU_ASSERT(fputs(text, file) >= 0);
-    CU_ASSERT_EQUAL(fclose(file), 0);
-}
-
 static void added_worker_survives_a_restart_with_its_fields_and_key(void)
 {
     static struct gv_world outside;
@@ -171,7 +158,7 @@ static void added_worker_survives_a_restart_with_its_fields_and_key(void)
     begin(0, 1, NULL, NULL);
     const char *url = gv_world_add_worker(&outside, "regular")->url;
     snprintf(text, sizeof text, "key-file=%s/key", gv_test_folder());
-    write_text(strchr(text, '=') + 1, "engine-key\n");
+    gv_test_write(strchr(text, '=') + 1, "engine-key\n");
     CU_ASSERT_EQUAL(run(a->port, ARGS("workers", "add", url, text, "priority=7", "label=zone=a\"b",
                                       "model=mock-model", "model=alias")),
                     0);
@@ -192,9 +179,9 @@ static void node_that_was_down_does_not_bring_a_removed_worker_back(void)
     begin(0, 2, NULL, NULL);
     const char *url = gv_world_add_worker(&outside, "regular")->url;
     CU_ASSERT_EQUAL(verb(a, "add", url), 0);
-    stop(b);
+    CU_ASSERT_EQUAL(gv_process_stop(&b->process), 0);
     CU_ASSERT_EQUAL(verb(a, "remove", url), 0);
-    stop(a);
+    CU_ASSERT_EQUAL(gv_process_stop(&a->process), 0);
     CU_ASSERT_TRUE_FATAL(gv_world_restart_node(&world, b, with_state(b)));
     CU_ASSERT_TRUE(lists(b, url)); /* every node saves it */
     CU_ASSERT_TRUE_FATAL(gv_world_restart_node(&world, a, with_state(a)));
@@ -229,14 +216,14 @@ static void unusable_file_is_set_aside_and_the_node_starts(void)
     begin(0, 1, NULL, NULL);
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         snprintf(path, sizeof path, "%s/workers.json", state_dirs[0]);
-        write_text(path, texts[i]);
+        gv_test_write(path, texts[i]);
         restart(a, with_state(a));
         CU_ASSERT_TRUE(gv_process_has_said(&a->process, "workers.unrestored"));
         snprintf(path, sizeof path, "%s/workers.json.unusable", state_dirs[0]);
         CU_ASSERT_EQUAL(remove(path), 0);
     }
     snprintf(path, sizeof path, "%s/workers.json", state_dirs[0]);
-    write_text(
+    gv_test_write(
         path,
         "{\"version\": 1, \"records\": [7, {\"api_key\": \"\"}, {\"url\": 1, \"models\": [2]}]}");
     restart(a, with_state(a));

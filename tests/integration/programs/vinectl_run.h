@@ -26,8 +26,7 @@ static inline int run(uint16_t port, const char *const *args)
     for (int i = 0; args[i] != NULL && i < 12; i++) {
         argv[3 + i] = args[i];
     }
-    CU_ASSERT_TRUE_FATAL(gv_process_start(&vinectl, "vinectl", argv));
-    int code = gv_process_wait(&vinectl);
+    int code = gv_process_run(&vinectl, "vinectl", argv);
     FILE *file = fopen(vinectl.log, "re");
     char line[sizeof last];
     last[0] = '\0';
