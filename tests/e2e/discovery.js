@@ -1,11 +1,10 @@
 // For the tests of service discovery: routers whose environment and log a test controls, and their workers.
 import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
-import { until } from './programs.js';
+import { startLogged, until } from './programs.js';
 
 export const folder = mkdtempSync(`${tmpdir()}/grapevine-discovery-`);
 process.on('exit', () => rmSync(folder, { recursive: true }));
@@ -26,20 +25,9 @@ export const certificateFor = (subject) => {
 
 // Start a router that ends with the test `t`. It gets no environment but `env`, so that it cannot find the
 // Kubernetes cluster in which the tests may be running.
-export const launch = (t, flags, env = {}, programs = process.env.GV_BIN) => {
-  const child = spawn(`${programs}/grapevine`, ['--host', '127.0.0.1', '--port', '0', '--threads', '1',
-    '--prometheus-host', '127.0.0.1', '--prometheus-port', '0', '--drain-settle-secs', '0', ...flags],
-  { env, stdio: ['ignore', 'ignore', 'pipe'] });
-  const node = { child, log: '', ended: once(child, 'close') };
-  child.stderr.on('data', (bytes) => { node.log += bytes; });
-  node.logged = (pattern) => until(pattern, () => pattern.test(node.log)).catch(() => assert.match(node.log, pattern));
-  t.after(async () => {
-    child.kill();
-    await node.ended;
-    assert.doesNotMatch(node.log, /Sanitizer|runtime error|assertion/);
-  });
-  return node;
-};
+export const launch = (t, flags, env = {}, programs = process.env.GV_BIN) =>
+  startLogged(t, `${programs}/grapevine`, ['--host', '127.0.0.1', '--port', '0', '--threads', '1',
+    '--prometheus-host', '127.0.0.1', '--prometheus-port', '0', '--drain-settle-secs', '0', ...flags], env, 'SIGTERM');
 
 export const startNode = async (t, flags, env, programs) => {
   const node = launch(t, flags, env, programs);

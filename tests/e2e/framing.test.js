@@ -15,7 +15,7 @@ import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { freePort } from './programs.js';
+import { accepts, freePort, until } from './programs.js';
 
 const BIN = process.env.GV_BIN ?? path.resolve(import.meta.dirname ?? '.', '../../build/dev/bin');
 const DEADLINE_MS = 60_000;
@@ -29,23 +29,6 @@ after(() => {
   for (const program of programs) program.kill('SIGKILL');
   fs.rmSync(folder, { recursive: true, force: true });
 });
-
-async function until(what, condition) {
-  for (const from = Date.now(); Date.now() - from < DEADLINE_MS; ) {
-    const value = await condition();
-    if (value) return value;
-    await new Promise((done) => setTimeout(done, 10));
-  }
-  throw new Error(`${what}: not within ${DEADLINE_MS} ms`);
-}
-
-function accepts(port) {
-  return new Promise((done) => {
-    const socket = net.connect(port, '127.0.0.1');
-    socket.once('connect', () => done(true)).once('error', () => done(false));
-    socket.once('connect', () => socket.destroy());
-  });
-}
 
 function start(command, args) {
   const program = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe'] });

@@ -1,7 +1,8 @@
 // Starts a mock engine, or a router with flags of its own. Both end with the test file.
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { createServer } from 'node:net';
+import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
 import { after } from 'node:test';
 
 const running = new Set();
@@ -45,13 +46,35 @@ export const stop = (program, signal = 'SIGTERM') => new Promise((resolve) => {
   program.child.kill(signal);
 });
 
+// The first value of `condition` that is truthy.
 export const until = async (what, condition, seconds = 60) => {
   const deadline = Date.now() + seconds * 1000;
-  while (!(await condition())) {
+  for (;;) {
+    const value = await condition();
+    if (value) return value;
     assert.ok(Date.now() < deadline, `waited ${seconds} s for: ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
 };
+
+// A program that gets `lastSignal` at the end of the test `t`. What it writes to stderr is in `log`.
+export const startLogged = (t, program, flags, env, lastSignal) => {
+  const child = spawn(program, flags, { env, stdio: ['ignore', 'ignore', 'pipe'] });
+  const ended = once(child, 'close');
+  const started = { child, log: '', ended, kill: (signal = 'SIGKILL') => { child.kill(signal); return ended; } };
+  child.stderr.on('data', (bytes) => { started.log += bytes; });
+  started.logged = (pattern) =>
+    until(pattern, () => pattern.test(started.log)).catch(() => assert.match(started.log, pattern));
+  t.after(async () => {
+    await started.kill(lastSignal);
+    assert.doesNotMatch(started.log, /Sanitizer|runtime error|assertion/);
+  });
+  return started;
+};
+
+export const accepts = (port) => new Promise((resolve) => {
+  const socket = connect(port, '127.0.0.1', () => resolve(socket.destroy())).on('error', () => resolve(false));
+});
 
 const isFree = (port) => new Promise((resolve) => {
   const server = createServer().on('error', () => resolve(false));

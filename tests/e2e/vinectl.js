@@ -1,13 +1,11 @@
 // For the tests of vinectl: nodes on one port of three loopback addresses, a name for all of them in dnsmasq, and
 // HAProxy in front of them.
 import assert from 'node:assert/strict';
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { execFile } from 'node:child_process';
 import { copyFileSync, mkdirSync } from 'node:fs';
-import { connect } from 'node:net';
 import { setTimeout } from 'node:timers/promises';
 import { folder, replaceFile } from './discovery.js';
-import { freePort, until } from './programs.js';
+import { accepts, freePort, startLogged, until } from './programs.js';
 
 export const NAME = 'router.test';
 export const NODES = ['a', 'b', 'c'];
@@ -26,24 +24,7 @@ export const expectRun = ({ code, all }, wanted, ...patterns) => {
   patterns.forEach((pattern) => assert.match(all.slice(all.indexOf('\n')), pattern));
 };
 
-// A program that ends with the test `t`. What it writes to stderr is in `log`.
-const start = (t, program, flags) => {
-  const child = spawn(program, flags, { env: { PATH: `${process.env.PATH}:/usr/sbin` }, stdio: ['ignore', 'ignore', 'pipe'] });
-  const ended = once(child, 'close');
-  const running = { child, log: '', kill: (signal = 'SIGKILL') => { child.kill(signal); return ended; } };
-  child.stderr.on('data', (bytes) => { running.log += bytes; });
-  running.logged = (pattern) =>
-    until(pattern, () => pattern.test(running.log)).catch(() => assert.match(running.log, pattern));
-  t.after(async () => {
-    await running.kill();
-    assert.doesNotMatch(running.log, /Sanitizer|runtime error|assertion/);
-  });
-  return running;
-};
-
-const accepts = (port) => new Promise((resolve) => {
-  const socket = connect(port, '127.0.0.1', () => resolve(socket.destroy())).on('error', () => resolve(false));
-});
+const start = (t, program, flags) => startLogged(t, program, flags, { PATH: `${process.env.PATH}:/usr/sbin` }, 'SIGKILL');
 
 // Returns the environment in which NAME has these addresses.
 export const startDnsmasq = async (t, addresses) => {

@@ -84,15 +84,6 @@ static inline long number_in(const char *text, const char *name, long missing)
     return at == NULL ? missing : strtol(at + strlen(name), NULL, 10);
 }
 
-static inline int words_in(const char *text)
-{
-    int count = 0;
-    for (const char *at = text; (at = strstr(at, " w")) != NULL; at += 2) {
-        count += 1;
-    }
-    return count;
-}
-
 struct answer {
     char id[16];
     int from;       /* the first word */
@@ -215,7 +206,7 @@ static inline struct answer read_request(struct gv_fake *fake)
     memcpy(last_request, fake->request, sizeof last_request);
     pthread_mutex_unlock(&fake->lock);
     const char *body = strstr(last_request, "\r\n\r\n");
-    int from = words_in(body);
+    int from = gv_test_count(body, " w");
     long most = number_in(body, "\"max_tokens\":", number_in(body, "\"max_new_tokens\":", 0));
     struct answer answer = {.from = from,
                             .to = from + (int)most,

@@ -45,21 +45,14 @@ static void all_nodes_choose_the_same_worker_for_a_prompt(void)
     gv_world_end(&world);
 }
 
-/* For gv_test_await(): do all nodes choose `url` for `prompt`, or none when not `wanted`? */
-struct choice {
-    struct gv_world *world;
-    const char *prompt;
-    const char *url;
-    bool wanted;
-};
-
-static bool is_chosen_as_wanted(void *owner)
+/* Do all nodes choose `url` for `prompt`, or none when not `wanted`? */
+static bool is_chosen_as_wanted(struct gv_world *world, const char *prompt, const char *url,
+                                bool wanted)
 {
-    const struct choice *choice = owner;
-    for (size_t i = 0; i < choice->world->node_count; i++) {
+    for (size_t i = 0; i < world->node_count; i++) {
         char worker[600] = "";
-        (void)gv_world_explain(&choice->world->nodes[i], choice->prompt, worker, sizeof worker);
-        if ((strcmp(worker, choice->url) == 0) != choice->wanted) {
+        (void)gv_world_explain(&world->nodes[i], prompt, worker, sizeof worker);
+        if ((strcmp(worker, url) == 0) != wanted) {
             return false;
         }
     }
@@ -93,13 +86,11 @@ static void a_removed_worker_is_chosen_by_no_node_and_returns_without_entries(vo
     gv_world_prompt(prompt, sizeof prompt, 7);
     CU_ASSERT_EQUAL(gv_world_chat(&world.nodes[0], prompt, owner, sizeof owner), 200);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
-    struct choice choice = {.world = &world, .prompt = prompt, .url = owner, .wanted = true};
-    CU_ASSERT_TRUE(is_chosen_as_wanted(&choice));
+    CU_ASSERT_TRUE(is_chosen_as_wanted(&world, prompt, owner, true));
 
     uint64_t removed_at_ms = gv_test_now_ms();
     CU_ASSERT_EQUAL(gv_world_remove_worker(&world.nodes[0], owner), 202);
-    choice.wanted = false;
-    CU_ASSERT_TRUE(gv_test_await(is_chosen_as_wanted, &choice, 0));
+    GV_AWAIT(is_chosen_as_wanted(&world, prompt, owner, false));
     printf("(chosen nowhere %llu ms after the DELETE was sent) ",
            (unsigned long long)(gv_test_now_ms() - removed_at_ms));
 

@@ -145,7 +145,7 @@ static void event_with_several_tokens_is_counted_by_the_next_engine(void)
     expect_failures(WITH({.after = 2, .says = DELTA("\"content\":\" w1 w2 w3\"")}));
     ask(&rig, WORDS, USAGE, &reply);
     CU_ASSERT_TRUE(reply.whole);
-    CU_ASSERT_EQUAL(words_in(reply.body), WORDS);
+    CU_ASSERT_EQUAL(gv_test_count(reply.body, " w"), WORDS);
     CU_ASSERT_EQUAL(number_in(reply.body, "\"prompt_tokens\":", 0), PROMPT_TOKENS);
     CU_ASSERT_EQUAL(number_in(reply.body, "\"completion_tokens\":", 0), WORDS);
     gv_reply_deinit(&reply);

@@ -4,6 +4,7 @@
 #include "http2_rig.h"
 #include "support/log_capture.h"
 #include "support/process.h"
+#include "support/replies.h"
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -35,24 +36,11 @@ static bool reply_events(struct gv_fake *fake, int fd)
 
 /* Floods the first request, and answers all others. */
 static atomic_int flood_count;
-static atomic_size_t flooded;
 
 static bool flood_first(struct gv_fake *fake, int fd)
 {
-    static char piece[64 * 1024];
-    char head[128];
-    if (atomic_fetch_add(&flood_count, 1) > 0) {
-        return reply_ok(fake, fd);
-    }
-    (void)snprintf(head, sizeof head, "HTTP/1.1 200 OK\r\nContent-Length: %u\r\n\r\n", FLOOD_BYTES);
-    gv_fake_say(fd, head);
-    for (size_t sent = 0; sent < FLOOD_BYTES; sent += sizeof piece) {
-        if (!gv_talk_send(fd, piece, sizeof piece)) {
-            return false;
-        }
-        atomic_fetch_add(&flooded, sizeof piece);
-    }
-    return true;
+    bool is_first = atomic_fetch_add(&flood_count, 1) == 0;
+    return is_first ? gv_fake_flood_answer(fake, fd, FLOOD_BYTES) : reply_ok(fake, fd);
 }
 
 static bool break_off(struct gv_fake *fake, int fd)
@@ -131,25 +119,12 @@ static void response_that_a_worker_breaks_off_ends_in_a_reset(void)
     gv_rig_stop(&rig);
 }
 
-static size_t stalled_at(void)
-{
-    size_t last = 0;
-    for (int unchanged = 0; unchanged < 40; unchanged++) {
-        size_t now = atomic_load(&flooded);
-        unchanged = now == last && now > 0 ? unchanged : 0;
-        last = now;
-        gv_test_pause();
-    }
-    return last;
-}
-
 static void unread_stream_pauses_its_worker_and_no_other(void)
 {
     struct gv_rig rig;
     struct gv_h2_talk talk;
     atomic_store(&flood_count, 0);
-    atomic_store(&flooded, 0);
-    start(&rig, flood_first);
+    struct gv_fake *fake = start(&rig, flood_first);
     gv_rig_start(&rig);
     gv_h2_talk_open(&talk, rig.port);
     struct gv_h2_reply *unread = ask(&talk);
@@ -160,7 +135,7 @@ static void unread_stream_pauses_its_worker_and_no_other(void)
         CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
         CU_ASSERT_EQUAL(reply->status, 200);
     }
-    CU_ASSERT(stalled_at() < FLOOD_BYTES);
+    CU_ASSERT(gv_fake_await_stall(fake) < FLOOD_BYTES);
     CU_ASSERT_EQUAL(unread->body_len, 65535);
     struct gv_proxy_stats stats;
     gv_proxy_stats(rig.proxy, &stats);
@@ -349,7 +324,6 @@ static void requests_wait_until_the_node_has_started(void)
 {
     struct gv_rig rig;
     struct gv_h2_talk talk;
-    struct gv_reply old;
     atomic_store(&knows_workers, false);
     struct gv_fake *fake = start(&rig, reply_ok);
     struct gv_proxy_events events = *rig.shared.events;
@@ -357,12 +331,7 @@ static void requests_wait_until_the_node_has_started(void)
     rig.shared.events = &events;
     rig.config.queue_timeout_ms = 60000;
     gv_rig_start(&rig);
-    int fd = gv_talk_connect(rig.port);
-    char request[256];
-    (void)snprintf(request, sizeof request,
-                   "POST " CHAT " HTTP/1.1\r\nHost: a\r\nContent-Length: %zu\r\n\r\n%s",
-                   sizeof body - 1, body);
-    CU_ASSERT(gv_talk_send_text(fd, request));
+    int fd = gv_talk_post(rig.port, CHAT, body);
     gv_h2_talk_open(&talk, rig.port);
     const struct gv_h2_reply *first = ask(&talk);
     const struct gv_h2_reply *second = ask(&talk);
@@ -375,9 +344,7 @@ static void requests_wait_until_the_node_has_started(void)
     CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, second));
     CU_ASSERT_EQUAL(first->status, 200);
     CU_ASSERT_EQUAL(second->status, 200);
-    gv_talk_read(fd, &old);
-    CU_ASSERT_EQUAL(old.status, 200);
-    gv_reply_deinit(&old);
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     close(fd);
     gv_h2_talk_close(&talk);
     gv_rig_stop(&rig);

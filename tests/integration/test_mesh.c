@@ -22,6 +22,12 @@
  * -----------------------------------------------------------------------------------
  */
 
+/* How much of a chain of the usual length the node has for the worker. */
+static uint32_t depth(struct gv_test_mesh_node *node, const char *url, const uint64_t *chain)
+{
+    return gv_test_mesh_depth(node, url, chain, GV_TEST_MESH_CHAIN);
+}
+
 static void operations_of_one_node_reach_all_tries(void)
 {
     static struct gv_test_mesh_node nodes[3];
@@ -29,15 +35,12 @@ static void operations_of_one_node_reach_all_tries(void)
     gv_test_mesh_start_three(nodes);
     gv_test_mesh_chain(chain, 1);
     gv_test_mesh_record(&nodes[0], WORKER, chain, GV_TEST_MESH_CHAIN);
-    GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[1], WORKER, chain, GV_TEST_MESH_CHAIN) ==
-                       GV_TEST_MESH_CHAIN);
-    GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[2], WORKER, chain, GV_TEST_MESH_CHAIN) ==
-                       GV_TEST_MESH_CHAIN);
+    GV_TEST_MESH_AWAIT(depth(&nodes[1], WORKER, chain) == GV_TEST_MESH_CHAIN);
+    GV_TEST_MESH_AWAIT(depth(&nodes[2], WORKER, chain) == GV_TEST_MESH_CHAIN);
     gv_test_mesh_chain(chain, 2);
     gv_test_mesh_record(&nodes[2], OTHER, chain, GV_TEST_MESH_CHAIN);
-    GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[0], OTHER, chain, GV_TEST_MESH_CHAIN) ==
-                       GV_TEST_MESH_CHAIN);
-    CU_ASSERT_EQUAL(gv_test_mesh_depth(&nodes[0], WORKER, chain, GV_TEST_MESH_CHAIN), 0);
+    GV_TEST_MESH_AWAIT(depth(&nodes[0], OTHER, chain) == GV_TEST_MESH_CHAIN);
+    CU_ASSERT_EQUAL(depth(&nodes[0], WORKER, chain), 0);
     GV_TEST_MESH_AWAIT(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
                        gv_test_mesh_same_digest(&nodes[0], &nodes[2]));
     gv_test_mesh_kill_three(nodes);
@@ -131,29 +134,26 @@ static void a_removed_worker_has_no_entries_when_it_is_added_again(void)
     gv_test_mesh_record(&nodes[2], WORKER, chain, GV_TEST_MESH_CHAIN);
     for (int i = 0; i < 3; i++) {
         GV_TEST_MESH_AWAIT(gv_test_mesh_has_worker(&nodes[i], WORKER));
-        GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[i], WORKER, chain, GV_TEST_MESH_CHAIN) ==
-                           GV_TEST_MESH_CHAIN);
+        GV_TEST_MESH_AWAIT(depth(&nodes[i], WORKER, chain) == GV_TEST_MESH_CHAIN);
     }
     CU_ASSERT_EQUAL(gv_mesh_delete_worker(nodes[1].mesh, WORKER), GV_OK);
     for (int i = 0; i < 3; i++) {
         GV_TEST_MESH_AWAIT(!gv_test_mesh_has_worker(&nodes[i], WORKER));
-        GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[i], WORKER, chain, GV_TEST_MESH_CHAIN) == 0);
+        GV_TEST_MESH_AWAIT(depth(&nodes[i], WORKER, chain) == 0);
     }
     gv_test_mesh_record(&nodes[0], WORKER, chain,
                         GV_TEST_MESH_CHAIN); /* by a request that was in flight */
     for (int i = 0; i < 3; i++) {
-        GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[i], WORKER, chain, GV_TEST_MESH_CHAIN) ==
-                           GV_TEST_MESH_CHAIN);
+        GV_TEST_MESH_AWAIT(depth(&nodes[i], WORKER, chain) == GV_TEST_MESH_CHAIN);
     }
     gv_test_mesh_put(&nodes[2], WORKER);
     for (int i = 0; i < 3; i++) {
         GV_TEST_MESH_AWAIT(gv_test_mesh_has_worker(&nodes[i], WORKER));
-        GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[i], WORKER, chain, GV_TEST_MESH_CHAIN) == 0);
+        GV_TEST_MESH_AWAIT(depth(&nodes[i], WORKER, chain) == 0);
     }
     gv_test_mesh_record(&nodes[0], WORKER, chain, GV_TEST_MESH_CHAIN / 2);
     for (int i = 0; i < 3; i++) {
-        GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[i], WORKER, chain, GV_TEST_MESH_CHAIN) ==
-                           GV_TEST_MESH_CHAIN / 2);
+        GV_TEST_MESH_AWAIT(depth(&nodes[i], WORKER, chain) == GV_TEST_MESH_CHAIN / 2);
     }
     GV_TEST_MESH_AWAIT(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
                        gv_test_mesh_same_digest(&nodes[0], &nodes[2]));
@@ -242,9 +242,7 @@ static void health_opinions_are_removed_with_the_worker(void)
     CU_ASSERT_EQUAL(gv_mesh_delete_worker(nodes[0].mesh, WORKER), GV_OK);
     GV_TEST_MESH_AWAIT(count_opinions(&nodes[0]) == 1 && count_opinions(&nodes[2]) == 1);
     gv_test_mesh_kill(&nodes[2]);
-    gv_test_mesh_prepare(&nodes[2], "d");
-    gv_test_mesh_add_seed(&nodes[2], &nodes[1]);
-    gv_test_mesh_start(&nodes[2]);
+    gv_test_mesh_join(&nodes[2], "d", NULL, &nodes[1]);
     GV_TEST_MESH_AWAIT(count_opinions(&nodes[2]) > 0);
     CU_ASSERT_EQUAL(count_opinions(&nodes[2]), 1);
     gv_test_mesh_kill_three(nodes);
@@ -258,10 +256,8 @@ static void a_killed_node_is_declared_dead_and_synchronises_after_a_restart(void
     gv_test_mesh_put(&nodes[0], WORKER);
     gv_test_mesh_chain(chain, 4);
     gv_test_mesh_record(&nodes[1], WORKER, chain, GV_TEST_MESH_CHAIN);
-    GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[0], WORKER, chain, GV_TEST_MESH_CHAIN) ==
-                       GV_TEST_MESH_CHAIN);
-    GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[2], WORKER, chain, GV_TEST_MESH_CHAIN) ==
-                       GV_TEST_MESH_CHAIN);
+    GV_TEST_MESH_AWAIT(depth(&nodes[0], WORKER, chain) == GV_TEST_MESH_CHAIN);
+    GV_TEST_MESH_AWAIT(depth(&nodes[2], WORKER, chain) == GV_TEST_MESH_CHAIN);
     gv_test_mesh_kill(&nodes[1]);
     uint64_t killed_us = gv_clock_us();
     GV_TEST_MESH_AWAIT(gv_test_mesh_status(&nodes[0], "b") == GV_MEMBER_DEAD);
@@ -271,15 +267,11 @@ static void a_killed_node_is_declared_dead_and_synchronises_after_a_restart(void
     gv_test_mesh_chain(later, 5);
     gv_test_mesh_record(&nodes[2], WORKER, later, GV_TEST_MESH_CHAIN);
 
-    gv_test_mesh_prepare(&nodes[1], "b");
-    gv_test_mesh_add_seed(&nodes[1], &nodes[2]);
-    gv_test_mesh_start(&nodes[1]);
+    gv_test_mesh_join(&nodes[1], "b", NULL, &nodes[2]);
     GV_TEST_MESH_AWAIT(gv_mesh_is_synced(nodes[1].mesh));
     CU_ASSERT_TRUE(gv_test_mesh_has_worker(&nodes[1], WORKER));
-    CU_ASSERT_EQUAL(gv_test_mesh_depth(&nodes[1], WORKER, chain, GV_TEST_MESH_CHAIN),
-                    GV_TEST_MESH_CHAIN);
-    CU_ASSERT_EQUAL(gv_test_mesh_depth(&nodes[1], WORKER, later, GV_TEST_MESH_CHAIN),
-                    GV_TEST_MESH_CHAIN);
+    CU_ASSERT_EQUAL(depth(&nodes[1], WORKER, chain), GV_TEST_MESH_CHAIN);
+    CU_ASSERT_EQUAL(depth(&nodes[1], WORKER, later), GV_TEST_MESH_CHAIN);
     GV_TEST_MESH_AWAIT(gv_test_mesh_status(&nodes[0], "b") == GV_MEMBER_ALIVE);
     GV_TEST_MESH_AWAIT(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
                        gv_test_mesh_same_digest(&nodes[2], &nodes[1]));
@@ -356,8 +348,7 @@ static void a_node_without_a_mesh_opens_no_socket(void)
     gv_test_mesh_chain(chain, 6);
     gv_test_mesh_record(&node, WORKER, chain, GV_TEST_MESH_CHAIN);
     CU_ASSERT_EQUAL(gv_mesh_delete_worker(node.mesh, WORKER), GV_OK);
-    GV_TEST_MESH_AWAIT(!gv_test_mesh_has_worker(&node, WORKER) &&
-                       gv_test_mesh_depth(&node, WORKER, chain, GV_TEST_MESH_CHAIN) == 0);
+    GV_TEST_MESH_AWAIT(!gv_test_mesh_has_worker(&node, WORKER) && depth(&node, WORKER, chain) == 0);
     gv_test_mesh_kill(&node);
 }
 /* ---- losses and restarts
@@ -388,10 +379,8 @@ static void lost_operations_are_published_again(void)
     gv_test_mesh_record(&nodes[0], WORKER, lost, GV_TEST_MESH_CHAIN);
     CU_ASSERT_EQUAL_FATAL(gv_loop_start(nodes[0].loop), GV_OK);
     GV_TEST_MESH_AWAIT(gv_test_mesh_counters(&nodes[0]).publish_dropped > 0);
-    GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[1], WORKER, lost, GV_TEST_MESH_CHAIN) ==
-                       GV_TEST_MESH_CHAIN);
-    GV_TEST_MESH_AWAIT(gv_test_mesh_depth(&nodes[2], WORKER, lost, GV_TEST_MESH_CHAIN) ==
-                       GV_TEST_MESH_CHAIN);
+    GV_TEST_MESH_AWAIT(depth(&nodes[1], WORKER, lost) == GV_TEST_MESH_CHAIN);
+    GV_TEST_MESH_AWAIT(depth(&nodes[2], WORKER, lost) == GV_TEST_MESH_CHAIN);
     GV_TEST_MESH_AWAIT(gv_test_mesh_same_digest(&nodes[0], &nodes[1]) &&
                        gv_test_mesh_same_digest(&nodes[0], &nodes[2]));
     gv_test_mesh_kill_three(nodes);
@@ -408,8 +397,7 @@ static void a_node_with_a_state_directory_finds_the_others_without_a_seed(void)
     static struct gv_test_mesh_node nodes[3];
     char dir[] = "/tmp/test_mesh_state_XXXXXX";
     CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(dir));
-    gv_test_mesh_prepare(&nodes[0], "a");
-    gv_test_mesh_start(&nodes[0]);
+    gv_test_mesh_join(&nodes[0], "a", NULL, NULL);
     gv_test_mesh_prepare(&nodes[1], "b");
     gv_test_mesh_add_seed(&nodes[1], &nodes[0]);
     (void)snprintf(nodes[1].state_dir, sizeof nodes[1].state_dir, "%s", dir);
@@ -508,13 +496,11 @@ static void operations_are_visible_on_all_nodes(void)
         uint64_t until_us = from_us + UINT64_C(1000) * GV_TEST_MESH_DEADLINE_MS;
         struct timespec pause = {.tv_nsec = 100000};
         for (int k = 0; k < 3; k++) {
-            while (gv_test_mesh_depth(&nodes[k], WORKER, chain, GV_TEST_MESH_CHAIN) !=
-                       GV_TEST_MESH_CHAIN &&
+            while (depth(&nodes[k], WORKER, chain) != GV_TEST_MESH_CHAIN &&
                    gv_clock_us() < until_us) {
                 nanosleep(&pause, NULL);
             }
-            CU_ASSERT_EQUAL_FATAL(gv_test_mesh_depth(&nodes[k], WORKER, chain, GV_TEST_MESH_CHAIN),
-                                  GV_TEST_MESH_CHAIN);
+            CU_ASSERT_EQUAL_FATAL(depth(&nodes[k], WORKER, chain), GV_TEST_MESH_CHAIN);
         }
         took_us[i] = gv_clock_us() - from_us;
     }

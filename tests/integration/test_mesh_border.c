@@ -18,8 +18,7 @@ static void another_cluster_id_is_refused_by_both_sides_with_both_values(void)
     static struct gv_test_mesh_node left;
     static struct gv_test_mesh_node right;
     gv_capture_open();
-    gv_test_mesh_prepare(&left, "left");
-    gv_test_mesh_start(&left);
+    gv_test_mesh_join(&left, "left", NULL, NULL);
     gv_test_mesh_prepare(&right, "right");
     (void)snprintf(right.cluster_id, sizeof right.cluster_id, "elsewhere");
     right.config.mesh_sync_timeout_ms = 300;
@@ -43,8 +42,7 @@ static void another_block_size_is_refused_by_both_sides_with_both_values(void)
     static struct gv_test_mesh_node left;
     static struct gv_test_mesh_node right;
     gv_capture_open();
-    gv_test_mesh_prepare(&left, "left");
-    gv_test_mesh_start(&left);
+    gv_test_mesh_join(&left, "left", NULL, NULL);
     gv_test_mesh_prepare(&right, "right");
     right.config.block_bytes = 128;
     gv_test_mesh_add_seed(&right, &left);
@@ -77,11 +75,8 @@ static void another_key_is_refused_by_both_sides_with_both_ids(void)
     struct gv_keyring *left_ring = make_keyring(left_id);
     struct gv_keyring *right_ring = make_keyring(right_id);
     gv_capture_open();
-    gv_test_mesh_prepare(&left, "left");
-    gv_test_mesh_start_with(&left, left_ring);
-    gv_test_mesh_prepare(&right, "right");
-    gv_test_mesh_add_seed(&right, &left);
-    gv_test_mesh_start_with(&right, right_ring);
+    gv_test_mesh_join(&left, "left", left_ring, NULL);
+    gv_test_mesh_join(&right, "right", right_ring, &left);
     char ours[64];
     char theirs[64];
     (void)snprintf(ours, sizeof ours, "ours=%s", left_id);
@@ -118,11 +113,8 @@ static void another_fingerprint_key_is_refused_by_both_sides_with_both_values(vo
     CU_ASSERT_EQUAL_FATAL(gv_keyring_use(rotated, fresh_id), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_keyring_remove(rotated, old_id), GV_OK);
     gv_capture_open();
-    gv_test_mesh_prepare(&left, "left");
-    gv_test_mesh_start_with(&left, rotated);
-    gv_test_mesh_prepare(&right, "right");
-    gv_test_mesh_add_seed(&right, &left);
-    gv_test_mesh_start_with(&right, fresh);
+    gv_test_mesh_join(&left, "left", rotated, NULL);
+    gv_test_mesh_join(&right, "right", fresh, &left);
     (void)snprintf(ours, sizeof ours, "ours=%s",
                    gv_key_id_format(gv_keyring_fingerprint_id(rotated), id));
     (void)snprintf(theirs, sizeof theirs, "theirs=%s",
@@ -149,11 +141,8 @@ static void a_node_without_a_key_is_refused_by_one_with_a_key(void)
     static struct gv_test_mesh_node right;
     char id[GV_KEY_ID_TEXT_BYTES];
     struct gv_keyring *ring = make_keyring(id);
-    gv_test_mesh_prepare(&left, "left");
-    gv_test_mesh_start_with(&left, ring);
-    gv_test_mesh_prepare(&right, "right");
-    gv_test_mesh_add_seed(&right, &left);
-    gv_test_mesh_start(&right);
+    gv_test_mesh_join(&left, "left", ring, NULL);
+    gv_test_mesh_join(&right, "right", NULL, &left);
     GV_TEST_MESH_AWAIT(gv_test_mesh_counters(&left).refused_key >= 1 &&
                        gv_test_mesh_counters(&right).refused_key >= 1);
     CU_ASSERT_EQUAL(gv_test_mesh_alive(&left), 1);
@@ -168,11 +157,8 @@ static void nodes_with_the_same_key_encrypt_everything(void)
     char id[GV_KEY_ID_TEXT_BYTES];
     struct gv_keyring *ring = make_keyring(id);
     uint64_t chain[GV_TEST_MESH_CHAIN];
-    gv_test_mesh_prepare(&nodes[0], "a");
-    gv_test_mesh_start_with(&nodes[0], ring);
-    gv_test_mesh_prepare(&nodes[1], "b");
-    gv_test_mesh_add_seed(&nodes[1], &nodes[0]);
-    gv_test_mesh_start_with(&nodes[1], ring);
+    gv_test_mesh_join(&nodes[0], "a", ring, NULL);
+    gv_test_mesh_join(&nodes[1], "b", ring, &nodes[0]);
     GV_TEST_MESH_AWAIT(gv_test_mesh_alive(&nodes[0]) == 2 && gv_test_mesh_alive(&nodes[1]) == 2);
     gv_test_mesh_chain(chain, 8);
     gv_test_mesh_record(&nodes[0], WORKER, chain, GV_TEST_MESH_CHAIN);
@@ -189,26 +175,31 @@ static void nodes_with_the_same_key_encrypt_everything(void)
     gv_keyring_free(ring);
 }
 
+/* Make what a mesh needs, for tests that call gv_mesh_open() themselves. */
+static struct gv_mesh_options make_parts(struct gv_test_mesh_node *node)
+{
+    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&node->registry), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_load_new(&node->load), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_loop_new(node->name, &node->loop), GV_OK);
+    struct gv_tries_limits limits = {.max_bytes = 1 << 20, .max_keys = 4, .worker_blocks = 100};
+    CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &node->tries), GV_OK);
+    return (struct gv_mesh_options){.config = &node->config,
+                                    .node = node->name,
+                                    .http_url = "",
+                                    .registry = node->registry,
+                                    .tries = node->tries,
+                                    .load = node->load};
+}
+
 static void a_taken_port_and_a_malformed_seed_are_logged_with_advice(void)
 {
     static struct gv_test_mesh_node first;
     static struct gv_test_mesh_node second;
     struct gv_mesh_view view;
-    gv_test_mesh_prepare(&first, "first");
-    gv_test_mesh_start(&first);
+    gv_test_mesh_join(&first, "first", NULL, NULL);
     CU_ASSERT_EQUAL_FATAL(gv_mesh_view_get(first.mesh, &view), GV_OK);
     gv_test_mesh_prepare(&second, "second");
-    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&second.registry), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_load_new(&second.load), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_loop_new("second", &second.loop), GV_OK);
-    struct gv_tries_limits limits = {.max_bytes = 1 << 20, .max_keys = 4, .worker_blocks = 100};
-    CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &second.tries), GV_OK);
-    struct gv_mesh_options options = {.config = &second.config,
-                                      .node = second.name,
-                                      .http_url = "",
-                                      .registry = second.registry,
-                                      .tries = second.tries,
-                                      .load = second.load};
+    struct gv_mesh_options options = make_parts(&second);
     gv_capture_open();
     second.config.mesh_port = view.bound.port;
     CU_ASSERT_EQUAL(gv_mesh_open(second.loop, &options, &second.mesh), GV_EEXISTS);
@@ -234,17 +225,7 @@ static void without_keys_only_loopback_is_bound(void)
     static struct gv_test_mesh_node node;
     gv_test_mesh_prepare(&node, "open");
     node.config.mesh_host = "0.0.0.0";
-    CU_ASSERT_EQUAL_FATAL(gv_registry_new(&node.registry), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_load_new(&node.load), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_loop_new("open", &node.loop), GV_OK);
-    struct gv_tries_limits limits = {.max_bytes = 1 << 20, .max_keys = 4, .worker_blocks = 100};
-    CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &node.tries), GV_OK);
-    struct gv_mesh_options options = {.config = &node.config,
-                                      .node = node.name,
-                                      .http_url = "",
-                                      .registry = node.registry,
-                                      .tries = node.tries,
-                                      .load = node.load};
+    struct gv_mesh_options options = make_parts(&node);
     CU_ASSERT_EQUAL(gv_mesh_open(node.loop, &options, &node.mesh), GV_EAUTH);
     node.config.mesh_insecure = 1;
     gv_capture_open();

@@ -72,20 +72,14 @@ static void three_hosts_find_each_other_through_one_seed(void)
 /* ---- cables ------------------------------------------------------------------------------------
  */
 
-struct in_flight {
-    struct gv_hosts *hosts;
-    long wanted;
-};
-
-static bool is_in_flight_there(void *owner)
+static bool is_in_flight_there(struct gv_hosts *hosts, long wanted)
 {
-    const struct in_flight *in_flight = owner;
     for (size_t i = 0; i < 2; i++) {
         long sum = 0;
         for (const char *const *url = (const char *const[]){FIRST, SECOND, NULL}; *url; url++) {
-            sum += gv_hosts_number(in_flight->hosts, i, "/grapevine/v1/workers", *url, "in_flight");
+            sum += gv_hosts_number(hosts, i, "/grapevine/v1/workers", *url, "in_flight");
         }
-        if (sum != in_flight->wanted) {
+        if (sum != wanted) {
             return false;
         }
     }
@@ -101,8 +95,7 @@ static void an_unreachable_host_is_declared_dead_without_load_and_rejoins(void)
     gv_hosts_fault(&hosts, 2, "{\"kind\":\"hang_before_head\",\"count\":8}");
     int asking = gv_hosts_chat_begin(&hosts, 2, 500);
     CU_ASSERT_TRUE_FATAL(asking >= 0);
-    struct in_flight in_flight = {.hosts = &hosts, .wanted = 1};
-    CU_ASSERT_TRUE(gv_test_await(is_in_flight_there, &in_flight, 0));
+    GV_AWAIT(is_in_flight_there(&hosts, 1));
 
     gv_lan_cut(&hosts.lan, 2, true);
     uint64_t cut_at_ms = gv_test_now_ms();
@@ -112,8 +105,7 @@ static void an_unreachable_host_is_declared_dead_without_load_and_rejoins(void)
     uint64_t took_ms = gv_test_now_ms() - cut_at_ms;
     CU_ASSERT_TRUE(took_ms <= DEATH_BOUND_MS);
     printf("(dead after %llu ms) ", (unsigned long long)took_ms);
-    in_flight.wanted = 0;
-    CU_ASSERT_TRUE(gv_test_await(is_in_flight_there, &in_flight, 0));
+    GV_AWAIT(is_in_flight_there(&hosts, 0));
     close(asking);
 
     uint64_t healed_at_ms = gv_test_now_ms();

@@ -71,16 +71,10 @@ static long offset_of_third(struct gv_hosts *hosts)
                            "clock_offset_ms");
 }
 
-struct far {
-    struct gv_hosts *hosts;
-    long least_ms, most_ms;
-};
-
-static bool is_seen(void *owner)
+static bool is_seen(struct gv_hosts *hosts, long least_ms, long most_ms)
 {
-    const struct far *far = owner;
-    long offset_ms = offset_of_third(far->hosts);
-    return offset_ms >= far->least_ms && offset_ms <= far->most_ms;
+    long offset_ms = offset_of_third(hosts);
+    return offset_ms >= least_ms && offset_ms <= most_ms;
 }
 
 /* Set the clock of a running router wrong, check what is reported, and set it right again. */
@@ -91,8 +85,7 @@ static void check_wrong_clock(const char *offset, long offset_ms, const char *wo
         return;
     }
     set_clock(offset);
-    struct far far = {&hosts, offset_ms - 60000, offset_ms + 60000};
-    CU_ASSERT_TRUE(gv_test_await(is_seen, &far, 0));
+    GV_AWAIT(is_seen(&hosts, offset_ms - 60000, offset_ms + 60000));
     CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0], "mesh.clocks_differ", NULL, 0));
     CU_ASSERT_TRUE(gv_process_await(&hosts.nodes[0], "alarm=clocks_differ", NULL, 0));
     gv_hosts_chat_some(&hosts, 0, 100, 10);
@@ -105,8 +98,7 @@ static void check_wrong_clock(const char *offset, long offset_ms, const char *wo
 
     uint64_t mended_at_ms = gv_test_now_ms();
     set_clock("+0");
-    far = (struct far){&hosts, -20000, 20000};
-    CU_ASSERT_TRUE(gv_test_await(is_seen, &far, 0));
+    GV_AWAIT(is_seen(&hosts, -20000, 20000));
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
     gv_hosts_chat_some(&hosts, 2, 300, 5); /* stamped with the right time, so all nodes accept it */
     end_in_agreement(&hosts, mended_at_ms);

@@ -104,15 +104,6 @@ static const char request_format[] = "{\"text\":\"tell me\",\"return_logprob\":t
 #define MERGED                                                                                     \
     "\"input_token_logprobs\":[[null,101,null],[-0.25,102,null],[-0.5,103,null],[-0.5,201,null]]"
 
-static int count(const char *text, const char *wanted)
-{
-    int found = 0;
-    for (; (text = strstr(text, wanted)) != NULL; text += strlen(wanted)) {
-        found += 1;
-    }
-    return found;
-}
-
 static void input_logprobs_of_both_legs_are_merged(void)
 {
     struct gv_reply reply;
@@ -122,23 +113,23 @@ static void input_logprobs_of_both_legs_are_merged(void)
     gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, body, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_TRUE(reply.whole);
-    CU_ASSERT_EQUAL(count(reply.body, MERGED), 1);
+    CU_ASSERT_EQUAL(gv_test_count(reply.body, MERGED), 1);
     gv_reply_deinit(&reply);
     snprintf(body, sizeof body, request_format, "\"stream\":true,");
     gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, body, &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_TRUE(reply.whole);
-    CU_ASSERT_EQUAL(count(reply.body, MERGED), 3);
-    CU_ASSERT_EQUAL(count(reply.body, "data: [DONE]\n\n"), 1);
+    CU_ASSERT_EQUAL(gv_test_count(reply.body, MERGED), 3);
+    CU_ASSERT_EQUAL(gv_test_count(reply.body, "data: [DONE]\n\n"), 1);
     gv_reply_deinit(&reply);
     gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL,
                 "{\"text\":[\"one\",\"two\"],\"return_logprob\":true}", &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT_EQUAL(count(reply.body, MERGED), 2);
+    CU_ASSERT_EQUAL(gv_test_count(reply.body, MERGED), 2);
     gv_reply_deinit(&reply);
     gv_talk_ask(world.nodes[0].port, "POST", "/generate", NULL, "{\"text\":\"tell me\"}", &reply);
     CU_ASSERT_EQUAL(reply.status, 200);
-    CU_ASSERT_EQUAL(count(reply.body, "input_token_logprobs"), 0);
+    CU_ASSERT_EQUAL(gv_test_count(reply.body, "input_token_logprobs"), 0);
     gv_reply_deinit(&reply);
 }
 

@@ -5,7 +5,6 @@
 #include "support/world.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #define JSON    "Content-Type: application/json\r\n"
 #define WORKERS 5

@@ -233,46 +233,19 @@ static void worker_without_a_first_byte_gets_the_client_a_504(void)
 /* ---- back-pressure ---- */
 
 #define FLOOD_BYTES (64u << 20)
-static atomic_size_t flooded;
 
 /* More than all buffers between the worker and the client hold. */
 static bool reply_flood(struct gv_fake *fake, int fd)
 {
-    (void)fake;
-    static char piece[64 * 1024];
-    char head[128];
-    snprintf(head, sizeof head, "HTTP/1.1 200 OK\r\nContent-Length: %u\r\n\r\n", FLOOD_BYTES);
-    gv_fake_say(fd, head);
-    memset(piece, 'x', sizeof piece);
-    for (size_t sent = 0; sent < FLOOD_BYTES; sent += sizeof piece) {
-        if (!gv_talk_send(fd, piece, sizeof piece)) {
-            return false;
-        }
-        atomic_fetch_add(&flooded, sizeof piece);
-    }
-    return true;
-}
-
-/* Wait until the worker can send no more: the count is unchanged for forty pauses. */
-static void await_stall(void)
-{
-    size_t last = 0;
-    for (int unchanged_count = 0; unchanged_count < 40;) {
-        size_t now = atomic_load(&flooded);
-        unchanged_count = now == last && now > 0 ? unchanged_count + 1 : 0;
-        last = now;
-        gv_test_pause();
-    }
+    return gv_fake_flood_answer(fake, fd, FLOOD_BYTES);
 }
 
 static void client_that_does_not_read_pauses_the_worker(void)
 {
     struct gv_rig rig;
-    gv_rig_start_with(&rig, reply_flood);
-    atomic_store(&flooded, 0);
+    struct gv_fake *fake = gv_rig_start_with(&rig, reply_flood);
     int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
-    await_stall();
-    CU_ASSERT(atomic_load(&flooded) < FLOOD_BYTES);
+    CU_ASSERT(gv_fake_await_stall(fake) < FLOOD_BYTES);
     CU_ASSERT(gv_mem_used(GV_MEM_NET) + gv_mem_used(GV_MEM_BUFFER) < (4u << 20));
     struct gv_reply reply;
     gv_talk_read(fd, &reply);

@@ -7,7 +7,6 @@
 #include "support/suite.h"
 #include <pthread.h>
 #include <stdio.h>
-#include <string.h>
 
 /* Throttle, with a body and Retry-After. */
 static bool reply_throttled(struct gv_fake *fake, int fd)

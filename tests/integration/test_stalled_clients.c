@@ -5,10 +5,10 @@
 #include "grapevine/base/mem.h"
 #include "support/fake.h"
 #include "support/process.h"
+#include "support/replies.h"
 #include "support/rig.h"
 #include "support/suite.h"
 #include "support/talk.h"
-#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -19,39 +19,21 @@
 #define PAUSES      40 /* pauses without progress until the transfer counts as stalled */
 
 static const char body[] = "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"x\"}]}";
-static atomic_size_t flooded;
-
-static bool flood(int fd, const char *head, const char *piece, size_t len)
-{
-    gv_fake_say(fd, head);
-    for (size_t sent = 0; sent < FLOOD_BYTES; sent += len) {
-        if (!gv_talk_send(fd, piece, len)) {
-            return false;
-        }
-        atomic_fetch_add(&flooded, len);
-    }
-    return true;
-}
 
 static bool flood_with_length(struct gv_fake *fake, int fd)
 {
-    static char piece[64 * 1024];
-    char head[128];
-    (void)fake;
-    snprintf(head, sizeof head, "HTTP/1.1 200 OK\r\nContent-Length: %u\r\n\r\n", FLOOD_BYTES);
-    return flood(fd, head, piece, sizeof piece);
+    return gv_fake_flood_answer(fake, fd, FLOOD_BYTES);
 }
 
 /* Chunks of one byte, which are mostly framing. */
 static bool flood_with_chunks(struct gv_fake *fake, int fd)
 {
     static char piece[6 * 8192];
-    (void)fake;
     for (size_t i = 0; i < sizeof piece; i += 6) {
         memcpy(piece + i, "1\r\nx\r\n", 6);
     }
-    return flood(fd, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", piece,
-                 sizeof piece) &&
+    gv_fake_say(fd, "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n");
+    return gv_fake_flood(fake, fd, piece, sizeof piece, FLOOD_BYTES) &&
            gv_talk_send_text(fd, "0\r\n\r\n");
 }
 
@@ -68,7 +50,7 @@ static uint64_t largest_queue(const struct gv_rig *rig)
     uint64_t most = 0;
     size_t last = 0;
     for (int unchanged_count = 0; unchanged_count < PAUSES;) {
-        size_t now = atomic_load(&flooded);
+        size_t now = atomic_load(&rig->fakes[0].flooded_bytes);
         uint64_t held = queued_bytes(rig);
         unchanged_count = now == last && now > 0 ? unchanged_count + 1 : 0;
         last = now;
@@ -82,14 +64,13 @@ static void stall(gv_fake_fn reply, uint32_t clients, bool reads_in_the_end)
 {
     struct gv_rig rig;
     int fds[STALLED];
-    gv_rig_start_with(&rig, reply);
-    atomic_store(&flooded, 0);
+    struct gv_fake *fake = gv_rig_start_with(&rig, reply);
     for (uint32_t i = 0; i < clients; i++) {
         fds[i] = gv_talk_post(rig.port, "/v1/chat/completions", body);
     }
     GV_AWAIT(queued_bytes(&rig) > 0);
     CU_ASSERT(largest_queue(&rig) <= (uint64_t)clients * BOUND_BYTES);
-    CU_ASSERT(atomic_load(&flooded) < (size_t)clients * FLOOD_BYTES);
+    CU_ASSERT(atomic_load(&fake->flooded_bytes) < (size_t)clients * FLOOD_BYTES);
     for (uint32_t i = 0; i < clients; i++) {
         struct gv_reply answer;
         if (reads_in_the_end) {

@@ -33,6 +33,7 @@ struct gv_fake {
     atomic_int request_count;
     atomic_int
         gone_count; /* for reply functions to count connections that closed during an answer */
+    atomic_size_t flooded_bytes; /* sent by gv_fake_flood() */
     pthread_mutex_t lock;
     char request[256 * 1024]; /* the last one, complete; under `lock` */
 };

@@ -108,3 +108,35 @@ int gv_rig_chat_status(struct gv_rig *rig)
     gv_reply_deinit(&reply);
     return reply.status;
 }
+
+bool gv_fake_flood(struct gv_fake *fake, int fd, const char *piece, size_t len, size_t bytes)
+{
+    for (size_t sent = 0; sent < bytes; sent += len) {
+        if (!gv_talk_send(fd, piece, len)) {
+            return false;
+        }
+        atomic_fetch_add(&fake->flooded_bytes, len);
+    }
+    return true;
+}
+
+bool gv_fake_flood_answer(struct gv_fake *fake, int fd, size_t bytes)
+{
+    static char piece[64 * 1024];
+    char head[128];
+    snprintf(head, sizeof head, "HTTP/1.1 200 OK\r\nContent-Length: %zu\r\n\r\n", bytes);
+    gv_fake_say(fd, head);
+    return gv_fake_flood(fake, fd, piece, sizeof piece, bytes);
+}
+
+size_t gv_fake_await_stall(struct gv_fake *fake)
+{
+    size_t last = 0;
+    for (int unchanged_count = 0; unchanged_count < 40;) {
+        size_t now = atomic_load(&fake->flooded_bytes);
+        unchanged_count = now == last && now > 0 ? unchanged_count + 1 : 0;
+        last = now;
+        gv_test_pause();
+    }
+    return last;
+}

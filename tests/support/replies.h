@@ -53,4 +53,15 @@ void gv_rig_chat(struct gv_rig *rig, struct gv_reply *reply);
 /** The same, for the status alone. */
 int gv_rig_chat_status(struct gv_rig *rig);
 
+/** For reply functions: send `piece` again and again until `bytes` are sent. False: the connection
+ * was closed first. */
+bool gv_fake_flood(struct gv_fake *fake, int fd, const char *piece, size_t len, size_t bytes);
+
+/** The same as a whole answer with a Content-Length of `bytes`, a multiple of 64 KiB. */
+bool gv_fake_flood_answer(struct gv_fake *fake, int fd, size_t bytes);
+
+/** Wait until the fake can send no more: its count is unchanged for forty pauses. Returns the
+ * count. */
+size_t gv_fake_await_stall(struct gv_fake *fake);
+
 #endif

@@ -348,3 +348,12 @@ long gv_reply_number(const struct gv_reply *reply, const char *name)
     const char *at = find_field(reply, name);
     return at == NULL ? -1 : strtol(at, NULL, 10);
 }
+
+int gv_test_count(const char *text, const char *word)
+{
+    int count = 0;
+    for (const char *at = text; (at = strstr(at, word)) != NULL; at++) {
+        count += 1;
+    }
+    return count;
+}

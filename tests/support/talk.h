@@ -96,4 +96,7 @@ long gv_reply_number(const struct gv_reply *reply, const char *name);
         CU_ASSERT_STRING_EQUAL(gv_value, wanted);                                                  \
     } while (0)
 
+/** How often `word` occurs in `text`. */
+int gv_test_count(const char *text, const char *word);
+
 #endif

@@ -113,15 +113,21 @@ struct gv_mesh_counters gv_test_mesh_counters(struct gv_test_mesh_node *node)
     return counters;
 }
 
+void gv_test_mesh_join(struct gv_test_mesh_node *node, const char *name,
+                       const struct gv_keyring *keyring, const struct gv_test_mesh_node *seed)
+{
+    gv_test_mesh_prepare(node, name);
+    if (seed != NULL) {
+        gv_test_mesh_add_seed(node, seed);
+    }
+    gv_test_mesh_start_with(node, keyring);
+}
+
 void gv_test_mesh_start_three(struct gv_test_mesh_node nodes[3])
 {
     const char *const names[] = {"a", "b", "c"};
     for (int i = 0; i < 3; i++) {
-        gv_test_mesh_prepare(&nodes[i], names[i]);
-        if (i > 0) {
-            gv_test_mesh_add_seed(&nodes[i], &nodes[0]);
-        }
-        gv_test_mesh_start(&nodes[i]);
+        gv_test_mesh_join(&nodes[i], names[i], NULL, i > 0 ? &nodes[0] : NULL);
     }
     for (int i = 0; i < 3; i++) {
         GV_TEST_MESH_AWAIT(gv_test_mesh_alive(&nodes[i]) == 3);

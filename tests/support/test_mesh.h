@@ -57,6 +57,10 @@ void gv_test_mesh_start_with(struct gv_test_mesh_node *node, const struct gv_key
 /** Start without keys. */
 void gv_test_mesh_start(struct gv_test_mesh_node *node);
 
+/** Prepare a node and start it, with a key ring and a seed (each may be NULL). */
+void gv_test_mesh_join(struct gv_test_mesh_node *node, const char *name,
+                       const struct gv_keyring *keyring, const struct gv_test_mesh_node *seed);
+
 /** Close the node without a leave, as when the process is killed. Does nothing when not running. */
 void gv_test_mesh_kill(struct gv_test_mesh_node *node);
 

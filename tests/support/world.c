@@ -277,11 +277,8 @@ struct membership {
 static int count_alive(const struct gv_world_node *node)
 {
     struct gv_reply reply;
-    int count = 0;
     gv_talk_ask(node->port, "GET", "/grapevine/v1/nodes", NULL, NULL, &reply);
-    for (const char *at = reply.body; (at = strstr(at, "\"status\":\"alive\"")) != NULL; at++) {
-        count++;
-    }
+    int count = gv_test_count(reply.body, "\"status\":\"alive\"");
     gv_reply_deinit(&reply);
     return count;
 }

@@ -11,7 +11,6 @@
 #include "support/talk.h"
 #include "support/world.h"
 #include <pthread.h>
-#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 

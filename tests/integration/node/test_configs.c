@@ -142,16 +142,10 @@ static bool prints_settings(const struct gv_world_node *node, const char *key_fi
     return gv_process_has_said(&vinectl, words[3]);
 }
 
-struct setting {
-    const struct gv_world_node *node;
-    const char *key_file;
-};
-
-static bool is_set(void *owner)
+static bool is_set(const struct gv_world_node *node, const char *key_file)
 {
-    const struct setting *setting = owner;
     static const char *const words[4] = {"list", NULL, NULL, "0.75"};
-    return prints_settings(setting->node, setting->key_file, words);
+    return prints_settings(node, key_file, words);
 }
 
 /* Create the files that node.yaml names, in the folder in which the nodes are started. */
@@ -192,10 +186,9 @@ static void the_guarded_config_serves_tenants_and_operators(void)
     }
     static const char *const change[4] = {"set", "cache-threshold", "0.75", ""};
     (void)prints_settings(&world.nodes[0], olivia, change);
-    struct setting setting = {.node = &world.nodes[1], .key_file = olivia};
-    CU_ASSERT_TRUE(gv_test_await(is_set, &setting, 0));
-    setting.key_file = write_file("tenant.key", "sk-acme-1\n");
-    CU_ASSERT_FALSE(is_set(&setting)); /* a tenant's key does not administer */
+    GV_AWAIT(is_set(&world.nodes[1], olivia));
+    const char *tenant = write_file("tenant.key", "sk-acme-1\n");
+    CU_ASSERT_FALSE(is_set(&world.nodes[1], tenant)); /* a tenant's key does not administer */
     gv_world_end(&world);
 }
 

@@ -70,11 +70,8 @@ static void all_models_of_a_registration_reach_every_node(void)
 static int trie_count(struct gv_world_node *node)
 {
     struct gv_reply reply;
-    int count = 0;
     gv_talk_ask(node->port, "GET", "/metrics", NULL, NULL, &reply);
-    for (const char *at = reply.body; (at = strstr(at, "\ngv_trie_blocks{")) != NULL; at++) {
-        count += 1;
-    }
+    int count = gv_test_count(reply.body, "\ngv_trie_blocks{");
     gv_reply_deinit(&reply);
     return count;
 }

@@ -9,7 +9,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -51,20 +50,9 @@ static void with_workers_a_node_becomes_ready_and_prints_its_ports(void)
 /* Send a request and wait until the engine has it. Returns the connection. */
 static int ask(struct gv_world_node *node)
 {
-    char *body = gv_world_chat_body("a slow question", false);
-    char request[4096];
-    (void)snprintf(request, sizeof request,
-                   "POST /v1/chat/completions HTTP/1.1\r\nHost: x\r\nContent-Type: "
-                   "application/json\r\nContent-Length: %zu\r\n\r\n%s",
-                   strlen(body), body);
-    free(body);
-    int fd = gv_talk_connect(node->port);
+    int fd = gv_world_send_chat(node, "a slow question", false);
     CU_ASSERT_TRUE_FATAL(fd >= 0);
-    CU_ASSERT_TRUE(gv_talk_send_text(fd, request));
-    uint64_t until_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;
-    while (gv_world_stat(&world.workers[0], "requests") < 1 && gv_test_now_ms() < until_ms) {
-        gv_test_pause();
-    }
+    GV_AWAIT(gv_world_stat(&world.workers[0], "requests") >= 1);
     return fd;
 }
 

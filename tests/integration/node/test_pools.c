@@ -47,16 +47,10 @@ static void one_prompt_keeps_its_pair_for_1000_turns_on_three_nodes(void)
     gv_world_end(&world);
 }
 
-struct removal {
-    struct gv_world *world;
-    char id[64];
-};
-
-static bool is_gone_everywhere(void *owner)
+static bool is_gone_everywhere(struct gv_world *world, const char *id)
 {
-    struct removal *removal = owner;
-    for (size_t i = 0; i < removal->world->node_count; i++) {
-        bool there = gv_talk_says(removal->world->nodes[i].port, "/workers", removal->id);
+    for (size_t i = 0; i < world->node_count; i++) {
+        bool there = gv_talk_says(world->nodes[i].port, "/workers", id);
         if (there) {
             return false;
         }
@@ -79,10 +73,10 @@ static void removing_a_decode_worker_does_not_change_prefill_tries(void)
     CU_ASSERT_TRUE(prefill > 100);
     CU_ASSERT_TRUE(decode > 100);
 
-    struct removal removal = {.world = &world};
-    gv_world_worker_id(&world.nodes[1], world.workers[3].url, removal.id);
+    char id[64];
+    gv_world_worker_id(&world.nodes[1], world.workers[3].url, id);
     CU_ASSERT_EQUAL(gv_world_remove_worker(&world.nodes[1], world.workers[3].url), 202);
-    CU_ASSERT_TRUE(gv_test_await(is_gone_everywhere, &removal, 0));
+    GV_AWAIT(is_gone_everywhere(&world, id));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     for (size_t i = 0; i < world.node_count; i++) {
         CU_ASSERT_EQUAL(entries_of(&world.nodes[i], "prefill::mock-model"), prefill);

@@ -9,7 +9,6 @@
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 static const char *const at_work[] = {"--speed", "6", NULL}; /* requests overlap */
 
@@ -97,19 +96,13 @@ static void a_killed_node_loses_only_its_requests_in_flight(void)
     gv_world_end(&world);
 }
 
-/* For gv_test_await(): no node has the worker any more. */
-struct absence {
-    struct gv_world *world;
-    const char *url;
-};
-
-static bool is_unknown_everywhere(void *owner)
+/* No node has the worker any more. */
+static bool is_unknown_everywhere(struct gv_world *world, const char *url)
 {
-    const struct absence *absence = owner;
     bool unknown = true;
-    for (size_t i = 0; i < absence->world->node_count; i++) {
+    for (size_t i = 0; i < world->node_count; i++) {
         char id[64];
-        gv_world_worker_id(&absence->world->nodes[i], absence->url, id);
+        gv_world_worker_id(&world->nodes[i], url, id);
         unknown = unknown && id[0] == '\0';
     }
     return unknown;
@@ -126,8 +119,7 @@ static void a_removed_worker_gets_no_new_requests_and_finishes_the_others(void)
     CU_ASSERT_TRUE(gv_traffic_await_answered(&traffic, GV_TRAFFIC_WINDOW));
     CU_ASSERT_EQUAL(gv_world_remove_worker(&world.nodes[0], removed->url), 202);
     atomic_store(&traffic.removed_at, 0);
-    struct absence absence = {.world = &world, .url = removed->url};
-    CU_ASSERT_TRUE(gv_test_await(is_unknown_everywhere, &absence, 0));
+    GV_AWAIT(is_unknown_everywhere(&world, removed->url));
     atomic_store(&traffic.removed_at, GV_TRAFFIC_ANY_NODE);
     CU_ASSERT_TRUE(gv_traffic_await_answered(&traffic, traffic.answered + GV_TRAFFIC_WINDOW));
     gv_traffic_finish(&traffic, 0);

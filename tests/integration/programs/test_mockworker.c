@@ -6,7 +6,6 @@
 #include "support/suite.h"
 #include "support/talk.h"
 #include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -72,15 +71,6 @@ static long stat_of(uint16_t port, const char *name)
     return value;
 }
 
-static size_t occurrences(const char *text, const char *word)
-{
-    size_t count = 0;
-    for (const char *at = strstr(text, word); at != NULL; at = strstr(at + 1, word)) {
-        count += 1;
-    }
-    return count;
-}
-
 static void a_repeated_prompt_is_cached_until_a_flush(void)
 {
     struct engines engines;
@@ -116,9 +106,9 @@ static void a_stream_has_chunks_then_usage_then_done(void)
     CU_ASSERT(gv_reply_header(&reply, "content-type", type, sizeof type));
     CU_ASSERT_PTR_NOT_NULL(strstr(type, "text/event-stream"));
     CU_ASSERT(reply.whole);
-    CU_ASSERT_EQUAL(occurrences(reply.body, "\"object\":\"chat.completion.chunk\""), 6);
-    CU_ASSERT_EQUAL(occurrences(reply.body, "\"delta\":{\"content\":"), 3);
-    CU_ASSERT_EQUAL(occurrences(reply.body, "\"finish_reason\":\"length\""), 1);
+    CU_ASSERT_EQUAL(gv_test_count(reply.body, "\"object\":\"chat.completion.chunk\""), 6);
+    CU_ASSERT_EQUAL(gv_test_count(reply.body, "\"delta\":{\"content\":"), 3);
+    CU_ASSERT_EQUAL(gv_test_count(reply.body, "\"finish_reason\":\"length\""), 1);
     CU_ASSERT_EQUAL(gv_reply_number(&reply, "completion_tokens"), 3);
     const char *usage = strstr(reply.body, "\"choices\":[],\"usage\":{");
     const char *done = strstr(reply.body, "data: [DONE]\n\n");
@@ -197,12 +187,7 @@ static void faults_break_the_answer_at_their_byte(void)
     CU_ASSERT_FALSE(reply.whole);
     gv_reply_deinit(&reply);
     order(&engines, "{\"kind\":\"bad_http\"}");
-    int fd = gv_talk_connect(engines.ports[0]);
-    char head[300];
-    snprintf(head, sizeof head,
-             "POST " CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s", strlen(stream),
-             stream);
-    CU_ASSERT(gv_talk_send_text(fd, head));
+    int fd = gv_talk_post(engines.ports[0], CHAT, stream);
     char byte = 0;
     CU_ASSERT_EQUAL(read(fd, &byte, 1), 1);
     CU_ASSERT_EQUAL(byte, 'H');
@@ -224,15 +209,10 @@ static bool has_aborted(void *owner)
 static void a_disconnect_is_counted_at_once(void)
 {
     struct engines engines;
-    char head[400];
     char byte;
     start(&engines, quick);
     order(&engines, "{\"kind\":\"hang_mid_stream\",\"after_bytes\":10}");
-    int fd = gv_talk_connect(engines.ports[0]);
-    snprintf(head, sizeof head,
-             "POST " CHAT " HTTP/1.1\r\nHost: x\r\nContent-Length: %zu\r\n\r\n%s", strlen(stream),
-             stream);
-    CU_ASSERT(gv_talk_send_text(fd, head));
+    int fd = gv_talk_post(engines.ports[0], CHAT, stream);
     CU_ASSERT_EQUAL(read(fd, &byte, 1), 1); /* the answer has begun */
     CU_ASSERT_EQUAL(stat_of(engines.ports[0], "in_flight"), 1);
     close(fd);

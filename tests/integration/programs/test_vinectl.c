@@ -384,15 +384,9 @@ static void read_id(const char *path, char id[64])
     fclose(file);
 }
 
-struct members {
-    uint16_t port;
-    const char *key_file;
-};
-
-static bool are_three_with_the_same_keys(void *owner)
+static bool are_three_with_the_same_keys(uint16_t port, const char *key_file)
 {
-    const struct members *members = owner;
-    return run(members->port, ARGS("--api-key-file", members->key_file, "keys", "list")) == 0 &&
+    return run(port, ARGS("--api-key-file", key_file, "keys", "list")) == 0 &&
            strstr(last, "3 nodes have the same keys") != NULL;
 }
 
@@ -419,8 +413,7 @@ static void keys_are_rotated_on_all_nodes_step_by_step(void)
         gv_world_add_node(&world, ARGS("--api-key", "sesame", "--mesh-keyring", rings[i]));
     }
     uint16_t port = world.nodes[1].port;
-    struct members members = {port, key_file};
-    CU_ASSERT_TRUE_FATAL(gv_test_await(are_three_with_the_same_keys, &members, 0));
+    GV_AWAIT_FATAL(are_three_with_the_same_keys(port, key_file));
     read_id(fresh, id);
     read_id(rings[0], old);
 
@@ -444,7 +437,7 @@ static void keys_are_rotated_on_all_nodes_step_by_step(void)
     char kept[64] = "";
     read_id(rings[2], kept);
     CU_ASSERT_STRING_EQUAL(kept, id);
-    CU_ASSERT_TRUE(gv_test_await(are_three_with_the_same_keys, &members, 0));
+    GV_AWAIT(are_three_with_the_same_keys(port, key_file));
     /* A node that is down during the rotation keeps its old ring. */
     CU_ASSERT_EQUAL(gv_process_stop(&world.nodes[2].process), 0);
     CU_ASSERT_EQUAL(run(port, ARGS("--api-key-file", key_file, "keys", "use", id)), 0);
