@@ -35,6 +35,7 @@ static void start_full(const char *pd_protocol)
     (void)snprintf(protocol, sizeof protocol, "%s", pd_protocol);
     rig.config.pd_protocol = protocol;
     rig.config.queue_timeout_ms = 600000;
+    rig.config.max_payload_bytes = 1u << 20;
     CU_ASSERT_EQUAL_FATAL(gv_admission_new(limits, gv_clock_us(), &rig.shared.admission), GV_OK);
     CU_ASSERT_EQUAL(gv_admission_enter(rig.shared.admission, &unused, gv_clock_us()),
                     GV_ADMISSION_ADMITTED);
