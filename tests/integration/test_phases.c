@@ -162,7 +162,7 @@ static void upload_that_goes_on_while_it_waits_keeps_its_model(void)
     static const char *const models[] = {"other", "m"};
     static const char form[] = "--b\r\nContent-Disposition: form-data; name=\"model\"\r\n\r\nm\r\n"
                                "--b\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\n";
-    char head[256];
+    char size[32];
     start_full("sglang");
     for (int i = 0; i < 2; i++) {
         struct gv_worker worker = {
@@ -171,17 +171,18 @@ static void upload_that_goes_on_while_it_waits_keeps_its_model(void)
         CU_ASSERT_EQUAL_FATAL(gv_registry_put(rig.registry, &worker), GV_OK);
     }
     memset(sound, 'x', sizeof sound - 1);
-    (void)snprintf(head, sizeof head,
-                   "POST /v1/audio/transcriptions HTTP/1.1\r\nHost: a\r\nContent-Length: %zu\r\n"
-                   "Content-Type: multipart/form-data; boundary=b\r\n\r\n",
-                   strlen(form) + 3 * strlen(sound));
     int fd = gv_talk_connect(rig.port);
-    CU_ASSERT(gv_talk_send_text(fd, head) && gv_talk_send_text(fd, form) &&
+    CU_ASSERT(gv_talk_send_text(fd, "POST /v1/audio/transcriptions HTTP/1.1\r\nHost: a\r\n"
+                                    "Content-Type: multipart/form-data; boundary=b\r\n"
+                                    "Transfer-Encoding: chunked\r\n\r\n"));
+    (void)snprintf(size, sizeof size, "%zx\r\n", strlen(form) + 3 * strlen(sound));
+    CU_ASSERT(gv_talk_send_text(fd, size) && gv_talk_send_text(fd, form) &&
               gv_talk_send_text(fd, sound));
     CU_ASSERT_FATAL(gv_test_await(has_waiters, &(uint32_t){1}, 0));
     CU_ASSERT(gv_talk_send_text(fd, sound) && gv_talk_send_text(fd, sound));
-    let_through(fd, 200, "");
-    CU_ASSERT_EQUAL(atomic_load(&fakes[1].request_count), 1);
+    CU_ASSERT(gv_talk_says(rig.port, "/health", "OK")); /* the loop has read on meanwhile */
+    let_through(fd, 200, ""); /* the fake answers at the head of a chunked request */
+    CU_ASSERT_EQUAL(atomic_load(&fakes[0].request_count), 0);
     stop_full();
 }
 
