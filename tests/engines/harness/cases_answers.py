@@ -9,7 +9,7 @@ from harness.case import Case, chat, expect
 from harness.fleet import MODEL, Fleet
 
 # Different in each answer of one engine, too.
-VOLATILE = {"id", "created", "timings", "cached_tokens", "created_cache_tokens", "request_id"}
+VOLATILE = {"id", "created", "created_at", "timings", "cached_tokens", "created_cache_tokens", "request_id"}
 # The router answers these itself, in its own words.
 STATUS_ONLY = {"unknown_model"}
 
