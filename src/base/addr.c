@@ -16,6 +16,16 @@ static bool read_port(struct gv_slice text, uint16_t *port)
     return true;
 }
 
+bool gv_addr_parse_port(struct gv_slice text, uint16_t *port)
+{
+    uint64_t value;
+    if (!gv_slice_to_u64(text, &value) || value == 0 || value > UINT16_MAX) {
+        return false;
+    }
+    *port = (uint16_t)value;
+    return true;
+}
+
 static bool read_ip(struct gv_slice text, int family, struct gv_addr *addr)
 {
     char copy[INET6_ADDRSTRLEN];

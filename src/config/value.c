@@ -2,6 +2,7 @@
  * value.c - converts the value of an option from text to its field in struct gv_config.
  */
 #include "config/config_internal.h"
+#include "grapevine/base/addr.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/config/variable.h"
@@ -316,10 +317,9 @@ static void add_prefill(struct gv_loading *loading, const char *value, const cha
         return;
     }
     const char *port_text = value + len + strspn(value + len, " \t");
-    uint64_t port = 0;
+    uint16_t port = 0;
     bool has_port = *port_text != '\0' && strcasecmp(port_text, "none") != 0;
-    if (has_port &&
-        (!gv_slice_to_u64(gv_slice_text(port_text), &port) || port < 1 || port > 65535)) {
+    if (has_port && !gv_addr_parse_port(gv_slice_text(port_text), &port)) {
         gv_config_error(loading, "%s: bootstrap port '%s' is not 1..65535 or none", named,
                         port_text);
         return;

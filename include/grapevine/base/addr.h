@@ -27,6 +27,9 @@ GV_MUST_USE enum gv_err gv_addr_parse(struct gv_slice text, uint16_t default_por
 /** Write "1.2.3.4:80" or "[::1]:80" into `text`, or "-" when `addr` is unset. Returns `text`. */
 const char *gv_addr_format(const struct gv_addr *addr, char text[GV_ADDR_TEXT_BYTES]);
 
+/** Read a port from 1 to 65535 in decimal digits. false: it is none, and `*port` is unchanged. */
+bool gv_addr_parse_port(struct gv_slice text, uint16_t *port);
+
 /** Are family, address and port all equal? */
 bool gv_addr_equal(const struct gv_addr *a, const struct gv_addr *b);
 

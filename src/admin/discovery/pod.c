@@ -45,16 +45,16 @@ static struct ports read_ports(const json_t *pod, const char *annotation, uint16
     const char *text = value_of(pod, "annotations", annotation);
     for (const char *at = text; *at != '\0';) {
         size_t len = strcspn(at, ",");
-        uint64_t port;
-        if (!gv_slice_to_u64(gv_slice_trim(gv_slice_of(at, len)), &port) || port == 0 ||
-            port > UINT16_MAX || ports.count == GV_POD_PORTS_MAX) {
+        uint16_t port;
+        if (!gv_addr_parse_port(gv_slice_trim(gv_slice_of(at, len)), &port) ||
+            ports.count == GV_POD_PORTS_MAX) {
             gv_log(GV_LOG_WARN, "kubernetes.annotation_ignored",
                    GV_STR("pod", gv_kube_metadata(pod, "name")), GV_STR("annotation", annotation),
                    GV_STR("value", text),
                    GV_STR("advice", "write up to 64 ports from 1 to 65535, separated by commas"));
             return fallback;
         }
-        ports.items[ports.count++] = (uint16_t)port;
+        ports.items[ports.count++] = port;
         at += len + (at[len] == ',');
     }
     return ports.count > 0 ? ports : fallback;

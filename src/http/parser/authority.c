@@ -2,6 +2,7 @@
  * authority.c - parses host[:port] and [ipv6][:port].
  */
 #include "http/parser/authority.h"
+#include "grapevine/base/addr.h"
 #include "grapevine/base/encoding.h"
 
 #define HOST_BYTES_MAX  255
@@ -36,13 +37,7 @@ static bool is_v6(struct gv_slice host)
 
 static bool parse_port(struct gv_slice text, uint16_t *port)
 {
-    uint64_t value;
-    if (text.len > PORT_DIGITS_MAX || !gv_slice_to_u64(text, &value) || value == 0 ||
-        value > UINT16_MAX) {
-        return false;
-    }
-    *port = (uint16_t)value;
-    return true;
+    return text.len <= PORT_DIGITS_MAX && gv_addr_parse_port(text, port);
 }
 
 bool gv_authority_parse(struct gv_slice text, struct gv_authority *authority)

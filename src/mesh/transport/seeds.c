@@ -47,16 +47,6 @@ struct gv_seeds {
     bool closing;
 };
 
-static enum gv_err parse_port(struct gv_slice text, uint16_t *port)
-{
-    uint64_t value;
-    if (!gv_slice_to_u64(text, &value) || value == 0 || value > UINT16_MAX) {
-        return GV_EINVAL;
-    }
-    *port = (uint16_t)value;
-    return GV_OK;
-}
-
 static bool is_name(struct gv_slice text)
 {
     for (size_t i = 0; i < text.len; i++) {
@@ -94,9 +84,8 @@ enum gv_err gv_seed_parse(struct gv_slice text, uint16_t default_port, struct gv
     const uint8_t *colon = is_srv ? NULL : memchr(host.data, ':', host.len);
     if (colon != NULL) {
         size_t len = (size_t)(colon - host.data);
-        enum gv_err err = parse_port(gv_slice_of(colon + 1, host.len - len - 1), &found.port);
-        if (err != GV_OK) {
-            return err;
+        if (!gv_addr_parse_port(gv_slice_of(colon + 1, host.len - len - 1), &found.port)) {
+            return GV_EINVAL;
         }
         host.len = len;
     }

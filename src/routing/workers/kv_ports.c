@@ -1,19 +1,10 @@
 /* kv_ports.c - see kv_ports.h. */
 #include "grapevine/routing/kv_ports.h"
 
+#include "grapevine/base/addr.h"
 #include "grapevine/routing/labels.h"
 
 #include <string.h>
-
-static bool parse_port(struct gv_slice text, uint16_t *port)
-{
-    uint64_t value;
-    if (!gv_slice_to_u64(text, &value) || value == 0 || value > UINT16_MAX) {
-        return false;
-    }
-    *port = (uint16_t)value;
-    return true;
-}
 
 bool gv_kv_ports_parse(struct gv_slice text, struct gv_kv_ports *ports)
 {
@@ -24,9 +15,9 @@ bool gv_kv_ports_parse(struct gv_slice text, struct gv_kv_ports *ports)
         *ports = parsed;
         return true;
     }
-    if (!parse_port(gv_slice_of(text.data, len), &parsed.events) ||
+    if (!gv_addr_parse_port(gv_slice_of(text.data, len), &parsed.events) ||
         (slash != NULL &&
-         !parse_port(gv_slice_of(slash + 1, text.len - len - 1), &parsed.replay))) {
+         !gv_addr_parse_port(gv_slice_of(slash + 1, text.len - len - 1), &parsed.replay))) {
         return false;
     }
     *ports = parsed;
