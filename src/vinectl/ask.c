@@ -303,15 +303,7 @@ json_t *answers_json(const struct answers *answers)
 
 const json_t *answer_member(const struct answer *answer, const char *name)
 {
-    size_t at;
-    json_t *node;
-    json_array_foreach(json_object_get(answer->json, "nodes"), at, node)
-    {
-        if (strcmp(text_of(node, "name"), name) == 0) {
-            return node;
-        }
-    }
-    return NULL;
+    return item_with(answer->json, "nodes", "name", name);
 }
 
 enum outcome answers_outcome(const struct answers *answers, bool is_good)

@@ -33,6 +33,19 @@ const char *text_of(const json_t *json, const char *name)
     return text == NULL ? "" : text;
 }
 
+const json_t *item_with(const json_t *json, const char *list, const char *member, const char *text)
+{
+    size_t at;
+    const json_t *item;
+    json_array_foreach(json_object_get(json, list), at, item)
+    {
+        if (strcmp(text_of(item, member), text) == 0) {
+            return item;
+        }
+    }
+    return NULL;
+}
+
 uint64_t number_of(const json_t *json, const char *name)
 {
     const json_t *value = json_object_get(json, name);

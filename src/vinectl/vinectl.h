@@ -76,6 +76,9 @@ char *read_key(const char *path);
 /** The text of a member, "" when absent or no string. Borrowed from `json`. */
 const char *text_of(const json_t *json, const char *name);
 
+/** The first item of the array `list` of `json` whose `member` is `text`; NULL: there is none. */
+const json_t *item_with(const json_t *json, const char *list, const char *member, const char *text);
+
 /** The number of a member, 0 when absent. */
 uint64_t number_of(const json_t *json, const char *name);
 

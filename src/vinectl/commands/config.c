@@ -120,19 +120,6 @@ static enum outcome show_one(const struct context *context, json_t *wanted)
 
 /* ---- config --all-nodes ---- */
 
-static const json_t *find_option(const json_t *config, const char *name)
-{
-    size_t at;
-    json_t *option;
-    json_array_foreach(json_object_get(config, "options"), at, option)
-    {
-        if (strcmp(text_of(option, "name"), name) == 0) {
-            return option;
-        }
-    }
-    return NULL;
-}
-
 static void add_group(struct table *table, const json_t *option, const json_t *nodes, bool is_all)
 {
     char *names = join_texts(nodes, SIZE_MAX);
@@ -150,7 +137,7 @@ static void add_groups(struct table *table, const struct answers *answers, const
 {
     const json_t **options = new_array(answers->count, sizeof *options);
     for (size_t i = 0; i < answers->count; i++) {
-        options[i] = find_option(answers->items[i].json, name);
+        options[i] = item_with(answers->items[i].json, "options", "name", name);
     }
     for (size_t i = 0; i < answers->count; i++) {
         const json_t *option = options[i];

@@ -40,19 +40,6 @@ static bool read_request(const char *path, struct gv_buf *request)
 
 /* ---- a node's candidates ---- */
 
-static const json_t *candidate_of(const json_t *leg, const char *worker)
-{
-    size_t at;
-    const json_t *candidate;
-    json_array_foreach(json_object_get(leg, "candidates"), at, candidate)
-    {
-        if (strcmp(text_of(candidate, "worker"), worker) == 0) {
-            return candidate;
-        }
-    }
-    return NULL;
-}
-
 static const json_t *leg_at(const json_t *json, size_t at)
 {
     return json_array_get(json_object_get(json, "legs"), at);
@@ -104,7 +91,8 @@ static void print_candidates(const struct context *context, const struct answers
             const json_t *candidate;
             json_array_foreach(json_object_get(leg, "candidates"), at, candidate)
             {
-                const json_t *same = candidate_of(leg_at(first, l), text_of(candidate, "worker"));
+                const json_t *same = item_with(leg_at(first, l), "candidates", "worker",
+                                               text_of(candidate, "worker"));
                 bool is_different = json != first && differs(candidate, same);
                 if (json == first || is_different || context->wide) {
                     add_candidate(&table, answers->items[i].node, leg, candidate,

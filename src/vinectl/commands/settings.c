@@ -13,25 +13,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const json_t *find(const json_t *settings, const char *name)
-{
-    size_t at;
-    json_t *setting;
-    json_array_foreach(json_object_get(settings, "settings"), at, setting)
-    {
-        if (strcmp(text_of(setting, "name"), name) == 0) {
-            return setting;
-        }
-    }
-    return NULL;
-}
-
 /* The number of nodes on which the setting has the same source and the same cluster-wide value. */
 static size_t count_equal(const struct answers *answers, const json_t *setting)
 {
     size_t equal = 0;
     for (size_t i = 0; i < answers->count; i++) {
-        const json_t *other = find(answers->items[i].json, text_of(setting, "name"));
+        const json_t *other =
+            item_with(answers->items[i].json, "settings", "name", text_of(setting, "name"));
         equal += other != NULL &&
                  strcmp(text_of(other, "source"), text_of(setting, "source")) == 0 &&
                  strcmp(text_of(other, "set_to"), text_of(setting, "set_to")) == 0;
