@@ -8,6 +8,7 @@
  * --pid the CPU time of that process (cpu_us, all threads) and the growth of its memory since
  * before the first connection (rss_kb).
  */
+#include "grapevine/base/text.h"
 #include "modes.h"
 
 #include <sys/socket.h>
@@ -107,18 +108,11 @@ static void make_request(void)
     own_mark = copy + (mark - body);
 }
 
-static void put_mark(char *at, uint64_t mark)
-{
-    for (size_t i = 0; i < MARK_DIGITS; i++) {
-        at[i] = "0123456789abcdef"[(mark >> (60 - 4 * i)) & 15];
-    }
-}
-
 static struct gv_slice request(struct client *client)
 {
     uint64_t mark = GV_CONTAINER(client, struct connection, client)->mark;
-    put_mark(prefix_mark, (mark >> 32) % options.prefixes * GOLDEN_RATIO);
-    put_mark(own_mark, mark);
+    gv_text_hex((mark >> 32) % options.prefixes * GOLDEN_RATIO, MARK_DIGITS, prefix_mark);
+    gv_text_hex(mark, MARK_DIGITS, own_mark);
     return request_text;
 }
 

@@ -96,9 +96,9 @@ struct trace {
     enum trace_format format;
     uint32_t block_tokens;    /* 512, 64; text: none, 64 */
     struct request *requests; /* owned, in the order of at_us */
-    size_t request_count;
+    size_t request_count, request_capacity;
     struct run *runs; /* owned */
-    size_t run_count;
+    size_t run_count, run_capacity;
     double span_s; /* of the trace's own times */
 };
 
@@ -170,6 +170,15 @@ struct measured {
 /** Read the file. False: a message was printed. */
 bool trace_read(struct trace *trace, const struct options *options);
 void trace_free(struct trace *trace);
+
+/** Add a request whose prompt is a shared prefix and the session's own blocks. false: no memory. */
+bool trace_add(struct trace *trace, struct request request, struct run shared, struct run own);
+
+/** Order the requests by time, then as they were added. */
+void trace_sort(struct trace *trace);
+
+/** Make room for `wanted` items of `bytes` each. false: no memory, and the array is unchanged. */
+bool grow_array(void **items, size_t *capacity, size_t wanted, size_t bytes);
 
 /* text.c: request bodies. Equal block ids give equal text. */
 /** Append the JSON body of a request for the endpoint. Errors: as gv_buf_append(). */

@@ -22,8 +22,6 @@ struct reader {
     struct trace *trace;
     const struct options *options;
     struct gv_prng prng;
-    size_t request_capacity;
-    size_t run_capacity;
     uint64_t session_name_hash; /* agentic: the session being read */
     uint64_t session_index;     /* counts sessions from 1 */
     uint64_t session_start_us;
@@ -33,18 +31,47 @@ struct reader {
 
 static const uint64_t name_secret[2] = {0x7265706c6179, 0x74726163};
 
-static bool grow(void **items, size_t *capacity, size_t count, size_t bytes)
+bool grow_array(void **items, size_t *capacity, size_t wanted, size_t bytes)
 {
-    if (count < *capacity) {
+    if (wanted <= *capacity) {
         return true;
     }
-    size_t wanted = *capacity == 0 ? 1024 : *capacity * 2;
-    void *more = gv_mem_resize(GV_MEM_GENERAL, *items, wanted * bytes);
-    if (more == NULL) {
+    size_t more = *capacity * 2 > wanted ? *capacity * 2 : wanted + 1024;
+    void *made = gv_mem_resize(GV_MEM_GENERAL, *items, more * bytes);
+    if (made == NULL) {
         return false;
     }
-    *items = more;
-    *capacity = wanted;
+    *items = made;
+    *capacity = more;
+    return true;
+}
+
+/* Make room for so many further requests and runs. */
+static bool reserve(struct trace *trace, size_t request_count, size_t run_count)
+{
+    void *requests = trace->requests;
+    void *runs = trace->runs;
+    bool fits =
+        grow_array(&requests, &trace->request_capacity, trace->request_count + request_count,
+                   sizeof *trace->requests) &&
+        grow_array(&runs, &trace->run_capacity, trace->run_count + run_count, sizeof *trace->runs);
+    trace->requests = requests;
+    trace->runs = runs;
+    return fits;
+}
+
+bool trace_add(struct trace *trace, struct request request, struct run shared, struct run own)
+{
+    if (!reserve(trace, 1, 2)) {
+        return false;
+    }
+    request.session = own.first;
+    request.first_run = trace->run_count;
+    request.run_count = 2;
+    request.has_answer = true;
+    trace->requests[trace->request_count++] = request;
+    trace->runs[trace->run_count++] = shared;
+    trace->runs[trace->run_count++] = own;
     return true;
 }
 
@@ -56,9 +83,7 @@ static bool add_run(struct reader *reader, struct request *request, uint64_t fir
         last->count += count;
         return true;
     }
-    void *items = trace->runs;
-    bool fits = grow(&items, &reader->run_capacity, trace->run_count, sizeof *trace->runs);
-    trace->runs = items;
+    bool fits = reserve(trace, 0, 1);
     if (fits) {
         trace->runs[trace->run_count++] = (struct run){.first = first, .count = count};
         request->run_count += 1;
@@ -166,11 +191,7 @@ static bool read_line(struct reader *reader, const json_t *line)
     if (trace->format == TRACE_AUTO) {
         trace->format = format_of(line);
     }
-    void *items = trace->requests;
-    bool fits =
-        grow(&items, &reader->request_capacity, trace->request_count, sizeof *trace->requests);
-    trace->requests = items;
-    if (!fits) {
+    if (!reserve(trace, 1, 0)) {
         return false;
     }
     struct request *request = &trace->requests[trace->request_count];
@@ -228,7 +249,7 @@ static bool jitter(struct reader *reader)
     return true;
 }
 
-/* By time, then in the order of the file, which is that of the runs. */
+/* Runs are in the order in which their requests were added. */
 static int by_time(const void *a, const void *b)
 {
     const struct request *x = a;
@@ -237,6 +258,11 @@ static int by_time(const void *a, const void *b)
         return x->at_us < y->at_us ? -1 : 1;
     }
     return x->first_run < y->first_run ? -1 : x->first_run > y->first_run;
+}
+
+void trace_sort(struct trace *trace)
+{
+    qsort(trace->requests, trace->request_count, sizeof *trace->requests, by_time);
 }
 
 /* Convert to times of the replay: accelerated by --speed, or at --rate with random gaps. */
@@ -300,7 +326,7 @@ bool trace_read(struct trace *trace, const struct options *options)
         good = jitter(&reader);
     }
     if (good) {
-        qsort(trace->requests, trace->request_count, sizeof *trace->requests, by_time);
+        trace_sort(trace);
         set_times(&reader);
     }
     return good;

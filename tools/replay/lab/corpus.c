@@ -20,21 +20,6 @@ struct builder {
     struct gv_buf body, text;        /* owned */
 };
 
-static bool grow(void **items, size_t *capacity, size_t wanted, size_t bytes)
-{
-    if (wanted <= *capacity) {
-        return true;
-    }
-    size_t more = *capacity * 2 > wanted ? *capacity * 2 : wanted + 1024;
-    void *made = gv_mem_resize(GV_MEM_GENERAL, *items, more * bytes);
-    if (made == NULL) {
-        return false;
-    }
-    *items = made;
-    *capacity = more;
-    return true;
-}
-
 static uint32_t find(const struct builder *builder, uint64_t fingerprint)
 {
     void *value = gv_map_find(&builder->first, gv_slice_of(&fingerprint, sizeof fingerprint));
@@ -53,7 +38,8 @@ static bool add_segment(struct builder *builder, struct corpus_segment segment, 
 {
     struct corpus *corpus = builder->corpus;
     void *items = corpus->segments;
-    bool fits = grow(&items, &builder->segment_capacity, corpus->segment_count + 1, sizeof segment);
+    bool fits =
+        grow_array(&items, &builder->segment_capacity, corpus->segment_count + 1, sizeof segment);
     corpus->segments = items;
     if (!fits) {
         return false;
@@ -84,8 +70,8 @@ static bool add_rest(struct builder *builder, uint32_t parent, uint32_t from, ui
     struct corpus *corpus = builder->corpus;
     uint32_t count = to - from;
     void *items = corpus->labels;
-    bool fits =
-        grow(&items, &builder->label_capacity, corpus->label_count + count, sizeof *corpus->labels);
+    bool fits = grow_array(&items, &builder->label_capacity, corpus->label_count + count,
+                           sizeof *corpus->labels);
     corpus->labels = items;
     if (!fits) {
         return false;
@@ -224,8 +210,8 @@ static bool set_path(struct builder *builder, struct corpus_prompt *prompt)
         prompt->whole_path_count += 1;
     }
     void *items = corpus->paths;
-    bool fits = grow(&items, &builder->path_capacity, corpus->path_count + prompt->whole_path_count,
-                     sizeof *corpus->paths);
+    bool fits = grow_array(&items, &builder->path_capacity,
+                           corpus->path_count + prompt->whole_path_count, sizeof *corpus->paths);
     corpus->paths = items;
     if (!fits) {
         return false;

@@ -117,7 +117,6 @@ struct builder {
     const struct load *load;
     struct trace *trace;
     struct gv_prng prng;
-    size_t request_capacity, run_capacity;
     uint64_t next_id;
 };
 
@@ -132,45 +131,14 @@ static uint32_t draw(struct builder *builder, const struct point *curve)
     return (uint32_t)(curve[i - 1].value + part * (curve[i].value - curve[i - 1].value));
 }
 
-static bool grow_to(void **items, size_t *capacity, size_t count, size_t bytes)
-{
-    if (count <= *capacity) {
-        return true;
-    }
-    void *more = gv_mem_resize(GV_MEM_GENERAL, *items, (*capacity * 2 + 1024) * bytes);
-    if (more != NULL) {
-        *capacity = *capacity * 2 + 1024;
-        *items = more;
-    }
-    return more != NULL;
-}
-
 /* One request of two runs: the system prompt, and what is the session's own. */
 static bool add(struct builder *builder, struct request request, struct run system,
                 uint64_t first_id)
 {
-    struct trace *trace = builder->trace;
-    void *requests = trace->requests;
-    void *runs = trace->runs;
-    bool fits = grow_to(&requests, &builder->request_capacity, trace->request_count + 1,
-                        sizeof *trace->requests) &&
-                grow_to(&runs, &builder->run_capacity, trace->run_count + 2, sizeof *trace->runs);
-    trace->requests = requests;
-    trace->runs = runs;
-    if (!fits) {
-        return false;
-    }
     uint64_t blocks = (request.prompt_tokens + LAB_BLOCK_TOKENS - 1) / LAB_BLOCK_TOKENS;
     struct run own = {first_id, blocks > system.count ? blocks - system.count : 0};
-    request.session = first_id;
-    request.first_run = trace->run_count;
-    request.run_count = 2;
-    request.has_answer = true;
-    trace->requests[trace->request_count++] = request;
-    trace->runs[trace->run_count++] = system;
-    trace->runs[trace->run_count++] = own;
     builder->next_id = first_id + own.count + request.output_tokens / LAB_BLOCK_TOKENS + 2;
-    return true;
+    return trace_add(builder->trace, request, system, own);
 }
 
 static bool add_session(struct builder *builder, double at_s, bool follows)

@@ -16,7 +16,6 @@
  */
 #include "lab.h"
 #include <math.h>
-#include <stdlib.h>
 
 #define RATE_USUAL     20.0
 #define REQUESTS_USUAL 6000
@@ -48,7 +47,6 @@ struct builder {
     const struct options *options;
     const struct kind *kind;
     struct gv_prng prng;
-    size_t request_capacity, run_capacity;
     uint64_t next_id;
 };
 
@@ -62,53 +60,22 @@ static uint32_t count_of(struct builder *builder, double mean)
     return 1 + (uint32_t)(exponential(builder, mean - 1) + 0.5);
 }
 
-static bool grow_to(void **items, size_t *capacity, size_t count, size_t bytes)
-{
-    if (count < *capacity) {
-        return true;
-    }
-    void *more = gv_mem_resize(GV_MEM_GENERAL, *items, (*capacity * 2 + 1024) * bytes);
-    if (more != NULL) {
-        *capacity = *capacity * 2 + 1024;
-        *items = more;
-    }
-    return more != NULL;
-}
-
 /* Add a request of two runs: the shared prefix, and the session's own blocks. Requests before time
  * 0 are dropped: sessions begin before the trace, so that the rate is constant from its first
  * second.
  */
 static bool add(struct builder *builder, double at_s, struct run shared, struct run own)
 {
-    struct trace *trace = builder->trace;
     if (at_s < 0) {
         return true;
-    }
-    void *requests = trace->requests;
-    void *runs = trace->runs;
-    bool fits = grow_to(&requests, &builder->request_capacity, trace->request_count,
-                        sizeof *trace->requests) &&
-                grow_to(&runs, &builder->run_capacity, trace->run_count + 1, sizeof *trace->runs);
-    trace->requests = requests;
-    trace->runs = runs;
-    if (!fits) {
-        return false;
     }
     uint32_t outputs = 1 + (uint32_t)exponential(builder, builder->kind->output_tokens);
     uint64_t end = own.first + own.count + outputs / LAB_BLOCK_TOKENS + 2;
     builder->next_id = end > builder->next_id ? end : builder->next_id;
-    trace->requests[trace->request_count++] =
-        (struct request){.at_us = (uint64_t)(at_s * 1e6),
-                         .session = own.first,
-                         .prompt_tokens = (shared.count + own.count) * LAB_BLOCK_TOKENS,
-                         .output_tokens = outputs,
-                         .first_run = trace->run_count,
-                         .run_count = 2,
-                         .has_answer = true};
-    trace->runs[trace->run_count++] = shared;
-    trace->runs[trace->run_count++] = own;
-    return true;
+    struct request request = {.at_us = (uint64_t)(at_s * 1e6),
+                              .prompt_tokens = (shared.count + own.count) * LAB_BLOCK_TOKENS,
+                              .output_tokens = outputs};
+    return trace_add(builder->trace, request, shared, own);
 }
 
 static bool add_session(struct builder *builder, double at_s)
@@ -132,17 +99,6 @@ static bool add_hot(struct builder *builder, double at_s)
     struct run shared = {HOT_ID, builder->kind->hot_blocks};
     struct run own = {builder->next_id, count_of(builder, 4)};
     return add(builder, at_s, shared, own);
-}
-
-/* By time, then in the order of creation. */
-static int by_time(const void *a, const void *b)
-{
-    const struct request *x = a;
-    const struct request *y = b;
-    if (x->at_us != y->at_us) {
-        return x->at_us < y->at_us ? -1 : 1;
-    }
-    return x->first_run < y->first_run ? -1 : x->first_run > y->first_run;
 }
 
 bool lab_synthetic(struct trace *trace, const char *name, const struct options *options)
@@ -172,7 +128,7 @@ bool lab_synthetic(struct trace *trace, const char *name, const struct options *
         good = add_hot(&builder, at_s);
     }
     if (good) {
-        qsort(trace->requests, trace->request_count, sizeof *trace->requests, by_time);
+        trace_sort(trace);
     }
     while (trace->request_count > 0 &&
            (double)trace->requests[trace->request_count - 1].at_us > end_s * 1e6) {
