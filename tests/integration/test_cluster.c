@@ -59,9 +59,8 @@ static bool is_chosen_as_wanted(struct gv_world *world, const char *prompt, cons
     return true;
 }
 
-static bool is_ready_with_two(void *owner)
+static bool is_ready_with_two(struct gv_world *world)
 {
-    struct gv_world *world = owner;
     for (size_t i = 0; i < world->node_count; i++) {
         if (gv_world_healthy(&world->nodes[i]) != 2) {
             return false;
@@ -95,7 +94,7 @@ static void a_removed_worker_is_chosen_by_no_node_and_returns_without_entries(vo
            (unsigned long long)(gv_test_now_ms() - removed_at_ms));
 
     add_worker(&world.nodes[1], owner);
-    CU_ASSERT_TRUE(gv_test_await(is_ready_with_two, &world, 0));
+    GV_AWAIT(is_ready_with_two(&world));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     for (size_t i = 0; i < world.node_count; i++) {
         CU_ASSERT_EQUAL(gv_world_number(&world.nodes[i], "/grapevine/v1/workers", owner, "blocks"),
@@ -163,7 +162,7 @@ static void clients_survive_a_killed_node_and_it_returns_with_full_tries(void)
     CU_ASSERT_TRUE(entries > 0);
 
     CU_ASSERT_TRUE_FATAL(gv_world_restart_node(&world, &world.nodes[2], NULL));
-    CU_ASSERT_TRUE_FATAL(gv_test_await(gv_world_node_is_ready, &world.nodes[2], 0));
+    GV_AWAIT_FATAL(gv_world_node_is_ready(&world.nodes[2]));
     CU_ASSERT_EQUAL(entries_of(&world.nodes[2]), entries); /* a node is ready when it is synced */
     CU_ASSERT_TRUE(gv_world_await_members(&world, 3));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));

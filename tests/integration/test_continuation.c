@@ -36,7 +36,7 @@ static void check_stream(struct gv_rig *rig, const char *extra, int requests,
                wanted[0].after, wanted[0].partial_bytes, at, reply.body + at, undisturbed + at);
     }
     gv_reply_deinit(&reply);
-    CU_ASSERT(gv_test_await(gv_rig_is_unloaded, rig, 0));
+    GV_AWAIT(gv_rig_is_unloaded(rig));
     CU_ASSERT_EQUAL(atomic_load(&request_count), requests);
 }
 
@@ -176,8 +176,8 @@ static void client_that_leaves_while_tokens_are_counted_ends_the_request(void)
     int fd = open_stream(&rig, 100);
     GV_AWAIT(tokenize_count > 0);
     gv_talk_reset(fd);
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, &engines[1 - first_engine], 0));
-    CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
+    GV_AWAIT(gv_fake_saw_the_end(&engines[1 - first_engine]));
+    GV_AWAIT(gv_rig_is_unloaded(&rig));
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
     end(&rig);
 }
@@ -287,8 +287,8 @@ static void stream_of_a_client_that_left_is_not_continued(void)
     gv_rig_start(&rig);
     expect_failures(WITH({.after = 3, .stalls = true}));
     gv_talk_reset(open_stream(&rig, 100));
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, &engines[atomic_load(&first_engine)], 0));
-    CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
+    GV_AWAIT(gv_fake_saw_the_end(&engines[atomic_load(&first_engine)]));
+    GV_AWAIT(gv_rig_is_unloaded(&rig));
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
     end(&rig);
 }

@@ -50,7 +50,7 @@ static void check_cut(struct gv_rig *rig, const char *extra, const char *says, c
     CU_ASSERT_FALSE(reply.whole);
     CU_ASSERT_EQUAL(atomic_load(&request_count), 1);
     gv_reply_deinit(&reply);
-    CU_ASSERT(gv_test_await(gv_rig_is_unloaded, rig, 0));
+    GV_AWAIT(gv_rig_is_unloaded(rig));
     struct lines lines = {"stream.cut", field, before + 1};
     if (!gv_test_await(has_lines, &lines, 5000)) {
         CU_FAIL("the log does not say why the stream was cut");
@@ -176,7 +176,7 @@ static void engine_that_refuses_to_continue_ends_the_stream(void)
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_FALSE(reply.whole);
     gv_reply_deinit(&reply);
-    CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
+    GV_AWAIT(gv_rig_is_unloaded(&rig));
     struct lines cut = {"stream.cut", "reason=refused ", 1};
     struct lines access = {"access ", "status=200 outcome=cut", 1};
     CU_ASSERT_TRUE(gv_test_await(has_lines, &cut, 5000));
@@ -270,9 +270,9 @@ static long kept_bytes(void)
 }
 
 /* At least `bytes`, and no large body beyond them. */
-static bool keeps_about(void *bytes)
+static bool keeps_about(long bytes)
 {
-    long beyond = kept_bytes() - *(long *)bytes;
+    long beyond = kept_bytes() - bytes;
     return beyond >= 0 && beyond < LARGE_BYTES - 1;
 }
 
@@ -293,7 +293,7 @@ static void check_memory(uint64_t stream_bytes, uint64_t node_bytes, const char 
                     2);
     int fd = open_stream(&rig, LARGE_BYTES);
     int witness = open_stream(&rig, 100);
-    CU_ASSERT(gv_test_await(keeps_about, &wanted, 0));
+    GV_AWAIT(keeps_about(wanted));
     gv_talk_reset(witness);
     shutdown(engines[first_engine].fds[0], SHUT_RDWR);
     CU_ASSERT_EQUAL(gv_talk_read_until(fd, "[DONE]", seen, sizeof seen), reason == NULL);
@@ -309,11 +309,6 @@ static void stream_is_continued_within_the_limits_on_memory(void)
     check_memory(2 * LARGE_BYTES, LARGE_BYTES, "memory");
 }
 
-static bool buffers_use_less(void *bytes)
-{
-    return gv_mem_used(GV_MEM_BUFFER) < *(size_t *)bytes;
-}
-
 static void body_is_freed_while_a_stream_runs_that_would_be_cut(void)
 {
     static const struct failure stall = {.after = 3, .stalls = true};
@@ -326,7 +321,7 @@ static void body_is_freed_while_a_stream_runs_that_would_be_cut(void)
     int first = open_stream(&rig, 100); /* now the loop has all its buffers */
     size_t most = gv_mem_used(GV_MEM_BUFFER) + LARGE_BYTES / 2;
     int second = open_stream(&rig, LARGE_BYTES);
-    CU_ASSERT(gv_test_await(buffers_use_less, &most, 0));
+    GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) < most);
     gv_talk_reset(first);
     gv_talk_reset(second);
     end(&rig);

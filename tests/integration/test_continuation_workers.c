@@ -98,7 +98,7 @@ static void check_pair(const char *protocol)
         CU_ASSERT_TRUE(reply.whole);
         CU_ASSERT_STRING_EQUAL(reply.body, undisturbed);
         gv_reply_deinit(&reply);
-        CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
+        GV_AWAIT(gv_rig_is_unloaded(&rig));
         CU_ASSERT_EQUAL(atomic_load(&request_count), 2);
     }
     if (strcmp(protocol, "vllm") == 0) { /* else decode may be done before prefill has read */

@@ -97,9 +97,8 @@ static int chat(struct gv_rig *rig, const char *model)
 #define LLAMA_PROPS "{\"default_generation_settings\":{\"n_ctx\":1024},\"total_slots\":4}"
 #define LLAMA_SLOTS "[{\"id\":0,\"is_processing\":true},{\"id\":1,\"is_processing\":false}]"
 
-static bool has_load(void *owner)
+static bool has_load(struct gv_rig *rig)
 {
-    struct gv_rig *rig = owner;
     struct gv_load_report report;
     return gv_load_heard(rig->load, 0, &report) && report.running == 1;
 }
@@ -117,7 +116,7 @@ static void llamacpp_has_slots_and_takes_any_model_name(void)
     CU_ASSERT_STRING_EQUAL(first_model, "tiny.gguf");
     CU_ASSERT_EQUAL(worker.capacity_tokens, 4096);
     CU_ASSERT_EQUAL(atomic_load(&asked_count), 0);
-    CU_ASSERT_TRUE(gv_test_await(has_load, &rig, 0));
+    GV_AWAIT(has_load(&rig));
     CU_ASSERT_EQUAL(chat(&rig, "tiny.gguf"), 200);
     CU_ASSERT_EQUAL(chat(&rig, "gpt-4"), 200);
     gv_rig_add_worker(&rig, "http://127.0.0.1:9", GV_POOL_REGULAR, GV_WORKER_NOT_READY);
@@ -167,7 +166,7 @@ static void metrics_of_tensorrt_llm_are_never_asked_for(void)
     gv_rig_stop(&rig);
 }
 
-static bool is_tensorrt_llm(void *rig)
+static bool is_tensorrt_llm(struct gv_rig *rig)
 {
     struct gv_worker worker;
     read_worker(rig, &worker);
@@ -196,7 +195,7 @@ static void owner_of_the_models_corrects_a_kind_that_was_guessed(void)
     read_worker(&rig, &worker);
     CU_ASSERT_STRING_EQUAL(worker.runtime, "vllm");
     script = answers;
-    CU_ASSERT_TRUE(gv_test_await(is_tensorrt_llm, &rig, 0));
+    GV_AWAIT(is_tensorrt_llm(&rig));
     gv_rig_stop(&rig);
 }
 

@@ -9,8 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define TEXT_BYTES 900
-#define NEVER      "{\"kind\":\"hang_before_head\",\"count\":0}" /* for every request */
+#define NEVER "{\"kind\":\"hang_before_head\",\"count\":0}" /* for every request */
 
 static struct gv_world world;
 
@@ -18,13 +17,6 @@ static struct gv_world_worker *add_engine(const char *role, const char *const *f
 {
     world.worker_flags = flags;
     return gv_world_add_worker(&world, role);
-}
-
-static int chat(struct gv_world_node *node, int seed, char *worker)
-{
-    char prompt[TEXT_BYTES];
-    gv_world_prompt(prompt, sizeof prompt, seed);
-    return gv_world_chat(node, prompt, worker, 600);
 }
 
 static const char workers_path[] = "/grapevine/v1/workers";
@@ -48,13 +40,13 @@ static void each_kind_of_engine_is_known_by_its_answers(void)
         CU_ASSERT_TRUE(gv_talk_says(node->port, workers_path, kinds[i].runtime));
         CU_ASSERT_EQUAL(gv_world_number(node, workers_path, "", "capacity_tokens"),
                         kinds[i].capacity);
-        CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
         gv_world_end(&world);
     }
 }
 
-/* For gv_test_await(): the engine may report a request before the node that sent it has. */
-static bool runs_one_request_of_the_cluster(void *node)
+/* The engine may report a request before the node that sent it has. */
+static bool runs_one_request_of_the_cluster(struct gv_world_node *node)
 {
     return gv_world_number(node, workers_path, "\"engine\"", "running") == 1 &&
            gv_world_number(node, workers_path, "\"engine\"", "foreign") == 0;
@@ -85,7 +77,7 @@ static void requests_from_elsewhere_count_as_load_on_all_nodes(void)
         close(fd);
         GV_AWAIT(gv_world_number(two, workers_path, "\"engine\"", "foreign") == 0);
         int own = gv_world_send_chat(one, "a request of the cluster", true);
-        CU_ASSERT_TRUE(gv_test_await(runs_one_request_of_the_cluster, two, 0));
+        GV_AWAIT(runs_one_request_of_the_cluster(two));
         close(own);
         gv_world_end(&world);
     }
@@ -109,8 +101,8 @@ static void dp_aware_makes_each_rank_a_worker(void)
     char again[600];
     long counts[3] = {0};
     for (int seed = 0; seed < 12; seed++) {
-        CU_ASSERT_EQUAL(chat(node, seed, first), 200);
-        CU_ASSERT_EQUAL(chat(node, seed, again), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, seed, first), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, seed, again), 200);
         CU_ASSERT_STRING_EQUAL(first, again); /* the prefix is cached at one rank */
         const char *rank = strrchr(first, '@');
         CU_ASSERT_PTR_NOT_NULL_FATAL(rank);
@@ -140,8 +132,8 @@ static void dp_aware_finds_the_ranks_of_vllm(void)
     char again[600];
     long counts[2] = {0};
     for (int seed = 0; seed < 12; seed++) {
-        CU_ASSERT_EQUAL(chat(node, seed, worker), 200);
-        CU_ASSERT_EQUAL(chat(node, seed, again), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, seed, worker), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, seed, again), 200);
         CU_ASSERT_STRING_EQUAL(worker, again); /* the prefix is cached at one rank */
         const char *rank = strrchr(worker, '@');
         CU_ASSERT_PTR_NOT_NULL_FATAL(rank);
@@ -165,7 +157,7 @@ static void prefill_and_decode_requests_name_their_ranks(void)
     struct gv_world_worker *decode = add_engine("decode", ranked);
     struct gv_world_node *node = gv_world_add_node(&world, aware);
     GV_AWAIT_FATAL(gv_world_healthy(node) == 4);
-    CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     CU_ASSERT_TRUE(gv_world_was_sent(prefill, "\\\"routed_dp_rank\\\":"));
     CU_ASSERT_FALSE(gv_world_was_sent(prefill, "disagg_prefill_dp_rank"));
     CU_ASSERT_TRUE(gv_world_was_sent(decode, "\\\"routed_dp_rank\\\":"));
@@ -198,7 +190,7 @@ static void client_disconnect_aborts_by_id_with_abort_requests_only(void)
         memset(&world, 0, sizeof world);
         struct gv_world_worker *engine = gv_world_add_worker(&world, "regular");
         struct gv_world_node *node = gv_world_add_ready_node(&world, i == 0 ? asked : NULL);
-        CU_ASSERT_EQUAL(chat(node, 1, NULL), 200); /* complete: nothing to abort */
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200); /* complete: nothing to abort */
         gv_world_fault(engine, NEVER);
         int fd = gv_world_send_chat(node, "the client leaves", true);
         CU_ASSERT_TRUE(gv_world_await_stat(engine, "requests", 2));

@@ -71,16 +71,6 @@ static size_t find_listener(void)
     return NODES;
 }
 
-/* `listener` may be NULL. */
-static bool is_heard(void *listener)
-{
-    size_t found = find_listener();
-    if (listener != NULL) {
-        *(size_t *)listener = found;
-    }
-    return found < NODES;
-}
-
 /* Stamps are seconds, so prompts of different ages are sent in different ones. time() will not do:
  * it lags behind the routers' clock by a tick of the kernel. */
 static void await_next_second(void)
@@ -102,20 +92,14 @@ static void chat(int from, int count)
     }
 }
 
-struct range {
-    long least, most;
-};
-
-/* For gv_test_await(): all nodes think that the engine has so many prompts. */
-static bool has_prompts(void *owner)
+/* All nodes think that the engine has so many prompts. */
+static bool has_prompts(long least, long most)
 {
-    const struct range *range = owner;
     bool agrees = true;
     for (size_t i = 0; i < world.node_count; i++) {
         if (is_running(i)) {
             long blocks = of_worker(i, "blocks");
-            agrees = agrees && blocks >= range->least * TRIE_BLOCKS &&
-                     blocks <= range->most * TRIE_BLOCKS;
+            agrees = agrees && blocks >= least * TRIE_BLOCKS && blocks <= most * TRIE_BLOCKS;
         }
     }
     return agrees;
@@ -123,7 +107,8 @@ static bool has_prompts(void *owner)
 
 static bool await_prompts(long least, long most)
 {
-    bool agrees = gv_test_await(has_prompts, &(struct range){least, most}, 0);
+    bool agrees;
+    GV_POLL(agrees, has_prompts(least, most));
     for (size_t i = 0; !agrees && i < world.node_count; i++) {
         struct gv_reply reply;
         gv_talk_ask(world.nodes[i].port, "GET", WORKERS, NULL, NULL, &reply);
@@ -144,22 +129,16 @@ static void expect_that_old_prompts_are_forgotten(int seed)
     CU_ASSERT_TRUE(await_prompts(16, 16 + 7));
 }
 
-static bool all_show(void *owner)
+/* Have all nodes this text in their list of workers? */
+static bool all_show(const char *text)
 {
-    const char *const *text = owner;
     bool all = true;
     for (size_t i = 0; i < world.node_count; i++) {
         if (is_running(i)) {
-            all = all && gv_talk_says(world.nodes[i].port, WORKERS, *text);
+            all = all && gv_talk_says(world.nodes[i].port, WORKERS, text);
         }
     }
     return all;
-}
-
-/* Wait until all nodes have this text in their list of workers. */
-static bool await_shown(const char *text)
-{
-    return gv_test_await(all_show, &text, 0);
 }
 
 static void what_an_engine_drops_is_forgotten_on_all_nodes(void)
@@ -167,7 +146,7 @@ static void what_an_engine_drops_is_forgotten_on_all_nodes(void)
     start(small_flags);
     CU_ASSERT_TRUE(of_worker(0, "capacity_blocks") > 1000);
     expect_that_old_prompts_are_forgotten(0);
-    CU_ASSERT_TRUE(await_shown(BY_EVENTS));
+    GV_AWAIT(all_show(BY_EVENTS));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     gv_world_end(&world);
 }
@@ -176,10 +155,10 @@ static void another_node_listens_when_the_listener_is_killed(void)
 {
     start(small_flags);
     chat(100, 3);
-    size_t listener = NODES;
-    CU_ASSERT_TRUE_FATAL(gv_test_await(is_heard, &listener, 0));
+    size_t listener;
+    GV_AWAIT_FATAL((listener = find_listener()) < NODES);
     gv_process_kill(&world.nodes[listener].process);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(is_heard, NULL, 0));
+    GV_AWAIT_FATAL(find_listener() < NODES);
     CU_ASSERT_NOT_EQUAL(find_listener(), listener);
     await_next_second();
     expect_that_old_prompts_are_forgotten(0);
@@ -206,7 +185,7 @@ static void lost_events_are_had_again(void)
 {
     start(small_flags);
     chat(100, 3);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(is_heard, NULL, 0));
+    GV_AWAIT_FATAL(find_listener() < NODES);
     await_next_second();
     lose(110, "{\"count\":1}");
     expect_that_old_prompts_are_forgotten(0);
@@ -219,10 +198,10 @@ static void after_a_gap_that_stays_the_nodes_still_agree(void)
 {
     start(small_flags);
     chat(100, 3);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(is_heard, NULL, 0));
+    GV_AWAIT_FATAL(find_listener() < NODES);
     lose(110, "{\"count\":1,\"replay\":false}");
     chat(111, 1);
-    CU_ASSERT_TRUE(await_shown("earlier KV cache events are missing"));
+    GV_AWAIT(all_show("earlier KV cache events are missing"));
     chat(200, 30);
     await_next_second();
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
@@ -231,23 +210,22 @@ static void after_a_gap_that_stays_the_nodes_still_agree(void)
     gv_world_end(&world);
 }
 
-/* For gv_test_await(): the listener has heard of so many tokens. */
-static bool has_heard_tokens(void *owner)
+/* The listener has heard of so many tokens. */
+static bool has_heard_tokens(long least, long most)
 {
-    const struct range *range = owner;
     size_t listener = find_listener();
     long tokens = listener < NODES ? of_worker(listener, "device_tokens") : -1;
-    return tokens >= range->least && tokens <= range->most;
+    return tokens >= least && tokens <= most;
 }
 
 static void an_engine_that_restarts_is_known_to_be_empty(void)
 {
     start(small_flags);
     chat(100, 6);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(has_heard_tokens, &(struct range){1000, 4096}, 0));
+    GV_AWAIT_FATAL(has_heard_tokens(1000, 4096));
     order("/_mock/restart", "");
     chat(200, 1); /* its first events */
-    CU_ASSERT_TRUE(gv_test_await(has_heard_tokens, &(struct range){1, 300}, 0));
+    GV_AWAIT(has_heard_tokens(1, 300));
     CU_ASSERT_TRUE(await_prompts(0, 1));
     await_next_second(); /* stamps may be a second ahead after a watermark */
     await_next_second();
@@ -276,10 +254,10 @@ static void a_cleared_cache_is_known_to_be_empty(void)
 {
     start(small_flags);
     chat(100, 6);
-    CU_ASSERT_TRUE_FATAL(await_shown(BY_EVENTS));
+    GV_AWAIT_FATAL(all_show(BY_EVENTS));
     order("/flush_cache", "");
     CU_ASSERT_TRUE(await_prompts(0, 0));
-    CU_ASSERT_TRUE(await_shown("; emptied "));
+    GV_AWAIT(all_show("; emptied "));
     gv_world_end(&world);
 }
 
@@ -319,7 +297,7 @@ static void each_rank_is_heard_on_a_port_of_its_own(void)
 {
     start_with_label("@1", 1);
     expect_that_old_prompts_are_forgotten(0);
-    CU_ASSERT_TRUE(await_shown(BY_EVENTS));
+    GV_AWAIT(all_show(BY_EVENTS));
     gv_world_end(&world);
 }
 
@@ -329,8 +307,8 @@ static void prompts_in_the_memory_of_the_host_stay_known(void)
     start((const char *const[]){"--capacity-tokens=4096", "--host-tokens=16384", "--kind=vllm",
                                 "--kv-events=0", NULL});
     chat(0, 30);
-    CU_ASSERT_TRUE(await_shown("\"tier\":\"host\""));
-    CU_ASSERT_TRUE(await_shown(BY_EVENTS));
+    GV_AWAIT(all_show("\"tier\":\"host\""));
+    GV_AWAIT(all_show(BY_EVENTS));
     CU_ASSERT_TRUE(await_prompts(30, 30));
     gv_world_end(&world);
 }
@@ -338,7 +316,7 @@ static void prompts_in_the_memory_of_the_host_stay_known(void)
 static void a_host_tier_that_sglang_tells_is_known_without_events(void)
 {
     start((const char *const[]){"--capacity-tokens=4096", "--host-tokens=16384", NULL});
-    CU_ASSERT_TRUE(await_shown("\"tier\":\"host\",\"load_cost\":0.125,\"size_blocks\":192"));
+    GV_AWAIT(all_show("\"tier\":\"host\",\"load_cost\":0.125,\"size_blocks\":192"));
     CU_ASSERT_EQUAL(of_worker(0, "capacity_tokens"), 4096);
     gv_world_end(&world);
 }
@@ -359,16 +337,16 @@ static void a_new_listener_keeps_what_came_after_an_old_flush(void)
 {
     start(small_flags);
     order("/flush_cache", "");
-    CU_ASSERT_TRUE(await_shown(BY_EVENTS));
+    GV_AWAIT(all_show(BY_EVENTS));
     CU_ASSERT_EQUAL(set_label("\"tcp://engine:5557\""), 400);
     CU_ASSERT_EQUAL(set_label("\"off\""), 202);
-    CU_ASSERT_TRUE(await_shown("\"kv_events_state\":\"none\""));
+    GV_AWAIT(all_show("\"kv_events_state\":\"none\""));
     for (int i = 0; i < 4; i++) {
         await_next_second(); /* the flush becomes history */
     }
     chat(0, 6);
     CU_ASSERT_EQUAL(set_label("null"), 202);
-    CU_ASSERT_TRUE(await_shown(BY_EVENTS));
+    GV_AWAIT(all_show(BY_EVENTS));
     CU_ASSERT_TRUE(await_prompts(6, 6));
     gv_world_end(&world);
 }

@@ -2,6 +2,7 @@
  * test_mesh_border.c - which nodes may join a mesh: one that differs in cluster id, block size or
  * keys is refused, and both sides log why.
  */
+#include "support/keys.h"
 #include "support/log_capture.h"
 #include "support/test_mesh.h"
 
@@ -58,10 +59,8 @@ static void another_block_size_is_refused_by_both_sides_with_both_values(void)
 
 static struct gv_keyring *make_keyring(char id_text[GV_KEY_ID_TEXT_BYTES])
 {
-    struct gv_keyring *ring = gv_keyring_new();
     struct gv_key_id id;
-    CU_ASSERT_PTR_NOT_NULL_FATAL(ring);
-    CU_ASSERT_EQUAL_FATAL(gv_keyring_generate(ring, &id), GV_OK);
+    struct gv_keyring *ring = gv_test_ring(&id);
     (void)gv_key_id_format(id, id_text);
     return ring;
 }

@@ -51,12 +51,6 @@ static void end_in_agreement(struct gv_hosts *hosts, uint64_t healed_at_ms)
     gv_hosts_close(hosts);
 }
 
-/* For gv_test_await(): on a busy machine, a node is suspected for a moment now and then. */
-static bool is_healthy(void *hosts)
-{
-    return gv_hosts_vinectl(hosts, 1, "status", NULL) == 0;
-}
-
 static void three_hosts_find_each_other_through_one_seed(void)
 {
     struct gv_hosts hosts;
@@ -65,7 +59,8 @@ static void three_hosts_find_each_other_through_one_seed(void)
         gv_hosts_chat_some(&hosts, i, 10 * (int)i, 10);
     }
     CU_ASSERT_TRUE(gv_hosts_await_agreement(&hosts));
-    CU_ASSERT_TRUE(gv_test_await(is_healthy, &hosts, 0));
+    /* On a busy machine, a node is suspected for a moment now and then. */
+    GV_AWAIT(gv_hosts_vinectl(&hosts, 1, "status", NULL) == 0);
     end_in_agreement(&hosts, gv_test_now_ms());
 }
 
@@ -145,21 +140,9 @@ static void both_sides_of_a_partition_serve_requests_and_merge_afterwards(void)
     end_in_agreement(&hosts, healed_at_ms);
 }
 
-struct probing {
-    struct gv_hosts *hosts;
-    long wanted[2]; /* probes sent by the first and the third */
-};
-
-static bool has_probed(void *owner)
+static long probes_sent(struct gv_hosts *hosts, size_t host)
 {
-    const struct probing *probing = owner;
-    for (size_t i = 0; i < 2; i++) {
-        if (gv_hosts_number(probing->hosts, 2 * i, "/grapevine/v1/status", "", "probes_sent") <
-            probing->wanted[i]) {
-            return false;
-        }
-    }
-    return true;
+    return gv_hosts_number(hosts, host, "/grapevine/v1/status", "", "probes_sent");
 }
 
 static void a_one_way_link_failure_declares_no_reachable_node_dead(void)
@@ -170,12 +153,9 @@ static void a_one_way_link_failure_declares_no_reachable_node_dead(void)
     gv_hosts_chat_some(&hosts, 0, 0, 10);
     gv_hosts_chat_some(&hosts, 2, 100, 10);
     /* Wait for several unanswered probes each way, which would be enough to declare a death. */
-    struct probing probing = {.hosts = &hosts};
-    for (size_t i = 0; i < 2; i++) {
-        probing.wanted[i] =
-            16 + gv_hosts_number(&hosts, 2 * i, "/grapevine/v1/status", "", "probes_sent");
-    }
-    CU_ASSERT_TRUE(gv_test_await(has_probed, &probing, 0));
+    long first = probes_sent(&hosts, 0);
+    long third = probes_sent(&hosts, 2);
+    GV_AWAIT(probes_sent(&hosts, 0) >= first + 16 && probes_sent(&hosts, 2) >= third + 16);
     long whole = gv_hosts_number(&hosts, 1, "/grapevine/v1/status", "\"forest\"", "entries");
     long heard = gv_hosts_number(&hosts, 2, "/grapevine/v1/status", "\"forest\"", "entries");
     printf("(%ld of %ld entries on the deaf side) ", heard, whole);
@@ -217,11 +197,11 @@ static void a_paused_node_does_not_restore_a_removed_worker(void)
     end_in_agreement(&hosts, healed_at_ms);
 }
 
-/* For gv_test_await(): does the state file name two other members? */
-static bool remembers_two(void *owner)
+/* Does the state file name two other members? */
+static bool remembers_two(const char *path)
 {
     char text[4096];
-    (void)gv_test_read(owner, text, sizeof text);
+    (void)gv_test_read(path, text, sizeof text);
     const char *first = strstr(text, "\nmember ");
     return first != NULL && strstr(first + 1, "\nmember ") != NULL;
 }
@@ -240,7 +220,7 @@ static void nodes_killed_together_rejoin_from_their_saved_members(void)
     for (size_t i = 0; i < 3; i++) {
         snprintf(path, sizeof path, "%s/mesh.state", dirs[i]);
         CU_ASSERT_TRUE_FATAL(gv_hosts_await_alive(&hosts, i, 3));
-        CU_ASSERT_TRUE(gv_test_await(remembers_two, path, 0));
+        GV_AWAIT(remembers_two(path));
     }
     for (size_t i = 0; i < 3; i++) {
         gv_process_kill(&hosts.nodes[i]);
@@ -353,10 +333,10 @@ static long entries(struct gv_hosts *hosts, size_t host)
     return gv_hosts_number(hosts, host, "/grapevine/v1/status", "\"forest\"", "entries");
 }
 
-/* For gv_test_await(): do the first two nodes have as many entries? */
-static bool two_are_equal(void *owner)
+/* Do the first two nodes have as many entries? */
+static bool two_are_equal(struct gv_hosts *hosts)
 {
-    return entries(owner, 0) > 0 && entries(owner, 0) == entries(owner, 1);
+    return entries(hosts, 0) > 0 && entries(hosts, 0) == entries(hosts, 1);
 }
 
 /* Start two routers with the right time and one with another, and send requests. false: libfaketime
@@ -389,7 +369,7 @@ static void a_node_with_a_late_clock_refuses_newer_stamps(void)
     }
     CU_ASSERT_TRUE(says_clocks_differ(&hosts, 2));
     CU_ASSERT_TRUE(refused_stamps(&hosts, 2) >= 10);
-    CU_ASSERT_TRUE(gv_test_await(two_are_equal, &hosts, 0));
+    GV_AWAIT(two_are_equal(&hosts));
     CU_ASSERT_EQUAL(refused_stamps(&hosts, 0) + refused_stamps(&hosts, 1), 0);
     CU_ASSERT_EQUAL(gv_hosts_chat(&hosts, 2, 200), 200);
     gv_hosts_close(&hosts);
@@ -404,10 +384,10 @@ static void a_node_with_an_early_clock_changes_no_other_clock(void)
     CU_ASSERT_TRUE(says_clocks_differ(&hosts, 0));
     CU_ASSERT_TRUE(says_clocks_differ(&hosts, 1));
     CU_ASSERT_EQUAL(refused_stamps(&hosts, 2), 0);
-    CU_ASSERT_TRUE(gv_test_await(two_are_equal, &hosts, 0));
+    GV_AWAIT(two_are_equal(&hosts));
     long before = entries(&hosts, 0);
     gv_hosts_chat_some(&hosts, 1, 200, 10); /* still stamped with the right time */
-    CU_ASSERT_TRUE(gv_test_await(two_are_equal, &hosts, 0));
+    GV_AWAIT(two_are_equal(&hosts));
     CU_ASSERT_TRUE(entries(&hosts, 0) > before);
     gv_hosts_close(&hosts);
 }

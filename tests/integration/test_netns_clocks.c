@@ -169,11 +169,11 @@ static bool fill(const char *dir)
     return full && errno == ENOSPC;
 }
 
-/* For gv_test_await(): does the state file name the third node? */
-static bool knows_the_third(void *owner)
+/* Does the state file name the third node? */
+static bool knows_the_third(const char *path)
 {
     char text[4096];
-    (void)gv_test_read(owner, text, sizeof text);
+    (void)gv_test_read(path, text, sizeof text);
     return strstr(text, " node-c") != NULL;
 }
 
@@ -208,7 +208,7 @@ static void a_full_disk_is_reported_and_the_state_is_written_once_there_is_room(
     CU_ASSERT_TRUE(gv_hosts_number(&hosts, 0, "/grapevine/v1/status", "", "state_failed") >= 1);
 
     CU_ASSERT_EQUAL(unlink(ballast), 0);
-    CU_ASSERT_TRUE(gv_test_await(knows_the_third, state, 0));
+    GV_AWAIT(knows_the_third(state));
     end_in_agreement(&hosts, gv_test_now_ms());
     CU_ASSERT_EQUAL(umount2(dir, MNT_DETACH), 0);
 }

@@ -68,7 +68,7 @@ static void failed_prefill_cancels_decode_and_gets_prefill_failed(void)
     gv_rig_start(&rig);
     gv_rig_chat(&rig, &reply);
     GV_CONSUME_REPLY(&reply, 502, "prefill_failed");
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, decode, 0));
+    GV_AWAIT(gv_fake_saw_the_end(decode));
     gv_rig_stop(&rig);
 }
 
@@ -82,7 +82,7 @@ static void response_400_of_prefill_is_relayed(void)
     CU_ASSERT_EQUAL(reply.status, 400);
     CU_ASSERT_STRING_EQUAL(reply.body, "not that!");
     gv_reply_deinit(&reply);
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, decode, 0));
+    GV_AWAIT(gv_fake_saw_the_end(decode));
     gv_rig_stop(&rig);
 }
 
@@ -96,7 +96,7 @@ static void response_400_of_decode_is_relayed_and_cancels_prefill(void)
     CU_ASSERT_EQUAL(reply.status, 400);
     CU_ASSERT_STRING_EQUAL(reply.body, "not that!");
     gv_reply_deinit(&reply);
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, prefill, 0));
+    GV_AWAIT(gv_fake_saw_the_end(prefill));
     gv_rig_stop(&rig);
 }
 
@@ -259,7 +259,7 @@ static void disconnect_while_the_bootstrap_service_is_asked_leaves_nothing(void)
     int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
     GV_AWAIT(atomic_load(&bootstrap->request_count) > 0);
     close(fd);
-    CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
+    GV_AWAIT(gv_rig_is_unloaded(&rig));
     gv_rig_stop(&rig);
 }
 

@@ -33,8 +33,7 @@ static struct gv_world_worker *decode;
 
 static struct gv_world_node *start(const char *const *flags)
 {
-    memset(&world, 0, sizeof world);
-    world.worker_flags = engine_flags;
+    gv_world_init(&world, 0, engine_flags);
     prefill = gv_world_add_worker(&world, "prefill");
     decode = gv_world_add_worker(&world, "decode");
     return gv_world_add_ready_node(&world, flags);

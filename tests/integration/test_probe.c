@@ -206,9 +206,8 @@ static void failed_connection_causes_a_probe_at_once(void)
     gv_rig_stop(&rig);
 }
 
-static bool serves_only_the_new_model(void *owner)
+static bool serves_only_the_new_model(struct gv_rig *rig)
 {
-    struct gv_rig *rig = owner;
     const struct gv_registry_view *view = gv_registry_acquire(rig->registry);
     bool does = view->workers[0].model_count == 1 &&
                 strcmp(view->workers[0].models[0], "mistral") == 0 &&
@@ -223,7 +222,7 @@ static void worker_with_a_changed_model_serves_only_the_new_one(void)
     atomic_store(&other_model, false);
     start_ready(&rig);
     atomic_store(&other_model, true);
-    CU_ASSERT(gv_test_await(serves_only_the_new_model, &rig, 0));
+    GV_AWAIT(serves_only_the_new_model(&rig));
     gv_rig_stop(&rig);
     atomic_store(&other_model, false);
 }

@@ -200,7 +200,7 @@ static void disconnect_ends_the_request_at_the_worker(void)
     CU_ASSERT(read(fd, got, sizeof got) > 0);
     CU_ASSERT_EQUAL(gv_load_own_total(rig.load), 1);
     close(fd);
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, fake, 0));
+    GV_AWAIT(gv_fake_saw_the_end(fake));
     gv_rig_stop(&rig);
 }
 
@@ -226,7 +226,7 @@ static void worker_without_a_first_byte_gets_the_client_a_504(void)
     rig.config.disable_retries = 1;
     gv_rig_start(&rig);
     CU_ASSERT_EQUAL(gv_rig_chat_status(&rig), 504);
-    CU_ASSERT(gv_test_await(gv_fake_saw_the_end, fake, 0));
+    GV_AWAIT(gv_fake_saw_the_end(fake));
     gv_rig_stop(&rig);
 }
 

@@ -60,7 +60,7 @@ static void ask_for(struct gv_rig *rig, int status)
     ask_new(rig, &reply);
     CU_ASSERT_EQUAL(reply.status, status);
     gv_reply_deinit(&reply);
-    CU_ASSERT(gv_test_await(gv_rig_is_unloaded, rig, 0)); /* the breaker has the outcome */
+    GV_AWAIT(gv_rig_is_unloaded(rig)); /* the breaker has the outcome */
 }
 
 static void repeated_503_is_relayed_and_opens_the_breaker(void)
@@ -76,7 +76,7 @@ static void repeated_503_is_relayed_and_opens_the_breaker(void)
         CU_ASSERT_EQUAL(reply.status, 503);
         CU_ASSERT_STRING_EQUAL(reply.body, "busy now");
         gv_reply_deinit(&reply);
-        CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
+        GV_AWAIT(gv_rig_is_unloaded(&rig));
         CU_ASSERT_EQUAL(atomic_load(&busy->request_count), i);
     }
     CU_ASSERT_EQUAL(gv_rig_breaker(&rig, busy->url), GV_BREAKER_OPEN);

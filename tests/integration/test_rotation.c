@@ -4,6 +4,7 @@
  */
 #include "grapevine/base/lock.h"
 #include "grapevine/mesh/keys.h"
+#include "support/keys.h"
 #include "support/log_capture.h"
 #include "support/test_mesh.h"
 
@@ -41,26 +42,6 @@ static void prepare(struct gv_test_mesh_node *node, const char *name, char path[
     CU_ASSERT_EQUAL_FATAL(gv_keyring_save(present, path), GV_OK);
 }
 
-static struct gv_mesh_counters counters_of(struct gv_test_mesh_node *node,
-                                           struct gv_gossip_counters *gossip)
-{
-    struct gv_mesh_view view;
-    CU_ASSERT_EQUAL_FATAL(gv_mesh_view_get(node->mesh, &view), GV_OK);
-    struct gv_mesh_counters counters = view.mesh;
-    *gossip = view.gossip;
-    gv_mesh_view_deinit(&view);
-    return counters;
-}
-
-static uint32_t session_count(struct gv_test_mesh_node *node)
-{
-    struct gv_mesh_view view;
-    CU_ASSERT_EQUAL_FATAL(gv_mesh_view_get(node->mesh, &view), GV_OK);
-    uint32_t count = view.session_count;
-    gv_mesh_view_deinit(&view);
-    return count;
-}
-
 static bool is_applied(struct gv_test_mesh_node *node)
 {
     struct gv_mesh_keys keys;
@@ -68,27 +49,20 @@ static bool is_applied(struct gv_test_mesh_node *node)
     return keys.applied;
 }
 
-static struct gv_keyring *new_ring(struct gv_key_id *id)
-{
-    struct gv_keyring *ring = gv_keyring_new();
-    CU_ASSERT_PTR_NOT_NULL_FATAL(ring);
-    CU_ASSERT_EQUAL_FATAL(gv_keyring_generate(ring, id), GV_OK);
-    return ring;
-}
-
 static void begin(void)
 {
     static const char *const names[] = {"a", "b", "c"};
     (void)snprintf(folder, sizeof folder, "/tmp/test_rotation_XXXXXX");
     CU_ASSERT_PTR_NOT_NULL_FATAL(mkdtemp(folder));
-    present = new_ring(&old_id);
-    fresh = new_ring(&new_id);
+    present = gv_test_ring(&old_id);
+    fresh = gv_test_ring(&new_id);
     for (int i = 0; i < 3; i++) {
         prepare(&nodes[i], names[i], ring_paths[i], i == 0 ? NULL : &nodes[0]);
         gv_test_mesh_start_with(&nodes[i], present);
     }
     for (int i = 0; i < 3; i++) {
-        GV_TEST_MESH_AWAIT(gv_test_mesh_alive(&nodes[i]) == 3 && session_count(&nodes[i]) == 2);
+        GV_TEST_MESH_AWAIT(gv_test_mesh_alive(&nodes[i]) == 3 &&
+                           gv_test_mesh_summary(&nodes[i]).session_count == 2);
     }
 }
 
@@ -195,26 +169,26 @@ static void a_rotation_under_traffic_refuses_no_peer_and_loses_no_operation(void
     use();
     await_applied();
     uint64_t opened[3];
-    struct gv_gossip_counters gossip;
     for (int i = 0; i < 3; i++) {
-        opened[i] = counters_of(&nodes[i], &gossip).sessions_opened;
+        opened[i] = gv_test_mesh_counters(&nodes[i]).sessions_opened;
     }
     retire();
     await_applied();
     for (int i = 0; i < 3; i++) { /* sessions with the old key were replaced */
-        GV_TEST_MESH_AWAIT(counters_of(&nodes[i], &gossip).sessions_opened >= opened[i] + 2);
-        GV_TEST_MESH_AWAIT(session_count(&nodes[i]) == 2 && gv_test_mesh_alive(&nodes[i]) == 3);
+        GV_TEST_MESH_AWAIT(gv_test_mesh_counters(&nodes[i]).sessions_opened >= opened[i] + 2);
+        GV_TEST_MESH_AWAIT(gv_test_mesh_summary(&nodes[i]).session_count == 2 &&
+                           gv_test_mesh_alive(&nodes[i]) == 3);
     }
     atomic_store(&busy, false);
     pthread_join(talker, NULL);
     CU_ASSERT_TRUE(recorded[0] > 10);
     for (int i = 0; i < 3; i++) {
         GV_TEST_MESH_AWAIT(has_everything(&nodes[i]));
-        struct gv_mesh_counters counters = counters_of(&nodes[i], &gossip);
-        CU_ASSERT_EQUAL(counters.refused_key, 0);
-        CU_ASSERT_EQUAL(counters.refused_handshake, 0);
-        CU_ASSERT_EQUAL(gossip.deaths, 0);
-        CU_ASSERT_EQUAL(gossip.forged, 0);
+        struct gv_mesh_view view = gv_test_mesh_summary(&nodes[i]);
+        CU_ASSERT_EQUAL(view.mesh.refused_key, 0);
+        CU_ASSERT_EQUAL(view.mesh.refused_handshake, 0);
+        CU_ASSERT_EQUAL(view.gossip.deaths, 0);
+        CU_ASSERT_EQUAL(view.gossip.forged, 0);
     }
     end();
 }
@@ -370,7 +344,8 @@ static void a_node_that_missed_half_a_rotation_joins_and_can_complete_it(void)
     CU_ASSERT_EQUAL(gv_mesh_keys_use(nodes[2].mesh, new_id), GV_OK);
     CU_ASSERT_EQUAL(gv_mesh_keys_retire(nodes[2].mesh, old_id), GV_OK);
     GV_TEST_MESH_AWAIT(is_applied(&nodes[2]));
-    GV_TEST_MESH_AWAIT(gv_test_mesh_alive(&nodes[0]) == 3 && session_count(&nodes[2]) == 2);
+    GV_TEST_MESH_AWAIT(gv_test_mesh_alive(&nodes[0]) == 3 &&
+                       gv_test_mesh_summary(&nodes[2]).session_count == 2);
     gv_keyring_free(kept);
     end();
     gv_capture_close();

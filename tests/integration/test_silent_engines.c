@@ -16,17 +16,6 @@
 
 static struct gv_world world;
 
-static bool is_not_ready(void *owner)
-{
-    struct gv_reply reply;
-    gv_talk_ask(((struct gv_world_node *)owner)->port, "GET", "/grapevine/v1/workers", NULL, NULL,
-                &reply);
-    bool so = strstr(reply.body, "\"reason\":\"silent for ") != NULL &&
-              strstr(reply.body, "not_ready") != NULL;
-    gv_reply_deinit(&reply);
-    return so;
-}
-
 static void expect_answer_of_other(int fd, const char *stopped)
 {
     struct gv_reply reply;
@@ -53,7 +42,8 @@ static void waiting_and_new_requests_move_away_from_a_stopped_engine(void)
     int streaming = gv_world_send_chat(node, prompt, true);
     expect_answer_of_other(waiting, home);
     expect_answer_of_other(streaming, home);
-    CU_ASSERT_TRUE(gv_test_await(is_not_ready, node, 0));
+    GV_AWAIT(gv_talk_says_both(node->port, "/grapevine/v1/workers", "\"reason\":\"silent for ",
+                               "not_ready"));
     expect_answer_of_other(gv_world_send_chat(node, prompt, false), home);
     gv_process_signal(&stopped->process, SIGCONT);
     CU_ASSERT_TRUE(gv_world_await_ready(&world)); /* no breaker was opened */
@@ -203,11 +193,6 @@ static atomic_int question_count; /* for the models */
 static atomic_bool has_served;
 static bool serves_late; /* only while the question after the probe is open */
 
-static bool is_set(void *flag)
-{
-    return atomic_load((atomic_bool *)flag);
-}
-
 static bool reply_to_clients_only(struct gv_fake *fake, int fd)
 {
     if (gv_fake_was_sent(fake, "POST ")) {
@@ -218,7 +203,8 @@ static bool reply_to_clients_only(struct gv_fake *fake, int fd)
         return gv_fake_never(fake, fd);
     }
     if (!is_probe || !serves_late) {
-        (void)gv_test_await(is_set, &has_served, 0);
+        bool holds;
+        GV_POLL(holds, atomic_load(&has_served));
     }
     if (is_probe) {
         nanosleep(&(struct timespec){.tv_sec = 2, .tv_nsec = 100000000}, NULL);

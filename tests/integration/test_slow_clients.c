@@ -13,13 +13,6 @@
 
 static const char head[] = "POST /v1/chat/completions HTTP/1.1\r\nHost: x\r\n";
 
-/* Has a response arrived, or the end of the connection? */
-static bool has_response(int fd)
-{
-    char byte;
-    return recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) >= 0;
-}
-
 /* Send `piece` up to `pieces` times, with pauses. Returns the status of the response. */
 static int send_slowly(uint32_t min_rate, const char *framing, const char *piece, size_t pieces)
 {
@@ -33,7 +26,7 @@ static int send_slowly(uint32_t min_rate, const char *framing, const char *piece
     int fd = gv_talk_connect(rig.port);
     snprintf(text, sizeof text, "%s%s\r\n\r\n", head, framing);
     bool is_open = gv_talk_send_text(fd, text);
-    for (size_t i = 0; i < pieces && is_open && !has_response(fd); i++) {
+    for (size_t i = 0; i < pieces && is_open && !gv_talk_has_arrived(fd); i++) {
         is_open = gv_talk_send_text(fd, piece);
         gv_test_pause();
     }

@@ -8,6 +8,7 @@
 #include "grapevine/mesh/mesh.h"
 #include "grapevine/mesh/view.h"
 #include "support/files.h"
+#include "support/keys.h"
 #include "support/null_store.h"
 #include "support/suite.h"
 
@@ -261,18 +262,6 @@ static void an_unwritable_state_directory_is_counted_and_the_node_runs(void)
 /* ---- a member that breaks the protocol --------------------------------------------------
  */
 
-static void sign(void *owner, struct gv_slice text, uint8_t signature[GV_SIGNATURE_BYTES])
-{
-    gv_identity_sign(owner, text, signature);
-}
-
-static bool verify(void *owner, const uint8_t identity[GV_IDENTITY_BYTES], struct gv_slice text,
-                   const uint8_t signature[GV_SIGNATURE_BYTES])
-{
-    (void)owner;
-    return gv_identity_verify(identity, text, signature) == GV_OK;
-}
-
 struct member {
     struct gv_identity *key;
     struct gv_gossip *engine;
@@ -318,8 +307,7 @@ static void connect_as(struct member *member, struct gv_identity *signer)
         .block_bytes = 256,
         .gossip_addr = {.family = 4, .ip = {127, 0, 0, 1}, .port = 9},
         .seed = 1,
-        .signer = {.owner = signer, .sign = sign, .verify = verify}};
-    memcpy(options.signer.identity, gv_identity_public(signer), GV_IDENTITY_BYTES);
+        .signer = gv_test_signer(signer)};
     CU_ASSERT_EQUAL_FATAL(gv_gossip_new(&options, &store, now().now_ms, &member->engine), GV_OK);
     struct gv_gossip_hello mine;
     uint8_t hello[GV_SESSION_HELLO_MAX];

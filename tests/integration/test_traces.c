@@ -56,10 +56,10 @@ static struct counts counted(void)
     return counts;
 }
 
-static bool are_counted(void *count)
+static bool are_counted(int count)
 {
     struct counts counts = counted();
-    return counts.sent + counts.rejected + counts.dropped >= *(int *)count;
+    return counts.sent + counts.rejected + counts.dropped >= count;
 }
 
 static void prepare(gv_fake_fn worker_reply, gv_fake_fn collector_reply)
@@ -82,7 +82,7 @@ static void prepare(gv_fake_fn worker_reply, gv_fake_fn collector_reply)
 /* Wait until `count` spans are accounted for, then stop everything. */
 static void stop_after(int count)
 {
-    CU_ASSERT(gv_test_await(are_counted, &count, 0));
+    GV_AWAIT(are_counted(count));
     gv_rig_stop(&rig);
 }
 
@@ -230,7 +230,7 @@ static void rejected_spans_are_counted_and_not_sent_again(void)
     collector_answer = "{\"partialSuccess\":{\"rejectedSpans\":\"2\"}}";
     gv_rig_start(&rig);
     CU_ASSERT_EQUAL(ask(NULL), 200);
-    CU_ASSERT(gv_test_await(are_counted, &(int){SPAN_COUNT}, 0));
+    GV_AWAIT(are_counted(SPAN_COUNT));
     collector_status = 200;
     CU_ASSERT_EQUAL(ask(NULL), 200);
     stop_after(2 * SPAN_COUNT);

@@ -39,7 +39,7 @@ static int send_chat(struct gv_rig *rig, const char *word, int number)
              "{\"model\":\"m\",\"messages\":[{\"role\":\"user\",\"content\":\"%s %d\"}]}", word,
              number);
     int status = gv_talk_status(rig->port, "POST", GV_RIG_CHAT, NULL, body);
-    CU_ASSERT_TRUE(gv_test_await(gv_rig_is_unloaded, rig, 0)); /* the breakers have the outcome */
+    GV_AWAIT(gv_rig_is_unloaded(rig)); /* the breakers have the outcome */
     return status;
 }
 
@@ -128,13 +128,6 @@ static void errors_where_another_worker_succeeds_open_the_breaker(void)
 static const char *const quick_probes[] = {"--health-check-interval-secs", "0.1",
                                            "--health-failure-threshold", "2", NULL};
 
-static int chat(struct gv_world_node *node, int seed)
-{
-    char prompt[900];
-    gv_world_prompt(prompt, sizeof prompt, seed);
-    return gv_world_chat(node, prompt, NULL, 0);
-}
-
 /* All interfaces show panic mode. */
 static void expect_panic_is_shown(struct gv_world_node *node)
 {
@@ -160,7 +153,7 @@ static void workers_with_failing_probes_serve_when_there_is_no_other(void)
         gv_world_fault(&world.workers[i], "{\"kind\":\"health_down\",\"count\":0,\"status\":500}");
     }
     GV_AWAIT(gv_talk_says(node->port, "/readiness", "insufficient healthy workers"));
-    CU_ASSERT_EQUAL(chat(node, 1), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     expect_panic_is_shown(node);
     gv_world_end(&world);
 }
@@ -173,10 +166,10 @@ static void worker_with_an_open_breaker_serves_when_there_is_no_other(void)
     struct gv_world_node *node = gv_world_start(&world, 1, flags);
     gv_world_fault(&world.workers[0], "{\"kind\":\"error\",\"status\":500,\"count\":10}");
     for (int i = 0; i < 10; i++) {
-        CU_ASSERT_EQUAL(chat(node, i), 500);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, i, NULL), 500);
     }
     GV_AWAIT(gv_talk_says(node->port, "/grapevine/v1/workers", "\"breaker\":\"open\""));
-    CU_ASSERT_EQUAL(chat(node, 10), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 10, NULL), 200);
     expect_panic_is_shown(node);
     gv_world_end(&world);
 }
@@ -193,7 +186,7 @@ static void dead_workers_get_only_a_few_requests_per_second(void)
     GV_AWAIT(gv_talk_says(node->port, "/readiness", "insufficient healthy workers"));
     uint64_t begun_ms = gv_test_now_ms();
     for (int i = 0; i < REQUESTS; i++) {
-        CU_ASSERT_EQUAL(chat(node, i), 503);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, i, NULL), 503);
     }
     long seconds = (long)((gv_test_now_ms() - begun_ms) / 1000) + 1;
     long tried = gv_world_number(node, "/grapevine/v1/workers", "\"panic\"", "tried");
@@ -201,7 +194,7 @@ static void dead_workers_get_only_a_few_requests_per_second(void)
     CU_ASSERT_TRUE(tried <= 5 + 5 * seconds);
     gv_world_restart_worker(&world, &world.workers[0]);
     GV_AWAIT(gv_talk_says(node->port, "/readiness", "\"healthy_workers\":1"));
-    CU_ASSERT_EQUAL(chat(node, 1), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     gv_world_end(&world);
 }
 
@@ -214,7 +207,7 @@ static void draining_worker_gets_no_requests_even_if_it_is_the_only_one(void)
     int fd = gv_world_send_chat(node, prompt, false);
     CU_ASSERT_TRUE_FATAL(gv_world_await_stat(&world.workers[0], "requests", 1));
     CU_ASSERT_EQUAL(gv_world_remove_worker(node, world.workers[0].url), 202);
-    CU_ASSERT_EQUAL(chat(node, 2), 503);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 2, NULL), 503);
     CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
     CU_ASSERT_EQUAL(gv_world_stat(&world.workers[0], "requests"), 1);
     gv_world_end(&world);

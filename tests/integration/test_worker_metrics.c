@@ -140,7 +140,7 @@ static void a_client_that_leaves_is_not_an_error_of_the_worker(void)
                                     "\r\n\r\n{\"prompt\":\"a\",\"stream\":true}"));
     CU_ASSERT(gv_talk_read_until(fd, "data:", seen, sizeof seen));
     gv_talk_reset(fd);
-    CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
+    GV_AWAIT(gv_rig_is_unloaded(&rig));
     await_count();
     CU_ASSERT_EQUAL(figures_of("unknown").requests[GV_ATTEMPT_CANCELLED], 1);
     CU_ASSERT_EQUAL(figures_of("unknown").output_tokens, 1); /* estimated */
@@ -181,9 +181,8 @@ static double value_of(const struct gv_reply *reply, const char *series)
     return line != NULL ? strtod(strchr(line, ' '), NULL) : -1;
 }
 
-static bool has_no_worker_and_no_model(void *owner)
+static bool has_no_worker_and_no_model(const struct gv_world_node *node)
 {
-    const struct gv_world_node *node = owner;
     struct gv_reply reply;
     gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
     bool is_clean = reply.status == 200 && strstr(reply.body, "worker=\"") == NULL &&
@@ -213,7 +212,7 @@ static void a_node_exports_its_process_and_forgets_a_removed_worker(void)
     CU_ASSERT(value_of(&reply, "\nprocess_max_fds") > value_of(&reply, "\nprocess_open_fds"));
     gv_reply_deinit(&reply);
     CU_ASSERT_EQUAL(gv_world_remove_worker(node, world.workers[0].url) / 100, 2);
-    CU_ASSERT(gv_test_await(has_no_worker_and_no_model, node, 0));
+    GV_AWAIT(has_no_worker_and_no_model(node));
     gv_world_end(&world);
 }
 

@@ -2,25 +2,12 @@
  * The traces of short scenarios must stay as they are, byte for byte. After an intended change,
  * write them anew with `vinesim --golden tests/sim/golden` and read the difference.
  */
+#include "support/files.h"
 #include "support/suite.h"
 #include "vinesim/golden.h"
 
 #include <stdlib.h>
 #include <string.h>
-
-/* All of a file; ended by a NUL. */
-static char *read_all(const char *path)
-{
-    char *text = calloc(1, 1 << 20);
-    FILE *file = fopen(path, "r");
-    if (text != NULL && file != NULL) {
-        text[fread(text, 1, (1 << 20) - 1, file)] = '\0';
-    }
-    if (file != NULL) {
-        (void)fclose(file);
-    }
-    return text;
-}
 
 static char *trace_of(uint32_t scenario)
 {
@@ -35,15 +22,15 @@ static char *trace_of(uint32_t scenario)
 static void every_scenario_has_the_stored_trace(void)
 {
     for (uint32_t i = 0; i < golden_count(); i++) {
+        static char expected[1 << 20];
         char path[256];
         (void)snprintf(path, sizeof path, "tests/sim/golden/%s.trace", golden_name(i));
-        char *expected = read_all(path);
+        (void)gv_test_read(path, expected, sizeof expected);
         char *trace = trace_of(i);
         if (strcmp(expected, trace) != 0) {
             printf("%s differs; it is told like this now:\n%s", path, trace);
         }
         CU_ASSERT_STRING_EQUAL(expected, trace);
-        free(expected);
         free(trace);
     }
 }

@@ -142,82 +142,71 @@ static void ask(struct gv_hosts *hosts, size_t host, const char *path, struct gv
     gv_lan_leave(&hosts->lan);
 }
 
-struct goal {
-    struct gv_hosts *hosts;
-    size_t host;
-    int count;
-    const char *text; /* url or status */
-    char name[16];    /* of the member it is about */
-};
-
-static bool sees_alive(void *owner)
+static bool sees_alive(struct gv_hosts *hosts, size_t host, int count)
 {
-    const struct goal *goal = owner;
     struct gv_reply reply;
-    int count = 0;
-    ask(goal->hosts, goal->host, "/grapevine/v1/nodes", &reply);
-    for (const char *at = reply.body; (at = strstr(at, "\"status\":\"alive\"")) != NULL; at++) {
-        count++;
-    }
+    ask(hosts, host, "/grapevine/v1/nodes", &reply);
+    int alive = gv_test_count(reply.body, "\"status\":\"alive\"");
     gv_reply_deinit(&reply);
-    return count == goal->count;
+    return alive == count;
 }
 
-static bool is_ready_status(void *owner)
+static bool is_ready_status(struct gv_hosts *hosts, size_t host)
 {
-    const struct goal *goal = owner;
     struct gv_reply reply;
-    ask(goal->hosts, goal->host, "/readiness", &reply);
+    ask(hosts, host, "/readiness", &reply);
     bool ready = reply.status == 200 && gv_reply_number(&reply, "healthy_workers") == 2;
     gv_reply_deinit(&reply);
     return ready;
 }
 
-static bool sees_status(void *owner)
+static bool sees_status(struct gv_hosts *hosts, size_t host, size_t about, const char *status)
 {
-    const struct goal *goal = owner;
     struct gv_reply reply;
     char wanted[80];
-    snprintf(wanted, sizeof wanted, "\"name\":\"%s\",\"status\":\"%s\"", goal->name, goal->text);
-    ask(goal->hosts, goal->host, "/grapevine/v1/nodes", &reply);
+    snprintf(wanted, sizeof wanted, "\"name\":\"node-%c\",\"status\":\"%s\"", (char)('a' + about),
+             status);
+    ask(hosts, host, "/grapevine/v1/nodes", &reply);
     bool seen = strstr(reply.body, wanted) != NULL;
     gv_reply_deinit(&reply);
     return seen;
 }
 
-static bool knows_not(void *owner)
+static bool knows_not(struct gv_hosts *hosts, size_t host, const char *url)
 {
-    const struct goal *goal = owner;
     struct gv_reply reply;
-    ask(goal->hosts, goal->host, "/grapevine/v1/workers", &reply);
-    bool without = reply.status == 200 && strstr(reply.body, goal->text) == NULL;
+    ask(hosts, host, "/grapevine/v1/workers", &reply);
+    bool without = reply.status == 200 && strstr(reply.body, url) == NULL;
     gv_reply_deinit(&reply);
     return without;
 }
 
 bool gv_hosts_await_alive(struct gv_hosts *hosts, size_t host, int count)
 {
-    struct goal goal = {.hosts = hosts, .host = host, .count = count};
-    return gv_test_await(sees_alive, &goal, 0);
+    bool holds;
+    GV_POLL(holds, sees_alive(hosts, host, count));
+    return holds;
 }
 
 bool gv_hosts_await_ready(struct gv_hosts *hosts, size_t host)
 {
-    struct goal goal = {.hosts = hosts, .host = host};
-    return gv_test_await(is_ready_status, &goal, 0);
+    bool holds;
+    GV_POLL(holds, is_ready_status(hosts, host));
+    return holds;
 }
 
 bool gv_hosts_await_status(struct gv_hosts *hosts, size_t host, size_t about, const char *status)
 {
-    struct goal goal = {.hosts = hosts, .host = host, .text = status};
-    snprintf(goal.name, sizeof goal.name, "node-%c", (char)('a' + about));
-    return gv_test_await(sees_status, &goal, 0);
+    bool holds;
+    GV_POLL(holds, sees_status(hosts, host, about, status));
+    return holds;
 }
 
 bool gv_hosts_await_without(struct gv_hosts *hosts, size_t host, const char *url)
 {
-    struct goal goal = {.hosts = hosts, .host = host, .text = url};
-    return gv_test_await(knows_not, &goal, 0);
+    bool holds;
+    GV_POLL(holds, knows_not(hosts, host, url));
+    return holds;
 }
 
 static bool agree(void *owner)

@@ -72,17 +72,23 @@ void gv_test_pause(void);
  */
 bool gv_test_await(bool (*condition)(void *owner), void *owner, uint64_t deadline_ms);
 
-/** Poll an expression until it holds, and fail at this line if GV_PROCESS_DEADLINE_MS pass first.
- * The expression is not evaluated again once it has held. */
+/** Poll an expression until it holds or GV_PROCESS_DEADLINE_MS have passed, and tell which in the
+ * variable `holds`. The expression is not evaluated again once it has held. */
+#define GV_POLL(holds, condition)                                                                  \
+    do {                                                                                           \
+        uint64_t gv_until_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;                          \
+        while (!((holds) = (condition)) && gv_test_now_ms() <= gv_until_ms) {                      \
+            gv_test_pause();                                                                       \
+        }                                                                                          \
+    } while (0)
+
+/** The same, and fail at this line if it never held. */
 #define GV_AWAIT(condition)       GV_AWAIT_AS(condition, "GV_AWAIT(" #condition ")", CU_FALSE)
 #define GV_AWAIT_FATAL(condition) GV_AWAIT_AS(condition, "GV_AWAIT(" #condition ")", CU_TRUE)
 #define GV_AWAIT_AS(condition, text, is_fatal)                                                     \
     do {                                                                                           \
-        uint64_t gv_until_ms = gv_test_now_ms() + GV_PROCESS_DEADLINE_MS;                          \
         bool gv_holds;                                                                             \
-        while (!(gv_holds = (condition)) && gv_test_now_ms() <= gv_until_ms) {                     \
-            gv_test_pause();                                                                       \
-        }                                                                                          \
+        GV_POLL(gv_holds, condition);                                                              \
         CU_assertImplementation(gv_holds, __LINE__, text, __FILE__, "", is_fatal);                 \
     } while (0)
 

@@ -88,6 +88,12 @@ bool gv_talk_read_end(int fd)
     return got == 0 || errno == ECONNRESET;
 }
 
+bool gv_talk_has_arrived(int fd)
+{
+    char byte;
+    return recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) >= 0;
+}
+
 void gv_talk_reset(int fd)
 {
     const struct linger at_once = {.l_onoff = 1, .l_linger = 0};
@@ -292,9 +298,14 @@ bool gv_talk_accepts(uint16_t port)
 
 bool gv_talk_says(uint16_t port, const char *path, const char *text)
 {
+    return gv_talk_says_both(port, path, text, "");
+}
+
+bool gv_talk_says_both(uint16_t port, const char *path, const char *text, const char *other)
+{
     struct gv_reply reply;
     gv_talk_ask(port, "GET", path, NULL, NULL, &reply);
-    bool says = strstr(reply.body, text) != NULL;
+    bool says = strstr(reply.body, text) != NULL && strstr(reply.body, other) != NULL;
     gv_reply_deinit(&reply);
     return says;
 }

@@ -35,6 +35,9 @@ bool gv_talk_read_until(int fd, const char *needle, char *into, size_t size);
 /** Read and drop bytes until the peer closes the connection. False: it did not within 60 s. */
 bool gv_talk_read_end(int fd);
 
+/** Has a byte or the end of the connection arrived? Neither waits nor takes it. */
+bool gv_talk_has_arrived(int fd);
+
 /** Close with a TCP reset, like a killed program. */
 void gv_talk_reset(int fd);
 
@@ -67,6 +70,9 @@ bool gv_talk_accepts(uint16_t port);
 
 /** Does the body of the response to GET `path` contain `text`? */
 bool gv_talk_says(uint16_t port, const char *path, const char *text);
+
+/** Does one such body contain both texts? */
+bool gv_talk_says_both(uint16_t port, const char *path, const char *text, const char *other);
 
 void gv_reply_deinit(struct gv_reply *reply);
 

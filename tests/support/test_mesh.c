@@ -95,22 +95,25 @@ uint32_t gv_test_mesh_status(struct gv_test_mesh_node *node, const char *name)
     return status;
 }
 
-uint32_t gv_test_mesh_alive(struct gv_test_mesh_node *node)
+struct gv_mesh_view gv_test_mesh_summary(struct gv_test_mesh_node *node)
 {
     struct gv_mesh_view view;
     CU_ASSERT_EQUAL_FATAL(gv_mesh_view_get(node->mesh, &view), GV_OK);
-    uint32_t count = view.status_count[GV_MEMBER_ALIVE];
+    struct gv_mesh_view summary = view;
+    summary.members = NULL;
+    summary.sessions = NULL;
     gv_mesh_view_deinit(&view);
-    return count;
+    return summary;
+}
+
+uint32_t gv_test_mesh_alive(struct gv_test_mesh_node *node)
+{
+    return gv_test_mesh_summary(node).status_count[GV_MEMBER_ALIVE];
 }
 
 struct gv_mesh_counters gv_test_mesh_counters(struct gv_test_mesh_node *node)
 {
-    struct gv_mesh_view view;
-    CU_ASSERT_EQUAL_FATAL(gv_mesh_view_get(node->mesh, &view), GV_OK);
-    struct gv_mesh_counters counters = view.mesh;
-    gv_mesh_view_deinit(&view);
-    return counters;
+    return gv_test_mesh_summary(node).mesh;
 }
 
 void gv_test_mesh_join(struct gv_test_mesh_node *node, const char *name,

@@ -67,6 +67,9 @@ void gv_test_mesh_kill(struct gv_test_mesh_node *node);
 /** The status of another node in its view; GV_MEMBER_STATUS_COUNT: unknown. */
 uint32_t gv_test_mesh_status(struct gv_test_mesh_node *node, const char *name);
 
+/** Its view, without the lists of members and sessions: nothing is to be freed. */
+struct gv_mesh_view gv_test_mesh_summary(struct gv_test_mesh_node *node);
+
 /** How many members are alive in its view, with itself. */
 uint32_t gv_test_mesh_alive(struct gv_test_mesh_node *node);
 

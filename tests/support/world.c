@@ -264,15 +264,16 @@ struct gv_world_node *gv_world_start(struct gv_world *world, int workers, const 
     return gv_world_add_ready_node(world, flags);
 }
 
+struct gv_world_node *gv_world_start_alone(struct gv_world *world, const char *const *flags)
+{
+    gv_world_init(world, 0, NULL);
+    return gv_world_add_node(world, flags);
+}
+
 bool gv_world_await_started(struct gv_world_node *node)
 {
     return gv_test_await(has_started, node, 0);
 }
-
-struct membership {
-    struct gv_world *world;
-    int count;
-};
 
 static int count_alive(const struct gv_world_node *node)
 {
@@ -283,12 +284,11 @@ static int count_alive(const struct gv_world_node *node)
     return count;
 }
 
-static bool has_members(void *owner)
+static bool has_members(const struct gv_world *world, int count)
 {
-    const struct membership *membership = owner;
-    for (size_t i = 0; i < membership->world->node_count; i++) {
-        const struct gv_world_node *node = &membership->world->nodes[i];
-        if (node->process.pid != 0 && count_alive(node) != membership->count) {
+    for (size_t i = 0; i < world->node_count; i++) {
+        const struct gv_world_node *node = &world->nodes[i];
+        if (node->process.pid != 0 && count_alive(node) != count) {
             return false;
         }
     }
@@ -297,8 +297,9 @@ static bool has_members(void *owner)
 
 bool gv_world_await_members(struct gv_world *world, int count)
 {
-    struct membership membership = {.world = world, .count = count};
-    return gv_test_await(has_members, &membership, 0);
+    bool holds;
+    GV_POLL(holds, has_members(world, count));
+    return holds;
 }
 
 static bool agrees(void *owner)
@@ -411,6 +412,13 @@ int gv_world_chat(struct gv_world_node *node, const char *prompt, char *worker, 
     return status;
 }
 
+int gv_world_chat_seed(struct gv_world_node *node, int seed, char *worker)
+{
+    char prompt[900];
+    gv_world_prompt(prompt, sizeof prompt, seed);
+    return gv_world_chat(node, prompt, worker, GV_WORLD_URL_BYTES);
+}
+
 int gv_world_send_chat(struct gv_world_node *node, const char *prompt, bool stream)
 {
     char head[256];
@@ -464,25 +472,11 @@ long gv_world_stat(struct gv_world_worker *worker, const char *name)
     return value;
 }
 
-/* For gv_test_await(): a number in the statistics of one engine, or summed over all of them. */
-struct expectation {
-    struct gv_world *world;
-    struct gv_world_worker *worker;
-    struct gv_world_node *node;
-    const char *name;
-    long value;
-};
-
-static bool has_stat(void *owner)
-{
-    const struct expectation *wanted = owner;
-    return gv_world_stat(wanted->worker, wanted->name) == wanted->value;
-}
-
 bool gv_world_await_stat(struct gv_world_worker *worker, const char *name, long value)
 {
-    struct expectation wanted = {.worker = worker, .name = name, .value = value};
-    return gv_test_await(has_stat, &wanted, 0);
+    bool holds;
+    GV_POLL(holds, gv_world_stat(worker, name) == value);
+    return holds;
 }
 
 long gv_world_sum(struct gv_world *world, const char *name)
@@ -494,16 +488,11 @@ long gv_world_sum(struct gv_world *world, const char *name)
     return sum;
 }
 
-static bool has_sum(void *owner)
-{
-    const struct expectation *wanted = owner;
-    return gv_world_sum(wanted->world, wanted->name) == wanted->value;
-}
-
 bool gv_world_await_sum(struct gv_world *world, const char *name, long value)
 {
-    struct expectation wanted = {.world = world, .name = name, .value = value};
-    return gv_test_await(has_sum, &wanted, 0);
+    bool holds;
+    GV_POLL(holds, gv_world_sum(world, name) == value);
+    return holds;
 }
 
 void gv_world_order(struct gv_world_worker *worker, const char *order)
@@ -524,16 +513,11 @@ long gv_world_load(struct gv_world_node *node, const char *url)
     return gv_world_number(node, "/grapevine/v1/workers", url, "in_flight");
 }
 
-static bool has_load(void *owner)
-{
-    const struct expectation *wanted = owner;
-    return gv_world_load(wanted->node, wanted->name) == wanted->value;
-}
-
 bool gv_world_await_load(struct gv_world_node *node, const char *url, long value)
 {
-    struct expectation wanted = {.node = node, .name = url, .value = value};
-    return gv_test_await(has_load, &wanted, 0);
+    bool holds;
+    GV_POLL(holds, gv_world_load(node, url) == value);
+    return holds;
 }
 
 static bool counts_nothing(struct gv_world *world, struct gv_world_node *node)

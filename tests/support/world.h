@@ -10,6 +10,7 @@
 
 #define GV_WORLD_WORKERS_MAX 16
 #define GV_WORLD_NODES_MAX   8
+#define GV_WORLD_URL_BYTES   600
 
 struct gv_world_worker {
     struct gv_process process;
@@ -63,6 +64,9 @@ void gv_world_add_cluster(struct gv_world *world, int count, const char *const *
  * is ready for requests. */
 struct gv_world_node *gv_world_start(struct gv_world *world, int workers, const char *const *flags);
 
+/** Initialise the world with no engine and one node with `flags`, and wait until it listens. */
+struct gv_world_node *gv_world_start_alone(struct gv_world *world, const char *const *flags);
+
 /** Start a node again with its name and ports, after its process has ended. */
 bool gv_world_restart_node(struct gv_world *world, struct gv_world_node *node,
                            const char *const *flags);
@@ -86,6 +90,10 @@ bool gv_world_await_agreement(struct gv_world *world);
 /** Send a chat request with `prompt`. Returns the status, and in `worker` the worker that answered
  * (from x-grapevine-worker). */
 int gv_world_chat(struct gv_world_node *node, const char *prompt, char *worker, size_t size);
+
+/** The same with the prompt of 900 bytes that gv_world_prompt() makes of `seed`. `worker` is NULL
+ * or has GV_WORLD_URL_BYTES. */
+int gv_world_chat_seed(struct gv_world_node *node, int seed, char *worker);
 
 /** Send a chat request on a connection of its own, without reading the answer; returns the
  * connection. */

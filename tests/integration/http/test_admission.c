@@ -64,15 +64,14 @@ static struct gv_admission_stats stats(void)
     return stats;
 }
 
-static bool is_empty(void *owner)
+static bool is_empty(void)
 {
-    (void)owner;
     return stats().running == 0 && stats().waiting == 0;
 }
 
 static void end(void)
 {
-    CU_ASSERT(gv_test_await(is_empty, NULL, 0));
+    GV_AWAIT(is_empty());
     gv_rig_stop(&fixture.rig);
     gv_admission_free(fixture.admission);
 }
@@ -167,7 +166,7 @@ static void a_disconnect_during_a_silent_answer_frees_its_place(void)
     int first = ask();
     GV_AWAIT(stats().running == 1);
     close(first);
-    CU_ASSERT(gv_test_await(is_empty, NULL, 0));
+    GV_AWAIT(is_empty());
     atomic_store(&may_answer, true);
     int second = ask();
     expect(second, 200, NULL);
@@ -305,7 +304,7 @@ static void after_many_disconnects_no_request_is_counted(void)
     gv_rig_start(&fixture.rig);
     run_load(true, &answered, &refused);
     CU_ASSERT(answered > 0);
-    CU_ASSERT(gv_test_await(is_empty, NULL, 0));
+    GV_AWAIT(is_empty());
     GV_AWAIT(atomic_load(&inside) == 0);
     end();
 }
@@ -313,17 +312,6 @@ static void after_many_disconnects_no_request_is_counted(void)
 /* ---- the real program ---- */
 
 static struct gv_world world;
-
-static bool has_no_request(void *owner)
-{
-    struct gv_reply reply;
-    struct gv_world_node *node = owner;
-    gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
-    bool unspecified = strstr(reply.body, "\ngv_admission_running 0\n") != NULL &&
-                       strstr(reply.body, "\ngv_admission_waiting 0\n") != NULL;
-    gv_reply_deinit(&reply);
-    return unspecified;
-}
 
 static void the_limits_apply_to_all_loops_of_a_node_together(void)
 {
@@ -346,7 +334,8 @@ static void the_limits_apply_to_all_loops_of_a_node_together(void)
         close(fds[i]);
     }
     CU_ASSERT(counts[0] >= 3); /* one at the worker, two waiting */
-    CU_ASSERT(gv_test_await(has_no_request, node, 0));
+    GV_AWAIT(gv_talk_says_both(node->metrics_port, "/metrics", "\ngv_admission_running 0\n",
+                               "\ngv_admission_waiting 0\n"));
     gv_world_end(&world);
 }
 
@@ -371,7 +360,7 @@ static void a_node_stops_while_one_request_runs_and_another_waits(void)
         "--worker-urls",       fake.url, "--max-concurrent-requests",    "1", "--threads", "1",
         "--drain-settle-secs", "0",      "--shutdown-grace-period-secs", "0", NULL};
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(gv_world_node_is_ready, node, 0));
+    GV_AWAIT_FATAL(gv_world_node_is_ready(node));
     int first = gv_world_send_chat(node, "one", false);
     int second = gv_world_send_chat(node, "two", false);
     GV_AWAIT(gv_talk_says(node->metrics_port, "/metrics", "\ngv_admission_waiting 1\n"));

@@ -50,12 +50,6 @@ static int last_status(int fd)
 
 /* ---- slow clients ---- */
 
-static bool has_arrived(int fd)
-{
-    char byte;
-    return recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) >= 0;
-}
-
 static void a_head_that_never_ends_is_408_even_if_bytes_keep_arriving(void)
 {
     static const char *const pieces[] = {"", "a", "X: y\r\n"};
@@ -69,7 +63,7 @@ static void a_head_that_never_ends_is_408_even_if_bytes_keep_arriving(void)
         int fd = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send_text(fd, HEAD "X: "));
         /* at most every 100 ms, so that the limit of headers is never reached */
-        for (int passed = 0; !has_arrived(fd); passed++) {
+        for (int passed = 0; !gv_talk_has_arrived(fd); passed++) {
             if (passed % 20 == 0) {
                 (void)gv_talk_send_text(fd, pieces[i]);
             }
@@ -123,15 +117,13 @@ static void a_silent_connection_is_closed_without_an_answer(void)
 
 /* ---- disconnects ---- */
 
-static bool worker_saw_the_end(void *owner)
+static bool worker_saw_the_end(struct gv_fake *fake)
 {
-    struct gv_fake *fake = owner;
     return atomic_load(&fake->gone_count) == atomic_load(&fake->request_count);
 }
 
-static bool worker_has_one_more(void *owner)
+static bool worker_has_one_more(struct gv_fake *fake)
 {
-    struct gv_fake *fake = owner;
     return atomic_load(&fake->request_count) == atomic_load(&fake->gone_count) + 1;
 }
 
@@ -142,12 +134,12 @@ static void a_half_closed_connection_counts_as_a_disconnect(void)
     struct gv_fake *fake = gv_rig_start_with(&rig, gv_fake_never);
     int fd = gv_talk_connect(rig.port);
     CU_ASSERT(gv_talk_send_text(fd, REQUEST));
-    CU_ASSERT(gv_test_await(worker_has_one_more, fake, 0));
+    GV_AWAIT(worker_has_one_more(fake));
     CU_ASSERT_EQUAL(shutdown(fd, SHUT_WR), 0);
     char byte;
     CU_ASSERT_EQUAL(recv(fd, &byte, 1, 0), 0);
-    CU_ASSERT(gv_test_await(worker_saw_the_end, fake, 0));
-    CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
+    GV_AWAIT(worker_saw_the_end(fake));
+    GV_AWAIT(gv_rig_is_unloaded(&rig));
     close(fd);
     gv_rig_stop(&rig);
 }
@@ -191,10 +183,10 @@ static void a_reset_before_the_answer_ends_the_workers_request(void)
         int fd = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send_text(fd, REQUEST));
         CU_ASSERT(gv_talk_send_text(fd, ahead[i]));
-        CU_ASSERT(gv_test_await(worker_has_one_more, fake, 0));
+        GV_AWAIT(worker_has_one_more(fake));
         gv_talk_reset(fd);
-        CU_ASSERT(gv_test_await(worker_saw_the_end, fake, 0));
-        CU_ASSERT(gv_test_await(gv_rig_is_unloaded, &rig, 0));
+        GV_AWAIT(worker_saw_the_end(fake));
+        GV_AWAIT(gv_rig_is_unloaded(&rig));
         CU_ASSERT_EQUAL(atomic_load(&fake->request_count), (int)i + 1);
     }
     gv_rig_stop(&rig);
@@ -227,14 +219,14 @@ static void a_reset_during_an_answer_ends_the_workers_request(void)
         struct gv_fake *fake = gv_rig_start_with(&rig, replies[i]);
         int fd = gv_talk_connect(rig.port);
         CU_ASSERT(gv_talk_send_text(fd, REQUEST));
-        CU_ASSERT(gv_test_await(worker_has_one_more, fake, 0));
+        GV_AWAIT(worker_has_one_more(fake));
         if (i > 0) { /* a head is held back until a byte of the body follows, since an empty answer
                         can be retried */
             char byte;
             CU_ASSERT_EQUAL(recv(fd, &byte, 1, 0), 1);
         }
         gv_talk_reset(fd);
-        CU_ASSERT(gv_test_await(worker_saw_the_end, fake, 0));
+        GV_AWAIT(worker_saw_the_end(fake));
         gv_rig_stop(&rig);
     }
 }
@@ -388,9 +380,8 @@ struct retrying {
     int fd;
 };
 
-static bool is_served(void *owner)
+static bool is_served(struct retrying *client)
 {
-    struct retrying *client = owner;
     int fd = gv_talk_connect(client->port);
     (void)gv_talk_send_text(fd, REQUEST);
     int status = gv_talk_read_status(fd);
@@ -416,7 +407,7 @@ static void a_connection_over_the_limit_is_503_and_the_others_continue(void)
     CU_ASSERT(gv_talk_send_text(fds[0], REQUEST));
     CU_ASSERT_EQUAL(gv_talk_read_status(fds[0]), 200);
     close(fds[0]);
-    CU_ASSERT(gv_test_await(is_served, &fifth, 0)); /* refused connections take no place */
+    GV_AWAIT(is_served(&fifth)); /* refused connections take no place */
     close(fifth.fd);
     for (size_t i = 1; i < 4; i++) {
         close(fds[i]);

@@ -65,9 +65,9 @@ static double share_of(struct gv_world_node *node)
     return share;
 }
 
-static bool has_third(void *owner)
+static bool has_third(struct gv_world_node *node)
 {
-    double share = share_of(owner);
+    double share = share_of(node);
     return share > RATE / 3.0 - 0.1 && share < RATE / 3.0 + 0.1;
 }
 
@@ -79,7 +79,7 @@ static void start_three(struct gv_world *world)
     }
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(world));
     for (int i = 0; i < 3; i++) { /* and have found each other */
-        CU_ASSERT_TRUE_FATAL(gv_test_await(has_third, &world->nodes[i], 0));
+        GV_AWAIT_FATAL(has_third(&world->nodes[i]));
     }
 }
 
@@ -137,17 +137,17 @@ static void a_tenants_rate_limit_holds_over_all_nodes_together(void)
     gv_world_end(&world);
 }
 
-static bool has_most_of_rate(void *owner)
+static bool has_most_of_rate(struct gv_world_node *node)
 {
-    (void)status_of(owner, "sk-acme");
-    return share_of(owner) > 0.9 * RATE;
+    (void)status_of(node, "sk-acme");
+    return share_of(node) > 0.9 * RATE;
 }
 
 static void a_single_busy_node_gets_nearly_the_whole_rate(void)
 {
     struct gv_world world;
     start_three(&world);
-    CU_ASSERT_TRUE(gv_test_await(has_most_of_rate, &world.nodes[1], 0));
+    GV_AWAIT(has_most_of_rate(&world.nodes[1]));
     gv_process_kill(&world.nodes[0].process);
     gv_process_kill(&world.nodes[2].process);
     GV_AWAIT(share_of(&world.nodes[1]) == RATE);

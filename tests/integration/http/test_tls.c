@@ -101,12 +101,6 @@ static void end_engine(struct engine *engine)
 
 /* ---- the node, through its admin port, which has no TLS by default ---- */
 
-static struct gv_world_node *start_node(const char *const *flags)
-{
-    memset(&world, 0, sizeof world);
-    return gv_world_add_node(&world, flags);
-}
-
 static bool counts(const struct gv_world_node *node, const char *of, const char *outcome)
 {
     char line[160];
@@ -360,10 +354,10 @@ static void workers_are_used_over_https(void)
     char by_flag[160];
     char body[240];
     (void)snprintf(by_flag, sizeof by_flag, "%s", url_of("localhost", open.port, ""));
-    struct gv_world_node *node =
-        start_node(ARGS("--worker-urls", by_flag, "--ca-cert-path", gv_cert("ca.pem"),
-                        "--client-cert-path", gv_cert("client.pem"), "--client-key-path",
-                        gv_cert("client.key"), "--policy", "round_robin"));
+    struct gv_world_node *node = gv_world_start_alone(
+        &world, ARGS("--worker-urls", by_flag, "--ca-cert-path", gv_cert("ca.pem"),
+                     "--client-cert-path", gv_cert("client.pem"), "--client-key-path",
+                     gv_cert("client.key"), "--policy", "round_robin"));
     (void)snprintf(body, sizeof body, "{\"url\":\"%s\"}", url_of("127.0.0.1", closed.port, ""));
     struct gv_reply reply;
     CU_ASSERT_EQUAL(
@@ -405,8 +399,8 @@ static void a_worker_with_an_invalid_certificate_is_not_ready_and_has_a_reason(v
     (void)snprintf(urls, sizeof urls, "%s,%s,%s,%s", url_of("localhost", expired.port, ""),
                    url_of("localhost", elsewhere.port, ""), url_of("localhost", stranger.port, ""),
                    url_of("localhost", demanding.port, ""));
-    struct gv_world_node *node =
-        start_node(ARGS("--worker-urls", urls, "--ca-cert-path", gv_cert("ca.pem")));
+    struct gv_world_node *node = gv_world_start_alone(
+        &world, ARGS("--worker-urls", urls, "--ca-cert-path", gv_cert("ca.pem")));
     static const char *const reasons[] = {
         "certificate of /CN=expired: certificate has expired",
         "certificate of /CN=elsewhere: hostname mismatch",
@@ -440,9 +434,9 @@ static void a_failed_handshake_is_retried_like_a_refused_connection(void)
     start_engine(&engine, cert, key, NULL);
     char url[160];
     (void)snprintf(url, sizeof url, "%s", url_of("localhost", engine.port, ""));
-    struct gv_world_node *node =
-        start_node(ARGS("--worker-urls", url, "--ca-cert-path", gv_cert("ca.pem"),
-                        "--retry-max-retries", "2", "--retry-initial-backoff-ms", "1"));
+    struct gv_world_node *node = gv_world_start_alone(
+        &world, ARGS("--worker-urls", url, "--ca-cert-path", gv_cert("ca.pem"),
+                     "--retry-max-retries", "2", "--retry-initial-backoff-ms", "1"));
     GV_AWAIT_FATAL(gv_talk_get(node->metrics_port, "/readiness") == 200);
     CU_ASSERT_FATAL(gv_cert_replace("expired.pem", cert) && gv_cert_replace("expired.key", key));
     gv_process_signal(&engine.process, SIGHUP);

@@ -146,8 +146,7 @@ static void probes_and_requests_use_the_same_client_certificate(void)
                                  "--health-check-interval-secs",
                                  "0.1",
                                  NULL};
-    memset(&world, 0, sizeof world);
-    struct gv_world_node *node = gv_world_add_node(&world, known);
+    struct gv_world_node *node = gv_world_start_alone(&world, known);
     GV_AWAIT(gv_world_healthy(node) == 1); /* that is the probe */
     CU_ASSERT_EQUAL(gv_world_chat(node, "hello", worker, sizeof worker), 200);
     CU_ASSERT_STRING_EQUAL(worker, url);
@@ -268,8 +267,7 @@ static struct gv_world_node *start_named(uint16_t port, char *url, size_t size)
                                  "--threads",
                                  "1", /* each loop resolves names for itself */
                                  NULL};
-    memset(&world, 0, sizeof world);
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
+    struct gv_world_node *node = gv_world_start_alone(&world, flags);
     GV_AWAIT_FATAL(gv_world_healthy(node) == 1);
     return node;
 }
@@ -296,18 +294,12 @@ static void an_engine_with_a_new_address_is_found_by_its_name(void)
     stop_names();
 }
 
-struct move {
-    struct gv_world_node *node;
-    struct gv_world_worker old; /* without a process: only to read its statistics */
-};
-
 /* Does a request go to another engine now? */
-static bool has_moved(void *owner)
+static bool has_moved(struct gv_world_node *node, struct gv_world_worker *old)
 {
-    struct move *move = owner;
-    long before = gv_world_stat(&move->old, "requests");
-    CU_ASSERT_EQUAL(gv_world_chat(move->node, "where are you", NULL, 0), 200);
-    return gv_world_stat(&move->old, "requests") == before;
+    long before = gv_world_stat(old, "requests");
+    CU_ASSERT_EQUAL(gv_world_chat(node, "where are you", NULL, 0), 200);
+    return gv_world_stat(old, "requests") == before;
 }
 
 /* The same with an old address that still answers, over connections that are never idle for long.
@@ -319,12 +311,13 @@ static void an_old_address_of_a_name_is_no_longer_used(void)
     char url[128];
     uint16_t port = start_engine(&first, "127.0.0.1", 0);
     start_names("127.0.0.1");
-    struct move move = {.node = start_named(port, url, sizeof url), .old = {.port = port}};
-    CU_ASSERT_FALSE(has_moved(&move));
+    struct gv_world_node *node = start_named(port, url, sizeof url);
+    struct gv_world_worker old = {.port = port}; /* without a process: only for its statistics */
+    CU_ASSERT_FALSE(has_moved(node, &old));
     (void)start_engine(&second, "127.0.0.2", port);
     atomic_store(&names.address, inet_addr("127.0.0.2"));
-    CU_ASSERT_TRUE(gv_test_await(has_moved, &move, 0));
-    CU_ASSERT_TRUE(has_moved(&move)); /* and all later requests, too */
+    GV_AWAIT(has_moved(node, &old));
+    CU_ASSERT_TRUE(has_moved(node, &old)); /* and all later requests, too */
     gv_world_end(&world);
     CU_ASSERT_TRUE(gv_process_end(&first));
     CU_ASSERT_TRUE(gv_process_end(&second));

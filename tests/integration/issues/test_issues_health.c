@@ -19,13 +19,6 @@ static const char *const watchful[] = {"--health-check-interval-secs", "0.1",
 
 static struct gv_world world;
 
-static int chat(struct gv_world_node *node, int seed, char *worker)
-{
-    char prompt[900];
-    gv_world_prompt(prompt, sizeof prompt, seed);
-    return gv_world_chat(node, prompt, worker, URL_BYTES);
-}
-
 /* sglang#12621: because of a wrong flag a router had no workers, and nothing said so. */
 static void a_router_without_workers_is_not_ready_and_says_so(void)
 {
@@ -51,7 +44,7 @@ static void readiness_says_whether_a_request_can_be_routed_now(void)
     struct gv_world_node *node = gv_world_start(&world, 2, watchful);
     gv_process_kill(&world.workers[0].process);
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1"));
-    CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     gv_process_kill(&world.workers[1].process);
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 503, "insufficient healthy workers"));
     GV_AWAIT(
@@ -59,7 +52,7 @@ static void readiness_says_whether_a_request_can_be_routed_now(void)
     CU_ASSERT_EQUAL(gv_talk_get(node->port, "/liveness"), 200);
     gv_world_restart_worker(&world, &world.workers[1]);
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1"));
-    CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     gv_world_end(&world);
 }
 
@@ -94,7 +87,7 @@ static void a_restarted_worker_is_used_again_with_an_empty_cache(void)
 {
     struct gv_world_node *node = gv_world_start(&world, 1, watchful);
     struct gv_world_worker *worker = &world.workers[0];
-    CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     CU_ASSERT_TRUE(gv_world_number(node, "/grapevine/v1/workers", worker->url, "blocks") > 0);
     for (int i = 0; i < 3; i++) {
         gv_process_kill(&worker->process);
@@ -102,7 +95,7 @@ static void a_restarted_worker_is_used_again_with_an_empty_cache(void)
         gv_world_restart_worker(&world, worker);
         CU_ASSERT_TRUE(gv_world_await_ready(&world));
         CU_ASSERT_EQUAL(gv_world_number(node, "/grapevine/v1/workers", worker->url, "blocks"), 0);
-        CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     }
     gv_world_end(&world);
 }
@@ -119,7 +112,7 @@ static void a_worker_learned_over_the_mesh_is_probed_before_it_is_used(void)
     GV_AWAIT_FATAL(gv_talk_answers(friend->port, "/readiness", 200, "\"healthy_workers\":1"));
     GV_AWAIT_FATAL(gv_world_load(stranger, world.workers[0].url) >= 0);
     for (int i = 0; i < 5; i++) {
-        CU_ASSERT_EQUAL(chat(friend, i, NULL), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(friend, i, NULL), 200);
     }
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     CU_ASSERT_TRUE_FATAL(gv_world_await_started(stranger));
@@ -173,7 +166,7 @@ static void a_worker_that_refuses_the_key_gets_no_requests(void)
                              "that it was registered with: set --worker-api-key"));
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1,"));
     for (int i = 0; i < 30; i++) {
-        CU_ASSERT_EQUAL(chat(node, i, NULL), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, i, NULL), 200);
     }
     CU_ASSERT_EQUAL(gv_world_stat(worker, "requests"), 0);
 
@@ -222,7 +215,7 @@ static void a_draining_worker_gets_no_new_requests_and_finishes_the_others(void)
 {
     struct gv_world_node *node = gv_world_start(&world, 2, NULL);
     char home[URL_BYTES];
-    CU_ASSERT_EQUAL(chat(node, 1, home), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, home), 200);
     struct gv_world_worker *leaving = gv_world_worker_at(&world, home);
     gv_world_fault(leaving, "{\"kind\":\"slow\",\"ms\":1500}");
     char prompt[900];
@@ -233,7 +226,7 @@ static void a_draining_worker_gets_no_new_requests_and_finishes_the_others(void)
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 200, "\"healthy_workers\":1"));
     for (int i = 0; i < 10; i++) {
         char worker[URL_BYTES];
-        CU_ASSERT_EQUAL(chat(node, i % 2, worker), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, i % 2, worker), 200);
         CU_ASSERT_STRING_NOT_EQUAL(worker, home);
     }
     struct gv_reply reply;
@@ -257,7 +250,7 @@ static void after_sigterm_a_node_is_unready_but_still_serves(void)
     gv_process_signal(&node->process, SIGTERM);
     GV_AWAIT(gv_talk_answers(node->port, "/readiness", 503, "draining"));
     CU_ASSERT_EQUAL(gv_talk_get(node->port, "/liveness"), 200);
-    CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     uint64_t second_at_ms = gv_test_now_ms();
     CU_ASSERT_EQUAL(gv_process_stop(&node->process), 1);
     CU_ASSERT_TRUE(gv_test_now_ms() - second_at_ms < 50000);
@@ -317,7 +310,7 @@ static void the_admin_port_answers_while_the_data_port_is_full(void)
     }
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     gv_world_order(&world.workers[0], "reset");
-    CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     gv_world_end(&world);
 }
 
@@ -325,8 +318,7 @@ static void workers_get_their_own_key_before_that_of_the_clients(void)
 {
     static const char *const engine[] = {"--worker-api-key", "theirs", NULL};
     static const char *const flags[] = {"--api-key", "sesame", "--worker-api-key", "theirs", NULL};
-    memset(&world, 0, sizeof world);
-    world.worker_flags = engine;
+    gv_world_init(&world, 0, engine);
     struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
     struct gv_world_node *node = gv_world_add_ready_node(&world, flags);
     CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/completions",

@@ -25,8 +25,7 @@ static struct gv_world_worker *decode;  /* the first of them */
 
 static void add_engines(int prefills, int decodes)
 {
-    memset(&world, 0, sizeof world);
-    world.worker_flags = patient;
+    gv_world_init(&world, 0, patient);
     for (int i = 0; i < prefills; i++) {
         gv_world_add_worker(&world, "prefill");
     }
@@ -43,18 +42,10 @@ static struct gv_world_node *start(int prefills, int decodes, const char *const 
     return gv_world_add_ready_node(&world, flags);
 }
 
-static int chat(struct gv_world_node *node, int seed)
-{
-    char prompt[900];
-    gv_world_prompt(prompt, sizeof prompt, seed);
-    return gv_world_chat(node, prompt, NULL, 0);
-}
-
 /* Has the engine aborted every request that it got? A leg may be ended before its request is sent.
  */
-static bool gave_up_all(void *owner)
+static bool gave_up_all(struct gv_world_worker *worker)
 {
-    struct gv_world_worker *worker = owner;
     return gv_world_stat(worker, "in_flight") == 0 &&
            gv_world_stat(worker, "aborted") == gv_world_stat(worker, "requests");
 }
@@ -82,13 +73,13 @@ static void fail_leg(struct gv_world_worker *failing, struct gv_world_worker *ot
         gv_reply_deinit(&reply);
         close(fd);
         CU_ASSERT_TRUE(gv_world_await_load(node, other->url, 0));
-        CU_ASSERT_TRUE(gv_test_await(gave_up_all, other, 0));
+        GV_AWAIT(gave_up_all(other));
     }
     char counter[160];
     snprintf(counter, sizeof counter,
              "gv_upstream_errors_total{worker=\"%s\",cause=\"closed\"} 1\n", failing->url);
     CU_ASSERT_TRUE(gv_talk_says(node->metrics_port, "/metrics", counter));
-    CU_ASSERT_EQUAL(chat(node, 1), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
     gv_world_end(&world);
 }
@@ -112,7 +103,7 @@ static void a_failed_decode_worker_is_replaced_for_the_same_request(void)
     struct gv_world_node *node = start(1, 2, NULL);
     gv_process_kill(&decode[0].process);
     for (int i = 0; i < 20; i++) {
-        CU_ASSERT_EQUAL(chat(node, i), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, i, NULL), 200);
     }
     CU_ASSERT_EQUAL(gv_world_stat(&decode[1], "finished"), 20);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
@@ -188,7 +179,7 @@ static void usage_is_passed_on_unchanged(void)
     char routed[600];
     char direct[600];
     gv_world_prompt(prompt, sizeof prompt, 3);
-    CU_ASSERT_EQUAL(chat(node, 3), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 3, NULL), 200);
 
     int fd = gv_world_send_chat(node, prompt, false);
     gv_talk_read(fd, &reply);
@@ -263,7 +254,7 @@ static void at_a_low_rate_all_prefill_workers_are_used(void)
 {
     struct gv_world_node *node = start(3, 2, NULL);
     for (int i = 0; i < 240; i++) {
-        CU_ASSERT_EQUAL(chat(node, i), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, i, NULL), 200);
     }
     for (size_t i = 0; i < 3; i++) { /* a fair share is 80 */
         CU_ASSERT_TRUE(gv_world_stat(&prefill[i], "finished") >= 40);
@@ -307,7 +298,7 @@ static void dead_pooled_connections_of_both_legs_are_replaced_silently(void)
 {
     struct gv_world_node *node = start(1, 1, one_attempt);
     for (int i = 0; i < 30; i++) {
-        CU_ASSERT_EQUAL(chat(node, i), 200);
+        CU_ASSERT_EQUAL(gv_world_chat_seed(node, i, NULL), 200);
         gv_world_order(prefill, "restart");
         gv_world_order(decode, "restart");
     }
@@ -391,7 +382,7 @@ static void without_a_decode_worker_the_error_names_pool_and_states(void)
     CU_ASSERT_EQUAL(gv_world_sum(&world, "requests"), 0);
     gv_world_order(decode, "reset");
     CU_ASSERT_TRUE(gv_world_await_ready(&world));
-    CU_ASSERT_EQUAL(chat(node, 1), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, 1, NULL), 200);
     gv_world_end(&world);
 }
 
@@ -401,8 +392,7 @@ static void each_leg_uses_the_key_of_its_own_engine(void)
 {
     static const char *const first[] = {"--worker-api-key", "for-prefill", NULL};
     static const char *const second[] = {"--worker-api-key", "for-decode", NULL};
-    memset(&world, 0, sizeof world);
-    world.worker_flags = first;
+    gv_world_init(&world, 0, first);
     prefill = gv_world_add_worker(&world, "prefill");
     world.worker_flags = second;
     decode = gv_world_add_worker(&world, "decode");

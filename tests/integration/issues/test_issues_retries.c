@@ -218,17 +218,6 @@ static int run_client(int fd, int seed)
     return status;
 }
 
-static bool has_no_exchanges(void *owner)
-{
-    struct gv_reply reply;
-    gv_talk_ask(((struct gv_world_node *)owner)->metrics_port, "GET", "/metrics", NULL, NULL,
-                &reply);
-    bool none = strstr(reply.body, "\ngv_exchanges{loop=\"0\"} 0\n") != NULL &&
-                strstr(reply.body, "\ngv_exchanges{loop=\"1\"} 0\n") != NULL;
-    gv_reply_deinit(&reply);
-    return none;
-}
-
 /* sglang#15473, and the leak tests of several routers: after any outcome of 500 requests, no load
  * may stay counted. */
 static void after_many_aborts_and_faults_no_load_is_left(void)
@@ -261,7 +250,8 @@ static void after_many_aborts_and_faults_no_load_is_left(void)
     }
     CU_ASSERT_TRUE(answered > STORM_BATCHES * STORM_CLIENTS / 3);
     CU_ASSERT_TRUE(gv_world_await_idle(&world));
-    CU_ASSERT_TRUE(gv_test_await(has_no_exchanges, node, 0));
+    GV_AWAIT(gv_talk_says_both(node->metrics_port, "/metrics", "\ngv_exchanges{loop=\"0\"} 0\n",
+                               "\ngv_exchanges{loop=\"1\"} 0\n"));
     CU_ASSERT_EQUAL(chat(node, 1, NULL), 200);
     gv_world_end(&world);
 }

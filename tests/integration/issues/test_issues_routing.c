@@ -54,9 +54,7 @@ static void release_all_requests(void)
 
 static void chat(struct gv_world_node *node, int seed, char *worker)
 {
-    char prompt[TEXT_BYTES];
-    gv_world_prompt(prompt, sizeof prompt, seed);
-    CU_ASSERT_EQUAL(gv_world_chat(node, prompt, worker, URL_BYTES), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(node, seed, worker), 200);
 }
 
 /* The blocks of the prompt that the router expected the chosen worker to have, and all its blocks.

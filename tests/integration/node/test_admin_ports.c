@@ -64,8 +64,7 @@ static void a_foreign_page_adds_no_worker_over_either_port(void)
     static const char page[] = "Origin: https://evil.example\r\nContent-Type: text/plain\r\n";
     static const char spec[] = "{\"url\":\"http://127.0.0.1:9\"}";
     char own[100];
-    memset(&world, 0, sizeof world);
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
+    struct gv_world_node *node = gv_world_start_alone(&world, NULL);
     for (int i = 0; i < 2; i++) {
         uint16_t port = i == 0 ? node->port : node->metrics_port;
         CU_ASSERT_EQUAL(gv_talk_status(port, "POST", "/workers", page, spec), 403);
@@ -123,8 +122,7 @@ static void no_port_keeps_the_bodies_of_callers_without_a_key(void)
     (void)snprintf(text, sizeof text, "%u", (unsigned)probes);
     const char *const flags[] = {"--control-plane-api-keys", "1:ann:admin:sesame",
                                  "--health-check-port", text, NULL};
-    memset(&world, 0, sizeof world);
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
+    struct gv_world_node *node = gv_world_start_alone(&world, flags);
     const uint16_t ports[] = {node->port, node->metrics_port, probes};
     long before_kib = peak_kib(&node->process);
     CU_ASSERT(before_kib > 0);
@@ -147,8 +145,7 @@ static void a_dead_engine_has_its_id_in_errors_and_its_url_in_the_log(void)
     char id[64];
     char line[2000];
     struct gv_reply reply;
-    memset(&world, 0, sizeof world);
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
+    struct gv_world_node *node = gv_world_start_alone(&world, flags);
     struct gv_world_worker *engine = gv_world_add_worker(&world, "regular");
     char *body = gv_world_chat_body("hello", false);
     (void)snprintf(line, sizeof line, "{\"url\":\"%s\",\"health\":{\"disable_health_check\":true}}",

@@ -23,9 +23,7 @@ static void start(const char *const *worker_flags)
 
 static void chat(int node, int seed)
 {
-    char prompt[PROMPT_BYTES];
-    gv_world_prompt(prompt, sizeof prompt, seed);
-    CU_ASSERT_EQUAL(gv_world_chat(&world.nodes[node], prompt, NULL, 0), 200);
+    CU_ASSERT_EQUAL(gv_world_chat_seed(&world.nodes[node], seed, NULL), 200);
     CU_ASSERT_TRUE(gv_world_await_idle(&world)); /* so that every prediction is checked */
 }
 
@@ -39,11 +37,9 @@ static bool all_nodes_report(int node, const char *words)
     return gv_talk_says(world.nodes[node].port, "/grapevine/v1/workers", words);
 }
 
-/* For gv_test_await(): all nodes assume the same capacity for the worker, below the reported one.
- */
-static bool is_trusted_less(void *owner)
+/* All nodes assume the same capacity for the worker, below the reported one. */
+static bool is_trusted_less(long reported)
 {
-    long reported = *(const long *)owner;
     long share = of_worker(0, "capacity_blocks");
     return share < reported && share > 0 && of_worker(1, "capacity_blocks") == share &&
            of_worker(2, "capacity_blocks") == share;
@@ -51,13 +47,13 @@ static bool is_trusted_less(void *owner)
 
 /* Send one more prompt twice, then check the trust in the worker. It is updated only now and then,
  * so this is repeated. */
-static bool is_trusted_less_over_time(void *owner)
+static bool is_trusted_less_over_time(long reported)
 {
     static int round;
     round += 1;
     chat(round % 3, round % 60);
     chat((round + 1) % 3, round % 60);
-    return of_worker(0, "capacity_blocks") <= *(const long *)owner;
+    return of_worker(0, "capacity_blocks") <= reported;
 }
 
 static void an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes(void)
@@ -68,8 +64,8 @@ static void an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes(vo
     long reported = of_worker(0, "capacity_blocks") / 2;
     CU_ASSERT_TRUE(reported > 1000);
     /* 60 prompts of about 225 tokens, each sent twice: the second time it is cached. */
-    CU_ASSERT_TRUE(gv_test_await(is_trusted_less_over_time, &reported, 0));
-    CU_ASSERT_TRUE(gv_test_await(is_trusted_less, &reported, 0));
+    GV_AWAIT(is_trusted_less_over_time(reported));
+    GV_AWAIT(is_trusted_less(reported));
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     for (int i = 0; i < 3; i++) {
         CU_ASSERT_FALSE(all_nodes_report(i, "\"trust\":1.0"));
@@ -97,13 +93,6 @@ static void an_engine_that_caches_more_than_reported_gets_a_larger_share(void)
     gv_world_end(&world);
 }
 
-static bool is_forgotten(void *owner)
-{
-    (void)owner;
-    return of_worker(0, "blocks") == 0 && of_worker(1, "blocks") == 0 &&
-           of_worker(2, "blocks") == 0;
-}
-
 static void a_flushed_cache_is_noticed_after_three_prompts(void)
 {
     start(NULL);
@@ -118,27 +107,27 @@ static void a_flushed_cache_is_noticed_after_three_prompts(void)
     chat(0, 2);
     CU_ASSERT_TRUE(of_worker(0, "blocks") >= 8 * 3); /* two could be chance */
     chat(0, 3);
-    CU_ASSERT_TRUE(gv_test_await(is_forgotten, NULL, 0));
+    GV_AWAIT(of_worker(0, "blocks") == 0 && of_worker(1, "blocks") == 0 &&
+             of_worker(2, "blocks") == 0);
     chat(1, 4);
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     CU_ASSERT_TRUE(of_worker(2, "blocks") > 0); /* and its tries are filled again */
     gv_world_end(&world);
 }
 
-static bool is_known_uncached(void *owner)
+static bool is_known_uncached(void)
 {
-    (void)owner;
     return all_nodes_report(0, "\"prefix_caching\":false") &&
            all_nodes_report(1, "\"prefix_caching\":false") &&
            all_nodes_report(2, "\"prefix_caching\":false");
 }
 
-static bool is_known_after_one_more(void *owner)
+static bool is_known_after_one_more(void)
 {
     static int round;
     round += 1;
     chat(0, round % 4);
-    return is_known_uncached(owner);
+    return is_known_uncached();
 }
 
 /* 18 prompts of 560 tokens in turn, on an engine with room for 8,192: each has been evicted when it
@@ -163,16 +152,15 @@ static void a_disabled_prefix_cache_is_noticed_and_the_engine_keeps_its_share(vo
     static const char *const flags[] = {"--capacity-tokens", "0", "--told-tokens", "200000", NULL};
     start(flags);
     long reported = of_worker(0, "capacity_blocks");
-    CU_ASSERT_TRUE(gv_test_await(is_known_after_one_more, NULL, 0));
+    GV_AWAIT(is_known_after_one_more());
     CU_ASSERT_TRUE(all_nodes_report(1, "\"trust\":1.0"));
     CU_ASSERT_TRUE(of_worker(0, "capacity_blocks") > reported / 2);
     gv_world_end(&world);
 }
 
-/* For gv_test_await(): all nodes report the same speed, and not the initial one. */
-static bool is_measured(void *owner)
+/* All nodes report the same speed, and not the initial one. */
+static bool is_measured(long usual)
 {
-    long usual = *(const long *)owner;
     long speed = of_worker(0, "prefill_bytes_per_s");
     return speed != usual && of_worker(1, "prefill_bytes_per_s") == speed &&
            of_worker(2, "prefill_bytes_per_s") == speed;
@@ -203,7 +191,7 @@ static void prefill_speed_is_measured_and_shared_with_all_nodes(void)
     for (int i = 0; i < 6; i++) {
         stream(i % 3, i);
     }
-    CU_ASSERT_TRUE(gv_test_await(is_measured, &usual, 0));
+    GV_AWAIT(is_measured(usual));
     CU_ASSERT_TRUE(of_worker(0, "prefill_bytes_per_s") < 6000 * 4 * 11 / 10);
     gv_world_end(&world);
 }

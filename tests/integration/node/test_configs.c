@@ -276,9 +276,9 @@ static void start_behind_dns(struct gv_process *node, int i, uint16_t dns, uint1
 }
 
 /* The members are updated a moment after the log lines. */
-static bool sees_three_alive(void *owner)
+static bool sees_three_alive(const char *endpoint)
 {
-    const char *const argv[] = {"vinectl", "--endpoint", owner, "nodes", NULL};
+    const char *const argv[] = {"vinectl", "--endpoint", endpoint, "nodes", NULL};
     struct gv_process vinectl;
     (void)gv_process_run(&vinectl, "vinectl", argv);
     return gv_process_has_said(&vinectl, "3 of 3 nodes alive");
@@ -310,7 +310,7 @@ static void the_dns_config_lets_routers_find_each_other(void)
     }
     char endpoint[80];
     snprintf(endpoint, sizeof endpoint, "http://%s", http[1]);
-    CU_ASSERT_TRUE(gv_test_await(sees_three_alive, endpoint, 0));
+    GV_AWAIT(sees_three_alive(endpoint));
     for (int i = 0; i < 3; i++) {
         gv_process_kill(&nodes[i]);
     }

@@ -104,20 +104,9 @@ static void a_model_gets_a_trie_only_after_an_engine_has_answered_for_it(void)
     gv_world_end(&world);
 }
 
-static bool lists_the_adapter(void *owner)
+static bool lists_the_adapter(struct gv_world_node *node)
 {
-    return gv_talk_says(((struct gv_world_node *)owner)->port, "/v1/models", "\"late-1\"");
-}
-
-/* Until the name is listed, the engine gets it as an unknown name for its only model. */
-static bool serves_the_adapter(void *node)
-{
-    return chat(node, "late", 1) == 200 && lists_the_adapter(node) && chat(node, "late", 1) == 200;
-}
-
-static bool refuses_the_adapter(void *node)
-{
-    return chat(node, "late", 1) == 404 && !lists_the_adapter(node);
+    return gv_talk_says(node->port, "/v1/models", "\"late-1\"");
 }
 
 static void order_adapter(const struct gv_world_worker *worker, const char *path)
@@ -141,10 +130,11 @@ static void adapter_that_is_loaded_later_is_known_to_all_nodes_until_it_is_unloa
     CU_ASSERT_TRUE_FATAL(gv_world_await_ready(&world));
     CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
     order_adapter(worker, "/v1/load_lora_adapter");
-    CU_ASSERT_TRUE(gv_test_await(serves_the_adapter, node, 0));
-    CU_ASSERT_TRUE(gv_test_await(lists_the_adapter, other, 0));
+    GV_AWAIT(chat(node, "late", 1) == 200 && lists_the_adapter(node) &&
+             chat(node, "late", 1) == 200);
+    GV_AWAIT(lists_the_adapter(other));
     order_adapter(worker, "/v1/unload_lora_adapter");
-    CU_ASSERT_TRUE(gv_test_await(refuses_the_adapter, other, 0));
+    GV_AWAIT(chat(other, "late", 1) == 404 && !lists_the_adapter(other));
     gv_world_end(&world);
 }
 

@@ -90,8 +90,7 @@ static void the_port_of_another_process_is_shared_only_on_request(void)
     const char *const sharing[] = {"--reuse-port", NULL};
     char port[8];
     struct gv_process process;
-    memset(&world, 0, sizeof world);
-    struct gv_world_node *node = gv_world_add_node(&world, NULL); /* with two loops */
+    struct gv_world_node *node = gv_world_start_alone(&world, NULL); /* with two loops */
     (void)snprintf(port, sizeof port, "%u", (unsigned)node->port);
     const char *const argv[] = {"grapevine", "--host",    "127.0.0.1", "--prometheus-host",
                                 "127.0.0.1", "--port",    port,        "--prometheus-port",
@@ -193,8 +192,7 @@ static void a_worker_that_one_node_calls_healthy_gets_requests_of_all(void)
     char path[100];
     for (int i = 0; i < 3; i++) {
         struct gv_reply reply;
-        memset(&world, 0, sizeof world);
-        struct gv_world_node *node = gv_world_add_node(&world, NULL);
+        struct gv_world_node *node = gv_world_start_alone(&world, NULL);
         struct gv_world_node *other = gv_world_add_node(&world, careful);
         CU_ASSERT_TRUE_FATAL(gv_world_await_members(&world, 2));
         struct gv_world_worker *worker = gv_world_add_worker(&world, "regular");
@@ -214,8 +212,7 @@ static void a_worker_that_one_node_calls_healthy_gets_requests_of_all(void)
 /* How many lines of a node with these flags have `event`? */
 static int count_lines(const char *event, const char *const *flags)
 {
-    memset(&world, 0, sizeof world);
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
+    struct gv_world_node *node = gv_world_start_alone(&world, flags);
     CU_ASSERT_EQUAL(gv_process_stop(&node->process), 0);
     int count = gv_test_count_lines(node->process.log, event);
     gv_world_end(&world);

@@ -52,8 +52,7 @@ static void metadata_is_the_workers_answer_on_both_ports(void)
 
 static void without_a_ready_worker_metadata_is_unavailable(void)
 {
-    memset(&world, 0, sizeof world);
-    struct gv_world_node *node = gv_world_add_node(&world, NULL);
+    struct gv_world_node *node = gv_world_start_alone(&world, NULL);
     struct gv_reply reply;
     CU_ASSERT_EQUAL(gv_talk_get(node->port, "/get_model_info"), 503);
     gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL, &reply);
@@ -168,8 +167,7 @@ static void impossible_token_counts_are_ignored(void)
     static struct gv_fake fake;
     gv_fake_start(&fake, reply_too_many_tokens);
     const char *flags[] = {"--worker-urls", fake.url, NULL};
-    memset(&world, 0, sizeof world);
-    struct gv_world_node *node = gv_world_add_node(&world, flags);
+    struct gv_world_node *node = gv_world_start_alone(&world, flags);
     struct gv_reply reply;
     gv_talk_ask(node->port, "GET", "/get_loads", NULL, NULL, &reply);
     GV_CONSUME_REPLY(&reply, 200, "\"load\":7");
@@ -201,7 +199,7 @@ static void a_node_stops_while_a_worker_has_not_answered(void)
                            "0",
                            NULL};
     struct gv_world_node *node = gv_world_add_node(&world, flags);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(gv_world_node_is_ready, node, 0));
+    GV_AWAIT_FATAL(gv_world_node_is_ready(node));
     int data = gv_talk_connect(node->port);
     int admin = gv_talk_connect(node->metrics_port);
     static const char flush[] =

@@ -20,12 +20,6 @@ static int ask(uint16_t port, const char *path, const char *key)
     return gv_talk_status(port, "GET", path, header, NULL);
 }
 
-static struct gv_world_node *start(const char *const *flags)
-{
-    memset(&world, 0, sizeof world);
-    return gv_world_add_node(&world, flags);
-}
-
 /* Send SIGHUP, and wait until the node says what became of it. */
 static void reload(struct gv_world_node *node, const char *event)
 {
@@ -37,7 +31,7 @@ static void client_keys_are_read_again_on_sighup(void)
 {
     const char *path = gv_test_file("clients", "first\n");
     const char *const flags[] = {"--api-key-file", path, NULL};
-    struct gv_world_node *node = start(flags);
+    struct gv_world_node *node = gv_world_start_alone(&world, flags);
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "first"), 200);
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "second"), 401);
     (void)gv_test_file("clients", "first\nsecond\n");
@@ -60,7 +54,7 @@ static void keys_of_tenants_and_operators_are_read_again(void)
     const char *operators = gv_test_file("operators", "1:Olivia:admin:old-operator\n");
     const char *const flags[] = {"--tenant-api-keys-file", tenants, "--control-plane-api-keys-file",
                                  operators, NULL};
-    struct gv_world_node *node = start(flags);
+    struct gv_world_node *node = gv_world_start_alone(&world, flags);
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "old-operator"), 200);
     CU_ASSERT_EQUAL(ask(node->port, "/v1/embeddings", "old-tenant"), 405); /* it got that far */
     (void)gv_test_file("tenants", "acme:new-tenant\n");
@@ -80,7 +74,7 @@ static void bad_or_empty_key_file_leaves_the_old_keys(void)
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         const char *path = gv_test_file("clients", "good\n");
         const char *const flags[] = {"--api-key-file", path, NULL};
-        struct gv_world_node *node = start(flags);
+        struct gv_world_node *node = gv_world_start_alone(&world, flags);
         if (texts[i] == NULL) {
             CU_ASSERT_EQUAL(remove(path), 0);
         } else {
@@ -97,7 +91,7 @@ static void last_key_of_a_kind_is_taken_away_by_a_restart_only(void)
 {
     const char *path = gv_test_file("node.yaml", "control_plane_api_keys: '1:Olivia:admin:hers'\n");
     const char *const flags[] = {"--config", path, NULL};
-    struct gv_world_node *node = start(flags);
+    struct gv_world_node *node = gv_world_start_alone(&world, flags);
     (void)gv_test_file("node.yaml", "queue_size: 7\n");
     reload(node, "only a restart takes away the last");
     CU_ASSERT_EQUAL(ask(node->port, "/workers", "hers"), 200);
@@ -121,7 +115,8 @@ static struct gv_world_node *begin(const char *lines)
 {
     memset(&engines, 0, sizeof engines);
     (void)gv_world_add_worker(&engines, "regular");
-    struct gv_world_node *node = start(ARGS("--config", write_config(lines)));
+    struct gv_world_node *node =
+        gv_world_start_alone(&world, ARGS("--config", write_config(lines)));
     CU_ASSERT_TRUE_FATAL(gv_process_await(&node->process, "node.ready", NULL, 0));
     return node;
 }

@@ -55,7 +55,7 @@ static void a_rolling_restart_under_load_loses_no_request_and_no_trie(void)
         CU_ASSERT_TRUE(
             gv_traffic_await_answered(&traffic, traffic.answered + GV_TRAFFIC_CONVERSATIONS));
         CU_ASSERT_TRUE_FATAL(gv_world_restart_node(&world, node, NULL));
-        CU_ASSERT_TRUE_FATAL(gv_test_await(gv_world_node_is_ready, node, 0));
+        GV_AWAIT_FATAL(gv_world_node_is_ready(node));
     }
     gv_traffic_finish(&traffic, first + 5L * GV_TRAFFIC_WINDOW);
     next = gv_traffic_await(&traffic);

@@ -58,8 +58,7 @@ static const char *await(int fd, const char *first)
 
 static void start(void)
 {
-    memset(&world, 0, sizeof world);
-    (void)gv_world_add_node(&world, NULL);
+    (void)gv_world_start_alone(&world, NULL);
 }
 
 static void end(int fd)
@@ -78,8 +77,7 @@ static void systemd_hears_of_start_reload_and_stop(void)
     in_folder(path, "notify");
     int fd = supervise(path);
     static const char *const flags[] = {"--drain-settle-secs", "5", NULL};
-    memset(&world, 0, sizeof world);
-    (void)gv_world_add_node(&world, flags);
+    (void)gv_world_start_alone(&world, flags);
     CU_ASSERT_PTR_NOT_NULL(strstr(await(fd, "READY=1"), "STATUS=running, but no worker is ready"));
     gv_process_signal(&world.nodes[0].process, SIGHUP);
     CU_ASSERT_PTR_NOT_NULL(strstr(await(fd, "RELOADING=1"), "\nMONOTONIC_USEC="));

@@ -199,13 +199,6 @@ static void faults_break_the_answer_at_their_byte(void)
     CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
-static bool has_aborted(void *owner)
-{
-    const struct engines *engines = owner;
-    return stat_of(engines->ports[0], "aborted") == 1 &&
-           stat_of(engines->ports[0], "in_flight") == 0;
-}
-
 static void a_disconnect_is_counted_at_once(void)
 {
     struct engines engines;
@@ -216,7 +209,8 @@ static void a_disconnect_is_counted_at_once(void)
     CU_ASSERT_EQUAL(read(fd, &byte, 1), 1); /* the answer has begun */
     CU_ASSERT_EQUAL(stat_of(engines.ports[0], "in_flight"), 1);
     close(fd);
-    CU_ASSERT(gv_test_await(has_aborted, &engines, 0));
+    GV_AWAIT(stat_of(engines.ports[0], "aborted") == 1 &&
+             stat_of(engines.ports[0], "in_flight") == 0);
     CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
@@ -285,9 +279,8 @@ struct wanted {
     const char *lines[3]; /* the answer must contain all of them */
 };
 
-static bool reports(void *owner)
+static bool reports(const struct wanted *wanted)
 {
-    const struct wanted *wanted = owner;
     struct gv_reply reply;
     gv_talk_ask(wanted->engines->ports[0], "GET", wanted->path, NULL, NULL, &reply);
     bool good = reply.status == 200;
@@ -311,9 +304,9 @@ static void requests_over_max_running_wait_for_a_slot(void)
     for (int i = 0; i < 3; i++) {
         fds[i] = open_stream(&engines, i == 0 ? "a" : "b");
     }
-    CU_ASSERT(gv_test_await(reports, &full, 0));
+    GV_AWAIT(reports(&full));
     close(fds[0]);
-    CU_ASSERT(gv_test_await(reports, &next, 0));
+    GV_AWAIT(reports(&next));
     close(fds[1]);
     close(fds[2]);
     CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
@@ -336,7 +329,7 @@ static void without_kv_memory_a_request_is_preempted_and_counted(void)
     for (int i = 0; i < 2; i++) {
         fds[i] = open_stream(&engines, i == 0 ? "a" : "b");
     }
-    CU_ASSERT(gv_test_await(reports, &one, 0));
+    GV_AWAIT(reports(&one));
     close(fds[0]);
     close(fds[1]);
     CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);

@@ -110,10 +110,9 @@ static double number_after(const char *words)
     return at == NULL ? -1 : strtod(at + strlen(words), NULL);
 }
 
-/* For gv_test_await(): do the first two nodes see the third as dead? */
-static bool is_seen_dead(void *owner)
+/* Do the first two nodes see the third as dead? */
+static bool is_seen_dead(struct gv_world *world)
 {
-    struct gv_world *world = owner;
     bool dead = true;
     for (int i = 0; i < 2; i++) {
         dead = dead &&
@@ -152,7 +151,7 @@ static void reachability_compares_the_views_of_all_nodes(void)
     CU_ASSERT_TRUE(number_after("\"packet_bytes_received\": ") > 0);
 
     gv_process_kill(&world.nodes[2].process);
-    CU_ASSERT_TRUE(gv_test_await(is_seen_dead, &world, 0));
+    GV_AWAIT(is_seen_dead(&world));
     CU_ASSERT_EQUAL(run(port, ARGS("reachability")), 4);
     CU_ASSERT_TRUE(said("0 one-sided pairs, 0 pairs apart, 1 nodes silent"));
     CU_ASSERT_EQUAL(run(port, ARGS("nodes", "-o", "wide")), 4);

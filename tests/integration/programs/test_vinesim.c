@@ -2,6 +2,7 @@
  * test_vinesim.c - the command line of vinesim: invalid options, the output for a failed seed, and
  * that the number of jobs does not change the result.
  */
+#include "support/files.h"
 #include "support/process.h"
 #include "support/suite.h"
 
@@ -29,11 +30,8 @@ static int run(struct gv_process *vinesim, const char *line)
 /* Its whole output. The caller frees it. */
 static char *output(const struct gv_process *vinesim)
 {
-    char *text = calloc(1, 1 << 16);
-    FILE *file = fopen(vinesim->log, "r");
-    CU_ASSERT_FATAL(text != NULL && file != NULL);
-    text[fread(text, 1, (1 << 16) - 1, file)] = '\0';
-    (void)fclose(file);
+    char *text = malloc(1 << 16);
+    CU_ASSERT_FATAL(text != NULL && gv_test_read(vinesim->log, text, 1 << 16));
     return text;
 }
 

@@ -133,17 +133,10 @@ static inline bool says(const struct fixture *fixture, const char *text)
     return strstr(fixture->words, text) != NULL;
 }
 
-struct waiting {
-    struct fixture *fixture;
-    const char *words;
-    bool wanted;
-};
-
-static inline bool list_says(void *owner)
+static inline bool list_says(struct fixture *fixture, const char *words)
 {
-    const struct waiting *waiting = owner;
-    ask(waiting->fixture, "GET", "/workers", NULL, NULL);
-    return says(waiting->fixture, waiting->words) == waiting->wanted;
+    ask(fixture, "GET", "/workers", NULL, NULL);
+    return says(fixture, words);
 }
 
 #endif

@@ -34,12 +34,6 @@ static int status_of(int fd)
     return status;
 }
 
-static bool is_hog_stored(void *owner)
-{
-    (void)owner;
-    return gv_mem_used(GV_MEM_BUFFER) >= HOG_BYTES;
-}
-
 /* Blanks are no JSON, so a body that was taken gets 400. */
 static void large_bodies_share_the_budget_of_the_node_and_small_ones_need_none(void)
 {
@@ -47,7 +41,7 @@ static void large_bodies_share_the_budget_of_the_node_and_small_ones_need_none(v
     char *flags[] = {"--max-buffer-memory", "1MiB", NULL};
     set_up(&fixture, flags);
     int hog = send_blanks(&fixture, HOG_BYTES + 1, HOG_BYTES);
-    CU_ASSERT_TRUE_FATAL(gv_test_await(is_hog_stored, NULL, 0));
+    GV_AWAIT_FATAL(gv_mem_used(GV_MEM_BUFFER) >= HOG_BYTES);
     CU_ASSERT_EQUAL(status_of(send_blanks(&fixture, SMALL_BYTES, SMALL_BYTES)), 400);
     CU_ASSERT_EQUAL(status_of(send_blanks(&fixture, SMALL_BYTES + 1, SMALL_BYTES + 1)), 503);
     CU_ASSERT_TRUE(gv_talk_send_text(hog, " "));

@@ -34,12 +34,6 @@ static int send_most_of_a_body(const struct fixture *fixture, const char *reques
     return fd;
 }
 
-static bool is_body_stored(void *owner)
-{
-    (void)owner;
-    return gv_mem_used(GV_MEM_BUFFER) >= BODY_BYTES;
-}
-
 static void only_a_body_that_is_read_is_stored(void)
 {
     static const char *const others[] = {"GET /health", "POST /nothing", "GET /workers"};
@@ -50,7 +44,7 @@ static void only_a_body_that_is_read_is_stored(void)
         fds[i] = send_most_of_a_body(&fixture, others[i]);
     }
     fds[3] = send_most_of_a_body(&fixture, "POST /workers");
-    CU_ASSERT_TRUE(gv_test_await(is_body_stored, NULL, 0));
+    GV_AWAIT(gv_mem_used(GV_MEM_BUFFER) >= BODY_BYTES);
     CU_ASSERT(gv_mem_used(GV_MEM_BUFFER) < 2 * BODY_BYTES + BODY_BYTES / 2); /* room for one */
     static const int statuses[] = {200, 404, 200, 400};
     for (int i = 0; i < 4; i++) {
@@ -103,16 +97,14 @@ static void a_worker_is_added_shown_changed_and_removed(void)
     CU_ASSERT_PTR_NOT_NULL_FATAL(at);
     snprintf(id, sizeof id, "%.36s", at + sizeof "\"worker_id\":\"" - 1);
     snprintf(path, sizeof path, "/workers/%s", id);
-    struct waiting waiting = {.fixture = &fixture, .words = id, .wanted = true};
-    CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
+    GV_AWAIT(list_says(&fixture, id));
     CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL), 200);
     CU_ASSERT_TRUE(says(&fixture, "\"priority\":7"));
     CU_ASSERT_TRUE(says(&fixture, "\"status\":\"pending\""));
     CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, "{\"url\":\"http://127.0.0.1:9101\"}"),
                     409);
     CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"priority\":1000}"), 202);
-    waiting.words = "\"priority\":1000";
-    CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
+    GV_AWAIT(list_says(&fixture, "\"priority\":1000"));
     CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"priority\":1001}"), 400);
     CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"url\":\"x\"}"), 400);
     CU_ASSERT_TRUE(says(&fixture, "'url' cannot be patched"));
@@ -136,9 +128,7 @@ static void an_accepted_worker_is_listed_at_once_with_its_job_status(void)
     CU_ASSERT_TRUE(says(&fixture, "\"status\":\"pending\""));
     CU_ASSERT_TRUE(says(&fixture, "\"job_type\":\"AddWorker\""));
     CU_ASSERT_TRUE(says(&fixture, "\"is_healthy\":false"));
-    struct waiting waiting = {
-        .fixture = &fixture, .words = "\"status\":\"processing\"", .wanted = true};
-    CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
+    GV_AWAIT(list_says(&fixture, "\"status\":\"processing\""));
     struct gv_slice url = gv_slice_text("http://127.0.0.1:9102");
     CU_ASSERT_EQUAL(gv_registry_set_state(fixture.shared.registry, url, GV_WORKER_REFUSED, "no", 1),
                     GV_OK);
@@ -182,14 +172,12 @@ static void a_patch_changes_only_the_fields_it_has(void)
     const char *at = strstr(fixture.words, "\"worker_id\":\"");
     CU_ASSERT_PTR_NOT_NULL_FATAL(at);
     snprintf(path, sizeof path, "/workers/%.36s", at + sizeof "\"worker_id\":\"" - 1);
-    struct waiting waiting = {.fixture = &fixture, .words = "\"rack\":\"7\"", .wanted = true};
-    CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
+    GV_AWAIT(list_says(&fixture, "\"rack\":\"7\""));
     for (size_t i = 0; i < sizeof wrongs / sizeof wrongs[0]; i++) {
         CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, wrongs[i]), 400);
     }
     CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, patch), 202);
-    waiting.words = "\"cost\":2.5";
-    CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
+    GV_AWAIT(list_says(&fixture, "\"cost\":2.5"));
     CU_ASSERT_EQUAL(ask(&fixture, "GET", path, NULL, NULL), 200);
     for (size_t i = 0; i < sizeof after / sizeof after[0]; i++) {
         CU_ASSERT_TRUE(says(&fixture, after[i]));
@@ -211,8 +199,7 @@ static void labels_and_health_settings_have_limits(void)
     const char *at = strstr(fixture.words, "\"worker_id\":\"");
     CU_ASSERT_PTR_NOT_NULL_FATAL(at);
     snprintf(path, sizeof path, "/workers/%.36s", at + sizeof "\"worker_id\":\"" - 1);
-    struct waiting waiting = {.fixture = &fixture, .words = ":9105", .wanted = true};
-    CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
+    GV_AWAIT(list_says(&fixture, ":9105"));
     for (int len = 512; len >= 511; len--) {
         int frame = (int)strlen("{\"a\":\"\"}");
         snprintf(labels, sizeof labels, "{\"a\":\"%0*d\"}", len - frame, 7);
@@ -221,10 +208,8 @@ static void labels_and_health_settings_have_limits(void)
                  labels);
         CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, patch), len <= 511 ? 202 : 400);
     }
-    waiting.words = labels;
-    CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
-    waiting.words = "\"check_interval_secs\":86400";
-    CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
+    GV_AWAIT(list_says(&fixture, labels));
+    GV_AWAIT(list_says(&fixture, "\"check_interval_secs\":86400"));
     tear_down(&fixture);
 }
 
@@ -239,10 +224,7 @@ static void an_engine_id_selects_all_ranks_of_the_engine(void)
         char spec[GV_WORKER_URL_MAX + 32];
         snprintf(spec, sizeof spec, "{\"url\":\"%s@%d\"}", engine.url, i);
         CU_ASSERT_EQUAL(ask(&fixture, "POST", "/workers", NULL, spec), 202);
-        struct waiting waiting = {.fixture = &fixture,
-                                  .words = i == 0 ? "\"dp_rank\":0" : "\"dp_rank\":1",
-                                  .wanted = true};
-        CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
+        GV_AWAIT(list_says(&fixture, i == 0 ? "\"dp_rank\":0" : "\"dp_rank\":1"));
     }
     gv_worker_identify(&engine);
     snprintf(path, sizeof path, "/workers/%s", engine.id);
@@ -253,12 +235,10 @@ static void an_engine_id_selects_all_ranks_of_the_engine(void)
                     409);
     CU_ASSERT_EQUAL(ask(&fixture, "PUT", path, NULL, "{\"url\":\"http://127.0.0.1:9104\"}"), 400);
     CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, "{\"priority\":3}"), 202);
-    struct waiting old = {.fixture = &fixture, .words = "\"priority\":50", .wanted = false};
-    CU_ASSERT_TRUE(gv_test_await(list_says, &old, 0)); /* of both */
+    GV_AWAIT(!list_says(&fixture, "\"priority\":50")); /* of both */
     CU_ASSERT_EQUAL(ask(&fixture, "DELETE", path, NULL, NULL), 202);
     CU_ASSERT_TRUE(says(&fixture, "\"url\":\"http://127.0.0.1:9104\""));
-    struct waiting gone = {.fixture = &fixture, .words = "9104@", .wanted = false};
-    CU_ASSERT_TRUE(gv_test_await(list_says, &gone, 0));
+    GV_AWAIT(!list_says(&fixture, "9104@"));
     tear_down(&fixture);
 }
 
@@ -321,11 +301,9 @@ static void a_field_that_is_null_counts_as_absent(void)
     const char *at = strstr(fixture.words, "\"worker_id\":\"");
     CU_ASSERT_PTR_NOT_NULL_FATAL(at);
     snprintf(path, sizeof path, "/workers/%.36s", at + sizeof "\"worker_id\":\"" - 1);
-    struct waiting waiting = {.fixture = &fixture, .words = "\"priority\":50", .wanted = true};
-    CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
+    GV_AWAIT(list_says(&fixture, "\"priority\":50"));
     CU_ASSERT_EQUAL(ask(&fixture, "PATCH", path, NULL, patch), 202);
-    waiting.words = "\"priority\":8";
-    CU_ASSERT_TRUE(gv_test_await(list_says, &waiting, 0));
+    GV_AWAIT(list_says(&fixture, "\"priority\":8"));
     tear_down(&fixture);
 }
 

@@ -5,6 +5,7 @@
 #define GV_TESTS_UNIT_CRYPTO_PAIR_H
 
 #include "grapevine/crypto/session.h"
+#include "support/keys.h"
 #include "support/suite.h"
 
 #include <string.h>
@@ -21,15 +22,6 @@ struct pair {
     struct side a; /* the initiator */
     struct side b;
 };
-
-static inline struct gv_keyring *fresh_ring(void)
-{
-    struct gv_key_id id;
-    struct gv_keyring *ring = gv_keyring_new();
-    CU_ASSERT_PTR_NOT_NULL_FATAL(ring);
-    CU_ASSERT_EQUAL(gv_keyring_generate(ring, &id), GV_OK);
-    return ring;
-}
 
 static inline void open_side(struct side *side, enum gv_session_role role,
                              const struct gv_keyring *ring, const char *hello)

@@ -1,5 +1,6 @@
 /* The key ring: file format and mode, limits, derived keys, and rotation. */
 #include "grapevine/crypto/keyring.h"
+#include "support/keys.h"
 #include "support/suite.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -277,21 +278,13 @@ static void a_failed_save_leaks_nothing(void)
 
 /* ---- rotation ---- */
 
-static struct gv_keyring *one_key(struct gv_key_id *id)
-{
-    struct gv_keyring *ring = gv_keyring_new();
-    CU_ASSERT_PTR_NOT_NULL_FATAL(ring);
-    CU_ASSERT_EQUAL_FATAL(gv_keyring_generate(ring, id), GV_OK);
-    return ring;
-}
-
 static void the_fingerprint_seed_survives_removal_of_the_first_key(void)
 {
     struct gv_key_id first;
     struct gv_key_id second;
     uint8_t before[GV_KEY_BYTES];
     uint8_t after[GV_KEY_BYTES];
-    struct gv_keyring *ring = one_key(&first);
+    struct gv_keyring *ring = gv_test_ring(&first);
     struct gv_keyring *read = NULL;
     struct gv_keyring_fault fault;
     struct gv_buf text;
@@ -340,9 +333,9 @@ static void an_encrypted_key_needs_the_encrypting_key(void)
     struct gv_key_id new_id;
     struct gv_key_id other_id;
     struct gv_key_id id;
-    struct gv_keyring *present = one_key(&old_id);
-    struct gv_keyring *fresh = one_key(&new_id);
-    struct gv_keyring *other = one_key(&other_id);
+    struct gv_keyring *present = gv_test_ring(&old_id);
+    struct gv_keyring *fresh = gv_test_ring(&new_id);
+    struct gv_keyring *other = gv_test_ring(&other_id);
     char sealed[GV_KEY_SEALED_TEXT];
     CU_ASSERT_EQUAL(gv_keyring_seal_key(fresh, old_id, present, sealed), GV_ENOTFOUND);
     CU_ASSERT_EQUAL_FATAL(gv_keyring_seal_key(fresh, new_id, present, sealed), GV_OK);

@@ -38,7 +38,7 @@ static enum gv_err open_at(const struct gv_packet_box *box, const char *sender,
 
 static void a_packet_is_decrypted_by_its_receiver(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     for (int keyed = 0; keyed < 2; keyed++) {
         struct gv_packet_box a = box_of(keyed ? ring : NULL, "a");
         struct gv_packet_box b = box_of(keyed ? ring : NULL, "b");
@@ -61,7 +61,7 @@ static void a_packet_is_decrypted_by_its_receiver(void)
 
 static void a_packet_with_any_bit_changed_is_rejected(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct gv_packet_box a = box_of(ring, "a");
     struct gv_packet_box b = box_of(ring, "b");
     struct gv_buf packet = sealed_by(&a, "b", "some bytes of gossip");
@@ -79,7 +79,7 @@ static void a_packet_with_any_bit_changed_is_rejected(void)
 
 static void a_truncated_packet_is_rejected(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct gv_packet_box a = box_of(ring, "a");
     struct gv_packet_box b = box_of(ring, "b");
     struct gv_buf packet = sealed_by(&a, "b", "some bytes of gossip");
@@ -93,7 +93,7 @@ static void a_truncated_packet_is_rejected(void)
 
 static void a_packet_for_another_receiver_sender_or_cluster_is_rejected(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct gv_packet_box a = box_of(ring, "a");
     struct gv_packet_box c = box_of(ring, "c");
     struct gv_packet_box b = box_of(ring, "b");
@@ -111,8 +111,8 @@ static void a_packet_for_another_receiver_sender_or_cluster_is_rejected(void)
 
 static void an_unknown_key_is_detected_by_the_head(void)
 {
-    struct gv_keyring *ring = fresh_ring();
-    struct gv_keyring *other = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
+    struct gv_keyring *other = gv_test_ring(NULL);
     struct gv_packet_box keyed = box_of(ring, "a");
     struct gv_packet_box keyless = box_of(NULL, "b");
     struct gv_packet_box other_cluster = box_of(other, "b");
@@ -134,7 +134,7 @@ static void an_unknown_key_is_detected_by_the_head(void)
 static void a_packet_under_an_older_key_is_accepted(void)
 {
     struct gv_key_id newer;
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct gv_packet_box a = box_of(ring, "a");
     struct gv_packet_box b = box_of(ring, "b");
     struct gv_buf packet = sealed_by(&a, "b", "ping");
@@ -149,7 +149,7 @@ static void a_packet_under_an_older_key_is_accepted(void)
 static void packets_use_the_chosen_key_while_the_ring_has_it(void)
 {
     struct gv_key_id newer;
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct gv_key_id old = gv_keyring_active(ring);
     CU_ASSERT_EQUAL_FATAL(gv_keyring_generate(ring, &newer), GV_OK);
     for (int is_removed = 0; is_removed < 2; is_removed++) {
@@ -171,7 +171,7 @@ static void packets_use_the_chosen_key_while_the_ring_has_it(void)
 
 static void a_replayed_packet_is_rejected(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     for (int keyed = 0; keyed < 2; keyed++) {
         struct gv_packet_box a = box_of(keyed ? ring : NULL, "a");
         struct gv_packet_box b = box_of(keyed ? ring : NULL, "b");
@@ -241,7 +241,7 @@ static void the_replay_window_agrees_with_a_list_of_all_counters(void)
 
 static void a_restarted_receiver_rejects_packets_for_its_earlier_boot(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct gv_packet_box a = box_of(ring, "a");
     struct gv_packet_box b = box_of(ring, "b");
     struct gv_buf packet = sealed_by(&a, "b", "hello");
@@ -256,7 +256,7 @@ static void the_limit_on_the_packet_size_is_exact(void)
 {
     static char text[GV_PACKET_PLAIN_MAX + 2];
     memset(text, 'x', sizeof text);
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct gv_packet_box a = box_of(ring, "a");
     struct gv_packet_box b = box_of(ring, "b");
     struct gv_packet_head head;

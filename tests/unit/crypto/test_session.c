@@ -44,7 +44,7 @@ static void exchange_messages(const struct gv_keyring *ring_a, const struct gv_k
 
 static void nodes_with_the_same_key_exchange_messages(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     exchange_messages(ring, ring);
     gv_keyring_free(ring);
 }
@@ -67,7 +67,7 @@ static bool contains(struct gv_slice bytes, const char *text)
 
 static void messages_are_encrypted(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct pair pair = pair_of(ring, ring);
     establish(&pair);
     CU_ASSERT_EQUAL(gv_session_send(pair.a.session, gv_slice_text("prefix prefix"), &pair.a.out),
@@ -80,7 +80,7 @@ static void messages_are_encrypted(void)
 
 static void a_session_works_with_single_bytes(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct pair pair = pair_of(ring, ring);
     establish(&pair);
     CU_ASSERT_EQUAL(gv_session_send(pair.a.session, gv_slice_text("slowly"), &pair.a.out), GV_OK);
@@ -103,8 +103,8 @@ static void a_session_works_with_single_bytes(void)
 
 static void nodes_with_different_keys_see_both_key_ids(void)
 {
-    struct gv_keyring *ring_a = fresh_ring();
-    struct gv_keyring *ring_b = fresh_ring();
+    struct gv_keyring *ring_a = gv_test_ring(NULL);
+    struct gv_keyring *ring_b = gv_test_ring(NULL);
     struct pair pair = pair_of(ring_a, ring_b);
     CU_ASSERT_FALSE(exchange_openings(&pair));
     CU_ASSERT_EQUAL(gv_session_accept(pair.a.session, &pair.a.out), GV_EMISMATCH);
@@ -120,7 +120,7 @@ static void nodes_with_different_keys_see_both_key_ids(void)
 
 static void a_node_with_keys_and_one_without_reject_each_other(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     for (int turn = 0; turn < 2; turn++) {
         struct pair pair = turn == 0 ? pair_of(ring, NULL) : pair_of(NULL, ring);
         CU_ASSERT_FALSE(exchange_openings(&pair));
@@ -136,7 +136,7 @@ static void a_node_with_keys_and_one_without_reject_each_other(void)
 /* a has made the new key active; b has it, but still uses the old one. */
 static void nodes_can_connect_during_a_key_rotation(void)
 {
-    struct gv_keyring *ring_a = fresh_ring();
+    struct gv_keyring *ring_a = gv_test_ring(NULL);
     struct gv_key_id old_key = gv_keyring_active(ring_a);
     struct gv_key_id new_key;
     CU_ASSERT_EQUAL(gv_keyring_generate(ring_a, &new_key), GV_OK);
@@ -193,7 +193,7 @@ static void a_refusal_delivers_its_code_and_sanitised_text(void)
 
 static void no_message_is_sent_before_the_session_is_established(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct pair pair = pair_of(ring, ring);
     struct gv_slice message = gv_slice_text("early");
     CU_ASSERT_EQUAL(gv_session_send(pair.a.session, message, &pair.a.out), GV_EAGAIN);

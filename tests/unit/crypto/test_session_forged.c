@@ -44,7 +44,7 @@ static bool is_delivered(const struct gv_keyring *ring, bool by_acceptor, size_t
 
 static void any_changed_byte_breaks_an_encrypted_session(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     for (int by_acceptor = 0; by_acceptor < 2; by_acceptor++) {
         size_t total = 0;
         size_t ignored = 0;
@@ -74,7 +74,7 @@ static void any_changed_byte_breaks_an_unencrypted_handshake(void)
 /* Two initiators, or two acceptors. */
 static void two_sides_with_the_same_role_reject_each_other(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct gv_session_event event;
     for (int role = 0; role < 2; role++) {
         struct pair pair;
@@ -89,7 +89,7 @@ static void two_sides_with_the_same_role_reject_each_other(void)
 
 static void an_incomplete_frame_waits_for_more_bytes(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct pair pair = pair_of(ring, ring);
     struct gv_slice opening = gv_buf_slice(&pair.a.out);
     for (size_t len = 0; len < opening.len; len++) {
@@ -107,7 +107,7 @@ static void an_incomplete_frame_waits_for_more_bytes(void)
 
 static void a_replayed_message_is_rejected(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct pair pair = pair_of(ring, ring);
     struct gv_session_event event;
     establish(&pair);
@@ -139,8 +139,8 @@ static void a_reflected_opening_is_rejected(void)
 /* The peer knows the id of the key, which is public, but not the key. */
 static void a_known_id_without_the_key_fails_authentication(void)
 {
-    struct gv_keyring *ring = fresh_ring();
-    struct gv_keyring *other = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
+    struct gv_keyring *other = gv_test_ring(NULL);
     struct pair pair = pair_of(ring, other);
     struct gv_key_id id = gv_keyring_active(ring);
     struct gv_session_event event;

@@ -53,7 +53,7 @@ static void the_limit_on_messages_is_exact(void)
 {
     static char text[MESSAGE_MAX + 1];
     memset(text, 'm', sizeof text);
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     for (int keyed = 0; keyed < 2; keyed++) {
         struct pair pair = pair_of(keyed ? ring : NULL, keyed ? ring : NULL);
         struct gv_session_event event;
@@ -104,7 +104,7 @@ static void a_session_that_runs_out_of_memory_leaks_nothing(void)
 
 static void a_full_output_buffer_does_not_break_the_session(void)
 {
-    struct gv_keyring *ring = fresh_ring();
+    struct gv_keyring *ring = gv_test_ring(NULL);
     struct pair pair = pair_of(ring, ring);
     struct gv_buf tight;
     establish(&pair);

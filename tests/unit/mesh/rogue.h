@@ -7,8 +7,8 @@
 #ifndef GV_TESTS_UNIT_MESH_ROGUE_H
 #define GV_TESTS_UNIT_MESH_ROGUE_H
 
-#include "grapevine/crypto/identity.h"
 #include "support/gossip_peer.h"
+#include "support/keys.h"
 
 #include <mesh.pb-c.h>
 #include <string.h>
@@ -26,18 +26,6 @@ static struct gv_now now;
 static uint32_t loads_heard;
 static const char *mesh = "c"; /* of engines made from now on */
 static uint32_t member_max;    /* of engines made from now on; 0: the default */
-
-static inline void sign(void *owner, struct gv_slice text, uint8_t signature[GV_SIGNATURE_BYTES])
-{
-    gv_identity_sign(owner, text, signature);
-}
-
-static inline bool verify(void *owner, const uint8_t identity[GV_IDENTITY_BYTES],
-                          struct gv_slice text, const uint8_t signature[GV_SIGNATURE_BYTES])
-{
-    (void)owner;
-    return gv_identity_verify(identity, text, signature) == GV_OK;
-}
 
 static inline void load_changed(void *owner, const char *node, const struct gv_gossip_load *load)
 {
@@ -59,9 +47,8 @@ static inline struct gv_gossip *engine(const char *name, uint16_t port, struct g
                                         .seed = 1,
                                         .member_max = member_max,
                                         .sync_timeout_ms = 100,
-                                        .signer = {.owner = key, .sign = sign, .verify = verify}};
+                                        .signer = gv_test_signer(key)};
     (void)gv_slice_copy_text(gv_slice_text(mesh), options.cluster_id, sizeof options.cluster_id);
-    memcpy(options.signer.identity, gv_identity_public(key), GV_IDENTITY_BYTES);
     return gv_peer_engine(name, options, store, now.now_ms);
 }
 

@@ -64,11 +64,7 @@ static void make_operation(struct gv_test_mesh_node *node, uint64_t *chain,
 
 static uint64_t published(struct gv_test_mesh_node *node)
 {
-    struct gv_mesh_view view;
-    CU_ASSERT_EQUAL_FATAL(gv_mesh_view_get(node->mesh, &view), GV_OK);
-    uint64_t count = view.gossip.operations_published;
-    gv_mesh_view_deinit(&view);
-    return count;
+    return gv_test_mesh_summary(node).gossip.operations_published;
 }
 
 /* All locks of the mesh but that of the inbox are taken here: a publisher that needed one of them

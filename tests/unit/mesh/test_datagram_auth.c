@@ -3,6 +3,7 @@
  * authenticated themselves.
  */
 #include "mesh/transport/datagram_auth.h"
+#include "support/keys.h"
 #include "support/suite.h"
 
 #include <stdio.h>
@@ -22,10 +23,7 @@ static struct gv_packet_box box_of(const char *name, uint64_t boot)
 static void begin(void)
 {
     static const uint64_t secret[2] = {1, 2};
-    struct gv_key_id id;
-    ring = gv_keyring_new();
-    CU_ASSERT_PTR_NOT_NULL_FATAL(ring);
-    CU_ASSERT_EQUAL_FATAL(gv_keyring_generate(ring, &id), GV_OK);
+    ring = gv_test_ring(NULL);
     gv_datagram_auth_init(&auth, secret);
     gv_buf_init(&plain, GV_MEM_GOSSIP, GV_PACKET_MAX_BYTES);
     here = box_of("here", 1);
