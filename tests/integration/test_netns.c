@@ -368,7 +368,7 @@ static void a_node_with_a_late_clock_refuses_newer_stamps(void)
         return;
     }
     CU_ASSERT_TRUE(says_clocks_differ(&hosts, 2));
-    CU_ASSERT_TRUE(refused_stamps(&hosts, 2) >= 10);
+    GV_AWAIT(refused_stamps(&hosts, 2) >= 10);
     GV_AWAIT(two_are_equal(&hosts));
     CU_ASSERT_EQUAL(refused_stamps(&hosts, 0) + refused_stamps(&hosts, 1), 0);
     CU_ASSERT_EQUAL(gv_hosts_chat(&hosts, 2, 200), 200);
