@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, request as httpRequest } from 'node:http';
 import { describe, it } from 'node:test';
 import { certificateFor, folder, replaceFile } from './discovery.js';
 import { freePort, startEngine, startRouter, stop, until } from './programs.js';
@@ -166,10 +166,11 @@ describe('vinectl', { concurrency: true }, () => {
     expectRun(await cluster.at('a', 'workers', 'wait', engine.url, '--for', 'ready', '--timeout', '0.1'), 4, /not reached: c\n/);
     expectRun(await cluster.byName('reload', '--all-nodes'), 0); // the name leads to c, too
     await until('the logs', () => cluster.nodes.c.log.includes('path=/grapevine/v1/reload'));
-    const misdirected = await fetch(`${cluster.nodes.b.url}/grapevine/v1/reload?node=c`,
-      { method: 'POST', headers: { authorization: 'Bearer sesame' } });
-    assert.equal(misdirected.status, 421);
-    await cluster.nodes.b.logged(/admin.audit.*status=421/);
+    // Not with fetch(), which sends a request a second time after status 421.
+    const [misdirected] = await once(httpRequest(`${cluster.nodes.b.url}/grapevine/v1/reload?node=c`,
+      { method: 'POST', headers: { authorization: 'Bearer sesame' } }).end(), 'response');
+    assert.equal(misdirected.resume().statusCode, 421);
+    await cluster.nodes.b.kill('SIGTERM'); // now its log is whole
     assert.deepEqual(cluster.nodes.b.log.match(/(?<=admin.audit.*status=)\d+/g), ['200', '200', '421']);
   });
 
