@@ -28,6 +28,12 @@
     {GV_SLICE("add_special_tokens"), GV_FIELD_SPECIAL_TOKENS}, \
     {GV_SLICE("truncate_prompt_tokens"), GV_FIELD_TRUNCATION}, \
     {GV_SLICE("mm_processor_kwargs"), GV_FIELD_MEDIA_ARGS}
+
+/* The members of their struct gv_token_limits that are alike. */
+#define GV_OPENAI_LIMITS \
+    .most = {"max_completion_tokens", "max_tokens", "n_predict"}, \
+    .usual = "max_tokens", \
+    .least = "min_tokens"
 /* clang-format on */
 
 extern const struct gv_scan_names gv_openai_usage;
