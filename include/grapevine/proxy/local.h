@@ -7,8 +7,6 @@
  * answered on the loop and never come here. The call is moved to gv_proxy_events.local, whose owner
  * answers it exactly once with gv_local_reply(), on any thread, at once or later, even if the
  * client has disconnected.
- *
- * Who may call: the proxy makes calls, admin answers them.
  */
 #ifndef GV_PROXY_LOCAL_H
 #define GV_PROXY_LOCAL_H

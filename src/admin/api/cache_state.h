@@ -1,7 +1,7 @@
 /*
  * cache_state.h - what the cluster concludes about a worker's KV cache, and why, as JSON.
  *
- * Who may call: the files of admin/api, on the service thread.
+ * One thread: the service thread.
  */
 #ifndef GV_ADMIN_CACHE_STATE_H
 #define GV_ADMIN_CACHE_STATE_H

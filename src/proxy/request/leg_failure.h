@@ -1,5 +1,6 @@
 /*
- * leg_failure.h - is a failed leg the fault of the worker, or of the request?
+ * leg_failure.h - what follows when a leg fails: its attempt is closed, and the failure is put down
+ * to the worker or to the request.
  *
  * A circuit breaker must not open because one client repeats a request that no worker can serve.
  * The failures of a request are remembered, and compared when it is tried at another worker:
