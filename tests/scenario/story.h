@@ -62,7 +62,7 @@ static inline void step(struct scenario *scenario, uint64_t after_ms, struct gv_
     if (effects.buffer) {
         append(scenario, "buffer %u; ", scenario->retry.buffer_leg);
     }
-    for (int i = 0; i < GV_RETRY_LEGS_MAX; i++) {
+    for (int i = 0; i < GV_PLAN_LEGS_MAX; i++) {
         if (effects.cancel[i]) {
             append(scenario, "cancel %d; ", i);
         }

@@ -50,9 +50,9 @@
 
 #include "grapevine/base/sm.h"
 #include "grapevine/http/problem.h"
+#include "grapevine/routing/plan.h"
 #include "grapevine/upstream/cause.h"
 
-#define GV_RETRY_LEGS_MAX    2
 #define GV_LEG_PREFILL       0 /* with two legs */
 #define GV_LEG_DECODE        1
 #define GV_RETRY_BUFFER_MS   250 /* longest time that a retry waits for the response it buffers */
@@ -119,10 +119,10 @@ struct gv_retry_effects {
     bool retry;          /* another attempt begins: take it from the retry budget */
     bool readmit;        /* the worker that throttled last may be chosen again */
     bool buffer;         /* buffer the response of buffer_leg */
-    bool cancel[GV_RETRY_LEGS_MAX]; /* end this leg at once */
-    bool pick;                      /* choose workers */
-    bool back_off;                  /* send TICK at wake_at_ms, and when the workers change */
-    bool relay;                     /* send the response of relay_leg to the client, head first */
+    bool cancel[GV_PLAN_LEGS_MAX]; /* end this leg at once */
+    bool pick;                     /* choose workers */
+    bool back_off;                 /* send TICK at wake_at_ms, and when the workers change */
+    bool relay;                    /* send the response of relay_leg to the client, head first */
     bool resume; /* the response of relay_leg continues the answer that the client has in part */
     uint32_t relay_leg;
     bool finish;             /* the response is complete */
@@ -155,7 +155,7 @@ struct gv_retry {
     uint32_t buffer_leg;
     uint64_t buffer_until_ms;    /* meaningful while buffering */
     uint64_t throttled_until_ms; /* when the worker that throttled last may be asked; 0: none did */
-    struct gv_retry_leg legs[GV_RETRY_LEGS_MAX];
+    struct gv_retry_leg legs[GV_PLAN_LEGS_MAX];
 };
 
 /** Begin in CHOOSING; the caller chooses workers first. `id` is for the flight recorder. */

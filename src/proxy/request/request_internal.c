@@ -19,7 +19,7 @@ void gv_request_set_detail(struct gv_request *request, const char *format, ...)
 
 enum gv_err gv_request_reserve_legs(struct gv_request *request, uint32_t count)
 {
-    GV_ASSERT(count <= GV_RETRY_LEGS_MAX && request->retry.attempt == 0);
+    GV_ASSERT(count <= GV_PLAN_LEGS_MAX && request->retry.attempt == 0);
     if (count <= request->leg_room) {
         return GV_OK;
     }

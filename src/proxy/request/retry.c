@@ -21,8 +21,8 @@ static void check(const struct gv_retry *retry)
     GV_ASSERT(retry->limits.max_attempts >= 1);
     GV_ASSERT(retry->past_count <= retry->attempt);
     GV_ASSERT(gv_retry_attempts(retry) <= retry->limits.max_attempts);
-    GV_ASSERT(retry->leg_count <= GV_RETRY_LEGS_MAX);
-    for (uint32_t i = retry->leg_count; i < GV_RETRY_LEGS_MAX; i++) {
+    GV_ASSERT(retry->leg_count <= GV_PLAN_LEGS_MAX);
+    for (uint32_t i = retry->leg_count; i < GV_PLAN_LEGS_MAX; i++) {
         GV_ASSERT(!retry->legs[i].is_active);
     }
     if (retry->is_buffering) {
@@ -156,7 +156,7 @@ static bool try_again(struct gv_retry *retry, const struct gv_retry_event *event
 static void on_picked(struct gv_retry *retry, const struct gv_retry_event *event)
 {
     GV_ASSERT(gv_retry_state(retry) == GV_RETRY_CHOOSING);
-    GV_ASSERT(event->leg_count >= 1 && event->leg_count <= GV_RETRY_LEGS_MAX);
+    GV_ASSERT(event->leg_count >= 1 && event->leg_count <= GV_PLAN_LEGS_MAX);
     retry->attempt += 1;
     retry->leg_count = event->leg_count;
     retry->answer_leg = event->leg_count - 1;
@@ -461,7 +461,7 @@ static void on_tick(struct gv_retry *retry, const struct gv_retry_event *event, 
 static void step_leg(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
                      struct gv_retry_effects *effects)
 {
-    GV_ASSERT(event->leg < GV_RETRY_LEGS_MAX);
+    GV_ASSERT(event->leg < GV_PLAN_LEGS_MAX);
     if (!retry->legs[event->leg].is_active) {
         return;
     }

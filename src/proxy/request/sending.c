@@ -9,7 +9,7 @@
 enum gv_err gv_sending_write(struct gv_request *request)
 {
     uint32_t count = request->plan.leg_count;
-    const struct gv_worker *workers[GV_RETRY_LEGS_MAX] = {NULL};
+    const struct gv_worker *workers[GV_PLAN_LEGS_MAX] = {NULL};
     for (uint32_t i = 0; i < count; i++) {
         workers[i] = gv_registry_find_index(request->proxy->view, request->legs[i].worker);
         if (workers[i] == NULL) {

@@ -11,10 +11,10 @@
 #include <stdio.h>
 
 struct gv_trace {
-    struct gv_traceparent context;       /* with the id of the request's span */
-    uint64_t parent_id;                  /* the client's span; 0: the trace begins here */
-    uint64_t leg_ids[GV_RETRY_LEGS_MAX]; /* spans of the current attempt */
-    uint64_t wall_offset_us;             /* from the monotonic clock to the wall clock */
+    struct gv_traceparent context;      /* with the id of the request's span */
+    uint64_t parent_id;                 /* the client's span; 0: the trace begins here */
+    uint64_t leg_ids[GV_PLAN_LEGS_MAX]; /* spans of the current attempt */
+    uint64_t wall_offset_us;            /* from the monotonic clock to the wall clock */
 };
 
 static uint64_t new_id(struct gv_request *request)
