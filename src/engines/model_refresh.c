@@ -59,6 +59,8 @@ void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker
     struct gv_probe *probe = check->probe;
     uint64_t now_ms = gv_health_check_now_ms(check);
     uint64_t missed_at_ms = gv_activity_model_missed_at(probe->shared->activity);
+    uint64_t doubted_at_ms = gv_activity_models_doubted_at(probe->shared->activity, worker->engine);
+    missed_at_ms = doubted_at_ms > missed_at_ms ? doubted_at_ms : missed_at_ms;
     if (missed_at_ms <= check->models_asked_at_ms || check->models_call != NULL ||
         now_ms < check->models_asked_at_ms + MODELS_INTERVAL_MS || !check->learns_models ||
         !check->is_described || check->step != GV_HEALTH_CHECK_IDLE || check->endpoint == NULL ||

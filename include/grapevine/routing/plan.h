@@ -37,8 +37,18 @@ struct gv_plan {
     uint64_t text_bytes;     /* of the canonical prompt */
     uint64_t answered_bytes; /* of it, up to the end of the last answer in it; 0: there is none */
     uint32_t max_tokens;     /* of the response; 0: not limited by the request */
-    uint32_t leg_count;      /* 1; 2: prefill and decode, in this order */
+    uint32_t min_context_tokens; /* workers with a shorter or unknown context are not eligible */
+    uint32_t leg_count;          /* 1; 2: prefill and decode, in this order */
     struct gv_plan_leg legs[GV_PLAN_LEGS_MAX];
 };
+
+/** `worker` has refused the request as too long. From now on, only workers are eligible whose
+ * context is known to be longer. */
+static inline void gv_plan_need_longer_context(struct gv_plan *plan, const struct gv_worker *worker)
+{
+    if (plan->min_context_tokens <= worker->context_tokens) {
+        plan->min_context_tokens = worker->context_tokens + 1;
+    }
+}
 
 #endif

@@ -88,6 +88,11 @@ GV_MUST_USE enum gv_err gv_registry_set_metadata(struct gv_registry *registry, s
                                                  const char *model, const char *runtime,
                                                  uint64_t capacity_tokens);
 
+/** Set the length of a worker's context, up to GV_WORKER_CONTEXT_MAX; 0: unknown. Errors:
+ * GV_ENOTFOUND, GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_registry_set_context(struct gv_registry *registry, struct gv_slice url,
+                                                uint32_t context_tokens);
+
 /**
  * Replace a worker's models by these `count`, in this order; those beyond GV_WORKER_MODELS_MAX and
  * repeated ones are ignored. The names are copied. If nothing differs there is no new view. Errors:

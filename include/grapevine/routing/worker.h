@@ -26,7 +26,8 @@
 #define GV_WORKER_PRIORITY_MAX   1000
 #define GV_WORKER_COST_USUAL     1.0
 #define GV_WORKER_COST_MAX       1e6
-#define GV_WORKER_HEALTH_MAX     86400 /* seconds, or checks in a row; the lowest is 1 */
+#define GV_WORKER_HEALTH_MAX     86400       /* seconds, or checks in a row; the lowest is 1 */
+#define GV_WORKER_CONTEXT_MAX    1000000000u /* tokens */
 #define GV_WORKER_CAPACITY_MAX   UINT64_C(1000000000000) /* tokens */
 
 enum gv_pool {
@@ -72,6 +73,7 @@ struct gv_worker {
     const char *const *models;    /* borrowed; in a view: valid while the view is held */
     const uint32_t *model_hashes; /* borrowed; gv_model_hash() of each, or NULL */
     uint32_t model_count;         /* 0: any model */
+    uint32_t context_tokens;      /* of prompt and answer together, by its engine; 0: unknown */
     uint32_t url_hash; /* tells workers apart that have the same index one after another */
     char url[GV_WORKER_URL_MAX]; /* canonical form, see http/uri.h */
 

@@ -50,7 +50,9 @@ static bool may_try(const struct gv_activity *activity, const struct gv_worker *
 static bool is_in_reach(const struct gv_placement_query *query, const struct gv_worker *worker)
 {
     const struct gv_plan *plan = query->plan;
-    return worker->pool == pool_of(query) && (!plan->has_holder || worker->engine == plan->holder);
+    return worker->pool == pool_of(query) &&
+           (!plan->has_holder || worker->engine == plan->holder) &&
+           worker->context_tokens >= plan->min_context_tokens;
 }
 
 /* May the worker get this request, if it serves the model? */

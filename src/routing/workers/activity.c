@@ -12,6 +12,7 @@ struct cell {
     _Atomic uint64_t awaited_at_ms;    /* the last call of gv_activity_await() */
     _Atomic uint64_t awaited_since_ms; /* since then there was no pause between calls */
     _Atomic uint64_t silent_at_ms; /* the engine is silent while this is later than heard_at_ms */
+    _Atomic uint64_t models_doubted_at_ms;
     _Atomic bool was_ready;
 };
 
@@ -74,6 +75,7 @@ void gv_activity_reset(struct gv_activity *activity, uint32_t engine)
     atomic_store_explicit(&cell->awaited_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->awaited_since_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->silent_at_ms, 0, memory_order_relaxed);
+    atomic_store_explicit(&cell->models_doubted_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->was_ready, false, memory_order_relaxed);
 }
 
@@ -176,4 +178,15 @@ void gv_activity_miss_model(struct gv_activity *activity, uint64_t now_ms)
 uint64_t gv_activity_model_missed_at(const struct gv_activity *activity)
 {
     return load_ms(&activity->model_missed_at_ms);
+}
+
+void gv_activity_doubt_models(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)
+{
+    store_if_later(&cell_at(activity, engine)->models_doubted_at_ms, now_ms);
+}
+
+uint64_t gv_activity_models_doubted_at(const struct gv_activity *activity, uint32_t engine)
+{
+    GV_ASSERT(engine < GV_WORKERS_MAX);
+    return load_ms(&activity->cells[engine].models_doubted_at_ms);
 }

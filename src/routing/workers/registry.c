@@ -288,6 +288,7 @@ static void keep_learnt(struct gv_worker *worker, const struct gv_worker *old)
     if (worker->capacity_tokens == 0) {
         worker->capacity_tokens = old->capacity_tokens;
     }
+    worker->context_tokens = old->context_tokens;
     if (worker->runtime[0] == '\0') {
         memcpy(worker->runtime, old->runtime, sizeof worker->runtime);
     }
@@ -474,6 +475,22 @@ enum gv_err gv_registry_set_metadata(struct gv_registry *registry, struct gv_sli
     }
     if (err == GV_OK) {
         err = set_runtime_and_capacity(registry, url, runtime, capacity_tokens);
+    }
+    gv_mutex_unlock(&registry->lock);
+    return err;
+}
+
+enum gv_err gv_registry_set_context(struct gv_registry *registry, struct gv_slice url,
+                                    uint32_t context_tokens)
+{
+    GV_ASSERT(context_tokens <= GV_WORKER_CONTEXT_MAX);
+    struct gv_registry_snapshot *next;
+    struct gv_worker *worker;
+    gv_mutex_lock(&registry->lock);
+    enum gv_err err = begin_change(registry, url, &next, &worker);
+    if (err == GV_OK) {
+        worker->context_tokens = context_tokens;
+        publish(registry, next);
     }
     gv_mutex_unlock(&registry->lock);
     return err;
