@@ -3,128 +3,132 @@
 from __future__ import annotations
 
 import argparse
+import importlib
+import os
+import shlex
 import shutil
 import signal
 import sys
 import tempfile
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
 from pathlib import Path
 
-from harness import (
-    cases_answers,
-    cases_continuation,
-    cases_doors,
-    cases_events,
-    cases_faults,
-    cases_mock,
-    cases_paths,
-    cases_routing,
-    cases_vllm,
-    model,
-)
-from harness.case import Case, Report
-from harness.fleet import Fleet, Setup, llama, vllm
+from harness import cases_events, engines, model
+from harness.case import Case, Group, Report
+from harness.engines import Engine, Setup
+from harness.fleet import Fleet
 from harness.process import NotReadyError
 
 ROOT = Path(__file__).resolve().parents[3]
+STARTERS: dict[str, Callable[..., Engine]] = {
+    "vllm": engines.vllm,
+    "sglang": engines.sglang,
+    "sglang-prefill": engines.sglang_prefill,
+    "sglang-decode": engines.sglang_decode,
+    "sglang-ranks": engines.sglang_ranks,
+    "llama": engines.llama,
+    "ollama": engines.ollama,
+}
+
+Plan = dict[Callable[[Setup], Fleet], list[list[Case]]]
 
 
-@dataclass
-class Group:
-    """Tests that share a fleet."""
-
-    cases: list[Case]
-    fleet: Callable[[Setup], Fleet]
-
-
-def two_vllm(setup: Setup) -> Fleet:
-    lora = ["--enable-lora", "--max-lora-rank", str(model.LORA_RANK), "--max-loras", "1"]
-    return Fleet(setup, "vllm", [vllm(setup, f"vllm-{i}", *lora) for i in (1, 2)])
-
-
-def two_small_caches(setup: Setup) -> Fleet:
-    """8,192 tokens each."""
-    small = ["--num-gpu-blocks-override", "256", "--max-model-len", "4096"]
-    return Fleet(setup, "small", [vllm(setup, f"vllm-small-{i}", *small) for i in (1, 2)])
+def plan(before: Path | None, report: Report) -> Plan:
+    """The wanted tests of every cases_*.py, by their fleet and then by their group."""
+    groups: list[Group] = []
+    for path in sorted(Path(__file__).parent.glob("cases_*.py")):
+        groups += importlib.import_module(f"harness.{path.stem}").GROUPS
+    if before:
+        groups.append(Group([cases_events.other_version(before)], cases_events.small_cache_with_events))
+    wanted: Plan = {}
+    for group in groups:
+        if cases := [case for case in group.cases if report.is_wanted(case)]:
+            wanted.setdefault(group.fleet, []).append(cases)
+    return wanted
 
 
-def two_llama(setup: Setup) -> Fleet:
-    return Fleet(setup, "llama", [llama(setup, f"llama-{i}") for i in (1, 2)])
+def announce(fleet: Fleet, began: float) -> None:
+    cpu_s = sum(engine.cpu_s() for engine in fleet.engines)
+    print(f"      {fleet.name}: ready after {time.monotonic() - began:.0f} s ({cpu_s:.0f} s of CPU)", flush=True)
 
 
-def groups(setup: Setup) -> list[Group]:
-    adapter = cases_vllm.adapter_case(setup.cache / "model" / "adapter")
-    compared = [cases_events.other_version(setup.before)] if setup.before else []
-    return [
-        Group(
-            [
-                *cases_answers.cases("vllm"),
-                *cases_routing.cases("vllm"),
-                adapter,
-                *cases_faults.cases("vllm"),
-            ],
-            two_vllm,
-        ),
-        Group(cases_mock.CASES, lambda setup: Fleet(setup, "alone", [vllm(setup, "vllm-alone")])),
-        Group(cases_routing.cases("vllm", has_room=False), two_small_caches),
-        Group(cases_events.CASES + compared, cases_events.small_cache_with_events),
-        Group(cases_vllm.RANKS, cases_vllm.ranks),
-        Group(cases_vllm.PAIR + cases_doors.PAIR, cases_vllm.pair),
-        Group([*cases_answers.cases("llama"), *cases_faults.cases("llama")], two_llama),
-        Group(
-            [*cases_paths.cases("vllm"), *cases_doors.cases("vllm"), *cases_continuation.cases("vllm")],
-            cases_continuation.two_vllm,
-        ),
-        Group(
-            [*cases_paths.cases("llama"), *cases_doors.cases("llama"), *cases_continuation.cases("llama")],
-            cases_continuation.two_llama,
-        ),
-    ]
-
-
-def run(group: Group, setup: Setup, report: Report) -> None:
-    """Run the wanted tests of a group; when its fleet does not start, they have failed."""
-    wanted = [case for case in group.cases if report.is_wanted(case)]
-    if not wanted:
-        return
+def run(fleet: Fleet, groups: list[list[Case]], report: Report) -> None:
+    """Run groups on their fleet. When it does not start, the tests that are left have failed."""
     began = time.monotonic()
+    setup, options = fleet.setup, fleet.options
     try:
-        with group.fleet(setup) as fleet:
-            print(f"      {fleet.name}: ready after {time.monotonic() - began:.0f} s", flush=True)
-            report.run(wanted, fleet)
+        with fleet:
+            announce(fleet, began)
+            while groups:
+                report.run(groups.pop(0), fleet)
+                if groups:
+                    fleet.setup, fleet.options = setup, options
+                    fleet.start()
     except NotReadyError as error:
         print(error)
-        for case in wanted:
+        for case in (case for cases in groups for case in cases):
             report.say(case.name, "its fleet did not start", "", 0)
 
 
-def main() -> int:
+def keep_up(setup: Setup, commands: list[str]) -> None:
+    """Start engines without routers, and keep them until a signal comes."""
+    began = time.monotonic()
+    rows = [shlex.split(command) for command in commands]
+    wanted = [STARTERS[kind](setup, f"{kind}-{n}", *options) for n, (kind, *options) in enumerate(rows, 1)]
+    with Fleet(setup, "engines", wanted, nodes=0) as fleet:
+        announce(fleet, began)
+        for engine in fleet.engines:
+            assert engine.process is not None
+            bootstrap = f" bootstrap_port={engine.bootstrap_port}" if engine.bootstrap_port else ""
+            print(f"{engine.name} {engine.url}{bootstrap} pid={engine.process.pid} log={engine.log}")
+        print(f"up until Ctrl-C or `kill {os.getpid()}`", flush=True)
+        signal.pause()
+
+
+def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="tests/engines/run")
-    parser.add_argument("--cache", type=Path, required=True, help="folder with the installed engines")
-    parser.add_argument("--programs", type=Path, default=ROOT / "build" / "dev" / "bin")
-    parser.add_argument("--before", type=Path, help="programs of another version, to compare predictions")
-    parser.add_argument("--list", action="store_true", help="print the tests' names and end")
-    parser.add_argument(
-        "pattern", nargs="?", default="", help="run only tests whose name this regular expression finds"
-    )
+    add = parser.add_argument
+    add("--cache", type=Path, required=True, help="folder with the installed engines")
+    add("--programs", type=Path, default=ROOT / "build" / "dev" / "bin")
+    add("--before", type=Path, help="programs of another version, to compare predictions")
+    add("--quick", action="store_true", help="one engine of each kind, and one SGLang pair")
+    add("--list", action="store_true", help="print the tests' names and end")
+    add("--up", action="append", metavar="'KIND [OPTION...]'", help=f"only start an engine: {', '.join(STARTERS)}")
+    add("--linger", type=float, default=0, metavar="SECONDS", help="keep the engines' imports for the next run")
+    add("--no-fork", action="store_true", help="start each process of vLLM and SGLang as a new Python")
+    add("--keep-logs", action="store_true", help="keep the logs though no test failed")
+    add("pattern", nargs="?", default="", help="run only tests whose name this regular expression finds")
     options = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # so that the engines end, too
-    logs = Path(tempfile.mkdtemp(prefix="grapevine-engines-"))
-    setup = Setup(options.cache, options.programs, logs, options.before)
-    report = Report(options.pattern)
+    for command in options.up or []:
+        if command.partition(" ")[0] not in STARTERS:
+            parser.error(f"--up {command!r}: begin with one of {', '.join(STARTERS)}")
+    return options
+
+
+def main() -> int:
+    options = parse_options()
+    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+        signal.signal(number, lambda number, _: sys.exit(128 + number))  # so that the engines end, too
+    report = Report(options.pattern, options.quick)
+    wanted = plan(options.before, report)
     if options.list:
-        print("\n".join(case.name for group in groups(setup) for case in group.cases if report.is_wanted(case)))
-        shutil.rmtree(logs)
+        print("\n".join(case.name for groups in wanted.values() for cases in groups for case in cases))
         return 0
-    model.write_all(setup.cache / "model", ROOT / "docs")
-    for group in groups(setup):
-        run(group, setup, report)
-    if report.failed:
-        print(f"logs: {logs}")
-    else:
-        shutil.rmtree(logs)
+    logs = Path(tempfile.mkdtemp(prefix="grapevine-engines-"))
+    linger_s = None if options.no_fork else options.linger
+    setup = Setup(options.cache, options.programs.resolve(), logs, options.before, linger_s)
+    try:
+        model.write_all(setup.models, ROOT / "docs")
+        if options.up:
+            keep_up(setup, options.up)
+        for fleet, groups in wanted.items():
+            run(fleet(setup), groups, report)
+    finally:
+        if report.failed or options.keep_logs:
+            print(f"logs: {logs}")
+        else:
+            shutil.rmtree(logs)
     print(f"{report.passed} passed, {len(report.failed)} failed", flush=True)
     return 1 if report.failed or report.passed == 0 else 0
 

@@ -11,7 +11,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from harness.fleet import MODEL, Fleet
+from harness.engines import MODEL, Setup
+from harness.fleet import Fleet
 from harness.process import NotReadyError
 
 # Each is one token of the tiny model, with the space before it: 4 bytes a token on average, and 6 bytes.
@@ -37,6 +38,18 @@ class Case:
 
     name: str
     check: Callable[[Fleet], str]
+    quick: bool = False  # whether --quick runs it
+
+
+@dataclass
+class Group:
+    """Tests that run in order on one fleet. Each cases_*.py may list some in `GROUPS`.
+
+    Groups that name the same function share its engines. Each begins with all of them running, and with new routers.
+    """
+
+    cases: list[Case]
+    fleet: Callable[[Setup], Fleet]
 
 
 @dataclass
@@ -44,11 +57,12 @@ class Report:
     """Runs tests and counts them."""
 
     pattern: str = ""
+    only_quick: bool = False
     passed: int = 0
     failed: list[str] = field(default_factory=list)
 
     def is_wanted(self, case: Case) -> bool:
-        return re.search(self.pattern, case.name) is not None
+        return re.search(self.pattern, case.name) is not None and (case.quick or not self.only_quick)
 
     def say(self, name: str, error: str | None, detail: str, seconds: float) -> None:
         if error is None:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness import client
-from harness.case import Case, chat, expect
-from harness.fleet import MODEL, Fleet
+from harness import client, fleets
+from harness.case import Case, Group, chat, expect
+from harness.engines import MODEL
+from harness.fleet import Fleet
 
 # Different in each answer of one engine, too.
 VOLATILE = {"id", "created", "created_at", "timings", "cached_tokens", "created_cache_tokens", "request_id"}
@@ -120,3 +121,6 @@ def case(kind: str, row: Row) -> Case:
 
 def cases(kind: str) -> list[Case]:
     return [case(kind, row) for row in COMMON + (VLLM if kind == "vllm" else [])]
+
+
+GROUPS = [Group(cases("vllm"), fleets.one_vllm), Group(cases("llama"), fleets.one_llama)]

@@ -14,8 +14,9 @@ from pathlib import Path
 from typing import Any
 
 from harness import client
-from harness.case import Case, at_once, chat, expect
-from harness.fleet import MODEL, Fleet, Router, Setup, llama, start_router, vllm
+from harness.case import Case, Group, at_once, chat, expect
+from harness.engines import MODEL, Setup, llama, vllm
+from harness.fleet import Fleet, Router, start_router
 from harness.model import LORA_RANK
 from harness.process import wait_for
 from harness.relay import Relay
@@ -184,3 +185,6 @@ def cases(kind: str) -> list[Case]:
     for fault in ("removed", "stopped", "killed"):
         checks[f"streams_of_a_{fault}_engine"] = functools.partial(streams_outlive, fault, 120 if is_vllm else 400)
     return [Case(f"{kind}_continues_{name}", check) for name, check in checks.items()]
+
+
+GROUPS = [Group(cases("vllm"), two_vllm), Group(cases("llama"), two_llama)]

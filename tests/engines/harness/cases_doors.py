@@ -10,8 +10,10 @@ from pathlib import Path
 from typing import Any
 
 from harness import client
-from harness.case import Case, expect
+from harness.case import Case, Group, expect
+from harness.cases_continuation import two_llama, two_vllm
 from harness.cases_paths import MESSAGE, RESPONSE
+from harness.cases_vllm import pair
 from harness.fleet import Fleet, start_router
 from harness.process import wait_for
 
@@ -90,3 +92,4 @@ def cases(kind: str) -> list[Case]:
 
 
 PAIR = [Case("vllm_pair_is_not_steered_by_its_clients", no_client_steers_a_pair)]
+GROUPS = [Group(cases("vllm"), two_vllm), Group(cases("llama"), two_llama), Group(PAIR, pair)]

@@ -10,8 +10,9 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from harness import client
-from harness.case import Case, chat, expect, words
-from harness.fleet import Fleet, Setup, vllm
+from harness.case import Case, Group, chat, expect, words
+from harness.engines import Setup, vllm
+from harness.fleet import Fleet
 
 BLOCK_TOKENS = 32
 CONVERSATIONS = 64  # of about 500 tokens: four times the cache
@@ -134,3 +135,4 @@ CASES = [
     Case("vllm_events_tell_what_is_cached", events_tell_what_is_cached),
     Case("vllm_answers_tell_what_is_cached", answers_tell_what_is_cached),
 ]
+GROUPS = [Group(CASES, small_cache_with_events)]

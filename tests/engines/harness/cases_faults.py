@@ -7,9 +7,10 @@ import random
 import signal
 import time
 
-from harness import client
-from harness.case import Case, FailedError, at_once, chat, expect, words
-from harness.fleet import Engine, Fleet
+from harness import client, fleets
+from harness.case import Case, FailedError, Group, at_once, chat, expect, words
+from harness.engines import Engine
+from harness.fleet import Fleet
 from harness.process import wait_for
 
 RUNNING = {"vllm": "vllm:num_requests_running", "llama": "llamacpp:requests_processing"}
@@ -144,3 +145,6 @@ STORIES = [
 def cases(kind: str) -> list[Case]:
     stories = [Case(f"{kind}_{check.__name__}", check) for check in STORIES]
     return [leaving_reaches(kind), *stories]
+
+
+GROUPS = [Group(cases("vllm"), fleets.two_vllm), Group(cases("llama"), fleets.two_llama)]

@@ -12,9 +12,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from harness import client
-from harness.case import Case, at_once, chat, expect, words
-from harness.fleet import MODEL, Engine, Fleet
+from harness import client, fleets
+from harness.case import Case, Group, at_once, chat, expect, words
+from harness.engines import MODEL, Engine
+from harness.fleet import Fleet
 from harness.process import free_port
 
 FACTOR = 1.5
@@ -128,3 +129,4 @@ def case(name: str) -> Case:
 
 
 CASES = [case(name) for name in PLANS]
+GROUPS = [Group(CASES, fleets.one_vllm)]

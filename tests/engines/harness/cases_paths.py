@@ -6,8 +6,10 @@ import functools
 from typing import Any
 
 from harness import client
-from harness.case import Case, chat, expect
-from harness.fleet import MODEL, Fleet
+from harness.case import Case, Group, chat, expect
+from harness.cases_continuation import two_llama, two_vllm
+from harness.engines import MODEL
+from harness.fleet import Fleet
 from harness.process import wait_for
 
 QUESTION = [{"role": "user", "content": "Which worker?"}]
@@ -48,7 +50,7 @@ def equals_the_engines_own(path: str, body: dict[str, Any], fleet: Fleet) -> str
 
 
 def an_adapter_reaches_all_workers(fleet: Fleet) -> str:
-    adapter = {"lora_name": "everywhere", "lora_path": str(fleet.setup.cache / "model" / "adapter")}
+    adapter = {"lora_name": "everywhere", "lora_path": str(fleet.setup.models / "adapter")}
     body = chat(QUESTION, 2) | {"model": "everywhere"}
     ports = [engine.port for engine in fleet.engines] + [router.port for router in fleet.routers]
 
@@ -65,3 +67,6 @@ def an_adapter_reaches_all_workers(fleet: Fleet) -> str:
 def cases(kind: str) -> list[Case]:
     rows = [Case(f"{kind}_path_{name}", functools.partial(equals_the_engines_own, *row)) for name, row in ROWS.items()]
     return rows + ([Case("vllm_path_for_all_workers", an_adapter_reaches_all_workers)] if kind == "vllm" else [])
+
+
+GROUPS = [Group(cases("vllm"), two_vllm), Group(cases("llama"), two_llama)]

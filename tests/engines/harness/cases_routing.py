@@ -7,8 +7,9 @@ import itertools
 import random
 import time
 
-from harness import client
-from harness.case import LONG, SHORT, Case, at_once, chat, expect, words
+from harness import client, fleets
+from harness.case import LONG, SHORT, Case, Group, at_once, chat, expect, words
+from harness.engines import Setup, vllm
 from harness.fleet import Fleet
 
 FALSE_WARNINGS = ["its cache was emptied", "is its prefix caching off?"]
@@ -170,3 +171,12 @@ TIGHT = [predictions_come_true_under_cache_pressure, prompts_in_rotation_are_not
 
 def cases(kind: str, *, has_room: bool = True) -> list[Case]:
     return [Case(f"{kind}_{check.__name__}", check) for check in (ROOMY if has_room else TIGHT)]
+
+
+def two_small_caches(setup: Setup) -> Fleet:
+    """8,192 tokens each."""
+    small = ["--num-gpu-blocks-override", "256", "--max-model-len", "4096"]
+    return Fleet(setup, "small", [vllm(setup, f"vllm-small-{i}", *small) for i in (1, 2)])
+
+
+GROUPS = [Group(cases("vllm"), fleets.two_vllm), Group(cases("vllm", has_room=False), two_small_caches)]

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import json
 import random
-from pathlib import Path
 from typing import Any
 
-from harness import client
-from harness.case import Case, chat, expect, words
+from harness import client, fleets
+from harness.case import Case, Group, chat, expect, words
 from harness.cases_events import EVENTS, source_of
 from harness.cases_routing import converse
-from harness.fleet import MODEL, Engine, Fleet, Setup, vllm
+from harness.engines import MODEL, Engine, Setup, vllm
+from harness.fleet import Fleet
 from harness.process import wait_for
 
 NOTICED_S = 10.0  # how soon routers know an adapter that engines load or unload
@@ -28,7 +28,7 @@ def judge(fleet: Fleet, body: dict[str, Any]) -> None:
         expect(routed == own, f"the engine says {own!r}, through the router {routed!r}")
 
 
-def adapter_case(folder: Path) -> Case:
+def adapter_case() -> Case:
     def check(fleet: Fleet) -> str:
         """Loaded at the engines, an adapter is served by all routers; unloaded, it is refused."""
         body = chat(QUESTION, 12, temperature=0) | {"model": "adapter"}
@@ -38,7 +38,7 @@ def adapter_case(folder: Path) -> Case:
 
         expect(set(statuses()) == {404}, "the adapter is known before it is loaded")
         for engine in fleet.engines:
-            load = {"lora_name": "adapter", "lora_path": str(folder)}
+            load = {"lora_name": "adapter", "lora_path": str(fleet.setup.models / "adapter")}
             answer = client.ask(engine.port, "/v1/load_lora_adapter", load)
             expect(answer.status == 200, f"the engine does not load it: {answer.body[:300]!r}")
         try:
@@ -110,3 +110,4 @@ def pair(setup: Setup) -> Fleet:
 
 RANKS = [Case("vllm_ranks_are_workers_and_keep_their_conversations", ranks_are_workers)]
 PAIR = [Case("vllm_decode_takes_over_what_prefill_computed", decode_takes_over_what_prefill_computed)]
+GROUPS = [Group([adapter_case()], fleets.two_vllm), Group(RANKS, ranks), Group(PAIR, pair)]

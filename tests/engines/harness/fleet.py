@@ -1,83 +1,22 @@
-"""Engines of one kind behind three routers in one mesh."""
+"""Engines behind routers in one mesh."""
 
 from __future__ import annotations
 
+import contextlib
+import itertools
 import re
-import sys
-from collections.abc import Callable
+import signal
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from pathlib import Path
 from types import TracebackType
+from typing import Any
 
 from harness import client
-from harness.process import Program, free_port, wait_for
+from harness.engines import Engine, Setup
+from harness.process import Program, wait_for
 
-START_S = 900.0
-NODES = 3
-MODEL = "tiny"
-
-
-@dataclass
-class Setup:
-    """Where things are."""
-
-    cache: Path  # installed engines and the model
-    programs: Path  # grapevine
-    logs: Path
-    before: Path | None = None  # grapevine of another version
-
-
-class Engine(Program):
-    """An engine on a port of its own."""
-
-    def __init__(self, name: str, port: int, command: list[str], log: Path, environment: dict[str, str]) -> None:
-        super().__init__(name, command, log, environment)
-        self.port = port
-        self.url = f"http://127.0.0.1:{port}"
-
-    def wait(self) -> None:
-        wait_for(self.name, lambda: self.answers(self.port, "/health"), START_S)
-
-
-def vllm(setup: Setup, name: str, *options: str, served: str = MODEL) -> Engine:
-    """A vLLM on one thread: 16 requests at a time, blocks of 32 tokens (the smallest on a CPU)."""
-    port = free_port()
-    command = [
-        *("nice", sys.executable, "-W", "ignore", "-m", "vllm.entrypoints.openai.api_server"),
-        *("--model", str(setup.cache / "model" / "vllm"), "--served-model-name", served),
-        *("--host", "127.0.0.1", "--port", str(port), "--dtype", "float32", "--enforce-eager"),
-        *("--max-num-seqs", "16", "--block-size", "32", "--enable-prompt-tokens-details"),
-        *(() if "--max-model-len" in options else ("--max-model-len", "8192")),
-        *options,
-    ]
-    environment = {
-        "VLLM_TARGET_DEVICE": "cpu",
-        "VLLM_CPU_KVCACHE_SPACE": "1",
-        "VLLM_CPU_OMP_THREADS_BIND": "nobind",
-        "OMP_NUM_THREADS": "1",
-        "VLLM_ALLOW_RUNTIME_LORA_UPDATING": "1",
-        "VLLM_HOST_IP": "127.0.0.1",
-        "VLLM_NO_USAGE_STATS": "1",
-        "HF_HUB_OFFLINE": "1",
-    }
-    return Engine(name, port, command, setup.logs / f"{name}.log", environment)
-
-
-def llama(setup: Setup, name: str, *options: str) -> Engine:
-    """A llama.cpp with 4 slots."""
-    port = free_port()
-    command = [
-        *(
-            "nice",
-            str(setup.cache / "llama-server"),
-            "--model",
-            str(setup.cache / "model" / "tiny.gguf"),
-        ),
-        *("--host", "127.0.0.1", "--port", str(port), "--alias", MODEL, "--threads", "1"),
-        *("--parallel", "4", "--ctx-size", "16384", "--metrics", "--jinja"),
-        *options,
-    ]
-    return Engine(name, port, command, setup.logs / f"{name}.log", {})
+READY_S = 180.0
+MESH_NUMBERS = itertools.count(1)
 
 
 @dataclass
@@ -88,6 +27,14 @@ class Router:
     port: int
     admin_port: int
     mesh: str
+
+    def workers(self) -> list[dict[str, Any]]:
+        """Its workers, as /grapevine/v1/workers describes them."""
+        workers: list[dict[str, Any]] = client.ask(self.port, "/grapevine/v1/workers").json()["workers"]
+        return workers
+
+    def wait(self) -> None:
+        wait_for(self.program.name, lambda: self.program.answers(self.port, "/readiness"), READY_S)
 
 
 def start_router(setup: Setup, name: str, options: list[str]) -> Router:
@@ -100,10 +47,40 @@ def start_router(setup: Setup, name: str, options: list[str]) -> Router:
     program = Program(name, command, setup.logs / f"{name}.log", {})
     program.start()
     said = re.compile(r"^grapevine \S+: node \S+ http=\S+:(\d+) mesh=(\S+) metrics=\S+:(\d+)$", re.M)
-    wait_for(f"{name} listens", lambda: said.search(program.text()) is not None, 30)
+    wait_for(f"{name} listens", lambda: said.search(program.text()) is not None, READY_S)
     line = said.search(program.text())
     assert line is not None
     return Router(program, int(line[1]), int(line[3]), line[2])
+
+
+@contextlib.contextmanager
+def mesh(setup: Setup, options: list[str], nodes: int = 1, *, wait: bool = True) -> Iterator[list[Router]]:
+    """New routers in one mesh, which end with the block. With `wait` they are ready when it begins."""
+    name = f"mesh-{next(MESH_NUMBERS)}"
+    routers: list[Router] = []
+    try:
+        for number in range(nodes):
+            seeds = ["--seeds", routers[0].mesh] if routers else []
+            routers.append(start_router(setup, f"{name}-router-{number + 1}", options + seeds))
+        for router in routers if wait else []:
+            router.wait()
+        yield routers
+    finally:
+        for router in routers:
+            router.program.stop(signal.SIGKILL)
+
+
+def as_workers(engines: list[Engine]) -> list[str]:
+    return ["--worker-urls", *(engine.url for engine in engines)]
+
+
+def as_sglang_pairs(engines: list[Engine]) -> list[str]:
+    """Engines with a bootstrap port are for prefill, and the others for decode."""
+    options = ["--pd-disaggregation"]
+    for engine in engines:
+        is_prefill = engine.bootstrap_port != 0
+        options += ["--prefill", engine.url, str(engine.bootstrap_port)] if is_prefill else ["--decode", engine.url]
+    return options
 
 
 @dataclass
@@ -113,36 +90,34 @@ class Fleet:
     setup: Setup
     name: str
     engines: list[Engine]
-    options: Callable[[list[Engine]], list[str]] = lambda engines: [
-        "--worker-urls",
-        *(engine.url for engine in engines),
-    ]
+    options: Callable[[list[Engine]], list[str]] = as_workers
+    nodes: int = 3  # 0 for tests that start their own routers
     routers: list[Router] = field(default_factory=list)
+    running: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
 
     def __enter__(self) -> Fleet:
         try:
-            for engine in self.engines:
-                engine.start()
-            for engine in self.engines:
-                engine.wait()
-            self.start_routers()
+            self.start()
         except BaseException:
             self.stop()
             raise
         return self
 
+    def start(self) -> None:
+        """Start the engines that do not run, and new routers."""
+        for engine in self.engines:
+            engine.send(signal.SIGCONT)
+            if not engine.is_running():
+                engine.stop(signal.SIGKILL)
+                engine.start()
+        for engine in self.engines:
+            engine.wait()
+        self.start_routers()
+
     def start_routers(self) -> None:
-        """Three new routers that know nothing yet."""
-        for router in self.routers:
-            router.program.stop()
-        self.routers = []
-        for number in range(NODES):
-            seeds = ["--seeds", self.routers[0].mesh] if self.routers else []
-            name = f"{self.name}-router-{number + 1}"
-            (self.setup.logs / f"{name}.log").unlink(missing_ok=True)
-            self.routers.append(start_router(self.setup, name, self.options(self.engines) + seeds))
-        for router in self.routers:
-            wait_for(router.program.name, lambda r=router: r.program.answers(r.port, "/readiness"), 60)  # type: ignore[misc]
+        """Replace the routers with new ones that know nothing yet."""
+        self.running.close()
+        self.routers = self.running.enter_context(mesh(self.setup, self.options(self.engines), self.nodes))
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
@@ -150,8 +125,9 @@ class Fleet:
         self.stop()
 
     def stop(self) -> None:
-        for program in [router.program for router in self.routers] + self.engines:
-            program.stop()
+        self.running.close()
+        for engine in self.engines:
+            engine.stop(signal.SIGKILL)
 
     def total(self, metric: str) -> float:
         """A metric of the routers, summed."""

@@ -28,6 +28,7 @@ VOCABULARY = 4096
 HIDDEN, LAYERS, INNER = 256, 4, 768
 HEAD, HEADS, KV_HEADS = 64, 4, 2
 CONTEXT = 16384
+WINDOW = 128
 LORA_RANK = 8
 SPECIAL = ["<|endoftext|>", "<|im_start|>", "<|im_end|>"]
 MARKERS = ["<think>", "</think>"]  # the last tokens of the vocabulary
@@ -112,8 +113,8 @@ def write_json(path: Path, value: dict[str, Any]) -> None:
     path.write_text(json.dumps(value, indent=1), encoding="utf-8")
 
 
-def write_checkpoint(folder: Path, tokenizer: Tokenizer, weights: Weights) -> None:
-    """What vLLM loads."""
+def write_checkpoint(folder: Path, tokenizer: Tokenizer, weights: Weights, **config: Any) -> None:
+    """What vLLM and SGLang load. `config` overrides the settings of a Llama."""
     folder.mkdir(parents=True, exist_ok=True)
     tokenizer.save(str(folder / "tokenizer.json"))
     write_json(
@@ -146,9 +147,33 @@ def write_checkpoint(folder: Path, tokenizer: Tokenizer, weights: Weights) -> No
             "bos_token_id": 0,
             "eos_token_id": END,
             "dtype": "float32",
-        },
+        }
+        | config,
     )
     save_file(weights, str(folder / "model.safetensors"), metadata={"format": "pt"})
+
+
+def write_sliding(folder: Path, tokenizer: Tokenizer, weights: Weights) -> None:
+    """A Gemma 3 of the same size, in which three layers of four see only the last WINDOW tokens."""
+    # Gemma's norms multiply by 1 + weight, and it has four more in each layer.
+    own = {name: np.zeros_like(tensor) if "norm" in name else tensor for name, tensor in weights.items()}
+    for layer in range(LAYERS):
+        for part in ("pre_feedforward_layernorm", "post_feedforward_layernorm"):
+            own[f"model.layers.{layer}.{part}.weight"] = np.zeros(HIDDEN, dtype=np.float32)
+        for part in ("q_norm", "k_norm"):
+            own[f"model.layers.{layer}.self_attn.{part}.weight"] = np.zeros(HEAD, dtype=np.float32)
+    own["model.embed_tokens.weight"] = weights["model.embed_tokens.weight"] / np.float32(HIDDEN**0.5)
+    write_checkpoint(
+        folder,
+        tokenizer,
+        own,
+        architectures=["Gemma3ForCausalLM"],
+        model_type="gemma3_text",
+        hidden_activation="gelu_pytorch_tanh",
+        query_pre_attn_scalar=HEAD,
+        sliding_window=WINDOW,
+        layer_types=["sliding_attention"] * (LAYERS - 1) + ["full_attention"],
+    )
 
 
 def write_adapter(folder: Path) -> None:
@@ -238,12 +263,13 @@ def write_gguf(path: Path, tokenizer: Tokenizer, weights: Weights) -> None:
 
 
 def write_all(folder: Path, documents: Path) -> None:
-    """Write `folder`/vllm, `folder`/adapter and `folder`/tiny.gguf."""
+    """Write `folder`/llama, `folder`/sliding, `folder`/adapter and `folder`/tiny.gguf."""
     sources = [*documents.rglob("*.md"), *documents.parent.glob("include/**/*.h")]  # docs/ alone is too short
     texts = [path.read_text(encoding="utf-8") for path in sorted(sources)]
     tokenizer = make_tokenizer(texts)
     weights = make_weights(whole_words(tokenizer))
     add_passage(tokenizer, weights)
-    write_checkpoint(folder / "vllm", tokenizer, weights)
+    write_checkpoint(folder / "llama", tokenizer, weights)
+    write_sliding(folder / "sliding", tokenizer, weights)
     write_adapter(folder / "adapter")
     write_gguf(folder / "tiny.gguf", tokenizer, weights)

@@ -12,6 +12,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from harness import client
+from harness.forked import Forked, ForkServer
+
+GIVEN_PORTS: set[int] = set()
 
 
 class NotReadyError(Exception):
@@ -19,10 +22,14 @@ class NotReadyError(Exception):
 
 
 def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-        return port
+    """A port that is free now, and that no earlier call returned: its program may not be listening yet."""
+    while True:
+        with socket.socket() as probe:
+            probe.bind(("127.0.0.1", 0))
+            port: int = probe.getsockname()[1]
+        if port not in GIVEN_PORTS:
+            GIVEN_PORTS.add(port)
+            return port
 
 
 def wait_for(what: str, is_true: Callable[[], bool], seconds: float) -> float:
@@ -43,10 +50,17 @@ class Program:
         self.command = command
         self.log = log
         self.environment = os.environ | environment
-        self.process: subprocess.Popen[bytes] | None = None
+        self.process: subprocess.Popen[bytes] | Forked | None = None
+        self.fork_server: ForkServer | None = None  # for a command with `python -m`
 
     def start(self) -> None:
         with self.log.open("ab") as log:
+            if self.fork_server:
+                arguments = self.command[self.command.index("-m") :]
+                self.process = self.fork_server.start(arguments, self.environment, log.fileno())
+                if self.process is None:
+                    raise NotReadyError(f"the fork server ended:\n{self.fork_server.log.read_text()[-2000:]}")
+                return
             self.process = subprocess.Popen(
                 self.command,
                 stdin=subprocess.DEVNULL,
@@ -65,6 +79,27 @@ class Program:
             return
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.process.pid, number)
+
+    def terminate(self) -> None:
+        """Send SIGTERM to the first process alone, as Kubernetes and Docker do, and do not wait."""
+        if self.process is not None and self.is_running():
+            os.kill(self.process.pid, signal.SIGTERM)
+
+    def wait_until_ended(self, seconds: float = 300) -> float:
+        """Wait until the first process has ended, and return how long that took. What it left is killed."""
+        took = wait_for(f"{self.name} ends", lambda: not self.is_running(), seconds)
+        self.stop(signal.SIGKILL)
+        return took
+
+    def cpu_s(self) -> float:
+        """The CPU time of its processes so far."""
+        ticks = 0
+        for path in Path("/proc").glob("[0-9]*/stat"):
+            with contextlib.suppress(OSError):
+                fields = path.read_text().rpartition(")")[2].split()
+                if self.process is not None and int(fields[3]) == self.process.pid:  # the session
+                    ticks += sum(map(int, fields[11:15]))
+        return ticks / os.sysconf("SC_CLK_TCK")
 
     def stop(self, number: signal.Signals = signal.SIGTERM) -> None:
         """End the program and all that it started."""
@@ -86,6 +121,6 @@ class Program:
         if not self.is_running():
             raise NotReadyError(f"{self.name} ended:\n{self.text()[-2000:]}")
         try:
-            return client.ask(port, path, timeout_s=5).status == 200
+            return client.ask(port, path, timeout_s=30).status == 200
         except OSError:
             return False

@@ -1,0 +1,212 @@
+"""How each kind of engine is started on a CPU. Options that a caller adds override the ones here."""
+
+from __future__ import annotations
+
+import subprocess
+from dataclasses import dataclass
+from pathlib import Path
+
+from harness import client
+from harness.forked import ForkServer
+from harness.process import NotReadyError, Program, free_port, wait_for
+
+START_S = 1200.0
+MODEL = "tiny"  # the name under which every model is served
+
+Environment = dict[str, str]
+
+PYTHON = {"OMP_NUM_THREADS": "1", "HF_HUB_OFFLINE": "1", "PYTHONDONTWRITEBYTECODE": "", "PYTHONUNBUFFERED": "1"}
+VLLM = PYTHON | {
+    "PYTHONPATH": "",
+    "VLLM_TARGET_DEVICE": "cpu",
+    "VLLM_CPU_KVCACHE_SPACE": "1",
+    "VLLM_CPU_OMP_THREADS_BIND": "nobind",
+    "VLLM_ALLOW_RUNTIME_LORA_UPDATING": "1",
+    "VLLM_HOST_IP": "127.0.0.1",
+    "VLLM_NO_USAGE_STATS": "1",
+}
+VLLM_IMPORTS = [
+    "vllm.entrypoints.launchers.api_server.entry",
+    "vllm.v1.engine.async_llm",
+    "vllm.v1.executor.multiproc_executor",
+    "vllm.v1.worker.cpu_worker",
+    "vllm.model_executor.models.llama",
+]
+SGLANG = PYTHON | {
+    "PYTHONPATH": str(Path(__file__).resolve().parents[1] / "sglang_on_cpu"),
+    "SGLANG_USE_CPU_ENGINE": "1",
+    "SGLANG_EXTERNAL_MODEL_PACKAGE": "cpu_models",
+    "SGLANG_HOST_IP": "127.0.0.1",
+    "TORCHDYNAMO_DISABLE": "1",
+    "MOONCAKE_PROTOCOL": "tcp",
+    "MC_FORCE_TCP": "1",
+}
+SGLANG_IMPORTS = ["sglang.srt.entrypoints.http_server", "sglang.srt.models.registry"]
+# Options of sglang(). The host tier is three times as large as the first.
+HICACHE = (
+    *("--enable-hierarchical-cache", "--hicache-ratio", "3", "--hicache-io-backend", "direct"),
+    *("--hicache-mem-layout", "layer_first", "--page-size", "16"),
+)
+DECODE_CACHE = "--disaggregation-decode-enable-radix-cache"
+
+
+@dataclass
+class Setup:
+    """Where things are."""
+
+    cache: Path  # installed engines
+    programs: Path  # grapevine and mockworker
+    logs: Path
+    before: Path | None = None  # grapevine of another version
+    linger_s: float | None = 0  # how long fork servers outlive the run; None starts engines without them
+
+    @property
+    def models(self) -> Path:
+        """What model.write_all() wrote."""
+        return self.logs / "models"
+
+
+class Engine(Program):
+    """An engine on a port of its own, which it keeps when it is started again."""
+
+    kind = ""
+    ready_path = "/health"
+    bootstrap_port = 0  # of an SGLang for prefill
+
+    def __init__(self, name: str, port: int, command: list[str], log: Path, environment: Environment) -> None:
+        super().__init__(name, command, log, environment)
+        self.port = port
+        self.url = f"http://127.0.0.1:{port}"
+
+    def wait(self) -> None:
+        wait_for(self.name, lambda: self.answers(self.port, self.ready_path), START_S)
+
+    def restart(self) -> None:
+        """End what is left of it, start it, and wait until it is ready."""
+        self.stop()
+        self.start()
+        self.wait()
+
+
+def python_engine(setup: Setup, kind: str, name: str, arguments: list[str], more: Environment | None) -> Engine:
+    """`python -m` with `arguments`, forked from the server of its kind."""
+    if kind == "vllm":
+        python, imports = setup.cache / "vllm/bin/python", VLLM_IMPORTS
+        environment = VLLM | {"VLLM_CACHE_ROOT": str(setup.cache / "vllm/cache")}
+    else:
+        python, imports = setup.cache / "sglang/venv/bin/python", SGLANG_IMPORTS
+        environment = SGLANG | {"PYTHONPYCACHEPREFIX": str(setup.cache / "sglang/bytecode")}  # none in this tree
+    port = free_port()
+    command = ["nice", str(python), "-W", "ignore", "-m", *arguments, "--host", "127.0.0.1", "--port", str(port)]
+    engine = Engine(name, port, command, setup.logs / f"{name}.log", environment | (more or {}))
+    engine.kind = kind
+    if setup.linger_s is not None:
+        engine.fork_server = ForkServer(python, imports, environment, setup.cache, setup.linger_s)
+    return engine
+
+
+def vllm(
+    setup: Setup,
+    name: str,
+    *options: str,
+    served: str = MODEL,
+    model: Path | None = None,
+    environment: Environment | None = None,
+) -> Engine:
+    """A vLLM on one thread: 16 requests at a time, blocks of 32 tokens (the smallest on a CPU)."""
+    arguments = [
+        *("vllm.entrypoints.openai.api_server", "--model", str(model or setup.models / "llama")),
+        *("--served-model-name", served, "--dtype", "float32", "--enforce-eager", "--max-model-len", "8192"),
+        *("--max-num-seqs", "16", "--block-size", "32", "--enable-prompt-tokens-details", *options),
+    ]
+    return python_engine(setup, "vllm", name, arguments, environment)
+
+
+def sglang(
+    setup: Setup,
+    name: str,
+    *options: str,
+    served: str = MODEL,
+    model: Path | None = None,
+    environment: Environment | None = None,
+) -> Engine:
+    """An SGLang on one thread: 32 requests at a time, and 8,192 tokens of cache in pages of one token."""
+    arguments = [
+        *("sglang.launch_server", "--model-path", str(model or setup.models / "llama")),
+        *("--served-model-name", served, "--device", "cpu", "--dtype", "float32"),
+        *("--attention-backend", "torch_native", "--disable-overlap-schedule", "--sleep-on-idle"),
+        *("--disaggregation-decode-retraction-backup", "cpu_tensor", "--max-total-tokens", "8192"),
+        *("--max-running-requests", "32", "--enable-cache-report", "--enable-metrics", *options),
+    ]
+    return python_engine(setup, "sglang", name, arguments, environment)
+
+
+def sglang_prefill(setup: Setup, name: str, *options: str, model: Path | None = None) -> Engine:
+    """It sends the KV cache with Mooncake over TCP."""
+    port = free_port()
+    mode = ("--disaggregation-mode", "prefill", "--disaggregation-bootstrap-port", str(port))
+    engine = sglang(setup, name, *mode, *options, model=model)
+    engine.bootstrap_port = port
+    return engine
+
+
+def sglang_decode(setup: Setup, name: str, *options: str, model: Path | None = None) -> Engine:
+    """It has no prefix cache, unless DECODE_CACHE is among the options."""
+    return sglang(setup, name, "--disaggregation-mode", "decode", *options, model=model)
+
+
+def sglang_ranks(setup: Setup, name: str, *options: str) -> Engine:
+    """Two data-parallel ranks. SGLang wants a core named for each."""
+    return sglang(setup, name, "--dp-size", "2", *options, environment={"SGLANG_CPU_OMP_THREADS_BIND": "0|1"})
+
+
+def llama_server(setup: Setup) -> Path:
+    """The ready-made one, or else the compiled one."""
+    ready_made = setup.cache / "llama.cpp/bin/llama-server"
+    return ready_made if ready_made.exists() else setup.cache / "llama-server"
+
+
+def llama(setup: Setup, name: str, *options: str) -> Engine:
+    """A llama.cpp with 4 slots."""
+    port = free_port()
+    command = [
+        *("nice", str(llama_server(setup)), "--model", str(setup.models / "tiny.gguf")),
+        *("--host", "127.0.0.1", "--port", str(port), "--alias", MODEL, "--threads", "1"),
+        *("--parallel", "4", "--ctx-size", "16384", "--metrics", "--jinja", *options),
+    ]
+    engine = Engine(name, port, command, setup.logs / f"{name}.log", {"OMP_NUM_THREADS": "1"})
+    engine.kind = "llama"
+    return engine
+
+
+class Ollama(Engine):
+    """It starts without a model, and is given one when it answers."""
+
+    kind = "ollama"
+    ready_path = "/api/version"
+
+    def wait(self) -> None:
+        super().wait()
+        if client.ask(self.port, "/api/tags").json()["models"]:
+            return
+        command = [self.command[1], "create", MODEL, "--file", f"{self.environment['HOME']}/Modelfile"]
+        created = subprocess.run(command, env=self.environment, capture_output=True, text=True, check=False)
+        if created.returncode != 0:
+            raise NotReadyError(f"{self.name} does not take the model:\n{created.stderr[-2000:]}")
+
+
+def ollama(setup: Setup, name: str, environment: Environment | None = None) -> Engine:
+    """An Ollama with 4 slots, which lists its model as `tiny:latest`. It has variables instead of options."""
+    port = free_port()
+    home = setup.logs / name
+    home.mkdir(exist_ok=True)
+    (home / "Modelfile").write_text(f"FROM {setup.models / 'tiny.gguf'}\nPARAMETER num_thread 1\n", encoding="utf-8")
+    own = {
+        "HOME": str(home),
+        "OLLAMA_MODELS": str(home / "models"),
+        "OLLAMA_HOST": f"127.0.0.1:{port}",
+        "OLLAMA_NUM_PARALLEL": "4",
+        "OLLAMA_NO_CLOUD": "1",
+    }
+    command = ["nice", str(setup.cache / "ollama/bin/ollama"), "serve"]
+    return Ollama(name, port, command, setup.logs / f"{name}.log", own | (environment or {}))
