@@ -21,6 +21,13 @@ struct gv_breaker_turn {
     enum gv_breaker_state to;
 };
 
+/* How a prefill or decode worker has fared in handing KV caches over, whichever worker of the pair
+ * was the cause of a failure. */
+struct gv_handovers {
+    uint32_t failure_count; /* in a row */
+    uint32_t epoch;         /* grows by one when a success ends such a row */
+};
+
 /** Create the breakers, all CLOSED. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_breakers_new(struct gv_breaker_limits limits,
                                         struct gv_breakers **breakers);
@@ -64,6 +71,11 @@ GV_MUST_USE enum gv_err gv_breakers_admit_early(struct gv_breakers *breakers, ui
  */
 bool gv_breakers_know_failure(struct gv_breakers *breakers, uint32_t worker, uint64_t request,
                               uint64_t now_ms);
+
+/** Note the outcome of a handover that this worker took part in; NEUTRAL changes nothing. Returns
+ * its record after that. */
+struct gv_handovers gv_breakers_note_handover(struct gv_breakers *breakers, uint32_t worker,
+                                              enum gv_breaker_outcome outcome);
 
 enum gv_breaker_state gv_breakers_state(const struct gv_breakers *breakers, uint32_t worker);
 

@@ -68,6 +68,8 @@ struct gv_placement_query {
     uint32_t excluded_count;
     /** Is this worker of a kind that can serve the request? NULL: all are. */
     bool (*allows)(void *owner, const struct gv_worker *worker);
+    /** The policy chooses among the eligible workers for which this is lowest. NULL: among all. */
+    uint32_t (*rank)(void *owner, const struct gv_worker *worker);
     /** For a simulation that knows the engines' caches: the leading blocks of the prompt that each
      * of these workers holds. NULL: as the tries say. */
     const uint32_t *(*find_held)(void *owner, const struct gv_worker *const *workers,

@@ -8,7 +8,7 @@
 #ifndef GV_PROXY_HANDOVER_H
 #define GV_PROXY_HANDOVER_H
 
-#include "proxy/request/request_internal.h"
+#include "proxy/pd/blame.h"
 
 struct gv_mooncake_query;
 
@@ -16,10 +16,11 @@ struct gv_handover {
     struct gv_buf members; /* owned: vLLM: what was taken out of the request's body, see pair.h */
     struct gv_buf answer;  /* owned: the body of prefill's response, where it is needed */
     struct gv_mooncake_query *query; /* borrowed; NULL: none is under way */
-    bool is_sequential;              /* decode is asked after prefill has answered */
-    bool keeps_answer;               /* it is needed, and has not been too large */
-    bool is_complete;                /* prefill has answered */
-    bool has_cache;                  /* vLLM: decode gets a KV cache that prefill has computed */
+    struct gv_blame blame;
+    bool is_sequential; /* decode is asked after prefill has answered */
+    bool keeps_answer;  /* it is needed, and has not been too large */
+    bool is_complete;   /* prefill has answered */
+    bool has_cache;     /* vLLM: decode gets a KV cache that prefill has computed */
 };
 
 /** Set request->handover for a plan with two legs; `members` are moved. Errors: GV_ENOMEM. */

@@ -104,9 +104,10 @@ static bool find_engine(const struct gv_mooncake_query *query, struct gv_slice b
 static void report_failure(const struct gv_mooncake_query *query, const char *why, uint16_t status)
 {
     struct gv_request *request = query->request;
-    gv_request_set_detail(request,
-                          "the Mooncake bootstrap service of worker %s does not name its engine",
-                          request->legs[GV_LEG_PREFILL].endpoint->id);
+    struct gv_endpoint *endpoint = request->legs[GV_LEG_PREFILL].endpoint;
+    snprintf(endpoint->trouble, sizeof endpoint->trouble,
+             "the Mooncake bootstrap service of worker %.40s does not name its engine",
+             endpoint->id);
     gv_log(GV_LOG_WARN, "pair.no_engine", GV_STR("address", query->address), GV_STR("why", why),
            GV_UINT("status", status),
            GV_STR("advice", "is it the port that --prefill gives for this worker?"),

@@ -23,7 +23,7 @@ struct gv_mooncake;
 struct gv_mooncake_query;
 
 /** The engine is known: `answer` is what prefill would have answered with another connector, to be
- * used as such. len 0: it is not, and request->detail says why. */
+ * used as such. len 0: it is not, and the `trouble` of prefill's endpoint says why. */
 typedef void (*gv_mooncake_fn)(struct gv_request *request, struct gv_slice answer);
 
 /** Is --pd-protocol vllm-mooncake set? */
@@ -41,7 +41,7 @@ GV_MUST_USE enum gv_err gv_mooncake_prefill_params(const struct gv_request *requ
                                                    struct gv_buf *out);
 
 /** Ask which engine has computed the prompt. `*holder` is the query until `on_done` comes, or until
- * it is forgotten. false: it could not be asked, and request->detail says why. */
+ * it is forgotten. false: it could not be asked, and `trouble` says why. */
 bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **holder,
                      gv_mooncake_fn on_done);
 

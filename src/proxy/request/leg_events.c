@@ -2,6 +2,7 @@
 #include "proxy/request/leg_events.h"
 
 #include "grapevine/http/date.h"
+#include "proxy/pd/blame.h"
 #include "proxy/request/abort.h"
 #include "proxy/request/broken_answer.h"
 #include "proxy/request/leg_failure.h"
@@ -94,6 +95,7 @@ struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i,
     }
     if (gv_retry_is_retryable(head->status)) {
         read_retry_after(head, &event);
+        (void)gv_blame_take_failure(request, i, GV_CAUSE_STATUS);
         gv_legs_find_alternatives(request, leg->worker, &event);
     }
     return event;

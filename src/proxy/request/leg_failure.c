@@ -2,6 +2,7 @@
 #include "proxy/request/leg_failure.h"
 
 #include "grapevine/base/log.h"
+#include "proxy/pd/blame.h"
 #include "proxy/request/request_body.h"
 
 #define KIND_CAUSE 1000u /* added to a cause; above every status */
@@ -75,6 +76,9 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
             GV_CAUSE_SILENT || /* handled by health checks: ready again when the engine sends */
         (cause == GV_CAUSE_STATUS && gv_leg_outcome(leg->answer.status) != GV_BREAKER_FAILED);
     leg->cause = cause;
+    if (gv_blame_take_failure(request, i, cause)) {
+        return;
+    }
     if (!leg->reservation.is_admitted || is_neutral) {
         gv_leg_report(request, leg, GV_BREAKER_NEUTRAL);
         return;

@@ -1,6 +1,7 @@
 /* legs.c - see legs.h. */
 #include "proxy/request/legs.h"
 
+#include "proxy/pd/blame.h"
 #include "proxy/request/abort.h"
 #include "proxy/request/sending.h"
 #include "proxy/telemetry/leg_metrics.h"
@@ -128,7 +129,7 @@ static struct gv_slice client_of(const struct gv_head *head)
     return value;
 }
 
-static struct gv_placement_query query_of(struct gv_request *request, uint32_t leg)
+struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg)
 {
     const struct gv_head *head = &request->client->head;
     return (struct gv_placement_query){
@@ -179,11 +180,12 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
     for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
         excluded[i] = request->failures.excluded[i];
     }
+    but = gv_blame_spares(request, but) ? GV_LEGS_NO_WORKER : but;
     excluded[request->failures.excluded_count] = but;
     event->has_another = true;
     event->may_recover = may_repeat(request);
     for (uint32_t i = 0; i < request->plan.leg_count && event->may_recover; i++) {
-        struct gv_placement_query query = query_of(request, i);
+        struct gv_placement_query query = gv_legs_query(request, i);
         query.excluded = excluded;
         query.excluded_count =
             request->failures.excluded_count + (but == GV_LEGS_NO_WORKER ? 0 : 1);
@@ -208,6 +210,9 @@ uint32_t gv_leg_exclusion(const struct gv_request *request, const struct gv_leg 
 
 void gv_legs_exclude(struct gv_request *request, uint32_t index)
 {
+    if (gv_blame_spares(request, index)) {
+        return;
+    }
     for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
         if (request->failures.excluded[i] == index) {
             return;
@@ -303,7 +308,8 @@ enum gv_problem gv_legs_choose(struct gv_request *request)
     enum gv_problem problem = GV_PROBLEM_NONE;
     (void)gv_proxy_view(proxy); /* brings proxy->view up to date */
     for (uint32_t i = 0; i < plan->leg_count && problem == GV_PROBLEM_NONE; i++) {
-        query = query_of(request, i);
+        query = gv_legs_query(request, i);
+        gv_blame_steer(request, &query);
         problem = pick_leg(request, &query, &workers[i]);
     }
     enum gv_err err = problem == GV_PROBLEM_NONE ? gv_sending_write(request) : GV_OK;

@@ -25,6 +25,9 @@ void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg);
 /** End the leg if it still runs, and give back what it holds. Harmless when repeated. */
 void gv_leg_release(struct gv_request *request, struct gv_leg *leg);
 
+/** The query with which the next attempt would ask for the worker of `leg`. */
+struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg);
+
 #define GV_LEGS_NO_WORKER UINT32_MAX
 
 /** The index to exclude after a failure of this leg by `cause`: that of its engine, with all its

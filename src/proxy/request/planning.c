@@ -327,6 +327,7 @@ void gv_planning_drop(struct gv_request *request)
         request->reading.job->request = NULL;
         request->reading.job = NULL;
     }
+    gv_blame_end_attempt(request);
     gv_handover_free(request->handover);
     request->handover = NULL;
     gv_plan_deinit(&request->plan);

@@ -162,19 +162,19 @@ static bool send_legs(struct gv_request *request, struct gv_retry_event *failure
 /* vLLM: prefill's `answer` says where decode finds the KV cache. */
 static void send_decode(struct gv_request *request, struct gv_slice answer)
 {
+    run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = GV_LEG_PREFILL});
     if (!gv_sending_start_decode(request, answer, &relay_events)) {
         run(request, gv_leg_events_not_sent(request, GV_LEG_DECODE));
     }
 }
 
-/* The same with Mooncake. Without an `answer`, request->detail says why there is none. */
+/* The same with Mooncake. Without an `answer`, prefill has failed after all. */
 static void on_mooncake(struct gv_request *request, struct gv_slice answer)
 {
     if (answer.len > 0) {
         send_decode(request, answer);
     } else {
-        run(request, (struct gv_retry_event){.kind = GV_RETRY_REFUSED,
-                                             .problem = GV_PROBLEM_PREFILL_FAILED});
+        on_broke(request, GV_LEG_PREFILL, GV_CAUSE_BAD);
     }
 }
 
@@ -307,6 +307,9 @@ static void end_prefill(struct gv_request *request)
 {
     struct gv_slice bytes = gv_slice_of(NULL, 0);
     request->handover->is_complete = true;
+    if (!request->handover->is_sequential) {
+        run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = GV_LEG_PREFILL});
+    }
     if (request->filters.is_waiting) {
         gv_upstream_resume(&request->legs[GV_LEG_DECODE].upstream, gv_request_now_ms(request));
         enum gv_flow flow = gv_filters_resume(&request->filters, request, &bytes);
@@ -331,8 +334,8 @@ static void on_end(void *owner, uint32_t i)
     } else if (i == request->retry.answer_leg) {
         end_answer(request, i);
     } else {
+        gv_blame_defer(request);
         gv_leg_release(request, leg);
-        run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i});
         end_prefill(request);
     }
 }
@@ -396,6 +399,9 @@ static void run_with(struct gv_request *request, struct gv_retry_event event, st
             gv_wait_for_worker(request, request->retry.wake_at_ms);
         } else if (effects.pick) {
             gv_wait_end(request);
+        }
+        if (effects.relay || effects.resume) {
+            gv_blame_on_answer(request);
         }
         if (effects.relay) {
             gv_relay_start(request, first);

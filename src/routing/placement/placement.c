@@ -27,6 +27,26 @@ static struct gv_policy *policy_of(const struct gv_placement *placement, enum gv
 
 /* ---- pick ---- */
 
+/* Keep the eligible workers of the lowest rank. Returns their number. */
+static uint32_t keep_preferred(const struct gv_eligibility *search, uint32_t count)
+{
+    const struct gv_placement_query *query = search->query;
+    const struct gv_worker **eligible = search->placement->eligible;
+    uint32_t lowest = UINT32_MAX;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        uint32_t rank = query->rank(query->owner, eligible[i]);
+        if (rank < lowest) {
+            lowest = rank;
+            kept = 0;
+        }
+        if (rank == lowest) {
+            eligible[kept++] = eligible[i];
+        }
+    }
+    return kept;
+}
+
 /* Let the policy choose among the eligible workers. */
 static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv_decision *decision)
 {
@@ -34,6 +54,9 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
     const struct gv_placement_query *query = search->query;
     const struct gv_plan_leg *leg = &query->plan->legs[query->leg];
     uint32_t count = gv_eligibility_gather(search);
+    if (query->rank != NULL && !gv_eligibility_is_targeted(search)) {
+        count = keep_preferred(search, count);
+    }
     struct gv_policy_request request = {
         .key = leg->key,
         .pool = leg->pool,

@@ -32,8 +32,9 @@ struct gv_breakers {
     struct gv_breaker_limits limits;
     struct gv_mutex locks[LOCK_COUNT];
     _Atomic uint64_t failures[FAILURES_KEPT];
-    _Atomic uint64_t words[GV_WORKERS_MAX]; /* written with the lock held; every decision reads
-                                               those of all workers, so they are dense */
+    _Atomic uint64_t words[GV_WORKERS_MAX];     /* written with the lock held; every decision reads
+                                                   those of all workers, so they are dense */
+    _Atomic uint64_t handovers[GV_WORKERS_MAX]; /* struct gv_handovers: epoch << 32 | count */
     struct cell cells[GV_WORKERS_MAX];
 };
 
@@ -105,6 +106,7 @@ void gv_breakers_reset(struct gv_breakers *breakers, uint32_t worker)
     uint32_t epoch = cell->breaker.epoch;
     gv_breaker_init(&cell->breaker, breakers->limits);
     cell->breaker.epoch = epoch + 1;
+    (void)gv_breakers_note_handover(breakers, worker, GV_BREAKER_GOOD);
     (void)unlock(breakers, worker, from);
 }
 
@@ -191,6 +193,22 @@ bool gv_breakers_know_failure(struct gv_breakers *breakers, uint32_t worker, uin
     uint64_t age_s = (now_s - before) & FAILURE_S_MASK;
     return before != 0 && ((before ^ what) & ~FAILURE_S_MASK) == 0 &&
            age_s <= breakers->limits.window_ms / 1000;
+}
+
+/* The usual success, which follows another one, writes nothing. */
+struct gv_handovers gv_breakers_note_handover(struct gv_breakers *breakers, uint32_t worker,
+                                              enum gv_breaker_outcome outcome)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    _Atomic uint64_t *at = &breakers->handovers[worker];
+    uint64_t word = atomic_load_explicit(at, memory_order_relaxed);
+    if (outcome == GV_BREAKER_FAILED) {
+        word = atomic_fetch_add_explicit(at, 1, memory_order_relaxed) + 1;
+    } else if (outcome == GV_BREAKER_GOOD && (uint32_t)word > 0) {
+        word = (word | UINT32_MAX) + 1;
+        atomic_store_explicit(at, word, memory_order_relaxed);
+    }
+    return (struct gv_handovers){.failure_count = (uint32_t)word, .epoch = (uint32_t)(word >> 32)};
 }
 
 enum gv_breaker_state gv_breakers_state(const struct gv_breakers *breakers, uint32_t worker)

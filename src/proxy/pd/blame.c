@@ -1,0 +1,247 @@
+/* blame.c - see blame.h. */
+#include "proxy/pd/blame.h"
+
+#include "grapevine/base/log.h"
+#include "proxy/pd/handover.h"
+#include "proxy/request/legs.h"
+#include "proxy/request/request_body.h"
+#include "proxy/request/retry_rules.h"
+
+/* Tell the breaker of leg `i`, also if that is prefill and has ended. */
+static void report(struct gv_request *request, uint32_t i, enum gv_breaker_outcome outcome)
+{
+    struct gv_blame *blame = &request->handover->blame;
+    if (i == GV_LEG_PREFILL && blame->is_deferred) {
+        blame->is_deferred = false;
+        request->legs[i].reservation.is_admitted = true;
+    }
+    gv_leg_report(request, &request->legs[i], outcome);
+}
+
+static void report_deferred(struct gv_request *request, enum gv_breaker_outcome outcome)
+{
+    if (request->handover->blame.is_deferred) {
+        report(request, GV_LEG_PREFILL, outcome);
+    }
+}
+
+/* Count `weight` failures for the worker of `leg`, whose own report has been made. */
+static void count(struct gv_request *request, const struct gv_blame_failure *failure, uint32_t leg,
+                  uint32_t weight)
+{
+    struct gv_breakers *breakers = request->proxy->shared->breakers;
+    uint32_t index = failure->workers[leg].index;
+    const struct gv_endpoint *cause = gv_endpoint_find(request->proxy->endpoints, index);
+    const struct gv_endpoint *partner =
+        gv_endpoint_find(request->proxy->endpoints, failure->workers[1 - leg].index);
+    if (cause == NULL) {
+        return;
+    }
+    for (uint32_t i = 0; i < weight && gv_breakers_state(breakers, index) != GV_BREAKER_OPEN; i++) {
+        (void)gv_breakers_hear_failure(breakers, index, gv_request_now_ms(request));
+    }
+    gv_log(GV_LOG_WARN, "pair.blamed", GV_STR("worker", cause->url),
+           GV_STR("partner", partner != NULL ? partner->url : ""),
+           GV_STR("reported_by", failure->reporter == GV_LEG_PREFILL ? "prefill" : "decode"),
+           GV_STR("breaker", gv_breaker_state_name(gv_breakers_state(breakers, index))),
+           GV_STR("advice", "no KV cache is handed over with this worker; can decode reach the "
+                            "bootstrap and transfer ports of prefill?"),
+           GV_STR("request_id", request->client->request_id));
+}
+
+/* ---- a failure ---- */
+
+/* The workers of SGLang wait for each other. Of vLLM's, only decode needs the other one. */
+static bool may_be_caused_by_partner(const struct gv_request *request, uint32_t i,
+                                     enum gv_cause cause)
+{
+    const struct gv_handover *handover = request->handover;
+    const struct gv_leg *leg = &request->legs[i];
+    if (gv_retry_state(&request->retry) != GV_RETRY_WAITING || request->retry.is_buffering ||
+        (handover->is_sequential && (i == GV_LEG_PREFILL || !handover->has_cache))) {
+        return false;
+    }
+    return (cause == GV_CAUSE_STATUS && leg->answer.status == 500) ||
+           (cause == GV_CAUSE_TIMEOUT && leg->upstream.sent_us > 0);
+}
+
+static struct gv_blame_failure *add_failure(struct gv_request *request, uint32_t reporter)
+{
+    struct gv_blame_history *history = &request->handover->blame.history;
+    struct gv_blame_failure *failure = &history->failures[history->count++];
+    failure->reporter = reporter;
+    failure->weight =
+        gv_blame_weight((gv_clock_us() - request->legs[reporter].upstream.sent_us) / 1000);
+    for (uint32_t i = 0; i < GV_PLAN_LEGS_MAX; i++) {
+        const struct gv_leg *leg = &request->legs[i];
+        failure->workers[i] = (struct gv_blame_worker){
+            .index = leg->worker,
+            .engine = leg->endpoint->engine,
+            .handovers = gv_breakers_note_handover(request->proxy->shared->breakers, leg->worker,
+                                                   GV_BREAKER_FAILED)};
+    }
+    return failure;
+}
+
+/* Is a worker eligible for `leg` that has had no part in a failure of the request? */
+static bool has_new_worker(struct gv_request *request, uint32_t leg)
+{
+    const struct gv_blame_history *history = &request->handover->blame.history;
+    struct gv_placement_query query = gv_legs_query(request, leg);
+    uint32_t excluded[GV_REQUEST_EXCLUDED_MAX + GV_BLAME_FAILURES_MAX];
+    for (uint32_t i = 0; i < query.excluded_count; i++) {
+        excluded[i] = query.excluded[i];
+    }
+    for (uint32_t i = 0; i < history->count; i++) {
+        excluded[query.excluded_count++] = history->failures[i].workers[leg].index;
+    }
+    query.excluded = excluded;
+    return gv_placement_has_another(&request->proxy->placement, gv_proxy_view(request->proxy),
+                                    &query);
+}
+
+/* A breaker on trial cannot wait for the retry: it would admit the next request meanwhile. */
+static uint32_t find_suspect_on_trial(const struct gv_request *request,
+                                      const struct gv_blame_failure *failure)
+{
+    for (uint32_t i = 0; i < GV_PLAN_LEGS_MAX; i++) {
+        if (gv_blame_suspect(failure) != 1 - i &&
+            gv_breakers_state(request->proxy->shared->breakers, failure->workers[i].index) ==
+                GV_BREAKER_TRIAL) {
+            return i;
+        }
+    }
+    return GV_BLAME_NEITHER;
+}
+
+/* Choose the next pair. Returns the leg whose worker is taken for the cause now, because no retry
+ * can show it; else GV_BLAME_NEITHER. */
+static uint32_t plan_retry(struct gv_request *request)
+{
+    struct gv_blame *blame = &request->handover->blame;
+    const struct gv_retry *retry = &request->retry;
+    uint64_t now_ms = gv_request_now_ms(request);
+    const bool has_new[GV_PLAN_LEGS_MAX] = {has_new_worker(request, GV_LEG_PREFILL),
+                                            has_new_worker(request, GV_LEG_DECODE)};
+    uint32_t attempts_left = retry->limits.max_attempts - gv_retry_attempts(retry);
+    blame->is_retried = gv_blame_choose_next(&blame->history, has_new, attempts_left == 1);
+    if (blame->is_retried && attempts_left > 0) {
+        return GV_BLAME_NEITHER;
+    }
+    uint32_t leg = gv_blame_without_retry(&blame->history, has_new);
+    gv_request_body_remember(request);
+    bool is_known =
+        leg != GV_BLAME_NEITHER &&
+        gv_breakers_know_failure(request->proxy->shared->breakers, request->legs[leg].worker,
+                                 request->failures.body_fingerprint, now_ms);
+    return is_known ? GV_BLAME_NEITHER : leg;
+}
+
+bool gv_blame_take_failure(struct gv_request *request, uint32_t i, enum gv_cause cause)
+{
+    if (request->plan.leg_count < 2) {
+        return false;
+    }
+    struct gv_blame *blame = &request->handover->blame;
+    const struct gv_blame_history *history = &blame->history;
+    if (blame->is_judged) {
+        return history->failures[history->count - 1].reporter == i;
+    }
+    if (history->count == GV_BLAME_FAILURES_MAX || !may_be_caused_by_partner(request, i, cause)) {
+        report_deferred(request, i == GV_LEG_PREFILL ? GV_BREAKER_FAILED : GV_BREAKER_NEUTRAL);
+        return false;
+    }
+    struct gv_blame_failure *failure = add_failure(request, i);
+    uint32_t guilty = plan_retry(request);
+    guilty = guilty != GV_BLAME_NEITHER ? guilty : find_suspect_on_trial(request, failure);
+    blame->is_judged = true;
+    request->legs[i].cause = cause;
+    for (uint32_t leg = 0; leg < GV_PLAN_LEGS_MAX; leg++) {
+        report(request, leg, leg == guilty ? GV_BREAKER_FAILED : GV_BREAKER_NEUTRAL);
+    }
+    if (guilty != GV_BLAME_NEITHER) {
+        count(request, failure, guilty, failure->weight - 1);
+        failure->weight = 0;
+    }
+    for (uint32_t at = 0; at < history->count && !blame->is_retried; at++) {
+        gv_legs_exclude(request, history->failures[at].workers[i].index);
+    }
+    return true;
+}
+
+/* ---- the retry ---- */
+
+bool gv_blame_spares(const struct gv_request *request, uint32_t index)
+{
+    const struct gv_blame *blame = request->handover != NULL ? &request->handover->blame : NULL;
+    if (blame == NULL || !blame->is_retried) {
+        return false;
+    }
+    const struct gv_blame_failure *last = &blame->history.failures[blame->history.count - 1];
+    return last->workers[last->reporter].index == index;
+}
+
+static uint32_t rank(void *owner, const struct gv_worker *worker)
+{
+    const struct gv_request *request = owner;
+    return gv_blame_rank(&request->handover->blame.history,
+                         worker->pool == GV_POOL_PREFILL ? GV_LEG_PREFILL : GV_LEG_DECODE,
+                         worker->index, worker->engine);
+}
+
+void gv_blame_steer(const struct gv_request *request, struct gv_placement_query *query)
+{
+    if (request->handover != NULL && request->handover->blame.history.count > 0) {
+        query->rank = rank;
+    }
+}
+
+/* ---- a success ---- */
+
+void gv_blame_defer(struct gv_request *request)
+{
+    struct gv_blame *blame = &request->handover->blame;
+    struct gv_reservation *reservation = &request->legs[GV_LEG_PREFILL].reservation;
+    if (!blame->has_succeeded && reservation->is_admitted) {
+        reservation->is_admitted = false;
+        blame->is_deferred = true;
+    }
+}
+
+void gv_blame_on_answer(struct gv_request *request)
+{
+    const struct gv_leg *leg = gv_request_answer_leg(request);
+    if (request->plan.leg_count < 2 || request->retry.answer_leg != GV_LEG_DECODE ||
+        leg->answer.status / 100 != 2 || leg->cause != GV_CAUSE_NONE) {
+        return;
+    }
+    struct gv_blame *blame = &request->handover->blame;
+    struct gv_breakers *breakers = request->proxy->shared->breakers;
+    blame->has_succeeded = true;
+    report_deferred(request, GV_BREAKER_GOOD);
+    for (uint32_t i = 0; i < GV_PLAN_LEGS_MAX; i++) {
+        (void)gv_breakers_note_handover(breakers, request->legs[i].worker, GV_BREAKER_GOOD);
+    }
+    for (uint32_t at = 0; at < blame->history.count; at++) {
+        const struct gv_blame_failure *failure = &blame->history.failures[at];
+        const struct gv_handovers now[GV_PLAN_LEGS_MAX] = {
+            gv_breakers_note_handover(breakers, failure->workers[0].index, GV_BREAKER_NEUTRAL),
+            gv_breakers_note_handover(breakers, failure->workers[1].index, GV_BREAKER_NEUTRAL)};
+        uint32_t guilty = gv_blame_after_success(failure, now);
+        if (guilty != GV_BLAME_NEITHER && failure->weight > 0) {
+            count(request, failure, guilty, failure->weight);
+        }
+    }
+    blame->history.count = 0;
+}
+
+void gv_blame_end_attempt(struct gv_request *request)
+{
+    if (request->handover != NULL) {
+        struct gv_blame *blame = &request->handover->blame;
+        report_deferred(request, GV_BREAKER_NEUTRAL);
+        blame->is_judged = false;
+        blame->is_retried = false;
+        blame->has_succeeded = false;
+    }
+}

@@ -1,0 +1,45 @@
+/*
+ * blame.h - the failures of a pair that either of its workers may have caused: status 500 or a
+ * timeout, before any output, of a leg that depends on the other one. blame_rules.h decides; this
+ * file tells the breakers and steers the retry. All functions are harmless for a request without a
+ * pair. One thread.
+ */
+#ifndef GV_PROXY_BLAME_H
+#define GV_PROXY_BLAME_H
+
+#include "proxy/pd/blame_rules.h"
+#include "proxy/request/request_internal.h"
+
+struct gv_blame {
+    struct gv_blame_history history;
+    /* Of the present attempt: */
+    bool is_judged;     /* it has failed, and that is the last entry of `history` */
+    bool is_retried;    /* with another pair, which may have one of its workers */
+    bool has_succeeded; /* decode has output */
+    bool is_deferred;   /* prefill has ended, and its breaker still waits for the outcome */
+};
+
+/**
+ * Leg `i` has failed by `cause`; call this before the search for alternatives. true: the other
+ * worker may be the cause, and both breakers have been told what there is to tell. Harmless when
+ * repeated.
+ */
+bool gv_blame_take_failure(struct gv_request *request, uint32_t i, enum gv_cause cause);
+
+/** Has this worker just reported such a failure, and must yet not be excluded from the retry? */
+bool gv_blame_spares(const struct gv_request *request, uint32_t index);
+
+/** Let the query for a retry prefer the workers that were chosen after such a failure. */
+void gv_blame_steer(const struct gv_request *request, struct gv_placement_query *query);
+
+/** Prefill has answered; call this before its leg is released. Its breaker hears of a success only
+ * when decode has got the KV cache. */
+void gv_blame_defer(struct gv_request *request);
+
+/** The answer begins, or goes on at another worker: if it is one, the handover has succeeded. */
+void gv_blame_on_answer(struct gv_request *request);
+
+/** The attempt is over. Harmless when repeated. */
+void gv_blame_end_attempt(struct gv_request *request);
+
+#endif

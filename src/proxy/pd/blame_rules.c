@@ -1,0 +1,157 @@
+/* blame_rules.c - see blame_rules.h. */
+#include "proxy/pd/blame_rules.h"
+
+#include "grapevine/base/assert.h"
+
+enum rank {
+    RANK_CHOSEN = 0,
+    RANK_NEW,
+    RANK_SAME_ENGINE, /* the data-parallel ranks of an engine share its ports */
+    RANK_FAILED
+};
+
+static const struct gv_blame_failure *last_of(const struct gv_blame_history *history)
+{
+    GV_ASSERT(history->count > 0 && history->count <= GV_BLAME_FAILURES_MAX);
+    return &history->failures[history->count - 1];
+}
+
+uint32_t gv_blame_suspect(const struct gv_blame_failure *failure)
+{
+    uint32_t prefill = failure->workers[GV_LEG_PREFILL].handovers.failure_count;
+    uint32_t decode = failure->workers[GV_LEG_DECODE].handovers.failure_count;
+    return prefill > decode ? GV_LEG_PREFILL : decode > prefill ? GV_LEG_DECODE : GV_BLAME_NEITHER;
+}
+
+/* ---- the retry ---- */
+
+static bool have_failed(const struct gv_blame_history *history, uint32_t prefill, uint32_t decode)
+{
+    for (uint32_t i = 0; i < history->count; i++) {
+        const struct gv_blame_worker *workers = history->failures[i].workers;
+        if (workers[GV_LEG_PREFILL].index == prefill && workers[GV_LEG_DECODE].index == decode) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The worker of `leg` with the fewest failures among those that the request has had. */
+static uint32_t find_least_failed(const struct gv_blame_history *history, uint32_t leg)
+{
+    const struct gv_blame_worker *best = &last_of(history)->workers[leg];
+    for (uint32_t i = 0; i < history->count; i++) {
+        const struct gv_blame_worker *worker = &history->failures[i].workers[leg];
+        bool is_latest = true; /* of the entries of this worker */
+        for (uint32_t later = i + 1; later < history->count; later++) {
+            is_latest = is_latest && history->failures[later].workers[leg].index != worker->index;
+        }
+        if (is_latest && worker->handovers.failure_count < best->handovers.failure_count) {
+            best = worker;
+        }
+    }
+    return best->index;
+}
+
+/* Combine the workers that the request has had anew, those with the fewest failures first. */
+static bool choose_untried(struct gv_blame_history *history)
+{
+    uint64_t fewest = UINT64_MAX;
+    for (uint32_t i = 0; i < history->count * history->count; i++) {
+        const struct gv_blame_worker *prefill =
+            &history->failures[i / history->count].workers[GV_LEG_PREFILL];
+        const struct gv_blame_worker *decode =
+            &history->failures[i % history->count].workers[GV_LEG_DECODE];
+        uint64_t sum = (uint64_t)prefill->handovers.failure_count + decode->handovers.failure_count;
+        if (sum < fewest && !have_failed(history, prefill->index, decode->index)) {
+            fewest = sum;
+            history->next[GV_LEG_PREFILL] = prefill->index;
+            history->next[GV_LEG_DECODE] = decode->index;
+        }
+    }
+    return fewest < UINT64_MAX;
+}
+
+/*
+ * Replacing both workers is most likely to succeed, but shows nothing about either. So it is done
+ * only at their first failure and in the last retry. Two that have only failed together are told
+ * apart by replacing prefill.
+ */
+bool gv_blame_choose_next(struct gv_blame_history *history, const bool has_new[GV_PLAN_LEGS_MAX],
+                          bool is_last_retry)
+{
+    const struct gv_blame_failure *last = last_of(history);
+    uint32_t suspect = gv_blame_suspect(last);
+    bool is_first = suspect == GV_BLAME_NEITHER && last->workers[0].handovers.failure_count <= 1;
+    suspect = suspect == GV_BLAME_NEITHER ? GV_LEG_PREFILL : suspect;
+    bool keeps_partner = has_new[suspect] && !is_first && !is_last_retry;
+    for (uint32_t leg = 0; leg < GV_PLAN_LEGS_MAX; leg++) {
+        if (keeps_partner && leg != suspect) {
+            history->next[leg] = last->workers[leg].index;
+        } else {
+            history->next[leg] = has_new[leg] ? GV_BLAME_NEW : find_least_failed(history, leg);
+        }
+    }
+    return has_new[GV_LEG_PREFILL] || has_new[GV_LEG_DECODE] || choose_untried(history);
+}
+
+uint32_t gv_blame_rank(const struct gv_blame_history *history, uint32_t leg, uint32_t index,
+                       uint32_t engine)
+{
+    GV_ASSERT(leg < GV_PLAN_LEGS_MAX);
+    enum rank rank = RANK_NEW;
+    if (index == history->next[leg]) {
+        return RANK_CHOSEN;
+    }
+    for (uint32_t i = 0; i < history->count; i++) {
+        const struct gv_blame_worker *failed = &history->failures[i].workers[leg];
+        if (failed->index == index) {
+            return RANK_FAILED;
+        }
+        rank = failed->engine == engine ? RANK_SAME_ENGINE : rank;
+    }
+    return rank;
+}
+
+/* ---- the cause ---- */
+
+uint32_t gv_blame_after_success(const struct gv_blame_failure *failure,
+                                const struct gv_handovers now[GV_PLAN_LEGS_MAX])
+{
+    bool is_cleared[GV_PLAN_LEGS_MAX];
+    for (uint32_t leg = 0; leg < GV_PLAN_LEGS_MAX; leg++) {
+        is_cleared[leg] = now[leg].epoch != failure->workers[leg].handovers.epoch;
+    }
+    if (is_cleared[GV_LEG_PREFILL] == is_cleared[GV_LEG_DECODE]) {
+        return GV_BLAME_NEITHER;
+    }
+    return is_cleared[GV_LEG_DECODE] ? GV_LEG_PREFILL : GV_LEG_DECODE;
+}
+
+/* A request that has failed at several workers of a pool may be the cause itself. Without a
+ * suspect, it is of no use to avoid the only worker of a pool. */
+uint32_t gv_blame_without_retry(const struct gv_blame_history *history,
+                                const bool has_new[GV_PLAN_LEGS_MAX])
+{
+    const struct gv_blame_failure *last = last_of(history);
+    uint32_t reporter = last->reporter;
+    for (uint32_t i = 0; i < history->count; i++) {
+        if (history->failures[i].workers[reporter].index != last->workers[reporter].index) {
+            return GV_BLAME_NEITHER;
+        }
+    }
+    if (history->count > 1) {
+        return reporter;
+    }
+    uint32_t suspect = gv_blame_suspect(last);
+    if (suspect != GV_BLAME_NEITHER) {
+        return suspect;
+    }
+    return !has_new[reporter] && has_new[1 - reporter] ? 1 - reporter : reporter;
+}
+
+uint32_t gv_blame_weight(uint64_t waited_ms)
+{
+    uint64_t weight = 1 + waited_ms / GV_BLAME_WEIGHT_MS;
+    return weight < GV_BLAME_WEIGHT_MAX ? (uint32_t)weight : GV_BLAME_WEIGHT_MAX;
+}
