@@ -178,6 +178,20 @@ static void update_capacity(struct gv_health_check *check, const struct gv_worke
     }
 }
 
+/* The operator's port is used all the same: it may be forwarded to that of the engine. Call this
+ * before `told` is stored, so that each port is logged once. */
+static void check_bootstrap_port(const struct gv_health_check *check,
+                                 const struct gv_worker *worker, uint16_t told)
+{
+    const struct gv_engine_cache *cache = gv_load_cache(check->probe->shared->load, worker->index);
+    bool is_new = !check->is_described || told != gv_engine_cache_told(cache).bootstrap_port;
+    if (is_new && told > 0 && worker->bootstrap_port > 0 && worker->bootstrap_port != told) {
+        gv_log(GV_LOG_WARN, "worker.bootstrap_port", GV_STR("worker", check->url),
+               GV_INT("given", worker->bootstrap_port), GV_UINT("told", told),
+               GV_STR("advice", "the given port is used; leave it out to use that of the engine"));
+    }
+}
+
 /* ---- ranks ---- */
 
 /* With --dp-aware, a worker whose engine has ranks is replaced by one worker for each. Returns
@@ -234,6 +248,7 @@ void gv_engine_info_apply(struct gv_health_check *check)
     report_ignored_models(check);
     struct gv_cache_told told =
         gv_engine_info_cache(&check->info, check->endpoint->uri.dp_rank, worker->pool);
+    check_bootstrap_port(check, worker, told.bootstrap_port);
     gv_engine_cache_set_told(gv_load_cache(check->probe->shared->load, worker->index), &told);
     if (!check->is_described) {
         describe(check, worker);

@@ -41,6 +41,8 @@ struct gv_engine_info {
     uint64_t host_tokens;    /* of the KV cache in the host's memory, of one rank; 0: unknown */
     enum gv_tier farthest;   /* the last tier of the KV cache that it is known to have */
     bool has_connector_hits; /* it has taken prefixes from a store, or from a prefill engine */
+    bool is_cache_off;       /* it keeps no prefix of a request that has ended */
+    uint16_t bootstrap_port; /* of a prefill engine; 0: unknown */
     uint16_t block_tokens;   /* of a block of the KV cache; 0: unknown */
     struct gv_kv_ports kv_ports[GV_ENGINE_RANKS_MAX]; /* of KV cache events by rank; zeros: none */
 };

@@ -35,6 +35,8 @@ struct gv_cache_told {
     enum gv_tier farthest;    /* the last tier that it is known to have */
     uint32_t block_tokens;    /* it caches whole blocks of this size; 0: not told */
     uint32_t rank_count;      /* data-parallel ranks that the worker stands for; 0 counts as 1 */
+    uint16_t bootstrap_port;  /* where decode workers ask for it; 0: not told */
+    bool is_off; /* a decode worker keeps no prefix. Others may have a connector that does */
 };
 
 enum gv_events_state {
@@ -60,7 +62,7 @@ struct gv_engine_cache {
     _Atomic uint32_t most[GV_CACHE_CLASSES];  /* and at most */
     /* struct gv_cache_told */
     _Atomic uint32_t ports; /* of its events, and of their replay << 16 */
-    _Atomic uint32_t farthest, block_tokens, rank_count;
+    _Atomic uint32_t farthest, block_tokens, rank_count, bootstrap_port, is_off;
     _Atomic uint64_t host_tokens;
     /* struct gv_cache_events */
     _Atomic uint32_t state, watermark, is_backlogged;
@@ -115,5 +117,8 @@ struct gv_cache_events gv_engine_cache_events(const struct gv_engine_cache *cach
 
 void gv_engine_cache_set_told(struct gv_engine_cache *cache, const struct gv_cache_told *told);
 struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache);
+
+/** The bootstrap port of a prefill worker: the `given` one, else what its engine tells, else -1. */
+int32_t gv_engine_cache_bootstrap_port(const struct gv_engine_cache *cache, int32_t given);
 
 #endif

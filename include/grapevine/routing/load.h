@@ -149,6 +149,9 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
 /** What is known of the worker's KV cache. Any thread. */
 struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t worker);
 
+/** Does the worker's engine say that it keeps no prefix? See gv_cache_told.is_off. */
+bool gv_load_is_cache_off(struct gv_load_table *table, uint32_t worker);
+
 /** The worker's detector of flushed caches. Any thread. */
 struct gv_watch *gv_load_watch(struct gv_load_table *table, uint32_t worker);
 

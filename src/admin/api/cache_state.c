@@ -45,12 +45,16 @@ static json_t *events_json(const struct gv_cache_events *events)
 }
 
 /* Where the size of a cache is known from, and in words, what follows from that. */
-static void set_reason(json_t *json, const struct gv_load_belief *belief, uint32_t emptied_at)
+static void set_reason(json_t *json, const struct gv_load_belief *belief, bool is_off,
+                       uint32_t emptied_at)
 {
     const char *source = "answers";
     const char *reason;
     char emptied[80] = "";
-    if (belief->events == GV_EVENTS_DECISIVE) {
+    if (is_off) {
+        source = "told";
+        reason = "the engine says that its prefix cache is off";
+    } else if (belief->events == GV_EVENTS_DECISIVE) {
         source = "events";
         reason = "the engine's KV cache events say what it holds";
     } else if (belief->is_uncached) {
@@ -99,8 +103,9 @@ void gv_cache_state_add(json_t *json, const struct gv_proxy_shared *shared,
     struct gv_load_belief belief = gv_load_belief(shared->load, index);
     struct gv_cache_events events = gv_engine_cache_events(gv_load_cache(shared->load, index));
     json_object_set_new(json, "trust", json_real((double)belief.trust_permille / GV_TRUST_FULL));
-    set_reason(json, &belief, gv_tries_emptied_at(shared->tries, index));
-    json_object_set_new(json, "prefix_caching", json_boolean(!belief.is_uncached));
+    bool is_off = gv_load_is_cache_off(shared->load, index);
+    set_reason(json, &belief, is_off, gv_tries_emptied_at(shared->tries, index));
+    json_object_set_new(json, "prefix_caching", json_boolean(!belief.is_uncached && !is_off));
     set_number(json, "prefill_bytes_per_s", (uint64_t)(belief.service.prefill_bytes_per_ms * 1000));
     json_object_set_new(json, "cache_tiers",
                         tiers_json(gv_tries_tiers(shared->tries, index),

@@ -268,7 +268,8 @@ static void copy_workers(const struct gv_admin_parts *parts)
             breaker == GV_BREAKER_OPEN ? 2 : (breaker == GV_BREAKER_TRIAL ? 1 : 0));
         struct gv_load_belief belief = gv_load_belief(parts->shared->load, worker->index);
         set(&worker_trust, worker->url, NULL, (double)belief.trust_permille / GV_TRUST_FULL);
-        set(&worker_caching, worker->url, NULL, belief.is_uncached ? 0 : 1);
+        bool is_off = gv_load_is_cache_off(parts->shared->load, worker->index);
+        set(&worker_caching, worker->url, NULL, belief.is_uncached || is_off ? 0 : 1);
         set(&worker_prefill, worker->url, NULL, belief.service.prefill_bytes_per_ms * 1000);
         set(&worker_requests, worker->url, "node", load.own_count);
         set(&worker_requests, worker->url, "cluster", (double)load.own_count + load.remote_count);

@@ -92,6 +92,10 @@ json_t *gv_workers_api_json(const struct gv_admin_parts *parts, const struct gv_
         json_object_set_new(json, "bootstrap_port",
                             worker->bootstrap_port >= 0 ? json_integer(worker->bootstrap_port)
                                                         : json_null());
+        int32_t told =
+            gv_engine_cache_bootstrap_port(gv_load_cache(parts->shared->load, worker->index), -1);
+        json_object_set_new(json, "engine_bootstrap_port",
+                            told > 0 ? json_integer(told) : json_null());
     }
     json_t *labels = worker->labels[0] != '\0' ? json_loads(worker->labels, 0, NULL) : NULL;
     json_t *job = gv_jobs_status(parts, worker);

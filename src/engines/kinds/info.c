@@ -84,7 +84,10 @@ struct gv_cache_told gv_engine_info_cache(const struct gv_engine_info *info, int
     struct gv_cache_told told = {.host_tokens = info->host_tokens * rank_count,
                                  .farthest = info->farthest,
                                  .block_tokens = info->block_tokens,
-                                 .rank_count = rank_count};
+                                 .rank_count = rank_count,
+                                 .bootstrap_port =
+                                     pool == GV_POOL_PREFILL ? info->bootstrap_port : 0,
+                                 .is_off = info->is_cache_off && pool == GV_POOL_DECODE};
     if (told.farthest == GV_TIER_DEVICE && info->has_connector_hits && pool != GV_POOL_DECODE) {
         told.farthest = GV_TIER_HOST;
     }

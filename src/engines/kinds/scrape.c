@@ -77,6 +77,18 @@ bool gv_scrape_next(struct gv_slice *text, struct gv_scrape_sample *sample)
     return false;
 }
 
+bool gv_scrape_has_label(const struct gv_scrape_sample *sample, const char *label)
+{
+    struct gv_slice labels = sample->labels;
+    for (size_t i = 0; i < labels.len; i++) {
+        bool is_start = i == 0 || labels.data[i - 1] == ',' || labels.data[i - 1] == ' ';
+        if (is_start && gv_slice_starts_with(gv_slice_of(labels.data + i, labels.len - i), label)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool gv_scrape_label(const struct gv_scrape_sample *sample, const char *name, double *value)
 {
     struct gv_slice labels = sample->labels;

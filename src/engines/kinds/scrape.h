@@ -35,6 +35,9 @@ bool gv_scrape_next(struct gv_slice *text, struct gv_scrape_sample *sample);
 /** The number in label `name`; false: it is missing or no number. */
 bool gv_scrape_label(const struct gv_scrape_sample *sample, const char *name, double *value);
 
+/** Has the sample this `label`, which is given with its value in quotes? */
+bool gv_scrape_has_label(const struct gv_scrape_sample *sample, const char *label);
+
 /** Read what tells restarts: the start time of the process, and the counter `prompt_tokens` (NULL:
  * none), summed over its labels. false: neither is there. */
 bool gv_scrape_run(struct gv_slice text, const char *prompt_tokens, struct gv_engine_run *run);

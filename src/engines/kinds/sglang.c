@@ -166,6 +166,9 @@ bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice bod
         read_tiers(info, json);
         uint64_t page_size = gv_json_uint(json, "page_size");
         info->block_tokens = page_size <= UINT16_MAX ? (uint16_t)page_size : 0;
+        info->is_cache_off = json_is_true(json_object_get(json, "disable_radix_cache"));
+        uint64_t port = gv_json_uint(json, "disaggregation_bootstrap_port");
+        info->bootstrap_port = port <= UINT16_MAX ? (uint16_t)port : 0;
         read_kv_events(info, json);
         read_run(&info->run, json);
         identify(info, json);

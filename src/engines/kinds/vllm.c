@@ -95,6 +95,7 @@ static void read_cache_config(struct gv_engine_info *info, const struct gv_scrap
     if (gv_scrape_label(sample, "block_size", &block_tokens) && block_tokens <= UINT16_MAX) {
         info->block_tokens = (uint16_t)block_tokens;
     }
+    info->is_cache_off = gv_scrape_has_label(sample, "enable_prefix_caching=\"False\"");
     bool offloads = gv_scrape_label(sample, "kv_offloading_size", &host_gib) && host_gib > 0;
     if (offloads && gv_scrape_label(sample, "kv_cache_memory_bytes", &device_bytes) &&
         device_bytes > 0) {

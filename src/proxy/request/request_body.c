@@ -164,7 +164,9 @@ static enum gv_err make_pair(struct gv_request *request, const struct gv_worker 
     gv_random_bytes(rooms, count * sizeof *rooms);
     struct gv_pair_bootstrap bootstrap = {
         .host = prefill->endpoint->uri.host,
-        .port = workers[GV_LEG_PREFILL]->bootstrap_port,
+        .port = gv_engine_cache_bootstrap_port(
+            gv_load_cache(request->proxy->shared->load, prefill->worker),
+            workers[GV_LEG_PREFILL]->bootstrap_port),
         .rooms = rooms,
         .batch_size = request->plan.batch_size,
     };

@@ -184,7 +184,8 @@ static void record(const struct gv_placement *placement, const struct gv_plan *p
                             hash_of(placement, routing_key), reservation->wall_ms, &entry)) {
         record_blocks(placement, reservation, leg->key, &entry, 1);
     }
-    if (plan->records && leg->count > 0 && gv_policy_uses_trie(placement->policies[leg->pool])) {
+    if (plan->records && leg->count > 0 && gv_policy_uses_trie(placement->policies[leg->pool]) &&
+        !gv_load_is_cache_off(placement->load, reservation->decision.worker)) {
         record_blocks(placement, reservation, leg->key, leg->chain, leg->count);
     }
 }

@@ -63,6 +63,7 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
 const struct gv_policy_row gv_policy_cache_aware = {
     .name = "cache_aware",
     .uses_prefix = true,
+    .seeks_cache = true,
     .uses_trie = true,
     .sees_overloaded = true, /* it has a rule of its own for uneven loads */
     .choose = choose,

@@ -185,6 +185,15 @@ static bool mark_full(const struct gv_policy_options *options, const struct gv_p
     return full_count > 0 && full_count < count;
 }
 
+static bool is_cacheless(const struct gv_policy *policy, const struct gv_policy_request *request)
+{
+    bool is_off = request->pool == GV_POOL_DECODE;
+    for (uint32_t i = 0; i < request->eligible_count && is_off; i++) {
+        is_off = gv_load_is_cache_off(policy->load, request->eligible[i]->index);
+    }
+    return is_off;
+}
+
 void gv_facts_collect(const struct gv_policy *policy, const struct gv_policy_request *request,
                       struct gv_facts_memory *memory)
 {
@@ -203,7 +212,8 @@ void gv_facts_collect(const struct gv_policy *policy, const struct gv_policy_req
         facts->index[i] = request->eligible[i]->index;
     }
     gv_load_survey(policy->load, facts->index, count, oldest_ms, &survey);
-    if (policy->row->uses_trie && request->count > 0) {
+    facts->is_cacheless = policy->row->seeks_cache && is_cacheless(policy, request);
+    if (policy->row->uses_trie && request->count > 0 && !facts->is_cacheless) {
         add_held(policy, request, facts);
         memory->has_tiers = request->held == NULL && gv_tries_have_tiers(policy->tries);
     } else {

@@ -143,6 +143,28 @@ static uint32_t choose_without_overloaded(struct gv_policy *policy,
     return memory->kept_places[place];
 }
 
+/* The worker with the fewest requests among those that are not full. The whole prompt decides among
+ * equals, so that nodes agree and prompts with a common beginning are spread. */
+static uint32_t choose_by_load(const struct gv_policy_request *request,
+                               const struct gv_policy_facts *facts)
+{
+    uint64_t seed = request->count > 0 ? request->chain[request->count - 1] : request->random;
+    uint32_t best = GV_POLICY_NONE;
+    uint64_t best_weight = 0;
+    for (uint32_t i = 0; i < request->eligible_count; i++) {
+        facts->score[i] = facts->load[i];
+        if (facts->is_full[i] || (best != GV_POLICY_NONE && facts->load[i] > facts->load[best])) {
+            continue;
+        }
+        uint64_t weight = gv_policy_weight(request, i, seed);
+        if (best == GV_POLICY_NONE || facts->load[i] < facts->load[best] || weight > best_weight) {
+            best = i;
+            best_weight = weight;
+        }
+    }
+    return best;
+}
+
 static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request *request,
                        struct gv_facts_memory *memory, enum gv_rule *rule)
 {
@@ -152,6 +174,10 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     if (request->eligible_count == 1 && !row->is_always_asked && !has_target) {
         *rule = GV_RULE_ONLY;
         return 0;
+    }
+    if (facts->is_cacheless) {
+        *rule = GV_RULE_LEAST;
+        return choose_by_load(request, facts);
     }
     uint64_t load_limit;
     if (!row->sees_overloaded && !has_target &&

@@ -55,7 +55,8 @@ struct gv_policy_facts {
     double *score; /* 0; a policy that has a measure of its own stores it here, for `explain`; lower
                       is better */
     bool *is_full; /* its KV cache is nearly full, and that of another eligible worker is not */
-    bool any_full; /* some workers are full; never all */
+    bool is_cacheless;           /* no eligible worker keeps a prefix, so only their loads differ */
+    bool any_full;               /* some workers are full; never all */
     struct gv_tries_ghost ghost; /* only for policies that see all workers */
     /* For the policy's own use: arrays of eligible_count numbers, not initialised. */
     uint32_t *scratch[GV_POLICY_SCRATCH_COUNT];
@@ -67,6 +68,7 @@ struct gv_policy_row {
     /* What the policy looks at. */
     bool uses_prefix;  /* fingerprints: the caller must hash the prompt */
     bool uses_trie;    /* what workers hold: the caller must record decisions in the tries */
+    bool seeks_cache;  /* it chooses for cache hits; where no worker has a cache, load decides */
     bool obeys_target; /* request->target; choose() then runs even with one eligible worker */
     uint32_t key_load_limit_min; /* up to this load, a routing key never leaves its worker */
 

@@ -350,6 +350,7 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
 const struct gv_policy_row gv_policy_prefix_cost = {
     .name = "prefix_cost",
     .uses_prefix = true,
+    .seeks_cache = true,
     .uses_trie = true,
     .sees_overloaded = true, /* load is part of the score; only full workers are left out */
     .choose = choose,

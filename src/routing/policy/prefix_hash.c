@@ -24,5 +24,6 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
 const struct gv_policy_row gv_policy_prefix_hash = {
     .name = "prefix_hash",
     .uses_prefix = true,
+    .seeks_cache = true,
     .choose = choose,
 };

@@ -213,6 +213,8 @@ void gv_engine_cache_set_told(struct gv_engine_cache *cache, const struct gv_cac
     atomic_store_explicit(&cache->farthest, told->farthest, memory_order_relaxed);
     atomic_store_explicit(&cache->block_tokens, told->block_tokens, memory_order_relaxed);
     atomic_store_explicit(&cache->rank_count, told->rank_count, memory_order_relaxed);
+    atomic_store_explicit(&cache->bootstrap_port, told->bootstrap_port, memory_order_relaxed);
+    atomic_store_explicit(&cache->is_off, told->is_off, memory_order_relaxed);
 }
 
 struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache)
@@ -224,5 +226,13 @@ struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache)
         .farthest = (enum gv_tier)load(&cache->farthest),
         .block_tokens = load(&cache->block_tokens),
         .rank_count = load(&cache->rank_count),
+        .bootstrap_port = (uint16_t)load(&cache->bootstrap_port),
+        .is_off = load(&cache->is_off) != 0,
     };
+}
+
+int32_t gv_engine_cache_bootstrap_port(const struct gv_engine_cache *cache, int32_t given)
+{
+    uint32_t told = load(&cache->bootstrap_port);
+    return given > 0 || told == 0 ? given : (int32_t)told;
 }

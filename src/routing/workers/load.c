@@ -506,6 +506,11 @@ struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t work
     return &cell_at(table, worker)->cache;
 }
 
+bool gv_load_is_cache_off(struct gv_load_table *table, uint32_t worker)
+{
+    return atomic_load_explicit(&cell_at(table, worker)->cache.is_off, memory_order_relaxed) != 0;
+}
+
 struct gv_watch *gv_load_watch(struct gv_load_table *table, uint32_t worker)
 {
     return &cell_at(table, worker)->watch;
