@@ -7,17 +7,7 @@
 #ifndef GV_PROXY_BLAME_H
 #define GV_PROXY_BLAME_H
 
-#include "proxy/pd/blame_rules.h"
 #include "proxy/request/request_internal.h"
-
-struct gv_blame {
-    struct gv_blame_history history;
-    /* Of the present attempt: */
-    bool is_judged;     /* it has failed, and that is the last entry of `history` */
-    bool is_retried;    /* with another pair, which may have one of its workers */
-    bool has_succeeded; /* decode has output */
-    bool is_deferred;   /* prefill has ended, and its breaker still waits for the outcome */
-};
 
 /**
  * Leg `i` has failed by `cause`; call this before the search for alternatives. true: the other

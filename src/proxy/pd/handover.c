@@ -34,7 +34,6 @@ void gv_handover_reset(struct gv_request *request)
 {
     struct gv_handover *handover = request->handover;
     if (handover != NULL) {
-        gv_blame_end_attempt(request);
         gv_mooncake_forget(&handover->query);
         gv_buf_reset(&handover->answer);
         handover->keeps_answer = handover->is_sequential || request->prompt.logprobs;

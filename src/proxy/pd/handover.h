@@ -8,9 +8,20 @@
 #ifndef GV_PROXY_HANDOVER_H
 #define GV_PROXY_HANDOVER_H
 
-#include "proxy/pd/blame.h"
+#include "proxy/pd/blame_rules.h"
+#include "proxy/request/request_internal.h"
 
 struct gv_mooncake_query;
+
+/* See blame.h. */
+struct gv_blame {
+    struct gv_blame_history history;
+    /* Of the present attempt: */
+    bool is_judged;     /* it has failed, and that is the last entry of `history` */
+    bool is_retried;    /* with another pair, which may have one of its workers */
+    bool has_succeeded; /* decode has output */
+    bool is_deferred;   /* prefill has ended, and its breaker still waits for the outcome */
+};
 
 struct gv_handover {
     struct gv_buf members; /* owned: vLLM: what was taken out of the request's body, see pair.h */

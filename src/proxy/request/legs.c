@@ -306,6 +306,7 @@ enum gv_problem gv_legs_choose(struct gv_request *request)
     const struct gv_worker *workers[GV_PLAN_LEGS_MAX] = {NULL};
     struct gv_placement_query query = {.plan = plan};
     enum gv_problem problem = GV_PROBLEM_NONE;
+    gv_blame_end_attempt(request);
     (void)gv_proxy_view(proxy); /* brings proxy->view up to date */
     for (uint32_t i = 0; i < plan->leg_count && problem == GV_PROBLEM_NONE; i++) {
         query = gv_legs_query(request, i);

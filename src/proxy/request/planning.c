@@ -7,6 +7,7 @@
 #include "grapevine/http/charset.h"
 #include "grapevine/http/form.h"
 #include "grapevine/net/work_queue.h"
+#include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
 #include "proxy/request/gate.h"
 #include "proxy/request/request_body.h"

@@ -15,6 +15,7 @@
  * One thread: the loop of the proxy. The memory of a request that has finished is reused only at
  * the end of the loop's turn, and until then the state machine ignores its events.
  */
+#include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
 #include "proxy/request/body_memory.h"
