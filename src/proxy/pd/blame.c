@@ -169,33 +169,6 @@ bool gv_blame_take_failure(struct gv_request *request, uint32_t i, enum gv_cause
     return true;
 }
 
-/* ---- the retry ---- */
-
-bool gv_blame_spares(const struct gv_request *request, uint32_t index)
-{
-    const struct gv_blame *blame = request->handover != NULL ? &request->handover->blame : NULL;
-    if (blame == NULL || !blame->is_retried) {
-        return false;
-    }
-    const struct gv_blame_failure *last = &blame->history.failures[blame->history.count - 1];
-    return last->workers[last->reporter].index == index;
-}
-
-static uint32_t rank(void *owner, const struct gv_worker *worker)
-{
-    const struct gv_request *request = owner;
-    return gv_blame_rank(&request->handover->blame.history,
-                         worker->pool == GV_POOL_PREFILL ? GV_LEG_PREFILL : GV_LEG_DECODE,
-                         worker->index, worker->engine);
-}
-
-void gv_blame_steer(const struct gv_request *request, struct gv_placement_query *query)
-{
-    if (request->handover != NULL && request->handover->blame.history.count > 0) {
-        query->rank = rank;
-    }
-}
-
 /* ---- a success ---- */
 
 void gv_blame_defer(struct gv_request *request)

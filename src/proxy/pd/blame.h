@@ -1,7 +1,7 @@
 /*
  * blame.h - the failures of a pair that either of its workers may have caused: status 500 or a
  * timeout, before any output, of a leg that depends on the other one. blame_rules.h decides; this
- * file tells the breakers and steers the retry. All functions are harmless for a request without a
+ * file tells the breakers and plans the retry. All functions are harmless for a request without a
  * pair. One thread.
  */
 #ifndef GV_PROXY_BLAME_H
@@ -15,12 +15,6 @@
  * repeated.
  */
 bool gv_blame_take_failure(struct gv_request *request, uint32_t i, enum gv_cause cause);
-
-/** Has this worker just reported such a failure, and must yet not be excluded from the retry? */
-bool gv_blame_spares(const struct gv_request *request, uint32_t index);
-
-/** Let the query for a retry prefer the workers that were chosen after such a failure. */
-void gv_blame_steer(const struct gv_request *request, struct gv_placement_query *query);
 
 /** Prefill has answered; call this before its leg is released. Its breaker hears of a success only
  * when decode has got the KV cache. */

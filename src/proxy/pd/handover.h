@@ -60,4 +60,11 @@ static inline bool gv_handover_is_sequential(const struct gv_request *request)
  * service knows what it needs, see mooncake.h. */
 bool gv_handover_is_ready(struct gv_request *request);
 
+/** Has this worker just reported a failed handover (blame.h), and must yet not be excluded from the
+ * retry? */
+bool gv_handover_spares(const struct gv_request *request, uint32_t index);
+
+/** Let the query for a retry prefer the workers that were chosen after a failed handover. */
+void gv_handover_steer(const struct gv_request *request, struct gv_placement_query *query);
+
 #endif

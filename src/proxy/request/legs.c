@@ -1,7 +1,7 @@
 /* legs.c - see legs.h. */
 #include "proxy/request/legs.h"
 
-#include "proxy/pd/blame.h"
+#include "proxy/pd/handover.h"
 #include "proxy/request/abort.h"
 #include "proxy/request/sending.h"
 #include "proxy/telemetry/leg_metrics.h"
@@ -180,7 +180,7 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
     for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
         excluded[i] = request->failures.excluded[i];
     }
-    but = gv_blame_spares(request, but) ? GV_LEGS_NO_WORKER : but;
+    but = gv_handover_spares(request, but) ? GV_LEGS_NO_WORKER : but;
     excluded[request->failures.excluded_count] = but;
     event->has_another = true;
     event->may_recover = may_repeat(request);
@@ -210,7 +210,7 @@ uint32_t gv_leg_exclusion(const struct gv_request *request, const struct gv_leg 
 
 void gv_legs_exclude(struct gv_request *request, uint32_t index)
 {
-    if (gv_blame_spares(request, index)) {
+    if (gv_handover_spares(request, index)) {
         return;
     }
     for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
@@ -306,11 +306,10 @@ enum gv_problem gv_legs_choose(struct gv_request *request)
     const struct gv_worker *workers[GV_PLAN_LEGS_MAX] = {NULL};
     struct gv_placement_query query = {.plan = plan};
     enum gv_problem problem = GV_PROBLEM_NONE;
-    gv_blame_end_attempt(request);
     (void)gv_proxy_view(proxy); /* brings proxy->view up to date */
     for (uint32_t i = 0; i < plan->leg_count && problem == GV_PROBLEM_NONE; i++) {
         query = gv_legs_query(request, i);
-        gv_blame_steer(request, &query);
+        gv_handover_steer(request, &query);
         problem = pick_leg(request, &query, &workers[i]);
     }
     enum gv_err err = problem == GV_PROBLEM_NONE ? gv_sending_write(request) : GV_OK;

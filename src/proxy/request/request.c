@@ -108,6 +108,7 @@ static void wake(struct gv_request *request)
 static bool place(struct gv_request *request, struct gv_retry_event *failure)
 {
     gv_filters_reset(&request->filters);
+    gv_blame_end_attempt(request);
     gv_handover_reset(request);
     enum gv_problem problem = gv_continuation_begin_attempt(request) == GV_OK
                                   ? gv_legs_choose(request)
