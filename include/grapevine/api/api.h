@@ -62,7 +62,6 @@ struct gv_api_spec {
     bool is_cached; /* an engine keeps the prompt in its KV cache */
     enum gv_pair_use pair_use;
     bool takes_rid;         /* SGLang has the field by which it aborts a request */
-    const char *rank_field; /* the field that selects a data-parallel rank; NULL: the usual one */
     const char *odd_engine; /* the kind of engine that serves it at `odd_path` only; NULL: none */
     const char *odd_path;
 

@@ -22,6 +22,5 @@ const struct gv_api_spec gv_api_messages = {
     .fields = fields,
     .is_cached = true,
     .pair_use = GV_PAIR_USE_CONCURRENT,
-    .rank_field = "routed_dp_rank", /* this API is younger than the usual name */
     .usage = &gv_openai_usage,
 };

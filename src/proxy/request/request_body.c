@@ -113,8 +113,10 @@ static enum gv_err make_single(struct gv_request *request, const struct gv_worke
         return GV_OK; /* its fields are not known; it need not even be JSON */
     }
     if (engine->takes_rank_field) {
-        const char *name = gv_api_get(request->client->api)->rank_field;
-        add_rank(&additions, 0, name != NULL ? name : "data_parallel_rank", rank_of(leg));
+        /* SGLang ignores a name that it does not know: new versions the second, old ones the first.
+         */
+        add_rank(&additions, 0, "routed_dp_rank", rank_of(leg));
+        add_rank(&additions, 1, "data_parallel_rank", rank_of(leg));
     }
     bool wanted = additions.count > 0 || request->proxy->shared->config->abort_requests;
     if (wanted && takes_rid(request, engine)) {
