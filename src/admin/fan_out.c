@@ -28,9 +28,14 @@ static void free_fan_out(struct gv_fan_out *fan_out)
 static bool ask(struct gv_fan_out_reply *reply)
 {
     const struct gv_fan_out *fan_out = reply->fan_out;
+    const char *admin_key =
+        fan_out->plan.is_admin && !reply->is_admin_key_refused
+            ? gv_config_worker_admin_key(fan_out->parts->shared->config, reply->worker->by_operator)
+            : NULL;
+    reply->has_admin_key = admin_key != NULL;
     const struct gv_http_call_request request = {
         .worker = reply->worker,
-        .api_key = fan_out->plan.api_key,
+        .api_key = admin_key != NULL ? admin_key : fan_out->plan.api_key,
         .method = fan_out->plan.method,
         .path = reply->is_second ? fan_out->plan.second_path : fan_out->plan.path,
         .json = fan_out->plan.body,
@@ -87,6 +92,9 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     if (reply->cause == GV_CAUSE_NONE && response->status == 404 && !reply->is_second &&
         fan_out->plan.second_path != NULL) {
         reply->is_second = true;
+        fan_out->pending_count += ask(reply) ? 1 : 0;
+    } else if (response->status == 401 && reply->has_admin_key) {
+        reply->is_admin_key_refused = true; /* not every engine of a cluster has a second key */
         fan_out->pending_count += ask(reply) ? 1 : 0;
     } else {
         if (gv_buf_append(&reply->body, response->body) != GV_OK) {
@@ -179,6 +187,31 @@ void gv_fan_out_reply_describe(const struct gv_fan_out_reply *reply, char text[6
     } else {
         (void)snprintf(text, 64, "%s", gv_cause_name(reply->cause));
     }
+}
+
+const char *gv_fan_out_reply_advice(const struct gv_fan_out_reply *reply)
+{
+    const struct gv_config *config = reply->fan_out->parts->shared->config;
+    if (reply->cause != GV_CAUSE_NONE || reply->status != 401) {
+        return NULL;
+    }
+    if (reply->is_admin_key_refused) {
+        return "the engine takes neither --worker-admin-api-key nor the worker's key";
+    }
+    return gv_config_worker_admin_key(config, false) == NULL
+               ? "if the engine has a key for its admin routes, set --worker-admin-api-key"
+               : "a worker that was added over the API gets --worker-admin-api-key only from a "
+                 "router with --control-plane-api-keys";
+}
+
+json_t *gv_fan_out_reply_answer(const struct gv_fan_out_reply *reply)
+{
+    struct gv_slice body = gv_buf_slice(&reply->body);
+    if (body.len == 0) {
+        return NULL;
+    }
+    json_t *json = json_loadb((const char *)body.data, body.len, JSON_DECODE_ANY, NULL);
+    return json != NULL ? json : json_stringn((const char *)body.data, body.len);
 }
 
 enum gv_err gv_fan_outs_open(struct gv_fan_outs *fan_outs, struct gv_loop *loop,

@@ -20,8 +20,10 @@ struct gv_fan_out_reply {
     const struct gv_worker *worker; /* borrowed from the view of the fan-out */
     enum gv_cause cause;            /* NONE: it replied */
     uint16_t status;
-    struct gv_buf body; /* owned */
-    bool is_second;     /* to second_path */
+    struct gv_buf body;        /* owned */
+    bool has_admin_key;        /* the last request had it */
+    bool is_admin_key_refused; /* so the worker's usual key is tried */
+    bool is_second;            /* to second_path */
 };
 
 struct gv_fan_out_plan {
@@ -32,6 +34,7 @@ struct gv_fan_out_plan {
     void (*finish)(struct gv_fan_out *fan_out, struct gv_response *response);
     struct gv_slice body; /* JSON, copied; may be empty */
     bool asks_nodes;      /* the targets are other nodes, numbered by the caller */
+    bool is_admin;        /* the path is one for which engines may want --worker-admin-api-key */
     const char *api_key;  /* in place of those of the targets, or NULL; may point into `state` */
     void *state;          /* for `finish`; moved, GV_MEM_GENERAL; may be NULL */
 };
@@ -76,6 +79,12 @@ bool gv_fan_out_reply_is_ok(const struct gv_fan_out_reply *reply);
 
 /** Text for people: "status 503", "timeout". */
 void gv_fan_out_reply_describe(const struct gv_fan_out_reply *reply, char text[64]);
+
+/** What an operator can do about a refusal of the key; NULL: the reply is none. Static. */
+const char *gv_fan_out_reply_advice(const struct gv_fan_out_reply *reply);
+
+/** The body as JSON, or as text if it is none. A new reference; NULL: it is empty. */
+json_t *gv_fan_out_reply_answer(const struct gv_fan_out_reply *reply);
 
 GV_MUST_USE enum gv_err gv_fan_outs_open(struct gv_fan_outs *fan_outs, struct gv_loop *loop,
                                          const struct gv_proxy_shared *shared);

@@ -87,6 +87,11 @@ static const struct gv_option table[] = {
         "exactly one."),
     SECRET("worker-api-key-file", KEY_FILE, SERVING, worker_api_key, 0, 0,
            "File with the key shown to the workers given by flags."),
+    SECRET("worker-admin-api-key", TEXT, SERVING, worker_admin_api_key, 1, 4096,
+           "Key shown to workers for what goes to all of them, such as /flush_cache and adapters, "
+           "and for aborts: the --admin-api-key of SGLang."),
+    SECRET("worker-admin-api-key-file", KEY_FILE, SERVING, worker_admin_api_key, 0, 0,
+           "File with the key shown to workers on their admin routes."),
     ROW("model", TEXT, SERVING, model, "", 0, 255,
         "Model of workers given by flags that do not tell theirs."),
     WORD(

@@ -32,6 +32,7 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
     "unknown-model forward-paths open-engine-paths open-tenant-paths cors-allowed-origins "
     "request-id-headers header-policy routing-key-headers decision-headers "
     "prometheus-require-key error-codes model-memory-secs "
+    "worker-admin-api-key worker-admin-api-key-file "
     /* routing and retries */
     "cache-threshold balance-abs-threshold balance-rel-threshold retry-max-retries "
     "retry-initial-backoff-ms retry-max-backoff-ms retry-backoff-multiplier retry-jitter-factor "

@@ -38,6 +38,7 @@ struct gv_config {
     struct gv_config_list control_keys;       /* see control.h; empty: api_keys are used */
     struct gv_config_list tenant_api_keys;    /* "NAME:KEY", see tenant.h */
     struct gv_config_list tenant_rate_limits; /* "NAME=RATE" */
+    char *worker_admin_api_key;               /* for the admin routes of engines; "": none */
     char *worker_api_key;                     /* for workers given by flags; "": none */
     char *model; /* of workers given by flags that do not report their model; "": none */
     uint64_t max_payload_bytes;      /* 536870912 */
@@ -230,6 +231,10 @@ enum gv_config_outcome gv_config_load(int argc, char **argv, char **environment,
 
 /** Free all strings and lists of `config`. */
 void gv_config_deinit(struct gv_config *config);
+
+/** The key for the admin routes of a worker's engine; NULL: the worker's usual key has to do.
+ * `is_added`: the worker was added over the API. */
+const char *gv_config_worker_admin_key(const struct gv_config *config, bool is_added);
 
 /** The key for workers that were registered without one: --worker-api-key, or else the --api-key if
  * there is exactly one, which clients show to such workers anyway. "": none. Borrowed. */

@@ -16,12 +16,13 @@ workers:
   allNamespaces: false
   urls: [] # a headless Service is a worker for each of its pods
 
-# Secrets that you have created. The three with API keys have an entry `keys`, with one key per line.
+# Secrets that you have created. Those with API keys have an entry `keys`, with one key per line.
 secrets:
   meshKeyring: "" # with the entry `mesh.keys`; needed for more than one node
   apiKeys: "" # of clients; without any keys, whoever reaches the Service may add workers
   controlPlaneApiKeys: "" # of operators
   workerApiKey: ""
+  workerAdminApiKey: "" # the --admin-api-key of SGLang
 
 # Any option of docs/options.md, by its key in the configuration file. A change replaces the pods one by one.
 config:

@@ -14,17 +14,6 @@
 
 /* ---- what the workers did ---- */
 
-/* A worker's answer as JSON, or as text if it is none. A new reference, NULL: it is empty. */
-static json_t *answer_of(const struct gv_fan_out_reply *reply)
-{
-    struct gv_slice body = gv_buf_slice(&reply->body);
-    if (body.len == 0) {
-        return NULL;
-    }
-    json_t *json = json_loadb((const char *)body.data, body.len, JSON_DECODE_ANY, NULL);
-    return json != NULL ? json : json_stringn((const char *)body.data, body.len);
-}
-
 static json_t *describe(const struct gv_fan_out_reply *reply, json_t *answer)
 {
     json_t *worker = json_pack("{s:s, s:s}", "worker", reply->worker->url, "id", reply->worker->id);
@@ -35,6 +24,9 @@ static json_t *describe(const struct gv_fan_out_reply *reply, json_t *answer)
     }
     if (answer != NULL) {
         json_object_set(worker, "answer", answer);
+    }
+    if (gv_fan_out_reply_advice(reply) != NULL) {
+        json_object_set_new(worker, "advice", json_string(gv_fan_out_reply_advice(reply)));
     }
     return worker;
 }
@@ -51,6 +43,13 @@ static bool empties_cache(const char *path)
     return false;
 }
 
+/* Does an engine stop or resume computing when it has served this path? */
+static bool changes_sleep(const char *path)
+{
+    return strstr(path, "sleep") != NULL || strstr(path, "wake_up") != NULL ||
+           strstr(path, "pause") != NULL || strstr(path, "resume") != NULL;
+}
+
 /* The engine did it: what the router knows of all its ranks may have changed. */
 static void note_change(const struct gv_fan_out *fan_out, const struct gv_worker *worker)
 {
@@ -59,6 +58,9 @@ static void note_change(const struct gv_fan_out *fan_out, const struct gv_worker
         if (fan_out->view->workers[i].engine == worker->engine) {
             gv_engine_api_forget_cache(shared, &fan_out->view->workers[i]);
         }
+    }
+    if (changes_sleep(fan_out->plan.path)) {
+        gv_load_suspect(shared->load, worker->index); /* a health check at once */
     }
     if (strstr(fan_out->plan.path, "adapter") != NULL) { /* ask engines for their models at once */
         gv_activity_miss_model(shared->activity, gv_clock_us() / 1000);
@@ -102,7 +104,7 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
     uint32_t done = 0;
     for (uint32_t i = 0; i < fan_out->reply_count; i++) {
         const struct gv_fan_out_reply *reply = &fan_out->replies[i];
-        json_t *answer = answer_of(reply);
+        json_t *answer = gv_fan_out_reply_answer(reply);
         if (gv_fan_out_reply_is_ok(reply)) {
             done += 1;
             note_change(fan_out, reply->worker);
@@ -223,6 +225,7 @@ struct gv_fan_out *gv_all_workers_api_ask(const struct gv_admin_parts *parts,
         .path = target,
         .timeout_ms = config->request_timeout_ms,
         .finish = finish,
+        .is_admin = true,
         .body = has_body ? request->body : gv_slice_of(NULL, 0),
     };
     return ask(parts, &plan, find_model(request, model) ? model : NULL, response);

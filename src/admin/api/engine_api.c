@@ -5,14 +5,17 @@
 #include "admin/fan_out.h"
 
 #include "grapevine/api/description.h"
+#include "grapevine/api/path.h"
 #include "grapevine/base/log.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define READ_TIMEOUT_MS     10000u
 #define GENERATE_TIMEOUT_MS 30000u
 #define FLUSH_TIMEOUT_MS    45000u
+#define FLUSH_WAIT_MAX_S    3600 /* that ?timeout= adds */
 #define USED_TOKENS_MAX                                                                            \
     1000000000000 /* of one rank; a higher number is ignored, so that the sum cannot overflow */
 
@@ -228,6 +231,15 @@ void gv_engine_api_forget_cache(const struct gv_proxy_shared *shared,
     gv_log(GV_LOG_INFO, "worker.flushed", GV_STR("worker", worker->url));
 }
 
+static json_t *failure_of(const struct gv_fan_out_reply *reply)
+{
+    char what[64];
+    gv_fan_out_reply_describe(reply, what);
+    return json_pack("{s:s, s:s, s:o*, s:s*}", "worker", reply->worker->url, "error", what,
+                     "answer", gv_fan_out_reply_answer(reply), "advice",
+                     gv_fan_out_reply_advice(reply));
+}
+
 static void finish_flush(struct gv_fan_out *fan_out, struct gv_response *response)
 {
     json_t *flushed_workers = json_array();
@@ -238,10 +250,7 @@ static void finish_flush(struct gv_fan_out *fan_out, struct gv_response *respons
             gv_engine_api_forget_cache(fan_out->parts->shared, reply->worker);
             json_array_append_new(flushed_workers, json_string(reply->worker->url));
         } else {
-            char what[64];
-            gv_fan_out_reply_describe(reply, what);
-            json_array_append_new(failed_workers, json_pack("{s:s, s:s}", "worker",
-                                                            reply->worker->url, "error", what));
+            json_array_append_new(failed_workers, failure_of(reply));
         }
     }
     size_t flushed = json_array_size(flushed_workers);
@@ -263,15 +272,33 @@ static void finish_flush(struct gv_fan_out *fan_out, struct gv_response *respons
     gv_response_json(response, is_complete ? 200 : 206, json);
 }
 
+/* With ?timeout=SECONDS an engine waits that long for its requests to end before it answers. */
+static uint64_t flush_timeout_ms(const struct gv_admin_request *request)
+{
+    char text[32];
+    double seconds =
+        gv_request_parameter(request, "timeout", text, sizeof text) ? strtod(text, NULL) : 0;
+    seconds = seconds > FLUSH_WAIT_MAX_S ? FLUSH_WAIT_MAX_S : seconds;
+    return FLUSH_TIMEOUT_MS + (seconds > 0 ? (uint64_t)(seconds * 1000) : 0);
+}
+
 struct gv_fan_out *gv_engine_api_flush(const struct gv_admin_parts *parts,
                                        const struct gv_admin_request *request,
                                        struct gv_response *response)
 {
-    static const struct gv_fan_out_plan plan = {.method = "POST",
-                                                .path = "/flush_cache",
-                                                .timeout_ms = FLUSH_TIMEOUT_MS,
-                                                .finish = finish_flush};
-    (void)request;
+    char target[GV_PATH_BYTES_MAX];
+    int len = snprintf(target, sizeof target, "/flush_cache%s%s",
+                       request->query[0] != '\0' ? "?" : "", request->query);
+    if (len < 0 || (size_t)len >= sizeof target) {
+        gv_response_problem(response, GV_PROBLEM_URI_TOO_LONG,
+                            "/flush_cache may have %d bytes with its query", GV_PATH_BYTES_MAX - 1);
+        return NULL;
+    }
+    const struct gv_fan_out_plan plan = {.method = "POST",
+                                         .path = target,
+                                         .timeout_ms = flush_timeout_ms(request),
+                                         .finish = finish_flush,
+                                         .is_admin = true};
     return ask_all(parts, &plan, response);
 }
 

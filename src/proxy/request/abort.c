@@ -43,12 +43,14 @@ void gv_abort_send(struct gv_proxy *proxy, struct gv_endpoint *endpoint, uint32_
     char json[RID_BYTES_MAX + sizeof "{\"rid\":}"];
     int rid_len = rid.len <= RID_BYTES_MAX ? (int)rid.len : 0;
     snprintf(json, sizeof json, "{\"rid\":%.*s}", rid_len, (const char *)rid.data);
-    const struct gv_http_call_request request = {.worker = worker,
-                                                 .method = "POST",
-                                                 .path = path,
-                                                 .json = gv_slice_text(json),
-                                                 .timeout_ms = GV_ABORT_TIMEOUT_MS,
-                                                 .on_done = on_done};
+    const struct gv_http_call_request request = {
+        .worker = worker,
+        .api_key = gv_config_worker_admin_key(proxy->shared->config, worker->by_operator),
+        .method = "POST",
+        .path = path,
+        .json = gv_slice_text(json),
+        .timeout_ms = GV_ABORT_TIMEOUT_MS,
+        .on_done = on_done};
     if (rid_len == 0 || proxy->aborts.count >= GV_ABORTS_MAX ||
         gv_http_call_start(&proxy->aborts, endpoint, &request, NULL) != GV_OK) {
         count("dropped");

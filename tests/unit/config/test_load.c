@@ -192,6 +192,8 @@ static void an_empty_key_is_an_error_in_every_source(void)
                                           "tenant-api-keys-file",
                                           "worker-api-key",
                                           "worker-api-key-file",
+                                          "worker-admin-api-key",
+                                          "worker-admin-api-key-file",
                                           "control-plane-api-keys",
                                           "control-plane-api-keys-file"};
     for (size_t i = 0; i < sizeof secrets / sizeof secrets[0]; i++) {

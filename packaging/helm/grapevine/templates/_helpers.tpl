@@ -45,7 +45,8 @@ seeds: [{{ include "grapevine.name" . }}-mesh.{{ .Release.Namespace }}.svc]
 {{- range $name, $secret := .Values.secrets }}
 {{- if $secret }}
 {{- $options := dict "meshKeyring" "mesh_keyring" "apiKeys" "api_key_file"
-  "controlPlaneApiKeys" "control_plane_api_keys_file" "workerApiKey" "worker_api_key_file" }}
+  "controlPlaneApiKeys" "control_plane_api_keys_file" "workerApiKey" "worker_api_key_file"
+  "workerAdminApiKey" "worker_admin_api_key_file" }}
 {{ get $options $name }}: /run/grapevine/{{ kebabcase $name }}/{{ eq $name "meshKeyring" | ternary "mesh.keys" "keys" }}
 {{- end }}
 {{- end }}
