@@ -6,6 +6,7 @@
  * noticed by the first of these that the engine reports: another run id; an uptime that went back;
  * another nonce; a counter of prompt tokens that went back. A nonce may be the same in every run,
  * and a counter may have caught up, so after these a refused connection still counts as a restart.
+ * An engine that falls asleep gives up its KV cache, too.
  */
 #include "engines/health_check.h"
 
@@ -71,9 +72,13 @@ static void check_restart(struct gv_health_check *check, const struct gv_worker 
 {
     uint64_t wall_ms = gv_clock_wall_ms();
     uint64_t at_ms;
+    bool is_sleeping = check->info.sleep != GV_ENGINE_AWAKE;
     if (has_restarted(check, wall_ms, &at_ms)) {
         forget_cache(check, worker, at_ms, wall_ms);
+    } else if (is_sleeping && !check->was_sleeping) {
+        forget_cache(check, worker, 0, wall_ms);
     }
+    check->was_sleeping = is_sleeping;
     check->was_refused = false;
     if (is_known(&check->info.run)) {
         check->last_run = check->info.run;
@@ -139,7 +144,8 @@ static void update_models(struct gv_health_check *check, const struct gv_worker 
     for (uint32_t i = 0; i < info->model_count && is_same; i++) {
         is_same = strcmp(info->models[i], worker->models[i]) == 0;
     }
-    bool is_untold = info->model_count == 0 || (check->has_ever_listed && !check->has_listed);
+    bool is_untold =
+        info->model_count == 0 || (check->has_ever_listed && check->listing != GV_LISTING_NAMED);
     bool is_first = worker->model_count == 0;
     if (!check->learns_models || is_untold || is_same ||
         gv_registry_set_models(check->probe->shared->registry, gv_slice_text(check->url),
@@ -156,10 +162,7 @@ void gv_engine_info_apply_models(struct gv_health_check *check,
 {
     const struct gv_worker *worker = gv_health_check_worker(check);
     (void)text;
-    if (check != leader) {
-        gv_engine_info_copy(&check->info, &leader->info);
-        check->has_listed = leader->has_listed;
-    }
+    gv_health_check_adopt(check, leader);
     if (worker != NULL && check->is_described) {
         report_ignored_models(check);
         update_models(check, worker);
@@ -190,6 +193,18 @@ static void check_bootstrap_port(const struct gv_health_check *check,
                GV_INT("given", worker->bootstrap_port), GV_UINT("told", told),
                GV_STR("advice", "the given port is used; leave it out to use that of the engine"));
     }
+}
+
+static void update_context(struct gv_health_check *check)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    uint32_t tokens = gv_engine_info_context(&check->info);
+    if (worker == NULL || tokens == worker->context_tokens) {
+        return;
+    }
+    enum gv_err ignored =
+        gv_registry_set_context(check->probe->shared->registry, gv_slice_text(check->url), tokens);
+    (void)ignored; /* the next check tries again */
 }
 
 /* ---- ranks ---- */
@@ -228,22 +243,10 @@ static bool is_contradicted(const struct gv_health_check *check, const struct gv
     return false;
 }
 
-void gv_engine_info_apply(struct gv_health_check *check)
+/* ---- conclusions ---- */
+
+static void update_registry(struct gv_health_check *check, const struct gv_worker *worker)
 {
-    const struct gv_worker *worker = gv_health_check_worker(check);
-    char reason[160];
-    if (worker == NULL) {
-        gv_health_check_retry(check);
-        return;
-    }
-    if (is_contradicted(check, worker, reason)) {
-        gv_health_check_refuse(check, reason);
-        return;
-    }
-    if (is_replaced_by_ranks(check, worker)) {
-        gv_health_check_retry(check);
-        return;
-    }
     check_restart(check, worker);
     report_ignored_models(check);
     struct gv_cache_told told =
@@ -259,5 +262,53 @@ void gv_engine_info_apply(struct gv_health_check *check)
             update_capacity(check, worker);
         }
     }
-    gv_health_check_pass(check);
+    update_context(check);
+}
+
+void gv_engine_info_apply(struct gv_health_check *check)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    char reason[160];
+    if (worker == NULL) {
+        gv_health_check_retry(check);
+        return;
+    }
+    check->is_contradicted = is_contradicted(check, worker, reason);
+    if (check->is_contradicted) {
+        gv_health_check_refuse(check, reason);
+        return;
+    }
+    if (is_replaced_by_ranks(check, worker)) {
+        gv_health_check_retry(check);
+        return;
+    }
+    const char *obstacle = gv_fitness_find_obstacle(check, worker);
+    /* The models of a sleeping engine are registered, too: requests for them get 503, not 404. */
+    if (obstacle == NULL || check->listing != GV_LISTING_FAILED) {
+        update_registry(check, worker);
+    }
+    if (obstacle != NULL) {
+        gv_health_check_withhold(check, obstacle);
+    } else {
+        gv_health_check_pass(check);
+    }
+}
+
+void gv_engine_info_apply_late(struct gv_health_check *check, const struct gv_health_check *leader,
+                               const char *text)
+{
+    const struct gv_worker *worker = gv_health_check_worker(check);
+    char reason[160];
+    (void)text;
+    gv_health_check_adopt(check, leader);
+    if (worker == NULL) {
+        return;
+    }
+    check->is_contradicted = is_contradicted(check, worker, reason);
+    if (check->is_contradicted) {
+        gv_http_call_cancel(check->call); /* a probe; the refusal ends its round */
+        gv_health_check_refuse(check, reason);
+    } else if (!is_replaced_by_ranks(check, worker)) {
+        update_registry(check, worker);
+    }
 }

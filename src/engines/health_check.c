@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#define USUAL_PROBE  "/health"
 #define SUSPICION_MS 200u  /* least time between a probe and one that a failed connection causes */
 #define CONFIRM_MS   2000u /* for an answer that costs the engine nothing */
 
@@ -88,7 +89,9 @@ static bool is_needed(const struct gv_health_check *check,
     case GV_ENGINE_FOR_MODELS:
         return info->model_count == 0 && check->learns_models;
     case GV_ENGINE_FOR_RUN:
-        return info->run.id[0] == '\0' && info->run.uptime_ms == 0;
+        /* Two sources name one run differently, so none stands in for a late answer. */
+        return info->run.id[0] == '\0' && info->run.uptime_ms == 0 && !info->sleeps_when_idle &&
+               (check->slow.call == NULL || info->runtime[0] == '\0');
     case GV_ENGINE_FOR_RUNTIME:
         return info->runtime[0] == '\0';
     }
@@ -96,36 +99,68 @@ static bool is_needed(const struct gv_health_check *check,
     return true;
 }
 
+bool gv_health_check_is_asking(const struct gv_health_check *check)
+{
+    return check->step == GV_HEALTH_CHECK_MODELS || check->step == GV_HEALTH_CHECK_QUESTION;
+}
+
+void gv_health_check_adopt(struct gv_health_check *check, const struct gv_health_check *leader)
+{
+    if (check != leader) {
+        gv_engine_info_copy(&check->info, &leader->info);
+        check->listing = leader->listing;
+        check->listing_failed_since_ms = leader->listing_failed_since_ms;
+        check->has_ever_listed = leader->has_ever_listed;
+        check->too_long_path = leader->too_long_path;
+        check->uses_client_key = leader->uses_client_key;
+        check->ready_reason = leader->ready_reason;
+    }
+}
+
 static void apply_info(struct gv_health_check *check, const struct gv_health_check *leader,
                        const char *text)
 {
     (void)text;
+    gv_health_check_adopt(check, leader);
     if (check != leader) {
-        gv_engine_info_copy(&check->info, &leader->info);
-        check->has_listed = leader->has_listed;
-        check->has_ever_listed = leader->has_ever_listed;
-        check->uses_client_key = leader->uses_client_key;
-        check->ready_reason = leader->ready_reason;
         check->failure_count = 0;
         check->success_count += 1;
     }
     check->lacks_key = check->ready_reason[0] != '\0';
-    gv_engine_info_apply(check);
+    if (check->is_contradicted && leader->slow.call != NULL && !check->info.has_role) {
+        gv_health_check_retry(check); /* it stays refused until the late answer says otherwise */
+    } else {
+        gv_engine_info_apply(check);
+    }
+}
+
+static void on_slow_answer(void *owner, const struct gv_http_call_response *response)
+{
+    if (gv_slow_question_end(owner, response)) {
+        on_answer(owner, response);
+    }
 }
 
 /* Ask the next question that is needed, from `number` on; after the last one, conclude. */
 static void ask(struct gv_health_check *check, uint32_t number)
 {
     const struct gv_engine_question *questions = check->engine->questions;
-    while (questions[number].path != NULL && !is_needed(check, &questions[number])) {
-        number += 1;
+    for (; questions[number].path != NULL; number++) {
+        if (!is_needed(check, &questions[number])) {
+            continue;
+        }
+        check->question = number;
+        if (!gv_engine_is_slow(check->engine, &questions[number])) {
+            send(check, GV_HEALTH_CHECK_QUESTION, questions[number].path);
+            return;
+        }
+        check->is_understood = true; /* unless an answer comes in time */
+        if (gv_slow_question_ask(check, &questions[number], on_slow_answer)) {
+            check->step = GV_HEALTH_CHECK_QUESTION;
+            return;
+        }
     }
-    check->question = number;
-    if (questions[number].path == NULL) {
-        gv_ranks_apply(check, apply_info, NULL);
-    } else {
-        send(check, GV_HEALTH_CHECK_QUESTION, questions[number].path);
-    }
+    gv_ranks_apply(check, apply_info, NULL);
 }
 
 static void ask_first(struct gv_health_check *check)
@@ -154,15 +189,13 @@ static void clear_info(struct gv_health_check *check)
     }
 }
 
+/* Also of a worker that was registered with its models: the list has the kind and the context. */
 static void ask_models(struct gv_health_check *check)
 {
     clear_info(check);
-    if (check->learns_models || !check->is_described) {
-        check->models_asked_at_ms = gv_health_check_now_ms(check);
-        send(check, GV_HEALTH_CHECK_MODELS, GV_HEALTH_CHECK_MODELS_PATH);
-    } else {
-        ask_first(check);
-    }
+    check->too_long_path = NULL;
+    check->models_asked_at_ms = gv_health_check_now_ms(check);
+    send(check, GV_HEALTH_CHECK_MODELS, GV_HEALTH_CHECK_MODELS_PATH);
 }
 
 /* ---- the probe ---- */
@@ -237,6 +270,24 @@ static bool has_timed_out(const struct gv_health_check *check,
             gv_health_check_now_ms(check) >= check->probed_at_ms + CONFIRM_MS);
 }
 
+static void pass_probe(struct gv_health_check *check)
+{
+    check->failure_count = 0;
+    check->success_count += 1;
+    ask_models(check);
+}
+
+static void on_other_probe(struct gv_health_check *check,
+                           const struct gv_http_call_response *response)
+{
+    struct gv_engine_info told = {.model_count = 0};
+    if (response->status == 200 && gv_engine_other_probe.read(&told, response->body)) {
+        pass_probe(check);
+    } else {
+        gv_health_check_fail(check, "health probe: status 404", false);
+    }
+}
+
 static void on_probe(struct gv_health_check *check, const struct gv_http_call_response *response)
 {
     enum gv_cause cause = response->cause;
@@ -250,9 +301,12 @@ static void on_probe(struct gv_health_check *check, const struct gv_http_call_re
     }
     check->busy_since_ms = 0;
     if (cause == GV_CAUSE_NONE && response->status >= 200 && response->status <= 299) {
-        check->failure_count = 0;
-        check->success_count += 1;
-        ask_models(check);
+        pass_probe(check);
+        return;
+    }
+    if (response->status == 404 &&
+        strcmp(check->probe->shared->config->health_endpoint, USUAL_PROBE) == 0) {
+        send(check, GV_HEALTH_CHECK_OTHER_PROBE, gv_engine_other_probe.path);
         return;
     }
     if (cause != GV_CAUSE_NONE) {
@@ -336,9 +390,11 @@ static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call
 
 /* ---- answers ---- */
 
-/* `owned_by` goes before a kind that was learned earlier: that was a guess if the list could not be
- * read then, or the engine has been replaced by one of another kind. */
-static bool read_models(struct gv_health_check *check, struct gv_slice body)
+/* What an answer says goes before a kind that was learned earlier: that was a guess if the answer
+ * was missing then, or the engine has been replaced by one of another kind. What only the other
+ * kind would correct is forgotten. */
+bool gv_health_check_read(struct gv_health_check *check, gv_engine_read_fn read,
+                          struct gv_slice body)
 {
     struct gv_engine_info *info = &check->info;
     char earlier[sizeof info->runtime];
@@ -346,9 +402,15 @@ static bool read_models(struct gv_health_check *check, struct gv_slice body)
     if (check->learns_runtime) {
         info->runtime[0] = '\0';
     }
-    bool is_understood = gv_engine_read_models(info, body);
+    bool is_understood = read(info, body);
     gv_engine_info_set_runtime(info, earlier);
-    check->is_described = check->is_described && strcmp(earlier, info->runtime) == 0;
+    if (strcmp(earlier, info->runtime) != 0) {
+        check->is_described = false;
+        info->sleep = GV_ENGINE_AWAKE;
+        info->has_sleep_path = false;
+        info->sleeps_when_idle = false;
+        info->prompt_max_tokens = read == gv_engine_read_models ? 0 : info->prompt_max_tokens;
+    }
     return is_understood;
 }
 
@@ -357,12 +419,7 @@ static void on_models(struct gv_health_check *check, const struct gv_http_call_r
     if (is_kept_out(check, response, GV_HEALTH_CHECK_MODELS_PATH)) {
         return;
     }
-    if (response->status == 200) {
-        gv_model_entries_read(&check->probe->models, response->body);
-    }
-    check->has_listed = response->status == 200 && read_models(check, response->body) &&
-                        check->info.model_count > 0;
-    check->has_ever_listed = check->has_ever_listed || check->has_listed;
+    gv_fitness_read_listing(check, response);
     ask_first(check);
 }
 
@@ -374,8 +431,14 @@ static void on_question(struct gv_health_check *check, const struct gv_http_call
     if (check->engine->lists_without_key && is_kept_out(check, response, question->path)) {
         return;
     }
+    if (response->cause == GV_CAUSE_NONE && question == gv_engine_sleep_question(check->engine)) {
+        check->info.has_sleep_path = false; /* unless this answer is understood */
+    }
+    if (response->status == 200 && response->is_truncated) {
+        check->too_long_path = question->path;
+    }
     check->is_understood =
-        response->cause != GV_CAUSE_NONE ||
+        response->cause != GV_CAUSE_NONE || response->is_truncated ||
         (response->status == 200 && question->read(&check->info, response->body));
     ask(check, check->question + 1);
 }
@@ -389,6 +452,9 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         return;
     case GV_HEALTH_CHECK_PROBE:
         on_probe(check, response);
+        return;
+    case GV_HEALTH_CHECK_OTHER_PROBE:
+        on_other_probe(check, response);
         return;
     case GV_HEALTH_CHECK_CONFIRM:
         on_timeout(check, response->cause == GV_CAUSE_NONE);
@@ -422,6 +488,9 @@ void gv_health_check_tick(struct gv_health_check *check)
 {
     struct gv_probe *probe = check->probe;
     uint64_t now_ms = gv_health_check_now_ms(check);
+    if (gv_slow_question_is_overdue(check)) {
+        ask(check, check->question + 1);
+    }
     if (check->step != GV_HEALTH_CHECK_IDLE || check->endpoint == NULL ||
         probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX) {
         return;

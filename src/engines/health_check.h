@@ -11,11 +11,17 @@
  * timed out counts as a failure only when a second request, which costs the engine nothing, times
  * out too.
  *
+ * An engine that answers 404 at /health is asked once more (OTHER_PROBE), at the path of the kinds
+ * that have no /health.
+ *
  * Each file of this folder has one part of it:
  *     probe.c         makes and frees the checks, looks at each on every tick, drains workers
  *     health_check.c  sends the requests in order and reads the answers
  *     health_state.c  counts successes and failures, and sets the worker's state
  *     engine_info.c   draws conclusions from what the engine says about itself
+ *     fitness.c       says whether an engine that answers can serve, and what limits its use
+ *     slow_question.c asks what a busy engine answers late, without making the round wait
+ *     sleep_watch.c   notices between two rounds that an engine has fallen asleep
  *     load_poll.c     asks ready engines for their load
  *     model_refresh.c asks for the models when a request names an unknown one
  *     model_entries.c keeps what engines say about their models
@@ -34,16 +40,38 @@
 #include "grapevine/routing/silence.h"
 #include "grapevine/upstream/http_call.h"
 
-#define GV_HEALTH_CHECK_ACTIVE_MAX  128u /* calls in progress; silence.c has as many of its own */
-#define GV_HEALTH_CHECK_BODY_BYTES  (1024u * 1024) /* of an answer; the rest is dropped */
-#define GV_HEALTH_CHECK_MODELS_PATH "/v1/models"   /* every engine answers it at once */
+#define GV_HEALTH_CHECK_ACTIVE_MAX 128u /* calls in progress; silence.c has as many of its own */
+#define GV_HEALTH_CHECK_BODY_BYTES                                                                 \
+    GV_HTTP_CALL_BODY_MAX                        /* of an answer; a longer one is not read */
+#define GV_HEALTH_CHECK_MODELS_PATH "/v1/models" /* every engine answers it at once */
 
 enum gv_health_check_step {
     GV_HEALTH_CHECK_IDLE = 0,
     GV_HEALTH_CHECK_PROBE,
+    GV_HEALTH_CHECK_OTHER_PROBE,
     GV_HEALTH_CHECK_CONFIRM,
     GV_HEALTH_CHECK_MODELS,
     GV_HEALTH_CHECK_QUESTION /* number `question` of `engine` */
+};
+
+/* What the last request for /v1/models has brought. */
+enum gv_model_listing {
+    GV_LISTING_NONE = 0, /* the engine has no such list, or does not show it to the router */
+    GV_LISTING_FAILED,   /* an error or no answer; the next request may succeed */
+    GV_LISTING_EMPTY,
+    GV_LISTING_NAMED
+};
+
+/* A question that may outlast the round that has asked it. */
+struct gv_slow_question {
+    struct gv_http_call *call; /* NULL: none in progress */
+    const struct gv_engine_question *question;
+    uint64_t awaited_until_ms; /* the round waits for the answer until then; 0: it does not */
+};
+
+struct gv_sleep_watch {
+    struct gv_http_call *call; /* NULL: none in progress */
+    uint64_t asked_at_ms;
 };
 
 /* How the engine is asked for its load. */
@@ -86,20 +114,27 @@ struct gv_health_check {
     bool was_ready;         /* when it was last looked at */
 
     struct gv_engine_info info;
-    struct gv_engine_run last_run;    /* at the check before */
-    bool is_described;                /* the registry has `info` */
-    bool was_refused;                 /* a connection was, since `info` was last read */
-    const char *ready_reason;         /* static; what limits the use of a ready worker, or "" */
-    bool uses_client_key;             /* it has no key of its own, and its engine takes --api-key */
-    bool lacks_key;                   /* its engine wants a key that the router does not have */
-    uint64_t listed_count;            /* that of the probe when the last round began */
-    bool learns_models;               /* it was registered without models */
-    bool learns_runtime;              /* it was registered without a runtime */
-    bool has_listed;                  /* /v1/models has named models in this round */
+    struct gv_engine_run last_run; /* at the check before */
+    bool is_described;             /* the registry has `info` */
+    bool was_refused;              /* a connection was, since `info` was last read */
+    const char *ready_reason;      /* static; what limits the use of a ready worker, or "" */
+    bool uses_client_key;          /* it has no key of its own, and its engine takes --api-key */
+    bool lacks_key;                /* its engine wants a key that the router does not have */
+    uint64_t listed_count;         /* that of the probe when the last round began */
+    bool learns_models;            /* it was registered without models */
+    bool learns_runtime;           /* it was registered without a runtime */
+    bool is_contradicted;          /* by its engine, when that last told its role and ranks */
+    bool was_sleeping;             /* at the check before, in any way */
+    const char *too_long_path;     /* static; of an answer above the limit in this round, or NULL */
+    bool has_logged_limit;         /* the engine exceeds a limit, and the log has said so */
+    enum gv_model_listing listing;
+    uint64_t listing_failed_since_ms; /* meaningful while `listing` is FAILED */
     bool has_ever_listed;             /* then other answers do not replace its models */
     uint32_t ignored_model_count;     /* as it was last logged */
     struct gv_http_call *models_call; /* of model_refresh.c; NULL: none in progress */
     uint64_t models_asked_at_ms;      /* the last time, for any reason */
+    struct gv_slow_question slow;
+    struct gv_sleep_watch sleep_watch;
     struct gv_load_poll load_poll;
     struct gv_silence_check silence_check;
 };
@@ -121,6 +156,7 @@ struct gv_probe {
     struct gv_health_check **by_index;   /* owned: the same checks, in GV_WORKERS_MAX places */
     struct gv_http_calls calls;          /* owned: of health checks and load polls */
     struct gv_http_calls silence_calls;  /* owned */
+    struct gv_http_calls slow_calls;     /* owned: at most one for each engine */
     struct gv_model_entries models;      /* owned */
     const struct gv_registry_view *view; /* a reference */
     uint64_t sweep;                      /* grows by one with each tick */
@@ -147,6 +183,54 @@ struct gv_http_call_request gv_health_check_get(struct gv_health_check *check,
                                                 const struct gv_worker *worker, const char *path,
                                                 uint64_t timeout_ms, gv_http_call_fn on_done);
 
+/** Is a round collecting answers in check->info? Then it will draw the conclusions itself. */
+bool gv_health_check_is_asking(const struct gv_health_check *check);
+
+/** Read `body` into check->info with `read`, which may correct the kind of the engine. */
+bool gv_health_check_read(struct gv_health_check *check, gv_engine_read_fn read,
+                          struct gv_slice body);
+
+/** Take what the engine has told `leader` as told to `check`, which is another rank of it. */
+void gv_health_check_adopt(struct gv_health_check *check, const struct gv_health_check *leader);
+
+/* ---- fitness.c ---- */
+
+/** Read the answer to /v1/models into check->info, and set check->listing. */
+void gv_fitness_read_listing(struct gv_health_check *check,
+                             const struct gv_http_call_response *response);
+
+/** Why the worker must get no requests although its engine answers; NULL: it may. Static. */
+const char *gv_fitness_find_obstacle(const struct gv_health_check *check,
+                                     const struct gv_worker *worker);
+
+/** What limits the use of the worker once it is ready; "": nothing. A limit of the router that the
+ * engine exceeds is logged once. */
+void gv_fitness_describe_limit(struct gv_health_check *check, const struct gv_worker *worker,
+                               char reason[160]);
+
+/* ---- slow_question.c ---- */
+
+/** Ask `question`. true: the round waits, until `on_answer` is called or the answer is
+ * overdue. false: the question of an earlier round is still open, or none can be sent. */
+bool gv_slow_question_ask(struct gv_health_check *check, const struct gv_engine_question *question,
+                          gv_http_call_fn on_answer);
+
+/** Time has passed. true: the round has waited long enough and must go on without the answer. */
+bool gv_slow_question_is_overdue(struct gv_health_check *check);
+
+/** The answer has come. true: the round waits for it and reads it. false: it is late, and has been
+ * read and applied here. */
+bool gv_slow_question_end(struct gv_health_check *check,
+                          const struct gv_http_call_response *response);
+
+/* ---- sleep_watch.c ---- */
+
+/** Ask whether the engine sleeps, if it tells that; a health check follows when it does. */
+void gv_sleep_watch_ask(struct gv_health_check *check, const struct gv_worker *worker);
+
+/** Time has passed: ask if requests wait at the engine and nothing comes of them. */
+void gv_sleep_watch_tick(struct gv_health_check *check, const struct gv_worker *worker);
+
 /* ---- health_state.c ---- */
 
 /** Set the worker's state in the registry, and report a change to the mesh. */
@@ -166,6 +250,9 @@ void gv_health_check_skip(struct gv_health_check *check);
 /** The worker must get no requests until its registration or its engine has been corrected. */
 void gv_health_check_refuse(struct gv_health_check *check, const char *reason);
 
+/** The engine answers, but cannot serve: not ready at once, and not tried in panic mode. */
+void gv_health_check_withhold(struct gv_health_check *check, const char *reason);
+
 /** Not ready at once, with all ranks of the engine; the next probes decide when it is again. */
 void gv_health_check_take_out(struct gv_health_check *check, const char *reason);
 
@@ -181,8 +268,13 @@ void gv_health_check_restart(struct gv_health_check *check, const struct gv_work
 /* ---- engine_info.c ---- */
 
 /** All questions were asked and check->info holds the answers: update the registry, then end the
- * round with gv_health_check_pass(), _refuse() or _retry(). */
+ * round with gv_health_check_pass(), _withhold(), _refuse() or _retry(). */
 void gv_engine_info_apply(struct gv_health_check *check);
+
+/** A late answer is in the info of `leader`: update the registry, or refuse the worker. This counts
+ * as no probe. A gv_rank_fn. */
+void gv_engine_info_apply_late(struct gv_health_check *check, const struct gv_health_check *leader,
+                               const char *text);
 
 /** The engine was asked for its models only, and `leader` has them: update the registry. A
  * gv_rank_fn. */

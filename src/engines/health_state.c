@@ -95,6 +95,8 @@ void gv_health_check_pass(struct gv_health_check *check)
         gv_health_check_retry(check);
         return;
     }
+    char reason[160];
+    gv_fitness_describe_limit(check, worker, reason);
     uint32_t threshold = worker->health.success_threshold > 0
                              ? worker->health.success_threshold
                              : check->probe->shared->config->health_success_threshold;
@@ -105,7 +107,7 @@ void gv_health_check_pass(struct gv_health_check *check)
     }
     bool was_ready = worker->state == GV_WORKER_READY;
     bool is_unready = gv_worker_is_unready(worker);
-    gv_health_check_set_state(check, GV_WORKER_READY, check->ready_reason);
+    gv_health_check_set_state(check, GV_WORKER_READY, reason);
     if (is_unready) {
         gv_health_check_retry(check);
         return;
@@ -128,6 +130,7 @@ static void fail(struct gv_health_check *check, const struct gv_health_check *le
     (void)leader;
     check->success_count = 0;
     check->failure_count += 1;
+    check->listing = GV_LISTING_NONE; /* an engine that returns has all its time to list models */
     if (check->failure_count >= threshold) {
         gv_health_check_set_state(check, GV_WORKER_NOT_READY, reason);
     }
@@ -180,6 +183,14 @@ void gv_health_check_follow_source(struct gv_health_check *check, const struct g
         gv_worker_is_unready(worker)) {
         take_out(check, check, unready_reason);
     }
+}
+
+void gv_health_check_withhold(struct gv_health_check *check, const char *reason)
+{
+    check->success_count = 0;
+    gv_activity_withhold(check->probe->shared->activity, check->endpoint->engine);
+    gv_health_check_set_state(check, GV_WORKER_NOT_READY, reason);
+    gv_health_check_retry(check);
 }
 
 void gv_health_check_refuse(struct gv_health_check *check, const char *reason)

@@ -9,6 +9,9 @@
  * Requests that an engine has beyond those of the cluster came from elsewhere: they are "foreign".
  * Since requests begin and end during a poll, the larger of the cluster's counts before and after
  * it is subtracted.
+ *
+ * A poll would keep an engine awake that sleeps when it is idle. Such an engine is asked only while
+ * it is known to have requests.
  */
 #include "engines/health_check.h"
 
@@ -136,13 +139,17 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         return;
     }
     struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
+    bool is_whole = response->status == 200 && !response->is_truncated;
     uint32_t rank_count =
-        response->status == 200 ? get_question(&check->load_poll)->read(response->body, loads) : 0;
+        is_whole ? get_question(&check->load_poll)->read(response->body, loads) : 0;
     if (rank_count == 0) {
         ask_next(check);
         return;
     }
     count("good");
+    if (loads[0].seems_asleep) {
+        gv_load_suspect(check->probe->shared->load, check->index);
+    }
     const struct gv_worker *worker = gv_health_check_worker(check);
     if (check->endpoint->uri.dp_rank < 0) {
         report_sum(check, loads, rank_count);
@@ -227,15 +234,27 @@ static bool is_due(struct gv_health_check *check, uint64_t now_ms)
     return true;
 }
 
+static bool is_left_to_sleep(const struct gv_health_check *check, uint64_t now_ms)
+{
+    struct gv_load_report last;
+    if (!check->info.sleeps_when_idle || in_flight(check, check->index) > 0) {
+        return false;
+    }
+    return !gv_load_heard(check->probe->shared->load, check->index, &last) || last.foreign == 0 ||
+           now_ms > last.at_ms + 2 * interval_ms(check);
+}
+
 void gv_load_poll_tick(struct gv_health_check *check, const struct gv_worker *worker)
 {
     struct gv_load_poll *poll = &check->load_poll;
     uint64_t now_ms = gv_health_check_now_ms(check);
     if (interval_ms(check) == 0 || poll->call != NULL || worker->state != GV_WORKER_READY ||
         check->endpoint == NULL || check->probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX ||
-        !is_due(check, now_ms) || has_ready_sibling_before(check, worker)) {
+        !is_due(check, now_ms) || has_ready_sibling_before(check, worker) ||
+        is_left_to_sleep(check, now_ms)) {
         return;
     }
+    gv_sleep_watch_ask(check, worker);
     poll->due_at_ms = now_ms + interval_ms(check) + spread_ms(check);
     poll->attempt_count = 0;
     poll->engine = gv_engine_find(worker->runtime);

@@ -5,8 +5,8 @@
  * vLLM and SGLang load and unload LoRA adapters while they run. The health checks notice that after
  * up to --health-check-interval-secs; a request for an unknown model makes this node ask at once.
  * So does an engine's 404 for a model that it had listed, and a trie for an unknown model, which
- * shows that another node has served it. Clients may send any number of such requests, so an engine
- * is asked once a second at most.
+ * shows that another node has served it. An engine whose list has failed is asked until it gives
+ * one. Clients may send any number of such requests, so an engine is asked once a second at most.
  */
 #include "engines/health_check.h"
 
@@ -16,14 +16,16 @@
 static void on_answer(void *owner, const struct gv_http_call_response *response)
 {
     struct gv_health_check *check = owner;
-    if (response->status != 200 || check->step != GV_HEALTH_CHECK_IDLE) {
+    if (gv_health_check_is_asking(check)) {
         return; /* a health check that has begun meanwhile asks for the models itself */
     }
-    gv_model_entries_read(&check->probe->models, response->body);
-    gv_engine_info_clear_models(&check->info);
-    check->has_listed =
-        gv_engine_read_models(&check->info, response->body) && check->info.model_count > 0;
+    enum gv_model_listing before = check->listing;
+    gv_fitness_read_listing(check, response);
     gv_ranks_apply(check, gv_engine_info_apply_models, NULL);
+    if (check->listing != before && check->listing != GV_LISTING_FAILED) {
+        /* The worker's kind, state or reason may have to change, which a health check decides. */
+        gv_load_suspect(check->probe->shared->load, check->index);
+    }
 }
 
 static bool is_unlisted(const struct gv_registry_view *view, const char *key)
@@ -54,16 +56,26 @@ void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_vie
     }
 }
 
+/* A worker without models gets the names that no other one lists. If it refuses one, any engine may
+ * have loaded that model since. */
+static bool has_cause(const struct gv_health_check *check, const struct gv_worker *worker)
+{
+    struct gv_activity *activity = check->probe->shared->activity;
+    uint64_t doubted_at_ms = gv_activity_models_doubted_at(activity, worker->engine);
+    if (worker->model_count == 0) {
+        gv_activity_miss_model(activity, doubted_at_ms);
+    }
+    return check->listing == GV_LISTING_FAILED || doubted_at_ms > check->models_asked_at_ms ||
+           gv_activity_model_missed_at(activity) > check->models_asked_at_ms;
+}
+
 void gv_model_refresh_tick(struct gv_health_check *check, const struct gv_worker *worker)
 {
     struct gv_probe *probe = check->probe;
     uint64_t now_ms = gv_health_check_now_ms(check);
-    uint64_t missed_at_ms = gv_activity_model_missed_at(probe->shared->activity);
-    uint64_t doubted_at_ms = gv_activity_models_doubted_at(probe->shared->activity, worker->engine);
-    missed_at_ms = doubted_at_ms > missed_at_ms ? doubted_at_ms : missed_at_ms;
-    if (missed_at_ms <= check->models_asked_at_ms || check->models_call != NULL ||
+    if (!has_cause(check, worker) || check->models_call != NULL ||
         now_ms < check->models_asked_at_ms + MODELS_INTERVAL_MS || !check->learns_models ||
-        !check->is_described || check->step != GV_HEALTH_CHECK_IDLE || check->endpoint == NULL ||
+        !check->is_described || gv_health_check_is_asking(check) || check->endpoint == NULL ||
         worker->state != GV_WORKER_READY || probe->calls.count >= GV_HEALTH_CHECK_ACTIVE_MAX ||
         gv_ranks_leader(check) != check) {
         return;

@@ -20,6 +20,8 @@ static void free_check(struct gv_health_check *check)
     gv_list_remove(&check->link);
     gv_http_call_cancel(check->call);
     gv_http_call_cancel(check->models_call);
+    gv_http_call_cancel(check->slow.call);
+    gv_http_call_cancel(check->sleep_watch.call);
     gv_http_call_cancel(check->load_poll.call);
     gv_http_call_cancel(check->silence_check.call);
     gv_engine_info_clear_models(&check->info);
@@ -34,6 +36,7 @@ static struct gv_health_check *add_check(struct gv_probe *probe, const struct gv
         return NULL;
     }
     check->probe = probe;
+    check->ready_reason = "";
     check->index = worker->index;
     gv_breakers_reset(probe->shared->breakers, worker->index);
     if (worker->engine == worker->index) { /* the ranks of an engine share its activity */
@@ -65,6 +68,7 @@ static void tick_check(struct gv_health_check *check, const struct gv_worker *wo
     worker = gv_health_check_worker(check);
     if (worker != NULL) {
         gv_model_refresh_tick(check, worker);
+        gv_sleep_watch_tick(check, worker);
         gv_load_poll_tick(check, worker);
         gv_silence_check_tick(check, worker, view);
     }
@@ -114,6 +118,7 @@ static void on_tick(void *owner)
     gv_silence_checks_begin(probe, view, now_ms);
     gv_model_refresh_begin(probe, view, now_ms);
     gv_http_calls_expire(&probe->calls, now_ms); /* makes room for new calls */
+    gv_http_calls_expire(&probe->slow_calls, now_ms);
     gv_http_calls_expire(&probe->silence_calls, now_ms);
     if (tick_all(probe, view)) {
         gv_timer_start(probe->tick, FULL_TICK_MS, TICK_MS);
@@ -155,6 +160,7 @@ enum gv_err gv_probe_open(struct gv_loop *loop, const struct gv_probe_shared *sh
     probe->owner = owner;
     gv_list_init(&probe->checks);
     gv_http_calls_init(&probe->calls);
+    gv_http_calls_init(&probe->slow_calls);
     gv_http_calls_init(&probe->silence_calls);
     gv_model_entries_init(&probe->models);
     probe->by_index =

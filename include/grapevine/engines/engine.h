@@ -18,6 +18,7 @@
 
 #define GV_ENGINE_LOADS_MAX  3 /* paths that may report the load */
 #define GV_ENGINE_OWNERS_MAX 3
+#define GV_ENGINE_SLOW_MAX   2 /* paths that a busy engine answers late */
 
 /* Every kind of engine. */
 #define GV_ENGINE_LIST(X)                                                                          \
@@ -25,6 +26,8 @@
     X(vllm)                                                                                        \
     X(trtllm)                                                                                      \
     X(llamacpp)                                                                                    \
+    X(ollama)                                                                                      \
+    X(dynamo)                                                                                      \
     X(openai)
 
 /* When a question is asked. */
@@ -32,8 +35,9 @@ enum gv_engine_need {
     GV_ENGINE_ALWAYS = 0,
     GV_ENGINE_UNLESS_UNDERSTOOD, /* the answer to the question before it was not understood */
     GV_ENGINE_FOR_MODELS,        /* no model is known yet */
-    GV_ENGINE_FOR_RUN,           /* neither a run id nor an uptime is known yet */
-    GV_ENGINE_FOR_RUNTIME        /* the kind is not known yet */
+    GV_ENGINE_FOR_RUN,    /* neither a run id nor an uptime is known yet, and the question does
+not keep the engine from sleeping */
+    GV_ENGINE_FOR_RUNTIME /* the kind is not known yet */
 };
 
 /** Read an answer into `info`. false: it was not understood, and nothing changed. */
@@ -61,6 +65,11 @@ struct gv_engine {
     gv_engine_read_fn read_metrics;             /* NULL without metric_prefix */
     const struct gv_engine_question *questions; /* asked in order, after /v1/models */
     struct gv_engine_load_question loads[GV_ENGINE_LOADS_MAX]; /* the first understood is kept */
+    const char *slow_paths[GV_ENGINE_SLOW_MAX]; /* of questions that wait for its scheduler */
+    const char *sleep_path;      /* of the question whether it sleeps; NULL: there is none */
+    const char *default_tag;     /* a model's name may lack this end, and its case is ignored; NULL:
+                                    names are exact */
+    bool lists_all_models;       /* with an empty list in /v1/models it serves nothing */
     const char *abort_path;      /* of POST {"rid": ...}; NULL: closing the connection aborts */
     const char *tokenize_member; /* has the text in POST /tokenize; NULL: there is no such path */
     bool lists_without_key;      /* /v1/models needs no API key, though the other paths do */
@@ -68,7 +77,7 @@ struct gv_engine {
     bool continues_chat;         /* it understands "continue_final_message" */
     bool continues_reasoning;    /* also when that message has only reasoning so far */
     bool has_no_default_limit;   /* a completion without "max_tokens" goes on beyond 16 tokens */
-    bool takes_rank_field; /* "data_parallel_rank" in the body; the header goes to every kind */
+    bool takes_rank_field;       /* the rank is named in the body; the header goes to every kind */
 };
 
 /** The row of a worker's runtime. For a name that is in no row, and "", the row of an unknown kind,
@@ -79,7 +88,17 @@ const struct gv_engine *gv_engine_find(const char *runtime);
  * the name; beside other models, the name chooses the worker. */
 bool gv_engines_take_any_model(const struct gv_registry_view *view);
 
-/** Read the answer to /v1/models, which every kind has. */
+/** The name under which a worker lists the model that its engine also knows as `name`; NULL: there
+ * is none. Borrowed from the view. */
+const char *gv_engines_find_listed_name(const struct gv_registry_view *view, struct gv_slice name);
+
+/** The question that tells `info` whether the engine sleeps; NULL: this kind has none. */
+const struct gv_engine_question *gv_engine_sleep_question(const struct gv_engine *engine);
+
+/** May a busy engine take minutes to answer this question? */
+bool gv_engine_is_slow(const struct gv_engine *engine, const struct gv_engine_question *question);
+
+/** Read the answer to /v1/models, which every kind has: the models and their context. */
 bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body);
 
 /** Read the answer to /metrics of an engine whose kind may be any. */
@@ -93,5 +112,10 @@ GV_ENGINE_LIST(GV_ENGINE_DECLARE)
 bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice body);
 bool gv_sglang_read_model_info(struct gv_engine_info *info, struct gv_slice body);
 bool gv_vllm_read_version(struct gv_engine_info *info, struct gv_slice body);
+bool gv_ollama_read_version(struct gv_engine_info *info, struct gv_slice body);
+
+/** Asked in place of /health where that path is missing. Only an engine of a kind without /health
+ * gives an answer that is understood. */
+extern const struct gv_engine_question gv_engine_other_probe;
 
 #endif

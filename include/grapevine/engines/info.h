@@ -28,12 +28,24 @@ struct gv_engine_run {
     double prompt_tokens; /* processed in this run; meaningful when has_prompt_tokens */
 };
 
+enum gv_engine_sleep {
+    GV_ENGINE_AWAKE = 0,
+    GV_ENGINE_IDLE,  /* it has unloaded its model and its KV cache; the next request wakes it */
+    GV_ENGINE_ASLEEP /* it accepts requests, and computes none until an operator wakes it */
+};
+
 struct gv_engine_info {
     uint32_t model_count;
     uint32_t ignored_model_count; /* beyond the limits on their number and on a name */
     char **models;                /* owned, with the names */
     char runtime[16];             /* name of its kind; "": not known yet */
     uint64_t capacity_tokens;     /* of the KV cache, over all ranks; 0: unknown */
+    uint32_t context_tokens;      /* the longest one in /v1/models; 0: unknown */
+    uint32_t prompt_max_tokens;   /* of a prompt, by another answer; 0: unknown */
+    enum gv_engine_sleep sleep;
+    bool has_sleep_path;   /* it answers at the sleep_path of its kind */
+    bool sleeps_when_idle; /* it may, and then any question about its load counts as work */
+    bool has_more_ranks;   /* than GV_ENGINE_RANKS_MAX */
     bool has_role;
     enum gv_pool role; /* meaningful when has_role */
     struct gv_engine_run run;
@@ -55,6 +67,7 @@ struct gv_engine_load {
     bool has_usage;
     double usage;         /* share of the KV cache in use, 0 to 1; meaningful when has_usage */
     uint64_t used_tokens; /* of the KV cache; 0: unknown */
+    bool seems_asleep;    /* a hint; a health check decides */
 };
 
 /** Add a model, unless it is there already. NULL, an empty or a too long name, and one beyond
@@ -70,6 +83,9 @@ void gv_engine_info_copy(struct gv_engine_info *info, const struct gv_engine_inf
 /** Set the kind, unless it is known already. */
 void gv_engine_info_set_runtime(struct gv_engine_info *info, const char *runtime);
 
+/** The tokens that a request may have at this engine, with its answer; 0: unknown. */
+uint32_t gv_engine_info_context(const struct gv_engine_info *info);
+
 /** What the engine tells of the cache of a worker: one of its ranks, or with -1 all. */
 struct gv_cache_told gv_engine_info_cache(const struct gv_engine_info *info, int32_t rank,
                                           enum gv_pool pool);
@@ -83,5 +99,8 @@ json_t *gv_json_parse(struct gv_slice text);
 
 /** The whole number in field `name` of an object; 0: it is missing, negative or something else. */
 uint64_t gv_json_uint(const json_t *object, const char *name);
+
+/** The same for the length of a context; 0 also above GV_WORKER_CONTEXT_MAX. */
+uint32_t gv_json_context(const json_t *object, const char *name);
 
 #endif

@@ -10,6 +10,8 @@
  * of its kind (engine.h). A role that contradicts the registration makes the worker REFUSED,
  * with a reason that names both. The checks go on, so a corrected engine comes back.
  *
+ * A worker whose engine sleeps or has no model is NOT_READY, although its probes succeed.
+ *
  * An engine that has restarted has lost its KV cache. Its watermark is then raised and published.
  * Ready engines are asked for their load every --load-monitor-interval, by one node of the cluster.
  *

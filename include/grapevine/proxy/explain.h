@@ -17,6 +17,10 @@ struct gv_explain_leg {
     char worker[GV_WORKER_URL_MAX]; /* the chosen one; "" when the rule is NONE */
     bool panics;                    /* it is unhealthy, as are all others */
     struct gv_decision decision;    /* owns its candidates */
+    uint64_t
+        context_tokens; /* that the request seems to need at the chosen worker; 0: there is none */
+    uint32_t passed_count;
+    struct gv_passed_over passed[GV_PASSED_OVER_MAX];
 };
 
 /* Header fields of the request; each may be empty. */

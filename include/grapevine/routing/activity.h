@@ -40,6 +40,11 @@ uint64_t gv_activity_served_at(const struct gv_activity *activity, uint32_t engi
 void gv_activity_approve(struct gv_activity *activity, uint32_t engine);
 bool gv_activity_was_ready(const struct gv_activity *activity, uint32_t engine);
 
+/** The engine answers, but says that it serves nothing: it sleeps, or has no models. That is no
+ * verdict that panic mode could prove wrong. It holds until gv_activity_approve(). */
+void gv_activity_withhold(struct gv_activity *activity, uint32_t engine);
+bool gv_activity_is_withheld(const struct gv_activity *activity, uint32_t engine);
+
 /** A request waits for its first byte at the engine now. Repeat this every GV_ACTIVITY_TICK_MS
  * while that is so. */
 void gv_activity_await(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);

@@ -12,9 +12,9 @@
  * compares the answer with what was predicted.
  *
  * When no healthy worker is left, a few requests go to unhealthy ones (panic.h): to one whose
- * breaker is open, or that is not ready but has been before. Never to one that drains or was
- * refused, or that owes a response and has sent nothing lately. Such a request counts as the trial
- * of an open breaker, so a few good responses close it early.
+ * breaker is open, or that is not ready but has been before. Never to one that drains, sleeps or
+ * was refused, or that owes a response and has sent nothing lately. Such a request counts as the
+ * trial of an open breaker, so a few good responses close it early.
  *
  * Pure: time and random numbers are arguments. Each thread has a struct gv_placement of its own;
  * what that points to is shared.
@@ -30,6 +30,7 @@
 #include "grapevine/routing/policy.h"
 
 #define GV_PLACEMENT_DETAIL_BYTES 512
+#define GV_PASSED_OVER_MAX        64 /* workers that gv_placement_passed_over() names */
 
 /* All pointers are borrowed. */
 struct gv_placement {
@@ -195,6 +196,32 @@ void gv_placement_describe(const struct gv_placement *placement,
                            const struct gv_registry_view *view,
                            const struct gv_placement_query *query,
                            char detail[GV_PLACEMENT_DETAIL_BYTES]);
+
+/* Why a worker is not eligible. */
+enum gv_pass_reason {
+    GV_PASS_STATE = 0, /* it is not ready */
+    GV_PASS_BREAKER,
+    GV_PASS_MODEL,   /* it lists no models, and others list this one */
+    GV_PASS_CONTEXT, /* another worker's is longer, and the request seems to need that */
+    GV_PASS_HOLDER   /* another engine has stored what the request refers to */
+};
+
+struct gv_passed_over {
+    const struct gv_worker *worker; /* of the view */
+    enum gv_pass_reason reason;
+};
+
+/** For the first attempt of a request: the first workers of the pool that are not eligible, without
+ * those that list other models only. `panics`: as in its reservation. Returns their number. */
+uint32_t gv_placement_passed_over(const struct gv_placement *placement,
+                                  const struct gv_registry_view *view,
+                                  const struct gv_placement_query *query, bool panics,
+                                  struct gv_passed_over passed[GV_PASSED_OVER_MAX]);
+
+/** The tokens of context that the request seems to need with its answer, by the bytes in a token
+ * that all nodes have learnt for the model of `worker`. */
+uint64_t gv_placement_context_needed(const struct gv_placement *placement,
+                                     const struct gv_plan *plan, const struct gv_worker *worker);
 
 /** Bytes of the prompt that the worker of `decision` does not have in its KV cache: the unit of
  * load. 0 for decode. */

@@ -310,7 +310,6 @@ void gv_cluster_api_workers(const struct gv_admin_parts *parts,
         struct gv_load load = gv_load_get(shared->load, worker->index);
         json_t *json = gv_workers_api_json(parts, worker);
         if (json != NULL) {
-            json_object_set_new(json, "reason", json_string(worker->reason));
             json_object_set_new(json, "source", json_string(gv_worker_origin_name(worker)));
             json_object_set_new(json, "in_flight", number(load.own_count + load.remote_count));
             json_object_set_new(json, "in_flight_here", number(load.own_count));

@@ -16,6 +16,37 @@ static const char *url_of(const struct gv_explain *explain, uint32_t index)
     return worker != NULL ? worker->url : "?";
 }
 
+static json_t *why_json(const struct gv_explain_leg *leg, const struct gv_passed_over *passed)
+{
+    const struct gv_worker *worker = passed->worker;
+    switch (passed->reason) {
+    case GV_PASS_STATE:
+        return json_sprintf("%s%s%s", gv_worker_state_name(worker->state),
+                            worker->reason[0] != '\0' ? ": " : "", worker->reason);
+    case GV_PASS_BREAKER:
+        return json_string("its circuit breaker admits no request");
+    case GV_PASS_MODEL:
+        return json_string("it lists no models, and other workers list this one");
+    case GV_PASS_CONTEXT:
+        return json_sprintf("its context has %u tokens, and the request may need %llu",
+                            (unsigned)worker->context_tokens,
+                            (unsigned long long)leg->context_tokens);
+    case GV_PASS_HOLDER:
+        return json_string("another engine has the stored response");
+    }
+    return NULL;
+}
+
+static json_t *passed_over_json(const struct gv_explain_leg *leg)
+{
+    json_t *all = json_array();
+    for (uint32_t i = 0; i < leg->passed_count; i++) {
+        json_array_append_new(all, json_pack("{s:s, s:o}", "worker", leg->passed[i].worker->url,
+                                             "why", why_json(leg, &leg->passed[i])));
+    }
+    return all;
+}
+
 static json_t *leg_json(const struct gv_explain *explain, const struct gv_explain_leg *leg)
 {
     const struct gv_decision *decision = &leg->decision;
@@ -28,13 +59,13 @@ static json_t *leg_json(const struct gv_explain *explain, const struct gv_explai
                                         (int)candidate->depth, "load", (int)candidate->load,
                                         "score", candidate->score));
     }
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b, s:o}", "pool",
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:i, s:i, s:i, s:i, s:b, s:o, s:o}", "pool",
                      gv_pool_name(leg->pool), "key", leg->key, "worker", leg->worker, "policy",
                      decision->policy != NULL ? decision->policy : "", "rule",
                      gv_rule_name(decision->rule), "why", gv_rule_meaning(decision->rule), "depth",
                      (int)decision->depth, "blocks", (int)decision->block_count, "load",
                      (int)decision->load, "eligible", (int)decision->eligible_count, "panic",
-                     leg->panics, "candidates", candidates);
+                     leg->panics, "candidates", candidates, "passed_over", passed_over_json(leg));
 }
 
 static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_explain *explain)

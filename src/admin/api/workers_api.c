@@ -100,6 +100,8 @@ json_t *gv_workers_api_json(const struct gv_admin_parts *parts, const struct gv_
     json_t *labels = worker->labels[0] != '\0' ? json_loads(worker->labels, 0, NULL) : NULL;
     json_t *job = gv_jobs_status(parts, worker);
     json_object_set_new(json, "labels", labels != NULL ? labels : json_object());
+    json_object_set_new(json, "reason", json_string(worker->reason));
+    json_object_set_new(json, "context_tokens", json_integer(worker->context_tokens));
     set_health(json, worker, parts->shared->config);
     set_rank(json, worker);
     set_listers(json, parts->mesh, worker);

@@ -16,13 +16,18 @@ static const struct gv_engine_question unknown_questions[] = {
     {"/server_info", GV_ENGINE_ALWAYS, gv_sglang_read_server_info},
     {"/get_server_info", GV_ENGINE_UNLESS_UNDERSTOOD, gv_sglang_read_server_info},
     {"/version", GV_ENGINE_FOR_RUNTIME, gv_vllm_read_version},
+    {"/api/version", GV_ENGINE_FOR_RUNTIME, gv_ollama_read_version},
     {"/model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
     {"/get_model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
     {"/metrics", GV_ENGINE_FOR_RUN, gv_engine_read_metrics},
     {NULL, GV_ENGINE_ALWAYS, NULL},
 };
 
-static const struct gv_engine unknown = {.name = "", .questions = unknown_questions};
+static const struct gv_engine unknown = {
+    .name = "", .questions = unknown_questions, .slow_paths = {"/server_info", "/get_server_info"}};
+
+const struct gv_engine_question gv_engine_other_probe = {"/api/version", GV_ENGINE_ALWAYS,
+                                                         gv_ollama_read_version};
 
 const struct gv_engine *gv_engine_find(const char *runtime)
 {
@@ -51,6 +56,49 @@ bool gv_engines_take_any_model(const struct gv_registry_view *view)
     return model != NULL;
 }
 
+static bool is_name_of(const char *listed, struct gv_slice name, const char *tag)
+{
+    struct gv_slice whole = gv_slice_text(listed);
+    return whole.len >= name.len && gv_slice_equal_nocase(gv_slice_of(listed, name.len), name) &&
+           (whole.len == name.len || strcmp(listed + name.len, tag) == 0);
+}
+
+const char *gv_engines_find_listed_name(const struct gv_registry_view *view, struct gv_slice name)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        const char *tag =
+            worker->model_count > 0 ? gv_engine_find(worker->runtime)->default_tag : NULL;
+        for (uint32_t m = 0; tag != NULL && m < worker->model_count; m++) {
+            if (is_name_of(worker->models[m], name, tag)) {
+                return worker->models[m];
+            }
+        }
+    }
+    return NULL;
+}
+
+const struct gv_engine_question *gv_engine_sleep_question(const struct gv_engine *engine)
+{
+    for (const struct gv_engine_question *at = engine->questions;
+         engine->sleep_path != NULL && at->path != NULL; at++) {
+        if (strcmp(at->path, engine->sleep_path) == 0) {
+            return at;
+        }
+    }
+    return NULL;
+}
+
+bool gv_engine_is_slow(const struct gv_engine *engine, const struct gv_engine_question *question)
+{
+    for (size_t i = 0; i < GV_ENGINE_SLOW_MAX && engine->slow_paths[i] != NULL; i++) {
+        if (strcmp(engine->slow_paths[i], question->path) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void identify_by_owner(struct gv_engine_info *info, const char *owner)
 {
     for (size_t i = 0; i < ROW_COUNT && owner != NULL; i++) {
@@ -63,17 +111,33 @@ static void identify_by_owner(struct gv_engine_info *info, const char *owner)
     }
 }
 
+/* The longer one of `tokens` and the context in an entry of /v1/models. Adapters name none. */
+static uint32_t longer_context(uint32_t tokens, const json_t *entry)
+{
+    static const char *const names[] = {"max_model_len", "context_window"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        uint32_t own = gv_json_context(entry, names[i]);
+        tokens = own > tokens ? own : tokens;
+    }
+    return tokens;
+}
+
 bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body)
 {
     json_t *json = gv_json_parse(body);
     json_t *data = json_object_get(json, "data");
-    bool is_understood = json_is_array(data);
+    bool is_understood = json_is_array(data) || json_is_null(data); /* Ollama's empty list */
+    uint32_t context_tokens = 0;
     size_t i;
     json_t *item;
     json_array_foreach(data, i, item)
     {
         gv_engine_info_add_model(info, json_string_value(json_object_get(item, "id")));
         identify_by_owner(info, json_string_value(json_object_get(item, "owned_by")));
+        context_tokens = longer_context(context_tokens, item);
+    }
+    if (is_understood) {
+        info->context_tokens = context_tokens;
     }
     json_decref(json);
     return is_understood;

@@ -73,6 +73,25 @@ uint64_t gv_json_uint(const json_t *object, const char *name)
     return number > 0 ? (uint64_t)number : 0;
 }
 
+/* ---- the context ---- */
+
+/* An engine keeps a few tokens of the context from the prompt. That makes no shorter context. */
+#define RESERVED_TOKENS_MAX 64u
+
+uint32_t gv_json_context(const json_t *object, const char *name)
+{
+    uint64_t tokens = gv_json_uint(object, name);
+    return tokens <= GV_WORKER_CONTEXT_MAX ? (uint32_t)tokens : 0;
+}
+
+uint32_t gv_engine_info_context(const struct gv_engine_info *info)
+{
+    bool is_prompt_shorter = info->prompt_max_tokens > 0 &&
+                             info->prompt_max_tokens + RESERVED_TOKENS_MAX < info->context_tokens;
+    return is_prompt_shorter || info->context_tokens == 0 ? info->prompt_max_tokens
+                                                          : info->context_tokens;
+}
+
 /* ---- the KV cache ---- */
 
 #define DEFAULT_EVENTS_PORT 5557 /* if a configuration names no endpoint */

@@ -3,6 +3,10 @@
  *
  * It ignores the model that a request names. /metrics exists when it was started with --metrics,
  * /slots unless it was started with --no-slots. Closing the connection aborts a request.
+ *
+ * With --sleep-idle-seconds it unloads its model when it has had no work for that long. /metrics
+ * and /slots count as work and wake it; /health, /props and /v1/models do not. /props tells whether
+ * it sleeps now, but not whether the option is set.
  */
 #include "engines/kinds/scrape.h"
 #include "grapevine/engines/engine.h"
@@ -23,6 +27,12 @@ static bool read_props(struct gv_engine_info *info, struct gv_slice body)
     }
     if (is_understood && slot_tokens <= CAPACITY_MAX_TOKENS / slot_count) {
         info->capacity_tokens = slot_count * slot_tokens;
+    }
+    if (is_understood) {
+        const json_t *is_sleeping = json_object_get(json, "is_sleeping");
+        info->prompt_max_tokens = gv_json_context(settings, "n_ctx");
+        info->sleeps_when_idle = is_sleeping != NULL;
+        info->sleep = json_is_true(is_sleeping) ? GV_ENGINE_IDLE : GV_ENGINE_AWAKE;
     }
     json_decref(json);
     return is_understood;

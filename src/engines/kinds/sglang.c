@@ -162,6 +162,8 @@ bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice bod
         read_role(info, json);
         uint64_t dp_size = gv_json_uint(json, "dp_size");
         info->dp_size = dp_size <= GV_ENGINE_RANKS_MAX ? (uint32_t)dp_size : 0;
+        info->has_more_ranks = dp_size > GV_ENGINE_RANKS_MAX;
+        info->prompt_max_tokens = gv_json_context(json, "max_req_input_len"); /* by its KV cache */
         read_capacity(info, json);
         read_tiers(info, json);
         uint64_t page_size = gv_json_uint(json, "page_size");
@@ -269,13 +271,14 @@ static const struct gv_engine_question questions[] = {
 
 const struct gv_engine gv_engine_sglang = {
     .name = "sglang",
-    .owned_by = {"sglang", "nvidia"}, /* NVIDIA's builds of SGLang say "nvidia" */
+    .owned_by = {"sglang"}, /* NVIDIA's builds say "nvidia", and /server_info identifies them */
     .metric_prefix = "sglang:",
     .read_metrics = read_metrics,
     .questions = questions,
     .loads = {{"/v1/loads?include=core,queues,memory", read_loads},
               {"/get_load", read_loads},
               {"/metrics", read_load_metrics}},
+    .slow_paths = {"/server_info", "/get_server_info"},
     .abort_path = "/abort_request",
     .continues_chat = true,
     .tokenize_member = "prompt",

@@ -2,6 +2,9 @@
  * vllm.c - vLLM: nearly everything is in its metrics, which are labelled by rank.
  *
  * The header X-Data-Parallel-Rank chooses the rank of a request. Closing the connection aborts it.
+ *
+ * After /sleep and /pause it answers /health and accepts requests, which then wait. /is_sleeping
+ * tells of both. A gauge tells of /sleep only, and counts where that path does not answer.
  */
 #include "engines/kinds/scrape.h"
 #include "grapevine/engines/engine.h"
@@ -23,6 +26,7 @@ bool gv_vllm_read_version(struct gv_engine_info *info, struct gv_slice body)
 struct ranks {
     uint32_t count;
     double numbers[GV_ENGINE_RANKS_MAX];
+    bool has_more;
 };
 
 /* false: it was there already, or there are too many. */
@@ -34,6 +38,7 @@ static bool add_rank(struct ranks *ranks, double number)
         }
     }
     if (ranks->count == GV_ENGINE_RANKS_MAX) {
+        ranks->has_more = true;
         return false;
     }
     ranks->numbers[ranks->count++] = number;
@@ -136,6 +141,32 @@ static bool read_event_sources(struct gv_engine_info *info, struct gv_slice body
     return is_understood;
 }
 
+static bool read_is_sleeping(struct gv_engine_info *info, struct gv_slice body)
+{
+    json_t *json = gv_json_parse(body);
+    const json_t *is_sleeping = json_object_get(json, "is_sleeping");
+    bool is_understood = json_is_boolean(is_sleeping);
+    if (is_understood) {
+        info->has_sleep_path = true;
+        info->sleep = json_is_true(is_sleeping) ? GV_ENGINE_ASLEEP : GV_ENGINE_AWAKE;
+    }
+    json_decref(json);
+    return is_understood;
+}
+
+/* All ranks sleep together. */
+static bool is_asleep_by_gauge(struct gv_slice text)
+{
+    struct gv_scrape_sample sample;
+    while (gv_scrape_next(&text, &sample)) {
+        if (gv_slice_is(sample.name, "vllm:engine_sleep_state") &&
+            gv_scrape_has_label(&sample, "sleep_state=\"awake\"")) {
+            return sample.value == 0;
+        }
+    }
+    return false;
+}
+
 static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
 {
     struct ranks ranks = {.count = 0};
@@ -147,6 +178,10 @@ static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
     if (ranks.count > 0) {
         info->dp_size = rank_count(&ranks);
         read_tiers(info, body);
+    }
+    info->has_more_ranks = ranks.has_more;
+    if (!info->has_sleep_path) {
+        info->sleep = is_asleep_by_gauge(body) ? GV_ENGINE_ASLEEP : GV_ENGINE_AWAKE;
     }
     return has_run || tokens > 0;
 }
@@ -160,10 +195,15 @@ static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
         {"vllm:gpu_cache_usage_perc", GV_SCRAPE_USAGE}, /* in older versions */
         {NULL, GV_SCRAPE_RUNNING},
     };
-    return gv_scrape_loads(body, gauges, "engine", loads);
+    uint32_t count = gv_scrape_loads(body, gauges, "engine", loads);
+    if (count > 0) {
+        loads[0].seems_asleep = is_asleep_by_gauge(body);
+    }
+    return count;
 }
 
 static const struct gv_engine_question questions[] = {
+    {"/is_sleeping", GV_ENGINE_ALWAYS, read_is_sleeping},
     {"/metrics", GV_ENGINE_ALWAYS, read_metrics},
     {"/kv_event_sources", GV_ENGINE_ALWAYS, read_event_sources},
     {NULL, GV_ENGINE_ALWAYS, NULL},
@@ -178,4 +218,5 @@ const struct gv_engine gv_engine_vllm = {
     .read_metrics = read_metrics,
     .questions = questions,
     .loads = {{"/metrics", read_loads}},
+    .sleep_path = "/is_sleeping",
 };

@@ -214,6 +214,18 @@ static enum gv_err put_opinion(struct gv_remote_state *remote_state, struct gv_s
     return err;
 }
 
+/* Each node judges for itself, but does so now: the other one may have seen what only a poll of the
+ * load shows, such as an engine that has fallen asleep. */
+static void check_soon(struct gv_mesh *mesh, struct gv_slice url)
+{
+    const struct gv_registry_view *view = gv_registry_acquire(mesh->options.registry);
+    const struct gv_worker *worker = gv_registry_find(view, url);
+    if (worker != NULL && worker->state == GV_WORKER_READY) {
+        gv_load_suspect(mesh->options.load, worker->index);
+    }
+    gv_registry_release(mesh->options.registry, view);
+}
+
 void gv_remote_state_health(void *owner, const char *node, const struct gv_gossip_health *from)
 {
     struct gv_mesh *mesh = owner;
@@ -227,6 +239,11 @@ void gv_remote_state_health(void *owner, const char *node, const struct gv_gossi
     if (from->since_ms == 0 || gv_worker_records_is_removed(mesh, from->worker)) {
         drop_opinion(remote_state, key);
         return;
+    }
+    const struct gv_mesh_opinion *known = gv_map_find(&remote_state->opinions, key);
+    if (from->state == GV_WORKER_NOT_READY &&
+        (known == NULL || known->since_ms != from->since_ms)) {
+        check_soon(mesh, from->worker);
     }
     struct gv_mesh_opinion opinion = {.state = (enum gv_worker_state)from->state,
                                       .since_ms = from->since_ms};

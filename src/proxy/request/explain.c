@@ -32,10 +32,13 @@ static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_place
     result->pool = plan->legs[leg].pool;
     result->panics = none.panics;
     result->decision = none.decision;
+    result->passed_count =
+        gv_placement_passed_over(placement, explain->view, &query, none.panics, result->passed);
     snprintf(result->key, sizeof result->key, "%s", plan->legs[leg].key);
     explain->leg_count = leg + 1;
     if (pick.result == GV_PICK_PLACED) {
         snprintf(result->worker, sizeof result->worker, "%s", pick.worker->url);
+        result->context_tokens = gv_placement_context_needed(placement, plan, pick.worker);
     } else if (explain->problem == GV_PROBLEM_NONE) {
         explain->problem = gv_plan_problem(plan, pick.result);
         gv_placement_describe(placement, explain->view, &query, explain->detail);

@@ -154,7 +154,8 @@ bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
             *event = gv_leg_events_broke(request, i, GV_CAUSE_TIMEOUT);
             return true;
         }
-        if (gv_activity_is_silent(activity, leg->endpoint->engine)) {
+        if (gv_activity_is_silent(activity, leg->endpoint->engine) ||
+            gv_activity_is_withheld(activity, leg->endpoint->engine)) {
             *event = (struct gv_retry_event){.kind = GV_RETRY_SILENT, .leg = i};
             gv_legs_find_alternatives(request, leg->endpoint->engine, event);
             return true;

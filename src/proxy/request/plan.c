@@ -8,6 +8,18 @@
 #include "grapevine/routing/departed_models.h"
 #include <stdio.h>
 
+static bool pool_lists(const struct gv_registry_view *view, enum gv_pool pool,
+                       struct gv_slice model)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->pool == pool && worker->model_count > 0 && gv_worker_serves(worker, model)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool pool_serves(const struct gv_registry_view *view, enum gv_pool pool,
                         struct gv_slice model)
 {
@@ -56,13 +68,21 @@ struct named_model {
     bool is_unlisted;       /* no worker lists the name that the request has */
 };
 
-static bool is_served(const struct gv_registry_view *view, struct gv_slice model)
+static bool is_listed(const struct gv_registry_view *view, struct gv_slice model)
 {
     for (uint32_t i = 0; i < view->count; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        /* Its engine is not asked for models while it drains. */
-        bool is_unknown = worker->state == GV_WORKER_DRAINING && worker->model_count == 0;
-        if (!is_unknown && gv_worker_serves(worker, model)) {
+        if (view->workers[i].model_count > 0 && gv_worker_serves(&view->workers[i], model)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* May a worker serve a model that it does not list? The engine of one that drains is not asked. */
+static bool has_unknown_models(const struct gv_registry_view *view)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (view->workers[i].model_count == 0 && view->workers[i].state != GV_WORKER_DRAINING) {
             return true;
         }
     }
@@ -88,29 +108,38 @@ static bool is_only_model(const struct gv_registry_view *view, const char *model
 }
 
 /*
- * A name that no worker lists may still be served. SGLang takes "base:adapter" for a LoRA adapter
- * of the model `base`; both parts may contain colons, so the longest base that is served counts.
- * Where there is only one model, engines may accept any name for it (--unknown-model). But a model
- * whose workers have gone lately is no other name for one that is left.
+ * A name that no worker lists may still be served. Ollama takes "name" for "name:latest". SGLang
+ * takes "base:adapter" for a LoRA adapter of the model `base`; both parts may contain colons, so
+ * the longest base that is served counts. Where there is only one model, engines may accept any
+ * name for it (--unknown-model). But a model whose workers have gone lately is no other name for
+ * one that is left.
  */
 static struct named_model resolve_model(const struct gv_proxy_shared *shared,
                                         const struct gv_registry_view *view, struct gv_slice name)
 {
     struct named_model as_listed = {.routed = name, .hashed = name};
-    if (name.len == 0 || is_served(view, name)) {
+    if (name.len == 0 || is_listed(view, name)) {
         return as_listed;
+    }
+    const char *listed = gv_engines_find_listed_name(view, name);
+    if (listed != NULL) {
+        return (struct named_model){.routed = gv_slice_text(listed),
+                                    .hashed = gv_slice_text(listed)};
     }
     for (size_t len = name.len; len > 0; len--) {
         struct gv_slice base = gv_slice_of(name.data, len);
         if (len < name.len && name.data[len] != ':') {
             continue;
         }
-        if (len < name.len && is_served(view, base)) {
+        if (len < name.len && is_listed(view, base)) {
             return (struct named_model){.routed = base, .hashed = name};
         }
         if (has_departed(shared, base)) {
             return (struct named_model){.routed = base, .hashed = name, .is_unlisted = true};
         }
+    }
+    if (has_unknown_models(view)) {
+        return as_listed;
     }
     const char *unknown = shared->config->unknown_model;
     bool passes = unknown != NULL && strcmp(unknown, "pass") == 0;
@@ -135,7 +164,11 @@ static bool serves_pairs(const struct gv_registry_view *view, struct gv_slice mo
 static bool wants_pair(const struct gv_proxy_shared *shared, const struct gv_registry_view *view,
                        struct gv_slice model)
 {
-    bool alone = pool_serves(view, GV_POOL_REGULAR, model);
+    /* A regular worker that lists no models does not take away those that pairs list. */
+    bool alone = pool_lists(view, GV_POOL_REGULAR, model) ||
+                 (pool_serves(view, GV_POOL_REGULAR, model) &&
+                  !(model.len > 0 && pool_lists(view, GV_POOL_DECODE, model) &&
+                    pool_serves(view, GV_POOL_PREFILL, model)));
     if (shared->config->pd_disaggregation) {
         return !alone || serves_pairs(view, model);
     }

@@ -12,6 +12,7 @@
 
 #define RESPONSIVE_MS    1000u /* an engine that owes a response must have sent something since */
 #define NAME_BYTES_SHOWN 128
+#define CONTEXT_MARGIN   1.125 /* for prompts with fewer bytes in a token than the average one */
 
 static enum gv_pool pool_of(const struct gv_placement_query *query)
 {
@@ -36,7 +37,8 @@ static bool may_try(const struct gv_activity *activity, const struct gv_worker *
     bool was_ready =
         worker->state == GV_WORKER_READY ||
         (worker->state == GV_WORKER_NOT_READY && gv_activity_was_ready(activity, worker->engine));
-    if (!was_ready || gv_worker_is_unready(worker)) {
+    if (!was_ready || gv_worker_is_unready(worker) ||
+        gv_activity_is_withheld(activity, worker->engine)) {
         return false;
     }
     if (!gv_activity_is_awaited(activity, worker->engine, now_ms, &since_ms)) {
@@ -71,6 +73,86 @@ static inline bool is_available(const struct gv_eligibility *search, const struc
            gv_breakers_can_admit(placement->breakers, worker->index, query->now_ms);
 }
 
+/* ---- the model ---- */
+
+/* Does the model of a query belong to the workers that list it? Found out when first needed. */
+enum claim {
+    CLAIM_UNKNOWN = 0,
+    CLAIM_NONE,
+    CLAIM_LISTED
+};
+
+/* A prompt without a model is for the one model that workers list. */
+static enum claim find_claim(const struct gv_eligibility *search)
+{
+    const struct gv_plan *plan = search->query->plan;
+    if (plan->model.len == 0 && plan->text_bytes == 0) {
+        return CLAIM_NONE;
+    }
+    bool is_listed_elsewhere = false;
+    for (uint32_t i = 0; i < search->view->count; i++) {
+        const struct gv_worker *worker = &search->view->workers[i];
+        if (worker->model_count > 0 && gv_worker_serves(worker, plan->model)) {
+            if (worker->pool == pool_of(search->query)) {
+                return CLAIM_LISTED;
+            }
+            is_listed_elsewhere = true;
+        }
+    }
+    struct gv_departed_models *departed = gv_registry_departed_models(search->placement->registry);
+    return !is_listed_elsewhere && gv_departed_models_has(departed, plan->model) ? CLAIM_LISTED
+                                                                                 : CLAIM_NONE;
+}
+
+/* A worker that lists no models may have any, and some engines answer whatever the name is. So it
+ * gets only the models that no worker of its pool lists, or did lately. One without health checks
+ * cannot list any, and is taken at the operator's word. */
+static bool serves(const struct gv_eligibility *search, const struct gv_worker *worker,
+                   enum claim *claim)
+{
+    if (worker->model_count > 0 || worker->health.is_off) {
+        return gv_worker_serves(worker, search->query->plan->model);
+    }
+    if (*claim == CLAIM_UNKNOWN) {
+        *claim = find_claim(search);
+    }
+    return *claim == CLAIM_NONE;
+}
+
+/* ---- the context ---- */
+
+uint64_t gv_placement_context_needed(const struct gv_placement *placement,
+                                     const struct gv_plan *plan, const struct gv_worker *worker)
+{
+    double tokens =
+        (double)plan->text_bytes / gv_load_belief(placement->load, worker->index).bytes_per_token;
+    return (uint64_t)(tokens * CONTEXT_MARGIN) + plan->max_tokens;
+}
+
+/* Keep the workers whose context is long enough, or unknown. If there are none, the longest ones
+ * stay: the tokens are only estimated, so it is for an engine to refuse the prompt. */
+static uint32_t keep_long_enough(const struct gv_eligibility *search, uint32_t count)
+{
+    const struct gv_worker **eligible = search->placement->eligible;
+    uint64_t needed =
+        gv_placement_context_needed(search->placement, search->query->plan, eligible[0]);
+    uint64_t longest = 0;
+    for (uint32_t i = 0; i < count && longest < needed; i++) {
+        uint64_t tokens = eligible[i]->context_tokens > 0 ? eligible[i]->context_tokens : needed;
+        longest = tokens > longest ? tokens : longest;
+    }
+    needed = longest < needed ? longest : needed;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        if (eligible[i]->context_tokens == 0 || eligible[i]->context_tokens >= needed) {
+            eligible[kept++] = eligible[i];
+        }
+    }
+    return kept;
+}
+
+/* ---- the eligible workers ---- */
+
 bool gv_eligibility_is_targeted(const struct gv_eligibility *search)
 {
     return search->query->target.len > 0 &&
@@ -85,6 +167,9 @@ uint32_t gv_eligibility_gather(const struct gv_eligibility *search)
     bool excludes = !gv_eligibility_is_targeted(search);
     uint32_t count = 0;
     const char *const *served = NULL; /* the last list with the model */
+    enum claim claim = CLAIM_UNKNOWN;
+    uint32_t any_bits = 0; /* of the contexts; the two are equal while all contexts are */
+    uint32_t all_bits = UINT32_MAX;
     for (uint32_t i = 0; i < view->count && count < GV_WORKERS_MAX; i++) {
         const struct gv_worker *worker = &view->workers[i];
         const struct gv_worker *later =
@@ -95,14 +180,16 @@ uint32_t gv_eligibility_gather(const struct gv_eligibility *search)
             continue;
         }
         if (served == NULL || worker->models != served) {
-            if (!gv_worker_serves(worker, query->plan->model)) {
+            if (!serves(search, worker, &claim)) {
                 continue;
             }
             served = worker->models;
         }
         search->placement->eligible[count++] = worker;
+        any_bits |= worker->context_tokens;
+        all_bits &= worker->context_tokens;
     }
-    return count;
+    return count > 1 && any_bits != all_bits && excludes ? keep_long_enough(search, count) : count;
 }
 
 static bool has_failed_in_pool(const struct gv_eligibility *search)
@@ -121,10 +208,11 @@ bool gv_eligibility_has_another(const struct gv_eligibility *search)
     if (gv_eligibility_is_targeted(search)) {
         return !has_failed_in_pool(search);
     }
+    enum claim claim = CLAIM_UNKNOWN;
     for (uint32_t i = 0; i < search->view->count; i++) {
         const struct gv_worker *worker = &search->view->workers[i];
         if (!is_excluded(search->query, worker) && is_available(search, worker) &&
-            gv_worker_serves(worker, search->query->plan->model)) {
+            serves(search, worker, &claim)) {
             return true;
         }
     }
@@ -145,12 +233,14 @@ bool gv_placement_may_recover(const struct gv_placement *placement,
                               const struct gv_registry_view *view,
                               const struct gv_placement_query *query)
 {
-    if (gv_eligibility_is_targeted(&(struct gv_eligibility){placement, view, query, false})) {
+    struct gv_eligibility search = {placement, view, query, false};
+    enum claim claim = CLAIM_UNKNOWN;
+    if (gv_eligibility_is_targeted(&search)) {
         return false;
     }
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        if (is_in_reach(query, worker) && gv_worker_serves(worker, query->plan->model) &&
+        if (is_in_reach(query, worker) && serves(&search, worker, &claim) &&
             worker->state != GV_WORKER_DRAINING && worker->state != GV_WORKER_REFUSED &&
             !is_excluded(query, worker)) {
             return true;
@@ -172,13 +262,14 @@ struct census {
 static struct census take_census(const struct gv_eligibility *search)
 {
     struct census census = {.all = 0};
+    enum claim claim = CLAIM_UNKNOWN;
     for (uint32_t i = 0; i < search->view->count; i++) {
         const struct gv_worker *worker = &search->view->workers[i];
         if (worker->pool != pool_of(search->query)) {
             continue;
         }
         census.all += 1;
-        if (gv_worker_serves(worker, search->query->plan->model)) {
+        if (serves(search, worker, &claim)) {
             census.serving += 1;
             census.states[worker->state] += 1;
             census.unavailable += worker->state == GV_WORKER_READY && !is_available(search, worker);
@@ -194,6 +285,44 @@ enum gv_pick_result gv_eligibility_why_none(const struct gv_eligibility *search)
     bool is_unknown = census.all > 0 && census.serving == 0 &&
                       !gv_departed_models_has(departed, search->query->plan->model);
     return is_unknown ? GV_PICK_NO_MODEL : GV_PICK_NO_WORKER;
+}
+
+static enum gv_pass_reason why_passed_over(const struct gv_eligibility *search,
+                                           const struct gv_worker *worker, enum claim *claim)
+{
+    if (!serves(search, worker, claim)) {
+        return GV_PASS_MODEL;
+    }
+    if (!is_in_reach(search->query, worker)) {
+        return GV_PASS_HOLDER;
+    }
+    if (!is_available(search, worker)) {
+        return worker->state == GV_WORKER_READY ? GV_PASS_BREAKER : GV_PASS_STATE;
+    }
+    return GV_PASS_CONTEXT;
+}
+
+/* The eligible workers are in the order of the view. */
+uint32_t gv_placement_passed_over(const struct gv_placement *placement,
+                                  const struct gv_registry_view *view,
+                                  const struct gv_placement_query *query, bool panics,
+                                  struct gv_passed_over passed[GV_PASSED_OVER_MAX])
+{
+    struct gv_eligibility search = {placement, view, query, panics};
+    enum claim claim = CLAIM_UNKNOWN;
+    uint32_t eligible_count = gv_eligibility_gather(&search);
+    uint32_t next = 0;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < view->count && count < GV_PASSED_OVER_MAX; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (next < eligible_count && placement->eligible[next] == worker) {
+            next += 1;
+        } else if (worker->pool == pool_of(query) && gv_worker_serves(worker, query->plan->model)) {
+            passed[count++] =
+                (struct gv_passed_over){worker, why_passed_over(&search, worker, &claim)};
+        }
+    }
+    return count;
 }
 
 static int shown_bytes(struct gv_slice name)

@@ -14,6 +14,7 @@ struct cell {
     _Atomic uint64_t silent_at_ms; /* the engine is silent while this is later than heard_at_ms */
     _Atomic uint64_t models_doubted_at_ms;
     _Atomic bool was_ready;
+    _Atomic bool is_withheld;
 };
 
 struct reached {
@@ -77,6 +78,7 @@ void gv_activity_reset(struct gv_activity *activity, uint32_t engine)
     atomic_store_explicit(&cell->silent_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->models_doubted_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->was_ready, false, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_withheld, false, memory_order_relaxed);
 }
 
 void gv_activity_hear(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)
@@ -104,6 +106,18 @@ uint64_t gv_activity_served_at(const struct gv_activity *activity, uint32_t engi
 void gv_activity_approve(struct gv_activity *activity, uint32_t engine)
 {
     atomic_store_explicit(&cell_at(activity, engine)->was_ready, true, memory_order_relaxed);
+    atomic_store_explicit(&cell_at(activity, engine)->is_withheld, false, memory_order_relaxed);
+}
+
+void gv_activity_withhold(struct gv_activity *activity, uint32_t engine)
+{
+    atomic_store_explicit(&cell_at(activity, engine)->is_withheld, true, memory_order_relaxed);
+}
+
+bool gv_activity_is_withheld(const struct gv_activity *activity, uint32_t engine)
+{
+    GV_ASSERT(engine < GV_WORKERS_MAX);
+    return atomic_load_explicit(&activity->cells[engine].is_withheld, memory_order_relaxed);
 }
 
 bool gv_activity_was_ready(const struct gv_activity *activity, uint32_t engine)

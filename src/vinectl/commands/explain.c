@@ -105,6 +105,20 @@ static void print_candidates(const struct context *context, const struct answers
     table_deinit(&table);
 }
 
+/* The workers that are no candidates at the first node. */
+static void print_passed_over(const json_t *first)
+{
+    for (size_t l = 0; leg_at(first, l) != NULL; l++) {
+        size_t at;
+        const json_t *passed;
+        json_array_foreach(json_object_get(leg_at(first, l), "passed_over"), at, passed)
+        {
+            print_line(stdout, "passed over %s: %s", text_of(passed, "worker"),
+                       text_of(passed, "why"));
+        }
+    }
+}
+
 /* ---- the nodes side by side ---- */
 
 /* One row per node and leg. Returns how many nodes choose another worker than the first. */
@@ -162,6 +176,7 @@ static enum outcome print_verdict(const struct context *context, const struct an
     const char *worker = text_of(first, "worker");
     if (!context->json) {
         print_candidates(context, answers, first);
+        print_passed_over(first);
         putchar('\n');
     }
     size_t different = print_nodes(context, answers, first);

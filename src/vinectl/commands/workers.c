@@ -36,6 +36,7 @@ static void add_wide_columns(struct table *table, const json_t *worker)
     table_text(table, text);
     table_text(table, age);
     table_bytes(table, number_of(worker, "prefill_bytes_per_s"));
+    table_number(table, number_of(worker, "context_tokens"));
 }
 
 /* How much of the reported capacity the engine really caches, and by what this is known: "as told",
@@ -136,7 +137,8 @@ static enum outcome list(const struct context *context)
                                              ">REASON",     "CACHE-REASON",
                                              "ENGINE",      "#CAPACITY-TOKENS",
                                              "ENGINE-LOAD", "SAID",
-                                             "#PREFILL/S",  NULL};
+                                             "#PREFILL/S",  "#CONTEXT",
+                                             NULL};
     struct table table;
     table_init(&table, context->wide ? wide_names : names);
     static const char *const optional[] = {"SOURCE",    "QUEUED", "BLOCKS", "CACHE",

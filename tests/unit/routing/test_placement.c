@@ -272,9 +272,84 @@ static void engine_that_has_none_of_its_last_prompts_has_lost_its_cache(void)
     close_node(&node);
 }
 
+/* ---- the context ---- */
+
+static void set_contexts(struct node *node, const uint32_t tokens[WORKERS_MAX])
+{
+    struct gv_registry *registry = node->placement.registry;
+    for (uint32_t i = 0; i < WORKERS_MAX; i++) {
+        CU_ASSERT_EQUAL(
+            gv_registry_set_context(registry, gv_slice_text(node->view->workers[i].url), tokens[i]),
+            GV_OK);
+    }
+    gv_registry_release(registry, node->view);
+    node->view = gv_registry_acquire(registry);
+}
+
+/* The rule, said simply: those that fit or may; without any, the longest. */
+static bool is_long_enough(const uint32_t tokens[WORKERS_MAX], uint32_t own, uint64_t needed)
+{
+    bool has_better = false;
+    for (uint32_t i = 0; i < WORKERS_MAX; i++) {
+        has_better = has_better || tokens[i] == 0 || tokens[i] > own;
+    }
+    return own == 0 || own >= needed || !has_better;
+}
+
+static void every_prompt_is_placed_and_only_where_no_longer_context_is_needed(void)
+{
+    static const uint32_t usual[] = {0, 2048, 4096, 4096, 32768, 131072};
+    struct node node;
+    struct gv_prng prng;
+    gv_prng_init(&prng, 11);
+    open_node(&node, "random", WORKERS_MAX, "m");
+    for (int round = 0; round < 500; round++) {
+        uint32_t tokens[WORKERS_MAX];
+        struct gv_reservation none;
+        for (uint32_t i = 0; i < WORKERS_MAX; i++) {
+            tokens[i] = usual[gv_prng_next(&prng) % 6];
+        }
+        set_contexts(&node, tokens);
+        /* 32 bytes count as 9 tokens; the answer makes it one below, at or one above a context. */
+        uint64_t needed = usual[1 + gv_prng_next(&prng) % 5] - 1 + gv_prng_next(&prng) % 3;
+        uint64_t pieces = gv_prng_next(&prng) % (needed / 9);
+        node.plan.text_bytes = pieces * 32;
+        node.plan.max_tokens = (uint32_t)(needed - pieces * 9);
+        node.now_ms += 1;
+        uint32_t count = 0;
+        for (uint32_t i = 0; i < WORKERS_MAX; i++) {
+            count += is_long_enough(tokens, tokens[i], needed);
+        }
+        struct gv_pick picked = pick(&node, true, &none);
+        CU_ASSERT_EQUAL_FATAL(picked.result, GV_PICK_PLACED);
+        CU_ASSERT_TRUE(is_long_enough(tokens, picked.worker->context_tokens, needed));
+        CU_ASSERT_EQUAL(none.decision.eligible_count, count);
+    }
+    close_node(&node);
+}
+
+static void after_a_refusal_only_a_context_that_is_known_to_be_longer_is_eligible(void)
+{
+    static const uint32_t tokens[WORKERS_MAX] = {0, 0, 65536, 65536, 65537, 65537};
+    struct node node;
+    struct gv_reservation none;
+    open_node(&node, "random", WORKERS_MAX, "m");
+    set_contexts(&node, tokens);
+    for (uint32_t refuses = 0; refuses < WORKERS_MAX; refuses += 2) {
+        struct gv_placement_query query = {.plan = &node.plan};
+        gv_plan_need_longer_context(&node.plan, &node.view->workers[refuses]);
+        (void)pick(&node, true, &none);
+        CU_ASSERT_EQUAL(none.decision.eligible_count, 4 - refuses);
+        CU_ASSERT_EQUAL(gv_placement_has_another(&node.placement, node.view, &query), refuses < 4);
+    }
+    close_node(&node);
+}
+
 GV_SUITE("routing/placement", GV_CASE(prompt_is_load_until_first_output_and_request_until_finish),
          GV_CASE(unlisted_model_is_recorded_only_when_the_worker_accepts_it),
          GV_CASE(worker_on_trial_has_one_reservation_whose_release_wakes),
          GV_CASE(reservation_that_fails_leads_to_another_worker),
+         GV_CASE(every_prompt_is_placed_and_only_where_no_longer_context_is_needed),
+         GV_CASE(after_a_refusal_only_a_context_that_is_known_to_be_longer_is_eligible),
          GV_CASE(dry_pick_names_what_the_next_request_gets),
          GV_CASE(engine_that_has_none_of_its_last_prompts_has_lost_its_cache))

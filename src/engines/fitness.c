@@ -1,0 +1,112 @@
+/*
+ * fitness.c - can an engine that passes its probe serve requests? See health_check.h.
+ *
+ * It cannot while it sleeps, or while its list of models is empty. An engine that fails to list its
+ * models may have any, also others than before a restart, so beside other engines it waits for the
+ * list. Some never give one; after LISTING_PATIENCE_MS they are used as those without that path
+ * are, for the models that no other worker lists (routing/placement/eligibility.c).
+ */
+#include "engines/health_check.h"
+
+#include "grapevine/base/log.h"
+#include <stdio.h>
+
+#define LISTING_PATIENCE_MS 10000u
+
+/* 501 says that there is no such path, as 404 does. */
+static bool may_pass(const struct gv_http_call_response *response)
+{
+    uint16_t status = response->status;
+    return response->cause != GV_CAUSE_NONE || status == 408 || status == 429 ||
+           (status >= 500 && status != 501);
+}
+
+void gv_fitness_read_listing(struct gv_health_check *check,
+                             const struct gv_http_call_response *response)
+{
+    if (may_pass(response)) {
+        if (check->listing != GV_LISTING_FAILED) {
+            check->listing_failed_since_ms = gv_health_check_now_ms(check);
+        }
+        check->listing = GV_LISTING_FAILED;
+        return;
+    }
+    check->listing = GV_LISTING_NONE;
+    gv_engine_info_clear_models(&check->info);
+    if (response->status != 200) {
+        return;
+    }
+    if (response->is_truncated) {
+        check->too_long_path = GV_HEALTH_CHECK_MODELS_PATH;
+        return;
+    }
+    gv_model_entries_read(&check->probe->models, response->body);
+    if (gv_health_check_read(check, gv_engine_read_models, response->body)) {
+        check->listing = check->info.model_count > 0 ? GV_LISTING_NAMED : GV_LISTING_EMPTY;
+    }
+    check->has_ever_listed = check->has_ever_listed || check->listing == GV_LISTING_NAMED;
+}
+
+static bool has_other_engine(const struct gv_registry_view *view, const struct gv_worker *worker)
+{
+    return view->workers[0].engine != worker->engine ||
+           view->workers[view->count - 1].engine != worker->engine; /* ranks are neighbours */
+}
+
+static bool awaits_listing(const struct gv_health_check *check, const struct gv_worker *worker)
+{
+    bool is_told_otherwise = !check->has_ever_listed && check->info.model_count > 0;
+    return check->listing == GV_LISTING_FAILED && !is_told_otherwise &&
+           worker->state != GV_WORKER_READY && has_other_engine(check->probe->view, worker) &&
+           gv_health_check_now_ms(check) < check->listing_failed_since_ms + LISTING_PATIENCE_MS;
+}
+
+const char *gv_fitness_find_obstacle(const struct gv_health_check *check,
+                                     const struct gv_worker *worker)
+{
+    if (check->info.sleep == GV_ENGINE_ASLEEP) {
+        return "asleep or paused: its engine computes nothing until /wake_up or /resume";
+    }
+    if (!check->learns_models) {
+        return NULL;
+    }
+    /* Some engines always give an empty list, and serve all the same. */
+    if (check->listing == GV_LISTING_EMPTY &&
+        (check->has_ever_listed || gv_engine_find(check->info.runtime)->lists_all_models)) {
+        return "its engine has no model: /v1/models is empty";
+    }
+    return awaits_listing(check, worker) ? "its models are not known: /v1/models fails" : NULL;
+}
+
+/* false: the engine exceeds no limit of the router. */
+static bool describe_excess(const struct gv_health_check *check, char reason[160])
+{
+    if (check->too_long_path != NULL) {
+        snprintf(reason, 160, "its answer to %s is above %u MiB and is not read",
+                 check->too_long_path, GV_HEALTH_CHECK_BODY_BYTES >> 20);
+    } else if (check->info.has_more_ranks) {
+        snprintf(reason, 160, "its engine has more than %d ranks; the others are not known",
+                 GV_ENGINE_RANKS_MAX);
+    }
+    return check->too_long_path != NULL || check->info.has_more_ranks;
+}
+
+void gv_fitness_describe_limit(struct gv_health_check *check, const struct gv_worker *worker,
+                               char reason[160])
+{
+    bool exceeds = describe_excess(check, reason);
+    if (exceeds && !check->has_logged_limit) {
+        gv_log(GV_LOG_WARN, "worker.beyond_limit", GV_STR("worker", check->url),
+               GV_STR("why", reason));
+    }
+    check->has_logged_limit = exceeds;
+    if (check->ready_reason[0] != '\0') {
+        snprintf(reason, 160, "%s", check->ready_reason);
+    } else if (!exceeds) {
+        snprintf(reason, 160, "%s",
+                 worker->model_count > 0
+                     ? ""
+                     : "lists no models, so it gets only those that no other worker lists; name "
+                       "its own with --model, or 'models' in POST /workers");
+    }
+}

@@ -1,0 +1,208 @@
+/*
+ * test_engine_ways.c - what single kinds of engines do in a way of their own: long and late
+ * answers, names of ranks and models, a missing /health, a second key.
+ */
+#include "scripted_engine.h"
+
+#include "grapevine/upstream/http_call.h"
+#include "support/files.h"
+#include <signal.h>
+#include <unistd.h>
+
+/* ---- vLLM ---- */
+
+/* The metrics of `rank_count` ranks in exactly `bytes`. As in vLLM, their sizes come last. */
+static char *make_metrics(int rank_count, size_t bytes)
+{
+    char end[8192];
+    size_t len = 0;
+    for (int rank = 0; rank < rank_count; rank++) {
+        len += (size_t)snprintf(
+            end + len, sizeof end - len,
+            "\nvllm:cache_config_info{engine=\"%d\",kv_cache_size_tokens=\"1000\"} 1", rank);
+    }
+    char *text = malloc(bytes + 1);
+    memset(text, '#', bytes);
+    memcpy(text + bytes - len, end, len + 1);
+    return text;
+}
+
+static void metrics_are_read_up_to_the_limits_and_more_is_reported(void)
+{
+    char *metrics[] = {make_metrics(64, GV_HTTP_CALL_BODY_MAX),
+                       make_metrics(1, GV_HTTP_CALL_BODY_MAX + 1), make_metrics(65, 9000)};
+    for (int i = 0; i < 3; i++) {
+        serve(add_engine(MODELS("a", "vllm")), "GET /metrics", 200, metrics[i]);
+    }
+    struct gv_world_node *node =
+        ROUTER(SELDOM, "--health-check-timeout-secs", "60", "--load-monitor-interval", "0");
+    GV_AWAIT(all_are_ready(node));
+    CU_ASSERT_TRUE(shows(node, &engines[0], "\"capacity_tokens\":64000,"));
+    CU_ASSERT_TRUE(shows(node, &engines[0], "\"reason\":\"\""));
+    CU_ASSERT_TRUE(shows(node, &engines[1], "/metrics is above 16 MiB"));
+    CU_ASSERT_TRUE(shows(node, &engines[2], "more than 64 ranks"));
+    GV_AWAIT(gv_process_has_said(&node->process, "worker.beyond_limit"));
+    end_all();
+    for (int i = 0; i < 3; i++) {
+        free(metrics[i]);
+    }
+}
+
+/* ---- SGLang ---- */
+
+#define LOADS "GET /v1/loads?include=core,queues,memory"
+
+static void rank_is_named_as_new_and_old_sglang_read_it(void)
+{
+    struct engine *engine = add_engine(MODELS("a", "sglang"));
+    serve(engine, "GET /server_info", 200, "{\"dp_size\":2}");
+    struct gv_world_node *node = ROUTER(SELDOM, "--dp-aware", "--load-monitor-interval", "0");
+    GV_AWAIT(gv_world_healthy(node) == 2);
+    serve(engine, "POST /generate", HELD, "");
+    int fd = gv_talk_post(node->port, "/generate", "{\"text\":\"hello\"}");
+    GV_AWAIT(count_of(engine, "POST /generate") == 1);
+    char new_name[8];
+    char old_name[8];
+    gv_fake_number(&engine->fake, "\"routed_dp_rank\":", new_name, sizeof new_name);
+    gv_fake_number(&engine->fake, "\"data_parallel_rank\":", old_name, sizeof old_name);
+    CU_ASSERT_STRING_NOT_EQUAL(new_name, "");
+    CU_ASSERT_STRING_EQUAL(new_name, old_name);
+    close(fd);
+    end_all();
+}
+
+/* No timeout would end the wait for it. The second engine turns out to have another role. */
+static void late_server_info_delays_neither_readiness_nor_loads_and_is_applied(void)
+{
+    struct engine *busy = add_engine(MODELS("a", "sglang"));
+    struct engine *prefill = add_engine(MODELS("a", "sglang"));
+    serve(busy, "GET /server_info", HELD, "");
+    serve(prefill, "GET /server_info", HELD, "");
+    serve(busy, LOADS, 200, "{\"loads\":[{\"num_running_reqs\":7}]}");
+    struct gv_world_node *node = ROUTER(OFTEN, "--health-check-timeout-secs", "3600");
+    GV_AWAIT(all_are_ready(node) && shows(node, busy, "\"running\":7") &&
+             count_of(busy, "GET /health") >= 3);
+    CU_ASSERT_EQUAL(count_of(busy, "GET /server_info"), 1);
+    serve(busy, "GET /health", HELD, ""); /* so no later round can bring the answer */
+    serve(busy, "GET /server_info", 200, "{\"max_total_num_tokens\":70,\"max_req_input_len\":64}");
+    serve(prefill, "GET /server_info", 200, "{\"disaggregation_mode\":\"prefill\"}");
+    GV_AWAIT(shows(node, busy, "\"capacity_tokens\":70,") &&
+             shows(node, busy, "\"context_tokens\":64,"));
+    GV_AWAIT(shows(node, prefill, "its metadata say prefill"));
+    end_all();
+}
+
+static void ask_flush(struct gv_world_node *node, struct gv_reply *reply)
+{
+    gv_talk_ask(node->port, "POST", "/flush_cache?timeout=30", NULL, "", reply);
+}
+
+static void flush_keeps_its_query_and_the_reason_of_the_engine(void)
+{
+    struct engine *engine = add_engine(MODELS("a", "sglang"));
+    struct gv_reply reply;
+    serve(engine, "POST /flush_cache?timeout=30", 400, "Timed out waiting for idle state.");
+    struct gv_world_node *node = ROUTER(SELDOM);
+    GV_AWAIT(all_are_ready(node));
+    ask_flush(node, &reply);
+    GV_CONSUME_REPLY(&reply, 206, "Timed out waiting for idle state.");
+    serve_with_key(engine, "POST /flush_cache?timeout=30", 200, "", "admin");
+    ask_flush(node, &reply);
+    GV_CONSUME_REPLY(&reply, 206, "set --worker-admin-api-key");
+    end_all();
+}
+
+static int flush(struct gv_world_node *node)
+{
+    return gv_talk_status(node->port, "POST", "/flush_cache", NULL, "");
+}
+
+/* The second engine has one key for everything. */
+static void admin_routes_get_the_second_key_and_a_reload_changes_it(void)
+{
+    struct engine *engine = add_engine(MODELS("a", "sglang"));
+    struct engine *plain = add_engine(MODELS("b", "vllm"));
+    const char *file = gv_test_file("admin.key", "first-secret\n");
+    serve_with_key(engine, CHAT, 200, "{}", "usual");
+    serve_with_key(engine, "POST /flush_cache", 200, "", "first-secret");
+    serve_with_key(engine, "POST /load_lora_adapter?model=a", 200, "{}", "first-secret");
+    serve_with_key(engine, "POST /abort_request", 200, "", "first-secret");
+    serve_with_key(plain, "POST /flush_cache", 200, "", "usual");
+    struct gv_world_node *node = ROUTER(SELDOM, "--abort-requests", "--worker-api-key", "usual",
+                                        "--worker-admin-api-key-file", file);
+    GV_AWAIT(all_are_ready(node));
+    CU_ASSERT_EQUAL(chat(node, "a", 9), 200);
+    CU_ASSERT_EQUAL(flush(node), 200);
+    CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/load_lora_adapter?model=a", NULL, "{}"),
+                    200);
+    serve(engine, CHAT, HELD, "");
+    int fd = gv_talk_post(node->port, "/v1/chat/completions", chat_body("a", 9));
+    GV_AWAIT(count_of(engine, CHAT) == 2);
+    gv_talk_reset(fd);
+    GV_AWAIT(
+        gv_talk_says(node->metrics_port, "/metrics", "gv_engine_aborts_total{outcome=\"good\"} 1"));
+
+    serve_with_key(engine, "POST /flush_cache", 200, "", "second-secret");
+    CU_ASSERT_EQUAL(flush(node), 206);
+    gv_test_replace(file, "second-secret\n");
+    gv_process_signal(&node->process, SIGHUP);
+    GV_AWAIT(flush(node) == 200);
+    CU_ASSERT_FALSE(gv_process_has_said(&node->process, "-secret"));
+    CU_ASSERT_FALSE(gv_talk_says(node->port, "/grapevine/v1/config", "-secret"));
+    end_all();
+}
+
+/* ---- Ollama ---- */
+
+/* The second server answers 404 to say that it wants no requests. */
+static void ollama_is_ready_without_health_and_takes_its_short_names(void)
+{
+    struct engine *ollama = add_engine("{\"data\":[{\"id\":\"tiny:latest\",\"owned_by\":\"me\"},{"
+                                       "\"id\":\"big:7b\",\"owned_by\":\"me\"}]}");
+    struct engine *other = add_engine(MODELS("a", "other"));
+    serve(ollama, "GET /health", 404, "404 page not found");
+    serve(ollama, "GET /api/version", 200, "{\"version\":\"0.24.0\"}");
+    serve(other, "GET /health", 404, "");
+    struct gv_world_node *node = ROUTER(OFTEN, "--health-failure-threshold", "1");
+    GV_AWAIT(is_ready(node, ollama) && shows(node, other, "health probe: status 404"));
+    CU_ASSERT_TRUE(shows(node, ollama, "\"runtime_type\":\"ollama\""));
+    CU_ASSERT_EQUAL(gv_world_remove_worker(node, other->fake.url), 202);
+    GV_AWAIT(!shows(node, other, "status"));
+    CU_ASSERT_EQUAL(chat(node, "tiny:latest", 9), 200);
+    CU_ASSERT_EQUAL(chat(node, "tiny", 9), 200);
+    CU_ASSERT_EQUAL(chat(node, "BIG:7B", 9), 200);
+    CU_ASSERT_EQUAL(chat(node, "big", 9), 404);
+    CU_ASSERT_EQUAL(chat(node, "tin", 9), 404);
+    CU_ASSERT_TRUE(explains(node, "tiny", 9, "regular::tiny:latest"));
+    end_all();
+}
+
+/* ---- Dynamo ---- */
+
+static void frontend_of_dynamo_is_told_from_sglang_and_serves_while_it_has_models(void)
+{
+    struct engine *dynamo = add_engine(MODELS("a", "nvidia"));
+    struct engine *sglang = add_engine(MODELS("b", "nvidia"));
+    serve(dynamo, "GET /metrics", 200, "dynamo_frontend_inflight_requests{model=\"a\"} 3\n");
+    serve(sglang, "GET /server_info", 200, "{\"tp_size\":1}");
+    struct gv_world_node *node = ROUTER(OFTEN, "--abort-requests", "--disable-retries");
+    GV_AWAIT(all_are_ready(node));
+    CU_ASSERT_TRUE_FATAL(shows(node, dynamo, "\"runtime_type\":\"dynamo\""));
+    CU_ASSERT_TRUE(shows(node, sglang, "\"runtime_type\":\"sglang\""));
+    GV_AWAIT(shows(node, dynamo, "\"running\":3"));
+    serve(dynamo, "GET /v1/models", 200, "{\"data\":[]}");
+    GV_AWAIT(shows(node, dynamo, "its engine has no model"));
+    CU_ASSERT_EQUAL(chat(node, "a", 9), 503);
+    serve(dynamo, "GET /v1/models", 200, MODELS("a", "nvidia"));
+    GV_AWAIT(is_ready(node, dynamo));
+    CU_ASSERT_EQUAL(chat(node, "a", 9), 200);
+    end_all();
+}
+
+GV_SUITE("integration/engine_ways", GV_CASE(metrics_are_read_up_to_the_limits_and_more_is_reported),
+         GV_CASE(rank_is_named_as_new_and_old_sglang_read_it),
+         GV_CASE(late_server_info_delays_neither_readiness_nor_loads_and_is_applied),
+         GV_CASE(flush_keeps_its_query_and_the_reason_of_the_engine),
+         GV_CASE(admin_routes_get_the_second_key_and_a_reload_changes_it),
+         GV_CASE(ollama_is_ready_without_health_and_takes_its_short_names),
+         GV_CASE(frontend_of_dynamo_is_told_from_sglang_and_serves_while_it_has_models))
