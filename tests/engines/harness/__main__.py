@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import importlib
+import itertools
 import os
 import shlex
 import shutil
@@ -18,7 +19,7 @@ from harness import cases_events, engines, model
 from harness.case import Case, Group, Report
 from harness.engines import Engine, Setup
 from harness.fleet import Fleet
-from harness.process import NotReadyError
+from harness.process import NotInstalledError, NotReadyError
 
 ROOT = Path(__file__).resolve().parents[3]
 STARTERS: dict[str, Callable[..., Engine]] = {
@@ -49,26 +50,32 @@ def plan(before: Path | None, report: Report) -> Plan:
 
 
 def announce(fleet: Fleet, began: float) -> None:
-    cpu_s = sum(engine.cpu_s() for engine in fleet.engines)
+    cpu_s = sum(engine.cpu_s() for engine in fleet.all_engines)
     print(f"      {fleet.name}: ready after {time.monotonic() - began:.0f} s ({cpu_s:.0f} s of CPU)", flush=True)
 
 
-def run(fleet: Fleet, groups: list[list[Case]], report: Report) -> None:
-    """Run groups on their fleet. When it does not start, the tests that are left have failed."""
+def run(make_fleet: Callable[[Setup], Fleet], groups: list[list[Case]], setup: Setup, report: Report) -> set[str]:
+    """Run groups on their fleet, and return the kinds of its engines. If it does not start, the rest have failed."""
     began = time.monotonic()
-    setup, options = fleet.setup, fleet.options
+    kinds: set[str] = set()
     try:
-        with fleet:
+        with make_fleet(setup) as fleet:
             announce(fleet, began)
+            kinds = {engine.kind for engine in fleet.engines if engine.kind}
+            options = fleet.options
             while groups:
                 report.run(groups.pop(0), fleet)
                 if groups:
                     fleet.setup, fleet.options = setup, options
                     fleet.start()
+    except NotInstalledError as error:
+        for case in itertools.chain(*groups):
+            report.skip(case.name, str(error))
     except NotReadyError as error:
         print(error)
-        for case in (case for cases in groups for case in cases):
+        for case in itertools.chain(*groups):
             report.say(case.name, "its fleet did not start", "", 0)
+    return kinds
 
 
 def keep_up(setup: Setup, commands: list[str]) -> None:
@@ -101,8 +108,11 @@ def parse_options() -> argparse.Namespace:
     add("pattern", nargs="?", default="", help="run only tests whose name this regular expression finds")
     options = parser.parse_args()
     for command in options.up or []:
-        if command.partition(" ")[0] not in STARTERS:
+        kind, _, rest = command.partition(" ")
+        if kind not in STARTERS:
             parser.error(f"--up {command!r}: begin with one of {', '.join(STARTERS)}")
+        if kind == "ollama" and rest:
+            parser.error(f"--up {command!r}: Ollama has no options; set its variables in the environment")
     return options
 
 
@@ -122,14 +132,15 @@ def main() -> int:
         model.write_all(setup.models, ROOT / "docs")
         if options.up:
             keep_up(setup, options.up)
-        for fleet, groups in wanted.items():
-            run(fleet(setup), groups, report)
+        kinds = {kind for fleet, groups in wanted.items() for kind in run(fleet, groups, setup, report)}
+        print("engines:", ", ".join(engines.version(setup, kind) for kind in sorted(kinds)) or "none")
     finally:
         if report.failed or options.keep_logs:
             print(f"logs: {logs}")
         else:
             shutil.rmtree(logs)
-    print(f"{report.passed} passed, {len(report.failed)} failed", flush=True)
+    skipped = f", {report.skipped} skipped" if report.skipped else ""
+    print(f"{report.passed} passed, {len(report.failed)} failed{skipped}", flush=True)
     return 1 if report.failed or report.passed == 0 else 0
 
 

@@ -59,6 +59,7 @@ class Report:
     pattern: str = ""
     only_quick: bool = False
     passed: int = 0
+    skipped: int = 0
     failed: list[str] = field(default_factory=list)
 
     def is_wanted(self, case: Case) -> bool:
@@ -71,6 +72,10 @@ class Report:
             self.failed.append(name)
         verdict = "pass" if error is None else "FAIL"
         print(f"{verdict}  {name}  ({seconds:.1f} s)  {error or detail}".rstrip(), flush=True)
+
+    def skip(self, name: str, reason: str) -> None:
+        self.skipped += 1
+        print(f"skip  {name}  {reason}", flush=True)
 
     def run(self, cases: Iterable[Case], fleet: Fleet) -> None:
         for case in cases:

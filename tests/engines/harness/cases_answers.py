@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import Any
 
 from harness import client, fleets
@@ -11,6 +12,8 @@ from harness.fleet import Fleet
 
 # Different in each answer of one engine, too.
 VOLATILE = {"id", "created", "created_at", "timings", "cached_tokens", "created_cache_tokens", "request_id"}
+# Of the `meta_info` of /generate. Most other fields are times, and which of them are there varies, too.
+META_INFO = ("finish_reason", "prompt_tokens", "completion_tokens", "weight_version")
 # The router answers these itself, in its own words.
 STATUS_ONLY = {"unknown_model"}
 
@@ -55,10 +58,32 @@ VLLM: list[Row] = [
     ("responses", "/v1/responses", {"model": MODEL, "input": "Which worker?", "max_output_tokens": 8} | STEADY),
 ]
 
+GENERATE = {"text": "The worker", "sampling_params": {"max_new_tokens": 8, "temperature": 0}}
+SGLANG: list[Row] = [
+    ("generate", "/generate", GENERATE),
+    ("generate_stream", "/generate", GENERATE | {"stream": True}),
+    ("generate_from_token_ids", "/generate", {"input_ids": [300, 301], "sampling_params": GENERATE["sampling_params"]}),
+    ("generate_batch", "/generate", GENERATE | {"text": ["The", "A"]}),
+    *(row for row in VLLM if row[0] in ("logprobs", "batch_of_prompts", "value_out_of_range", "prompt_too_long")),
+]
+# Ollama does not know `ignore_eos`, and the random model never stops.
+OLLAMA: list[Row] = [
+    (
+        "native_chat",
+        "/api/chat",
+        {"model": MODEL, "messages": QUESTION, "stream": False, "options": {"num_predict": 8} | STEADY},
+    ),
+]
+ROWS = {"vllm": COMMON + VLLM, "sglang": COMMON + SGLANG, "llama": COMMON, "ollama": COMMON + OLLAMA}
+# SGLang's complaint about missing messages quotes the request, to which the router of a pair has added fields.
+PAIR_ROWS = [row for row in COMMON + SGLANG if row[0] != "no_messages"]
+
 
 def stable(value: Any) -> Any:
     """`value` without what differs from answer to answer."""
     if isinstance(value, dict):
+        if "meta_info" in value:
+            value = value | {"meta_info": {key: value["meta_info"][key] for key in META_INFO}}
         return {key: stable(inner) for key, inner in value.items() if key not in VOLATILE}
     if isinstance(value, list):
         return [stable(inner) for inner in value]
@@ -70,7 +95,7 @@ def merged(answer: client.Answer) -> dict[str, Any]:
     events = [event for event in answer.events() if event != "[DONE]"]
     choices = [choice for event in events for choice in event.get("choices", [])]
     return {
-        "text": answer.text(),
+        "text": answer.text() or (events[-1].get("text") if events else ""),  # each event of /generate has all so far
         "fields": sorted({key for event in events for key in event}),
         "reasons": [choice["finish_reason"] for choice in choices if choice.get("finish_reason")],
         "usage": [event["usage"] for event in events if event.get("usage")],
@@ -98,14 +123,16 @@ def difference(own: Any, routed: Any, path: str = "") -> str:
                 return f"{path}: {len(own)} entries, {len(routed)} through the router"
             pairs = [(str(i), a, b) for i, (a, b) in enumerate(zip(own, routed, strict=True))]
         return next((found for key, a, b in pairs if (found := difference(a, b, f"{path}/{key}"))), "")
+    if isinstance(own, float) and isinstance(routed, float) and math.isclose(own, routed, abs_tol=1e-4):
+        return ""  # log-probabilities depend in their last digits on what was cached
     return "" if own == routed else f"{path}: {own!r}, through the router {routed!r}"
 
 
-def case(kind: str, row: Row) -> Case:
+def case(kind: str, row: Row, *, quick: bool = False) -> Case:
     name, path, body = row
 
     def check(fleet: Fleet) -> str:
-        own = client.ask(fleet.engines[0].port, path, body)
+        own = client.ask((fleet.reference or fleet.engines[0]).port, path, body)
         for router in fleet.routers:
             routed = client.ask(router.port, path, body)
             expect(
@@ -116,11 +143,17 @@ def case(kind: str, row: Row) -> Case:
             expect(not found, found)
         return str(own.status)
 
-    return Case(f"{kind}_{name}_equals_the_engines_own", check)
+    return Case(f"{kind}_{name}_equals_the_engines_own", check, quick)
 
 
 def cases(kind: str) -> list[Case]:
-    return [case(kind, row) for row in COMMON + (VLLM if kind == "vllm" else [])]
+    return [case(kind, row, quick=True) for row in ROWS[kind]]
 
 
-GROUPS = [Group(cases("vllm"), fleets.one_vllm), Group(cases("llama"), fleets.one_llama)]
+GROUPS = [
+    Group(cases("vllm"), fleets.one_vllm),
+    Group(cases("sglang"), fleets.one_sglang),
+    Group(cases("llama"), fleets.one_llama),
+    Group(cases("ollama"), fleets.one_ollama),
+    Group([case("sglang_pair", row, quick=True) for row in PAIR_ROWS], fleets.sglang_pair),
+]

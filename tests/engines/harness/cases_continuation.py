@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from harness import client
+from harness import client, fleets
 from harness.case import Case, Group, at_once, chat, expect
-from harness.engines import MODEL, Setup, llama, vllm
+from harness.engines import MODEL, Setup, llama, sglang, vllm
 from harness.fleet import Fleet, Router, start_router
 from harness.model import LORA_RANK
 from harness.process import wait_for
@@ -36,6 +36,11 @@ def two_vllm(setup: Setup) -> Fleet:
     lora = ["--enable-lora", "--max-lora-rank", str(LORA_RANK), "--max-loras", "1"]
     options = [*lora, "--chat-template", TEMPLATE, "--reasoning-parser", "qwen3", "--stream-interval"]
     return Fleet(setup, "vllm-reasoning", [vllm(setup, f"vllm-reasoning-{n}", *options, n) for n in "13"])
+
+
+def two_sglang(setup: Setup) -> Fleet:
+    options = ["--chat-template", TEMPLATE, "--reasoning-parser", "qwen3"]
+    return Fleet(setup, "sglang-reasoning", [sglang(setup, f"sglang-reasoning-{n}", *options) for n in "12"])
 
 
 def two_llama(setup: Setup) -> Fleet:
@@ -120,6 +125,18 @@ def goes_on_after_any_event(body: Body, fleet: Fleet, engine: int = 0, may_cut: 
     return f"equal after {len(places) - cut} breaks" + (f", {cut} cut for {may_cut}" if may_cut else "")
 
 
+def reasoning_is_cut_rather_than_changed(fleet: Fleet) -> str:
+    """SGLang puts the text so far behind the template's open `<think>`, so that what follows is reasoning again."""
+    own = client.ask(fleet.engines[0].port, path_of(REASONING), REASONING)
+    with breaking(fleet, 0) as ask:
+        results = [ask(REASONING, [count]) for count in range(1, len(own.events()))]
+    for count, result in enumerate(results, 1):
+        expect(result in (summary(own), "reasoning", "refused"), f"after {count} events {result}")
+    expect(results[0] == results[-1] == summary(own), "a break before or after all output cut the stream")
+    cuts = f"{results.count('reasoning')} cut for reasoning, {results.count('refused')} for refused"
+    return f"equal after {results.count(summary(own))} breaks, {cuts}"
+
+
 def what_cannot_go_on_is_cut(fleet: Fleet) -> str:
     schema = {"name": "story", "schema": {"type": "string", "minLength": 200}}
     rows = {
@@ -145,10 +162,7 @@ def streams_outlive(fault: str, tokens: int, fleet: Fleet) -> str:
 
         def fail() -> None:
             if fault == "removed":
-                name = next(worker["id"] for worker in workers_of(router) if worker["url"] == victim.url)
-                with contextlib.closing(http.client.HTTPConnection("127.0.0.1", router.port)) as connection:
-                    connection.request("DELETE", f"/workers/{name}")
-                    connection.getresponse()
+                router.remove(victim.url)
             else:
                 victim.send(signal.SIGSTOP if fault == "stopped" else signal.SIGKILL)
 
@@ -173,18 +187,33 @@ def streams_outlive(fault: str, tokens: int, fleet: Fleet) -> str:
 
 def cases(kind: str) -> list[Case]:
     """The last one leaves an engine dead."""
-    is_vllm = kind == "vllm"
+    is_llama = kind == "llama"
     checks: dict[str, Callable[[Fleet], str]] = {
         "a_chat": functools.partial(goes_on_after_any_event, CHAT),
         "a_completion": functools.partial(goes_on_after_any_event, COMPLETION),
-        "reasoning": functools.partial(goes_on_after_any_event, REASONING, may_cut="reasoning" if is_vllm else ""),
+        "reasoning": functools.partial(goes_on_after_any_event, REASONING, may_cut="" if is_llama else "reasoning"),
         "nothing_that_would_be_wrong": what_cannot_go_on_is_cut,
     }
-    if is_vllm:
+    if kind == "vllm":
         checks["events_of_several_tokens"] = functools.partial(goes_on_after_any_event, CHAT, engine=1)
+    if kind == "sglang":
+        checks["reasoning"] = reasoning_is_cut_rather_than_changed
     for fault in ("removed", "stopped", "killed"):
-        checks[f"streams_of_a_{fault}_engine"] = functools.partial(streams_outlive, fault, 120 if is_vllm else 400)
+        checks[f"streams_of_a_{fault}_engine"] = functools.partial(streams_outlive, fault, 400 if is_llama else 120)
     return [Case(f"{kind}_continues_{name}", check) for name, check in checks.items()]
 
 
-GROUPS = [Group(cases("vllm"), two_vllm), Group(cases("llama"), two_llama)]
+def quick_cases(kind: str) -> list[Case]:
+    """One engine is enough, since two relays stand for two workers."""
+    check = functools.partial(goes_on_after_any_event, CHAT)
+    return [Case(f"{kind}_continues_a_chat_with_a_plain_template", check, quick=True)]
+
+
+GROUPS = [
+    Group(cases("vllm"), two_vllm),
+    Group(cases("sglang"), two_sglang),
+    Group(cases("llama"), two_llama),
+    Group(quick_cases("vllm"), fleets.one_vllm),
+    Group(quick_cases("sglang"), fleets.one_sglang),
+    Group(quick_cases("llama"), fleets.one_llama),
+]

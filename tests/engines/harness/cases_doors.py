@@ -11,7 +11,7 @@ from typing import Any
 
 from harness import client
 from harness.case import Case, Group, expect
-from harness.cases_continuation import two_llama, two_vllm
+from harness.cases_continuation import two_llama, two_sglang, two_vllm
 from harness.cases_paths import MESSAGE, RESPONSE
 from harness.cases_vllm import pair
 from harness.fleet import Fleet, start_router
@@ -20,7 +20,7 @@ from harness.process import wait_for
 TENANT = "key-of-a-tenant"
 ROUTES = Path(__file__).resolve().parents[2] / "integration" / "engine_routes.txt"
 # By the kind of engine: a path that it answers but that is not for tenants, and one that describes it.
-PATHS = {"vllm": ("/metrics2", "/v1/models"), "llama": ("/slots", "/props")}
+PATHS = {"vllm": ("/metrics2", "/v1/models"), "sglang": ("/v1/loads", "/server_info"), "llama": ("/slots", "/props")}
 
 
 @contextlib.contextmanager
@@ -88,8 +88,14 @@ def no_client_steers_a_pair(fleet: Fleet) -> str:
 
 def cases(kind: str) -> list[Case]:
     tenant = Case(f"{kind}_path_of_a_tenant", functools.partial(a_tenant_reaches_only_what_is_harmless, kind))
-    return [tenant] + ([Case("vllm_paths_are_all_in_the_table", its_routes_are_in_the_table)] if kind == "vllm" else [])
+    table = Case(f"{kind}_paths_are_all_in_the_table", its_routes_are_in_the_table)
+    return [tenant] if kind == "llama" else [tenant, table]
 
 
 PAIR = [Case("vllm_pair_is_not_steered_by_its_clients", no_client_steers_a_pair)]
-GROUPS = [Group(cases("vllm"), two_vllm), Group(cases("llama"), two_llama), Group(PAIR, pair)]
+GROUPS = [
+    Group(cases("vllm"), two_vllm),
+    Group(cases("sglang"), two_sglang),
+    Group(cases("llama"), two_llama),
+    Group(PAIR, pair),
+]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from harness import client
 from harness.case import Case, Group, chat, expect, words
-from harness.engines import Setup, vllm
+from harness.engines import Setup, sglang, sglang_events, vllm
 from harness.fleet import Fleet
 
 BLOCK_TOKENS = 32
@@ -131,8 +131,15 @@ def small_cache_with_events(setup: Setup) -> Fleet:
     return Fleet(setup, "events", [vllm(setup, "vllm-events", *small, "--kv-events-config", json.dumps(EVENTS))])
 
 
-CASES = [
-    Case("vllm_events_tell_what_is_cached", events_tell_what_is_cached),
-    Case("vllm_answers_tell_what_is_cached", answers_tell_what_is_cached),
-]
-GROUPS = [Group(CASES, small_cache_with_events)]
+def sglang_with_events(setup: Setup) -> Fleet:
+    """Its cache is as large as that of the vLLM above."""
+    return Fleet(setup, "sglang-events", [sglang(setup, "sglang-events", *sglang_events())])
+
+
+def cases(kind: str) -> list[Case]:
+    return [
+        Case(f"{kind}_{check.__name__}", check) for check in (events_tell_what_is_cached, answers_tell_what_is_cached)
+    ]
+
+
+GROUPS = [Group(cases("vllm"), small_cache_with_events), Group(cases("sglang"), sglang_with_events)]

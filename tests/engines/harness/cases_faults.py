@@ -13,7 +13,11 @@ from harness.engines import Engine
 from harness.fleet import Fleet
 from harness.process import wait_for
 
-RUNNING = {"vllm": "vllm:num_requests_running", "llama": "llamacpp:requests_processing"}
+RUNNING = {
+    "vllm": "vllm:num_requests_running",
+    "sglang": "sglang:num_running_reqs",
+    "llama": "llamacpp:requests_processing",
+}
 TAKEN_OVER_S = 10.0
 USED_AGAIN_S = 90.0
 ANSWER_S = 60.0
@@ -59,7 +63,7 @@ def leaving_reaches(kind: str) -> Case:
             took.append(wait_for("the engine's running count falls", lambda: running() == 0, 10))
         return f"running fell from 1 to 0 within {max(took):.1f} s"
 
-    return Case(f"{kind}_a_client_that_leaves_ends_the_engines_work", check)
+    return Case(f"{kind}_a_client_that_leaves_ends_the_engines_work", check, quick=True)
 
 
 def known_prompts_leave_a_stopped_engine(fleet: Fleet) -> str:
@@ -143,8 +147,14 @@ STORIES = [
 
 
 def cases(kind: str) -> list[Case]:
-    stories = [Case(f"{kind}_{check.__name__}", check) for check in STORIES]
-    return [leaving_reaches(kind), *stories]
+    return [Case(f"{kind}_{check.__name__}", check) for check in STORIES]
 
 
-GROUPS = [Group(cases("vllm"), fleets.two_vllm), Group(cases("llama"), fleets.two_llama)]
+GROUPS = [
+    Group([leaving_reaches("vllm")], fleets.one_vllm),
+    Group([leaving_reaches("sglang")], fleets.one_sglang),
+    Group([leaving_reaches("llama")], fleets.one_llama),
+    Group(cases("vllm"), fleets.two_vllm),
+    Group(cases("sglang"), fleets.two_sglang),
+    Group(cases("llama"), fleets.two_llama),
+]

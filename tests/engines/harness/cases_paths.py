@@ -7,7 +7,7 @@ from typing import Any
 
 from harness import client
 from harness.case import Case, Group, chat, expect
-from harness.cases_continuation import two_llama, two_vllm
+from harness.cases_continuation import two_llama, two_sglang, two_vllm
 from harness.engines import MODEL
 from harness.fleet import Fleet
 from harness.process import wait_for
@@ -69,4 +69,4 @@ def cases(kind: str) -> list[Case]:
     return rows + ([Case("vllm_path_for_all_workers", an_adapter_reaches_all_workers)] if kind == "vllm" else [])
 
 
-GROUPS = [Group(cases("vllm"), two_vllm), Group(cases("llama"), two_llama)]
+GROUPS = [Group(cases("vllm"), two_vllm), Group(cases("sglang"), two_sglang), Group(cases("llama"), two_llama)]

@@ -179,4 +179,8 @@ def two_small_caches(setup: Setup) -> Fleet:
     return Fleet(setup, "small", [vllm(setup, f"vllm-small-{i}", *small) for i in (1, 2)])
 
 
-GROUPS = [Group(cases("vllm"), fleets.two_vllm), Group(cases("vllm", has_room=False), two_small_caches)]
+GROUPS = [
+    Group(cases("vllm"), fleets.two_vllm),
+    Group(cases("sglang"), fleets.two_sglang),
+    Group(cases("vllm", has_room=False), two_small_caches),
+]

@@ -53,7 +53,7 @@ def adapter_case() -> Case:
     return Case("vllm_an_adapter_is_served_while_it_is_loaded", check)
 
 
-def ranks_are_workers(fleet: Fleet) -> str:
+def ranks_are_workers(fleet: Fleet, hits_metric: str = "vllm:prefix_cache_hits_total") -> str:
     """With --dp-aware each data-parallel rank is a worker, and conversations stay on their rank."""
     listed = client.ask(fleet.routers[0].port, "/workers").json()
     urls = sorted(worker["url"] for worker in listed["workers"])
@@ -63,7 +63,7 @@ def ranks_are_workers(fleet: Fleet) -> str:
     expect(moved == 0, f"{moved} of 6 conversations changed their rank: {turns}")
     used = {workers[0] for workers in turns}
     expect(len(used) == 2, f"one rank got all: {used}")
-    hits = client.metric(fleet.engines[0].port, "vllm:prefix_cache_hits_total")
+    hits = client.metric(fleet.engines[0].port, hits_metric)
     expect(hits > 0, "no rank found anything in its cache")
     wait_for("the events of both ranks are heard", lambda: source_of(fleet) == {"events"}, 60)
     return f"ranks {urls}, {hits:.0f} tokens from their caches"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import http.client
 import itertools
 import re
 import signal
@@ -32,6 +33,13 @@ class Router:
         """Its workers, as /grapevine/v1/workers describes them."""
         workers: list[dict[str, Any]] = client.ask(self.port, "/grapevine/v1/workers").json()["workers"]
         return workers
+
+    def remove(self, url: str) -> None:
+        """Begin to remove a worker from the cluster."""
+        name = next(worker["id"] for worker in self.workers() if worker["url"] == url)
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port)) as connection:
+            connection.request("DELETE", f"/workers/{name}")
+            connection.getresponse()
 
     def wait(self) -> None:
         wait_for(self.program.name, lambda: self.program.answers(self.port, "/readiness"), READY_S)
@@ -92,8 +100,13 @@ class Fleet:
     engines: list[Engine]
     options: Callable[[list[Engine]], list[str]] = as_workers
     nodes: int = 3  # 0 for tests that start their own routers
+    reference: Engine | None = None  # behind no router: it says what a pair must say
     routers: list[Router] = field(default_factory=list)
     running: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
+
+    @property
+    def all_engines(self) -> list[Engine]:
+        return [*self.engines, self.reference] if self.reference else self.engines
 
     def __enter__(self) -> Fleet:
         try:
@@ -105,12 +118,12 @@ class Fleet:
 
     def start(self) -> None:
         """Start the engines that do not run, and new routers."""
-        for engine in self.engines:
+        for engine in self.all_engines:
             engine.send(signal.SIGCONT)
             if not engine.is_running():
                 engine.stop(signal.SIGKILL)
                 engine.start()
-        for engine in self.engines:
+        for engine in self.all_engines:
             engine.wait()
         self.start_routers()
 
@@ -126,7 +139,7 @@ class Fleet:
 
     def stop(self) -> None:
         self.running.close()
-        for engine in self.engines:
+        for engine in self.all_engines:
             engine.stop(signal.SIGKILL)
 
     def total(self, metric: str) -> float:

@@ -26,7 +26,7 @@ def one_ollama(setup: Setup) -> Fleet:
 def sglang_pair(setup: Setup) -> Fleet:
     """One engine for prefill, and one for decode that has a prefix cache."""
     engines = [sglang_prefill(setup, "sglang-prefill"), sglang_decode(setup, "sglang-decode", DECODE_CACHE)]
-    return Fleet(setup, "sglang-pair", engines, as_sglang_pairs, nodes=2)
+    return Fleet(setup, "sglang-pair", engines, as_sglang_pairs, nodes=2, reference=sglang(setup, "sglang-reference"))
 
 
 def two_vllm(setup: Setup) -> Fleet:

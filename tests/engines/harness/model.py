@@ -1,4 +1,4 @@
-"""A tiny Llama with random weights, for vLLM and for llama.cpp, made without a download.
+"""A tiny Llama with random weights, for every engine, made without a download; and a small trained model.
 
 The weights are random, the tokenizer is not: it is trained on the documents of this tree, so that a
 token is a few bytes as with real models. Only whole words can be generated. Their text is cut into the
@@ -17,13 +17,17 @@ from pathlib import Path
 from typing import Any
 
 import gguf
+import huggingface_hub
 import numpy as np
 import numpy.typing as npt
 from safetensors.numpy import save_file
 from tokenizers import Tokenizer, decoders, models, pre_tokenizers, trainers
 
+from harness.process import NotReadyError
+
 Weights = dict[str, npt.NDArray[np.float32]]
 
+TRAINED = "HuggingFaceTB/SmolLM2-135M-Instruct"
 VOCABULARY = 4096
 HIDDEN, LAYERS, INNER = 256, 4, 768
 HEAD, HEADS, KV_HEADS = 64, 4, 2
@@ -260,6 +264,19 @@ def write_gguf(path: Path, tokenizer: Tokenizer, weights: Weights) -> None:
     writer.write_kv_data_to_file()
     writer.write_tensors_to_file()
     writer.close()
+
+
+def download_trained(cache: Path) -> Path:
+    """The folder of the trained model. The hub's client uses its copy when the hub cannot be reached."""
+    huggingface_hub.utils.disable_progress_bars()
+    files = ["*.json", "*.safetensors", "merges.txt"]
+    try:
+        folder = huggingface_hub.snapshot_download(
+            TRAINED, cache_dir=cache / "hub", allow_patterns=files, ignore_patterns=["*/*"]
+        )
+    except OSError as error:
+        raise NotReadyError(f"cannot download {TRAINED}: {error}") from error
+    return Path(folder)
 
 
 def write_all(folder: Path, documents: Path) -> None:

@@ -21,15 +21,27 @@ class NotReadyError(Exception):
     """A program ended, or was not ready in time."""
 
 
-def free_port() -> int:
-    """A port that is free now, and that no earlier call returned: its program may not be listening yet."""
-    while True:
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            port: int = probe.getsockname()[1]
-        if port not in GIVEN_PORTS:
-            GIVEN_PORTS.add(port)
-            return port
+class NotInstalledError(Exception):
+    """An optional engine is missing, so its tests are skipped."""
+
+
+def bound_port(port: int) -> int:
+    """Bind to `port`, or to any for 0, and release it. Returns the port, or 0 if it is taken."""
+    with socket.socket() as probe, contextlib.suppress(OSError):
+        probe.bind(("127.0.0.1", port))
+        return int(probe.getsockname()[1])
+    return 0
+
+
+def free_port(count: int = 1) -> int:
+    """The first of `count` free ports in a row. None is given out twice: its program may not be listening yet."""
+    for _ in range(1000):
+        first = bound_port(0)
+        ports = range(first, first + count)
+        if first and GIVEN_PORTS.isdisjoint(ports) and all(map(bound_port, ports)):
+            GIVEN_PORTS.update(ports)
+            return first
+    raise NotReadyError(f"no {count} free ports in a row")
 
 
 def wait_for(what: str, is_true: Callable[[], bool], seconds: float) -> float:
