@@ -1,6 +1,9 @@
 /*
  * slice.c - the functions of slice.h that are not inline.
  */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* memmem() */
+#endif
 #include "grapevine/base/slice.h"
 #include "grapevine/base/assert.h"
 
@@ -28,6 +31,11 @@ bool gv_slice_starts_with(struct gv_slice slice, const char *prefix)
 static bool is_blank(uint8_t byte)
 {
     return byte == ' ' || byte == '\t';
+}
+
+const uint8_t *gv_slice_find(struct gv_slice slice, struct gv_slice part)
+{
+    return slice.len < part.len ? NULL : memmem(slice.data, slice.len, part.data, part.len);
 }
 
 struct gv_slice gv_slice_trim(struct gv_slice slice)

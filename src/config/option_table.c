@@ -125,9 +125,10 @@ static const struct gv_option table[] = {
     ROW("connect-timeout-secs", SECONDS, SERVING, connect_timeout_ms, "10", 0.001, 3600,
         "Longest time to connect to a worker."),
     ROW("first-byte-timeout-secs", SECONDS, SERVING, first_byte_timeout_ms, "0", 0, WEEK_S,
-        "Longest wait for the first byte of a worker's answer; 0 means the request timeout."),
+        "Longest wait for the first output of a worker; 0 means the request timeout."),
     ROW("stream-idle-timeout-secs", SECONDS, SERVING, stream_idle_timeout_ms, "180", 0.001, WEEK_S,
-        "Longest silence of a worker inside an answer."),
+        "Longest silence of a worker inside an answer; a stream that cannot move stays while its "
+        "engine answers probes."),
     ROW("client-idle-timeout-secs", SECONDS, SERVING, client_idle_timeout_ms, "75", 0, WEEK_S,
         "How long a client connection may rest between two requests; 0 means no limit."),
     ROW("client-head-timeout-secs", SECONDS, SERVING, client_head_timeout_ms, "30", 0, 3600,
@@ -312,7 +313,8 @@ static const struct gv_option table[] = {
     ROW("retry-jitter-factor", REAL, RETRYING, retry_jitter_factor, "0.2", 0, 1,
         "Share of a wait by which it is made longer or shorter at random."),
     ROW("retry-budget-ratio", REAL, RETRYING, retry_budget_ratio, "0.2", 0, 10,
-        "Retries per first attempt that a node sends at most; a few per second always may be."),
+        "Retries per first attempt that may fail again; a few per second always may. Those after "
+        "the loss of a worker do not count."),
     ROW("disable-retries", SWITCH, RETRYING, disable_retries, "false", 0, 1,
         "One attempt and no more."),
     WORD("stream-continuation", RETRYING, stream_continuation, "on", 2, 3,
@@ -376,7 +378,7 @@ static const struct gv_option table[] = {
     ROW("disable-health-check", SWITCH, PROBES, disable_health_check, "false", 0, 1,
         "Workers given by flags are not probed: they count as ready, whatever happens."),
     ROW("worker-silence-timeout-secs", SECONDS, PROBES, worker_silence_ms, "7", 0, DAY_S,
-        "How long requests wait for a first byte at a worker from which nothing comes at all, not "
+        "How long requests wait for output at a worker from which nothing comes at all, not "
         "even an answer to another question; then they are tried elsewhere and it is not ready; 0 "
         "means for ever."),
     ROW("worker-busy-timeout-secs", SECONDS, PROBES, worker_busy_ms, "120", 0, DAY_S,

@@ -78,8 +78,10 @@ static void connection_head(void *user, const struct gv_head *head)
 static void connection_body(void *user, struct gv_slice bytes)
 {
     struct gv_upstream *upstream = user;
-    upstream->phase = GV_UPSTREAM_ANSWERING;
-    upstream->since_ms = now_of(upstream);
+    if (!upstream->awaits_output) {
+        upstream->phase = GV_UPSTREAM_ANSWERING;
+        upstream->since_ms = now_of(upstream);
+    }
     upstream->events->on_body(upstream->owner, upstream->leg, bytes);
 }
 
@@ -196,6 +198,20 @@ enum gv_err gv_upstream_start(struct gv_upstream *upstream, struct gv_endpoint *
         .limits = limits,
     };
     return take_connection(upstream, false);
+}
+
+void gv_upstream_await_output(struct gv_upstream *upstream)
+{
+    upstream->awaits_output = true;
+}
+
+void gv_upstream_note_output(struct gv_upstream *upstream)
+{
+    if (upstream->awaits_output && upstream->phase == GV_UPSTREAM_WAITING) {
+        upstream->phase = GV_UPSTREAM_ANSWERING;
+        upstream->since_ms = now_of(upstream);
+    }
+    upstream->awaits_output = false;
 }
 
 void gv_upstream_cancel(struct gv_upstream *upstream)

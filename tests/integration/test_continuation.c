@@ -21,8 +21,9 @@ static void check_stream(struct gv_rig *rig, const char *extra, int requests,
     expect_failures(wanted, count);
     ask(rig, WORDS, extra, &reply);
     int first = atomic_load(&first_engine);
-    /* Without a whole event the client has nothing, and the answer is that of the next engine. */
-    put_undisturbed(wanted[0].after == 0 ? 1 - first : first, WORDS, extra[0] != '\0', undisturbed);
+    /* Before a word the client has nothing, and the answer is that of the next engine. */
+    bool has_nothing = wanted[0].after <= (engine_api == ENGINE_CHAT ? 1 : 0);
+    put_undisturbed(has_nothing ? 1 - first : first, WORDS, extra[0] != '\0', undisturbed);
     CU_ASSERT_EQUAL(reply.status, 200);
     CU_ASSERT_TRUE(reply.whole);
     bool is_same = strcmp(reply.body, undisturbed) == 0;
@@ -61,7 +62,7 @@ static void chat_that_breaks_before_its_first_event_is_asked_again_as_a_whole(vo
     check_break(ENGINE_CHAT, USAGE, 0, 2);
 }
 
-static void chat_that_breaks_after_the_role_is_continued(void)
+static void chat_that_breaks_after_the_role_is_asked_again_as_a_whole(void)
 {
     check_break(ENGINE_CHAT, USAGE, 1, 2);
 }
@@ -295,7 +296,7 @@ static void stream_of_a_client_that_left_is_not_continued(void)
 
 GV_SUITE("integration/continuation",
          GV_CASE(chat_that_breaks_before_its_first_event_is_asked_again_as_a_whole),
-         GV_CASE(chat_that_breaks_after_the_role_is_continued),
+         GV_CASE(chat_that_breaks_after_the_role_is_asked_again_as_a_whole),
          GV_CASE(chat_that_breaks_between_words_is_continued),
          GV_CASE(chat_that_breaks_after_its_last_word_gets_its_end),
          GV_CASE(chat_that_breaks_after_its_finish_reason_gets_its_token_counts),

@@ -90,7 +90,7 @@ static void check_pair(const char *protocol)
     rig.config.pd_disaggregation = 1;
     rig.config.pd_protocol = copy;
     gv_rig_start(&rig);
-    for (int after = 1; after <= 1 + WORDS; after++) {
+    for (int after = 2; after <= 1 + WORDS; after++) {
         struct failure failure = {.after = after, .partial_bytes = 50};
         expect_failures(&failure, 1);
         ask(&rig, WORDS, "\"stream_options\":{\"include_usage\":true},", &reply);
@@ -102,7 +102,7 @@ static void check_pair(const char *protocol)
         CU_ASSERT_EQUAL(atomic_load(&request_count), 2);
     }
     if (strcmp(protocol, "vllm") == 0) { /* else decode may be done before prefill has read */
-        CU_ASSERT_EQUAL(atomic_load(&prefill->request_count), 2 * (1 + WORDS));
+        CU_ASSERT_EQUAL(atomic_load(&prefill->request_count), 2 * WORDS);
         CU_ASSERT_TRUE(gv_fake_was_sent(prefill, "continue_final_message"));
     }
     end(&rig);

@@ -87,8 +87,8 @@ static void fail(int leg, const char *fault, int status, int other, bool whole)
     X(decode_answers_503, 1, "error\",\"status\":503", 503, 503, true)                             \
     X(decode_hangs_before_its_head, 1, "hang_before_head\"", 504, 504, true)                       \
     X(decode_closes_before_its_head, 1, "close_before_head\",\"count\":0", 502, 502, true)         \
-    X(decode_hangs_in_its_response, 1, "hang_mid_stream\",\"after_bytes\":10", 200, 200, false)    \
-    X(decode_closes_in_its_response, 1, "close_mid_stream\",\"after_bytes\":10", 200, 200, false)  \
+    X(decode_hangs_in_its_first_event, 1, "hang_mid_stream\",\"after_bytes\":10", 504, 504, true)  \
+    X(decode_closes_in_its_response, 1, "close_mid_stream\",\"after_bytes\":800", 200, 200, false) \
     X(decode_sends_invalid_http, 1, "bad_http\"", 502, 502, true)                                  \
     X(decode_sends_an_invalid_length, 1, "garbage_length\"", 502, 502, true)
 

@@ -49,13 +49,13 @@ static void worker_that_recovers_during_backoff_gets_the_request_at_once(void)
     picked(&scenario, 1);
     EXPECT(scenario, "fail 0 connect; wait 50; pick; ");
     scenario = sent(3, 1);
-    fail_may_recover(&scenario, GV_CAUSE_CONNECT);
+    fail_may_recover(&scenario, GV_CAUSE_TIMEOUT);
     step(
         &scenario, 10, /* but not when the retry budget is spent */
         (struct gv_retry_event){
             .kind = GV_RETRY_TICK, .has_another = true, .may_recover = true, .budget_spent = true});
     tick(&scenario, 40);
-    EXPECT(scenario, "fail 0 connect; wait 50; wait 40; answer upstream_connect_failed; end; ");
+    EXPECT(scenario, "fail 0 timeout; wait 50; wait 40; answer upstream_timeout; end; ");
 }
 
 static void buffered_response_is_sent_when_no_worker_recovers(void)
@@ -180,13 +180,10 @@ static void throttling_worker_is_asked_again_within_the_longest_backoff(void)
 static void silent_engine_is_left_only_when_another_worker_is_eligible(void)
 {
     const struct gv_retry_event no_other = {.kind = GV_RETRY_SILENT, .may_recover = true};
-    const struct gv_retry_event no_budget = {
-        .kind = GV_RETRY_SILENT, .has_another = true, .may_recover = true, .budget_spent = true};
     const struct gv_retry_event silent = {
         .kind = GV_RETRY_SILENT, .has_another = true, .may_recover = true};
     struct scenario scenario = sent(3, 1);
     step(&scenario, 100, no_other);
-    step(&scenario, 100, no_budget);
     EXPECT(scenario, "");
     step(&scenario, 100, silent);
     picked(&scenario, 1);
@@ -204,16 +201,37 @@ static void silent_engine_is_left_only_when_another_worker_is_eligible(void)
     EXPECT(scenario, "fail 0 silent; cancel 0; cancel 1; pick; ");
 }
 
-static void only_429_and_503_with_retry_after_mean_throttled(void)
+static void request_that_one_worker_cannot_serve_goes_to_another_if_there_is_one(void)
 {
-    static const uint16_t statuses[] = {200, 400, 408, 500, 502, 504};
-    for (size_t i = 0; i < sizeof statuses / sizeof statuses[0]; i++) {
-        CU_ASSERT_FALSE(gv_retry_is_throttled(statuses[i], true));
+    struct gv_retry_event unfit = {
+        .kind = GV_RETRY_HEAD, .status = 404, .is_unfit = true, .may_recover = true};
+    struct scenario scenario = sent(3, 1);
+    step(&scenario, 1, unfit);
+    body(&scenario, 0);
+    EXPECT(scenario, "relay 0; ");
+    unfit.has_another = true;
+    scenario = sent(3, 1);
+    step(&scenario, 1, unfit);
+    end(&scenario, 0);
+    EXPECT(scenario, "fail 0 status; buffer 0; pick; ");
+}
+
+static void lost_worker_is_replaced_without_the_budget(void)
+{
+    const struct gv_retry_event losses[] = {
+        {.kind = GV_RETRY_FAILED, .cause = GV_CAUSE_CONNECT},
+        {.kind = GV_RETRY_FAILED, .cause = GV_CAUSE_CLOSED},
+        {.kind = GV_RETRY_SILENT},
+    };
+    for (size_t i = 0; i < sizeof losses / sizeof losses[0]; i++) {
+        struct scenario scenario = sent(3, 1);
+        struct gv_retry_event loss = losses[i];
+        struct gv_retry_effects effects;
+        loss.has_another = true;
+        loss.budget_spent = true;
+        gv_retry_step(&scenario.retry, &loss, scenario.now_ms, &effects);
+        CU_ASSERT(effects.pick && !effects.is_charged);
     }
-    CU_ASSERT(gv_retry_is_throttled(429, false));
-    CU_ASSERT(gv_retry_is_throttled(429, true));
-    CU_ASSERT(gv_retry_is_throttled(503, true));
-    CU_ASSERT_FALSE(gv_retry_is_throttled(503, false));
 }
 
 static void retry_at_another_worker_does_not_wait_for_retry_after(void)
@@ -265,10 +283,10 @@ static void no_retry_when_the_budget_is_spent(void)
     struct scenario scenario = sent(5, 1);
     step(&scenario, 1,
          (struct gv_retry_event){.kind = GV_RETRY_FAILED,
-                                 .cause = GV_CAUSE_CONNECT,
+                                 .cause = GV_CAUSE_TIMEOUT,
                                  .has_another = true,
                                  .budget_spent = true});
-    EXPECT(scenario, "fail 0 connect; answer upstream_connect_failed; end; ");
+    EXPECT(scenario, "fail 0 timeout; answer upstream_timeout; end; ");
     scenario = sent(5, 1);
     step(&scenario, 1,
          (struct gv_retry_event){
@@ -316,7 +334,8 @@ GV_SUITE("scenario/retry_choice",
          GV_CASE(buffered_response_is_sent_when_no_worker_recovers),
          GV_CASE(request_that_crashed_three_workers_is_not_retried),
          GV_CASE(silent_engine_is_left_only_when_another_worker_is_eligible),
-         GV_CASE(only_429_and_503_with_retry_after_mean_throttled),
+         GV_CASE(request_that_one_worker_cannot_serve_goes_to_another_if_there_is_one),
+         GV_CASE(lost_worker_is_replaced_without_the_budget),
          GV_CASE(error_is_that_of_the_last_attempt),
          GV_CASE(retryable_status_is_retried_and_relayed_after_the_last_attempt),
          GV_CASE(buffered_response_is_sent_when_the_next_attempt_fails),

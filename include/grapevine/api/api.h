@@ -67,6 +67,7 @@ struct gv_api_spec {
 
     /* The answer */
     const struct gv_scan_names *usage;     /* its token counts, by enum gv_usage_name */
+    const struct gv_answer_format *answer; /* NULL: only the status of an answer is judged */
     const struct gv_stream_format *stream; /* NULL: streams are relayed, and never continued */
     gv_api_rewrite_fn rewrite;             /* NULL: the client gets the engine's body */
     const char *collection; /* a POST to this path makes something that the engine stores below

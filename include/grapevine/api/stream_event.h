@@ -1,6 +1,6 @@
 /*
  * stream_event.h - one event of a streamed answer in terms that are the same for all APIs: its
- * output, its token counts and a verdict. And what the file of an API says about its streams.
+ * kind, its output and its token counts. And what the file of an API says about its streams.
  *
  * Few events are read, see transcript.h. Pure.
  */
@@ -10,17 +10,16 @@
 #include "grapevine/api/api.h"
 #include "grapevine/api/cut_reason.h"
 
-enum gv_event_verdict {
+enum gv_event_kind {
     GV_EVENT_UNKNOWN = 0, /* it has not the members of an answer to this API */
     GV_EVENT_PART,        /* a part of the answer */
     GV_EVENT_END,         /* the mark behind the answer */
-    GV_EVENT_REJECTED,    /* an error that is the fault of the request */
-    GV_EVENT_FAILED       /* an error of the engine */
+    GV_EVENT_ERROR        /* verdict.h says of what kind */
 };
 
 /* All slices are borrowed from the event. */
 struct gv_stream_event {
-    enum gv_event_verdict verdict;
+    enum gv_event_kind kind;
     enum gv_cut_reason limit; /* an answer with this event cannot be continued behind it */
     struct gv_slice json; /* the data of the event; what follows are parts of it, as raw JSON. Empty
                              where it is absent or null */
@@ -59,12 +58,11 @@ struct gv_token_limits {
 
 /* How the streams of an API are read and continued. Its functions are for this layer. */
 struct gv_stream_format {
-    struct gv_slice end;         /* the last event of a stream, as engines write it */
-    struct gv_slice error_start; /* how they begin an event with an error */
-    uint32_t batch_max;          /* the largest gv_prompt.batch_size that gives one answer */
-    bool is_templated; /* the answer is continued as a message, which not every engine can do, and
-                          whose white space at the end a chat template may remove */
-    bool may_repeat;   /* each event may repeat the whole answer */
+    struct gv_slice end; /* the last event of a stream, as engines write it */
+    uint32_t batch_max;  /* the largest gv_prompt.batch_size that gives one answer */
+    bool is_templated;   /* the answer is continued as a message, which not every engine can do, and
+                            whose white space at the end a chat template may remove */
+    bool may_repeat;     /* each event may repeat the whole answer */
     struct gv_token_limits limits;
 
     /* Fill the zeroed `event` from its `json`. */
@@ -88,12 +86,5 @@ struct gv_stream_format {
 
 /** Read an event of `api`, which has a stream format. false: it has no data, such as a comment. */
 bool gv_stream_event_read(enum gv_api api, struct gv_slice bytes, struct gv_stream_event *event);
-
-/** Do `bytes` end with the last event of a stream of `api`, as engines write it? */
-bool gv_stream_event_has_end(enum gv_api api, struct gv_slice bytes);
-
-/** Where in `bytes`, which begin with an event, does an engine say that it has failed? SIZE_MAX:
- * nowhere. vLLM does that when its engine process has died: the stream ends in good order. */
-size_t gv_stream_event_find_failure(enum gv_api api, struct gv_slice bytes);
 
 #endif

@@ -91,9 +91,6 @@ void gv_transcript_rewind(struct gv_transcript *transcript);
 /** Read the events that were passed on. Can the answer be continued behind them? */
 bool gv_transcript_read(struct gv_transcript *transcript);
 
-/** The response of the worker is complete. Is the answer? */
-bool gv_transcript_has_end(struct gv_transcript *transcript);
-
 /** After reading: the text that is continued. */
 static inline struct gv_slice gv_transcript_solid(const struct gv_transcript *transcript)
 {

@@ -60,6 +60,9 @@ static inline bool gv_slice_equal_nocase(struct gv_slice a, struct gv_slice b)
 /** Does the slice start with `prefix`? */
 bool gv_slice_starts_with(struct gv_slice slice, const char *prefix);
 
+/** Where `part`, which is not empty, first occurs in the slice; NULL: nowhere. */
+const uint8_t *gv_slice_find(struct gv_slice slice, struct gv_slice part);
+
 /** The slice without leading and trailing spaces and tabs. */
 struct gv_slice gv_slice_trim(struct gv_slice slice);
 

@@ -66,18 +66,20 @@ struct gv_engine {
     const struct gv_engine_question *questions; /* asked in order, after /v1/models */
     struct gv_engine_load_question loads[GV_ENGINE_LOADS_MAX]; /* the first understood is kept */
     const char *slow_paths[GV_ENGINE_SLOW_MAX]; /* of questions that wait for its scheduler */
-    const char *sleep_path;      /* of the question whether it sleeps; NULL: there is none */
-    const char *default_tag;     /* a model's name may lack this end, and its case is ignored; NULL:
-                                    names are exact */
-    bool lists_all_models;       /* with an empty list in /v1/models it serves nothing */
-    const char *abort_path;      /* of POST {"rid": ...}; NULL: closing the connection aborts */
-    const char *tokenize_member; /* has the text in POST /tokenize; NULL: there is no such path */
-    bool lists_without_key;      /* /v1/models needs no API key, though the other paths do */
-    bool takes_any_model;        /* with one model, a request may name any */
-    bool continues_chat;         /* it understands "continue_final_message" */
-    bool continues_reasoning;    /* also when that message has only reasoning so far */
-    bool has_no_default_limit;   /* a completion without "max_tokens" goes on beyond 16 tokens */
-    bool takes_rank_field;       /* the rank is named in the body; the header goes to every kind */
+    const char *sleep_path;  /* of the question whether it sleeps; NULL: there is none */
+    const char *default_tag; /* a model's name may lack this end, and its case is ignored; NULL:
+                                names are exact */
+    bool lists_all_models;   /* with an empty list in /v1/models it serves nothing */
+    const char *abort_path;  /* of POST {"rid": ...}; NULL: closing the connection aborts */
+    const char *abort_check_path; /* of a GET that succeeds only where an abort can be an
+                                     operator's; NULL: the engine never aborts to shut down */
+    const char *tokenize_member;  /* has the text in POST /tokenize; NULL: there is no such path */
+    bool lists_without_key;       /* /v1/models needs no API key, though the other paths do */
+    bool takes_any_model;         /* with one model, a request may name any */
+    bool continues_chat;          /* it understands "continue_final_message" */
+    bool continues_reasoning;     /* also when that message has only reasoning so far */
+    bool has_no_default_limit;    /* a completion without "max_tokens" goes on beyond 16 tokens */
+    bool takes_rank_field;        /* the rank is named in the body; the header goes to every kind */
 };
 
 /** The row of a worker's runtime. For a name that is in no row, and "", the row of an unknown kind,

@@ -1,7 +1,7 @@
 /*
  * retry.h - the retry state machine of one request.
  *
- *               picked                    first body byte
+ *               picked                      first output
  *    CHOOSING ----------> WAITING ----------------------------> RELAYING
  *      ^   |                |  |                                 |  |
  *      |   | no worker      |  | failed, no other worker yet     |  |
@@ -17,9 +17,13 @@
  * A worker that failed a request is excluded from its further attempts. When no other worker is
  * eligible, BACKOFF waits until one becomes so (a worker recovers, a circuit breaker admits a trial
  * request). Each backoff that ends without a worker counts as an attempt. When no worker can become
- * eligible, the request ends at once. One exception: a worker that throttles (429, or 503 with
- * Retry-After) has not failed. It may get the request again after the time that it asked for, if
- * that is at most the longest backoff.
+ * eligible, the request ends at once. One exception: a worker that throttles (it refuses
+ * for now) has not failed. It may get the request again after the time that it asked for, if that
+ * is at most the longest backoff.
+ *
+ * The status of a response is that of its verdict (api/verdict.h), so an error event counts like
+ * the status that it names. A request that one worker cannot serve, for its model or its length,
+ * goes to another if there is one now; otherwise the client gets that response.
  *
  * A request may be what crashes workers. When GV_RETRY_CRASHES_MAX workers had received it whole
  * and closed the connection before they answered, it is sent to no further worker.
@@ -34,12 +38,14 @@
  * An answer that breaks while it is relayed goes on at another worker if the caller can continue it
  * (`can_continue`). From then on a response of a worker is never the client's as it is: it resumes
  * the answer, or the answer is cut. Attempts and crashes are counted anew from each break, because
- * the client has got something in between. The retry budget does not limit these attempts: they
- * replace a request that was admitted, and a dying engine breaks hundreds of answers at once.
+ * the client has got something in between.
+ *
+ * The retry budget limits neither these attempts nor those after a worker was lost (no connection,
+ * closed, silent). They add no load, and a dying engine drops hundreds of requests at once.
  *
  * A leg is the upstream attempt of one request at one worker. A prefill/decode request has two:
  * leg 0 goes to the prefill worker, leg 1 to the decode worker, whose response is the client's.
- * The client gets nothing before the first body byte (or the end) of the response, so every failure
+ * The client gets nothing before the first output (or the end) of the response, so every failure
  * before that can be retried as a whole. This file decides; src/proxy/request/request.c carries it
  * out.
  *
@@ -79,8 +85,8 @@ struct gv_retry_limits {
 enum gv_retry_event_kind {
     GV_RETRY_PICKED = 0,  /* leg_count workers were chosen, and their requests are being sent */
     GV_RETRY_NOT_PICKED,  /* no worker could be chosen; `problem` says why */
-    GV_RETRY_HEAD,        /* the response head of `leg` arrived, with `status` */
-    GV_RETRY_BODY,        /* the first body byte of `leg` arrived */
+    GV_RETRY_HEAD,        /* the response of `leg` has a verdict, with `status` */
+    GV_RETRY_BODY,        /* the first bytes of `leg` are there for the client */
     GV_RETRY_END,         /* the response of `leg` is complete */
     GV_RETRY_FAILED,      /* `leg` failed by `cause` */
     GV_RETRY_SILENT,      /* the engine of `leg` sends nothing to any request */
@@ -97,11 +103,12 @@ struct gv_retry_event {
     uint32_t leg;            /* HEAD, BODY, END, FAILED, SILENT, MOVE, BUFFER_FULL */
     uint32_t leg_count;      /* PICKED */
     uint16_t status;         /* HEAD */
-    enum gv_cause cause;     /* FAILED, MOVE */
-    bool was_sent;           /* FAILED: the worker had received the whole request */
+    enum gv_cause cause;     /* FAILED, MOVE; HEAD: CLOSED if it says that the engine stops */
+    bool was_sent;           /* with CLOSED: the request may have crashed the worker */
     bool can_continue;       /* FAILED, MOVE: what the client has of the answer can be continued */
     enum gv_problem problem; /* NOT_PICKED, REFUSED */
-    bool is_throttled;       /* HEAD: see gv_retry_is_throttled() */
+    bool is_throttled;       /* HEAD: the worker refuses for now */
+    bool is_unfit;           /* HEAD: this worker cannot serve the request, but another one may */
     uint64_t retry_after_ms; /* HEAD, when is_throttled: the time that the worker asks for */
     /* Of every event that may lead to a retry (HEAD, END, FAILED, SILENT, MOVE, BUFFER_FULL,
      * TICK): */
@@ -116,7 +123,8 @@ struct gv_retry_effects {
     int32_t failed_leg;  /* exclude its worker, and report the failure to its breaker; -1: none */
     enum gv_cause cause; /* of that failure, or of the retry */
     bool is_throttled;   /* the worker of failed_leg throttles */
-    bool retry;          /* another attempt begins: take it from the retry budget */
+    bool retry;          /* another attempt begins */
+    bool is_charged;     /* take it from the retry budget */
     bool readmit;        /* the worker that throttled last may be chosen again */
     bool buffer;         /* buffer the response of buffer_leg */
     bool cancel[GV_PLAN_LEGS_MAX]; /* end this leg at once */
@@ -171,9 +179,8 @@ void gv_retry_step(struct gv_retry *retry, const struct gv_retry_event *event, u
 
 enum gv_retry_state gv_retry_state(const struct gv_retry *retry);
 
-/** Does a response of this status ask to send the request again later? 429, and 503 with
- * Retry-After. */
-bool gv_retry_is_throttled(uint16_t status, bool has_retry_after);
+/** Does the retry budget limit an attempt after a failure by `cause`? */
+bool gv_retry_is_charged(const struct gv_retry *retry, enum gv_cause cause);
 
 /** 408, 429, 500, 502, 503, 504. */
 bool gv_retry_is_retryable(uint16_t status);

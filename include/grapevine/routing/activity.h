@@ -1,6 +1,5 @@
 /*
- * activity.h - when each engine last sent anything, and whether a request waits for its first byte
- * there.
+ * activity.h - when each engine last sent anything, and whether a request waits for output there.
  *
  * Every loop records here that bytes arrived from an engine, on any connection. The health check
  * uses this to tell an engine that is busy computing from one that has stopped (silence.h), and the
@@ -16,6 +15,7 @@
 #include "grapevine/routing/worker.h"
 
 #define GV_ACTIVITY_TICK_MS 100u /* a wait has ended when five ticks in a row are missing */
+#define GV_ACTIVITY_FULL_MS 500u /* a worker that has refused a request is the last choice */
 
 struct gv_activity;
 
@@ -36,6 +36,12 @@ void gv_activity_serve(struct gv_activity *activity, uint32_t engine, uint64_t n
 /** When that was last; 0: never. */
 uint64_t gv_activity_served_at(const struct gv_activity *activity, uint32_t engine);
 
+/** The worker with this index has refused a request because it is full. */
+void gv_activity_refuse(struct gv_activity *activity, uint32_t worker, uint64_t now_ms);
+/** Was that less than GV_ACTIVITY_FULL_MS ago? The second asks it of any worker. */
+bool gv_activity_is_full(const struct gv_activity *activity, uint32_t worker, uint64_t now_ms);
+bool gv_activity_has_full(const struct gv_activity *activity, uint64_t now_ms);
+
 /** The health check of this node found a worker of this engine ready. Has that ever happened? */
 void gv_activity_approve(struct gv_activity *activity, uint32_t engine);
 bool gv_activity_was_ready(const struct gv_activity *activity, uint32_t engine);
@@ -45,10 +51,10 @@ bool gv_activity_was_ready(const struct gv_activity *activity, uint32_t engine);
 void gv_activity_withhold(struct gv_activity *activity, uint32_t engine);
 bool gv_activity_is_withheld(const struct gv_activity *activity, uint32_t engine);
 
-/** A request waits for its first byte at the engine now. Repeat this every GV_ACTIVITY_TICK_MS
+/** A request waits for output at the engine now. Repeat this every GV_ACTIVITY_TICK_MS
  * while that is so. */
 void gv_activity_await(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
-/** Does a request wait for its first byte there? `*since_ms`: since then there was always at least
+/** Does a request wait for output there? `*since_ms`: since then there was always at least
  * one. */
 bool gv_activity_is_awaited(const struct gv_activity *activity, uint32_t engine, uint64_t now_ms,
                             uint64_t *since_ms);

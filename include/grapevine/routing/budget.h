@@ -6,6 +6,11 @@
  * each retry takes a whole one. A reserve at the start and a slow refill over time allow retries on
  * a node with little traffic.
  *
+ * One fault can fail all requests that a worker has, which may be many more than the bucket holds.
+ * So it may be overdrawn by one token for each other request in flight, as Envoy's budget is a
+ * share of those. Requests that succeed give their tokens back and repay that debt: only retries
+ * that do not help use the budget up.
+ *
  * Pure: no clock, no allocation. Thread: belongs to the event loop that owns it.
  */
 #ifndef GV_ROUTING_BUDGET_H
@@ -23,7 +28,7 @@ struct gv_budget_limits {
 
 struct gv_budget {
     struct gv_budget_limits limits;
-    uint64_t hundredths;   /* 1/100 retries in the bucket; at most 100 x limits.burst */
+    int64_t hundredths;    /* 1/100 retries; at most 100 x limits.burst. Negative: a debt */
     uint64_t filled_at_ms; /* time of the last refill; 0: none yet */
 };
 
@@ -36,10 +41,13 @@ void gv_budget_earn(struct gv_budget *budget);
 /** Add the tokens for the time since the last call. */
 void gv_budget_fill(struct gv_budget *budget, uint64_t now_ms);
 
-/** Take the token for one retry. false: there is none, so the request must not be retried. */
-bool gv_budget_spend(struct gv_budget *budget);
+/** Take the token for one retry. The caller has made sure that one is left. */
+void gv_budget_spend(struct gv_budget *budget);
 
-/** Retries that are available now. */
-uint32_t gv_budget_left(const struct gv_budget *budget);
+/** A request has succeeded that took `spent` tokens. Without any, it repays one that is owed. */
+void gv_budget_refund(struct gv_budget *budget, uint32_t spent);
+
+/** Retries that are available now, while `other_count` other requests are in flight. */
+uint32_t gv_budget_left(const struct gv_budget *budget, uint32_t other_count);
 
 #endif

@@ -2,7 +2,7 @@
  * silence.h - tell an engine that has stopped from one that is busy computing.
  *
  * Neither sends anything while a long prompt is in prefill. But a busy engine still accepts
- * connections and answers other requests. So if a request waits for its first byte, and nothing has
+ * connections and answers other requests. So if a request waits for output, and nothing has
  * arrived from the engine for half of the limit, it is sent a cheap query. If GV_SILENCE_QUESTIONS
  * queries in a row get no answer and the limit is over, the engine is silent.
  *
@@ -24,7 +24,7 @@
 #define GV_SILENCE_QUESTIONS 2u
 
 struct gv_silence_facts {
-    bool is_awaited;            /* a request waits for its first byte at this engine */
+    bool is_awaited;            /* a request waits for output at this engine */
     uint64_t awaited_since_ms;  /* meaningful while is_awaited */
     uint64_t heard_at_ms;       /* when the last byte arrived from this engine; 0: never */
     uint64_t other_heard_at_ms; /* when the last byte arrived from any other engine; 0: never */

@@ -7,10 +7,10 @@ enum gv_cause {
     GV_CAUSE_CONNECT, /* refused, unreachable, no address */
     GV_CAUSE_TLS,     /* the handshake failed: the worker's certificate, the router's, or else */
     GV_CAUSE_TIMEOUT, /* of the connection, of the first byte, or between bytes */
-    GV_CAUSE_CLOSED,  /* the connection was closed before the response was complete */
+    GV_CAUSE_CLOSED,  /* the answer ended before it was complete, or the engine has stopped */
     GV_CAUSE_BAD,     /* the response is not valid HTTP */
     GV_CAUSE_SILENT,  /* the engine sends nothing to any request */
-    GV_CAUSE_STATUS,  /* the response has a retryable status */
+    GV_CAUSE_STATUS,  /* the response is an error that another attempt may not get */
     GV_CAUSE_DRAINED, /* the worker is being removed; no failure */
     GV_CAUSE_COUNT
 };

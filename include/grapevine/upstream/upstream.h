@@ -58,6 +58,7 @@ struct gv_upstream {
     bool head_only;         /* the method is HEAD: the response has no body */
     uint32_t address_count; /* addresses that failed */
     bool replaced;          /* the one retry over a new connection was used */
+    bool awaits_output;     /* see gv_upstream_await_output() */
     bool paused;
     bool was_paused;                 /* at any time */
     bool is_open;                    /* more of the body will come, see gv_upstream_extend() */
@@ -88,6 +89,11 @@ gv_upstream_start(struct gv_upstream *upstream, struct gv_endpoint *endpoint,
  */
 void gv_upstream_extend(struct gv_upstream *upstream, struct gv_slice body, size_t dropped,
                         bool is_open);
+
+/** From on_head: the body may begin with bytes that are no output. The request stays WAITING, with
+ * the limit on its first byte, until gv_upstream_note_output(). */
+void gv_upstream_await_output(struct gv_upstream *upstream);
+void gv_upstream_note_output(struct gv_upstream *upstream);
 
 /** End it without a callback; harmless while OFF. */
 void gv_upstream_cancel(struct gv_upstream *upstream);

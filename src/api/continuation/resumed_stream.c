@@ -69,11 +69,11 @@ static enum gv_err pass_event(void *owner, struct gv_slice bytes)
     struct gv_resumed_stream *resumed = passage->resumed;
     struct gv_stream_event event;
     struct gv_edits edits = {.count = 0};
-    if (!gv_stream_event_read(resumed->api, bytes, &event) || event.verdict == GV_EVENT_END) {
+    if (!gv_stream_event_read(resumed->api, bytes, &event) || event.kind == GV_EVENT_END) {
         return gv_buf_append(passage->out, bytes);
     }
     bool begins_anew = event.reasoning.len > 0 && resumed->has_text && !resumed->is_over;
-    if (event.verdict != GV_EVENT_PART || event.limit == GV_CUT_FORMAT || begins_anew) {
+    if (event.kind != GV_EVENT_PART || event.limit == GV_CUT_FORMAT || begins_anew) {
         return GV_EINVAL;
     }
     enum gv_err err = gv_api_get(resumed->api)->stream->edit(resumed, &event, &edits);

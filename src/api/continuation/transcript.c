@@ -196,12 +196,12 @@ static void read_event(struct gv_transcript *transcript, struct gv_slice bytes)
     if (add_alike(transcript, bytes) || !gv_stream_event_read(transcript->api, bytes, &event)) {
         return;
     }
-    if (event.verdict == GV_EVENT_END) {
+    if (event.kind == GV_EVENT_END) {
         transcript->is_done = true;
         return;
     }
     gv_cut_reason_note(&transcript->limit,
-                       event.verdict == GV_EVENT_PART ? event.limit : GV_CUT_FORMAT);
+                       event.kind == GV_EVENT_PART ? event.limit : GV_CUT_FORMAT);
     keep_names(transcript, &event);
     count_tokens(transcript, &event);
     if (transcript->may_repeat) {
@@ -243,14 +243,6 @@ bool gv_transcript_read(struct gv_transcript *transcript)
     gv_buf_consume(&transcript->unread, transcript->passed_bytes);
     transcript->passed_bytes = 0;
     return transcript->limit == GV_CUT_NONE;
-}
-
-bool gv_transcript_has_end(struct gv_transcript *transcript)
-{
-    /* Not every engine marks the end, and what cannot be read is left as it is. */
-    return gv_stream_event_has_end(transcript->api, gv_buf_slice(&transcript->unread)) ||
-           !gv_transcript_read(transcript) || transcript->is_done || transcript->has_finish ||
-           transcript->names.len == 0;
 }
 
 /* ---- relaying ---- */

@@ -118,7 +118,6 @@ static bool extend(const struct gv_continued_body *continued,
 
 static const struct gv_stream_format stream = {
     .end = GV_OPENAI_END,
-    .error_start = GV_OPENAI_ERROR_START,
     .is_templated = true,
     .limits = {GV_OPENAI_LIMITS},
     .read = read_event,
@@ -139,5 +138,6 @@ const struct gv_api_spec gv_api_chat = {
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_rid = true,
     .usage = &gv_openai_usage,
+    .answer = &gv_openai_answer,
     .stream = &stream,
 };

@@ -39,7 +39,6 @@ static bool extend(const struct gv_continued_body *continued,
 
 static const struct gv_stream_format stream = {
     .end = GV_OPENAI_END,
-    .error_start = GV_OPENAI_ERROR_START,
     .batch_max = 1,
     .limits = {GV_OPENAI_LIMITS, .default_tokens = 16},
     .read = read_event,
@@ -60,5 +59,6 @@ const struct gv_api_spec gv_api_completions = {
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_rid = true,
     .usage = &gv_openai_usage,
+    .answer = &gv_openai_answer,
     .stream = &stream,
 };

@@ -28,7 +28,7 @@ static void read_meta(struct gv_stream_event *event, struct gv_slice meta)
 {
     struct gv_slice name;
     struct gv_slice value;
-    event->verdict = GV_EVENT_PART;
+    event->kind = GV_EVENT_PART;
     event->usage = meta;
     while (gv_splice_next_member(&meta, &name, &value)) {
         if (gv_slice_is(name, "id")) {
@@ -172,7 +172,6 @@ static enum gv_err edit(struct gv_resumed_stream *resumed, const struct gv_strea
 
 static const struct gv_stream_format stream = {
     .end = GV_OPENAI_END,
-    .error_start = GV_OPENAI_ERROR_START,
     .may_repeat = true,
     .limits = {.inside = "sampling_params",
                .most = {"max_new_tokens"},
@@ -197,5 +196,6 @@ const struct gv_api_spec gv_api_generate = {
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_rid = true,
     .usage = &gv_openai_usage,
+    .answer = &gv_openai_answer,
     .stream = &stream,
 };

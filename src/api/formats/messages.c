@@ -14,6 +14,63 @@ static const struct gv_api_field fields[] = {
     {.field = GV_FIELD_NONE},
 };
 
+/* vLLM has no stop reason for an abort, or calls it the end of a turn if it has made no token. */
+static enum gv_event_role judge_stop(struct gv_slice json, struct gv_slice owner,
+                                     struct gv_verdict *trouble)
+{
+    struct gv_slice value;
+    if (!gv_splice_find_set(owner, "stop_reason", &value)) {
+        *trouble = GV_VERDICT_ABORT;
+        return GV_ROLE_TROUBLE;
+    }
+    return gv_openai_has_no_output(json) ? GV_ROLE_END : GV_ROLE_FINISH;
+}
+
+static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
+                                      struct gv_verdict *trouble)
+{
+    struct gv_slice type = {NULL, 0};
+    struct gv_slice delta;
+    (void)api;
+    (void)gv_splice_find_set(json, "type", &type);
+    if (gv_slice_starts_with(type, "\"content_block_")) {
+        return GV_ROLE_OUTPUT;
+    }
+    if (gv_slice_is(type, "\"message_delta\"") && gv_splice_find_set(json, "delta", &delta)) {
+        return judge_stop(json, delta, trouble);
+    }
+    return gv_slice_is(type, "\"message_start\"")  ? GV_ROLE_PREAMBLE
+           : gv_slice_is(type, "\"message_stop\"") ? GV_ROLE_END
+           : gv_slice_is(type, "\"ping\"")         ? GV_ROLE_KEEP_ALIVE
+           : gv_verdict_find_error(json, trouble)  ? GV_ROLE_TROUBLE
+                                                   : GV_ROLE_UNKNOWN;
+}
+
+static bool judge_body(struct gv_slice json, struct gv_verdict *trouble)
+{
+    struct gv_slice type;
+    if (!gv_splice_find(json, "type", &type) || !gv_slice_is(type, "\"message\"")) {
+        return gv_verdict_begins_with_error(json, trouble);
+    }
+    return judge_stop(json, json, trouble) == GV_ROLE_TROUBLE;
+}
+
+static enum gv_err write_error(uint16_t status, struct gv_slice message, struct gv_buf *out)
+{
+    return gv_buf_append_format(out,
+                                "event: error\ndata: {\"type\":\"error\",\"error\":{\"type\":"
+                                "\"%s\",\"message\":%.*s}}\n\n",
+                                gv_verdict_error_type(status), (int)message.len,
+                                (const char *)message.data);
+}
+
+static const struct gv_answer_format answer = {
+    .token_marks = {GV_SLICE("content_block_delta\n")},
+    .judge_event = judge_event,
+    .judge_body = judge_body,
+    .write_error = write_error,
+};
+
 const struct gv_api_spec gv_api_messages = {
     .name = "messages",
     .operation = "chat",
@@ -23,4 +80,5 @@ const struct gv_api_spec gv_api_messages = {
     .is_cached = true,
     .pair_use = GV_PAIR_USE_CONCURRENT,
     .usage = &gv_openai_usage,
+    .answer = &answer,
 };

@@ -17,19 +17,18 @@ void gv_openai_read(struct gv_stream_event *event, gv_openai_member_fn on_member
     struct gv_slice rest = event->json;
     struct gv_slice name;
     struct gv_slice value;
-    struct gv_slice error = {NULL, 0};
+    bool has_error = false;
     while (gv_splice_next_member(&rest, &name, &value)) {
         if (!gv_slice_is(name, "error")) {
             on_member(event, name, value);
         } else if (!gv_slice_is(value, "null")) {
-            error = value;
+            has_error = true;
         }
     }
     if (gv_slice_is(event->json, "[DONE]")) {
-        event->verdict = GV_EVENT_END;
-    } else if (error.len > 0) { /* its code is a status */
-        bool is_rejected = gv_splice_number(error, "code", 500) < 500;
-        event->verdict = is_rejected ? GV_EVENT_REJECTED : GV_EVENT_FAILED;
+        event->kind = GV_EVENT_END;
+    } else if (has_error) {
+        event->kind = GV_EVENT_ERROR;
     }
     if (event->usage.len > 0) {
         event->prompt_tokens = gv_splice_number(event->usage, "prompt_tokens", 0);
@@ -78,7 +77,7 @@ void gv_openai_read_chunk(struct gv_stream_event *event, struct gv_slice name,
         return;
     }
     if (gv_slice_is(name, "choices")) {
-        event->verdict = GV_EVENT_PART;
+        event->kind = GV_EVENT_PART;
         if (gv_splice_next(&value, &choice)) {
             read_choice(event, choice, on_output);
         }

@@ -6,13 +6,13 @@
 #ifndef GV_API_OPENAI_H
 #define GV_API_OPENAI_H
 
+#include "api/answer/answer_format.h"
 #include "api/continuation/edits.h"
 #include "api/formats/format.h"
 #include "grapevine/api/continued_body.h"
 #include "grapevine/api/resumed_stream.h"
 
-#define GV_OPENAI_END         GV_SLICE("data: [DONE]\n\n")
-#define GV_OPENAI_ERROR_START GV_SLICE("data: {\"error\"")
+#define GV_OPENAI_END GV_SLICE("data: [DONE]\n\n")
 
 /* The rows of the members that a chat and a completion have alike. */
 /* clang-format off */
@@ -37,6 +37,10 @@
 /* clang-format on */
 
 extern const struct gv_scan_names gv_openai_usage;
+extern const struct gv_answer_format gv_openai_answer; /* for an API with a stream format */
+
+/** Does the "usage" of `json` say that no token was made? */
+bool gv_openai_has_no_output(struct gv_slice json);
 
 typedef void (*gv_openai_member_fn)(struct gv_stream_event *event, struct gv_slice name,
                                     struct gv_slice value);

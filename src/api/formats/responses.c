@@ -16,6 +16,74 @@ static const struct gv_api_field fields[] = {
     {.field = GV_FIELD_NONE},
 };
 
+/* The role of a response object. An abort is a failure with that word at SGLang. vLLM calls it
+ * completed, so it shows only while there is no output. */
+static enum gv_event_role judge_response(struct gv_slice response, struct gv_verdict *trouble)
+{
+    struct gv_slice status = {NULL, 0};
+    struct gv_slice error = {NULL, 0};
+    (void)gv_splice_find_set(response, "status", &status);
+    if (gv_slice_is(status, "\"completed\"") && gv_openai_has_no_output(response)) {
+        return GV_ROLE_END;
+    }
+    bool has_failed = gv_slice_is(status, "\"failed\"");
+    if (!has_failed && !gv_slice_is(status, "\"cancelled\"")) {
+        return GV_ROLE_FINISH;
+    }
+    (void)gv_splice_find_set(response, "error", &error);
+    bool is_abort = !has_failed || gv_slice_find(error, gv_slice_text("\"Abort")) != NULL;
+    *trouble = is_abort ? GV_VERDICT_ABORT : gv_verdict_of_error_value(error);
+    return GV_ROLE_TROUBLE;
+}
+
+static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
+                                      struct gv_verdict *trouble)
+{
+    struct gv_slice type = {NULL, 0};
+    struct gv_slice response;
+    (void)api;
+    (void)gv_splice_find_set(json, "type", &type);
+    if (!gv_slice_starts_with(type, "\"response.")) {
+        return gv_verdict_find_error(json, trouble) ? GV_ROLE_TROUBLE : GV_ROLE_UNKNOWN;
+    }
+    if (gv_slice_is(type, "\"response.created\"") || gv_slice_is(type, "\"response.queued\"") ||
+        gv_slice_is(type, "\"response.in_progress\"")) {
+        return GV_ROLE_PREAMBLE;
+    }
+    /* Of the other events, only the last one has the whole response. */
+    return gv_splice_find_set(json, "response", &response) ? judge_response(response, trouble)
+                                                           : GV_ROLE_OUTPUT;
+}
+
+static bool judge_body(struct gv_slice json, struct gv_verdict *trouble)
+{
+    enum gv_event_role role = judge_response(json, trouble);
+    if (role == GV_ROLE_END) {
+        *trouble = GV_VERDICT_ABORT;
+    }
+    return role != GV_ROLE_FINISH || gv_verdict_begins_with_error(json, trouble);
+}
+
+/* The API has the message beside the type; OpenAI's SDKs raise only for a member "error". */
+static enum gv_err write_error(uint16_t status, struct gv_slice message, struct gv_buf *out)
+{
+    const char *type = gv_verdict_error_type(status);
+    int len = (int)message.len;
+    const char *text = (const char *)message.data;
+    return gv_buf_append_format(
+        out,
+        "event: error\ndata: {\"type\":\"error\",\"sequence_number\":0,\"code\":\"%s\","
+        "\"message\":%.*s,\"param\":null,\"error\":{\"type\":\"%s\",\"message\":%.*s}}\n\n",
+        type, len, text, type, len, text);
+}
+
+static const struct gv_answer_format answer = {
+    .token_marks = {GV_SLICE(".delta\n")},
+    .judge_event = judge_event,
+    .judge_body = judge_body,
+    .write_error = write_error,
+};
+
 const struct gv_api_spec gv_api_responses = {
     .name = "responses",
     .operation = "chat",
@@ -25,5 +93,6 @@ const struct gv_api_spec gv_api_responses = {
     .is_cached = true,
     .pair_use = GV_PAIR_USE_CONCURRENT,
     .usage = &gv_openai_usage,
+    .answer = &answer,
     .collection = "/v1/responses",
 };

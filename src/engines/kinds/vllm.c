@@ -214,6 +214,8 @@ const struct gv_engine gv_engine_vllm = {
     .owned_by = {"vllm"},
     .metric_prefix = "vllm:",
     .continues_chat = true,
+    /* It exists only beside the paths that abort and pause, and fails during a shutdown. */
+    .abort_check_path = "/is_paused",
     .tokenize_member = "prompt",
     .read_metrics = read_metrics,
     .questions = questions,

@@ -12,6 +12,13 @@ static struct gv_metric_family requests_family = {
     .type = GV_METRIC_COUNTER,
     .labels = {"endpoint", "status"},
 };
+static const struct gv_metric_family failures_family = {
+    .name = "gv_http_failures_total",
+    .help = "Requests that got no whole answer, whatever their status, by the outcome in the "
+            "access log.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"endpoint", "outcome"},
+};
 static struct gv_metric_family duration_family = {
     .name = "gv_http_request_seconds",
     .help = "Time from a request's last byte to its answer's last byte.",
@@ -123,7 +130,7 @@ enum gv_err gv_access_register(void)
         &errors_family,     &decisions_family,  &blocks_family,     &matched_family,
         &gauge_families[0], &gauge_families[1], &gauge_families[2], &gauge_families[3],
         &gauge_families[4], &gauge_families[5], &tenants_family,    &delays_family,
-        &protocols_family,  &http2_ends_family,
+        &protocols_family,  &http2_ends_family, &failures_family,
     };
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
         enum gv_err err = gv_metric_register(families[i]);
@@ -172,6 +179,10 @@ static void count(struct gv_access *access, const struct gv_access_record *recor
     gv_metric_add(metric_at(&access->protocols[record->protocol], &protocols_family,
                             protocol_name(record->protocol), NULL),
                   1);
+    if (record->outcome != GV_OUTCOME_OK) {
+        const char *values[2] = {api, gv_access_outcome_name(record)};
+        gv_metric_add(gv_metric_get(&failures_family, values), 1);
+    }
     if (record->first_byte_us > 0) {
         gv_metric_observe(
             metric_at(&access->first_byte[record->api], &first_byte_family, api, NULL),
@@ -190,9 +201,31 @@ static void observe_delays(struct gv_access *access, const struct gv_access_dela
     }
 }
 
+enum gv_outcome gv_access_outcome_of(enum gv_verdict_kind verdict)
+{
+    switch (verdict) {
+    case GV_VERDICT_NONE:
+    case GV_VERDICT_OUTPUT:
+        break;
+    case GV_VERDICT_REFUSED:
+        return GV_OUTCOME_REFUSED;
+    case GV_VERDICT_REJECTED:
+    case GV_VERDICT_NOT_FOUND:
+    case GV_VERDICT_TOO_LONG:
+        return GV_OUTCOME_REJECTED;
+    case GV_VERDICT_FAILED:
+    case GV_VERDICT_STOPPED:
+        return GV_OUTCOME_FAILED;
+    case GV_VERDICT_ABORTED:
+        return GV_OUTCOME_ABORTED;
+    }
+    return GV_OUTCOME_OK;
+}
+
 const char *gv_access_outcome_name(const struct gv_access_record *record)
 {
-    static const char *const names[] = {"ok", "cut", "client_gone"};
+    static const char *const names[] = {"ok",       "cut",    "client_gone", "refused",
+                                        "rejected", "failed", "aborted"};
     return record->outcome == GV_OUTCOME_PROBLEM ? gv_problem_code(record->problem)
                                                  : names[record->outcome];
 }

@@ -8,6 +8,7 @@
 #define GV_PROXY_ACCESS_LOG_H
 
 #include "grapevine/api/prompt.h"
+#include "grapevine/api/verdict.h"
 #include "grapevine/base/addr.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/http/head.h"
@@ -57,10 +58,14 @@ struct gv_access_delays {
 
 /* How a request has ended. */
 enum gv_outcome {
-    GV_OUTCOME_OK = 0,      /* the client got a whole response, of whatever status */
+    GV_OUTCOME_OK = 0,      /* the client got a whole answer */
     GV_OUTCOME_CUT,         /* the response broke off after its head */
     GV_OUTCOME_CLIENT_GONE, /* the client disconnected */
-    GV_OUTCOME_PROBLEM      /* the router answered with an error */
+    GV_OUTCOME_REFUSED,     /* this and the next three: the engine's response, by its verdict */
+    GV_OUTCOME_REJECTED,
+    GV_OUTCOME_FAILED,
+    GV_OUTCOME_ABORTED,
+    GV_OUTCOME_PROBLEM /* the router answered with an error */
 };
 
 /* One request that has ended. */
@@ -92,7 +97,10 @@ struct gv_access_record {
     bool is_routine; /* a successful readiness probe: logged at debug level only */
 };
 
-/** "ok", "cut", "client_gone", or the code of the problem; static. */
+/** The outcome of a request whose client has got a whole response with this verdict. */
+enum gv_outcome gv_access_outcome_of(enum gv_verdict_kind verdict);
+
+/** "ok", "cut", "refused", ..., or the code of the problem; static. */
 const char *gv_access_outcome_name(const struct gv_access_record *record);
 
 /** Register the metrics. May be called repeatedly. Errors: as gv_metric_register(). */

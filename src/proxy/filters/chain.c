@@ -7,11 +7,16 @@
 #define GV_FILTER_ROW(name) &gv_filter_##name,
 static const struct gv_filter *const all[GV_FILTER_COUNT] = {GV_FILTER_LIST(GV_FILTER_ROW)};
 
-enum gv_err gv_filters_open(struct gv_filters *filters, struct gv_request *request,
-                            const struct gv_head *head)
+void gv_filters_bypass(struct gv_filters *filters, const struct gv_head *head)
 {
     gv_filters_reset(filters);
     filters->head = head;
+}
+
+enum gv_err gv_filters_open(struct gv_filters *filters, struct gv_request *request,
+                            const struct gv_head *head)
+{
+    gv_filters_bypass(filters, head);
     for (size_t i = 0; i < GV_FILTER_COUNT; i++) {
         const struct gv_filter *filter = all[i];
         void *state = NULL;

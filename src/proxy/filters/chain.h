@@ -30,6 +30,9 @@ struct gv_filters {
 GV_MUST_USE enum gv_err gv_filters_open(struct gv_filters *filters, struct gv_request *request,
                                         const struct gv_head *head);
 
+/** The same for an error that has a head of success: it passes as it is. */
+void gv_filters_bypass(struct gv_filters *filters, const struct gv_head *head);
+
 /** Give the answer up, and free all states. Harmless when repeated. */
 void gv_filters_reset(struct gv_filters *filters);
 

@@ -1,7 +1,7 @@
 /*
  * filter.h - a step on the way of an answer from its worker to the client.
  *
- * The filters form a fixed chain. When the head of the answer arrives, each says whether it takes
+ * The filters form a fixed chain. When an answer has its first verdict, each says whether it takes
  * part, and those that do get a zeroed state of their own. The bytes of the body then pass through
  * them in order: each may read them, replace them, or keep them for later. A filter never sends
  * anything and never ends a request; it returns what is to happen.
@@ -22,8 +22,7 @@
     X(transcript)                                                                                  \
     X(usage) /* before the body is replaced by one that may lack the counts */                     \
     X(merging)                                                                                     \
-    X(rewriting)                                                                                   \
-    X(holding)
+    X(rewriting)
 
 struct gv_request;
 

@@ -14,7 +14,7 @@ static enum gv_err on_head(void *state, struct gv_request *request, const struct
 {
     (void)state;
     (void)head;
-    if (!request->relay.started) {
+    if (!request->retry.has_begun) {
         request->usage = (struct gv_usage){.piece_count = 0};
     }
     return GV_OK;

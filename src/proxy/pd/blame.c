@@ -61,7 +61,9 @@ static bool may_be_caused_by_partner(const struct gv_request *request, uint32_t 
         (handover->is_sequential && (i == GV_LEG_PREFILL || !handover->has_cache))) {
         return false;
     }
-    return (cause == GV_CAUSE_STATUS && leg->answer.status == 500) ||
+    struct gv_verdict verdict = leg->reader.verdict;
+    return (cause == GV_CAUSE_STATUS && verdict.kind == GV_VERDICT_FAILED &&
+            verdict.status == 500) ||
            (cause == GV_CAUSE_TIMEOUT && leg->upstream.sent_us > 0);
 }
 
@@ -185,7 +187,7 @@ void gv_blame_on_answer(struct gv_request *request)
 {
     const struct gv_leg *leg = gv_request_answer_leg(request);
     if (request->plan.leg_count < 2 || request->retry.answer_leg != GV_LEG_DECODE ||
-        leg->answer.status / 100 != 2 || leg->cause != GV_CAUSE_NONE) {
+        !leg->reader.has_output || leg->cause != GV_CAUSE_NONE) {
         return;
     }
     struct gv_blame *blame = &request->handover->blame;

@@ -56,10 +56,3 @@ struct gv_retry_event gv_broken_answer_move(struct gv_request *request, enum gv_
     event.can_continue = event.has_another && gv_continuation_is_possible(request);
     return event;
 }
-
-size_t gv_broken_answer_find_error(const struct gv_request *request, struct gv_slice bytes)
-{
-    return request->continuation.state == GV_CONTINUATION_OFF
-               ? SIZE_MAX
-               : gv_stream_event_find_failure(request->client->api, bytes);
-}

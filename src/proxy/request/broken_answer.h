@@ -23,8 +23,4 @@ void gv_broken_answer_find_worker(struct gv_request *request, uint32_t but,
  * continue, if that is possible now. */
 struct gv_retry_event gv_broken_answer_move(struct gv_request *request, enum gv_cause cause);
 
-/** Where in `bytes`, which begin with an event, does an engine say that it has failed? SIZE_MAX:
- * nowhere. vLLM does that when its engine process has died: the stream ends in good order. */
-size_t gv_broken_answer_find_error(const struct gv_request *request, struct gv_slice bytes);
-
 #endif

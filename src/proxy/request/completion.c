@@ -125,7 +125,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         return;
     }
     /* The counts of an answer that moved are not those of its last worker. */
-    if (record.status == 200 && request->continuation.count == 0) {
+    if (record.status == 200 && leg->reader.has_output && request->continuation.count == 0) {
         gv_leg_metrics_count_tokens(request, record.predicted_tokens);
         for (uint32_t i = 0; i < request->plan.leg_count; i++) {
             learn(request, &request->legs[i], &record);

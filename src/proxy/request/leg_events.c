@@ -6,6 +6,7 @@
 #include "proxy/request/abort.h"
 #include "proxy/request/broken_answer.h"
 #include "proxy/request/leg_failure.h"
+#include "proxy/request/stall.h"
 #include "proxy/request/upload.h"
 
 #define RETRY_AFTER_MAX_S UINT64_C(86400)
@@ -41,15 +42,14 @@ struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i
     return event;
 }
 
-/* ---- the head ---- */
+/* ---- the verdict ---- */
 
-static void read_retry_after(const struct gv_head *head, struct gv_retry_event *event)
+static uint64_t retry_after_ms(const struct gv_head *head)
 {
     uint64_t seconds = 0;
-    bool has_retry_after =
-        gv_date_retry_after(gv_head_find(head, "retry-after"), gv_clock_wall_ms() / 1000, &seconds);
-    event->is_throttled = gv_retry_is_throttled(head->status, has_retry_after);
-    event->retry_after_ms = (seconds < RETRY_AFTER_MAX_S ? seconds : RETRY_AFTER_MAX_S) * 1000;
+    (void)gv_date_retry_after(gv_head_find(head, "retry-after"), gv_clock_wall_ms() / 1000,
+                              &seconds);
+    return (seconds < RETRY_AFTER_MAX_S ? seconds : RETRY_AFTER_MAX_S) * 1000;
 }
 
 /* A head of success from the worker whose answer is the client's. false: it does not fit to what
@@ -60,45 +60,79 @@ static bool begin_answer(struct gv_request *request, const struct gv_head *head)
         return gv_continuation_accepts(request, head);
     }
     gv_continuation_begin(request, head);
-    return true;
+    return !request->relay.started || gv_answer_is_stream(head);
 }
 
-struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i,
-                                         const struct gv_head *head)
+/* Say what the error of `leg` means for another attempt, and what it shows of its worker. */
+static void read_error(struct gv_request *request, const struct gv_leg *leg,
+                       struct gv_retry_event *event)
+{
+    struct gv_activity *activity = request->proxy->shared->activity;
+    struct gv_verdict verdict = leg->reader.verdict;
+    bool is_for_model = !gv_api_get(request->client->api)->is_opaque;
+    const struct gv_worker *worker =
+        gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
+    if (verdict.kind == GV_VERDICT_REFUSED) {
+        event->is_throttled = true;
+        event->retry_after_ms = retry_after_ms(&leg->answer);
+        if (verdict.status != 429) { /* that may concern this client only */
+            gv_activity_refuse(activity, leg->worker, gv_request_now_ms(request));
+        }
+    } else if (verdict.kind == GV_VERDICT_STOPPED) {
+        event->cause = GV_CAUSE_CLOSED;
+        event->was_sent = verdict.status != 503; /* a shutdown is no crash */
+    } else if (verdict.kind == GV_VERDICT_NOT_FOUND && is_for_model) {
+        event->is_unfit = !request->plan.is_unlisted;
+        if (request->plan.model.len > 0) { /* the engine may have unloaded an adapter */
+            gv_activity_doubt_models(activity, leg->endpoint->engine, gv_request_now_ms(request));
+        }
+    } else if (verdict.kind == GV_VERDICT_TOO_LONG && is_for_model && worker != NULL) {
+        event->is_unfit = true;
+        gv_plan_need_longer_context(&request->plan, worker);
+    }
+    if (event->is_unfit || gv_retry_is_retryable(verdict.status)) {
+        (void)gv_blame_take_failure(request, event->leg, GV_CAUSE_STATUS);
+        gv_legs_find_alternatives(request, leg->worker, event);
+    }
+}
+
+struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i)
 {
     struct gv_leg *leg = &request->legs[i];
-    leg->answer = *head;
     leg->has_head = true;
+    gv_upstream_note_output(&leg->upstream);
     struct gv_retry_event event = {
         .kind = GV_RETRY_HEAD,
         .leg = i,
-        .status = head->status,
+        .status = leg->reader.has_output ? leg->answer.status : leg->reader.verdict.status,
     };
-    if (gv_leg_outcome(head->status) == GV_BREAKER_GOOD) {
+    if (leg->reader.has_output) {
         gv_leg_failure_revise(request, i);
     }
-    bool is_success = head->status / 100 == 2;
-    if (is_success) {
-        gv_leg_on_success(request, i);
+    if (event.status / 100 != 2) {
+        request->continuation.doubt = GV_CUT_REFUSED;
+        read_error(request, leg, &event);
+        return event;
     }
-    if (is_success && i == request->retry.answer_leg && !begin_answer(request, head)) {
+    gv_leg_on_success(request, i);
+    if (i != request->retry.answer_leg) {
+        return event;
+    }
+    if (!begin_answer(request, &leg->answer)) {
         request->continuation.doubt = GV_CUT_REFUSED;
         return gv_leg_events_broke(request, i, GV_CAUSE_BAD);
     }
-    if (!is_success) {
-        request->continuation.doubt = GV_CUT_REFUSED;
-    }
-    if (head->status == 404 && !gv_api_get(request->client->api)->is_opaque &&
-        request->plan.model.len > 0) {
-        /* The engine may have unloaded an adapter. */
-        gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
-    }
-    if (gv_retry_is_retryable(head->status)) {
-        read_retry_after(head, &event);
-        (void)gv_blame_take_failure(request, i, GV_CAUSE_STATUS);
-        gv_legs_find_alternatives(request, leg->worker, &event);
-    }
+    gv_budget_refund(&request->proxy->budget, request->failures.charged_count);
+    request->failures.charged_count = 0;
     return event;
+}
+
+enum gv_cause gv_leg_events_cause(const struct gv_leg *leg)
+{
+    enum gv_verdict_kind kind = leg->reader.verdict.kind;
+    return kind == GV_VERDICT_REFUSED                                ? GV_CAUSE_STATUS
+           : kind == GV_VERDICT_FAILED || kind == GV_VERDICT_STOPPED ? GV_CAUSE_CLOSED
+                                                                     : GV_CAUSE_NONE;
 }
 
 struct gv_retry_event gv_leg_events_buffered(struct gv_request *request, uint32_t i, bool has_ended)
@@ -145,7 +179,7 @@ bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
     for (uint32_t i = 0; i < request->retry.leg_count; i++) {
         struct gv_leg *leg = &request->legs[i];
         if (leg->upstream.phase != GV_UPSTREAM_CONNECTING &&
-            leg->upstream.phase != GV_UPSTREAM_WAITING) {
+            leg->upstream.phase != GV_UPSTREAM_WAITING && !gv_stall_is_quiet(leg, now_ms)) {
             continue;
         }
         gv_activity_await(activity, leg->endpoint->engine, now_ms);
@@ -154,8 +188,9 @@ bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
             *event = gv_leg_events_broke(request, i, GV_CAUSE_TIMEOUT);
             return true;
         }
-        if (gv_activity_is_silent(activity, leg->endpoint->engine) ||
-            gv_activity_is_withheld(activity, leg->endpoint->engine)) {
+        if (gv_retry_state(&request->retry) == GV_RETRY_WAITING &&
+            (gv_activity_is_silent(activity, leg->endpoint->engine) ||
+             gv_activity_is_withheld(activity, leg->endpoint->engine))) {
             *event = (struct gv_retry_event){.kind = GV_RETRY_SILENT, .leg = i};
             gv_legs_find_alternatives(request, leg->endpoint->engine, event);
             return true;

@@ -15,9 +15,12 @@ struct gv_retry_event gv_leg_events_not_sent(struct gv_request *request, uint32_
 struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i,
                                           enum gv_cause cause);
 
-/** The response head of leg `i` has arrived. */
-struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i,
-                                         const struct gv_head *head);
+/** The response of leg `i` has its first verdict. */
+struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i);
+
+/** By what cause a leg has failed that holds an error behind its output. NONE: no other worker
+ * would do better. */
+enum gv_cause gv_leg_events_cause(const struct gv_leg *leg);
 
 /** The response that is buffered before a retry has ended, or else is too large. */
 struct gv_retry_event gv_leg_events_buffered(struct gv_request *request, uint32_t i,
@@ -26,8 +29,8 @@ struct gv_retry_event gv_leg_events_buffered(struct gv_request *request, uint32_
 /** Time has passed, or the workers have changed. */
 struct gv_retry_event gv_leg_events_tick(struct gv_request *request);
 
-/** Tell the activity table which engines owe this request a first byte. true: one has gone silent,
- * and `*event` is set. */
+/** Tell the activity table which engines owe this request output. true: one has gone silent before
+ * the answer has begun, and `*event` is set. */
 bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
                                 struct gv_retry_event *event);
 

@@ -13,7 +13,7 @@ static uint32_t kind_of(const struct gv_leg *leg, enum gv_cause cause)
 {
     switch (cause) {
     case GV_CAUSE_STATUS:
-        return leg->answer.status;
+        return leg->reader.verdict.status;
     case GV_CAUSE_TIMEOUT:
     case GV_CAUSE_CLOSED:
     case GV_CAUSE_BAD:
@@ -74,7 +74,7 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
     bool is_neutral =
         cause ==
             GV_CAUSE_SILENT || /* handled by health checks: ready again when the engine sends */
-        (cause == GV_CAUSE_STATUS && gv_leg_outcome(leg->answer.status) != GV_BREAKER_FAILED);
+        (cause == GV_CAUSE_STATUS && gv_leg_outcome(leg->reader.verdict) != GV_BREAKER_FAILED);
     leg->cause = cause;
     if (gv_blame_take_failure(request, i, cause)) {
         return;
@@ -96,7 +96,7 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
     gv_request_body_remember(request);
     bool is_known = gv_breakers_know_failure(
         breakers, leg->worker, request->failures.body_fingerprint, gv_request_now_ms(request));
-    bool can_retry = gv_budget_left(&request->proxy->budget) > 0;
+    bool can_retry = !gv_retry_is_charged(&request->retry, cause) || gv_legs_budget(request) > 0;
     latest.is_counted = !discount_alike(request, &latest) && !is_known && can_retry;
     gv_leg_report(request, leg, latest.is_counted ? GV_BREAKER_FAILED : GV_BREAKER_NEUTRAL);
     if (request->failures.count < GV_REQUEST_FAILURES_MAX) {
@@ -152,7 +152,7 @@ static void note_failure(struct gv_request *request, const struct gv_retry_effec
     }
     gv_log(GV_LOG_WARN, "exchange.leg_failed", GV_STR("worker", leg->endpoint->url),
            GV_STR("cause", gv_cause_name(effects->cause)), GV_STR("why", why),
-           GV_UINT("status", leg->has_head ? leg->answer.status : 0),
+           GV_UINT("status", leg->reader.verdict.status),
            GV_UINT("attempt", request->retry.attempt),
            GV_FLAG("retry", effects->retry || effects->buffer || effects->back_off),
            GV_STR("request_id", request->client->request_id));
@@ -165,18 +165,21 @@ void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effe
         note_failure(request, effects);
     }
     if (effects->retry) {
-        if (!request->retry.has_begun) {
-            (void)gv_budget_spend(&request->proxy->budget);
+        if (effects->is_charged) {
+            gv_budget_spend(&request->proxy->budget);
+            request->failures.charged_count += 1;
         }
         gv_access_retry(&request->proxy->access, effects->cause);
     }
     if (effects->readmit) {
         gv_legs_readmit(request, request->failures.throttled_worker);
     }
-    if (effects->buffer &&
-        gv_buffered_response_head(buffered, &request->legs[request->retry.buffer_leg].answer) !=
-            GV_OK) {
-        gv_buffered_response_drop(buffered); /* it counts as too large */
+    if (effects->buffer) {
+        const struct gv_leg *leg = &request->legs[request->retry.buffer_leg];
+        request->failures.buffered_kind = leg->reader.verdict.kind;
+        if (gv_buffered_response_head(buffered, &leg->answer) != GV_OK) {
+            gv_buffered_response_drop(buffered); /* it counts as too large */
+        }
     }
     for (uint32_t i = 0; i < request->leg_room; i++) {
         if (!effects->cancel[i]) {

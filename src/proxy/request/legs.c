@@ -3,7 +3,9 @@
 
 #include "proxy/pd/handover.h"
 #include "proxy/request/abort.h"
+#include "proxy/request/abort_check.h"
 #include "proxy/request/sending.h"
+#include "proxy/request/stall.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
 
@@ -28,12 +30,14 @@ void gv_leg_report(struct gv_request *request, struct gv_leg *leg, enum gv_break
                                                      outcome, gv_request_now_ms(request)));
 }
 
-enum gv_breaker_outcome gv_leg_outcome(uint16_t status)
+enum gv_breaker_outcome gv_leg_outcome(struct gv_verdict verdict)
 {
-    if (status < 400) {
+    if (verdict.kind == GV_VERDICT_OUTPUT) {
         return GV_BREAKER_GOOD;
     }
-    return status >= 500 && gv_retry_is_retryable(status) ? GV_BREAKER_FAILED : GV_BREAKER_NEUTRAL;
+    bool is_fault = verdict.kind == GV_VERDICT_FAILED || verdict.kind == GV_VERDICT_STOPPED;
+    return is_fault && gv_retry_is_retryable(verdict.status) ? GV_BREAKER_FAILED
+                                                             : GV_BREAKER_NEUTRAL;
 }
 
 void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg)
@@ -59,16 +63,16 @@ void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg)
 {
     gv_activity_serve(request->proxy->shared->activity, leg->endpoint->engine,
                       gv_request_now_ms(request));
-    if (leg->reservation.has_load && leg->first_byte_us == 0) {
+    if (leg->first_byte_us == 0 && leg->reservation.has_load && leg->reader.has_output) {
         leg->first_byte_us = gv_clock_us() - leg->upstream.sent_us;
         gv_placement_first_output(&request->proxy->placement, &leg->reservation);
     }
 }
 
 /*
- * What the breaker is told, unless the leg was reported before: with a response head, its status. A
- * leg that was cancelled without one says nothing about the worker; but a breaker on trial needs an
- * outcome, and a trial request without a response has failed.
+ * What the breaker is told, unless the leg was reported before: with a response head, its verdict.
+ * A leg that was cancelled without one says nothing about the worker; but a breaker on trial needs
+ * an outcome, and a trial request without a response has failed.
  */
 void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
 {
@@ -82,12 +86,13 @@ void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
         }
     }
     gv_upstream_cancel(&leg->upstream);
+    gv_abort_check_cancel(leg);
     if (is_unfinished) {
         gv_abort_send(request->proxy, leg->endpoint, leg->worker, leg->rid);
     }
     enum gv_breaker_outcome outcome = GV_BREAKER_NEUTRAL;
-    if (leg->has_head) {
-        outcome = gv_leg_outcome(leg->answer.status);
+    if (leg->head_at_ms > 0) {
+        outcome = gv_leg_outcome(leg->reader.verdict);
     } else if (gv_breakers_state(request->proxy->shared->breakers, leg->worker) ==
                GV_BREAKER_TRIAL) {
         outcome = GV_BREAKER_FAILED;
@@ -96,11 +101,43 @@ void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
                                                      outcome, gv_request_now_ms(request)));
 }
 
+void gv_leg_forget_answer(struct gv_leg *leg)
+{
+    leg->has_head = false;
+    leg->head_at_ms = 0;
+    gv_answer_reader_reset(&leg->reader);
+    gv_abort_check_free(leg);
+}
+
 /* ---- which workers are left? ---- */
 
 static bool can_continue(void *owner, const struct gv_worker *worker)
 {
-    return gv_continuation_allows(owner, worker);
+    const struct gv_request *request = owner;
+    return gv_continuation_allows(request, worker) &&
+           !(request->failures.avoids_stalls && gv_stall_is_at(request, worker));
+}
+
+static bool has_room(void *owner, const struct gv_worker *worker)
+{
+    const struct gv_request *request = owner;
+    return !gv_activity_is_full(request->proxy->shared->activity, worker->index,
+                                gv_request_now_ms(request)) &&
+           (!request->retry.has_begun || can_continue(owner, worker));
+}
+
+/* A full worker refuses at once, so its load is low and it would draw most requests. It is left
+ * out, unless that leaves none. */
+static void avoid_full(const struct gv_request *request, struct gv_placement_query *query)
+{
+    const struct gv_proxy *proxy = request->proxy;
+    if (gv_activity_has_full(proxy->shared->activity, query->now_ms)) {
+        struct gv_placement_query narrow = *query;
+        narrow.allows = has_room;
+        if (gv_placement_has_another(&proxy->placement, proxy->view, &narrow)) {
+            *query = narrow;
+        }
+    }
 }
 
 /* The value of the first of the --routing-key-headers that the request has. */
@@ -164,16 +201,23 @@ static bool may_repeat(const struct gv_request *request)
 {
     const struct gv_leg *leg = &request->legs[0];
     bool was_sent = leg->upstream.sent_us > 0 && leg->upstream.body_sent == leg->body.len;
-    bool was_refused = leg->has_head && (leg->answer.status == 503 || leg->answer.status == 429);
+    bool was_refused =
+        leg->head_at_ms > 0 && (leg->answer.status == 503 || leg->answer.status == 429);
     return !request->upload.is_partial &&
            (!was_sent || was_refused || is_repeatable(&request->client->head));
+}
+
+uint32_t gv_legs_budget(struct gv_request *request)
+{
+    struct gv_proxy *proxy = request->proxy;
+    gv_budget_fill(&proxy->budget, gv_request_now_ms(request));
+    return gv_budget_left(&proxy->budget, proxy->active_count > 0 ? proxy->active_count - 1 : 0);
 }
 
 /* Every leg needs a worker: has_another and may_recover hold for the whole attempt. */
 void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
                                struct gv_retry_event *event)
 {
-    gv_budget_fill(&request->proxy->budget, gv_request_now_ms(request));
     const struct gv_placement *placement = &request->proxy->placement;
     const struct gv_registry_view *view = gv_proxy_view(request->proxy);
     uint32_t excluded[GV_REQUEST_EXCLUDED_MAX + 1];
@@ -194,8 +238,7 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
         event->may_recover = has_another || gv_placement_may_recover(placement, view, &query);
     }
     event->has_another = event->has_another && event->may_recover;
-    event->budget_spent = gv_budget_left(&request->proxy->budget) == 0 ||
-                          request->failures.excluded_count == GV_REQUEST_EXCLUDED_MAX;
+    event->budget_spent = gv_legs_budget(request) == 0;
     event->jitter = gv_prng_unit(&request->proxy->prng);
 }
 
@@ -267,7 +310,7 @@ static enum gv_problem pick_leg(struct gv_request *request, const struct gv_plac
     log_turn(pick.worker->url, pick.turn);
     *worker = pick.worker;
     leg->worker = pick.worker->index;
-    leg->has_head = false;
+    gv_leg_forget_answer(leg);
     leg->first_byte_us = 0;
     leg->upstream.begun_us = 0;
     leg->upstream.sent_us = 0;
@@ -310,6 +353,7 @@ enum gv_problem gv_legs_choose(struct gv_request *request)
     for (uint32_t i = 0; i < plan->leg_count && problem == GV_PROBLEM_NONE; i++) {
         query = gv_legs_query(request, i);
         gv_handover_steer(request, &query);
+        avoid_full(request, &query);
         problem = pick_leg(request, &query, &workers[i]);
     }
     enum gv_err err = problem == GV_PROBLEM_NONE ? gv_sending_write(request) : GV_OK;

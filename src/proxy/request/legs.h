@@ -11,9 +11,11 @@
 /** Report the outcome of this leg to the breaker of its worker. Only the first report counts. */
 void gv_leg_report(struct gv_request *request, struct gv_leg *leg, enum gv_breaker_outcome outcome);
 
-/** What a response of this status means to the breaker: a 4xx is neutral, a retryable 5xx a
- * failure. */
-enum gv_breaker_outcome gv_leg_outcome(uint16_t status);
+/** What a verdict means to the breaker. Only a fault of the engine is a failure. */
+enum gv_breaker_outcome gv_leg_outcome(struct gv_verdict verdict);
+
+/** Retries that the budget allows this request now. */
+uint32_t gv_legs_budget(struct gv_request *request);
 
 /** The response to leg `i` has a status of success: the model exists, so record the decision unless
  * that was done when the request was sent. */
@@ -24,6 +26,9 @@ void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg);
 
 /** End the leg if it still runs, and give back what it holds. Harmless when repeated. */
 void gv_leg_release(struct gv_request *request, struct gv_leg *leg);
+
+/** Forget the response of a leg that was released, and free what is held of it. */
+void gv_leg_forget_answer(struct gv_leg *leg);
 
 /** The query with which the next attempt would ask for the worker of `leg`. */
 struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg);

@@ -84,6 +84,7 @@ void gv_request_end(struct gv_request *request)
     }
     for (uint32_t i = 0; i < request->leg_room; i++) { /* two legs may have sent the same */
         gv_work_free_buf(proxy->loop, &request->legs[i].added);
+        gv_leg_forget_answer(&request->legs[i]);
     }
     gv_mem_free(GV_MEM_REQUEST, request->trace);
     request->trace = NULL;

@@ -18,6 +18,7 @@
 #include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
+#include "proxy/request/abort_check.h"
 #include "proxy/request/body_memory.h"
 #include "proxy/request/broken_answer.h"
 #include "proxy/request/completion.h"
@@ -27,6 +28,7 @@
 #include "proxy/request/lifetime.h"
 #include "proxy/request/planning.h"
 #include "proxy/request/sending.h"
+#include "proxy/request/stall.h"
 #include "proxy/request/stored_response.h"
 #include "proxy/request/token_count.h"
 #include "proxy/request/waiting.h"
@@ -176,20 +178,20 @@ static void on_mooncake(struct gv_request *request, struct gv_slice answer)
     if (answer.len > 0) {
         send_decode(request, answer);
     } else {
-        on_broke(request, GV_LEG_PREFILL, GV_CAUSE_BAD);
+        run(request, gv_leg_events_broke(request, GV_LEG_PREFILL, GV_CAUSE_BAD));
     }
 }
 
-/* ---- relay: the answer, through the filters to the client ---- */
+/* ---- relay, the second half: what has its verdict goes through the filters to the client ---- */
 
 static bool is_relaying(const struct gv_request *request)
 {
     return gv_retry_state(&request->retry) == GV_RETRY_RELAYING;
 }
 
-static void on_broke(void *owner, uint32_t i, enum gv_cause cause)
+static void fail_leg(struct gv_request *request, uint32_t i, enum gv_cause cause)
 {
-    run(owner, gv_leg_events_broke(owner, i, cause));
+    run(request, gv_leg_events_broke(request, i, cause));
 }
 
 /* The worker still answers, but it should not: let another one continue, if that is possible now.
@@ -199,10 +201,9 @@ static bool move_answer(struct gv_request *request, enum gv_cause cause)
     if (!is_relaying(request)) {
         return false;
     }
+    request->failures.avoids_stalls = cause == GV_CAUSE_TIMEOUT;
     run(request, gv_broken_answer_move(request, cause));
-    if (is_relaying(request) && cause != GV_CAUSE_DRAINED) {
-        gv_continuation_cut(request); /* the client gets the end that the worker has sent */
-    }
+    request->failures.avoids_stalls = false;
     return !is_relaying(request);
 }
 
@@ -217,7 +218,7 @@ static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_sli
         gv_upstream_pause(&request->legs[i].upstream);
         return;
     case GV_FLOW_BAD:
-        on_broke(request, i, GV_CAUSE_BAD);
+        fail_leg(request, i, GV_CAUSE_BAD);
         return;
     case GV_FLOW_NO_MEMORY:
         gv_client_close(request->client); /* which ends the request */
@@ -233,68 +234,43 @@ static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_sli
     }
 }
 
-static void filter_body(struct gv_request *request, struct gv_slice bytes)
+static void take_head(struct gv_request *request, uint32_t i)
 {
-    enum gv_flow flow = gv_filters_data(&request->filters, request, &bytes);
-    pass_on(request, flow, bytes);
-}
-
-static void on_head(void *owner, uint32_t i, const struct gv_head *head)
-{
-    struct gv_request *request = owner;
     const struct gv_leg *leg = &request->legs[i];
-    run(request, gv_leg_events_head(request, i, head));
-    bool is_answer = gv_retry_state(&request->retry) == GV_RETRY_WAITING && leg->has_head &&
-                     i == request->retry.answer_leg && !request->retry.is_buffering;
-    if (is_answer && gv_filters_open(&request->filters, request, &leg->answer) != GV_OK) {
+    run(request, gv_leg_events_head(request, i));
+    if (gv_retry_state(&request->retry) != GV_RETRY_WAITING || !leg->has_head ||
+        i != request->retry.answer_leg || request->retry.is_buffering) {
+        return;
+    }
+    if (request->retry.legs[i].status != leg->answer.status) {
+        gv_filters_bypass(&request->filters, &leg->answer);
+    } else if (gv_filters_open(&request->filters, request, &leg->answer) != GV_OK) {
         gv_client_close(request->client);
     }
 }
 
-/* An engine may say in its stream that it has failed. The client gets that only if no other worker
- * continues the answer. */
-static void relay_body(struct gv_request *request, struct gv_slice bytes)
+static void take_body(struct gv_request *request, uint32_t i, struct gv_slice bytes)
 {
-    size_t error_at = gv_broken_answer_find_error(request, bytes);
-    if (error_at != SIZE_MAX) {
-        if (error_at > 0) {
-            filter_body(request, gv_slice_of(bytes.data, error_at));
-            bytes = gv_slice_of(bytes.data + error_at, bytes.len - error_at);
-        }
-        bool is_over = gv_request_answer_leg(request)->upstream.phase != GV_UPSTREAM_ANSWERING;
-        if (is_over || move_answer(request, GV_CAUSE_CLOSED)) {
-            return;
-        }
-    }
-    filter_body(request, bytes);
-}
-
-static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
-{
-    struct gv_request *request = owner;
     gv_leg_on_output(request, &request->legs[i]);
     if (request->retry.is_buffering) {
         if (!gv_buffered_response_add(&request->failures.buffered, bytes)) {
             run(request, gv_leg_events_buffered(request, i, false));
         }
     } else if (i == request->retry.answer_leg) {
-        relay_body(request, bytes);
+        enum gv_flow flow = gv_filters_data(&request->filters, request, &bytes);
+        pass_on(request, flow, bytes);
     } else {
         gv_handover_add(request->handover, bytes);
     }
 }
 
-/* The response for the client is complete, but the answer in it may not be. */
+/* The response for the client is complete. */
 static void end_answer(struct gv_request *request, uint32_t i)
 {
     struct gv_slice bytes = gv_slice_of(NULL, 0);
     if (!is_relaying(request) && request->retry.has_begun) { /* it has continued nothing */
         request->continuation.doubt = GV_CUT_REFUSED;
-        on_broke(request, i, GV_CAUSE_CLOSED);
-        return;
-    }
-    if (is_relaying(request) && !gv_continuation_has_end(request) &&
-        move_answer(request, GV_CAUSE_CLOSED)) {
+        fail_leg(request, i, GV_CAUSE_CLOSED);
         return;
     }
     enum gv_flow flow = gv_filters_end(&request->filters, request, &bytes);
@@ -325,9 +301,8 @@ static void end_prefill(struct gv_request *request)
     }
 }
 
-static void on_end(void *owner, uint32_t i)
+static void take_end(struct gv_request *request, uint32_t i)
 {
-    struct gv_request *request = owner;
     struct gv_leg *leg = &request->legs[i];
     gv_leg_on_output(request, leg);
     if (request->retry.is_buffering) {
@@ -342,6 +317,112 @@ static void on_end(void *owner, uint32_t i)
     }
 }
 
+/* ---- relay, the first half: a response is held until there is a verdict on it ---- */
+
+/* Is leg `i` still the one whose response is being read? Any event may have ended it. */
+static bool is_read(const struct gv_request *request, uint32_t i)
+{
+    return request->retry.legs[i].is_active && request->legs[i].head_at_ms > 0;
+}
+
+/* The reader holds an error or an abort. The client gets it only if no other worker takes over. */
+static void take_trouble(struct gv_request *request, uint32_t i)
+{
+    struct gv_leg *leg = &request->legs[i];
+    enum gv_cause cause = gv_leg_events_cause(leg);
+    if (!leg->has_head) {
+        take_head(request, i);
+    } else if (cause != GV_CAUSE_NONE &&
+               (i != request->retry.answer_leg || !is_relaying(request))) {
+        fail_leg(request, i, cause);
+    } else if (cause != GV_CAUSE_NONE && !move_answer(request, cause)) {
+        gv_leg_failure_apply(request,
+                             &(struct gv_retry_effects){.failed_leg = (int32_t)i, .cause = cause});
+        gv_continuation_cut(request);
+    }
+    struct gv_slice held =
+        is_read(request, i) ? gv_answer_reader_release(&leg->reader) : gv_slice_of(NULL, 0);
+    if (held.len > 0) {
+        take_body(request, i, held);
+    }
+    if (is_read(request, i) && leg->reader.has_end) {
+        take_end(request, i);
+    }
+}
+
+/* The reader of leg `i` has returned `bytes`. */
+static void follow_reader(struct gv_request *request, uint32_t i, struct gv_slice bytes)
+{
+    struct gv_leg *leg = &request->legs[i];
+    const struct gv_answer_reader *reader = &leg->reader;
+    if (reader->has_output && !leg->has_head) {
+        take_head(request, i);
+    }
+    if (bytes.len > 0 && is_read(request, i)) {
+        if (reader->has_output || leg->has_head) {
+            take_body(request, i, bytes);
+        } else if (i == request->retry.answer_leg) {
+            gv_relay_keep_alive(request, bytes);
+        }
+    }
+    if (!(reader->is_holding || reader->has_end) || !is_read(request, i) ||
+        gv_abort_check_is_running(leg)) {
+        return;
+    }
+    if (!reader->is_holding) {
+        take_end(request, i);
+    } else if (reader->verdict.kind != GV_VERDICT_ABORTED ||
+               !gv_abort_check_start(request, i, take_trouble)) {
+        take_trouble(request, i);
+    }
+}
+
+static void on_head(void *owner, uint32_t i, const struct gv_head *head)
+{
+    struct gv_request *request = owner;
+    struct gv_leg *leg = &request->legs[i];
+    leg->answer = *head;
+    leg->head_at_ms = gv_request_now_ms(request);
+    gv_answer_reader_begin(&leg->reader, request->client->api, head,
+                           request->proxy->shared->config->held_response_bytes);
+    if (leg->reader.form == GV_ANSWER_STREAM) {
+        gv_upstream_await_output(&leg->upstream);
+    } else if (leg->reader.has_output) {
+        take_head(request, i);
+    }
+}
+
+static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
+{
+    struct gv_request *request = owner;
+    enum gv_err err = gv_answer_reader_feed(&request->legs[i].reader, &bytes);
+    if (err == GV_OK) {
+        follow_reader(request, i, bytes);
+    } else if (err == GV_ENOMEM) {
+        gv_client_close(request->client);
+    } else {
+        fail_leg(request, i, GV_CAUSE_BAD);
+    }
+}
+
+static void on_end(void *owner, uint32_t i)
+{
+    struct gv_request *request = owner;
+    follow_reader(request, i, gv_answer_reader_end(&request->legs[i].reader));
+}
+
+static void on_broke(void *owner, uint32_t i, enum gv_cause cause)
+{
+    struct gv_request *request = owner;
+    if (is_read(request, i)) {
+        follow_reader(request, i, gv_answer_reader_flush(&request->legs[i].reader));
+        if (!is_read(request, i)) {
+            return;
+        }
+    }
+    fail_leg(request, i, cause);
+}
+
 /* ---- finish: the rest of the response, the log, and all that the request holds ---- */
 
 static enum gv_outcome end_response(struct gv_request *request,
@@ -349,7 +430,11 @@ static enum gv_outcome end_response(struct gv_request *request,
 {
     if (effects->problem != GV_PROBLEM_NONE) {
         request->problem = gv_leg_failure_problem(request, effects->problem);
-        gv_client_answer(request->client, request->problem, request->detail);
+        if (request->relay.started) {
+            gv_relay_problem(request, request->problem);
+        } else {
+            gv_client_answer(request->client, request->problem, request->detail);
+        }
         return GV_OUTCOME_PROBLEM;
     }
     if (effects->cut) { /* the client gets what has arrived */
@@ -359,11 +444,11 @@ static enum gv_outcome end_response(struct gv_request *request,
     }
     if (effects->send_buffered) {
         gv_relay_buffered(request, &request->failures.buffered);
-        return GV_OUTCOME_OK;
+        return gv_access_outcome_of(request->failures.buffered_kind);
     }
     if (effects->finish) {
         gv_relay_end(request);
-        return GV_OUTCOME_OK;
+        return gv_access_outcome_of(gv_request_answer_leg(request)->reader.verdict.kind);
     }
     bool is_refused = request->problem != GV_PROBLEM_NONE; /* by gv_client_refuse() */
     return is_refused ? GV_OUTCOME_PROBLEM : GV_OUTCOME_CLIENT_GONE;
@@ -422,6 +507,17 @@ void gv_request_client_gone(struct gv_request *request)
     run(request, (struct gv_retry_event){.kind = GV_RETRY_CLIENT_GONE});
 }
 
+/* Let the timeouts of leg `i` run. The text of an error is not waited for long. */
+static void tick_leg(struct gv_request *request, uint32_t i, uint64_t now_ms)
+{
+    struct gv_leg *leg = &request->legs[i];
+    if (leg->reader.form == GV_ANSWER_ERROR && is_read(request, i) &&
+        now_ms >= leg->head_at_ms + GV_RETRY_BUFFER_MS) {
+        follow_reader(request, i, gv_answer_reader_flush(&leg->reader));
+    }
+    gv_upstream_tick(&leg->upstream, now_ms);
+}
+
 void gv_request_tick(struct gv_request *request, uint64_t now_ms)
 {
     struct gv_retry_event silence;
@@ -429,15 +525,22 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
         gv_client_close(request->client);
         return;
     }
+    enum gv_cause cause = gv_stall_judge(request, now_ms);
     for (uint32_t i = 0; i < request->retry.leg_count; i++) {
-        gv_upstream_tick(&request->legs[i].upstream, now_ms);
+        if (cause != GV_CAUSE_TIMEOUT || i != request->retry.answer_leg) {
+            tick_leg(request, i, now_ms);
+        }
     }
     if (gv_leg_events_find_silence(request, now_ms, &silence)) {
         run(request, silence);
     }
     gv_token_count_tick(request, now_ms);
     gv_body_memory_tick(request);
-    if (gv_continuation_must_move(request, now_ms) && !move_answer(request, GV_CAUSE_DRAINED)) {
+    if (gv_continuation_is_drained(request, now_ms)) {
+        cause = GV_CAUSE_DRAINED;
+    }
+    if (cause != GV_CAUSE_NONE && gv_continuation_may_move(request, now_ms) &&
+        !move_answer(request, cause)) {
         gv_continuation_stay(request, now_ms);
     }
     wake(request);

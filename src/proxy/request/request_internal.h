@@ -12,6 +12,7 @@
 #ifndef GV_PROXY_REQUEST_INTERNAL_H
 #define GV_PROXY_REQUEST_INTERNAL_H
 
+#include "grapevine/api/answer_reader.h"
 #include "grapevine/api/usage.h"
 #include "grapevine/upstream/upstream.h"
 #include "proxy/filters/chain.h"
@@ -40,9 +41,12 @@ struct gv_leg {
     struct gv_reservation reservation;
     uint64_t first_byte_us; /* since the request was sent; 0: none yet */
     enum gv_cause cause;    /* of its failure; NONE: it has not failed */
-    bool has_head;
-    struct gv_head answer; /* the response head; its slices are valid until the leg ends */
-    struct gv_buf head;    /* owned: the head of the upstream request */
+    bool has_head;          /* the response has a verdict, which the retry state machine has got */
+    struct gv_head answer;  /* the response head; its slices are valid until the leg ends */
+    uint64_t head_at_ms;    /* when it arrived; 0: it has not */
+    struct gv_answer_reader reader;     /* has the verdict on the response */
+    struct gv_abort_check *abort_check; /* owned; NULL: no abort was checked */
+    struct gv_buf head;                 /* owned: the head of the upstream request */
     struct gv_buf added;   /* owned: the fields that are added to the body, or the body with them */
     struct gv_slice front; /* the beginning of the body, when fields are added; sent with `head` */
     struct gv_slice body;  /* what follows; both are borrowed from buffers of the request */
@@ -84,6 +88,9 @@ struct gv_failures {
     uint32_t excluded_count;
     uint32_t *excluded; /* owned: indexes of workers, or of engines; NULL until one has failed */
     uint32_t throttled_worker;            /* the worker that throttled last */
+    uint32_t charged_count;               /* retries that were taken from the budget */
+    enum gv_verdict_kind buffered_kind;   /* the verdict on `buffered` */
+    bool avoids_stalls;                   /* while an answer leaves a stalled engine, see stall.h */
     bool has_panicked;                    /* an unhealthy worker was tried */
     uint64_t body_fingerprint;            /* see gv_request_body_remember(); 0: unknown */
     struct gv_buffered_response buffered; /* a response with a retryable status */

@@ -46,11 +46,6 @@ enum gv_retry_state gv_retry_state(const struct gv_retry *retry)
     return (enum gv_retry_state)retry->sm.state;
 }
 
-bool gv_retry_is_throttled(uint16_t status, bool has_retry_after)
-{
-    return status == 429 || (status == 503 && has_retry_after);
-}
-
 bool gv_retry_is_retryable(uint16_t status)
 {
     return status == 408 || status == 429 || status == 500 || status == 502 || status == 503 ||
@@ -122,6 +117,7 @@ static void pick_again(struct gv_retry *retry, struct gv_retry_effects *effects)
 {
     gv_sm_move(&retry->sm, GV_RETRY_CHOOSING);
     effects->retry = true;
+    effects->is_charged = gv_retry_is_charged(retry, retry->last_cause);
     effects->cause = retry->last_cause;
     effects->pick = true;
 }
@@ -183,6 +179,11 @@ static bool is_for_client(const struct gv_retry *retry, const struct gv_retry_ev
     return event->leg == retry->answer_leg || (event->status >= 400 && event->status <= 499);
 }
 
+static bool is_worth_retry(const struct gv_retry_event *event)
+{
+    return gv_retry_is_retryable(event->status) || (event->is_unfit && event->has_another);
+}
+
 static void begin_buffering(struct gv_retry *retry, const struct gv_retry_event *event,
                             uint64_t now_ms, struct gv_retry_effects *effects)
 {
@@ -232,7 +233,7 @@ static void refuse_to_resume(struct gv_retry *retry, const struct gv_retry_event
         retry->throttled_until_ms = now_ms + event->retry_after_ms;
         effects->is_throttled = true;
     }
-    if (!gv_retry_is_retryable(event->status) || !try_again(retry, event, now_ms, effects)) {
+    if (!is_worth_retry(event) || !try_again(retry, event, now_ms, effects)) {
         give_up(retry, GV_PROBLEM_UPSTREAM_CLOSED, effects);
     }
 }
@@ -244,9 +245,11 @@ static void on_head(struct gv_retry *retry, const struct gv_retry_event *event, 
     if (is_success(event->status)) {
         return;
     }
-    bool is_retryable = gv_retry_is_retryable(event->status);
+    bool is_retryable = is_worth_retry(event);
     if (is_retryable) {
-        report_failure(retry, event->leg, GV_CAUSE_STATUS, effects);
+        bool has_stopped = event->cause == GV_CAUSE_CLOSED;
+        report_failure(retry, event->leg, has_stopped ? GV_CAUSE_CLOSED : GV_CAUSE_STATUS, effects);
+        retry->crash_count += has_stopped && event->was_sent ? 1 : 0;
     }
     if (retry->has_begun && gv_retry_state(retry) == GV_RETRY_WAITING) {
         refuse_to_resume(retry, event, now_ms, effects);
@@ -359,7 +362,7 @@ static void on_silent(struct gv_retry *retry, const struct gv_retry_event *event
                       struct gv_retry_effects *effects)
 {
     if (gv_retry_state(retry) != GV_RETRY_WAITING || retry->is_buffering || !event->has_another ||
-        !gv_retry_is_possible(retry, event, now_ms)) {
+        !gv_retry_has_attempt(retry)) {
         return;
     }
     report_failure(retry, event->leg, GV_CAUSE_SILENT, effects);

@@ -70,16 +70,27 @@ uint64_t gv_retry_wake_at_ms(const struct gv_retry *retry, const struct gv_retry
                : at_ms;
 }
 
+bool gv_retry_has_attempt(const struct gv_retry *retry)
+{
+    return gv_retry_attempts(retry) < retry->limits.max_attempts &&
+           retry->crash_count < GV_RETRY_CRASHES_MAX;
+}
+
+bool gv_retry_is_charged(const struct gv_retry *retry, enum gv_cause cause)
+{
+    return !retry->has_begun && cause != GV_CAUSE_CONNECT && cause != GV_CAUSE_CLOSED &&
+           cause != GV_CAUSE_SILENT;
+}
+
 bool gv_retry_is_budget_spent(const struct gv_retry *retry, const struct gv_retry_event *event)
 {
-    return event->budget_spent && !retry->has_begun;
+    return event->budget_spent && gv_retry_is_charged(retry, retry->last_cause);
 }
 
 bool gv_retry_is_possible(const struct gv_retry *retry, const struct gv_retry_event *event,
                           uint64_t now_ms)
 {
-    if (gv_retry_attempts(retry) >= retry->limits.max_attempts ||
-        gv_retry_is_budget_spent(retry, event) || retry->crash_count >= GV_RETRY_CRASHES_MAX) {
+    if (!gv_retry_has_attempt(retry) || gv_retry_is_budget_spent(retry, event)) {
         return false;
     }
     return event->has_another ||

@@ -15,7 +15,10 @@ uint32_t gv_retry_attempts(const struct gv_retry *retry);
 /** Is the time of the whole request over at `at_ms`? */
 bool gv_retry_is_late(const struct gv_retry *retry, uint64_t at_ms);
 
-/** Does the retry budget forbid a retry? It does not limit the attempts to continue an answer. */
+/** Do the limits on attempts and crashes allow another one? */
+bool gv_retry_has_attempt(const struct gv_retry *retry);
+
+/** Does the retry budget forbid a retry after the last failure? */
 bool gv_retry_is_budget_spent(const struct gv_retry *retry, const struct gv_retry_event *event);
 
 /** When a backoff that begins now ends: not before a throttling worker can be asked again. */

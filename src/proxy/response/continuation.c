@@ -8,15 +8,9 @@
 #include "proxy/pd/handover.h"
 #include "proxy/request/request_body.h"
 
-#define STAY_MS 1000u /* between two tries to leave a worker that is being removed */
+#define STAY_MS 1000u /* between two tries to leave a worker that still has the answer */
 
 /* ---- the beginning ---- */
-
-static bool is_stream(const struct gv_head *head)
-{
-    return head->status == 200 && gv_head_find(head, "content-encoding").data == NULL &&
-           gv_slice_starts_with(gv_head_find(head, "content-type"), "text/event-stream");
-}
 
 /* What the request itself excludes. The rest is seen when the answer breaks. */
 static enum gv_cut_reason judge_request(const struct gv_request *request)
@@ -46,7 +40,7 @@ static const struct gv_worker *find_worker(const struct gv_request *request)
 void gv_continuation_begin(struct gv_request *request, const struct gv_head *head)
 {
     struct gv_continuation *continuation = &request->continuation;
-    enum gv_cut_reason reason = is_stream(head) ? judge_request(request) : GV_CUT_FORMAT;
+    enum gv_cut_reason reason = gv_answer_is_stream(head) ? judge_request(request) : GV_CUT_FORMAT;
     gv_transcript_deinit(&continuation->transcript); /* of an attempt that failed */
     gv_transcript_init(&continuation->transcript, request->client->api,
                        request->proxy->shared->config->continuation_stream_bytes);
@@ -62,7 +56,7 @@ void gv_continuation_begin(struct gv_request *request, const struct gv_head *hea
 
 bool gv_continuation_accepts(const struct gv_request *request, const struct gv_head *head)
 {
-    return request->continuation.state == GV_CONTINUATION_RESUMING && is_stream(head);
+    return request->continuation.state == GV_CONTINUATION_RESUMING && gv_answer_is_stream(head);
 }
 
 /* ---- relaying ---- */
@@ -198,13 +192,6 @@ bool gv_continuation_is_complete(const struct gv_request *request, struct gv_sli
                                          &continuation->transcript, end);
 }
 
-bool gv_continuation_has_end(struct gv_request *request)
-{
-    struct gv_continuation *continuation = &request->continuation;
-    return continuation->state == GV_CONTINUATION_OFF ||
-           gv_transcript_has_end(&continuation->transcript);
-}
-
 bool gv_continuation_allows(const struct gv_request *request, const struct gv_worker *worker)
 {
     const struct gv_stream_format *format = gv_api_get(request->client->api)->stream;
@@ -308,7 +295,7 @@ size_t gv_continuation_room(const struct gv_request *request)
 /* ---- a worker that leaves ---- */
 
 /* The worker is looked up only when the registry has changed. */
-bool gv_continuation_must_move(struct gv_request *request, uint64_t now_ms)
+bool gv_continuation_is_drained(struct gv_request *request, uint64_t now_ms)
 {
     struct gv_continuation *continuation = &request->continuation;
     uint64_t version = gv_proxy_view(request->proxy)->version;
@@ -323,9 +310,15 @@ bool gv_continuation_must_move(struct gv_request *request, uint64_t now_ms)
         continuation->worker_version = version;
         continuation->leaving_since_ms = is_leaving ? since_ms : 0;
     }
-    return continuation->leaving_since_ms > 0 && now_ms >= continuation->stays_until_ms &&
+    return continuation->leaving_since_ms > 0 &&
            now_ms >=
                continuation->leaving_since_ms + request->proxy->shared->config->drain_timeout_ms;
+}
+
+bool gv_continuation_may_move(const struct gv_request *request, uint64_t now_ms)
+{
+    return request->continuation.state != GV_CONTINUATION_OFF &&
+           now_ms >= request->continuation.stays_until_ms;
 }
 
 void gv_continuation_stay(struct gv_request *request, uint64_t now_ms)

@@ -51,7 +51,7 @@ struct gv_continuation {
     bool is_cut;                      /* that was logged and counted */
     uint32_t count;                   /* times that the answer has moved */
     uint64_t worker_version;   /* of the registry view in which the worker was looked up last */
-    uint64_t stays_until_ms;   /* at a worker that is being removed, for want of another */
+    uint64_t stays_until_ms;   /* at a worker that it should leave, for want of another */
     uint64_t leaving_since_ms; /* since when its worker is being removed; 0: it is not */
 };
 
@@ -78,9 +78,6 @@ bool gv_continuation_is_possible(struct gv_request *request);
  * has to get. */
 bool gv_continuation_is_complete(const struct gv_request *request, struct gv_slice *end);
 
-/** The response of the worker is complete. Is the answer? */
-bool gv_continuation_has_end(struct gv_request *request);
-
 /** May this worker continue the answer? Not every kind of engine can. */
 bool gv_continuation_allows(const struct gv_request *request, const struct gv_worker *worker);
 
@@ -99,9 +96,11 @@ void gv_continuation_resumed(struct gv_request *request);
 void gv_continuation_cut(struct gv_request *request);
 
 /** Is the worker of the answer being removed, and has it had --drain-timeout-secs for the rest? */
-bool gv_continuation_must_move(struct gv_request *request, uint64_t now_ms);
+bool gv_continuation_is_drained(struct gv_request *request, uint64_t now_ms);
 
-/** No other worker takes the answer now: let a second pass before the next try. */
+/** Is it time for a try to move the answer? When no other worker takes it, gv_continuation_stay()
+ * lets a second pass before the next one. */
+bool gv_continuation_may_move(const struct gv_request *request, uint64_t now_ms);
 void gv_continuation_stay(struct gv_request *request, uint64_t now_ms);
 
 /** Continue nothing, and free the memory. */

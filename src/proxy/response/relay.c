@@ -5,7 +5,8 @@
 #include "proxy/response/decision_headers.h"
 
 /* Sent at a time. A filter may pass on more than a protocol can frame at once. */
-#define PIECE_BYTES (256u * 1024)
+#define PIECE_BYTES     (256u * 1024)
+#define ERROR_BYTES_MAX (4u * GV_BUFFERED_RESPONSE_BODY_BYTES_MAX)
 
 static uint64_t framing_of(const struct gv_head *request, const struct gv_head *answer)
 {
@@ -63,10 +64,24 @@ static enum gv_err write_own_lines(const struct gv_request *request, const struc
     return err;
 }
 
-/* `is_current`: the response is of the present attempt, which --decision-headers describe. */
-static void start(struct gv_request *request, bool is_current, struct gv_slice first)
+/* `body` is an error with `status`, for a client that has the head of a stream. */
+static void send_as_event(struct gv_request *request, uint16_t status, struct gv_slice body)
 {
-    const struct gv_head *answer = request->filters.head;
+    struct gv_buf event;
+    gv_buf_init(&event, GV_MEM_REQUEST, ERROR_BYTES_MAX);
+    if (gv_verdict_write_error(request->client->api, status, body, &event) == GV_OK) {
+        gv_relay_body(request, gv_buf_slice(&event));
+    } else {
+        gv_client_close(request->client);
+    }
+    request->relay.has_error = true;
+    gv_buf_deinit(&event);
+}
+
+/* `is_current`: the response is of the present attempt, which --decision-headers describe. */
+static void send_head(struct gv_request *request, const struct gv_head *answer, bool is_current,
+                      struct gv_slice first)
+{
     struct gv_client *client = request->client;
     struct gv_relay *relay = &request->relay;
     struct gv_buf *lines = &request->proxy->header_lines;
@@ -92,6 +107,40 @@ static void start(struct gv_request *request, bool is_current, struct gv_slice f
     }
 }
 
+static void start(struct gv_request *request, bool is_current, struct gv_slice first)
+{
+    const struct gv_head *answer = request->filters.head;
+    if (!request->relay.started) {
+        send_head(request, answer, is_current, first);
+    } else if (gv_answer_is_stream(answer)) {
+        gv_relay_body(request, first);
+    } else {
+        send_as_event(request, answer->status >= 400 ? answer->status : 502, first);
+    }
+}
+
+void gv_relay_keep_alive(struct gv_request *request, struct gv_slice event)
+{
+    if (request->relay.started) {
+        gv_relay_body(request, event);
+    } else {
+        send_head(request, &gv_request_answer_leg(request)->answer, true, event);
+    }
+}
+
+void gv_relay_problem(struct gv_request *request, enum gv_problem problem)
+{
+    struct gv_buf body;
+    gv_buf_init(&body, GV_MEM_REQUEST, ERROR_BYTES_MAX);
+    if (gv_problem_body(problem, request->proxy->shared->config->error_code_set, request->detail,
+                        &body) != GV_OK) {
+        gv_buf_clear(&body); /* the event has the status alone */
+    }
+    send_as_event(request, gv_problem_status(problem), gv_buf_slice(&body));
+    gv_buf_deinit(&body);
+    gv_relay_end(request);
+}
+
 void gv_relay_start(struct gv_request *request, struct gv_slice first)
 {
     /* Where the filters have left the response as it is, its leg has just taken the time. */
@@ -105,12 +154,18 @@ void gv_relay_start(struct gv_request *request, struct gv_slice first)
 void gv_relay_buffered(struct gv_request *request, struct gv_buffered_response *buffered)
 {
     struct gv_slice body = gv_buf_slice(&buffered->body);
+    bool was_started = request->relay.started;
     gv_buffered_response_set_length(buffered, body.len);
-    if (gv_filters_open(&request->filters, request, &buffered->answer) == GV_OK &&
-        gv_filters_end(&request->filters, request, &body) == GV_FLOW_PASS) {
+    gv_filters_bypass(&request->filters, &buffered->answer);
+    if (buffered->answer.status / 100 == 2 ||
+        (gv_filters_open(&request->filters, request, &buffered->answer) == GV_OK &&
+         gv_filters_end(&request->filters, request, &body) == GV_FLOW_PASS)) {
         start(request, false, body);
     } else {
         gv_client_close(request->client);
+    }
+    if (was_started) {
+        gv_relay_end(request);
     }
 }
 
@@ -118,7 +173,7 @@ void gv_relay_body(struct gv_request *request, struct gv_slice bytes)
 {
     struct gv_client *client = request->client;
     struct gv_relay *relay = &request->relay;
-    bool is_open = relay->framing != GV_WRITER_NO_BODY;
+    bool is_open = relay->framing != GV_WRITER_NO_BODY && !relay->has_error;
     while (bytes.len > 0 && is_open) {
         GV_ASSERT(relay->started);
         is_open = check_sent(request, client->protocol->send_body(client, relay->framing,
@@ -130,6 +185,9 @@ void gv_relay_end(struct gv_request *request)
 {
     struct gv_client *client = request->client;
     GV_ASSERT(request->relay.started);
+    if (client->state == GV_CLIENT_CLOSED) {
+        return;
+    }
     enum gv_err err = client->protocol->send_end(client, request->relay.framing);
     if (err != GV_OK && err != GV_EFULL) {
         gv_client_close(client);

@@ -5,11 +5,15 @@
  * The framing is chosen anew: Content-Length where the worker sent it, else chunks or HTTP/2
  * frames, or for HTTP/1.0 clients until the connection closes. While the client's queue is full,
  * the worker is not read. When nothing can be sent, the client is closed, which ends its request.
+ *
+ * An engine may keep a waiting stream alive with comments. Then the head goes to the client before
+ * there is output. The request can still be retried, but an error has to become an event.
  * One thread.
  */
 #ifndef GV_PROXY_RELAY_H
 #define GV_PROXY_RELAY_H
 
+#include "grapevine/http/problem.h"
 #include "grapevine/http/writer.h"
 #include "proxy/response/buffered_response.h"
 
@@ -22,10 +26,17 @@ struct gv_relay {
     uint16_t status;
     bool close; /* the client's connection ends with this answer */
     bool started;
+    bool has_error; /* the stream has ended with an error event: nothing may follow */
 };
 
 /** Send the head that the filters have left, with the `first` bytes of the body. */
 void gv_relay_start(struct gv_request *request, struct gv_slice first);
+
+/** Send `event`, which only keeps the stream of the answer's leg alive, and first the head. */
+void gv_relay_keep_alive(struct gv_request *request, struct gv_slice event);
+
+/** The client has the head of a stream and no output: end it with an error of the router. */
+void gv_relay_problem(struct gv_request *request, enum gv_problem problem);
 
 /** Send a whole response of an earlier attempt, through the filters. */
 void gv_relay_buffered(struct gv_request *request, struct gv_buffered_response *buffered);

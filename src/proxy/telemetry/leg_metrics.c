@@ -11,13 +11,14 @@ static struct gv_worker_series *find_series(struct gv_request *request, const st
 
 enum gv_attempt_outcome gv_leg_metrics_outcome(const struct gv_leg *leg)
 {
-    if (leg->has_head && leg->answer.status >= 400) {
-        return leg->answer.status < 500 ? GV_ATTEMPT_REJECTED : GV_ATTEMPT_ERROR;
+    struct gv_verdict verdict = leg->reader.verdict;
+    if (verdict.status >= 400) {
+        return verdict.status < 500 ? GV_ATTEMPT_REJECTED : GV_ATTEMPT_ERROR;
     }
     if (leg->cause != GV_CAUSE_NONE) {
         return leg->cause == GV_CAUSE_DRAINED ? GV_ATTEMPT_CANCELLED : GV_ATTEMPT_ERROR;
     }
-    bool is_complete = leg->has_head && leg->upstream.phase == GV_UPSTREAM_OFF;
+    bool is_complete = verdict.kind == GV_VERDICT_OUTPUT && leg->upstream.phase == GV_UPSTREAM_OFF;
     return is_complete ? GV_ATTEMPT_OK : GV_ATTEMPT_CANCELLED;
 }
 
@@ -30,7 +31,7 @@ void gv_leg_metrics_count(struct gv_request *request, const struct gv_leg *leg)
     enum gv_attempt_outcome outcome = gv_leg_metrics_outcome(leg);
     gv_metric_add(series->requests[outcome], 1);
     /* Errors come quickly, and would make a failing worker look fast. */
-    if (leg->has_head && leg->answer.status < 400 && leg->first_byte_us > 0) {
+    if (leg->first_byte_us > 0) {
         gv_metric_observe(series->first_token, (double)leg->first_byte_us / 1e6);
     }
     if (outcome == GV_ATTEMPT_OK) {

@@ -173,11 +173,13 @@ static void describe_inference(const struct gv_request *request, struct gv_otlp_
 /* By the conventions, a 4xx is the client's failure and not that of the span. */
 static const char *error_of(const struct gv_access_record *record)
 {
-    if (record->status < 500 && record->outcome != GV_OUTCOME_CUT) {
+    bool is_refused = record->outcome == GV_OUTCOME_REFUSED && record->status != 429;
+    bool is_relayed = is_refused || record->outcome == GV_OUTCOME_FAILED;
+    if (record->status < 500 && !is_relayed && record->outcome != GV_OUTCOME_CUT) {
         return NULL;
     }
-    bool is_relayed = record->outcome == GV_OUTCOME_OK;
-    return is_relayed ? gv_cause_name(GV_CAUSE_STATUS) : gv_access_outcome_name(record);
+    return is_relayed && record->status >= 500 ? gv_cause_name(GV_CAUSE_STATUS)
+                                               : gv_access_outcome_name(record);
 }
 
 void gv_trace_end(struct gv_request *request, const struct gv_access_record *record)

@@ -13,6 +13,7 @@ struct cell {
     _Atomic uint64_t awaited_since_ms; /* since then there was no pause between calls */
     _Atomic uint64_t silent_at_ms; /* the engine is silent while this is later than heard_at_ms */
     _Atomic uint64_t models_doubted_at_ms;
+    _Atomic uint64_t full_until_ms; /* of the worker with this index, not of its engine */
     _Atomic bool was_ready;
     _Atomic bool is_withheld;
 };
@@ -24,6 +25,7 @@ struct reached {
 
 struct gv_activity {
     _Atomic uint64_t model_missed_at_ms;
+    _Atomic uint64_t full_until_ms; /* the latest of all cells */
     struct cell cells[GV_WORKERS_MAX];
     struct gv_mutex lock; /* guards `reached` */
     struct reached reached[GV_WORKERS_MAX];
@@ -101,6 +103,23 @@ uint64_t gv_activity_served_at(const struct gv_activity *activity, uint32_t engi
 {
     GV_ASSERT(engine < GV_WORKERS_MAX);
     return load_ms(&activity->cells[engine].served_at_ms);
+}
+
+void gv_activity_refuse(struct gv_activity *activity, uint32_t worker, uint64_t now_ms)
+{
+    store_if_later(&cell_at(activity, worker)->full_until_ms, now_ms + GV_ACTIVITY_FULL_MS);
+    store_if_later(&activity->full_until_ms, now_ms + GV_ACTIVITY_FULL_MS);
+}
+
+bool gv_activity_is_full(const struct gv_activity *activity, uint32_t worker, uint64_t now_ms)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    return now_ms < load_ms(&activity->cells[worker].full_until_ms);
+}
+
+bool gv_activity_has_full(const struct gv_activity *activity, uint64_t now_ms)
+{
+    return now_ms < load_ms(&activity->full_until_ms);
 }
 
 void gv_activity_approve(struct gv_activity *activity, uint32_t engine)

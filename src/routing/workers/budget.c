@@ -5,12 +5,12 @@
 
 #include "grapevine/base/assert.h"
 
-#define HUNDREDTHS 100u /* a retry; a first attempt adds retry_percent of them */
+#define HUNDREDTHS 100 /* a retry; a first attempt adds retry_percent of them */
 #define DAY_MS     UINT64_C(86400000)
 
-static uint64_t capacity(const struct gv_budget *budget)
+static int64_t capacity(const struct gv_budget *budget)
 {
-    return (uint64_t)budget->limits.burst * HUNDREDTHS;
+    return (int64_t)budget->limits.burst * HUNDREDTHS;
 }
 
 void gv_budget_init(struct gv_budget *budget, struct gv_budget_limits limits)
@@ -19,14 +19,14 @@ void gv_budget_init(struct gv_budget *budget, struct gv_budget_limits limits)
     GV_ASSERT(limits.burst >= limits.reserve);
     budget->limits = limits;
     budget->filled_at_ms = 0;
-    budget->hundredths = (uint64_t)limits.reserve * HUNDREDTHS;
+    budget->hundredths = (int64_t)limits.reserve * HUNDREDTHS;
 }
 
 static void add_tokens(struct gv_budget *budget, uint64_t hundredths)
 {
     GV_ASSERT(budget->hundredths <= capacity(budget));
-    uint64_t room = capacity(budget) - budget->hundredths;
-    budget->hundredths += hundredths < room ? hundredths : room;
+    uint64_t room = (uint64_t)(capacity(budget) - budget->hundredths);
+    budget->hundredths += (int64_t)(hundredths < room ? hundredths : room);
 }
 
 void gv_budget_earn(struct gv_budget *budget)
@@ -53,17 +53,22 @@ void gv_budget_fill(struct gv_budget *budget, uint64_t now_ms)
     budget->filled_at_ms += earned * 1000 / rate;
 }
 
-bool gv_budget_spend(struct gv_budget *budget)
+void gv_budget_spend(struct gv_budget *budget)
 {
-    GV_ASSERT(budget->hundredths <= capacity(budget));
-    if (budget->hundredths < HUNDREDTHS) {
-        return false;
-    }
     budget->hundredths -= HUNDREDTHS;
-    return true;
 }
 
-uint32_t gv_budget_left(const struct gv_budget *budget)
+void gv_budget_refund(struct gv_budget *budget, uint32_t spent)
 {
-    return (uint32_t)(budget->hundredths / HUNDREDTHS);
+    if (spent > 0) {
+        add_tokens(budget, (uint64_t)spent * HUNDREDTHS);
+    } else if (budget->hundredths < 0) {
+        budget->hundredths += -budget->hundredths < HUNDREDTHS ? -budget->hundredths : HUNDREDTHS;
+    }
+}
+
+uint32_t gv_budget_left(const struct gv_budget *budget, uint32_t other_count)
+{
+    int64_t hundredths = budget->hundredths + (int64_t)other_count * HUNDREDTHS;
+    return hundredths > 0 ? (uint32_t)(hundredths / HUNDREDTHS) : 0;
 }

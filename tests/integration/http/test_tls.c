@@ -172,7 +172,7 @@ static void a_body_of_megabytes_arrives_whole(void)
 static void a_disconnect_ends_the_engines_request(void)
 {
     struct gv_world_node *node = start_https(ARGS("--policy", "round_robin"));
-    gv_world_fault(&world.workers[0], "{\"kind\":\"hang_mid_stream\",\"after_bytes\":500}");
+    gv_world_fault(&world.workers[0], "{\"kind\":\"hang_mid_stream\",\"after_bytes\":800}");
     struct gv_process client;
     start_curl(
         &client, url_of("localhost", node->port, CHAT),

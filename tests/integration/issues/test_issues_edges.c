@@ -84,7 +84,7 @@ static void a_stream_counts_against_the_limit_until_its_end(void)
 {
     static const char *const flags[] = {"--max-concurrent-requests", "1", "--queue-size", "0",
                                         NULL};
-    static const char hang[] = "{\"kind\":\"hang_mid_stream\",\"after_bytes\":500}";
+    static const char hang[] = "{\"kind\":\"hang_mid_stream\",\"after_bytes\":800}";
     struct gv_world_node *node = gv_world_start(&world, 1, flags);
     char seen[8192];
     for (int i = 0; i < 2; i++) {

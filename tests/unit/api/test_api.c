@@ -31,19 +31,18 @@ static void every_token_count_of_an_api_is_found(void)
     }
 }
 
-static void an_error_is_a_failure_unless_its_code_blames_the_request(void)
+static void an_event_is_a_part_an_end_or_an_error(void)
 {
     static const struct {
         const char *event;
-        enum gv_event_verdict verdict;
+        enum gv_event_kind kind;
     } rows[] = {
         {"data: {\"choices\":[],\"meta_info\":{}}\n\n", GV_EVENT_PART},
         {"data: {\"error\":null,\"choices\":[],\"meta_info\":{}}\n\n", GV_EVENT_PART},
         {"data: {\"other\":1}\n\n", GV_EVENT_UNKNOWN},
         {"data:[DONE]\r\n\r\n", GV_EVENT_END},
-        {"data: {\"error\":{\"code\":499}}\n\n", GV_EVENT_REJECTED},
-        {"data: {\"error\":{\"code\":500}}\n\n", GV_EVENT_FAILED},
-        {"data: {\"error\":\"dead\"}\n\n", GV_EVENT_FAILED},
+        {"data: {\"error\":{\"code\":500}}\n\n", GV_EVENT_ERROR},
+        {"data: {\"error\":\"dead\"}\n\n", GV_EVENT_ERROR},
     };
     static const enum gv_api apis[] = {GV_API_CHAT, GV_API_COMPLETIONS, GV_API_GENERATE};
     for (size_t a = 0; a < sizeof apis / sizeof apis[0]; a++) {
@@ -51,13 +50,11 @@ static void an_error_is_a_failure_unless_its_code_blames_the_request(void)
             struct gv_slice bytes = gv_slice_text(rows[i].event);
             struct gv_stream_event event;
             CU_ASSERT(gv_stream_event_read(apis[a], bytes, &event));
-            CU_ASSERT_EQUAL(event.verdict, rows[i].verdict);
-            CU_ASSERT_EQUAL(gv_stream_event_find_failure(apis[a], bytes),
-                            rows[i].verdict == GV_EVENT_FAILED ? 0 : SIZE_MAX);
+            CU_ASSERT_EQUAL(event.kind, rows[i].kind);
         }
     }
 }
 
 GV_SUITE("api/api", GV_CASE(every_path_of_an_api_leads_to_it),
          GV_CASE(every_token_count_of_an_api_is_found),
-         GV_CASE(an_error_is_a_failure_unless_its_code_blames_the_request))
+         GV_CASE(an_event_is_a_part_an_end_or_an_error))

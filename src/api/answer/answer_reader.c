@@ -1,0 +1,315 @@
+/* answer_reader.c - see answer_reader.h. */
+#include "grapevine/api/answer_reader.h"
+
+#include "api/answer/answer_format.h"
+#include "grapevine/api/sse.h"
+
+static const struct gv_slice nothing = {NULL, 0};
+
+static void note_output(struct gv_answer_reader *reader)
+{
+    reader->verdict.kind = GV_VERDICT_OUTPUT;
+    reader->has_output = true;
+}
+
+static void note_trouble(struct gv_answer_reader *reader, struct gv_verdict trouble)
+{
+    reader->verdict = trouble;
+    reader->is_holding = true;
+}
+
+bool gv_answer_is_stream(const struct gv_head *head)
+{
+    return head->status == 200 &&
+           gv_slice_starts_with(gv_head_find(head, "content-type"), "text/event-stream") &&
+           gv_head_find(head, "content-encoding").data == NULL;
+}
+
+void gv_answer_reader_begin(struct gv_answer_reader *reader, enum gv_api api,
+                            const struct gv_head *head, size_t whole_bytes_max)
+{
+    GV_ASSERT(reader->held.room == 0 && whole_bytes_max <= UINT32_MAX / 2);
+    *reader = (struct gv_answer_reader){.api = api, .verdict = {GV_VERDICT_NONE, head->status}};
+    gv_buf_init(&reader->held, GV_MEM_BUFFER, UINT32_MAX);
+    bool is_stream = gv_api_get(api)->answer != NULL && gv_answer_is_stream(head);
+    if (head->status >= 400) {
+        bool is_short = head->has_content_length && head->content_length < GV_VERDICT_TEXT_BYTES;
+        reader->form = GV_ANSWER_ERROR;
+        reader->whole_bytes = is_short ? (uint32_t)head->content_length : GV_VERDICT_TEXT_BYTES;
+        reader->has_retry_after = gv_head_find(head, "retry-after").data != NULL;
+    } else if (is_stream && !head->has_content_length) {
+        reader->form = GV_ANSWER_STREAM;
+    } else if (head->status / 100 == 2 && head->has_content_length &&
+               head->content_length <= whole_bytes_max) {
+        reader->form = is_stream ? GV_ANSWER_WHOLE_STREAM : GV_ANSWER_WHOLE;
+        reader->whole_bytes = (uint32_t)head->content_length;
+    } else {
+        note_output(reader);
+    }
+}
+
+void gv_answer_reader_reset(struct gv_answer_reader *reader)
+{
+    if (reader->held.room > 0) {
+        gv_buf_deinit(&reader->held);
+    }
+    *reader = (struct gv_answer_reader){.form = GV_ANSWER_UNREAD};
+}
+
+/* ---- held bytes ---- */
+
+static void drop_passed(struct gv_answer_reader *reader)
+{
+    if (reader->passed_bytes == reader->held.len && reader->held.room > 0) {
+        gv_buf_reset(&reader->held);
+    } else if (reader->passed_bytes > 0) {
+        gv_buf_consume(&reader->held, reader->passed_bytes);
+    }
+    reader->passed_bytes = 0;
+}
+
+/* Return the first `len` of `all`, which are the held bytes or else a read, and hold the rest. */
+static enum gv_err split(struct gv_answer_reader *reader, struct gv_slice all, size_t len,
+                         struct gv_slice *passed)
+{
+    *passed = gv_slice_of(all.data, len);
+    if (reader->held.len > 0) {
+        reader->passed_bytes = (uint32_t)len;
+        return GV_OK;
+    }
+    return len == all.len
+               ? GV_OK
+               : gv_buf_append(&reader->held, gv_slice_of(all.data + len, all.len - len));
+}
+
+static struct gv_slice pass_held(struct gv_answer_reader *reader)
+{
+    reader->form = GV_ANSWER_UNREAD;
+    reader->passed_bytes = (uint32_t)reader->held.len;
+    return gv_buf_slice(&reader->held);
+}
+
+/* ---- events ---- */
+
+/* Most events are as long behind their mark as the one before, which spares the search. */
+static bool is_token(struct gv_answer_reader *reader, const struct gv_answer_format *format,
+                     struct gv_slice event)
+{
+    const uint8_t *end = event.data + event.len;
+    for (size_t i = 0; i < 2 && format->token_marks[i].len > 0; i++) {
+        struct gv_slice mark = format->token_marks[i];
+        if (reader->mark_at >= mark.len && reader->mark_at <= event.len &&
+            memcmp(end - reader->mark_at, mark.data, mark.len) == 0) {
+            return true;
+        }
+        const uint8_t *found = gv_slice_find(event, mark);
+        if (found != NULL) {
+            reader->mark_at = (uint32_t)(end - found);
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum gv_event_role role_of(struct gv_answer_reader *reader, struct gv_slice event,
+                                  struct gv_verdict *trouble)
+{
+    const struct gv_answer_format *format = gv_api_get(reader->api)->answer;
+    if (reader->has_output && is_token(reader, format, event)) {
+        return GV_ROLE_UNKNOWN; /* it changes nothing */
+    }
+    struct gv_slice json = gv_sse_data(event);
+    if (json.len == 0) {
+        return GV_ROLE_KEEP_ALIVE; /* clients ignore an event without data */
+    }
+    return gv_slice_is(json, "[DONE]") ? GV_ROLE_END
+                                       : format->judge_event(reader->api, json, trouble);
+}
+
+static enum gv_event_role judge_event(struct gv_answer_reader *reader, struct gv_slice event)
+{
+    struct gv_verdict trouble = GV_VERDICT_ABORT;
+    enum gv_event_role role = role_of(reader, event, &trouble);
+    if (role == GV_ROLE_TROUBLE || (role == GV_ROLE_END && !reader->has_output)) {
+        note_trouble(reader, trouble);
+    } else if (role != GV_ROLE_KEEP_ALIVE && role != GV_ROLE_PREAMBLE) {
+        note_output(reader);
+    }
+    reader->is_known |= role == GV_ROLE_PREAMBLE || role == GV_ROLE_OUTPUT;
+    reader->is_finished |= role == GV_ROLE_FINISH || role == GV_ROLE_END;
+    return role;
+}
+
+/* Take whole events off `*events`, up to one that is trouble. Returns the length of the last one if
+ * it only keeps the connection alive, else 0. */
+static size_t judge_events(struct gv_answer_reader *reader, struct gv_slice *events)
+{
+    struct gv_slice event;
+    size_t alive_bytes = 0;
+    for (struct gv_slice rest = *events; rest.len > 0 && gv_sse_next(&rest, &event);) {
+        alive_bytes = judge_event(reader, event) == GV_ROLE_KEEP_ALIVE ? event.len : 0;
+        if (reader->is_holding) {
+            break;
+        }
+        *events = rest;
+    }
+    return alive_bytes;
+}
+
+/* The stream has ended with `tail`, which may be an event without its blank line. false: the tail
+ * is not for the client yet. */
+static bool judge_end(struct gv_answer_reader *reader, struct gv_slice tail)
+{
+    struct gv_verdict trouble;
+    /* Half an event of a known stream is no output. */
+    if (tail.len > 0 && (!reader->is_known || role_of(reader, tail, &trouble) != GV_ROLE_UNKNOWN)) {
+        (void)judge_event(reader, tail);
+    }
+    if (!reader->is_holding && reader->is_known && !reader->is_finished) {
+        note_trouble(reader, (struct gv_verdict){GV_VERDICT_STOPPED, 502});
+    } else if (!reader->is_holding) {
+        note_output(reader);
+    }
+    return !reader->is_holding;
+}
+
+/* Could `tail` become an event? What cannot is never held for a blank line that may not come. */
+static bool begins_event(struct gv_slice tail)
+{
+    static const char *const starts[] = {"data:", "event:", ":", "id:", "retry:", "\r", "\n"};
+    for (size_t i = 0; i < sizeof starts / sizeof starts[0]; i++) {
+        size_t len = strlen(starts[i]);
+        if (memcmp(tail.data, starts[i], len < tail.len ? len : tail.len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* `all` ends with the `new_bytes` that have just arrived. */
+static enum gv_err read_stream(struct gv_answer_reader *reader, struct gv_slice all,
+                               size_t new_bytes, struct gv_slice *passed)
+{
+    struct gv_slice rest =
+        gv_slice_of(all.data + reader->judged_bytes, all.len - reader->judged_bytes);
+    /* A long event is not searched again from its start with each read. */
+    bool has_event = new_bytes == rest.len || gv_sse_whole_bytes(rest, rest.len - new_bytes) > 0;
+    size_t alive_bytes = has_event ? judge_events(reader, &rest) : 0;
+    size_t held_bytes = reader->has_output ? rest.len : all.len;
+    if (held_bytes > 0 && !reader->is_holding &&
+        (held_bytes > GV_ANSWER_HELD_BYTES_MAX || (rest.len > 0 && !begins_event(rest)))) {
+        note_output(reader);
+        reader->form = GV_ANSWER_UNREAD;
+        held_bytes = 0;
+    }
+    if (reader->has_output || reader->is_holding) {
+        reader->judged_bytes = 0;
+        return split(reader, all, all.len - held_bytes, passed);
+    }
+    enum gv_err err = split(reader, all, 0, passed);
+    if (err == GV_OK && rest.len == 0) { /* it is sent at once, and so leaves what is held */
+        reader->held.len -= alive_bytes;
+        *passed = gv_slice_of(all.data + all.len - alive_bytes, alive_bytes);
+    }
+    reader->judged_bytes = err == GV_OK ? (uint32_t)(reader->held.len - rest.len) : 0;
+    return err;
+}
+
+/* ---- bodies ---- */
+
+static void judge_whole(struct gv_answer_reader *reader, struct gv_slice body)
+{
+    const struct gv_answer_format *format = gv_api_get(reader->api)->answer;
+    struct gv_verdict verdict = reader->verdict;
+    if (reader->form == GV_ANSWER_ERROR) {
+        bool is_later = verdict.status == 503 && reader->has_retry_after;
+        verdict.kind = GV_VERDICT_REFUSED;
+        note_trouble(reader, is_later ? verdict : gv_verdict_of_error(verdict.status, body));
+    } else if (reader->form == GV_ANSWER_WHOLE_STREAM) {
+        (void)judge_events(reader, &body);
+        reader->has_output = !reader->is_holding && judge_end(reader, body);
+    } else if (format != NULL && body.len > 0 && format->judge_body(body, &verdict)) {
+        note_trouble(reader, verdict);
+    } else {
+        note_output(reader);
+    }
+    reader->form = GV_ANSWER_UNREAD;
+}
+
+static enum gv_err read_whole(struct gv_answer_reader *reader, struct gv_slice all,
+                              struct gv_slice *passed)
+{
+    if (all.len >= reader->whole_bytes) {
+        judge_whole(reader, all);
+    } else if (reader->held.len == 0 && gv_buf_fit(&reader->held, reader->whole_bytes) != GV_OK &&
+               reader->form != GV_ANSWER_ERROR) {
+        note_output(reader); /* without memory, it is passed on as it arrives */
+        reader->form = GV_ANSWER_UNREAD;
+    }
+    return split(reader, all, reader->has_output ? all.len : 0, passed);
+}
+
+/* ---- the calls ---- */
+
+enum gv_err gv_answer_reader_feed(struct gv_answer_reader *reader, struct gv_slice *bytes)
+{
+    struct gv_slice all = *bytes;
+    size_t new_bytes = bytes->len;
+    if (reader->passed_bytes > 0) {
+        drop_passed(reader);
+    }
+    if (reader->is_holding) {
+        *bytes = nothing;
+        return reader->held.len > (size_t)reader->whole_bytes + 2 * (size_t)GV_ANSWER_HELD_BYTES_MAX
+                   ? GV_ETOOBIG
+                   : gv_buf_append(&reader->held, all);
+    }
+    if (reader->form == GV_ANSWER_UNREAD || new_bytes == 0) {
+        return GV_OK;
+    }
+    if (reader->held.len > 0) {
+        enum gv_err err = gv_buf_append(&reader->held, all);
+        if (err != GV_OK) {
+            return err;
+        }
+        all = gv_buf_slice(&reader->held);
+    }
+    return reader->form == GV_ANSWER_STREAM ? read_stream(reader, all, new_bytes, bytes)
+                                            : read_whole(reader, all, bytes);
+}
+
+struct gv_slice gv_answer_reader_end(struct gv_answer_reader *reader)
+{
+    drop_passed(reader);
+    reader->has_end = true;
+    struct gv_slice held = gv_buf_slice(&reader->held);
+    if (reader->is_holding || reader->form == GV_ANSWER_UNREAD) {
+        return nothing;
+    }
+    if (reader->form != GV_ANSWER_STREAM) {
+        judge_whole(reader, held);
+    } else if (held.len > reader->judged_bytes) {
+        (void)judge_end(
+            reader, gv_slice_of(held.data + reader->judged_bytes, held.len - reader->judged_bytes));
+    } else {
+        (void)judge_end(reader, nothing);
+    }
+    return reader->is_holding ? nothing : pass_held(reader);
+}
+
+struct gv_slice gv_answer_reader_flush(struct gv_answer_reader *reader)
+{
+    drop_passed(reader);
+    if (reader->form == GV_ANSWER_ERROR) {
+        judge_whole(reader, gv_buf_slice(&reader->held));
+    }
+    return reader->has_output && !reader->is_holding ? pass_held(reader) : nothing;
+}
+
+struct gv_slice gv_answer_reader_release(struct gv_answer_reader *reader)
+{
+    GV_ASSERT(reader->is_holding);
+    drop_passed(reader);
+    reader->is_holding = false;
+    return pass_held(reader);
+}

@@ -1,0 +1,145 @@
+/* verdict.c - see verdict.h and answer_format.h. */
+#include "api/answer/answer_format.h"
+
+#include "grapevine/http/splice.h"
+
+#define COUNT(array)      (sizeof(array) / sizeof(array)[0])
+#define ERROR_START_BYTES 32u /* of a body that is an error, up to the word "error" */
+
+/*
+ * Causes that no status tells apart, by the words of the engines. A row holds for its status, and
+ * for an error event that names none. Words that are not listed leave the verdict to the status.
+ */
+static const struct phrase {
+    const char *words;
+    struct gv_verdict verdict;
+} phrases[] = {
+    {"currently busy", {GV_VERDICT_REFUSED, 503}},          /* vLLM */
+    {"server busy", {GV_VERDICT_REFUSED, 503}},             /* Ollama */
+    {"workers are busy", {GV_VERDICT_REFUSED, 503}},        /* Dynamo */
+    {"backlog limit", {GV_VERDICT_REFUSED, 503}},           /* vLLM */
+    {"queue is full", {GV_VERDICT_REFUSED, 503}},           /* SGLang */
+    {"higher priority request", {GV_VERDICT_REFUSED, 503}}, /* SGLang */
+    {"waiting timeout", {GV_VERDICT_REFUSED, 503}},         /* SGLang */
+    {"overloaded", {GV_VERDICT_REFUSED, 503}},              /* Anthropic's type */
+    {"maximum context length", {GV_VERDICT_TOO_LONG, 400}}, /* vLLM, SGLang */
+    {"maximum model length", {GV_VERDICT_TOO_LONG, 400}},   /* vLLM */
+    {"maximum allowed length", {GV_VERDICT_TOO_LONG, 400}}, /* SGLang */
+    {"model's context length", {GV_VERDICT_TOO_LONG, 400}}, /* SGLang before 1.0 */
+    {"available context size", {GV_VERDICT_TOO_LONG, 400}}, /* llama.cpp */
+    {"has never been loaded", {GV_VERDICT_NOT_FOUND, 400}}, /* SGLang, of an adapter */
+    {"EngineCore encountered", {GV_VERDICT_STOPPED, 500}},  /* vLLM */
+};
+
+/* The first row of a status is the type that the router gives to it. */
+static const struct error_type {
+    const char *name;
+    uint16_t status;
+} types[] = {
+    {"invalid_request_error", 400}, {"BadRequestError", 400},  {"authentication_error", 401},
+    {"permission_error", 403},      {"not_found_error", 404},  {"NotFoundError", 404},
+    {"request_too_large", 413},     {"rate_limit_error", 429}, {"overloaded_error", 503},
+};
+
+struct gv_verdict gv_verdict_of_error(uint16_t status, struct gv_slice text)
+{
+    text.len = text.len < GV_VERDICT_TEXT_BYTES ? text.len : GV_VERDICT_TEXT_BYTES;
+    for (size_t i = 0; i < COUNT(phrases); i++) {
+        if ((status == 0 || status == phrases[i].verdict.status) &&
+            gv_slice_find(text, gv_slice_text(phrases[i].words)) != NULL) {
+            return phrases[i].verdict;
+        }
+    }
+    if (status == 0 || status >= 500) {
+        return (struct gv_verdict){GV_VERDICT_FAILED, status == 0 ? 500 : status};
+    }
+    return (struct gv_verdict){status == 429   ? GV_VERDICT_REFUSED
+                               : status == 404 ? GV_VERDICT_NOT_FOUND
+                                               : GV_VERDICT_REJECTED,
+                               status};
+}
+
+static uint16_t status_of(struct gv_slice error)
+{
+    uint64_t code = gv_splice_number(error, "code", gv_splice_number(error, "status_code", 0));
+    struct gv_slice type;
+    if (code >= 400 && code <= 599) {
+        return (uint16_t)code;
+    }
+    if (!gv_splice_find(error, "type", &type) || type.data[0] != '"') {
+        return 0;
+    }
+    for (size_t i = 0; i < COUNT(types); i++) {
+        if (gv_slice_is(gv_slice_of(type.data + 1, type.len - 2), types[i].name)) {
+            return types[i].status;
+        }
+    }
+    return 0;
+}
+
+struct gv_verdict gv_verdict_of_error_value(struct gv_slice error)
+{
+    return gv_verdict_of_error(status_of(error), error);
+}
+
+/* The value that describes the error. false: `json` has none. */
+static bool find_error(struct gv_slice json, struct gv_slice *error)
+{
+    struct gv_slice rest = json;
+    struct gv_slice name;
+    struct gv_slice value;
+    bool is_error = false;
+    while (gv_splice_next_member(&rest, &name, &value)) {
+        if (gv_slice_is(name, "error") && !gv_slice_is(value, "null")) {
+            *error = value;
+            return true;
+        }
+        is_error = is_error || ((gv_slice_is(name, "object") || gv_slice_is(name, "type")) &&
+                                gv_slice_is(value, "\"error\""));
+    }
+    *error = json;
+    return is_error;
+}
+
+bool gv_verdict_find_error(struct gv_slice json, struct gv_verdict *trouble)
+{
+    struct gv_slice error;
+    if (!find_error(json, &error)) {
+        return false;
+    }
+    *trouble = gv_verdict_of_error_value(error);
+    return true;
+}
+
+bool gv_verdict_begins_with_error(struct gv_slice json, struct gv_verdict *trouble)
+{
+    size_t len = json.len < ERROR_START_BYTES ? json.len : ERROR_START_BYTES;
+    return gv_slice_find(gv_slice_of(json.data, len), gv_slice_text("\"error\"")) != NULL &&
+           gv_verdict_find_error(json, trouble);
+}
+
+/* ---- errors as events ---- */
+
+const char *gv_verdict_error_type(uint16_t status)
+{
+    for (size_t i = 0; i < COUNT(types); i++) {
+        if (types[i].status == status) {
+            return types[i].name;
+        }
+    }
+    return status < 500 ? types[0].name : "api_error";
+}
+
+enum gv_err gv_verdict_write_error(enum gv_api api, uint16_t status, struct gv_slice body,
+                                   struct gv_buf *out)
+{
+    struct gv_slice message;
+    (void)find_error(body, &message);
+    (void)gv_splice_find_set(message, "message", &message);
+    /* Only a valid string goes into the event: it has no line break that could end it. */
+    if (message.len == 0 || message.data[0] != '"' || gv_splice_error(message) != SIZE_MAX ||
+        message.data[message.len - 1] != '"') {
+        message = gv_slice_text("\"the worker has sent no stream, and no reason in JSON\"");
+    }
+    return gv_api_get(api)->answer->write_error(status, message, out);
+}

@@ -1,0 +1,95 @@
+/* openai_answer.c - the verdict on chats, completions and answers of /generate; see openai.h. */
+#include "api/formats/openai.h"
+
+bool gv_openai_has_no_output(struct gv_slice json)
+{
+    struct gv_slice usage;
+    return gv_splice_find_set(json, "usage", &usage) &&
+           gv_splice_number(usage, "output_tokens", 1) == 0;
+}
+
+/* OpenAI's finish reason is a string. That of /generate is an object, which has a status when the
+ * engine itself has given the request up. */
+static bool is_trouble(struct gv_slice finish, struct gv_verdict *trouble)
+{
+    struct gv_slice type = finish;
+    (void)gv_splice_find(finish, "type", &type);
+    bool is_abort = gv_slice_is(type, "\"abort\"");
+    if (is_abort && gv_splice_number(finish, "status_code", 0) < 400) {
+        *trouble = GV_VERDICT_ABORT;
+    } else if (is_abort || gv_slice_is(type, "\"error\"")) {
+        *trouble = gv_verdict_of_error_value(finish);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+/* A chunk with the role alone, or with no choice. llama.cpp tells in such chunks how much of the
+ * prompt it has computed, which is of no use later. */
+static bool is_preamble(const struct gv_stream_event *event)
+{
+    bool is_empty =
+        event->text.len == 0 && event->reasoning.len == 0 && event->limit == GV_CUT_NONE;
+    return is_empty && (event->has_role || !event->has_choice) &&
+           gv_slice_find(event->json, gv_slice_text("\"prompt_progress\"")) == NULL;
+}
+
+static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
+                                      struct gv_verdict *trouble)
+{
+    struct gv_stream_event event = {.json = json};
+    gv_api_get(api)->stream->read(&event);
+    if (event.kind != GV_EVENT_PART) {
+        return gv_verdict_find_error(json, trouble) ? GV_ROLE_TROUBLE : GV_ROLE_UNKNOWN;
+    }
+    if (event.finish.len > 0) {
+        return is_trouble(event.finish, trouble) ? GV_ROLE_TROUBLE : GV_ROLE_FINISH;
+    }
+    if (event.id.len == 0) {
+        return GV_ROLE_UNKNOWN; /* an engine this sparing may not mark its end either */
+    }
+    return is_preamble(&event) ? GV_ROLE_PREAMBLE : GV_ROLE_OUTPUT;
+}
+
+/* `answer` is a choice, or one answer of /generate. */
+static bool has_trouble(struct gv_slice answer, struct gv_verdict *trouble)
+{
+    struct gv_slice finish;
+    (void)gv_splice_find_set(answer, "meta_info", &answer);
+    return gv_splice_find_set(answer, "finish_reason", &finish) && is_trouble(finish, trouble);
+}
+
+static bool judge_body(struct gv_slice json, struct gv_verdict *trouble)
+{
+    if (gv_slice_find(json, gv_slice_text("\"abort\"")) == NULL) {
+        return gv_verdict_begins_with_error(json, trouble);
+    }
+    struct gv_slice answers = json; /* /generate has an array for a batch */
+    struct gv_slice answer;
+    if (json.data[0] != '[' && !gv_splice_find_set(json, "choices", &answers)) {
+        return has_trouble(json, trouble) || gv_verdict_find_error(json, trouble);
+    }
+    while (gv_splice_next(&answers, &answer)) {
+        if (has_trouble(answer, trouble)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum gv_err write_error(uint16_t status, struct gv_slice message, struct gv_buf *out)
+{
+    return gv_buf_append_format(out,
+                                "data: {\"error\":{\"message\":%.*s,\"type\":\"%s\",\"param\":null,"
+                                "\"code\":%u}}\n\ndata: [DONE]\n\n",
+                                (int)message.len, (const char *)message.data,
+                                gv_verdict_error_type(status), status);
+}
+
+const struct gv_answer_format gv_openai_answer = {
+    .token_marks = {GV_SLICE("\"finish_reason\":null"), GV_SLICE("\"finish_reason\": null")},
+    .judge_event = judge_event,
+    .judge_body = judge_body,
+    .write_error = write_error,
+};

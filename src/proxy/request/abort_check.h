@@ -1,0 +1,33 @@
+/*
+ * abort_check.h - finds out why an engine has aborted an answer.
+ *
+ * An abort that an operator has asked for is the client's to see. One that comes from a shutdown is
+ * a failure of the worker, and another one takes over. vLLM sends the same bytes for both, and its
+ * health endpoint answers for a while after either. So the abort is held, and the engine is asked a
+ * question that tells them apart (abort_check_path in engine.h). One thread.
+ */
+#ifndef GV_PROXY_ABORT_CHECK_H
+#define GV_PROXY_ABORT_CHECK_H
+
+#include "proxy/request/request_internal.h"
+
+#define GV_ABORT_CHECK_MS 10000u /* the engine may first have to finish a step of its model */
+
+typedef void (*gv_abort_check_fn)(struct gv_request *request, uint32_t i);
+
+/**
+ * The reader of leg `i` holds an abort. true: the engine is being asked, and `on_done` follows
+ * unless the leg is released. Then, or at once, the verdict of the reader is final.
+ */
+bool gv_abort_check_start(struct gv_request *request, uint32_t i, gv_abort_check_fn on_done);
+
+/** Is the engine of this leg being asked? */
+bool gv_abort_check_is_running(const struct gv_leg *leg);
+
+/** End the question without a callback. Harmless without one. */
+void gv_abort_check_cancel(struct gv_leg *leg);
+
+/** The same, and free its memory. leg->answer is no longer valid then. */
+void gv_abort_check_free(struct gv_leg *leg);
+
+#endif

@@ -1,0 +1,40 @@
+/* stall.c - see stall.h. */
+#include "proxy/request/stall.h"
+
+bool gv_stall_is_quiet(const struct gv_leg *leg, uint64_t now_ms)
+{
+    const struct gv_upstream *upstream = &leg->upstream;
+    return upstream->phase == GV_UPSTREAM_ANSWERING && !upstream->paused &&
+           now_ms >= upstream->since_ms + GV_ACTIVITY_TICK_MS;
+}
+
+enum gv_cause gv_stall_judge(const struct gv_request *request, uint64_t now_ms)
+{
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    if (gv_retry_state(&request->retry) != GV_RETRY_RELAYING ||
+        !gv_stall_is_quiet(gv_request_answer_leg(request), now_ms)) {
+        return GV_CAUSE_NONE;
+    }
+    const struct gv_leg *leg = gv_request_answer_leg(request);
+    if (gv_activity_is_silent(shared->activity, leg->endpoint->engine)) {
+        return GV_CAUSE_SILENT;
+    }
+    uint64_t idle_ms = leg->upstream.limits.idle_ms;
+    uint64_t since_ms = leg->upstream.since_ms;
+    /* An engine at which requests wait is asked something within the silence timeout. */
+    uint64_t fresh_ms =
+        idle_ms > shared->config->worker_silence_ms ? idle_ms : shared->config->worker_silence_ms;
+    uint64_t heard_at_ms = gv_activity_heard_at(shared->activity, leg->endpoint->engine);
+    bool lives = heard_at_ms > since_ms + GV_ACTIVITY_TICK_MS && now_ms < heard_at_ms + fresh_ms;
+    return idle_ms > 0 && now_ms >= since_ms + idle_ms && lives ? GV_CAUSE_TIMEOUT : GV_CAUSE_NONE;
+}
+
+bool gv_stall_is_at(const struct gv_request *request, const struct gv_worker *worker)
+{
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    uint64_t now_ms = gv_request_now_ms(request);
+    uint64_t since_ms;
+    return gv_activity_is_awaited(shared->activity, worker->engine, now_ms, &since_ms) &&
+           now_ms >= gv_activity_served_at(shared->activity, worker->engine) +
+                         shared->config->stream_idle_timeout_ms / 2;
+}

@@ -1,0 +1,30 @@
+/*
+ * stall.h - an answer has begun, and its worker sends no more of it.
+ *
+ * | the engine                                    | the answer                                  |
+ * | answers nothing at all (routing/silence.h)    | moves at once, if it can                    |
+ * | the same, for --stream-idle-timeout-secs      | has failed                                  |
+ * | answers probes or others, after that timeout  | moves to an engine that is not stalled too, |
+ * |                                               | or else stays                               |
+ *
+ * The last case is a pause for new weights, or a request that a full engine has preempted. It goes
+ * on by itself, so cutting it would only lose it. One thread.
+ */
+#ifndef GV_PROXY_STALL_H
+#define GV_PROXY_STALL_H
+
+#include "proxy/request/request_internal.h"
+
+/** Has the worker of `leg` sent nothing for so long that its engine should be watched? */
+bool gv_stall_is_quiet(const struct gv_leg *leg, uint64_t now_ms);
+
+/**
+ * Why the answer that is being relayed should move now: GV_CAUSE_SILENT, GV_CAUSE_TIMEOUT, or
+ * GV_CAUSE_NONE. With GV_CAUSE_TIMEOUT its engine lives, so the idle timeout must not end its leg.
+ */
+enum gv_cause gv_stall_judge(const struct gv_request *request, uint64_t now_ms);
+
+/** Do requests wait at the engine of `worker`, and has none of them got anything for long? */
+bool gv_stall_is_at(const struct gv_request *request, const struct gv_worker *worker);
+
+#endif

@@ -1,0 +1,230 @@
+/* test_answer_reader.c - the verdict on answers of every API, however their bytes are split. */
+#include "grapevine/api/answer_reader.h"
+#include "grapevine/api/sse.h"
+#include "grapevine/base/prng.h"
+#include "grapevine/http/splice.h"
+#include "support/answers.h"
+#include "support/suite.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+#define WHOLE_BYTES_MAX 4096u
+
+static const struct gv_header stream_type = {GV_SLICE("Content-Type"),
+                                             GV_SLICE("text/event-stream; charset=utf-8")};
+static const struct gv_head stream_head = {
+    .status = 200, .headers = &stream_type, .header_count = 1};
+
+static enum gv_api api_of(enum gv_answers_api index)
+{
+    enum gv_api api;
+    CU_ASSERT_FATAL(gv_api_find(gv_slice_text(gv_answers_path(index)), &api));
+    return api;
+}
+
+static struct gv_head sized(uint16_t status, size_t len)
+{
+    return (struct gv_head){.status = status, .has_content_length = true, .content_length = len};
+}
+
+static struct gv_slice feed(struct gv_answer_reader *reader, struct gv_slice bytes)
+{
+    CU_ASSERT_EQUAL(gv_answer_reader_feed(reader, &bytes), GV_OK);
+    return bytes;
+}
+
+/* Read `body` in random pieces. What is passed and released must be the body again. Returns the
+ * number of bytes that were passed before the release. */
+static size_t read_all(struct gv_answer_reader *reader, struct gv_slice body, struct gv_prng *prng)
+{
+    struct gv_buf seen;
+    gv_buf_init(&seen, GV_MEM_GENERAL, body.len + 1);
+    size_t most = (size_t)1 << gv_prng_below(prng, 12);
+    for (size_t at = 0, len = 0; at < body.len; at += len) {
+        len = 1 + (size_t)gv_prng_below(prng, most);
+        len = len < body.len - at ? len : body.len - at;
+        struct gv_slice passed = feed(reader, gv_slice_of(body.data + at, len));
+        CU_ASSERT(passed.len == 0 || reader->has_output);
+        CU_ASSERT_EQUAL(gv_buf_append(&seen, passed), GV_OK);
+    }
+    CU_ASSERT_EQUAL(gv_buf_append(&seen, gv_answer_reader_end(reader)), GV_OK);
+    size_t passed_bytes = seen.len;
+    if (reader->is_holding) {
+        CU_ASSERT_EQUAL(gv_buf_append(&seen, gv_answer_reader_release(reader)), GV_OK);
+    }
+    CU_ASSERT(gv_slice_equal(gv_buf_slice(&seen), body));
+    gv_buf_deinit(&seen);
+    return passed_bytes;
+}
+
+static void every_ending_has_its_verdict_and_only_output_passes(void)
+{
+    static const struct gv_verdict wanted[] = {{GV_VERDICT_OUTPUT, 200},
+                                               {GV_VERDICT_REFUSED, 503},
+                                               {GV_VERDICT_FAILED, 500},
+                                               {GV_VERDICT_ABORTED, 200},
+                                               {GV_VERDICT_STOPPED, 502}};
+    for (uint64_t seed = 0; seed < 4000; seed++) {
+        struct gv_prng prng;
+        char body[GV_ANSWERS_BYTES];
+        gv_prng_init(&prng, seed);
+        struct gv_answers_plan plan = {.api = (enum gv_answers_api)(seed % GV_ANSWERS_APIS),
+                                       .is_stream = gv_prng_below(&prng, 4) > 0,
+                                       .has_preamble = true};
+        plan.end = (enum gv_answers_end)gv_prng_below(&prng, plan.is_stream ? 5 : 4);
+        plan.to = (int)gv_prng_below(&prng, 4) + (plan.end == GV_ANSWERS_NOTHING ? 1 : 0);
+        size_t len = gv_answers_write(&plan, body);
+        struct gv_head head = plan.is_stream ? stream_head : sized(200, len);
+        struct gv_answer_reader reader = {0};
+        gv_answer_reader_begin(&reader, api_of(plan.api), &head, WHOLE_BYTES_MAX);
+        size_t passed = read_all(&reader, gv_slice_of(body, len), &prng);
+        CU_ASSERT_EQUAL(reader.verdict.kind, wanted[plan.end].kind);
+        CU_ASSERT_EQUAL(reader.verdict.status, wanted[plan.end].status);
+        if (plan.end != GV_ANSWERS_WHOLE) {
+            plan.end = GV_ANSWERS_NOTHING;
+            len = plan.is_stream && plan.to > 0 ? gv_answers_write(&plan, body) : 0;
+        }
+        CU_ASSERT_EQUAL(passed, len);
+        gv_answer_reader_reset(&reader);
+    }
+}
+
+static struct gv_verdict verdict_on(enum gv_api api, struct gv_head head, const char *body)
+{
+    struct gv_answer_reader reader = {0};
+    struct gv_prng prng;
+    gv_prng_init(&prng, strlen(body));
+    gv_answer_reader_begin(&reader, api, &head, WHOLE_BYTES_MAX);
+    (void)read_all(&reader, gv_slice_text(body), &prng);
+    struct gv_verdict verdict = reader.verdict;
+    gv_answer_reader_reset(&reader);
+    return verdict;
+}
+
+static void error_means_the_same_as_a_status_and_as_an_event(void)
+{
+    static const struct {
+        uint16_t status;
+        enum gv_verdict_kind kind;
+        const char *message;
+    } rows[] = {
+        {503, GV_VERDICT_REFUSED, "The engine is currently busy and cannot accept new requests."},
+        {503, GV_VERDICT_REFUSED, "The engine has reached its prefill token backlog limit."},
+        {503, GV_VERDICT_REFUSED, "Request waiting timeout reached."},
+        {429, GV_VERDICT_REFUSED, "slow down"},
+        {503, GV_VERDICT_FAILED, "Loading model"},
+        {500, GV_VERDICT_FAILED, "CUDA device is busy or unavailable"},
+        {500, GV_VERDICT_STOPPED, "EngineCore encountered an issue."},
+        {404, GV_VERDICT_NOT_FOUND, "The model `x` does not exist."},
+        {400, GV_VERDICT_NOT_FOUND, "Got LoRA adapter that has never been loaded: x"},
+        {400, GV_VERDICT_TOO_LONG, "This model's maximum context length is 8192 tokens."},
+        {400, GV_VERDICT_REJECTED, "temperature must not be busy"},
+        {499, GV_VERDICT_REJECTED, ""},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0] * GV_ANSWERS_APIS; i++) {
+        char json[256];
+        char event[300];
+        size_t row = i / GV_ANSWERS_APIS;
+        enum gv_api api = api_of((enum gv_answers_api)(i % GV_ANSWERS_APIS));
+        snprintf(json, sizeof json, "{\"error\":{\"message\":\"%s\",\"code\":%u}}",
+                 rows[row].message, rows[row].status);
+        snprintf(event, sizeof event, "data: %s\r\n\r\n", json);
+        const struct gv_verdict verdicts[] = {
+            verdict_on(api, sized(rows[row].status, strlen(json)), json),
+            verdict_on(api, (struct gv_head){.status = rows[row].status}, json),
+            verdict_on(api, sized(200, strlen(json)), json), verdict_on(api, stream_head, event)};
+        for (size_t v = 0; v < sizeof verdicts / sizeof verdicts[0]; v++) {
+            CU_ASSERT(verdicts[v].kind == rows[row].kind && verdicts[v].status == rows[row].status);
+        }
+    }
+}
+
+static void retry_after_makes_only_503_a_refusal(void)
+{
+    static const struct gv_header later = {GV_SLICE("Retry-After"), GV_SLICE("1")};
+    struct gv_head head = {.status = 503, .headers = &later, .header_count = 1};
+    CU_ASSERT_EQUAL(verdict_on(GV_API_OTHER, head, "no").kind, GV_VERDICT_REFUSED);
+    head.status = 502;
+    CU_ASSERT_EQUAL(verdict_on(GV_API_OTHER, head, "no").kind, GV_VERDICT_FAILED);
+}
+
+static void words_of_errors_in_an_answer_are_text(void)
+{
+    static const char body[] =
+        "{\"choices\":[{\"text\":\"\\\"error\\\" \\\"finish_reason\\\":\\\"abort\\\"\","
+        "\"logprobs\":{\"tokens\":[\"abort\",\"error\"]},\"finish_reason\":\"stop\"}]}";
+    char event[sizeof body + 16];
+    snprintf(event, sizeof event, "data: %s\n\n", body);
+    CU_ASSERT_EQUAL(verdict_on(GV_API_COMPLETIONS, sized(200, strlen(body)), body).kind,
+                    GV_VERDICT_OUTPUT);
+    CU_ASSERT_EQUAL(verdict_on(GV_API_COMPLETIONS, stream_head, event).kind, GV_VERDICT_OUTPUT);
+}
+
+static void comment_passes_at_once_and_is_no_output(void)
+{
+    struct gv_answer_reader reader = {0};
+    gv_answer_reader_begin(&reader, GV_API_MESSAGES, &stream_head, 0);
+    CU_ASSERT_EQUAL(feed(&reader, gv_slice_text("data: {\"type\":\"message_start\"}\n\n")).len, 0);
+    CU_ASSERT_EQUAL(feed(&reader, gv_slice_text(": keep")).len, 0);
+    CU_ASSERT(gv_slice_is(feed(&reader, gv_slice_text("-alive\n\n")), ": keep-alive\n\n"));
+    CU_ASSERT_EQUAL(reader.verdict.kind, GV_VERDICT_NONE);
+    CU_ASSERT(gv_slice_is(feed(&reader, gv_slice_text("data: 1\n\n")),
+                          "data: {\"type\":\"message_start\"}\n\ndata: 1\n\n"));
+    gv_answer_reader_reset(&reader);
+}
+
+static void stream_is_held_up_to_its_limit(void)
+{
+    char *bytes = malloc(GV_ANSWER_HELD_BYTES_MAX + 1);
+    struct gv_answer_reader reader = {0};
+    snprintf(bytes, GV_ANSWER_HELD_BYTES_MAX + 1, "%-*s", (int)GV_ANSWER_HELD_BYTES_MAX, "data:");
+    gv_answer_reader_begin(&reader, GV_API_RESPONSES, &stream_head, 0);
+    CU_ASSERT_EQUAL(feed(&reader, gv_slice_of(bytes, GV_ANSWER_HELD_BYTES_MAX)).len, 0);
+    CU_ASSERT_EQUAL(feed(&reader, gv_slice_text("x")).len, GV_ANSWER_HELD_BYTES_MAX + 1);
+    CU_ASSERT_EQUAL(reader.verdict.kind, GV_VERDICT_OUTPUT);
+    CU_ASSERT_EQUAL(feed(&reader, gv_slice_text("x")).len, 1);
+    CU_ASSERT_EQUAL(reader.held.room, 0);
+    gv_answer_reader_reset(&reader);
+    free(bytes);
+}
+
+static void body_is_held_up_to_its_limit(void)
+{
+    for (size_t more = 0; more < 2; more++) {
+        struct gv_answer_reader reader = {0};
+        struct gv_head head = sized(200, WHOLE_BYTES_MAX + more);
+        gv_answer_reader_begin(&reader, GV_API_CHAT, &head, WHOLE_BYTES_MAX);
+        CU_ASSERT_EQUAL(feed(&reader, gv_slice_text("{")).len, more);
+        gv_answer_reader_reset(&reader);
+    }
+}
+
+static void error_for_a_begun_stream_is_an_event_of_its_api_with_the_same_verdict(void)
+{
+    static const char *const bodies[] = {"{\"error\":{\"message\":\"a \\\"b\\\"\"}}",
+                                         "{\"object\":\"error\",\"message\":\"a \\\"b\\\"\"}",
+                                         "\"x\"\n\ndata: 1\n\n", "<html>\n\n", ""};
+    for (size_t i = 0; i < sizeof bodies / sizeof bodies[0] * GV_ANSWERS_APIS; i++) {
+        struct gv_buf out;
+        struct gv_slice event;
+        size_t row = i / GV_ANSWERS_APIS;
+        enum gv_api api = api_of((enum gv_answers_api)(i % GV_ANSWERS_APIS));
+        gv_buf_init(&out, GV_MEM_GENERAL, 1024);
+        CU_ASSERT_EQUAL(gv_verdict_write_error(api, 429, gv_slice_text(bodies[row]), &out), GV_OK);
+        struct gv_slice events = gv_buf_slice(&out);
+        CU_ASSERT_FATAL(gv_sse_next(&events, &event));
+        CU_ASSERT_EQUAL(gv_splice_error(gv_sse_data(event)), SIZE_MAX);
+        CU_ASSERT_EQUAL(gv_slice_find(event, gv_slice_text("a \\\"b")) != NULL, row < 2);
+        CU_ASSERT_EQUAL(gv_buf_append(&out, gv_slice_of("", 1)), GV_OK);
+        CU_ASSERT_EQUAL(verdict_on(api, stream_head, (const char *)out.data).status, 429);
+        gv_buf_deinit(&out);
+    }
+}
+
+GV_SUITE("api/answer_reader", GV_CASE(every_ending_has_its_verdict_and_only_output_passes),
+         GV_CASE(error_means_the_same_as_a_status_and_as_an_event),
+         GV_CASE(retry_after_makes_only_503_a_refusal),
+         GV_CASE(words_of_errors_in_an_answer_are_text),
+         GV_CASE(comment_passes_at_once_and_is_no_output), GV_CASE(stream_is_held_up_to_its_limit),
+         GV_CASE(body_is_held_up_to_its_limit),
+         GV_CASE(error_for_a_begun_stream_is_an_event_of_its_api_with_the_same_verdict))
