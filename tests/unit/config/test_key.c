@@ -167,7 +167,21 @@ static void a_key_with_remains_of_a_script_is_taken_with_a_warning(void)
     }
 }
 
-GV_SUITE("config/key", GV_CASE(a_configuration_printed_by_an_older_version_gets_a_warning),
+static void added_workers_get_the_admin_key_only_where_operators_have_keys(void)
+{
+    struct run run;
+    load(&run, FLAGS("--api-key", "k1"), FLAGS("GRAPEVINE_WORKER_ADMIN_API_KEY=k5"));
+    CU_ASSERT_STRING_EQUAL(gv_config_worker_admin_key(&run.config, false), "k5");
+    CU_ASSERT_PTR_NULL(gv_config_worker_admin_key(&run.config, true));
+    done(&run);
+    load(&run, FLAGS("--control-plane-api-keys", "op:A:admin:k3", "--worker-admin-api-key", "k5"),
+         NULL);
+    CU_ASSERT_STRING_EQUAL(gv_config_worker_admin_key(&run.config, true), "k5");
+    done(&run);
+}
+
+GV_SUITE("config/key", GV_CASE(added_workers_get_the_admin_key_only_where_operators_have_keys),
+         GV_CASE(a_configuration_printed_by_an_older_version_gets_a_warning),
          GV_CASE(a_mistake_in_a_key_file_is_named_with_its_line),
          GV_CASE(an_operator_may_have_a_name_in_any_script),
          GV_CASE(a_worker_key_may_have_any_form_that_an_engine_takes),
