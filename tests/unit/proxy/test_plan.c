@@ -501,6 +501,23 @@ static void departed_model_is_unavailable_and_no_name_of_another(void)
     }
 }
 
+static void regular_worker_without_models_does_not_take_the_model_of_a_pair(void)
+{
+    struct fixture fixture;
+    struct gv_plan plan;
+    setup(&fixture);
+    add(&fixture, "http://p:1", GV_POOL_PREFILL, "m");
+    add(&fixture, "http://d:1", GV_POOL_DECODE, "m");
+    add(&fixture, "http://r:1", GV_POOL_REGULAR, NULL);
+    CU_ASSERT_EQUAL(make(&fixture, &plan, GV_API_CHAT, CHAT("m", "hello")), GV_PROBLEM_NONE);
+    CU_ASSERT_EQUAL(plan.leg_count, 2);
+    gv_plan_deinit(&plan);
+    CU_ASSERT_EQUAL(make(&fixture, &plan, GV_API_CHAT, CHAT("other", "hello")), GV_PROBLEM_NONE);
+    CU_ASSERT_STRING_EQUAL(plan.legs[0].key, "regular::other");
+    gv_plan_deinit(&plan);
+    teardown(&fixture);
+}
+
 GV_SUITE("proxy/plan", GV_CASE(departed_model_is_unavailable_and_no_name_of_another),
          GV_CASE(failed_allocation_in_a_plan_leaks_nothing),
          GV_CASE(prefill_and_decode_have_keys_and_fingerprints_of_their_own),
@@ -513,4 +530,5 @@ GV_SUITE("proxy/plan", GV_CASE(departed_model_is_unavailable_and_no_name_of_anot
          GV_CASE(escaped_request_has_the_worker_and_the_fingerprints_of_the_plain_one),
          GV_CASE(lora_adapter_behind_a_colon_is_routed_by_its_base_model),
          GV_CASE(unlisted_model_is_passed_on_only_where_workers_serve_one_model),
+         GV_CASE(regular_worker_without_models_does_not_take_the_model_of_a_pair),
          GV_CASE(load_is_the_uncached_bytes_and_zero_for_decode))
