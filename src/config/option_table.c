@@ -356,6 +356,9 @@ static const struct gv_option table[] = {
          "decode with the kv_transfer_params that the NixlConnector returns); vllm-mooncake (the "
          "MooncakeConnector, whose bootstrap port --prefill gives); vllm-store (a common KV "
          "store)."),
+    ROW("pd-skip-prefill-tokens", COUNT, PAIRS, pd_skip_prefill_tokens, "2048", 0, 100000000,
+        "With the protocols of vLLM, a request goes to its decode worker alone if that lacks at "
+        "most so many tokens of the prompt, and at most a quarter of it; 0: never."),
     ROW("prefill-first-byte-timeout-secs", SECONDS, PAIRS, prefill_first_byte_ms, "0", 0, WEEK_S,
         "Longest wait for the first byte of a prefill worker; 0: as --first-byte-timeout-secs."),
     ROW("decode-first-byte-timeout-secs", SECONDS, PAIRS, decode_first_byte_ms, "0", 0, WEEK_S,

@@ -71,7 +71,9 @@ static void cached_tokens_are_those_that_prefill_had(void)
     static const char body[] =
         "{\"stream\":%s,\"max_tokens\":3,\"stream_options\":{\"include_usage\":true},\"messages\":["
         "{\"role\":\"user\",\"content\":\"%s\"}]}";
-    struct gv_world_node *node = start(no_retries);
+    static const char *const never_alone[] = {"--pd-protocol", "vllm", "--pd-skip-prefill-tokens",
+                                              "0", NULL};
+    struct gv_world_node *node = start(never_alone);
     char prompt[2049];
     memset(prompt, 'a', sizeof prompt - 1);
     prompt[sizeof prompt - 1] = '\0';
@@ -102,6 +104,7 @@ static void kv_transfer_params_are_used_for_one_prompt_and_not_for_a_batch(void)
         snprintf(body, sizeof body, "{\"prompt\":%s,\"max_tokens\":5}", prompts[i]);
         CU_ASSERT_EQUAL(gv_talk_status(node->port, "POST", "/v1/completions", NULL, body), 200);
         CU_ASSERT_TRUE(gv_world_was_sent(prefill, "do_remote_decode"));
+        CU_ASSERT_EQUAL(gv_world_stat(prefill, "requests"), 1); /* it would compute in vain */
         CU_ASSERT_EQUAL(gv_world_was_sent(decode, "remote_engine_id"), i == 0);
     }
     CU_ASSERT_TRUE(gv_world_await_idle(&world));

@@ -32,11 +32,9 @@ enum gv_api {
 
 /* How a request is served where there are only prefill and decode workers. */
 enum gv_pair_use {
-    GV_PAIR_USE_NONE = 0,   /* it is refused */
-    GV_PAIR_USE_ONE,        /* by one of them alone */
-    GV_PAIR_USE_CONCURRENT, /* by a pair of SGLang. vLLM hands no KV cache over for it, so its
-                               decode worker computes the prompt itself */
-    GV_PAIR_USE_BOTH        /* by a pair */
+    GV_PAIR_USE_NONE = 0, /* it is refused */
+    GV_PAIR_USE_ONE,      /* by one of them alone */
+    GV_PAIR_USE_BOTH      /* by a pair */
 };
 
 #define GV_API_REWRITTEN_BYTES_MAX (64u * 1024 * 1024) /* of an answer that is collected */

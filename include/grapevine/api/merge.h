@@ -1,11 +1,16 @@
 /*
- * merge.h - merges the input log-probabilities of a prefill/decode request.
+ * merge.h - joins the log-probabilities of a prefill/decode request.
  *
- * Each leg reports a part of them. The client gets the response of decode, in which
- * meta_info.input_token_logprobs is that of prefill followed by that of decode; every other byte is
- * unchanged. This works on one JSON object, on an array of objects (a batch), and on server-sent
- * events, however the bytes were split into reads. Items of a batch are matched by "index". What
- * cannot be parsed is passed on unchanged.
+ * Only prefill computes those of the prompt. The client gets the response of decode with them:
+ *
+ *   - In "meta_info", each member "input_...logprobs..." is that of prefill; lists of both are
+ *     joined.
+ *   - In a completion that echoes its prompt, the lists in "logprobs" of each choice begin with
+ *     those of prefill. Both workers have the first generated token, which is kept once.
+ *
+ * Every other byte is unchanged. This works on one JSON object, on an array of objects (a batch),
+ * and on server-sent events, however the bytes were split into reads. Items of a batch are matched
+ * by "index". What cannot be parsed is passed on unchanged.
  *
  *     gv_merge_prefill() ... gv_merge_prefill_end() --> gv_merge_feed() ... gv_merge_end()
  *
@@ -19,21 +24,29 @@
 #define GV_MERGE_BYTES_MAX (64u * 1024 * 1024) /* of prefill's response, and of a decode event */
 #define GV_MERGE_ITEMS_MAX 4096                /* of a batch */
 
+/* What prefill has of one prompt: raw objects inside its response; len 0: none. */
+struct gv_merge_item {
+    struct gv_slice meta;
+    struct gv_slice echoed; /* until it has been passed on */
+};
+
 struct gv_merge {
     struct gv_buf prefill; /* owned: the response of prefill */
     struct gv_sse
         decode; /* what is incomplete of the response of decode, also if it is no stream */
-    struct gv_slice *logprobs; /* owned: by item, raw arrays inside `prefill`; len 0: none */
+    struct gv_merge_item *items; /* owned */
     uint32_t item_count;
-    bool stream;      /* the response of decode is a stream of events */
-    bool is_disabled; /* too large, or no memory: everything is passed on unchanged */
+    enum gv_err err; /* why prefill's part is lost */
+    bool stream;     /* the response of decode is a stream of events */
+    bool echoes;     /* the request has "echo" */
+    bool is_passing; /* there is nothing to join, and too much to be kept */
 };
 
 /** Allocates nothing. */
 void gv_merge_init(struct gv_merge *merge);
 void gv_merge_deinit(struct gv_merge *merge);
 
-/** Add bytes of prefill's response. */
+/** Add bytes of prefill's response. An error is returned by gv_merge_feed(). */
 void gv_merge_prefill(struct gv_merge *merge, struct gv_slice bytes);
 
 /** Prefill's response is complete. gv_merge_feed() may be called from now on. */
@@ -44,7 +57,7 @@ void gv_merge_prefill_end(struct gv_merge *merge);
 GV_MUST_USE enum gv_err gv_merge_hold(struct gv_merge *merge, struct gv_slice bytes);
 
 /** Add bytes of decode's response (may be none), and append to `out` what is complete. Errors: as
- * gv_buf_append(). */
+ * gv_buf_append(), also for GV_MERGE_BYTES_MAX; the response cannot be made whole then. */
 GV_MUST_USE enum gv_err gv_merge_feed(struct gv_merge *merge, struct gv_slice bytes,
                                       struct gv_buf *out);
 

@@ -10,6 +10,7 @@
 #ifndef GV_API_PAIR_H
 #define GV_API_PAIR_H
 
+#include "grapevine/api/prompt.h"
 #include "grapevine/http/splice.h"
 
 /* vLLM: the kv_transfer_params of prefill that ask to keep the KV cache for a decode worker. */
@@ -31,6 +32,14 @@ struct gv_pair_bootstrap {
 /** With this --pd-protocol (may be NULL), does decode start after prefill has answered? */
 bool gv_pair_is_sequential(const char *protocol);
 
+/** SGLang: the name of a member of the request that a pair cannot serve; NULL: it has none. */
+const char *gv_pair_find_refused(enum gv_api api, const struct gv_prompt *prompt);
+
+/** vLLM: can decode use what prefill computes for this request? `has_store`: they share a KV store.
+ */
+bool gv_pair_can_hand_over(enum gv_api api, const struct gv_prompt *prompt, struct gv_slice body,
+                           bool has_store);
+
 /** SGLang: append `body` with the three fields and the additions set. Errors: as gv_splice(). */
 GV_MUST_USE enum gv_err gv_pair_body(struct gv_slice body,
                                      const struct gv_pair_bootstrap *bootstrap, struct gv_buf *out);
@@ -43,11 +52,11 @@ GV_MUST_USE enum gv_err gv_pair_body(struct gv_slice body,
 GV_MUST_USE enum gv_err gv_pair_split(struct gv_buf *body, struct gv_buf *members);
 
 /**
- * vLLM: append `body` changed for prefill: one token to generate, no stream, and `params`, raw
- * JSON, as kv_transfer_params. Errors: as gv_splice().
+ * vLLM: append `body` changed for prefill: one token to generate, no stream, nothing to store, and
+ * `params`, raw JSON, as kv_transfer_params. Errors: as gv_splice().
  */
-GV_MUST_USE enum gv_err gv_pair_prefill_body(struct gv_slice body, struct gv_slice params,
-                                             struct gv_buf *out);
+GV_MUST_USE enum gv_err gv_pair_prefill_body(enum gv_api api, struct gv_slice body,
+                                             struct gv_slice params, struct gv_buf *out);
 
 /** vLLM: does prefill's `answer` hand its KV cache over, in kv_transfer_params? */
 bool gv_pair_hands_over(struct gv_slice answer);

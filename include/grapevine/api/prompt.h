@@ -16,6 +16,16 @@
 #include "grapevine/api/api.h"
 #include "grapevine/http/problem.h"
 
+/* What a request asks for beside its answer, as far as that matters to a pair (pair.h). */
+struct gv_prompt_extras {
+    bool echo;
+    bool prompt_logprobs;
+    bool beams;
+    bool routed_experts;
+    bool indexer_topk;
+    bool hidden_states; /* of all tokens */
+};
+
 struct gv_prompt {
     struct gv_slice model; /* empty when there is none. Borrowed from the body or, when its escapes
                               had to be decoded, from the reader until its next use */
@@ -29,7 +39,8 @@ struct gv_prompt {
     bool has_router_fields; /* the client has set a field that routers add for an engine: "rid", a
                                data-parallel rank or a bootstrap field */
     bool may_steer;         /* gv_steering_remove() may find something in the body, or refuse it */
-    uint32_t max_tokens;    /* limit on the generated tokens; 0: not given */
+    struct gv_prompt_extras extras;
+    uint32_t max_tokens;       /* limit on the generated tokens; 0: not given */
     struct gv_slice canonical; /* borrowed from `text` */
     size_t asked_bytes;    /* the part of `canonical` before the last assistant message, which was
                               the prompt of an earlier request; 0: there is no such message */

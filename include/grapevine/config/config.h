@@ -143,9 +143,10 @@ struct gv_config {
     struct gv_config_prefill *prefills; /* owned */
     size_t prefill_count;
     struct gv_config_list decode_urls;
-    char *pd_protocol;              /* "sglang" or "vllm" */
-    uint64_t prefill_first_byte_ms; /* 0: first_byte_timeout_ms */
-    uint64_t decode_first_byte_ms;  /* 0: first_byte_timeout_ms */
+    char *pd_protocol;               /* "sglang" or "vllm" */
+    uint32_t pd_skip_prefill_tokens; /* 0: prefill is never left out for what decode holds */
+    uint64_t prefill_first_byte_ms;  /* 0: first_byte_timeout_ms */
+    uint64_t decode_first_byte_ms;   /* 0: first_byte_timeout_ms */
     /* health checks */
     uint64_t health_interval_ms;       /* of ready workers; 60 s; others are checked every second */
     uint64_t health_timeout_ms;        /* 5 s */

@@ -34,6 +34,7 @@ struct gv_explain {
     char detail[GV_PLACEMENT_DETAIL_BYTES]; /* explains `problem`; "" without */
     char model[GV_WORKER_MODEL_MAX];
     uint32_t leg_count; /* 1; 2 with prefill and decode, in this order; 0 with some problems */
+    enum gv_skip skip;  /* why a pair has only the leg of decode */
     struct gv_explain_leg legs[2];
     const struct gv_registry_view *view; /* a reference: the candidates point to its workers */
     struct gv_registry *registry;        /* borrowed */

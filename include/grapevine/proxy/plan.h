@@ -22,7 +22,8 @@ GV_MUST_USE enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy
                                      enum gv_problem *problem);
 
 /** Can a pair serve the request as it was planned? Engines do not report these cases: they would
- * wait forever. Returns GV_PROBLEM_NONE, or the error for the client, explained in `detail`. */
+ * wait forever, or answer in part. Returns GV_PROBLEM_NONE, or the error for the client, explained
+ * in `detail`. */
 enum gv_problem gv_plan_check_pair(const struct gv_plan *plan, const struct gv_config *config,
                                    const struct gv_prompt *prompt,
                                    char detail[GV_PROMPT_DETAIL_BYTES]);

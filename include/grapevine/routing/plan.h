@@ -12,6 +12,20 @@
 
 #define GV_PLAN_LEGS_MAX 2
 
+/* Why a request for a pair goes to its decode worker alone. */
+enum gv_skip {
+    GV_SKIP_NONE = 0,
+    GV_SKIP_HELD,  /* decode holds nearly all of the prompt */
+    GV_SKIP_UNFIT, /* decode could not use what prefill computes */
+    GV_SKIP_COUNT
+};
+
+/** Its name in logs, metrics and `explain`; "" for NONE. */
+static inline const char *gv_skip_name(enum gv_skip skip)
+{
+    return skip == GV_SKIP_HELD ? "decode_holds" : skip == GV_SKIP_UNFIT ? "no_handover" : "";
+}
+
 struct gv_plan_leg {
     enum gv_pool pool;
     char *key;       /* owned: "pool::model" */
@@ -38,7 +52,8 @@ struct gv_plan {
     uint64_t answered_bytes; /* of it, up to the end of the last answer in it; 0: there is none */
     uint32_t max_tokens;     /* of the response; 0: not limited by the request */
     uint32_t min_context_tokens; /* workers with a shorter or unknown context are not eligible */
-    uint32_t leg_count;          /* 1; 2: prefill and decode, in this order */
+    enum gv_skip skip;
+    uint32_t leg_count; /* 1; 2: prefill and decode, in this order */
     struct gv_plan_leg legs[GV_PLAN_LEGS_MAX];
 };
 

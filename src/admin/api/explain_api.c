@@ -82,10 +82,11 @@ static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_
                  explain->legs[1].worker);
     }
     bool good = explain->problem == GV_PROBLEM_NONE;
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:o}", "node", parts->shared->node_name, "model",
-                     explain->model, "worker", worker, "problem",
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:o}", "node", parts->shared->node_name,
+                     "model", explain->model, "worker", worker, "problem",
                      good ? "" : gv_problem_code(explain->problem), "detail",
-                     good ? "" : explain->detail, "legs", legs);
+                     good ? "" : explain->detail, "prefill_skipped", gv_skip_name(explain->skip),
+                     "legs", legs);
 }
 
 void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admin_request *request,

@@ -37,6 +37,12 @@ enum gv_field_use {
     GV_FIELD_SAMPLING, /* SGLang's object with "n" and "max_new_tokens" */
     GV_FIELD_LOGPROBS,
     GV_FIELD_ROUTER, /* see gv_prompt.has_router_fields */
+    GV_FIELD_ECHO,   /* this and the next five: see struct gv_prompt_extras */
+    GV_FIELD_PROMPT_LOGPROBS,
+    GV_FIELD_BEAMS,
+    GV_FIELD_ROUTED_EXPERTS,
+    GV_FIELD_INDEXER_TOPK,
+    GV_FIELD_HIDDEN_STATES,
     GV_FIELD_IMAGES, /* this and the next two, in the order of enum gv_media, are beside a prompt */
     GV_FIELD_AUDIO,
     GV_FIELD_VIDEO,

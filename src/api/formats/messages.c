@@ -78,7 +78,7 @@ const struct gv_api_spec gv_api_messages = {
     .paths = paths,
     .fields = fields,
     .is_cached = true,
-    .pair_use = GV_PAIR_USE_CONCURRENT,
+    .pair_use = GV_PAIR_USE_BOTH,
     .usage = &gv_openai_usage,
     .answer = &answer,
 };

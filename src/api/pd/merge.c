@@ -6,150 +6,284 @@
 
 void gv_merge_init(struct gv_merge *merge)
 {
-    *merge = (struct gv_merge){.logprobs = NULL};
+    *merge = (struct gv_merge){.items = NULL};
     gv_buf_init(&merge->prefill, GV_MEM_BUFFER, GV_MERGE_BYTES_MAX);
     gv_sse_init(&merge->decode, GV_MERGE_BYTES_MAX);
 }
 
 void gv_merge_deinit(struct gv_merge *merge)
 {
-    gv_mem_free(GV_MEM_BUFFER, merge->logprobs);
+    gv_mem_free(GV_MEM_BUFFER, merge->items);
     gv_buf_deinit(&merge->prefill);
     gv_sse_deinit(&merge->decode);
+}
+
+/* ---- the items of a response ---- */
+
+typedef void (*item_fn)(void *owner, struct gv_slice item, uint64_t index);
+
+static bool is_list(struct gv_slice value)
+{
+    return value.len >= 2 && value.data[0] == '[';
+}
+
+/* `json` is one item, an array of them, or an object that has them as "choices". */
+static void visit_items(struct gv_slice json, item_fn on_item, void *owner)
+{
+    struct gv_slice list = gv_slice_trim(json);
+    struct gv_slice item;
+    if (!is_list(list) && !gv_splice_find(json, "choices", &list)) {
+        on_item(owner, json, gv_splice_number(json, "index", 0));
+        return;
+    }
+    bool has_items = is_list(list);
+    for (uint64_t i = 0; has_items && gv_splice_next(&list, &item); i++) {
+        on_item(owner, item, gv_splice_number(item, "index", i));
+    }
+}
+
+/* Find the member `name` of `item`: an object that has the list `list_name`, or null for it. */
+static bool find_part(struct gv_slice item, const char *name, const char *list_name,
+                      struct gv_slice *part)
+{
+    struct gv_slice list;
+    return gv_splice_find(item, name, part) && gv_splice_find(*part, list_name, &list) &&
+           (is_list(list) || gv_slice_is(list, "null"));
 }
 
 /* ---- the response of prefill ---- */
 
 void gv_merge_prefill(struct gv_merge *merge, struct gv_slice bytes)
 {
-    if (!merge->is_disabled && gv_buf_append(&merge->prefill, bytes) != GV_OK) {
-        merge->is_disabled = true;
+    if (merge->err == GV_OK) {
+        merge->err = gv_buf_append(&merge->prefill, bytes);
     }
 }
 
-static struct gv_slice behind(struct gv_slice text, size_t bytes)
+/* NULL: there is no memory for it. */
+static struct gv_merge_item *find_item(struct gv_merge *merge, uint32_t index)
 {
-    return gv_slice_of(text.data + bytes, text.len - bytes);
-}
-
-static bool find_logprobs(struct gv_slice object, struct gv_slice *logprobs)
-{
-    struct gv_slice meta;
-    return gv_splice_find(object, "meta_info", &meta) &&
-           gv_splice_find(meta, "input_token_logprobs", logprobs);
-}
-
-/* Remember the log-probabilities in `object`, which is at `place` in prefill's response. */
-static void store_logprobs(struct gv_merge *merge, struct gv_slice object, uint64_t place)
-{
-    uint64_t index = gv_splice_number(object, "index", place);
-    struct gv_slice found;
-    if (index >= GV_MERGE_ITEMS_MAX || !find_logprobs(object, &found) || found.data[0] != '[') {
-        return;
-    }
     if (index >= merge->item_count) {
-        uint32_t count = (uint32_t)index + 1;
-        struct gv_slice *grown =
-            gv_mem_resize(GV_MEM_BUFFER, merge->logprobs, count * sizeof *grown);
+        uint32_t count = index + 1;
+        struct gv_merge_item *grown =
+            gv_mem_resize(GV_MEM_BUFFER, merge->items, count * sizeof *grown);
         if (grown == NULL) {
-            merge->is_disabled = true;
-            return;
+            merge->err = GV_ENOMEM;
+            return NULL;
         }
         memset(grown + merge->item_count, 0, (count - merge->item_count) * sizeof *grown);
-        merge->logprobs = grown;
+        merge->items = grown;
         merge->item_count = count;
     }
-    merge->logprobs[index] = found;
+    return &merge->items[index];
+}
+
+/* Each event of a stream repeats "meta_info", but only the first one echoes the prompt. */
+static void store_item(void *owner, struct gv_slice item, uint64_t index)
+{
+    struct gv_merge *merge = owner;
+    struct gv_slice meta;
+    struct gv_slice echoed;
+    bool has_meta = find_part(item, "meta_info", "input_token_logprobs", &meta);
+    bool has_echo = merge->echoes && find_part(item, "logprobs", "tokens", &echoed);
+    struct gv_merge_item *stored = index < GV_MERGE_ITEMS_MAX && (has_meta || has_echo)
+                                       ? find_item(merge, (uint32_t)index)
+                                       : NULL;
+    if (stored != NULL && has_meta) {
+        stored->meta = meta;
+    }
+    if (stored != NULL && has_echo && stored->echoed.len == 0) {
+        stored->echoed = echoed;
+    }
 }
 
 void gv_merge_prefill_end(struct gv_merge *merge)
 {
     struct gv_slice text = gv_slice_trim(gv_buf_slice(&merge->prefill));
-    struct gv_slice element;
-    if (text.len > 0 && text.data[0] == '{') {
-        store_logprobs(merge, text, 0);
-    } else if (text.len > 0 && text.data[0] == '[') {
-        for (uint64_t i = 0; gv_splice_next(&text, &element); i++) {
-            store_logprobs(merge, element, i);
+    struct gv_slice event;
+    if (text.len > 0 && (text.data[0] == '{' || text.data[0] == '[')) {
+        visit_items(text, store_item, merge);
+        return;
+    }
+    while (gv_sse_next(&text, &event)) {
+        visit_items(gv_sse_data(event), store_item, merge);
+    }
+    visit_items(gv_sse_data(text), store_item, merge); /* an event without its blank line */
+}
+
+/* ---- joining ---- */
+
+/* Copies a text of decode from its beginning to its end, with changes on the way. */
+struct copy {
+    struct gv_merge *merge;
+    struct gv_slice rest; /* not copied yet */
+    struct gv_buf *out;
+    enum gv_err err;
+};
+
+/* Copy all before `part`, and write `pieces` instead of it. */
+static void replace(struct copy *copy, struct gv_slice part, const struct gv_slice *pieces,
+                    size_t count)
+{
+    size_t before = (size_t)(part.data - copy->rest.data);
+    GV_ASSERT(part.data >= copy->rest.data && before + part.len <= copy->rest.len);
+    if (copy->err == GV_OK) {
+        copy->err = gv_buf_append(copy->out, gv_slice_of(copy->rest.data, before));
+    }
+    if (copy->err == GV_OK) {
+        copy->err = gv_splice_append(pieces, count, copy->out);
+    }
+    copy->rest = gv_slice_of(part.data + part.len, copy->rest.len - before - part.len);
+}
+
+/* The elements of a list, without the brackets and the spaces around them; none for null. */
+static struct gv_slice elements_of(struct gv_slice list)
+{
+    return is_list(list) ? gv_slice_trim(gv_slice_of(list.data + 1, list.len - 2))
+                         : gv_slice_of(NULL, 0);
+}
+
+static void put_in_front(struct copy *copy, struct gv_slice first, struct gv_slice own)
+{
+    struct gv_slice second = elements_of(own);
+    const struct gv_slice pieces[] = {GV_SLICE("["), first,
+                                      gv_slice_text(first.len > 0 && second.len > 0 ? "," : ""),
+                                      second, GV_SLICE("]")};
+    replace(copy, own, pieces, sizeof pieces / sizeof pieces[0]);
+}
+
+static bool find_member(struct gv_slice object, struct gv_slice wanted, struct gv_slice *value)
+{
+    struct gv_slice name;
+    while (gv_splice_next_member(&object, &name, value)) {
+        if (gv_slice_equal(name, wanted)) {
+            return true;
         }
     }
-    while (gv_sse_next(&text, &element)) {
-        store_logprobs(merge, gv_sse_data(element), 0);
+    return false;
+}
+
+static bool is_of_prompt(struct gv_slice name)
+{
+    return gv_slice_starts_with(name, "input_token_logprobs") ||
+           gv_slice_starts_with(name, "input_token_ids_logprobs") ||
+           gv_slice_starts_with(name, "input_top_logprobs");
+}
+
+/* Members with longer names, such as "input_top_logprobs_shape", describe a flat array as a whole.
+ */
+static void join_meta(struct copy *copy, struct gv_slice prefill, struct gv_slice own)
+{
+    struct gv_slice name;
+    struct gv_slice value;
+    struct gv_slice other;
+    for (struct gv_slice rest = own; gv_splice_next_member(&rest, &name, &value);) {
+        if (!is_of_prompt(name) || !find_member(prefill, name, &other) ||
+            gv_slice_is(other, "null")) {
+            continue;
+        }
+        bool has_rows = gv_slice_is(gv_slice_of(name.data + name.len - 9, 9), "_logprobs");
+        if (has_rows && is_list(other)) {
+            put_in_front(copy, elements_of(other), value);
+        } else {
+            replace(copy, value, &other, 1);
+        }
     }
-    store_logprobs(merge, gv_sse_data(text), 0); /* an event without its blank line */
+    while (gv_splice_next_member(&prefill, &name, &value)) {
+        if (is_of_prompt(name) && !find_member(own, name, &other)) {
+            const struct gv_slice pieces[] = {GV_SLICE(",\""), name, GV_SLICE("\":"), value};
+            replace(copy, gv_slice_of(own.data + own.len - 1, 0), pieces, 4);
+        }
+    }
+}
+
+/* The elements of a list before its `*last` one; len 0: it is empty. */
+static struct gv_slice split_last(struct gv_slice list, struct gv_slice *last)
+{
+    struct gv_slice front = gv_slice_of(elements_of(list).data, 0);
+    struct gv_slice element;
+    *last = gv_slice_of(NULL, 0);
+    while (front.data != NULL && gv_splice_next(&list, &element)) {
+        front.len = last->len > 0 ? (size_t)(last->data + last->len - front.data) : 0;
+        *last = element;
+    }
+    return front;
+}
+
+/* Does decode begin with the token that prefill ends with? It has none if none was asked for. */
+static bool do_overlap(struct gv_slice prefill, struct gv_slice own)
+{
+    struct gv_slice tokens;
+    struct gv_slice last;
+    struct gv_slice first;
+    if (!gv_splice_find(prefill, "tokens", &tokens)) {
+        return false;
+    }
+    (void)split_last(tokens, &last);
+    return gv_splice_find(own, "tokens", &tokens) && is_list(tokens) &&
+           gv_splice_next(&tokens, &first) && gv_slice_equal(first, last);
+}
+
+static void join_echo(struct copy *copy, struct gv_slice prefill, struct gv_slice own)
+{
+    bool overlaps = do_overlap(prefill, own);
+    struct gv_slice name;
+    struct gv_slice value;
+    struct gv_slice other;
+    struct gv_slice last;
+    while (gv_splice_next_member(&own, &name, &value)) {
+        if (is_list(value) && find_member(prefill, name, &other)) {
+            put_in_front(copy, overlaps ? split_last(other, &last) : elements_of(other), value);
+        }
+    }
+}
+
+/* No engine has both parts in one item. */
+static void join_item(void *owner, struct gv_slice item, uint64_t index)
+{
+    struct copy *copy = owner;
+    struct gv_slice own;
+    if (index >= copy->merge->item_count) {
+        return;
+    }
+    struct gv_merge_item *prefill = &copy->merge->items[index];
+    if (prefill->echoed.len > 0 && find_part(item, "logprobs", "tokens", &own)) {
+        join_echo(copy, prefill->echoed, own);
+        prefill->echoed.len = 0;
+    } else if (prefill->meta.len > 0 &&
+               find_part(item, "meta_info", "input_token_logprobs", &own)) {
+        join_meta(copy, prefill->meta, own);
+    }
+}
+
+/* Append `text`, with the items in `json`, which is a part of it, joined. */
+static enum gv_err append_joined(struct gv_merge *merge, struct gv_slice text, struct gv_slice json,
+                                 struct gv_buf *out)
+{
+    struct copy copy = {.merge = merge, .rest = text, .out = out};
+    if (merge->item_count > 0) {
+        visit_items(json, join_item, &copy);
+    }
+    return copy.err == GV_OK ? gv_buf_append(out, copy.rest) : copy.err;
 }
 
 /* ---- the response of decode ---- */
 
-/* The items of an array: its text without the brackets and the spaces around it. */
-static struct gv_slice items_of(struct gv_slice array)
-{
-    GV_ASSERT(array.len >= 2);
-    return gv_slice_trim(gv_slice_of(array.data + 1, array.len - 2));
-}
-
-/* Append `text`. In `object`, which is a part of it, the log-probabilities of prefill are put
- * before those of decode. */
-static enum gv_err append_merged(const struct gv_merge *merge, struct gv_slice text,
-                                 struct gv_slice object, uint64_t place, struct gv_buf *out)
-{
-    uint64_t index = gv_splice_number(object, "index", place);
-    struct gv_slice own;
-    bool known = index < merge->item_count && merge->logprobs[index].len > 0;
-    if (!known || !find_logprobs(object, &own) ||
-        (own.data[0] != '[' && !gv_slice_is(own, "null"))) {
-        return gv_buf_append(out, text);
-    }
-    size_t before = (size_t)(own.data - text.data);
-    struct gv_slice first = items_of(merge->logprobs[index]);
-    struct gv_slice second = own.data[0] == '[' ? items_of(own) : gv_slice_of(NULL, 0);
-    const struct gv_slice pieces[] = {
-        gv_slice_of(text.data, before),
-        GV_SLICE("["),
-        first,
-        gv_slice_text(first.len > 0 && second.len > 0 ? "," : ""),
-        second,
-        GV_SLICE("]"),
-        behind(text, before + own.len),
-    };
-    return gv_splice_append(pieces, sizeof pieces / sizeof pieces[0], out);
-}
-
-/* Append a complete response: an object, or an array of objects. */
-static enum gv_err append_whole(const struct gv_merge *merge, struct gv_slice text,
-                                struct gv_buf *out)
-{
-    struct gv_slice rest = gv_slice_trim(text);
-    if (rest.len == 0 || rest.data[0] != '[') {
-        return append_merged(merge, text, rest, 0, out);
-    }
-    struct gv_slice element;
-    enum gv_err err = GV_OK;
-    for (uint64_t i = 0; err == GV_OK && gv_splice_next(&rest, &element); i++) {
-        /* from the end of the previous element to the end of this one */
-        struct gv_slice part = gv_slice_of(text.data, (size_t)(rest.data - text.data));
-        err = append_merged(merge, part, element, i, out);
-        text = behind(text, part.len);
-    }
-    return err == GV_OK ? gv_buf_append(out, text) : err;
-}
-
 struct passage {
-    const struct gv_merge *merge;
+    struct gv_merge *merge;
     struct gv_buf *out;
 };
 
 static enum gv_err append_event(void *owner, struct gv_slice event)
 {
     const struct passage *passage = owner;
-    return append_merged(passage->merge, event, gv_sse_data(event), 0, passage->out);
+    return append_joined(passage->merge, event, gv_sse_data(event), passage->out);
 }
 
-/* There is no memory, or the response is too large: pass on unchanged what is pending, and all that
- * follows. */
-static enum gv_err disable(struct gv_merge *merge, struct gv_slice bytes, struct gv_buf *out)
+/* Pass on unchanged what is pending, and all that follows. */
+static enum gv_err pass(struct gv_merge *merge, struct gv_slice bytes, struct gv_buf *out)
 {
-    merge->is_disabled = true;
+    merge->is_passing = true;
     enum gv_err err = gv_buf_append(out, gv_buf_slice(&merge->decode.pending));
     gv_sse_deinit(&merge->decode);
     return err == GV_OK ? gv_buf_append(out, bytes) : err;
@@ -162,8 +296,12 @@ enum gv_err gv_merge_hold(struct gv_merge *merge, struct gv_slice bytes)
 
 enum gv_err gv_merge_feed(struct gv_merge *merge, struct gv_slice bytes, struct gv_buf *out)
 {
-    if (merge->is_disabled || gv_merge_hold(merge, bytes) != GV_OK) {
-        return disable(merge, bytes, out);
+    if (merge->err != GV_OK) {
+        return merge->err;
+    }
+    enum gv_err err = merge->is_passing ? GV_ETOOBIG : gv_merge_hold(merge, bytes);
+    if (err != GV_OK) {
+        return merge->item_count == 0 ? pass(merge, bytes, out) : err;
     }
     struct passage passage = {merge, out};
     return merge->stream ? gv_sse_feed(&merge->decode, gv_slice_of(NULL, 0), append_event, &passage)
@@ -175,8 +313,7 @@ enum gv_err gv_merge_end(struct gv_merge *merge, struct gv_buf *out)
     struct gv_slice rest = gv_buf_slice(&merge->decode.pending);
     enum gv_err err = GV_OK;
     if (rest.len > 0) {
-        err = merge->stream ? append_event(&(struct passage){merge, out}, rest)
-                            : append_whole(merge, rest, out);
+        err = append_joined(merge, rest, merge->stream ? gv_sse_data(rest) : rest, out);
     }
     gv_sse_deinit(&merge->decode);
     return err;

@@ -73,20 +73,27 @@ enum gv_err gv_pair_body(struct gv_slice body, const struct gv_pair_bootstrap *b
     return err;
 }
 
-/* The members of the client's body that are different for prefill. The last four would contradict
- * those before them. They are changed only where the client sent them. */
+#define OF(api)  (1u << (api))
+#define EVERY    (~0u)
+#define IF_THERE 0u
+
+/* The members of the client's body that are different for prefill. The last five would contradict
+ * those before them. */
 static const struct {
     const char *name;
     const char *value; /* NULL: given by the caller */
-    bool always;
+    unsigned apis;     /* in which it is added; in others it is changed if the client has sent it */
 } changes[] = {
-    {"kv_transfer_params", NULL, true},
-    {"max_tokens", "1", true},
-    {"stream", "false", true},
-    {"stream_options", "null", false},
-    {"max_completion_tokens", "1", false},
-    {"min_tokens", "0", false},
-    {"n", "1", false},
+    {"kv_transfer_params", NULL, EVERY},
+    {"max_tokens", "1", ~OF(GV_API_RESPONSES)},
+    {"max_output_tokens", "1", OF(GV_API_RESPONSES)},
+    {"stream", "false", EVERY},
+    {"store", "false", OF(GV_API_RESPONSES)},
+    {"background", "false", IF_THERE},
+    {"stream_options", "null", IF_THERE},
+    {"max_completion_tokens", "1", IF_THERE},
+    {"min_tokens", "0", IF_THERE},
+    {"n", "1", IF_THERE},
 };
 
 enum gv_err gv_pair_split(struct gv_buf *body, struct gv_buf *members)
@@ -98,13 +105,14 @@ enum gv_err gv_pair_split(struct gv_buf *body, struct gv_buf *members)
     return gv_splice_take(body, names, sizeof names / sizeof names[0], members);
 }
 
-enum gv_err gv_pair_prefill_body(struct gv_slice body, struct gv_slice params, struct gv_buf *out)
+enum gv_err gv_pair_prefill_body(enum gv_api api, struct gv_slice body, struct gv_slice params,
+                                 struct gv_buf *out)
 {
     struct gv_splice_field fields[sizeof changes / sizeof changes[0]];
     size_t count = 0;
     for (size_t i = 0; i < sizeof changes / sizeof changes[0]; i++) {
         struct gv_slice found;
-        if (changes[i].always || gv_splice_find(body, changes[i].name, &found)) {
+        if ((changes[i].apis & OF(api)) != 0 || gv_splice_find(body, changes[i].name, &found)) {
             fields[count++] = (struct gv_splice_field){
                 changes[i].name,
                 changes[i].value == NULL ? params : gv_slice_text(changes[i].value)};
@@ -124,6 +132,12 @@ bool gv_pair_is_unfinished(struct gv_slice answer)
     struct gv_slice choices;
     struct gv_slice choice;
     struct gv_slice reason;
+    if (gv_splice_find(answer, "stop_reason", &reason)) { /* a message */
+        return gv_slice_is(reason, "\"max_tokens\"");
+    }
+    if (gv_splice_find(answer, "status", &reason)) { /* a response */
+        return gv_slice_is(reason, "\"incomplete\"");
+    }
     return gv_splice_find(answer, "choices", &choices) && gv_splice_next(&choices, &choice) &&
            gv_splice_find(choice, "finish_reason", &reason) && gv_slice_is(reason, "\"length\"");
 }

@@ -37,6 +37,7 @@ struct reading {
     bool several_answers;
     bool has_router_fields;
     bool may_steer;
+    struct gv_prompt_extras extras;
     uint32_t n;          /* number of requested completions */
     uint32_t item_count; /* prompts in a batch; 0: not a batch */
     uint32_t max_tokens;
@@ -150,6 +151,22 @@ static enum gv_err read_logprobs(struct reading *reading, struct gv_json_value *
     return err;
 }
 
+static enum gv_err on_any_flag(void *owner, struct gv_json_value *value)
+{
+    bool flag = false;
+    enum gv_err err = read_flag(value, &flag);
+    *(bool *)owner |= flag;
+    return err;
+}
+
+/* A flag, or one for each prompt of a batch. */
+static enum gv_err read_flags(struct gv_json_value *value, bool *is_any)
+{
+    *is_any = false;
+    return gv_json_kind(value) == GV_JSON_ARRAY ? gv_json_items(value, on_any_flag, is_any)
+                                                : read_flag(value, is_any);
+}
+
 static enum gv_err on_sampling_member(void *owner, struct gv_slice name,
                                       struct gv_json_value *value)
 {
@@ -199,6 +216,12 @@ static const struct gv_api_field common_fields[] = {
     {GV_SLICE("bootstrap_host"), GV_FIELD_ROUTER},
     {GV_SLICE("bootstrap_port"), GV_FIELD_ROUTER},
     {GV_SLICE("bootstrap_room"), GV_FIELD_ROUTER},
+    {GV_SLICE("echo"), GV_FIELD_ECHO},
+    {GV_SLICE("prompt_logprobs"), GV_FIELD_PROMPT_LOGPROBS},
+    {GV_SLICE("use_beam_search"), GV_FIELD_BEAMS},
+    {GV_SLICE("return_routed_experts"), GV_FIELD_ROUTED_EXPERTS},
+    {GV_SLICE("return_indexer_topk"), GV_FIELD_INDEXER_TOPK},
+    {GV_SLICE("return_hidden_states"), GV_FIELD_HIDDEN_STATES},
     {.field = GV_FIELD_NONE},
 };
 
@@ -263,6 +286,19 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
     case GV_FIELD_ROUTER:
         reading->has_router_fields = true;
         return GV_OK;
+    case GV_FIELD_ECHO:
+        return read_flag(value, &reading->extras.echo);
+    case GV_FIELD_PROMPT_LOGPROBS:
+        reading->extras.prompt_logprobs = gv_json_kind(value) != GV_JSON_NULL;
+        return GV_OK;
+    case GV_FIELD_BEAMS:
+        return read_flag(value, &reading->extras.beams);
+    case GV_FIELD_ROUTED_EXPERTS:
+        return read_flag(value, &reading->extras.routed_experts);
+    case GV_FIELD_INDEXER_TOPK:
+        return read_flag(value, &reading->extras.indexer_topk);
+    case GV_FIELD_HIDDEN_STATES:
+        return read_flags(value, &reading->extras.hidden_states);
     case GV_FIELD_MAX_TOKENS:
         return read_count(value, &reading->max_tokens);
     default:
@@ -420,6 +456,7 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .several_answers = reading->several_answers,
         .has_router_fields = reading->has_router_fields,
         .may_steer = reading->may_steer,
+        .extras = reading->extras,
         .batch_size = batch_size_of(reading),
         .max_tokens = reading->max_tokens,
         .canonical = gv_buf_slice(text),

@@ -62,6 +62,12 @@ static const struct gv_metric_family decisions_family = {
     .type = GV_METRIC_COUNTER,
     .labels = {"pool", "rule"},
 };
+static const struct gv_metric_family skips_family = {
+    .name = "gv_prefills_skipped_total",
+    .help = "Requests for a pair that went to its decode worker alone, by reason.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"reason"},
+};
 static const struct gv_metric_family blocks_family = {
     .name = "gv_prompt_blocks_total",
     .help = "Blocks of the prompts routed.",
@@ -130,7 +136,7 @@ enum gv_err gv_access_register(void)
         &errors_family,     &decisions_family,  &blocks_family,     &matched_family,
         &gauge_families[0], &gauge_families[1], &gauge_families[2], &gauge_families[3],
         &gauge_families[4], &gauge_families[5], &tenants_family,    &delays_family,
-        &protocols_family,  &http2_ends_family, &failures_family,
+        &protocols_family,  &http2_ends_family, &failures_family,   &skips_family,
     };
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
         enum gv_err err = gv_metric_register(families[i]);
@@ -182,6 +188,11 @@ static void count(struct gv_access *access, const struct gv_access_record *recor
     if (record->outcome != GV_OUTCOME_OK) {
         const char *values[2] = {api, gv_access_outcome_name(record)};
         gv_metric_add(gv_metric_get(&failures_family, values), 1);
+    }
+    if (record->skip != GV_SKIP_NONE) {
+        gv_metric_add(metric_at(&access->skips[record->skip], &skips_family,
+                                gv_skip_name(record->skip), NULL),
+                      1);
     }
     if (record->first_byte_us > 0) {
         gv_metric_observe(
@@ -262,7 +273,8 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
         GV_UINT("blocks", decision->block_count),
         GV_UINT("load", decision->load),
         GV_UINT("eligible", decision->eligible_count),
-        GV_STR("prefill_rule", prefill->rule != GV_RULE_NONE ? gv_rule_name(prefill->rule) : ""),
+        GV_STR("prefill_rule", prefill->rule != GV_RULE_NONE ? gv_rule_name(prefill->rule)
+                                                             : gv_skip_name(record->skip)),
         GV_UINT("prefill_depth", prefill->depth),
         GV_UINT("prefill_load", prefill->load),
         GV_UINT("predicted_tokens", record->predicted_tokens),

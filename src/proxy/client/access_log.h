@@ -41,6 +41,7 @@ struct gv_access {
     struct gv_metric *first_byte[GV_API_COUNT + 1];
     struct gv_metric *retries[GV_CAUSE_COUNT];
     struct gv_metric *decisions[GV_POOL_COUNT][GV_RULE_COUNT];
+    struct gv_metric *skips[GV_SKIP_COUNT];
     struct gv_metric *blocks[GV_POOL_COUNT];
     struct gv_metric *matched[GV_POOL_COUNT];
     struct gv_metric *delays[GV_STAGE_COUNT];
@@ -81,6 +82,7 @@ struct gv_access_record {
     const char *key;                    /* "pool::model" of the answering worker; "" or NULL none */
     const struct gv_decision *decision; /* that chose the worker; NULL none */
     const struct gv_decision *prefill_decision; /* NULL none */
+    enum gv_skip skip;                          /* why there is none */
     uint64_t
         predicted_tokens; /* cached at the worker that computes the prompt, as the trie predicts */
     uint64_t cached_tokens; /* as the engine reported */

@@ -23,8 +23,8 @@ static bool applies(const struct gv_request *request, const struct gv_head *head
 static enum gv_err on_head(void *state, struct gv_request *request, const struct gv_head **head)
 {
     struct merging *merging = state;
-    (void)request;
     gv_merge_init(&merging->merge);
+    merging->merge.echoes = request->prompt.extras.echo;
     gv_buffered_response_init(&merging->copy);
     gv_buf_init(&merging->out, GV_MEM_BUFFER, SIZE_MAX / 2);
     merging->merge.stream =
@@ -42,6 +42,9 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
     if (!handover->is_complete) {
         return gv_merge_hold(&merging->merge, *bytes) == GV_OK ? GV_FLOW_WAIT : GV_FLOW_NO_MEMORY;
     }
+    if (!handover->keeps_answer) {
+        return GV_FLOW_BAD; /* the client must not get decode's part alone */
+    }
     if (!merging->has_prefill) {
         merging->has_prefill = true;
         gv_merge_prefill(&merging->merge, gv_buf_slice(&handover->answer));
@@ -51,7 +54,7 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
     gv_buf_reset(&merging->out);
     enum gv_err err = gv_merge_feed(&merging->merge, *bytes, &merging->out);
     *bytes = gv_buf_slice(&merging->out);
-    return err == GV_OK ? GV_FLOW_PASS : GV_FLOW_NO_MEMORY;
+    return err == GV_OK ? GV_FLOW_PASS : err == GV_ETOOBIG ? GV_FLOW_BAD : GV_FLOW_NO_MEMORY;
 }
 
 static enum gv_flow on_end(void *state, struct gv_request *request, struct gv_slice *bytes)

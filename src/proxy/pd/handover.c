@@ -45,7 +45,7 @@ void gv_handover_reset(struct gv_request *request)
 void gv_handover_add(struct gv_handover *handover, struct gv_slice bytes)
 {
     if (handover->keeps_answer && gv_buf_append(&handover->answer, bytes) != GV_OK) {
-        handover->keeps_answer = false; /* decode does without it */
+        handover->keeps_answer = false;
         gv_buf_reset(&handover->answer);
     }
 }

@@ -75,12 +75,8 @@ static const char *transfer_id(const struct gv_request *request)
     return request->ids.attempt + strlen(request->ids.attempt) - ID_DIGITS;
 }
 
-/* One transfer id stands for one prompt. Those of a batch are computed by decode. */
 enum gv_err gv_mooncake_prefill_params(const struct gv_request *request, struct gv_buf *out)
 {
-    if (request->plan.batch_size > 1) {
-        return gv_buf_append_text(out, "null");
-    }
     return gv_buf_append_format(out,
                                 "{\"do_remote_decode\":true,\"do_remote_prefill\":false,"
                                 "\"transfer_id\":\"gv-%s\"}",

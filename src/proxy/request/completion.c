@@ -98,6 +98,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .decision = leg->endpoint != NULL ? &leg->reservation.decision : NULL,
         .prefill_decision =
             is_pair && prompt_leg->endpoint != NULL ? &prompt_leg->reservation.decision : NULL,
+        .skip = leg->endpoint != NULL ? request->plan.skip : GV_SKIP_NONE,
         .key = leg->endpoint != NULL ? request->plan.legs[leg - request->legs].key : "",
         .predicted_tokens =
             prompt_leg->endpoint != NULL ? gv_completion_predicted(request, prompt_leg) : 0,

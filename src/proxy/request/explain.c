@@ -5,6 +5,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/proxy/plan.h"
+#include "proxy/pd/skipping.h"
 #include "proxy/request/stored_response.h"
 #include <stdio.h>
 
@@ -75,6 +76,21 @@ static enum gv_err make_plan(struct gv_explain *explain, const struct gv_proxy_s
     return GV_OK;
 }
 
+/* Without prefill it does not matter whether there is a worker for it. */
+static void skip_prefill(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                         struct gv_plan *plan)
+{
+    const struct gv_explain_leg *decode = &explain->legs[1];
+    if (gv_skipping_is_possible(plan, shared->config) && decode->worker[0] != '\0' &&
+        gv_skipping_apply(plan, shared, &decode->decision)) {
+        gv_mem_free(GV_MEM_GENERAL, explain->legs[0].decision.candidates);
+        explain->legs[0] = *decode;
+        explain->leg_count = 1;
+        explain->problem = GV_PROBLEM_NONE;
+    }
+    explain->skip = plan->skip;
+}
+
 static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_proxy_shared *shared,
                                 struct gv_prompt_reader *reader, enum gv_api api,
                                 struct gv_slice body, struct gv_explain_headers headers)
@@ -91,6 +107,9 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
     err = eligible == NULL ? GV_ENOMEM : GV_OK;
     for (uint32_t i = 0; i < plan.leg_count && err == GV_OK; i++) {
         err = explain_leg(explain, &placement, &plan, i, headers);
+    }
+    if (err == GV_OK) {
+        skip_prefill(explain, shared, &plan);
     }
     gv_mem_free(GV_MEM_REQUEST, eligible);
     gv_plan_deinit(&plan);

@@ -2,6 +2,7 @@
 #include "proxy/request/legs.h"
 
 #include "proxy/pd/handover.h"
+#include "proxy/pd/skipping.h"
 #include "proxy/request/abort.h"
 #include "proxy/request/abort_check.h"
 #include "proxy/request/sending.h"
@@ -342,20 +343,73 @@ void gv_leg_on_success(struct gv_request *request, uint32_t i)
     }
 }
 
+static enum gv_problem pick_for(struct gv_request *request, uint32_t i,
+                                const struct gv_worker **workers)
+{
+    struct gv_placement_query query = gv_legs_query(request, i);
+    gv_handover_steer(request, &query);
+    avoid_full(request, &query);
+    return pick_leg(request, &query, &workers[i]);
+}
+
+/* Only a first attempt goes without prefill: a failed one may have left entries in the trie. */
+static enum gv_problem pick_legs(struct gv_request *request, const struct gv_worker **workers)
+{
+    struct gv_plan *plan = &request->plan;
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    gv_skipping_undo(plan);
+    if (request->retry.attempt > 0 || !gv_skipping_is_possible(plan, shared->config)) {
+        enum gv_problem problem = pick_for(request, 0, workers);
+        bool has_more = problem == GV_PROBLEM_NONE && plan->leg_count == 2;
+        return has_more ? pick_for(request, GV_LEG_DECODE, workers) : problem;
+    }
+    enum gv_problem problem = pick_for(request, GV_LEG_DECODE, workers);
+    if (problem != GV_PROBLEM_NONE) {
+        return problem;
+    }
+    struct gv_leg decode = request->legs[GV_LEG_DECODE];
+    if (!gv_skipping_apply(plan, shared, &decode.reservation.decision)) {
+        return pick_for(request, GV_LEG_PREFILL, workers);
+    }
+    decode.reservation.leg = 0;
+    request->legs[GV_LEG_DECODE] = request->legs[0];
+    request->legs[0] = decode;
+    workers[0] = workers[GV_LEG_DECODE];
+    return GV_PROBLEM_NONE;
+}
+
+/* A decode worker of vLLM is sent the prompt only after prefill. Until then, another request must
+ * not count on its cache, so only the routing key is recorded. */
+static void record_leg(struct gv_request *request, uint32_t i, const struct gv_worker *worker)
+{
+    const struct gv_plan *plan = &request->plan;
+    struct gv_plan without_prompt;
+    if (i == GV_LEG_DECODE && gv_handover_is_sequential(request)) {
+        without_prompt = *plan;
+        without_prompt.records = false;
+        plan = &without_prompt;
+    }
+    gv_placement_record(&request->proxy->placement, plan, worker, routing_key_of(request),
+                        &request->legs[i].reservation);
+}
+
+void gv_legs_record_decode(struct gv_request *request)
+{
+    struct gv_leg *leg = &request->legs[GV_LEG_DECODE];
+    const struct gv_worker *worker = gv_registry_find_index(request->proxy->view, leg->worker);
+    if (worker != NULL) {
+        gv_placement_record(&request->proxy->placement, &request->plan, worker,
+                            gv_slice_of(NULL, 0), &leg->reservation);
+    }
+}
+
 enum gv_problem gv_legs_choose(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
     const struct gv_plan *plan = &request->plan;
     const struct gv_worker *workers[GV_PLAN_LEGS_MAX] = {NULL};
-    struct gv_placement_query query = {.plan = plan};
-    enum gv_problem problem = GV_PROBLEM_NONE;
     (void)gv_proxy_view(proxy); /* brings proxy->view up to date */
-    for (uint32_t i = 0; i < plan->leg_count && problem == GV_PROBLEM_NONE; i++) {
-        query = gv_legs_query(request, i);
-        gv_handover_steer(request, &query);
-        avoid_full(request, &query);
-        problem = pick_leg(request, &query, &workers[i]);
-    }
+    enum gv_problem problem = pick_legs(request, workers);
     enum gv_err err = problem == GV_PROBLEM_NONE ? gv_sending_write(request) : GV_OK;
     if (err != GV_OK) {
         problem = err == GV_ENOMEM ? GV_PROBLEM_OVERLOADED : GV_PROBLEM_BAD_FIELD;
@@ -364,10 +418,10 @@ enum gv_problem gv_legs_choose(struct gv_request *request)
         struct gv_reservation *reservation = &request->legs[i].reservation;
         if (problem != GV_PROBLEM_NONE) { /* nothing was sent */
             (void)gv_placement_finish(&proxy->placement, reservation, GV_BREAKER_NEUTRAL,
-                                      query.now_ms);
+                                      gv_request_now_ms(request));
             continue;
         }
-        gv_placement_record(&proxy->placement, plan, workers[i], query.routing_key, reservation);
+        record_leg(request, i, workers[i]);
         gv_access_decision(&proxy->access, plan->legs[i].pool, &reservation->decision);
         warn_of_idle_workers(proxy, plan->legs[i].pool, &reservation->decision);
     }

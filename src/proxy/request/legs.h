@@ -62,4 +62,7 @@ void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg);
  */
 enum gv_problem gv_legs_choose(struct gv_request *request);
 
+/** vLLM: decode has been sent its request; record in the trie that it has the prompt. */
+void gv_legs_record_decode(struct gv_request *request);
+
 #endif

@@ -175,6 +175,14 @@ static bool wants_pair(const struct gv_proxy_shared *shared, const struct gv_reg
     return !alone && serves_pairs(view, model);
 }
 
+/* A decode worker of vLLM can compute a prompt itself, and has to where no KV cache reaches it. */
+static bool needs_prefill(const struct gv_config *config, enum gv_api api,
+                          const struct gv_prompt *prompt, struct gv_slice body)
+{
+    return !gv_pair_is_sequential(config->pd_protocol) ||
+           gv_pair_can_hand_over(api, prompt, body, strcmp(config->pd_protocol, "vllm-store") == 0);
+}
+
 /* Fingerprints of the prompt up to the last answer in it: a number of whole blocks, which are those
  * of the chain, and usually a part of the next one. */
 static enum gv_err hash_asked(struct gv_plan_leg *leg, const struct gv_proxy_shared *shared,
@@ -298,11 +306,12 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     plan->max_tokens = prompt->max_tokens;
     plan->leg_count = 1;
     if (wants_pair(shared, view, model.routed)) {
-        if (spec->pair_use == GV_PAIR_USE_BOTH ||
-            (spec->pair_use == GV_PAIR_USE_CONCURRENT && !is_sequential)) {
+        if (spec->pair_use == GV_PAIR_USE_BOTH &&
+            needs_prefill(shared->config, api, prompt, body)) {
             plan->leg_count = 2;
         } else if (spec->pair_use != GV_PAIR_USE_NONE) {
             single = is_sequential ? GV_POOL_DECODE : GV_POOL_PREFILL;
+            plan->skip = spec->pair_use == GV_PAIR_USE_BOTH ? GV_SKIP_UNFIT : GV_SKIP_NONE;
         } else if (!model.is_unlisted || !has_departed(shared, model.routed)) {
             *problem = GV_PROBLEM_NOT_IMPLEMENTED; /* no regular worker has served it either */
             return GV_EINVAL;
@@ -335,6 +344,16 @@ enum gv_problem gv_plan_check_pair(const struct gv_plan *plan, const struct gv_c
         snprintf(detail, GV_PROMPT_DETAIL_BYTES,
                  "'n' must be 1 with separate prefill and decode workers; send one request for "
                  "each sample");
+        return GV_PROBLEM_BAD_VALUE;
+    }
+    const char *refused = gv_pair_is_sequential(config->pd_protocol)
+                              ? NULL
+                              : gv_pair_find_refused((enum gv_api)plan->kind, prompt);
+    if (refused != NULL) {
+        snprintf(detail, GV_PROMPT_DETAIL_BYTES,
+                 "'%s' cannot be served by separate prefill and decode workers, which each have a "
+                 "part of it; leave it out",
+                 refused);
         return GV_PROBLEM_BAD_VALUE;
     }
     if (plan->batch_size > GV_PAIR_BATCH_MAX) {

@@ -169,6 +169,8 @@ static void send_decode(struct gv_request *request, struct gv_slice answer)
     run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = GV_LEG_PREFILL});
     if (!gv_sending_start_decode(request, answer, &relay_events)) {
         run(request, gv_leg_events_not_sent(request, GV_LEG_DECODE));
+    } else {
+        gv_legs_record_decode(request);
     }
 }
 

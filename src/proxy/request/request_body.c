@@ -200,8 +200,8 @@ static enum gv_err make_prefill(struct gv_request *request)
                           : gv_buf_append_text(&params, GV_PAIR_PREFILL_PARAMS);
     gv_buf_clear(&leg->added);
     if (err == GV_OK) {
-        err = gv_pair_prefill_body(gv_buf_slice(&request->handover->members), gv_buf_slice(&params),
-                                   &leg->added);
+        err = gv_pair_prefill_body(request->client->api, gv_buf_slice(&request->handover->members),
+                                   gv_buf_slice(&params), &leg->added);
     }
     gv_buf_deinit(&params);
     return err == GV_OK ? put_in_front(request, leg, &leg->added) : err;
@@ -217,6 +217,9 @@ enum gv_err gv_request_body_make(struct gv_request *request, const struct gv_wor
         request->legs[i].rid = gv_slice_of(NULL, 0);
         request->legs[i].front = gv_slice_of(NULL, 0);
     }
+    if (request->plan.skip == GV_SKIP_HELD) {
+        return gv_request_body_make_decode(request, gv_slice_of(NULL, 0));
+    }
     if (request->plan.leg_count < 2) {
         return make_single(request, workers[0]);
     }
@@ -229,7 +232,7 @@ enum gv_err gv_request_body_make(struct gv_request *request, const struct gv_wor
 /* The kv_transfer_params of a batch are not used: there is one set of them for many prompts. */
 enum gv_err gv_request_body_make_decode(struct gv_request *request, struct gv_slice answer)
 {
-    struct gv_leg *leg = &request->legs[GV_LEG_DECODE];
+    struct gv_leg *leg = &request->legs[request->plan.leg_count - 1];
     if (request->plan.batch_size > 1) {
         answer.len = 0;
     }

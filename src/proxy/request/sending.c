@@ -31,6 +31,8 @@ static struct gv_upstream_limits limits_of(const struct gv_request *request, uin
     uint64_t leg_ms = 0; /* the first-byte timeout of this leg; 0: the common one */
     if (request->plan.leg_count == 2) {
         leg_ms = i == GV_LEG_PREFILL ? config->prefill_first_byte_ms : config->decode_first_byte_ms;
+    } else if (request->plan.skip == GV_SKIP_HELD) {
+        leg_ms = config->decode_first_byte_ms;
     }
     return (struct gv_upstream_limits){
         .connect_ms = config->connect_timeout_ms,

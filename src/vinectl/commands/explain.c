@@ -192,8 +192,10 @@ static enum outcome print_verdict(const struct context *context, const struct an
         print_verdict_line(answers, "DEGRADED: %zu of %zu nodes would choose another worker",
                            different, asked);
     } else {
-        print_verdict_line(answers, "%s: all %zu nodes that answered choose %s",
-                           verdict_word(answers), asked, worker);
+        const char *skip = text_of(first, "prefill_skipped");
+        print_verdict_line(answers, "%s: all %zu nodes that answered choose %s%s%s",
+                           verdict_word(answers), asked, worker,
+                           skip[0] != '\0' ? ", without prefill: " : "", skip);
     }
     bool good = worker[0] != '\0' && different == 0;
     return answers_outcome(answers, good);

@@ -4,6 +4,8 @@
 #include "support/suite.h"
 #include <string.h>
 
+static bool echoes;
+
 /* Feed both responses in reads of every size up to 64 bytes: the result must be `expected`. */
 static void merges(bool stream, const char *prefill, const char *decode, const char *expected)
 {
@@ -13,6 +15,7 @@ static void merges(bool stream, const char *prefill, const char *decode, const c
         gv_merge_init(&merge);
         gv_buf_init(&out, GV_MEM_BUFFER, 1 << 20);
         merge.stream = stream;
+        merge.echoes = echoes;
         for (size_t at = 0; at < strlen(prefill); at += piece) {
             size_t left = strlen(prefill) - at;
             gv_merge_prefill(&merge, gv_slice_of(prefill + at, left < piece ? left : piece));
@@ -93,7 +96,89 @@ static void unknown_content_is_unchanged(void)
            WITH("[2]"));
 }
 
-static void failed_allocation_leaves_the_response_unchanged(void)
+#define META(members) "{\"meta_info\":{\"input_token_logprobs\":" members "}}"
+
+static void all_that_prefill_has_of_the_prompt_is_passed_on(void)
+{
+    merges(false,
+           META("[1],\"input_top_logprobs\":[null,[2]],\"output_top_logprobs\":[7],"
+                "\"input_token_ids_logprobs\":[null,[3]]"),
+           META("[],\"input_top_logprobs\":[],\"output_top_logprobs\":[7,8]"),
+           META("[1],\"input_top_logprobs\":[null,[2]],\"output_top_logprobs\":[7,8],"
+                "\"input_token_ids_logprobs\":[null,[3]]"));
+    merges(
+        false,
+        META("[1],\"input_top_logprobs_shape\":[5,2],\"input_top_logprobs_val_flat_b64\":\"AA\""),
+        META("[],\"input_top_logprobs_shape\":[0,2]"),
+        META("[1],\"input_top_logprobs_shape\":[5,2],\"input_top_logprobs_val_flat_b64\":\"AA\""));
+    merges(false, "{\"choices\":[" META("[1]") "]}", "{\"choices\":[" META("[]") "]}",
+           "{\"choices\":[" META("[1]") "]}");
+}
+
+#define CHOICE(index, tokens, values)                                                              \
+    "{\"index\":" #index ",\"logprobs\":{\"tokens\":[" tokens "],\"token_logprobs\":[" values      \
+    "],\"top_logprobs\":[]}}"
+#define WHOLE(choices) "{\"id\":1,\"choices\":[" choices "],\"usage\":{}}"
+#define EVENT(choice)  "data: " WHOLE(choice) "\n\n"
+
+static void an_echoed_prompt_has_its_logprobs_and_the_first_token_once(void)
+{
+    echoes = true;
+    merges(false, WHOLE(CHOICE(0, "\"a\", \",\" ,\"x\"", "null,-1,-2")),
+           WHOLE(CHOICE(0, "\"x\",\"y\"", "-2,-3")),
+           WHOLE(CHOICE(0, "\"a\", \",\",\"x\",\"y\"", "null,-1,-2,-3")));
+    merges(false, WHOLE(CHOICE(1, "\"b\",\"z\"", "null,-4") "," CHOICE(0, "\"x\"", "-2")),
+           WHOLE(CHOICE(0, "\"x\"", "-2") "," CHOICE(1, "\"z\"", "-4")),
+           WHOLE(CHOICE(0, "\"x\"", "-2") "," CHOICE(1, "\"b\",\"z\"", "null,-4")));
+    merges(false, WHOLE(CHOICE(0, "\"a\",\"b\"", "null,-1")), WHOLE(CHOICE(0, "", "")),
+           WHOLE(CHOICE(0, "\"a\",\"b\"", "null,-1")));
+    merges(true, EVENT(CHOICE(0, "\"a\",\"x\"", "null,-2")) "data: [DONE]\n\n",
+           EVENT(CHOICE(0, "\"x\"", "-2")) EVENT(CHOICE(0, "\"x\"", "-3")) EVENT(""),
+           EVENT(CHOICE(0, "\"a\",\"x\"", "null,-2")) EVENT(CHOICE(0, "\"x\"", "-3")) EVENT(""));
+    echoes = false;
+    merges(false, WHOLE(CHOICE(0, "\"a\"", "-1")), WHOLE(CHOICE(0, "\"x\"", "-2")),
+           WHOLE(CHOICE(0, "\"x\"", "-2")));
+}
+
+static enum gv_err merge_whole(struct gv_merge *merge, const char *prefill, struct gv_buf *out)
+{
+    gv_merge_prefill(merge, gv_slice_text(prefill));
+    gv_merge_prefill_end(merge);
+    enum gv_err err = gv_merge_feed(merge, gv_slice_text(WITH("[[2]]")), out);
+    return err == GV_OK ? gv_merge_end(merge, out) : err;
+}
+
+static void a_response_that_is_too_large_is_an_error_unless_nothing_is_to_be_joined(void)
+{
+    const size_t bytes = strlen(WITH("[[1]]"));
+    const struct {
+        const char *prefill;
+        size_t prefill_max;
+        size_t decode_max;
+        const char *expected; /* NULL: an error */
+    } rows[] = {
+        {WITH("[[1]]"), bytes, bytes, WITH("[[1],[2]]")},
+        {WITH("[[1]]"), bytes - 1, bytes, NULL},
+        {WITH("[[1]]"), bytes, bytes - 1, NULL},
+        {"{}", bytes, bytes - 1, WITH("[[2]]")},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct gv_merge merge;
+        struct gv_buf out;
+        gv_merge_init(&merge);
+        gv_buf_init(&out, GV_MEM_GENERAL, 1 << 20);
+        merge.prefill.max_bytes = rows[i].prefill_max;
+        merge.decode.pending.max_bytes = rows[i].decode_max;
+        CU_ASSERT_EQUAL(merge_whole(&merge, rows[i].prefill, &out),
+                        rows[i].expected != NULL ? GV_OK : GV_ETOOBIG);
+        CU_ASSERT(
+            gv_slice_is(gv_buf_slice(&out), rows[i].expected != NULL ? rows[i].expected : ""));
+        gv_buf_deinit(&out);
+        gv_merge_deinit(&merge);
+    }
+}
+
+static void failed_allocation_never_leaves_the_part_of_decode_alone(void)
 {
     size_t before = gv_mem_used(GV_MEM_BUFFER);
     for (uint64_t n = 1; n < 12; n++) {
@@ -101,16 +186,11 @@ static void failed_allocation_leaves_the_response_unchanged(void)
         struct gv_buf out;
         gv_merge_init(&merge);
         gv_buf_init(&out, GV_MEM_GENERAL, 1 << 20);
-        uint8_t *room;
-        CU_ASSERT_EQUAL_FATAL(gv_buf_reserve(&out, 4096, &room), GV_OK);
         gv_mem_fail_nth(n);
-        gv_merge_prefill(&merge, gv_slice_text(WITH("[[1]]")));
-        gv_merge_prefill_end(&merge);
-        CU_ASSERT_EQUAL(gv_merge_feed(&merge, gv_slice_text(WITH("[[2]]")), &out), GV_OK);
-        CU_ASSERT_EQUAL(gv_merge_end(&merge, &out), GV_OK);
+        enum gv_err err = merge_whole(&merge, WITH("[[1]]"), &out);
         gv_mem_fail_nth(0);
-        bool merged = gv_slice_is(gv_buf_slice(&out), WITH("[[1],[2]]"));
-        CU_ASSERT_TRUE(merged || gv_slice_is(gv_buf_slice(&out), WITH("[[2]]")));
+        CU_ASSERT(err == GV_OK ? gv_slice_is(gv_buf_slice(&out), WITH("[[1],[2]]"))
+                               : err == GV_ENOMEM);
         gv_buf_deinit(&out);
         gv_merge_deinit(&merge);
         CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_BUFFER), before);
@@ -120,4 +200,7 @@ static void failed_allocation_leaves_the_response_unchanged(void)
 GV_SUITE("api/merge", GV_CASE(prefill_logprobs_are_put_before_those_of_decode),
          GV_CASE(batch_items_are_matched_by_index), GV_CASE(every_event_is_merged),
          GV_CASE(unknown_content_is_unchanged),
-         GV_CASE(failed_allocation_leaves_the_response_unchanged))
+         GV_CASE(all_that_prefill_has_of_the_prompt_is_passed_on),
+         GV_CASE(an_echoed_prompt_has_its_logprobs_and_the_first_token_once),
+         GV_CASE(a_response_that_is_too_large_is_an_error_unless_nothing_is_to_be_joined),
+         GV_CASE(failed_allocation_never_leaves_the_part_of_decode_alone))

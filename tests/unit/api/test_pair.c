@@ -50,7 +50,8 @@ static void vllm_prefill_generates_one_token_and_keeps_the_cache(void)
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_REQUEST, 4096);
     CU_ASSERT_EQUAL(
-        gv_pair_prefill_body(gv_slice_text("{\"model\":\"m\",\"stream\":true,\"max_tokens\":9,"
+        gv_pair_prefill_body(GV_API_CHAT,
+                             gv_slice_text("{\"model\":\"m\",\"stream\":true,\"max_tokens\":9,"
                                            "\"stream_options\":{},\"kv_transfer_params\":7}"),
                              gv_slice_text(GV_PAIR_PREFILL_PARAMS), &out),
         GV_OK);
@@ -96,7 +97,7 @@ static void vllm_body_is_split_into_what_changes_and_the_rest(void)
     CU_ASSERT_EQUAL(gv_buf_append_text(&rest, body), GV_OK);
     CU_ASSERT_EQUAL(gv_pair_split(&rest, &members), GV_OK);
     CU_ASSERT(gv_slice_is(gv_buf_slice(&members), "{\"stream\":true,\"max_tokens\":9}"));
-    CU_ASSERT_EQUAL(gv_pair_prefill_body(gv_buf_slice(&members),
+    CU_ASSERT_EQUAL(gv_pair_prefill_body(GV_API_CHAT, gv_buf_slice(&members),
                                          gv_slice_text(GV_PAIR_PREFILL_PARAMS), &prefill),
                     GV_OK);
     CU_ASSERT_EQUAL(gv_splice_front(gv_buf_slice(&rest), &prefill, &behind), GV_OK);

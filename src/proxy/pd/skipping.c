@@ -1,0 +1,45 @@
+/* skipping.c - see skipping.h. */
+#include "proxy/pd/skipping.h"
+
+#include "grapevine/api/pair.h"
+#include "grapevine/base/assert.h"
+
+bool gv_skipping_is_possible(const struct gv_plan *plan, const struct gv_config *config)
+{
+    return plan->leg_count == 2 && config->pd_skip_prefill_tokens > 0 && plan->batch_size <= 1 &&
+           plan->legs[1].count > 0 && gv_pair_is_sequential(config->pd_protocol);
+}
+
+static void exchange_legs(struct gv_plan *plan)
+{
+    struct gv_plan_leg first = plan->legs[0];
+    plan->legs[0] = plan->legs[1];
+    plan->legs[1] = first;
+}
+
+bool gv_skipping_apply(struct gv_plan *plan, const struct gv_proxy_shared *shared,
+                       const struct gv_decision *decode)
+{
+    GV_ASSERT(plan->leg_count == 2 && decode->held_bytes <= plan->text_bytes);
+    uint64_t missing_bytes = plan->text_bytes - decode->held_bytes;
+    /* Engines cache whole blocks. */
+    if (decode->held_bytes < shared->config->block_bytes ||
+        missing_bytes * GV_SKIPPING_PART > plan->text_bytes ||
+        (double)missing_bytes > shared->config->pd_skip_prefill_tokens *
+                                    gv_load_belief(shared->load, decode->worker).bytes_per_token) {
+        return false;
+    }
+    exchange_legs(plan);
+    plan->leg_count = 1;
+    plan->skip = GV_SKIP_HELD;
+    return true;
+}
+
+void gv_skipping_undo(struct gv_plan *plan)
+{
+    if (plan->skip == GV_SKIP_HELD) {
+        exchange_legs(plan);
+        plan->leg_count = 2;
+        plan->skip = GV_SKIP_NONE;
+    }
+}

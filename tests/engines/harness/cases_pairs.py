@@ -1,0 +1,218 @@
+"""Prefill and decode workers where something is unusual: ports, caches, log-probabilities, later turns."""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import random
+import time
+from typing import Any
+
+from harness import cases_vllm, client
+from harness.case import Case, Group, at_once, chat, expect, words
+from harness.engines import MODEL, Engine, Setup, sglang, sglang_decode, sglang_prefill
+from harness.fleet import Fleet, as_sglang_pairs, mesh
+from harness.process import free_port
+
+CHAT = "/v1/chat/completions"
+COMPLETIONS = "/v1/completions"
+TOLERANCE = 0.1  # of a log-probability; engines compute with 16 bits, in batches of different shapes
+
+
+def question(seed: int, length: int = 40) -> list[dict[str, str]]:
+    return [{"role": "user", "content": words(length, random.Random(seed))}]
+
+
+def answer_of(port: int, path: str, body: dict[str, Any]) -> client.Answer:
+    answer = client.ask(port, path, body)
+    expect(answer.status == 200, f"{path}: status {answer.status}: {answer.body[:300]!r}")
+    return answer
+
+
+def is_near(one: Any, other: Any) -> bool:
+    """Equal, but for the rounding of numbers. Of the likeliest tokens only the number is compared."""
+    if isinstance(one, list) and isinstance(other, list):
+        return len(one) == len(other) and all(is_near(a, b) for a, b in zip(one, other, strict=True))
+    if isinstance(one, dict) and isinstance(other, dict):
+        return len(one) == len(other)
+    if isinstance(one, float) and isinstance(other, float):
+        return abs(one - other) < TOLERANCE
+    return bool(one == other)
+
+
+def echoed(answer: client.Answer, is_stream: bool) -> list[list[Any]]:
+    """The lists of log-probabilities of each choice."""
+    lists: dict[tuple[int, str], list[Any]] = collections.defaultdict(list)
+    for part in answer.events()[:-1] if is_stream else [answer.json()]:
+        for choice in part["choices"]:
+            for name, values in (choice["logprobs"] or {}).items():
+                lists[choice["index"], name] += values
+    return [lists[key] for key in sorted(lists)]
+
+
+# ---- SGLang ----
+
+
+def sglang_pools(setup: Setup) -> Fleet:
+    """Two engines for prefill, and two for decode that have no prefix cache."""
+    engines = [sglang_prefill(setup, f"sglang-prefill-{i}") for i in (1, 2)]
+    engines += [sglang_decode(setup, f"sglang-decode-{i}") for i in (1, 2)]
+    return Fleet(setup, "sglang-pools", engines, as_sglang_pairs, nodes=1, reference=sglang(setup, "sglang-whole"))
+
+
+def closed_bootstrap_port_is_avoided(fleet: Fleet) -> str:
+    """Decode reports a prefill worker that it cannot reach. No request is lost, and that worker is avoided."""
+    closed, well, decode, _ = fleet.engines
+    prefills = ["--prefill", closed.url, str(free_port()), "--prefill", well.url]
+    options = ["--pd-disaggregation", *prefills, "--decode", decode.url, "--policy", "round_robin"]
+    with mesh(fleet.setup, options) as (router,):
+        statuses: list[int] = []
+
+        def ask(number: int) -> None:
+            body = chat(question(number), 4, stream=number % 2 == 0)
+            answer = client.ask(router.port, CHAT, body)
+            statuses.append(answer.status if answer.text() else 0)
+
+        began = time.monotonic()
+        at_once(8, ask)
+        first_s = time.monotonic() - began
+        failures = client.metric(router.admin_port, "gv_upstream_errors_total")
+        for number in range(8, 32):
+            ask(number)
+        expect(statuses == [200] * 32, f"statuses: {statuses}")
+        expect(failures > 0, "no attempt has failed, so this test says nothing")
+        later = client.metric(router.admin_port, "gv_upstream_errors_total") - failures
+        expect(later == 0, f"{later:.0f} later requests still went to the closed port")
+        blamed = [line for line in router.program.text().splitlines() if "pair.blamed" in line]
+        expect(all(f" worker={closed.url} " in line for line in blamed), f"blamed: {blamed}")
+        expect("worker.bootstrap_port" in router.program.text(), "no warning of the wrong port")
+    return f"32 of 32; {failures:.0f} of the first 8 were retried within {first_s:.0f} s, none of the next 24"
+
+
+def bootstrap_port_is_that_of_the_engine(fleet: Fleet) -> str:
+    prefill, decode = fleet.engines[0], fleet.engines[2]
+    with mesh(fleet.setup, ["--pd-disaggregation", "--prefill", prefill.url, "--decode", decode.url]) as (router,):
+        answer_of(router.port, CHAT, chat(question(100), 4))
+    return f"port {prefill.bootstrap_port}"
+
+
+def decode_without_a_cache_is_placed_by_load(fleet: Fleet) -> str:
+    """Four questions on one document are under way at once."""
+    document = words(600, random.Random(101))
+    workers: list[str] = []
+    with contextlib.ExitStack() as streams:
+        for number in range(4):
+            body = chat([{"role": "user", "content": f"{document} {number}"}], 600)
+            stream = streams.enter_context(client.Stream(fleet.routers[0].port, CHAT, body))
+            workers.append(stream.response.getheader("x-grapevine-worker", ""))
+    shares = [workers.count(engine.url) for engine in fleet.engines[2:]]
+    expect(shares == [2, 2], f"the questions went {shares}")
+    return f"{shares}"
+
+
+def logprobs_are_those_of_one_engine(fleet: Fleet) -> str:
+    """All that one engine says of the prompt's tokens comes from a pair, too, or is refused by name."""
+    assert fleet.reference is not None
+    ports = (fleet.routers[0].port, fleet.reference.port)
+    prompts = [words(12, random.Random(seed)) for seed in (110, 111)]
+    variants = [
+        {"prompt": prompt, "max_tokens": tokens, "stream": is_stream, "logprobs": 2}
+        for prompt in (prompts[0], prompts)
+        for tokens in (0, 1, 3)
+        for is_stream in (False, True)
+    ]
+    variants.append({"prompt": prompts[0], "max_tokens": 3, "stream": False, "logprobs": 0})
+    for variant in variants:
+        body = {"model": MODEL, "echo": True, "temperature": 0, "ignore_eos": True} | variant
+        pair, whole = (echoed(answer_of(port, COMPLETIONS, body), bool(variant["stream"])) for port in ports)
+        expect(is_near(pair, whole), f"{variant}: the pair says {pair}, one engine {whole}")
+    native = {"text": prompts[0], "return_logprob": True, "logprob_start_len": 0, "top_logprobs_num": 2}
+    native |= {"token_ids_logprob": [5, 6], "sampling_params": {"max_new_tokens": 3, "temperature": 0}}
+    for more in ({}, {"return_flat_raw_top_logprobs": True}):
+        of_pair, of_whole = (answer_of(port, "/generate", native | more).json()["meta_info"] for port in ports)
+        for name in (name for name in of_whole if name.startswith("input_")):
+            is_ranked = name in ("input_top_logprobs", "input_top_logprobs_idx_flat")  # ties may change places
+            sizes = (len(of_pair.get(name, [])), len(of_whole[name])) if is_ranked else None
+            is_same = sizes[0] == sizes[1] if sizes else is_near(of_pair.get(name), of_whole[name])
+            expect(is_same, f"{name}: the pair says {of_pair.get(name)}, one engine {of_whole[name]}")
+    refusal = client.ask(ports[0], "/generate", native | {"return_routed_experts": True})
+    expect(refusal.status == 400 and b"return_routed_experts" in refusal.body, f"{refusal.body[:300]!r}")
+    return f"{len(variants)} completions and 2 native requests"
+
+
+# ---- vLLM ----
+
+
+def requests_of(engine: Engine) -> float:
+    return client.metric(engine.port, "vllm:request_success_total")
+
+
+def taken_over(decode: Engine) -> float:
+    return client.metric(decode.port, "vllm:external_prefix_cache_hits_total")
+
+
+def every_api_is_handed_over(fleet: Fleet) -> str:
+    prefill, decode = fleet.engines
+    bodies: dict[str, dict[str, Any]] = {
+        "/v1/messages": {"messages": question(120, 200), "max_tokens": 6},
+        "/v1/responses": {"input": question(121, 200), "max_output_tokens": 6},
+    }
+    tokens = []
+    for number, (path, members) in enumerate(2 * list(bodies.items())):
+        name = next(iter(members))
+        body = members | {"model": MODEL, "stream": number >= 2, name: question(120 + number, 200)}
+        before = (taken_over(decode), client.metric(prefill.port, "vllm:generation_tokens_total"))
+        answer_of(fleet.routers[0].port, path, body)
+        tokens.append(taken_over(decode) - before[0])
+        made = client.metric(prefill.port, "vllm:generation_tokens_total") - before[1]
+        expect(tokens[-1] > 0 and made == 1, f"{path}: prefill made {made} tokens, decode took {tokens[-1]}")
+    return f"tokens taken over: {tokens}"
+
+
+def prefill_is_not_computed_in_vain(fleet: Fleet) -> str:
+    """Several samples, and log-probabilities of the prompt, come whole from decode."""
+    prefill, port = fleet.engines[0], fleet.routers[0].port
+    before = requests_of(prefill)
+    samples = answer_of(port, CHAT, chat(question(130, 200), 4, n=3)).json()
+    expect(len(samples["choices"]) == 3, f"{len(samples['choices'])} of 3 samples")
+    whole = answer_of(port, CHAT, chat(question(131, 200), 4, prompt_logprobs=1)).json()
+    count = len(whole["prompt_logprobs"])
+    expect(count == whole["usage"]["prompt_tokens"], f"{count} log-probabilities for {whole['usage']}")
+    body = {"model": MODEL, "prompt": words(200, random.Random(132)), "max_tokens": 2, "echo": True, "logprobs": 1}
+    echo = answer_of(port, COMPLETIONS, body).json()
+    listed = len(echo["choices"][0]["logprobs"]["token_logprobs"])
+    expect(listed == echo["usage"]["total_tokens"], f"{listed} log-probabilities for {echo['usage']}")
+    expect(requests_of(prefill) == before, "prefill was asked")
+    return f"{count} and {listed} log-probabilities"
+
+
+def later_turns_go_to_decode_alone(fleet: Fleet) -> str:
+    prefill, port = fleet.engines[0], fleet.routers[0].port
+    messages = question(140, 800)
+    before = requests_of(prefill)
+    hits = client.metric(fleet.engines[1].port, "vllm:prefix_cache_hits_total")
+    for turn in range(4):
+        body = chat(messages, 8, temperature=0)
+        said = answer_of(port, CHAT, body).text()
+        messages = [*messages, {"role": "assistant", "content": said}, *question(141 + turn, 20)]
+    asked = requests_of(prefill) - before
+    expect(asked == 1, f"prefill was asked in {asked:.0f} of 4 turns")
+    hits = client.metric(fleet.engines[1].port, "vllm:prefix_cache_hits_total") - hits
+    expect(hits >= 3 * 750, f"decode had only {hits:.0f} tokens of three turns")
+    own = answer_of(prefill.port, CHAT, body).text()
+    expect(said == own, f"decode alone says {said!r}, the other engine {own!r}")
+    return f"prefill in 1 of 4 turns; decode had {hits:.0f} tokens of the others"
+
+
+SGLANG = [
+    Case("sglang_pair_uses_the_bootstrap_port_of_the_engine", bootstrap_port_is_that_of_the_engine),
+    Case("sglang_pair_has_the_logprobs_of_one_engine", logprobs_are_those_of_one_engine),
+    Case("sglang_pair_avoids_a_closed_bootstrap_port", closed_bootstrap_port_is_avoided),
+    Case("sglang_pair_places_decode_without_a_cache_by_load", decode_without_a_cache_is_placed_by_load),
+]
+VLLM = [
+    Case("vllm_pair_hands_over_in_every_api", every_api_is_handed_over),
+    Case("vllm_pair_computes_no_prefill_in_vain", prefill_is_not_computed_in_vain),
+    Case("vllm_pair_sends_later_turns_to_decode_alone", later_turns_go_to_decode_alone),
+]
+GROUPS = [Group(SGLANG, sglang_pools), Group(VLLM, cases_vllm.pair)]
