@@ -223,7 +223,7 @@ static void decode_workers_without_a_cache_share_the_questions_on_one_document(v
         for (int at = 1; at <= decodes; at++) {
             CU_ASSERT_EQUAL(gv_world_load(node, fakes[at].url), 2);
         }
-        CU_ASSERT(gv_talk_says(node->port, "/workers", "its prefix cache is off"));
+        CU_ASSERT(gv_talk_says(node->port, "/grapevine/v1/workers", "its prefix cache is off"));
         for (int question = 0; question < 2 * decodes; question++) {
             close(fds[question]);
         }

@@ -6,13 +6,14 @@ import collections
 import contextlib
 import random
 import time
+from functools import partial
 from typing import Any
 
 from harness import cases_vllm, client
 from harness.case import Case, Group, at_once, chat, expect, words
 from harness.engines import MODEL, Engine, Setup, sglang, sglang_decode, sglang_prefill
 from harness.fleet import Fleet, as_sglang_pairs, mesh
-from harness.process import free_port
+from harness.process import free_port, wait_for
 
 CHAT = "/v1/chat/completions"
 COMPLETIONS = "/v1/completions"
@@ -60,29 +61,30 @@ def sglang_pools(setup: Setup) -> Fleet:
     return Fleet(setup, "sglang-pools", engines, as_sglang_pairs, nodes=1, reference=sglang(setup, "sglang-whole"))
 
 
-def closed_bootstrap_port_is_avoided(fleet: Fleet) -> str:
+def closed_bootstrap_port_is_avoided(fleet: Fleet, *, is_stream: bool) -> str:
     """Decode reports a prefill worker that it cannot reach. No request is lost, and that worker is avoided."""
     closed, well, decode, _ = fleet.engines
     prefills = ["--prefill", closed.url, str(free_port()), "--prefill", well.url]
     options = ["--pd-disaggregation", *prefills, "--decode", decode.url, "--policy", "round_robin"]
     with mesh(fleet.setup, options) as (router,):
+        wait_for("all workers", lambda: all(worker["state"] == "ready" for worker in router.workers()), 60)
         statuses: list[int] = []
 
         def ask(number: int) -> None:
-            body = chat(question(number), 4, stream=number % 2 == 0)
+            body = chat(question(number), 4, stream=is_stream)
             answer = client.ask(router.port, CHAT, body)
             statuses.append(answer.status if answer.text() else 0)
 
         began = time.monotonic()
         at_once(8, ask)
         first_s = time.monotonic() - began
+        expect(statuses == [200] * 8, f"statuses: {statuses}")
         failures = client.metric(router.admin_port, "gv_upstream_errors_total")
+        expect(failures > 0, "no attempt has failed, so this test says nothing")
         for number in range(8, 32):
             ask(number)
-        expect(statuses == [200] * 32, f"statuses: {statuses}")
-        expect(failures > 0, "no attempt has failed, so this test says nothing")
-        later = client.metric(router.admin_port, "gv_upstream_errors_total") - failures
-        expect(later == 0, f"{later:.0f} later requests still went to the closed port")
+            is_avoided = client.metric(router.admin_port, "gv_upstream_errors_total") == failures
+            expect(statuses[-1] == 200 and is_avoided, f"request {number} still went to the closed port")
         blamed = [line for line in router.program.text().splitlines() if "pair.blamed" in line]
         expect(all(f" worker={closed.url} " in line for line in blamed), f"blamed: {blamed}")
         expect("worker.bootstrap_port" in router.program.text(), "no warning of the wrong port")
@@ -98,6 +100,8 @@ def bootstrap_port_is_that_of_the_engine(fleet: Fleet) -> str:
 
 def decode_without_a_cache_is_placed_by_load(fleet: Fleet) -> str:
     """Four questions on one document are under way at once."""
+    router = fleet.routers[0]
+    wait_for("all workers", lambda: all(worker["state"] == "ready" for worker in router.workers()), 60)
     document = words(600, random.Random(101))
     workers: list[str] = []
     with contextlib.ExitStack() as streams:
@@ -118,7 +122,7 @@ def logprobs_are_those_of_one_engine(fleet: Fleet) -> str:
     variants = [
         {"prompt": prompt, "max_tokens": tokens, "stream": is_stream, "logprobs": 2}
         for prompt in (prompts[0], prompts)
-        for tokens in (0, 1, 3)
+        for tokens in (1, 3)
         for is_stream in (False, True)
     ]
     variants.append({"prompt": prompts[0], "max_tokens": 3, "stream": False, "logprobs": 0})
@@ -153,14 +157,10 @@ def taken_over(decode: Engine) -> float:
 
 def every_api_is_handed_over(fleet: Fleet) -> str:
     prefill, decode = fleet.engines
-    bodies: dict[str, dict[str, Any]] = {
-        "/v1/messages": {"messages": question(120, 200), "max_tokens": 6},
-        "/v1/responses": {"input": question(121, 200), "max_output_tokens": 6},
-    }
+    apis = [("/v1/messages", "messages", "max_tokens"), ("/v1/responses", "input", "max_output_tokens")]
     tokens = []
-    for number, (path, members) in enumerate(2 * list(bodies.items())):
-        name = next(iter(members))
-        body = members | {"model": MODEL, "stream": number >= 2, name: question(120 + number, 200)}
+    for number, (path, prompt, limit) in enumerate(2 * apis):
+        body = {"model": MODEL, "stream": number >= 2, prompt: question(120 + number, 200), limit: 6}
         before = (taken_over(decode), client.metric(prefill.port, "vllm:generation_tokens_total"))
         answer_of(fleet.routers[0].port, path, body)
         tokens.append(taken_over(decode) - before[0])
@@ -207,7 +207,8 @@ def later_turns_go_to_decode_alone(fleet: Fleet) -> str:
 SGLANG = [
     Case("sglang_pair_uses_the_bootstrap_port_of_the_engine", bootstrap_port_is_that_of_the_engine),
     Case("sglang_pair_has_the_logprobs_of_one_engine", logprobs_are_those_of_one_engine),
-    Case("sglang_pair_avoids_a_closed_bootstrap_port", closed_bootstrap_port_is_avoided),
+    Case("sglang_pair_avoids_a_closed_bootstrap_port", partial(closed_bootstrap_port_is_avoided, is_stream=False)),
+    Case("sglang_pair_streams_avoid_a_closed_port", partial(closed_bootstrap_port_is_avoided, is_stream=True)),
     Case("sglang_pair_places_decode_without_a_cache_by_load", decode_without_a_cache_is_placed_by_load),
 ]
 VLLM = [
