@@ -28,7 +28,7 @@ static void join(struct gv_slice prefill, struct gv_slice decode, size_t step, s
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const uint8_t *nul = size > 0 ? memchr(data, '\0', size) : NULL;
-    if (nul == NULL) {
+    if (nul == NULL || nul == data + size - 1) {
         return 0;
     }
     struct gv_slice prefill = gv_slice_of(data, (size_t)(nul - data));
@@ -37,6 +37,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct gv_buf cut;
     join(prefill, decode, size, &whole);
     join(prefill, decode, 3, &cut);
+    GV_ASSERT(whole.data != NULL && cut.data != NULL);
     GV_ASSERT(gv_slice_equal(gv_buf_slice(&whole), gv_buf_slice(&cut)));
     GV_ASSERT(gv_splice_error(decode) != SIZE_MAX ||
               gv_splice_error(gv_buf_slice(&whole)) == SIZE_MAX);

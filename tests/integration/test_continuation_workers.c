@@ -71,7 +71,7 @@ static bool prefill_reply(struct gv_fake *fake, int fd)
 }
 
 /* The engines are decode workers, and `prefill` serves both. */
-static void check_pair(const char *protocol)
+static void check_pair(const char *protocol, bool skips_prefill)
 {
     static char undisturbed[BODY_BYTES];
     static char copy[32];
@@ -89,11 +89,14 @@ static void check_pair(const char *protocol)
     snprintf(copy, sizeof copy, "%s", protocol);
     rig.config.pd_disaggregation = 1;
     rig.config.pd_protocol = copy;
+    rig.config.pd_skip_prefill_tokens = skips_prefill ? 2048 : 0;
     gv_rig_start(&rig);
     for (int after = 2; after <= 1 + WORDS; after++) {
         struct failure failure = {.after = after, .partial_bytes = 50};
         expect_failures(&failure, 1);
-        ask(&rig, WORDS, "\"stream_options\":{\"include_usage\":true},", &reply);
+        ask(&rig, WORDS,
+            "\"stream_options\":{\"include_usage\":true},\"cache_salt\":\"to fill a block\",",
+            &reply);
         put_undisturbed(atomic_load(&first_engine), WORDS, true, undisturbed);
         CU_ASSERT_TRUE(reply.whole);
         CU_ASSERT_STRING_EQUAL(reply.body, undisturbed);
@@ -102,7 +105,8 @@ static void check_pair(const char *protocol)
         CU_ASSERT_EQUAL(atomic_load(&request_count), 2);
     }
     if (strcmp(protocol, "vllm") == 0) { /* else decode may be done before prefill has read */
-        CU_ASSERT_EQUAL(atomic_load(&prefill->request_count), 2 * WORDS);
+        CU_ASSERT_EQUAL(atomic_load(&prefill->request_count),
+                        skips_prefill ? 1 + WORDS : 2 * WORDS);
         CU_ASSERT_TRUE(gv_fake_was_sent(prefill, "continue_final_message"));
     }
     end(&rig);
@@ -112,16 +116,22 @@ static void check_pair(const char *protocol)
 
 static void pair_of_sglang_continues_when_its_decode_worker_dies(void)
 {
-    check_pair("sglang");
+    check_pair("sglang", false);
 }
 
 static void pair_of_vllm_continues_when_its_decode_worker_dies(void)
 {
-    check_pair("vllm");
+    check_pair("vllm", false);
+}
+
+static void pair_of_vllm_continues_what_a_decode_worker_began_alone(void)
+{
+    check_pair("vllm", true);
 }
 
 GV_SUITE("integration/continuation_workers",
          GV_CASE(stream_leaves_a_worker_that_is_removed_after_the_drain_timeout),
          GV_CASE(stream_stays_at_a_removed_worker_while_there_is_no_other),
          GV_CASE(pair_of_sglang_continues_when_its_decode_worker_dies),
+         GV_CASE(pair_of_vllm_continues_what_a_decode_worker_began_alone),
          GV_CASE(pair_of_vllm_continues_when_its_decode_worker_dies))

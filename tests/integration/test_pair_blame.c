@@ -15,6 +15,7 @@
 static struct gv_rig rig;
 static atomic_int broken; /* place among the fakes of the rig */
 static atomic_int failure_count;
+static bool is_streamed;
 
 static int place_of(const struct gv_fake *fake)
 {
@@ -30,6 +31,22 @@ static bool reply_prefill(struct gv_fake *fake, int fd)
     return true;
 }
 
+/* As SGLang does; a stream has status 200. */
+static bool fail(struct gv_fake *fake, int fd)
+{
+    if (gv_fake_was_sent(fake, "hang")) {
+        return gv_fake_never(fake, fd);
+    }
+    if (gv_fake_was_sent(fake, "\"stream\":true")) {
+        gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n"
+                        "data: {\"error\": {\"message\": \"Decode handshake failed\", "
+                        "\"code\": 500}}\n\ndata: [DONE]\n\n");
+        return false;
+    }
+    gv_fake_answer(fd, 500, "{\"message\":\"Decode handshake failed\"}");
+    return true;
+}
+
 static bool reply_decode(struct gv_fake *fake, int fd)
 {
     char port[16];
@@ -38,8 +55,7 @@ static bool reply_decode(struct gv_fake *fake, int fd)
     if (at == place_of(fake) || at == strtol(port, NULL, 10) - FIRST_PORT ||
         gv_fake_was_sent(fake, "poison")) {
         atomic_fetch_add(&failure_count, 1);
-        gv_fake_answer(fd, 500, "{\"message\":\"Decode handshake failed\"}");
-        return true;
+        return fail(fake, fd);
     }
     return gv_fake_hello(fake, fd);
 }
@@ -64,13 +80,19 @@ static void init(const char *protocol, int prefills, int decodes, int broken_pla
     rig.config.cb_failure_threshold = THRESHOLD;
     atomic_store(&broken, broken_place);
     atomic_store(&failure_count, 0);
+    is_streamed = false;
 }
 
 static int ask(const char *text, int number)
 {
     char body[128];
-    snprintf(body, sizeof body, "{\"model\":\"m\",\"prompt\":\"%d %s\"}", number, text);
-    return gv_talk_status(rig.port, "POST", "/v1/completions", NULL, body);
+    snprintf(body, sizeof body, "{\"model\":\"m\",\"stream\":%s,\"prompt\":\"%d %s\"}",
+             is_streamed ? "true" : "false", number, text);
+    struct gv_reply reply;
+    gv_talk_ask(rig.port, "POST", "/v1/completions", NULL, body, &reply);
+    int status = strstr(reply.body, "handshake failed") != NULL ? 500 : reply.status;
+    gv_reply_deinit(&reply);
+    return status;
 }
 
 static bool is_open(int place)
@@ -99,6 +121,7 @@ static void the_worker_that_prevents_the_handover_is_avoided_and_its_partner_is_
         int place = (int)(gv_prng_next(&prng) % (uint64_t)own) + (is_prefill ? 0 : others);
         init(seed % 4 < 2 ? "sglang" : "vllm", is_prefill ? own : others, is_prefill ? others : own,
              place);
+        is_streamed = seed % 8 >= 4;
         gv_rig_start(&rig);
         int number = 0;
         while (!is_open(place) && number < 500) {
@@ -113,6 +136,19 @@ static void the_worker_that_prevents_the_handover_is_avoided_and_its_partner_is_
         only_this_breaker_is_open(place);
         gv_rig_stop(&rig);
     }
+}
+
+static void a_decode_worker_that_waits_in_vain_is_not_blamed(void)
+{
+    init("sglang", 2, 1, 0);
+    rig.config.decode_first_byte_ms = 1000;
+    rig.config.cb_failure_threshold = 1;
+    gv_rig_start(&rig);
+    for (int number = 0; atomic_load(&failure_count) == 0 && number < 500; number++) {
+        CU_ASSERT_EQUAL(ask("hang", number), 200);
+    }
+    only_this_breaker_is_open(0);
+    gv_rig_stop(&rig);
 }
 
 static void without_retries_the_prefill_worker_is_avoided_too(void)
@@ -162,6 +198,7 @@ static void requests_that_fail_at_every_pair_open_no_breaker(void)
 
 GV_SUITE("integration/pair_blame",
          GV_CASE(the_worker_that_prevents_the_handover_is_avoided_and_its_partner_is_not),
+         GV_CASE(a_decode_worker_that_waits_in_vain_is_not_blamed),
          GV_CASE(without_retries_the_prefill_worker_is_avoided_too),
          GV_CASE(a_prefill_worker_on_trial_is_judged_by_the_handover),
          GV_CASE(requests_that_fail_at_every_pair_open_no_breaker))

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define ENGINES_MAX 6
+#define ENGINES_MAX 8
 #define CHAT        "/v1/chat/completions"
 #define COMPLETIONS "/v1/completions"
 #define MESSAGES    "\"messages\":[{\"role\":\"user\",\"content\":\"hi\"}]"
@@ -57,7 +57,7 @@ static void answer_as_sglang(struct gv_fake *fake, int fd, bool is_prefill)
     char body[256];
     gv_fake_number(fake, "\"bootstrap_port\":", port, sizeof port);
     long number = strtol(port, NULL, 10);
-    if (!is_prefill && number == atomic_load(&closed_port)) {
+    if (!is_prefill && (number == atomic_load(&closed_port) || gv_fake_was_sent(fake, "poison"))) {
         gv_fake_answer(fd, 500, "{\"message\":\"Decode handshake failed\"}");
         return;
     }
@@ -185,6 +185,20 @@ static void a_prefill_worker_with_a_closed_bootstrap_port_is_avoided(void)
     char line[160];
     snprintf(line, sizeof line, "worker=%s partner=%s", fakes[0].url, fakes[2].url);
     CU_ASSERT(atomic_load(&posts[2]) != 14 || gv_process_await(&node->process, line, NULL, 0));
+    stop();
+}
+
+/* Eight failures are compared, each of another pair. Each further one excludes a decode worker. */
+static void a_request_that_fails_everywhere_ends_soon_after_eight_pairs(void)
+{
+    static const char *const flags[] = {"--retry-max-retries", "100", NULL};
+    struct gv_world_node *node = start("sglang", 6, 2, NULL, flags);
+    for (int i = 0; i < 20; i++) { /* they fill the retry budget */
+        (void)ask(COMPLETIONS, completion(i, 100, ""), "port");
+    }
+    CU_ASSERT_EQUAL(
+        gv_talk_status(node->port, "POST", COMPLETIONS, NULL, completion(1, 9, "poison")), 500);
+    CU_ASSERT_EQUAL(atomic_load(&posts[6]) + atomic_load(&posts[7]), 20 + 8 + 2);
     stop();
 }
 
@@ -390,6 +404,7 @@ static void a_request_that_fails_without_prefill_is_retried_with_it(void)
 
 GV_SUITE("integration/pair_requests",
          GV_CASE(a_prefill_worker_with_a_closed_bootstrap_port_is_avoided),
+         GV_CASE(a_request_that_fails_everywhere_ends_soon_after_eight_pairs),
          GV_CASE(the_bootstrap_port_is_that_of_the_engine_unless_one_is_given),
          GV_CASE(decode_workers_without_a_cache_share_the_questions_on_one_document),
          GV_CASE(what_both_workers_have_a_part_of_is_joined_or_refused_by_name),
