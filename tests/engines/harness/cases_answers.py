@@ -12,6 +12,7 @@ from harness.fleet import Fleet
 
 # Different in each answer of one engine, too.
 VOLATILE = {"id", "created", "created_at", "timings", "cached_tokens", "created_cache_tokens", "request_id"}
+VOLATILE |= {"total_duration", "load_duration", "prompt_eval_duration", "eval_duration"}
 # Of the `meta_info` of /generate. Most other fields are times, and which of them are there varies, too.
 META_INFO = ("finish_reason", "prompt_tokens", "completion_tokens", "weight_version")
 # The router answers these itself, in its own words.
@@ -66,7 +67,6 @@ SGLANG: list[Row] = [
     ("generate_batch", "/generate", GENERATE | {"text": ["The", "A"]}),
     *(row for row in VLLM if row[0] in ("logprobs", "batch_of_prompts", "value_out_of_range", "prompt_too_long")),
 ]
-# Ollama does not know `ignore_eos`, and the random model never stops.
 OLLAMA: list[Row] = [
     (
         "native_chat",

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import random
 import re
 import time
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 from harness import client
 from harness.case import Case, Group, chat, expect, words
@@ -79,7 +81,7 @@ def run(fleet: Fleet, talk: Talk, count: int) -> None:
         time.sleep(max(0.0, began + REQUEST_S - time.monotonic()))
 
 
-def compare(fleet: Fleet, tolerance: float) -> str:
+def compare(fleet: Fleet, tolerance: float, off_share: float = 1) -> str:
     """Compare what routers predict with what the engine reports, once its cache is full."""
     talk = Talk(seed=1)
     run(fleet, talk, WARM)
@@ -91,6 +93,7 @@ def compare(fleet: Fleet, tolerance: float) -> str:
             sums.add(int(found[1]), int(found[2]))
     expect(sums.reported > 0, f"{sums}: nothing to compare")
     expect(abs(sums.predicted - sums.reported) <= tolerance * sums.reported, str(sums))
+    expect(sums.off <= off_share * sums.requests, str(sums))
     return str(sums)
 
 
@@ -100,18 +103,18 @@ def source_of(fleet: Fleet) -> set[str]:
     return {worker["capacity_source"] for listed in workers for worker in listed}
 
 
-def events_tell_what_is_cached(fleet: Fleet) -> str:
+def events_tell_what_is_cached(fleet: Fleet, tolerance: float = 0.03, off_share: float = 1) -> str:
     """The cache holds a quarter of what conversations and single prompts need."""
-    said = compare(fleet, 0.03)
+    said = compare(fleet, tolerance, off_share)
     expect(source_of(fleet) == {"events"}, f"{said}; known by {source_of(fleet)}")
     return said
 
 
-def answers_tell_what_is_cached(fleet: Fleet) -> str:
+def answers_tell_what_is_cached(fleet: Fleet, tolerance: float = 0.10, off_share: float = 1) -> str:
     """The same without events: routers learn from the cached tokens that the engine reports."""
     fleet.options = lambda engines: ["--worker-urls", engines[0].url, "--kv-events", "off"]
     fleet.start_routers()
-    return compare(fleet, 0.10)
+    return compare(fleet, tolerance, off_share)
 
 
 def other_version(programs: Path) -> Case:
@@ -136,10 +139,14 @@ def sglang_with_events(setup: Setup) -> Fleet:
     return Fleet(setup, "sglang-events", [sglang(setup, "sglang-events", *sglang_events())])
 
 
-def cases(kind: str) -> list[Case]:
-    return [
-        Case(f"{kind}_{check.__name__}", check) for check in (events_tell_what_is_cached, answers_tell_what_is_cached)
-    ]
+def cases(kind: str, **bounds: Any) -> list[Case]:
+    checks = (events_tell_what_is_cached, answers_tell_what_is_cached)
+    return [Case(f"{kind}_{check.__name__}", functools.partial(check, **bounds)) for check in checks]
 
 
-GROUPS = [Group(cases("vllm"), small_cache_with_events), Group(cases("sglang"), sglang_with_events)]
+# Routers know ages in whole seconds, so they can be wrong about a prompt that is just being evicted. Only a quarter of
+# the requests are hits, and each such prompt moves the sum by 2 %. So SGLang is judged by the wrong requests, too.
+GROUPS = [
+    Group(cases("vllm"), small_cache_with_events),
+    Group(cases("sglang", tolerance=0.15, off_share=0.05), sglang_with_events),
+]

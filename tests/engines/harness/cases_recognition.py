@@ -14,7 +14,7 @@ STREAMS = 3
 
 
 def is_recognised(runtime: str, capacity_tokens: int | None, fleet: Fleet) -> str:
-    """`capacity_tokens` is what engines.py gives the engine; None where that is not a size that it reports."""
+    """`capacity_tokens` is what engines.py gives the engine; None if it reports no size."""
     for router in fleet.routers:
         (worker,) = router.workers()
         expect(worker["runtime_type"] == runtime, f"taken for {worker['runtime_type']}")
@@ -48,5 +48,6 @@ def cases(kind: str, runtime: str, capacity_tokens: int | None) -> list[Case]:
 GROUPS = [
     Group(cases("vllm", "vllm", 262144), fleets.one_vllm),  # 1 GiB, at 4 KiB a token
     Group(cases("sglang", "sglang", 8192), fleets.one_sglang),
-    Group(cases("llama", "llamacpp", None), fleets.one_llama),
+    Group(cases("llama", "llamacpp", 16384), fleets.one_llama),
+    Group(cases("ollama", "ollama", None), fleets.one_ollama),
 ]
