@@ -34,7 +34,7 @@ test('a streamed tool call is put together from its parts', async () => {
 
 test('a response comes back whole, and is continued on another router', async () => {
   const first = await client(0).responses.create({ model, input, max_output_tokens: 3 });
-  assert.equal(first.status, 'completed');
+  assert.equal(first.status, 'incomplete'); // as engines say at the token limit
   assert.ok(first.output_text.length > 0);
   const next = await client(1).responses.create({
     model, input: 'Go on.', max_output_tokens: 3, previous_response_id: first.id,

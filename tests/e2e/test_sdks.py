@@ -64,7 +64,8 @@ class OpenAI(unittest.TestCase):
         self.assertEqual(text, whole.choices[0].message.content)
 
     def test_a_response_comes_back_whole_and_streamed(self) -> None:
-        options = {"model": MODEL, "input": "Tell me a story.", "max_output_tokens": 4}
+        # At a token limit SGLang ends with `response.incomplete`, which get_final_response() takes for an error.
+        options = {"model": MODEL, "input": "Tell me a story."}
         whole = client(2).responses.create(**options)
         with client().responses.stream(**options) as stream:
             for _ in stream:

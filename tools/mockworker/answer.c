@@ -42,7 +42,12 @@ enum gv_err answer_as_history(const struct job *job, uint32_t tokens, struct gv_
 
 static const char *finish_reason(const struct job *job)
 {
-    return job->is_truncated ? "length" : "stop";
+    return job->is_aborted ? "abort" : job->is_truncated ? "length" : "stop";
+}
+
+const char *answer_abort_message(const struct job *job)
+{
+    return job->work.request.output_tokens == 0 ? "Abort in waiting queue" : "Aborted";
 }
 
 static uint64_t completion_tokens(const struct job *job)
@@ -62,11 +67,14 @@ static uint64_t cached_tokens(const struct job *job)
 static void put_usage(struct gv_buf *out, const struct job *job)
 {
     uint64_t made = completion_tokens(job);
-    PUT(out,
-        "{\"prompt_tokens\":%llu,\"total_tokens\":%llu,\"completion_tokens\":%llu,"
-        "\"prompt_tokens_details\":{\"cached_tokens\":%llu},\"reasoning_tokens\":0}",
+    PUT(out, "{\"prompt_tokens\":%llu,\"total_tokens\":%llu,\"completion_tokens\":%llu",
         ULL(job->work.request.prompt_tokens), ULL(job->work.request.prompt_tokens + made),
-        ULL(made), ULL(cached_tokens(job)));
+        ULL(made));
+    if (!dialect_of(job->worker)->hides_cached_tokens) {
+        PUT(out, ",\"prompt_tokens_details\":{\"cached_tokens\":%llu},\"reasoning_tokens\":0",
+            ULL(cached_tokens(job)));
+    }
+    PUT(out, "}");
 }
 
 /* Input log-probabilities: three from the engine that computed the prompt, one other from a decode
@@ -98,6 +106,9 @@ static void put_generated(struct gv_buf *out, const struct job *job, uint32_t it
     PUT(out, "\",\"finish_reason\":");
     if (made < job->work.request.output_tokens) {
         PUT(out, "null");
+    } else if (job->is_aborted) {
+        PUT(out, "{\"type\":\"abort\",\"message\":\"%s\"%s}", answer_abort_message(job),
+            made == 0 ? "" : ",\"status_code\":null,\"err_type\":null");
     } else if (job->is_truncated) {
         PUT(out, "{\"type\":\"length\",\"length\":%u}", made);
     } else {
@@ -130,6 +141,23 @@ static void put_chunk_head(struct gv_buf *out, const struct job *job)
         job->model_json);
 }
 
+/* llama.cpp has the usage of a completion in the chunk of its finish reason, also unasked. */
+static bool finishes_with_usage(const struct job *job)
+{
+    return job->endpoint == GV_API_COMPLETIONS && worker_is(job->worker, MOCK_LLAMACPP);
+}
+
+static void put_chunk_usage(struct gv_buf *out, const struct job *job, bool is_finished)
+{
+    if (is_finished && finishes_with_usage(job)) {
+        put_usage(out, job);
+    } else if (!is_chat(job) && job->include_usage && worker_is(job->worker, MOCK_OLLAMA)) {
+        PUT(out, "{\"prompt_tokens\":0,\"completion_tokens\":0,\"total_tokens\":0}");
+    } else {
+        PUT(out, "null");
+    }
+}
+
 /* `content` NULL: no text in this chunk; `reason` NULL: not finished. */
 static void put_chunk(struct gv_buf *out, const struct job *job, uint32_t item, const char *content,
                       const char *reason)
@@ -138,21 +166,50 @@ static void put_chunk(struct gv_buf *out, const struct job *job, uint32_t item, 
     PUT(out, "{\"index\":%u,", item);
     if (!is_chat(job)) {
         PUT(out, "\"text\":\"%s\"", content == NULL ? "" : content);
+    } else if (worker_is(job->worker, MOCK_OLLAMA)) {
+        PUT(out, "\"delta\":{\"role\":\"assistant\",\"content\":\"%s\"}",
+            content == NULL ? "" : content);
     } else if (content != NULL) {
         PUT(out, "\"delta\":{\"content\":\"%s\"}", content);
     } else {
         PUT(out, "\"delta\":%s",
             reason == NULL ? "{\"role\":\"assistant\",\"content\":\"\"}" : "{}");
     }
-    PUT(out,
-        ",\"logprobs\":null,\"finish_reason\":%s%s%s,\"matched_stop\":null}],\"usage\":null}\n\n",
+    PUT(out, ",\"logprobs\":null,\"finish_reason\":%s%s%s,\"matched_stop\":null}],\"usage\":",
         reason == NULL ? "" : "\"", reason == NULL ? "null" : reason, reason == NULL ? "" : "\"");
+    put_chunk_usage(out, job, reason != NULL);
+    PUT(out, "}\n\n");
 }
 
 static void send_event(struct job *job, struct gv_buf *event)
 {
     conn_stream(job->conn, gv_buf_slice(event));
     gv_buf_clear(event);
+}
+
+bool answer_begins_early(const struct job *job)
+{
+    return job->stream && (dialect_of(job->worker)->early_head_apis & API_BIT(job->endpoint)) != 0;
+}
+
+void answer_begin(struct job *job)
+{
+    if (job->has_begun) {
+        return;
+    }
+    job->has_begun = true;
+    job->sent_at_us = gv_clock_us();
+    conn_stream_begin(job->conn);
+    if (job->endpoint == GV_API_RESPONSES) {
+        dialog_begin_response(job);
+    }
+}
+
+static bool finishes_with_last_token(const struct job *job)
+{
+    return !job->is_aborted &&
+           (job->endpoint == GV_API_GENERATE ||
+            (dialect_of(job->worker)->early_finish_apis & API_BIT(job->endpoint)) != 0);
 }
 
 void answer_tokens(struct job *job, uint32_t from, uint32_t to)
@@ -166,18 +223,22 @@ void answer_tokens(struct job *job, uint32_t from, uint32_t to)
     }
     struct gv_buf event;
     gv_buf_init(&event, GV_MEM_BUFFER, MOCK_REPLY_BYTES_MAX);
-    for (uint32_t item = 0; from == 0 && is_chat(job) && item < job->item_count; item++) {
+    bool has_role_chunk = from == 0 && is_chat(job) && !worker_is(job->worker, MOCK_OLLAMA);
+    for (uint32_t item = 0; has_role_chunk && item < job->item_count; item++) {
         put_chunk(&event, job, item, NULL, NULL);
         send_event(job, &event);
     }
     for (uint32_t token = from; token < to; token++) {
+        bool finishes =
+            token + 1 == job->work.request.output_tokens && finishes_with_last_token(job);
         for (uint32_t item = 0; item < job->item_count; item++) {
             if (job->endpoint == GV_API_GENERATE) {
                 PUT(&event, "data: ");
                 put_generated(&event, job, item, token + 1);
                 PUT(&event, "\n\n");
             } else {
-                put_chunk(&event, job, item, token_text(token), NULL);
+                put_chunk(&event, job, item, token_text(token),
+                          finishes ? finish_reason(job) : NULL);
             }
             send_event(job, &event);
         }
@@ -185,23 +246,40 @@ void answer_tokens(struct job *job, uint32_t from, uint32_t to)
     gv_buf_deinit(&event);
 }
 
+void answer_close_stream(struct job *job)
+{
+    struct gv_buf event;
+    gv_buf_init(&event, GV_MEM_BUFFER, MOCK_REPLY_BYTES_MAX);
+    if (job->endpoint != GV_API_GENERATE && job->include_usage && !finishes_with_usage(job)) {
+        put_chunk_head(&event, job);
+        PUT(&event, "],\"usage\":");
+        put_usage(&event, job);
+        PUT(&event, "}\n\n");
+        send_event(job, &event);
+    }
+    PUT(&event, "data: [DONE]\n\n");
+    send_event(job, &event);
+    gv_buf_deinit(&event);
+    conn_stream_end(job->conn);
+}
+
+/* A stream that vLLM aborts before its first token has no finish reason at all. */
 static void end_stream(struct job *job, struct gv_buf *event)
 {
-    bool openai = job->endpoint != GV_API_GENERATE;
-    for (uint32_t item = 0; openai && item < job->item_count; item++) {
-        put_chunk(event, job, item, NULL, finish_reason(job));
+    uint32_t made = job->work.request.output_tokens;
+    bool says_why =
+        !finishes_with_last_token(job) && (made > 0 || !worker_is(job->worker, MOCK_VLLM));
+    for (uint32_t item = 0; says_why && item < job->item_count; item++) {
+        if (job->endpoint == GV_API_GENERATE) {
+            PUT(event, "data: ");
+            put_generated(event, job, item, made);
+            PUT(event, "\n\n");
+        } else {
+            put_chunk(event, job, item, NULL, finish_reason(job));
+        }
         send_event(job, event);
     }
-    if (openai && job->include_usage) {
-        put_chunk_head(event, job);
-        PUT(event, "],\"usage\":");
-        put_usage(event, job);
-        PUT(event, "}\n\n");
-        send_event(job, event);
-    }
-    PUT(event, "data: [DONE]\n\n");
-    send_event(job, event);
-    conn_stream_end(job->conn);
+    answer_close_stream(job);
 }
 
 static void put_completion(struct gv_buf *out, const struct job *job)
@@ -318,6 +396,10 @@ void answer_end(struct job *job)
     if (tool_call_is_wanted(job)) {
         tool_call_end(job);
         return;
+    }
+    if (job->stream && job->is_aborted && job->work.request.output_tokens == 0) {
+        answer_begin(job);
+        answer_tokens(job, 0, 0);
     }
     struct gv_buf out;
     gv_buf_init(&out, GV_MEM_BUFFER, MOCK_REPLY_BYTES_MAX);

@@ -13,26 +13,35 @@ static struct gv_slice path_of(const char *target, struct gv_slice *query)
     return mark == NULL ? gv_slice_text(target) : gv_slice_of(target, (size_t)(mark - target));
 }
 
+static json_int_t context_of(const struct mock_options *options)
+{
+    return options->context_tokens > 0 ? (json_int_t)options->context_tokens : 131072;
+}
+
 static void reply_models(struct conn *conn)
 {
-    static const char *const owners[] = {"sglang", "vllm", "somebody", "tensorrt_llm", "llamacpp"};
     const struct mock_options *options = &conn->worker->mock->options;
+    const char *owner = dialect_of(conn->worker)->owner;
     json_t *data = json_array();
     for (size_t i = 0; i < options->model_count; i++) {
-        json_array_append_new(data, json_pack("{s:s,s:s,s:I,s:s,s:s,s:n,s:I,s:[]}", "id",
-                                              options->models[i], "object", "model", "created",
-                                              (json_int_t)(conn->worker->started_wall_ms / 1000),
-                                              "owned_by", owners[options->kind], "root",
-                                              options->models[i], "parent", "max_model_len",
-                                              (json_int_t)131072, "permission"));
+        json_t *model = json_pack(
+            "{s:o,s:s,s:I,s:s}", "id", kinds_listed_name(conn->worker, options->models[i]),
+            "object", "model", "created", (json_int_t)(conn->worker->started_wall_ms / 1000),
+            "owned_by", owner);
+        if (options->kind != MOCK_LLAMACPP && options->kind != MOCK_OLLAMA) {
+            json_object_update_new(model, json_pack("{s:s,s:n,s:I,s:[]}", "root",
+                                                    options->models[i], "parent", "max_model_len",
+                                                    context_of(options), "permission"));
+        }
+        json_array_append_new(data, model);
     }
     const char *name;
     json_t *path;
     json_object_foreach(conn->worker->adapters, name, path)
     {
         json_array_append_new(data, json_pack("{s:s,s:s,s:s,s:O,s:s}", "id", name, "object",
-                                              "model", "owned_by", owners[options->kind], "root",
-                                              path, "parent", options->models[0]));
+                                              "model", "owned_by", owner, "root", path, "parent",
+                                              options->models[0]));
     }
     conn_reply_json(conn, 200, json_pack("{s:s,s:o}", "object", "list", "data", data));
 }
@@ -110,9 +119,11 @@ static void reply_server_info(struct conn *conn)
                   1, "dp_size", (int)options->dp_size, "load_balance_method", "round_robin",
                   "disaggregation_mode", mock_role_name(options->role), "page_size",
                   (int)options->engine.block_tokens, "max_total_num_tokens",
-                  (json_int_t)reported_tokens(options), "context_length", (json_int_t)131072,
+                  (json_int_t)reported_tokens(options), "context_length", context_of(options),
                   "is_embedding", 0, "version", "mock-" GV_VERSION, "max_running_requests",
                   (json_int_t)options->max_running, "pp_size", 1);
+    json_object_set_new(json, "disable_radix_cache",
+                        json_boolean(options->engine.batch.cache_tokens == 0));
     json_object_set_new(json, "start_time_ms", json_integer((json_int_t)worker->started_wall_ms));
     json_object_set_new(json, "generation", json_integer((json_int_t)worker->generation));
     if (options->role == MOCK_PREFILL) {
@@ -180,6 +191,12 @@ static enum gv_err write_gauges(const struct mock_worker *worker, uint32_t rank,
         err = gv_buf_append_format(out, "%s:%s{%s=\"%u\",model_name=\"%s\"} %.6f\n", prefix,
                                    names[i], label, (unsigned)rank, model, values[i]);
     }
+    if (err == GV_OK && vllm) {
+        err = gv_buf_append_format(
+            out,
+            "vllm:engine_sleep_state{engine=\"%u\",model_name=\"%s\",sleep_state=\"awake\"} %d.0\n",
+            (unsigned)rank, model, !worker->is_asleep);
+    }
     return err;
 }
 
@@ -238,7 +255,11 @@ static void reply_health(struct conn *conn)
     conn->worker->stats.health_requests += 1;
     struct mock_fault fault = control_take_fault(conn->worker, true);
     uint16_t status = fault.kind == MOCK_FAULT_HEALTH_DOWN ? fault.status : 200;
-    conn_reply(conn, status, "text/plain", gv_slice_of(NULL, 0));
+    if (status == 200 && worker_is(conn->worker, MOCK_OLLAMA)) {
+        reply_version(conn);
+        return;
+    }
+    conn_reply(conn, conn->worker->is_stopping ? 503 : status, "text/plain", gv_slice_of(NULL, 0));
 }
 
 static void flush_cache(struct conn *conn)
@@ -248,27 +269,12 @@ static void flush_cache(struct conn *conn)
     conn_reply(conn, 200, "text/plain; charset=utf-8", gv_slice_text("Cache flushed.\n"));
 }
 
-static void abort_request(struct conn *conn)
-{
-    struct gv_slice body = gv_buf_slice(&conn->body);
-    json_t *json = json_loadb((const char *)body.data, body.len, 0, NULL);
-    const char *rid = json_string_value(json_object_get(json, "rid"));
-    if (rid != NULL || json_is_true(json_object_get(json, "abort_all"))) {
-        (void)job_abort_by_id(conn->worker, rid);
-        conn->worker->stats.aborts += 1;
-        json_decref(json);
-        conn_reply(conn, 200, "text/plain", gv_slice_of(NULL, 0));
-        return;
-    }
-    json_decref(json);
-    conn_error(conn, 400, "rid or abort_all is needed");
-}
-
 #define SGLANG   (1u << MOCK_SGLANG)
 #define VLLM     (1u << MOCK_VLLM)
 #define TRTLLM   (1u << MOCK_TRTLLM)
 #define LLAMACPP (1u << MOCK_LLAMACPP)
-#define ALL      (SGLANG | VLLM | 1u << MOCK_OPENAI | TRTLLM | LLAMACPP)
+#define OLLAMA   (1u << MOCK_OLLAMA)
+#define ALL      (SGLANG | VLLM | 1u << MOCK_OPENAI | TRTLLM | LLAMACPP | OLLAMA)
 
 #define CLASSIC (SGLANG | VLLM) /* the kinds that have most of what follows */
 
@@ -294,7 +300,10 @@ static void reply_stored(struct conn *conn)
 #define DELETE GV_METHOD_DELETE
 
 static const struct route routes[] = {
-    {"/health", GET, reply_health, ALL, false},
+    {"/", GET, kinds_reply_root, SGLANG | LLAMACPP | OLLAMA, false},
+    {"/health", GET, reply_health, ALL & ~OLLAMA, false},
+    {"/api/version", GET, reply_health, OLLAMA, false},
+    {"/api/tags", GET, kinds_reply_tags, SGLANG | OLLAMA, false},
     {"/health_generate", GET, reply_health, SGLANG, false},
     {"/v1/models", GET, reply_models, ALL, false},
     {"/version", GET, reply_version, VLLM | TRTLLM, false},
@@ -302,15 +311,23 @@ static const struct route routes[] = {
     {"/model_info", GET, reply_model_info, SGLANG, false},
     {"/get_server_info", GET, reply_server_info, SGLANG, false},
     {"/server_info", GET, reply_server_info, SGLANG, false},
+    {"/server_info", GET, kinds_reply_vllm_config, VLLM, false},
     {"/v1/loads", GET, reply_loads, SGLANG, false},
     {"/metrics", GET, reply_metrics, SGLANG | VLLM, false},
     {"/metrics", GET, kinds_reply_statistics, TRTLLM, false},
+    {"/metrics", GET, kinds_reply_slot_metrics, LLAMACPP, false},
     {"/kv_event_sources", GET, reply_event_sources, VLLM, false},
     {"/props", GET, kinds_reply_props, LLAMACPP, false},
     {"/slots", GET, kinds_reply_slots, LLAMACPP, false},
     {"/flush_cache", POST, flush_cache, SGLANG, false},
     {"/reset_prefix_cache", POST, flush_cache, VLLM, false},
-    {"/abort_request", POST, abort_request, SGLANG, false},
+    {"/abort_request", POST, operator_abort_one, SGLANG, false},
+    {"/abort_requests", POST, operator_abort_many, VLLM, false},
+    {"/pause_generation", POST, operator_pause, SGLANG, true},
+    {"/continue_generation", POST, operator_resume, SGLANG, true},
+    {"/pause", POST, operator_pause, VLLM, true},
+    {"/resume", POST, operator_resume, VLLM, true},
+    {"/is_sleeping", GET, operator_reply_is_sleeping, VLLM, false},
     {"/ping", GET, services_reply_empty, CLASSIC, true},
     {"/v1/responses/", GET, reply_stored, CLASSIC | TRTLLM, false},
     {"/v1/responses/", POST, reply_stored, CLASSIC, false},
@@ -331,7 +348,8 @@ static const struct route routes[] = {
     {"/unload_lora_adapter", POST, services_change_adapters, SGLANG, true},
     {"/start_profile", POST, services_reply_empty, CLASSIC, true},
     {"/stop_profile", POST, services_reply_empty, CLASSIC, true},
-    {"/sleep", POST, services_reply_empty, VLLM, true},
+    {"/sleep", POST, operator_pause, VLLM, true},
+    {"/wake_up", POST, operator_resume, VLLM, true},
 };
 
 /* The route of a request; NULL: none. `*is_known`: the path has one for another method. */
@@ -341,7 +359,7 @@ static const struct route *find_route(const struct conn *conn, struct gv_slice p
     enum gv_method method = conn->method == GV_METHOD_HEAD ? GV_METHOD_GET : conn->method;
     for (size_t i = 0; i < sizeof routes / sizeof routes[0]; i++) {
         const struct route *route = &routes[i];
-        bool is_folder = route->path[strlen(route->path) - 1] == '/';
+        bool is_folder = route->path[1] != '\0' && route->path[strlen(route->path) - 1] == '/';
         bool matches =
             is_folder ? gv_slice_starts_with(path, route->path) : gv_slice_is(path, route->path);
         if (matches && (route->kinds & 1u << conn->worker->mock->options.kind) != 0) {
@@ -355,17 +373,34 @@ static const struct route *find_route(const struct conn *conn, struct gv_slice p
 }
 
 /* Does this path generate, or at least compute a prompt? */
-static bool is_job(struct gv_slice path, enum gv_api *endpoint)
+static bool is_job(const struct conn *conn, struct gv_slice path, enum gv_api *endpoint)
 {
-    return gv_api_find(path, endpoint) && *endpoint != GV_API_OTHER;
+    return gv_api_find(path, endpoint) && *endpoint != GV_API_OTHER &&
+           (*endpoint != GV_API_GENERATE || dialect_of(conn->worker)->has_generate);
 }
 
-static bool key_is_good(const struct conn *conn)
+static bool shows_key(const struct conn *conn, const char *key)
 {
-    const char *key = conn->worker->mock->options.api_key;
     const char *said = conn->authorization;
     return key == NULL ||
            (said != NULL && strncmp(said, "Bearer ", 7) == 0 && strcmp(said + 7, key) == 0);
+}
+
+/* The status with which a request is refused for its key; 0: it may pass. */
+static uint16_t check_key(const struct conn *conn, struct gv_slice path, const struct route *route)
+{
+    const struct mock_options *options = &conn->worker->mock->options;
+    void (*reply)(struct conn *) =
+        route != NULL && options->kind == MOCK_SGLANG ? route->reply : NULL;
+    bool is_pause = reply == operator_pause || reply == operator_resume;
+    bool is_admin = is_pause || reply == flush_cache || reply == operator_abort_one ||
+                    reply == services_change_adapters;
+    if (is_pause && options->admin_key == NULL) {
+        return 403;
+    }
+    const char *key =
+        is_admin && options->admin_key != NULL ? options->admin_key : options->api_key;
+    return gv_slice_starts_with(path, "/health") || shows_key(conn, key) ? 0 : 401;
 }
 
 /* Count the request and store it for GET /_mock/stats. */
@@ -391,7 +426,7 @@ static void start(struct conn *conn)
     struct gv_slice path = path_of(conn->target, &query);
     enum gv_api endpoint;
     bool is_known;
-    if (!is_job(path, &endpoint)) {
+    if (!is_job(conn, path, &endpoint)) {
         find_route(conn, path, &is_known)->reply(conn);
     } else if (endpoint != GV_API_RESPONSES || !store_takes(conn)) {
         job_start(conn, endpoint);
@@ -450,15 +485,15 @@ void api_handle(struct conn *conn)
         control_handle(conn, path, query);
         return;
     }
-    bool is_health = gv_slice_starts_with(path, "/health");
-    if (!is_health && !key_is_good(conn)) {
-        conn_error(conn, 401, "Unauthorized");
-        return;
-    }
     enum gv_api endpoint;
     bool is_known;
     const struct route *route = find_route(conn, path, &is_known);
-    bool computes = is_job(path, &endpoint);
+    uint16_t refusal = check_key(conn, path, route);
+    if (refusal != 0) {
+        conn_error(conn, refusal, gv_status_reason(refusal));
+        return;
+    }
+    bool computes = is_job(conn, path, &endpoint);
     if ((computes && conn->method == GV_METHOD_POST) || (route != NULL && route->serves)) {
         record_request(conn);
         conn->fault = control_take_fault(conn->worker, false);

@@ -260,6 +260,23 @@ void conn_reset_all(struct mock_worker *worker)
     }
 }
 
+void conn_close_idle(struct mock_worker *worker)
+{
+    GV_LIST_EACH(&worker->conns, at, following)
+    {
+        struct conn *conn = GV_CONTAINER(at, struct conn, link);
+        if (conn->job == NULL && conn->state != CONN_CLOSING) {
+            conn->state = CONN_CLOSING;
+            gv_stream_close(conn->stream);
+        }
+    }
+}
+
+static bool stays_open(const struct conn *conn)
+{
+    return conn->keep_alive && !conn->http_1_0 && !conn->worker->is_stopping;
+}
+
 /* The answer is complete: count it, and read the next request or close. */
 static void end_answer(struct conn *conn)
 {
@@ -272,7 +289,7 @@ static void end_answer(struct conn *conn)
         stats->in_flight -= 1;
         *(conn->aborted ? &stats->aborted : &stats->finished) += 1;
     }
-    bool keep = conn->keep_alive && !conn->http_1_0;
+    bool keep = stays_open(conn);
     forget_request(conn);
     if (!keep) {
         shut(conn);
@@ -336,7 +353,7 @@ static void send_head(struct conn *conn, uint16_t status, const char *type, uint
 {
     struct gv_buf head;
     gv_buf_init(&head, GV_MEM_BUFFER, 4096);
-    bool close = !conn->keep_alive || conn->http_1_0;
+    bool close = !stays_open(conn);
     enum gv_err err = gv_writer_status(&head, status);
     const char *const fields[][2] = {
         {"Server", "mockworker"}, {"X-Mock-Worker", conn->worker->name}, {"Content-Type", type}};

@@ -3,10 +3,16 @@
  * that SGLang and vLLM write.
  */
 #include "job.h"
+#include <stdlib.h>
 
 bool dialog_is_meant(const struct job *job)
 {
     return job->endpoint == GV_API_RESPONSES || job->endpoint == GV_API_MESSAGES;
+}
+
+static uint64_t cached_tokens(const struct job *job)
+{
+    return dialect_of(job->worker)->hides_cached_tokens ? 0 : job->work.request.cached_tokens;
 }
 
 /* ---- /v1/responses ---- */
@@ -31,28 +37,54 @@ static void put_item(struct gv_buf *out, const struct job *job, const char *stat
     PUT(out, "]}");
 }
 
-/* `status`: as for put_item(). */
+/* vLLM calls an aborted response completed. */
+static const char *final_status(const struct job *job)
+{
+    if (job->failed || (job->is_aborted && worker_is(job->worker, MOCK_SGLANG))) {
+        return "failed";
+    }
+    bool is_cut = job->is_truncated && !job->is_aborted;
+    return is_cut && dialect_of(job->worker)->says_incomplete ? "incomplete" : "completed";
+}
+
+static void put_reason(struct gv_buf *out, const struct job *job, const char *status)
+{
+    if (strcmp(status, "incomplete") == 0) {
+        PUT(out, ",\"incomplete_details\":{\"reason\":\"max_output_tokens\"}");
+    } else if (strcmp(status, "failed") == 0) {
+        json_t *error = json_pack("{s:s,s:s}", "code", "server_error", "message",
+                                  job->failed ? job->error : answer_abort_message(job));
+        char *text = json_dumps(error, JSON_COMPACT);
+        GV_ASSERT(text != NULL);
+        PUT(out, ",\"error\":%s", text);
+        free(text);
+        json_decref(error);
+    }
+}
+
+/* `status`: "in_progress", or final_status(). */
 static void put_response(struct gv_buf *out, const struct job *job, const char *status)
 {
-    bool is_done = strcmp(status, "completed") == 0;
+    bool is_done = strcmp(status, "in_progress") != 0;
     uint32_t made = job->work.request.output_tokens;
     uint64_t prompt = job->work.request.prompt_tokens;
     PUT(out,
         "{\"id\":\"resp_%s\",\"created_at\":%llu,\"object\":\"response\",\"model\":%s,"
         "\"status\":\"%s\",\"output\":[",
         job->id, ULL(job->created_s), job->model_json, status);
-    if (is_done) {
-        put_item(out, job, status);
+    if (is_done && made > 0) {
+        put_item(out, job, "completed");
     }
     PUT(out, "],\"parallel_tool_calls\":true,\"tools\":[],\"usage\":");
     if (is_done) {
         PUT(out,
             "{\"input_tokens\":%llu,\"input_tokens_details\":{\"cached_tokens\":%llu},"
             "\"output_tokens\":%u,\"total_tokens\":%llu}",
-            ULL(prompt), ULL(job->work.request.cached_tokens), made, ULL(prompt + made));
+            ULL(prompt), ULL(cached_tokens(job)), made, ULL(prompt + made));
     } else {
         PUT(out, "null");
     }
+    put_reason(out, job, status);
     PUT(out, "}");
 }
 
@@ -61,15 +93,23 @@ static void put_response(struct gv_buf *out, const struct job *job, const char *
 /* Anthropic's "input_tokens" are those that were not cached. */
 static void put_message_usage(struct gv_buf *out, const struct job *job, uint32_t made)
 {
-    uint64_t cached = job->work.request.cached_tokens;
-    PUT(out,
-        "\"usage\":{\"input_tokens\":%llu,\"output_tokens\":%u,\"cache_read_input_tokens\":%llu}",
-        ULL(job->work.request.prompt_tokens - cached), made, ULL(cached));
+    uint64_t cached = cached_tokens(job);
+    PUT(out, "\"usage\":{\"input_tokens\":%llu,\"output_tokens\":%u",
+        ULL(job->work.request.prompt_tokens - cached), made);
+    if (!dialect_of(job->worker)->hides_cached_tokens) {
+        PUT(out, ",\"cache_read_input_tokens\":%llu", ULL(cached));
+    }
+    PUT(out, "}");
 }
 
+/* The reason as JSON. Only vLLM shows an abort, and in a stream only after a token. */
 static const char *stop_reason(const struct job *job)
 {
-    return job->is_truncated ? "max_tokens" : "end_turn";
+    if (job->is_aborted && worker_is(job->worker, MOCK_VLLM) &&
+        (!job->stream || job->work.request.output_tokens > 0)) {
+        return "null";
+    }
+    return job->is_truncated && !job->is_aborted ? "\"max_tokens\"" : "\"end_turn\"";
 }
 
 static void put_message(struct gv_buf *out, const struct job *job)
@@ -79,8 +119,10 @@ static void put_message(struct gv_buf *out, const struct job *job)
         "\"text\",\"text\":\"",
         job->id);
     answer_put_text(out, 0, job->work.request.output_tokens);
-    PUT(out, "\"}],\"model\":%s,\"stop_reason\":\"%s\",\"stop_sequence\":null,", job->model_json,
-        stop_reason(job));
+    PUT(out, "\"}],\"model\":%s,", job->model_json);
+    if (strcmp(stop_reason(job), "null") != 0) {
+        PUT(out, "\"stop_reason\":%s,\"stop_sequence\":null,", stop_reason(job));
+    }
     put_message_usage(out, job, job->work.request.output_tokens);
     PUT(out, "}");
 }
@@ -96,7 +138,7 @@ void dialog_put_whole(struct gv_buf *out, const struct job *job)
     char id[sizeof job->id + 8];
     (void)snprintf(id, sizeof id, "resp_%s", job->id);
     size_t before = out->len;
-    put_response(out, job, "completed");
+    put_response(out, job, final_status(job));
     struct gv_slice whole = gv_buf_slice(out);
     store_put(job->worker, id, gv_slice_of(whole.data + before, whole.len - before), 0);
 }
@@ -126,17 +168,25 @@ static void begin_item_event(struct gv_buf *event, const struct job *job, const 
     }
 }
 
+#define EVENTS_BEFORE_ITEM 2
 #define EVENTS_BEFORE_TEXT 4
 
-static void begin_response(struct job *job, struct gv_buf *event)
+void dialog_begin_response(struct job *job)
 {
     static const char *const types[] = {"response.created", "response.in_progress"};
-    for (uint32_t i = 0; i < 2; i++) {
-        begin_event(event, types[i]);
-        PUT(event, ",\"sequence_number\":%u,\"response\":", i);
-        put_response(event, job, "in_progress");
-        send_event(job, event);
+    struct gv_buf event;
+    gv_buf_init(&event, GV_MEM_BUFFER, MOCK_REPLY_BYTES_MAX);
+    for (uint32_t i = 0; i < EVENTS_BEFORE_ITEM; i++) {
+        begin_event(&event, types[i]);
+        PUT(&event, ",\"sequence_number\":%u,\"response\":", i);
+        put_response(&event, job, "in_progress");
+        send_event(job, &event);
     }
+    gv_buf_deinit(&event);
+}
+
+static void begin_item(struct job *job, struct gv_buf *event)
+{
     begin_item_event(event, job, "response.output_item.added", 2, false);
     PUT(event, ",\"item\":");
     put_item(event, job, "in_progress");
@@ -147,7 +197,7 @@ static void begin_response(struct job *job, struct gv_buf *event)
     send_event(job, event);
 }
 
-static void end_response(struct job *job, struct gv_buf *event)
+static void end_item(struct job *job, struct gv_buf *event)
 {
     uint32_t made = job->work.request.output_tokens;
     uint32_t number = EVENTS_BEFORE_TEXT + made;
@@ -164,8 +214,22 @@ static void end_response(struct job *job, struct gv_buf *event)
     PUT(event, ",\"item\":");
     put_item(event, job, "completed");
     send_event(job, event);
-    begin_event(event, "response.completed");
-    PUT(event, ",\"sequence_number\":%u,\"response\":", number + 3);
+}
+
+/* Only SGLang names the last event after the status. */
+static void end_response(struct job *job, struct gv_buf *event)
+{
+    uint32_t made = job->work.request.output_tokens;
+    if (made > 0) {
+        end_item(job, event);
+    }
+    char type[32];
+    (void)snprintf(type, sizeof type, "response.%s",
+                   job->failed || worker_is(job->worker, MOCK_SGLANG) ? final_status(job)
+                                                                      : "completed");
+    begin_event(event, type);
+    PUT(event, ",\"sequence_number\":%u,\"response\":",
+        made > 0 ? EVENTS_BEFORE_TEXT + made + 3 : EVENTS_BEFORE_ITEM);
     dialog_put_whole(event, job);
 }
 
@@ -179,9 +243,11 @@ static void begin_message(struct job *job, struct gv_buf *event)
     put_message_usage(event, job, 0);
     PUT(event, "}");
     send_event(job, event);
-    begin_event(event, "content_block_start");
-    PUT(event, ",\"index\":0,\"content_block\":{\"type\":\"text\",\"text\":\"\"}");
-    send_event(job, event);
+    if (job->work.request.output_tokens > 0) {
+        begin_event(event, "content_block_start");
+        PUT(event, ",\"index\":0,\"content_block\":{\"type\":\"text\",\"text\":\"\"}");
+        send_event(job, event);
+    }
 }
 
 void dialog_tokens(struct job *job, uint32_t from, uint32_t to)
@@ -191,8 +257,8 @@ void dialog_tokens(struct job *job, uint32_t from, uint32_t to)
     gv_buf_init(&event, GV_MEM_BUFFER, MOCK_REPLY_BYTES_MAX);
     if (from == 0 && is_message) {
         begin_message(job, &event);
-    } else if (from == 0) {
-        begin_response(job, &event);
+    } else if (from == 0 && to > 0) {
+        begin_item(job, &event);
     }
     for (uint32_t token = from; token < to; token++) {
         if (is_message) {
@@ -213,11 +279,13 @@ void dialog_tokens(struct job *job, uint32_t from, uint32_t to)
 void dialog_end_stream(struct job *job, struct gv_buf *event)
 {
     if (job->endpoint == GV_API_MESSAGES) {
-        begin_event(event, "content_block_stop");
-        PUT(event, ",\"index\":0");
-        send_event(job, event);
+        if (job->work.request.output_tokens > 0) {
+            begin_event(event, "content_block_stop");
+            PUT(event, ",\"index\":0");
+            send_event(job, event);
+        }
         begin_event(event, "message_delta");
-        PUT(event, ",\"delta\":{\"stop_reason\":\"%s\",\"stop_sequence\":null},", stop_reason(job));
+        PUT(event, ",\"delta\":{\"stop_reason\":%s,\"stop_sequence\":null},", stop_reason(job));
         put_message_usage(event, job, job->work.request.output_tokens);
         send_event(job, event);
         begin_event(event, "message_stop");

@@ -16,6 +16,7 @@ static void release(struct job *job)
     engine_remove(&worker->engine, &job->work, gv_clock_us());
     engine_job_deinit(&job->work);
     room_release_all(job);
+    worker->used_at_us = gv_clock_us();
     gv_list_remove(&job->link);
     if (job->conn != NULL) {
         job->conn->job = NULL;
@@ -35,21 +36,6 @@ void job_abort(struct job *job)
 static bool is_true(const json_t *object, const char *name)
 {
     return json_is_true(json_object_get(object, name));
-}
-
-static bool model_is_served(const struct mock_worker *worker, const json_t *body)
-{
-    const struct mock *mock = worker->mock;
-    const char *model = json_string_value(json_object_get(body, "model"));
-    if (model == NULL || !mock->options.strict_model) {
-        return true;
-    }
-    for (size_t i = 0; i < mock->options.model_count; i++) {
-        if (strcmp(mock->options.models[i], model) == 0) {
-            return true;
-        }
-    }
-    return json_object_get(worker->adapters, model) != NULL;
 }
 
 static void set_names(struct job *job, struct mock *mock)
@@ -96,16 +82,39 @@ static uint32_t output_tokens_of(struct job *job, const struct gv_prompt *prompt
                                                            : options->output_tokens_max;
 }
 
+/* Put the chat template before the prompt in mock->prompt. Ollama applies it to completions too. */
+static enum gv_err add_template(const struct job *job)
+{
+    struct mock *mock = job->worker->mock;
+    uint32_t token_bytes = mock->options.engine.bytes_per_token;
+    size_t bytes = (size_t)mock->options.template_tokens *
+                   (token_bytes == 0 ? ENGINE_BYTES_PER_TOKEN : token_bytes);
+    bool applies = job->endpoint == GV_API_CHAT || dialog_is_meant(job) ||
+                   (job->endpoint == GV_API_COMPLETIONS && worker_is(job->worker, MOCK_OLLAMA));
+    if (bytes == 0 || !applies) {
+        return GV_OK;
+    }
+    uint8_t *end;
+    enum gv_err err = gv_buf_reserve(&mock->prompt, bytes, &end);
+    if (err == GV_OK) {
+        uint8_t *begin = end - mock->prompt.len;
+        memmove(begin + bytes, begin, mock->prompt.len);
+        memset(begin, 't', bytes);
+        gv_buf_commit(&mock->prompt, bytes);
+    }
+    return err;
+}
+
 /* mock->prompt has the canonical prompt. The answer is appended as the next turn will repeat it, so
  * that the engine has both cached then. */
 static enum gv_err init_work(struct job *job, const struct gv_prompt *prompt)
 {
     struct mock *mock = job->worker->mock;
     uint32_t tokens = output_tokens_of(job, prompt);
-    size_t prompt_bytes = prompt->canonical.len;
-    GV_ASSERT(prompt_bytes == mock->prompt.len);
-    enum gv_err err = GV_OK;
-    if (prompt->batch_size == 0 && makes_tokens(job->endpoint)) {
+    GV_ASSERT(prompt->canonical.len == mock->prompt.len);
+    enum gv_err err = add_template(job);
+    size_t prompt_bytes = mock->prompt.len;
+    if (err == GV_OK && prompt->batch_size == 0 && makes_tokens(job->endpoint)) {
         err = answer_as_history(job, tokens, &mock->prompt);
     }
     return err != GV_OK ? err
@@ -149,11 +158,9 @@ static enum gv_err read_request(struct job *job)
 
 static void fail(struct job *job, uint16_t status)
 {
-    struct conn *conn = job->conn;
-    char error[sizeof job->error];
-    memcpy(error, job->error, sizeof error);
+    engine_remove(&job->worker->engine, &job->work, gv_clock_us());
+    refusal_send(job, status);
     release(job);
-    conn_error(conn, status, error);
 }
 
 static void submit(struct job *job)
@@ -203,6 +210,23 @@ static bool start_with_rooms(struct job *job)
     return true;
 }
 
+/* False: the request does not fit the engine's role; job->error says why. */
+static bool start_work(struct job *job)
+{
+    const struct mock_options *options = &job->worker->mock->options;
+    bool paired = options->role != MOCK_REGULAR && makes_tokens(job->endpoint);
+    if (paired && options->vllm) {
+        return start_with_transfer_params(job);
+    }
+    if (paired && !start_with_rooms(job)) {
+        return false;
+    }
+    if (!paired || options->role != MOCK_DECODE) { /* else job_on_room() submits it */
+        submit(job);
+    }
+    return true;
+}
+
 /* The data-parallel rank that the request names; 0 if there is none or it is out of range. */
 static void read_rank(struct job *job)
 {
@@ -238,28 +262,21 @@ void job_start(struct conn *conn, enum gv_api endpoint)
         return;
     }
     read_rank(job);
-    if (!model_is_served(worker, job->body)) {
-        (void)snprintf(job->error, sizeof job->error, "the model is not served here");
-        fail(job, 404);
+    uint16_t status = refusal_find(job);
+    if (status != 0) {
+        fail(job, status);
         return;
     }
-    bool paired = worker->mock->options.role != MOCK_REGULAR && makes_tokens(endpoint);
-    if (paired && worker->mock->options.vllm) {
-        if (!start_with_transfer_params(job)) {
-            fail(job, 400);
-        }
+    job->is_held = worker->is_paused;
+    if (!job->is_held && !start_work(job)) {
+        fail(job, 400);
         return;
     }
-    if (paired) {
-        if (!start_with_rooms(job)) {
-            fail(job, 400);
-            return;
-        }
-        if (worker->mock->options.role == MOCK_DECODE) {
-            return; /* job_on_room() submits it */
-        }
+    if (answer_begins_early(job)) {
+        answer_begin(job);
+        conn_stream_flush(conn);
     }
-    submit(job);
+    worker_wake(worker);
 }
 
 void job_on_room(struct job *job, struct room *room, bool ok, uint64_t cached_tokens)
@@ -272,7 +289,7 @@ void job_on_room(struct job *job, struct room *room, bool ok, uint64_t cached_to
     if (cached_tokens > job->work.request.cached_tokens) {
         job->work.request.cached_tokens = cached_tokens;
     }
-    if (job->rooms_open == 0 && !job->failed) {
+    if (job->rooms_open == 0 && !job->failed && !job->is_aborted) {
         job->deadline_us = ENGINE_NEVER;
         engine_submit_prefilled(&job->worker->engine, &job->work, job->work.request.cached_tokens,
                                 gv_clock_us());
@@ -311,10 +328,40 @@ static void count(struct job *job)
     stats->output_tokens += job->work.request.output_tokens;
 }
 
+static void end(struct job *job)
+{
+    struct conn *conn = job->conn;
+    count(job);
+    answer_end(job);
+    release(job);
+    conn_resume(conn);
+}
+
+/* When the stream gets a comment, if it is silent until then. */
+static uint64_t keep_alive_at_us(const struct job *job)
+{
+    uint64_t ms = job->worker->mock->options.keep_alive_ms;
+    bool has_comments = job->endpoint == GV_API_CHAT || job->endpoint == GV_API_COMPLETIONS;
+    return ms > 0 && has_comments && job->has_begun ? job->sent_at_us + ms * 1000 : ENGINE_NEVER;
+}
+
 static void run(struct job *job, uint64_t now_us)
 {
+    if (job->is_aborted) {
+        end(job);
+        return;
+    }
+    if (job->is_held && !job->worker->is_paused) {
+        job->is_held = false;
+        job->failed = !start_work(job);
+    }
     if (fail_if_late(job, now_us)) {
         return;
+    }
+    if (keep_alive_at_us(job) <= now_us) {
+        job->sent_at_us = now_us;
+        conn_stream(job->conn, gv_slice_text(": keep-alive\n\n"));
+        conn_stream_flush(job->conn);
     }
     uint32_t made = engine_tokens(&job->worker->engine, &job->work, now_us);
     if (made == 0) {
@@ -326,21 +373,15 @@ static void run(struct job *job, uint64_t now_us)
     if (job->rooms_open > 0) {
         return; /* prefill waits until decode has fetched the KV blocks */
     }
-    if (job->stream && !job->has_begun) {
-        job->has_begun = true;
-        conn_stream_begin(job->conn);
-    }
     if (job->stream && made > job->sent_tokens) {
+        answer_begin(job);
         answer_tokens(job, job->sent_tokens, made);
+        job->sent_at_us = now_us;
         job->sent_tokens = made;
         conn_stream_flush(job->conn);
     }
     if (made == job->work.request.output_tokens) {
-        struct conn *conn = job->conn;
-        count(job);
-        answer_end(job);
-        release(job);
-        conn_resume(conn);
+        end(job);
     }
 }
 
@@ -356,7 +397,7 @@ static uint64_t due_of(const struct mock_worker *worker, const struct job *job, 
 {
     uint32_t made = engine_tokens(&worker->engine, &job->work, now_us);
     if (made == 0 || job->rooms_open > 0) {
-        return job->failed ? 0 : job->deadline_us;
+        return job->failed || job->is_aborted ? 0 : job->deadline_us;
     }
     if (made == job->work.request.output_tokens || (job->stream && made > job->sent_tokens)) {
         return 0; /* new tokens since job_run_all() */
@@ -370,7 +411,9 @@ uint64_t job_due_at_us(const struct mock_worker *worker, uint64_t now_us)
     uint64_t due_at_us = engine_due(&worker->engine);
     GV_LIST_EACH(&worker->jobs, at, following)
     {
-        uint64_t at_us = due_of(worker, GV_CONTAINER(at, struct job, link), now_us);
+        const struct job *job = GV_CONTAINER(at, struct job, link);
+        uint64_t at_us = due_of(worker, job, now_us);
+        at_us = keep_alive_at_us(job) < at_us ? keep_alive_at_us(job) : at_us;
         due_at_us = at_us < due_at_us ? at_us : due_at_us;
     }
     return due_at_us;
@@ -384,25 +427,25 @@ void job_stop_all(struct mock_worker *worker)
     }
 }
 
-size_t job_abort_by_id(struct mock_worker *worker, const char *rid)
+void job_abort_by_id(struct mock_worker *worker, const char *rid)
 {
-    size_t count_aborted = 0;
+    uint64_t now_us = gv_clock_us();
+    engine_advance(&worker->engine, now_us);
     GV_LIST_EACH(&worker->jobs, at, following)
     {
         struct job *job = GV_CONTAINER(at, struct job, link);
         if (rid != NULL && strcmp(job->id, rid) != 0) {
             continue;
         }
-        count_aborted += 1;
+        uint32_t made =
+            job->stream ? job->sent_tokens : engine_tokens(&worker->engine, &job->work, now_us);
+        made =
+            tool_call_is_wanted(job) ? 0 : made; /* a call is written as a whole, or not at all */
+        engine_remove(&worker->engine, &job->work, now_us);
+        job->work.request.made_tokens = made;
+        job->work.request.output_tokens = made;
+        job->is_aborted = true;
         job->conn->aborted = true;
-        job->failed = !job->has_begun;
-        (void)snprintf(job->error, sizeof job->error, "aborted");
-        if (job->has_begun) { /* the stream ends after the tokens sent so far */
-            engine_remove(&worker->engine, &job->work, gv_clock_us());
-            job->work.request.made_tokens = job->sent_tokens;
-            job->work.request.output_tokens = job->sent_tokens;
-        }
     }
     worker_wake(worker);
-    return count_aborted;
 }

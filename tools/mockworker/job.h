@@ -1,5 +1,5 @@
 /*
- * job.h - a request that generates tokens. Private to job.c, answer.c and room.c.
+ * job.h - a request that generates tokens. Private to the files that run or answer one.
  */
 #ifndef MOCKWORKER_JOB_H
 #define MOCKWORKER_JOB_H
@@ -22,6 +22,10 @@ struct job {
     uint32_t item_count;  /* choices or texts; at least 1 */
     uint32_t sent_tokens; /* of the stream */
     bool has_begun;       /* the head of the stream is sent */
+    bool is_held;         /* by a pause; it has not started yet */
+    bool is_aborted;      /* by an operator; work.request.output_tokens are those made until then */
+    bool is_too_long;     /* refused for its prompt */
+    uint64_t sent_at_us;  /* when the stream last got bytes */
     char *model_json;     /* owned: the model's name with its quotes */
     char id[40];          /* hexadecimal, or the request's own "rid" */
     uint32_t rank;        /* data-parallel rank */
@@ -45,14 +49,30 @@ void answer_put_text(struct gv_buf *out, uint32_t from, uint32_t to);
 /** Append the answer as a client will repeat it in the prompt of its next turn. */
 GV_MUST_USE enum gv_err answer_as_history(const struct job *job, uint32_t tokens,
                                           struct gv_buf *out);
-/** Send the tokens from `from` up to `to` (excluded) as events, one chunk each. */
+/** Whether this is a stream that begins before the prompt is computed. */
+bool answer_begins_early(const struct job *job);
+/** Send the head of the stream and the events that need no token, unless they are sent already. */
+void answer_begin(struct job *job);
+/** Send the tokens from `from` up to `to` (excluded) as events, one chunk each. With a `from` of 0,
+ * what precedes the first token is sent too. */
 void answer_tokens(struct job *job, uint32_t from, uint32_t to);
 /** Send the end of the stream, or the whole answer. */
 void answer_end(struct job *job);
+/** End a stream of chunks with the usage, if that is wanted, and [DONE]. */
+void answer_close_stream(struct job *job);
+/** SGLang's message for an aborted job. */
+const char *answer_abort_message(const struct job *job);
+
+/* refusal.c: errors. */
+/** The status with which the engine refuses a new job, whose `error` then says why; 0: none. */
+uint16_t refusal_find(struct job *job);
+/** Answer with job->error as this kind of engine does. The job is not submitted any more. */
+void refusal_send(struct job *job, uint16_t status);
 
 /* dialog.c: the answers of /v1/responses and /v1/messages. */
 bool dialog_is_meant(const struct job *job);
 void dialog_put_whole(struct gv_buf *out, const struct job *job);
+void dialog_begin_response(struct job *job);
 void dialog_tokens(struct job *job, uint32_t from, uint32_t to);
 void dialog_end_stream(struct job *job, struct gv_buf *event);
 

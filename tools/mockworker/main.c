@@ -26,6 +26,7 @@ static struct mock_options given = {
     .output_tokens = 8,
     .output_tokens_max = 4096,
     .max_running = 256,
+    .max_queued = MOCK_NO_LIMIT,
     .dp_size = 1,
     .bootstrap_port = 8998,
     .pd_timeout_ms = 5000,
@@ -58,7 +59,8 @@ static const struct flag flags[] = {
      .max = MOCK_WORKERS_MAX},
     {"--model A[,B...]", "served model; further ones are listed as well (mock-model)",
      .read = read_models, .takes = "1 to 2048 names"},
-    {"--strict-model", "answer 404 to other models", .on = &given.strict_model},
+    {"--strict-model", "answer 404 to other models, also where its kind serves them",
+     .on = &given.strict_model},
     {"--block-tokens N", "tokens per cached block (16)", .u32 = &given.engine.block_tokens,
      .min = 1, .max = 0x1p20},
     {"--bytes-per-token N", "bytes of prompt that are a token (4)",
@@ -77,6 +79,21 @@ static const struct flag flags[] = {
      .real = &load_tps},
     {"--max-running N", "requests that run at once, per rank; others wait (256)",
      .u32 = &given.max_running, .min = 1, .max = 0x1p20},
+    {"--max-queued N", "sglang, vllm: requests that may wait; more are refused (no limit)",
+     .u32 = &given.max_queued, .min = 1, .max = 0x1p20},
+    {"--context-tokens N",
+     "the context length; longer prompts are refused (it lists 131072, and takes any)",
+     .u64 = &given.context_tokens, .min = 2, .max = 0x1p40},
+    {"--template-tokens N", "tokens of the chat template, with which every chat begins (0)",
+     .u32 = &given.template_tokens, .max = 0x1p16},
+    {"--keep-alive-ms N", "vllm: a stream that is silent for so long gets a comment (never)",
+     .u64 = &given.keep_alive_ms, .max = 3600000},
+    {"--hang-on-sigterm",
+     "on SIGTERM all answers stay open, as they sometimes do in vLLM and llama.cpp",
+     .on = &given.hangs_on_sigterm},
+    {"--sleep-idle-ms N", "llamacpp: say that it sleeps when it was idle for so long (never)",
+     .u64 = &given.sleep_idle_ms, .max = 3600000},
+    {"--metrics", "llamacpp: have /metrics", .on = &given.has_metrics},
     {"--decode-ms X", "an iteration takes so long: one token for each of them (6.5)",
      .real = &decode_ms},
     {"--per-running-ms X", "and so much longer for each request in it (0.75)",
@@ -105,11 +122,14 @@ static const struct flag flags[] = {
      .u64 = &given.pd_timeout_ms, .min = 1, .max = 3600000},
     {"--pd-protocol P", "sglang (rooms) or vllm (kv_transfer_params) (sglang)", .u32 = &pd_protocol,
      FLAG_NAMES("sglang", "vllm")},
-    {"--kind K", "whose API it has: sglang, vllm, trtllm, llamacpp or openai (sglang)",
-     .u32 = &given.kind, FLAG_NAMES("sglang", "vllm", "openai", "trtllm", "llamacpp")},
+    {"--kind K",
+     "whose paths and behaviour it has: sglang, vllm, trtllm, llamacpp, ollama or openai (sglang)",
+     .u32 = &given.kind, FLAG_NAMES("sglang", "vllm", "openai", "trtllm", "llamacpp", "ollama")},
     {"--dp-size N", "data-parallel ranks it says it has (1)", .u32 = &given.dp_size, .min = 1,
      .max = MOCK_RANKS_MAX},
     {"--worker-api-key KEY", "demand \"Authorization: Bearer KEY\"", .text = &given.api_key},
+    {"--admin-api-key KEY", "sglang: demand this key instead on admin paths; a pause needs one",
+     .text = &given.admin_key},
     {"--tls-cert FILE", "speak HTTPS with this certificate (PEM), read again on SIGHUP",
      .text = &given.tls_cert},
     {"--tls-key FILE", "its key", .text = &given.tls_key},
@@ -118,7 +138,8 @@ static const struct flag flags[] = {
     {.name = "",
      .help = "Control: POST /_mock/fault, /_mock/reset, /_mock/restart; GET /_mock/stats. Add "
              "?port=N to\n"
-             "reach another engine of the same process."},
+             "reach another engine of the same process. SIGTERM acts as on an engine of its kind; "
+             "SIGINT ends it at once."},
     {.name = NULL}};
 
 /* The limits of the scheduler, from all options together. */
@@ -150,6 +171,9 @@ static struct mock_options options_of(char **argv)
         given.bootstrap_port + given.worker_count - 1 > UINT16_MAX) {
         flags_refuse("ports would run past 65535 with --count");
     }
+    if (given.max_queued != MOCK_NO_LIMIT && given.kind != MOCK_SGLANG && given.kind != MOCK_VLLM) {
+        flags_refuse("only the kinds sglang and vllm have --max-queued");
+    }
     if ((given.tls_cert == NULL) != (given.tls_key == NULL) ||
         (given.tls_client_ca != NULL && given.tls_cert == NULL)) {
         flags_refuse("--tls-cert and --tls-key go together");
@@ -159,9 +183,12 @@ static struct mock_options options_of(char **argv)
 
 static void on_stop(void *owner, int signum)
 {
-    (void)signum;
     struct mock *mock = owner;
-    gv_loop_stop(mock->loop);
+    if (signum == SIGTERM) {
+        operator_terminate(mock);
+    } else {
+        gv_loop_stop(mock->loop);
+    }
 }
 
 static void on_hangup(void *owner, int signum)

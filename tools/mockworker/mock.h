@@ -5,6 +5,8 @@
  * connection (conn.c) has one request at a time, which api.c dispatches. A request that generates
  * tokens is a job (job.c): the engine (engine.c) decides when its tokens exist, and answer.c writes
  * them. Everything runs on one event loop.
+ *
+ * What an engine does is copied from real ones: tests/engines/blackbox checks both with one table.
  */
 #ifndef MOCKWORKER_MOCK_H
 #define MOCKWORKER_MOCK_H
@@ -29,6 +31,7 @@
 #define MOCK_RANKS_MAX       64
 #define MOCK_PREFILLS_MAX    4096 /* bootstrap ports that one process calls */
 #define MOCK_ROOMS_MAX       1024 /* bootstrap rooms of one request */
+#define MOCK_NO_LIMIT        UINT32_MAX
 
 enum mock_role {
     MOCK_REGULAR = 0,
@@ -36,13 +39,36 @@ enum mock_role {
     MOCK_DECODE
 };
 
-/* The engine whose metadata API it has. */
+/* The engine whose paths and behaviour it has. */
 enum mock_kind {
     MOCK_SGLANG = 0,
-    MOCK_VLLM,    /* reports its capacity and load in /metrics only */
-    MOCK_OPENAI,  /* has only /v1/models */
-    MOCK_TRTLLM,  /* hands its statistics out once */
-    MOCK_LLAMACPP /* has /props and /slots, but no /metrics */
+    MOCK_VLLM,     /* reports its capacity and load in /metrics only */
+    MOCK_OPENAI,   /* has only /v1/models */
+    MOCK_TRTLLM,   /* hands its statistics out once */
+    MOCK_LLAMACPP, /* has /props and /slots, and /metrics only on request */
+    MOCK_OLLAMA    /* has neither /health nor /metrics */
+};
+
+enum sigterm_effect {
+    SIGTERM_CUTS = 0,    /* the process ends at once */
+    SIGTERM_DRAINS,      /* /health says 503; it serves old and new requests until it has none */
+    SIGTERM_ABORTS,      /* the port closes, and all answers end as aborted */
+    SIGTERM_FREEZES,     /* the port closes, and answers stand still until their clients leave */
+    SIGTERM_CUTS_STREAMS /* the same, but streams that have begun break off */
+};
+
+#define API_BIT(api) (1u << (api))
+
+/* How a kind of engine answers. Sets of APIs have an API_BIT() for each. */
+struct dialect {
+    const char *owner;            /* "owned_by" of its models */
+    unsigned early_head_apis;     /* a stream begins before the prompt is computed */
+    unsigned early_finish_apis;   /* the finish reason is in the event of the last token */
+    unsigned model_checking_apis; /* an unknown model gets 404 */
+    bool has_generate;            /* the path /generate */
+    bool says_incomplete;         /* of a response that has reached its token limit */
+    bool hides_cached_tokens;
+    enum sigterm_effect on_sigterm;
 };
 
 enum mock_fault_kind {
@@ -74,13 +100,20 @@ struct mock_options {
     uint32_t worker_count;
     const char *models[MOCK_MODELS_MAX]; /* borrowed; the first is the served model */
     size_t model_count;
-    bool strict_model;           /* 404 for a model that is not in the list */
+    bool strict_model;           /* 404 for a model that is not in the list, in every API */
     struct engine_limits engine; /* with --speed applied */
     uint64_t kv_tokens;          /* KV memory; 0: no limit */
     uint64_t reported_tokens;    /* capacity of the KV memory in its metadata; 0: the true one */
     uint32_t output_tokens;      /* if the request has no limit */
     uint32_t output_tokens_max;
-    uint32_t max_running; /* requests at once, per rank */
+    uint32_t max_running;     /* requests at once, per rank */
+    uint32_t max_queued;      /* requests that may wait, or MOCK_NO_LIMIT */
+    uint64_t context_tokens;  /* prompts must be shorter; 0: no limit */
+    uint32_t template_tokens; /* with which every chat begins */
+    uint64_t keep_alive_ms;   /* of silence before a comment in a stream; 0: none */
+    uint64_t sleep_idle_ms;   /* llama.cpp; 0: it never sleeps */
+    bool has_metrics;         /* llama.cpp */
+    bool hangs_on_sigterm;
     enum mock_role role;
     enum mock_kind kind;
     uint32_t dp_size;        /* data-parallel ranks in its metadata */
@@ -88,9 +121,10 @@ struct mock_options {
     bool has_kv_events;
     uint16_t kv_events_port; /* of the first worker, two for each; 0: the kernel chooses */
     uint64_t pd_timeout_ms;
-    bool vllm;            /* prefill and decode use kv_transfer_params instead of bootstrap rooms */
-    const char *api_key;  /* NULL: none needed */
-    const char *tls_cert; /* NULL: plain HTTP; the bootstrap port never has TLS */
+    bool vllm;           /* prefill and decode use kv_transfer_params instead of bootstrap rooms */
+    const char *api_key; /* NULL: none needed */
+    const char *admin_key; /* for SGLang's admin paths; NULL: they take api_key */
+    const char *tls_cert;  /* NULL: plain HTTP; the bootstrap port never has TLS */
     const char *tls_key;
     const char *tls_client_ca; /* NULL: clients need no certificate */
 };
@@ -140,6 +174,10 @@ struct mock_worker {
     struct mock_fault faults[MOCK_FAULTS_MAX];
     size_t fault_count;
     uint64_t refuse_until_us; /* ENGINE_NEVER: until reset */
+    bool is_paused;           /* new jobs are held */
+    bool is_asleep;           /* it was paused by /sleep */
+    bool is_stopping;         /* after SIGTERM */
+    uint64_t used_at_us;      /* when the model was last needed */
     struct mock_stats stats;
     uint64_t started_wall_ms;
     uint64_t generation;     /* grows with each restart */
@@ -207,16 +245,39 @@ void conn_stream_end(struct conn *conn);
 void conn_resume(struct conn *conn);
 /** Close every connection of the worker with a reset. */
 void conn_reset_all(struct mock_worker *worker);
+/** Close the connections that have no job and are not closing yet. */
+void conn_close_idle(struct mock_worker *worker);
+
+/* dialect.c: the kind of an engine. */
+const struct dialect *dialect_of(const struct mock_worker *worker);
+bool worker_is(const struct mock_worker *worker, enum mock_kind kind);
+
+/* operator.c: aborts, pauses and SIGTERM. */
+void operator_abort_one(struct conn *conn);
+void operator_abort_many(struct conn *conn);
+void operator_pause(struct conn *conn);
+void operator_resume(struct conn *conn);
+void operator_reply_is_sleeping(struct conn *conn);
+/** Do what this kind of engine does on SIGTERM. */
+void operator_terminate(struct mock *mock);
+/** After SIGTERM, stop the loop when all answers are sent. Called by the worker's timer. */
+void operator_end_if_done(struct mock_worker *worker);
 
 /* api.c: dispatches requests to endpoints. */
 void api_handle(struct conn *conn);
 /** Start a request that a fault has delayed. */
 void api_resume(struct conn *conn);
 
-/* kinds.c: paths that only one kind of engine has. */
+/* kinds.c: paths that only some kinds of engine have. */
 void kinds_reply_props(struct conn *conn);
 void kinds_reply_slots(struct conn *conn);
+void kinds_reply_slot_metrics(struct conn *conn);
 void kinds_reply_statistics(struct conn *conn);
+void kinds_reply_root(struct conn *conn);
+void kinds_reply_tags(struct conn *conn);
+void kinds_reply_vllm_config(struct conn *conn);
+/** The name under which the engine lists `model`; the caller owns it. */
+json_t *kinds_listed_name(const struct mock_worker *worker, const char *model);
 
 /* store.c: stored responses. */
 /** Store a response, which is JSON text. `ready_at_ms`: when one in the background is complete. */
@@ -258,8 +319,8 @@ void job_run_all(struct mock_worker *worker, uint64_t now_us);
 uint64_t job_due_at_us(const struct mock_worker *worker, uint64_t now_us);
 /** Stop computing all jobs. Each is freed when its connection has closed. */
 void job_stop_all(struct mock_worker *worker);
-/** Abort the jobs with the request id `rid`, or all if that is NULL. Returns their number. */
-size_t job_abort_by_id(struct mock_worker *worker, const char *rid);
+/** Abort the jobs with the request id `rid`, or all if that is NULL. */
+void job_abort_by_id(struct mock_worker *worker, const char *rid);
 
 /* worker.c: the ports and the timer of one worker. */
 GV_MUST_USE enum gv_err worker_open(struct mock_worker *worker, uint32_t index);

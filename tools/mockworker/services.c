@@ -9,11 +9,6 @@
 
 #define FIRST_WORD_TOKEN 256u
 
-static bool is_kind(const struct conn *conn, enum mock_kind kind)
-{
-    return conn->worker->mock->options.kind == kind;
-}
-
 static json_t *body_of(const struct conn *conn)
 {
     struct gv_slice body = gv_buf_slice(&conn->body);
@@ -64,7 +59,7 @@ void services_tokenize(struct conn *conn)
         }
     }
     json_t *json = json_pack("{s:o}", "tokens", tokens);
-    if (!is_kind(conn, MOCK_LLAMACPP)) {
+    if (!worker_is(conn->worker, MOCK_LLAMACPP)) {
         json_object_set_new(json, "count", json_integer((json_int_t)json_array_size(tokens)));
         json_object_set_new(json, "max_model_len", json_integer(131072));
     }
@@ -84,9 +79,9 @@ void services_detokenize(struct conn *conn)
     }
     conn_reply_json(conn, 200,
                     json_pack("{s:s}",
-                              is_kind(conn, MOCK_SGLANG)     ? "text"
-                              : is_kind(conn, MOCK_LLAMACPP) ? "content"
-                                                             : "prompt",
+                              worker_is(conn->worker, MOCK_SGLANG)     ? "text"
+                              : worker_is(conn->worker, MOCK_LLAMACPP) ? "content"
+                                                                       : "prompt",
                               text));
     json_decref(body);
 }
@@ -121,7 +116,7 @@ void services_score(struct conn *conn)
 {
     json_t *body = body_of(conn);
     json_t *json =
-        is_kind(conn, MOCK_SGLANG)
+        worker_is(conn->worker, MOCK_SGLANG)
             ? json_pack("{s:[[f,f]],s:s,s:s}", "scores", 0.25, 0.75, "object", "scoring", "model",
                         model_of(conn, body))
             : json_pack("{s:s,s:s,s:I,s:s,s:[{s:i,s:s,s:f}]}", "id", "score-1", "object", "list",
@@ -177,7 +172,7 @@ void services_transcribe(struct conn *conn)
 
 static void reply_adapters(struct conn *conn, const char *error, const char *text)
 {
-    if (!is_kind(conn, MOCK_SGLANG)) {
+    if (!worker_is(conn->worker, MOCK_SGLANG)) {
         if (error != NULL) {
             conn_error(conn, 400, error);
         } else {

@@ -25,7 +25,7 @@ bool tool_call_is_wanted(const struct job *job)
     const char *word = json_string_value(json_is_object(choice) ? json_object_get(choice, "type")
                                                                 : choice); /* Anthropic's objects */
     bool is_demanded = word != NULL && strcmp(word, "auto") != 0 && strcmp(word, "none") != 0;
-    return is_demanded && tool_name(job) != NULL &&
+    return is_demanded && !job->is_aborted && !job->failed && tool_name(job) != NULL &&
            (job->endpoint == GV_API_CHAT || job->endpoint == GV_API_MESSAGES ||
             job->endpoint == GV_API_RESPONSES);
 }
@@ -195,21 +195,20 @@ static void send_item_event(struct job *job, const char *type, int number, const
                               "output_index", 0, "item_id", "fc_", job->id, name, value));
 }
 
+/* answer_begin() has sent the first two events. */
 static void stream_response(struct job *job)
 {
-    send_event(job, json_pack("{s:s,s:i,s:o}", "type", "response.created", "sequence_number", 0,
-                              "response", make_response(job, json_array(), "in_progress")));
-    send_item_event(job, "response.output_item.added", 1, "item",
+    send_item_event(job, "response.output_item.added", 2, "item",
                     make_item(job, "", "in_progress"));
-    send_item_event(job, "response.function_call_arguments.delta", 2, "delta",
-                    json_string(FIRST_PART));
     send_item_event(job, "response.function_call_arguments.delta", 3, "delta",
+                    json_string(FIRST_PART));
+    send_item_event(job, "response.function_call_arguments.delta", 4, "delta",
                     json_string(SECOND_PART));
-    send_item_event(job, "response.function_call_arguments.done", 4, "arguments",
+    send_item_event(job, "response.function_call_arguments.done", 5, "arguments",
                     json_string(ARGUMENTS));
-    send_item_event(job, "response.output_item.done", 5, "item",
+    send_item_event(job, "response.output_item.done", 6, "item",
                     make_item(job, ARGUMENTS, "completed"));
-    send_event(job, json_pack("{s:s,s:i,s:o}", "type", "response.completed", "sequence_number", 6,
+    send_event(job, json_pack("{s:s,s:i,s:o}", "type", "response.completed", "sequence_number", 7,
                               "response", make_whole_response(job)));
 }
 

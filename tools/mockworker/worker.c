@@ -79,6 +79,7 @@ enum gv_err worker_open(struct mock_worker *worker, uint32_t index)
     gv_list_init(&worker->rooms);
     gv_buf_init(&worker->last_body, GV_MEM_BUFFER, MOCK_BODY_BYTES_MAX);
     worker->started_wall_ms = gv_clock_wall_ms();
+    worker->used_at_us = gv_clock_us();
     worker->port = port_at(options->port, index);
     enum gv_err err = gv_timer_open(worker->mock->loop, on_timer, worker, &worker->timer);
     if (err == GV_OK) {
@@ -152,6 +153,8 @@ void worker_restart(struct mock_worker *worker)
     kv_events_restart(worker->kv_events);
     worker->started_wall_ms = gv_clock_wall_ms();
     worker->generation += 1;
+    worker->is_paused = false;
+    worker->is_asleep = false;
 }
 
 static uint64_t earlier(uint64_t a, uint64_t b)
@@ -189,6 +192,7 @@ static uint64_t run_due(struct mock_worker *worker, uint64_t now_us)
     job_run_all(worker, now_us);
     due_at_us = earlier(due_at_us, room_run_due(worker, now_us));
     due_at_us = earlier(due_at_us, job_due_at_us(worker, now_us));
+    operator_end_if_done(worker);
     if (worker->refuse_until_us != 0) {
         due_at_us = earlier(due_at_us, worker->refuse_until_us);
     }

@@ -1,0 +1,151 @@
+/*
+ * operator.c - what an operator does to an engine: abort its requests, pause it, or send SIGTERM.
+ */
+#include "job.h"
+
+static json_t *body_of(const struct conn *conn)
+{
+    struct gv_slice body = gv_buf_slice(&conn->body);
+    return json_loadb((const char *)body.data, body.len, 0, NULL);
+}
+
+static void reply_status(struct conn *conn, const char *status)
+{
+    conn_reply_json(conn, 200, json_pack("{s:s}", "status", status));
+}
+
+/* SGLang's /abort_request. */
+void operator_abort_one(struct conn *conn)
+{
+    json_t *json = body_of(conn);
+    const char *rid = json_string_value(json_object_get(json, "rid"));
+    if (rid != NULL || json_is_true(json_object_get(json, "abort_all"))) {
+        job_abort_by_id(conn->worker, rid);
+        conn->worker->stats.aborts += 1;
+        services_reply_empty(conn);
+    } else {
+        conn_error(conn, 400, "rid or abort_all is needed");
+    }
+    json_decref(json);
+}
+
+/* vLLM's /abort_requests: all of them, unless the body names some. */
+void operator_abort_many(struct conn *conn)
+{
+    json_t *json = body_of(conn);
+    const json_t *ids = json_object_get(json, "request_ids");
+    if (json_array_size(ids) == 0) {
+        job_abort_by_id(conn->worker, NULL);
+    }
+    for (size_t i = 0; i < json_array_size(ids); i++) {
+        const char *id = json_string_value(json_array_get(ids, i));
+        if (id != NULL) { /* without "chatcmpl-" or the like, which answers put before it */
+            const char *mark = strpbrk(id, "-_");
+            job_abort_by_id(conn->worker, mark == NULL ? id : mark + 1);
+        }
+    }
+    json_decref(json);
+    conn->worker->stats.aborts += 1;
+    reply_status(conn, "aborted");
+}
+
+static bool asks_for_other_mode(const struct conn *conn)
+{
+    const char *in_query = strstr(conn->target, "mode=");
+    json_t *json = body_of(conn);
+    const char *in_body = json_string_value(json_object_get(json, "mode"));
+    bool is_other = (in_query != NULL && strncmp(in_query, "mode=abort", 10) != 0) ||
+                    (in_body != NULL && strcmp(in_body, "abort") != 0);
+    json_decref(json);
+    return is_other;
+}
+
+/* Requests under way are aborted, and new ones wait. Only /sleep shows in vLLM's metrics. */
+void operator_pause(struct conn *conn)
+{
+    if (asks_for_other_mode(conn)) {
+        conn_error(conn, 501, "mockworker pauses only in the mode \"abort\"");
+        return;
+    }
+    bool sleeps = strncmp(conn->target, "/sleep", 6) == 0;
+    job_abort_by_id(conn->worker, NULL);
+    conn->worker->is_paused = true;
+    conn->worker->is_asleep |= sleeps;
+    reply_status(conn, sleeps ? "sleeping" : "paused");
+}
+
+void operator_resume(struct conn *conn)
+{
+    bool wakes = strncmp(conn->target, "/wake_up", 8) == 0;
+    conn->worker->is_paused = false;
+    conn->worker->is_asleep &= !wakes;
+    worker_wake(conn->worker);
+    reply_status(conn, wakes ? "awake" : "resumed");
+}
+
+void operator_reply_is_sleeping(struct conn *conn)
+{
+    conn_reply_json(conn, 200, json_pack("{s:b}", "is_sleeping", conn->worker->is_paused));
+}
+
+/* ---- SIGTERM ---- */
+
+static void close_port(struct mock_worker *worker)
+{
+    gv_listener_close(worker->listener);
+    worker->listener = NULL;
+    worker->refuse_until_us = 0;
+    conn_close_idle(worker);
+}
+
+static void cut_streams(struct mock_worker *worker)
+{
+    GV_LIST_EACH(&worker->jobs, at, following)
+    {
+        struct job *job = GV_CONTAINER(at, struct job, link);
+        if (job->has_begun) {
+            conn_send_raw(job->conn, gv_slice_of(NULL, 0), true);
+        }
+    }
+}
+
+void operator_terminate(struct mock *mock)
+{
+    enum sigterm_effect effect =
+        mock->options.hangs_on_sigterm ? SIGTERM_FREEZES : dialect_of(mock->workers)->on_sigterm;
+    if (effect == SIGTERM_CUTS) {
+        gv_loop_stop(mock->loop);
+        return;
+    }
+    for (uint32_t i = 0; i < mock->options.worker_count; i++) {
+        struct mock_worker *worker = &mock->workers[i];
+        worker->is_stopping = true;
+        if (effect == SIGTERM_ABORTS) {
+            job_abort_by_id(worker, NULL);
+        } else if (effect != SIGTERM_DRAINS) {
+            job_stop_all(worker);
+        }
+        if (effect == SIGTERM_CUTS_STREAMS) {
+            cut_streams(worker);
+        }
+        if (effect != SIGTERM_DRAINS) {
+            close_port(worker);
+        }
+        worker_wake(worker);
+    }
+}
+
+void operator_end_if_done(struct mock_worker *worker)
+{
+    if (!worker->is_stopping || !gv_list_is_empty(&worker->jobs)) {
+        return;
+    }
+    close_port(worker);
+    struct mock *mock = worker->mock;
+    for (uint32_t i = 0; i < mock->options.worker_count; i++) {
+        if (!gv_list_is_empty(&mock->workers[i].conns)) {
+            return; /* each one that closes wakes its worker */
+        }
+    }
+    gv_loop_stop(mock->loop);
+}
