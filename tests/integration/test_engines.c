@@ -33,6 +33,7 @@ static void each_kind_of_engine_is_known_by_its_answers(void)
         {{"--kind", "openai", NULL}, "\"runtime_type\":\"openai\"", 0},
         {{"--kind", "trtllm", NULL}, "\"runtime_type\":\"trtllm\"", 0},
         {{"--kind", "llamacpp", NULL}, "\"runtime_type\":\"llamacpp\"", 524288},
+        {{"--kind", "ollama", NULL}, "\"runtime_type\":\"ollama\"", 0},
     };
     for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
         gv_world_init(&world, 1, kinds[i].flags);

@@ -327,6 +327,7 @@ static const struct route routes[] = {
     {"/continue_generation", POST, operator_resume, SGLANG, true},
     {"/pause", POST, operator_pause, VLLM, true},
     {"/resume", POST, operator_resume, VLLM, true},
+    {"/is_paused", GET, operator_reply_is_paused, VLLM, false},
     {"/is_sleeping", GET, operator_reply_is_sleeping, VLLM, false},
     {"/ping", GET, services_reply_empty, CLASSIC, true},
     {"/v1/responses/", GET, reply_stored, CLASSIC | TRTLLM, false},

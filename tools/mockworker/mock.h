@@ -257,6 +257,7 @@ void operator_abort_one(struct conn *conn);
 void operator_abort_many(struct conn *conn);
 void operator_pause(struct conn *conn);
 void operator_resume(struct conn *conn);
+void operator_reply_is_paused(struct conn *conn);
 void operator_reply_is_sleeping(struct conn *conn);
 /** Do what this kind of engine does on SIGTERM. */
 void operator_terminate(struct mock *mock);

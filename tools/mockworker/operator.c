@@ -83,6 +83,11 @@ void operator_resume(struct conn *conn)
     reply_status(conn, wakes ? "awake" : "resumed");
 }
 
+void operator_reply_is_paused(struct conn *conn)
+{
+    conn_reply_json(conn, 200, json_pack("{s:b}", "is_paused", conn->worker->is_paused));
+}
+
 void operator_reply_is_sleeping(struct conn *conn)
 {
     conn_reply_json(conn, 200, json_pack("{s:b}", "is_sleeping", conn->worker->is_paused));

@@ -25,7 +25,7 @@ CHAT, CHAT_STREAM, COMPLETION = Form("chat", False), Form("chat", True), Form("c
 
 # The paths by which a router tells engines apart, and reads their state.
 PROBED = """/ /health /metrics /version /server_info /model_info /v1/loads /props /slots /api/version /api/tags
-    /is_sleeping""".split()
+    /is_sleeping /is_paused""".split()
 GAUGES = {
     "vllm": ("vllm:num_requests_running", "vllm:num_requests_waiting"),
     "sglang": ("sglang:num_running_reqs", "sglang:num_queue_reqs"),
@@ -208,7 +208,8 @@ def abort(engine: Subject) -> None:
 
 def sleep_state(engine: Subject) -> str:
     awake = engine.metric("vllm:engine_sleep_state", 'sleep_state="awake"')
-    return f"awake={awake} is_sleeping={engine.call('/is_sleeping').json()['is_sleeping']} health={health(engine)}"
+    flags = " ".join(f"{name}={engine.call(f'/{name}').json()[name]}" for name in ("is_sleeping", "is_paused"))
+    return f"awake={awake} {flags} health={health(engine)}"
 
 
 def pause(engine: Subject, name: str, order: tuple[str, dict[str, Any]], undo: str) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 import re
 import time
+import traceback
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -140,6 +141,8 @@ class Subject:
             check(self)
         except StuckError as error:
             differences.append(str(error))
+        except (LookupError, TypeError, ValueError):  # an answer lacks what the check reads
+            differences.append(traceback.format_exc())
         finally:
             self.leave_all()
         rows = [row for row in self.table if row.split()[0] == check.__name__]
