@@ -45,6 +45,8 @@ struct gv_prompt {
     size_t asked_bytes;    /* the part of `canonical` before the last assistant message, which was
                               the prompt of an earlier request; 0: there is no such message */
     size_t answered_bytes; /* the same part and this message */
+    bool ends_round; /* a new question follows this message, and that earlier prompt had answers
+                        since its own last question. Some templates then drop their reasoning */
 };
 
 struct gv_prompt_reader; /* the reusable memory of the JSON parser; one per loop */

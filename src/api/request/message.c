@@ -15,6 +15,7 @@ struct message {
     size_t from; /* where the message starts in the canonical prompt */
     struct gv_slice role;
     bool role_written;
+    bool has_text; /* of its own, and not only what tools have returned */
     struct gv_slice name;
     struct gv_slice call_id;
     struct gv_slice reasoning;
@@ -122,6 +123,17 @@ static enum gv_err write_role(struct message *message)
     return gv_canonical_insert(message->text, message->from, GV_TAG_ROLE, message->role);
 }
 
+static enum gv_err on_own_part(void *owner, struct gv_json_value *value)
+{
+    struct message *message = owner;
+    size_t from = message->text->len;
+    enum gv_err err = on_part(message->text, value);
+    if (message->text->len > from && gv_buf_slice(message->text).data[from] == GV_TAG_TEXT) {
+        message->has_text = true;
+    }
+    return err;
+}
+
 static enum gv_err read_content(struct message *message, struct gv_json_value *value)
 {
     if (message->role.data != NULL && !message->role_written) {
@@ -130,8 +142,11 @@ static enum gv_err read_content(struct message *message, struct gv_json_value *v
             return err;
         }
     }
-    return gv_json_kind(value) == GV_JSON_ARRAY ? gv_json_items(value, on_part, message->text)
-                                                : append_value(message->text, GV_TAG_TEXT, value);
+    if (gv_json_kind(value) == GV_JSON_ARRAY) {
+        return gv_json_items(value, on_own_part, message);
+    }
+    message->has_text = true;
+    return append_value(message->text, GV_TAG_TEXT, value);
 }
 
 /* The items of /v1/responses that are no messages have names of their own: "output" is the result
@@ -212,6 +227,12 @@ static enum gv_err on_message(void *owner, struct gv_json_value *value)
     if (gv_escape_equals(message.role, "assistant")) {
         messages->answer_from = message.from;
         messages->answer_to = text->len;
+        messages->round_answers += 1;
+        messages->ends_round = false;
+    } else if (messages->round_answers > 0 && message.has_text &&
+               gv_escape_equals(message.role, "user")) {
+        messages->ends_round = messages->round_answers > 1;
+        messages->round_answers = 0;
     }
     return err;
 }
@@ -221,6 +242,7 @@ enum gv_err gv_messages_read(struct gv_messages *messages, struct gv_json_value 
     messages->text->len = messages->system_bytes; /* of two members the last one counts */
     messages->answer_from = 0;
     messages->answer_to = 0;
+    messages->round_answers = 0;
     messages->batch_size = 0;
     return gv_json_kind(value) == GV_JSON_ARRAY ? gv_json_items(value, on_message, messages)
                                                 : append_value(messages->text, GV_TAG_TEXT, value);

@@ -462,6 +462,7 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .canonical = gv_buf_slice(text),
         .asked_bytes = is_answered ? asked : 0,
         .answered_bytes = is_answered ? answered : 0,
+        .ends_round = is_answered && reading->messages.ends_round,
     };
 }
 

@@ -47,6 +47,38 @@ static void one_dialog_has_one_canonical_prompt_in_every_api(void)
     fixture_free(&f);
 }
 
+/* A round is a question with all its answers and calls of tools. */
+static void a_question_after_several_answers_ends_a_round(void)
+{
+#define USER    "{\"role\":\"user\",\"content\":\"q\"}"
+#define ANSWER  "{\"role\":\"assistant\",\"content\":\"a\"}"
+#define TOOL    "{\"role\":\"tool\",\"content\":\"t\"}"
+#define RESULT  "{\"type\":\"tool_result\",\"tool_use_id\":\"1\",\"content\":[" TEXT "]}"
+#define TEXT    "{\"type\":\"text\",\"text\":\"t\"}"
+#define SAYS(p) "{\"role\":\"user\",\"content\":[" p "]}"
+#define CALLED  USER "," ANSWER "," TOOL "," ANSWER ","
+    static const struct {
+        const char *messages;
+        bool ends_round;
+    } rows[] = {{USER "," ANSWER "," USER "," ANSWER "," USER, false},
+                {CALLED TOOL, false},
+                {CALLED USER, true},
+                {CALLED USER "," USER, true},
+                {CALLED USER "," ANSWER "," TOOL, false},
+                {CALLED USER "," ANSWER "," USER, false},
+                {CALLED SAYS(RESULT), false},
+                {CALLED SAYS(RESULT "," TEXT), true},
+                {USER "," ANSWER "," SAYS(RESULT) "," ANSWER "," USER, true}};
+    struct fixture f = fixture_new(4096);
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char body[1024];
+        (void)snprintf(body, sizeof body, "{\"messages\":[%s]}", rows[i].messages);
+        read_text(&f, i % 2 == 0 ? GV_API_CHAT : GV_API_MESSAGES, body);
+        CU_ASSERT_EQUAL(f.prompt.ends_round, rows[i].ends_round);
+    }
+    fixture_free(&f);
+}
+
 static void an_input_text_is_the_message_of_a_user(void)
 {
     struct fixture f = fixture_new(4096);
@@ -163,4 +195,5 @@ GV_SUITE("api/dialog", GV_CASE(one_dialog_has_one_canonical_prompt_in_every_api)
          GV_CASE(the_reasoning_effort_is_found_in_every_api),
          GV_CASE(a_continued_response_is_not_recorded),
          GV_CASE(of_a_batch_of_chats_the_first_is_read),
-         GV_CASE(the_body_of_any_other_path_may_be_anything))
+         GV_CASE(the_body_of_any_other_path_may_be_anything),
+         GV_CASE(a_question_after_several_answers_ends_a_round))
