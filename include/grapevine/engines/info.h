@@ -55,6 +55,7 @@ struct gv_engine_info {
     bool has_connector_hits; /* it has taken prefixes from a store, or from a prefill engine */
     bool is_cache_off;       /* it keeps no prefix of a request that has ended */
     uint16_t bootstrap_port; /* of a prefill engine; 0: unknown */
+    bool has_full_attention; /* it says that no layer has a window or a recurrent state */
     uint16_t block_tokens;   /* of a block of the KV cache; 0: unknown */
     struct gv_kv_ports kv_ports[GV_ENGINE_RANKS_MAX]; /* of KV cache events by rank; zeros: none */
 };

@@ -36,7 +36,7 @@ struct gv_gossip;
 
 /* A trie operation as it travels: the worker by URL, the trie by its composite key. */
 struct gv_gossip_operation {
-    uint8_t kind;           /* 0 insert, 1 touch, 2 remove: as routing/operation.h */
+    uint8_t kind;           /* 0 insert, 1 touch, 2 remove, 3 withdraw: as routing/operation.h */
     struct gv_slice key;    /* "pool::model" or "*" */
     struct gv_slice worker; /* URL */
     uint32_t stamp;         /* seconds of the hybrid clock, since 2020-01-01 */
@@ -44,7 +44,8 @@ struct gv_gossip_operation {
     uint32_t depth;         /* of fingerprints[0], in blocks */
     uint64_t parent;        /* insert only: the fingerprint before fingerprints[0] */
     const uint64_t *fingerprints;
-    uint32_t count; /* of fingerprints */
+    uint32_t count;                   /* of fingerprints */
+    uint32_t withdrawn, former_stamp; /* withdraw only */
 };
 
 /* A part of the live entries: of one key or of all, some of the 256 buckets of each. The bucket of
@@ -116,8 +117,10 @@ struct gv_gossip_learned {
     uint32_t trust; /* permille; 0: that node does not decide it. A change is sent at once. */
     uint32_t cache_weight; /* an estimate of the engine's cache; routing/engine_cache.h */
     uint32_t cache_level;
-    uint32_t events;       /* the state of the engine's KV cache events at that node */
-    uint32_t cache_digest; /* not sent; when it changes, the record is sent at once */
+    bool cache_is_open;
+    uint64_t fill_bytes, fill_tokens; /* struct gv_cache_fill; 0 from nodes up to version 0.2.0 */
+    uint32_t events;                  /* the state of the engine's KV cache events at that node */
+    uint32_t cache_digest;            /* not sent; when it changes, the record is sent at once */
     uint64_t tiers[GV_GOSSIP_TIERS_COUNT];     /* three sums for each; routing/cache_tiers.h */
     uint64_t service[GV_GOSSIP_SERVICE_COUNT]; /* sums over answers; routing/service_time.h */
 };

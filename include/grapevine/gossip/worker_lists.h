@@ -64,6 +64,10 @@ struct gv_reconciler_actions {
 void gv_gossip_reconcile(struct gv_gossip *gossip, const struct gv_reconciler_actions *actions,
                          struct gv_now now);
 
+/** Has a live member not sent its list? It is of version 0.2.0 or older, or has only just joined.
+ */
+bool gv_gossip_lacks_a_list(const struct gv_gossip *gossip);
+
 /** The record, deleted or not, of the rank of `engine` that follows `after`, the URL of another; of
  * the first if `after` is empty or `engine`. NULL: there is no further one. */
 const struct gv_gossip_worker *gv_gossip_next_rank(const struct gv_gossip *gossip,

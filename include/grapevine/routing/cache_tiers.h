@@ -48,10 +48,11 @@ struct gv_tier_ends {
 
 /**
  * Divide a cache of `capacity` blocks, of which the device is reported to hold `device` and the
- * host `host` (0: not reported; the host has copies of what the device has). A cache that is
- * clearly larger than the last reported tier has a further one.
+ * host `host` (0: not reported; the host has copies of what the device has). What clearly exceeds
+ * the last reported size is in a further tier only if the engine is known to have one: `farthest`.
  */
-struct gv_tier_ends gv_tier_ends_told(uint64_t device, uint64_t host, uint64_t capacity);
+struct gv_tier_ends gv_tier_ends_told(uint64_t device, uint64_t host, uint64_t capacity,
+                                      enum gv_tier farthest);
 
 /** Divide a cache by the tokens that its events have put into each tier. */
 struct gv_tier_ends gv_tier_ends_heard(const struct gv_tier_sums sums[GV_TIER_COUNT],

@@ -4,10 +4,11 @@
  * rest.
  *
  * The engine reports its capacity in tokens. How many bytes of prompt a token is follows from
- * prompts of known length whose tokens an engine has counted. All nodes publish these counts in
- * their load records and compute with the same sums, by model, so that they evict alike. The ratio
- * is rounded so that it rarely depends on a record that has not arrived yet. While two nodes differ
- * the lower share wins, because a watermark that one node raises holds on all.
+ * prompts of known length whose tokens an engine has counted, by model, and is corrected by how the
+ * cache of each worker fills (struct gv_cache_fill). All nodes publish these counts in their load
+ * records and compute with the same sums, so that they evict alike. The ratios are rounded so that
+ * they rarely depend on a record that has not arrived yet. While two nodes differ the lower share
+ * wins, because a watermark that one node raises holds on all.
  *
  * A worker without a reported capacity has --max-tree-size, and no worker is taken to report more.
  *

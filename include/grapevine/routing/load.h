@@ -50,6 +50,7 @@ struct gv_load_prompts {
     uint64_t prefill_us;    /* ... and the time until the first byte */
     struct gv_cache_accuracy cache_accuracy;
     struct gv_cache_size cache_size; /* of other nodes' estimates */
+    struct gv_cache_fill cache_fill;
     struct gv_service_sums service;
     struct gv_tier_sums tiers[GV_TIER_COUNT];
     uint32_t listeners[GV_EVENTS_STATE_COUNT]; /* nodes by the state of the engine's events there */
@@ -74,6 +75,7 @@ struct gv_load_belief {
     double bytes_per_token;  /* average of the prompts of its model */
     uint32_t trust_permille; /* the share of its cache capacity to rely on; see cache_accuracy.h */
     bool is_uncached;        /* prefix caching is disabled in its engine */
+    bool is_unsized; /* its engine reports no capacity; the trust is a share of the default */
     enum gv_events_state events;      /* at the node that listens to its engine */
     double tier_costs[GV_TIER_COUNT]; /* gv_tier_cost() */
 };

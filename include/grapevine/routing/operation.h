@@ -10,6 +10,10 @@
  *   of its worker, the one for its key and the one for all keys.
  * - The stamp of a prefix is never below that of any longer prompt. So an insert or a touch raises
  *   the stamps of its whole path, even if parts of the path only become known later.
+ *
+ * A withdrawal is the exception. It undoes an insert or a touch of the same node, and must be
+ * applied after it, as the order of that node's log ensures. If it overtakes another node's use of
+ * the same blocks, nodes differ until anti-entropy has given the blocks back to all.
  */
 #ifndef GV_ROUTING_OPERATION_H
 #define GV_ROUTING_OPERATION_H
@@ -28,8 +32,10 @@
 enum gv_operation_kind {
     GV_OPERATION_INSERT = 0, /* `count` fingerprints follow `parent`, one after the other */
     GV_OPERATION_TOUCH,      /* the anchor fingerprints[0] was used again; count is 1 */
-    GV_OPERATION_REMOVE /* raise the worker's watermark to `stamp`; key "*" stands for all keys;
-                           count is 0 */
+    GV_OPERATION_REMOVE,  /* raise the worker's watermark to `stamp`; key "*" stands for all keys;
+                            count is 0 */
+    GV_OPERATION_WITHDRAW /* names the end of a path as an insert does: its last `withdrawn` blocks
+                             go back from `stamp` to `former_stamp` */
 };
 
 enum gv_watermark_reason {
@@ -51,6 +57,8 @@ struct gv_operation {
     uint64_t parent; /* INSERT: the anchor that fingerprints[0] follows; 0 at depth 0 */
     uint32_t count;  /* depth + count: at most GV_FINGERPRINTS_MAX */
     const uint64_t *fingerprints; /* borrowed for the call that takes the operation */
+    uint32_t withdrawn;           /* WITHDRAW: 1 to depth + count */
+    uint32_t former_stamp; /* WITHDRAW: below `stamp`; 0: the worker did not have the blocks */
 };
 
 #define GV_STAMP_EPOCH_S UINT64_C(1577836800) /* 2020-01-01 in Unix seconds */

@@ -1,15 +1,16 @@
 /*
  * placement.h - the one way of a request to a worker, for the proxy, `explain` and the laboratory.
  *
- *     pick ----> record ----> first output ----> finish ----> learn
- *       |                                          ^
- *       +---- the request is not sent after all ---+
+ *     pick ----> record ----> first output ----> settle ----> finish ----> learn
+ *       |                                                       ^
+ *       +----------- the request is not sent after all ---------+
  *
  * Pick gathers the eligible workers, lets the policy of the pool choose, and reserves the worker:
  * its circuit breaker admits the request, and its load counts it. The reservation can fail, since a
  * breaker on trial admits one request of all loops; then another worker is picked. Record tells the
- * tries of all nodes. Finish gives the reservation back, which may wake requests that wait. Learn
- * compares the answer with what was predicted.
+ * tries of all nodes at once, so that requests with the same prefix follow this one. Settle takes
+ * that back if the engine did not compute the prompt. Finish gives the reservation back, which may
+ * wake requests that wait. Learn compares the answer with what was predicted.
  *
  * When no healthy worker is left, a few requests go to unhealthy ones (panic.h): to one whose
  * breaker is open, or that is not ready but has been before. Never to one that drains, sleeps or
@@ -78,13 +79,24 @@ struct gv_placement_query {
     void *owner;
 };
 
+/* What was recorded of the prompt of a leg when it was sent. */
+struct gv_recorded_prompt {
+    uint32_t stamp;       /* of the operation; 0: none was needed */
+    uint32_t withdrawals; /* gv_tries_withdrawals() before it */
+    uint32_t emptied_at;  /* gv_tries_emptied_at() */
+    bool is_in_trie;      /* false: the policy uses none, and all else is zero */
+    bool is_settled;
+};
+
 /* What a leg holds of its worker, from gv_placement_pick() to gv_placement_finish(), and what is
  * remembered for gv_placement_learn(). */
 struct gv_reservation {
     struct gv_decision decision;
-    struct gv_tries_recall recall; /* the part of the prompt that the worker was given before */
-    uint64_t uncached_bytes;       /* counted as load until the first output */
-    uint64_t wall_ms;              /* of the pick */
+    struct gv_tries_recall
+        recall; /* the part of the prompt that the worker was given before; zeros: none */
+    struct gv_recorded_prompt recorded;
+    uint64_t uncached_bytes; /* counted as load until the first output */
+    uint64_t wall_ms;        /* of the pick */
     uint32_t leg;
     uint32_t epoch;     /* of the breaker */
     bool is_admitted;   /* the breaker waits for a report */
@@ -93,7 +105,6 @@ struct gv_reservation {
     bool is_unrecorded; /* it is recorded once the worker has accepted the request */
     bool is_checkable;  /* no prefill was queued at the worker, so the predicted number of cached
                            tokens can be checked */
-    bool has_recall;
 };
 
 enum gv_pick_result {
@@ -141,6 +152,14 @@ void gv_placement_accepted(const struct gv_placement *placement, const struct gv
 void gv_placement_first_output(const struct gv_placement *placement,
                                struct gv_reservation *reservation);
 
+/**
+ * It is known whether the engine has computed the prompt. If so, the tries of all nodes have all of
+ * it afterwards. If not, they lose what it added, and what the worker had of it is as old as
+ * before. Only the first call counts.
+ */
+void gv_placement_settle(const struct gv_placement *placement, const struct gv_plan *plan,
+                         struct gv_reservation *reservation, bool is_computed);
+
 /** Tell the breaker how the leg went, before it has ended. Only the first report counts. */
 struct gv_breaker_turn gv_placement_report(const struct gv_placement *placement,
                                            struct gv_reservation *reservation,
@@ -163,7 +182,6 @@ struct gv_placement_answer {
     uint64_t first_us;      /* from sending the leg to its first output */
     uint64_t total_us;      /* to the end */
     uint64_t output_tokens; /* 0: unknown, or the client was slow to read them */
-    uint64_t now_ms;        /* of a monotonic clock */
 };
 
 /** The cached tokens that the tries predicted. `prompt_tokens` is 0 if the engine has not said. */
@@ -171,10 +189,11 @@ uint64_t gv_placement_predicted(const struct gv_placement *placement, const stru
                                 const struct gv_reservation *reservation, uint64_t prompt_tokens);
 
 /** Learn the speed of the worker of one leg, and of the first leg's also the size of its cache.
- * true: the engine has lost its cache, and the tries of all nodes forget what it held. */
-bool gv_placement_learn(const struct gv_placement *placement, const struct gv_plan *plan,
-                        const struct gv_reservation *reservation,
-                        const struct gv_placement_answer *answer);
+ * Above 0: so many prompts have shown that the engine has lost its cache, and the tries of all
+ * nodes forget what it held. */
+uint32_t gv_placement_learn(const struct gv_placement *placement, const struct gv_plan *plan,
+                            const struct gv_reservation *reservation,
+                            const struct gv_placement_answer *answer);
 
 /* ---- questions that change nothing ---- */
 

@@ -87,6 +87,11 @@ struct gv_trie_hold gv_trie_held(const struct gv_trie *trie, const uint64_t *cha
  */
 GV_MUST_USE enum gv_err gv_trie_apply(struct gv_trie *trie, const struct gv_operation *operation);
 
+/** Apply a withdrawal whose shape has been checked. Blocks that are unknown or have another stamp
+ * by now stay as they are. Errors: GV_EFULL. */
+GV_MUST_USE enum gv_err gv_trie_withdraw(struct gv_trie *trie,
+                                         const struct gv_operation *operation);
+
 /** Raise a worker's watermark for this key, or (`for_all`) the one for all keys. Errors: GV_EFULL.
  */
 GV_MUST_USE enum gv_err gv_trie_raise_watermark(struct gv_trie *trie, uint32_t worker,

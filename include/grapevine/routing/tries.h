@@ -23,8 +23,9 @@ struct gv_tries_limits {
     uint64_t worker_blocks;    /* default capacity of a worker per key, in blocks */
     uint32_t ghost_percent;    /* entries beyond the capacity that are remembered, as a share of it;
                                   see gv_tries_recall(); default 100 */
-    uint32_t min_age_s;        /* capacity never evicts entries that are younger; default 10 */
-    uint32_t max_ahead_s;      /* stamps further in the future are refused; default 60 */
+    uint32_t min_age_s; /* capacity never evicts entries that are younger, nor, if there are ghosts,
+                           others for their sake; default 10 */
+    uint32_t max_ahead_s;  /* stamps further in the future are refused; default 60 */
     uint32_t sweep_blocks; /* a sweep ends once it has freed as many, unless memory is short; 0: no
                               limit */
 };
@@ -75,7 +76,10 @@ uint32_t gv_tries_emptied_at(const struct gv_tries *tries, uint32_t worker);
 /* The part of a prompt that a worker was given longest ago, and still may have. */
 struct gv_tries_recall {
     uint32_t from, upto; /* blocks; those before `from` were used more recently */
+    uint32_t stamp;      /* of these blocks */
+    uint32_t used_by;    /* they were last used before this stamp: fresh ones are not touched */
     uint64_t newer;      /* other blocks that the worker was given or used since */
+    uint64_t beside; /* other blocks whose stamp does not tell whether that was before or since */
 };
 
 /**
@@ -94,6 +98,32 @@ bool gv_tries_recall(struct gv_tries *tries, const char *key, const uint64_t *ch
  */
 bool gv_tries_record(struct gv_tries *tries, const char *key, const uint64_t *chain, uint32_t count,
                      uint32_t worker, uint64_t wall_ms, struct gv_operation *operation);
+
+/* Blocks of a prompt that gv_tries_record() has given to a worker. */
+struct gv_tries_given {
+    uint32_t worker;
+    uint32_t from, upto;   /* blocks; `from` is below `upto` */
+    uint32_t stamp;        /* of that operation */
+    uint32_t former_stamp; /* that they had before, below `stamp`; 0: they were new */
+};
+
+/**
+ * Take blocks back that the engine has not computed: make the operation, apply it, and return it to
+ * be published. `*operation` borrows from `chain`. Another prompt that was recorded meanwhile may
+ * lose a beginning that it shares with this one; see gv_tries_withdrawals(). false: withdrawals are
+ * suspended, or there is no memory.
+ */
+bool gv_tries_withdraw(struct gv_tries *tries, const char *key, const uint64_t *chain,
+                       const struct gv_tries_given *given, uint64_t wall_ms,
+                       struct gv_operation *operation);
+
+/** The number of withdrawals that were applied, of all nodes. When it has changed while a prompt
+ * was computed, that prompt may have to be recorded again. It wraps. */
+uint32_t gv_tries_withdrawals(const struct gv_tries *tries);
+
+/** Make gv_tries_withdraw() do nothing, or work again: nodes up to version 0.2.0 do not know
+ * withdrawals, and anti-entropy would bring their copies back. */
+void gv_tries_suspend_withdrawals(struct gv_tries *tries, bool is_suspended);
 
 /**
  * Evict everything that a worker holds now, under one key or under all ("*"): make and apply the
@@ -137,6 +167,11 @@ bool gv_tries_correct_clock(struct gv_tries *tries, uint64_t wall_ms);
 
 /** Set a worker's capacity in blocks per key; 0: the default in the limits. */
 void gv_tries_set_capacity(struct gv_tries *tries, uint32_t worker, uint64_t blocks);
+/** Let a worker have GV_TRIES_WIDE_GHOSTS times as many ghosts, or the usual number again. What is
+ * evicted cannot show that an engine holds more than its capacity. Only one thread may call this.
+ */
+#define GV_TRIES_WIDE_GHOSTS 5u
+void gv_tries_widen_ghosts(struct gv_tries *tries, uint32_t worker, bool is_wide);
 /** The capacity that applies, including the default. Any thread. */
 uint64_t gv_tries_worker_capacity(const struct gv_tries *tries, uint32_t worker);
 

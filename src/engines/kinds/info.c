@@ -103,6 +103,7 @@ struct gv_cache_told gv_engine_info_cache(const struct gv_engine_info *info, int
     struct gv_cache_told told = {.host_tokens = info->host_tokens * rank_count,
                                  .farthest = info->farthest,
                                  .block_tokens = info->block_tokens,
+                                 .has_full_attention = info->has_full_attention,
                                  .rank_count = rank_count,
                                  .bootstrap_port =
                                      pool == GV_POOL_PREFILL ? info->bootstrap_port : 0,

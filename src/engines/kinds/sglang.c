@@ -114,6 +114,14 @@ static void read_tiers(struct gv_engine_info *info, const json_t *json)
     info->farthest = has_storage ? GV_TIER_DISK : GV_TIER_HOST;
 }
 
+static bool has_full_attention(const json_t *json)
+{
+    const json_t *state = json_array_get(json_object_get(json, "internal_states"), 0);
+    const json_t *memory = json_object_get(state, "memory_usage");
+    return gv_json_uint(memory, "token_capacity_swa") == 0 &&
+           !json_is_true(json_object_get(json, "uses_mamba_radix_cache"));
+}
+
 static uint16_t port_of_rank(uint16_t first, uint32_t rank)
 {
     return first != 0 && first + rank <= UINT16_MAX ? (uint16_t)(first + rank) : 0;
@@ -171,6 +179,7 @@ bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice bod
         info->is_cache_off = json_is_true(json_object_get(json, "disable_radix_cache"));
         uint64_t port = gv_json_uint(json, "disaggregation_bootstrap_port");
         info->bootstrap_port = port <= UINT16_MAX ? (uint16_t)port : 0;
+        info->has_full_attention = has_full_attention(json);
         read_kv_events(info, json);
         read_run(&info->run, json);
         identify(info, json);

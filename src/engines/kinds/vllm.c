@@ -89,6 +89,21 @@ static uint64_t read_capacity(struct gv_slice text, struct ranks *ranks)
     return tokens <= GV_ENGINE_TOKENS_MAX ? (uint64_t)tokens : 0;
 }
 
+/* sliding_window is only set if all layers have one. Mixed layers show in that the capacity is less
+ * than the blocks have room for, since a token takes a place in each group of layers. */
+static void read_attention(struct gv_engine_info *info, const struct gv_scrape_sample *sample)
+{
+    const double rounding = 0.95;
+    double number = 0;
+    bool is_mixed = gv_scrape_label(sample, "num_gpu_blocks", &number) &&
+                    (double)info->capacity_tokens < rounding * number * info->block_tokens;
+    info->has_full_attention = !is_mixed && !gv_scrape_label(sample, "sliding_window", &number) &&
+                               !gv_scrape_label(sample, "mamba_block_size", &number);
+    if (gv_scrape_label(sample, "cache_hit_alignment_tokens", &number) && number <= UINT16_MAX) {
+        info->block_tokens = (uint16_t)number;
+    }
+}
+
 /* --kv-offloading-size is in GiB. How many tokens these are follows only if the size on the device
  * was given in bytes, too. */
 static void read_cache_config(struct gv_engine_info *info, const struct gv_scrape_sample *sample)
@@ -120,6 +135,7 @@ static void read_tiers(struct gv_engine_info *info, struct gv_slice text)
     while (gv_scrape_next(&text, &sample)) {
         if (gv_slice_is(sample.name, "vllm:cache_config_info")) {
             read_cache_config(info, &sample);
+            read_attention(info, &sample);
         } else if (gv_slice_is(sample.name, "vllm:external_prefix_cache_hits_total") &&
                    sample.value > 0) {
             info->has_connector_hits = true;

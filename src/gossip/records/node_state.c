@@ -156,7 +156,8 @@ static struct gv_gossip_report decode_report(const Mesh__EngineReport *from, uin
 static bool has_learned(const struct gv_gossip_learned *learned)
 {
     return learned->prefill_bytes > 0 || learned->forecasts > 0 || learned->trust > 0 ||
-           learned->cache_weight > 0 || learned->events > 0 || learned->service[0] > 0;
+           learned->cache_weight > 0 || learned->events > 0 || learned->service[0] > 0 ||
+           learned->fill_tokens > 0;
 }
 
 /* NULL: nothing was learned, or no memory for it. */
@@ -175,6 +176,9 @@ static Mesh__Learned *encode_learned(struct gv_arena *arena, struct gv_gossip_le
     learned->trust = from->trust;
     learned->cache_weight = from->cache_weight;
     learned->cache_level = from->cache_level;
+    learned->cache_is_open = from->cache_is_open;
+    learned->fill_bytes = from->fill_bytes;
+    learned->fill_tokens = from->fill_tokens;
     learned->events = from->events;
     learned->tiers = from->tiers;
     for (size_t i = 0; i < GV_GOSSIP_TIERS_COUNT; i++) {
@@ -200,6 +204,9 @@ static struct gv_gossip_learned decode_learned(const Mesh__Learned *from)
                                         .trust = from->trust,
                                         .cache_weight = from->cache_weight,
                                         .cache_level = from->cache_level,
+                                        .cache_is_open = from->cache_is_open,
+                                        .fill_bytes = from->fill_bytes,
+                                        .fill_tokens = from->fill_tokens,
                                         .events = from->events};
     for (size_t i = 0; i < GV_GOSSIP_TIERS_COUNT && i < from->n_tiers; i++) {
         learned.tiers[i] = from->tiers[i];
@@ -282,7 +289,7 @@ bool gv_node_state_add_load(struct gv_arena *arena, Mesh__NodeState *message,
         return false;
     }
     message->loads[message->n_loads++] = load;
-    *bytes += strlen(row->url) + (load->learned != NULL ? 180 : 80);
+    *bytes += strlen(row->url) + (load->learned != NULL ? 192 : 80);
     return true;
 }
 

@@ -43,6 +43,17 @@ static bool has_list(const struct gv_peer *peer)
     return gv_records_list(peer)->version != 0;
 }
 
+bool gv_gossip_lacks_a_list(const struct gv_gossip *gossip)
+{
+    for (uint32_t i = 0; i < gv_members_count(gossip); i++) {
+        const struct gv_peer *peer = gv_members_at(gossip, i);
+        if (is_live(peer) && !has_list(peer)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A node of version 0.1.0 does not tell whether an operator wrote a record. */
 static bool is_of_first_version(const struct gv_peer *peer)
 {

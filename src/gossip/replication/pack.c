@@ -7,6 +7,7 @@
 #include "grapevine/base/assert.h"
 
 #define OPERATION_BYTES 32 /* estimated size of an operation without its fingerprints */
+#define KIND_WITHDRAW   3  /* travels as an insert, because older nodes refuse unknown kinds */
 
 bool gv_pack_init(struct gv_pack *pack, struct gv_arena *arena, struct gv_intern *keys,
                   struct gv_intern *workers, size_t room)
@@ -43,7 +44,13 @@ bool gv_pack_add(struct gv_pack *pack, const struct gv_gossip_operation *operati
         return false;
     }
     mesh__tree_op__init(op);
-    op->kind = (Mesh__OpKind)operation->kind;
+    if (operation->kind == KIND_WITHDRAW) {
+        op->kind = MESH__OP_KIND__INSERT;
+        op->withdrawn = operation->withdrawn;
+        op->former_stamp = operation->former_stamp;
+    } else {
+        op->kind = (Mesh__OpKind)operation->kind;
+    }
     op->key = index_of(key, pack->key_round, pack, pack->keys, &pack->key_count);
     op->worker = index_of(worker, pack->worker_round, pack, pack->workers, &pack->worker_count);
     op->stamp = operation->stamp;
@@ -71,6 +78,8 @@ bool gv_operation_is_valid(const struct gv_gossip_operation *operation)
         return operation->count == 1;
     case 2:
         return operation->count == 0;
+    case KIND_WITHDRAW:
+        return operation->count >= 1 && operation->withdrawn >= 1;
     default: /* a number from the caller, not an enum */
         return false;
     }
@@ -79,7 +88,8 @@ bool gv_operation_is_valid(const struct gv_gossip_operation *operation)
 void gv_operation_in(const Mesh__TreeOp *op, char *const *keys, char *const *workers,
                      struct gv_gossip_operation *operation)
 {
-    *operation = (struct gv_gossip_operation){.kind = (uint8_t)op->kind,
+    bool withdraws = op->kind == MESH__OP_KIND__INSERT && op->withdrawn > 0;
+    *operation = (struct gv_gossip_operation){.kind = withdraws ? KIND_WITHDRAW : (uint8_t)op->kind,
                                               .key = gv_slice_text(keys[op->key]),
                                               .worker = gv_slice_text(workers[op->worker]),
                                               .stamp = op->stamp,
@@ -87,5 +97,7 @@ void gv_operation_in(const Mesh__TreeOp *op, char *const *keys, char *const *wor
                                               .depth = op->depth,
                                               .parent = op->parent,
                                               .fingerprints = op->fingerprints,
-                                              .count = (uint32_t)op->n_fingerprints};
+                                              .count = (uint32_t)op->n_fingerprints,
+                                              .withdrawn = op->withdrawn,
+                                              .former_stamp = op->former_stamp};
 }

@@ -17,7 +17,7 @@
 static bool translate(struct gv_mesh *mesh, const struct gv_gossip_operation *from,
                       struct gv_operation *to)
 {
-    if (from->kind > GV_OPERATION_REMOVE || from->reason >= GV_WATERMARK_REASON_COUNT ||
+    if (from->kind > GV_OPERATION_WITHDRAW || from->reason >= GV_WATERMARK_REASON_COUNT ||
         from->count > GV_FINGERPRINTS_MAX || from->key.len >= GV_KEY_MAX) {
         return false;
     }
@@ -27,6 +27,8 @@ static bool translate(struct gv_mesh *mesh, const struct gv_gossip_operation *fr
     to->depth = from->depth;
     to->parent = from->parent;
     to->count = from->count;
+    to->withdrawn = from->withdrawn;
+    to->former_stamp = from->former_stamp;
     to->fingerprints = from->fingerprints;
     gv_slice_copy_text(from->key, to->key, sizeof to->key);
     return gv_registry_index(mesh->options.registry, from->worker, &to->worker) == GV_OK;

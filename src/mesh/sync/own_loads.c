@@ -59,21 +59,25 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     *published = (struct gv_published_load){load.own_count, load.own_bytes, report.at_ms,
                                             trust,          cache_digest,   false};
     struct gv_load_prompts prompts = gv_load_own_prompts(mesh->options.load, index);
-    struct gv_gossip_load record = {.worker = gv_slice_text(url),
-                                    .count = load.own_count,
-                                    .bytes = load.own_bytes,
-                                    .report = report,
-                                    .prompt_bytes = prompts.bytes,
-                                    .prompt_tokens = prompts.tokens,
-                                    .learned = {.prefill_bytes = prompts.prefill_bytes,
-                                                .prefill_us = prompts.prefill_us,
-                                                .forecasts = prompts.cache_accuracy.count,
-                                                .predicted = prompts.cache_accuracy.predicted,
-                                                .reported = prompts.cache_accuracy.reported,
-                                                .trust = trust,
-                                                .cache_weight = (uint32_t)size.weight,
-                                                .cache_level = (uint32_t)cache_level,
-                                                .cache_digest = cache_digest}};
+    struct gv_gossip_load record = {
+        .worker = gv_slice_text(url),
+        .count = load.own_count,
+        .bytes = load.own_bytes,
+        .report = report,
+        .prompt_bytes = prompts.bytes,
+        .prompt_tokens = prompts.tokens,
+        .learned = {.prefill_bytes = prompts.prefill_bytes,
+                    .prefill_us = prompts.prefill_us,
+                    .forecasts = prompts.cache_accuracy.count,
+                    .predicted = prompts.cache_accuracy.predicted,
+                    .reported = prompts.cache_accuracy.reported,
+                    .trust = trust,
+                    .cache_is_open = size.open_count > 0,
+                    .fill_bytes = prompts.cache_fill.bytes,
+                    .fill_tokens = prompts.cache_fill.tokens,
+                    .cache_weight = (uint32_t)(size.weight + size.off_weight),
+                    .cache_level = (uint32_t)cache_level,
+                    .cache_digest = cache_digest}};
     record.learned.events = gv_engine_cache_events(gv_load_cache(mesh->options.load, index)).state;
     for (size_t i = 0; i < GV_TIER_COUNT; i++) {
         record.learned.tiers[3 * i] = prompts.tiers[i].loaded_bytes;

@@ -34,6 +34,10 @@ void gv_publish_operation(struct gv_mesh *mesh, const struct gv_operation *opera
                                         .reason = (uint32_t)operation->reason,
                                         .depth = operation->depth,
                                         .parent = operation->parent};
+    if (operation->kind == GV_OPERATION_WITHDRAW) {
+        piece.withdrawn = operation->withdrawn;
+        piece.former_stamp = operation->former_stamp;
+    }
     if (operation->count == 0) {
         publish_piece(mesh, &piece);
         return;

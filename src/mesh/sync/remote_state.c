@@ -59,6 +59,10 @@ static void add_prompts(struct gv_load_prompts *sum, const struct gv_load_prompt
     }
     sum->cache_size.weight += now->cache_size.weight - before->cache_size.weight;
     sum->cache_size.level += now->cache_size.level - before->cache_size.level;
+    sum->cache_size.off_weight += now->cache_size.off_weight - before->cache_size.off_weight;
+    sum->cache_size.open_count += now->cache_size.open_count - before->cache_size.open_count;
+    sum->cache_fill.bytes += now->cache_fill.bytes - before->cache_fill.bytes;
+    sum->cache_fill.tokens += now->cache_fill.tokens - before->cache_fill.tokens;
 }
 
 static uint64_t limit_sum(uint64_t value)
@@ -119,13 +123,20 @@ static struct remote_load *load_of(struct gv_mesh *mesh, struct gv_slice key, st
     return load;
 }
 
-/* A node that lies counts at most as one that hears the engine's events. */
+/* A node that lies counts at most as one that hears the engine's events. Nodes up to version 0.2.0,
+ * which send no fill, take templates and sliding windows for eviction. */
 static struct gv_cache_size size_of(const struct gv_gossip_learned *learned)
 {
+    if (learned->fill_tokens == 0 && learned->events != GV_EVENTS_DECISIVE) {
+        return (struct gv_cache_size){.weight = 0};
+    }
     uint64_t weight = learned->cache_weight < GV_CACHE_SURE ? learned->cache_weight : GV_CACHE_SURE;
     uint64_t level =
         learned->cache_level < GV_CACHE_LEVEL_MAX ? learned->cache_level : GV_CACHE_LEVEL_MAX;
-    return (struct gv_cache_size){.weight = weight, .level = weight * level};
+    return level > 0 ? (struct gv_cache_size){.weight = weight,
+                                              .level = weight * level,
+                                              .open_count = learned->cache_is_open}
+                     : (struct gv_cache_size){.off_weight = weight};
 }
 
 void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_load *from)
@@ -160,7 +171,9 @@ void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_
                                       .tokens = limit_sum(from->prompt_tokens),
                                       .prefill_bytes = limit_sum(learned->prefill_bytes),
                                       .prefill_us = limit_sum(learned->prefill_us),
-                                      .cache_size = size_of(learned)};
+                                      .cache_size = size_of(learned),
+                                      .cache_fill = {.bytes = limit_sum(learned->fill_bytes),
+                                                     .tokens = limit_sum(learned->fill_tokens)}};
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         prompts.service.of[i] = limit_sum(learned->service[i]);
     }

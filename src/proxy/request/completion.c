@@ -35,12 +35,12 @@ static void learn(struct gv_request *request, const struct gv_leg *leg,
         .first_us = leg->first_byte_us,
         .total_us = now_us - leg->upstream.sent_us,
         .output_tokens = leg->upstream.was_paused ? 0 : output,
-        .now_ms = now_us / 1000,
     };
-    if (gv_placement_learn(&request->proxy->placement, &request->plan, &leg->reservation,
-                           &answer)) {
+    uint32_t lost_count =
+        gv_placement_learn(&request->proxy->placement, &request->plan, &leg->reservation, &answer);
+    if (lost_count > 0) {
         gv_log(GV_LOG_WARN, "worker.emptied", GV_STR("worker", leg->endpoint->url),
-               GV_UINT("prompts", GV_WATCH_FLUSHED),
+               GV_UINT("prompts", lost_count),
                GV_STR("advice", "its cache was emptied, or it restarted unseen; what it held is "
                                 "forgotten"));
     }

@@ -70,6 +70,17 @@ void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg)
     }
 }
 
+/* Has the engine computed the prompt of a leg that ends? Output shows that it has. An answer in one
+ * piece shows nothing before its end, so if the router gives up waiting, the prompt is taken to be
+ * computed: the client is likely to ask again. */
+static bool may_be_computed(const struct gv_request *request, const struct gv_leg *leg)
+{
+    if (leg->has_head) {
+        return leg->answer.status / 100 == 2 && leg->first_byte_us > 0;
+    }
+    return !request->plan.stream && leg->upstream.sent_us > 0 && leg->cause == GV_CAUSE_NONE;
+}
+
 /*
  * What the breaker is told, unless the leg was reported before: with a response head, its verdict.
  * A leg that was cancelled without one says nothing about the worker; but a breaker on trial needs
@@ -86,6 +97,8 @@ void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
             gv_trace_end_leg(request, leg);
         }
     }
+    gv_placement_settle(&request->proxy->placement, &request->plan, &leg->reservation,
+                        may_be_computed(request, leg));
     gv_upstream_cancel(&leg->upstream);
     gv_abort_check_cancel(leg);
     if (is_unfinished) {

@@ -2,6 +2,7 @@
 #include "grapevine/routing/estimator.h"
 
 #include "grapevine/base/mem.h"
+#include <math.h>
 #include <string.h>
 
 #define LEAST_BYTES_PER_TOKEN 0.5
@@ -12,6 +13,15 @@
  * as much. */
 #define LEAST_SHARE 50
 #define MOST_SHARE  (GV_TRUST_MOST / GV_TRUST_FULL)
+#define SAME_FACTOR 1.25 /* answers do not tell sizes apart that differ by less */
+/* How a cache fills is taken from so many times its capacity, and before that, from as much as this
+ * part of it with the usual bytes per token. The result is rounded to steps of 9 %, and at most
+ * FILL_FACTOR_MAX times more or less than usual. */
+#define FILL_MEMORY        4
+#define FILL_USUAL_PART    16.0
+#define FILL_STEPS         8.0 /* for each doubling */
+#define FILL_FACTOR_MAX    16.0
+#define FILL_MEMORY_TOKENS UINT64_C(4000000) /* without a reported capacity */
 
 struct model {
     const char *name; /* borrowed from the view */
@@ -26,6 +36,10 @@ void gv_estimator_add(struct gv_load_prompts *sum, const struct gv_load_prompts 
     sum->prefill_us += more->prefill_us;
     sum->cache_size.weight += more->cache_size.weight;
     sum->cache_size.level += more->cache_size.level;
+    sum->cache_size.off_weight += more->cache_size.off_weight;
+    sum->cache_size.open_count += more->cache_size.open_count;
+    sum->cache_fill.bytes += more->cache_fill.bytes;
+    sum->cache_fill.tokens += more->cache_fill.tokens;
     gv_service_add(&sum->service, &more->service);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         sum->tiers[i].loaded_bytes += more->tiers[i].loaded_bytes;
@@ -86,24 +100,46 @@ static uint64_t largest_trie(struct gv_estimator *estimator, uint32_t index)
     return most;
 }
 
-/* This node's estimate. */
+/* The bytes of blocks in the tries that a token of a worker's cache stands for. */
+static double fill_bytes_per_token(struct gv_cache_fill fill, uint64_t capacity_tokens,
+                                   double usual)
+{
+    double usual_tokens = fmax((double)capacity_tokens / FILL_USUAL_PART, COUNTED_TOKENS_MIN);
+    double factor =
+        ((double)fill.bytes / usual + usual_tokens) / ((double)fill.tokens + usual_tokens);
+    factor = fmin(fmax(factor, 1 / FILL_FACTOR_MAX), FILL_FACTOR_MAX);
+    return usual * exp2(round(log2(factor) * FILL_STEPS) / FILL_STEPS);
+}
+
+/* This node's estimate. It has none while another node hears decisive events. */
 static struct gv_cache_size estimate_size(struct gv_estimator *estimator,
-                                          const struct gv_worker *worker, uint64_t told,
+                                          const struct gv_estimate *estimate, uint64_t told,
                                           double blocks_per_token)
 {
+    const struct gv_worker *worker = estimate->worker;
     struct gv_engine_cache *cache = gv_load_cache(estimator->options.load, worker->index);
     struct gv_cache_events events = gv_engine_cache_events(cache);
+    bool is_reported = !estimate->after.is_unsized;
+    gv_engine_cache_fade_fill(cache, is_reported ? worker->capacity_tokens * FILL_MEMORY
+                                                 : FILL_MEMORY_TOKENS);
     if (events.state != GV_EVENTS_DECISIVE) {
-        return gv_engine_cache_size(cache, told);
+        struct gv_cache_size size = gv_engine_cache_size(cache, told, is_reported);
+        return estimate->after.events != GV_EVENTS_DECISIVE ? size
+                                                            : (struct gv_cache_size){.weight = 0};
     }
     return gv_engine_cache_size_heard(cache, &events, blocks_per_token, told,
                                       largest_trie(estimator, worker->index));
 }
 
 /* A hash of what this node knows of a cache, with sizes rounded to levels; 0: it knows nothing. */
-static uint32_t digest_of(struct gv_cache_size size, struct gv_cache_events events)
+static uint32_t digest_of(struct gv_cache_size size, const struct gv_engine_cache *cache)
 {
-    uint64_t digest = size.weight > 0 ? size.level / size.weight + 1 : 0;
+    struct gv_cache_events events = gv_engine_cache_events(cache);
+    uint64_t fill_tokens = gv_engine_cache_fill(cache).tokens;
+    uint64_t digest = size.weight > 0 ? size.level / size.weight + 1 : size.off_weight > 0;
+    digest = 2 * digest + size.open_count;
+    digest +=
+        fill_tokens > 0 ? gv_cache_size_of(fill_tokens, 1).level * 2 * (GV_CACHE_LEVEL_MAX + 2) : 0;
     for (int i = 0; i < GV_TIER_COUNT && events.state == GV_EVENTS_DECISIVE; i++) {
         digest = digest * (GV_CACHE_LEVEL_MAX + 1) + gv_cache_size_of(events.tokens[i], 1).level;
     }
@@ -168,6 +204,20 @@ static uint64_t blocks_of(uint64_t tokens, double blocks_per_token, uint64_t lim
     return tokens > 0 && whole == 0 ? 1 : whole;
 }
 
+/* The capacity in blocks that follows from the estimates of all nodes. */
+static uint64_t capacity_of(struct gv_cache_size sum, uint64_t told,
+                            const struct gv_load_belief *belief)
+{
+    uint64_t capacity = gv_cache_size_blocks(sum, told);
+    uint64_t least = belief->is_unsized ? 1 : told / LEAST_SHARE + 1;
+    bool is_same = (double)capacity <= (double)told * SAME_FACTOR &&
+                   (double)told <= (double)capacity * SAME_FACTOR;
+    if (is_same && belief->events != GV_EVENTS_DECISIVE) {
+        return told;
+    }
+    return capacity < least ? least : capacity > told * MOST_SHARE ? told * MOST_SHARE : capacity;
+}
+
 /* Set the capacity and the tiers of a worker in the tries, and add the conclusions to `estimate`.
  */
 static void set_cache(struct gv_estimator *estimator, const struct gv_load_prompts *sums,
@@ -177,29 +227,34 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     const struct gv_worker *worker = estimate->worker;
     struct gv_load_belief *belief = &estimate->after;
     struct gv_engine_cache *cache = gv_load_cache(options->load, worker->index);
+    struct gv_cache_told tiers = gv_engine_cache_told(cache);
     uint64_t limit = options->max_tree_bytes / options->block_bytes;
-    double blocks_per_token = belief->bytes_per_token / (double)options->block_bytes;
+    double blocks_per_token =
+        fill_bytes_per_token(sums->cache_fill, worker->capacity_tokens, belief->bytes_per_token) /
+        (double)options->block_bytes;
     uint64_t device = blocks_of(worker->capacity_tokens, blocks_per_token, limit);
-    uint64_t host = blocks_of(gv_engine_cache_told(cache).host_tokens, blocks_per_token, limit);
+    uint64_t host = blocks_of(tiers.host_tokens, blocks_per_token, limit);
     uint64_t told = device == 0 ? limit : host > device ? host : device;
     told = told == 0 ? 1 : told;
+    belief->is_unsized = device == 0;
     struct gv_cache_size *size = &estimator->sizes[worker->index];
-    *size = estimate_size(estimator, worker, told, blocks_per_token);
-    estimator->digests[worker->index] = digest_of(*size, gv_engine_cache_events(cache));
+    *size = estimate_size(estimator, estimate, told, blocks_per_token);
+    estimator->digests[worker->index] = digest_of(*size, cache);
     struct gv_cache_size sum = {.weight = size->weight + sums->cache_size.weight,
-                                .level = size->level + sums->cache_size.level};
-    uint64_t capacity = gv_cache_size_blocks(sum, told);
-    capacity = capacity < told / LEAST_SHARE + 1 ? told / LEAST_SHARE + 1 : capacity;
-    capacity = capacity > told * MOST_SHARE ? told * MOST_SHARE : capacity;
+                                .level = size->level + sums->cache_size.level,
+                                .off_weight = size->off_weight + sums->cache_size.off_weight};
+    uint64_t capacity = capacity_of(sum, told, belief);
     belief->trust_permille = (uint32_t)((double)capacity * GV_TRUST_FULL / (double)told + 0.5);
     belief->is_uncached = gv_cache_size_is_off(sum);
     estimate->told_blocks = told;
     bool is_default = device == 0 && capacity == told;
     uint32_t listeners = sums->listeners[GV_EVENTS_DECISIVE];
     gv_tries_set_capacity(options->tries, worker->index, is_default ? 0 : capacity);
+    gv_tries_widen_ghosts(options->tries, worker->index,
+                          size->open_count + sums->cache_size.open_count > 0);
     gv_tries_set_tiers(options->tries, worker->index,
                        listeners > 0 ? gv_tier_ends_heard(sums->tiers, blocks_per_token / listeners)
-                                     : gv_tier_ends_told(device, host, capacity));
+                                     : gv_tier_ends_told(device, host, capacity, tiers.farthest));
 }
 
 static void set_worker(struct gv_estimator *estimator, const struct gv_worker *worker,

@@ -1,15 +1,26 @@
 /*
  * learning.c - what an answer tells of its worker; see placement.h.
  *
- * The number of cached tokens that engines report is compared with the prediction of the trie
- * (cache_accuracy.h). Blocks that are still being computed are predicted, but not cached yet. So
- * conclusions about a worker's cache are drawn only from entries that are older than the prompts
- * that were queued there.
+ * The number of cached tokens that engines report is compared with the part of the prompt that the
+ * worker was given longest ago, because that is evicted first. An answer is evidence of the size
+ * only if nothing else explains it:
+ *
+ * - A hit has nearly all of that part, and a miss nearly nothing. The part must be long enough to
+ *   tell these apart, although prompts begin alike, engines cache whole pages, and only bytes are
+ *   known of where it lies.
+ * - A miss counts only if the engine would have had the part but for eviction: see is_expected().
  */
 #include "grapevine/routing/placement.h"
 
-/* Engines cache whole blocks, and always compute the last one. */
-#define UNCACHED_TOKENS 32
+#include <math.h>
+
+#define PART_TOKENS_MIN 64.0
+#define ASKING_TOKENS   4.0
+#define NEARLY_ALL      0.75
+/* A page of an engine that does not tell it, and the least step between recurrent states. */
+#define PAGE_TOKENS_USUAL 64u
+/* Even an engine that reports no capacity is taken to hold so many tokens, if it caches at all. */
+#define SMALL_CACHE_TOKENS 2048.0
 
 uint64_t gv_placement_predicted(const struct gv_placement *placement, const struct gv_plan *plan,
                                 const struct gv_reservation *reservation, uint64_t prompt_tokens)
@@ -30,69 +41,243 @@ uint64_t gv_placement_predicted(const struct gv_placement *placement, const stru
 
 /* ---- the cache ---- */
 
-/* Record how much the engine still had of the part that it was given longest ago. */
-static void note_recall(const struct gv_placement *placement, const struct gv_plan *plan,
-                        const struct gv_reservation *reservation,
-                        const struct gv_placement_answer *answer)
+enum finding {
+    FOUND_UNCLEAR = 0,
+    FOUND_HIT,
+    FOUND_MISS
+};
+
+/* One answer, and where the recalled part lies in it. Positions are in tokens, and estimated. */
+struct lesson {
+    const struct gv_placement *placement; /* borrowed, as the next three */
+    const struct gv_plan *plan;
+    const struct gv_reservation *reservation;
+    struct gv_engine_cache *cache;
+    struct gv_cache_told told;
+    uint64_t capacity; /* blocks */
+    uint64_t queued;   /* blocks that waited at the engine */
+    double prompt, cached;
+    double block; /* of the tries */
+    double from, upto;
+};
+
+static enum finding find(const struct lesson *lesson)
 {
+    uint32_t page = lesson->told.block_tokens;
+    bool is_exact = page > 0 && lesson->told.has_full_attention;
+    page = is_exact || page > PAGE_TOKENS_USUAL ? page : PAGE_TOKENS_USUAL;
+    /* Other prompts may share all but a byte of the first block. The last page is not cached. */
+    double begin = lesson->from + lesson->block;
+    double end = lesson->upto - page;
+    if (lesson->cached <= 0 && end >= PART_TOKENS_MIN) {
+        return FOUND_MISS;
+    }
+    /* Bytes per token vary within a prompt, so a position is less sure the farther it is from both
+     * ends. */
+    double doubt = fmin(lesson->from, lesson->prompt - lesson->upto);
+    if (end - begin < fmax(PART_TOKENS_MIN, doubt)) {
+        return FOUND_UNCLEAR;
+    }
+    double share = (lesson->cached - begin) / (end - begin);
+    return share >= NEARLY_ALL ? FOUND_HIT : share <= 1 - NEARLY_ALL ? FOUND_MISS : FOUND_UNCLEAR;
+}
+
+/* Is the recalled part the end of the prompt that the last answer in this one was made for? Only a
+ * miss is worth the lookup that makes sure. */
+static bool is_next_turn(const struct lesson *lesson, enum finding finding)
+{
+    const struct gv_plan_leg *leg = &lesson->plan->legs[lesson->reservation->leg];
+    uint32_t upto = lesson->reservation->recall.upto;
+    struct gv_tries_recall asked;
+    if (leg->asked_count == 0 || (upto != leg->asked_count && upto + 1 != leg->asked_count)) {
+        return false;
+    }
+    return finding == FOUND_HIT ||
+           (gv_tries_recall(lesson->placement->tries, leg->key, leg->asked, leg->asked_count,
+                            lesson->reservation->decision.worker, &asked) &&
+            asked.upto == leg->asked_count);
+}
+
+/*
+ * Would the engine have had the recalled part, had it evicted nothing? Every engine resumes a
+ * prompt that it was given as a whole, if the template renders it as before. In the middle of one,
+ * only an engine with full attention does, and only if there are no answers that a template may
+ * render in two ways. A prompt whose answer is not known may still have been waiting in the queue.
+ * With several ranks behind one worker, the request may have gone to another.
+ */
+static bool is_expected(const struct lesson *lesson, enum finding finding)
+{
+    const struct gv_plan *plan = lesson->plan;
+    const struct gv_reservation *reservation = lesson->reservation;
+    if (lesson->told.rank_count > 1) {
+        return false;
+    }
+    if (plan->answered_bytes > 0 && reservation->recall.upto < plan->legs[reservation->leg].count) {
+        return !plan->ends_round && is_next_turn(lesson, finding);
+    }
+    bool is_whole = reservation->recall.upto == plan->legs[reservation->leg].count;
+    bool may_wait = reservation->recall.newer < lesson->queued;
+    return (is_whole || lesson->told.has_full_attention) && !may_wait;
+}
+
+/* Without full attention a prompt resumes at the last page that ends in the one before it. That
+ * fails if the page ends in the few tokens that asked for an answer, and the template drops them.
+ */
+static double stray_share(const struct lesson *lesson)
+{
+    double page = lesson->told.block_tokens > 0 ? lesson->told.block_tokens : PAGE_TOKENS_USUAL;
+    bool is_safe = lesson->told.has_full_attention || lesson->plan->answered_bytes == 0;
+    return is_safe ? 0 : fmin(ASKING_TOKENS / page, 1);
+}
+
+/*
+ * Count what the request has added to the cache. What was there already takes room for longer, by
+ * the share of its lifetime that had passed. A part that the engine lacked counts as if it had been
+ * there: the result must not depend on the size, and some engines store no second copy.
+ */
+static void note_fill(const struct lesson *lesson, enum finding finding, uint64_t output_tokens)
+{
+    const struct gv_tries_recall *recall = &lesson->reservation->recall;
+    const struct gv_plan *plan = lesson->plan;
+    double known = lesson->upto;
+    double surplus = lesson->cached - known;
+    if (plan->answered_bytes > 0 && recall->upto > 0 &&
+        (finding != FOUND_MISS || plan->ends_round)) {
+        known = lesson->cached; /* with the last answer, and without what a template has changed */
+    } else if (surplus > 0 && surplus <= fmax(lesson->block, (lesson->prompt - known) / 2)) {
+        known = lesson->cached; /* what prompts begin with; more would be a forgotten prompt */
+    }
+    double depth = (double)recall->newer + (double)recall->beside / 2;
+    double passed = fmin(depth / (double)lesson->capacity, 1);
+    double blocks = plan->legs[lesson->reservation->leg].count - recall->upto +
+                    passed * (recall->upto - recall->from);
+    double page = fmax(lesson->told.block_tokens, 1);
+    double stored = floor((lesson->prompt + (double)output_tokens) / page) * page;
+    known = floor(known / page) * page;
+    double tokens = stored - known + passed * fmax(known - lesson->from, 0);
+    gv_engine_cache_note_fill(
+        lesson->cache,
+        (struct gv_cache_fill){.bytes = (uint64_t)(blocks * lesson->placement->block_bytes),
+                               .tokens = (uint64_t)tokens + 1});
+}
+
+/* An engine that has nothing of a recent prompt may cache nothing at all. */
+static void note_barren(const struct lesson *lesson, const struct gv_load_belief *belief,
+                        uint64_t depth)
+{
+    double told = (double)lesson->capacity * GV_TRUST_FULL / fmax(belief->trust_permille, 1);
+    double own = lesson->reservation->recall.upto;
+    double recent = belief->is_unsized ? fmax(SMALL_CACHE_TOKENS / lesson->block, own) : told / 2;
+    if (lesson->cached <= 0 && (double)depth <= recent) {
+        gv_engine_cache_note_caching(lesson->cache, false);
+    }
+}
+
+/* Returns how many prompts have shown that the cache was emptied; 0: they have not. */
+static uint32_t note_finding(const struct lesson *lesson, enum finding finding)
+{
+    const struct gv_placement *placement = lesson->placement;
+    const struct gv_reservation *reservation = lesson->reservation;
     const struct gv_tries_recall *recall = &reservation->recall;
-    double prompt_tokens = (double)answer->prompt_tokens;
-    double block_tokens = (double)placement->block_bytes * prompt_tokens / (double)plan->text_bytes;
-    double from = recall->from * block_tokens;
-    double upto = recall->upto * block_tokens;
-    upto = upto < prompt_tokens ? upto : prompt_tokens;
-    double cached = answer->cached_tokens > 0 ? (double)answer->cached_tokens + UNCACHED_TOKENS : 0;
-    double found = cached >= upto ? 1 : cached > from ? (cached - from) / (upto - from) : 0;
-    gv_engine_cache_note(gv_load_cache(placement->load, reservation->decision.worker),
-                         recall->newer, recall->upto - recall->from, found);
-}
-
-/* An engine that reports no cached tokens for prompts that it had a moment ago has lost its cache.
- * true: what the tries hold of it is removed, on all nodes. */
-static bool check_prediction(const struct gv_placement *placement, const struct gv_plan *plan,
-                             const struct gv_reservation *reservation,
-                             const struct gv_placement_answer *answer)
-{
-    const struct gv_plan_leg *leg = &plan->legs[reservation->leg];
+    const struct gv_plan_leg *leg = &lesson->plan->legs[reservation->leg];
     uint32_t worker = reservation->decision.worker;
-    struct gv_watch_seen seen = {
-        .prompt = leg->count > 0 ? leg->chain[leg->count - 1] : 0,
-        .prompt_tokens = answer->prompt_tokens,
-        .predicted = gv_placement_predicted(placement, plan, reservation, answer->prompt_tokens),
-        .reported = answer->cached_tokens,
-        .now_ms = answer->now_ms,
-        .sent_wall_ms = reservation->wall_ms,
-    };
-    uint64_t since_ms;
-    if (seen.predicted == 0) {
-        return false;
+    struct gv_load_belief belief = gv_load_belief(placement->load, worker);
+    struct gv_watch *watch = gv_load_watch(placement->load, worker);
+    double own = recall->upto - recall->from;
+    double share = (lesson->cached - lesson->from) / (lesson->upto - lesson->from);
+    /* A miss had no room for the first quarter of the part. */
+    uint64_t found = (uint64_t)ceil(own * (finding == FOUND_HIT ? fmin(share, 1) : 1 - NEARLY_ALL));
+    struct gv_watch_seen seen = {.prompt = leg->chain[leg->count - 1],
+                                 .depth = recall->newer + recall->beside + found,
+                                 .capacity = lesson->capacity,
+                                 .stray_share = stray_share(lesson),
+                                 .sent_at = gv_stamp_from_wall_ms(reservation->wall_ms),
+                                 .given_at = recall->stamp,
+                                 .given_by = recall->used_by,
+                                 .emptied_at = gv_tries_emptied_at(placement->tries, worker),
+                                 .is_reported = !belief.is_unsized,
+                                 .is_expected = is_expected(lesson, finding)};
+    if (finding == FOUND_HIT) {
+        /* Prompts that waited may have been refused since. */
+        uint64_t computed = recall->newer > lesson->queued ? recall->newer - lesson->queued : 0;
+        gv_engine_cache_note_hit(lesson->cache, computed + found);
+        gv_watch_hit(watch, lesson->cache, &seen);
+        return 0;
     }
-    gv_load_note_prediction(placement->load, worker, seen.predicted, seen.reported);
-    if (!gv_watch_note(gv_load_watch(placement->load, worker), &seen, &since_ms)) {
-        return false;
+    if (recall->stamp <= seen.emptied_at || !seen.is_expected) {
+        return 0;
     }
-    struct gv_operation operation;
-    gv_tries_forget(placement->tries, "*", worker, GV_WATERMARK_RESTARTED, since_ms, &operation);
-    placement->publish(placement->owner, &operation);
-    return true;
+    note_barren(lesson, &belief, seen.depth);
+    if (belief.events == GV_EVENTS_DECISIVE) { /* they would have said that it was emptied */
+        gv_engine_cache_note_miss(lesson->cache, seen.depth);
+        return 0;
+    }
+    return gv_watch_miss(watch, lesson->cache, &seen);
 }
 
-static bool learn_cache(const struct gv_placement *placement, const struct gv_plan *plan,
-                        const struct gv_reservation *reservation,
-                        const struct gv_placement_answer *answer)
+static struct lesson lesson_of(const struct gv_placement *placement, const struct gv_plan *plan,
+                               const struct gv_reservation *reservation,
+                               const struct gv_placement_answer *answer)
+{
+    uint32_t worker = reservation->decision.worker;
+    uint64_t capacity = gv_tries_worker_capacity(placement->tries, worker);
+    struct lesson lesson = {.placement = placement,
+                            .plan = plan,
+                            .reservation = reservation,
+                            .cache = gv_load_cache(placement->load, worker),
+                            .capacity = capacity > 0 ? capacity : 1,
+                            .queued = reservation->decision.queued_bytes / placement->block_bytes,
+                            .prompt = (double)answer->prompt_tokens,
+                            .cached = (double)answer->cached_tokens};
+    lesson.told = gv_engine_cache_told(lesson.cache);
+    lesson.block = placement->block_bytes * lesson.prompt / (double)plan->text_bytes;
+    lesson.from = fmin(reservation->recall.from * lesson.block, lesson.prompt);
+    lesson.upto = fmin(reservation->recall.upto * lesson.block, lesson.prompt);
+    return lesson;
+}
+
+/* Can these be the counts of the prompt? They are the engine's words, and go into sums. */
+static bool is_plausible(const struct gv_placement_answer *answer)
+{
+    return answer->cached_tokens <= answer->prompt_tokens && answer->prompt_tokens <= UINT32_MAX &&
+           answer->output_tokens <= UINT32_MAX;
+}
+
+static uint32_t learn_cache(const struct gv_placement *placement, const struct gv_plan *plan,
+                            const struct gv_reservation *reservation,
+                            const struct gv_placement_answer *answer)
 {
     uint32_t worker = reservation->decision.worker;
     if (answer->prompt_tokens == 0 || plan->text_bytes == 0) {
-        return false;
+        return 0;
     }
     gv_load_note_prompt(placement->load, worker, plan->text_bytes, answer->prompt_tokens);
     if (!gv_load_reports(placement->load, worker, plan->kind, answer->has_cached)) {
-        return false;
+        return 0;
     }
-    if (reservation->has_recall) {
-        note_recall(placement, plan, reservation, answer);
+    if (reservation->is_checkable) {
+        gv_load_note_prediction(
+            placement->load, worker,
+            gv_placement_predicted(placement, plan, reservation, answer->prompt_tokens),
+            answer->cached_tokens);
     }
-    return reservation->is_checkable && check_prediction(placement, plan, reservation, answer);
+    if (!reservation->recorded.is_in_trie || !is_plausible(answer)) {
+        return 0;
+    }
+    struct lesson lesson = lesson_of(placement, plan, reservation, answer);
+    enum finding finding = reservation->recall.upto > 0 ? find(&lesson) : FOUND_UNCLEAR;
+    if (answer->cached_tokens > 0) {
+        gv_engine_cache_note_caching(lesson.cache, true);
+    }
+    note_fill(&lesson, finding, plan->leg_count == 1 ? answer->output_tokens : 0);
+    uint32_t count = finding != FOUND_UNCLEAR ? note_finding(&lesson, finding) : 0;
+    if (count > 0) {
+        struct gv_operation operation;
+        gv_tries_forget(placement->tries, "*", worker, GV_WATERMARK_RESTARTED, reservation->wall_ms,
+                        &operation);
+        placement->publish(placement->owner, &operation);
+    }
+    return count;
 }
 
 /* ---- the speed ---- */
@@ -145,14 +330,15 @@ static void learn_speed(const struct gv_placement *placement, const struct gv_pl
     gv_load_note_served(placement->load, decision->worker, &served);
 }
 
-bool gv_placement_learn(const struct gv_placement *placement, const struct gv_plan *plan,
-                        const struct gv_reservation *reservation,
-                        const struct gv_placement_answer *answer)
+uint32_t gv_placement_learn(const struct gv_placement *placement, const struct gv_plan *plan,
+                            const struct gv_reservation *reservation,
+                            const struct gv_placement_answer *answer)
 {
     if (!plan->records || plan->batch_size > 0) {
-        return false;
+        return 0;
     }
-    bool is_lost = reservation->leg == 0 && learn_cache(placement, plan, reservation, answer);
+    uint32_t lost_count =
+        reservation->leg == 0 ? learn_cache(placement, plan, reservation, answer) : 0;
     learn_speed(placement, plan, reservation, answer);
-    return is_lost;
+    return lost_count;
 }

@@ -3,6 +3,7 @@
 
 #include "grapevine/base/assert.h"
 #include "routing/placement/eligibility.h"
+#include "routing/placement/recording.h"
 
 #define PICKS_MAX 8u /* for one leg, when other loops take the trial requests of breakers */
 
@@ -162,31 +163,19 @@ uint64_t gv_placement_uncached_bytes(const struct gv_plan *plan, uint32_t leg,
 
 /* ---- record ---- */
 
-/* Record in the trie of `key`, here and on all other nodes, that the worker has these blocks. */
-static void record_blocks(const struct gv_placement *placement,
-                          const struct gv_reservation *reservation, const char *key,
-                          const uint64_t *chain, uint32_t count)
-{
-    struct gv_operation operation;
-    if (gv_tries_record(placement->tries, key, chain, count, reservation->decision.worker,
-                        reservation->wall_ms, &operation)) {
-        placement->publish(placement->owner, &operation);
-    }
-}
-
 static void record(const struct gv_placement *placement, const struct gv_plan *plan,
-                   struct gv_slice routing_key, const struct gv_reservation *reservation)
+                   struct gv_slice routing_key, struct gv_reservation *reservation)
 {
     const struct gv_plan_leg *leg = &plan->legs[reservation->leg];
     uint64_t entry = 0;
     if (routing_key.len > 0 &&
         gv_policy_key_entry(policy_of(placement, leg->pool, routing_key),
                             hash_of(placement, routing_key), reservation->wall_ms, &entry)) {
-        record_blocks(placement, reservation, leg->key, &entry, 1);
+        (void)gv_recording_add(placement, reservation, leg->key, &entry, 1);
     }
     if (plan->records && leg->count > 0 && gv_policy_uses_trie(placement->policies[leg->pool]) &&
         !gv_load_is_cache_off(placement->load, reservation->decision.worker)) {
-        record_blocks(placement, reservation, leg->key, leg->chain, leg->count);
+        gv_recording_begin(placement, leg, reservation);
     }
 }
 
@@ -196,12 +185,10 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
 {
     GV_ASSERT(reservation->has_load && worker->index == reservation->decision.worker);
     const struct gv_plan_leg *leg = &plan->legs[reservation->leg];
-    /* An entry that may itself be among the queued prompts says nothing about the cache. */
-    reservation->has_recall =
-        plan->records && leg->count > 0 &&
-        gv_tries_recall(placement->tries, leg->key, leg->chain, leg->count, worker->index,
-                        &reservation->recall) &&
-        reservation->recall.newer * placement->block_bytes >= reservation->decision.queued_bytes;
+    if (plan->records && leg->count > 0) {
+        (void)gv_tries_recall(placement->tries, leg->key, leg->chain, leg->count, worker->index,
+                              &reservation->recall);
+    }
     reservation->is_unrecorded =
         worker->model_count == 0 && !gv_tries_has_key(placement->tries, leg->key);
     if (!reservation->is_unrecorded) {

@@ -1,5 +1,6 @@
 /*
- * span.c - which workers hold how much of a run: raised by operations, reclaimed by the sweep.
+ * span.c - which workers hold how much of a run: raised by operations, lowered by
+ * withdrawals, reclaimed by the sweep.
  *
  * A single span is stored in the run itself. With more there is an array. One span of it can be
  * replaced in place; every other change makes a new array, so a reader sees the list either before
@@ -146,6 +147,68 @@ enum gv_err gv_span_raise(struct gv_trie *trie, struct gv_run *run, struct gv_sp
     }
     set_spans(trie, run, made != NULL ? (uint64_t)(uintptr_t)made : gv_span_pack(hold));
     return GV_OK;
+}
+
+/* Replace span `at` of the run by the `count` spans of `pieces`. */
+static enum gv_err replace(struct gv_trie *trie, struct gv_run *run, uint32_t at,
+                           const struct gv_span *pieces, uint32_t count)
+{
+    struct gv_span_list list = gv_run_spans(run);
+    uint32_t total = list.count - 1 + count;
+    struct gv_spans *made = total > 1 ? array_new(trie, total) : NULL;
+    if (total > 1 && made == NULL) {
+        return GV_EFULL;
+    }
+    uint64_t last = 0;
+    for (uint32_t i = 0; i < total; i++) {
+        last = gv_span_pack(i < at           ? gv_span_at(&list, i)
+                            : i < at + count ? pieces[i - at]
+                                             : gv_span_at(&list, i + 1 - count));
+        if (made != NULL) {
+            made->packed[i] = last;
+        }
+    }
+    set_spans(trie, run, made != NULL ? (uint64_t)(uintptr_t)made : last);
+    return GV_OK;
+}
+
+enum gv_err gv_span_lower(struct gv_trie *trie, struct gv_run *run, struct gv_span hold,
+                          uint32_t from, uint32_t former_stamp, bool *is_needed)
+{
+    struct gv_span_list list = gv_run_spans(run);
+    struct gv_span span = {.upto = 0};
+    uint32_t deeper_stamp = 0; /* no block may become older than those that follow it */
+    uint32_t at = 0;
+    for (uint32_t i = gv_span_first(&list, hold.worker); i < list.count && deeper_stamp == 0; i++) {
+        struct gv_span one = gv_span_at(&list, i);
+        if (one.worker != hold.worker) {
+            break;
+        }
+        at = one.stamp == hold.stamp ? i : at;
+        span = one.stamp == hold.stamp ? one : span;
+        deeper_stamp = one.stamp < hold.stamp ? one.stamp : 0;
+    }
+    *is_needed = span.upto > hold.upto;
+    if (*is_needed || span.upto <= from) {
+        return GV_OK;
+    }
+    struct gv_span pieces[2];
+    uint32_t count = 0;
+    uint32_t begin = gv_span_from(&list, at);
+    if (from > begin) {
+        pieces[count++] = (struct gv_span){hold.worker, from, hold.stamp};
+        begin = from;
+    }
+    if (former_stamp > deeper_stamp) {
+        pieces[count++] = (struct gv_span){hold.worker, span.upto, former_stamp};
+    }
+    enum gv_err err = replace(trie, run, at, pieces, count);
+    if (err == GV_OK) {
+        uint32_t stamp = former_stamp > deeper_stamp ? former_stamp : deeper_stamp;
+        gv_watermarks_remove(&trie->watermarks, hold.worker, hold.stamp, span.upto - begin);
+        gv_watermarks_add(&trie->watermarks, hold.worker, stamp, span.upto - begin);
+    }
+    return err;
 }
 
 uint32_t gv_span_reclaim(struct gv_trie *trie, struct gv_run *run, uint32_t dead_since_s)

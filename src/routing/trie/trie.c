@@ -1,6 +1,6 @@
 /*
  * trie.c - apply operations: find or create the path of an insert or a touch, and raise the stamps
- * along it.
+ * along it; or find the path of a withdrawal, and lower them.
  */
 #include "routing/trie/trie_internal.h"
 #include <string.h>
@@ -124,15 +124,18 @@ static enum gv_err find_or_add(struct gv_trie *trie, uint64_t fingerprint, uint3
     return gv_run_new(trie, nowhere, depth, &fingerprint, 1, &place->run);
 }
 
-/* Raise the stamp of a block and of all blocks before it, as far as parents are known. */
-static enum gv_err raise_path(struct gv_trie *trie, struct gv_place place, struct gv_span hold)
+/* Raise the stamp of a block and of all blocks before it, as far as parents are known. A run that
+ * has the stamp already implies that its parents do, unless they were withdrawn. So that ends the
+ * walk only at `depth` or above. */
+static enum gv_err raise_path(struct gv_trie *trie, struct gv_place place, struct gv_span hold,
+                              uint32_t depth)
 {
     while (place.run != GV_RUN_NONE) {
         struct gv_run *run = gv_trie_known(trie, place.run);
         bool rose;
         hold.upto = place.offset + 1;
         enum gv_err err = gv_span_raise(trie, run, hold, &rose);
-        if (err != GV_OK || !rose) {
+        if (err != GV_OK || (!rose && run->depth <= depth)) {
             return err;
         }
         place = gv_run_parent(run);
@@ -149,7 +152,7 @@ static enum gv_err link_orphan(struct gv_trie *trie, uint32_t child, struct gv_p
     enum gv_err err = GV_OK;
     for (uint32_t i = 0; i < list.count && err == GV_OK; i++) {
         /* The first span of a worker has its newest stamp; the others change nothing. */
-        err = raise_path(trie, parent, gv_span_at(&list, i));
+        err = raise_path(trie, parent, gv_span_at(&list, i), GV_FINGERPRINTS_MAX);
     }
     return err;
 }
@@ -284,7 +287,7 @@ static enum gv_err insert(struct gv_trie *trie, const struct gv_operation *opera
         return err;
     }
     struct gv_span hold = {.worker = operation->worker, .stamp = operation->stamp};
-    return raise_path(trie, place, hold);
+    return raise_path(trie, place, hold, operation->depth);
 }
 
 static enum gv_err touch(struct gv_trie *trie, const struct gv_operation *operation)
@@ -295,7 +298,7 @@ static enum gv_err touch(struct gv_trie *trie, const struct gv_operation *operat
         return err;
     }
     struct gv_span hold = {.worker = operation->worker, .stamp = operation->stamp};
-    return raise_path(trie, place, hold);
+    return raise_path(trie, place, hold, operation->depth);
 }
 
 enum gv_err gv_trie_apply(struct gv_trie *trie, const struct gv_operation *operation)
@@ -308,6 +311,44 @@ enum gv_err gv_trie_apply(struct gv_trie *trie, const struct gv_operation *opera
         err = touch(trie, operation);
     } else if (err == GV_OK) {
         err = insert(trie, operation);
+    }
+    gv_trie_end_write(trie);
+    return err;
+}
+
+/* Find the last block that an operation names, without adding any. */
+static struct gv_place find_end(const struct gv_trie *trie, const struct gv_operation *operation)
+{
+    struct gv_place place = {.run = GV_RUN_NONE};
+    if (operation->depth > 0) {
+        place = gv_trie_find(trie, operation->parent, operation->depth - 1);
+    }
+    for (uint32_t i = 0; i < operation->count; i++) {
+        const struct gv_run *run = gv_trie_run(trie, place.run);
+        if (run != NULL && place.offset + 1 < gv_run_count(run) &&
+            gv_run_block(run, place.offset + 1) == operation->fingerprints[i]) {
+            place.offset += 1;
+        } else {
+            place = gv_trie_find(trie, operation->fingerprints[i], operation->depth + i);
+        }
+    }
+    return place;
+}
+
+enum gv_err gv_trie_withdraw(struct gv_trie *trie, const struct gv_operation *operation)
+{
+    GV_ASSERT(operation->withdrawn <= operation->depth + operation->count);
+    uint32_t kept = operation->depth + operation->count - operation->withdrawn;
+    struct gv_place place = find_end(trie, operation);
+    enum gv_err err = GV_OK;
+    bool is_needed = false;
+    gv_trie_begin_write(trie);
+    while (place.run != GV_RUN_NONE && err == GV_OK && !is_needed) {
+        struct gv_run *run = gv_trie_known(trie, place.run);
+        struct gv_span hold = {operation->worker, place.offset + 1, operation->stamp};
+        uint32_t from = kept > run->depth ? kept - run->depth : 0;
+        err = gv_span_lower(trie, run, hold, from, operation->former_stamp, &is_needed);
+        place = run->depth > kept ? gv_run_parent(run) : (struct gv_place){.run = GV_RUN_NONE};
     }
     gv_trie_end_write(trie);
     return err;

@@ -303,6 +303,11 @@ void gv_run_copy(const struct gv_run *run, uint32_t from, uint32_t count, uint64
  * that changes nothing. Errors: GV_EFULL. */
 GV_MUST_USE enum gv_err gv_span_raise(struct gv_trie *trie, struct gv_run *run, struct gv_span hold,
                                       bool *rose);
+/* Give the blocks of `hold.worker` from offset `from` to `hold.upto` that have `hold.stamp` their
+ * `former_stamp` again. `*is_needed`: nothing was changed, because the worker has deeper blocks of
+ * the run with that stamp. Errors: GV_EFULL. */
+GV_MUST_USE enum gv_err gv_span_lower(struct gv_trie *trie, struct gv_run *run, struct gv_span hold,
+                                      uint32_t from, uint32_t former_stamp, bool *is_needed);
 /* Remove the spans that have been dead since `dead_since_s`. Returns how many leading blocks are
  * still held by any worker. */
 uint32_t gv_span_reclaim(struct gv_trie *trie, struct gv_run *run, uint32_t dead_since_s);

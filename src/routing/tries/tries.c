@@ -169,13 +169,16 @@ bool gv_tries_recall(struct gv_tries *tries, const char *key, const uint64_t *ch
         hold = gv_trie_held(trie, chain, chain_count, worker, watermark);
     }
     if (hold.count > 0) {
-        /* Of what else it was given in the same second, half is taken to be newer. */
-        uint64_t newer = gv_watermark_newer(row, hold.stamp);
-        uint64_t same = gv_watermark_newer(row, hold.stamp - 1) - newer;
+        uint64_t same;
+        uint64_t newer = gv_watermark_split(row, hold.stamp, &same);
         uint32_t own = hold.count - hold.from;
-        *recall = (struct gv_tries_recall){.from = hold.from,
-                                           .upto = hold.count,
-                                           .newer = newer + (same > own ? (same - own) / 2 : 0)};
+        *recall =
+            (struct gv_tries_recall){.from = hold.from,
+                                     .upto = hold.count,
+                                     .stamp = hold.stamp,
+                                     .used_by = hold.stamp + tries->limits.touch_interval_s + 1,
+                                     .newer = newer,
+                                     .beside = same > own ? same - own : 0};
     }
     gv_rwlock_unlock(&keyed->lock);
     return hold.count > 0;
@@ -300,6 +303,21 @@ static enum gv_err apply_watermark(struct gv_tries *tries, const struct gv_opera
     return err;
 }
 
+static enum gv_err apply_withdrawal(struct gv_tries *tries, const struct gv_operation *operation)
+{
+    struct gv_keyed_trie *keyed;
+    if (gv_tries_find(tries, operation->key) == NULL) {
+        return GV_OK;
+    }
+    enum gv_err err = gv_tries_lock(tries, operation->key, &keyed);
+    if (err == GV_OK) {
+        err = gv_trie_withdraw(gv_keyed_trie_get(keyed), operation);
+        atomic_fetch_add_explicit(&tries->withdrawals, 1, memory_order_relaxed);
+        gv_rwlock_unlock(&keyed->lock);
+    }
+    return err;
+}
+
 static bool is_well_formed(const struct gv_operation *operation)
 {
     if (operation->worker >= GV_WORKERS_MAX || operation->key[0] == '\0' ||
@@ -321,6 +339,11 @@ static bool is_well_formed(const struct gv_operation *operation)
     if (operation->kind == GV_OPERATION_TOUCH && operation->count != 1) {
         return false;
     }
+    if (operation->kind == GV_OPERATION_WITHDRAW &&
+        (operation->withdrawn == 0 || operation->withdrawn > operation->depth + operation->count ||
+         operation->former_stamp >= operation->stamp)) {
+        return false;
+    }
     return gv_operation_is_anchored(operation);
 }
 
@@ -337,6 +360,9 @@ enum gv_err gv_tries_apply(struct gv_tries *tries, const struct gv_operation *op
     note_stamp(tries, operation->stamp);
     if (operation->kind == GV_OPERATION_REMOVE) {
         return count_result(tries, apply_watermark(tries, operation, wall));
+    }
+    if (operation->kind == GV_OPERATION_WITHDRAW) {
+        return count_result(tries, apply_withdrawal(tries, operation));
     }
     struct gv_keyed_trie *keyed;
     enum gv_err err = gv_tries_lock(tries, operation->key, &keyed);
@@ -423,6 +449,38 @@ bool gv_tries_record(struct gv_tries *tries, const char *key, const uint64_t *ch
     }
     gv_rwlock_unlock(&keyed->lock);
     return is_needed && count_result(tries, err) == GV_OK;
+}
+
+bool gv_tries_withdraw(struct gv_tries *tries, const char *key, const uint64_t *chain,
+                       const struct gv_tries_given *given, uint64_t wall_ms,
+                       struct gv_operation *operation)
+{
+    GV_ASSERT(given->from < given->upto && given->former_stamp < given->stamp);
+    if (atomic_load_explicit(&tries->are_withdrawals_suspended, memory_order_relaxed)) {
+        return false;
+    }
+    uint32_t depth = (given->upto - 1) / GV_ANCHOR_BLOCKS * GV_ANCHOR_BLOCKS;
+    *operation = (struct gv_operation){.kind = GV_OPERATION_WITHDRAW,
+                                       .worker = given->worker,
+                                       .stamp = given->stamp,
+                                       .depth = depth,
+                                       .parent = depth > 0 ? chain[depth - 1] : 0,
+                                       .count = given->upto - depth,
+                                       .fingerprints = chain + depth,
+                                       .withdrawn = given->upto - given->from,
+                                       .former_stamp = given->former_stamp};
+    gv_slice_copy_text(gv_slice_text(key), operation->key, sizeof operation->key);
+    return gv_tries_apply(tries, operation, wall_ms) == GV_OK;
+}
+
+uint32_t gv_tries_withdrawals(const struct gv_tries *tries)
+{
+    return atomic_load_explicit(&tries->withdrawals, memory_order_relaxed);
+}
+
+void gv_tries_suspend_withdrawals(struct gv_tries *tries, bool is_suspended)
+{
+    atomic_store_explicit(&tries->are_withdrawals_suspended, is_suspended, memory_order_relaxed);
 }
 
 static void apply_own_watermark(struct gv_tries *tries, const struct gv_operation *operation,

@@ -69,6 +69,10 @@ static uint64_t evict(struct gv_tries *tries, struct gv_keyed_trie *keyed, uint3
     uint32_t stamp;
     gv_rwlock_write(&keyed->lock);
     const struct gv_watermarks *watermarks = gv_trie_watermarks(gv_keyed_trie_get(keyed));
+    /* Eviction is final, so entries that may still be withdrawn only turn others into ghosts. */
+    if (reason == GV_WATERMARK_CAPACITY && tries->limits.ghost_percent > 0) {
+        keep += gv_watermark_newer(gv_watermarks_find(watermarks, worker), newest);
+    }
     bool found = reason == GV_WATERMARK_CAPACITY
                      ? gv_watermarks_cut_near(watermarks, worker, keep, newest, &stamp)
                      : gv_watermarks_cut_below(watermarks, worker, keep, newest, &stamp);
@@ -98,23 +102,40 @@ uint32_t gv_tries_evict(struct gv_tries *tries, uint32_t worker, uint32_t stamp,
     return sweep.made;
 }
 
+void gv_tries_widen_ghosts(struct gv_tries *tries, uint32_t worker, bool is_wide)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    _Atomic uint64_t *word = &tries->wide_ghosts[worker / 64];
+    uint64_t bit = UINT64_C(1) << worker % 64;
+    if (((atomic_load_explicit(word, memory_order_relaxed) & bit) != 0) != is_wide) {
+        atomic_fetch_xor_explicit(word, bit, memory_order_relaxed);
+        gv_tries_count(&tries->capacity_changes, 1);
+    }
+}
+
 /* The blocks that a worker may have in this trie, ghosts included. */
 static uint64_t allowed_blocks(const struct gv_tries *tries, bool is_retired, uint32_t worker)
 {
     uint64_t capacity = gv_tries_capacity(tries, worker);
-    uint32_t percent = tries->limits.ghost_percent;
+    uint64_t wide = atomic_load_explicit(&tries->wide_ghosts[worker / 64], memory_order_relaxed);
+    uint64_t percent = (uint64_t)tries->limits.ghost_percent *
+                       ((wide >> worker % 64 & 1) != 0 ? GV_TRIES_WIDE_GHOSTS : 1);
     uint64_t ghosts = capacity / 100 * percent + capacity % 100 * percent / 100;
     uint64_t allowed = capacity + ghosts < capacity ? UINT64_MAX : capacity + ghosts;
     return is_retired ? 0 : allowed;
 }
 
 /* Decide which entries are in which tier, and which are ghosts: those that the capacity has no room
- * for. Once a second. */
+ * for. Once a second, and after a withdrawal. */
 static void limit_ghosts(struct gv_tries *tries, struct gv_keyed_trie *keyed, struct sweep *sweep)
 {
-    if (tries->limits.ghost_percent == 0 || keyed->sweep.ghosts_at_s == sweep->wall_s) {
+    uint32_t withdrawals = gv_tries_withdrawals(tries);
+    bool is_current =
+        keyed->sweep.ghosts_at_s == sweep->wall_s && keyed->sweep.withdrawals == withdrawals;
+    if (tries->limits.ghost_percent == 0 || is_current) {
         return;
     }
+    keyed->sweep.withdrawals = withdrawals;
     uint32_t min_age_s = tries->limits.min_age_s;
     uint32_t newest = sweep->wall_s > min_age_s ? sweep->wall_s - min_age_s : 0;
     keyed->sweep.ghosts_at_s = sweep->wall_s;

@@ -449,6 +449,16 @@ uint64_t gv_watermark_newer(const struct gv_watermark *row, uint32_t stamp)
     return newer;
 }
 
+uint64_t gv_watermark_split(const struct gv_watermark *row, uint32_t stamp, uint64_t *same)
+{
+    uint64_t newer = 0;
+    *same = 0;
+    for (uint32_t i = row->end; i-- > row->first && last_of(row, i) >= stamp;) {
+        *(row->base + i == stamp >> row->shift ? same : &newer) += row->slots[i];
+    }
+    return newer;
+}
+
 uint32_t gv_watermarks_newest(const struct gv_watermarks *watermarks, uint32_t worker)
 {
     const struct gv_watermark *row = gv_watermarks_find(watermarks, worker);

@@ -32,12 +32,15 @@ static uint64_t end_if_exceeded(uint64_t blocks, uint64_t capacity)
     return (double)capacity > (double)blocks * CLEARLY_LARGER ? blocks : 0;
 }
 
-struct gv_tier_ends gv_tier_ends_told(uint64_t device, uint64_t host, uint64_t capacity)
+struct gv_tier_ends gv_tier_ends_told(uint64_t device, uint64_t host, uint64_t capacity,
+                                      enum gv_tier farthest)
 {
     if (device > 0 && host > device) {
-        return (struct gv_tier_ends){.blocks = {device, end_if_exceeded(host, capacity)}};
+        uint64_t host_end = farthest == GV_TIER_DISK ? end_if_exceeded(host, capacity) : 0;
+        return (struct gv_tier_ends){.blocks = {device, host_end}};
     }
-    return (struct gv_tier_ends){.blocks = {end_if_exceeded(device, capacity), 0}};
+    uint64_t device_end = farthest > GV_TIER_DEVICE ? end_if_exceeded(device, capacity) : 0;
+    return (struct gv_tier_ends){.blocks = {device_end, 0}};
 }
 
 struct gv_tier_ends gv_tier_ends_heard(const struct gv_tier_sums sums[GV_TIER_COUNT],

@@ -1,22 +1,25 @@
 /* engine_cache.c - see engine_cache.h. */
 #include "grapevine/routing/engine_cache.h"
 
-#include "grapevine/base/assert.h"
 #include <math.h>
 
 #define CLASSES_PER_DOUBLING 4.0
 
-/* The reported capacity counts as much as this many answers for each doubling by which an estimate
- * differs from it. */
-#define TOLD_ANSWERS 1.0
-/* An estimate replaces the reported capacity if it contradicts so many answers fewer. */
-#define BETTER_ANSWERS 2.0
-/* With so many prompts that the engine should have had, and nothing of any: it caches nothing. */
-#define OFF_ANSWERS 32.0
-/* Answers that never reached the end of the cache count this part against those of other nodes. */
-#define UNTESTED_PART 8
-/* Above, all counts are halved, so that the estimate follows the engine. */
-#define ANSWERS_MAX 256.0
+/* Sizes are compared by the likelihood of the answers. Costs are its negative natural logarithm. */
+#define NEAR_HIT_COST  2.3  /* of a hit in the class after the size, since depths are not exact */
+#define FAR_HIT_COST   6.0  /* of one beyond that */
+#define MISS_SHARE_MAX 0.75 /* within the size, at most this share is missed for other causes */
+#define BETTER_COST    10.0 /* a size replaces the report if it costs so much less */
+#define AWAY_ANSWERS   0.01 /* that each class between a size and the report counts against it */
+/* Against the estimates of other nodes, the report has the weight of the answers within so many
+ * classes of it. */
+#define SUPPORT_CLASSES 2u
+/* Each depth keeps its latest answers, however rare they are among all. Depths that no prompt has
+ * any more fade with the number of all answers. */
+#define CLASS_ANSWERS_MAX 24u
+#define FADE_ANSWERS      1024u
+#define UNSEEN_MISSES     0.25 /* that are assumed beside those that were seen at some depth */
+#define OFF_WEIGHT_MAX    256u
 /* The tries may count so many times the blocks that an engine's tokens amount to. */
 #define LIVE_EXCESS_MAX 2
 
@@ -31,77 +34,166 @@ static uint32_t class_of(double blocks)
     return class < GV_CACHE_CLASSES - 1 ? (uint32_t) class : GV_CACHE_CLASSES - 1;
 }
 
-/* The first class that an engine with room for `blocks` has no room for. */
-static uint32_t class_above(double blocks)
+static void add(_Atomic uint32_t *value, uint32_t count)
 {
-    uint32_t class = class_of(blocks);
-    return class < GV_CACHE_CLASSES - 1 ? class + 1 : class;
+    atomic_fetch_add_explicit(value, count, memory_order_relaxed);
 }
 
-void gv_engine_cache_note(struct gv_engine_cache *cache, uint64_t newer, uint64_t blocks,
-                          double found)
+void gv_engine_cache_note_hit(struct gv_engine_cache *cache, uint64_t depth)
 {
-    GV_ASSERT(found >= 0 && found <= 1);
-    double held = (double)newer + (double)blocks * found;
-    if (found > 0) {
-        atomic_fetch_add_explicit(&cache->least[class_of(held)], 1, memory_order_relaxed);
-    }
-    if (found < 1) {
-        atomic_fetch_add_explicit(&cache->most[class_above(held)], 1, memory_order_relaxed);
-    }
+    add(&cache->hits[class_of((double)depth)], 1);
+    add(&cache->noted, 1);
 }
 
-/* ---- the size ---- */
-
-static void halve(_Atomic uint32_t *counts)
+void gv_engine_cache_note_miss(struct gv_engine_cache *cache, uint64_t depth)
 {
-    for (uint32_t i = 0; i < GV_CACHE_CLASSES; i++) {
-        /* What other threads add meanwhile stays. */
-        atomic_fetch_sub_explicit(&counts[i], load(&counts[i]) / 2, memory_order_relaxed);
-    }
+    add(&cache->misses[class_of((double)depth)], 1);
+    add(&cache->noted, 1);
 }
 
-static double sum_upto(const _Atomic uint32_t *counts, uint32_t end)
+static double sum_of(const _Atomic uint32_t *counts, uint32_t from, uint32_t end)
 {
     double sum = 0;
-    for (uint32_t i = 0; i < end; i++) {
+    for (uint32_t i = from; i < end && i < GV_CACHE_CLASSES; i++) {
         sum += load(&counts[i]);
     }
     return sum;
 }
 
-/* Has no answer shown the end of the cache within a doubling of `size`? */
-static bool is_open_ended(const struct gv_engine_cache *cache, uint32_t size)
+double gv_engine_cache_miss_chance(const struct gv_engine_cache *cache, uint64_t depth)
 {
-    uint32_t span = (uint32_t)CLASSES_PER_DOUBLING;
-    return size > span && size + span < GV_CACHE_CLASSES &&
-           sum_upto(cache->most + size - span, 2 * span) <= 0;
+    uint32_t class = class_of((double)depth);
+    double hits = sum_of(cache->hits, class, GV_CACHE_CLASSES);
+    double misses = sum_of(cache->misses, class > 0 ? class - 1 : 0, class + 1);
+    return (misses + UNSEEN_MISSES) / (misses + UNSEEN_MISSES + hits);
 }
 
-/*
- * Find the size that the fewest answers contradict: as the number of the first class that the
- * engine has no room for. How far it is from the reported capacity counts, too, so without answers
- * that is the result.
- */
-static uint32_t find_size(const struct gv_engine_cache *cache, uint32_t told)
+bool gv_engine_cache_has_hits(const struct gv_engine_cache *cache)
 {
-    double contradicting = sum_upto(cache->least, GV_CACHE_CLASSES); /* by a size of nothing */
-    double lowest = INFINITY;
-    double at_told = 0;
-    uint32_t best = told;
-    for (uint32_t size = 0; size < GV_CACHE_CLASSES; size++) {
-        double away = fabs((double)size - (double)told) / CLASSES_PER_DOUBLING;
-        double cost = contradicting + away * TOLD_ANSWERS;
-        if (cost < lowest) {
-            lowest = cost;
-            best = size;
-        }
-        at_told = size == told ? cost : at_told;
-        contradicting += (double)load(&cache->most[size]) - (double)load(&cache->least[size]);
+    return sum_of(cache->hits, 0, GV_CACHE_CLASSES) > 0;
+}
+
+void gv_engine_cache_note_caching(struct gv_engine_cache *cache, bool has_cached)
+{
+    uint32_t barren = load(&cache->barren);
+    if (has_cached && barren > 0) {
+        atomic_store_explicit(&cache->barren, 0, memory_order_relaxed);
+    } else if (!has_cached && barren < OFF_WEIGHT_MAX) {
+        add(&cache->barren, 1);
     }
-    /* A miss may have many causes. A hit that no miss contradicts needs no margin. */
-    bool is_proven = best > told && is_open_ended(cache, best);
-    return is_proven || lowest + BETTER_ANSWERS <= at_told ? best : told;
+}
+
+/* ---- tokens and blocks ---- */
+
+void gv_engine_cache_note_fill(struct gv_engine_cache *cache, struct gv_cache_fill fill)
+{
+    atomic_fetch_add_explicit(&cache->fill_bytes, fill.bytes, memory_order_relaxed);
+    atomic_fetch_add_explicit(&cache->fill_tokens, fill.tokens, memory_order_relaxed);
+}
+
+struct gv_cache_fill gv_engine_cache_fill(const struct gv_engine_cache *cache)
+{
+    return (struct gv_cache_fill){
+        .bytes = atomic_load_explicit(&cache->fill_bytes, memory_order_relaxed),
+        .tokens = atomic_load_explicit(&cache->fill_tokens, memory_order_relaxed)};
+}
+
+void gv_engine_cache_fade_fill(struct gv_engine_cache *cache, uint64_t tokens)
+{
+    struct gv_cache_fill fill = gv_engine_cache_fill(cache);
+    if (fill.tokens > tokens) {
+        atomic_fetch_sub_explicit(&cache->fill_bytes, fill.bytes / 2, memory_order_relaxed);
+        atomic_fetch_sub_explicit(&cache->fill_tokens, fill.tokens / 2, memory_order_relaxed);
+    }
+}
+
+/* ---- the size ---- */
+
+/* Keep half of a count, or nothing. What other threads add meanwhile stays. */
+static void reduce(_Atomic uint32_t *count, bool keeps_half)
+{
+    uint32_t now = load(count);
+    if (now > 0) {
+        atomic_fetch_sub_explicit(count, keeps_half ? now - now / 2 : now, memory_order_relaxed);
+    }
+}
+
+static void fade(struct gv_engine_cache *cache, bool is_off)
+{
+    bool is_due = load(&cache->noted) >= FADE_ANSWERS;
+    for (uint32_t i = 0; i < GV_CACHE_CLASSES; i++) {
+        if (is_off || is_due ||
+            load(&cache->hits[i]) + load(&cache->misses[i]) > CLASS_ANSWERS_MAX) {
+            reduce(&cache->hits[i], !is_off);
+            reduce(&cache->misses[i], !is_off);
+        }
+    }
+    if (is_due) {
+        reduce(&cache->noted, false);
+    }
+}
+
+/* The cost of the answers within a size, if misses there have some other cause that strikes at all
+ * depths alike. The more there are of them, the less each one says. */
+static double cost_within(double hits, double misses)
+{
+    if (misses <= 0) {
+        return 0;
+    }
+    double share = fmin(misses / (hits + misses), MISS_SHARE_MAX);
+    return -misses * log(share) - hits * log(1 - share);
+}
+
+/* Has a hit reached the class `end`, and no miss shown that the cache ends near it? */
+static bool is_open_ended(const struct gv_engine_cache *cache, uint32_t end)
+{
+    uint32_t span = (uint32_t)CLASSES_PER_DOUBLING;
+    return sum_of(cache->hits, end, GV_CACHE_CLASSES) > 0 &&
+           sum_of(cache->misses, end > span ? end - span : 0, end + span) <= 0;
+}
+
+/* Is there a class that explains the answers much better than `told` and its neighbours, if the
+ * cache ends in it? Then the result is the share of hits before it; otherwise 0. */
+static double contradict(const struct gv_engine_cache *cache, uint32_t told)
+{
+    double all_hits = sum_of(cache->hits, 0, GV_CACHE_CLASSES);
+    double hits = 0;
+    double misses = 0;
+    double within = 0;
+    double lowest = INFINITY;
+    double near_told = INFINITY;
+    double hit_share = 1;
+    for (uint32_t end = 0; end < GV_CACHE_CLASSES; end++) {
+        uint32_t more_hits = load(&cache->hits[end]);
+        uint32_t more_misses = end > 0 ? load(&cache->misses[end - 1]) : 0;
+        hits += more_hits;
+        misses += more_misses;
+        within = more_hits > 0 || more_misses > 0 ? cost_within(hits, misses) : within;
+        double near = sum_of(cache->hits, end + 1, end + 2);
+        double cost = within + near * NEAR_HIT_COST + (all_hits - hits - near) * FAR_HIT_COST;
+        hit_share = cost < lowest && hits > 0 ? hits / (hits + misses) : hit_share;
+        lowest = fmin(lowest, cost);
+        near_told = end + 1 >= told && end <= told + 1 ? fmin(near_told, cost) : near_told;
+    }
+    return lowest + BETTER_COST <= near_told ? hit_share : 0;
+}
+
+/* Find the class in which the cache ends: where hits fall to half of `hit_share`. Among classes
+ * that the answers do not tell apart it is the nearest to `told`. */
+static uint32_t find_end(const struct gv_engine_cache *cache, uint32_t told, double hit_share)
+{
+    double gain = 0; /* of the classes before */
+    double highest = -INFINITY;
+    uint32_t best = told;
+    for (uint32_t end = 0; end < GV_CACHE_CLASSES; end++) {
+        double hits = load(&cache->hits[end]);
+        double own = hits - (hits + load(&cache->misses[end])) * hit_share / 2;
+        double score = gain + fmax(own, 0) - fabs((double)end - (double)told) * AWAY_ANSWERS;
+        best = score > highest ? end : best;
+        highest = fmax(highest, score);
+        gain += own;
+    }
+    return best;
 }
 
 struct gv_cache_size gv_cache_size_of(uint64_t blocks, uint64_t weight)
@@ -110,29 +202,32 @@ struct gv_cache_size gv_cache_size_of(uint64_t blocks, uint64_t weight)
     return (struct gv_cache_size){.weight = weight, .level = weight * (uint64_t)(level + 0.5)};
 }
 
-struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_t told)
+struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_t told,
+                                          bool is_reported)
 {
-    double least = sum_upto(cache->least, GV_CACHE_CLASSES);
-    uint64_t weight = (uint64_t)(least + sum_upto(cache->most, GV_CACHE_CLASSES));
-    uint32_t told_size = class_above((double)told);
-    if (least <= 0 && sum_upto(cache->most, class_of((double)told / 2)) >= OFF_ANSWERS) {
-        return (struct gv_cache_size){.weight = weight, .level = 0};
+    uint32_t barren = load(&cache->barren);
+    double hits = sum_of(cache->hits, 0, GV_CACHE_CLASSES);
+    uint64_t weight = (uint64_t)(hits + sum_of(cache->misses, 0, GV_CACHE_CLASSES));
+    uint32_t told_end = class_of((double)told);
+    double hit_share = weight > 0 ? contradict(cache, told_end) : 0;
+    uint32_t end = hit_share > 0 ? find_end(cache, told_end, hit_share) : told_end;
+    bool is_open = is_open_ended(cache, end);
+    uint32_t near = told_end > SUPPORT_CLASSES ? told_end - SUPPORT_CLASSES : 0;
+    uint64_t support = (uint64_t)(sum_of(cache->hits, near, told_end + 1) +
+                                  sum_of(cache->misses, told_end, told_end + SUPPORT_CLASSES + 1));
+    fade(cache, barren >= GV_CACHE_OFF_ANSWERS);
+    if (barren >= GV_CACHE_OFF_ANSWERS) {
+        return (struct gv_cache_size){.off_weight = barren};
     }
-    uint32_t size = find_size(cache, told_size);
-    if ((double)weight > ANSWERS_MAX) {
-        halve(cache->least);
-        halve(cache->most);
+    /* Misses alone do not tell a small cache from none, and a default is no estimate. */
+    if ((hits <= 0 && barren > 0) || (end == told_end && !is_reported)) {
+        return (struct gv_cache_size){.weight = 0};
     }
-    /* Entries that are evicted cannot show a larger size any more. So an engine that has exceeded
-     * its report is assumed to hold twice as much as was seen, until it lacks something. */
-    if (size > told_size && is_open_ended(cache, size)) {
-        size += (uint32_t)CLASSES_PER_DOUBLING;
-    } else if (size == told_size && is_open_ended(cache, size)) {
-        weight = (weight + UNTESTED_PART - 1) / UNTESTED_PART;
-    }
-    /* It is in the class before, as the answers that decided. */
-    uint64_t found = size > 0 ? (uint64_t)exp2((size - 0.5) / CLASSES_PER_DOUBLING) : 1;
-    return gv_cache_size_of(size == told_size ? told : found, weight);
+    uint64_t found = (uint64_t)exp2((end + 0.5) / CLASSES_PER_DOUBLING); /* the class's middle */
+    struct gv_cache_size size =
+        end == told_end ? gv_cache_size_of(told, support) : gv_cache_size_of(found, weight);
+    size.open_count = is_open;
+    return size;
 }
 
 /* A cache that drops blocks is full. The watermark has evicted these from the tries, so the size
@@ -149,7 +244,7 @@ struct gv_cache_size gv_engine_cache_size_heard(struct gv_engine_cache *cache,
     }
     uint64_t held = (uint64_t)(tokens * blocks_per_token);
     /* Also when it is not used, this lets old answers fade: events may end at any time. */
-    struct gv_cache_size by_answers = gv_engine_cache_size(cache, held);
+    struct gv_cache_size by_answers = gv_engine_cache_size(cache, held, true);
     if (events->is_backlogged) { /* only answers show which part of the cache others use */
         return gv_cache_size_of(gv_cache_size_blocks(by_answers, held), GV_CACHE_SURE);
     }
@@ -161,12 +256,12 @@ struct gv_cache_size gv_engine_cache_size_heard(struct gv_engine_cache *cache,
 
 bool gv_cache_size_is_off(struct gv_cache_size sum)
 {
-    return sum.weight > 0 && sum.level == 0;
+    return sum.off_weight > sum.weight;
 }
 
 uint64_t gv_cache_size_blocks(struct gv_cache_size sum, uint64_t told)
 {
-    if (sum.weight == 0 || sum.level == 0) {
+    if (sum.weight == 0 || gv_cache_size_is_off(sum)) {
         return told; /* a disabled cache may be enabled again */
     }
     uint64_t level = (sum.level + sum.weight / 2) / sum.weight;
@@ -215,6 +310,8 @@ void gv_engine_cache_set_told(struct gv_engine_cache *cache, const struct gv_cac
     atomic_store_explicit(&cache->rank_count, told->rank_count, memory_order_relaxed);
     atomic_store_explicit(&cache->bootstrap_port, told->bootstrap_port, memory_order_relaxed);
     atomic_store_explicit(&cache->is_off, told->is_off, memory_order_relaxed);
+    atomic_store_explicit(&cache->has_full_attention, told->has_full_attention,
+                          memory_order_relaxed);
 }
 
 struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache)
@@ -225,6 +322,7 @@ struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache)
         .host_tokens = atomic_load_explicit(&cache->host_tokens, memory_order_relaxed),
         .farthest = (enum gv_tier)load(&cache->farthest),
         .block_tokens = load(&cache->block_tokens),
+        .has_full_attention = load(&cache->has_full_attention) != 0,
         .rank_count = load(&cache->rank_count),
         .bootstrap_port = (uint16_t)load(&cache->bootstrap_port),
         .is_off = load(&cache->is_off) != 0,

@@ -46,7 +46,7 @@ struct cell {
     _Atomic uint64_t heard_tokens;
     _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
-    _Atomic bool is_uncached;
+    _Atomic bool is_uncached, is_unsized;
     _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;
     _Atomic uint32_t reporting; /* one bit per kind of request */
@@ -359,6 +359,7 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
         .cache_accuracy = {.count = load_of(&cell->cache_accuracy_count),
                            .predicted = load_of(&cell->cache_accuracy_predicted),
                            .reported = load_of(&cell->cache_accuracy_reported)},
+        .cache_fill = gv_engine_cache_fill(&cell->cache),
     };
     if (prompts.tokens > PROMPT_MEMORY) {
         halve(&cell->prompt_bytes, &cell->prompt_tokens, &prompts.bytes, &prompts.tokens);
@@ -405,6 +406,7 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
     atomic_store_explicit(&cell->trust_gap, GV_TRUST_FULL - belief.trust_permille,
                           memory_order_relaxed);
     atomic_store_explicit(&cell->is_uncached, belief.is_uncached, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_unsized, belief.is_unsized, memory_order_relaxed);
     atomic_store_explicit(&cell->events, (uint8_t)belief.events, memory_order_relaxed);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         atomic_store_explicit(&cell->tier_costs[i], belief.tier_costs[i], memory_order_relaxed);
@@ -440,6 +442,7 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
         .trust_permille =
             GV_TRUST_FULL - atomic_load_explicit(&cell->trust_gap, memory_order_relaxed),
         .is_uncached = atomic_load_explicit(&cell->is_uncached, memory_order_relaxed),
+        .is_unsized = atomic_load_explicit(&cell->is_unsized, memory_order_relaxed),
         .events = (enum gv_events_state)atomic_load_explicit(&cell->events, memory_order_relaxed),
     };
     for (int i = 0; i < GV_TIER_COUNT; i++) {

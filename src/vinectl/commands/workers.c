@@ -49,6 +49,9 @@ static void add_cache_column(struct table *table, const json_t *worker)
     double trust = json_number_value(json_object_get(worker, "trust"));
     if (json_is_false(json_object_get(worker, "prefix_caching"))) {
         snprintf(text, sizeof text, "off");
+    } else if (json_object_get(worker, "trust") != NULL && trust != 1 &&
+               number_of(worker, "capacity_tokens") == 0) {
+        snprintf(text, sizeof text, "%.0f blocks", (double)number_of(worker, "capacity_blocks"));
     } else if (json_object_get(worker, "trust") != NULL && trust != 1) {
         snprintf(text, sizeof text, "%.0f %% of told", 100 * trust);
     }

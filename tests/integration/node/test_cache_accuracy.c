@@ -74,13 +74,14 @@ static void an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes(vo
     gv_world_end(&world);
 }
 
-/* It says that it has room for 12 prompts, but has room for all. The first 8 of 23 are ghosts. */
+/* It says that it has room for 6 prompts, but has room for all. It has the first 8 of 23 after
+ * 15 others. */
 static void an_engine_that_caches_more_than_reported_gets_a_larger_share(void)
 {
-    static const char *const flags[] = {"--capacity-tokens", "200000", "--told-tokens", "3200",
+    static const char *const flags[] = {"--capacity-tokens", "200000", "--told-tokens", "1600",
                                         NULL};
     start(flags);
-    long wanted = 23 * 4;
+    long wanted = 14 * 4;
     for (int i = 0; i < 23 + 8; i++) {
         if (i == 8) {
             sleep(1); /* stamps are seconds */
@@ -112,6 +113,50 @@ static void a_flushed_cache_is_noticed_after_three_prompts(void)
     chat(1, 4);
     CU_ASSERT_TRUE(gv_world_await_agreement(&world));
     CU_ASSERT_TRUE(of_worker(2, "blocks") > 0); /* and its tries are filled again */
+    gv_world_end(&world);
+}
+
+/* The second node learns by gossip that the prompt was given, and that it was taken back. */
+static void a_refused_prompt_leaves_the_tries_of_all_nodes(void)
+{
+    static const char *const faults[] = {"{\"kind\":\"error\",\"status\":400}",
+                                         "{\"kind\":\"error\",\"status\":429}"};
+    gv_world_init(&world, 1, NULL);
+    gv_world_add_cluster(&world, 2, (const char *const[]){"--disable-retries", NULL});
+    chat(0, 1);
+    CU_ASSERT_TRUE(gv_world_await_agreement(&world));
+    long blocks = of_worker(1, "blocks");
+    for (int i = 0; i < 2; i++) {
+        gv_world_fault(&world.workers[0], faults[i]);
+        CU_ASSERT_TRUE(gv_world_chat_seed(&world.nodes[i], 2 + i, NULL) >= 400);
+    }
+    CU_ASSERT_TRUE(gv_world_await_idle(&world) && gv_world_await_agreement(&world));
+    CU_ASSERT_TRUE(blocks > 0);
+    CU_ASSERT_EQUAL(of_worker(0, "blocks"), blocks);
+    CU_ASSERT_EQUAL(of_worker(1, "blocks"), blocks);
+    gv_world_end(&world);
+}
+
+/* Ask for a prompt that the engine has, and for one that it has evicted: it has room for 9 of 16.
+ */
+static bool is_found_small(void)
+{
+    static int round;
+    round += 1;
+    chat(0, round % 16);
+    chat(0, round % 16);
+    return of_worker(0, "capacity_blocks") < 100;
+}
+
+static void the_size_of_an_engine_that_reports_none_is_found(void)
+{
+    static const char *const flags[] = {"--kind", "openai", "--capacity-tokens", "2048", NULL};
+    gv_world_init(&world, 1, flags);
+    gv_world_add_cluster(&world, 1, NULL);
+    GV_AWAIT(all_nodes_report(0, "reports no capacity, and answers show none yet"));
+    GV_AWAIT(is_found_small());
+    CU_ASSERT_TRUE(all_nodes_report(0, "reports no capacity; answers show how much it holds"));
+    CU_ASSERT_TRUE(all_nodes_report(0, "\"prefix_caching\":true"));
     gv_world_end(&world);
 }
 
@@ -237,4 +282,6 @@ GV_SUITE("integration/cache_accuracy",
          GV_CASE(a_cache_that_is_too_small_does_not_count_as_disabled),
          GV_CASE(a_disabled_prefix_cache_is_noticed_and_the_engine_keeps_its_share),
          GV_CASE(prefill_speed_is_measured_and_shared_with_all_nodes),
-         GV_CASE(every_answer_has_its_decision_and_metrics_count_latency))
+         GV_CASE(every_answer_has_its_decision_and_metrics_count_latency),
+         GV_CASE(a_refused_prompt_leaves_the_tries_of_all_nodes),
+         GV_CASE(the_size_of_an_engine_that_reports_none_is_found))

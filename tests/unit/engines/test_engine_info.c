@@ -323,6 +323,34 @@ static void vllm_tells_that_it_offloads_and_sometimes_how_much(void)
     CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, connector).block_tokens, 32);
 }
 
+static void engines_tell_whether_all_layers_have_full_attention(void)
+{
+    static const struct {
+        const char *labels;
+        bool is_full;
+        uint32_t block_tokens;
+    } rows[] = {{"kv_cache_size_tokens=\"1600\",sliding_window=\"None\",mamba_block_size=\"None\"",
+                 true, 16},
+                {"kv_cache_size_tokens=\"1520\"", true, 16},
+                {"kv_cache_size_tokens=\"1519\",sliding_window=\"None\"", false, 16},
+                {"kv_cache_size_tokens=\"1600\",sliding_window=\"4096\"", false, 16},
+                {"mamba_block_size=\"528\",cache_hit_alignment_tokens=\"528\"", false, 528}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        char text[256];
+        (void)snprintf(text, sizeof text,
+                       "vllm:cache_config_info{block_size=\"16\",num_gpu_blocks=\"100\",%s} 1\n",
+                       rows[i].labels);
+        CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, text).has_full_attention, rows[i].is_full);
+        CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, text).block_tokens, rows[i].block_tokens);
+    }
+    const char *full = "{\"internal_states\":[{\"memory_usage\":{\"token_capacity_swa\":null}}]}";
+    const char *window = "{\"internal_states\":[{\"memory_usage\":{\"token_capacity_swa\":9}}]}";
+    const char *mamba = "{\"uses_mamba_radix_cache\":true}";
+    CU_ASSERT_TRUE(told_by("sglang", "/server_info", -1, full).has_full_attention);
+    CU_ASSERT_FALSE(told_by("sglang", "/server_info", -1, window).has_full_attention);
+    CU_ASSERT_FALSE(told_by("sglang", "/server_info", -1, mamba).has_full_attention);
+}
+
 static void engines_tell_the_ports_of_the_events_of_each_rank(void)
 {
     const char *vllm = "{\"0\":{\"publisher\":\"zmq\",\"endpoint\":\"ipc://events:1\"},"
@@ -356,4 +384,5 @@ GV_SUITE("engines/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_a
          GV_CASE(an_engine_without_a_known_owner_is_identified_by_its_answers),
          GV_CASE(sglang_tells_its_tiers_by_ratio_or_by_size),
          GV_CASE(vllm_tells_that_it_offloads_and_sometimes_how_much),
-         GV_CASE(engines_tell_the_ports_of_the_events_of_each_rank))
+         GV_CASE(engines_tell_the_ports_of_the_events_of_each_rank),
+         GV_CASE(engines_tell_whether_all_layers_have_full_attention))

@@ -134,7 +134,34 @@ static void a_worker_that_was_slow_is_tried_again(void)
     close_parts();
 }
 
+/* Nodes up to version 0.2.0 send no fill. They may believe that an engine holds 2 % of its size. */
+static void estimates_of_old_nodes_count_only_with_decisive_events(void)
+{
+    static const struct {
+        uint64_t fill_tokens;
+        uint32_t events, level;
+        uint64_t blocks;
+    } rows[] = {{0, GV_EVENTS_NONE, 80, 1000},
+                {0, GV_EVENTS_NONE, 0, 1000},
+                {0, GV_EVENTS_DECISIVE, 80, 32},
+                {1, GV_EVENTS_NONE, 80, 32}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        begin();
+        uint32_t index = put(WORKER, "m", 16000);
+        struct gv_gossip_load load = {.worker = gv_slice_text(WORKER),
+                                      .learned = {.cache_weight = 200,
+                                                  .cache_level = rows[i].level,
+                                                  .events = rows[i].events,
+                                                  .fill_tokens = rows[i].fill_tokens}};
+        gv_remote_state_load(&mesh, "other", &load);
+        CU_ASSERT_EQUAL(share(index), rows[i].blocks);
+        CU_ASSERT_FALSE(gv_load_belief(mesh.options.load, index).is_uncached);
+        close_parts();
+    }
+}
+
 GV_SUITE("mesh/capacity", GV_CASE(a_share_is_the_reported_capacity_up_to_max_tree_size),
          GV_CASE(bytes_per_token_follow_from_counted_prompts),
          GV_CASE(bytes_per_token_are_learned_from_all_nodes_and_workers_of_a_model),
-         GV_CASE(a_worker_that_was_slow_is_tried_again))
+         GV_CASE(a_worker_that_was_slow_is_tried_again),
+         GV_CASE(estimates_of_old_nodes_count_only_with_decisive_events))

@@ -3,54 +3,149 @@
 #include "grapevine/routing/load.h"
 #include "support/suite.h"
 
-static bool saw(struct gv_watch *watch, uint64_t prompt, uint64_t predicted, uint64_t reported,
-                uint64_t now_ms, uint64_t *since_ms)
+#include <string.h>
+
+#define CAPACITY 1000u
+#define NOW      5000u
+
+static struct gv_watch watch;
+static struct gv_engine_cache cache;
+static struct gv_watch_seen seen;
+
+static void hit(uint64_t depth, uint32_t given_at)
 {
-    struct gv_watch_seen seen = {.prompt = prompt,
-                                 .prompt_tokens = 100,
-                                 .predicted = predicted,
-                                 .reported = reported,
-                                 .now_ms = now_ms,
-                                 .sent_wall_ms = 1000000 + now_ms};
-    return gv_watch_note(watch, &seen, since_ms);
+    seen.depth = depth;
+    seen.given_at = given_at;
+    seen.given_by = given_at + 1;
+    gv_engine_cache_note_hit(&cache, depth);
+    gv_watch_hit(&watch, &cache, &seen);
 }
 
-static void three_missing_prompts_in_a_row_mean_that_the_cache_was_flushed(void)
+static uint32_t miss(uint64_t depth)
 {
-    struct gv_watch watch = {0};
-    uint64_t since_ms = 0;
-    CU_ASSERT_FALSE(saw(&watch, 1, 90, 90, 100, &since_ms));
-    CU_ASSERT_FALSE(saw(&watch, 1, 90, 0, 200, &since_ms));
-    CU_ASSERT_FALSE(saw(&watch, 2, 90, 0, 300, &since_ms));
-    CU_ASSERT_FALSE(
-        saw(&watch, 2, 90, 0, 400, &since_ms)); /* the same prompt again does not count */
-    CU_ASSERT_FALSE(saw(&watch, 3, 89, 0, 400, &since_ms)); /* not a fully cached prompt */
-    CU_ASSERT_TRUE(saw(&watch, 3, 90, 0, 500, &since_ms));
-    CU_ASSERT_EQUAL(since_ms, 1000200); /* later entries stay */
-    for (uint64_t i = 10; i < 20; i++) {
-        CU_ASSERT_FALSE(saw(&watch, i, 90, 0, 600, &since_ms)); /* reported once */
+    seen.prompt += 1;
+    seen.depth = depth;
+    seen.given_at = NOW - 100;
+    return gv_watch_miss(&watch, &cache, &seen);
+}
+
+/* The engine has had 20 prompts of `proven` blocks' depth, a moment ago. */
+static void begin(uint64_t proven)
+{
+    memset((void *)&watch, 0, sizeof watch);
+    memset((void *)&cache, 0, sizeof cache);
+    seen = (struct gv_watch_seen){
+        .capacity = CAPACITY, .sent_at = NOW - 10, .is_reported = true, .is_expected = true};
+    for (int i = 0; i < 20 && proven > 0; i++) {
+        hit(proven, NOW - 50);
+    }
+    seen.sent_at = NOW;
+}
+
+/* After how many misses the cache counts as emptied; 0: not after 40. */
+static uint32_t emptied_after(uint64_t depth)
+{
+    uint32_t count = 0;
+    for (int i = 0; i < 40 && count == 0; i++) {
+        count = miss(depth);
+    }
+    return count;
+}
+
+static uint32_t counted_misses(void)
+{
+    uint32_t count = 0;
+    for (int i = 0; i < GV_CACHE_CLASSES; i++) {
+        count += cache.misses[i];
+    }
+    return count;
+}
+
+static void misses_mean_a_flush_only_where_eviction_does_not_explain_them(void)
+{
+    static const struct {
+        uint64_t proven, depth;
+        bool is_reported;
+        uint32_t count;
+    } rows[] = {{10, 400, true, 3},  {10, 401, true, 0},  {900, 500, true, 3},
+                {900, 501, true, 5}, {900, 800, true, 5}, {900, 801, true, 0},
+                {0, 100, true, 0},   {10, 100, false, 0}, {100, 100, false, 3}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        begin(rows[i].proven);
+        seen.is_reported = rows[i].is_reported;
+        CU_ASSERT_EQUAL(emptied_after(rows[i].depth), rows[i].count);
+        CU_ASSERT_EQUAL(counted_misses(), rows[i].count > 0 ? 0 : 40);
     }
 }
 
-static void misses_without_a_recent_hit_do_not_mean_a_flush(void)
+static void the_same_prompt_again_proves_nothing_new(void)
 {
-    struct gv_watch watch = {0};
-    uint64_t since_ms = 0;
-    for (uint64_t i = 0; i < 10; i++) {
-        CU_ASSERT_FALSE(saw(&watch, i, 100, 0, 100, &since_ms)); /* no prompt was ever cached */
+    begin(900);
+    for (int i = 0; i < 10; i++) {
+        seen.prompt = 0;
+        CU_ASSERT_EQUAL(miss(100), 0);
     }
-    for (uint64_t i = 0; i < 10; i++) {
-        CU_ASSERT_FALSE(saw(&watch, i, 100, i % 3 == 0 ? 1 : 0, 200 + i, &since_ms));
+}
+
+static void only_a_hit_from_before_the_flush_refutes_it(void)
+{
+    begin(900);
+    CU_ASSERT_EQUAL(miss(100) + miss(100), 0);
+    seen.sent_at += 1;
+    hit(10, NOW - 10); /* given when the cache was last known to be intact, or just after */
+    CU_ASSERT_EQUAL(miss(100), 3);
+    begin(900);
+    CU_ASSERT_EQUAL(miss(100) + miss(100), 0);
+    seen.sent_at += 1;
+    hit(10, NOW - 11);
+    CU_ASSERT_EQUAL(counted_misses(), 2);
+    CU_ASSERT_EQUAL(miss(100), 0);
+}
+
+static void any_hit_ends_a_row_deeper_than_all_hits(void)
+{
+    begin(10);
+    for (int i = 0; i < 10; i++) {
+        CU_ASSERT_EQUAL(miss(300) + miss(300), 0);
+        hit(10, NOW);
     }
-    CU_ASSERT_FALSE(saw(&watch, 1, 100, 100, 1000, &since_ms));
-    uint64_t late_ms = 1000 + GV_WATCH_MEMORY_MS + 1;
-    for (uint64_t i = 0; i < 10; i++) {
-        CU_ASSERT_FALSE(saw(&watch, i, 100, 0, late_ms, &since_ms));
+    CU_ASSERT_EQUAL(counted_misses(), 20);
+}
+
+/* The cache may be smaller than reported, which must not look like a flush again and again. */
+static void the_report_alone_leads_to_one_flush_until_a_hit_confirms_it(void)
+{
+    begin(10);
+    CU_ASSERT_EQUAL(emptied_after(300), 3);
+    CU_ASSERT_EQUAL(miss(300) + miss(300) + miss(300), 0);
+    CU_ASSERT_EQUAL(counted_misses(), 3);
+    hit(300, NOW - 1);
+    CU_ASSERT_EQUAL(emptied_after(300), 3);
+}
+
+static void misses_are_dropped_when_somebody_else_finds_the_cache_emptied(void)
+{
+    begin(900);
+    CU_ASSERT_EQUAL(miss(100) + miss(100), 0);
+    seen.emptied_at = NOW;
+    seen.sent_at += 1;
+    hit(10, NOW - 200);
+    CU_ASSERT_EQUAL(counted_misses(), 0);
+}
+
+static void an_engine_that_often_misses_needs_a_longer_row(void)
+{
+    begin(900);
+    seen.stray_share = 1;
+    CU_ASSERT_EQUAL(emptied_after(100), 8);
+    begin(0);
+    hit(900, NOW - 50);
+    seen.stray_share = 1;
+    for (uint32_t i = 0; i < GV_WATCH_ROW_MAX; i++) {
+        CU_ASSERT_EQUAL(counted_misses(), 0);
+        CU_ASSERT_EQUAL(miss(100), 0);
     }
-    CU_ASSERT_FALSE(saw(&watch, 1, 100, 100, 1000, &since_ms));
-    CU_ASSERT_FALSE(saw(&watch, 1, 100, 0, late_ms - 1, &since_ms));
-    CU_ASSERT_FALSE(saw(&watch, 2, 100, 0, late_ms - 1, &since_ms));
-    CU_ASSERT_TRUE(saw(&watch, 3, 100, 0, late_ms - 1, &since_ms));
+    CU_ASSERT_EQUAL(counted_misses(), GV_WATCH_ROW_MAX);
 }
 
 /* ---- prefill ---- */
@@ -118,8 +213,13 @@ static void conclusions_have_defaults_and_reports_are_known_by_kind(void)
 }
 
 GV_SUITE("routing/cache_accuracy",
-         GV_CASE(three_missing_prompts_in_a_row_mean_that_the_cache_was_flushed),
-         GV_CASE(misses_without_a_recent_hit_do_not_mean_a_flush),
+         GV_CASE(misses_mean_a_flush_only_where_eviction_does_not_explain_them),
+         GV_CASE(the_same_prompt_again_proves_nothing_new),
+         GV_CASE(only_a_hit_from_before_the_flush_refutes_it),
+         GV_CASE(any_hit_ends_a_row_deeper_than_all_hits),
+         GV_CASE(the_report_alone_leads_to_one_flush_until_a_hit_confirms_it),
+         GV_CASE(misses_are_dropped_when_somebody_else_finds_the_cache_emptied),
+         GV_CASE(an_engine_that_often_misses_needs_a_longer_row),
          GV_CASE(prefill_speed_is_limited_and_rounded),
          GV_CASE(recorded_predictions_are_summed_and_old_prefills_fade),
          GV_CASE(conclusions_have_defaults_and_reports_are_known_by_kind))

@@ -125,13 +125,15 @@ static bool ends_at(struct gv_tier_ends ends, uint64_t device, uint64_t host)
     return ends.blocks[GV_TIER_DEVICE] == device && ends.blocks[GV_TIER_HOST] == host;
 }
 
-static void a_cache_that_is_clearly_larger_than_told_has_a_further_tier(void)
+static void a_clear_excess_is_in_the_further_tier_that_the_engine_tells_of(void)
 {
-    CU_ASSERT(ends_at(gv_tier_ends_told(100, 0, 150), 0, 0));
-    CU_ASSERT(ends_at(gv_tier_ends_told(100, 0, 151), 100, 0));
-    CU_ASSERT(ends_at(gv_tier_ends_told(100, 400, 600), 100, 0));
-    CU_ASSERT(ends_at(gv_tier_ends_told(100, 400, 601), 100, 400));
-    CU_ASSERT(ends_at(gv_tier_ends_told(0, 0, 601), 0, 0));
+    CU_ASSERT(ends_at(gv_tier_ends_told(100, 0, 150, GV_TIER_HOST), 0, 0));
+    CU_ASSERT(ends_at(gv_tier_ends_told(100, 0, 151, GV_TIER_HOST), 100, 0));
+    CU_ASSERT(ends_at(gv_tier_ends_told(100, 0, 400, GV_TIER_DEVICE), 0, 0));
+    CU_ASSERT(ends_at(gv_tier_ends_told(100, 400, 600, GV_TIER_DISK), 100, 0));
+    CU_ASSERT(ends_at(gv_tier_ends_told(100, 400, 601, GV_TIER_DISK), 100, 400));
+    CU_ASSERT(ends_at(gv_tier_ends_told(100, 400, 601, GV_TIER_HOST), 100, 0));
+    CU_ASSERT(ends_at(gv_tier_ends_told(0, 0, 601, GV_TIER_DISK), 0, 0));
 }
 
 static void events_tell_where_tiers_end(void)
@@ -166,5 +168,5 @@ GV_SUITE("routing/cache_tiers", GV_CASE(older_prompts_are_in_farther_tiers),
          GV_CASE(half_a_prompt_on_a_device_wins_only_if_loading_is_slow),
          GV_CASE(a_ghost_attracts_its_prompt_but_is_not_predicted),
          GV_CASE(the_time_to_load_is_learnt_from_first_tokens),
-         GV_CASE(a_cache_that_is_clearly_larger_than_told_has_a_further_tier),
+         GV_CASE(a_clear_excess_is_in_the_further_tier_that_the_engine_tells_of),
          GV_CASE(events_tell_where_tiers_end), GV_CASE(requests_by_routing_key_are_predicted))

@@ -14,21 +14,38 @@ static void begin(void)
     memset((void *)&cache, 0, sizeof cache);
 }
 
-/* `count` prompts, given up to `spread` blocks ago, to an engine that holds `size` blocks. */
-static void ask(uint32_t count, uint64_t spread, uint64_t size)
+static void note(uint32_t count, uint64_t depth, bool is_hit)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        (is_hit ? gv_engine_cache_note_hit : gv_engine_cache_note_miss)(&cache, depth);
+    }
+}
+
+/* `count` prompts, given up to `spread` blocks ago, to an engine that holds `size` blocks and
+ * misses the share `stray` of these, too. */
+static void ask_straying(uint32_t count, uint64_t spread, uint64_t size, double stray)
 {
     struct gv_prng prng;
     gv_prng_init(&prng, size);
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t newer = gv_prng_below(&prng, spread);
-        uint64_t left = newer < size ? size - newer : 0; /* of 100 blocks */
-        gv_engine_cache_note(&cache, newer, 100, left < 100 ? (double)left / 100 : 1);
+        uint64_t depth = gv_prng_below(&prng, spread) + 100;
+        note(1, depth, depth <= size && gv_prng_unit(&prng) >= stray);
     }
+}
+
+static void ask(uint32_t count, uint64_t spread, uint64_t size)
+{
+    ask_straying(count, spread, size, 0);
+}
+
+static struct gv_cache_size size_now(void)
+{
+    return gv_engine_cache_size(&cache, TOLD, true);
 }
 
 static uint64_t estimate(void)
 {
-    return gv_cache_size_blocks(gv_engine_cache_size(&cache, TOLD), TOLD);
+    return gv_cache_size_blocks(size_now(), TOLD);
 }
 
 static bool is_near(uint64_t value, uint64_t expected)
@@ -66,33 +83,50 @@ static void an_engine_that_holds_four_times_as_much_is_found_out(void)
     CU_ASSERT_TRUE(is_near(assumed, 4 * TOLD));
 }
 
-static void a_single_miss_changes_nothing(void)
+static void a_single_miss_or_hit_changes_nothing(void)
 {
     begin();
-    gv_engine_cache_note(&cache, TOLD / 4, 100, 0);
+    note(100, TOLD / 8, true);
+    note(1, TOLD / 4, false);
+    CU_ASSERT_EQUAL(estimate(), TOLD);
+    begin();
+    note(1, 2 * TOLD, true);
     CU_ASSERT_EQUAL(estimate(), TOLD);
 }
 
-/* It has a prompt that alone is longer than what it reports. */
-static void a_long_prompt_shows_that_an_engine_holds_more(void)
+static void misses_at_all_depths_are_no_sign_of_eviction(void)
 {
-    begin();
-    for (int i = 0; i < 5; i++) {
-        gv_engine_cache_note(&cache, 0, 2 * TOLD, 1);
+    for (int percent = 10; percent <= 70; percent += 20) {
+        begin();
+        ask_straying(400, TOLD - 200, TOLD, percent / 100.0);
+        CU_ASSERT_EQUAL(estimate(), TOLD);
+        begin();
+        ask_straying(400, TOLD, TOLD / 2, percent / 100.0);
+        CU_ASSERT_TRUE(is_near(estimate(), TOLD / 2));
     }
-    CU_ASSERT_TRUE(is_near(estimate(), 4 * TOLD)); /* until an answer shows where the cache ends */
-    gv_engine_cache_note(&cache, 2 * TOLD, 100, 0);
-    CU_ASSERT_TRUE(is_near(estimate(), 2 * TOLD));
 }
 
-/* Half of each old prompt is there: that tells the size exactly. */
-static void a_part_of_a_prompt_tells_the_size(void)
+/* It has a prompt that alone is longer than what it reports. */
+static void cache_is_open_ended_until_a_miss_shows_where_it_ends(void)
 {
     begin();
-    for (int i = 0; i < 5; i++) {
-        gv_engine_cache_note(&cache, TOLD / 4, TOLD / 2, 0.5);
-    }
-    CU_ASSERT_TRUE(is_near(estimate(), TOLD / 2));
+    CU_ASSERT_EQUAL(size_now().open_count, 0);
+    note(5, 2 * TOLD, true);
+    CU_ASSERT_TRUE(is_near(estimate(), 2 * TOLD));
+    CU_ASSERT_EQUAL(size_now().open_count, 1);
+    note(1, 3 * TOLD, false);
+    CU_ASSERT_TRUE(is_near(estimate(), 2 * TOLD));
+    CU_ASSERT_EQUAL(size_now().open_count, 0);
+}
+
+static void without_a_report_only_a_found_end_is_an_estimate(void)
+{
+    begin();
+    ask(100, TOLD / 200, TOLD / 100 + 100);
+    CU_ASSERT_EQUAL(gv_engine_cache_size(&cache, TOLD, false).weight, 0);
+    ask(100, TOLD / 20, TOLD / 100 + 100);
+    CU_ASSERT_TRUE(is_near(gv_cache_size_blocks(gv_engine_cache_size(&cache, TOLD, false), TOLD),
+                           TOLD / 100 + 100));
 }
 
 static void the_estimate_follows_an_engine_that_changes(void)
@@ -113,23 +147,24 @@ static void the_estimate_follows_an_engine_that_changes(void)
 static void an_engine_that_never_has_anything_caches_nothing(void)
 {
     begin();
-    ask(31, TOLD / 4, 0);
-    CU_ASSERT_FALSE(gv_cache_size_is_off(gv_engine_cache_size(&cache, TOLD)));
-    ask(1, TOLD / 4, 0);
-    CU_ASSERT_TRUE(gv_cache_size_is_off(gv_engine_cache_size(&cache, TOLD)));
-    CU_ASSERT_EQUAL(estimate(), TOLD); /* it keeps its share, for when caching is enabled */
-    gv_engine_cache_note(&cache, 10, 100, 1);
-    CU_ASSERT_FALSE(gv_cache_size_is_off(gv_engine_cache_size(&cache, TOLD)));
+    for (uint32_t i = 0; i < GV_CACHE_OFF_ANSWERS; i++) {
+        CU_ASSERT_FALSE(gv_cache_size_is_off(size_now()));
+        note(1, TOLD / 4, false);
+        gv_engine_cache_note_caching(&cache, false);
+        CU_ASSERT_EQUAL(estimate(), TOLD); /* it keeps its share, for when caching is enabled */
+    }
+    CU_ASSERT_TRUE(gv_cache_size_is_off(size_now()));
+    gv_engine_cache_note_caching(&cache, true);
+    CU_ASSERT_FALSE(gv_cache_size_is_off(size_now()));
+    CU_ASSERT_EQUAL(estimate(), TOLD);
 }
 
 /* Prompts that come again after more than the engine can hold prove nothing. */
 static void a_cache_that_is_too_small_is_not_disabled(void)
 {
     begin();
-    for (int i = 0; i < 100; i++) {
-        gv_engine_cache_note(&cache, TOLD + 100, 100, 0);
-    }
-    CU_ASSERT_FALSE(gv_cache_size_is_off(gv_engine_cache_size(&cache, TOLD)));
+    note(100, TOLD + 100, false);
+    CU_ASSERT_FALSE(gv_cache_size_is_off(size_now()));
     CU_ASSERT_EQUAL(estimate(), TOLD);
 }
 
@@ -174,15 +209,6 @@ static void ports_are_read_from_text_and_labels(void)
     CU_ASSERT_FALSE(gv_kv_ports_of(&worker, &ports));
 }
 
-static void a_single_hit_beyond_the_capacity_counts_until_a_miss_contradicts_it(void)
-{
-    begin();
-    gv_engine_cache_note(&cache, TOLD * 3 / 2, 100, 1);
-    CU_ASSERT_TRUE(is_near(estimate(), 3 * TOLD));
-    gv_engine_cache_note(&cache, TOLD * 3 / 2, 100, 0);
-    CU_ASSERT_EQUAL(estimate(), TOLD);
-}
-
 static uint64_t heard(struct gv_cache_events events, uint64_t live)
 {
     return gv_cache_size_blocks(gv_engine_cache_size_heard(&cache, &events, 1, TOLD, live), TOLD);
@@ -204,13 +230,13 @@ static void events_give_the_size_of_all_tiers_once_blocks_are_dropped(void)
 GV_SUITE("routing/engine_cache", GV_CASE(an_engine_that_holds_what_it_reports_keeps_its_capacity),
          GV_CASE(an_engine_that_holds_less_is_found_out),
          GV_CASE(an_engine_that_holds_four_times_as_much_is_found_out),
-         GV_CASE(a_single_miss_changes_nothing),
-         GV_CASE(a_long_prompt_shows_that_an_engine_holds_more),
-         GV_CASE(a_part_of_a_prompt_tells_the_size),
+         GV_CASE(a_single_miss_or_hit_changes_nothing),
+         GV_CASE(misses_at_all_depths_are_no_sign_of_eviction),
+         GV_CASE(cache_is_open_ended_until_a_miss_shows_where_it_ends),
+         GV_CASE(without_a_report_only_a_found_end_is_an_estimate),
          GV_CASE(the_estimate_follows_an_engine_that_changes),
          GV_CASE(an_engine_that_never_has_anything_caches_nothing),
          GV_CASE(a_cache_that_is_too_small_is_not_disabled),
          GV_CASE(events_outweigh_the_estimates_of_all_nodes),
          GV_CASE(ports_are_read_from_text_and_labels),
-         GV_CASE(a_single_hit_beyond_the_capacity_counts_until_a_miss_contradicts_it),
          GV_CASE(events_give_the_size_of_all_tiers_once_blocks_are_dropped))

@@ -55,11 +55,16 @@ static void the_estimate_of_other_nodes_counts_within_bounds(void)
     static const struct {
         uint64_t estimate, capacity, trust_permille, device_end;
     } rows[] = {{TOLD, TOLD, 1000, 0},
+                {TOLD * 6 / 5, TOLD, 1000, 0},
+                {TOLD * 5 / 6, TOLD, 1000, 0},
+                {TOLD * 13 / 10, 1328, 1297, 0},
                 {TOLD / 32, TOLD / 32, 31, 0},
                 {TOLD / 64, TOLD / 50 + 1, 21, 0},
                 {TOLD * 64, TOLD * 64, 64000, TOLD},
                 {TOLD * 128, TOLD * 64, 64000, TOLD}};
     begin();
+    gv_engine_cache_set_told(gv_load_cache(estimator.options.load, 0),
+                             &(struct gv_cache_told){.farthest = GV_TIER_HOST});
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         remote.cache_size = gv_cache_size_of(rows[i].estimate, 10);
         CU_ASSERT_EQUAL(capacity_after(GV_ESTIMATOR_INTERVAL_MS), rows[i].capacity);
@@ -68,7 +73,7 @@ static void the_estimate_of_other_nodes_counts_within_bounds(void)
         CU_ASSERT_EQUAL(last.before.trust_permille, rows[i > 0 ? i - 1 : 0].trust_permille);
         CU_ASSERT_EQUAL(last.told_blocks, TOLD);
     }
-    remote.cache_size = (struct gv_cache_size){.weight = 40, .level = 0};
+    remote.cache_size = (struct gv_cache_size){.off_weight = 40};
     CU_ASSERT_EQUAL(capacity_after(GV_ESTIMATOR_INTERVAL_MS), TOLD);
     CU_ASSERT(!last.before.is_uncached && gv_load_belief(estimator.options.load, 0).is_uncached);
     end();
@@ -91,5 +96,32 @@ static void events_outweigh_answers_from_the_next_interval_on(void)
     end();
 }
 
+/* Half of what the engine stores are answers that no prompt brings back. */
+static void tokens_that_are_no_prompt_lower_the_capacity_but_not_the_trust(void)
+{
+    begin();
+    remote.cache_fill = (struct gv_cache_fill){.bytes = 2000000, .tokens = 1000000};
+    CU_ASSERT_EQUAL(capacity_after(0), TOLD / 2);
+    CU_ASSERT_EQUAL(last.after.trust_permille, GV_TRUST_FULL);
+    end();
+}
+
+static void answers_say_nothing_while_another_node_hears_decisive_events(void)
+{
+    begin();
+    for (uint32_t i = 0; i < GV_CACHE_OFF_ANSWERS; i++) {
+        gv_engine_cache_note_caching(gv_load_cache(estimator.options.load, 0), false);
+    }
+    remote.listeners[GV_EVENTS_DECISIVE] = 1;
+    (void)capacity_after(0);
+    CU_ASSERT_FALSE(last.after.is_uncached);
+    remote.listeners[GV_EVENTS_DECISIVE] = 0;
+    (void)capacity_after(GV_ESTIMATOR_INTERVAL_MS);
+    CU_ASSERT_TRUE(last.after.is_uncached);
+    end();
+}
+
 GV_SUITE("routing/estimator", GV_CASE(the_estimate_of_other_nodes_counts_within_bounds),
-         GV_CASE(events_outweigh_answers_from_the_next_interval_on))
+         GV_CASE(events_outweigh_answers_from_the_next_interval_on),
+         GV_CASE(tokens_that_are_no_prompt_lower_the_capacity_but_not_the_trust),
+         GV_CASE(answers_say_nothing_while_another_node_hears_decisive_events))

@@ -247,28 +247,79 @@ static void dry_pick_names_what_the_next_request_gets(void)
     CU_ASSERT(refused > 100 && panicked > 100);
 }
 
+/* Send three prompts when they are new, cached, and lost but for `lost_tokens`. Returns what the
+ * last answer has shown. */
+static uint32_t lose_prompts(struct node *node, uint64_t lost_tokens)
+{
+    struct gv_reservation held;
+    const uint64_t cached[] = {0, 4096, lost_tokens};
+    uint32_t lost_count = 0;
+    for (uint32_t turn = 0; turn < 3; turn++) {
+        for (uint32_t i = 0; i < 3; i++) {
+            CU_ASSERT_EQUAL(lost_count, 0);
+            node->now_ms += 10;
+            set_prompt(node, i);
+            send(node, &held);
+            finish(node, &held, GV_BREAKER_GOOD);
+            struct gv_placement_answer answer = {
+                .prompt_tokens = 4096, .cached_tokens = cached[turn], .has_cached = true};
+            CU_ASSERT_EQUAL(gv_placement_predicted(&node->placement, &node->plan, &held, 4096),
+                            turn == 0 ? 0 : 4096);
+            lost_count = gv_placement_learn(&node->placement, &node->plan, &held, &answer);
+        }
+    }
+    return lost_count;
+}
+
 static void engine_that_has_none_of_its_last_prompts_has_lost_its_cache(void)
 {
-    struct node node;
-    struct gv_reservation held;
-    uint32_t lost_count = 0;
-    open_node(&node, "cache_aware", 1, "m");
-    for (uint32_t turn = 0; turn < 3; turn++) { /* new, cached, and lost */
-        for (uint32_t i = 0; i < GV_WATCH_FLUSHED; i++) {
-            node.now_ms += 10;
-            set_prompt(&node, i);
-            send(&node, &held);
-            finish(&node, &held, GV_BREAKER_GOOD);
-            struct gv_placement_answer answer = {.prompt_tokens = 4096,
-                                                 .cached_tokens = turn == 1 ? 4096 : 0,
-                                                 .has_cached = true,
-                                                 .now_ms = node.now_ms};
-            CU_ASSERT_EQUAL(gv_placement_predicted(&node.placement, &node.plan, &held, 4096),
-                            turn == 0 ? 0 : 4096);
-            lost_count += gv_placement_learn(&node.placement, &node.plan, &held, &answer);
-        }
-        CU_ASSERT_EQUAL(lost_count, turn == 2);
+    static const struct {
+        uint64_t cached_tokens;
+        enum gv_events_state events;
+        uint32_t rank_count, lost_count;
+    } rows[] = {{0, GV_EVENTS_NONE, 1, 3},     {25, GV_EVENTS_NONE, 1, 3}, /* of the template */
+                {2000, GV_EVENTS_NONE, 1, 0},  {0, GV_EVENTS_INCOMPLETE, 1, 3},
+                {0, GV_EVENTS_DECISIVE, 1, 0}, {0, GV_EVENTS_NONE, 2, 0}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct node node;
+        open_node(&node, "cache_aware", 1, "m");
+        struct gv_load_belief belief = gv_load_belief(node.placement.load, 0);
+        belief.events = rows[i].events;
+        gv_load_believe(node.placement.load, 0, belief);
+        gv_engine_cache_set_told(gv_load_cache(node.placement.load, 0),
+                                 &(struct gv_cache_told){.rank_count = rows[i].rank_count});
+        CU_ASSERT_EQUAL(lose_prompts(&node, rows[i].cached_tokens), rows[i].lost_count);
+        close_node(&node);
     }
+}
+
+static void settle(struct node *node, struct gv_reservation *reservation, bool is_computed)
+{
+    gv_placement_settle(&node->placement, &node->plan, reservation, is_computed);
+    finish(node, reservation, GV_BREAKER_NEUTRAL);
+}
+
+static void refused_prompt_is_taken_back_but_one_that_is_computed_stays(void)
+{
+    struct node node;
+    struct gv_reservation first;
+    struct gv_reservation second;
+    open_node(&node, "cache_aware", 1, "m");
+    struct gv_tries *tries = node.placement.tries;
+    send(&node, &first);
+    send(&node, &second); /* the same prompt, so it needs no operation */
+    settle(&node, &first, false);
+    settle(&node, &first, true); /* only the first call counts */
+    CU_ASSERT_EQUAL(gv_tries_live_blocks(tries, "regular::m", 0), 0);
+    settle(&node, &second, true);
+    CU_ASSERT_EQUAL(gv_tries_live_blocks(tries, "regular::m", 0), BLOCKS);
+    node.now_ms += 60000;
+    send(&node, &first);
+    settle(&node, &first, false);
+    send(&node, &second);
+    CU_ASSERT_EQUAL(second.recall.upto, BLOCKS);
+    CU_ASSERT_EQUAL(second.recall.stamp, gv_stamp_from_wall_ms(WALL_MS));
+    settle(&node, &second, true);
     close_node(&node);
 }
 
@@ -352,4 +403,5 @@ GV_SUITE("routing/placement", GV_CASE(prompt_is_load_until_first_output_and_requ
          GV_CASE(every_prompt_is_placed_and_only_where_no_longer_context_is_needed),
          GV_CASE(after_a_refusal_only_a_context_that_is_known_to_be_longer_is_eligible),
          GV_CASE(dry_pick_names_what_the_next_request_gets),
-         GV_CASE(engine_that_has_none_of_its_last_prompts_has_lost_its_cache))
+         GV_CASE(engine_that_has_none_of_its_last_prompts_has_lost_its_cache),
+         GV_CASE(refused_prompt_is_taken_back_but_one_that_is_computed_stays))

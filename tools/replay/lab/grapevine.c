@@ -112,6 +112,8 @@ static bool put_engine(struct router_node *router, uint32_t engine)
     worker.capacity_tokens = router->grapevine->told_tokens[engine];
     (void)gv_slice_copy_text(gv_slice_text(world_worker_url(engine)), worker.url,
                              sizeof worker.url);
+    struct gv_cache_told told = {.block_tokens = LAB_BLOCK_TOKENS, .has_full_attention = true};
+    gv_engine_cache_set_told(gv_load_cache(router->placement.load, engine), &told);
     return gv_registry_put(router->placement.registry, &worker) == GV_OK;
 }
 
@@ -461,7 +463,10 @@ static void handle_end(void *state, const struct lab_progress *end)
     struct grapevine *grapevine = state;
     struct router_node *router = &grapevine->routers[end->router];
     struct gv_reservation *reservation = reservation_of(grapevine, end->prompt);
+    struct gv_plan plan = plan_of(router, end->prompt);
     lab_truth_remove(&grapevine->truth, end->engine, end->prompt);
+    gv_placement_settle(&router->placement, &plan, reservation,
+                        !end->is_broken || reservation->uncached_bytes == 0);
     (void)gv_placement_finish(&router->placement, reservation,
                               end->is_broken ? GV_BREAKER_FAILED : GV_BREAKER_GOOD,
                               ms_of(end->now_us));
@@ -470,7 +475,6 @@ static void handle_end(void *state, const struct lab_progress *end)
         return;
     }
     enum lab_knowledge knowledge = grapevine->context.options->knowledge;
-    struct gv_plan plan = plan_of(router, end->prompt);
     struct gv_placement_answer answer = {.prompt_tokens = end->prompt_tokens,
                                          .cached_tokens = end->cached_tokens,
                                          .has_cached =
@@ -478,8 +482,7 @@ static void handle_end(void *state, const struct lab_progress *end)
                                          .is_timed = true,
                                          .first_us = end->first_us,
                                          .total_us = end->first_us + end->stream_us,
-                                         .output_tokens = end->output_tokens,
-                                         .now_ms = ms_of(end->now_us)};
+                                         .output_tokens = end->output_tokens};
     (void)gv_placement_learn(&router->placement, &plan, reservation, &answer);
 }
 

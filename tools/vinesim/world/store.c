@@ -53,7 +53,9 @@ static void apply(void *owner, const struct gv_gossip_operation *from)
                               .depth = from->depth,
                               .parent = from->parent,
                               .count = from->count,
-                              .fingerprints = from->fingerprints};
+                              .fingerprints = from->fingerprints,
+                              .withdrawn = from->withdrawn,
+                              .former_stamp = from->former_stamp};
     (void)gv_slice_copy_text(from->key, to.key, sizeof to.key);
     enum gv_err err =
         to.worker == WORLD_WORKERS_MAX
@@ -95,6 +97,7 @@ static bool snapshot_next(void *owner, uint8_t cursor[32], const struct gv_gossi
 
 struct gv_gossip_operation world_gossip_operation(const struct gv_operation *from)
 {
+    bool withdraws = from->kind == GV_OPERATION_WITHDRAW;
     return (struct gv_gossip_operation){.kind = (uint8_t)from->kind,
                                         .key = gv_slice_text(from->key),
                                         .worker = gv_slice_text(world_worker_url(from->worker)),
@@ -103,7 +106,9 @@ struct gv_gossip_operation world_gossip_operation(const struct gv_operation *fro
                                         .depth = from->depth,
                                         .parent = from->parent,
                                         .fingerprints = from->fingerprints,
-                                        .count = from->count};
+                                        .count = from->count,
+                                        .withdrawn = withdraws ? from->withdrawn : 0,
+                                        .former_stamp = withdraws ? from->former_stamp : 0};
 }
 
 static void deep_digest(void *owner, uint8_t digest[16])
