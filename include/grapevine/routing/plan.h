@@ -46,10 +46,12 @@ struct gv_plan {
     bool has_holder;       /* only the engine `holder` can answer: it has stored something */
     bool is_unlisted;      /* the request names a model that no worker lists */
     bool stream;
-    bool ends_round;     /* as in struct gv_prompt: a template may render earlier answers anew */
-    bool records;        /* the engine will keep the KV cache of this prompt */
-    uint32_t batch_size; /* 0: a single prompt */
-    uint64_t text_bytes; /* of the canonical prompt */
+    bool skips_cache; /* it wants log-probabilities of the prompt, for which engines compute all of
+                         it */
+    bool ends_round;  /* as in struct gv_prompt: a template may render earlier answers anew */
+    bool records;     /* the engine will keep the KV cache of this prompt */
+    uint32_t batch_size;     /* 0: a single prompt */
+    uint64_t text_bytes;     /* of the canonical prompt */
     uint64_t answered_bytes; /* of it, up to the end of the last answer in it; 0: there is none */
     uint32_t max_tokens;     /* of the response; 0: not limited by the request */
     uint32_t min_context_tokens; /* workers with a shorter or unknown context are not eligible */

@@ -75,8 +75,8 @@ void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg)
  * computed: the client is likely to ask again. */
 static bool may_be_computed(const struct gv_request *request, const struct gv_leg *leg)
 {
-    if (leg->has_head) {
-        return leg->answer.status / 100 == 2 && leg->first_byte_us > 0;
+    if (leg->head_at_ms > 0) {
+        return leg->reader.has_output;
     }
     return !request->plan.stream && leg->upstream.sent_us > 0 && leg->cause == GV_CAUSE_NONE;
 }

@@ -109,7 +109,7 @@ static bool is_expected(const struct lesson *lesson, enum finding finding)
 {
     const struct gv_plan *plan = lesson->plan;
     const struct gv_reservation *reservation = lesson->reservation;
-    if (lesson->told.rank_count > 1) {
+    if (lesson->told.rank_count > 1 || plan->skips_cache) {
         return false;
     }
     if (plan->answered_bytes > 0 && reservation->recall.upto < plan->legs[reservation->leg].count) {

@@ -249,7 +249,7 @@ static void dry_pick_names_what_the_next_request_gets(void)
 
 /* Send three prompts when they are new, cached, and lost but for `lost_tokens`. Returns what the
  * last answer has shown. */
-static uint32_t lose_prompts(struct node *node, uint64_t lost_tokens)
+static uint32_t lose_prompts(struct node *node, uint64_t lost_tokens, bool skips_cache)
 {
     struct gv_reservation held;
     const uint64_t cached[] = {0, 4096, lost_tokens};
@@ -259,6 +259,7 @@ static uint32_t lose_prompts(struct node *node, uint64_t lost_tokens)
             CU_ASSERT_EQUAL(lost_count, 0);
             node->now_ms += 10;
             set_prompt(node, i);
+            node->plan.skips_cache = skips_cache && turn == 2;
             send(node, &held);
             finish(node, &held, GV_BREAKER_GOOD);
             struct gv_placement_answer answer = {
@@ -288,9 +289,17 @@ static void engine_that_has_none_of_its_last_prompts_has_lost_its_cache(void)
         gv_load_believe(node.placement.load, 0, belief);
         gv_engine_cache_set_told(gv_load_cache(node.placement.load, 0),
                                  &(struct gv_cache_told){.rank_count = rows[i].rank_count});
-        CU_ASSERT_EQUAL(lose_prompts(&node, rows[i].cached_tokens), rows[i].lost_count);
+        CU_ASSERT_EQUAL(lose_prompts(&node, rows[i].cached_tokens, false), rows[i].lost_count);
         close_node(&node);
     }
+}
+
+static void requests_that_skip_the_cache_do_not_show_it_lost(void)
+{
+    struct node node;
+    open_node(&node, "cache_aware", 1, "m");
+    CU_ASSERT_EQUAL(lose_prompts(&node, 0, true), 0);
+    close_node(&node);
 }
 
 static void settle(struct node *node, struct gv_reservation *reservation, bool is_computed)
@@ -404,4 +413,5 @@ GV_SUITE("routing/placement", GV_CASE(prompt_is_load_until_first_output_and_requ
          GV_CASE(after_a_refusal_only_a_context_that_is_known_to_be_longer_is_eligible),
          GV_CASE(dry_pick_names_what_the_next_request_gets),
          GV_CASE(engine_that_has_none_of_its_last_prompts_has_lost_its_cache),
+         GV_CASE(requests_that_skip_the_cache_do_not_show_it_lost),
          GV_CASE(refused_prompt_is_taken_back_but_one_that_is_computed_stays))
