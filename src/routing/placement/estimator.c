@@ -100,15 +100,24 @@ static uint64_t largest_trie(struct gv_estimator *estimator, uint32_t index)
     return most;
 }
 
-/* The bytes of blocks in the tries that a token of a worker's cache stands for. */
-static double fill_bytes_per_token(struct gv_cache_fill fill, uint64_t capacity_tokens,
-                                   double usual)
+/* By how many steps a cache fills with more bytes per token than `usual`. */
+static double fill_steps(struct gv_cache_fill fill, uint64_t capacity_tokens, double usual)
 {
     double usual_tokens = fmax((double)capacity_tokens / FILL_USUAL_PART, COUNTED_TOKENS_MIN);
     double factor =
         ((double)fill.bytes / usual + usual_tokens) / ((double)fill.tokens + usual_tokens);
-    factor = fmin(fmax(factor, 1 / FILL_FACTOR_MAX), FILL_FACTOR_MAX);
-    return usual * exp2(round(log2(factor) * FILL_STEPS) / FILL_STEPS);
+    return log2(fmin(fmax(factor, 1 / FILL_FACTOR_MAX), FILL_FACTOR_MAX)) * FILL_STEPS;
+}
+
+/* The bytes of blocks in the tries that a token of a worker's cache stands for. A difference of one
+ * step may be chance, and would give equal engines unequal shares of requests. */
+static double fill_bytes_per_token(struct gv_cache_fill own, struct gv_cache_fill model,
+                                   uint64_t capacity_tokens, double usual)
+{
+    double own_steps = fill_steps(own, capacity_tokens, usual);
+    double model_steps = fill_steps(model, capacity_tokens, usual);
+    double steps = round(fabs(own_steps - model_steps) > 1 ? own_steps : model_steps);
+    return fabs(steps) > 1 ? usual * exp2(steps / FILL_STEPS) : usual;
 }
 
 /* This node's estimate. It has none while another node hears decisive events. */
@@ -221,7 +230,7 @@ static uint64_t capacity_of(struct gv_cache_size sum, uint64_t told,
 /* Set the capacity and the tiers of a worker in the tries, and add the conclusions to `estimate`.
  */
 static void set_cache(struct gv_estimator *estimator, const struct gv_load_prompts *sums,
-                      struct gv_estimate *estimate)
+                      const struct gv_load_prompts *model, struct gv_estimate *estimate)
 {
     const struct gv_estimator_options *options = &estimator->options;
     const struct gv_worker *worker = estimate->worker;
@@ -230,7 +239,8 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     struct gv_cache_told tiers = gv_engine_cache_told(cache);
     uint64_t limit = options->max_tree_bytes / options->block_bytes;
     double blocks_per_token =
-        fill_bytes_per_token(sums->cache_fill, worker->capacity_tokens, belief->bytes_per_token) /
+        fill_bytes_per_token(sums->cache_fill, model->cache_fill, worker->capacity_tokens,
+                             belief->bytes_per_token) /
         (double)options->block_bytes;
     uint64_t device = blocks_of(worker->capacity_tokens, blocks_per_token, limit);
     uint64_t host = blocks_of(tiers.host_tokens, blocks_per_token, limit);
@@ -267,7 +277,7 @@ static void set_worker(struct gv_estimator *estimator, const struct gv_worker *w
         .before = gv_load_belief(options->load, worker->index),
         .after = {.bytes_per_token = bytes_per_token(*model), .events = events_state(&own)}};
     set_service(estimator, &own, model, &estimate);
-    set_cache(estimator, &own, &estimate);
+    set_cache(estimator, &own, model, &estimate);
     gv_load_believe(options->load, worker->index, estimate.after);
     if (options->on_estimate != NULL) {
         options->on_estimate(options->owner, &estimate);
