@@ -12,7 +12,7 @@ from typing import Any
 from harness import cases_vllm, client
 from harness.case import Case, Group, at_once, chat, expect, words
 from harness.engines import MODEL, Engine, Setup, sglang, sglang_decode, sglang_prefill
-from harness.fleet import Fleet, as_sglang_pairs, mesh
+from harness.fleet import Fleet, Router, as_sglang_pairs, mesh
 from harness.process import free_port, wait_for
 
 CHAT = "/v1/chat/completions"
@@ -28,6 +28,13 @@ def answer_of(port: int, path: str, body: dict[str, Any]) -> client.Answer:
     answer = client.ask(port, path, body)
     expect(answer.status == 200, f"{path}: status {answer.status}: {answer.body[:300]!r}")
     return answer
+
+
+def wait_for_workers(router: Router) -> None:
+    """A router is ready with one worker in each pool."""
+    wait_for(
+        "all workers", lambda: all(w["is_healthy"] for w in client.ask(router.port, "/workers").json()["workers"]), 60
+    )
 
 
 def is_near(one: Any, other: Any) -> bool:
@@ -67,7 +74,7 @@ def closed_bootstrap_port_is_avoided(fleet: Fleet, *, is_stream: bool) -> str:
     prefills = ["--prefill", closed.url, str(free_port()), "--prefill", well.url]
     options = ["--pd-disaggregation", *prefills, "--decode", decode.url, "--policy", "round_robin"]
     with mesh(fleet.setup, options) as (router,):
-        wait_for("all workers", lambda: all(worker["state"] == "ready" for worker in router.workers()), 60)
+        wait_for_workers(router)
         statuses: list[int] = []
 
         def ask(number: int) -> None:
@@ -101,7 +108,7 @@ def bootstrap_port_is_that_of_the_engine(fleet: Fleet) -> str:
 def decode_without_a_cache_is_placed_by_load(fleet: Fleet) -> str:
     """Four questions on one document are under way at once."""
     router = fleet.routers[0]
-    wait_for("all workers", lambda: all(worker["state"] == "ready" for worker in router.workers()), 60)
+    wait_for_workers(router)
     document = words(600, random.Random(101))
     workers: list[str] = []
     with contextlib.ExitStack() as streams:
@@ -205,11 +212,12 @@ def later_turns_go_to_decode_alone(fleet: Fleet) -> str:
 
 
 SGLANG = [
+    # First, because requests of other routers count as load until the engines are asked again.
+    Case("sglang_pair_places_decode_without_a_cache_by_load", decode_without_a_cache_is_placed_by_load),
     Case("sglang_pair_uses_the_bootstrap_port_of_the_engine", bootstrap_port_is_that_of_the_engine),
     Case("sglang_pair_has_the_logprobs_of_one_engine", logprobs_are_those_of_one_engine),
     Case("sglang_pair_avoids_a_closed_bootstrap_port", partial(closed_bootstrap_port_is_avoided, is_stream=False)),
     Case("sglang_pair_streams_avoid_a_closed_port", partial(closed_bootstrap_port_is_avoided, is_stream=True)),
-    Case("sglang_pair_places_decode_without_a_cache_by_load", decode_without_a_cache_is_placed_by_load),
 ]
 VLLM = [
     Case("vllm_pair_hands_over_in_every_api", every_api_is_handed_over),
