@@ -132,6 +132,7 @@ static enum gv_err parsed_head(void *owner, const struct gv_head *head)
         return GV_ECANCELED;
     }
     connection->keep_alive = head->keep_alive;
+    gv_endpoint_note_port(connection->endpoint, true);
     connection->events->on_head(connection->user, head);
     return connection->user == NULL ? GV_ECANCELED : GV_OK;
 }
@@ -274,6 +275,7 @@ static void stream_closed(void *owner, enum gv_err why)
         /* A refusal is a sign of life. An engine that shuts down refuses connections while it
          * finishes its requests; had its process ended, the host would have closed those too. */
         gv_endpoint_note_activity(endpoint);
+        gv_endpoint_note_port(endpoint, false);
     }
     if (cause == GV_CAUSE_TLS) {
         memcpy(endpoint->trouble, gv_stream_trouble(connection->stream), sizeof endpoint->trouble);

@@ -405,6 +405,14 @@ void gv_endpoint_note_activity(const struct gv_endpoint *endpoint)
     }
 }
 
+void gv_endpoint_note_port(const struct gv_endpoint *endpoint, bool is_open)
+{
+    if (endpoint->endpoints->activity != NULL) {
+        gv_activity_note_port(endpoint->endpoints->activity, endpoint->engine, is_open,
+                              gv_endpoint_now_ms(endpoint));
+    }
+}
+
 /* Closing a connection takes about 20 us, and those of a burst expire together. */
 #define SWEEP_CLOSES_MAX 16u
 

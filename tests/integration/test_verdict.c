@@ -144,6 +144,27 @@ static void death_of_an_engine_costs_no_request_however_many_it_had(void)
     }
 }
 
+/* vLLM does that when SIGTERM has killed its core before that could abort anything. */
+static void requests_leave_an_engine_that_closes_its_port_and_lets_them_hang(void)
+{
+    const char *const flags[] = {"--worker-silence-timeout-secs", "1", NULL};
+    struct gv_world world;
+    int fds[12];
+    struct gv_world_node *node = begin(&world, "vllm", 2, 0, flags);
+    for (int i = 0; i < 12; i++) { /* each goes to both engines, in turn */
+        struct script script = {.is_stream = i >= 4, .way = WAY_HOLD, .moment = i < 8 ? 0 : 3};
+        fds[i] = post(node, &script);
+        GV_AWAIT(answered[0] + answered[1] > i);
+    }
+    CU_ASSERT_EQUAL(answered[frozen], 6);
+    is_port_closed = true;
+    CU_ASSERT_EQUAL(shutdown(engines[frozen].listener, SHUT_RDWR), 0);
+    for (int i = 0; i < 12; i++) {
+        CU_ASSERT(reads_whole(fds[i]));
+    }
+    end(&world);
+}
+
 static void streams_outlast_a_pause_of_all_engines_that_answer_probes(void)
 {
     const char *const flags[] = {"--stream-idle-timeout-secs",
@@ -205,5 +226,6 @@ GV_SUITE("verdict",
          GV_CASE(events_before_the_output_are_no_first_token),
          GV_CASE(stream_that_was_kept_alive_ends_with_an_error_event_of_its_api),
          GV_CASE(death_of_an_engine_costs_no_request_however_many_it_had),
+         GV_CASE(requests_leave_an_engine_that_closes_its_port_and_lets_them_hang),
          GV_CASE(streams_outlast_a_pause_of_all_engines_that_answer_probes),
          GV_CASE(request_that_one_worker_cannot_serve_is_answered_by_one_that_can))

@@ -61,6 +61,7 @@ static int frozen;                       /* the engine that holds requests */
 static atomic_bool is_frozen;            /* and answers no probe */
 static atomic_bool is_held;              /* WAY_HOLD goes on holding */
 static _Atomic enum way after_hold;      /* at `frozen`; WAY_NONE: the answer goes on */
+static atomic_bool is_port_closed;       /* at `frozen`, which keeps only its requests open */
 static atomic_int held_count;            /* requests that have come to a WAY_HOLD */
 static atomic_int answered[ENGINES_MAX]; /* requests for an answer */
 
@@ -87,6 +88,9 @@ static inline void send_pieces(int fd, const char *bytes, size_t len, uint64_t s
 static inline bool answer_probe(struct gv_fake *fake, int fd)
 {
     char models[200];
+    if (fake == engines + frozen && is_port_closed) {
+        return false;
+    }
     while (fake == engines + frozen && is_frozen && !is_closed(fd)) {
         gv_test_pause();
     }
@@ -227,6 +231,7 @@ static inline struct gv_world_node *begin(struct gv_world *world, const char *ki
     is_held = true;
     after_hold = WAY_NONE;
     held_count = 0;
+    is_port_closed = false;
     argv[argc++] = prefills > 0 ? "--pd-disaggregation" : "--worker-urls";
     for (int i = 0; i < count; i++) {
         answered[i] = 0;

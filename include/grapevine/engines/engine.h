@@ -75,6 +75,7 @@ struct gv_engine {
                                      operator's; NULL: the engine never aborts to shut down */
     const char *tokenize_member;  /* has the text in POST /tokenize; NULL: there is no such path */
     bool lists_without_key;       /* /v1/models needs no API key, though the other paths do */
+    bool stops_with_its_port;     /* once it refuses connections, open requests may hang for good */
     bool takes_any_model;         /* with one model, a request may name any */
     bool continues_chat;          /* it understands "continue_final_message" */
     bool continues_reasoning;     /* also when that message has only reasoning so far */

@@ -31,6 +31,12 @@ void gv_activity_hear(struct gv_activity *activity, uint32_t engine, uint64_t no
 /** When that was last; 0: never. */
 uint64_t gv_activity_heard_at(const struct gv_activity *activity, uint32_t engine);
 
+/** The engine has refused a connection, or else has begun a response. */
+void gv_activity_note_port(struct gv_activity *activity, uint32_t engine, bool is_open,
+                           uint64_t now_ms);
+/** Since when it has refused connections and begun no response; 0: it has not. */
+uint64_t gv_activity_closed_since(const struct gv_activity *activity, uint32_t engine);
+
 /** Bytes of a response to a client's request arrived from the engine. */
 void gv_activity_serve(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
 /** When that was last; 0: never. */

@@ -132,6 +132,9 @@ uint64_t gv_endpoint_now_ms(const struct gv_endpoint *endpoint);
 /** Record that the engine, or the host it runs on, has sent something. */
 void gv_endpoint_note_activity(const struct gv_endpoint *endpoint);
 
+/** Record that the engine has begun a response, or else has refused a connection. */
+void gv_endpoint_note_port(const struct gv_endpoint *endpoint, bool is_open);
+
 /** Close connections that were idle for too long, and all idle ones of workers that are not in
  * `view`. Only a few at a time; false: more may be due. */
 bool gv_endpoints_sweep(struct gv_endpoints *endpoints, const struct gv_registry_view *view);

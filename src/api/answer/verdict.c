@@ -44,8 +44,10 @@ static const struct error_type {
 struct gv_verdict gv_verdict_of_error(uint16_t status, struct gv_slice text)
 {
     text.len = text.len < GV_VERDICT_TEXT_BYTES ? text.len : GV_VERDICT_TEXT_BYTES;
+    /* SGLang's /v1/responses sends a refusal with status 400, and the true one in its message. */
+    bool is_wrapped = gv_slice_find(text, gv_slice_text("\"message\":\"503: ")) != NULL;
     for (size_t i = 0; i < COUNT(phrases); i++) {
-        if ((status == 0 || status == phrases[i].verdict.status) &&
+        if ((status == 0 || (is_wrapped ? 503 : status) == phrases[i].verdict.status) &&
             gv_slice_find(text, gv_slice_text(phrases[i].words)) != NULL) {
             return phrases[i].verdict;
         }

@@ -232,6 +232,7 @@ const struct gv_engine gv_engine_vllm = {
     .continues_chat = true,
     /* It exists only beside the paths that abort and pause, and fails during a shutdown. */
     .abort_check_path = "/is_paused",
+    .stops_with_its_port = true,
     .tokenize_member = "prompt",
     .read_metrics = read_metrics,
     .questions = questions,

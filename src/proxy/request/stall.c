@@ -1,11 +1,29 @@
 /* stall.c - see stall.h. */
 #include "proxy/request/stall.h"
 
+#include "grapevine/engines/engine.h"
+
 bool gv_stall_is_quiet(const struct gv_leg *leg, uint64_t now_ms)
 {
     const struct gv_upstream *upstream = &leg->upstream;
     return upstream->phase == GV_UPSTREAM_ANSWERING && !upstream->paused &&
            now_ms >= upstream->since_ms + GV_ACTIVITY_TICK_MS;
+}
+
+/* Such an engine may go on sending comments, and each refused connection looks like life. */
+bool gv_stall_is_gone(const struct gv_request *request, const struct gv_leg *leg, uint64_t now_ms)
+{
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    uint64_t limit_ms = shared->config->worker_silence_ms;
+    uint64_t closed_ms = gv_activity_closed_since(shared->activity, leg->endpoint->engine);
+    /* A request that was sent later has found the port open again. */
+    if (closed_ms == 0 || limit_ms == 0 || now_ms < closed_ms + limit_ms / 2 ||
+        leg->upstream.sent_us == 0 || leg->upstream.sent_us / 1000 > closed_ms) {
+        return gv_activity_is_silent(shared->activity, leg->endpoint->engine);
+    }
+    const struct gv_worker *worker =
+        gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
+    return worker != NULL && gv_engine_find(worker->runtime)->stops_with_its_port;
 }
 
 enum gv_cause gv_stall_judge(const struct gv_request *request, uint64_t now_ms)
@@ -16,7 +34,7 @@ enum gv_cause gv_stall_judge(const struct gv_request *request, uint64_t now_ms)
         return GV_CAUSE_NONE;
     }
     const struct gv_leg *leg = gv_request_answer_leg(request);
-    if (gv_activity_is_silent(shared->activity, leg->endpoint->engine)) {
+    if (gv_stall_is_gone(request, leg, now_ms)) {
         return GV_CAUSE_SILENT;
     }
     uint64_t idle_ms = leg->upstream.limits.idle_ms;

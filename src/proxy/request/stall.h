@@ -3,7 +3,9 @@
  *
  * | the engine                                    | the answer                                  |
  * | answers nothing at all (routing/silence.h)    | moves at once, if it can                    |
- * | the same, for --stream-idle-timeout-secs      | has failed                                  |
+ * | has closed its port, and is of a kind that    | the same                                    |
+ * | leaves its requests hanging then              |                                             |
+ * | does either for --stream-idle-timeout-secs    | has failed                                  |
  * | answers probes or others, after that timeout  | moves to an engine that is not stalled too, |
  * |                                               | or else stays                               |
  *
@@ -17,6 +19,9 @@
 
 /** Has the worker of `leg` sent nothing for so long that its engine should be watched? */
 bool gv_stall_is_quiet(const struct gv_leg *leg, uint64_t now_ms);
+
+/** Is the engine of `leg` silent, or has it stopped without ending its requests? */
+bool gv_stall_is_gone(const struct gv_request *request, const struct gv_leg *leg, uint64_t now_ms);
 
 /**
  * Why the answer that is being relayed should move now: GV_CAUSE_SILENT, GV_CAUSE_TIMEOUT, or

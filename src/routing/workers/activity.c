@@ -9,6 +9,7 @@
 struct cell {
     _Atomic uint64_t heard_at_ms;
     _Atomic uint64_t served_at_ms;
+    _Atomic uint64_t closed_since_ms;
     _Atomic uint64_t awaited_at_ms;    /* the last call of gv_activity_await() */
     _Atomic uint64_t awaited_since_ms; /* since then there was no pause between calls */
     _Atomic uint64_t silent_at_ms; /* the engine is silent while this is later than heard_at_ms */
@@ -75,6 +76,7 @@ void gv_activity_reset(struct gv_activity *activity, uint32_t engine)
     struct cell *cell = cell_at(activity, engine);
     atomic_store_explicit(&cell->heard_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->served_at_ms, 0, memory_order_relaxed);
+    atomic_store_explicit(&cell->closed_since_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->awaited_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->awaited_since_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->silent_at_ms, 0, memory_order_relaxed);
@@ -92,6 +94,21 @@ uint64_t gv_activity_heard_at(const struct gv_activity *activity, uint32_t engin
 {
     GV_ASSERT(engine < GV_WORKERS_MAX);
     return load_ms(&activity->cells[engine].heard_at_ms);
+}
+
+void gv_activity_note_port(struct gv_activity *activity, uint32_t engine, bool is_open,
+                           uint64_t now_ms)
+{
+    _Atomic uint64_t *since_ms = &cell_at(activity, engine)->closed_since_ms;
+    if (is_open != (load_ms(since_ms) == 0)) {
+        atomic_store_explicit(since_ms, is_open ? 0 : now_ms, memory_order_relaxed);
+    }
+}
+
+uint64_t gv_activity_closed_since(const struct gv_activity *activity, uint32_t engine)
+{
+    GV_ASSERT(engine < GV_WORKERS_MAX);
+    return load_ms(&activity->cells[engine].closed_since_ms);
 }
 
 void gv_activity_serve(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)
