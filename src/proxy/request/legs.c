@@ -75,6 +75,9 @@ void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg)
  * computed: the client is likely to ask again. */
 static bool may_be_computed(const struct gv_request *request, const struct gv_leg *leg)
 {
+    if (request->plan.leg_count == 2 && request->legs[GV_LEG_DECODE].reader.has_output) {
+        return true; /* decode's answer may be over before that of prefill is read */
+    }
     if (leg->head_at_ms > 0) {
         return leg->reader.has_output;
     }
