@@ -117,7 +117,7 @@ struct gv_cache_size {
     uint64_t weight;     /* number of answers that it is based on; 0: nothing is known */
     uint64_t level;      /* weight x GV_CACHE_LEVELS x log2(blocks) */
     uint64_t off_weight; /* number of answers by which the engine caches nothing */
-    uint64_t open_count; /* nodes with hits up to their estimate and no miss near it: the cache may
+    uint64_t open_count; /* nodes with hits near their estimate and no miss there: the cache may
                             be larger */
 };
 

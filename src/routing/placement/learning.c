@@ -14,9 +14,10 @@
 
 #include <math.h>
 
-#define PART_TOKENS_MIN 64.0
-#define ASKING_TOKENS   4.0
-#define NEARLY_ALL      0.75
+#define PART_TOKENS_MIN   64.0
+#define ASKING_TOKENS     4.0
+#define HEADER_TOKENS_MAX 128.0 /* that a template puts before the first message */
+#define NEARLY_ALL        0.75
 /* A page of an engine that does not tell it, and the least step between recurrent states. */
 #define PAGE_TOKENS_USUAL 64u
 /* Even an engine that reports no capacity is taken to hold so many tokens, if it caches at all. */
@@ -61,6 +62,16 @@ struct lesson {
     double from, upto;
 };
 
+/* Bytes that a template drops make all positions seem nearer, so that a shared system prompt alone
+ * could pass for the part behind it. Is more cached than it has at the usual bytes per token? */
+static bool exceeds_beginning(const struct lesson *lesson)
+{
+    double block = lesson->placement->block_bytes / GV_LOAD_BYTES_PER_TOKEN;
+    double from = lesson->reservation->recall.from * block;
+    return lesson->plan->answered_bytes == 0 || from <= lesson->from + block ||
+           lesson->cached >= from + block + HEADER_TOKENS_MAX;
+}
+
 static enum finding find(const struct lesson *lesson)
 {
     uint32_t page = lesson->told.block_tokens;
@@ -79,7 +90,10 @@ static enum finding find(const struct lesson *lesson)
         return FOUND_UNCLEAR;
     }
     double share = (lesson->cached - begin) / (end - begin);
-    return share >= NEARLY_ALL ? FOUND_HIT : share <= 1 - NEARLY_ALL ? FOUND_MISS : FOUND_UNCLEAR;
+    if (share <= 1 - NEARLY_ALL) {
+        return FOUND_MISS;
+    }
+    return share >= NEARLY_ALL && exceeds_beginning(lesson) ? FOUND_HIT : FOUND_UNCLEAR;
 }
 
 /* Is the recalled part the end of the prompt that the last answer in this one was made for? Only a

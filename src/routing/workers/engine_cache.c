@@ -144,12 +144,13 @@ static double cost_within(double hits, double misses)
     return -misses * log(share) - hits * log(1 - share);
 }
 
-/* Has a hit reached the class `end`, and no miss shown that the cache ends near it? */
+/* Are there hits within a doubling of the class `end`, and no misses? */
 static bool is_open_ended(const struct gv_engine_cache *cache, uint32_t end)
 {
     uint32_t span = (uint32_t)CLASSES_PER_DOUBLING;
-    return sum_of(cache->hits, end, GV_CACHE_CLASSES) > 0 &&
-           sum_of(cache->misses, end > span ? end - span : 0, end + span) <= 0;
+    uint32_t from = end >= span ? end + 1 - span : 0;
+    return sum_of(cache->hits, from, GV_CACHE_CLASSES) > 0 &&
+           sum_of(cache->misses, from > 0 ? from - 1 : 0, end + span) <= 0;
 }
 
 /* Is there a class that explains the answers much better than `told` and its neighbours, if the
