@@ -1,0 +1,32 @@
+// An earlier release knows no withdrawals. Beside it, refused prompts must not make the tries of the nodes differ.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { chat, startNode } from './cluster.js';
+import { startEngine, startRouterOf, until } from './programs.js';
+
+const read = async (node, path) => (await fetch(`${node.url}/grapevine/v1/${path}`)).json();
+const blocksOf = async (node) => (await read(node, 'workers')).workers[0].blocks;
+
+test('a cluster with 0.2.0 agrees after refused prompts', { skip: !process.env.GV_RELEASES }, async () => {
+  const engine = await startEngine('--context-tokens', '1000');
+  const flags = ['--worker-urls', engine.url];
+  const old = await startRouterOf(`${process.env.GV_RELEASES}/0.2.0/bin`, '--node-name', 'old', '--enable-mesh',
+    '--mesh-host', '127.0.0.1', '--mesh-port', '0', ...flags);
+  const nodes = [old, await startNode('a', old, ...flags), await startNode('b', old, ...flags)];
+  for (const node of nodes) await until('a node is ready', async () => (await fetch(`${node.url}/readiness`)).ok);
+
+  // A node learns of the old member a moment after it is ready, so prompts are refused until one stays.
+  let round = 0;
+  for (const node of nodes.slice(1)) {
+    await until('a refused prompt stays', async () => {
+      const before = await blocksOf(node);
+      assert.equal((await chat(node, { content: `prompt ${round++} `.repeat(2000) })).status, 400);
+      return await blocksOf(node) > before;
+    });
+  }
+  const statuses = await Promise.all(Array.from({ length: 30 }, async (_, i) =>
+    (await chat(nodes[i % 3], { content: `${'shared '.repeat(200)}${`tail ${i} `.repeat(i % 2 ? 20 : 2000)}` })).status));
+  assert.deepEqual(statuses, statuses.map((_, i) => (i % 2 ? 200 : 400)));
+  await until('the tries are equal', async () =>
+    new Set(await Promise.all(nodes.map(async (node) => (await read(node, 'digest')).digest))).size === 1);
+});
