@@ -291,11 +291,11 @@ static void stream_closed(void *owner, enum gv_err why)
         gv_endpoint_skip_address(endpoint);
     }
     unlink_connection(connection);
-    free_connection(connection);
     endpoints->connection_count -= 1;
     if (user != NULL) {
         events->on_lost(user, cause, replaceable);
     }
+    free_connection(connection); /* only now: the user may still read the head of the response */
     gv_endpoints_free_if_closed(endpoints);
 }
 

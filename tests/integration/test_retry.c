@@ -7,6 +7,8 @@
 #include "support/suite.h"
 #include <pthread.h>
 #include <stdio.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 /* Throttle, with a body and Retry-After. */
 static bool reply_throttled(struct gv_fake *fake, int fd)
@@ -354,7 +356,38 @@ static void refused_connection_to_one_rank_counts_for_all_ranks_of_the_engine(vo
     gv_rig_stop(&rig);
 }
 
-GV_SUITE("integration/retry", GV_CASE(answer_that_breaks_in_its_body_is_asked_for_again),
+/* The head of an error and a part of its text, then a reset of the connection or nothing more. */
+static bool error_in_part(struct gv_fake *fake, int fd)
+{
+    gv_fake_say(fd, "HTTP/1.1 503 No\r\nRetry-After: 1\r\nContent-Length: 99\r\n\r\nlat");
+    if (atomic_load(&fake->request_count) == 1) {
+        return gv_fake_never(fake, fd);
+    }
+    (void)connect(fd, &(struct sockaddr){.sa_family = AF_UNSPEC}, sizeof(struct sockaddr));
+    return false;
+}
+
+static void error_whose_text_is_incomplete_counts_by_its_head(void)
+{
+    struct gv_rig rig;
+    struct gv_fake *fake = gv_rig_init_with(&rig, error_in_part);
+    rig.config.disable_retries = 1;
+    rig.config.cb_failure_threshold = 1;
+    gv_rig_start(&rig);
+    for (int i = 0; i < 2; i++) {
+        char seen[1024];
+        int fd = gv_talk_post(rig.port, GV_RIG_CHAT, GV_RIG_BODY);
+        CU_ASSERT(gv_talk_read_until(fd, "\r\n\r\nlat", seen, sizeof seen));
+        CU_ASSERT_PTR_NOT_NULL(strstr(seen, "Retry-After: 1"));
+        close(fd);
+        GV_AWAIT(gv_rig_is_unloaded(&rig));
+        CU_ASSERT_EQUAL(gv_rig_breaker(&rig, fake->url), GV_BREAKER_CLOSED);
+    }
+    gv_rig_stop(&rig);
+}
+
+GV_SUITE("integration/retry", GV_CASE(error_whose_text_is_incomplete_counts_by_its_head),
+         GV_CASE(answer_that_breaks_in_its_body_is_asked_for_again),
          GV_CASE(only_worker_is_asked_again_after_429),
          GV_CASE(throttling_worker_is_asked_again_and_a_failed_one_is_not),
          GV_CASE(request_that_crashes_workers_crashes_three_of_five),

@@ -5,7 +5,8 @@ bool gv_openai_has_no_output(struct gv_slice json)
 {
     struct gv_slice usage;
     return gv_splice_find_set(json, "usage", &usage) &&
-           gv_splice_number(usage, "output_tokens", 1) == 0;
+           gv_splice_number(usage, "output_tokens", 1) == 0 &&
+           gv_splice_number(usage, "input_tokens", 1) > 0; /* or else nothing was counted */
 }
 
 /* OpenAI's finish reason is a string. That of /generate is an object, which has a status when the

@@ -1,16 +1,14 @@
 /*
  * stall.h - an answer has begun, and its worker sends no more of it.
  *
- * | the engine                                    | the answer                                  |
- * | answers nothing at all (routing/silence.h)    | moves at once, if it can                    |
- * | has closed its port, and is of a kind that    | the same                                    |
- * | leaves its requests hanging then              |                                             |
- * | does either for --stream-idle-timeout-secs    | has failed                                  |
- * | answers probes or others, after that timeout  | moves to an engine that is not stalled too, |
- * |                                               | or else stays                               |
+ * - The engine is gone: it answers nothing at all (routing/silence.h), or it has closed its port
+ * and is of a kind that leaves requests hanging then. The answer moves at once if it can, and fails
+ *   after --stream-idle-timeout-secs otherwise.
+ * - The engine answers probes or other requests. After that timeout the answer moves to an engine
+ *   that is not stalled too, or else stays.
  *
- * The last case is a pause for new weights, or a request that a full engine has preempted. It goes
- * on by itself, so cutting it would only lose it. One thread.
+ * The second case is a pause for new weights, or a request that a full engine has preempted. It
+ * goes on by itself, so cutting it would only lose it. One thread.
  */
 #ifndef GV_PROXY_STALL_H
 #define GV_PROXY_STALL_H

@@ -148,6 +148,18 @@ static void refusal_that_sglang_wraps_in_status_400_is_one(void)
     CU_ASSERT_EQUAL(verdict_on(GV_API_RESPONSES, head, quoted).kind, GV_VERDICT_REJECTED);
 }
 
+static void response_without_tokens_is_an_abort_only_if_the_engine_counts(void)
+{
+    for (int input = 0; input < 2; input++) {
+        char body[100];
+        snprintf(body, sizeof body,
+                 "{\"status\":\"completed\",\"usage\":{\"input_tokens\":%d,\"output_tokens\":0}}",
+                 input);
+        CU_ASSERT_EQUAL(verdict_on(GV_API_RESPONSES, sized(200, strlen(body)), body).kind,
+                        input > 0 ? GV_VERDICT_ABORTED : GV_VERDICT_OUTPUT);
+    }
+}
+
 static void retry_after_makes_only_503_a_refusal(void)
 {
     static const struct gv_header later = {GV_SLICE("Retry-After"), GV_SLICE("1")};
@@ -233,6 +245,7 @@ static void error_for_a_begun_stream_is_an_event_of_its_api_with_the_same_verdic
 GV_SUITE("api/answer_reader", GV_CASE(every_ending_has_its_verdict_and_only_output_passes),
          GV_CASE(error_means_the_same_as_a_status_and_as_an_event),
          GV_CASE(refusal_that_sglang_wraps_in_status_400_is_one),
+         GV_CASE(response_without_tokens_is_an_abort_only_if_the_engine_counts),
          GV_CASE(retry_after_makes_only_503_a_refusal),
          GV_CASE(words_of_errors_in_an_answer_are_text),
          GV_CASE(comment_passes_at_once_and_is_no_output), GV_CASE(stream_is_held_up_to_its_limit),
