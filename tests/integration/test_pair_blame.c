@@ -128,7 +128,10 @@ static void the_worker_that_prevents_the_handover_is_avoided_and_its_partner_is_
             CU_ASSERT_EQUAL_FATAL(ask("hello", number++), 200);
         }
         int failures = atomic_load(&failure_count);
-        CU_ASSERT(failures <= THRESHOLD + 2);
+        /* Three may be put down to nobody: the first, and both of a request that meets the same
+         * pair again and tells the two apart. From then on the broken worker has failed more often
+         * than any partner. */
+        CU_ASSERT(failures <= THRESHOLD + 3);
         for (int i = 0; i < 8; i++) {
             CU_ASSERT_EQUAL(ask("hello", number++), 200);
         }
