@@ -36,16 +36,16 @@ enum way {
 };
 
 struct script {
+    const char *text;
     enum gv_answers_api api;
+    enum way way;
+    int moment; /* 0: before any event; 1: behind the preamble; n: behind n - 1 words */
+    int status;
     bool is_stream;
     bool is_for_prefill; /* the prefill worker of a pair fails, not decode */
     bool is_kept_alive;  /* a comment comes before the failure */
     bool is_anywhere;    /* WAY_HOLD: at any engine, not only at `frozen` */
     bool is_always;      /* every engine fails it */
-    enum way way;
-    int moment; /* 0: before any event; 1: behind the preamble; n: behind n - 1 words */
-    int status;
-    const char *text;
     atomic_bool has_failed;
     atomic_bool is_prefilled;
 };

@@ -29,7 +29,7 @@ void gv_buf_deinit(struct gv_buf *buf);
 /** The content, borrowed until the next call that changes the buffer. */
 static inline struct gv_slice gv_buf_slice(const struct gv_buf *buf)
 {
-    return gv_slice_of(buf->data == NULL ? NULL : buf->data + buf->start, buf->len);
+    return buf->data == NULL ? gv_slice_of(NULL, 0) : gv_slice_of(buf->data + buf->start, buf->len);
 }
 
 /** Do `bytes` more fit into the allocated memory without moving the content? */

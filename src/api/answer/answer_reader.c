@@ -274,6 +274,7 @@ enum gv_err gv_answer_reader_feed(struct gv_answer_reader *reader, struct gv_sli
         }
         all = gv_buf_slice(&reader->held);
     }
+    GV_ASSERT(all.data != NULL);
     return reader->form == GV_ANSWER_STREAM ? read_stream(reader, all, new_bytes, bytes)
                                             : read_whole(reader, all, bytes);
 }

@@ -155,12 +155,12 @@ static void note_fill(const struct lesson *lesson, enum finding finding, uint64_
     const struct gv_plan *plan = lesson->plan;
     double known = lesson->upto;
     double surplus = lesson->cached - known;
-    if (plan->answered_bytes > 0 && recall->upto > 0 &&
-        (finding != FOUND_MISS || plan->ends_round)) {
-        known = lesson->cached; /* with the last answer, and without what a template has changed */
-    } else if (surplus > 0 && surplus <= fmax(lesson->block, (lesson->prompt - known) / 2)) {
-        known = lesson->cached; /* what prompts begin with; more would be a forgotten prompt */
-    }
+    /* The engine has the last answer, too, and lacks what a template has changed. */
+    bool is_turn =
+        plan->answered_bytes > 0 && recall->upto > 0 && (finding != FOUND_MISS || plan->ends_round);
+    /* It has what all prompts begin with. More than that would be a forgotten prompt. */
+    bool is_beginning = surplus > 0 && surplus <= fmax(lesson->block, (lesson->prompt - known) / 2);
+    known = is_turn || is_beginning ? lesson->cached : known;
     double depth = (double)recall->newer + (double)recall->beside / 2;
     double passed = fmin(depth / (double)lesson->capacity, 1);
     double blocks = plan->legs[lesson->reservation->leg].count - recall->upto +
