@@ -155,7 +155,9 @@ function(gv_test file prefix label timeout)
   target_link_libraries(${target} PRIVATE gv_support ${ARGN})
   add_test(NAME ${prefix}.${name} COMMAND ${target} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
   # Where threads meet, the test also runs under ThreadSanitizer (tools/check, step tsan).
-  if(prefix MATCHES "^(unit[.](base|net|routing|mesh|upstream|engines|proxy|admin)|model|integration)$")
+  # model.learning has one thread, and would take two minutes there.
+  if(prefix MATCHES "^(unit[.](base|net|routing|mesh|upstream|engines|proxy|admin)|model|integration)$"
+      AND NOT target STREQUAL "test_model.learning")
     list(APPEND label thread)
   endif()
   if(GV_SANITIZE)
