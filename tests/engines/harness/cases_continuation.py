@@ -44,7 +44,9 @@ def two_sglang(setup: Setup) -> Fleet:
 
 
 def two_llama(setup: Setup) -> Fleet:
-    engines = [llama(setup, f"llama-reasoning-{n}", "--chat-template-file", TEMPLATE) for n in "12"]
+    """With a cache of 16-bit numbers, what else is in a batch changes the choice between two close tokens."""
+    exact = ["--cache-type-k", "f32", "--cache-type-v", "f32", "--flash-attn", "off"]
+    engines = [llama(setup, f"llama-reasoning-{n}", "--chat-template-file", TEMPLATE, *exact) for n in "12"]
     return Fleet(setup, "llama-reasoning", engines)
 
 
