@@ -193,16 +193,30 @@ static void streams_outlast_a_pause_of_all_engines_that_answer_probes(void)
     end(&world);
 }
 
-/* Engine 0 has the shortest context. */
-static void request_that_one_worker_cannot_serve_is_answered_by_one_that_can(void)
+static void model_that_one_worker_has_lost_is_served_by_the_other(void)
 {
+    const char *const flags[] = {"--health-check-interval-secs", "3600", NULL};
     struct gv_world world;
-    struct gv_world_node *node = begin(&world, "vllm", 2, 0, NULL);
-    struct script script = {.way = WAY_STATUS, .status = 404, .text = "no such model"};
+    struct gv_world_node *node = begin(&world, "vllm", 2, 0, flags);
+    const struct script script = {.way = WAY_HOLD, .status = 404, .text = "no such model"};
+    has_other_model = true;
+    after_hold = WAY_STATUS;
+    is_held = false;
     for (int i = 0; i < 30; i++) {
         CU_ASSERT(reads_whole(post(node, &script)));
     }
-    script = (struct script){.way = WAY_HOLD, .status = 400, .text = "maximum context length"};
+    CU_ASSERT(held_count > 0);
+    GV_AWAIT(gv_talk_says(node->port, "/workers", "\"other\""));
+    CU_ASSERT_FALSE(gv_process_has_said(&node->process, "worker.breaker"));
+    end(&world);
+}
+
+/* Engine 0 has the shortest context, and the prompt looks shorter than it is. */
+static void prompt_that_is_too_long_for_one_worker_goes_to_a_longer_context(void)
+{
+    struct gv_world world;
+    struct gv_world_node *node = begin(&world, "vllm", 2, 0, NULL);
+    struct script script = {.way = WAY_HOLD, .status = 400, .text = "maximum context length"};
     after_hold = WAY_STATUS;
     is_held = false;
     for (int i = 0; i < 30; i++) {
@@ -214,7 +228,7 @@ static void request_that_one_worker_cannot_serve_is_answered_by_one_that_can(voi
     int fd = post(node, &script);
     CU_ASSERT_EQUAL(gv_talk_read_status(fd), 400);
     close(fd);
-    CU_ASSERT_STRING_EQUAL(logged(node, 60, "outcome"), "rejected");
+    CU_ASSERT_STRING_EQUAL(logged(node, 30, "outcome"), "rejected");
     CU_ASSERT_FALSE(gv_process_has_said(&node->process, "worker.breaker"));
     end(&world);
 }
@@ -228,4 +242,5 @@ GV_SUITE("verdict",
          GV_CASE(death_of_an_engine_costs_no_request_however_many_it_had),
          GV_CASE(requests_leave_an_engine_that_closes_its_port_and_lets_them_hang),
          GV_CASE(streams_outlast_a_pause_of_all_engines_that_answer_probes),
-         GV_CASE(request_that_one_worker_cannot_serve_is_answered_by_one_that_can))
+         GV_CASE(model_that_one_worker_has_lost_is_served_by_the_other),
+         GV_CASE(prompt_that_is_too_long_for_one_worker_goes_to_a_longer_context))

@@ -62,6 +62,7 @@ static atomic_bool is_frozen;            /* and answers no probe */
 static atomic_bool is_held;              /* WAY_HOLD goes on holding */
 static _Atomic enum way after_hold;      /* at `frozen`; WAY_NONE: the answer goes on */
 static atomic_bool is_port_closed;       /* at `frozen`, which keeps only its requests open */
+static atomic_bool has_other_model;      /* engine 0 lists that in place of "m" */
 static atomic_int held_count;            /* requests that have come to a WAY_HOLD */
 static atomic_int answered[ENGINES_MAX]; /* requests for an answer */
 
@@ -95,7 +96,8 @@ static inline bool answer_probe(struct gv_fake *fake, int fd)
         gv_test_pause();
     }
     snprintf(models, sizeof models,
-             "{\"data\":[{\"id\":\"m\",\"owned_by\":\"%s\",\"max_model_len\":%d}]}", engine_kind,
+             "{\"data\":[{\"id\":\"%s\",\"owned_by\":\"%s\",\"max_model_len\":%d}]}",
+             fake == engines && has_other_model ? "other" : "m", engine_kind,
              4096 << (fake - engines));
     bool is_known = gv_fake_was_sent(fake, "GET /health ") ||
                     (gv_fake_was_sent(fake, "GET /is_paused ") && !is_stopping);
@@ -232,6 +234,7 @@ static inline struct gv_world_node *begin(struct gv_world *world, const char *ki
     after_hold = WAY_NONE;
     held_count = 0;
     is_port_closed = false;
+    has_other_model = false;
     argv[argc++] = prefills > 0 ? "--pd-disaggregation" : "--worker-urls";
     for (int i = 0; i < count; i++) {
         answered[i] = 0;
