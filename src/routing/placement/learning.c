@@ -212,9 +212,11 @@ static uint32_t note_finding(const struct lesson *lesson, enum finding finding)
                                  .is_reported = !belief.is_unsized,
                                  .is_expected = is_expected(lesson, finding)};
     if (finding == FOUND_HIT) {
-        /* Prompts that waited may have been refused since. */
+        /* A hit proves only the least depth that it may have: prompts of the same second may be
+         * older, and those that waited may have been refused since. */
         uint64_t computed = recall->newer > lesson->queued ? recall->newer - lesson->queued : 0;
-        gv_engine_cache_note_hit(lesson->cache, computed + found);
+        seen.depth = computed + found;
+        gv_engine_cache_note_hit(lesson->cache, seen.depth);
         gv_watch_hit(watch, lesson->cache, &seen);
         return 0;
     }

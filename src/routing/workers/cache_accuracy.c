@@ -102,13 +102,17 @@ void gv_watch_hit(struct gv_watch *watch, struct gv_engine_cache *cache,
 }
 
 /* How much a miss speaks for an emptied cache. The report is believed until it has once led to that
- * conclusion; beyond it, only as much as hits have shown. */
+ * conclusion; beyond it, only as much as hits have shown. Until a hit has confirmed the last
+ * conclusion, misses of about its depth speak for a small cache: otherwise each row would drop the
+ * very misses that show it. */
 static uint32_t points_of(const struct gv_watch *watch, const struct gv_engine_cache *cache,
                           const struct gv_watch_seen *seen)
 {
     double place = (double)seen->depth / (double)seen->capacity;
-    bool is_told = seen->is_reported && LOAD(watch->doubted) == 0 && place <= TOLD_SHARE;
-    if (place > SURE_SHARE || !gv_engine_cache_has_hits(cache)) {
+    uint64_t doubted = LOAD(watch->doubted);
+    bool is_told = seen->is_reported && doubted == 0 && place <= TOLD_SHARE;
+    if (place > SURE_SHARE || !gv_engine_cache_has_hits(cache) ||
+        (doubted > 0 && seen->depth >= doubted / 2)) {
         return 0;
     }
     double strays = LOAD(watch->stray_count);

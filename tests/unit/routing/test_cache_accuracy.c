@@ -123,6 +123,16 @@ static void the_report_alone_leads_to_one_flush_until_a_hit_confirms_it(void)
     CU_ASSERT_EQUAL(emptied_after(300), 3);
 }
 
+static void an_earlier_hit_leads_to_no_second_flush_before_the_first_is_confirmed(void)
+{
+    begin(900);
+    CU_ASSERT_EQUAL(emptied_after(300), 3);
+    for (uint64_t depth = 150; depth <= 300; depth += 10) {
+        CU_ASSERT_EQUAL(miss(depth), 0);
+    }
+    CU_ASSERT_EQUAL(counted_misses(), 16);
+}
+
 static void misses_are_dropped_when_somebody_else_finds_the_cache_emptied(void)
 {
     begin(900);
@@ -218,6 +228,7 @@ GV_SUITE("routing/cache_accuracy",
          GV_CASE(only_a_hit_from_before_the_flush_refutes_it),
          GV_CASE(any_hit_ends_a_row_deeper_than_all_hits),
          GV_CASE(the_report_alone_leads_to_one_flush_until_a_hit_confirms_it),
+         GV_CASE(an_earlier_hit_leads_to_no_second_flush_before_the_first_is_confirmed),
          GV_CASE(misses_are_dropped_when_somebody_else_finds_the_cache_emptied),
          GV_CASE(an_engine_that_often_misses_needs_a_longer_row),
          GV_CASE(prefill_speed_is_limited_and_rounded),
