@@ -18,7 +18,7 @@ struct gv_tries;
 
 struct gv_tries_limits {
     size_t max_bytes;          /* memory of all tries; default 1 GiB */
-    uint32_t touch_interval_s; /* more recent paths are not touched again; default 5 */
+    uint32_t touch_interval_s; /* more recent paths are not touched unless they grow; default 5 */
     uint32_t max_keys;         /* number of tries; default 1024; see gv_tries_sweep() */
     uint64_t worker_blocks;    /* default capacity of a worker per key, in blocks */
     uint32_t ghost_percent;    /* entries beyond the capacity that are remembered, as a share of it;
@@ -235,7 +235,10 @@ bool gv_tries_has_key(struct gv_tries *tries, const char *key);
 uint64_t gv_tries_refused_keys(struct gv_tries *tries);
 /** The number of live blocks of a worker under one key, without ghosts. */
 uint64_t gv_tries_worker_blocks(struct gv_tries *tries, const char *key, uint32_t worker);
-/** The same with ghosts. */
+/** The number of those that it was last given at `wall_ms` or later, by their stamps. */
+uint64_t gv_tries_blocks_since(struct gv_tries *tries, const char *key, uint32_t worker,
+                               uint64_t wall_ms);
+/** The number of live blocks with ghosts. */
 uint64_t gv_tries_live_blocks(struct gv_tries *tries, const char *key, uint32_t worker);
 
 /* Iteration, for snapshots and anti-entropy. */

@@ -153,6 +153,22 @@ uint64_t gv_tries_live_blocks(struct gv_tries *tries, const char *key, uint32_t 
     return count_blocks(tries, key, worker, true);
 }
 
+uint64_t gv_tries_blocks_since(struct gv_tries *tries, const char *key, uint32_t worker,
+                               uint64_t wall_ms)
+{
+    struct gv_keyed_trie *keyed = gv_tries_find(tries, key);
+    uint32_t stamp = gv_stamp_from_wall_ms(wall_ms);
+    if (keyed == NULL) {
+        return 0;
+    }
+    gv_rwlock_read(&keyed->lock);
+    const struct gv_watermark *row =
+        gv_watermarks_find(gv_trie_watermarks(gv_keyed_trie_get(keyed)), worker);
+    uint64_t blocks = row != NULL ? gv_watermark_newer(row, stamp > 0 ? stamp - 1 : 0) : 0;
+    gv_rwlock_unlock(&keyed->lock);
+    return blocks;
+}
+
 bool gv_tries_recall(struct gv_tries *tries, const char *key, const uint64_t *chain,
                      uint32_t chain_count, uint32_t worker, struct gv_tries_recall *recall)
 {
@@ -393,7 +409,8 @@ static bool make_operation(struct gv_tries *tries, const struct gv_trie *trie,
     if (held == chain_count && is_fresh) {
         return false;
     }
-    operation->stamp = is_fresh ? stamp : now;
+    /* New blocks need an operation anyway, so they and their path get the exact time. */
+    operation->stamp = is_fresh && stamp > now ? stamp : now;
     if (held == chain_count && held % GV_ANCHOR_BLOCKS == 0) {
         operation->kind = GV_OPERATION_TOUCH;
         operation->depth = chain_count - 1;

@@ -47,7 +47,7 @@ static void a_path_is_recorded_again_only_after_the_touch_interval(void)
     gv_tries_free(tries);
 }
 
-static void new_blocks_after_a_fresh_prefix_get_its_stamp(void)
+static void new_blocks_after_a_fresh_prefix_get_the_present_stamp(void)
 {
     struct gv_tries *tries = tries_of(1 << 20);
     struct gv_operation op;
@@ -56,7 +56,7 @@ static void new_blocks_after_a_fresh_prefix_get_its_stamp(void)
     CU_ASSERT_EQUAL(op.parent, 14); /* the last anchor before the first new block */
     CU_ASSERT_EQUAL(op.depth, 4);
     CU_ASSERT_EQUAL(op.count, 4);
-    CU_ASSERT_EQUAL(op.stamp, 1000);
+    CU_ASSERT_EQUAL(op.stamp, 1003);
     CU_ASSERT_EQUAL(depth_of(tries, KEY, path, 8, 3), 8);
     gv_tries_free(tries);
 }
@@ -358,7 +358,7 @@ static void a_failed_allocation_leaves_the_tries_consistent(void)
 GV_SUITE("routing/tries", GV_CASE(an_unknown_key_matches_nothing),
          GV_CASE(a_recorded_prompt_is_held_by_its_worker_only),
          GV_CASE(a_path_is_recorded_again_only_after_the_touch_interval),
-         GV_CASE(new_blocks_after_a_fresh_prefix_get_its_stamp),
+         GV_CASE(new_blocks_after_a_fresh_prefix_get_the_present_stamp),
          GV_CASE(an_insert_contains_all_blocks_that_the_worker_lacks),
          GV_CASE(a_loss_that_is_noticed_late_leaves_what_came_after_it),
          GV_CASE(a_loss_that_is_noticed_twice_counts_once),
