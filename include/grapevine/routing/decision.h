@@ -6,6 +6,7 @@
 #define GV_ROUTING_DECISION_H
 
 #include "grapevine/routing/cache_tiers.h"
+#include "grapevine/routing/hold.h"
 #include "grapevine/routing/worker.h"
 
 #define GV_CANDIDATES_MAX 512 /* listed by explain; routing has no such limit */
@@ -51,6 +52,7 @@ struct gv_decision {
     uint32_t load;         /* requests in flight there, without this one */
     uint64_t queued_bytes; /* uncached prompt bytes that were queued there */
     uint64_t tier_bytes[GV_TIER_COUNT]; /* held_bytes by where they should be */
+    struct gv_hold hold;                /* if it has a reason, the request must not go yet */
     uint32_t eligible_count;
     uint32_t candidate_count;        /* filled in, at most candidate_room */
     struct gv_candidate *candidates; /* borrowed from the caller; NULL: not wanted */

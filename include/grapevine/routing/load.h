@@ -12,6 +12,7 @@
 
 #include "grapevine/routing/cache_accuracy.h"
 #include "grapevine/routing/engine_cache.h"
+#include "grapevine/routing/reuse.h"
 #include "grapevine/routing/service_time.h"
 #include "grapevine/routing/worker.h"
 
@@ -22,6 +23,9 @@ struct gv_load {
     uint64_t own_bytes;    /* their uncached prompt bytes, until the first byte of the response */
     uint32_t remote_count; /* the same for all other nodes together */
     uint64_t remote_bytes;
+    /* The part of those bytes whose end of prefill will be seen: streams without an event yet. */
+    uint64_t own_watched_bytes;
+    uint64_t remote_watched_bytes;
 };
 
 #define GV_LOAD_USAGE_UNKNOWN   UINT32_MAX
@@ -52,6 +56,7 @@ struct gv_load_prompts {
     struct gv_cache_size cache_size; /* of other nodes' estimates */
     struct gv_cache_fill cache_fill;
     struct gv_service_sums service;
+    struct gv_reuse_sums reuse;
     struct gv_tier_sums tiers[GV_TIER_COUNT];
     uint32_t listeners[GV_EVENTS_STATE_COUNT]; /* nodes by the state of the engine's events there */
 };
@@ -72,9 +77,11 @@ struct gv_load_served {
  * same on all nodes. */
 struct gv_load_belief {
     struct gv_service_time service;
+    struct gv_reuse reuse;   /* of the prompts of its model */
     double bytes_per_token;  /* average of the prompts of its model */
     uint32_t trust_permille; /* the share of its cache capacity to rely on; see cache_accuracy.h */
     bool is_uncached;        /* prefix caching is disabled in its engine */
+    bool is_sized;           /* see gv_load_is_sized() */
     bool is_unsized; /* its engine reports no capacity; the trust is a share of the default */
     enum gv_events_state events;      /* at the node that listens to its engine */
     double tier_costs[GV_TIER_COUNT]; /* gv_tier_cost() */
@@ -110,6 +117,9 @@ void gv_load_first_byte(struct gv_load_table *table, uint32_t worker, uint64_t b
 /** The request has ended: subtract it, and its `bytes` (0 after gv_load_first_byte()). */
 void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
 
+/** Add to the watched bytes of this node, or subtract what was added. */
+void gv_load_watch_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes);
+
 /** Set the sums over all other nodes. Mesh thread. */
 void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t count,
                         uint64_t bytes);
@@ -126,6 +136,14 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
  * ones. GV_LOAD_SLOTS_UNKNOWN: it has never had any waiting. Any thread. */
 uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker);
 
+/** The same, but only if it is certain: the engine has twice let requests wait beside as many
+ * running ones, and has run no more since. A single report may fall into a burst of prefills. */
+uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker);
+
+/** Add a request that is sent to the worker. The sums are halved when they have more than
+ * `memory_blocks`. */
+void gv_load_note_reuse(struct gv_load_table *table, uint32_t worker,
+                        const struct gv_reuse_sums *sample, uint64_t memory_blocks);
 /** Record that a prompt of `bytes` has `tokens`, as counted by the engine. */
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
                          uint64_t tokens);
@@ -147,6 +165,11 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
 /** Get what the cluster concludes. The default is a typical engine with full trust and a working
  * cache. Any thread. */
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker);
+
+/** Parts of gv_load_belief(). A size is known if the engine reports one or one was learnt, and if
+ * the engine caches at all. */
+struct gv_reuse gv_load_reuse(const struct gv_load_table *table, uint32_t worker);
+bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker);
 
 /** What is known of the worker's KV cache. Any thread. */
 struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t worker);

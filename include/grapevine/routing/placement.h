@@ -64,6 +64,7 @@ struct gv_placement_query {
     uint64_t random;             /* a new random number */
     uint64_t now_ms;             /* of a monotonic clock */
     uint64_t wall_ms;            /* of the wall clock, which the nodes share */
+    struct gv_standing standing; /* gv_queues_standing(); zeros: the request is never held */
     bool dry;                    /* nothing will be sent: reserve nothing, and change no state */
     bool has_panicked;           /* an earlier attempt went to an unhealthy worker */
     const uint32_t *excluded;    /* indexes of workers or engines that failed this request */
@@ -96,7 +97,9 @@ struct gv_reservation {
         recall; /* the part of the prompt that the worker was given before; zeros: none */
     struct gv_recorded_prompt recorded;
     uint64_t uncached_bytes; /* counted as load until the first output */
+    uint64_t watched_bytes;  /* the same until the first event, if that tells the end of prefill */
     uint64_t wall_ms;        /* of the pick */
+    uint64_t waited_ms;      /* before it, in the queue of its key */
     uint32_t leg;
     uint32_t epoch;     /* of the breaker */
     bool is_admitted;   /* the breaker waits for a report */
@@ -111,7 +114,8 @@ enum gv_pick_result {
     GV_PICK_PLACED = 0,
     GV_PICK_NO_MODEL,  /* no worker of the pool serves the model in any state, or did lately */
     GV_PICK_NO_TARGET, /* workers are eligible, but not the one that the request names */
-    GV_PICK_NO_WORKER  /* none is eligible now */
+    GV_PICK_NO_WORKER, /* none is eligible now */
+    GV_PICK_HELD       /* it should wait for room: see the hold in its decision */
 };
 
 struct gv_pick {
@@ -146,6 +150,11 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
 /** The worker has answered with a status of success. */
 void gv_placement_accepted(const struct gv_placement *placement, const struct gv_plan *plan,
                            struct gv_slice routing_key, struct gv_reservation *reservation);
+
+/** Any bytes of a stream have arrived, which need not be output. Its prefill no longer keeps other
+ * requests waiting: a model may think for long in silence. Harmless when repeated. */
+void gv_placement_first_event(const struct gv_placement *placement,
+                              struct gv_reservation *reservation);
 
 /** The worker has computed the prompt, which no longer counts as its load. Harmless when repeated.
  */

@@ -390,6 +390,7 @@ enum gv_problem gv_plan_problem(const struct gv_plan *plan, enum gv_pick_result 
     case GV_PICK_NO_TARGET:
         return GV_PROBLEM_NO_TARGET;
     case GV_PICK_NO_WORKER:
+    case GV_PICK_HELD:
         break;
     }
     return plan->leg_count == 2 ? GV_PROBLEM_NO_PAIR : GV_PROBLEM_NO_AVAILABLE;

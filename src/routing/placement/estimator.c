@@ -41,6 +41,7 @@ void gv_estimator_add(struct gv_load_prompts *sum, const struct gv_load_prompts 
     sum->cache_fill.bytes += more->cache_fill.bytes;
     sum->cache_fill.tokens += more->cache_fill.tokens;
     gv_service_add(&sum->service, &more->service);
+    gv_reuse_add(&sum->reuse, &more->reuse);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         sum->tiers[i].loaded_bytes += more->tiers[i].loaded_bytes;
         sum->tiers[i].loaded_us += more->tiers[i].loaded_us;
@@ -258,6 +259,7 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     belief->is_uncached = gv_cache_size_is_off(sum);
     estimate->told_blocks = told;
     bool is_default = device == 0 && capacity == told;
+    belief->is_sized = !is_default && !belief->is_uncached;
     uint32_t listeners = sums->listeners[GV_EVENTS_DECISIVE];
     gv_tries_set_capacity(options->tries, worker->index, is_default ? 0 : capacity);
     gv_tries_widen_ghosts(options->tries, worker->index,
@@ -272,10 +274,11 @@ static void set_worker(struct gv_estimator *estimator, const struct gv_worker *w
 {
     const struct gv_estimator_options *options = &estimator->options;
     struct gv_load_prompts own = prompts_of(estimator, worker->index);
-    struct gv_estimate estimate = {
-        .worker = worker,
-        .before = gv_load_belief(options->load, worker->index),
-        .after = {.bytes_per_token = bytes_per_token(*model), .events = events_state(&own)}};
+    struct gv_estimate estimate = {.worker = worker,
+                                   .before = gv_load_belief(options->load, worker->index),
+                                   .after = {.bytes_per_token = bytes_per_token(*model),
+                                             .reuse = gv_reuse_of(&model->reuse),
+                                             .events = events_state(&own)}};
     set_service(estimator, &own, model, &estimate);
     set_cache(estimator, &own, model, &estimate);
     gv_load_believe(options->load, worker->index, estimate.after);

@@ -81,9 +81,13 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .wall_ms = query->wall_ms,
         .dry = query->dry,
     };
+    /* A request that can go to one worker only must not hold up those that could go to any. */
+    if (!search->panics && request.target.len == 0 && !query->plan->has_holder) {
+        request.standing = query->standing;
+    }
     gv_policy_decide(policy_of(placement, leg->pool, query->routing_key), &request, decision);
     if (decision->rule != GV_RULE_NONE) {
-        return GV_PICK_PLACED;
+        return decision->hold.reason != GV_HOLD_NONE ? GV_PICK_HELD : GV_PICK_PLACED;
     }
     return count > 0 ? GV_PICK_NO_TARGET : gv_eligibility_why_none(search);
 }
@@ -118,6 +122,10 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
         gv_placement_uncached_bytes(query->plan, query->leg, &reservation->decision);
     reservation->has_load = true;
     gv_load_take(placement->load, worker, reservation->uncached_bytes);
+    if (query->plan->stream && query->plan->leg_count == 1 && reservation->uncached_bytes > 0) {
+        reservation->watched_bytes = reservation->uncached_bytes;
+        gv_load_watch_bytes(placement->load, worker, (int64_t)reservation->watched_bytes);
+    }
     return true;
 }
 
@@ -137,6 +145,7 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
                                                  .candidates = decision->candidates,
                                                  .candidate_room = decision->candidate_room},
                                     .wall_ms = query->wall_ms,
+                                    .waited_ms = query->standing.waited_ms,
                                     .leg = query->leg};
         pick.result = decide(&healthy, decision);
         if (pick.result == GV_PICK_NO_WORKER && may_panic(&unhealthy, &pick.begins_panic)) {
@@ -179,6 +188,31 @@ static void record(const struct gv_placement *placement, const struct gv_plan *p
     }
 }
 
+/*
+ * Count what the request uses again and what it adds. A prefix that was used more recently than the
+ * rest is shared with other sessions, and says nothing about this one. An answer in the prompt
+ * shows a history even if the worker has lost it; without that, thrashing would look like traffic
+ * in which nothing returns.
+ */
+static void note_reuse(const struct gv_placement *placement, const struct gv_plan *plan,
+                       const struct gv_reservation *reservation)
+{
+    const struct gv_tries_recall *recall = &reservation->recall;
+    uint32_t worker = reservation->decision.worker;
+    uint32_t count = plan->legs[reservation->leg].count;
+    uint64_t answered = plan->answered_bytes / placement->block_bytes;
+    uint32_t known =
+        answered > recall->upto ? (uint32_t)(answered < count ? answered : count) : recall->upto;
+    bool is_found = recall->upto > 0 && 2 * (uint64_t)recall->upto >= known;
+    uint32_t arrived = gv_stamp_from_wall_ms(reservation->wall_ms - reservation->waited_ms);
+    uint64_t age_ms = arrived > recall->stamp ? (arrived - recall->stamp) * UINT64_C(1000) : 500;
+    uint32_t again = known - (is_found ? recall->from : recall->upto);
+    struct gv_reuse_sums sample =
+        gv_reuse_sample(count - known, again, is_found ? again : 0, age_ms);
+    gv_load_note_reuse(placement->load, worker, &sample,
+                       gv_tries_worker_capacity(placement->tries, worker) * GV_REUSE_MEMORY);
+}
+
 void gv_placement_record(const struct gv_placement *placement, const struct gv_plan *plan,
                          const struct gv_worker *worker, struct gv_slice routing_key,
                          struct gv_reservation *reservation)
@@ -188,6 +222,7 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
     if (plan->records && leg->count > 0) {
         (void)gv_tries_recall(placement->tries, leg->key, leg->chain, leg->count, worker->index,
                               &reservation->recall);
+        note_reuse(placement, plan, reservation);
     }
     reservation->is_unrecorded =
         worker->model_count == 0 && !gv_tries_has_key(placement->tries, leg->key);
@@ -207,9 +242,20 @@ void gv_placement_accepted(const struct gv_placement *placement, const struct gv
 
 /* ---- first output, finish ---- */
 
+void gv_placement_first_event(const struct gv_placement *placement,
+                              struct gv_reservation *reservation)
+{
+    if (reservation->watched_bytes > 0) {
+        gv_load_watch_bytes(placement->load, reservation->decision.worker,
+                            -(int64_t)reservation->watched_bytes);
+        reservation->watched_bytes = 0;
+    }
+}
+
 void gv_placement_first_output(const struct gv_placement *placement,
                                struct gv_reservation *reservation)
 {
+    gv_placement_first_event(placement, reservation);
     if (reservation->has_load && reservation->uncached_bytes > 0) {
         gv_load_first_byte(placement->load, reservation->decision.worker,
                            reservation->uncached_bytes);
@@ -239,6 +285,7 @@ struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
                                            enum gv_breaker_outcome outcome, uint64_t now_ms)
 {
     if (reservation->has_load) {
+        gv_placement_first_event(placement, reservation);
         reservation->has_load = false;
         gv_load_give(placement->load, reservation->decision.worker, reservation->uncached_bytes);
     }

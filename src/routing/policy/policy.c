@@ -7,6 +7,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "routing/policy/facts.h"
+#include "routing/scheduling/working_set.h"
 
 #define POLICY_ROW(name) &gv_policy_##name,
 static const struct gv_policy_row *const rows[] = {GV_POLICY_LIST(POLICY_ROW)};
@@ -192,6 +193,21 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     return place;
 }
 
+/* Choose, and let admission judge the choice. A policy that does not seek cache hits has other
+ * reasons for its worker, so the request waits for that one. */
+static uint32_t choose_admitted(struct gv_policy *policy, const struct gv_policy_request *request,
+                                struct gv_facts_memory *memory, enum gv_rule *rule,
+                                struct gv_hold *hold)
+{
+    uint32_t place = choose(policy, request, memory, rule);
+    if (place != GV_POLICY_NONE && request->standing.position != GV_POSITION_EXEMPT &&
+        gv_working_set_judge(policy, request, &memory->all, place, policy->row->seeks_cache,
+                             hold)) {
+        place = choose(policy, request, memory, rule);
+    }
+    return place;
+}
+
 static void list_candidates(const struct gv_policy_request *request,
                             const struct gv_policy_facts *facts, struct gv_decision *decision)
 {
@@ -242,7 +258,7 @@ void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *
     gv_facts_collect(policy, request, &memory);
     const struct gv_policy_facts *facts = &memory.all;
     enum gv_rule rule = GV_RULE_NONE;
-    uint32_t place = choose(policy, request, &memory, &rule);
+    uint32_t place = choose_admitted(policy, request, &memory, &rule, &decision->hold);
     list_candidates(request, facts, decision);
     if (place != GV_POLICY_NONE) {
         GV_ASSERT(place < count && rule != GV_RULE_NONE);

@@ -46,7 +46,10 @@ struct cell {
     _Atomic uint64_t heard_tokens;
     _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
-    _Atomic bool is_uncached, is_unsized;
+    _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
+    _Atomic uint32_t batch_limit; /* 0: unknown */
+    _Atomic uint32_t period_ms, horizon_ms;
+    _Atomic bool is_uncached, is_unsized, is_sized;
     _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;
     _Atomic uint32_t reporting; /* one bit per kind of request */
@@ -59,6 +62,7 @@ struct cell {
     _Atomic uint64_t loaded_bytes[GV_TIER_COUNT];
     _Atomic uint64_t loaded_us[GV_TIER_COUNT];
     _Atomic uint64_t service[GV_SERVICE_SUM_COUNT];
+    _Atomic uint64_t reuse[GV_REUSE_SUM_COUNT];
     _Atomic uint64_t cache_accuracy_count;
     _Atomic uint64_t cache_accuracy_predicted;
     _Atomic uint64_t cache_accuracy_reported;
@@ -152,6 +156,12 @@ void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
     atomic_fetch_sub_explicit(&table->own_total, 1, memory_order_relaxed);
 }
 
+void gv_load_watch_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes)
+{
+    atomic_fetch_add_explicit(&cell_at(table, worker)->own_watched_bytes, (uint64_t)bytes,
+                              memory_order_relaxed);
+}
+
 void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t count,
                         uint64_t bytes)
 {
@@ -163,10 +173,15 @@ void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t c
 /* An engine lets requests wait only when its batch is as large as it can be, because of its own
  * limit or of the space in its KV cache. If none waits, the maximum may be higher than anything
  * seen so far. */
-static void update_slots(struct line *line, const struct gv_load_report *report)
+static void update_slots(struct line *line, struct cell *cell, const struct gv_load_report *report)
 {
     uint32_t known = atomic_load_explicit(&line->slots, memory_order_relaxed);
     bool is_full = report->waiting > 0 && report->running > 0;
+    if (is_full && report->running == known) {
+        atomic_store_explicit(&cell->batch_limit, known, memory_order_relaxed);
+    } else if (report->running > atomic_load_explicit(&cell->batch_limit, memory_order_relaxed)) {
+        atomic_store_explicit(&cell->batch_limit, 0, memory_order_relaxed);
+    }
     if (is_full || (known > 0 && report->running > known)) {
         atomic_store_explicit(&line->slots, report->running, memory_order_relaxed);
     }
@@ -192,7 +207,7 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
                           memory_order_relaxed);
     atomic_store_explicit(&cell->heard_tokens, report->used_tokens, memory_order_relaxed);
     atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
-    update_slots(line, report);
+    update_slots(line, cell, report);
 }
 
 uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker)
@@ -200,6 +215,13 @@ uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker)
     GV_ASSERT(worker < GV_WORKERS_MAX);
     uint32_t slots = atomic_load_explicit(&table->lines[worker].slots, memory_order_relaxed);
     return slots > 0 ? slots : GV_LOAD_SLOTS_UNKNOWN;
+}
+
+uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    uint32_t limit = atomic_load_explicit(&table->cells[worker].batch_limit, memory_order_relaxed);
+    return limit > 0 ? limit : GV_LOAD_SLOTS_UNKNOWN;
 }
 
 bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
@@ -336,6 +358,18 @@ static uint64_t load_of(const _Atomic uint64_t *value)
     return atomic_load_explicit(value, memory_order_relaxed);
 }
 
+void gv_load_note_reuse(struct gv_load_table *table, uint32_t worker,
+                        const struct gv_reuse_sums *sample, uint64_t memory_blocks)
+{
+    /* Loops that meet here may lose a sample. That is cheaper than four locked additions. */
+    _Atomic uint64_t *sums = cell_at(table, worker)->reuse;
+    bool is_full = load_of(&sums[GV_REUSE_FRESH]) + load_of(&sums[GV_REUSE_AGAIN]) > memory_blocks;
+    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
+        atomic_store_explicit(&sums[i], (load_of(&sums[i]) >> is_full) + sample->of[i],
+                              memory_order_relaxed);
+    }
+}
+
 void gv_load_fade_service(struct gv_load_table *table, uint32_t worker)
 {
     struct cell *cell = cell_at(table, worker);
@@ -387,6 +421,9 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         prompts.service.of[i] = load_of(&cell->service[i]);
     }
+    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
+        prompts.reuse.of[i] = load_of(&cell->reuse[i]);
+    }
     return prompts;
 }
 
@@ -407,6 +444,9 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
                           memory_order_relaxed);
     atomic_store_explicit(&cell->is_uncached, belief.is_uncached, memory_order_relaxed);
     atomic_store_explicit(&cell->is_unsized, belief.is_unsized, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_sized, belief.is_sized, memory_order_relaxed);
+    atomic_store_explicit(&cell->period_ms, belief.reuse.period_ms, memory_order_relaxed);
+    atomic_store_explicit(&cell->horizon_ms, belief.reuse.horizon_ms, memory_order_relaxed);
     atomic_store_explicit(&cell->events, (uint8_t)belief.events, memory_order_relaxed);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         atomic_store_explicit(&cell->tier_costs[i], belief.tier_costs[i], memory_order_relaxed);
@@ -430,6 +470,20 @@ static struct gv_service_time service_of(const struct gv_load_table *table, uint
     };
 }
 
+struct gv_reuse gv_load_reuse(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    const struct cell *cell = &table->cells[worker];
+    return (struct gv_reuse){atomic_load_explicit(&cell->period_ms, memory_order_relaxed),
+                             atomic_load_explicit(&cell->horizon_ms, memory_order_relaxed)};
+}
+
+bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    return atomic_load_explicit(&table->cells[worker].is_sized, memory_order_relaxed);
+}
+
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
@@ -438,6 +492,8 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
     double bytes = atomic_load_explicit(&cell->bytes_per_token, memory_order_relaxed);
     struct gv_load_belief belief = {
         .service = service.prefill_bytes_per_ms > 0 ? service : usual_service(),
+        .reuse = gv_load_reuse(table, worker),
+        .is_sized = gv_load_is_sized(table, worker),
         .bytes_per_token = bytes > 0 ? bytes : GV_LOAD_BYTES_PER_TOKEN,
         .trust_permille =
             GV_TRUST_FULL - atomic_load_explicit(&cell->trust_gap, memory_order_relaxed),
@@ -552,6 +608,8 @@ struct gv_load gv_load_get(const struct gv_load_table *table, uint32_t worker)
         .own_bytes = atomic_load_explicit(&line->own_bytes, memory_order_relaxed),
         .remote_count = atomic_load_explicit(&line->remote_count, memory_order_relaxed),
         .remote_bytes = atomic_load_explicit(&line->remote_bytes, memory_order_relaxed),
+        .own_watched_bytes = load_of(&table->cells[worker].own_watched_bytes),
+        .remote_watched_bytes = load_of(&table->cells[worker].remote_watched_bytes),
     };
 }
 

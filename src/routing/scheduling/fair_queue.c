@@ -1,0 +1,520 @@
+/* fair_queue.c - see fair_queue.h. */
+#include "routing/scheduling/fair_queue.h"
+
+#include <math.h>
+#include <string.h>
+
+#define CLASS_MASK       UINT64_C(3)         /* the id of a flow has its class in these bits */
+#define SERVICE_UNIT     1000.0              /* of a token with weight 1 */
+#define SERVICE_MAX      (UINT64_C(1) << 46) /* of a flow in a notice, so that no sum overflows */
+#define FADE_STEP_MS     100u
+#define SERVICE_NEWS_MS  50u     /* a notice that has only new service waits so long */
+#define DUE_AHEAD_MAX_MS 600000u /* what another node says beyond this is not believed */
+
+/*
+ * Each change of the first node costs a trip over the mesh. So a node gives way only to a request
+ * that is clearly ahead, and where requests follow each other closely, several nodes release at
+ * once. Two may then take the same room, which costs one eviction too many.
+ */
+#define SAME_ARRIVAL_MS 50u
+#define SAME_SERVICE    0.01
+
+_Static_assert(GV_PRIORITY_COUNT == CLASS_MASK + 1, "every id has a class");
+
+struct heard {
+    struct gv_list link;
+    uint64_t node;
+    uint64_t at_ms;
+    struct gv_queue_notice notice; /* with only the flows that are counted */
+};
+
+static uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t earlier(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* The wall clock may step back, and those of other nodes may be ahead. */
+static uint64_t since(uint64_t then_ms, uint64_t wall_ms)
+{
+    return wall_ms > then_ms ? wall_ms - then_ms : 0;
+}
+
+/* The time between two readings of this node's clock. After a step back it is long, too. */
+static uint64_t apart(uint64_t a, uint64_t b)
+{
+    return later(a, b) - earlier(a, b);
+}
+
+/* ---- flows ---- */
+
+static struct gv_queue_flow *find_flow(const struct gv_fair_queue *queue, uint64_t id)
+{
+    return gv_map_find(&queue->flows, gv_slice_of(&id, sizeof id));
+}
+
+/* NULL: there are too many, or there is no memory. A flow without a tenant always has room. */
+static struct gv_queue_flow *open_flow(struct gv_fair_queue *queue, uint64_t id)
+{
+    struct gv_queue_flow *flow = find_flow(queue, id);
+    if (flow != NULL || (id > CLASS_MASK && queue->flows.count >= GV_QUEUE_FLOWS_MAX)) {
+        return flow;
+    }
+    flow = gv_mem_new(GV_MEM_REQUEST, sizeof *flow);
+    if (flow == NULL || gv_map_put(&queue->flows, gv_slice_of(&id, sizeof id), flow) != GV_OK) {
+        gv_mem_free(GV_MEM_REQUEST, flow);
+        return NULL;
+    }
+    *flow = (struct gv_queue_flow){.queue = queue, .id = id};
+    gv_list_init(&flow->link);
+    gv_list_init(&flow->requests);
+    return flow;
+}
+
+static struct gv_queue_flow *flow_of(struct gv_fair_queue *queue, const struct gv_sender *sender)
+{
+    struct gv_queue_flow *flow =
+        open_flow(queue, (sender->tenant & ~CLASS_MASK) | sender->priority);
+    return flow != NULL ? flow : open_flow(queue, sender->priority);
+}
+
+static struct gv_queued *head_of(const struct gv_queue_flow *flow)
+{
+    return GV_CONTAINER(flow->requests.next, struct gv_queued, link);
+}
+
+/* Fade the service of all flows, and drop those that have less than a token left. */
+static void fade(struct gv_fair_queue *queue, uint64_t wall_ms)
+{
+    if (apart(queue->faded_ms, wall_ms) < FADE_STEP_MS) {
+        return;
+    }
+    double factor = exp(-(double)since(queue->faded_ms, wall_ms) / GV_QUEUE_FADE_MS);
+    queue->faded_ms = wall_ms;
+    size_t cursor = 0;
+    struct gv_slice id;
+    void *value;
+    while (gv_map_next(&queue->flows, &cursor, &id, &value)) {
+        struct gv_queue_flow *flow = value;
+        flow->service *= factor;
+        if (flow->service < SERVICE_UNIT && flow->mentions == 0 &&
+            gv_list_is_empty(&flow->requests)) {
+            gv_mem_free(GV_MEM_REQUEST, gv_map_take(&queue->flows, id));
+        }
+    }
+}
+
+void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *sender,
+                          uint64_t tokens)
+{
+    struct gv_queue_flow *flow = flow_of(queue, sender);
+    if (flow != NULL) {
+        flow->service = fmin(flow->service + (double)tokens * SERVICE_UNIT / sender->weight,
+                             (double)SERVICE_MAX);
+        queue->has_service = true;
+    }
+}
+
+/* ---- the order ---- */
+
+/* Of the first request of a flow at some node. Each node works it out from what it knows itself. */
+struct rank {
+    uint64_t flow;
+    int64_t level; /* its class, less one for each period in which the flow was passed over */
+    double service;
+    uint64_t since_ms;
+};
+
+static struct rank rank_of(const struct gv_queue_flow *flow, uint64_t id, uint64_t since_ms,
+                           uint64_t wall_ms)
+{
+    struct rank rank = {.flow = id, .since_ms = since_ms};
+    uint64_t passed_since_ms = since_ms;
+    if (flow != NULL) {
+        rank.service = flow->service + (double)flow->remote_service;
+        passed_since_ms = later(since_ms, later(flow->released_ms, flow->remote_released_ms));
+    }
+    rank.level = (int64_t)(id & CLASS_MASK) -
+                 (int64_t)(since(passed_since_ms, wall_ms) / GV_QUEUE_AGEING_MS);
+    return rank;
+}
+
+static bool is_before(const struct rank *a, const struct rank *b)
+{
+    if (a->level != b->level) {
+        return a->level < b->level;
+    }
+    return a->service != b->service ? a->service < b->service : a->since_ms < b->since_ms;
+}
+
+static bool is_clearly_before(const struct rank *a, const struct rank *b)
+{
+    if (a->level != b->level) {
+        return a->level < b->level;
+    }
+    return a->flow == b->flow ? since(a->since_ms, b->since_ms) > SAME_ARRIVAL_MS
+                              : a->service < b->service * (1 - SAME_SERVICE);
+}
+
+/* The notice with the best request, if that is clearly before `own`, which may be NULL. */
+static const struct gv_queue_notice *find_ahead(const struct gv_fair_queue *queue,
+                                                const struct rank *own, uint64_t wall_ms)
+{
+    const struct gv_queue_notice *ahead = NULL;
+    struct rank best = {.flow = 0};
+    GV_LIST_EACH(&queue->heard, at, following)
+    {
+        const struct gv_queue_notice *notice = &GV_CONTAINER(at, struct heard, link)->notice;
+        if (!gv_notice_has_waiting(notice)) {
+            continue;
+        }
+        struct rank rank = rank_of(find_flow(queue, notice->first_flow), notice->first_flow,
+                                   notice->first_since_ms, wall_ms);
+        if ((own == NULL || is_clearly_before(&rank, own)) &&
+            (ahead == NULL || is_before(&rank, &best))) {
+            ahead = notice;
+            best = rank;
+        }
+    }
+    return ahead;
+}
+
+/* Find the first request at this node, and wake it if it is new there or nobody is ahead of it any
+ * more. */
+static void find_first(struct gv_fair_queue *queue, uint64_t wall_ms)
+{
+    struct gv_queued *first = NULL;
+    struct rank best = {.flow = 0};
+    GV_LIST_EACH(&queue->backlog, at, following)
+    {
+        const struct gv_queue_flow *flow = GV_CONTAINER(at, struct gv_queue_flow, link);
+        struct rank rank = rank_of(flow, flow->id, head_of(flow)->since_ms, wall_ms);
+        if (first == NULL || is_before(&rank, &best)) {
+            first = head_of(flow);
+            best = rank;
+        }
+    }
+    bool was_behind = queue->ahead != NULL;
+    bool is_new = first != queue->first;
+    queue->first = first;
+    queue->ahead = find_ahead(queue, first != NULL ? &best : NULL, wall_ms);
+    queue->has_news = queue->has_news || is_new;
+    if (first != NULL && (is_new || (was_behind && queue->ahead == NULL))) {
+        first->on_first(first);
+    }
+}
+
+enum gv_hold_reason gv_fair_queue_reason(const struct gv_fair_queue *queue)
+{
+    if (!gv_fair_queue_is_busy(queue)) {
+        return GV_HOLD_NONE;
+    }
+    enum gv_hold_reason reason = queue->ahead != NULL ? queue->ahead->reason : queue->reason;
+    return reason != GV_HOLD_NONE ? reason : GV_HOLD_TURN;
+}
+
+/* ---- requests ---- */
+
+enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *request,
+                              uint64_t wall_ms)
+{
+    struct gv_queue_flow *flow = flow_of(queue, &request->sender);
+    if (flow == NULL) {
+        return GV_ENOMEM;
+    }
+    if (!gv_fair_queue_is_busy(queue)) { /* no credit is earned while nobody waits */
+        queue->due_ms = later(queue->due_ms, wall_ms);
+    }
+    request->flow = flow;
+    request->since_ms = wall_ms;
+    queue->waiting[request->sender.priority] += 1;
+    queue->busy_ms = wall_ms;
+    bool is_head = gv_list_is_empty(&flow->requests);
+    gv_list_add(&flow->requests, &request->link);
+    if (is_head) {
+        gv_list_add(&queue->backlog, &flow->link);
+        find_first(queue, wall_ms);
+    }
+    return GV_OK;
+}
+
+static bool is_urgent(const struct gv_queued *request)
+{
+    return request->sender.priority < GV_PRIORITY_DEFAULT;
+}
+
+/*
+ * Requests that wait get a share of the engines' time even if there is never room. It is kept as
+ * the time until which it is used up (the generic cell rate algorithm). Those that found room count
+ * against it too, so nothing is forced while the queue moves by itself. Urgent requests have a
+ * share of their own, and pay for it afterwards.
+ */
+uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms)
+{
+    return is_urgent(queue->first) && queue->urgent_due_ms <= wall_ms
+               ? UINT64_MAX
+               : since(queue->due_ms, wall_ms);
+}
+
+static void pay(struct gv_fair_queue *queue, const struct gv_queued *request,
+                const struct gv_hold *hold, uint64_t wall_ms)
+{
+    if (hold->cost_ms == 0) {
+        return;
+    }
+    if (is_urgent(request) && hold->is_forced && queue->urgent_due_ms <= wall_ms) {
+        queue->urgent_due_ms = wall_ms + hold->cost_ms;
+        return;
+    }
+    uint64_t due_ms = earlier(queue->due_ms + hold->cost_ms, wall_ms + hold->debt_max_ms);
+    queue->due_ms = later(later(due_ms, queue->due_ms), wall_ms);
+}
+
+void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold, uint64_t wall_ms)
+{
+    struct gv_queue_flow *flow = request->flow;
+    struct gv_fair_queue *queue = flow->queue;
+    gv_list_remove(&request->link);
+    request->flow = NULL;
+    queue->waiting[request->sender.priority] -= 1;
+    queue->busy_ms = wall_ms;
+    if (gv_list_is_empty(&flow->requests)) {
+        gv_list_remove(&flow->link);
+    }
+    if (hold != NULL) {
+        flow->released_ms = wall_ms;
+        pay(queue, request, hold, wall_ms);
+    }
+    if (request == queue->first) {
+        find_first(queue, wall_ms);
+    }
+}
+
+/* ---- notices ---- */
+
+static uint64_t oldest_since(const struct gv_fair_queue *queue)
+{
+    uint64_t oldest_ms = UINT64_MAX;
+    GV_LIST_EACH(&queue->backlog, at, following)
+    {
+        oldest_ms =
+            earlier(oldest_ms, head_of(GV_CONTAINER(at, struct gv_queue_flow, link))->since_ms);
+    }
+    return oldest_ms;
+}
+
+/* Add a flow. If the notice is full, it replaces the one with the least service but the first. */
+static void tell_flow(struct gv_queue_notice *notice, const struct gv_queue_flow *flow)
+{
+    struct gv_notice_flow told = {flow->id, (uint64_t)flow->service, flow->released_ms};
+    if (notice->flow_count < GV_NOTICE_FLOWS_MAX) {
+        notice->flows[notice->flow_count++] = told;
+        return;
+    }
+    struct gv_notice_flow *least = &notice->flows[1];
+    for (uint32_t i = 2; i < GV_NOTICE_FLOWS_MAX; i++) {
+        least = notice->flows[i].service < least->service ? &notice->flows[i] : least;
+    }
+    *least = least->service < told.service ? told : *least;
+}
+
+bool gv_fair_queue_tell(struct gv_fair_queue *queue, uint64_t wall_ms,
+                        struct gv_queue_notice *notice)
+{
+    /* With one flow, its service decides nothing. */
+    bool has_service = queue->has_service && queue->flows.count > 1;
+    uint64_t interval_ms = has_service ? SERVICE_NEWS_MS : GV_NOTICE_RENEW_MS;
+    if (!queue->has_news &&
+        (!gv_fair_queue_is_busy(queue) || apart(queue->told_ms, wall_ms) < interval_ms)) {
+        return false;
+    }
+    queue->has_news = false;
+    queue->has_service = false;
+    queue->told_ms = wall_ms;
+    *notice =
+        (struct gv_queue_notice){.due_ms = queue->due_ms, .urgent_due_ms = queue->urgent_due_ms};
+    memcpy(notice->key, queue->key, sizeof notice->key);
+    memcpy(notice->waiting, queue->waiting, sizeof notice->waiting);
+    const struct gv_queue_flow *first = queue->first != NULL ? queue->first->flow : NULL;
+    if (first != NULL) {
+        /* Its service is always told. Otherwise two nodes could each take the other's request for
+         * the better one. */
+        tell_flow(notice, first);
+        notice->first_flow = first->id;
+        notice->first_since_ms = queue->first->since_ms;
+        notice->oldest_since_ms = oldest_since(queue);
+        notice->reason = queue->reason;
+    }
+    size_t cursor = 0;
+    struct gv_slice id;
+    void *value;
+    while (gv_map_next(&queue->flows, &cursor, &id, &value)) {
+        const struct gv_queue_flow *flow = value;
+        if (flow != first && flow->service > 0) {
+            tell_flow(notice, flow);
+        }
+    }
+    return true;
+}
+
+static void count_notice(struct gv_fair_queue *queue, struct gv_queue_notice *notice,
+                         uint64_t wall_ms)
+{
+    uint32_t counted = 0;
+    for (uint32_t i = 0; i < notice->flow_count; i++) {
+        struct gv_notice_flow told = notice->flows[i];
+        struct gv_queue_flow *flow = open_flow(queue, told.id);
+        if (flow != NULL) {
+            told.service = earlier(told.service, SERVICE_MAX);
+            flow->remote_service += told.service;
+            flow->remote_released_ms =
+                later(flow->remote_released_ms, earlier(told.released_ms, wall_ms));
+            flow->mentions += 1;
+            notice->flows[counted++] = told;
+        }
+    }
+    notice->flow_count = counted;
+    queue->remote_waiting += gv_notice_has_waiting(notice);
+}
+
+static void discount_notice(struct gv_fair_queue *queue, const struct gv_queue_notice *notice)
+{
+    for (uint32_t i = 0; i < notice->flow_count; i++) {
+        struct gv_queue_flow *flow = find_flow(queue, notice->flows[i].id);
+        flow->remote_service -= notice->flows[i].service;
+        flow->mentions -= 1;
+    }
+    queue->remote_waiting -= gv_notice_has_waiting(notice);
+}
+
+static struct heard *find_heard(const struct gv_fair_queue *queue, uint64_t node)
+{
+    GV_LIST_EACH(&queue->heard, at, following)
+    {
+        if (GV_CONTAINER(at, struct heard, link)->node == node) {
+            return GV_CONTAINER(at, struct heard, link);
+        }
+    }
+    return NULL;
+}
+
+static void drop_heard(struct gv_fair_queue *queue, struct heard *heard)
+{
+    discount_notice(queue, &heard->notice);
+    queue->ahead = queue->ahead != &heard->notice ? queue->ahead : NULL;
+    queue->heard_count -= 1;
+    gv_list_remove(&heard->link);
+    gv_mem_free(GV_MEM_REQUEST, heard);
+}
+
+void gv_fair_queue_hear(struct gv_fair_queue *queue, uint64_t node,
+                        const struct gv_queue_notice *notice, uint64_t wall_ms)
+{
+    struct heard *heard = find_heard(queue, node);
+    if (heard == NULL) {
+        heard = queue->heard_count < GV_QUEUE_NODES_MAX ? gv_mem_new(GV_MEM_REQUEST, sizeof *heard)
+                                                        : NULL;
+        if (heard == NULL) {
+            return;
+        }
+        heard->node = node;
+        gv_list_add(&queue->heard, &heard->link);
+        queue->heard_count += 1;
+    }
+    discount_notice(queue, &heard->notice);
+    heard->notice = *notice;
+    heard->at_ms = wall_ms;
+    count_notice(queue, &heard->notice, wall_ms);
+    if (notice->due_ms <= wall_ms + DUE_AHEAD_MAX_MS) {
+        queue->due_ms = later(queue->due_ms, notice->due_ms);
+    }
+    if (notice->urgent_due_ms <= wall_ms + DUE_AHEAD_MAX_MS) {
+        queue->urgent_due_ms = later(queue->urgent_due_ms, notice->urgent_due_ms);
+    }
+    find_first(queue, wall_ms);
+}
+
+void gv_fair_queue_forget(struct gv_fair_queue *queue, uint64_t node)
+{
+    struct heard *heard = find_heard(queue, node);
+    if (heard != NULL) {
+        drop_heard(queue, heard);
+    }
+}
+
+/* ---- the whole ---- */
+
+struct gv_fair_queue *gv_fair_queue_new(const char *key, uint64_t wall_ms)
+{
+    struct gv_fair_queue *queue = gv_mem_new(GV_MEM_REQUEST, sizeof *queue);
+    if (queue != NULL) {
+        (void)gv_slice_copy_text(gv_slice_text(key), queue->key, sizeof queue->key);
+        gv_map_init(&queue->flows, GV_MEM_REQUEST, GV_QUEUE_FLOWS_MAX + GV_PRIORITY_COUNT, NULL);
+        gv_list_init(&queue->backlog);
+        gv_list_init(&queue->heard);
+        queue->faded_ms = wall_ms;
+        queue->busy_ms = wall_ms;
+    }
+    return queue;
+}
+
+void gv_fair_queue_free(struct gv_fair_queue *queue)
+{
+    GV_ASSERT(queue->first == NULL);
+    GV_LIST_EACH(&queue->heard, at, following)
+    {
+        gv_mem_free(GV_MEM_REQUEST, GV_CONTAINER(at, struct heard, link));
+    }
+    size_t cursor = 0;
+    struct gv_slice id;
+    void *flow;
+    while (gv_map_next(&queue->flows, &cursor, &id, &flow)) {
+        gv_mem_free(GV_MEM_REQUEST, flow);
+    }
+    gv_map_deinit(&queue->flows);
+    gv_mem_free(GV_MEM_REQUEST, queue);
+}
+
+void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms)
+{
+    GV_LIST_EACH(&queue->heard, at, following)
+    {
+        struct heard *heard = GV_CONTAINER(at, struct heard, link);
+        if (apart(heard->at_ms, wall_ms) >= GV_NOTICE_STALE_MS) {
+            drop_heard(queue, heard);
+        }
+    }
+    if (queue->due_ms > wall_ms + DUE_AHEAD_MAX_MS) { /* the clock has stepped back */
+        queue->due_ms = wall_ms;
+        queue->urgent_due_ms = wall_ms;
+    }
+    fade(queue, wall_ms);
+    find_first(queue, wall_ms);
+    queue->busy_ms = gv_fair_queue_is_busy(queue) ? wall_ms : earlier(queue->busy_ms, wall_ms);
+}
+
+void gv_fair_queue_view(const struct gv_fair_queue *queue, uint64_t wall_ms,
+                        struct gv_queue_view *view)
+{
+    *view = (struct gv_queue_view){.own_longest_ms = since(oldest_since(queue), wall_ms),
+                                   .reason = gv_fair_queue_reason(queue)};
+    memcpy(view->key, queue->key, sizeof view->key);
+    memcpy(view->own, queue->waiting, sizeof view->own);
+    memcpy(view->all, queue->waiting, sizeof view->all);
+    view->longest_ms = view->own_longest_ms;
+    GV_LIST_EACH(&queue->heard, at, following)
+    {
+        const struct gv_queue_notice *notice = &GV_CONTAINER(at, struct heard, link)->notice;
+        for (int i = 0; i < GV_PRIORITY_COUNT; i++) {
+            view->all[i] =
+                (uint32_t)earlier((uint64_t)view->all[i] + notice->waiting[i], UINT32_MAX);
+        }
+        if (gv_notice_has_waiting(notice)) {
+            view->longest_ms = later(view->longest_ms, since(notice->oldest_since_ms, wall_ms));
+        }
+    }
+}

@@ -1,0 +1,91 @@
+/*
+ * fair_queue.h - the queue of one key: its flows, what other nodes have said of it, and who is
+ * first. queues.h explains the order.
+ *
+ * Private to routing. The caller holds the lock of the queues.
+ */
+#ifndef GV_ROUTING_FAIR_QUEUE_H
+#define GV_ROUTING_FAIR_QUEUE_H
+
+#include "grapevine/base/map.h"
+#include "grapevine/routing/queues.h"
+
+struct gv_fair_queue {
+    char key[GV_KEY_MAX];
+    struct gv_map flows;                 /* id -> struct gv_queue_flow, owned */
+    struct gv_list backlog;              /* the flows that have requests at this node */
+    struct gv_list heard;                /* the last notice of each other node, owned */
+    uint32_t heard_count;                /* of `heard` */
+    uint32_t remote_waiting;             /* nodes of them at which requests wait */
+    struct gv_queued *first;             /* borrowed: at this node; NULL: nobody waits here */
+    const struct gv_queue_notice *ahead; /* borrowed: the best of those ahead of it; NULL: none */
+    uint32_t waiting[GV_PRIORITY_COUNT];
+    enum gv_hold_reason reason;     /* what the first at this node last waited for */
+    uint64_t due_ms, urgent_due_ms; /* as in a notice */
+    uint64_t faded_ms;              /* service is faded up to this time */
+    uint64_t busy_ms;               /* when a request last waited at any node */
+    uint64_t told_ms;               /* when the last notice was made */
+    bool has_news;                  /* the next notice should not wait */
+    bool has_service;               /* some was given since the last notice */
+};
+
+struct gv_queue_flow {
+    struct gv_fair_queue *queue; /* borrowed */
+    uint64_t id;
+    struct gv_list link;     /* in the backlog, while it has requests */
+    struct gv_list requests; /* borrowed, the oldest first */
+    double service;          /* given by this node, in the unit of notices */
+    uint64_t remote_service; /* the sum over the notices of the others */
+    uint64_t released_ms;    /* at this node */
+    uint64_t remote_released_ms;
+    uint32_t mentions; /* in notices that are kept */
+};
+
+/** NULL: no memory. */
+struct gv_fair_queue *gv_fair_queue_new(const char *key, uint64_t wall_ms);
+void gv_fair_queue_free(struct gv_fair_queue *queue);
+
+/** Does a request wait at any node? */
+static inline bool gv_fair_queue_is_busy(const struct gv_fair_queue *queue)
+{
+    return queue->first != NULL || queue->remote_waiting > 0;
+}
+
+/** What the first of all nodes waits for; NONE: nobody waits. */
+enum gv_hold_reason gv_fair_queue_reason(const struct gv_fair_queue *queue);
+
+/** Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *request,
+                                          uint64_t wall_ms);
+/** `hold` is the verdict with which it was placed; NULL: it was not. */
+void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold, uint64_t wall_ms);
+
+/** The credit of the first request; see struct gv_standing. */
+uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms);
+
+void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *sender,
+                          uint64_t tokens);
+
+/** Fade service, forget stale notices, and find the first request anew. */
+void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms);
+
+/** Make a notice, if one is due. */
+bool gv_fair_queue_tell(struct gv_fair_queue *queue, uint64_t wall_ms,
+                        struct gv_queue_notice *notice);
+void gv_fair_queue_hear(struct gv_fair_queue *queue, uint64_t node,
+                        const struct gv_queue_notice *notice, uint64_t wall_ms);
+void gv_fair_queue_forget(struct gv_fair_queue *queue, uint64_t node);
+
+void gv_fair_queue_view(const struct gv_fair_queue *queue, uint64_t wall_ms,
+                        struct gv_queue_view *view);
+
+static inline bool gv_notice_has_waiting(const struct gv_queue_notice *notice)
+{
+    uint32_t any = 0;
+    for (int i = 0; i < GV_PRIORITY_COUNT; i++) {
+        any |= notice->waiting[i];
+    }
+    return any != 0;
+}
+
+#endif

@@ -1,0 +1,311 @@
+/* queues.c - see queues.h. The table of the keys that have a queue, and its lock. */
+#include "grapevine/routing/queues.h"
+
+#include "grapevine/base/lock.h"
+#include "routing/scheduling/fair_queue.h"
+#include <stdatomic.h>
+
+/* How soon the first request looks again. Slots and prefills end at any moment, and an engine would
+ * lose the time until that is noticed. Memory is freed as stamps grow old, once a second. */
+#define AGAIN_MS        5u
+#define AGAIN_MEMORY_MS 50u
+
+struct gv_queues {
+    struct gv_mutex lock;
+    struct gv_map by_key;   /* struct gv_fair_queue, owned */
+    _Atomic uint32_t count; /* of by_key, for those who do not hold the lock */
+    _Atomic bool is_suspended;
+};
+
+/* ---- names ---- */
+
+const char *gv_hold_name(enum gv_hold_reason reason)
+{
+#define HOLD_NAME(name, text, meaning) text,
+    static const char *const names[] = {GV_HOLD_LIST(HOLD_NAME)};
+#undef HOLD_NAME
+    GV_ASSERT(reason < GV_HOLD_COUNT);
+    return names[reason];
+}
+
+const char *gv_hold_meaning(enum gv_hold_reason reason)
+{
+#define HOLD_MEANING(name, text, meaning) meaning,
+    static const char *const meanings[] = {GV_HOLD_LIST(HOLD_MEANING)};
+#undef HOLD_MEANING
+    GV_ASSERT(reason < GV_HOLD_COUNT);
+    return meanings[reason];
+}
+
+const char *gv_priority_name(enum gv_priority priority)
+{
+#define PRIORITY_NAME(name, text) text,
+    static const char *const names[] = {GV_PRIORITY_LIST(PRIORITY_NAME)};
+#undef PRIORITY_NAME
+    GV_ASSERT(priority < GV_PRIORITY_COUNT);
+    return names[priority];
+}
+
+uint64_t gv_queues_tenant(struct gv_slice name)
+{
+    static const uint64_t fixed[2] = {0, 0};
+    return name.len > 0 ? gv_siphash(fixed, name) | UINT64_C(1) << 63 : 0;
+}
+
+/* ---- the table ---- */
+
+enum gv_err gv_queues_new(struct gv_queues **queues)
+{
+    struct gv_queues *made = gv_mem_new(GV_MEM_GENERAL, sizeof *made);
+    if (made == NULL) {
+        return GV_ENOMEM;
+    }
+    gv_mutex_init(&made->lock);
+    gv_map_init(&made->by_key, GV_MEM_REQUEST, GV_QUEUES_MAX, NULL);
+    *queues = made;
+    return GV_OK;
+}
+
+/* Iterate over the queues, from `*cursor` = 0 until NULL. */
+static struct gv_fair_queue *next_queue(const struct gv_queues *queues, size_t *cursor)
+{
+    struct gv_slice key;
+    void *queue;
+    return gv_map_next(&queues->by_key, cursor, &key, &queue) ? queue : NULL;
+}
+
+void gv_queues_free(struct gv_queues *queues)
+{
+    if (queues == NULL) {
+        return;
+    }
+    size_t cursor = 0;
+    for (struct gv_fair_queue *queue; (queue = next_queue(queues, &cursor)) != NULL;) {
+        gv_fair_queue_free(queue);
+    }
+    gv_map_deinit(&queues->by_key);
+    gv_mutex_deinit(&queues->lock);
+    gv_mem_free(GV_MEM_GENERAL, queues);
+}
+
+static bool has_any(const struct gv_queues *queues)
+{
+    return atomic_load_explicit(&queues->count, memory_order_relaxed) > 0;
+}
+
+static void update_count(struct gv_queues *queues)
+{
+    atomic_store_explicit(&queues->count, (uint32_t)queues->by_key.count, memory_order_relaxed);
+}
+
+static struct gv_fair_queue *find_queue(const struct gv_queues *queues, const char *key)
+{
+    return gv_map_find(&queues->by_key, gv_slice_text(key));
+}
+
+static enum gv_err open_queue(struct gv_queues *queues, const char *key, uint64_t wall_ms,
+                              struct gv_fair_queue **queue)
+{
+    *queue = find_queue(queues, key);
+    if (*queue != NULL) {
+        return GV_OK;
+    }
+    struct gv_fair_queue *made = gv_fair_queue_new(key, wall_ms);
+    if (made == NULL) {
+        return GV_ENOMEM;
+    }
+    enum gv_err err = gv_map_put(&queues->by_key, gv_slice_text(made->key), made);
+    if (err != GV_OK) {
+        gv_fair_queue_free(made);
+        return err;
+    }
+    update_count(queues);
+    *queue = made;
+    return GV_OK;
+}
+
+void gv_queues_suspend(struct gv_queues *queues, bool is_suspended)
+{
+    atomic_store_explicit(&queues->is_suspended, is_suspended, memory_order_relaxed);
+}
+
+bool gv_queues_are_suspended(const struct gv_queues *queues)
+{
+    return atomic_load_explicit(&queues->is_suspended, memory_order_relaxed);
+}
+
+/* ---- a request ---- */
+
+/* An engine serves its own queue in the order of arrival. So a request has to wait for a slot
+ * outside of it only if another one might be meant to overtake it. */
+static bool yields_slots(const struct gv_sender *sender)
+{
+    return sender->priority == GV_PRIORITY_BULK ||
+           (sender->priority == GV_PRIORITY_DEFAULT && sender->tenant != 0);
+}
+
+struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
+                                      const struct gv_queued *request, uint64_t wall_ms)
+{
+    if (gv_queues_are_suspended(queues)) {
+        return (struct gv_standing){.position = GV_POSITION_EXEMPT};
+    }
+    struct gv_standing standing = {.position = GV_POSITION_ALONE,
+                                   .yields_slots = yields_slots(&request->sender)};
+    if (!has_any(queues)) {
+        return standing;
+    }
+    gv_mutex_lock(&queues->lock);
+    bool is_waiting = gv_queued_is_waiting(request);
+    const struct gv_fair_queue *queue = is_waiting ? request->flow->queue : find_queue(queues, key);
+    if (queue != NULL && gv_fair_queue_is_busy(queue)) {
+        bool is_first = queue->first == request && queue->ahead == NULL;
+        standing.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;
+        standing.first_reason = gv_fair_queue_reason(queue);
+        standing.waited_ms =
+            is_waiting && wall_ms > request->since_ms ? wall_ms - request->since_ms : 0;
+        standing.credit_ms = is_first ? gv_fair_queue_credit(queue, wall_ms) : 0;
+        /* One that needs only a slot may pass those that wait for something else. */
+        bool may_pass = request->reason == GV_HOLD_SLOTS && standing.first_reason != GV_HOLD_SLOTS;
+        standing.stays = is_waiting && !is_first && !may_pass;
+    }
+    gv_mutex_unlock(&queues->lock);
+    return standing;
+}
+
+static uint32_t note_hold(struct gv_queued *request, enum gv_hold_reason reason)
+{
+    struct gv_fair_queue *queue = request->flow->queue;
+    request->reason = reason != GV_HOLD_NONE ? reason : request->reason;
+    if (queue->first != request) {
+        return 0;
+    }
+    if (reason != GV_HOLD_NONE && reason != GV_HOLD_TURN && reason != queue->reason) {
+        queue->reason = reason;
+        queue->has_news = true;
+    }
+    /* Behind another node it is woken when its turn has come. */
+    return reason == GV_HOLD_MEMORY || queue->ahead != NULL ? AGAIN_MEMORY_MS : AGAIN_MS;
+}
+
+enum gv_err gv_queues_hold(struct gv_queues *queues, const char *key, struct gv_queued *request,
+                           enum gv_hold_reason reason, uint64_t wall_ms, uint32_t *again_ms)
+{
+    enum gv_err err = GV_OK;
+    gv_mutex_lock(&queues->lock);
+    if (!gv_queued_is_waiting(request)) {
+        struct gv_fair_queue *queue;
+        err = open_queue(queues, key, wall_ms, &queue);
+        err = err == GV_OK ? gv_fair_queue_add(queue, request, wall_ms) : err;
+    }
+    *again_ms = err == GV_OK ? note_hold(request, reason) : 0;
+    gv_mutex_unlock(&queues->lock);
+    return err;
+}
+
+void gv_queues_release(struct gv_queues *queues, struct gv_queued *request,
+                       const struct gv_hold *hold, uint64_t wall_ms)
+{
+    if (gv_queued_is_waiting(request)) {
+        gv_mutex_lock(&queues->lock);
+        gv_fair_queue_remove(request, hold, wall_ms);
+        gv_mutex_unlock(&queues->lock);
+    }
+}
+
+void gv_queues_leave(struct gv_queues *queues, struct gv_queued *request, uint64_t wall_ms)
+{
+    gv_queues_release(queues, request, NULL, wall_ms);
+}
+
+void gv_queues_charge(struct gv_queues *queues, const char *key, const struct gv_sender *sender,
+                      uint64_t tokens)
+{
+    if (!has_any(queues)) {
+        return;
+    }
+    gv_mutex_lock(&queues->lock);
+    struct gv_fair_queue *queue = find_queue(queues, key);
+    if (queue != NULL) {
+        gv_fair_queue_charge(queue, sender, tokens);
+    }
+    gv_mutex_unlock(&queues->lock);
+}
+
+/* ---- the other nodes ---- */
+
+bool gv_queues_tick(struct gv_queues *queues, uint64_t wall_ms,
+                    void (*publish)(void *owner, const struct gv_queue_notice *notice), void *owner)
+{
+    if (!has_any(queues)) {
+        return false;
+    }
+    gv_mutex_lock(&queues->lock);
+    size_t cursor = 0;
+    for (struct gv_fair_queue *queue; (queue = next_queue(queues, &cursor)) != NULL;) {
+        struct gv_queue_notice notice;
+        gv_fair_queue_tick(queue, wall_ms);
+        if (publish != NULL && gv_fair_queue_tell(queue, wall_ms, &notice)) {
+            publish(owner, &notice);
+        }
+        if (wall_ms - queue->busy_ms >= GV_QUEUE_LINGER_MS) {
+            gv_fair_queue_free(gv_map_take(&queues->by_key, gv_slice_text(queue->key)));
+        }
+    }
+    update_count(queues);
+    gv_mutex_unlock(&queues->lock);
+    return has_any(queues);
+}
+
+void gv_queues_hear(struct gv_queues *queues, uint64_t node, const struct gv_queue_notice *notice,
+                    uint64_t wall_ms)
+{
+    GV_ASSERT(notice->flow_count <= GV_NOTICE_FLOWS_MAX && notice->reason < GV_HOLD_COUNT);
+    gv_mutex_lock(&queues->lock);
+    struct gv_fair_queue *queue = find_queue(queues, notice->key);
+    if (queue != NULL || (gv_notice_has_waiting(notice) &&
+                          open_queue(queues, notice->key, wall_ms, &queue) == GV_OK)) {
+        gv_fair_queue_hear(queue, node, notice, wall_ms);
+    }
+    gv_mutex_unlock(&queues->lock);
+}
+
+void gv_queues_forget(struct gv_queues *queues, uint64_t node)
+{
+    gv_mutex_lock(&queues->lock);
+    size_t cursor = 0;
+    for (struct gv_fair_queue *queue; (queue = next_queue(queues, &cursor)) != NULL;) {
+        gv_fair_queue_forget(queue, node);
+    }
+    gv_mutex_unlock(&queues->lock);
+}
+
+/* ---- views ---- */
+
+bool gv_queues_view(struct gv_queues *queues, const char *key, uint64_t wall_ms,
+                    struct gv_queue_view *view)
+{
+    *view = (struct gv_queue_view){.reason = GV_HOLD_NONE};
+    (void)gv_slice_copy_text(gv_slice_text(key), view->key, sizeof view->key);
+    gv_mutex_lock(&queues->lock);
+    const struct gv_fair_queue *queue = find_queue(queues, key);
+    if (queue != NULL) {
+        gv_fair_queue_view(queue, wall_ms, view);
+    }
+    gv_mutex_unlock(&queues->lock);
+    return queue != NULL;
+}
+
+uint32_t gv_queues_views(struct gv_queues *queues, uint64_t wall_ms, struct gv_queue_view *views,
+                         uint32_t max_count)
+{
+    uint32_t count = 0;
+    size_t cursor = 0;
+    gv_mutex_lock(&queues->lock);
+    for (const struct gv_fair_queue *queue;
+         count < max_count && (queue = next_queue(queues, &cursor)) != NULL;) {
+        gv_fair_queue_view(queue, wall_ms, &views[count++]);
+    }
+    gv_mutex_unlock(&queues->lock);
+    return count;
+}

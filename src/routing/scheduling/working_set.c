@@ -1,0 +1,200 @@
+/* working_set.c - see working_set.h. docs/scheduling.md gives the reasons for the constants. */
+#include "routing/scheduling/working_set.h"
+
+#include <math.h>
+
+/* A request is small if it adds at most this share to a cache. */
+#define SMALL_SHARE (1.0 / 64)
+/* A prompt without an answer in it is warm if at most this share of it is new. */
+#define WARM_SHARE 0.25
+/* The share of a cache that admission fills. The rest is left for the growth of its sessions. */
+#define FILLED_SHARE 0.9
+/* The share of the engines' time that requests get which find no room. */
+#define FORCED_SHARE 0.15
+/* A queue forms when every worker has so much prefill ahead. */
+#define BACKLOG_MS 2000.0
+/* A worker without requests counts as idle when it was given none for so long. */
+#define IDLE_MS 2000u
+/* An engine's own queue is kept this long, so that it never lacks work and shows its limit. */
+#define SPARE_SLOTS 2u
+
+struct verdict {
+    const struct gv_policy *policy;
+    const struct gv_policy_request *request;
+    const struct gv_policy_facts *facts;
+};
+
+static double missing_bytes(const struct verdict *verdict, uint32_t place)
+{
+    return (double)(verdict->request->prompt_bytes - verdict->facts->held_bytes[place]);
+}
+
+static double capacity_bytes(const struct verdict *verdict, uint32_t place)
+{
+    const struct gv_policy *policy = verdict->policy;
+    return (double)gv_tries_worker_capacity(policy->tries, verdict->facts->index[place]) *
+           policy->options.block_bytes;
+}
+
+/* The speed of prefill in bytes per ms. A worker may stand for several data-parallel ranks. */
+static double prefill_speed(const struct verdict *verdict, uint32_t place)
+{
+    const struct gv_policy_facts *facts = verdict->facts;
+    uint32_t ranks =
+        gv_engine_cache_told(gv_load_cache(verdict->policy->load, facts->index[place])).rank_count;
+    return facts->service[place]->prefill_bytes_per_ms * (ranks > 1 ? ranks : 1);
+}
+
+/* Is the request neither warm nor small at this worker? */
+static bool is_cold(const struct verdict *verdict, uint32_t place)
+{
+    const struct gv_policy_request *request = verdict->request;
+    double missing = missing_bytes(verdict, place);
+    bool is_warm = request->answered_bytes > 0
+                       ? verdict->facts->held_bytes[place] >= request->answered_bytes
+                       : false;
+    return !is_warm && missing > (double)request->prompt_bytes * WARM_SHARE &&
+           missing > capacity_bytes(verdict, place) * SMALL_SHARE &&
+           gv_load_is_sized(verdict->policy->load, verdict->facts->index[place]);
+}
+
+/* ---- engines that are busy ---- */
+
+static bool lacks_slot(const struct verdict *verdict, uint32_t place)
+{
+    uint32_t limit = gv_load_batch_limit(verdict->policy->load, verdict->facts->index[place]);
+    return limit != GV_LOAD_SLOTS_UNKNOWN && verdict->facts->load[place] >= limit + SPARE_SLOTS;
+}
+
+/* Once there is a queue, engines get one long prompt at a time. So the order is the queue's, and a
+ * warm request finds at most one prefill ahead of it. */
+static bool is_prefilling(const struct verdict *verdict, uint32_t place)
+{
+    uint32_t worker = verdict->facts->index[place];
+    struct gv_load load = gv_load_get(verdict->policy->load, worker);
+    double backlog = (double)(load.own_watched_bytes + load.remote_watched_bytes);
+    double small = capacity_bytes(verdict, place) * SMALL_SHARE;
+    bool is_alone = verdict->request->standing.position == GV_POSITION_ALONE;
+    uint32_t ranks = gv_engine_cache_told(gv_load_cache(verdict->policy->load, worker)).rank_count;
+    return backlog > (is_alone ? fmax(small, BACKLOG_MS * prefill_speed(verdict, place)) : small) &&
+           ranks <= 1 && gv_load_is_sized(verdict->policy->load, worker);
+}
+
+/* The chosen worker is looked at first, since it rarely is busy. */
+static bool are_all(const struct verdict *verdict, uint32_t chosen,
+                    bool (*is_busy)(const struct verdict *verdict, uint32_t place))
+{
+    bool all = is_busy(verdict, chosen);
+    for (uint32_t i = 0; all && i < verdict->request->eligible_count; i++) {
+        all = is_busy(verdict, i);
+    }
+    return all;
+}
+
+/* ---- room ---- */
+
+static double given_bytes(const struct verdict *verdict, uint32_t place, double within_ms)
+{
+    const struct gv_policy_request *request = verdict->request;
+    uint64_t ms = (uint64_t)within_ms;
+    uint64_t since_ms = request->wall_ms > ms ? request->wall_ms - ms : 0;
+    return (double)gv_tries_blocks_since(verdict->policy->tries, request->key,
+                                         verdict->facts->index[place], since_ms) *
+           verdict->policy->options.block_bytes;
+}
+
+/*
+ * A prefill holds up the requests that run at the engine, and those that arrive meanwhile. In a
+ * closed loop, each period that they lose together is one turn less, and the request itself is one
+ * turn more. So where sessions pause for long and prefill is quick, nobody waits for memory.
+ */
+static bool is_cheap(const struct verdict *verdict, uint32_t place, struct gv_reuse reuse)
+{
+    double running = verdict->facts->load[place];
+    if (running == 0 && given_bytes(verdict, place, IDLE_MS) == 0) {
+        return true;
+    }
+    double prefill_ms = missing_bytes(verdict, place) / prefill_speed(verdict, place);
+    double arriving =
+        given_bytes(verdict, place, prefill_ms) / (double)verdict->request->prompt_bytes;
+    return prefill_ms * (running + arriving / 2) < reuse.period_ms;
+}
+
+static bool has_room(const struct verdict *verdict, uint32_t place)
+{
+    if (!is_cold(verdict, place)) {
+        return true;
+    }
+    struct gv_reuse reuse = gv_load_reuse(verdict->policy->load, verdict->facts->index[place]);
+    return reuse.horizon_ms == 0 ||
+           given_bytes(verdict, place, reuse.horizon_ms) + missing_bytes(verdict, place) <=
+               capacity_bytes(verdict, place) * FILLED_SHARE ||
+           is_cheap(verdict, place, reuse);
+}
+
+/* Mark the workers for which `admits` is false as full, unless that leaves none. */
+static bool keep_only(const struct verdict *verdict, struct gv_policy_facts *facts,
+                      bool (*admits)(const struct verdict *verdict, uint32_t place))
+{
+    uint32_t count = verdict->request->eligible_count;
+    uint32_t *is_kept = facts->scratch[0];
+    bool any = false;
+    for (uint32_t i = 0; i < count; i++) {
+        is_kept[i] = !facts->is_full[i] && admits(verdict, i);
+        any = any || is_kept[i];
+    }
+    for (uint32_t i = 0; any && i < count; i++) {
+        facts->is_full[i] = !is_kept[i];
+    }
+    facts->any_full = facts->any_full || any;
+    return any;
+}
+
+static bool is_not_cold(const struct verdict *verdict, uint32_t place)
+{
+    return !is_cold(verdict, place);
+}
+
+/* ---- the verdict ---- */
+
+static enum gv_hold_reason find_reason(const struct verdict *verdict, struct gv_policy_facts *facts,
+                                       uint32_t place, bool may_move, bool *must_move)
+{
+    const struct gv_standing *standing = &verdict->request->standing;
+    bool is_behind = standing->position == GV_POSITION_BEHIND;
+    if (standing->yields_slots && ((is_behind && standing->first_reason == GV_HOLD_SLOTS) ||
+                                   are_all(verdict, place, lacks_slot))) {
+        return GV_HOLD_SLOTS;
+    }
+    if (!is_cold(verdict, place)) {
+        return GV_HOLD_NONE;
+    }
+    bool is_stuck = is_behind || are_all(verdict, place, is_prefilling);
+    if (!is_stuck && has_room(verdict, place)) {
+        return GV_HOLD_NONE;
+    }
+    *must_move = may_move && keep_only(verdict, facts, is_stuck ? is_not_cold : has_room);
+    return *must_move  ? GV_HOLD_NONE
+           : is_behind ? GV_HOLD_TURN
+           : is_stuck  ? GV_HOLD_PREFILL
+                       : GV_HOLD_MEMORY;
+}
+
+bool gv_working_set_judge(const struct gv_policy *policy, const struct gv_policy_request *request,
+                          struct gv_policy_facts *facts, uint32_t place, bool may_move,
+                          struct gv_hold *hold)
+{
+    const struct verdict verdict = {policy, request, facts};
+    bool must_move = false;
+    *hold = (struct gv_hold){.reason = find_reason(&verdict, facts, place, may_move, &must_move)};
+    if (request->standing.position == GV_POSITION_FIRST && is_cold(&verdict, place)) {
+        double share_ms =
+            missing_bytes(&verdict, place) / prefill_speed(&verdict, place) / FORCED_SHARE;
+        hold->debt_max_ms = (uint32_t)fmin(share_ms, UINT32_MAX);
+        hold->cost_ms = hold->debt_max_ms / request->eligible_count + 1;
+        hold->is_forced = hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS &&
+                          request->standing.credit_ms >= hold->cost_ms;
+        hold->reason = hold->is_forced ? GV_HOLD_NONE : hold->reason;
+    }
+    return must_move;
+}
