@@ -63,6 +63,7 @@ static void fill_shared(struct gv_node *node, uint32_t loop_count)
                                             .activity = node->activity,
                                             .recent = node->recent,
                                             .panic = node->panic,
+                                            .queues = node->queues,
                                             .secret = &node->secret,
                                             .admission = node->admission,
                                             .tenants = node->tenants,

@@ -5,6 +5,7 @@
 #include "grapevine/config/routing.h"
 #include "grapevine/base/log.h"
 #include "grapevine/proxy/recent.h"
+#include "grapevine/routing/queues.h"
 #include "main/node_internal.h"
 
 #include <string.h>
@@ -103,6 +104,9 @@ enum gv_err gv_node_open_routing(struct gv_node *node)
         err = gv_panic_new(config->panic_per_second, &node->panic);
     }
     if (err == GV_OK) {
+        err = gv_queues_new(&node->queues);
+    }
+    if (err == GV_OK) {
         err = gv_node_make_policies(node, config, node->policies, node->keyed);
     }
     if (err == GV_OK) {
@@ -134,6 +138,7 @@ void gv_node_close_routing(struct gv_node *node)
     gv_activity_free(node->activity);
     gv_recent_free(node->recent);
     gv_panic_free(node->panic);
+    gv_queues_free(node->queues);
     if (node->tries != NULL) {
         gv_tries_free(node->tries);
     }

@@ -27,6 +27,7 @@
 
 struct gv_mesh;
 struct gv_keyring;
+struct gv_queues;
 
 /* Called on the mesh thread; each may be NULL. */
 struct gv_mesh_events {
@@ -51,6 +52,7 @@ struct gv_mesh_options {
     struct gv_tries *tries;
     struct gv_load_table *load;
     struct gv_quota *quota;       /* borrowed, too; NULL: no tenant has a limit */
+    struct gv_queues *queues;     /* borrowed, too; NULL: no request waits for room */
     struct gv_mesh_events events; /* copied */
     void *owner;                  /* borrowed; first argument of each event */
 };

@@ -27,6 +27,7 @@
 #define GV_PROXY_SOCKETS_MAX  16 /* inherited ones */
 
 struct gv_admission;
+struct gv_queues;
 struct gv_quota;
 struct gv_recent;
 struct gv_tenants;
@@ -62,6 +63,7 @@ struct gv_proxy_shared {
     struct gv_breakers *breakers;
     struct gv_activity *activity;
     struct gv_panic *panic;                    /* NULL: panic_per_second is 0 */
+    struct gv_queues *queues;                  /* NULL: no request waits for room */
     struct gv_policy *policies[GV_POOL_COUNT]; /* one per pool; all set */
     struct gv_policy
         *keyed[GV_POOL_COUNT]; /* for requests with a routing key; NULL: as `policies` */
