@@ -425,10 +425,10 @@ static void recorder_engine_load(void *state, const struct lab_engine_load *repo
                        (last_us > 0 && (age_us < 9999000 || age_us > 10001000));
 }
 
-static void recorder_advance(void *state, uint64_t now_us)
+static uint64_t recorder_advance(void *state, uint64_t now_us)
 {
     (void)state;
-    (void)now_us;
+    return now_us;
 }
 
 static void recorder_sum(void *state, struct lab_result *result)

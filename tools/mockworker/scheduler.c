@@ -15,6 +15,7 @@ struct iteration {
     uint64_t prompt_tokens;  /* in this iteration */
     uint64_t tokens;         /* decoded ones included */
     uint64_t loaded_tokens;  /* from the host */
+    uint64_t context_tokens; /* of the requests that decode */
     bool has_preempted;
 };
 
@@ -87,6 +88,7 @@ static void assign_tokens(struct iteration *iteration, struct sched_request *req
                           uint32_t chunk)
 {
     iteration->prompt_tokens += is_decoding(request) ? 0 : chunk;
+    iteration->context_tokens += is_decoding(request) ? request->computed_tokens : 0;
     iteration->tokens += chunk;
     iteration->private_tokens += chunk;
     iteration->budget -= chunk;
@@ -220,6 +222,7 @@ static void plan(struct sched *sched, uint64_t at_us)
     GV_ASSERT(iteration.tokens > 0);
     double step_us = limits->step_us + limits->per_running_us * sched->running_count +
                      limits->prefill_us_per_token * (double)iteration.prompt_tokens +
+                     limits->context_us_per_token * (double)iteration.context_tokens +
                      limits->load_us_per_token * (double)iteration.loaded_tokens;
     sched->plan_at_us = at_us > sched->stalled_until_us ? at_us : sched->stalled_until_us;
     sched->plan_step_us = (uint64_t)(step_us + 0.5);

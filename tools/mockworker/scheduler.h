@@ -43,6 +43,7 @@ struct sched_limits {
     uint64_t cache_tokens;       /* part of it that the prefix cache may use */
     bool prefill_first;          /* SGLang: no request decodes while a prompt can be computed */
     double load_us_per_token;    /* added for each token that the cache loads from the host */
+    double context_us_per_token; /* added for each token that decoding requests attend to */
 };
 
 enum sched_state {

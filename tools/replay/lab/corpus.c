@@ -12,7 +12,7 @@
 struct builder {
     struct corpus *corpus;
     struct gv_map first; /* first fingerprint of a segment -> its number + 1 */
-    size_t segment_capacity, label_capacity, path_capacity;
+    size_t label_capacity;
     uint64_t *chain; /* owned */
     uint32_t chain_count;
     struct gv_fingerprint_secret secret;
@@ -39,7 +39,7 @@ static bool add_segment(struct builder *builder, struct corpus_segment segment, 
     struct corpus *corpus = builder->corpus;
     void *items = corpus->segments;
     bool fits =
-        grow_array(&items, &builder->segment_capacity, corpus->segment_count + 1, sizeof segment);
+        grow_array(&items, &corpus->segment_capacity, corpus->segment_count + 1, sizeof segment);
     corpus->segments = items;
     if (!fits) {
         return false;
@@ -210,7 +210,7 @@ static bool set_path(struct builder *builder, struct corpus_prompt *prompt)
         prompt->whole_path_count += 1;
     }
     void *items = corpus->paths;
-    bool fits = grow_array(&items, &builder->path_capacity,
+    bool fits = grow_array(&items, &corpus->path_capacity,
                            corpus->path_count + prompt->whole_path_count, sizeof *corpus->paths);
     corpus->paths = items;
     if (!fits) {
@@ -235,8 +235,8 @@ static bool link_sessions(struct corpus *corpus)
         struct gv_slice key = gv_slice_of(&prompt->session, sizeof prompt->session);
         const struct corpus_prompt *last = gv_map_take(&latest, key);
         bool has_last = last != NULL && prompt->session != 0;
-        prompt->previous = has_last ? (uint32_t)(last - corpus->prompts) : LAB_NONE;
-        prompt->previous = prompt->follows ? i - 1 : prompt->previous;
+        prompt->previous = has_last ? last : NULL;
+        prompt->previous = prompt->follows && i > 0 ? prompt - 1 : prompt->previous;
         good = gv_map_put(&latest, key, prompt) == GV_OK;
     }
     gv_map_deinit(&latest);
@@ -289,6 +289,10 @@ void corpus_free(struct corpus *corpus)
 
 void corpus_chain(const struct corpus *corpus, const struct corpus_prompt *prompt, uint64_t *chain)
 {
+    if (corpus->grows) {
+        corpus_session_chain(corpus, prompt, chain);
+        return;
+    }
     for (uint32_t i = 0; i < prompt->path_count; i++) {
         const struct corpus_segment *segment = &corpus->segments[corpus->paths[prompt->path + i]];
         memcpy(chain, corpus->labels + segment->label, segment->count * sizeof *chain);

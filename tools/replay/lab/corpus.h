@@ -11,7 +11,12 @@
  * over 16 bytes per block: the id and the block's index in it. Equal ids give equal fingerprints,
  * as equal text would.
  *
- * Read-only once made. One thread.
+ * The corpus of a trace is read-only once made. That of agents grows by a session whenever one
+ * begins, because nobody knows before how many will (corpus_sessions.c). Its prompts belong to the
+ * caller and may end inside their last segment, and its fingerprints are made from the numbers of
+ * segment and block.
+ *
+ * One thread.
  */
 #ifndef REPLAY_LAB_CORPUS_H
 #define REPLAY_LAB_CORPUS_H
@@ -32,7 +37,7 @@ struct corpus_prompt {
     uint64_t at_us; /* arrival; with `follows`: time after the end of the previous answer */
     bool follows;   /* it is the next turn of the prompt before it in the corpus */
     uint64_t session;
-    uint32_t previous; /* the prompt before it in its session; LAB_NONE */
+    const struct corpus_prompt *previous; /* the prompt before it in its session; NULL */
     uint64_t tokens;
     uint32_t output_tokens;
     uint32_t block_count; /* fingerprints; the last block may be partial */
@@ -57,13 +62,40 @@ struct corpus {
     size_t path_count;
     uint32_t longest; /* blocks of the longest prompt */
     uint64_t tokens;  /* of all prompts */
+    size_t segment_capacity, path_capacity;
+    uint32_t shared_blocks; /* of each system prompt of a corpus that grows */
+    bool grows;
+};
+
+/* A turn of a session, by its sizes. */
+struct corpus_turn {
+    uint64_t pause_us;      /* before it */
+    uint32_t tokens;        /* of its prompt; at least 1 */
+    uint32_t kept_tokens;   /* of these, from the turn before it */
+    uint32_t output_tokens; /* at least 1 */
+    bool has_answer;        /* the next turn may keep the answer, too */
+};
+
+struct corpus_session {
+    const struct corpus_turn *turns; /* borrowed */
+    size_t count;
+    uint32_t shared; /* the system prompt that all its turns begin with; LAB_NONE */
+    uint64_t name;
 };
 
 /** Convert a trace. False: out of memory, or api/prompt refuses a text. */
 bool corpus_make(struct corpus *corpus, const struct trace *trace, const struct options *options);
+/** Make a corpus that grows, with so many system prompts. It and the next abort without memory. */
+void corpus_open(struct corpus *corpus, uint32_t shared_count, uint32_t shared_tokens);
+/** Give the turns of a session their text: a prompt for each, into `prompts`. */
+void corpus_add_session(struct corpus *corpus, const struct corpus_session *session,
+                        struct corpus_prompt *prompts);
 void corpus_free(struct corpus *corpus);
 
 /** The fingerprints of a prompt, into `chain` (room for corpus.longest). */
 void corpus_chain(const struct corpus *corpus, const struct corpus_prompt *prompt, uint64_t *chain);
+/** What corpus_chain() does for a corpus that grows. */
+void corpus_session_chain(const struct corpus *corpus, const struct corpus_prompt *prompt,
+                          uint64_t *chain);
 
 #endif

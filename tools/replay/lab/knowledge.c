@@ -75,51 +75,19 @@ void lab_listener_conclude(struct lab_listener *listener, const struct gv_kv_lis
 /* ---- truth -------------------------------------------------------------------------------------
  */
 
-bool lab_truth_init(struct lab_truth *truth, const struct lab_context *context)
+void lab_truth_init(struct lab_truth *truth, const struct lab_context *context)
 {
-    const struct corpus *corpus = context->corpus;
-    *truth = (struct lab_truth){.corpus = corpus, .engines = context->engines};
-    truth->next = gv_mem_new(GV_MEM_GENERAL, (corpus->prompt_count + 1) * sizeof(uint32_t));
-    truth->engine = gv_mem_new(GV_MEM_GENERAL, (corpus->prompt_count + 1) * sizeof(uint32_t));
+    *truth = (struct lab_truth){.corpus = context->corpus, .engines = context->engines};
     for (uint32_t i = 0; i < LAB_ENGINES_MAX; i++) {
-        truth->first[i] = LAB_NONE;
+        gv_list_init(&truth->pending[i]);
     }
-    for (size_t i = 0; truth->engine != NULL && i < corpus->prompt_count; i++) {
-        truth->engine[i] = LAB_NONE;
-    }
-    return truth->next != NULL && truth->engine != NULL;
 }
 
-void lab_truth_deinit(struct lab_truth *truth)
+void lab_truth_add(struct lab_truth *truth, uint32_t engine, const struct corpus_prompt *prompt,
+                   struct lab_pending *pending)
 {
-    gv_mem_free(GV_MEM_GENERAL, truth->next);
-    gv_mem_free(GV_MEM_GENERAL, truth->engine);
-    *truth = (struct lab_truth){.corpus = NULL};
-}
-
-void lab_truth_add(struct lab_truth *truth, uint32_t engine, const struct corpus_prompt *prompt)
-{
-    uint32_t number = (uint32_t)(prompt - truth->corpus->prompts);
-    if (truth->engine[number] != LAB_NONE) {
-        lab_truth_remove(truth, truth->engine[number], prompt);
-    }
-    truth->engine[number] = engine;
-    truth->next[number] = truth->first[engine];
-    truth->first[engine] = number;
-}
-
-void lab_truth_remove(struct lab_truth *truth, uint32_t engine, const struct corpus_prompt *prompt)
-{
-    uint32_t number = (uint32_t)(prompt - truth->corpus->prompts);
-    if (truth->engine[number] != engine) {
-        return;
-    }
-    uint32_t *link = &truth->first[engine];
-    while (*link != number) {
-        link = &truth->next[*link];
-    }
-    *link = truth->next[number];
-    truth->engine[number] = LAB_NONE;
+    pending->prompt = prompt;
+    gv_list_add(&truth->pending[engine], &pending->link);
 }
 
 static uint32_t common_blocks(const struct corpus *corpus, const struct corpus_prompt *a,
@@ -131,7 +99,7 @@ static uint32_t common_blocks(const struct corpus *corpus, const struct corpus_p
          i++) {
         blocks += corpus->segments[corpus->paths[a->path + i]].count;
     }
-    return blocks;
+    return blocks < a->block_count ? blocks : a->block_count;
 }
 
 const uint32_t *lab_truth_find_held(void *owner, const struct gv_worker *const *workers,
@@ -143,8 +111,10 @@ const uint32_t *lab_truth_find_held(void *owner, const struct gv_worker *const *
         uint32_t engine = workers[at]->index;
         uint32_t most =
             (uint32_t)(lab_engine_cached(&truth->engines[engine], prompt) / LAB_BLOCK_TOKENS);
-        for (uint32_t i = truth->first[engine]; i != LAB_NONE; i = truth->next[i]) {
-            uint32_t blocks = common_blocks(truth->corpus, &truth->corpus->prompts[i], prompt);
+        struct gv_list *head = &truth->pending[engine];
+        for (struct gv_list *link = head->next; link != head; link = link->next) {
+            uint32_t blocks = common_blocks(
+                truth->corpus, GV_CONTAINER(link, struct lab_pending, link)->prompt, prompt);
             most = blocks > most ? blocks : most;
         }
         truth->held[at] = most < prompt->block_count ? most : prompt->block_count;

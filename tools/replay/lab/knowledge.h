@@ -29,25 +29,24 @@ void lab_listener_close(struct lab_listener *listener, struct lab_engine *engine
 void lab_listener_conclude(struct lab_listener *listener, const struct gv_kv_listener_options *node,
                            uint64_t now_ms);
 
-/* Besides the engines' caches: the prompts that each engine has been sent and has not computed yet.
- * One that is sent again, because an engine or router has failed, counts at its last engine alone.
- */
+/* A prompt that an engine has been sent and has not computed yet. gv_list_remove() ends that. */
+struct lab_pending {
+    struct gv_list link;
+    const struct corpus_prompt *prompt; /* borrowed */
+};
+
 struct lab_truth {
     const struct corpus *corpus; /* borrowed, as the next two */
     const struct lab_engine *engines;
-    const struct corpus_prompt *prompt; /* that is being placed; the caller sets it */
-    uint32_t *next;   /* owned; by prompt: the next one of the same engine; LAB_NONE */
-    uint32_t *engine; /* owned; by prompt: where it is pending; LAB_NONE */
-    uint32_t first[LAB_ENGINES_MAX];
+    const struct corpus_prompt *prompt;      /* that is being placed; the caller sets it */
+    struct gv_list pending[LAB_ENGINES_MAX]; /* of borrowed struct lab_pending */
     uint32_t held[LAB_ENGINES_MAX];
 };
 
-/** false: out of memory. */
-bool lab_truth_init(struct lab_truth *truth, const struct lab_context *context);
-void lab_truth_deinit(struct lab_truth *truth);
-void lab_truth_add(struct lab_truth *truth, uint32_t engine, const struct corpus_prompt *prompt);
-/** Nothing happens if it is not there. */
-void lab_truth_remove(struct lab_truth *truth, uint32_t engine, const struct corpus_prompt *prompt);
+/** `truth` must not move afterwards. */
+void lab_truth_init(struct lab_truth *truth, const struct lab_context *context);
+void lab_truth_add(struct lab_truth *truth, uint32_t engine, const struct corpus_prompt *prompt,
+                   struct lab_pending *pending);
 
 /** For a placement's query, whose owner is the truth: the leading blocks of the prompt that each
  * worker has, or will have when it comes to the prompt. */

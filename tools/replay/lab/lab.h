@@ -9,7 +9,8 @@
  *
  *     lab_main         options -> corpus -> a run per contender -> report
  *     lab_load         what clients send: loads.c, synthetic.c, or a trace file
- *     lab_run          one run: arrivals, engines and situations in the order of time
+ *     lab_agents       or agents, which play sessions (sessions.h); draw.c draws such loads
+ *     lab_run          one run: arrivals, engines and situations in the order of time (run.h)
  *     lab_router_ops   what a run asks of the routers: grapevine.c, or a test that records it
  */
 #ifndef REPLAY_LAB_LAB_H
@@ -19,12 +20,19 @@
 #include "grapevine/base/hist.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/config/routing.h"
+#include "sessions.h"
 
 #define LAB_ROUTERS_MAX    16
 #define LAB_ENGINES_MAX    480 /* 240, and their replacements */
 #define LAB_CONTENDERS_MAX 32
 #define LAB_BUCKETS        60 /* of time, in plots */
 #define LAB_NAME_BYTES     40
+#define LAB_TENANTS_MAX    8
+#define LAB_USERS_MAX      1000000
+#define LAB_REASONS_MAX    8 /* for which a router holds a request */
+#define LAB_OUTPUT_WEIGHT  2 /* prompt tokens that an output token counts as, in tenants' shares */
+#define LAB_PAUSE_MIN_US   1000           /* between an answer and an agent's next turn */
+#define LAB_HELD           (LAB_NONE - 1) /* instead of an engine: the request waits in its router */
 
 /* X(NAME, "name", "what happens") */
 #define LAB_SITUATION_LIST(X)                                                                      \
@@ -59,13 +67,40 @@ struct lab_contender {
     char name[LAB_NAME_BYTES];
     char policy[LAB_NAME_BYTES];
     uint32_t routers;
-    uint32_t hash_blocks; /* prefix_hash */
+    uint32_t hash_blocks;          /* prefix_hash */
+    enum gv_assignment assignment; /* manual */
+    bool has_admission;
+};
+
+struct lab_tenant {
+    uint32_t weight;
+    uint32_t users;                      /* its part of all clients, relative to the others' */
+    uint32_t first_router, router_count; /* where its requests arrive; a count of 0: anywhere */
+};
+
+/* A load of agents. In a closed loop, each of `users` plays one session after another. In an open
+ * one they leave after their first, and visitors arrive at random for one session each. Chats are
+ * single short questions beside either. Every request goes to a random router. */
+struct lab_agents {
+    const char *name; /* NULL: the load is a trace */
+    struct session_source source;
+    uint32_t users;
+    double visitors_per_s; /* 0: a closed loop */
+    double ramp_s;         /* users begin within this time */
+    double warm_up_s;      /* is not measured; below lab_options.end_s */
+    bool begins_under_way; /* users begin in the middle of a session */
+    double chats_per_s;
+    uint32_t chat_tokens, chat_answer_tokens;
+    bool chats_are_interactive; /* they have the priority class of that name */
+    struct lab_tenant tenants[LAB_TENANTS_MAX];
+    uint32_t tenant_count; /* 0: requests have no tenant */
 };
 
 struct lab_router_ops;
 
 struct lab_options {
     struct options trace; /* file, format, rate, speed, seed ... */
+    struct lab_agents agents;
     uint32_t routers;
     uint32_t engines;
     struct sched_limits engine;
@@ -102,6 +137,24 @@ struct lab_bucket {
     double first_sum_us;
 };
 
+struct lab_served {
+    uint64_t turns;
+    uint64_t tokens; /* computed ones of prompts, and those of answers times LAB_OUTPUT_WEIGHT */
+};
+
+/* What a load of agents is judged by. */
+struct lab_turns {
+    double counted_s;               /* the time after the warm-up */
+    double sum_us;                  /* that turns have spent in it, whether they ended or not */
+    uint64_t unfinished;            /* requests at the end */
+    uint64_t longest_wait_us;       /* for a first token, also of those that never got one */
+    uint64_t held[LAB_REASONS_MAX]; /* requests that waited in a router, by their first reason */
+    struct gv_hist chat_first_us;
+    uint32_t by_engine[LAB_ENGINES_MAX];
+    struct lab_served tenants[LAB_TENANTS_MAX];
+};
+
+/* Chats count only in `requests`, `retries`, `failed`, `preemptions`, `turns` and `buckets`. */
 struct lab_result {
     struct lab_contender contender;
     uint64_t requests, retries, failed;
@@ -122,6 +175,7 @@ struct lab_result {
     uint64_t visible_p99_us; /* from an operation to the last router that applied it */
     double span_s;           /* virtual */
     char violation[160];     /* a broken promise of the mesh; "" none */
+    struct lab_turns turns;
     struct lab_bucket buckets[LAB_BUCKETS];
 };
 
@@ -133,16 +187,27 @@ struct lab_possible {
 /* A request that a router must send to an engine. */
 struct lab_query {
     const struct corpus_prompt *prompt;
+    uint32_t number; /* small; no other request in flight has it */
     uint32_t router;
     uint32_t avoid; /* engine on which it has failed; LAB_NONE */
+    uint32_t tenant;
+    bool is_chat;
     uint64_t random;
     uint64_t now_us;
+};
+
+/* A request that a router has held, and for which it has chosen now. */
+struct lab_release {
+    uint32_t number;
+    uint32_t engine; /* and `bytes`: as from choose() */
+    uint64_t bytes;
+    uint32_t reason; /* for which it was held at first */
 };
 
 /* What a router sees of a request that it has sent, at its first token and at its end. */
 struct lab_progress {
     const struct corpus_prompt *prompt;
-    uint32_t router, engine;
+    uint32_t number, router, engine;
     uint64_t bytes; /* that choose() has counted as queued, and that still are */
     uint64_t now_us;
     uint64_t first_us;      /* from sending it to its first token; 0: there was none */
@@ -165,17 +230,20 @@ struct lab_engine_load {
 
 /* The routers of one run. `state` is what lab_grapevine_new() returned. */
 struct lab_router_ops {
-    /** Choose an engine and count its load; LAB_NONE: no engine is available. `*bytes` are counted
-     * as queued until the first token, or the end if that comes first. */
+    /** Choose an engine and count its load; LAB_NONE: no engine is available; LAB_HELD: it waits
+     * for take_released(). `*bytes` are counted as queued until the first token, or the end if that
+     * comes first. */
     uint32_t (*choose)(void *state, const struct lab_query *query, uint64_t *bytes);
+    /** Take a request that was held. False: none may go now. Asked after every event. */
+    bool (*take_released)(void *state, uint64_t now_us, struct lab_release *release);
     /** The first token has arrived. Called once, unless the request breaks before. */
     void (*on_first_token)(void *state, const struct lab_progress *answer);
     /** The request has ended. Called once, unless its router stopped. */
     void (*handle_end)(void *state, const struct lab_progress *answer);
     /** All routers receive the load of an engine, as often as in the product. */
     void (*on_engine_load)(void *state, const struct lab_engine_load *report);
-    /** Advance the time. */
-    void (*advance)(void *state, uint64_t now_us);
+    /** Advance the time to `now_us`, or only to when a held request may go. Returns how far. */
+    uint64_t (*advance)(void *state, uint64_t now_us);
     void (*set_engine)(void *state, uint32_t engine, bool up);
     void (*set_router)(void *state, uint32_t router, bool up);
     void (*set_partition)(void *state, bool is_partitioned); /* into two halves */
@@ -200,7 +268,8 @@ extern const struct lab_router_ops lab_grapevine_ops;
 /** The product's defaults. */
 void lab_options_init(struct lab_options *options);
 
-/** "cache_aware", "prefix_hash:16", "cache_aware@1" (one router). false: unknown. */
+/** "cache_aware", "prefix_hash:16", "manual:min_load", "prefix_cost/off" (without admission),
+ * "cache_aware@1" (one router). false: unknown. */
 bool lab_contender_parse(const char *text, struct lab_contender *contender);
 
 /** Generate the trace "turns", "root", "hot", "chats", "agents" or "pairs". False: unknown name, or
@@ -221,6 +290,18 @@ size_t lab_skip(struct trace *trace, size_t count);
 bool lab_run(const struct lab_options *options, const struct corpus *corpus,
              const struct lab_contender *contender, struct lab_result *result);
 
+/** The same for options->agents. */
+bool lab_run_agents(const struct lab_options *options, const struct lab_contender *contender,
+                    struct lab_result *result);
+
+/** agent_loads.c. Set the sessions, engines and times of the load "coding", or those for the
+ * sessions of a trace, which stay borrowed. False: unknown name. */
+bool lab_agents_named(const char *name, struct lab_options *options);
+void lab_agents_of_trace(const struct session_library *library, struct lab_options *options);
+
+/** The number of users whose sessions, on average, fill the KV memory of all engines. */
+double lab_agents_that_fit(const struct lab_options *options);
+
 /** sums.c. */
 void lab_possible(const struct lab_options *options, const struct corpus *corpus,
                   struct lab_possible *possible);
@@ -231,12 +312,23 @@ double lab_variation(const double *values, uint32_t count);
 /** The hit rate, and the mean time to the first token in ms. */
 double lab_hit_rate(const struct lab_result *result);
 double lab_first_ms(const struct lab_result *result);
+/** Of agents: finished turns a minute; the mean time of a turn in s, which by Little's law includes
+ * those that never finish; the share of requests that routers held. */
+double lab_turns_per_minute(const struct lab_result *result);
+double lab_turn_s(const struct lab_result *result);
+double lab_held_share(const struct lab_result *result);
+/** A tenant's part of the tokens that all were served. */
+double lab_tenant_share(const struct lab_result *result, uint32_t tenant);
+const char *lab_reason_name(uint32_t reason);
 const char *lab_situation_name(enum lab_situation situation);
 
 /** report.c, plot.c. */
 void lab_print(const struct lab_options *options, const struct corpus *corpus,
                const struct lab_possible *possible, const struct lab_result *results,
                uint32_t count);
+/** report_agents.c. `is_first`: the head of the table is printed, too. */
+void lab_print_agents(const struct lab_options *options, const struct lab_result *results,
+                      uint32_t count, bool is_first);
 /** false: a message was printed. */
 bool lab_plot(const struct lab_options *options, const struct lab_possible *possible,
               const struct lab_result *results, uint32_t count);

@@ -1,10 +1,10 @@
 /*
  * options.c - `replay lab`: reads the command line, runs all contenders and prints the report.
  */
+#include "agent_options.h"
 #include "common/flags.h"
 #include "grapevine/config/reload.h"
 #include "grapevine/routing/fingerprint.h"
-#include "lab.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -14,7 +14,10 @@
 static const char usual_contenders[] =
     "cache_aware@1,prefix_cost@1,round_robin,least_load,prefix_hash:4,prefix_hash:12,"
     "prefix_hash:32,consistent_hashing,cache_aware,prefix_cost";
+static const char agents_contenders[] =
+    "prefix_cost,prefix_cost/off,least_load,cache_aware,manual:min_load";
 
+static struct agent_flags agent_flags;
 static struct lab_options given; /* by the command line */
 
 /* ---- contenders --------------------------------------------------------------------------------
@@ -48,6 +51,17 @@ static bool cut_number(char *text, char mark, uint32_t none, uint32_t max, uint3
     return true;
 }
 
+/* Cut off `end`. False: the text has another. */
+static bool cut_end(char *text, const char *end)
+{
+    size_t from = strlen(text) > strlen(end) ? strlen(text) - strlen(end) : 0;
+    bool has_end = strcmp(text + from, end) == 0;
+    if (has_end) {
+        text[from] = '\0';
+    }
+    return has_end;
+}
+
 bool lab_contender_parse(const char *text, struct lab_contender *contender)
 {
     char name[LAB_NAME_BYTES];
@@ -57,11 +71,19 @@ bool lab_contender_parse(const char *text, struct lab_contender *contender)
     }
     (void)snprintf(contender->name, sizeof contender->name, "%s", text);
     (void)snprintf(name, sizeof name, "%s", text);
-    if (!cut_number(name, '@', 0, LAB_ROUTERS_MAX, &contender->routers) ||
-        !cut_number(name, ':', 4, GV_FINGERPRINTS_MAX, &contender->hash_blocks) ||
+    if (!cut_number(name, '@', 0, LAB_ROUTERS_MAX, &contender->routers)) {
+        return false;
+    }
+    bool is_off = cut_end(name, "/off");
+    char *colon = strchr(name, ':');
+    if (colon != NULL && gv_assignment_parse(colon + 1, &contender->assignment)) {
+        *colon = '\0';
+    }
+    if (!cut_number(name, ':', 4, GV_FINGERPRINTS_MAX, &contender->hash_blocks) ||
         !is_policy(name)) {
         return false;
     }
+    contender->has_admission = !is_off && strcmp(name, "prefix_cost") == 0;
     (void)snprintf(contender->policy, sizeof contender->policy, "%s", name);
     return true;
 }
@@ -126,9 +148,9 @@ void lab_options_init(struct lab_options *options)
 }
 
 /* Values that the options have in another form. Below 0: not given. */
-static double decode_ms = -1, per_running_ms = -1, prefill_per_s = -1;
+static double decode_ms = -1, per_running_ms = -1, per_context_us = -1, prefill_per_s = -1;
 static bool has_cache_tokens;
-static const char *contenders = usual_contenders;
+static const char *contenders;
 
 #define SITUATION_NAME(name, text, meaning) text,
 
@@ -141,7 +163,7 @@ static const struct flag flags[] = {
     {"--requests N", "only the first N (all; made up: 6000)", .u64 = &given.trace.request_max,
      .min = 1},
     {"--skip N", "but for the first N: what was not looked at before", .u64 = &given.skip_count},
-    {"--seconds N", "published, shared: clients send so long (60)", .real = &given.end_s,
+    {"--seconds N", "published, shared, agents: clients send so long (60)", .real = &given.end_s,
      .min = 1e-3, .max = 1e6},
     {"--clients N", "shared: for each engine (14)", .u32 = &given.clients, .min = 1, .max = 10000},
     {"--rate R",
@@ -155,8 +177,43 @@ static const struct flag flags[] = {
     {"--gap-max-s N", "a session's requests are at most so far apart (as in the trace)",
      .real = &given.gap_max_s, .min = 1e-6, .max = 1e9},
     {"--seed S", "of everything drawn at random (1)", .u64 = &given.trace.seed},
+    {.name = "", .help = "Agents instead of a trace. They bring engines, routers and times:"},
+    {"--agents FILE|NAME",
+     "users play one session after another, each turn at a random router: the sessions of an "
+     "agentic trace, or coding (small sessions on small engines)",
+     .text = &agent_flags.name},
+    {"--users N,...", "a run for each number", .text = &agent_flags.users},
+    {"--fill X,...", "or as many as fill X times the KV memory (1)", .text = &agent_flags.fill},
+    {"--visitors R", "an open loop: users leave after a session, and R new ones come each second",
+     .real = &given.agents.visitors_per_s, .max = 1e5},
+    {"--warm-up-s N", "the part of --seconds that is not measured", .real = &agent_flags.warm_up_s,
+     .max = 1e6, .on = &agent_flags.has_warm_up},
+    {"--shared-tokens N", "of the system prompt", .u32 = &given.agents.source.shape.shared_tokens,
+     .max = 1e6},
+    {"--shared-count N", "different system prompts", .u32 = &given.agents.source.shape.shared_count,
+     .min = 1, .max = SESSIONS_SHARED_MAX},
+    {"--first-tokens D",
+     "of a session's first message. D is LOW[-HIGH][~SIGMA]: uniform, times a log-normal factor",
+     .text = &agent_flags.first_tokens},
+    {"--growth-tokens D", "that a turn adds", .text = &agent_flags.growth_tokens},
+    {"--answer-tokens D", "of an answer", .text = &agent_flags.answer_tokens},
+    {"--pause-s D", "between an answer and the next turn", .text = &agent_flags.pause_s},
+    {"--turns D", "of a session", .text = &agent_flags.turns},
+    {"--pause-max-s N", "also of a trace (60 there)",
+     .real = &given.agents.source.shape.pause_max_s, .max = 1e6},
+    {"--context-tokens N", "the longest prompt (250000)",
+     .u32 = &given.agents.source.shape.context_tokens, .min = 1, .max = 4e6},
+    {"--chats R", "short questions a second beside the sessions (0)",
+     .real = &given.agents.chats_per_s, .max = 1e5},
+    {"--chat-tokens N", "of their prompts", .u32 = &given.agents.chat_tokens, .min = 1, .max = 4e6},
+    {"--interactive", "chats have that priority class", .on = &given.agents.chats_are_interactive},
+    {"--tenants T,...",
+     "WEIGHT[xPART][@FIRST[-LAST]]: a tenant with PART of the users (1), at these routers from 0 "
+     "on (all)",
+     .text = &agent_flags.tenants},
+    {.name = "", .help = "The cluster:"},
     {"--routers N", "1 to 16 (8)", .u32 = &given.routers, .min = 1, .max = LAB_ROUTERS_MAX},
-    {"--engines N", "4 to 240 (16)", .u32 = &given.engines, .min = 4, .max = 240},
+    {"--engines N", "1 to 240 (16)", .u32 = &given.engines, .min = 1, .max = 240},
     {.name = "", .help = "An engine; the loads published and shared bring their own:"},
     {"--cache-tokens N", "KV memory, for running requests and cached prefixes (524288)",
      .u64 = &given.engine.memory_tokens, .min = LAB_BLOCK_TOKENS, .on = &has_cache_tokens},
@@ -168,6 +225,8 @@ static const struct flag flags[] = {
      .real = &decode_ms, .max = 1e6},
     {"--per-running-ms X", "and so much longer for each request in it (0.1)",
      .real = &per_running_ms, .max = 1e6},
+    {"--per-context-us X", "and for each token in the contexts of those that decode (0)",
+     .real = &per_context_us, .max = 1e6},
     {"--prefill R", "and as long as R prompt tokens a second take (8000)", .real = &prefill_per_s,
      .min = 1, .max = 1e9},
     {"--batch-tokens N", "tokens of one iteration, so of a prompt at once (2048)",
@@ -178,7 +237,8 @@ static const struct flag flags[] = {
      .u64 = &given.poll_ms, .max = 3600000},
     {.name = "", .help = "The routers:"},
     {"--contenders A,B,...",
-     "NAME[:BLOCKS][@ROUTERS]: a policy, with the BLOCKS that prefix_hash hashes (a usual choice)",
+     "NAME[:HOW][/off][@ROUTERS]: a policy; HOW is the blocks that prefix_hash hashes, or the "
+     "assignment of manual; only prefix_cost has admission, unless it is /off (a usual choice)",
      .text = &contenders},
     {"--situation S", "calm, worker-churn, router-churn, partition, stall, restart, foreign, slow",
      .u32 = &given.situation,
@@ -211,18 +271,29 @@ static void read_options(char **argv)
     struct sched_limits *engine = &given.engine;
     lab_options_init(&given);
     flags_read("replay lab", summary, flags, argv);
-    if (given.trace.trace_file == NULL) {
-        flags_refuse("--trace is needed");
+    if ((given.trace.trace_file == NULL) == (agent_flags.name == NULL)) {
+        flags_refuse("either --trace or --agents is needed");
     }
     /* A named load sets the options of its engines, and flags override them. */
-    (void)lab_load_options(given.trace.trace_file, &given);
+    if (agent_flags.name != NULL) {
+        agent_flags_choose_load(&agent_flags, &given);
+    } else {
+        (void)lab_load_options(given.trace.trace_file, &given);
+    }
     flags_read("replay lab", summary, flags, argv);
+    if (agent_flags.name != NULL) {
+        agent_flags_apply(&agent_flags, &given);
+    }
+    engine->context_us_per_token =
+        per_context_us < 0 ? engine->context_us_per_token : per_context_us;
     engine->cache_tokens = has_cache_tokens ? engine->memory_tokens : engine->cache_tokens;
     engine->step_us = decode_ms < 0 ? engine->step_us : 1000 * decode_ms;
     engine->per_running_us = per_running_ms < 0 ? engine->per_running_us : 1000 * per_running_ms;
     engine->prefill_us_per_token =
         prefill_per_s < 0 ? engine->prefill_us_per_token : 1e6 / prefill_per_s;
-    read_contenders(contenders);
+    read_contenders(contenders != NULL         ? contenders
+                    : agent_flags.name != NULL ? agents_contenders
+                                               : usual_contenders);
 }
 
 size_t lab_skip(struct trace *trace, size_t count)
@@ -283,6 +354,9 @@ int lab_main(char **argv)
     struct corpus corpus;
     struct lab_possible possible;
     read_options(argv);
+    if (agent_flags.name != NULL) {
+        return agent_flags_run(&agent_flags, &given, results);
+    }
     if (!read_corpus(&given, &corpus)) {
         return 2;
     }

@@ -26,6 +26,39 @@ double lab_first_ms(const struct lab_result *result)
     return gv_hist_mean(&result->first_us) / 1000;
 }
 
+double lab_turns_per_minute(const struct lab_result *result)
+{
+    return (double)result->last_us.count * 60 / result->turns.counted_s;
+}
+
+double lab_turn_s(const struct lab_result *result)
+{
+    return result->turns.sum_us / 1e6 / fmax(1, (double)result->last_us.count);
+}
+
+double lab_held_share(const struct lab_result *result)
+{
+    uint64_t held = 0;
+    for (uint32_t i = 0; i < LAB_REASONS_MAX; i++) {
+        held += result->turns.held[i];
+    }
+    return (double)held / fmax(1, (double)result->requests);
+}
+
+double lab_tenant_share(const struct lab_result *result, uint32_t tenant)
+{
+    uint64_t tokens = 0;
+    for (uint32_t i = 0; i < LAB_TENANTS_MAX; i++) {
+        tokens += result->turns.tenants[i].tokens;
+    }
+    return (double)result->turns.tenants[tenant].tokens / fmax(1, (double)tokens);
+}
+
+const char *lab_reason_name(uint32_t reason)
+{
+    return reason == 0 ? "none" : "room";
+}
+
 double lab_variation(const double *values, uint32_t count)
 {
     double sum = 0;

@@ -1,0 +1,234 @@
+/*
+ * agents.c - clients that play sessions: a turn follows the answer before it after its pause. See
+ * clients.h, and struct lab_agents for the three kinds: users, visitors and chats.
+ *
+ * Each client draws from a generator of its own, so all contenders meet the same sessions however
+ * fast they serve them.
+ */
+#include "clients.h"
+#include "vinesim/world/queue.h"
+#include <math.h>
+
+#define MEAN_TRIES 8 /* see draw_under_way() */
+
+enum client_kind {
+    CLIENT_USER = 0,
+    CLIENT_VISITOR,
+    CLIENT_CHAT,
+    CLIENT_KIND_COUNT
+};
+
+struct client {
+    struct corpus_prompt *prompts; /* owned: of its session */
+    size_t count, next;
+    struct gv_prng prng;
+    enum client_kind kind;
+    uint32_t tenant;
+    uint32_t next_free;
+    bool is_first; /* it has not sent anything yet */
+};
+
+struct agents {
+    struct lab_clients clients;
+    const struct lab_agents *load; /* borrowed, as the next */
+    struct corpus *corpus;
+    struct client *list; /* owned */
+    size_t count, capacity;
+    uint32_t free_client;
+    struct queue turns; /* number: the time, node: the client */
+    struct session_list drawn;
+    struct gv_prng prngs[CLIENT_KIND_COUNT]; /* of the arrivals */
+    uint64_t session_count;
+};
+
+static void draw_chat(struct agents *agents)
+{
+    const struct lab_agents *load = agents->load;
+    const struct spread answer = {load->chat_answer_tokens, load->chat_answer_tokens, 0};
+    const struct session_source chat = {
+        .shape = {.first_tokens = {load->chat_tokens, load->chat_tokens, 0},
+                  .answer_tokens = answer,
+                  .context_tokens = load->chat_tokens}};
+    struct gv_prng unused;
+    gv_prng_init(&unused, 0);
+    sessions_draw(&chat, &unused, &agents->drawn);
+}
+
+/* At a random time a user is more likely in a long session than in a short one. Sampling a few
+ * sessions by their lengths comes close to that. Returns the turn that the user has reached. */
+static size_t draw_under_way(struct agents *agents, struct client *client)
+{
+    struct gv_prng chosen = client->prng;
+    size_t sum = 0;
+    for (uint32_t i = 0; i < MEAN_TRIES; i++) {
+        struct gv_prng before = client->prng;
+        sessions_draw(&agents->load->source, &client->prng, &agents->drawn);
+        sum += agents->drawn.count;
+        chosen = gv_prng_below(&client->prng, sum) < agents->drawn.count ? before : chosen;
+    }
+    sessions_draw(&agents->load->source, &chosen, &agents->drawn);
+    return gv_prng_below(&client->prng, agents->drawn.count);
+}
+
+static void begin_session(struct agents *agents, struct client *client, bool is_under_way)
+{
+    const struct session_source *source = &agents->load->source;
+    size_t first = 0;
+    if (client->kind == CLIENT_CHAT) {
+        draw_chat(agents);
+    } else if (is_under_way) {
+        first = draw_under_way(agents, client);
+    } else {
+        sessions_draw(source, &client->prng, &agents->drawn);
+    }
+    const struct corpus_session session = {
+        .turns = agents->drawn.turns,
+        .count = agents->drawn.count,
+        .shared = client->kind == CLIENT_CHAT
+                      ? LAB_NONE
+                      : (uint32_t)gv_prng_below(&client->prng, source->shape.shared_count),
+        .name = ++agents->session_count};
+    client->prompts =
+        gv_mem_resize(GV_MEM_GENERAL, client->prompts, session.count * sizeof *client->prompts);
+    GV_ASSERT(client->prompts != NULL);
+    corpus_add_session(agents->corpus, &session, client->prompts);
+    client->count = session.count;
+    client->next = first;
+}
+
+static void queue_turn(struct agents *agents, uint32_t client, uint64_t at_us)
+{
+    *queue_push(&agents->turns, at_us) = (struct world_event){.number = at_us, .node = client};
+}
+
+/* The tenant whose share of all clients has the point `at`, from 0 to 1. */
+static uint32_t tenant_at(const struct lab_agents *load, double at)
+{
+    double sum = 0;
+    for (uint32_t i = 0; i < load->tenant_count; i++) {
+        sum += load->tenants[i].users;
+    }
+    uint32_t tenant = 0;
+    for (at *= sum; tenant + 1 < load->tenant_count && at >= load->tenants[tenant].users;
+         tenant++) {
+        at -= load->tenants[tenant].users;
+    }
+    return tenant;
+}
+
+static uint32_t add_client(struct agents *agents, enum client_kind kind, double tenant_point)
+{
+    uint32_t number = agents->free_client;
+    if (number == LAB_NONE) {
+        void *items = agents->list;
+        GV_ASSERT(grow_array(&items, &agents->capacity, agents->count + 1, sizeof *agents->list));
+        agents->list = items;
+        number = (uint32_t)agents->count++;
+        agents->list[number] = (struct client){.next_free = LAB_NONE};
+    }
+    struct client *client = &agents->list[number];
+    agents->free_client = client->next_free;
+    client->kind = kind;
+    client->tenant = tenant_at(agents->load, tenant_point);
+    client->is_first = true;
+    gv_prng_init(&client->prng, gv_prng_next(&agents->prngs[kind]));
+    return number;
+}
+
+/* Queue the next arrival of a Poisson process. */
+static void add_arrival(struct agents *agents, enum client_kind kind, uint64_t now_us)
+{
+    double per_s = kind == CLIENT_CHAT ? agents->load->chats_per_s : agents->load->visitors_per_s;
+    if (per_s > 0) {
+        struct gv_prng *prng = &agents->prngs[kind];
+        uint32_t number = add_client(agents, kind, gv_prng_unit(prng));
+        begin_session(agents, &agents->list[number], false);
+        queue_turn(agents, number, now_us + (uint64_t)(-log(1 - gv_prng_unit(prng)) / per_s * 1e6));
+    }
+}
+
+static uint64_t due(const struct lab_clients *clients)
+{
+    const struct world_event *turn = queue_first(&((const struct agents *)clients)->turns);
+    return turn == NULL ? LAB_NEVER : turn->number;
+}
+
+static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
+{
+    struct agents *agents = (struct agents *)clients;
+    struct world_event event;
+    GV_ASSERT(queue_pop(&agents->turns, LAB_NEVER, &now_us, &event));
+    struct client *client = &agents->list[event.node];
+    const struct lab_turn turn = {.prompt = &client->prompts[client->next++],
+                                  .client = event.node,
+                                  .tenant = client->tenant,
+                                  .is_chat = client->kind == CLIENT_CHAT};
+    bool has_arrived = client->is_first && client->kind != CLIENT_USER;
+    client->is_first = false;
+    if (has_arrived) {
+        add_arrival(agents, client->kind, now_us);
+    }
+    return turn;
+}
+
+static void on_answer(struct lab_clients *clients, const struct lab_turn *turn, uint64_t now_us)
+{
+    struct agents *agents = (struct agents *)clients;
+    struct client *client = &agents->list[turn->client];
+    if (client->next == client->count && client->kind != CLIENT_USER) {
+        client->next_free = agents->free_client;
+        agents->free_client = turn->client;
+        return;
+    }
+    if (client->next == client->count) {
+        begin_session(agents, client, false);
+    }
+    /* Without a pause, requests that fail at once would keep the time from passing. */
+    queue_turn(agents, turn->client,
+               now_us + client->prompts[client->next].at_us + LAB_PAUSE_MIN_US);
+}
+
+static void free_clients(struct lab_clients *clients)
+{
+    struct agents *agents = (struct agents *)clients;
+    for (size_t i = 0; i < agents->count; i++) {
+        gv_mem_free(GV_MEM_GENERAL, agents->list[i].prompts);
+    }
+    queue_deinit(&agents->turns);
+    gv_mem_free(GV_MEM_GENERAL, agents->drawn.turns);
+    gv_mem_free(GV_MEM_GENERAL, agents->list);
+    gv_mem_free(GV_MEM_GENERAL, agents);
+}
+
+/* Those who are there from the beginning. In an open loop they stay for one session. */
+static void add_users(struct agents *agents)
+{
+    const struct lab_agents *load = agents->load;
+    for (uint32_t i = 0; i < load->users; i++) {
+        uint32_t number = add_client(agents, CLIENT_USER, (i + 0.5) / load->users);
+        struct client *client = &agents->list[number];
+        client->kind = load->visitors_per_s > 0 ? CLIENT_VISITOR : CLIENT_USER;
+        client->is_first = false;
+        begin_session(agents, client, load->begins_under_way);
+        queue_turn(agents, number, (uint64_t)(gv_prng_unit(&client->prng) * load->ramp_s * 1e6));
+    }
+}
+
+struct lab_clients *lab_agents_new(const struct lab_options *options, struct corpus *corpus)
+{
+    struct agents *agents = gv_mem_new(GV_MEM_GENERAL, sizeof *agents);
+    if (agents == NULL) {
+        return NULL;
+    }
+    *agents = (struct agents){.clients = {due, take, on_answer, free_clients},
+                              .load = &options->agents,
+                              .corpus = corpus,
+                              .free_client = LAB_NONE};
+    for (uint64_t kind = 0; kind < CLIENT_KIND_COUNT; kind++) {
+        gv_prng_init(&agents->prngs[kind], options->trace.seed + ((kind + 1) << 56));
+    }
+    add_users(agents);
+    add_arrival(agents, CLIENT_VISITOR, 0);
+    add_arrival(agents, CLIENT_CHAT, 0);
+    return &agents->clients;
+}

@@ -1,0 +1,235 @@
+/*
+ * flights.c - the way of a request from its client over a router to an engine. See run.h.
+ */
+#include "run.h"
+
+static struct flight *new_flight(struct lab *lab)
+{
+    if (lab->free_flight != LAB_NONE) {
+        struct flight *flight = lab->flights[lab->free_flight];
+        lab->free_flight = flight->next_free;
+        return flight;
+    }
+    if (lab->flight_count == lab->flight_capacity) {
+        uint32_t capacity = lab->flight_capacity * 2 + 1024;
+        void *more = gv_mem_resize(GV_MEM_GENERAL, lab->flights, capacity * sizeof *lab->flights);
+        if (more == NULL) {
+            return NULL;
+        }
+        lab->flights = more;
+        lab->flight_capacity = capacity;
+    }
+    struct flight *flight = gv_mem_new(GV_MEM_GENERAL, sizeof *flight);
+    if (flight != NULL) {
+        flight->job.number = lab->flight_count;
+        lab->flights[lab->flight_count++] = flight;
+    }
+    return flight;
+}
+
+/* Free the flight and tell its client, also after a failure. */
+static void end_flight(struct lab *lab, struct flight *flight)
+{
+    tally_leave(lab, flight);
+    lab->clients->on_answer(lab->clients, &flight->turn, lab->now_us);
+    flight->in_use = false;
+    flight->next_free = lab->free_flight;
+    lab->free_flight = flight->job.number;
+}
+
+/* Round robin over the routers that are up, as with a DNS name that has several addresses. */
+static uint32_t next_router(struct lab *lab)
+{
+    for (uint32_t tried = 0; tried < lab->contender->routers; tried++) {
+        uint32_t router = lab->next_router % lab->contender->routers;
+        lab->next_router += 1;
+        if (lab->router_up[router]) {
+            return router;
+        }
+    }
+    return LAB_NONE;
+}
+
+/* One of the tenant's routers at random; any other while that is down. */
+static uint32_t random_router(struct lab *lab, const struct lab_turn *turn)
+{
+    const struct lab_tenant *tenant = &lab->options->agents.tenants[turn->tenant];
+    uint32_t count = tenant->router_count > 0 ? tenant->router_count : lab->contender->routers;
+    uint32_t router = (tenant->first_router + (uint32_t)gv_prng_below(&lab->prng, count)) %
+                      lab->contender->routers;
+    return lab->router_up[router] ? router : next_router(lab);
+}
+
+/* The router has chosen flight->engine, or found none. */
+static void submit(struct lab *lab, struct flight *flight)
+{
+    if (flight->engine == LAB_NONE) {
+        lab->result->failed += 1;
+        end_flight(lab, flight);
+        return;
+    }
+    GV_ASSERT(flight->engine < lab->engine_count);
+    uint64_t tokens = flight->job.prompt->tokens;
+    uint64_t missing = flight->bytes * LAB_BLOCK_TOKENS / LAB_BLOCK_BYTES;
+    flight->predicted_tokens = missing < tokens ? tokens - missing : 0;
+    flight->sent_us = lab->now_us;
+    tally_running(lab, flight->engine, 1);
+    struct lab_engine *engine = &lab->engines[flight->engine];
+    lab_engine_submit(engine, &flight->job, lab->now_us);
+    lab->due_us[flight->engine] = lab_engine_due(engine);
+}
+
+/* Give the request to a router. */
+static void send(struct lab *lab, struct flight *flight, uint32_t avoid)
+{
+    flight->router = lab->corpus->grows ? random_router(lab, &flight->turn) : next_router(lab);
+    struct lab_query query = {.prompt = flight->job.prompt,
+                              .number = flight->job.number,
+                              .router = flight->router,
+                              .avoid = avoid,
+                              .tenant = flight->turn.tenant,
+                              .is_chat = flight->turn.is_chat,
+                              .random = gv_prng_next(&lab->prng),
+                              .now_us = lab->now_us};
+    flight->bytes = 0;
+    flight->engine = flight->router == LAB_NONE
+                         ? LAB_NONE
+                         : lab->ops->choose(lab->state, &query, &flight->bytes);
+    if (flight->engine == LAB_HELD) {
+        lab->held_count += 1;
+    } else {
+        submit(lab, flight);
+    }
+}
+
+void flights_arrive(struct lab *lab)
+{
+    struct flight *flight = new_flight(lab);
+    GV_ASSERT(flight != NULL); /* a few hundred bytes of a tool */
+    flight->turn = lab->clients->take(lab->clients, lab->now_us);
+    flight->in_use = true;
+    flight->has_first = false;
+    flight->job.prompt = flight->turn.prompt;
+    flight->arrived_us = lab->now_us;
+    tally_arrival(lab);
+    send(lab, flight, LAB_NONE);
+}
+
+void flights_take_released(struct lab *lab)
+{
+    struct lab_release release;
+    while (lab->held_count > 0 && lab->ops->take_released(lab->state, lab->now_us, &release)) {
+        struct flight *flight = lab->flights[release.number];
+        GV_ASSERT(flight->in_use && flight->engine == LAB_HELD);
+        lab->held_count -= 1;
+        flight->engine = release.engine;
+        flight->bytes = release.bytes;
+        tally_release(lab, flight, release.reason);
+        submit(lab, flight);
+    }
+}
+
+/* What the router sees of the request at this time. */
+static struct lab_progress progress_of(const struct lab *lab, const struct flight *flight)
+{
+    const struct sched_request *work = &flight->job.work;
+    uint64_t now_us = lab->now_us;
+    uint32_t made = sched_made(&lab->engines[flight->engine].sched, work, now_us);
+    return (struct lab_progress){.prompt = flight->job.prompt,
+                                 .number = flight->job.number,
+                                 .router = flight->router,
+                                 .engine = flight->engine,
+                                 .bytes = flight->bytes,
+                                 .now_us = now_us,
+                                 .first_us = made > 0 ? work->first_at_us - flight->sent_us : 0,
+                                 .stream_us = made > 1 ? now_us - work->first_at_us : 0,
+                                 .prompt_tokens = made > 0 ? work->prompt_tokens : 0,
+                                 .cached_tokens = made > 0 ? work->cached_tokens : 0,
+                                 .output_tokens = made};
+}
+
+/* The engine or the router of a request has stopped. Without a token so far the request is retried
+ * at once; otherwise it has failed. */
+static void fail_over(struct lab *lab, struct flight *flight)
+{
+    if (flight->engine == LAB_HELD) {
+        lab->held_count -= 1;
+        lab->result->retries += 1;
+        send(lab, flight, LAB_NONE);
+        return;
+    }
+    struct lab_engine *engine = &lab->engines[flight->engine];
+    struct lab_progress answer = progress_of(lab, flight);
+    answer.is_broken = true;
+    lab_engine_remove(engine, &flight->job, lab->now_us);
+    lab->due_us[flight->engine] = lab_engine_due(engine);
+    tally_running(lab, flight->engine, -1);
+    if (lab->router_up[flight->router]) {
+        lab->ops->handle_end(lab->state, &answer);
+    }
+    if (answer.output_tokens > 0) {
+        lab->result->failed += 1;
+        end_flight(lab, flight);
+        return;
+    }
+    lab->result->retries += 1;
+    send(lab, flight, flight->engine);
+}
+
+void flights_fail_over(struct lab *lab, uint32_t engine, uint32_t router)
+{
+    for (uint32_t i = 0; i < lab->flight_count; i++) {
+        struct flight *flight = lab->flights[i];
+        if (flight->in_use && (flight->engine == engine || flight->router == router)) {
+            fail_over(lab, flight);
+        }
+    }
+}
+
+static void handle_first_token(struct lab *lab, struct flight *flight, uint64_t at_us)
+{
+    tally_first_token(lab, flight, at_us);
+    const struct lab_progress answer = progress_of(lab, flight);
+    lab->ops->on_first_token(lab->state, &answer);
+    flight->bytes = 0;
+    flight->has_first = true;
+}
+
+static void handle_end(struct lab *lab, struct flight *flight, uint64_t at_us)
+{
+    const struct lab_progress answer = progress_of(lab, flight);
+    tally_last_token(lab, flight, at_us);
+    tally_running(lab, flight->engine, -1);
+    lab->ops->handle_end(lab->state, &answer);
+    end_flight(lab, flight);
+}
+
+void flights_run_engine(struct lab *lab, uint32_t number)
+{
+    struct lab_engine *engine = &lab->engines[number];
+    struct lab_job *job;
+    uint64_t at_us;
+    enum sched_event event = lab_engine_step(engine, lab->now_us, &job, &at_us);
+    lab->due_us[number] = lab_engine_due(engine);
+    if (event == SCHED_FIRST) {
+        handle_first_token(lab, GV_CONTAINER(job, struct flight, job), at_us);
+    } else if (event == SCHED_END) {
+        handle_end(lab, GV_CONTAINER(job, struct flight, job), at_us);
+    }
+}
+
+void flights_stop(struct lab *lab)
+{
+    for (uint32_t i = 0; i < lab->flight_count; i++) {
+        struct flight *flight = lab->flights[i];
+        if (!flight->in_use) {
+            continue;
+        }
+        tally_leave(lab, flight);
+        lab->result->turns.unfinished += 1;
+        if (flight->engine != LAB_HELD) {
+            tally_running(lab, flight->engine, -1);
+            lab_engine_remove(&lab->engines[flight->engine], &flight->job, lab->now_us);
+        }
+    }
+}

@@ -1,0 +1,162 @@
+/*
+ * report_agents.c - prints the results of a load of agents: as rows of a table, or as a line of
+ * JSON for each contender.
+ */
+#include "lab.h"
+#include <jansson.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define ENGINES_LISTED_MAX 8 /* in the table; of more, it has the least and the most */
+
+static double quantile_s(const struct gv_hist *us, double at)
+{
+    return (double)gv_hist_quantile(us, at) / 1e6;
+}
+
+static double engine_share(const struct lab_options *options, const struct lab_result *result,
+                           uint32_t engine)
+{
+    return (double)result->turns.by_engine[engine] * options->engines /
+           fmax(1, (double)result->first_us.count);
+}
+
+static double held_share(const struct lab_result *result, uint32_t reason)
+{
+    return (double)result->turns.held[reason] / fmax(1, (double)result->requests);
+}
+
+static void print_head(const struct lab_options *options)
+{
+    const struct lab_agents *agents = &options->agents;
+    const struct sched_limits *engine = &options->engine;
+    struct session_means means = sessions_measure(&agents->source);
+    (void)printf("agents      %s, seed %llu: %.0f s, measured from %.0f s; %.1f users fit",
+                 agents->name, (unsigned long long)options->trace.seed, options->end_s,
+                 agents->warm_up_s, lab_agents_that_fit(options));
+    if (agents->visitors_per_s > 0) {
+        (void)printf("; an open loop of %.3g sessions a second", agents->visitors_per_s);
+    }
+    (void)printf("\nmeans       %.1f turns of %u shared and %.0f own tokens, %.0f of them new and "
+                 "%.0f answered; pauses of %.1f s\n",
+                 means.turns, agents->source.shape.shared_tokens, means.own_tokens,
+                 means.new_tokens, means.answer_tokens, means.pause_s);
+    (void)printf("engines     %u with %llu tokens, %u slots, %.0f prompt tokens a second; an "
+                 "iteration takes %.1f ms, %.3f ms a request and %.4f us a token of context\n",
+                 options->engines, (unsigned long long)engine->memory_tokens, engine->max_running,
+                 1e6 / engine->prefill_us_per_token, engine->step_us / 1000,
+                 engine->per_running_us / 1000, engine->context_us_per_token);
+    (void)printf("situation   %s\n\n", lab_situation_name(options->situation));
+    (void)printf("%31s %8s %6s %7s  %-22s %-14s\n", "", "turns a", "cached", "a turn,",
+                 "first token, s", agents->chats_per_s > 0 ? " of chats, s" : "");
+    (void)printf("%5s  %-21s %2s %8s %6s %7s  %6s %6s %7s  ", "users", "contender", "n", "minute",
+                 "share", "s", "p50", "p99", "longest");
+    if (agents->chats_per_s > 0) {
+        (void)printf("%6s %6s  ", "p50", "p99");
+    }
+    (void)printf("%5s  %s\n", "held", "engines' shares of the mean");
+}
+
+static void print_details(const struct lab_options *options, const struct lab_result *result)
+{
+    for (uint32_t i = 0; options->engines <= ENGINES_LISTED_MAX && i < options->engines; i++) {
+        (void)printf(" %.2f", engine_share(options, result, i));
+    }
+    if (options->engines > ENGINES_LISTED_MAX) {
+        (void)printf(" %.2f to %.2f", result->least_requests, result->most_requests);
+    }
+    const char *before = "; held for";
+    for (uint32_t i = 0; i < LAB_REASONS_MAX; i++) {
+        if (result->turns.held[i] > 0) {
+            (void)printf("%s %s %.3f", before, lab_reason_name(i), held_share(result, i));
+            before = ",";
+        }
+    }
+    for (uint32_t i = 0; i < options->agents.tenant_count; i++) {
+        (void)printf("%s %.3f", i == 0 ? "; tenants' tokens" : "", lab_tenant_share(result, i));
+    }
+    if (result->failed > 0) {
+        (void)printf("; %llu failed", (unsigned long long)result->failed);
+    }
+    if (result->violation[0] != '\0') {
+        (void)printf("; the mesh broke a promise: %s", result->violation);
+    }
+}
+
+static void print_row(const struct lab_options *options, const struct lab_result *result)
+{
+    (void)printf("%5u  %-21s %2u %8.1f %6.3f %7.2f  %6.2f %6.2f %7.1f  ", options->agents.users,
+                 result->contender.name, result->contender.routers, lab_turns_per_minute(result),
+                 lab_hit_rate(result), lab_turn_s(result), quantile_s(&result->first_us, 0.5),
+                 quantile_s(&result->first_us, 0.99), (double)result->turns.longest_wait_us / 1e6);
+    if (options->agents.chats_per_s > 0) {
+        (void)printf("%6.2f %6.2f  ", quantile_s(&result->turns.chat_first_us, 0.5),
+                     quantile_s(&result->turns.chat_first_us, 0.99));
+    }
+    (void)printf("%5.3f ", lab_held_share(result));
+    print_details(options, result);
+    (void)printf("\n");
+}
+
+static void add_lists(const struct lab_options *options, const struct lab_result *result,
+                      json_t *json)
+{
+    json_t *engines = json_array();
+    json_t *held = json_object();
+    json_t *tenants = json_array();
+    for (uint32_t i = 0; i < options->engines; i++) {
+        json_array_append_new(engines, json_real(engine_share(options, result, i)));
+    }
+    for (uint32_t i = 0; i < LAB_REASONS_MAX; i++) {
+        if (result->turns.held[i] > 0) {
+            json_object_set_new(held, lab_reason_name(i), json_real(held_share(result, i)));
+        }
+    }
+    for (uint32_t i = 0; i < options->agents.tenant_count; i++) {
+        json_array_append_new(tenants,
+                              json_pack("{s:f,s:I}", "token_share", lab_tenant_share(result, i),
+                                        "turns", (json_int_t)result->turns.tenants[i].turns));
+    }
+    json_object_set_new(json, "engine_shares", engines);
+    json_object_set_new(json, "held_by_reason", held);
+    json_object_set_new(json, "tenants", tenants);
+}
+
+static void print_json(const struct lab_options *options, const struct lab_result *result)
+{
+    const struct lab_turns *turns = &result->turns;
+    json_t *json = json_pack(
+        "{s:s,s:I,s:I,s:f,s:f,s:f,s:f,s:f,s:f,s:f,s:f,s:f,s:f,s:I,s:I,s:I,s:s}", "contender",
+        result->contender.name, "routers", (json_int_t)result->contender.routers, "users",
+        (json_int_t)options->agents.users, "turns_per_minute", lab_turns_per_minute(result),
+        "hit_rate", lab_hit_rate(result), "turn_s_mean", lab_turn_s(result), "first_token_s_p50",
+        quantile_s(&result->first_us, 0.5), "first_token_s_p99",
+        quantile_s(&result->first_us, 0.99), "longest_wait_s", (double)turns->longest_wait_us / 1e6,
+        "chat_first_token_s_p50", quantile_s(&turns->chat_first_us, 0.5), "chat_first_token_s_p99",
+        quantile_s(&turns->chat_first_us, 0.99), "held", lab_held_share(result), "busy",
+        result->busy, "unfinished", (json_int_t)turns->unfinished, "preemptions",
+        (json_int_t)result->preemptions, "failed", (json_int_t)result->failed, "trouble",
+        result->violation);
+    add_lists(options, result, json);
+    char *text = json_dumps(json, JSON_REAL_PRECISION(6));
+    (void)printf("%s\n", text == NULL ? "{}" : text);
+    free(text);
+    json_decref(json);
+}
+
+void lab_print_agents(const struct lab_options *options, const struct lab_result *results,
+                      uint32_t count, bool is_first)
+{
+    if (is_first && !options->json) {
+        print_head(options);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        if (options->json) {
+            print_json(options, &results[i]);
+        } else {
+            print_row(options, &results[i]);
+        }
+    }
+    (void)fflush(stdout);
+}

@@ -1,0 +1,167 @@
+/*
+ * router_requests.c - a router places a request and learns from its answer. See routers.h.
+ */
+#include "routers.h"
+
+static void mark_load_changed(struct router_node *router, uint32_t engine)
+{
+    router->changed[engine] = true;
+    router->any_changed = true;
+}
+
+static struct routed *routed_of(struct grapevine *grapevine, uint32_t number)
+{
+    while (number >= grapevine->request_count) {
+        void *items = grapevine->requests;
+        struct routed *request = gv_mem_new(GV_MEM_GENERAL, sizeof *request);
+        GV_ASSERT(request != NULL && grow_array(&items, &grapevine->request_capacity,
+                                                grapevine->request_count + 1, sizeof(void *)));
+        gv_list_init(&request->pending.link);
+        grapevine->requests = items;
+        grapevine->requests[grapevine->request_count++] = request;
+    }
+    return grapevine->requests[number];
+}
+
+/* Write the fingerprints of a prompt into `*chain`, which grows as needed. */
+static void write_chain(const struct corpus *corpus, const struct corpus_prompt *prompt,
+                        uint64_t **chain, size_t *capacity)
+{
+    void *items = *chain;
+    GV_ASSERT(grow_array(&items, capacity, (size_t)corpus->longest + 1, sizeof **chain));
+    *chain = items;
+    corpus_chain(corpus, prompt, *chain);
+}
+
+/* The plan of a streamed request. It borrows the room for one chain. */
+static struct gv_plan plan_of(const struct router_node *router, const struct corpus_prompt *prompt)
+{
+    static char key[] = "regular::" MODEL;
+    struct gv_plan plan = {.model = gv_slice_text(MODEL),
+                           .stream = true,
+                           .records = true,
+                           .text_bytes = prompt->tokens * BYTES_PER_TOKEN,
+                           .leg_count = 1,
+                           .legs = {{.pool = GV_POOL_REGULAR, .key = key}}};
+    if (gv_policy_uses_prefix(router->policy)) {
+        struct grapevine *grapevine = router->grapevine;
+        write_chain(grapevine->context.corpus, prompt, &grapevine->chain,
+                    &grapevine->chain_capacity);
+        plan.legs[0].chain = grapevine->chain;
+        plan.legs[0].count = prompt->block_count;
+    }
+    return plan;
+}
+
+/* If this prompt continues the previous one of its session, it contains the answer to that. */
+static void add_turn(struct grapevine *grapevine, const struct corpus_prompt *prompt,
+                     struct gv_plan *plan)
+{
+    const struct corpus *corpus = grapevine->context.corpus;
+    struct gv_plan_leg *leg = &plan->legs[0];
+    if (prompt->previous == NULL || leg->count == 0) {
+        return;
+    }
+    const struct corpus_prompt *asked = prompt->previous;
+    write_chain(corpus, asked, &grapevine->asked, &grapevine->asked_capacity);
+    uint32_t whole = asked->full_count;
+    uint64_t tokens = asked->tokens + asked->output_tokens;
+    if (whole < leg->count && tokens <= prompt->tokens &&
+        (whole == 0 || grapevine->asked[whole - 1] == leg->chain[whole - 1])) {
+        leg->asked = grapevine->asked;
+        leg->asked_count = asked->block_count;
+        plan->answered_bytes = tokens * BYTES_PER_TOKEN;
+    }
+}
+
+/* Agents send no hint of their session, except to the policy that knows nothing else. */
+static struct gv_slice routing_key_of(const struct grapevine *grapevine,
+                                      const struct corpus_prompt *prompt)
+{
+    const struct lab_context *context = &grapevine->context;
+    bool has_key = !context->corpus->grows || strcmp(context->contender->policy, "manual") == 0;
+    return gv_slice_of(&prompt->session, has_key ? sizeof prompt->session : 0);
+}
+
+uint32_t routers_choose(void *state, const struct lab_query *request, uint64_t *bytes)
+{
+    struct grapevine *grapevine = state;
+    struct routed *routed = routed_of(grapevine, request->number);
+    routed->query = *request;
+    struct router_node *router = &grapevine->routers[request->router];
+    const struct gv_placement *placement = &router->placement;
+    const struct corpus_prompt *prompt = request->prompt;
+    struct gv_plan plan = plan_of(router, prompt);
+    struct gv_placement_query query = {.plan = &plan,
+                                       .routing_key = routing_key_of(grapevine, prompt),
+                                       .random = request->random,
+                                       .now_ms = ms_of(request->now_us),
+                                       .wall_ms =
+                                           world_now(grapevine->world, request->router).wall_ms,
+                                       .excluded = &request->avoid,
+                                       .excluded_count = request->avoid != LAB_NONE,
+                                       .owner = &grapevine->truth};
+    add_turn(grapevine, prompt, &plan);
+    if (grapevine->context.options->knowledge == LAB_TRUTH && plan.legs[0].count > 0) {
+        uint64_t asked = plan.legs[0].asked_count;
+        /* As for the others, a request is a next turn if an engine has the prompt before it. */
+        plan.answered_bytes = asked > 1 ? (asked - 1) * LAB_BLOCK_BYTES : 0;
+        grapevine->truth.prompt = prompt;
+        query.find_held = lab_truth_find_held;
+    }
+    struct gv_reservation *reservation = &routed->reservation;
+    *reservation = (struct gv_reservation){.has_load = false}; /* its last router may have died */
+    const struct gv_registry_view *view = gv_registry_acquire(placement->registry);
+    struct gv_pick pick = gv_placement_pick(placement, view, &query, reservation);
+    uint32_t engine = pick.result == GV_PICK_PLACED ? pick.worker->index : LAB_NONE;
+    if (engine != LAB_NONE) {
+        gv_placement_record(placement, &plan, pick.worker, query.routing_key, reservation);
+        mark_load_changed(router, engine);
+        lab_truth_add(&grapevine->truth, engine, prompt, &routed->pending);
+        *bytes = reservation->uncached_bytes;
+    }
+    gv_registry_release(placement->registry, view);
+    return engine;
+}
+
+void routers_on_first_token(void *state, const struct lab_progress *answer)
+{
+    struct grapevine *grapevine = state;
+    struct router_node *router = &grapevine->routers[answer->router];
+    struct routed *routed = routed_of(grapevine, answer->number);
+    gv_list_remove(&routed->pending.link);
+    gv_placement_first_output(&router->placement, &routed->reservation);
+    if (answer->bytes > 0) {
+        mark_load_changed(router, answer->engine);
+    }
+}
+
+/* Engines tell the usage at the end of a stream, so nothing is learnt from one that breaks. */
+void routers_handle_end(void *state, const struct lab_progress *end)
+{
+    struct grapevine *grapevine = state;
+    struct router_node *router = &grapevine->routers[end->router];
+    struct routed *routed = routed_of(grapevine, end->number);
+    struct gv_reservation *reservation = &routed->reservation;
+    struct gv_plan plan = plan_of(router, end->prompt);
+    gv_list_remove(&routed->pending.link);
+    gv_placement_settle(&router->placement, &plan, reservation,
+                        !end->is_broken || reservation->uncached_bytes == 0);
+    (void)gv_placement_finish(&router->placement, reservation,
+                              end->is_broken ? GV_BREAKER_FAILED : GV_BREAKER_GOOD,
+                              ms_of(end->now_us));
+    mark_load_changed(router, end->engine);
+    if (end->is_broken) {
+        return;
+    }
+    enum lab_knowledge knowledge = grapevine->context.options->knowledge;
+    struct gv_placement_answer answer = {.prompt_tokens = end->prompt_tokens,
+                                         .cached_tokens = end->cached_tokens,
+                                         .has_cached =
+                                             knowledge == LAB_ANSWERS || knowledge == LAB_EVENTS,
+                                         .is_timed = true,
+                                         .first_us = end->first_us,
+                                         .total_us = end->first_us + end->stream_us,
+                                         .output_tokens = end->output_tokens};
+    (void)gv_placement_learn(&router->placement, &plan, reservation, &answer);
+}

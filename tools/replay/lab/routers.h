@@ -1,0 +1,105 @@
+/*
+ * routers.h - our routers, made of the product's parts with the product's default options. Each
+ * places requests and learns from answers with routing/placement, and estimates caches and speeds
+ * with routing/estimator. The product's gossip engine connects them over a simulated network.
+ *
+ * These files stand for the threads of a node: they call these parts when the proxy and the mesh
+ * do. Operations and loads cross the network. What routers have measured of engines, and the
+ * engines' own reports, reach all routers without delay.
+ *
+ *     grapevine.c        routers begin and end
+ *     router_requests.c  the proxy: the way of a request
+ *     router_time.c      the mesh thread: what is done periodically
+ */
+#ifndef REPLAY_LAB_ROUTERS_H
+#define REPLAY_LAB_ROUTERS_H
+
+#include "grapevine/routing/estimator.h"
+#include "grapevine/routing/placement.h"
+#include "knowledge.h"
+#include "mesh/sync/intervals.h"
+#include "vinesim/world.h"
+
+#define MODEL           "lab"
+#define STEP_US         (GV_MESH_BUSY_MS * UINT64_C(1000))
+#define BYTES_PER_TOKEN (LAB_BLOCK_BYTES / LAB_BLOCK_TOKENS)
+
+/* The loads that the other routers report for one engine. */
+struct received {
+    uint32_t count[LAB_ROUTERS_MAX];
+    uint64_t bytes[LAB_ROUTERS_MAX];
+};
+
+/* What a router keeps of a request. */
+struct routed {
+    struct lab_query query;
+    struct gv_reservation reservation;
+    struct lab_pending pending;
+};
+
+/* Zeros while the router is down. */
+struct router_node {
+    struct grapevine *grapevine; /* borrowed */
+    uint32_t number;
+    struct gv_placement placement; /* owns its registry, load table and breakers */
+    struct gv_policy *policy;      /* owned */
+    struct gv_estimator estimator;
+    struct gv_load_prompts remote[LAB_ENGINES_MAX]; /* what the other routers have measured */
+    struct received received[LAB_ENGINES_MAX];
+    bool changed[LAB_ENGINES_MAX]; /* own load since the last publish_loads() */
+    bool any_changed;
+};
+
+struct grapevine {
+    struct lab_context context;
+    struct world_workload workload;
+    struct world *world; /* owned; borrows the guest */
+    struct router_node routers[LAB_ROUTERS_MAX];
+    bool engine_up[LAB_ENGINES_MAX];
+    uint64_t told_tokens[LAB_ENGINES_MAX]; /* the capacity that each reports */
+    uint64_t start_us;                     /* of the trace, in the world's time */
+    uint64_t step_at_us, publish_at_us, sweep_at_us, estimate_at_us;
+    struct gv_fingerprint_secret secret; /* of routing keys */
+    const struct gv_worker *eligible[LAB_ENGINES_MAX];
+    uint64_t bytes_before;                          /* sent before the trace began */
+    uint64_t wall_ms;                               /* the time of the routers */
+    struct lab_listener listeners[LAB_ENGINES_MAX]; /* of LAB_EVENTS */
+    struct routed **requests;                       /* owned, one by one; by lab_query.number */
+    size_t request_count, request_capacity;
+    uint64_t *chain; /* owned: room for the fingerprints of a prompt, */
+    uint64_t *asked; /* and for those of the one before it */
+    size_t chain_capacity, asked_capacity;
+    struct lab_truth truth;
+};
+
+static inline bool is_up(const struct router_node *router)
+{
+    return router->grapevine != NULL;
+}
+
+/* The monotonic clock of the routers, on which 0 means never. */
+static inline uint64_t ms_of(uint64_t now_us)
+{
+    return now_us / 1000 + 1;
+}
+
+/* Functions with a `state` are those of struct lab_router_ops. */
+
+/* grapevine.c */
+/** Send an operation of the router `owner` to the others. */
+void routers_publish(void *owner, const struct gv_operation *operation);
+void routers_set_engine(void *state, uint32_t engine, bool up);
+
+/* router_requests.c */
+uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *bytes);
+void routers_on_first_token(void *state, const struct lab_progress *answer);
+void routers_handle_end(void *state, const struct lab_progress *end);
+
+/* router_time.c */
+/** The load of another router has arrived over the mesh. */
+void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker,
+                     const struct gv_gossip_load *load);
+void routers_on_engine_load(void *state, const struct lab_engine_load *polled);
+uint64_t routers_advance(void *state, uint64_t now_us);
+
+#endif

@@ -1,0 +1,88 @@
+/*
+ * run.h - the state of one run, which its three files share.
+ *
+ *     run.c      the order of events, faults, the beginning and the end
+ *     flights.c  the way of a request: client, router, engine
+ *     tally.c    what is measured of it
+ */
+#ifndef REPLAY_LAB_RUN_H
+#define REPLAY_LAB_RUN_H
+
+#include "clients.h"
+#include "faults.h"
+
+/* A request in flight. */
+struct flight {
+    struct lab_job job;
+    struct lab_turn turn;
+    uint64_t arrived_us, sent_us;
+    uint64_t bytes;            /* that its router counts as queued; 0 from the first token on */
+    uint64_t predicted_tokens; /* that the router expected to be cached */
+    uint32_t router;
+    uint32_t engine; /* LAB_HELD while it waits in its router */
+    uint32_t next_free;
+    bool in_use;
+    bool has_first; /* token */
+};
+
+struct engine_totals {
+    uint64_t requests, tokens;
+    uint32_t running;
+    uint64_t changed_us;
+    double area; /* integral of `running` over time, in us */
+    bool up;
+    bool is_steady; /* it has run from the beginning */
+};
+
+struct lab {
+    const struct lab_options *options;
+    const struct corpus *corpus;
+    const struct lab_contender *contender;
+    struct lab_result *result;
+    struct lab_clients *clients; /* owned */
+    struct lab_engine *engines;  /* owned */
+    uint64_t due_us[LAB_ENGINES_MAX];
+    struct engine_totals sums[LAB_ENGINES_MAX];
+    uint32_t engine_count;
+    struct fault_plan faults;
+    uint32_t fault_at; /* the next of them */
+    const struct lab_router_ops *ops;
+    void *state; /* owned */
+    bool router_up[LAB_ROUTERS_MAX];
+    uint32_t next_router;
+    struct flight **flights; /* owned, one by one, because engines keep pointers to them */
+    uint32_t flight_count, flight_capacity, free_flight;
+    uint32_t held_count; /* flights that wait in routers */
+    struct gv_prng prng;
+    uint64_t now_us;
+    uint64_t span_us;        /* of the arrivals */
+    uint64_t counts_from_us; /* the end of the warm-up */
+    uint64_t stops_at_us;    /* LAB_NEVER: when all is answered */
+    uint64_t poll_at_us, poll_us;
+    uint32_t poll_engine;
+};
+
+/* flights.c */
+/** The next request of the clients arrives. */
+void flights_arrive(struct lab *lab);
+/** Send the requests that routers have released to their engines. */
+void flights_take_released(struct lab *lab);
+/** Handle the next event of an engine. */
+void flights_run_engine(struct lab *lab, uint32_t number);
+/** An engine or a router has stopped; the other number is LAB_NONE. */
+void flights_fail_over(struct lab *lab, uint32_t engine, uint32_t router);
+/** The run is over: count the requests that are unfinished, and take them from their engines. */
+void flights_stop(struct lab *lab);
+
+/* tally.c. Each happens at lab->now_us. */
+void tally_running(struct lab *lab, uint32_t engine, int step);
+void tally_arrival(struct lab *lab);
+void tally_release(struct lab *lab, const struct flight *flight, uint32_t reason);
+void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at_us);
+void tally_last_token(struct lab *lab, const struct flight *flight, uint64_t at_us);
+/** A request leaves the run: answered, failed or unfinished. */
+void tally_leave(struct lab *lab, const struct flight *flight);
+/** Compute the result. */
+void tally_summarize(struct lab *lab);
+
+#endif

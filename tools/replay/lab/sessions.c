@@ -1,0 +1,258 @@
+/*
+ * sessions.c - see sessions.h.
+ */
+#include "sessions.h"
+#include <jansson.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define TURNS_MIN      4    /* of a session of a trace */
+#define TURNS_MAX      2000 /* of a drawn one */
+#define ANSWER_MAX     4000 /* tokens */
+#define MEASURED_COUNT 2000 /* sessions */
+#define SPREAD_MAX     1e7
+#define SIGMA_MAX      3
+#define TWO_PI         6.283185307179586
+
+static void add_turn(struct session_list *list, struct corpus_turn turn)
+{
+    void *items = list->turns;
+    GV_ASSERT(grow_array(&items, &list->capacity, list->count + 1, sizeof turn));
+    list->turns = items;
+    list->turns[list->count++] = turn;
+}
+
+/* ---- from a shape ------------------------------------------------------------------------------
+ */
+
+bool spread_parse(const char *text, struct spread *spread)
+{
+    char *end;
+    struct spread read = {.low = strtod(text, &end)};
+    read.high = end != text && *end == '-' ? strtod(text = end + 1, &end) : read.low;
+    read.sigma = end != text && *end == '~' ? strtod(text = end + 1, &end) : 0;
+    bool is_valid = end != text && *end == '\0' && read.low >= 0 && read.low <= read.high &&
+                    read.high <= SPREAD_MAX && read.sigma >= 0 && read.sigma <= SIGMA_MAX;
+    if (is_valid) {
+        *spread = read;
+    }
+    return is_valid;
+}
+
+/* The normal deviate is Box and Muller's. */
+static double draw(struct gv_prng *prng, struct spread spread, double least, double most)
+{
+    double value = spread.low + gv_prng_unit(prng) * (spread.high - spread.low);
+    if (spread.sigma > 0) {
+        double radius = sqrt(-2 * log(1 - gv_prng_unit(prng)));
+        double normal = radius * cos(TWO_PI * gv_prng_unit(prng));
+        value *= exp(spread.sigma * (normal - spread.sigma / 2));
+    }
+    return fmax(least, fmin(most, value));
+}
+
+static uint32_t draw_count(struct gv_prng *prng, struct spread spread, double most)
+{
+    return (uint32_t)(draw(prng, spread, 1, most) + 0.5);
+}
+
+static void draw_from_shape(const struct session_shape *shape, struct gv_prng *prng,
+                            struct session_list *list)
+{
+    uint32_t count = draw_count(prng, shape->turns, TURNS_MAX);
+    double room = (double)shape->context_tokens - shape->shared_tokens;
+    uint32_t tokens = shape->shared_tokens + draw_count(prng, shape->first_tokens, room);
+    uint32_t kept_tokens = 0;
+    do {
+        struct corpus_turn turn = {.tokens = tokens,
+                                   .kept_tokens = kept_tokens,
+                                   .output_tokens =
+                                       draw_count(prng, shape->answer_tokens, ANSWER_MAX),
+                                   .has_answer = true};
+        turn.pause_us = (uint64_t)(draw(prng, shape->pause_s, 0, shape->pause_max_s) * 1e6);
+        add_turn(list, turn);
+        kept_tokens = tokens + turn.output_tokens;
+        tokens = kept_tokens + draw_count(prng, shape->growth_tokens, room);
+    } while (list->count < count && tokens <= shape->context_tokens);
+}
+
+static void draw_from_library(const struct session_source *source, struct gv_prng *prng,
+                              struct session_list *list)
+{
+    const struct session_library *library = source->library;
+    size_t which = gv_prng_below(prng, library->count);
+    uint32_t most = source->shape.context_tokens;
+    uint64_t most_us = (uint64_t)(source->shape.pause_max_s * 1e6);
+    for (size_t i = library->starts[which]; i < library->starts[which + 1]; i++) {
+        struct corpus_turn turn = library->all.turns[i];
+        turn.tokens = turn.tokens < most ? turn.tokens : most;
+        turn.kept_tokens = turn.kept_tokens < turn.tokens ? turn.kept_tokens : turn.tokens - 1;
+        turn.pause_us = turn.pause_us < most_us ? turn.pause_us : most_us;
+        add_turn(list, turn);
+    }
+}
+
+void sessions_draw(const struct session_source *source, struct gv_prng *prng,
+                   struct session_list *list)
+{
+    list->count = 0;
+    if (source->library != NULL) {
+        draw_from_library(source, prng, list);
+    } else {
+        draw_from_shape(&source->shape, prng, list);
+    }
+}
+
+struct session_means sessions_measure(const struct session_source *source)
+{
+    struct session_means sums = {.turns = 0};
+    struct session_list list = {.turns = NULL};
+    struct gv_prng prng;
+    uint32_t shared = source->shape.shared_tokens;
+    gv_prng_init(&prng, 0);
+    for (uint32_t session = 0; session < MEASURED_COUNT; session++) {
+        sessions_draw(source, &prng, &list);
+        for (size_t i = 0; i < list.count; i++) {
+            const struct corpus_turn *turn = &list.turns[i];
+            sums.own_tokens += (double)turn->tokens + turn->output_tokens - shared;
+            sums.new_tokens += (double)turn->tokens - (i == 0 ? shared : turn->kept_tokens);
+            sums.answer_tokens += turn->output_tokens;
+            sums.pause_s += (double)turn->pause_us / 1e6;
+        }
+        sums.turns += (double)list.count;
+    }
+    gv_mem_free(GV_MEM_GENERAL, list.turns);
+    return (struct session_means){.own_tokens = sums.own_tokens / sums.turns,
+                                  .new_tokens = sums.new_tokens / sums.turns,
+                                  .answer_tokens = sums.answer_tokens / sums.turns,
+                                  .pause_s = sums.pause_s / sums.turns,
+                                  .turns = sums.turns / MEASURED_COUNT};
+}
+
+/* ---- from a trace ------------------------------------------------------------------------------
+ */
+
+static double number_of(const json_t *line, const char *name, double least, double most)
+{
+    return fmax(least, fmin(most, json_number_value(json_object_get(line, name))));
+}
+
+static json_int_t run_field(const json_t *runs, size_t run, size_t field)
+{
+    return json_integer_value(json_array_get(json_array_get(runs, run), field));
+}
+
+/* The leading blocks that two prompts have in common. Each is a list of runs [first id, count]. */
+static double common_blocks(const json_t *a, const json_t *b)
+{
+    double blocks = 0;
+    for (size_t i = 0; i < json_array_size(a) && i < json_array_size(b) &&
+                       run_field(a, i, 0) == run_field(b, i, 0);
+         i++) {
+        blocks += fmax(0, fmin((double)run_field(a, i, 1), (double)run_field(b, i, 1)));
+        if (run_field(a, i, 1) != run_field(b, i, 1)) {
+            break;
+        }
+    }
+    return blocks;
+}
+
+static void add_start(struct session_library *library)
+{
+    void *items = library->starts;
+    GV_ASSERT(grow_array(&items, &library->capacity, library->count + 1, sizeof(size_t)));
+    library->starts = items;
+    library->starts[library->count] = library->all.count;
+}
+
+static void add_session(struct session_library *library, const json_t *lines)
+{
+    const json_t *before = NULL;
+    for (size_t i = 0; i < json_array_size(lines); i++) {
+        const json_t *line = json_array_get(lines, i);
+        const json_t *runs = json_object_get(line, "h");
+        double tokens = number_of(line, "in", 1, SPREAD_MAX);
+        double kept = fmin(tokens - 1, common_blocks(runs, before) * LAB_BLOCK_TOKENS);
+        add_turn(&library->all,
+                 (struct corpus_turn){
+                     .tokens = (uint32_t)tokens,
+                     .kept_tokens = (uint32_t)kept,
+                     .output_tokens = (uint32_t)number_of(line, "out", 1, ANSWER_MAX),
+                     .pause_us = (uint64_t)(number_of(line, "think_time", 0, SPREAD_MAX) * 1e6)});
+        before = runs;
+    }
+    library->count += 1;
+    add_start(library);
+}
+
+/* Append `line` to the lines of its agent. False: it is no line of an agentic trace. */
+static bool add_line(json_t *agents, json_t *line)
+{
+    const char *trace = json_string_value(json_object_get(line, "trace"));
+    const char *agent = json_string_value(json_object_get(line, "agent"));
+    char key[256];
+    if (trace == NULL || !json_is_array(json_object_get(line, "h"))) {
+        return false;
+    }
+    (void)snprintf(key, sizeof key, "%s\n%s", trace, agent == NULL ? "" : agent);
+    if (json_object_get(agents, key) == NULL) {
+        (void)json_object_set_new_nocheck(agents, key, json_array());
+    }
+    return json_array_append(json_object_get(agents, key), line) == 0;
+}
+
+static bool read_lines(json_t *agents, FILE *file, const char *name)
+{
+    char *text = NULL;
+    size_t capacity = 0;
+    size_t number = 0;
+    ssize_t length;
+    bool good = true;
+    while (good && (length = getline(&text, &capacity, file)) > 0) {
+        json_t *line = json_loadb(text, (size_t)length, 0, NULL);
+        good = add_line(agents, line);
+        json_decref(line);
+        number += 1;
+    }
+    free(text);
+    if (!good) {
+        (void)fprintf(stderr, "replay lab: %s:%zu: not a line of an agentic trace\n", name, number);
+    }
+    return good;
+}
+
+bool sessions_read(struct session_library *library, const char *file)
+{
+    *library = (struct session_library){.starts = NULL};
+    FILE *stream = fopen(file, "r");
+    if (stream == NULL) {
+        (void)fprintf(stderr, "replay lab: cannot read %s\n", file);
+        return false;
+    }
+    json_t *agents = json_object(); /* it keeps the order of insertion */
+    bool good = read_lines(agents, stream, file);
+    (void)fclose(stream);
+    add_start(library);
+    for (void *at = json_object_iter(agents); good && at != NULL;
+         at = json_object_iter_next(agents, at)) {
+        if (json_array_size(json_object_iter_value(at)) >= TURNS_MIN) {
+            add_session(library, json_object_iter_value(at));
+        }
+    }
+    json_decref(agents);
+    if (good && library->count == 0) {
+        (void)fprintf(stderr, "replay lab: %s: no session has %d turns\n", file, TURNS_MIN);
+    }
+    if (library->count == 0) {
+        sessions_free(library);
+    }
+    return library->count > 0;
+}
+
+void sessions_free(struct session_library *library)
+{
+    gv_mem_free(GV_MEM_GENERAL, library->all.turns);
+    gv_mem_free(GV_MEM_GENERAL, library->starts);
+    *library = (struct session_library){.starts = NULL};
+}

@@ -1,0 +1,146 @@
+/*
+ * tally.c - measures the requests of a run. What happens during the warm-up is not counted. See
+ * run.h.
+ */
+#include "run.h"
+#include <math.h>
+
+static bool counts(const struct lab *lab)
+{
+    return lab->now_us >= lab->counts_from_us;
+}
+
+/* The counted part of the time from `from_us` to now. */
+static uint64_t counted_us(const struct lab *lab, uint64_t from_us)
+{
+    from_us = from_us > lab->counts_from_us ? from_us : lab->counts_from_us;
+    return lab->now_us > from_us ? lab->now_us - from_us : 0;
+}
+
+void tally_running(struct lab *lab, uint32_t engine, int step)
+{
+    struct engine_totals *sum = &lab->sums[engine];
+    sum->area += (double)sum->running * (double)counted_us(lab, sum->changed_us);
+    sum->changed_us = lab->now_us;
+    sum->running = (uint32_t)((int)sum->running + step);
+}
+
+void tally_arrival(struct lab *lab)
+{
+    lab->result->requests += counts(lab);
+}
+
+void tally_release(struct lab *lab, const struct flight *flight, uint32_t reason)
+{
+    GV_ASSERT(reason < LAB_REASONS_MAX);
+    lab->result->turns.held[reason] += flight->arrived_us >= lab->counts_from_us;
+}
+
+static struct lab_bucket *bucket_at(struct lab *lab, uint64_t at_us)
+{
+    uint64_t width_us = lab->span_us / LAB_BUCKETS + 1;
+    uint64_t at = at_us / width_us;
+    return &lab->result->buckets[at < LAB_BUCKETS ? at : LAB_BUCKETS - 1];
+}
+
+static void add_wait(struct lab *lab, uint64_t wait_us)
+{
+    struct lab_turns *turns = &lab->result->turns;
+    turns->longest_wait_us = wait_us > turns->longest_wait_us ? wait_us : turns->longest_wait_us;
+}
+
+void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at_us)
+{
+    struct lab_result *result = lab->result;
+    uint64_t tokens = flight->job.prompt->tokens;
+    uint64_t cached_tokens = flight->job.work.cached_tokens;
+    uint64_t wait_us = at_us - flight->arrived_us;
+    struct lab_bucket *bucket = bucket_at(lab, flight->arrived_us);
+    bucket->prompt_tokens += tokens;
+    bucket->cached_tokens += cached_tokens;
+    bucket->first_count += 1;
+    bucket->first_sum_us += (double)wait_us;
+    if (!counts(lab)) {
+        return;
+    }
+    add_wait(lab, wait_us);
+    result->turns.tenants[flight->turn.tenant].tokens += tokens - cached_tokens;
+    if (flight->turn.is_chat) {
+        gv_hist_add(&result->turns.chat_first_us, wait_us);
+        return;
+    }
+    result->prompt_tokens += tokens;
+    result->cached_tokens += cached_tokens;
+    result->predicted_tokens += flight->predicted_tokens;
+    result->overpredicted_tokens +=
+        flight->predicted_tokens > cached_tokens ? flight->predicted_tokens - cached_tokens : 0;
+    gv_hist_add(&result->first_us, wait_us);
+    lab->sums[flight->engine].requests += 1;
+    lab->sums[flight->engine].tokens += tokens;
+}
+
+void tally_last_token(struct lab *lab, const struct flight *flight, uint64_t at_us)
+{
+    struct lab_result *result = lab->result;
+    struct lab_served *served = &result->turns.tenants[flight->turn.tenant];
+    if (!counts(lab)) {
+        return;
+    }
+    result->preemptions += flight->job.work.preemptions;
+    served->tokens += (uint64_t)LAB_OUTPUT_WEIGHT * flight->job.work.output_tokens;
+    if (!flight->turn.is_chat) {
+        served->turns += 1;
+        gv_hist_add(&result->last_us, at_us - flight->arrived_us);
+    }
+}
+
+void tally_leave(struct lab *lab, const struct flight *flight)
+{
+    if (!flight->turn.is_chat) {
+        lab->result->turns.sum_us += (double)counted_us(lab, flight->arrived_us);
+    }
+    if (!flight->has_first && counts(lab)) {
+        add_wait(lab, lab->now_us - flight->arrived_us);
+    }
+}
+
+static void set_extremes(struct lab_result *result, const double *requests, uint32_t count)
+{
+    double sum = 0;
+    double most = 0;
+    double least = count == 0 ? 0 : requests[0];
+    for (uint32_t i = 0; i < count; i++) {
+        sum += requests[i];
+        most = fmax(most, requests[i]);
+        least = fmin(least, requests[i]);
+    }
+    result->most_requests = sum > 0 ? most * count / sum : 0;
+    result->least_requests = sum > 0 ? least * count / sum : 0;
+}
+
+/* Spreads are those of the engines that have run all the time. */
+void tally_summarize(struct lab *lab)
+{
+    static double requests[LAB_ENGINES_MAX], tokens[LAB_ENGINES_MAX], area[LAB_ENGINES_MAX];
+    struct lab_result *result = lab->result;
+    uint32_t count = 0;
+    double busy_us = 0;
+    for (uint32_t i = 0; i < lab->engine_count; i++) {
+        result->turns.by_engine[i] = (uint32_t)lab->sums[i].requests;
+        if (lab->sums[i].is_steady) {
+            requests[count] = (double)lab->sums[i].requests;
+            tokens[count] = (double)lab->sums[i].tokens;
+            area[count] = lab->sums[i].area;
+            busy_us += (double)lab->engines[i].sched.busy_us;
+            count += 1;
+        }
+    }
+    set_extremes(result, requests, count);
+    result->spread_requests = lab_variation(requests, count);
+    result->spread_tokens = lab_variation(tokens, count);
+    result->spread_load = lab_variation(area, count);
+    result->span_s = (double)lab->now_us / 1e6;
+    result->turns.counted_s = (double)counted_us(lab, 0) / 1e6;
+    result->busy = count == 0 || lab->now_us == 0 ? 0 : busy_us / count / (double)lab->now_us;
+    lab->ops->add_result(lab->state, result);
+}
