@@ -118,7 +118,8 @@ void flights_arrive(struct lab *lab)
 void flights_take_released(struct lab *lab)
 {
     struct lab_release release;
-    while (lab->held_count > 0 && lab->ops->take_released(lab->state, lab->now_us, &release)) {
+    while (lab->ops->take_released != NULL &&
+           lab->ops->take_released(lab->state, lab->now_us, &release)) {
         struct flight *flight = lab->flights[release.number];
         GV_ASSERT(flight->in_use && flight->engine == LAB_HELD);
         lab->held_count -= 1;

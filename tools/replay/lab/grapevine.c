@@ -56,6 +56,7 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
     policy.assignment = context->contender->assignment;
     policy.report_stale_ms = options->poll_ms * GV_LOAD_STALE_INTERVALS;
     if (gv_registry_new(&placement->registry) != GV_OK || gv_load_new(&placement->load) != GV_OK ||
+        gv_queues_new(&router->queues) != GV_OK ||
         gv_breakers_new(options->breakers, &placement->breakers) != GV_OK ||
         gv_policy_new(context->contender->policy, policy, placement->tries, placement->load,
                       &router->policy) != GV_OK) {
@@ -81,6 +82,14 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
 
 static void close_router(struct router_node *router)
 {
+    for (size_t i = 0; is_up(router) && i < router->grapevine->request_count; i++) {
+        struct routed *request = router->grapevine->requests[i];
+        if (request->query.router == router->number) {
+            gv_list_remove(&request->pending.link);
+            routers_leave(request);
+        }
+    }
+    gv_queues_free(router->queues);
     gv_estimator_deinit(&router->estimator);
     gv_policy_free(router->policy);
     gv_breakers_free(router->placement.breakers);
@@ -128,11 +137,6 @@ static void set_router(void *state, uint32_t number, bool up)
         world_start(grapevine->world, number);
         GV_ASSERT(open_router(grapevine, number));
     } else {
-        for (size_t i = 0; i < grapevine->request_count; i++) {
-            if (grapevine->requests[i]->query.router == number) {
-                gv_list_remove(&grapevine->requests[i]->pending.link);
-            }
-        }
         close_router(&grapevine->routers[number]);
         world_kill(grapevine->world, number);
     }
@@ -185,6 +189,7 @@ static void free_state(void *state)
     for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
         lab_listener_close(&grapevine->listeners[i], &grapevine->context.engines[i]);
     }
+    routers_free_timers(grapevine);
     if (grapevine->world != NULL) {
         world_free(grapevine->world);
     }
@@ -220,6 +225,7 @@ void *lab_grapevine_new(const struct lab_context *context)
         return NULL;
     }
     grapevine->context = *context;
+    gv_prng_init(&grapevine->prng, ~context->options->trace.seed);
     gv_fingerprint_secret_init(&grapevine->secret, (const uint8_t[32]){0});
     double told = context->options->knowledge == LAB_TRUTH ? 1 : context->options->told;
     for (uint32_t i = 0; i < context->engine_count; i++) {
@@ -257,6 +263,7 @@ void *lab_grapevine_new(const struct lab_context *context)
 }
 
 const struct lab_router_ops lab_grapevine_ops = {.choose = routers_choose,
+                                                 .take_released = routers_take_released,
                                                  .on_first_token = routers_on_first_token,
                                                  .handle_end = routers_handle_end,
                                                  .on_engine_load = routers_on_engine_load,

@@ -20,6 +20,7 @@
 #include "grapevine/base/hist.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/config/routing.h"
+#include "grapevine/routing/queues.h"
 #include "sessions.h"
 
 #define LAB_ROUTERS_MAX    16
@@ -29,8 +30,6 @@
 #define LAB_NAME_BYTES     40
 #define LAB_TENANTS_MAX    8
 #define LAB_USERS_MAX      1000000
-#define LAB_REASONS_MAX    8 /* for which a router holds a request */
-#define LAB_OUTPUT_WEIGHT  2 /* prompt tokens that an output token counts as, in tenants' shares */
 #define LAB_PAUSE_MIN_US   1000           /* between an answer and an agent's next turn */
 #define LAB_HELD           (LAB_NONE - 1) /* instead of an engine: the request waits in its router */
 
@@ -139,16 +138,17 @@ struct lab_bucket {
 
 struct lab_served {
     uint64_t turns;
-    uint64_t tokens; /* computed ones of prompts, and those of answers times LAB_OUTPUT_WEIGHT */
+    uint64_t
+        tokens; /* computed ones of prompts, and those of answers times GV_QUEUE_OUTPUT_WEIGHT */
 };
 
 /* What a load of agents is judged by. */
 struct lab_turns {
-    double counted_s;               /* the time after the warm-up */
-    double sum_us;                  /* that turns have spent in it, whether they ended or not */
-    uint64_t unfinished;            /* requests at the end */
-    uint64_t longest_wait_us;       /* for a first token, also of those that never got one */
-    uint64_t held[LAB_REASONS_MAX]; /* requests that waited in a router, by their first reason */
+    double counted_s;             /* the time after the warm-up */
+    double sum_us;                /* that turns have spent in it, whether they ended or not */
+    uint64_t unfinished;          /* requests at the end */
+    uint64_t longest_wait_us;     /* for a first token, also of those that never got one */
+    uint64_t held[GV_HOLD_COUNT]; /* requests that waited in a router, by their first reason */
     struct gv_hist chat_first_us;
     uint32_t by_engine[LAB_ENGINES_MAX];
     struct lab_served tenants[LAB_TENANTS_MAX];
@@ -201,7 +201,7 @@ struct lab_release {
     uint32_t number;
     uint32_t engine; /* and `bytes`: as from choose() */
     uint64_t bytes;
-    uint32_t reason; /* for which it was held at first */
+    enum gv_hold_reason reason; /* for which it was held at first */
 };
 
 /* What a router sees of a request that it has sent, at its first token and at its end. */
@@ -234,7 +234,8 @@ struct lab_router_ops {
      * for take_released(). `*bytes` are counted as queued until the first token, or the end if that
      * comes first. */
     uint32_t (*choose)(void *state, const struct lab_query *query, uint64_t *bytes);
-    /** Take a request that was held. False: none may go now. Asked after every event. */
+    /** Take a request that was held. False: none may go now. Asked after every event, unless it is
+     * NULL. */
     bool (*take_released)(void *state, uint64_t now_us, struct lab_release *release);
     /** The first token has arrived. Called once, unless the request breaks before. */
     void (*on_first_token)(void *state, const struct lab_progress *answer);
@@ -319,7 +320,6 @@ double lab_turn_s(const struct lab_result *result);
 double lab_held_share(const struct lab_result *result);
 /** A tenant's part of the tokens that all were served. */
 double lab_tenant_share(const struct lab_result *result, uint32_t tenant);
-const char *lab_reason_name(uint32_t reason);
 const char *lab_situation_name(enum lab_situation situation);
 
 /** report.c, plot.c. */

@@ -67,9 +67,9 @@ static void print_details(const struct lab_options *options, const struct lab_re
         (void)printf(" %.2f to %.2f", result->least_requests, result->most_requests);
     }
     const char *before = "; held for";
-    for (uint32_t i = 0; i < LAB_REASONS_MAX; i++) {
+    for (uint32_t i = 0; i < GV_HOLD_COUNT; i++) {
         if (result->turns.held[i] > 0) {
-            (void)printf("%s %s %.3f", before, lab_reason_name(i), held_share(result, i));
+            (void)printf("%s %s %.3f", before, gv_hold_name(i), held_share(result, i));
             before = ",";
         }
     }
@@ -108,9 +108,9 @@ static void add_lists(const struct lab_options *options, const struct lab_result
     for (uint32_t i = 0; i < options->engines; i++) {
         json_array_append_new(engines, json_real(engine_share(options, result, i)));
     }
-    for (uint32_t i = 0; i < LAB_REASONS_MAX; i++) {
+    for (uint32_t i = 0; i < GV_HOLD_COUNT; i++) {
         if (result->turns.held[i] > 0) {
-            json_object_set_new(held, lab_reason_name(i), json_real(held_share(result, i)));
+            json_object_set_new(held, gv_hold_name(i), json_real(held_share(result, i)));
         }
     }
     for (uint32_t i = 0; i < options->agents.tenant_count; i++) {

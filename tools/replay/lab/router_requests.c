@@ -16,6 +16,7 @@ static struct routed *routed_of(struct grapevine *grapevine, uint32_t number)
         struct routed *request = gv_mem_new(GV_MEM_GENERAL, sizeof *request);
         GV_ASSERT(request != NULL && grow_array(&items, &grapevine->request_capacity,
                                                 grapevine->request_count + 1, sizeof(void *)));
+        request->grapevine = grapevine;
         gv_list_init(&request->pending.link);
         grapevine->requests = items;
         grapevine->requests[grapevine->request_count++] = request;
@@ -36,7 +37,7 @@ static void write_chain(const struct corpus *corpus, const struct corpus_prompt 
 /* The plan of a streamed request. It borrows the room for one chain. */
 static struct gv_plan plan_of(const struct router_node *router, const struct corpus_prompt *prompt)
 {
-    static char key[] = "regular::" MODEL;
+    static char key[] = KEY;
     struct gv_plan plan = {.model = gv_slice_text(MODEL),
                            .stream = true,
                            .records = true,
@@ -83,11 +84,10 @@ static struct gv_slice routing_key_of(const struct grapevine *grapevine,
     return gv_slice_of(&prompt->session, has_key ? sizeof prompt->session : 0);
 }
 
-uint32_t routers_choose(void *state, const struct lab_query *request, uint64_t *bytes)
+uint32_t routers_place(struct routed *routed, struct gv_standing standing)
 {
-    struct grapevine *grapevine = state;
-    struct routed *routed = routed_of(grapevine, request->number);
-    routed->query = *request;
+    struct grapevine *grapevine = routed->grapevine;
+    const struct lab_query *request = &routed->query;
     struct router_node *router = &grapevine->routers[request->router];
     const struct gv_placement *placement = &router->placement;
     const struct corpus_prompt *prompt = request->prompt;
@@ -98,6 +98,7 @@ uint32_t routers_choose(void *state, const struct lab_query *request, uint64_t *
                                        .now_ms = ms_of(request->now_us),
                                        .wall_ms =
                                            world_now(grapevine->world, request->router).wall_ms,
+                                       .standing = standing,
                                        .excluded = &request->avoid,
                                        .excluded_count = request->avoid != LAB_NONE,
                                        .owner = &grapevine->truth};
@@ -118,9 +119,17 @@ uint32_t routers_choose(void *state, const struct lab_query *request, uint64_t *
         gv_placement_record(placement, &plan, pick.worker, query.routing_key, reservation);
         mark_load_changed(router, engine);
         lab_truth_add(&grapevine->truth, engine, prompt, &routed->pending);
-        *bytes = reservation->uncached_bytes;
     }
     gv_registry_release(placement->registry, view);
+    return pick.result == GV_PICK_HELD ? LAB_HELD : engine;
+}
+
+uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *bytes)
+{
+    struct routed *routed = routed_of(state, query->number);
+    routed->query = *query;
+    uint32_t engine = routers_admit(routed);
+    *bytes = routed->reservation.uncached_bytes;
     return engine;
 }
 
@@ -151,6 +160,7 @@ void routers_handle_end(void *state, const struct lab_progress *end)
                               end->is_broken ? GV_BREAKER_FAILED : GV_BREAKER_GOOD,
                               ms_of(end->now_us));
     mark_load_changed(router, end->engine);
+    routers_charge_answer(routed, end->output_tokens);
     if (end->is_broken) {
         return;
     }

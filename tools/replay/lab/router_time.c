@@ -181,6 +181,7 @@ static void step(struct grapevine *grapevine)
         if (publishes) {
             publish_loads(grapevine, i);
         }
+        (void)routers_tick_queues(router);
         sweep(router, sweeps);
         gv_estimator_update(&router->estimator, now_ms);
     }
@@ -192,9 +193,15 @@ static void step(struct grapevine *grapevine)
 uint64_t routers_advance(void *state, uint64_t now_us)
 {
     struct grapevine *grapevine = state;
-    while (grapevine->step_at_us <= grapevine->start_us + now_us) {
+    uint64_t until_us = now_us == LAB_NEVER ? LAB_NEVER : grapevine->start_us + now_us;
+    for (;;) {
+        const struct world_event *timer = queue_first(&grapevine->timers);
+        until_us = timer != NULL && timer->number < until_us ? timer->number : until_us;
+        if (grapevine->step_at_us > until_us) {
+            break;
+        }
         step(grapevine);
     }
-    world_run_until(grapevine->world, grapevine->start_us + now_us);
-    return now_us;
+    world_run_until(grapevine->world, until_us);
+    return until_us - grapevine->start_us;
 }

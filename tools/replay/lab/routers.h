@@ -9,6 +9,7 @@
  *
  *     grapevine.c        routers begin and end
  *     router_requests.c  the proxy: the way of a request
+ *     router_queues.c    requests that wait
  *     router_time.c      the mesh thread: what is done periodically
  */
 #ifndef REPLAY_LAB_ROUTERS_H
@@ -16,11 +17,13 @@
 
 #include "grapevine/routing/estimator.h"
 #include "grapevine/routing/placement.h"
+#include "grapevine/routing/queues.h"
 #include "knowledge.h"
 #include "mesh/sync/intervals.h"
 #include "vinesim/world.h"
 
 #define MODEL           "lab"
+#define KEY             "regular::" MODEL
 #define STEP_US         (GV_MESH_BUSY_MS * UINT64_C(1000))
 #define BYTES_PER_TOKEN (LAB_BLOCK_BYTES / LAB_BLOCK_TOKENS)
 
@@ -32,6 +35,10 @@ struct received {
 
 /* What a router keeps of a request. */
 struct routed {
+    struct grapevine *grapevine; /* borrowed */
+    struct gv_queued queued;
+    uint64_t look_at_us; /* while it waits; in the world's time */
+    enum gv_hold_reason first_reason;
     struct lab_query query;
     struct gv_reservation reservation;
     struct lab_pending pending;
@@ -41,8 +48,10 @@ struct routed {
 struct router_node {
     struct grapevine *grapevine; /* borrowed */
     uint32_t number;
-    struct gv_placement placement; /* owns its registry, load table and breakers */
-    struct gv_policy *policy;      /* owned */
+    struct gv_placement placement;          /* owns its registry, load table and breakers */
+    struct gv_policy *policy;               /* owned */
+    struct gv_queues *queues;               /* owned */
+    uint64_t notice_at_us[LAB_ROUTERS_MAX]; /* when its last notice reaches each router */
     struct gv_estimator estimator;
     struct gv_load_prompts remote[LAB_ENGINES_MAX]; /* what the other routers have measured */
     struct received received[LAB_ENGINES_MAX];
@@ -69,6 +78,8 @@ struct grapevine {
     uint64_t *chain; /* owned: room for the fingerprints of a prompt, */
     uint64_t *asked; /* and for those of the one before it */
     size_t chain_capacity, asked_capacity;
+    struct queue timers; /* of router_queues.c; number: the time */
+    struct gv_prng prng;
     struct lab_truth truth;
 };
 
@@ -92,8 +103,21 @@ void routers_set_engine(void *state, uint32_t engine, bool up);
 
 /* router_requests.c */
 uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *bytes);
+/** Pick and reserve an engine. Returns as routers_choose(). */
+uint32_t routers_place(struct routed *routed, struct gv_standing standing);
 void routers_on_first_token(void *state, const struct lab_progress *answer);
 void routers_handle_end(void *state, const struct lab_progress *end);
+
+/* router_queues.c */
+/** Place a request that has just arrived, or let it wait. Returns as routers_choose(). */
+uint32_t routers_admit(struct routed *request);
+bool routers_take_released(void *state, uint64_t now_us, struct lab_release *release);
+void routers_charge_answer(const struct routed *request, uint32_t output_tokens);
+/** The request gives up its place, if it waits. */
+void routers_leave(struct routed *request);
+/** As gv_queues_tick(). */
+bool routers_tick_queues(struct router_node *router);
+void routers_free_timers(struct grapevine *grapevine);
 
 /* router_time.c */
 /** The load of another router has arrived over the mesh. */

@@ -77,7 +77,7 @@ void flights_stop(struct lab *lab);
 /* tally.c. Each happens at lab->now_us. */
 void tally_running(struct lab *lab, uint32_t engine, int step);
 void tally_arrival(struct lab *lab);
-void tally_release(struct lab *lab, const struct flight *flight, uint32_t reason);
+void tally_release(struct lab *lab, const struct flight *flight, enum gv_hold_reason reason);
 void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at_us);
 void tally_last_token(struct lab *lab, const struct flight *flight, uint64_t at_us);
 /** A request leaves the run: answered, failed or unfinished. */

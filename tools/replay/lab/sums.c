@@ -39,7 +39,7 @@ double lab_turn_s(const struct lab_result *result)
 double lab_held_share(const struct lab_result *result)
 {
     uint64_t held = 0;
-    for (uint32_t i = 0; i < LAB_REASONS_MAX; i++) {
+    for (uint32_t i = 0; i < GV_HOLD_COUNT; i++) {
         held += result->turns.held[i];
     }
     return (double)held / fmax(1, (double)result->requests);
@@ -52,11 +52,6 @@ double lab_tenant_share(const struct lab_result *result, uint32_t tenant)
         tokens += result->turns.tenants[i].tokens;
     }
     return (double)result->turns.tenants[tenant].tokens / fmax(1, (double)tokens);
-}
-
-const char *lab_reason_name(uint32_t reason)
-{
-    return reason == 0 ? "none" : "room";
 }
 
 double lab_variation(const double *values, uint32_t count)

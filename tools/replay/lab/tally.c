@@ -30,9 +30,8 @@ void tally_arrival(struct lab *lab)
     lab->result->requests += counts(lab);
 }
 
-void tally_release(struct lab *lab, const struct flight *flight, uint32_t reason)
+void tally_release(struct lab *lab, const struct flight *flight, enum gv_hold_reason reason)
 {
-    GV_ASSERT(reason < LAB_REASONS_MAX);
     lab->result->turns.held[reason] += flight->arrived_us >= lab->counts_from_us;
 }
 
@@ -87,7 +86,7 @@ void tally_last_token(struct lab *lab, const struct flight *flight, uint64_t at_
         return;
     }
     result->preemptions += flight->job.work.preemptions;
-    served->tokens += (uint64_t)LAB_OUTPUT_WEIGHT * flight->job.work.output_tokens;
+    served->tokens += (uint64_t)GV_QUEUE_OUTPUT_WEIGHT * flight->job.work.output_tokens;
     if (!flight->turn.is_chat) {
         served->turns += 1;
         gv_hist_add(&result->last_us, at_us - flight->arrived_us);

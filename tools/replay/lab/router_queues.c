@@ -1,0 +1,184 @@
+/*
+ * router_queues.c - requests that wait in a router, as grapevine/routing/queues.h describes it for
+ * the proxy, and the notices of the queues on their way between routers. See routers.h.
+ */
+#include "routers.h"
+#include <math.h>
+
+#define BEHIND_MS 250 /* after which a request looks again that is not the first of its router */
+
+enum timer_kind {
+    TIMER_LOOK = 0, /* node: the request */
+    TIMER_NOTICE    /* node: the receiver; generation: the sender; bytes: the notice */
+};
+
+static struct gv_queues *queues_of(const struct routed *request)
+{
+    return request->grapevine->routers[request->query.router].queues;
+}
+
+static uint64_t wall_ms_of(const struct grapevine *grapevine, uint32_t router)
+{
+    return world_now(grapevine->world, router).wall_ms;
+}
+
+/* An earlier look replaces a later one, whose timer is ignored then. */
+static void look_after(struct routed *request, uint64_t ms)
+{
+    struct grapevine *grapevine = request->grapevine;
+    uint64_t at_us = grapevine->world->now_us + ms * 1000;
+    if (at_us < request->look_at_us) {
+        request->look_at_us = at_us;
+        *queue_push(&grapevine->timers, at_us) = (struct world_event){
+            .kind = TIMER_LOOK, .node = request->query.number, .number = at_us};
+    }
+}
+
+static void on_first(struct gv_queued *queued)
+{
+    look_after(GV_CONTAINER(queued, struct routed, queued), 0);
+}
+
+/* Place the request, or let it wait. Returns as routers_choose(). */
+static uint32_t look(struct routed *request)
+{
+    struct gv_queues *queues = queues_of(request);
+    struct gv_queued *queued = &request->queued;
+    const struct gv_hold *hold = &request->reservation.decision.hold;
+    uint64_t wall_ms = wall_ms_of(request->grapevine, request->query.router);
+    struct gv_standing standing = gv_queues_standing(queues, KEY, queued, wall_ms);
+    uint32_t engine = standing.stays ? LAB_HELD : routers_place(request, standing);
+    uint32_t again_ms;
+    request->look_at_us = LAB_NEVER;
+    if (engine == LAB_HELD) {
+        enum gv_hold_reason reason = standing.stays ? GV_HOLD_NONE : hold->reason;
+        request->first_reason = gv_queued_is_waiting(queued) ? request->first_reason : reason;
+        if (gv_queues_hold(queues, KEY, queued, reason, wall_ms, &again_ms) == GV_OK) {
+            look_after(request, again_ms > 0 ? again_ms : BEHIND_MS);
+            return LAB_HELD;
+        }
+        engine = routers_place(request, (struct gv_standing){.position = GV_POSITION_EXEMPT});
+    }
+    if (engine == LAB_NONE) {
+        gv_queues_leave(queues, queued, wall_ms);
+    } else {
+        gv_queues_release(queues, queued, hold, wall_ms);
+        gv_queues_charge(queues, KEY, &queued->sender,
+                         request->reservation.uncached_bytes / BYTES_PER_TOKEN);
+    }
+    return engine;
+}
+
+static struct gv_sender sender_of(const struct lab_agents *agents, const struct lab_query *query)
+{
+    bool is_interactive = query->is_chat && agents->chats_are_interactive;
+    struct gv_sender sender = {
+        .weight = 1, .priority = is_interactive ? GV_PRIORITY_INTERACTIVE : GV_PRIORITY_DEFAULT};
+    if (agents->tenant_count > 0) {
+        const char name = (char)('a' + query->tenant);
+        sender.tenant = gv_queues_tenant(gv_slice_of(&name, 1));
+        sender.weight = agents->tenants[query->tenant].weight;
+    }
+    return sender;
+}
+
+uint32_t routers_admit(struct routed *request)
+{
+    const struct lab_context *context = &request->grapevine->context;
+    request->queued = (struct gv_queued){
+        .sender = sender_of(&context->options->agents, &request->query), .on_first = on_first};
+    if (!context->contender->has_admission || request->query.avoid != LAB_NONE) {
+        return routers_place(request, (struct gv_standing){.position = GV_POSITION_EXEMPT});
+    }
+    return look(request);
+}
+
+void routers_charge_answer(const struct routed *request, uint32_t output_tokens)
+{
+    gv_queues_charge(queues_of(request), KEY, &request->queued.sender,
+                     (uint64_t)GV_QUEUE_OUTPUT_WEIGHT * output_tokens);
+}
+
+void routers_leave(struct routed *request)
+{
+    gv_queues_leave(queues_of(request), &request->queued,
+                    wall_ms_of(request->grapevine, request->query.router));
+}
+
+/* ---- notices ---- */
+
+/* As over a session of the simulated network: in order, later after a loss, and never across a
+ * partition. */
+static void send_notice(void *owner, const struct gv_queue_notice *notice)
+{
+    struct router_node *router = owner;
+    struct grapevine *grapevine = router->grapevine;
+    const struct world *world = grapevine->world;
+    for (uint32_t to = 0; to < grapevine->context.contender->routers; to++) {
+        if (to == router->number || world->blocked[router->number][to]) {
+            continue;
+        }
+        double jitter_us = -log(1 - gv_prng_unit(&grapevine->prng)) * world->options.jitter_us;
+        uint64_t at_us = world->now_us + world->options.delay_us + (uint64_t)jitter_us;
+        while (gv_prng_unit(&grapevine->prng) < world->options.loss) {
+            at_us += WORLD_RESEND_US;
+        }
+        at_us = at_us > router->notice_at_us[to] ? at_us : router->notice_at_us[to];
+        router->notice_at_us[to] = at_us;
+        struct gv_queue_notice *copy = gv_mem_new(GV_MEM_GENERAL, sizeof *copy);
+        GV_ASSERT(copy != NULL);
+        *copy = *notice;
+        *queue_push(&grapevine->timers, at_us) = (struct world_event){.kind = TIMER_NOTICE,
+                                                                      .node = to,
+                                                                      .generation = router->number,
+                                                                      .number = at_us,
+                                                                      .bytes = (void *)copy};
+    }
+}
+
+bool routers_tick_queues(struct router_node *router)
+{
+    return gv_queues_tick(router->queues, wall_ms_of(router->grapevine, router->number),
+                          send_notice, router);
+}
+
+bool routers_take_released(void *state, uint64_t now_us, struct lab_release *release)
+{
+    struct grapevine *grapevine = state;
+    struct world_event timer;
+    uint64_t at_us;
+    while (queue_pop(&grapevine->timers, grapevine->start_us + now_us, &at_us, &timer)) {
+        if (timer.kind == TIMER_NOTICE) {
+            if (is_up(&grapevine->routers[timer.node])) {
+                gv_queues_hear(grapevine->routers[timer.node].queues, timer.generation,
+                               (void *)timer.bytes, wall_ms_of(grapevine, timer.node));
+            }
+            gv_mem_free(GV_MEM_GENERAL, timer.bytes);
+            continue;
+        }
+        struct routed *request = grapevine->requests[timer.node];
+        if (!gv_queued_is_waiting(&request->queued) || request->look_at_us != at_us) {
+            continue;
+        }
+        request->query.now_us = now_us;
+        uint32_t engine = look(request);
+        if (engine != LAB_HELD) {
+            *release = (struct lab_release){.number = timer.node,
+                                            .engine = engine,
+                                            .bytes = request->reservation.uncached_bytes,
+                                            .reason = request->first_reason};
+            return true;
+        }
+    }
+    return false;
+}
+
+void routers_free_timers(struct grapevine *grapevine)
+{
+    struct world_event timer;
+    uint64_t at_us;
+    while (queue_pop(&grapevine->timers, LAB_NEVER, &at_us, &timer)) {
+        gv_mem_free(GV_MEM_GENERAL, timer.bytes);
+    }
+    queue_deinit(&grapevine->timers);
+}
