@@ -1,0 +1,113 @@
+"""Streamed chat requests at little cost: an answer is searched for its first token, and read only at its end."""
+
+import asyncio
+import json
+import random
+import re
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+MODEL = "mock-model"
+CONTENT = re.compile(rb'"content": ?"((?:[^"\\]|\\.)+)"')
+
+
+@dataclass
+class Exchange:
+    """One request and what has come of it so far. Moments are those of time.monotonic()."""
+
+    sent_at: float
+    first_at: float | None = None
+    ended_at: float | None = None
+    failure: str = ""
+    prompt_tokens: int = 0
+    cached_tokens: int = 0
+    output_tokens: int = 0
+
+
+def message(role: str, content: bytes) -> bytes:
+    """`content` is escaped for JSON already."""
+    return b'{"role":"%b","content":"%b"}' % (role.encode(), content)
+
+
+class _Receiver(asyncio.Protocol):
+    def __init__(self, exchange: Exchange) -> None:
+        self.exchange = exchange
+        self.received = bytearray()
+        self.closed = asyncio.Event()
+
+    def data_received(self, data: bytes) -> None:
+        self.received += data
+        if self.exchange.first_at is None and CONTENT.search(self.received):
+            self.exchange.first_at = time.monotonic()
+
+    def connection_lost(self, _: Exception | None) -> None:
+        self.closed.set()
+
+
+def _without_chunks(body: bytes) -> bytes:
+    pieces, at = [], 0
+    while (end := body.find(b"\r\n", at)) > at:
+        size = int(body[at:end], 16)
+        pieces.append(body[end + 2 : end + 2 + size])
+        at = end + size + 4
+    return b"".join(pieces)
+
+
+def _read_answer(exchange: Exchange, received: bytes) -> bytes:
+    """Note the usage or the failure. Returns the text, still escaped."""
+    head, _, body = received.partition(b"\r\n\r\n")
+    if b"chunked" in head.lower():
+        body = _without_chunks(body)
+    counted = [line for line in body.splitlines() if line.startswith(b"data:") and b'"prompt_tokens"' in line]
+    if not head.startswith(b"HTTP/1.1 200") or not counted or b"[DONE]" not in body or exchange.first_at is None:
+        exchange.failure = f"{head[9:12].decode() or 'no answer'}: {body[-300:]!r}"
+        return b""
+    usage = json.loads(counted[-1].removeprefix(b"data:"))["usage"]
+    exchange.prompt_tokens, exchange.output_tokens = usage["prompt_tokens"], usage["completion_tokens"]
+    exchange.cached_tokens = (usage.get("prompt_tokens_details") or {}).get("cached_tokens") or 0
+    return b"".join(CONTENT.findall(body))
+
+
+@dataclass
+class Client:
+    """Sends each request to one of `ports` at random, over a new connection, and keeps a record of it."""
+
+    ports: Sequence[int]
+    headers: tuple[str, ...] = ()
+    model: str = MODEL
+    names_sessions: bool = False  # with Dynamo's headers
+    exchanges: list[Exchange] = field(default_factory=list)
+
+    async def chat(self, messages: Sequence[bytes], output_tokens: int, session: str = "") -> bytes | None:
+        """Returns the text of the answer, escaped for JSON; None after a failure."""
+        exchange = Exchange(time.monotonic())
+        self.exchanges.append(exchange)
+        headers = [f"x-dynamo-session-id: {session}"] if session and self.names_sessions else []
+        try:
+            text = _read_answer(exchange, await self._post(exchange, messages, output_tokens, headers))
+        except (OSError, ValueError) as error:
+            text, exchange.failure = b"", repr(error)
+        exchange.ended_at = time.monotonic()
+        return None if exchange.failure else text
+
+    async def end_session(self, session: str) -> None:
+        """ThunderAgent keeps a session's place until this request, which reaches no engine."""
+        if self.names_sessions:
+            headers = [f"x-dynamo-session-id: {session}", "x-dynamo-session-final: true"]
+            await self._post(Exchange(time.monotonic()), [message("user", b"end")], 1, headers)
+
+    async def _post(self, exchange: Exchange, messages: Sequence[bytes], tokens: int, headers: list[str]) -> bytes:
+        options = b'"max_tokens":%d,"stream":true,"stream_options":{"include_usage":true}' % tokens
+        body = b'{"model":"%b",%b,"messages":[%b]}' % (self.model.encode(), options, b",".join(messages))
+        lines = ["POST /v1/chat/completions HTTP/1.1", "host: 127.0.0.1", "connection: close"]
+        lines += ["content-type: application/json", f"content-length: {len(body)}", *self.headers, *headers]
+        transport, receiver = await asyncio.get_running_loop().create_connection(
+            lambda: _Receiver(exchange), "127.0.0.1", random.choice(self.ports)
+        )
+        try:
+            transport.write("\r\n".join([*lines, "", ""]).encode() + body)
+            await receiver.closed.wait()
+        finally:
+            transport.abort()
+        return bytes(receiver.received)

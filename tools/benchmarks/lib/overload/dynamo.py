@@ -1,0 +1,137 @@
+"""NVIDIA's Dynamo: its installation, its simulated engines (mockers), and its two routers in front of them.
+
+The processes of one namespace find each other by the files of one folder, and need neither etcd nor NATS.
+"""
+
+import json
+import shutil
+import subprocess
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+
+from ..run import Process, Processes, ask, free_port
+from .client import MODEL
+from .contenders import CORES, ENGINE_COUNT
+from .loads import WORDS
+
+CACHE = Path.home() / ".cache/grapevine/engines"  # as that of tests/engines/run
+PACKAGES = Path("tests/engines/packages/dynamo.txt")
+BLOCK_TOKENS = 64
+SLOWDOWN = 16
+HOSTS = ("EVENT_PLANE", "SELF", "SYSTEM", "TCP", "TCP_RESPONSE_STREAM", "TCP_RPC")
+
+
+def version() -> str:
+    return PACKAGES.read_text().partition("ai-dynamo==")[2].split()[0]
+
+
+def install(cache: Path) -> Path:
+    """Install it unless it is there. Returns its Python."""
+    home, installed = cache / "dynamo", cache / "installed-dynamo.txt"
+    if not installed.exists() or installed.read_text() != PACKAGES.read_text():
+        print(f"installing Dynamo {version()} into {home}", file=sys.stderr)
+        subprocess.run([sys.executable, "-m", "venv", "--clear", home], check=True)
+        only_these = ("--only-binary", ":all:", "--no-deps", "--requirement", str(PACKAGES))
+        subprocess.run([home / "bin/pip", "install", "--quiet", *only_these], check=True)
+        shutil.copyfile(PACKAGES, installed)
+    return home / "bin/python"
+
+
+def _write_model(folder: Path) -> None:
+    """A model without weights, in which each word is a token. So an answer comes back as the same tokens."""
+    vocabulary = {word: number for number, word in enumerate(("<unk>", "</s>", *WORDS))}
+    template = "{% for message in messages %}{{ message.role }} {{ message.content }} {% endfor %}"
+    files = {
+        "tokenizer.json": {
+            "version": "1.0",
+            "added_tokens": [],
+            "pre_tokenizer": {"type": "WhitespaceSplit"},
+            "model": {"type": "WordLevel", "vocab": vocabulary, "unk_token": "<unk>"},
+        },
+        "tokenizer_config.json": {
+            "eos_token": "</s>",
+            "chat_template": template + "{% if add_generation_prompt %}assistant {% endif %}",
+        },
+        "config.json": {
+            "architectures": ["LlamaForCausalLM"],
+            "model_type": "llama",
+            "vocab_size": len(vocabulary),
+            "eos_token_id": vocabulary["</s>"],
+            "max_position_embeddings": 131072,
+            "hidden_size": 256,
+            "num_hidden_layers": 4,
+            "num_attention_heads": 4,
+            "num_key_value_heads": 2,
+            "torch_dtype": "float32",
+        },
+    }
+    folder.mkdir(exist_ok=True)
+    for name, content in files.items():
+        (folder / name).write_text(json.dumps(content))
+
+
+@dataclass(frozen=True)
+class Frontend:
+    process: Process
+    port: int
+
+    def wait(self, engine_count: int) -> int:
+        """Returns its port."""
+
+        def is_ready() -> bool:
+            instances = json.loads(ask(self.port, "/health") or "{}").get("instances", [])
+            count = sum(instance["endpoint"].startswith("worker_kv_query_source") for instance in instances)
+            return count == engine_count and f'"{MODEL}"' in (ask(self.port, "/v1/models") or "")
+
+        self.process.wait_until(is_ready)
+        return self.port
+
+
+@dataclass(frozen=True)
+class Dynamo:
+    python: Path
+    group: Processes
+    engine_tokens: int  # of the KV memory of each mocker
+
+    @property
+    def _model(self) -> Path:
+        return self.group.folder / "model"
+
+    def _start(self, namespace: int, module: str, *arguments: object) -> Process:
+        variables = [f"DYN_{name}_HOST=127.0.0.1" for name in HOSTS]
+        variables += ["DYN_DISCOVERY_BACKEND=file", f"DYN_FILE_KV={self.group.folder / f'namespace-{namespace}'}"]
+        variables += ["DYN_EVENT_PLANE=zmq", "DYN_REQUEST_PLANE=tcp", "DYN_LOG=warn"]
+        variables += ["HF_HUB_OFFLINE=1", f"HOME={self.group.folder}"]
+        return self.group.start(CORES, "env", *variables, self.python, "-m", f"dynamo.{module}", *arguments)
+
+    def _start_namespace(self, namespace: int, engine_count: int, served: str, router_mode: str) -> Frontend:
+        if not self._model.exists():
+            _write_model(self._model)
+        self._start(
+            namespace,
+            *("mocker", "--model-path", self._model, "--model-name", served, "--num-workers", engine_count),
+            *("--block-size", BLOCK_TOKENS, "--num-gpu-blocks-override", self.engine_tokens // BLOCK_TOKENS),
+            *("--speedup-ratio", 1 / SLOWDOWN),
+        )
+        port = free_port()
+        address = ("--http-host", "127.0.0.1", "--http-port", port)
+        return Frontend(self._start(namespace, "frontend", *address, "--router-mode", router_mode), port)
+
+    def start_engines(self) -> list[int]:
+        """For another router. A mocker has no HTTP port, so each gets a frontend of its own."""
+        frontends = [self._start_namespace(number, 1, MODEL, "round-robin") for number in range(ENGINE_COUNT)]
+        return [frontend.wait(1) for frontend in frontends]
+
+    def start_kv_router(self) -> list[int]:
+        return [self._start_namespace(0, ENGINE_COUNT, MODEL, "kv").wait(ENGINE_COUNT)]
+
+    def start_thunderagent(self) -> list[int]:
+        """The mockers serve another name, so that no request passes the scheduler by."""
+        frontend = self._start_namespace(0, ENGINE_COUNT, "behind-the-scheduler", "round-robin")
+        self._start(
+            0,
+            *("thunderagent_router", "--endpoint", "dynamo.backend.generate", "--router-block-size", BLOCK_TOKENS),
+            *("--model-name", MODEL, "--model-path", self._model),
+        )
+        return [frontend.wait(ENGINE_COUNT)]

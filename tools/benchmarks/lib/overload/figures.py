@@ -1,0 +1,73 @@
+"""Plays loads for a time, and sums up what their clients saw."""
+
+import asyncio
+import math
+import time
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from .client import Client, Exchange
+from .loads import Load
+
+WARM_UP_SHARE = 1 / 3
+
+Players = Mapping[str, tuple[Load, Client]]
+
+
+def quantile(values: Sequence[float], share: float) -> float:
+    return sorted(values)[math.ceil(len(values) * share) - 1] if values else math.nan
+
+
+@dataclass(frozen=True)
+class Figures:
+    """Of the time after the warm-up; the longest wait and the failures are those of the whole run.
+
+    A request that has no first token at the end counts with the time that it has waited by then.
+    """
+
+    per_s: float  # finished requests
+    cached_share: float  # of their prompt tokens
+    service_tokens: int  # uncached prompt tokens + 2 x output tokens
+    first_p50_s: float
+    first_p90_s: float
+    first_p99_s: float
+    longest_s: float
+    is_longest_open: bool  # that request still waited at the end
+    failures: tuple[str, ...]
+
+    @staticmethod
+    def of(exchanges: Sequence[Exchange], counted_from: float, end: float) -> "Figures":
+        def wait_s(exchange: Exchange) -> float:
+            return (exchange.first_at or end) - exchange.sent_at
+
+        sound = [each for each in exchanges if not each.failure]
+        finished = [each for each in sound if each.ended_at is not None and each.ended_at >= counted_from]
+        waits = [wait_s(each) for each in sound if (each.first_at or end) >= counted_from]
+        longest = max(sound, key=wait_s, default=Exchange(end))
+        prompt_tokens = sum(each.prompt_tokens for each in finished)
+        cached_tokens = sum(each.cached_tokens for each in finished)
+        return Figures(
+            per_s=len(finished) / (end - counted_from),
+            cached_share=cached_tokens / max(prompt_tokens, 1),
+            service_tokens=prompt_tokens - cached_tokens + 2 * sum(each.output_tokens for each in finished),
+            first_p50_s=quantile(waits, 0.5),
+            first_p90_s=quantile(waits, 0.9),
+            first_p99_s=quantile(waits, 0.99),
+            longest_s=wait_s(longest),
+            is_longest_open=longest.first_at is None,
+            failures=tuple(each.failure for each in exchanges if each.failure),
+        )
+
+
+async def measure(players: Players, seconds: float, seed: int = 1) -> dict[str, Figures]:
+    """Play all loads together. At the end their open requests are closed."""
+    began_at = time.monotonic()
+    async with asyncio.TaskGroup() as group:
+        plays = [group.create_task(load.play(client, f"{seed}/{name}")) for name, (load, client) in players.items()]
+        await asyncio.sleep(seconds)
+        end = time.monotonic()
+        counted_from = began_at + seconds * WARM_UP_SHARE
+        figures = {name: Figures.of(client.exchanges, counted_from, end) for name, (_, client) in players.items()}
+        for play in plays:
+            play.cancel()
+    return figures

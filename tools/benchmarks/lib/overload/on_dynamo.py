@@ -1,0 +1,91 @@
+"""Agents and a trace on Dynamo's mockers, behind Grapevine and behind Dynamo's own routers."""
+
+from dataclasses import replace
+
+from ..run import Processes
+from .client import Client
+from .contenders import ENGINE_COUNT, RELEASE, TITLES
+from .dynamo import BLOCK_TOKENS, Dynamo, install
+from .figures import Figures, Players
+from .loads import Agents, Chats, Trace
+from .part import Given, Part
+from .points import Results
+from .report import Report, first_token, longest, seconds
+
+# Smaller than on the mocks, since Dynamo's processes spend much CPU time on each token of prompts and answers.
+AGENT_ENGINE_TOKENS = 32768
+TRACE_ENGINE_TOKENS = 131072
+OUTPUT_TOKENS = 8
+EVEN = Agents(0, first_tokens=(3000, 5000), turn_tokens=200, output_tokens=OUTPUT_TOKENS, turns=(8, 16), pause_s=(1, 3))
+UNEVEN = replace(EVEN, large_factor=3)
+CHATS = Chats(gap_s=4, output_tokens=OUTPUT_TOKENS)
+# By the share of the KV memory that they need.
+AGENTS = {
+    share: replace(agents, users=agents.users_at(float(share), ENGINE_COUNT, AGENT_ENGINE_TOKENS))
+    for share, agents in (("0.7", EVEN), ("0.9", UNEVEN), ("2.0", EVEN))
+}
+
+
+def start(given: Given, load: str, contender: str, group: Processes) -> Players:
+    tokens = AGENT_ENGINE_TOKENS if load in AGENTS else TRACE_ENGINE_TOKENS
+    dynamo = Dynamo(install(given.engines_cache), group, tokens)
+    if contender == "kv":
+        ports = dynamo.start_kv_router()
+    elif contender == "thunderagent":
+        ports = dynamo.start_thunderagent()
+    else:
+        ports = given.grapevine.start(contender, group, dynamo.start_engines())
+    if load not in AGENTS:
+        return {"turns": (Trace(given.trace, BLOCK_TOKENS, OUTPUT_TOKENS), Client(ports))}
+    agents = Client(ports, names_sessions=contender == "thunderagent")
+    return {"turns": (AGENTS[load], agents), "chats": (CHATS, Client(ports))}
+
+
+def title(load: str) -> str:
+    if load not in AGENTS:
+        return "conversation trace"
+    return f"{load}, {AGENTS[load].users} {'uneven ' if AGENTS[load].large_factor > 1 else ''}agents"
+
+
+def per_minute(figures: Figures) -> str:
+    return f"{figures.per_s * 60:.0f}"
+
+
+def add_goals(report: Report, results: Results) -> None:
+    thunderagent, kv = results.of("thunderagent", "turns"), results.of("kv", "turns")
+    for load, ours in results.of("grapevine", "turns").items():
+        where = f"at {load}" if load in AGENTS else "on the trace"
+        if load in ("0.9", "2.0") and (theirs := thunderagent.get(load)):
+            rates = f"{per_minute(ours)} against {per_minute(theirs)}"
+            report.add_goal(ours.per_s >= theirs.per_s, f"{where}, at least ThunderAgent's throughput", rates)
+            waits = f"{longest(ours)} against {longest(theirs)} s"
+            report.add_goal(ours.longest_s < theirs.longest_s, f"{where}, a shorter longest wait than it", waits)
+        elif load in ("0.7", "trace") and (theirs := kv.get(load)):
+            shares = f"{ours.cached_share:.2f} against {theirs.cached_share:.2f}"
+            report.add_goal(ours.cached_share > theirs.cached_share, f"{where}, more cached than the KV router", shares)
+            waits = f"{seconds(ours.first_p99_s)} against {seconds(theirs.first_p99_s)} s"
+            report.add_goal(ours.first_p99_s <= theirs.first_p99_s, f"{where}, a p99 no worse than it", waits)
+
+
+def report_of(results: Results) -> Report:
+    report = Report()
+    heads = ("load", "router", "requests a minute", "cached", "first token, s", "longest wait, s", "of chats, s")
+    rows = []
+    for (load, name), players in results.figures.items():
+        turns = players["turns"]
+        cells = (per_minute(turns), f"{turns.cached_share:.2f}", first_token(turns), longest(turns))
+        chats = first_token(players["chats"]) if "chats" in players else ""
+        rows.append((title(load), TITLES[name], *cells, chats, sum(len(each.failures) for each in players.values())))
+    report.add_table((*heads, "failed"), rows)
+    add_goals(report, results)
+    return report
+
+
+PART = Part(
+    loads=(*AGENTS, "trace"),
+    contenders=("grapevine", "kv", "thunderagent"),
+    at_once=6,
+    start=start,
+    report=report_of,
+    other_contenders=("off", RELEASE),
+)

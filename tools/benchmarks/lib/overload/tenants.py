@@ -1,0 +1,104 @@
+"""Two tenants flood the same mock engines through two nodes, while interactive requests come through a third."""
+
+from dataclasses import dataclass
+
+from ..run import Processes
+from .client import Client
+from .contenders import start_mocks
+from .figures import Figures, Players
+from .loads import Agents, Chats, Flood, Load
+from .on_mocks import ENGINES, PREFILL_TOKENS_PER_S
+from .part import Given, Part
+from .points import Results
+from .report import Report, longest, seconds
+
+WEIGHTS = {"1:1": (1, 1), "3:1": (3, 1)}  # of the tenants a and b
+SHARE_ERROR_MAX = 0.1
+INTERACTIVE = Chats(gap_s=2, prompt_tokens=2000, output_tokens=8)
+
+
+@dataclass(frozen=True)
+class Scene:
+    """Each tenant alone would fill the engines. b has more users, and without fair shares it gets more."""
+
+    title: str
+    engines: str
+    a: Load
+    b: Load
+    prefill_s: float  # of a mean prompt of theirs
+
+
+LARGE, SMALL = (8000, 12000), (50, 150)
+FEW_SLOTS = f"--max-running 4 --prefill-tps {PREFILL_TOKENS_PER_S} --decode-ms 40 --per-running-ms 0.5"
+SCENES = {
+    "agents": Scene("agents", ENGINES, Agents(32), Agents(64), 10000 / PREFILL_TOKENS_PER_S),
+    "prompts": Scene(
+        "large prompts", ENGINES, Flood(32, LARGE, 40), Flood(64, LARGE, 40), 10000 / PREFILL_TOKENS_PER_S
+    ),
+    "small": Scene("small requests", FEW_SLOTS, Flood(32, SMALL, 20), Flood(64, SMALL, 20), 100 / PREFILL_TOKENS_PER_S),
+}
+
+
+def start(given: Given, load: str, contender: str, group: Processes) -> Players:
+    """The contender `off` has no admission, and `idle` has no flood."""
+    scene = SCENES[load]
+    flags = ["--tenant-api-keys", "a:key-of-tenant-a", "b:key-of-tenant-b"]
+    if contender in WEIGHTS:
+        flags += ["--tenant-weight", *map("{}={}".format, "ab", WEIGHTS[contender])]
+    first, second, third = given.grapevine.start(contender, group, start_mocks(group, scene.engines), flags)
+    of_a, of_b = (f"authorization: Bearer key-of-tenant-{name}" for name in "ab")
+    # A third tenant would go first by its share alone, whatever its class.
+    players: Players = {"interactive": (INTERACTIVE, Client([third], (of_b, "x-smg-priority: interactive")))}
+    floods = {"a": (scene.a, Client([first], (of_a,))), "b": (scene.b, Client([second], (of_b,)))}
+    return players if contender == "idle" else {**players, **floods}
+
+
+def share_of_a(players: dict[str, Figures]) -> float:
+    tokens = {name: figures.service_tokens for name, figures in players.items()}
+    return tokens["a"] / max(sum(tokens.values()), 1)
+
+
+def add_goals(report: Report, results: Results, load: str) -> None:
+    scene = SCENES[load]
+    points = {name: results.figures[load, name] for name in WEIGHTS if (load, name) in results.figures}
+    if not points:
+        return
+    errors = {}
+    for name, players in points.items():
+        due = WEIGHTS[name][0] / sum(WEIGHTS[name])
+        errors[name] = abs(share_of_a(players) - due) / min(due, 1 - due)
+    report.add_goal(
+        max(errors.values()) <= SHARE_ERROR_MAX,
+        f"with {scene.title}, each tenant within {SHARE_ERROR_MAX * 100:.0f} % of its share",
+        ", ".join(f"{error * 100:.0f} % at {name}" for name, error in errors.items()),
+    )
+    if idle := results.figures.get((load, "idle")):
+        limit_s = 2 * idle["interactive"].first_p50_s + scene.prefill_s
+        worst_s = max(players["interactive"].first_p90_s for players in points.values())
+        report.add_goal(
+            worst_s <= limit_s,
+            f"beside {scene.title}, an interactive first token within twice the idle one plus one prefill of theirs",
+            f"p90 {seconds(worst_s)} s, limit {seconds(limit_s)} s",
+        )
+
+
+def report_of(results: Results) -> Report:
+    report = Report()
+    rows = []
+    for (load, name), players in results.figures.items():
+        floods = ["", "", ""]
+        if name != "idle":
+            a, b = players["a"], players["b"]
+            floods = [f"{share_of_a(players):.2f}", f"{a.per_s:.1f}; {b.per_s:.1f}", f"{longest(a)}; {longest(b)}"]
+        interactive = players["interactive"]
+        waits = f"{seconds(interactive.first_p50_s)} / {seconds(interactive.first_p90_s)}"
+        weights = {"off": "`--admission off`", "idle": "no flood"}.get(name, name)
+        rows.append((SCENES[load].title, weights, *floods, waits, sum(len(each.failures) for each in players.values())))
+    heads = ("flood", "weights", "share of a", "requests a second: a; b", "longest wait, s: a; b")
+    report.add_table((*heads, "interactive first token, p50 / p90, s", "failed"), rows)
+    for load in results.loads():
+        add_goals(report, results, load)
+    return report
+
+
+PART = Part(loads=tuple(SCENES), contenders=(*WEIGHTS, "off", "idle"), at_once=12, start=start, report=report_of)
