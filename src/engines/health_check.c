@@ -88,6 +88,8 @@ static bool is_needed(const struct gv_health_check *check,
         return !check->is_understood;
     case GV_ENGINE_FOR_MODELS:
         return info->model_count == 0 && check->learns_models;
+    case GV_ENGINE_FOR_RANK_COUNT:
+        return info->rank_tokens > 0;
     case GV_ENGINE_FOR_RUN:
         /* Two sources name one run differently, so none stands in for a late answer. */
         return info->run.id[0] == '\0' && info->run.uptime_ms == 0 && !info->sleeps_when_idle &&

@@ -199,10 +199,25 @@ static void frontend_of_dynamo_is_told_from_sglang_and_serves_while_it_has_model
     end_all();
 }
 
+static void capacity_of_dynamo_is_known_after_the_first_check(void)
+{
+    struct engine *dynamo = add_engine(MODELS("a", "nvidia"));
+    serve(dynamo, "GET /metrics", 200,
+          "dynamo_frontend_model_kv_cache_block_size{model=\"a\"} 64\n"
+          "dynamo_frontend_model_total_kv_blocks{model=\"a\"} 100\n");
+    serve(dynamo, "GET /health", 200,
+          "{\"instances\":[{\"endpoint\":\"worker_kv_query_source_1\"}]}");
+    struct gv_world_node *node = ROUTER(SELDOM);
+    GV_AWAIT(all_are_ready(node));
+    CU_ASSERT_TRUE(shows(node, dynamo, "\"capacity_tokens\":6400,"));
+    end_all();
+}
+
 GV_SUITE("integration/engine_ways", GV_CASE(metrics_are_read_up_to_the_limits_and_more_is_reported),
          GV_CASE(rank_is_named_as_new_and_old_sglang_read_it),
          GV_CASE(late_server_info_delays_neither_readiness_nor_loads_and_is_applied),
          GV_CASE(flush_keeps_its_query_and_the_reason_of_the_engine),
          GV_CASE(admin_routes_get_the_second_key_and_a_reload_changes_it),
          GV_CASE(ollama_is_ready_without_health_and_takes_its_short_names),
+         GV_CASE(capacity_of_dynamo_is_known_after_the_first_check),
          GV_CASE(frontend_of_dynamo_is_told_from_sglang_and_serves_while_it_has_models))

@@ -35,6 +35,7 @@ enum gv_engine_need {
     GV_ENGINE_ALWAYS = 0,
     GV_ENGINE_UNLESS_UNDERSTOOD, /* the answer to the question before it was not understood */
     GV_ENGINE_FOR_MODELS,        /* no model is known yet */
+    GV_ENGINE_FOR_RANK_COUNT,    /* the capacity of one rank is known */
     GV_ENGINE_FOR_RUN,    /* neither a run id nor an uptime is known yet, and the question does
 not keep the engine from sleeping */
     GV_ENGINE_FOR_RUNTIME /* the kind is not known yet */
@@ -116,6 +117,9 @@ bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice bod
 bool gv_sglang_read_model_info(struct gv_engine_info *info, struct gv_slice body);
 bool gv_vllm_read_version(struct gv_engine_info *info, struct gv_slice body);
 bool gv_ollama_read_version(struct gv_engine_info *info, struct gv_slice body);
+
+/* Completes what the metrics said that identified the kind. */
+bool gv_dynamo_read_health(struct gv_engine_info *info, struct gv_slice body);
 
 /** Asked in place of /health where that path is missing. Only an engine of a kind without /health
  * gives an answer that is understood. */

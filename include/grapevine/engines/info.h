@@ -40,6 +40,7 @@ struct gv_engine_info {
     char **models;                /* owned, with the names */
     char runtime[16];             /* name of its kind; "": not known yet */
     uint64_t capacity_tokens;     /* of the KV cache, over all ranks; 0: unknown */
+    uint64_t rank_tokens;         /* of one rank, where another answer counts the ranks; else 0 */
     uint32_t context_tokens;      /* the longest one in /v1/models; 0: unknown */
     uint32_t prompt_max_tokens;   /* of a prompt, by another answer; 0: unknown */
     enum gv_engine_sleep sleep;

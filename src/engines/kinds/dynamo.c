@@ -3,15 +3,62 @@
  *
  * Its `owned_by` is "nvidia", as that of NVIDIA's builds of SGLang, so its metrics identify it. It
  * refuses a request with a field that it does not know. /health succeeds also without any engine,
- * but then it lists no model. It tells the KV cache of one engine and not how many there are, so
- * the capacity stays unknown. Closing the connection aborts a request.
+ * but then it lists no model. Closing the connection aborts a request.
+ *
+ * The metrics tell the KV cache of one rank of each model. /health lists an endpoint for each rank
+ * that publishes KV cache events, without its model. So the capacity is known for a frontend with
+ * one model whose engines publish events. The list may include the engines of other frontends; a
+ * capacity that is too large delays no request, and answers correct it.
  */
 #include "engines/kinds/scrape.h"
 #include "grapevine/engines/engine.h"
 
+/* 0: it is not told, or there are several models. */
+static uint64_t read_rank_tokens(struct gv_slice text)
+{
+    uint32_t model_count = 0;
+    double block_count = 0;
+    double block_tokens = 0;
+    struct gv_scrape_sample sample;
+    while (gv_scrape_next(&text, &sample)) {
+        if (gv_slice_is(sample.name, "dynamo_frontend_model_total_kv_blocks")) {
+            block_count = sample.value;
+            model_count += 1;
+        } else if (gv_slice_is(sample.name, "dynamo_frontend_model_kv_cache_block_size")) {
+            block_tokens = sample.value;
+        }
+    }
+    double tokens = block_count * block_tokens;
+    return model_count == 1 && tokens <= GV_ENGINE_TOKENS_MAX ? (uint64_t)tokens : 0;
+}
+
 static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
 {
-    return gv_scrape_run(body, NULL, &info->run);
+    info->rank_tokens = read_rank_tokens(body);
+    return gv_scrape_run(body, NULL, &info->run) || info->rank_tokens > 0;
+}
+
+bool gv_dynamo_read_health(struct gv_engine_info *info, struct gv_slice body)
+{
+    json_t *json = gv_json_parse(body);
+    json_t *instances = json_object_get(json, "instances");
+    bool is_understood = json_is_array(instances);
+    double tokens = 0;
+    size_t i;
+    json_t *instance;
+    json_array_foreach(instances, i, instance)
+    {
+        const char *endpoint = json_string_value(json_object_get(instance, "endpoint"));
+        if (endpoint != NULL &&
+            gv_slice_starts_with(gv_slice_text(endpoint), "worker_kv_query_source")) {
+            tokens += (double)info->rank_tokens;
+        }
+    }
+    if (tokens > 0 && tokens <= GV_ENGINE_TOKENS_MAX) {
+        info->capacity_tokens = (uint64_t)tokens;
+    }
+    json_decref(json);
+    return is_understood;
 }
 
 /* Its gauge of queued requests includes those in prefill, so it does not tell who waits. */
@@ -25,6 +72,8 @@ static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
 }
 
 static const struct gv_engine_question questions[] = {
+    {"/metrics", GV_ENGINE_ALWAYS, read_metrics},
+    {"/health", GV_ENGINE_FOR_RANK_COUNT, gv_dynamo_read_health},
     {NULL, GV_ENGINE_ALWAYS, NULL},
 };
 

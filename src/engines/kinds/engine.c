@@ -20,6 +20,7 @@ static const struct gv_engine_question unknown_questions[] = {
     {"/model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
     {"/get_model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
     {"/metrics", GV_ENGINE_FOR_RUN, gv_engine_read_metrics},
+    {"/health", GV_ENGINE_FOR_RANK_COUNT, gv_dynamo_read_health},
     {NULL, GV_ENGINE_ALWAYS, NULL},
 };
 

@@ -195,6 +195,7 @@ def dynamo_needs_no_flag(fleet: Fleet) -> str:
         expect(expect_answer(router, chat(HELLO, 4, stream=stream)).text() != "", "the answer is empty")
     worker = worker_of(router, frontend)
     expect((worker["runtime_type"], worker["context_tokens"]) == ("dynamo", 512), f"it is described as {worker}")
+    expect(worker["capacity_tokens"] == 16384 * 64, f"its capacity is not the mocker's default: {worker}")
     mocker.stop(signal.SIGTERM)
     wait_for_status([router], frontend, "not_ready")
     expect(client.ask(router.port, CHAT, chat(HELLO, 4)).status == 503, "without an engine the status is not 503")

@@ -367,6 +367,42 @@ static void engines_tell_the_ports_of_the_events_of_each_rank(void)
     CU_ASSERT_EQUAL(told_by("sglang", "/server_info", 2, sglang).ports.events, 0);
 }
 
+#define DYNAMO_CACHE(model, blocks)                                                                \
+    "dynamo_frontend_model_kv_cache_block_size{model=\"" model "\"} 64\n"                          \
+    "dynamo_frontend_model_total_kv_blocks{model=\"" model "\"} " blocks "\n"
+#define DYNAMO_ENGINE "{\"endpoint\":\"generate\"}"
+#define DYNAMO_RANK   "{\"endpoint\":\"worker_kv_query_source_17ab\"}"
+
+static uint64_t capacity_of_dynamo(const char *runtime, const char *metrics, const char *health)
+{
+    struct gv_engine_info info = {0};
+    (void)read_as(runtime, "/metrics", &info, metrics);
+    (void)read_as(runtime, "/health", &info, health);
+    CU_ASSERT_EQUAL(info.dp_size, 0); /* no request can name one of these ranks */
+    return info.capacity_tokens;
+}
+
+static void dynamo_has_the_capacity_of_all_ranks_of_its_only_model(void)
+{
+    const char *one = "{\"instances\":[" DYNAMO_ENGINE "," DYNAMO_RANK "]}";
+    const char *two = "{\"instances\":[" DYNAMO_RANK ",7,{}," DYNAMO_ENGINE "," DYNAMO_RANK "]}";
+    const char *uncounted = "{\"instances\":[" DYNAMO_ENGINE "]}";
+    const char *runtimes[] = {"", "dynamo"};
+    for (int i = 0; i < 2; i++) {
+        const char *runtime = runtimes[i];
+        CU_ASSERT_EQUAL(capacity_of_dynamo(runtime, DYNAMO_CACHE("a", "10"), one), 640);
+        CU_ASSERT_EQUAL(capacity_of_dynamo(runtime, DYNAMO_CACHE("a", "10"), two), 1280);
+        CU_ASSERT_EQUAL(capacity_of_dynamo(runtime, DYNAMO_CACHE("a", "10"), uncounted), 0);
+        CU_ASSERT_EQUAL(capacity_of_dynamo(runtime, DYNAMO_CACHE("a", "10"), "ok"), 0);
+        CU_ASSERT_EQUAL(
+            capacity_of_dynamo(runtime, DYNAMO_CACHE("a", "10") DYNAMO_CACHE("b", "10"), two), 0);
+        const char *largest = DYNAMO_CACHE("a", "15625000000000");
+        CU_ASSERT_EQUAL(capacity_of_dynamo(runtime, largest, one), (uint64_t)GV_ENGINE_TOKENS_MAX);
+        CU_ASSERT_EQUAL(capacity_of_dynamo(runtime, largest, two), 0);
+        CU_ASSERT_EQUAL(capacity_of_dynamo(runtime, DYNAMO_CACHE("a", "1e18"), one), 0);
+    }
+}
+
 GV_SUITE("engines/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_and_run),
          GV_CASE(answers_that_are_not_understood_change_nothing),
          GV_CASE(process_start_time_in_metrics_identifies_the_run),
@@ -384,5 +420,6 @@ GV_SUITE("engines/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_a
          GV_CASE(an_engine_without_a_known_owner_is_identified_by_its_answers),
          GV_CASE(sglang_tells_its_tiers_by_ratio_or_by_size),
          GV_CASE(vllm_tells_that_it_offloads_and_sometimes_how_much),
+         GV_CASE(dynamo_has_the_capacity_of_all_ranks_of_its_only_model),
          GV_CASE(engines_tell_the_ports_of_the_events_of_each_rank),
          GV_CASE(engines_tell_whether_all_layers_have_full_attention))
