@@ -205,7 +205,7 @@ void gv_rounds_close(struct gv_mesh *mesh);
 
 struct gv_published_load {
     uint32_t count;
-    uint64_t bytes;
+    uint64_t bytes, watched_bytes, kv_bytes;
     uint64_t report_ms;    /* the report's at_ms */
     uint32_t trust;        /* permille; 0: not sent */
     uint32_t cache_digest; /* of what is known of its cache */
@@ -380,9 +380,7 @@ void gv_saved_workers_save(struct gv_mesh *mesh);
 
 struct gv_remote_state {
     struct gv_map loads;             /* "node\nurl" -> the load that the node reports; owned */
-    uint32_t *count;                 /* owned; loads of the other nodes summed, by worker index */
-    uint64_t *bytes;                 /* owned */
-    struct gv_load_prompts *prompts; /* owned; the same of prompts that engines counted */
+    struct gv_load_prompts *prompts; /* owned; the other nodes' sums together, by worker index */
     struct gv_mutex opinions_lock;   /* held by this thread to write, by others to read */
     struct gv_map opinions;          /* "node\nurl" -> struct gv_mesh_opinion; owned */
     bool is_open;

@@ -130,6 +130,8 @@ struct gv_gossip_load {
     struct gv_slice worker; /* URL, or another subject of the shell's; up to 511 bytes */
     uint32_t count;         /* requests in flight */
     uint64_t bytes;         /* queued uncached prompt bytes */
+    uint64_t watched_bytes; /* the part of them that belongs to streams */
+    uint64_t kv_bytes;      /* KV memory that the requests hold, in bytes of prompt */
     struct gv_gossip_report report;
     uint64_t prompt_bytes;  /* of recent prompts whose tokens the engine has counted, and ... */
     uint64_t prompt_tokens; /* ... these tokens */

@@ -51,6 +51,7 @@ struct gv_decision {
     uint64_t held_bytes;   /* prompt bytes that its KV cache should hold */
     uint32_t load;         /* requests in flight there, without this one */
     uint64_t queued_bytes; /* uncached prompt bytes that were queued there */
+    uint64_t answer_bytes; /* KV memory that its answer is expected to take, in bytes of prompt */
     uint64_t tier_bytes[GV_TIER_COUNT]; /* held_bytes by where they should be */
     struct gv_hold hold;                /* if it has a reason, the request must not go yet */
     uint32_t eligible_count;

@@ -26,6 +26,9 @@ struct gv_load {
     /* The part of those bytes whose end of prefill will be seen: streams without an event yet. */
     uint64_t own_watched_bytes;
     uint64_t remote_watched_bytes;
+    /* KV memory that the requests hold until they end, in bytes of prompt. */
+    uint64_t own_kv_bytes;
+    uint64_t remote_kv_bytes;
 };
 
 #define GV_LOAD_USAGE_UNKNOWN   UINT32_MAX
@@ -77,8 +80,9 @@ struct gv_load_served {
  * same on all nodes. */
 struct gv_load_belief {
     struct gv_service_time service;
-    struct gv_reuse reuse;   /* of the prompts of its model */
-    double bytes_per_token;  /* average of the prompts of its model */
+    struct gv_reuse reuse;  /* of the prompts of its model */
+    double bytes_per_token; /* average of the prompts of its model */
+    uint64_t memory_bytes;  /* its KV memory for running requests, in bytes of prompt; 0: unknown */
     uint32_t trust_permille; /* the share of its cache capacity to rely on; see cache_accuracy.h */
     bool is_uncached;        /* prefix caching is disabled in its engine */
     bool is_sized;           /* see gv_load_is_sized() */
@@ -92,8 +96,10 @@ struct gv_load_belief {
 struct gv_load_survey {
     uint32_t *load;  /* requests in flight, also those that did not come from this cluster */
     uint32_t *slots; /* gv_load_slots() */
-    uint32_t *usage_permille;               /* from a fresh report, else GV_LOAD_USAGE_UNKNOWN */
-    uint64_t *queued_bytes;                 /* uncached prompt bytes that wait for prefill */
+    uint32_t *usage_permille; /* from a fresh report, else GV_LOAD_USAGE_UNKNOWN */
+    uint64_t *queued_bytes;   /* uncached prompt bytes that wait for prefill */
+    uint64_t *kv_bytes; /* KV memory that requests hold, by the nodes' count or a fresh report */
+    uint64_t *memory_bytes;                 /* as in struct gv_load_belief */
     const struct gv_service_time **service; /* points into `speeds`, which has one for each run of
                                                workers that are equally fast */
     struct gv_service_time *speeds;
@@ -119,10 +125,15 @@ void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
 
 /** Add to the watched bytes of this node, or subtract what was added. */
 void gv_load_watch_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes);
+/** The same for its KV bytes. */
+void gv_load_add_kv_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes);
 
 /** Set the sums over all other nodes. Mesh thread. */
 void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t count,
                         uint64_t bytes);
+/** The same for their watched bytes and KV bytes, which nodes up to version 0.2.0 do not tell. */
+void gv_load_set_remote_parts(struct gv_load_table *table, uint32_t worker, uint64_t watched_bytes,
+                              uint64_t kv_bytes);
 
 /** Store a report, unless the stored one is as new. Any thread. */
 void gv_load_hear(struct gv_load_table *table, uint32_t worker,

@@ -98,6 +98,7 @@ struct gv_reservation {
     struct gv_recorded_prompt recorded;
     uint64_t uncached_bytes; /* counted as load until the first output */
     uint64_t watched_bytes;  /* the same until the first event, if that tells the end of prefill */
+    uint64_t kv_bytes;       /* counted as load from the record to the finish */
     uint64_t wall_ms;        /* of the pick */
     uint64_t waited_ms;      /* before it, in the queue of its key */
     uint32_t leg;

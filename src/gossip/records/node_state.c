@@ -228,6 +228,8 @@ static Mesh__Load *encode_load(struct gv_arena *arena, struct gv_node_state_row 
         load->worker = row->url;
         load->count = row->count;
         load->bytes = row->bytes;
+        load->watched_bytes = row->watched_bytes;
+        load->kv_bytes = row->kv_bytes;
         load->prompt_bytes = row->prompt_bytes;
         load->prompt_tokens = row->prompt_tokens;
         load->report = encode_report(arena, &row->report, now_ms);
@@ -240,12 +242,15 @@ bool gv_node_state_decode_load(const Mesh__Load *load, uint64_t now_ms,
                                struct gv_node_state_row *row)
 {
     bool is_same = row->has_load && row->count == load->count && row->bytes == load->bytes &&
+                   row->watched_bytes == load->watched_bytes && row->kv_bytes == load->kv_bytes &&
                    row->prompt_bytes == load->prompt_bytes &&
                    row->prompt_tokens == load->prompt_tokens && load->report == NULL &&
                    load->learned == NULL && !has_learned(&row->learned);
     row->has_load = true;
     row->count = load->count;
     row->bytes = load->bytes;
+    row->watched_bytes = load->watched_bytes;
+    row->kv_bytes = load->kv_bytes;
     row->prompt_bytes = load->prompt_bytes;
     row->prompt_tokens = load->prompt_tokens;
     row->report = decode_report(load->report, now_ms);
@@ -289,7 +294,7 @@ bool gv_node_state_add_load(struct gv_arena *arena, Mesh__NodeState *message,
         return false;
     }
     message->loads[message->n_loads++] = load;
-    *bytes += strlen(row->url) + (load->learned != NULL ? 192 : 80);
+    *bytes += strlen(row->url) + (load->learned != NULL ? 208 : 96);
     return true;
 }
 

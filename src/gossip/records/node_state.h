@@ -17,6 +17,7 @@ struct gv_node_state_row {
     uint64_t load_sequence; /* of the message that brought the load */
     uint32_t count;         /* requests in flight */
     uint64_t bytes;         /* queued uncached prompt bytes */
+    uint64_t watched_bytes, kv_bytes;
     uint64_t prompt_bytes, prompt_tokens;
     struct gv_gossip_report report;
     struct gv_gossip_learned learned;
@@ -29,8 +30,8 @@ struct gv_node_state_row {
 
     /* This node's own rows only: */
     bool is_load_pending, is_health_pending; /* changed enough to be sent */
-    uint32_t sent_count;                     /* these four as they were last sent */
-    uint64_t sent_bytes;
+    uint32_t sent_count;                     /* these as they were last sent */
+    uint64_t sent_bytes, sent_watched_bytes, sent_kv_bytes;
     uint64_t sent_report_ms; /* report.at_ms */
     uint32_t sent_trust;
     uint32_t sent_cache_digest;

@@ -81,6 +81,11 @@ static bool is_busy(const struct gv_node_state_row *row)
     return row->count > 0 || row->bytes > 0;
 }
 
+static bool bytes_differ(uint64_t bytes, uint64_t sent_bytes)
+{
+    return (bytes < sent_bytes ? sent_bytes - bytes : bytes - sent_bytes) > sent_bytes / 20;
+}
+
 /* Has the load changed by more than 5 % since it was sent, or anything else at all? Sums of
  * measurements grow with requests, which change the load; only their fading needs a message. */
 static bool differs_enough(const struct gv_node_state_row *row)
@@ -91,9 +96,9 @@ static bool differs_enough(const struct gv_node_state_row *row)
         row->learned.service[0] < row->sent_answers) {
         return true;
     }
-    uint64_t low = row->bytes < row->sent_bytes ? row->bytes : row->sent_bytes;
-    uint64_t high = row->bytes < row->sent_bytes ? row->sent_bytes : row->bytes;
-    return high - low > row->sent_bytes / 20;
+    return bytes_differ(row->bytes, row->sent_bytes) ||
+           bytes_differ(row->watched_bytes, row->sent_watched_bytes) ||
+           bytes_differ(row->kv_bytes, row->sent_kv_bytes);
 }
 
 static void note_load_sent(struct gv_node_state_row *row)
@@ -101,6 +106,8 @@ static void note_load_sent(struct gv_node_state_row *row)
     row->is_load_pending = false;
     row->sent_count = row->count;
     row->sent_bytes = row->bytes;
+    row->sent_watched_bytes = row->watched_bytes;
+    row->sent_kv_bytes = row->kv_bytes;
     row->sent_report_ms = row->report.at_ms;
     row->sent_trust = row->learned.trust;
     row->sent_cache_digest = row->learned.cache_digest;
@@ -281,6 +288,8 @@ void gv_gossip_set_load(struct gv_gossip *gossip, const struct gv_gossip_load *l
     row->has_load = true;
     row->count = load->count;
     row->bytes = load->bytes;
+    row->watched_bytes = load->watched_bytes;
+    row->kv_bytes = load->kv_bytes;
     row->report = load->report;
     row->prompt_bytes = load->prompt_bytes;
     row->prompt_tokens = load->prompt_tokens;
@@ -326,6 +335,8 @@ static void notify_load(struct gv_gossip *gossip, const struct gv_peer *peer,
     struct gv_gossip_load load = {.worker = gv_slice_text(row->url),
                                   .count = row->count,
                                   .bytes = row->bytes,
+                                  .watched_bytes = row->watched_bytes,
+                                  .kv_bytes = row->kv_bytes,
                                   .report = row->report,
                                   .prompt_bytes = row->prompt_bytes,
                                   .prompt_tokens = row->prompt_tokens,
@@ -352,6 +363,8 @@ static void withdraw_load(struct gv_gossip *gossip, const struct gv_peer *peer,
 {
     row->count = 0;
     row->bytes = 0;
+    row->watched_bytes = 0;
+    row->kv_bytes = 0;
     row->report = (struct gv_gossip_report){.at_ms = 0};
     row->prompt_bytes = 0;
     row->prompt_tokens = 0;

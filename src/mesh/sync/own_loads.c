@@ -51,18 +51,23 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     uint32_t cache_digest = mesh->estimator.digests[index];
     char url[GV_WORKER_URL_MAX];
     bool is_same = load.own_count == published->count && load.own_bytes == published->bytes &&
+                   load.own_watched_bytes == published->watched_bytes &&
+                   load.own_kv_bytes == published->kv_bytes &&
                    report.at_ms == published->report_ms && trust == published->trust &&
                    cache_digest == published->cache_digest && !published->has_faded;
     if (is_same || !gv_registry_url(mesh->options.registry, index, url)) {
         return load.own_count > 0;
     }
-    *published = (struct gv_published_load){load.own_count, load.own_bytes, report.at_ms,
-                                            trust,          cache_digest,   false};
+    *published = (struct gv_published_load){
+        load.own_count, load.own_bytes, load.own_watched_bytes, load.own_kv_bytes,
+        report.at_ms,   trust,          cache_digest,           false};
     struct gv_load_prompts prompts = gv_load_own_prompts(mesh->options.load, index);
     struct gv_gossip_load record = {
         .worker = gv_slice_text(url),
         .count = load.own_count,
         .bytes = load.own_bytes,
+        .watched_bytes = load.own_watched_bytes,
+        .kv_bytes = load.own_kv_bytes,
         .report = report,
         .prompt_bytes = prompts.bytes,
         .prompt_tokens = prompts.tokens,

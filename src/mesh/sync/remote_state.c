@@ -17,11 +17,15 @@
 #define BELIEVED_COUNT_MAX (UINT32_C(1) << 20)
 #define BELIEVED_SUM_MAX   (UINT64_C(1) << 48)
 
+struct in_flight {
+    uint32_t count;
+    uint64_t bytes, watched_bytes, kv_bytes;
+};
+
 /* The load of one worker from one node. */
 struct remote_load {
     uint32_t index;
-    uint32_t count;
-    uint64_t bytes;
+    struct in_flight in_flight;
     struct gv_load_prompts prompts;
 };
 
@@ -70,23 +74,26 @@ static uint64_t limit_sum(uint64_t value)
     return value < BELIEVED_SUM_MAX ? value : BELIEVED_SUM_MAX;
 }
 
-static void add_load(struct gv_mesh *mesh, struct remote_load *load, uint32_t count, uint64_t bytes,
+/* Only this thread writes the sums in the load table. Differences may wrap, as in add_prompts(). */
+static void add_load(struct gv_mesh *mesh, struct remote_load *load, struct in_flight now,
                      struct gv_load_prompts prompts)
 {
-    struct gv_remote_state *remote_state = &mesh->remote_state;
-    uint32_t i = load->index;
-    remote_state->count[i] += count - load->count; /* may wrap, as in add_prompts() */
-    remote_state->bytes[i] += bytes - load->bytes;
-    add_prompts(&remote_state->prompts[i], &prompts, &load->prompts);
-    load->count = count;
-    load->bytes = bytes;
+    const struct in_flight *before = &load->in_flight;
+    struct gv_load sum = gv_load_get(mesh->options.load, load->index);
+    gv_load_set_remote(mesh->options.load, load->index,
+                       sum.remote_count + now.count - before->count,
+                       sum.remote_bytes + now.bytes - before->bytes);
+    gv_load_set_remote_parts(mesh->options.load, load->index,
+                             sum.remote_watched_bytes + now.watched_bytes - before->watched_bytes,
+                             sum.remote_kv_bytes + now.kv_bytes - before->kv_bytes);
+    add_prompts(&mesh->remote_state.prompts[load->index], &prompts, &load->prompts);
+    load->in_flight = now;
     load->prompts = prompts;
-    gv_load_set_remote(mesh->options.load, i, remote_state->count[i], remote_state->bytes[i]);
 }
 
 static void drop_load(struct gv_mesh *mesh, struct gv_slice key, struct remote_load *load)
 {
-    add_load(mesh, load, 0, 0, (struct gv_load_prompts){.bytes = 0});
+    add_load(mesh, load, (struct in_flight){.count = 0}, (struct gv_load_prompts){.bytes = 0});
     gv_mem_free(GV_MEM_GOSSIP, gv_map_take(&mesh->remote_state.loads, key));
 }
 
@@ -187,7 +194,10 @@ void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_
         prompts.listeners[learned->events] = 1;
     }
     uint32_t count = from->count < BELIEVED_COUNT_MAX ? from->count : BELIEVED_COUNT_MAX;
-    add_load(mesh, load, count, limit_sum(from->bytes), prompts);
+    add_load(mesh, load,
+             (struct in_flight){count, limit_sum(from->bytes), limit_sum(from->watched_bytes),
+                                limit_sum(from->kv_bytes)},
+             prompts);
     forward_report(mesh, load->index, &from->report);
 }
 
@@ -338,13 +348,9 @@ enum gv_err gv_remote_state_open(struct gv_mesh *mesh)
     gv_mutex_init(&remote_state->opinions_lock);
     gv_map_init(&remote_state->loads, GV_MEM_GOSSIP, GV_MESH_REMOTE_MAX, secret);
     gv_map_init(&remote_state->opinions, GV_MEM_GOSSIP, GV_MESH_REMOTE_MAX, secret);
-    remote_state->count = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof remote_state->count[0]);
-    remote_state->bytes = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof remote_state->bytes[0]);
     remote_state->prompts =
         gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof remote_state->prompts[0]);
-    bool has_all =
-        remote_state->count != NULL && remote_state->bytes != NULL && remote_state->prompts != NULL;
-    return has_all ? GV_OK : GV_ENOMEM;
+    return remote_state->prompts != NULL ? GV_OK : GV_ENOMEM;
 }
 
 static void free_values(struct gv_map *map)
@@ -367,7 +373,5 @@ void gv_remote_state_free(struct gv_mesh *mesh)
     gv_mutex_deinit(&remote_state->opinions_lock);
     free_values(&remote_state->loads);
     free_values(&remote_state->opinions);
-    gv_mem_free(GV_MEM_GOSSIP, remote_state->count);
-    gv_mem_free(GV_MEM_GOSSIP, remote_state->bytes);
     gv_mem_free(GV_MEM_GOSSIP, remote_state->prompts);
 }

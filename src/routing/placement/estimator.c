@@ -228,6 +228,15 @@ static uint64_t capacity_of(struct gv_cache_size sum, uint64_t told,
     return capacity < least ? least : capacity > told * MOST_SHARE ? told * MOST_SHARE : capacity;
 }
 
+/* The KV memory for running requests. A cache that holds more than reported shows that the memory
+ * is larger. One that holds less does not show the opposite: running requests may evict anything.
+ */
+static uint64_t memory_of(const struct gv_worker *worker, const struct gv_load_belief *belief)
+{
+    double factor = fmax((double)belief->trust_permille / GV_TRUST_FULL, 1);
+    return (uint64_t)((double)worker->capacity_tokens * belief->bytes_per_token * factor);
+}
+
 /* Set the capacity and the tiers of a worker in the tries, and add the conclusions to `estimate`.
  */
 static void set_cache(struct gv_estimator *estimator, const struct gv_load_prompts *sums,
@@ -257,6 +266,7 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     uint64_t capacity = capacity_of(sum, told, belief);
     belief->trust_permille = (uint32_t)((double)capacity * GV_TRUST_FULL / (double)told + 0.5);
     belief->is_uncached = gv_cache_size_is_off(sum);
+    belief->memory_bytes = memory_of(worker, belief);
     estimate->told_blocks = told;
     bool is_default = device == 0 && capacity == told;
     belief->is_sized = !is_default && !belief->is_uncached;

@@ -213,6 +213,24 @@ static void note_reuse(const struct gv_placement *placement, const struct gv_pla
                        gv_tries_worker_capacity(placement->tries, worker) * GV_REUSE_MEMORY);
 }
 
+/*
+ * The KV memory that the request will hold: its prompt and the answer to come, less the prefix that
+ * it shares with requests that run already. A prefix is taken to be shared if the worker was given
+ * it more recently than the rest, or with its latest prompt. The history of a conversation is not,
+ * since the turn before has ended.
+ */
+static uint64_t kv_bytes_of(const struct gv_placement *placement, const struct gv_plan *plan,
+                            const struct gv_reservation *reservation)
+{
+    const struct gv_tries_recall *recall = &reservation->recall;
+    const struct gv_decision *decision = &reservation->decision;
+    uint64_t recalled_bytes = (uint64_t)recall->upto * placement->block_bytes;
+    bool is_latest = recall->newer == 0 && decision->held_bytes <= recalled_bytes;
+    uint64_t shared = is_latest ? recalled_bytes : (uint64_t)recall->from * placement->block_bytes;
+    shared = shared < decision->held_bytes ? shared : decision->held_bytes;
+    return plan->text_bytes + decision->answer_bytes - (decision->load > 0 ? shared : 0);
+}
+
 void gv_placement_record(const struct gv_placement *placement, const struct gv_plan *plan,
                          const struct gv_worker *worker, struct gv_slice routing_key,
                          struct gv_reservation *reservation)
@@ -223,6 +241,10 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
         (void)gv_tries_recall(placement->tries, leg->key, leg->chain, leg->count, worker->index,
                               &reservation->recall);
         note_reuse(placement, plan, reservation);
+    }
+    if (reservation->kv_bytes == 0) { /* the decode leg of a pair may be recorded twice */
+        reservation->kv_bytes = kv_bytes_of(placement, plan, reservation);
+        gv_load_add_kv_bytes(placement->load, worker->index, (int64_t)reservation->kv_bytes);
     }
     reservation->is_unrecorded =
         worker->model_count == 0 && !gv_tries_has_key(placement->tries, leg->key);
@@ -287,6 +309,8 @@ struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
     if (reservation->has_load) {
         gv_placement_first_event(placement, reservation);
         reservation->has_load = false;
+        gv_load_add_kv_bytes(placement->load, reservation->decision.worker,
+                             -(int64_t)reservation->kv_bytes);
         gv_load_give(placement->load, reservation->decision.worker, reservation->uncached_bytes);
     }
     return gv_placement_report(placement, reservation, outcome, now_ms);

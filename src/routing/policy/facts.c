@@ -7,7 +7,7 @@
 /* ---- memory ---- */
 
 #define NUMBER_ARRAYS 5 /* of uint32_t in a set of facts, without the scratch arrays */
-#define WIDE_ARRAYS   5 /* of 8 bytes */
+#define WIDE_ARRAYS   7 /* of 8 bytes */
 #define BYTES_PER_WORKER                                                                           \
     (2 * (NUMBER_ARRAYS * sizeof(uint32_t) + WIDE_ARRAYS * sizeof(uint64_t) + sizeof(bool)) +      \
      sizeof(const struct gv_worker *) + (1 + GV_POLICY_SCRATCH_COUNT) * sizeof(uint32_t) +         \
@@ -36,6 +36,8 @@ static void lay_out_set(struct gv_policy_facts *facts, uint8_t **at, size_t room
     facts->held_bytes = take(at, room * sizeof *facts->held_bytes);
     facts->saved_bytes = take(at, room * sizeof *facts->saved_bytes);
     facts->queued_bytes = take(at, room * sizeof *facts->queued_bytes);
+    facts->kv_bytes = take(at, room * sizeof *facts->kv_bytes);
+    facts->memory_bytes = take(at, room * sizeof *facts->memory_bytes);
     facts->service = take(at, room * sizeof *facts->service);
     facts->score = take(at, room * sizeof *facts->score);
     facts->index = take(at, room * sizeof *facts->index);
@@ -203,6 +205,8 @@ void gv_facts_collect(const struct gv_policy *policy, const struct gv_policy_req
                                           .slots = facts->slots,
                                           .usage_permille = facts->usage_permille,
                                           .queued_bytes = facts->queued_bytes,
+                                          .kv_bytes = facts->kv_bytes,
+                                          .memory_bytes = facts->memory_bytes,
                                           .service = facts->service,
                                           .speeds = memory->speeds};
     uint64_t stale_ms = policy->options.report_stale_ms;
@@ -250,6 +254,8 @@ void gv_facts_keep(struct gv_facts_memory *memory, const struct gv_policy_reques
         kept->held_bytes[count] = all->held_bytes[i];
         kept->saved_bytes[count] = all->saved_bytes[i];
         kept->queued_bytes[count] = all->queued_bytes[i];
+        kept->kv_bytes[count] = all->kv_bytes[i];
+        kept->memory_bytes[count] = all->memory_bytes[i];
         kept->service[count] = all->service[i];
         kept->score[count] = all->score[i];
         kept->is_full[count] = false;

@@ -269,6 +269,9 @@ void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *
         gv_facts_tier_bytes(&memory, place, policy->options.block_bytes, decision->tier_bytes);
         decision->load = facts->load[place];
         decision->queued_bytes = facts->queued_bytes[place];
+        decision->answer_bytes =
+            (uint64_t)(gv_policy_answer_tokens(request, facts->service[place]) *
+                       GV_LOAD_BYTES_PER_TOKEN);
     }
     gv_scratch_give(&policy->scratch, block);
 }

@@ -1,83 +1,19 @@
 /*
- * load.c - see load.h. Each worker has relaxed atomic counters: a line and a cell.
+ * load.c - see load.h: requests in flight, the reports of engines, and the cluster's beliefs.
  */
-#include "grapevine/routing/load.h"
+#include "routing/workers/load_table.h"
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
-#include <stdatomic.h>
 #include <string.h>
 
-#define USAGE_MASK        UINT64_C(1023)
-#define USAGE_NONE        1023u /* the code for an unknown usage; 1000 means full */
-#define OWN_BIT           UINT64_C(1024)
-#define MOMENT_SHIFT      11u
-#define PROMPT_MEMORY     UINT64_C(4000000) /* tokens; beyond this the sums are halved */
-#define PROMPT_TOKENS_MAX UINT64_C(100000000)
-#define PREFILL_MEMORY    UINT64_C(4000000) /* bytes; beyond this the sums are halved */
-#define PREFILL_US_MAX    UINT64_C(600000000)
-/* Shorter prefills measure other overhead more than speed. */
-#define PREFILL_SAMPLE_BYTES UINT64_C(4096)
+#define USAGE_MASK   UINT64_C(1023)
+#define USAGE_NONE   1023u /* the code for an unknown usage; 1000 means full */
+#define OWN_BIT      UINT64_C(1024)
+#define MOMENT_SHIFT 11u
 
 #define PAGE_BYTES  4096u
 #define FETCH_AHEAD 12u /* lines that gv_load_survey() prefetches */
-
-/* Every access is relaxed: each number is correct by itself, and a decision may use one that is a
- * microsecond old. */
-
-/* What every decision reads of every worker: one cache line. */
-struct line {
-    _Atomic uint64_t own_bytes;
-    _Atomic uint64_t remote_bytes;
-    _Atomic uint32_t own_count;
-    _Atomic uint32_t remote_count;
-    _Atomic uint64_t heard_at; /* time in ms << MOMENT_SHIFT | is_own | usage: one word, so they
-                                  belong together */
-    _Atomic uint32_t heard_foreign;
-    _Atomic uint32_t slots;       /* 0: unknown */
-    _Atomic double prefill_speed; /* 0: no conclusion yet; nor for the other speeds */
-    _Atomic double token_ms;
-    _Atomic double crowd_ms;
-};
-_Static_assert(sizeof(struct line) == 64, "a decision reads one cache line per worker");
-
-struct cell {
-    _Atomic uint64_t heard_counts; /* running << 32 | waiting */
-    _Atomic uint64_t heard_tokens;
-    _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
-    _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
-    _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
-    _Atomic uint32_t batch_limit; /* 0: unknown */
-    _Atomic uint32_t period_ms, horizon_ms;
-    _Atomic bool is_uncached, is_unsized, is_sized;
-    _Atomic uint8_t events; /* enum gv_events_state */
-    _Atomic bool is_suspect;
-    _Atomic uint32_t reporting; /* one bit per kind of request */
-    _Atomic double tier_costs[GV_TIER_COUNT];
-    /* Sums over completed requests. */
-    _Atomic uint64_t prompt_bytes;
-    _Atomic uint64_t prompt_tokens;
-    _Atomic uint64_t prefill_bytes;
-    _Atomic uint64_t prefill_us;
-    _Atomic uint64_t loaded_bytes[GV_TIER_COUNT];
-    _Atomic uint64_t loaded_us[GV_TIER_COUNT];
-    _Atomic uint64_t service[GV_SERVICE_SUM_COUNT];
-    _Atomic uint64_t reuse[GV_REUSE_SUM_COUNT];
-    _Atomic uint64_t cache_accuracy_count;
-    _Atomic uint64_t cache_accuracy_predicted;
-    _Atomic uint64_t cache_accuracy_reported;
-    struct gv_watch watch;
-    struct gv_engine_cache cache;
-};
-
-/* All arrays are by worker index. */
-struct gv_load_table {
-    struct line lines[GV_WORKERS_MAX];
-    _Atomic double
-        answer_tokens[GV_WORKERS_MAX]; /* for decisions too; there is no room in a line */
-    struct cell cells[GV_WORKERS_MAX];
-    _Atomic uint64_t own_total;
-};
 
 /* Whole pages, so that lines are aligned. */
 static size_t table_bytes(void)
@@ -100,31 +36,20 @@ void gv_load_free(struct gv_load_table *table)
     gv_mem_free_pages(GV_MEM_REGISTRY, table, table_bytes());
 }
 
-static struct line *line_at(struct gv_load_table *table, uint32_t worker)
-{
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    return &table->lines[worker];
-}
-
-static struct cell *cell_at(struct gv_load_table *table, uint32_t worker)
-{
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    return &table->cells[worker];
-}
-
 void gv_load_reset(struct gv_load_table *table, uint32_t worker)
 {
     struct line *line = line_at(table, worker);
     GV_ASSERT(atomic_load_explicit(&line->own_count, memory_order_relaxed) == 0);
     memset((void *)line, 0, sizeof *line); /* nobody uses it now */
     memset((void *)cell_at(table, worker), 0, sizeof(struct cell));
-    atomic_store_explicit(&table->answer_tokens[worker], 0, memory_order_relaxed);
+    memset((void *)margin_at(table, worker), 0, sizeof(struct margin));
 }
 
 void gv_load_trim(struct gv_load_table *table, uint32_t end)
 {
     GV_ASSERT(end <= GV_WORKERS_MAX);
     gv_mem_release_zeros(table->lines + end, (GV_WORKERS_MAX - end) * sizeof table->lines[0]);
+    gv_mem_release_zeros(table->margins + end, (GV_WORKERS_MAX - end) * sizeof table->margins[0]);
     gv_mem_release_zeros(table->cells + end, (GV_WORKERS_MAX - end) * sizeof table->cells[0]);
 }
 
@@ -160,6 +85,21 @@ void gv_load_watch_bytes(struct gv_load_table *table, uint32_t worker, int64_t b
 {
     atomic_fetch_add_explicit(&cell_at(table, worker)->own_watched_bytes, (uint64_t)bytes,
                               memory_order_relaxed);
+}
+
+void gv_load_add_kv_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes)
+{
+    atomic_fetch_add_explicit(&margin_at(table, worker)->own_kv_bytes, (uint64_t)bytes,
+                              memory_order_relaxed);
+}
+
+void gv_load_set_remote_parts(struct gv_load_table *table, uint32_t worker, uint64_t watched_bytes,
+                              uint64_t kv_bytes)
+{
+    atomic_store_explicit(&cell_at(table, worker)->remote_watched_bytes, watched_bytes,
+                          memory_order_relaxed);
+    atomic_store_explicit(&margin_at(table, worker)->remote_kv_bytes, kv_bytes,
+                          memory_order_relaxed);
 }
 
 void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t count,
@@ -203,8 +143,8 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
         }
     } while (!atomic_compare_exchange_weak_explicit(&line->heard_at, &before, now,
                                                     memory_order_relaxed, memory_order_relaxed));
-    atomic_store_explicit(&cell->heard_counts, (uint64_t)report->running << 32 | report->waiting,
-                          memory_order_relaxed);
+    atomic_store_explicit(&table->margins[worker].heard_counts,
+                          (uint64_t)report->running << 32 | report->waiting, memory_order_relaxed);
     atomic_store_explicit(&cell->heard_tokens, report->used_tokens, memory_order_relaxed);
     atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
     update_slots(line, cell, report);
@@ -234,7 +174,8 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
     if (at == 0) {
         return false;
     }
-    uint64_t counts = atomic_load_explicit(&cell->heard_counts, memory_order_relaxed);
+    uint64_t counts =
+        atomic_load_explicit(&table->margins[worker].heard_counts, memory_order_relaxed);
     uint32_t usage = (uint32_t)(at & USAGE_MASK);
     *report = (struct gv_load_report){
         .at_ms = at >> MOMENT_SHIFT,
@@ -248,185 +189,6 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
     return true;
 }
 
-void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
-                         uint64_t tokens)
-{
-    if (bytes == 0 || tokens == 0 || tokens > PROMPT_TOKENS_MAX) {
-        return;
-    }
-    struct cell *cell = cell_at(table, worker);
-    atomic_fetch_add_explicit(&cell->prompt_bytes, bytes, memory_order_relaxed);
-    atomic_fetch_add_explicit(&cell->prompt_tokens, tokens, memory_order_relaxed);
-}
-
-/*
- * Measure prefill speed: the queued bytes and the uncached bytes of this prompt, over the time to
- * the first byte. Only if the request entered the batch at once, and if the queue was no longer
- * than its own prompt, because a part of the queue had been computed already.
- */
-static void record_prefill(struct cell *cell, const struct gv_load_served *served)
-{
-    if (served->missing_bytes < PREFILL_SAMPLE_BYTES ||
-        served->queued_bytes > served->missing_bytes) {
-        return;
-    }
-    atomic_fetch_add_explicit(&cell->prefill_bytes, served->queued_bytes + served->missing_bytes,
-                              memory_order_relaxed);
-    atomic_fetch_add_explicit(&cell->prefill_us, served->first_us, memory_order_relaxed);
-}
-
-/* Measure how fast the farthest tier of a prompt loads: the time to the first byte, without one
- * iteration and what the rest of the prompt should have taken. That rest must be the smaller part.
- */
-static void record_loading(struct cell *cell, const struct gv_load_served *served,
-                           struct gv_load_belief belief)
-{
-    enum gv_tier tier = served->tier_bytes[GV_TIER_DISK] > 0 ? GV_TIER_DISK : GV_TIER_HOST;
-    uint64_t bytes = served->tier_bytes[tier];
-    double rest_bytes = (double)served->missing_bytes +
-                        (double)served->tier_bytes[tier - 1] * belief.tier_costs[tier - 1];
-    if (bytes < PREFILL_SAMPLE_BYTES || served->queued_bytes > 0 || rest_bytes > (double)bytes) {
-        return;
-    }
-    double rest_ms = rest_bytes / belief.service.prefill_bytes_per_ms + belief.service.token_ms;
-    double us = (double)served->first_us - rest_ms * 1000;
-    atomic_fetch_add_explicit(&cell->loaded_bytes[tier], bytes, memory_order_relaxed);
-    atomic_fetch_add_explicit(&cell->loaded_us[tier], us > 0 ? (uint64_t)us : 0,
-                              memory_order_relaxed);
-}
-
-void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
-                         const struct gv_load_served *served)
-{
-    struct cell *cell = cell_at(table, worker);
-    uint32_t slots = gv_load_slots(table, worker);
-    bool is_timed = served->is_stream && served->load < slots && served->first_us > 0 &&
-                    served->first_us <= PREFILL_US_MAX;
-    if (is_timed && served->tier_bytes[GV_TIER_HOST] + served->tier_bytes[GV_TIER_DISK] > 0) {
-        record_loading(cell, served, gv_load_belief(table, worker));
-    } else if (is_timed) {
-        record_prefill(cell, served);
-    }
-    uint64_t prefill_us = served->first_us;
-    if (!served->is_stream) { /* an estimate: the first byte came with the last */
-        double speed = gv_load_belief(table, worker).service.prefill_bytes_per_ms;
-        prefill_us =
-            (uint64_t)((double)(served->queued_bytes + served->missing_bytes) * 1000 / speed);
-    }
-    if (served->tokens < 2 || served->total_us <= prefill_us) {
-        return;
-    }
-    /* The other requests in the batch: the average of the load at the start and now, and at most
-     * the maximum batch size minus this one. */
-    struct gv_load now = gv_load_get(table, worker);
-    uint64_t beside = ((uint64_t)served->load + now.own_count + now.remote_count) / 2;
-    struct gv_service_sums one = {.of = {0}};
-    gv_service_note(&one, served->tokens - 1, served->total_us - prefill_us,
-                    beside < slots ? (uint32_t)beside : slots - 1);
-    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        atomic_fetch_add_explicit(&cell->service[i], one.of[i], memory_order_relaxed);
-    }
-}
-
-void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint64_t predicted,
-                             uint64_t reported)
-{
-    if (predicted == 0 || predicted > PROMPT_TOKENS_MAX) {
-        return;
-    }
-    struct cell *cell = cell_at(table, worker);
-    reported =
-        reported < predicted
-            ? reported
-            : predicted; /* more than predicted does not make up for a wrong prediction elsewhere */
-    atomic_fetch_add_explicit(&cell->cache_accuracy_reported, reported, memory_order_relaxed);
-    atomic_fetch_add_explicit(&cell->cache_accuracy_predicted, predicted, memory_order_relaxed);
-    atomic_fetch_add_explicit(&cell->cache_accuracy_count, 1, memory_order_relaxed);
-}
-
-/* Halve two sums that belong together, so newer samples count more. */
-static void halve(_Atomic uint64_t *a, _Atomic uint64_t *b, uint64_t *a_now, uint64_t *b_now)
-{
-    atomic_fetch_sub_explicit(a, *a_now / 2, memory_order_relaxed);
-    atomic_fetch_sub_explicit(b, *b_now / 2, memory_order_relaxed);
-    *a_now -= *a_now / 2;
-    *b_now -= *b_now / 2;
-}
-
-static uint64_t load_of(const _Atomic uint64_t *value)
-{
-    return atomic_load_explicit(value, memory_order_relaxed);
-}
-
-void gv_load_note_reuse(struct gv_load_table *table, uint32_t worker,
-                        const struct gv_reuse_sums *sample, uint64_t memory_blocks)
-{
-    /* Loops that meet here may lose a sample. That is cheaper than four locked additions. */
-    _Atomic uint64_t *sums = cell_at(table, worker)->reuse;
-    bool is_full = load_of(&sums[GV_REUSE_FRESH]) + load_of(&sums[GV_REUSE_AGAIN]) > memory_blocks;
-    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
-        atomic_store_explicit(&sums[i], (load_of(&sums[i]) >> is_full) + sample->of[i],
-                              memory_order_relaxed);
-    }
-}
-
-void gv_load_fade_service(struct gv_load_table *table, uint32_t worker)
-{
-    struct cell *cell = cell_at(table, worker);
-    /* Halves are rounded up, so a last answer is dropped: those of many nodes would add up. */
-    bool is_last = load_of(&cell->service[GV_SERVICE_ANSWERS]) == 1 &&
-                   load_of(&cell->service[GV_SERVICE_TOKENS]) <= GV_SERVICE_MEMORY;
-    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        uint64_t sum = load_of(&cell->service[i]);
-        atomic_fetch_sub_explicit(&cell->service[i], is_last ? sum : sum / 2, memory_order_relaxed);
-    }
-}
-
-struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker)
-{
-    struct cell *cell = cell_at(table, worker);
-    struct gv_load_prompts prompts = {
-        .bytes = load_of(&cell->prompt_bytes),
-        .tokens = load_of(&cell->prompt_tokens),
-        .prefill_bytes = load_of(&cell->prefill_bytes),
-        .prefill_us = load_of(&cell->prefill_us),
-        .cache_accuracy = {.count = load_of(&cell->cache_accuracy_count),
-                           .predicted = load_of(&cell->cache_accuracy_predicted),
-                           .reported = load_of(&cell->cache_accuracy_reported)},
-        .cache_fill = gv_engine_cache_fill(&cell->cache),
-    };
-    if (prompts.tokens > PROMPT_MEMORY) {
-        halve(&cell->prompt_bytes, &cell->prompt_tokens, &prompts.bytes, &prompts.tokens);
-    }
-    if (prompts.prefill_bytes > PREFILL_MEMORY) {
-        halve(&cell->prefill_bytes, &cell->prefill_us, &prompts.prefill_bytes, &prompts.prefill_us);
-    }
-    for (int i = GV_TIER_HOST; i < GV_TIER_COUNT; i++) {
-        struct gv_tier_sums *tier = &prompts.tiers[i];
-        tier->loaded_bytes = load_of(&cell->loaded_bytes[i]);
-        tier->loaded_us = load_of(&cell->loaded_us[i]);
-        if (tier->loaded_bytes > PREFILL_MEMORY) {
-            halve(&cell->loaded_bytes[i], &cell->loaded_us[i], &tier->loaded_bytes,
-                  &tier->loaded_us);
-        }
-    }
-    struct gv_cache_events events = gv_engine_cache_events(&cell->cache);
-    prompts.listeners[events.state] = 1;
-    for (int i = 0; i < GV_TIER_COUNT && events.state == GV_EVENTS_DECISIVE; i++) {
-        prompts.tiers[i].held_tokens = events.tokens[i];
-    }
-    if (load_of(&cell->service[GV_SERVICE_TOKENS]) > GV_SERVICE_MEMORY) {
-        gv_load_fade_service(table, worker);
-    }
-    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        prompts.service.of[i] = load_of(&cell->service[i]);
-    }
-    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
-        prompts.reuse.of[i] = load_of(&cell->reuse[i]);
-    }
-    return prompts;
-}
-
 void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_load_belief belief)
 {
     GV_ASSERT(belief.trust_permille <= GV_TRUST_MOST);
@@ -437,7 +199,9 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
                           memory_order_relaxed);
     atomic_store_explicit(&line->token_ms, service->token_ms, memory_order_relaxed);
     atomic_store_explicit(&line->crowd_ms, service->crowd_ms, memory_order_relaxed);
-    atomic_store_explicit(&table->answer_tokens[worker], service->answer_tokens,
+    atomic_store_explicit(&table->margins[worker].answer_tokens, service->answer_tokens,
+                          memory_order_relaxed);
+    atomic_store_explicit(&table->margins[worker].memory_bytes, belief.memory_bytes,
                           memory_order_relaxed);
     atomic_store_explicit(&cell->bytes_per_token, belief.bytes_per_token, memory_order_relaxed);
     atomic_store_explicit(&cell->trust_gap, GV_TRUST_FULL - belief.trust_permille,
@@ -466,7 +230,8 @@ static struct gv_service_time service_of(const struct gv_load_table *table, uint
         .prefill_bytes_per_ms = atomic_load_explicit(&line->prefill_speed, memory_order_relaxed),
         .token_ms = atomic_load_explicit(&line->token_ms, memory_order_relaxed),
         .crowd_ms = atomic_load_explicit(&line->crowd_ms, memory_order_relaxed),
-        .answer_tokens = atomic_load_explicit(&table->answer_tokens[worker], memory_order_relaxed),
+        .answer_tokens =
+            atomic_load_explicit(&table->margins[worker].answer_tokens, memory_order_relaxed),
     };
 }
 
@@ -494,6 +259,7 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
         .service = service.prefill_bytes_per_ms > 0 ? service : usual_service(),
         .reuse = gv_load_reuse(table, worker),
         .is_sized = gv_load_is_sized(table, worker),
+        .memory_bytes = load_of(&table->margins[worker].memory_bytes),
         .bytes_per_token = bytes > 0 ? bytes : GV_LOAD_BYTES_PER_TOKEN,
         .trust_permille =
             GV_TRUST_FULL - atomic_load_explicit(&cell->trust_gap, memory_order_relaxed),
@@ -540,6 +306,28 @@ static void survey_load(const struct line *line, uint64_t oldest_ms, uint32_t i,
                               atomic_load_explicit(&line->remote_bytes, memory_order_relaxed);
 }
 
+/*
+ * The count of the nodes is current, but lacks requests from elsewhere, those of nodes up to
+ * version 0.2.0, and answers that are longer than usual. The engine's report has all that, but is
+ * seconds old, so it shrinks with the number of requests. The larger figure counts.
+ */
+static void survey_memory(const struct margin *margin, uint32_t i,
+                          const struct gv_load_survey *survey)
+{
+    uint64_t used = load_of(&margin->own_kv_bytes) + load_of(&margin->remote_kv_bytes);
+    uint64_t memory = load_of(&margin->memory_bytes);
+    if (survey->usage_permille[i] != GV_LOAD_USAGE_UNKNOWN) {
+        uint64_t reported = memory * survey->usage_permille[i] / 1000;
+        uint64_t running = load_of(&margin->heard_counts) >> 32;
+        if (reported > used && survey->load[i] < running) {
+            reported = reported / running * survey->load[i];
+        }
+        used = reported > used ? reported : used;
+    }
+    survey->kv_bytes[i] = used;
+    survey->memory_bytes[i] = memory;
+}
+
 void gv_load_survey(const struct gv_load_table *table, const uint32_t *workers, uint32_t count,
                     uint64_t oldest_ms, const struct gv_load_survey *survey)
 {
@@ -549,6 +337,7 @@ void gv_load_survey(const struct gv_load_table *table, const uint32_t *workers, 
         GV_ASSERT(workers[i] < GV_WORKERS_MAX);
         __builtin_prefetch(&table->lines[workers[i + FETCH_AHEAD < count ? i + FETCH_AHEAD : i]]);
         survey_load(&table->lines[workers[i]], oldest_ms, i, survey);
+        survey_memory(&table->margins[workers[i]], i, survey);
         /* Engines of one kind are equally fast: most workers share the speeds of the one before. */
         struct gv_service_time own = service_of(table, workers[i]);
         own = own.prefill_bytes_per_ms > 0 ? own : usual;
@@ -610,6 +399,8 @@ struct gv_load gv_load_get(const struct gv_load_table *table, uint32_t worker)
         .remote_bytes = atomic_load_explicit(&line->remote_bytes, memory_order_relaxed),
         .own_watched_bytes = load_of(&table->cells[worker].own_watched_bytes),
         .remote_watched_bytes = load_of(&table->cells[worker].remote_watched_bytes),
+        .own_kv_bytes = load_of(&table->margins[worker].own_kv_bytes),
+        .remote_kv_bytes = load_of(&table->margins[worker].remote_kv_bytes),
     };
 }
 

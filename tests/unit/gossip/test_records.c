@@ -56,6 +56,24 @@ static void a_load_is_sent_when_it_changed_by_more_than_5_percent(void)
     end();
 }
 
+/* One request may end and another begin between two looks, which leaves the count as it was. */
+static void watched_bytes_and_kv_bytes_are_sent_when_they_change_alone(void)
+{
+    struct gv_gossip_load load = {.worker = gv_slice_text("http://w"), .count = 1, .bytes = 1000};
+    begin_with_a_load(1000);
+    for (int i = 0; i < 2; i++) {
+        *(i == 0 ? &load.watched_bytes : &load.kv_bytes) = 500;
+        gv_gossip_set_load(here, &load, now);
+        advance(50);
+        Mesh__Message *message = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE);
+        CU_ASSERT_FATAL(message != NULL && message->node_state->n_loads == 1);
+        CU_ASSERT_EQUAL(message->node_state->loads[0]->watched_bytes, load.watched_bytes);
+        CU_ASSERT_EQUAL(message->node_state->loads[0]->kv_bytes, load.kv_bytes);
+        mesh__message__free_unpacked(message, NULL);
+    }
+    end();
+}
+
 static void measurements_are_sent_with_the_next_load_or_when_they_fade(void)
 {
     struct gv_gossip_load load = {.worker = gv_slice_text("http://w"), .learned.service = {64}};
@@ -405,4 +423,5 @@ GV_SUITE("gossip/records", GV_CASE(the_loads_of_a_forgotten_worker_leave_no_memo
          GV_CASE(a_changed_load_is_sent_at_most_50_ms_after_the_last_one),
          GV_CASE(of_two_settings_with_one_version_the_greater_origin_wins),
          GV_CASE(a_record_dated_over_a_day_ahead_is_refused_and_counted),
+         GV_CASE(watched_bytes_and_kv_bytes_are_sent_when_they_change_alone),
          GV_CASE(measurements_are_sent_with_the_next_load_or_when_they_fade))

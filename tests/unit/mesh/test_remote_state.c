@@ -27,6 +27,8 @@ static void say_load(const char *node, uint32_t count, uint64_t number)
     struct gv_gossip_load load = {.worker = gv_slice_text(WORKER),
                                   .count = count,
                                   .bytes = number,
+                                  .watched_bytes = number / 2,
+                                  .kv_bytes = number,
                                   .prompt_bytes = number,
                                   .prompt_tokens = number,
                                   .learned = {.prefill_bytes = number,
@@ -57,6 +59,8 @@ static void false_loads_cannot_hide_the_loads_of_other_nodes(void)
         struct gv_load now = heard();
         CU_ASSERT(now.remote_count > before.remote_count);
         CU_ASSERT(now.remote_bytes > before.remote_bytes);
+        CU_ASSERT(now.remote_watched_bytes > before.remote_watched_bytes);
+        CU_ASSERT(now.remote_kv_bytes > before.remote_kv_bytes);
         before = now;
     }
     struct gv_load_prompts sums = mesh.remote_state.prompts[0];
@@ -67,6 +71,8 @@ static void false_loads_cannot_hide_the_loads_of_other_nodes(void)
     }
     CU_ASSERT_EQUAL(heard().remote_count, 5);
     CU_ASSERT_EQUAL(heard().remote_bytes, 700);
+    CU_ASSERT_EQUAL(heard().remote_watched_bytes, 350);
+    CU_ASSERT_EQUAL(heard().remote_kv_bytes, 700);
     close_records();
 }
 

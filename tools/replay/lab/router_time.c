@@ -15,13 +15,18 @@ void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker
     struct received *received = &router->received[worker];
     received->count[about] = load->count;
     received->bytes[about] = load->bytes;
+    received->watched_bytes[about] = load->watched_bytes;
+    received->kv_bytes[about] = load->kv_bytes;
     uint32_t count = 0;
-    uint64_t bytes = 0;
+    uint64_t bytes = 0, watched_bytes = 0, kv_bytes = 0;
     for (uint32_t i = 0; i < LAB_ROUTERS_MAX; i++) {
         count += received->count[i];
         bytes += received->bytes[i];
+        watched_bytes += received->watched_bytes[i];
+        kv_bytes += received->kv_bytes[i];
     }
     gv_load_set_remote(router->placement.load, worker, count, bytes);
+    gv_load_set_remote_parts(router->placement.load, worker, watched_bytes, kv_bytes);
 }
 
 /* The router that polls an engine and listens to its events: the first that is up, in turn. */
@@ -76,7 +81,9 @@ static void publish_loads(struct grapevine *grapevine, uint32_t number)
         struct gv_load load = gv_load_get(router->placement.load, i);
         struct gv_gossip_load record = {.worker = gv_slice_text(world_worker_url(i)),
                                         .count = load.own_count,
-                                        .bytes = load.own_bytes};
+                                        .bytes = load.own_bytes,
+                                        .watched_bytes = load.own_watched_bytes,
+                                        .kv_bytes = load.own_kv_bytes};
         gv_gossip_set_load(node->engine, &record, world_now(grapevine->world, number));
     }
     world_settle(grapevine->world, number);

@@ -30,7 +30,7 @@
 /* The loads that the other routers report for one engine. */
 struct received {
     uint32_t count[LAB_ROUTERS_MAX];
-    uint64_t bytes[LAB_ROUTERS_MAX];
+    uint64_t bytes[LAB_ROUTERS_MAX], watched_bytes[LAB_ROUTERS_MAX], kv_bytes[LAB_ROUTERS_MAX];
 };
 
 /* What a router keeps of a request. */

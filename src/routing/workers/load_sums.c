@@ -1,0 +1,183 @@
+/* load_sums.c - see load.h: the sums over the requests and responses of this node. */
+#include "routing/workers/load_table.h"
+
+#define PROMPT_MEMORY     UINT64_C(4000000) /* tokens; beyond this the sums are halved */
+#define PROMPT_TOKENS_MAX UINT64_C(100000000)
+#define PREFILL_MEMORY    UINT64_C(4000000) /* bytes; beyond this the sums are halved */
+#define PREFILL_US_MAX    UINT64_C(600000000)
+/* Shorter prefills measure other overhead more than speed. */
+#define PREFILL_SAMPLE_BYTES UINT64_C(4096)
+
+void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
+                         uint64_t tokens)
+{
+    if (bytes == 0 || tokens == 0 || tokens > PROMPT_TOKENS_MAX) {
+        return;
+    }
+    struct cell *cell = cell_at(table, worker);
+    atomic_fetch_add_explicit(&cell->prompt_bytes, bytes, memory_order_relaxed);
+    atomic_fetch_add_explicit(&cell->prompt_tokens, tokens, memory_order_relaxed);
+}
+
+/*
+ * Measure prefill speed: the queued bytes and the uncached bytes of this prompt, over the time to
+ * the first byte. Only if the request entered the batch at once, and if the queue was no longer
+ * than its own prompt, because a part of the queue had been computed already.
+ */
+static void record_prefill(struct cell *cell, const struct gv_load_served *served)
+{
+    if (served->missing_bytes < PREFILL_SAMPLE_BYTES ||
+        served->queued_bytes > served->missing_bytes) {
+        return;
+    }
+    atomic_fetch_add_explicit(&cell->prefill_bytes, served->queued_bytes + served->missing_bytes,
+                              memory_order_relaxed);
+    atomic_fetch_add_explicit(&cell->prefill_us, served->first_us, memory_order_relaxed);
+}
+
+/* Measure how fast the farthest tier of a prompt loads: the time to the first byte, without one
+ * iteration and what the rest of the prompt should have taken. That rest must be the smaller part.
+ */
+static void record_loading(struct cell *cell, const struct gv_load_served *served,
+                           struct gv_load_belief belief)
+{
+    enum gv_tier tier = served->tier_bytes[GV_TIER_DISK] > 0 ? GV_TIER_DISK : GV_TIER_HOST;
+    uint64_t bytes = served->tier_bytes[tier];
+    double rest_bytes = (double)served->missing_bytes +
+                        (double)served->tier_bytes[tier - 1] * belief.tier_costs[tier - 1];
+    if (bytes < PREFILL_SAMPLE_BYTES || served->queued_bytes > 0 || rest_bytes > (double)bytes) {
+        return;
+    }
+    double rest_ms = rest_bytes / belief.service.prefill_bytes_per_ms + belief.service.token_ms;
+    double us = (double)served->first_us - rest_ms * 1000;
+    atomic_fetch_add_explicit(&cell->loaded_bytes[tier], bytes, memory_order_relaxed);
+    atomic_fetch_add_explicit(&cell->loaded_us[tier], us > 0 ? (uint64_t)us : 0,
+                              memory_order_relaxed);
+}
+
+void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
+                         const struct gv_load_served *served)
+{
+    struct cell *cell = cell_at(table, worker);
+    uint32_t slots = gv_load_slots(table, worker);
+    bool is_timed = served->is_stream && served->load < slots && served->first_us > 0 &&
+                    served->first_us <= PREFILL_US_MAX;
+    if (is_timed && served->tier_bytes[GV_TIER_HOST] + served->tier_bytes[GV_TIER_DISK] > 0) {
+        record_loading(cell, served, gv_load_belief(table, worker));
+    } else if (is_timed) {
+        record_prefill(cell, served);
+    }
+    uint64_t prefill_us = served->first_us;
+    if (!served->is_stream) { /* an estimate: the first byte came with the last */
+        double speed = gv_load_belief(table, worker).service.prefill_bytes_per_ms;
+        prefill_us =
+            (uint64_t)((double)(served->queued_bytes + served->missing_bytes) * 1000 / speed);
+    }
+    if (served->tokens < 2 || served->total_us <= prefill_us) {
+        return;
+    }
+    /* The other requests in the batch: the average of the load at the start and now, and at most
+     * the maximum batch size minus this one. */
+    struct gv_load now = gv_load_get(table, worker);
+    uint64_t beside = ((uint64_t)served->load + now.own_count + now.remote_count) / 2;
+    struct gv_service_sums one = {.of = {0}};
+    gv_service_note(&one, served->tokens - 1, served->total_us - prefill_us,
+                    beside < slots ? (uint32_t)beside : slots - 1);
+    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
+        atomic_fetch_add_explicit(&cell->service[i], one.of[i], memory_order_relaxed);
+    }
+}
+
+void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint64_t predicted,
+                             uint64_t reported)
+{
+    if (predicted == 0 || predicted > PROMPT_TOKENS_MAX) {
+        return;
+    }
+    struct cell *cell = cell_at(table, worker);
+    reported =
+        reported < predicted
+            ? reported
+            : predicted; /* more than predicted does not make up for a wrong prediction elsewhere */
+    atomic_fetch_add_explicit(&cell->cache_accuracy_reported, reported, memory_order_relaxed);
+    atomic_fetch_add_explicit(&cell->cache_accuracy_predicted, predicted, memory_order_relaxed);
+    atomic_fetch_add_explicit(&cell->cache_accuracy_count, 1, memory_order_relaxed);
+}
+
+/* Halve two sums that belong together, so newer samples count more. */
+static void halve(_Atomic uint64_t *a, _Atomic uint64_t *b, uint64_t *a_now, uint64_t *b_now)
+{
+    atomic_fetch_sub_explicit(a, *a_now / 2, memory_order_relaxed);
+    atomic_fetch_sub_explicit(b, *b_now / 2, memory_order_relaxed);
+    *a_now -= *a_now / 2;
+    *b_now -= *b_now / 2;
+}
+
+void gv_load_note_reuse(struct gv_load_table *table, uint32_t worker,
+                        const struct gv_reuse_sums *sample, uint64_t memory_blocks)
+{
+    /* Loops that meet here may lose a sample. That is cheaper than four locked additions. */
+    _Atomic uint64_t *sums = cell_at(table, worker)->reuse;
+    bool is_full = load_of(&sums[GV_REUSE_FRESH]) + load_of(&sums[GV_REUSE_AGAIN]) > memory_blocks;
+    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
+        atomic_store_explicit(&sums[i], (load_of(&sums[i]) >> is_full) + sample->of[i],
+                              memory_order_relaxed);
+    }
+}
+
+void gv_load_fade_service(struct gv_load_table *table, uint32_t worker)
+{
+    struct cell *cell = cell_at(table, worker);
+    /* Halves are rounded up, so a last answer is dropped: those of many nodes would add up. */
+    bool is_last = load_of(&cell->service[GV_SERVICE_ANSWERS]) == 1 &&
+                   load_of(&cell->service[GV_SERVICE_TOKENS]) <= GV_SERVICE_MEMORY;
+    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
+        uint64_t sum = load_of(&cell->service[i]);
+        atomic_fetch_sub_explicit(&cell->service[i], is_last ? sum : sum / 2, memory_order_relaxed);
+    }
+}
+
+struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker)
+{
+    struct cell *cell = cell_at(table, worker);
+    struct gv_load_prompts prompts = {
+        .bytes = load_of(&cell->prompt_bytes),
+        .tokens = load_of(&cell->prompt_tokens),
+        .prefill_bytes = load_of(&cell->prefill_bytes),
+        .prefill_us = load_of(&cell->prefill_us),
+        .cache_accuracy = {.count = load_of(&cell->cache_accuracy_count),
+                           .predicted = load_of(&cell->cache_accuracy_predicted),
+                           .reported = load_of(&cell->cache_accuracy_reported)},
+        .cache_fill = gv_engine_cache_fill(&cell->cache),
+    };
+    if (prompts.tokens > PROMPT_MEMORY) {
+        halve(&cell->prompt_bytes, &cell->prompt_tokens, &prompts.bytes, &prompts.tokens);
+    }
+    if (prompts.prefill_bytes > PREFILL_MEMORY) {
+        halve(&cell->prefill_bytes, &cell->prefill_us, &prompts.prefill_bytes, &prompts.prefill_us);
+    }
+    for (int i = GV_TIER_HOST; i < GV_TIER_COUNT; i++) {
+        struct gv_tier_sums *tier = &prompts.tiers[i];
+        tier->loaded_bytes = load_of(&cell->loaded_bytes[i]);
+        tier->loaded_us = load_of(&cell->loaded_us[i]);
+        if (tier->loaded_bytes > PREFILL_MEMORY) {
+            halve(&cell->loaded_bytes[i], &cell->loaded_us[i], &tier->loaded_bytes,
+                  &tier->loaded_us);
+        }
+    }
+    struct gv_cache_events events = gv_engine_cache_events(&cell->cache);
+    prompts.listeners[events.state] = 1;
+    for (int i = 0; i < GV_TIER_COUNT && events.state == GV_EVENTS_DECISIVE; i++) {
+        prompts.tiers[i].held_tokens = events.tokens[i];
+    }
+    if (load_of(&cell->service[GV_SERVICE_TOKENS]) > GV_SERVICE_MEMORY) {
+        gv_load_fade_service(table, worker);
+    }
+    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
+        prompts.service.of[i] = load_of(&cell->service[i]);
+    }
+    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
+        prompts.reuse.of[i] = load_of(&cell->reuse[i]);
+    }
+    return prompts;
+}
