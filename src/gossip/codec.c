@@ -217,11 +217,19 @@ static bool worker_list_fits(const Mesh__WorkerList *list)
     return true;
 }
 
+static bool notice_fits(const Mesh__QueueNotice *notice)
+{
+    return key_fits(notice->key) && notice->sent_ms <= GV_SEQUENCE_MAX &&
+           notice->n_waiting == GV_GOSSIP_CLASSES && notice->n_flows <= GV_GOSSIP_FLOWS_MAX &&
+           notice->n_services == notice->n_flows && notice->n_release_ages_ms == notice->n_flows;
+}
+
 static bool node_state_fits(const Mesh__NodeState *state)
 {
     if ((state->node[0] != '\0' && !name_fits(state->node)) || state->n_loads > GV_NODE_STATE_MAX ||
         state->n_healths > GV_NODE_STATE_MAX || state->sequence > GV_SEQUENCE_MAX ||
-        (state->list != NULL && !worker_list_fits(state->list))) {
+        (state->list != NULL && !worker_list_fits(state->list)) ||
+        (state->notice != NULL && !notice_fits(state->notice))) {
         return false;
     }
     for (size_t i = 0; i < state->n_loads; i++) {

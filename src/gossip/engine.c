@@ -27,6 +27,7 @@ static void on_alive(struct gv_gossip *gossip, struct gv_peer *peer)
 static void on_gone(struct gv_gossip *gossip, struct gv_peer *peer)
 {
     gv_records_withdraw(gossip, peer);
+    gv_notices_withdraw(gossip, peer);
     gv_pull_has_node_state(peer);
 }
 

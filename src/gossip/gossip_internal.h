@@ -26,6 +26,7 @@
  *     replication/log_gc.h          when logs of nodes that are gone are forgotten
  *
  *     records/records.h             load and health, as each node sees them
+ *     records/notices.h             the requests that wait at each node
  *     records/workers.h             worker records of the cluster
  *     records/own_list.h            the workers that this node lists
  *     records/reconciler.h          worker records follow the lists of all nodes
@@ -54,6 +55,7 @@
 #include "gossip/overlay/relay.h"
 #include "gossip/overlay/sessions.h"
 #include "gossip/overlay/spanning_tree.h"
+#include "gossip/records/notices.h"
 #include "gossip/records/own_list.h"
 #include "gossip/records/reconciler.h"
 #include "gossip/records/records.h"
@@ -85,6 +87,7 @@ struct gv_peer {
     struct gv_neighbours_peer neighbours;
     struct gv_pull_peer pull;
     struct gv_records_peer records;
+    struct gv_notices_peer notices;
 };
 
 /* A session with a peer. (crypto has another struct gv_session: the cryptographic one.) */
@@ -150,6 +153,7 @@ struct gv_gossip {
     struct gv_state_digest state_digest;
     struct gv_log_gc log_gc;
     struct gv_records records;
+    struct gv_notices notices;
     struct gv_worker_table workers;
     struct gv_own_list own_list;
     struct gv_reconciler reconciler;

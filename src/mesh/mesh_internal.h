@@ -27,6 +27,7 @@
  *       remote_state.c     loads and health of workers, as other nodes report them
  *       capacity.c         the estimates of workers' caches and speeds, to the log
  *       quota_sync.c       demands of tenants, over all nodes
+ *       queue_sync.c       requests that wait, over all nodes
  *       saved_state.c      what survives a restart
  *       saved_workers.c    what operators did to workers, on disk
  *       reclaim.c          indexes and tries of workers and models that are gone
@@ -271,7 +272,7 @@ struct gv_listers {
 };
 
 void gv_listers_init(struct gv_mesh *mesh);
-/** After a pass of the reconciler: copy whether a member publishes no list. */
+/** After a pass of the reconciler: copy whether a member is old, and if so suspend admission. */
 void gv_listers_note_old_member(struct gv_mesh *mesh);
 void gv_listers_deinit(struct gv_mesh *mesh);
 /** For the engine's store. `owner` is the mesh. */

@@ -61,6 +61,14 @@ static void check_workers(struct gv_arena *arena, const Mesh__Workers *workers)
     }
 }
 
+static void check_notice(const Mesh__QueueNotice *notice)
+{
+    GV_ASSERT(notice->key[0] != '\0' && strlen(notice->key) <= GV_GOSSIP_KEY_MAX);
+    GV_ASSERT(notice->n_waiting == GV_GOSSIP_CLASSES && notice->n_flows <= GV_GOSSIP_FLOWS_MAX);
+    GV_ASSERT(notice->n_services == notice->n_flows);
+    GV_ASSERT(notice->n_release_ages_ms == notice->n_flows);
+}
+
 static void try_message(struct gv_arena *arena, struct gv_slice bytes)
 {
     Mesh__Message *message;
@@ -75,6 +83,9 @@ static void try_message(struct gv_arena *arena, struct gv_slice bytes)
         check_workers(arena, message->workers);
     } else if (message->body_case == MESH__MESSAGE__BODY_MEMBER) {
         check_member(message->member);
+    } else if (message->body_case == MESH__MESSAGE__BODY_NODE_STATE &&
+               message->node_state->notice != NULL) {
+        check_notice(message->node_state->notice);
     }
 }
 

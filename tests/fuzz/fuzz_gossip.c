@@ -5,10 +5,11 @@
  * each with a length of two bytes. The engine has a session with one member, which sends them. Each
  * input gets a new engine, so that a crash can be reproduced by its input alone. The operation log
  * has only 64 entries, because clearing a large one would take more time than the messages. The
- * decoders are tested by fuzz_codec.c.
+ * decoders are tested by fuzz_codec.c. Notices go on to queues, in which a request waits.
  */
 #include "grapevine/base/assert.h"
 #include "grapevine/gossip/engine.h"
+#include "mesh/sync/queue_sync.h"
 
 #include <string.h>
 
@@ -46,6 +47,19 @@ static void deep_digest(void *owner, uint8_t digest[16])
 
 static const struct gv_now now = {.now_ms = 1000, .wall_ms = UINT64_C(1767225600000)};
 
+static struct gv_queues *queues;
+
+static void notice_heard(void *owner, const char *node, const struct gv_gossip_notice *notice)
+{
+    (void)owner;
+    gv_queue_sync_receive(queues, node, notice, now.wall_ms);
+}
+
+static void on_first(struct gv_queued *request)
+{
+    GV_ASSERT(gv_queued_is_waiting(request));
+}
+
 /* Process the output of the engine, which must respect its own limits. */
 static void drain(struct gv_gossip *gossip)
 {
@@ -67,8 +81,11 @@ static struct gv_gossip *make(uint64_t *sum)
                                         .log_operations = 64,
                                         .log_bytes = 64 * 1024,
                                         .batch_cache_bytes = 64 * 1024};
-    struct gv_gossip_store store = {
-        .owner = sum, .apply = apply, .snapshot_next = snapshot_next, .deep_digest = deep_digest};
+    struct gv_gossip_store store = {.owner = sum,
+                                    .apply = apply,
+                                    .snapshot_next = snapshot_next,
+                                    .deep_digest = deep_digest,
+                                    .notice_heard = notice_heard};
     struct gv_gossip *gossip = NULL;
     enum gv_err err = gv_gossip_new(&options, &store, now.now_ms, &gossip);
     GV_ASSERT(err == GV_OK);
@@ -111,6 +128,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     struct gv_slice rest = gv_slice_of(data + 1, size - 1);
     struct gv_gossip *gossip = make(&sum);
+    struct gv_queued request = {.sender = {.weight = 1, .priority = GV_PRIORITY_DEFAULT},
+                                .on_first = on_first};
+    uint32_t again_ms;
+    GV_ASSERT(gv_queues_new(&queues) == GV_OK);
+    GV_ASSERT(gv_queues_hold(queues, "regular::m", &request, GV_HOLD_MEMORY, now.wall_ms,
+                             &again_ms) == GV_OK);
     if (data[0] == 'p') {
         struct gv_addr from = {.family = 4, .ip = {10, 0, 0, 2}, .port = 1};
         gv_gossip_packet(gossip, &from, "b", rest, now);
@@ -122,7 +145,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     struct gv_now later = {.now_ms = now.now_ms + 3000, .wall_ms = now.wall_ms + 3000};
     gv_gossip_tick(gossip, later);
+    GV_ASSERT(gv_queue_sync_tick(queues, gossip, later));
     drain(gossip);
+    /* Whatever the peer has said, it holds no request once it is silent. */
+    GV_ASSERT(gv_queues_standing(queues, "regular::m", &request, later.wall_ms).position ==
+              GV_POSITION_FIRST);
+    gv_queues_leave(queues, &request, later.wall_ms);
     gv_gossip_free(gossip);
+    gv_queues_free(queues);
     return 0;
 }

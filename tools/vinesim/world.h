@@ -61,6 +61,7 @@ struct world_options {
     struct gv_gossip_options engine; /* limits to override; the identity is filled in */
 };
 
+struct gv_queues;
 struct sealing;
 struct records;
 struct lists;
@@ -87,6 +88,7 @@ struct world_node {
     struct gv_addr addr;
     struct gv_gossip *engine; /* owned; NULL: down */
     struct gv_tries *tries;   /* owned; NULL: down */
+    struct gv_queues *queues; /* borrowed, set by the user; they get notices; may be NULL */
     uint64_t boot_id, incarnation;
     uint64_t tick_at_us; /* time of the tick that is in the queue */
     uint64_t paused_until_us;
@@ -219,6 +221,9 @@ void world_forget(struct world *world, uint32_t i, uint32_t worker);
 void world_sweep(struct world *world, uint32_t i);
 /** Node `i` reports `count` requests in flight at `worker`. */
 void world_set_load(struct world *world, uint32_t i, uint32_t worker, uint32_t count);
+/** The product's tick of `nodes[i].queues`, which sends their notices. true: a key has a queue. No
+ * effect while the node is down or paused. */
+bool world_tick_queues(struct world *world, uint32_t i);
 /** "http://w3:8000" for worker 3. Static. */
 const char *world_worker_url(uint32_t worker);
 

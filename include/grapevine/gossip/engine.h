@@ -109,6 +109,7 @@ struct gv_gossip_report {
 
 #define GV_GOSSIP_SERVICE_COUNT 6
 #define GV_GOSSIP_TIERS_COUNT   9
+#define GV_GOSSIP_REUSE_COUNT   4
 
 /* What that node measured of the engine's speed and cache; see routing/load.h. */
 struct gv_gossip_learned {
@@ -123,6 +124,7 @@ struct gv_gossip_learned {
     uint32_t cache_digest;            /* not sent; when it changes, the record is sent at once */
     uint64_t tiers[GV_GOSSIP_TIERS_COUNT];     /* three sums for each; routing/cache_tiers.h */
     uint64_t service[GV_GOSSIP_SERVICE_COUNT]; /* sums over answers; routing/service_time.h */
+    uint64_t reuse[GV_GOSSIP_REUSE_COUNT]; /* routing/reuse.h; a change is sent within a second */
 };
 
 /* The load that one node has put on one worker. It vanishes with the node. */
@@ -144,6 +146,24 @@ struct gv_gossip_health {
     uint8_t state;     /* enum gv_worker_state of routing */
     uint64_t since_ms; /* wall clock; 0: the node has no opinion any more */
     struct gv_slice reason;
+};
+
+#define GV_GOSSIP_CLASSES        4
+#define GV_GOSSIP_FLOWS_MAX      64
+#define GV_GOSSIP_NOTICE_LATE_MS 2000 /* a notice that is delayed by so much is dropped */
+
+/* The requests that wait at one node for one key; QueueNotice in proto/mesh.proto explains it. */
+struct gv_gossip_notice {
+    struct gv_slice key;
+    uint32_t waiting[GV_GOSSIP_CLASSES];
+    uint64_t first_flow;
+    uint32_t first_age_ms, oldest_age_ms;
+    uint32_t reason;
+    int32_t due_in_ms, urgent_due_in_ms;
+    uint32_t flow_count; /* in each of the next three */
+    uint64_t flows[GV_GOSSIP_FLOWS_MAX];
+    uint64_t services[GV_GOSSIP_FLOWS_MAX];
+    uint32_t release_ages_ms[GV_GOSSIP_FLOWS_MAX];
 };
 
 enum gv_member_status {
@@ -204,6 +224,9 @@ struct gv_gossip_store {
     /** The workers that `node` lists have changed; it may be this node. `hashes` are borrowed for
      * the call (worker_lists.h); a node that is gone has none. May be NULL. */
     void (*list_changed)(void *owner, const char *node, const uint64_t *hashes, uint32_t count);
+
+    /** A notice of `node` has come, for the first time; NULL: the node is gone. May be NULL. */
+    void (*notice_heard)(void *owner, const char *node, const struct gv_gossip_notice *notice);
 
     /** A member is new, or its status, readiness or session has changed. */
     void (*member_changed)(void *owner, const struct gv_member *member);
@@ -493,6 +516,12 @@ void gv_gossip_set_load(struct gv_gossip *gossip, const struct gv_gossip_load *l
 void gv_gossip_set_health(struct gv_gossip *gossip, const struct gv_gossip_health *health,
                           struct gv_now now);
 
+/** Notices are paced as loads are. When it is time, any number of them may be sent, each at once.
+ */
+bool gv_gossip_may_send_notices(const struct gv_gossip *gossip, struct gv_now now);
+void gv_gossip_send_notice(struct gv_gossip *gossip, const struct gv_gossip_notice *notice,
+                           struct gv_now now);
+
 /** Compare live sets with all peers now, and repair what differs. */
 void gv_gossip_compare(struct gv_gossip *gossip, struct gv_now now);
 
@@ -566,6 +595,8 @@ bool gv_gossip_is_ready(const struct gv_gossip *gossip);
     X(repairs, "repairs started after a digest differed")                                          \
     X(comparisons, "live sets compared with a peer, bucket by bucket")                             \
     X(operations_mended, "operations from peers whose live set differed")                          \
+    X(notices_sent, "notices of waiting requests sent")                                            \
+    X(notices_late, "notices of waiting requests dropped: seconds too late")                       \
     X(probes_sent, "SWIM probes sent")                                                             \
     X(probes_failed, "probes without an answer in time")                                           \
     X(suspicions, "members doubted")                                                               \

@@ -357,4 +357,5 @@ void gv_pull_on_node_state(struct gv_gossip *gossip, struct gv_peer_session *ses
         gv_relay_forward(gossip, session);
     }
     gv_records_merge(gossip, peer, state);
+    gv_notices_receive(gossip, peer, state);
 }

@@ -153,11 +153,17 @@ static struct gv_gossip_report decode_report(const Mesh__EngineReport *from, uin
     return report;
 }
 
+bool gv_node_state_has_reuse(const struct gv_gossip_learned *learned)
+{
+    static const uint64_t none[GV_GOSSIP_REUSE_COUNT];
+    return memcmp(learned->reuse, none, sizeof none) != 0;
+}
+
 static bool has_learned(const struct gv_gossip_learned *learned)
 {
     return learned->prefill_bytes > 0 || learned->forecasts > 0 || learned->trust > 0 ||
            learned->cache_weight > 0 || learned->events > 0 || learned->service[0] > 0 ||
-           learned->fill_tokens > 0;
+           learned->fill_tokens > 0 || gv_node_state_has_reuse(learned);
 }
 
 /* NULL: nothing was learned, or no memory for it. */
@@ -188,6 +194,8 @@ static Mesh__Learned *encode_learned(struct gv_arena *arena, struct gv_gossip_le
         learned->service = from->service;
         learned->n_service = GV_GOSSIP_SERVICE_COUNT;
     }
+    learned->reuse = from->reuse;
+    learned->n_reuse = gv_node_state_has_reuse(from) ? GV_GOSSIP_REUSE_COUNT : 0;
     return learned;
 }
 
@@ -254,7 +262,11 @@ bool gv_node_state_decode_load(const Mesh__Load *load, uint64_t now_ms,
     row->prompt_bytes = load->prompt_bytes;
     row->prompt_tokens = load->prompt_tokens;
     row->report = decode_report(load->report, now_ms);
-    row->learned = decode_learned(load->learned);
+    struct gv_gossip_learned learned = decode_learned(load->learned);
+    bool has_reuse = load->learned != NULL && load->learned->n_reuse >= GV_GOSSIP_REUSE_COUNT;
+    memcpy(learned.reuse, has_reuse ? load->learned->reuse : row->learned.reuse,
+           sizeof learned.reuse);
+    row->learned = learned;
     return !is_same;
 }
 
@@ -296,6 +308,15 @@ bool gv_node_state_add_load(struct gv_arena *arena, Mesh__NodeState *message,
     message->loads[message->n_loads++] = load;
     *bytes += strlen(row->url) + (load->learned != NULL ? 208 : 96);
     return true;
+}
+
+void gv_node_state_omit_reuse(Mesh__NodeState *message)
+{
+    GV_ASSERT(message->n_loads > 0);
+    Mesh__Learned *learned = message->loads[message->n_loads - 1]->learned;
+    if (learned != NULL) {
+        learned->n_reuse = 0;
+    }
 }
 
 bool gv_node_state_add_health(struct gv_arena *arena, Mesh__NodeState *message,

@@ -86,6 +86,13 @@ static bool bytes_differ(uint64_t bytes, uint64_t sent_bytes)
     return (bytes < sent_bytes ? sent_bytes - bytes : bytes - sent_bytes) > sent_bytes / 20;
 }
 
+/* The sums of reuse change with every request, and matter over minutes. So they are sent only with
+ * the refresh, and add nothing to the messages that each request causes. */
+static bool needs_refresh(const struct gv_node_state_row *row)
+{
+    return is_busy(row) || row->is_reuse_pending;
+}
+
 /* Has the load changed by more than 5 % since it was sent, or anything else at all? Sums of
  * measurements grow with requests, which change the load; only their fading needs a message. */
 static bool differs_enough(const struct gv_node_state_row *row)
@@ -126,13 +133,17 @@ static bool add_own_rows(struct gv_gossip *gossip, uint32_t *next, bool is_new_s
     for (; *next < own->count && gv_node_state_has_room(message, bytes); (*next)++) {
         struct gv_node_state_row *row = own->rows[*next];
         if (row->has_load &&
-            (row->is_load_pending || is_new_session || (is_refresh && is_busy(row)))) {
+            (row->is_load_pending || is_new_session || (is_refresh && needs_refresh(row)))) {
             if (!gv_node_state_add_load(&gossip->scratch, message, row, gossip->now.now_ms,
                                         &bytes)) {
                 return false;
             }
             if (!is_new_session) {
                 note_load_sent(row);
+                if (!is_refresh || !row->is_reuse_pending) {
+                    gv_node_state_omit_reuse(message);
+                }
+                row->is_reuse_pending = row->is_reuse_pending && !is_refresh;
             }
         }
         if (row->has_health && (row->is_health_pending || is_new_session)) {
@@ -164,6 +175,11 @@ static void send_own_message(struct gv_gossip *gossip, struct gv_peer_session *s
     } else {
         gv_spanning_tree_broadcast(gossip, &message, NULL);
     }
+}
+
+void gv_records_broadcast(struct gv_gossip *gossip, Mesh__NodeState *state)
+{
+    send_own_message(gossip, NULL, state);
 }
 
 /* `session` NULL: what is pending goes to all, and with `is_refresh` every load that is not zero.
@@ -212,6 +228,7 @@ void gv_records_resend_own(struct gv_gossip *gossip)
     for (uint32_t i = 0; i < gossip->records.own.count; i++) {
         struct gv_node_state_row *row = gossip->records.own.rows[i];
         row->is_load_pending = row->is_load_pending || row->has_load;
+        row->is_reuse_pending = gv_node_state_has_reuse(&row->learned);
         row->is_health_pending = row->is_health_pending || row->has_health;
     }
 }
@@ -221,7 +238,7 @@ void gv_records_resend_own(struct gv_gossip *gossip)
  * operations travel. Many nodes send theirs less often, because every node must read them all: with
  * 1,000 nodes each sends every 250 ms.
  */
-static uint64_t load_interval_ms(const struct gv_gossip *gossip)
+uint64_t gv_records_interval_ms(const struct gv_gossip *gossip)
 {
     uint64_t active = gv_members_counts(gossip).active;
     uint64_t most_ms = gossip->options.load_interval_ms;
@@ -232,7 +249,7 @@ static uint64_t load_interval_ms(const struct gv_gossip *gossip)
     return interval_ms < most_ms ? interval_ms : most_ms;
 }
 
-/* Is any row pending? `has_busy`: is there a load that is not zero? */
+/* Is any row pending? `has_busy`: is there a load that needs a refresh? */
 static bool has_pending(const struct gv_gossip *gossip, bool *has_busy)
 {
     bool has_pending_row = false;
@@ -240,7 +257,7 @@ static bool has_pending(const struct gv_gossip *gossip, bool *has_busy)
     for (uint32_t i = 0; i < gossip->records.own.count; i++) {
         const struct gv_node_state_row *row = gossip->records.own.rows[i];
         has_pending_row = has_pending_row || row->is_load_pending || row->is_health_pending;
-        *has_busy = *has_busy || is_busy(row);
+        *has_busy = *has_busy || needs_refresh(row);
     }
     return has_pending_row;
 }
@@ -252,7 +269,7 @@ void gv_records_tick(struct gv_gossip *gossip)
     bool has_busy;
     bool is_pending = has_pending(gossip, &has_busy);
     bool is_refresh = has_busy && now_ms >= records->refresh_at_ms;
-    bool is_due = now_ms >= records->sent_at_ms + load_interval_ms(gossip);
+    bool is_due = now_ms >= records->sent_at_ms + gv_records_interval_ms(gossip);
     if (is_refresh || (is_pending && is_due)) {
         if (is_refresh) {
             records->refresh_at_ms = now_ms + REFRESH_MS;
@@ -269,7 +286,7 @@ uint64_t gv_records_wake_at(const struct gv_gossip *gossip)
     bool has_busy;
     uint64_t at_ms = GV_NEVER_MS;
     if (has_pending(gossip, &has_busy)) {
-        at_ms = records->sent_at_ms + load_interval_ms(gossip);
+        at_ms = records->sent_at_ms + gv_records_interval_ms(gossip);
     }
     if (has_busy && records->refresh_at_ms < at_ms) {
         at_ms = records->refresh_at_ms;
@@ -293,11 +310,13 @@ void gv_gossip_set_load(struct gv_gossip *gossip, const struct gv_gossip_load *l
     row->report = load->report;
     row->prompt_bytes = load->prompt_bytes;
     row->prompt_tokens = load->prompt_tokens;
+    row->is_reuse_pending |=
+        memcmp(row->learned.reuse, load->learned.reuse, sizeof row->learned.reuse) != 0;
     row->learned = load->learned;
     row->is_load_pending = differs_enough(row);
     gossip->holds_something = gossip->holds_something || row->is_load_pending;
     if (row->is_load_pending && !gossip->is_holding &&
-        now.now_ms >= gossip->records.sent_at_ms + load_interval_ms(gossip)) {
+        now.now_ms >= gossip->records.sent_at_ms + gv_records_interval_ms(gossip)) {
         gv_records_tick(gossip);
     }
 }

@@ -40,6 +40,12 @@ uint64_t gv_records_wake_at(const struct gv_gossip *gossip);
 /** Send this node's whole state to one session. */
 void gv_records_send_own(struct gv_gossip *gossip, struct gv_peer_session *session);
 
+/** Send a message to all, as the next one of this node's state. */
+void gv_records_broadcast(struct gv_gossip *gossip, Mesh__NodeState *state);
+
+/** The shortest time between two messages of changed loads. */
+uint64_t gv_records_interval_ms(const struct gv_gossip *gossip);
+
 /** Make `list`, which is moved, this node's, and send it to all. */
 void gv_records_publish_list(struct gv_gossip *gossip, struct gv_worker_list *list);
 

@@ -7,6 +7,7 @@
  */
 #include "grapevine/routing/fingerprint.h"
 #include "mesh/mesh_internal.h"
+#include "mesh/sync/queue_sync.h"
 
 #include <string.h>
 
@@ -183,6 +184,14 @@ void gv_apply_put_setting(struct gv_mesh *mesh, const char *name, const char *va
 /* ---- members -----------------------------------------------------------------------------------
  */
 
+static void notice_heard(void *owner, const char *node, const struct gv_gossip_notice *notice)
+{
+    const struct gv_mesh *mesh = owner;
+    if (mesh->options.queues != NULL) {
+        gv_queue_sync_receive(mesh->options.queues, node, notice, gv_clock_wall_ms());
+    }
+}
+
 static void member_changed(void *owner, const struct gv_member *member)
 {
     struct gv_mesh *mesh = owner;
@@ -207,6 +216,7 @@ struct gv_gossip_store gv_apply_store(struct gv_mesh *mesh)
                                     .load_changed = gv_remote_state_load,
                                     .health_changed = gv_remote_state_health,
                                     .list_changed = gv_listers_change,
+                                    .notice_heard = notice_heard,
                                     .member_changed = member_changed,
                                     .snapshot_next = snapshot_next,
                                     .deep_digest = deep_digest,

@@ -4,6 +4,7 @@
  *
  * Only the mesh thread changes the copy, so it takes the lock only to write.
  */
+#include "grapevine/routing/queues.h"
 #include "mesh/mesh_internal.h"
 
 #include <string.h>
@@ -58,6 +59,25 @@ uint32_t gv_mesh_listers(struct gv_mesh *mesh, const char *url, char (*nodes)[GV
     return count;
 }
 
+/* Withdrawals are suspended as soon as a member lacks a list. Admission waits until the member is
+ * known to be old: every node that joins lacks one for a moment, and would release all requests. */
+static void suspend_admission(struct gv_mesh *mesh, bool has_old_member)
+{
+    if (mesh->options.queues == NULL) {
+        return;
+    }
+    gv_queues_suspend(mesh->options.queues, has_old_member);
+    if (has_old_member) {
+        gv_log(GV_LOG_INFO, "admission.suspended",
+               GV_STR("meaning", "a node of version 0.2.0 or older is a member, so no request "
+                                 "waits for room"),
+               GV_STR("advice", "upgrade it; vinectl nodes shows the versions"));
+    } else {
+        gv_log(GV_LOG_INFO, "admission.resumed",
+               GV_STR("meaning", "no node of version 0.2.0 or older is a member any more"));
+    }
+}
+
 void gv_listers_note_old_member(struct gv_mesh *mesh)
 {
     bool has_old_member = gv_gossip_has_old_member(mesh->gossip);
@@ -65,6 +85,7 @@ void gv_listers_note_old_member(struct gv_mesh *mesh)
         gv_mutex_lock(&mesh->listers.lock);
         mesh->listers.has_old_member = has_old_member;
         gv_mutex_unlock(&mesh->listers.lock);
+        suspend_admission(mesh, has_old_member);
     }
 }
 

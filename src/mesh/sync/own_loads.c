@@ -37,6 +37,7 @@ static uint32_t trust_to_publish(const struct gv_mesh *mesh, uint32_t index)
 }
 
 _Static_assert(GV_GOSSIP_SERVICE_COUNT == GV_SERVICE_SUM_COUNT, "the same sums, in order");
+_Static_assert(GV_GOSSIP_REUSE_COUNT == GV_REUSE_SUM_COUNT, "the same sums, in order");
 _Static_assert(GV_GOSSIP_TIERS_COUNT == 3 * GV_TIER_COUNT, "three sums for each tier");
 
 /* Publish one worker's load when it has changed. true: this node has requests in flight there. */
@@ -90,6 +91,7 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
         record.learned.tiers[3 * i + 2] = prompts.tiers[i].held_tokens;
     }
     memcpy(record.learned.service, prompts.service.of, sizeof record.learned.service);
+    memcpy(record.learned.reuse, prompts.reuse.of, sizeof record.learned.reuse);
     gv_gossip_set_load(mesh->gossip, &record, now);
     return load.own_count > 0;
 }

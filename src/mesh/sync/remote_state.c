@@ -53,6 +53,9 @@ static void add_prompts(struct gv_load_prompts *sum, const struct gv_load_prompt
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         sum->service.of[i] += now->service.of[i] - before->service.of[i];
     }
+    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
+        sum->reuse.of[i] += now->reuse.of[i] - before->reuse.of[i];
+    }
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         sum->tiers[i].loaded_bytes += now->tiers[i].loaded_bytes - before->tiers[i].loaded_bytes;
         sum->tiers[i].loaded_us += now->tiers[i].loaded_us - before->tiers[i].loaded_us;
@@ -161,7 +164,8 @@ void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_
     bool is_empty = from->count == 0 && from->bytes == 0 && from->prompt_tokens == 0 &&
                     from->report.at_ms == 0 && learned->prefill_bytes == 0 &&
                     learned->forecasts == 0 && learned->trust == 0 && learned->cache_weight == 0 &&
-                    learned->events == 0 && learned->service[0] == 0;
+                    learned->events == 0 && learned->service[0] == 0 &&
+                    learned->reuse[GV_REUSE_FRESH] == 0 && learned->reuse[GV_REUSE_AGAIN] == 0;
     if (is_empty) {
         struct remote_load *known = gv_map_find(&mesh->remote_state.loads, key);
         if (known != NULL) {
@@ -183,6 +187,9 @@ void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_
                                                      .tokens = limit_sum(learned->fill_tokens)}};
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         prompts.service.of[i] = limit_sum(learned->service[i]);
+    }
+    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
+        prompts.reuse.of[i] = limit_sum(learned->reuse[i]);
     }
     for (size_t i = 0; i < GV_TIER_COUNT; i++) {
         prompts.tiers[i] =

@@ -3,8 +3,9 @@
  * of the tries between them.
  */
 #include "mesh/mesh_internal.h"
+#include "mesh/sync/queue_sync.h"
 
-#define IDLE_ROUND_MS 25 /* without requests in flight */
+#define IDLE_ROUND_MS 25 /* without requests in flight, and without a queue */
 
 /* One round: the engine holds back what it is given until the end, then sends it in one batch. */
 static void on_round_time(void *owner)
@@ -19,9 +20,11 @@ static void on_round_time(void *owner)
     }
     gv_worker_records_withdraw_opinions(mesh);
     gv_gossip_release(mesh->gossip, gv_mesh_now());
+    bool has_queue = mesh->options.queues != NULL &&
+                     gv_queue_sync_tick(mesh->options.queues, mesh->gossip, gv_mesh_now());
     gv_estimator_update(&mesh->estimator, gv_mesh_now().now_ms);
     gv_mesh_settle(mesh);
-    uint64_t wait_ms = mesh->own_loads.is_busy ? GV_MESH_BUSY_MS : IDLE_ROUND_MS;
+    uint64_t wait_ms = mesh->own_loads.is_busy || has_queue ? GV_MESH_BUSY_MS : IDLE_ROUND_MS;
     if (gv_commands_poll(mesh)) {
         wait_ms = GV_MESH_ROUND_MS;
     }

@@ -228,6 +228,7 @@ enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *req
     }
     if (!gv_fair_queue_is_busy(queue)) { /* no credit is earned while nobody waits */
         queue->due_ms = later(queue->due_ms, wall_ms);
+        queue->own_due_ms = queue->due_ms;
     }
     request->flow = flow;
     request->since_ms = wall_ms;
@@ -268,10 +269,12 @@ static void pay(struct gv_fair_queue *queue, const struct gv_queued *request,
     }
     if (is_urgent(request) && hold->is_forced && queue->urgent_due_ms <= wall_ms) {
         queue->urgent_due_ms = wall_ms + hold->cost_ms;
+        queue->own_urgent_due_ms = queue->urgent_due_ms;
         return;
     }
     uint64_t due_ms = earlier(queue->due_ms + hold->cost_ms, wall_ms + hold->debt_max_ms);
     queue->due_ms = later(later(due_ms, queue->due_ms), wall_ms);
+    queue->own_due_ms = queue->due_ms;
 }
 
 void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold, uint64_t wall_ms)
@@ -335,8 +338,8 @@ bool gv_fair_queue_tell(struct gv_fair_queue *queue, uint64_t wall_ms,
     queue->has_news = false;
     queue->has_service = false;
     queue->told_ms = wall_ms;
-    *notice =
-        (struct gv_queue_notice){.due_ms = queue->due_ms, .urgent_due_ms = queue->urgent_due_ms};
+    *notice = (struct gv_queue_notice){.due_ms = queue->own_due_ms,
+                                       .urgent_due_ms = queue->own_urgent_due_ms};
     memcpy(notice->key, queue->key, sizeof notice->key);
     memcpy(notice->waiting, queue->waiting, sizeof notice->waiting);
     const struct gv_queue_flow *first = queue->first != NULL ? queue->first->flow : NULL;
@@ -491,6 +494,8 @@ void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms)
     if (queue->due_ms > wall_ms + DUE_AHEAD_MAX_MS) { /* the clock has stepped back */
         queue->due_ms = wall_ms;
         queue->urgent_due_ms = wall_ms;
+        queue->own_due_ms = wall_ms;
+        queue->own_urgent_due_ms = wall_ms;
     }
     fade(queue, wall_ms);
     find_first(queue, wall_ms);

@@ -21,12 +21,15 @@ struct gv_fair_queue {
     const struct gv_queue_notice *ahead; /* borrowed: the best of those ahead of it; NULL: none */
     uint32_t waiting[GV_PRIORITY_COUNT];
     enum gv_hold_reason reason;     /* what the first at this node last waited for */
-    uint64_t due_ms, urgent_due_ms; /* as in a notice */
-    uint64_t faded_ms;              /* service is faded up to this time */
-    uint64_t busy_ms;               /* when a request last waited at any node */
-    uint64_t told_ms;               /* when the last notice was made */
-    bool has_news;                  /* the next notice should not wait */
-    bool has_service;               /* some was given since the last notice */
+    uint64_t due_ms, urgent_due_ms; /* as in a notice: the latest that any node has set */
+    /* As this node has last set them. Only these are told: a time that went back and forth between
+     * nodes would grow by each trip. */
+    uint64_t own_due_ms, own_urgent_due_ms;
+    uint64_t faded_ms; /* service is faded up to this time */
+    uint64_t busy_ms;  /* when a request last waited at any node */
+    uint64_t told_ms;  /* when the last notice was made */
+    bool has_news;     /* the next notice should not wait */
+    bool has_service;  /* some was given since the last notice */
 };
 
 struct gv_queue_flow {

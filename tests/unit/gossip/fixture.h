@@ -23,6 +23,7 @@ static struct gv_now now;
 /* A test may set these before begin(). */
 static struct gv_gossip_options fixture_options;
 static void (*fixture_apply)(void *owner, const struct gv_gossip_operation *operation);
+static void (*fixture_notice)(void *owner, const char *node, const struct gv_gossip_notice *notice);
 
 /* A key is one byte, and the signature is a copy of it: enough to tell keys apart. */
 static inline void sign(void *owner, struct gv_slice text,
@@ -46,6 +47,7 @@ static inline struct gv_gossip *engine(const char *name, uint8_t *key, uint64_t 
     struct gv_gossip_store store = gv_null_store();
     struct gv_gossip_options options = fixture_options;
     store.apply = fixture_apply != NULL ? fixture_apply : store.apply;
+    store.notice_heard = fixture_notice;
     options.boot_id = boot_id;
     options.incarnation = WALL_MS + *key;
     options.block_bytes = 64;
@@ -69,6 +71,7 @@ static inline void end(void)
     gv_gossip_free(here);
     fixture_options = (struct gv_gossip_options){.boot_id = 0};
     fixture_apply = NULL;
+    fixture_notice = NULL;
 }
 
 static inline void drain(void)

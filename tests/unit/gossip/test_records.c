@@ -92,6 +92,55 @@ static void measurements_are_sent_with_the_next_load_or_when_they_fade(void)
     end();
 }
 
+/* The first sum of reuse in what is sent to the peer now; 0: none is sent. */
+static uint64_t sent_reuse(void)
+{
+    uint64_t sum = 0;
+    for (Mesh__Message *sent; (sent = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE)) != NULL;) {
+        const Mesh__Learned *learned = sent->node_state->loads[0]->learned;
+        sum = learned != NULL && learned->n_reuse > 0 ? learned->reuse[0] : sum;
+        mesh__message__free_unpacked(sent, NULL);
+    }
+    return sum;
+}
+
+/* The last change is sent too, although the load is 0 by then. */
+static void sums_of_reuse_are_sent_once_a_second_while_they_change(void)
+{
+    struct gv_gossip_load load = {.worker = gv_slice_text("http://w")};
+    begin_with_a_load(1000);
+    for (uint32_t i = 1; i <= 19; i++) {
+        load.count = 19 - i;
+        load.learned.reuse[0] = i;
+        gv_gossip_set_load(here, &load, now);
+        advance(50);
+        CU_ASSERT_EQUAL(sent_reuse(), 0);
+    }
+    advance(50);
+    CU_ASSERT_EQUAL(sent_reuse(), 19);
+    advance(1000);
+    CU_ASSERT_EQUAL(sent_bytes(), UINT64_MAX);
+    end();
+}
+
+static void a_load_without_sums_of_reuse_leaves_them_as_they_were(void)
+{
+    uint64_t sums[GV_GOSSIP_REUSE_COUNT] = {1, 2, 3, 4};
+    struct gv_node_state_row row = {.has_load = false};
+    Mesh__Learned learned = MESH__LEARNED__INIT;
+    Mesh__Load load = MESH__LOAD__INIT;
+    load.learned = &learned;
+    learned.reuse = sums;
+    learned.n_reuse = GV_GOSSIP_REUSE_COUNT;
+    CU_ASSERT(gv_node_state_decode_load(&load, 1, &row));
+    sums[0] = 9;
+    learned.n_reuse -= 1;
+    CU_ASSERT(gv_node_state_decode_load(&load, 2, &row));
+    load.learned = NULL;
+    CU_ASSERT(gv_node_state_decode_load(&load, 3, &row));
+    CU_ASSERT(row.learned.reuse[0] == 1 && row.learned.reuse[3] == 4);
+}
+
 /* Both sides of the second; and it stops when there is none. */
 static void an_unchanged_load_is_sent_again_every_second(void)
 {
@@ -424,4 +473,6 @@ GV_SUITE("gossip/records", GV_CASE(the_loads_of_a_forgotten_worker_leave_no_memo
          GV_CASE(of_two_settings_with_one_version_the_greater_origin_wins),
          GV_CASE(a_record_dated_over_a_day_ahead_is_refused_and_counted),
          GV_CASE(watched_bytes_and_kv_bytes_are_sent_when_they_change_alone),
+         GV_CASE(sums_of_reuse_are_sent_once_a_second_while_they_change),
+         GV_CASE(a_load_without_sums_of_reuse_leaves_them_as_they_were),
          GV_CASE(measurements_are_sent_with_the_next_load_or_when_they_fade))

@@ -76,6 +76,29 @@ static void false_loads_cannot_hide_the_loads_of_other_nodes(void)
     close_records();
 }
 
+static void say_reuse(const char *node, uint64_t blocks)
+{
+    struct gv_gossip_load load = {.worker = gv_slice_text(WORKER),
+                                  .learned.reuse = {blocks, blocks, blocks, blocks}};
+    store.load_changed(&mesh, node, &load);
+}
+
+static void sums_of_reuse_are_added_over_nodes_without_wrapping(void)
+{
+    begin();
+    say_reuse("a", 5);
+    say_reuse("b", 9);
+    say_reuse("b", 7);
+    const uint64_t *sums = mesh.remote_state.prompts[index_of(WORKER)].reuse.of;
+    CU_ASSERT(sums[GV_REUSE_FRESH] == 12 && sums[GV_REUSE_LOG_AGE] == 12);
+    say_reuse("liar", UINT64_MAX);
+    CU_ASSERT(sums[GV_REUSE_AGAIN] > 12 && sums[GV_REUSE_AGAIN] < UINT64_MAX / MEMBERS_MAX);
+    gv_remote_state_remove_node(&mesh, "liar");
+    gv_remote_state_remove_node(&mesh, "a");
+    CU_ASSERT(sums[GV_REUSE_AGAIN] == 7 && sums[GV_REUSE_TIMED] == 7);
+    close_records();
+}
+
 static void say_health(const char *node, const char *worker, uint64_t since_ms)
 {
     struct gv_gossip_health health = {.worker = gv_slice_text(worker),
@@ -202,6 +225,7 @@ static void tenant_demands_are_limited_per_node_and_removed_with_it(void)
 }
 
 GV_SUITE("mesh/remote_state", GV_CASE(tenant_demands_are_limited_per_node_and_removed_with_it),
+         GV_CASE(sums_of_reuse_are_added_over_nodes_without_wrapping),
          GV_CASE(a_node_withdraws_its_opinion_of_a_removed_worker),
          GV_CASE(false_loads_cannot_hide_the_loads_of_other_nodes),
          GV_CASE(a_withdrawn_opinion_is_removed), GV_CASE(opinions_of_a_worker_are_removed_with_it))

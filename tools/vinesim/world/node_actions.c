@@ -4,6 +4,8 @@
  */
 #include "world_internal.h"
 
+#include "mesh/sync/queue_sync.h"
+
 #include <stdlib.h>
 
 #define REPEATED_PROMPTS UINT64_C(0x7265706561740000) /* first fingerprint of recurring prompts */
@@ -175,4 +177,17 @@ void world_set_load(struct world *world, uint32_t i, uint32_t worker, uint32_t c
                                   .count = count};
     gv_gossip_set_load(world->nodes[i].engine, &load, world_now(world, i));
     world_settle(world, i);
+}
+
+bool world_tick_queues(struct world *world, uint32_t i)
+{
+    struct world_node *node = &world->nodes[i];
+    if (node->engine == NULL || node->queues == NULL || node->paused_until_us > world->now_us) {
+        return false;
+    }
+    bool has_queue = gv_queue_sync_tick(node->queues, node->engine, world_now(world, i));
+    if (has_queue) {
+        world_settle(world, i);
+    }
+    return has_queue;
 }

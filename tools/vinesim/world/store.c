@@ -7,6 +7,7 @@
 #include "sealing.h"
 
 #include "grapevine/base/map.h"
+#include "mesh/sync/queue_sync.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -218,6 +219,15 @@ static void load_changed(void *owner, const char *name, const struct gv_gossip_l
     }
 }
 
+static void notice_heard(void *owner, const char *name, const struct gv_gossip_notice *notice)
+{
+    struct world_node *node = owner;
+    if (node->queues != NULL) {
+        gv_queue_sync_receive(node->queues, name, notice,
+                              world_now(node->world, slot_of(node)).wall_ms);
+    }
+}
+
 static void health_changed(void *owner, const char *name, const struct gv_gossip_health *health)
 {
     struct world_node *node = owner;
@@ -268,6 +278,7 @@ struct gv_gossip_store world_store(struct world_node *node)
                                     .member_changed = member_changed,
                                     .load_changed = load_changed,
                                     .health_changed = health_changed,
+                                    .notice_heard = notice_heard,
                                     .worker_changed = worker_changed,
                                     .setting_changed = setting_changed};
 }
