@@ -12,13 +12,16 @@
 
 void agent_flags_choose_load(struct agent_flags *flags, struct lab_options *options)
 {
-    if (!lab_agents_named(flags->name, options)) {
+    if (strcmp(flags->name, AGENTS_DRAWN) == 0) {
+        lab_agents_draw(options->trace.seed, options);
+    } else if (!lab_agents_named(flags->name, options)) {
         if (!sessions_read(&flags->library, flags->name)) {
             flags_refuse("--agents takes an agentic trace or a name; not: %s", flags->name);
         }
         lab_agents_of_trace(&flags->library, options);
+        options->agents.name = flags->name;
     }
-    options->agents.name = flags->name;
+    options->sweep_ms = LAB_SWEEP_QUICK_MS;
     flags->usual_end_s = options->end_s;
 }
 
@@ -86,10 +89,10 @@ void agent_flags_apply(const struct agent_flags *flags, struct lab_options *opti
         read_tenants(flags->tenants, agents);
     }
     if (options->end_s < flags->usual_end_s) {
+        agents->ramp_s *= options->end_s / flags->usual_end_s;
         agents->warm_up_s *= options->end_s / flags->usual_end_s;
     }
     agents->warm_up_s = flags->has_warm_up ? flags->warm_up_s : agents->warm_up_s;
-    agents->ramp_s = fmin(agents->ramp_s, options->end_s / 4);
     if (agents->warm_up_s >= options->end_s) {
         flags_refuse("--warm-up-s must be below --seconds, which is %g", options->end_s);
     }

@@ -7,7 +7,8 @@
 
 #include "lab.h"
 
-#define AGENT_SIZES_MAX 32 /* numbers in --users or --fill */
+#define AGENTS_DRAWN    "drawn" /* for --agents: the load of --seed */
+#define AGENT_SIZES_MAX 32      /* numbers in --users or --fill */
 
 /* The texts are borrowed from the command line; NULL: not given. */
 struct agent_flags {

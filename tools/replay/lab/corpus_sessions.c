@@ -7,6 +7,8 @@
 #include "corpus.h"
 
 #define ENDLESS (UINT32_MAX / 2) /* blocks */
+/* Multiples of 2^64 / phi spread evenly over any table, and cost one addition each. */
+#define GOLDEN UINT64_C(0x9e3779b97f4a7c15)
 
 /* The text of the turn that was added last. */
 struct text {
@@ -131,8 +133,9 @@ void corpus_session_chain(const struct corpus *corpus, const struct corpus_promp
         uint32_t left = prompt->block_count - at;
         uint32_t count = corpus->segments[segment].count;
         count = count < left ? count : left;
-        for (uint32_t block = 0; block < count; block++) {
-            chain[at + block] = mix(((uint64_t)segment + 1) << 32 | block);
+        uint64_t fingerprint = mix((uint64_t)segment + 1);
+        for (uint32_t block = 0; block < count; block++, fingerprint += GOLDEN) {
+            chain[at + block] = fingerprint;
         }
         at += count;
     }

@@ -43,6 +43,7 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
     struct gv_placement *placement = &router->placement;
     router->grapevine = grapevine;
     router->number = number;
+    grapevine->idle_until_us = 0;
     *placement = (struct gv_placement){.tries = grapevine->world->nodes[number].tries,
                                        .policies = &router->policy, /* of the only pool */
                                        .keyed = keyed,
@@ -106,6 +107,7 @@ void routers_set_engine(void *state, uint32_t engine, bool up)
     struct grapevine *grapevine = state;
     bool told = false;
     grapevine->engine_up[engine] = up;
+    grapevine->idle_until_us = 0;
     for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
         struct router_node *router = &grapevine->routers[i];
         if (!is_up(router)) {
@@ -194,11 +196,10 @@ static void free_state(void *state)
         world_free(grapevine->world);
     }
     for (size_t i = 0; i < grapevine->request_count; i++) {
+        gv_mem_free(GV_MEM_GENERAL, grapevine->requests[i]->chains);
         gv_mem_free(GV_MEM_GENERAL, grapevine->requests[i]);
     }
     gv_mem_free(GV_MEM_GENERAL, grapevine->requests);
-    gv_mem_free(GV_MEM_GENERAL, grapevine->chain);
-    gv_mem_free(GV_MEM_GENERAL, grapevine->asked);
     gv_mem_free(GV_MEM_GENERAL, grapevine);
 }
 
@@ -256,7 +257,6 @@ void *lab_grapevine_new(const struct lab_context *context)
     grapevine->start_us = grapevine->world->now_us;
     grapevine->step_at_us = grapevine->start_us + STEP_US;
     grapevine->publish_at_us = grapevine->step_at_us;
-    grapevine->sweep_at_us = grapevine->start_us + GV_MESH_SWEEP_MS * UINT64_C(1000);
     grapevine->estimate_at_us = grapevine->step_at_us;
     grapevine->bytes_before = grapevine->world->session_bytes + grapevine->world->packet_bytes;
     return grapevine;

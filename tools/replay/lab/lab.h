@@ -30,7 +30,10 @@
 #define LAB_NAME_BYTES     40
 #define LAB_TENANTS_MAX    8
 #define LAB_USERS_MAX      1000000
-#define LAB_PAUSE_MIN_US   1000           /* between an answer and an agent's next turn */
+#define LAB_PAUSE_MIN_US   1000 /* between an answer and an agent's next turn */
+/* Stamps count seconds, so sweeps at this interval mark the same entries as the product's, which
+ * are twenty times as frequent. They free them a little later. */
+#define LAB_SWEEP_QUICK_MS 1000
 #define LAB_HELD           (LAB_NONE - 1) /* instead of an engine: the request waits in its router */
 
 /* X(NAME, "name", "what happens") */
@@ -109,6 +112,7 @@ struct lab_options {
     double end_s;      /* no request is sent later; 0: no limit */
     uint32_t clients;  /* per engine, of a load with a closed loop */
     uint64_t poll_ms;  /* interval at which an engine reports its load; 0: never */
+    uint32_t sweep_ms; /* interval at which routers sweep their tries */
     size_t skip_count; /* requests to skip at the beginning of the trace */
     double gap_max_s;  /* limit of the gap between two requests of a session; 0: none */
     /* for ablations */
@@ -262,6 +266,11 @@ struct lab_context {
     uint32_t engines_at_first; /* engines below this number run from the beginning */
 };
 
+static inline uint64_t lab_earlier(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
 /** grapevine.c. NULL: out of memory. */
 void *lab_grapevine_new(const struct lab_context *context);
 extern const struct lab_router_ops lab_grapevine_ops;
@@ -299,6 +308,9 @@ bool lab_run_agents(const struct lab_options *options, const struct lab_contende
  * sessions of a trace, which stay borrowed. False: unknown name. */
 bool lab_agents_named(const char *name, struct lab_options *options);
 void lab_agents_of_trace(const struct session_library *library, struct lab_options *options);
+
+/** draw.c. Set the sessions, users, engines, routers and times of the load of `seed`. */
+void lab_agents_draw(uint64_t seed, struct lab_options *options);
 
 /** The number of users whose sessions, on average, fill the KV memory of all engines. */
 double lab_agents_that_fit(const struct lab_options *options);

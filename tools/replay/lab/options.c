@@ -5,6 +5,8 @@
 #include "common/flags.h"
 #include "grapevine/config/reload.h"
 #include "grapevine/routing/fingerprint.h"
+#include "mesh/sync/intervals.h"
+#include "regret.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -17,6 +19,9 @@ static const char usual_contenders[] =
 static const char agents_contenders[] =
     "prefix_cost,prefix_cost/off,least_load,cache_aware,manual:min_load";
 
+static const char *regret_seeds;
+static struct regret_plan regret = {.jobs = 1, .listed_count = 20};
+static char **arguments;
 static struct agent_flags agent_flags;
 static struct lab_options given; /* by the command line */
 
@@ -139,6 +144,7 @@ void lab_options_init(struct lab_options *options)
                    .memory_tokens = 524288,
                    .cache_tokens = 524288},
         .told = 1,
+        .sweep_ms = GV_MESH_SWEEP_MS,
         .poll_ms = config.load_monitor_interval_ms,
         .policy = gv_config_policy_options(&config),
         .tries = gv_config_tries_limits(&config),
@@ -180,7 +186,8 @@ static const struct flag flags[] = {
     {.name = "", .help = "Agents instead of a trace. They bring engines, routers and times:"},
     {"--agents FILE|NAME",
      "users play one session after another, each turn at a random router: the sessions of an "
-     "agentic trace, or coding (small sessions on small engines)",
+     "agentic trace; coding (small sessions on small engines); or drawn (all of the load from "
+     "--seed)",
      .text = &agent_flags.name},
     {"--users N,...", "a run for each number", .text = &agent_flags.users},
     {"--fill X,...", "or as many as fill X times the KV memory (1)", .text = &agent_flags.fill},
@@ -211,6 +218,15 @@ static const struct flag flags[] = {
      "WEIGHT[xPART][@FIRST[-LAST]]: a tenant with PART of the users (1), at these routers from 0 "
      "on (all)",
      .text = &agent_flags.tenants},
+    {.name = "", .help = "Or many drawn loads. The other flags change each of them:"},
+    {"--regret FIRST-LAST",
+     "for these seeds, the first contender's mean time of a turn over the least of the others', "
+     "worst first",
+     .text = &regret_seeds},
+    {"--worst N", "loads that the table lists (20)", .u32 = &regret.listed_count},
+    {"--jobs N", "processes (1)", .u32 = &regret.jobs, .min = 1, .max = REGRET_JOBS_MAX},
+    {"--keep FILE", "of the other contenders' results, which later runs use instead of theirs",
+     .text = &regret.kept_file},
     {.name = "", .help = "The cluster:"},
     {"--routers N", "1 to 16 (8)", .u32 = &given.routers, .min = 1, .max = LAB_ROUTERS_MAX},
     {"--engines N", "1 to 240 (16)", .u32 = &given.engines, .min = 1, .max = 240},
@@ -252,6 +268,8 @@ static const struct flag flags[] = {
     {"--no-load-sync", "nor how busy engines are", .on = &given.no_load_sync},
     {"--load-age-ms N", "loads are told only so often", .u32 = &given.load_age_ms, .min = 1,
      .max = 3600000},
+    {"--sweep-ms N", "between two sweeps of the tries (50, as the product; agents: 1000)",
+     .u32 = &given.sweep_ms, .min = 5, .max = 1000},
     {"--delay-us N", "one-way delay of the mesh, at least (200)", .u32 = &given.delay_us, .min = 1,
      .max = 6e7},
     {"--jitter-us N", "and on top, mean (800)", .u32 = &given.jitter_us, .max = 6e7},
@@ -265,22 +283,19 @@ static const struct flag flags[] = {
     {"--svg FILE", "and draw it", .text = &given.svg_file},
     {.name = NULL}};
 
-static void read_options(char **argv)
+static const char summary[] = "ways to route compared over one load, in virtual time";
+
+/* Set `given` to the load that the flags name, as the other flags change it. */
+static void read_load(void)
 {
-    static const char summary[] = "ways to route compared over one trace, in virtual time";
     struct sched_limits *engine = &given.engine;
-    lab_options_init(&given);
-    flags_read("replay lab", summary, flags, argv);
-    if ((given.trace.trace_file == NULL) == (agent_flags.name == NULL)) {
-        flags_refuse("either --trace or --agents is needed");
-    }
     /* A named load sets the options of its engines, and flags override them. */
     if (agent_flags.name != NULL) {
         agent_flags_choose_load(&agent_flags, &given);
     } else {
         (void)lab_load_options(given.trace.trace_file, &given);
     }
-    flags_read("replay lab", summary, flags, argv);
+    flags_read("replay lab", summary, flags, arguments);
     if (agent_flags.name != NULL) {
         agent_flags_apply(&agent_flags, &given);
     }
@@ -291,9 +306,50 @@ static void read_options(char **argv)
     engine->per_running_us = per_running_ms < 0 ? engine->per_running_us : 1000 * per_running_ms;
     engine->prefill_us_per_token =
         prefill_per_s < 0 ? engine->prefill_us_per_token : 1e6 / prefill_per_s;
-    read_contenders(contenders != NULL         ? contenders
-                    : agent_flags.name != NULL ? agents_contenders
-                                               : usual_contenders);
+}
+
+static const char *contenders_of_load(void)
+{
+    if (contenders != NULL) {
+        return contenders;
+    }
+    if (agent_flags.name == NULL) {
+        return usual_contenders;
+    }
+    return strcmp(agent_flags.name, AGENTS_DRAWN) == 0 ? REGRET_CONTENDERS : agents_contenders;
+}
+
+static const struct lab_options *options_of_seed(uint64_t seed)
+{
+    given.trace.seed = seed;
+    given.contender_count = 0;
+    read_load();
+    given.trace.seed = seed;
+    read_contenders(contenders_of_load());
+    if (given.contender_count < 2) {
+        flags_refuse("--regret needs at least two --contenders");
+    }
+    return &given;
+}
+
+static int run_regret(void)
+{
+    struct gv_slice text = gv_slice_text(regret_seeds);
+    size_t len = strcspn(regret_seeds, "-");
+    uint64_t last;
+    if (len == text.len || !gv_slice_to_u64(gv_slice_of(text.data, len), &regret.first_seed) ||
+        !gv_slice_to_u64(gv_slice_text(regret_seeds + len + 1), &last) ||
+        last < regret.first_seed || last - regret.first_seed >= REGRET_LOADS_MAX) {
+        flags_refuse("--regret takes up to %d seeds, as 1-200; not: %s", REGRET_LOADS_MAX,
+                     regret_seeds);
+    }
+    if (agent_flags.users != NULL || agent_flags.fill != NULL) {
+        flags_refuse("--regret draws the number of users");
+    }
+    agent_flags.name = AGENTS_DRAWN;
+    regret.load_count = (uint32_t)(last - regret.first_seed) + 1;
+    regret.options_of = options_of_seed;
+    return regret_run(&regret);
 }
 
 size_t lab_skip(struct trace *trace, size_t count)
@@ -353,7 +409,18 @@ int lab_main(char **argv)
     static struct lab_result results[LAB_CONTENDERS_MAX];
     struct corpus corpus;
     struct lab_possible possible;
-    read_options(argv);
+    arguments = argv;
+    lab_options_init(&given);
+    flags_read("replay lab", summary, flags, arguments);
+    if ((given.trace.trace_file != NULL) + (agent_flags.name != NULL) + (regret_seeds != NULL) !=
+        1) {
+        flags_refuse("one of --trace, --agents and --regret is needed");
+    }
+    if (regret_seeds != NULL) {
+        return run_regret();
+    }
+    read_load();
+    read_contenders(contenders_of_load());
     if (agent_flags.name != NULL) {
         return agent_flags_run(&agent_flags, &given, results);
     }

@@ -50,6 +50,7 @@ static uint32_t look(struct routed *request)
     uint32_t engine = standing.stays ? LAB_HELD : routers_place(request, standing);
     uint32_t again_ms;
     request->look_at_us = LAB_NEVER;
+    request->grapevine->idle_until_us = 0;
     if (engine == LAB_HELD) {
         enum gv_hold_reason reason = standing.stays ? GV_HOLD_NONE : hold->reason;
         request->first_reason = gv_queued_is_waiting(queued) ? request->first_reason : reason;
@@ -153,6 +154,7 @@ bool routers_take_released(void *state, uint64_t now_us, struct lab_release *rel
                 gv_queues_hear(grapevine->routers[timer.node].queues, timer.generation,
                                (void *)timer.bytes, wall_ms_of(grapevine, timer.node));
             }
+            grapevine->idle_until_us = 0;
             gv_mem_free(GV_MEM_GENERAL, timer.bytes);
             continue;
         }

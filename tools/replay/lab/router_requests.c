@@ -7,6 +7,7 @@ static void mark_load_changed(struct router_node *router, uint32_t engine)
 {
     router->changed[engine] = true;
     router->any_changed = true;
+    router->grapevine->idle_until_us = 0;
 }
 
 static struct routed *routed_of(struct grapevine *grapevine, uint32_t number)
@@ -24,54 +25,49 @@ static struct routed *routed_of(struct grapevine *grapevine, uint32_t number)
     return grapevine->requests[number];
 }
 
-/* Write the fingerprints of a prompt into `*chain`, which grows as needed. */
-static void write_chain(const struct corpus *corpus, const struct corpus_prompt *prompt,
-                        uint64_t **chain, size_t *capacity)
+/* If the prompt continues the previous one of its session, it contains the answer to that. */
+static void add_turn(struct routed *routed, uint64_t *chain)
 {
-    void *items = *chain;
-    GV_ASSERT(grow_array(&items, capacity, (size_t)corpus->longest + 1, sizeof **chain));
-    *chain = items;
-    corpus_chain(corpus, prompt, *chain);
-}
-
-/* The plan of a streamed request. It borrows the room for one chain. */
-static struct gv_plan plan_of(const struct router_node *router, const struct corpus_prompt *prompt)
-{
-    static char key[] = KEY;
-    struct gv_plan plan = {.model = gv_slice_text(MODEL),
-                           .stream = true,
-                           .records = true,
-                           .text_bytes = prompt->tokens * BYTES_PER_TOKEN,
-                           .leg_count = 1,
-                           .legs = {{.pool = GV_POOL_REGULAR, .key = key}}};
-    if (gv_policy_uses_prefix(router->policy)) {
-        struct grapevine *grapevine = router->grapevine;
-        write_chain(grapevine->context.corpus, prompt, &grapevine->chain,
-                    &grapevine->chain_capacity);
-        plan.legs[0].chain = grapevine->chain;
-        plan.legs[0].count = prompt->block_count;
-    }
-    return plan;
-}
-
-/* If this prompt continues the previous one of its session, it contains the answer to that. */
-static void add_turn(struct grapevine *grapevine, const struct corpus_prompt *prompt,
-                     struct gv_plan *plan)
-{
-    const struct corpus *corpus = grapevine->context.corpus;
-    struct gv_plan_leg *leg = &plan->legs[0];
-    if (prompt->previous == NULL || leg->count == 0) {
-        return;
-    }
+    const struct corpus_prompt *prompt = routed->query.prompt;
     const struct corpus_prompt *asked = prompt->previous;
-    write_chain(corpus, asked, &grapevine->asked, &grapevine->asked_capacity);
+    struct gv_plan_leg *leg = &routed->plan.legs[0];
+    corpus_chain(routed->grapevine->context.corpus, asked, chain);
     uint32_t whole = asked->full_count;
     uint64_t tokens = asked->tokens + asked->output_tokens;
     if (whole < leg->count && tokens <= prompt->tokens &&
-        (whole == 0 || grapevine->asked[whole - 1] == leg->chain[whole - 1])) {
-        leg->asked = grapevine->asked;
+        (whole == 0 || chain[whole - 1] == leg->chain[whole - 1])) {
+        leg->asked = chain;
         leg->asked_count = asked->block_count;
-        plan->answered_bytes = tokens * BYTES_PER_TOKEN;
+        routed->plan.answered_bytes = tokens * BYTES_PER_TOKEN;
+    }
+}
+
+/* All requests are streamed. */
+static void make_plan(struct routed *routed)
+{
+    static char key[] = KEY;
+    const struct grapevine *grapevine = routed->grapevine;
+    const struct corpus_prompt *prompt = routed->query.prompt;
+    routed->plan = (struct gv_plan){.model = gv_slice_text(MODEL),
+                                    .stream = true,
+                                    .records = true,
+                                    .text_bytes = prompt->tokens * BYTES_PER_TOKEN,
+                                    .leg_count = 1,
+                                    .legs = {{.pool = GV_POOL_REGULAR, .key = key}}};
+    if (!gv_policy_uses_prefix(grapevine->routers[routed->query.router].policy) ||
+        prompt->block_count == 0) {
+        return;
+    }
+    size_t asked_count = prompt->previous != NULL ? prompt->previous->block_count : 0;
+    void *items = routed->chains;
+    GV_ASSERT(grow_array(&items, &routed->chains_capacity, prompt->block_count + asked_count,
+                         sizeof *routed->chains));
+    routed->chains = items;
+    corpus_chain(grapevine->context.corpus, prompt, routed->chains);
+    routed->plan.legs[0].chain = routed->chains;
+    routed->plan.legs[0].count = prompt->block_count;
+    if (prompt->previous != NULL) {
+        add_turn(routed, routed->chains + prompt->block_count);
     }
 }
 
@@ -91,7 +87,7 @@ uint32_t routers_place(struct routed *routed, struct gv_standing standing)
     struct router_node *router = &grapevine->routers[request->router];
     const struct gv_placement *placement = &router->placement;
     const struct corpus_prompt *prompt = request->prompt;
-    struct gv_plan plan = plan_of(router, prompt);
+    struct gv_plan plan = routed->plan;
     struct gv_placement_query query = {.plan = &plan,
                                        .routing_key = routing_key_of(grapevine, prompt),
                                        .random = request->random,
@@ -102,7 +98,6 @@ uint32_t routers_place(struct routed *routed, struct gv_standing standing)
                                        .excluded = &request->avoid,
                                        .excluded_count = request->avoid != LAB_NONE,
                                        .owner = &grapevine->truth};
-    add_turn(grapevine, prompt, &plan);
     if (grapevine->context.options->knowledge == LAB_TRUTH && plan.legs[0].count > 0) {
         uint64_t asked = plan.legs[0].asked_count;
         /* As for the others, a request is a next turn if an engine has the prompt before it. */
@@ -128,6 +123,7 @@ uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *by
 {
     struct routed *routed = routed_of(state, query->number);
     routed->query = *query;
+    make_plan(routed);
     uint32_t engine = routers_admit(routed);
     *bytes = routed->reservation.uncached_bytes;
     return engine;
@@ -152,9 +148,8 @@ void routers_handle_end(void *state, const struct lab_progress *end)
     struct router_node *router = &grapevine->routers[end->router];
     struct routed *routed = routed_of(grapevine, end->number);
     struct gv_reservation *reservation = &routed->reservation;
-    struct gv_plan plan = plan_of(router, end->prompt);
     gv_list_remove(&routed->pending.link);
-    gv_placement_settle(&router->placement, &plan, reservation,
+    gv_placement_settle(&router->placement, &routed->plan, reservation,
                         !end->is_broken || reservation->uncached_bytes == 0);
     (void)gv_placement_finish(&router->placement, reservation,
                               end->is_broken ? GV_BREAKER_FAILED : GV_BREAKER_GOOD,
@@ -173,5 +168,5 @@ void routers_handle_end(void *state, const struct lab_progress *end)
                                          .first_us = end->first_us,
                                          .total_us = end->first_us + end->stream_us,
                                          .output_tokens = end->output_tokens};
-    (void)gv_placement_learn(&router->placement, &plan, reservation, &answer);
+    (void)gv_placement_learn(&router->placement, &routed->plan, reservation, &answer);
 }

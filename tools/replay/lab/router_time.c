@@ -69,10 +69,13 @@ static void publish_loads(struct grapevine *grapevine, uint32_t number)
 {
     struct router_node *router = &grapevine->routers[number];
     struct world_node *node = &grapevine->world->nodes[number];
-    if (!router->any_changed || node->engine == NULL || grapevine->context.options->no_load_sync) {
+    bool is_heard =
+        grapevine->context.contender->routers > 1 && !grapevine->context.options->no_load_sync;
+    bool has_news = router->any_changed && is_heard;
+    router->any_changed = false;
+    if (!has_news) {
         return;
     }
-    router->any_changed = false;
     for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
         if (!router->changed[i]) {
             continue;
@@ -89,19 +92,24 @@ static void publish_loads(struct grapevine *grapevine, uint32_t number)
     world_settle(grapevine->world, number);
 }
 
-/* Slices that a node does between two steps, because many entries are dead, are done together. */
-static void sweep(struct router_node *router, bool is_due)
+/* Slices that a node does between two steps, because many entries are dead, are done together. So
+ * are those that it needs for its watermarks, if sweeps are rarer than the product's. */
+static void sweep(struct router_node *router, uint64_t wall_ms)
 {
     struct gv_operation watermarks[GV_MESH_SWEEP_WATERMARKS];
     struct gv_tries *tries = router->placement.tries;
-    uint64_t wall_ms = world_now(router->grapevine->world, router->number).wall_ms;
-    for (uint32_t ms = 0; ms < GV_MESH_BUSY_MS && (is_due || gv_tries_sweep_is_behind(tries));
-         ms += GV_MESH_SWEEP_BEHIND_MS) {
+    uint32_t interval_ms = router->grapevine->context.options->sweep_ms;
+    uint32_t slices = GV_MESH_BUSY_MS / GV_MESH_SWEEP_BEHIND_MS;
+    bool is_due = router->sweep_at_ms <= wall_ms;
+    if (is_due) {
+        router->sweep_at_ms = (wall_ms / interval_ms + 1) * interval_ms;
+    }
+    for (uint32_t done = 0; is_due || (done < slices && gv_tries_sweep_is_behind(tries)); done++) {
         uint32_t count = gv_tries_sweep(tries, wall_ms, watermarks, GV_MESH_SWEEP_WATERMARKS);
         for (uint32_t i = 0; i < count; i++) {
             routers_publish(router, &watermarks[i]);
         }
-        is_due = false;
+        is_due = count == GV_MESH_SWEEP_WATERMARKS && done + 1 < interval_ms / GV_MESH_SWEEP_MS;
     }
 }
 
@@ -166,35 +174,57 @@ static void prepare_estimates(struct grapevine *grapevine, uint64_t now_ms)
     }
 }
 
+/* Returns for how many ms the router has nothing to do, unless requests come or go. */
+static uint64_t step_router(struct router_node *router, uint64_t now_ms, bool publishes)
+{
+    uint64_t wall_ms = world_now(router->grapevine->world, router->number).wall_ms;
+    if (publishes) {
+        publish_loads(router->grapevine, router->number);
+    }
+    bool has_queue = routers_tick_queues(router);
+    sweep(router, wall_ms);
+    gv_estimator_update(&router->estimator, now_ms);
+    if (has_queue || router->any_changed || gv_tries_sweep_is_behind(router->placement.tries)) {
+        return 0;
+    }
+    return lab_earlier(router->sweep_at_ms - wall_ms,
+                       router->estimator.updated_at_ms + GV_ESTIMATOR_INTERVAL_MS - now_ms);
+}
+
 static void step(struct grapevine *grapevine)
 {
     const struct lab_context *context = &grapevine->context;
     uint64_t at_us = grapevine->step_at_us;
     uint64_t now_ms = ms_of(at_us - grapevine->start_us);
-    uint64_t age_us = (uint64_t)context->options->load_age_ms * 1000;
     bool publishes = grapevine->publish_at_us <= at_us;
-    bool sweeps = grapevine->sweep_at_us <= at_us;
     world_run_until(grapevine->world, at_us);
     if (grapevine->estimate_at_us <= at_us) {
         grapevine->wall_ms = world_now(grapevine->world, 0).wall_ms;
         prepare_estimates(grapevine, now_ms);
         grapevine->estimate_at_us += GV_ESTIMATOR_INTERVAL_MS * UINT64_C(1000);
     }
+    grapevine->idle_until_us = grapevine->estimate_at_us;
     for (uint32_t i = 0; i < context->contender->routers; i++) {
-        struct router_node *router = &grapevine->routers[i];
-        if (!is_up(router)) {
-            continue;
+        if (is_up(&grapevine->routers[i])) {
+            uint64_t idle_ms = step_router(&grapevine->routers[i], now_ms, publishes);
+            grapevine->idle_until_us =
+                lab_earlier(grapevine->idle_until_us, at_us + idle_ms * 1000);
         }
-        if (publishes) {
-            publish_loads(grapevine, i);
-        }
-        (void)routers_tick_queues(router);
-        sweep(router, sweeps);
-        gv_estimator_update(&router->estimator, now_ms);
     }
-    grapevine->sweep_at_us += sweeps ? GV_MESH_SWEEP_MS * UINT64_C(1000) : 0;
-    grapevine->publish_at_us += !publishes ? 0 : age_us > STEP_US ? age_us : STEP_US;
+    if (publishes) {
+        grapevine->publish_at_us = at_us + (uint64_t)context->options->load_age_ms * 1000;
+    }
     grapevine->step_at_us += STEP_US;
+}
+
+/* Leave out the steps up to `until_us` that would find nothing to do. */
+static void skip_idle_steps(struct grapevine *grapevine, uint64_t until_us)
+{
+    uint64_t busy_at_us = lab_earlier(grapevine->idle_until_us, until_us);
+    if (busy_at_us > grapevine->step_at_us) {
+        grapevine->step_at_us +=
+            (busy_at_us - grapevine->step_at_us + STEP_US - 1) / STEP_US * STEP_US;
+    }
 }
 
 uint64_t routers_advance(void *state, uint64_t now_us)
@@ -203,7 +233,8 @@ uint64_t routers_advance(void *state, uint64_t now_us)
     uint64_t until_us = now_us == LAB_NEVER ? LAB_NEVER : grapevine->start_us + now_us;
     for (;;) {
         const struct world_event *timer = queue_first(&grapevine->timers);
-        until_us = timer != NULL && timer->number < until_us ? timer->number : until_us;
+        until_us = timer != NULL ? lab_earlier(timer->number, until_us) : until_us;
+        skip_idle_steps(grapevine, until_us);
         if (grapevine->step_at_us > until_us) {
             break;
         }

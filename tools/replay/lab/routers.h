@@ -40,6 +40,9 @@ struct routed {
     uint64_t look_at_us; /* while it waits; in the world's time */
     enum gv_hold_reason first_reason;
     struct lab_query query;
+    struct gv_plan plan; /* borrows the next */
+    uint64_t *chains; /* owned: the fingerprints of the prompt, then those of the one before it */
+    size_t chains_capacity;
     struct gv_reservation reservation;
     struct lab_pending pending;
 };
@@ -57,6 +60,7 @@ struct router_node {
     struct received received[LAB_ENGINES_MAX];
     bool changed[LAB_ENGINES_MAX]; /* own load since the last publish_loads() */
     bool any_changed;
+    uint64_t sweep_at_ms; /* of its wall clock */
 };
 
 struct grapevine {
@@ -67,7 +71,8 @@ struct grapevine {
     bool engine_up[LAB_ENGINES_MAX];
     uint64_t told_tokens[LAB_ENGINES_MAX]; /* the capacity that each reports */
     uint64_t start_us;                     /* of the trace, in the world's time */
-    uint64_t step_at_us, publish_at_us, sweep_at_us, estimate_at_us;
+    uint64_t step_at_us, publish_at_us, estimate_at_us;
+    uint64_t idle_until_us; /* earlier steps would find nothing to do; 0 after any change */
     struct gv_fingerprint_secret secret; /* of routing keys */
     const struct gv_worker *eligible[LAB_ENGINES_MAX];
     uint64_t bytes_before;                          /* sent before the trace began */
@@ -75,9 +80,6 @@ struct grapevine {
     struct lab_listener listeners[LAB_ENGINES_MAX]; /* of LAB_EVENTS */
     struct routed **requests;                       /* owned, one by one; by lab_query.number */
     size_t request_count, request_capacity;
-    uint64_t *chain; /* owned: room for the fingerprints of a prompt, */
-    uint64_t *asked; /* and for those of the one before it */
-    size_t chain_capacity, asked_capacity;
     struct queue timers; /* of router_queues.c; number: the time */
     struct gv_prng prng;
     struct lab_truth truth;

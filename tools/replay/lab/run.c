@@ -100,11 +100,6 @@ static uint32_t next_engine(const struct lab *lab, uint64_t *at_us)
     return number;
 }
 
-static uint64_t earlier(uint64_t a_us, uint64_t b_us)
-{
-    return a_us < b_us ? a_us : b_us;
-}
-
 /* Handle the next event. False: there is none, or the time is over. */
 static bool step(struct lab *lab)
 {
@@ -113,11 +108,11 @@ static bool step(struct lab *lab)
     uint64_t client_at_us = lab->clients->due(lab->clients);
     uint64_t fault_at_us =
         lab->fault_at < lab->faults.count ? lab->faults.list[lab->fault_at].at_us : LAB_NEVER;
-    uint64_t at_us = earlier(earlier(engine_at_us, client_at_us), fault_at_us);
+    uint64_t at_us = lab_earlier(lab_earlier(engine_at_us, client_at_us), fault_at_us);
     if (at_us == LAB_NEVER && lab->held_count == 0) {
         return false;
     }
-    at_us = earlier(earlier(at_us, lab->poll_at_us), lab->stops_at_us);
+    at_us = lab_earlier(lab_earlier(at_us, lab->poll_at_us), lab->stops_at_us);
     uint64_t reached_us = lab->ops->advance(lab->state, at_us > lab->now_us ? at_us : lab->now_us);
     lab->now_us = reached_us;
     if (reached_us < at_us) {

@@ -10,7 +10,7 @@
 #define TURNS_MIN      4    /* of a session of a trace */
 #define TURNS_MAX      2000 /* of a drawn one */
 #define ANSWER_MAX     4000 /* tokens */
-#define MEASURED_COUNT 2000 /* sessions */
+#define MEASURED_COUNT 200  /* sessions of a shape */
 #define SPREAD_MAX     1e7
 #define SIGMA_MAX      3
 #define TWO_PI         6.283185307179586
@@ -38,6 +38,17 @@ bool spread_parse(const char *text, struct spread *spread)
         *spread = read;
     }
     return is_valid;
+}
+
+void spread_format(struct spread spread, char text[SPREAD_TEXT_BYTES])
+{
+    int len = snprintf(text, SPREAD_TEXT_BYTES, "%g", spread.low);
+    if (spread.high > spread.low) {
+        len += snprintf(text + len, SPREAD_TEXT_BYTES - (size_t)len, "-%g", spread.high);
+    }
+    if (spread.sigma > 0) {
+        (void)snprintf(text + len, SPREAD_TEXT_BYTES - (size_t)len, "~%g", spread.sigma);
+    }
 }
 
 /* The normal deviate is Box and Muller's. */
@@ -77,11 +88,10 @@ static void draw_from_shape(const struct session_shape *shape, struct gv_prng *p
     } while (list->count < count && tokens <= shape->context_tokens);
 }
 
-static void draw_from_library(const struct session_source *source, struct gv_prng *prng,
+static void copy_from_library(const struct session_source *source, size_t which,
                               struct session_list *list)
 {
     const struct session_library *library = source->library;
-    size_t which = gv_prng_below(prng, library->count);
     uint32_t most = source->shape.context_tokens;
     uint64_t most_us = (uint64_t)(source->shape.pause_max_s * 1e6);
     for (size_t i = library->starts[which]; i < library->starts[which + 1]; i++) {
@@ -98,7 +108,7 @@ void sessions_draw(const struct session_source *source, struct gv_prng *prng,
 {
     list->count = 0;
     if (source->library != NULL) {
-        draw_from_library(source, prng, list);
+        copy_from_library(source, gv_prng_below(prng, source->library->count), list);
     } else {
         draw_from_shape(&source->shape, prng, list);
     }
@@ -111,8 +121,14 @@ struct session_means sessions_measure(const struct session_source *source)
     struct gv_prng prng;
     uint32_t shared = source->shape.shared_tokens;
     gv_prng_init(&prng, 0);
-    for (uint32_t session = 0; session < MEASURED_COUNT; session++) {
-        sessions_draw(source, &prng, &list);
+    size_t count = source->library != NULL ? source->library->count : MEASURED_COUNT;
+    for (size_t session = 0; session < count; session++) {
+        list.count = 0;
+        if (source->library != NULL) {
+            copy_from_library(source, session, &list);
+        } else {
+            draw_from_shape(&source->shape, &prng, &list);
+        }
         for (size_t i = 0; i < list.count; i++) {
             const struct corpus_turn *turn = &list.turns[i];
             sums.own_tokens += (double)turn->tokens + turn->output_tokens - shared;
@@ -127,7 +143,7 @@ struct session_means sessions_measure(const struct session_source *source)
                                   .new_tokens = sums.new_tokens / sums.turns,
                                   .answer_tokens = sums.answer_tokens / sums.turns,
                                   .pause_s = sums.pause_s / sums.turns,
-                                  .turns = sums.turns / MEASURED_COUNT};
+                                  .turns = sums.turns / (double)count};
 }
 
 /* ---- from a trace ------------------------------------------------------------------------------

@@ -13,6 +13,7 @@
 #include "corpus.h"
 
 #define SESSIONS_SHARED_MAX 64 /* different shared prompts */
+#define SPREAD_TEXT_BYTES   48
 
 /* A random value: uniform from `low` to `high`, times a log-normal factor with the mean 1. */
 struct spread {
@@ -72,5 +73,8 @@ struct session_means sessions_measure(const struct session_source *source);
 
 /** "300", "8000-12000", "5~1.5" or "1-9~0.5": low, high and sigma. False: it is none of these. */
 bool spread_parse(const char *text, struct spread *spread);
+
+/** The inverse of spread_parse(). */
+void spread_format(struct spread spread, char text[SPREAD_TEXT_BYTES]);
 
 #endif

@@ -1,0 +1,261 @@
+/*
+ * regret.c - see regret.h.
+ *
+ * Each job is a process that runs every n-th load, and writes a row for each into one pipe. The
+ * file of kept results has a line "KEY SECONDS" for each run of a comparator, where the key is a
+ * hash of the contender and of the load's parameters.
+ */
+#include "regret.h"
+#include <jansson.h>
+#include <limits.h>
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define TEXT_BYTES 1024
+
+struct row {
+    uint64_t seed;
+    double regret;
+    double turn_s[LAB_CONTENDERS_MAX];
+    uint32_t best;
+    /* of the first contender: */
+    double hit_rate, held, longest_wait_s, least_share, most_share;
+    uint64_t failed;
+};
+
+_Static_assert(sizeof(struct row) <= PIPE_BUF, "the rows of several jobs must not be interleaved");
+
+/* The parameters of a load, in three lines that begin with `indent`. */
+static void describe(const struct lab_options *options, const char *indent, char text[TEXT_BYTES])
+{
+    const struct lab_agents *agents = &options->agents;
+    const struct session_shape *shape = &agents->source.shape;
+    const struct sched_limits *engine = &options->engine;
+    const struct spread spreads[] = {shape->first_tokens, shape->growth_tokens,
+                                     shape->answer_tokens, shape->pause_s, shape->turns};
+    char words[5][SPREAD_TEXT_BYTES];
+    for (size_t i = 0; i < 5; i++) {
+        spread_format(spreads[i], words[i]);
+    }
+    (void)snprintf(
+        text, TEXT_BYTES,
+        "%s%s, %s loop: %u users fill %.2f of %u engines (%s) behind %u routers, %.0f to %.0f s\n"
+        "%sshared %u x %u, first %s, growth %s, answers %s, pauses %s s, turns %s\n"
+        "%smemory %llu, prefill %.0f/s%s, batch %u, slots %u, iteration %g + %g ms + %.2g us\n",
+        indent, agents->name, agents->visitors_per_s > 0 ? "open" : "closed", agents->users,
+        agents->users / lab_agents_that_fit(options), options->engines,
+        lab_situation_name(options->situation), options->routers, agents->warm_up_s, options->end_s,
+        indent, shape->shared_count, shape->shared_tokens, words[0], words[1], words[2], words[3],
+        words[4], indent, (unsigned long long)engine->memory_tokens,
+        1e6 / engine->prefill_us_per_token, engine->prefill_first ? " first" : "",
+        engine->max_batched_tokens, engine->max_running, engine->step_us / 1000,
+        engine->per_running_us / 1000, engine->context_us_per_token);
+}
+
+/* ---- kept results ---- */
+
+static uint64_t key_of(const struct lab_options *options, const char *description, uint32_t which)
+{
+    static const uint64_t secret[2] = {0x726567726574, 1};
+    const struct lab_agents *agents = &options->agents;
+    char text[2 * TEXT_BYTES];
+    (void)snprintf(text, sizeof text, "%s %s %llu %g %g %u %u %g %g %u %llu %g %u %g", description,
+                   options->contenders[which].name, (unsigned long long)options->trace.seed,
+                   agents->visitors_per_s, agents->chats_per_s, agents->chat_tokens,
+                   agents->source.shape.context_tokens, agents->source.shape.pause_max_s,
+                   options->told, options->knowledge, (unsigned long long)options->poll_ms,
+                   options->policy.cache_threshold, options->policy.balance_abs_threshold,
+                   options->policy.balance_rel_threshold);
+    return gv_siphash(secret, gv_slice_text(text));
+}
+
+/* 0: the file has no such result. */
+static double find_kept(const char *name, uint64_t key)
+{
+    FILE *file = name != NULL ? fopen(name, "r") : NULL;
+    char line[128];
+    double turn_s = 0;
+    while (file != NULL && turn_s <= 0 && fgets(line, sizeof line, file) != NULL) {
+        char *end;
+        turn_s = strtoull(line, &end, 16) == key ? strtod(end, NULL) : 0;
+    }
+    if (file != NULL) {
+        (void)fclose(file);
+    }
+    return turn_s;
+}
+
+static bool keep(const char *name, uint64_t key, double turn_s)
+{
+    FILE *file = fopen(name, "a");
+    if (file == NULL) {
+        (void)fprintf(stderr, "replay lab: cannot write %s\n", name);
+        return false;
+    }
+    (void)fprintf(file, "%016llx %.17g\n", (unsigned long long)key, turn_s);
+    return fclose(file) == 0;
+}
+
+/* ---- running ---- */
+
+static bool run_load(const struct regret_plan *plan, uint64_t seed, struct row *row)
+{
+    static struct lab_result result;
+    const struct lab_options *options = plan->options_of(seed);
+    char description[TEXT_BYTES];
+    describe(options, "", description);
+    if (!lab_run_agents(options, &options->contenders[0], &result)) {
+        return false;
+    }
+    *row = (struct row){.seed = seed,
+                        .turn_s = {lab_turn_s(&result)},
+                        .best = 1,
+                        .hit_rate = lab_hit_rate(&result),
+                        .held = lab_held_share(&result),
+                        .longest_wait_s = (double)result.turns.longest_wait_us / 1e6,
+                        .least_share = result.least_requests,
+                        .most_share = result.most_requests,
+                        .failed = result.failed};
+    for (uint32_t i = 1; i < options->contender_count; i++) {
+        uint64_t key = key_of(options, description, i);
+        row->turn_s[i] = find_kept(plan->kept_file, key);
+        if (!(row->turn_s[i] > 0)) {
+            if (!lab_run_agents(options, &options->contenders[i], &result) ||
+                (plan->kept_file != NULL && !keep(plan->kept_file, key, lab_turn_s(&result)))) {
+                return false;
+            }
+            row->turn_s[i] = lab_turn_s(&result);
+        }
+        row->best = row->turn_s[i] < row->turn_s[row->best] ? i : row->best;
+    }
+    row->regret = row->turn_s[row->best] > 0 ? row->turn_s[0] / row->turn_s[row->best] : 1;
+    return true;
+}
+
+static GV_NORETURN void run_job(const struct regret_plan *plan, uint32_t job, int into)
+{
+    for (uint32_t i = job; i < plan->load_count; i += plan->jobs) {
+        struct row row;
+        if (!run_load(plan, plan->first_seed + i, &row) ||
+            write(into, &row, sizeof row) != (ssize_t)sizeof row) {
+            _exit(2);
+        }
+    }
+    _exit(0);
+}
+
+/* Fill `rows` in the order of the seeds. A load whose job has failed keeps `best` at 0. */
+static void run_jobs(const struct regret_plan *plan, struct row *rows)
+{
+    int ends[2];
+    if (pipe(ends) != 0) {
+        return;
+    }
+    for (uint32_t job = 0; job < plan->jobs; job++) {
+        if (fork() == 0) {
+            (void)close(ends[0]);
+            run_job(plan, job, ends[1]);
+        }
+    }
+    (void)close(ends[1]);
+    struct row row;
+    while (read(ends[0], &row, sizeof row) == (ssize_t)sizeof row) {
+        rows[row.seed - plan->first_seed] = row;
+    }
+    (void)close(ends[0]);
+    while (wait(NULL) > 0) {
+    }
+}
+
+/* ---- printing ---- */
+
+static int worst_first(const void *a, const void *b)
+{
+    const struct row *x = a;
+    const struct row *y = b;
+    return x->regret > y->regret ? -1 : x->regret < y->regret ? 1 : x->seed < y->seed ? -1 : 1;
+}
+
+static void print_row(const struct lab_options *options, const struct row *row)
+{
+    char description[TEXT_BYTES];
+    describe(options, "        ", description);
+    (void)printf("%6.3f  replay lab --agents drawn --seed %llu\n        a turn, s:", row->regret,
+                 (unsigned long long)row->seed);
+    for (uint32_t i = 0; i < options->contender_count; i++) {
+        (void)printf("%s %s %.2f", i > 0 ? "," : "", options->contenders[i].name, row->turn_s[i]);
+    }
+    (void)printf("\n        cached %.2f, held %.3f, longest wait %.1f s, engines' shares %.2f to "
+                 "%.2f, %llu failed\n%s",
+                 row->hit_rate, row->held, row->longest_wait_s, row->least_share, row->most_share,
+                 (unsigned long long)row->failed, description);
+}
+
+static void print_json(const struct lab_options *options, const struct row *row)
+{
+    const struct lab_agents *agents = &options->agents;
+    json_t *turns = json_object();
+    for (uint32_t i = 0; i < options->contender_count; i++) {
+        json_object_set_new(turns, options->contenders[i].name, json_real(row->turn_s[i]));
+    }
+    json_t *json = json_pack(
+        "{s:I,s:f,s:s,s:o,s:f,s:f,s:f,s:f,s:f,s:s,s:b,s:i,s:i,s:i,s:f,s:i}", "seed",
+        (json_int_t)row->seed, "regret", row->regret, "best", options->contenders[row->best].name,
+        "turn_s_mean", turns, "hit_rate", row->hit_rate, "held", row->held, "longest_wait_s",
+        row->longest_wait_s, "least_requests", row->least_share, "most_requests", row->most_share,
+        "sessions", agents->name, "open_loop", agents->visitors_per_s > 0, "engines",
+        (int)options->engines, "routers", (int)options->routers, "users", (int)agents->users,
+        "fill", agents->users / lab_agents_that_fit(options), "shared_tokens",
+        (int)agents->source.shape.shared_tokens);
+    char *text = json_dumps(json, JSON_REAL_PRECISION(6));
+    (void)printf("%s\n", text == NULL ? "{}" : text);
+    free(text);
+    json_decref(json);
+}
+
+static void print_summary(const struct row *rows, uint32_t count)
+{
+    uint32_t near = 0;
+    double logs = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        near += rows[i].regret <= REGRET_NEAR;
+        logs += log(rows[i].regret);
+    }
+    (void)printf("\n%u loads: %u (%.1f %%) within %.0f %% of the best; regret: worst %.3f (seed "
+                 "%llu), median %.3f, geometric mean %.3f, least %.3f\n",
+                 count, near, 100.0 * near / count, (REGRET_NEAR - 1) * 100, rows[0].regret,
+                 (unsigned long long)rows[0].seed, rows[count / 2].regret, exp(logs / count),
+                 rows[count - 1].regret);
+}
+
+int regret_run(const struct regret_plan *plan)
+{
+    bool json = plan->options_of(plan->first_seed)->json;
+    struct row *rows = gv_mem_new(GV_MEM_GENERAL, plan->load_count * sizeof *rows);
+    if (rows == NULL) {
+        (void)fprintf(stderr, "replay lab: out of memory\n");
+        return 2;
+    }
+    run_jobs(plan, rows);
+    for (uint32_t i = 0; i < plan->load_count; i++) {
+        if (rows[i].best == 0) {
+            (void)fprintf(stderr,
+                          "replay lab: no result of: replay lab --agents drawn --seed %llu\n",
+                          (unsigned long long)plan->first_seed + i);
+            gv_mem_free(GV_MEM_GENERAL, rows);
+            return 2;
+        }
+    }
+    qsort(rows, plan->load_count, sizeof *rows, worst_first);
+    for (uint32_t i = 0; i < plan->load_count && (json || i < plan->listed_count); i++) {
+        (json ? print_json : print_row)(plan->options_of(rows[i].seed), &rows[i]);
+    }
+    if (!json) {
+        print_summary(rows, plan->load_count);
+    }
+    gv_mem_free(GV_MEM_GENERAL, rows);
+    return 0;
+}
