@@ -40,7 +40,8 @@ static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
 
 bool gv_dynamo_read_health(struct gv_engine_info *info, struct gv_slice body)
 {
-    json_t *json = gv_json_parse(body);
+    /* The ids of instances are unsigned 64-bit numbers, which jansson's integers cannot hold. */
+    json_t *json = json_loadb((const char *)body.data, body.len, JSON_DECODE_INT_AS_REAL, NULL);
     json_t *instances = json_object_get(json, "instances");
     bool is_understood = json_is_array(instances);
     double tokens = 0;

@@ -370,7 +370,7 @@ static void engines_tell_the_ports_of_the_events_of_each_rank(void)
 #define DYNAMO_CACHE(model, blocks)                                                                \
     "dynamo_frontend_model_kv_cache_block_size{model=\"" model "\"} 64\n"                          \
     "dynamo_frontend_model_total_kv_blocks{model=\"" model "\"} " blocks "\n"
-#define DYNAMO_ENGINE "{\"endpoint\":\"generate\"}"
+#define DYNAMO_ENGINE "{\"endpoint\":\"generate\",\"instance_id\":18446744073709551615}"
 #define DYNAMO_RANK   "{\"endpoint\":\"worker_kv_query_source_17ab\"}"
 
 static uint64_t capacity_of_dynamo(const char *runtime, const char *metrics, const char *health)
