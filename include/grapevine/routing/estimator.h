@@ -33,7 +33,7 @@ struct gv_estimate {
     const struct gv_worker *worker; /* borrowed for the call */
     struct gv_load_belief before, after;
     uint64_t told_blocks; /* the capacity that its engine reports */
-    bool has_faded;       /* this node's measurements of its speed were halved */
+    bool has_faded;       /* this node's measurements of its speed were dropped */
 };
 
 /* All pointers are borrowed. */
@@ -52,9 +52,10 @@ struct gv_estimator {
     struct gv_estimator_options options;
     struct gv_cache_size *sizes; /* owned; this node's estimates, by worker index */
     uint32_t *digests;           /* owned; each changes when other nodes should be told */
-    uint64_t registry_version;   /* of the last update */
+    uint64_t *lives; /* owned; each changes when its worker is ready anew, or has lost its cache */
+    uint64_t registry_version; /* of the last update */
     uint64_t updated_at_ms;
-    uint64_t fade_at_ms; /* the measurements of slow workers are halved next */
+    uint64_t fade_at_ms; /* the measurements of slow workers are dropped next */
 };
 
 /** gv_estimator_deinit() must follow, also after an error. Errors: GV_ENOMEM. */

@@ -80,6 +80,7 @@ struct gv_load_served {
  * same on all nodes. */
 struct gv_load_belief {
     struct gv_service_time service;
+    double slowness;        /* its time per token over that of its model's workers; 1: as usual */
     struct gv_reuse reuse;  /* of the prompts of its model */
     double bytes_per_token; /* average of the prompts of its model */
     uint64_t memory_bytes;  /* its KV memory for running requests, in bytes of prompt; 0: unknown */
@@ -168,8 +169,8 @@ void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint6
 /** Get the sums that this node has recorded. Sums beyond a limit are halved, so newer samples count
  * more; only the counts of predictions never fall. Only one thread may call this. */
 struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker);
-/** Halve this node's measurements of a worker's time per token. The same thread. */
-void gv_load_fade_service(struct gv_load_table *table, uint32_t worker);
+/** Drop this node's measurements of a worker's time per token. The same thread. */
+void gv_load_forget_service(struct gv_load_table *table, uint32_t worker);
 
 /** Store what the cluster concludes. Mesh thread. */
 void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_load_belief belief);

@@ -14,13 +14,14 @@
  * Workers of the same kind (one model on one engine) share their samples and count as equally fast.
  * A single worker gets its own speed only if enough samples show a clear difference; otherwise
  * noise would move requests from one worker to another. A slow worker may get no request at all,
- * and so no sample that shows its recovery: its samples also fade with time.
+ * and so no sample that shows its recovery: its samples are dropped from time to time.
  *
  * Pure.
  */
 #ifndef GV_ROUTING_SERVICE_TIME_H
 #define GV_ROUTING_SERVICE_TIME_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Running sums over responses. The wire format depends on this order. */
@@ -56,7 +57,7 @@ struct gv_service_time {
 #define GV_SERVICE_US_MAX     (UINT64_C(86400) * 1000000)
 /* Tokens; beyond this all sums are halved, so newer samples count more. */
 #define GV_SERVICE_MEMORY      UINT64_C(500000)
-#define GV_SERVICE_FADE_MS     300000u /* the sums of a slow worker are halved this often */
+#define GV_SERVICE_FADE_MS     300000u /* the sums of a slow worker are dropped this often */
 #define GV_SERVICE_ANSWERS_MIN 32u     /* responses that are needed for a model */
 
 /** Add a response: `tokens` after the first one took `us`, with `beside` other requests in the
@@ -74,5 +75,8 @@ struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
 /** The model of a single worker: that of its kind, scaled if its own samples clearly differ. */
 struct gv_service_time gv_service_time_own(const struct gv_service_time *kind,
                                            const struct gv_service_sums *own);
+
+/** Do these samples, however few, have a worker clearly slower than its kind? */
+bool gv_service_seems_slow(const struct gv_service_time *kind, const struct gv_service_sums *own);
 
 #endif

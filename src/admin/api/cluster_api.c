@@ -314,6 +314,9 @@ void gv_cluster_api_workers(const struct gv_admin_parts *parts,
             json_object_set_new(json, "in_flight", number(load.own_count + load.remote_count));
             json_object_set_new(json, "in_flight_here", number(load.own_count));
             json_object_set_new(json, "queued_bytes", number(load.own_bytes + load.remote_bytes));
+            json_object_set_new(json, "kv_bytes", number(load.own_kv_bytes + load.remote_kv_bytes));
+            json_object_set_new(json, "slowness",
+                                json_real(gv_load_belief(shared->load, worker->index).slowness));
             json_object_set_new(json, "breaker",
                                 json_string(gv_breaker_state_name(
                                     gv_breakers_state(shared->breakers, worker->index))));

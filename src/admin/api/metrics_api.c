@@ -85,6 +85,11 @@ static const struct gv_metric_family worker_caching = {
     .help = "0: a worker's engine reports no cached token, whatever it was given before.",
     .type = GV_METRIC_GAUGE,
     .labels = {"worker"}};
+static const struct gv_metric_family worker_slowness = {
+    .name = "gv_worker_slowness_ratio",
+    .help = "A worker's time per token over that of its model's workers; 1: no clear difference.",
+    .type = GV_METRIC_GAUGE,
+    .labels = {"worker"}};
 static const struct gv_metric_family worker_prefill = {
     .name = "gv_worker_prefill_bytes_per_second",
     .help = "Bytes of prompt that a worker's engine computes in a second, as all nodes saw it.",
@@ -155,6 +160,7 @@ static const struct gv_metric_family *const families[] = {&info,
                                                           &worker_trust,
                                                           &worker_caching,
                                                           &worker_prefill,
+                                                          &worker_slowness,
                                                           &panic_on,
                                                           &panic_requests,
                                                           &lines_lost,
@@ -270,6 +276,7 @@ static void copy_workers(const struct gv_admin_parts *parts)
         set(&worker_trust, worker->url, NULL, (double)belief.trust_permille / GV_TRUST_FULL);
         bool is_off = gv_load_is_cache_off(parts->shared->load, worker->index);
         set(&worker_caching, worker->url, NULL, belief.is_uncached || is_off ? 0 : 1);
+        set(&worker_slowness, worker->url, NULL, belief.slowness);
         set(&worker_prefill, worker->url, NULL, belief.service.prefill_bytes_per_ms * 1000);
         set(&worker_requests, worker->url, "node", load.own_count);
         set(&worker_requests, worker->url, "cluster", (double)load.own_count + load.remote_count);

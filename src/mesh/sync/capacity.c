@@ -13,6 +13,11 @@ static void on_estimate(void *owner, const struct gv_estimate *estimate)
     if (estimate->has_faded) {
         mesh->own_loads.published[worker->index].has_faded = true;
     }
+    bool is_slow = estimate->after.slowness > 1;
+    if (is_slow != (estimate->before.slowness > 1)) {
+        gv_log(GV_LOG_INFO, "worker.slow", GV_STR("worker", worker->url), GV_FLAG("on", is_slow),
+               GV_UINT("percent", (uint64_t)(estimate->after.slowness * 100)));
+    }
     bool was_off = estimate->before.is_uncached;
     if (estimate->after.is_uncached != was_off) {
         gv_log(GV_LOG_WARN, "worker.caching", GV_STR("worker", worker->url), GV_FLAG("on", was_off),

@@ -188,6 +188,29 @@ static bool is_time_to_fade(const struct gv_estimator *estimator)
     return estimator->updated_at_ms >= estimator->fade_at_ms;
 }
 
+/*
+ * A slow worker may get no request, so no answer would show that it was repaired. Its samples are
+ * dropped when it may have been: after a restart or a drain, and else every few minutes. Each node
+ * judges by its own samples, so that none are left when the others have dropped theirs.
+ */
+static bool forget_slowness(struct gv_estimator *estimator, const struct gv_worker *worker,
+                            const struct gv_service_time *kind)
+{
+    const struct gv_estimator_options *options = &estimator->options;
+    uint64_t life = worker->ready_since_ms + gv_tries_emptied_at(options->tries, worker->index);
+    bool is_due = life != estimator->lives[worker->index] || is_time_to_fade(estimator);
+    estimator->lives[worker->index] = life;
+    if (!is_due) {
+        return false;
+    }
+    struct gv_load_prompts here = gv_load_own_prompts(options->load, worker->index);
+    bool is_slow = gv_service_seems_slow(kind, &here.service);
+    if (is_slow) {
+        gv_load_forget_service(options->load, worker->index);
+    }
+    return is_slow;
+}
+
 /* Workers of a model are taken to be equally fast, until counted prompts of one show otherwise. */
 static void set_service(struct gv_estimator *estimator, const struct gv_load_prompts *own,
                         const struct gv_load_prompts *model, struct gv_estimate *estimate)
@@ -196,10 +219,8 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
     struct gv_service_time kind = gv_service_time_of(
         &model->service, gv_prefill_speed(model->prefill_bytes, model->prefill_us));
     belief->service = gv_service_time_own(&kind, &own->service);
-    estimate->has_faded = belief->service.token_ms > kind.token_ms && is_time_to_fade(estimator);
-    if (estimate->has_faded) {
-        gv_load_fade_service(estimator->options.load, estimate->worker->index);
-    }
+    belief->slowness = belief->service.token_ms / kind.token_ms;
+    estimate->has_faded = forget_slowness(estimator, estimate->worker, &kind);
     for (enum gv_tier tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {
         belief->tier_costs[tier] =
             gv_tier_cost(tier, &model->tiers[tier], belief->service.prefill_bytes_per_ms);
@@ -314,14 +335,18 @@ enum gv_err gv_estimator_init(struct gv_estimator *estimator, struct gv_estimato
         .options = options,
         .sizes = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof estimator->sizes[0]),
         .digests = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof estimator->digests[0]),
+        .lives = gv_mem_new(GV_MEM_GOSSIP, GV_WORKERS_MAX * sizeof estimator->lives[0]),
         .registry_version = UINT64_MAX}; /* none: the first update sets all */
-    return estimator->sizes != NULL && estimator->digests != NULL ? GV_OK : GV_ENOMEM;
+    return estimator->sizes != NULL && estimator->digests != NULL && estimator->lives != NULL
+               ? GV_OK
+               : GV_ENOMEM;
 }
 
 void gv_estimator_deinit(struct gv_estimator *estimator)
 {
     gv_mem_free(GV_MEM_GOSSIP, estimator->sizes);
     gv_mem_free(GV_MEM_GOSSIP, estimator->digests);
+    gv_mem_free(GV_MEM_GOSSIP, estimator->lives);
     *estimator = (struct gv_estimator){.sizes = NULL};
 }
 

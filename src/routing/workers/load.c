@@ -203,6 +203,7 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
                           memory_order_relaxed);
     atomic_store_explicit(&table->margins[worker].memory_bytes, belief.memory_bytes,
                           memory_order_relaxed);
+    atomic_store_explicit(&cell->slowness, belief.slowness, memory_order_relaxed);
     atomic_store_explicit(&cell->bytes_per_token, belief.bytes_per_token, memory_order_relaxed);
     atomic_store_explicit(&cell->trust_gap, GV_TRUST_FULL - belief.trust_permille,
                           memory_order_relaxed);
@@ -255,8 +256,10 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
     const struct cell *cell = &table->cells[worker];
     struct gv_service_time service = service_of(table, worker);
     double bytes = atomic_load_explicit(&cell->bytes_per_token, memory_order_relaxed);
+    double slowness = atomic_load_explicit(&cell->slowness, memory_order_relaxed);
     struct gv_load_belief belief = {
         .service = service.prefill_bytes_per_ms > 0 ? service : usual_service(),
+        .slowness = slowness > 0 ? slowness : 1,
         .reuse = gv_load_reuse(table, worker),
         .is_sized = gv_load_is_sized(table, worker),
         .memory_bytes = load_of(&table->margins[worker].memory_bytes),

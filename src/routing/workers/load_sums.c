@@ -125,16 +125,18 @@ void gv_load_note_reuse(struct gv_load_table *table, uint32_t worker,
     }
 }
 
-void gv_load_fade_service(struct gv_load_table *table, uint32_t worker)
+/* Subtract what was read, so that a sample that a loop adds meanwhile stays. */
+static void reduce_service(struct cell *cell, uint64_t divisor)
 {
-    struct cell *cell = cell_at(table, worker);
-    /* Halves are rounded up, so a last answer is dropped: those of many nodes would add up. */
-    bool is_last = load_of(&cell->service[GV_SERVICE_ANSWERS]) == 1 &&
-                   load_of(&cell->service[GV_SERVICE_TOKENS]) <= GV_SERVICE_MEMORY;
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        uint64_t sum = load_of(&cell->service[i]);
-        atomic_fetch_sub_explicit(&cell->service[i], is_last ? sum : sum / 2, memory_order_relaxed);
+        atomic_fetch_sub_explicit(&cell->service[i], load_of(&cell->service[i]) / divisor,
+                                  memory_order_relaxed);
     }
+}
+
+void gv_load_forget_service(struct gv_load_table *table, uint32_t worker)
+{
+    reduce_service(cell_at(table, worker), 1);
 }
 
 struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker)
@@ -171,7 +173,7 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
         prompts.tiers[i].held_tokens = events.tokens[i];
     }
     if (load_of(&cell->service[GV_SERVICE_TOKENS]) > GV_SERVICE_MEMORY) {
-        gv_load_fade_service(table, worker);
+        reduce_service(cell, 2);
     }
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         prompts.service.of[i] = load_of(&cell->service[i]);

@@ -39,6 +39,7 @@ struct margin {
 
 struct cell {
     _Atomic uint64_t heard_tokens;
+    _Atomic double slowness;        /* 0: as usual */
     _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;

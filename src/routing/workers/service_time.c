@@ -87,17 +87,26 @@ struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
     return time;
 }
 
+/* The time of the samples over that which a worker of the kind would have taken; 1 without any. */
+static double times_as_long(const struct gv_service_time *kind, const struct gv_service_sums *own)
+{
+    double expected_ms = kind->token_ms * (double)own->of[GV_SERVICE_TOKENS] +
+                         kind->crowd_ms * (double)own->of[GV_SERVICE_BESIDE];
+    bool has_any = own->of[GV_SERVICE_US] > 0 && expected_ms > 0;
+    return has_any ? (double)own->of[GV_SERVICE_US] / 1000 / expected_ms : 1;
+}
+
+bool gv_service_seems_slow(const struct gv_service_time *kind, const struct gv_service_sums *own)
+{
+    return times_as_long(kind, own) > SURELY_OTHER;
+}
+
 struct gv_service_time gv_service_time_own(const struct gv_service_time *kind,
                                            const struct gv_service_sums *own)
 {
     struct gv_service_time time = *kind;
-    double expected_ms = kind->token_ms * (double)own->of[GV_SERVICE_TOKENS] +
-                         kind->crowd_ms * (double)own->of[GV_SERVICE_BESIDE];
-    if (own->of[GV_SERVICE_ANSWERS] < GV_SERVICE_ANSWERS_MIN || own->of[GV_SERVICE_US] == 0 ||
-        expected_ms <= 0) {
-        return time;
-    }
-    double times = (double)own->of[GV_SERVICE_US] / 1000 / expected_ms;
+    double times =
+        own->of[GV_SERVICE_ANSWERS] < GV_SERVICE_ANSWERS_MIN ? 1 : times_as_long(kind, own);
     if (times <= SURELY_OTHER && times >= 1 / SURELY_OTHER) {
         return time;
     }

@@ -104,6 +104,19 @@ static const char *describe_breaker(const json_t *worker)
                                          : NULL;
 }
 
+/* Why the worker is in its state, or gets few requests although it is ready. */
+static void add_reason_column(struct table *table, const json_t *worker, bool is_ready,
+                              const char *breaker)
+{
+    char text[80];
+    double slowness = json_number_value(json_object_get(worker, "slowness"));
+    snprintf(text, sizeof text, "slow: %.3g times as long per token, so it gets fewer requests",
+             slowness);
+    table_text(table, breaker != NULL            ? breaker
+                      : is_ready && slowness > 1 ? text
+                                                 : text_of(worker, "reason"));
+}
+
 static void print_warnings(const json_t *json, size_t avoided)
 {
     if (avoided > 0) {
@@ -166,7 +179,7 @@ static enum outcome list(const struct context *context)
         add_listers_column(&table, worker);
         bool is_ready = strcmp(text_of(worker, "status"), "ready") == 0;
         const char *breaker = is_ready ? describe_breaker(worker) : NULL;
-        table_text(&table, breaker != NULL ? breaker : text_of(worker, "reason"));
+        add_reason_column(&table, worker, is_ready, breaker);
         if (context->wide) {
             add_wide_columns(&table, worker);
         }

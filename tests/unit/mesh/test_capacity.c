@@ -111,27 +111,80 @@ static void let_samples_fade(void)
     (void)share(0);
 }
 
-/* With little load it gets no request, so nothing else would show that it has warmed up. */
-static void a_worker_that_was_slow_is_tried_again(void)
+static void set_state(enum gv_worker_state state, uint64_t wall_ms)
+{
+    CU_ASSERT_EQUAL(
+        gv_registry_set_state(mesh.options.registry, gv_slice_text(WORKER), state, "", wall_ms),
+        GV_OK);
+}
+
+static void restart(void)
+{
+    set_state(GV_WORKER_NOT_READY, 2000);
+    set_state(GV_WORKER_READY, 3000);
+    (void)share(0);
+}
+
+/* The engine was back before any health check failed. */
+static void restart_quickly(void)
+{
+    struct gv_operation operation;
+    gv_tries_forget(mesh.options.tries, "*", index_of(WORKER), GV_WATERMARK_RESTARTED,
+                    gv_mesh_now().wall_ms, &operation);
+    (void)share(0);
+}
+
+static void check_second_chance(void (*chance)(void), uint32_t slow_count)
 {
     begin();
     uint32_t slow = put(WORKER, "m", 0);
     uint32_t usual = put(OTHER, "m", 0);
+    set_state(GV_WORKER_READY, 1000);
     (void)share(slow);
-    answer(slow, 2 * GV_SERVICE_ANSWERS_MIN, 50000);
-    answer(usual, 1000, 10000);
-    CU_ASSERT(token_ms(slow) > 3 * token_ms(usual));
+    answer(slow, slow_count, 50000);
+    answer(usual, 4000, 10000);
+    CU_ASSERT(token_ms(slow) > 2 * token_ms(usual));
+    CU_ASSERT(gv_load_belief(mesh.options.load, slow).slowness > 2);
     CU_ASSERT_FALSE(mesh.own_loads.published[slow].has_faded);
-    let_samples_fade();
-    CU_ASSERT(token_ms(slow) > 3 * token_ms(usual));
+    chance();
     CU_ASSERT_TRUE(mesh.own_loads.published[slow].has_faded);
-    let_samples_fade();
     CU_ASSERT_EQUAL(token_ms(slow), token_ms(usual));
+    CU_ASSERT_EQUAL(gv_load_belief(mesh.options.load, slow).slowness, 1);
     CU_ASSERT_EQUAL(gv_load_own_prompts(mesh.options.load, usual).service.of[GV_SERVICE_ANSWERS],
-                    1000);
-    answer(slow, GV_SERVICE_ANSWERS_MIN / 2, 50000); /* it is still slow */
+                    4000);
+    answer(slow, GV_SERVICE_ANSWERS_MIN - 1, 50000); /* it is still slow */
+    CU_ASSERT_EQUAL(token_ms(slow), token_ms(usual));
+    answer(slow, 1, 50000);
     CU_ASSERT(token_ms(slow) > 3 * token_ms(usual));
     close_parts();
+}
+
+/* With little load it gets no request, so nothing else would show that it was repaired. */
+static void a_worker_that_was_slow_is_tried_again(void)
+{
+    for (uint32_t count = GV_SERVICE_ANSWERS_MIN; count <= 512; count *= 4) {
+        check_second_chance(let_samples_fade, count);
+        check_second_chance(restart, count);
+        check_second_chance(restart_quickly, count);
+    }
+}
+
+/* Another node has dropped its samples first, so that too few are left for a verdict. They would
+ * spoil the next one. */
+static void a_few_slow_answers_are_dropped_and_usual_ones_are_kept(void)
+{
+    for (uint64_t token_us = 10000; token_us <= 50000; token_us += 40000) {
+        begin();
+        uint32_t index = put(WORKER, "m", 0);
+        answer(put(OTHER, "m", 0), 1000, 10000);
+        (void)share(index);
+        answer(index, 5, token_us);
+        restart();
+        CU_ASSERT_EQUAL(
+            gv_load_own_prompts(mesh.options.load, index).service.of[GV_SERVICE_ANSWERS],
+            token_us == 10000 ? 5 : 0);
+        close_parts();
+    }
 }
 
 /* Nodes up to version 0.2.0 send no fill. They may believe that an engine holds 2 % of its size. */
@@ -164,4 +217,5 @@ GV_SUITE("mesh/capacity", GV_CASE(a_share_is_the_reported_capacity_up_to_max_tre
          GV_CASE(bytes_per_token_follow_from_counted_prompts),
          GV_CASE(bytes_per_token_are_learned_from_all_nodes_and_workers_of_a_model),
          GV_CASE(a_worker_that_was_slow_is_tried_again),
+         GV_CASE(a_few_slow_answers_are_dropped_and_usual_ones_are_kept),
          GV_CASE(estimates_of_old_nodes_count_only_with_decisive_events))
