@@ -62,11 +62,12 @@ def free_port() -> int:
         return int(probe.getsockname()[1])
 
 
-def ask(port: int, path: str, body: str | None = None) -> str | None:
+def ask(port: int, path: str, body: str | None = None, key: str = "") -> str | None:
     """GET a path, or POST JSON to it. Returns the body of a 200."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=10)
+    headers = {"content-type": "application/json"} | ({"authorization": f"Bearer {key}"} if key else {})
     try:
-        connection.request("GET" if body is None else "POST", path, body, {"content-type": "application/json"})
+        connection.request("GET" if body is None else "POST", path, body, headers)
         response = connection.getresponse()
         return response.read().decode() if response.status == 200 else None
     except (OSError, http.client.HTTPException):

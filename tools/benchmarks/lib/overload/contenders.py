@@ -15,6 +15,7 @@ from ..run import BIN, Processes, ask, free_port
 CORES = os.sched_getaffinity(0)
 ENGINE_COUNT = 4
 NODE_COUNT = 3
+OPERATOR_KEY = "key-of-the-benchmark"  # to read the views, which need a key where tenants have one
 SMG = next(router for router in ROUTERS if router.package == "smg")
 RELEASE = "0.2.0"  # the last one without admission
 RELEASE_BIN = Path("build/releases") / RELEASE / "bin"
@@ -41,7 +42,7 @@ def start_smg(group: Processes, engines: list[int]) -> list[int]:
 
 
 def _view(port: int, name: str) -> list[Any]:
-    return list(json.loads(ask(port, f"/grapevine/v1/{name}") or "{}").get(name, []))
+    return list(json.loads(ask(port, f"/grapevine/v1/{name}", key=OPERATOR_KEY) or "{}").get(name, []))
 
 
 @dataclass(frozen=True)
@@ -55,6 +56,7 @@ class Grapevine:
         """A mesh of the contender `name`. Returns the ports of its nodes."""
         own = [*shlex.split(self.flags), *(["--admission", "off"] if name == "off" else [])]
         command = [RELEASE_BIN / "grapevine"] if name == RELEASE else [self.programs / "grapevine", *own]
+        command += ["--control-plane-api-keys", f"bench:bench:user:{OPERATOR_KEY}"]
         setup, seed = Setup(group, engines, CORES), free_port()
         mesh = ("--threads", 1, "--mesh-host", "127.0.0.1", "--seeds", f"127.0.0.1:{seed}", "--mesh-port")
         nodes = [setup.router(*command, *more, *mesh, 0 if number else seed) for number in range(NODE_COUNT)]
