@@ -55,7 +55,7 @@ class Grapevine:
     def start(self, name: str, group: Processes, engines: list[int], more: Sequence[str] = ()) -> list[int]:
         """A mesh of the contender `name`. Returns the ports of its nodes."""
         own = [*shlex.split(self.flags), *(["--admission", "off"] if name == "off" else [])]
-        command = [RELEASE_BIN / "grapevine"] if name == RELEASE else [self.programs / "grapevine", *own]
+        command = [str(RELEASE_BIN / "grapevine")] if name == RELEASE else [str(self.programs / "grapevine"), *own]
         command += ["--control-plane-api-keys", f"bench:bench:user:{OPERATOR_KEY}"]
         setup, seed = Setup(group, engines, CORES), free_port()
         mesh = ("--threads", 1, "--mesh-host", "127.0.0.1", "--seeds", f"127.0.0.1:{seed}", "--mesh-port")
