@@ -3,6 +3,7 @@
  * performance stays acceptable when engines, routers or the network fail. All conditions are
  * ratios, so the speed of this machine does not matter.
  */
+#include "mesh/sync/intervals.h"
 #include "replay/lab/lab.h"
 #include "support/suite.h"
 
@@ -13,11 +14,17 @@ struct bench {
     struct lab_possible possible;
 };
 
+static void options_init(struct lab_options *options)
+{
+    lab_options_init(options);
+    options->sweep_ms = LAB_SWEEP_QUICK_MS;
+}
+
 /* Eight engines with this cache size, and a generated trace. */
 static void bench_open_seed(struct bench *bench, const char *trace, size_t requests, double rate,
                             uint64_t cache_tokens, uint64_t seed)
 {
-    lab_options_init(&bench->options);
+    options_init(&bench->options);
     bench->options.engines = 8;
     bench->options.engine.memory_tokens = cache_tokens;
     bench->options.engine.cache_tokens = cache_tokens;
@@ -61,6 +68,7 @@ static void one_seed_gives_one_run_byte_for_byte(void)
     bench_open(&bench, "turns", 600, 20, 60000);
     bench.options.situation = LAB_ROUTER_CHURN;
     bench.options.loss = 0.02;
+    bench.options.sweep_ms = GV_MESH_SWEEP_MS;
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         first = run(&bench, names[i]);
         second = run(&bench, names[i]);
@@ -80,7 +88,7 @@ static void three_routers_spread_the_trace_of_the_demo_as_one_does(void)
     double surplus = 0;
     for (int seed = 1; seed <= seed_count; seed++) {
         static struct bench bench;
-        lab_options_init(&bench.options);
+        options_init(&bench.options);
         bench.options.engines = 4;
         bench.options.engine.memory_tokens = 4200000;
         bench.options.engine.cache_tokens = 4200000;
@@ -276,7 +284,7 @@ static void a_trace_can_be_skipped_into(void)
 /* A named load on a few engines. */
 static void load_open(struct bench *bench, const char *name, uint32_t engines, double end_s)
 {
-    lab_options_init(&bench->options);
+    options_init(&bench->options);
     CU_ASSERT_TRUE_FATAL(lab_load_options(name, &bench->options));
     bench->options.engines = engines;
     bench->options.end_s = end_s;

@@ -4,6 +4,8 @@
  */
 #include "routers.h"
 
+#define CATCH_UP_SWEEPS 20
+
 void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker,
                      const struct gv_gossip_load *load)
 {
@@ -92,6 +94,15 @@ static void publish_loads(struct grapevine *grapevine, uint32_t number)
     world_settle(grapevine->world, number);
 }
 
+/* A node that finds many dead entries goes on until it has freed them all. That changes nothing but
+ * its memory and visits the whole trie, so rare sweeps do it only now and then. */
+static bool catches_up(const struct router_node *router, uint64_t wall_ms)
+{
+    uint32_t interval_ms = router->grapevine->context.options->sweep_ms;
+    return gv_tries_sweep_is_behind(router->placement.tries) &&
+           (interval_ms <= GV_MESH_SWEEP_MS || wall_ms / interval_ms % CATCH_UP_SWEEPS == 0);
+}
+
 /* Slices that a node does between two steps, because many entries are dead, are done together. So
  * are those that it needs for its watermarks, if sweeps are rarer than the product's. */
 static void sweep(struct router_node *router, uint64_t wall_ms)
@@ -104,7 +115,7 @@ static void sweep(struct router_node *router, uint64_t wall_ms)
     if (is_due) {
         router->sweep_at_ms = (wall_ms / interval_ms + 1) * interval_ms;
     }
-    for (uint32_t done = 0; is_due || (done < slices && gv_tries_sweep_is_behind(tries)); done++) {
+    for (uint32_t done = 0; is_due || (done < slices && catches_up(router, wall_ms)); done++) {
         uint32_t count = gv_tries_sweep(tries, wall_ms, watermarks, GV_MESH_SWEEP_WATERMARKS);
         for (uint32_t i = 0; i < count; i++) {
             routers_publish(router, &watermarks[i]);
@@ -184,7 +195,7 @@ static uint64_t step_router(struct router_node *router, uint64_t now_ms, bool pu
     bool has_queue = routers_tick_queues(router);
     sweep(router, wall_ms);
     gv_estimator_update(&router->estimator, now_ms);
-    if (has_queue || router->any_changed || gv_tries_sweep_is_behind(router->placement.tries)) {
+    if (has_queue || router->any_changed || catches_up(router, wall_ms)) {
         return 0;
     }
     return lab_earlier(router->sweep_at_ms - wall_ms,
