@@ -70,7 +70,7 @@ void lab_agents_of_trace(const struct session_library *library, struct lab_optio
 double lab_agents_that_fit(const struct lab_options *options)
 {
     const struct session_source *source = &options->agents.source;
-    double memory = (double)options->engine.memory_tokens;
+    double memory = fmax((double)options->engine.memory_tokens, (double)options->host_tokens);
     double shared = (double)source->shape.shared_tokens * source->shape.shared_count;
     return options->engines * (memory - fmin(shared, memory / 2)) /
            sessions_measure(source).own_tokens;

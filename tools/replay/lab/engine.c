@@ -173,12 +173,17 @@ static void release_all(struct lab_cache *cache, struct lab_job *job)
     }
 }
 
-void lab_cache_add(struct lab_cache *cache, const struct corpus_prompt *prompt, uint64_t max_blocks)
+static void add_blocks(struct lab_cache *cache, const struct corpus_prompt *prompt, uint32_t blocks, uint64_t max_blocks)
 {
     struct lab_job job = {.prompt = prompt};
-    (void)store_blocks(cache, &job, prompt->whole_count);
+    (void)store_blocks(cache, &job, blocks);
     release_all(cache, &job);
     trim_blocks(cache, max_blocks);
+}
+
+void lab_cache_add(struct lab_cache *cache, const struct corpus_prompt *prompt, uint64_t max_blocks)
+{
+    add_blocks(cache, prompt, prompt->whole_count, max_blocks);
 }
 
 /* ---- for the scheduler -------------------------------------------------------------------------
@@ -187,16 +192,28 @@ void lab_cache_add(struct lab_cache *cache, const struct corpus_prompt *prompt, 
 static uint64_t hold(void *cache, struct sched_request *work)
 {
     struct lab_job *job = GV_CONTAINER(work, struct lab_job, work);
-    struct lab_cache *own = cache;
-    uint64_t blocks = match(own, job->prompt, job->prompt->whole_path_count);
+    struct lab_engine *engine = GV_CONTAINER(cache, struct lab_engine, cache);
     uint32_t known = known_blocks(job->prompt, work->prompt_tokens + work->made_tokens - 1);
-    return store_blocks(own, job, blocks < known ? (uint32_t)blocks : known) * LAB_BLOCK_TOKENS;
+    uint64_t blocks = match(cache, job->prompt, job->prompt->whole_path_count);
+    uint64_t offloaded = match(&engine->host, job->prompt, job->prompt->whole_path_count);
+    blocks = blocks < known ? blocks : known;
+    offloaded = offloaded < known ? offloaded : known;
+    if (offloaded > blocks) {
+        work->loaded_tokens += (offloaded - blocks) * LAB_BLOCK_TOKENS;
+        blocks = offloaded;
+    }
+    return store_blocks(cache, job, (uint32_t)blocks) * LAB_BLOCK_TOKENS;
 }
 
 static uint64_t store(void *cache, struct sched_request *work, uint64_t tokens)
 {
     struct lab_job *job = GV_CONTAINER(work, struct lab_job, work);
-    return store_blocks(cache, job, known_blocks(job->prompt, tokens)) * LAB_BLOCK_TOKENS;
+    struct lab_engine *engine = GV_CONTAINER(cache, struct lab_engine, cache);
+    uint32_t blocks = known_blocks(job->prompt, tokens);
+    if (engine->host_tokens > 0) {
+        add_blocks(&engine->host, job->prompt, blocks, engine->host_tokens / LAB_BLOCK_TOKENS);
+    }
+    return store_blocks(cache, job, blocks) * LAB_BLOCK_TOKENS;
 }
 
 static void release(void *cache, struct sched_request *work)
@@ -224,12 +241,15 @@ void lab_engine_init(struct lab_engine *engine, const struct corpus *corpus,
                      struct sched_limits limits)
 {
     lab_cache_init(&engine->cache, corpus);
+    lab_cache_init(&engine->host, corpus);
+    engine->host_tokens = 0;
     sched_init(&engine->sched, limits, &cache_ops, &engine->cache);
 }
 
 void lab_engine_deinit(struct lab_engine *engine)
 {
     sched_deinit(&engine->sched);
+    lab_cache_deinit(&engine->host);
     lab_cache_deinit(&engine->cache);
 }
 
@@ -271,6 +291,7 @@ void lab_engine_remove(struct lab_engine *engine, struct lab_job *job, uint64_t 
 void lab_engine_flush(struct lab_engine *engine)
 {
     sched_flush(&engine->sched);
+    trim_blocks(&engine->host, 0);
     if (engine->cache.watcher.on_clear != NULL) {
         engine->cache.watcher.on_clear(engine->cache.watcher.owner);
     }

@@ -10,6 +10,9 @@
  * conversation finds both. Of blocks released at the same time the deepest is evicted first, so
  * that a prefix stays longer than its continuations.
  *
+ * An engine may offload to the memory of its host, from which a prefix is loaded faster than it is
+ * computed.
+ *
  * Pure: the time comes in. The owner asks lab_engine_due() and calls lab_engine_step() then. One
  * thread.
  */
@@ -55,6 +58,8 @@ struct lab_cache {
 
 struct lab_engine {
     struct lab_cache cache;
+    struct lab_cache host; /* has copies of what the device has computed */
+    uint64_t host_tokens;  /* its size, which the owner may set; 0: there is none */
     struct sched sched;
 };
 

@@ -28,7 +28,10 @@ static bool put_engine(struct router_node *router, uint32_t engine)
     worker.capacity_tokens = router->grapevine->told_tokens[engine];
     (void)gv_slice_copy_text(gv_slice_text(world_worker_url(engine)), worker.url,
                              sizeof worker.url);
-    struct gv_cache_told told = {.block_tokens = LAB_BLOCK_TOKENS, .has_full_attention = true};
+    const struct lab_options *options = router->grapevine->context.options;
+    struct gv_cache_told told = {.host_tokens = (uint64_t)((double)options->host_tokens * options->told),
+                                 .farthest = options->host_tokens > 0 ? GV_TIER_HOST : GV_TIER_DEVICE,
+                                 .block_tokens = LAB_BLOCK_TOKENS, .has_full_attention = true};
     gv_engine_cache_set_told(gv_load_cache(router->placement.load, engine), &told);
     return gv_registry_put(router->placement.registry, &worker) == GV_OK;
 }
@@ -63,6 +66,7 @@ static bool open_router(struct grapevine *grapevine, uint32_t number)
                       &router->policy) != GV_OK) {
         return false;
     }
+    grapevine->world->nodes[number].queues = router->queues;
     for (uint32_t i = 0; i < context->engine_count; i++) {
         uint32_t index;
         if (gv_registry_index(placement->registry, gv_slice_text(world_worker_url(i)), &index) !=
@@ -89,6 +93,9 @@ static void close_router(struct router_node *router)
             gv_list_remove(&request->pending.link);
             routers_leave(request);
         }
+    }
+    if (is_up(router)) {
+        router->grapevine->world->nodes[router->number].queues = NULL;
     }
     gv_queues_free(router->queues);
     gv_estimator_deinit(&router->estimator);
@@ -191,7 +198,7 @@ static void free_state(void *state)
     for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
         lab_listener_close(&grapevine->listeners[i], &grapevine->context.engines[i]);
     }
-    routers_free_timers(grapevine);
+    queue_deinit(&grapevine->timers);
     if (grapevine->world != NULL) {
         world_free(grapevine->world);
     }
@@ -226,7 +233,6 @@ void *lab_grapevine_new(const struct lab_context *context)
         return NULL;
     }
     grapevine->context = *context;
-    gv_prng_init(&grapevine->prng, ~context->options->trace.seed);
     gv_fingerprint_secret_init(&grapevine->secret, (const uint8_t[32]){0});
     double told = context->options->knowledge == LAB_TRUTH ? 1 : context->options->told;
     for (uint32_t i = 0; i < context->engine_count; i++) {

@@ -233,7 +233,8 @@ static const struct flag flags[] = {
     {.name = "", .help = "An engine; the loads published and shared bring their own:"},
     {"--cache-tokens N", "KV memory, for running requests and cached prefixes (524288)",
      .u64 = &given.engine.memory_tokens, .min = LAB_BLOCK_TOKENS, .on = &has_cache_tokens},
-    {"--told X", "an engine reports X times as much (1)", .real = &given.told, .min = 0.01,
+    {"--host-tokens N", "a tier in the host's memory, ten times as fast as prefill (none)", .u64 = &given.host_tokens, .max = 0x1p40},
+    {"--told X", "an engine reports X times as much; 0: no size (1)", .real = &given.told,
      .max = 100},
     {"--slots N", "requests that it runs at once (256)", .u32 = &given.engine.max_running, .min = 1,
      .max = 1e6},
@@ -298,6 +299,9 @@ static void read_load(void)
     flags_read("replay lab", summary, flags, arguments);
     if (agent_flags.name != NULL) {
         agent_flags_apply(&agent_flags, &given);
+    }
+    if (given.host_tokens > 0 && given.knowledge >= LAB_EVENTS) {
+        flags_refuse("--host-tokens needs --knowledge answers or told");
     }
     engine->context_us_per_token =
         per_context_us < 0 ? engine->context_us_per_token : per_context_us;

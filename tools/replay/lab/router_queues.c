@@ -1,16 +1,10 @@
 /*
  * router_queues.c - requests that wait in a router, as grapevine/routing/queues.h describes it for
- * the proxy, and the notices of the queues on their way between routers. See routers.h.
+ * the proxy. The gossip engines carry the notices of the queues. See routers.h.
  */
 #include "routers.h"
-#include <math.h>
 
 #define BEHIND_MS 250 /* after which a request looks again that is not the first of its router */
-
-enum timer_kind {
-    TIMER_LOOK = 0, /* node: the request */
-    TIMER_NOTICE    /* node: the receiver; generation: the sender; bytes: the notice */
-};
 
 static struct gv_queues *queues_of(const struct routed *request)
 {
@@ -30,7 +24,7 @@ static void look_after(struct routed *request, uint64_t ms)
     if (at_us < request->look_at_us) {
         request->look_at_us = at_us;
         *queue_push(&grapevine->timers, at_us) = (struct world_event){
-            .kind = TIMER_LOOK, .node = request->query.number, .number = at_us};
+            .node = request->query.number, .number = at_us};
     }
 }
 
@@ -106,58 +100,12 @@ void routers_leave(struct routed *request)
                     wall_ms_of(request->grapevine, request->query.router));
 }
 
-/* ---- notices ---- */
-
-/* As over a session of the simulated network: in order, later after a loss, and never across a
- * partition. */
-static void send_notice(void *owner, const struct gv_queue_notice *notice)
-{
-    struct router_node *router = owner;
-    struct grapevine *grapevine = router->grapevine;
-    const struct world *world = grapevine->world;
-    for (uint32_t to = 0; to < grapevine->context.contender->routers; to++) {
-        if (to == router->number || world->blocked[router->number][to]) {
-            continue;
-        }
-        double jitter_us = -log(1 - gv_prng_unit(&grapevine->prng)) * world->options.jitter_us;
-        uint64_t at_us = world->now_us + world->options.delay_us + (uint64_t)jitter_us;
-        while (gv_prng_unit(&grapevine->prng) < world->options.loss) {
-            at_us += WORLD_RESEND_US;
-        }
-        at_us = at_us > router->notice_at_us[to] ? at_us : router->notice_at_us[to];
-        router->notice_at_us[to] = at_us;
-        struct gv_queue_notice *copy = gv_mem_new(GV_MEM_GENERAL, sizeof *copy);
-        GV_ASSERT(copy != NULL);
-        *copy = *notice;
-        *queue_push(&grapevine->timers, at_us) = (struct world_event){.kind = TIMER_NOTICE,
-                                                                      .node = to,
-                                                                      .generation = router->number,
-                                                                      .number = at_us,
-                                                                      .bytes = (void *)copy};
-    }
-}
-
-bool routers_tick_queues(struct router_node *router)
-{
-    return gv_queues_tick(router->queues, wall_ms_of(router->grapevine, router->number),
-                          send_notice, router);
-}
-
 bool routers_take_released(void *state, uint64_t now_us, struct lab_release *release)
 {
     struct grapevine *grapevine = state;
     struct world_event timer;
     uint64_t at_us;
     while (queue_pop(&grapevine->timers, grapevine->start_us + now_us, &at_us, &timer)) {
-        if (timer.kind == TIMER_NOTICE) {
-            if (is_up(&grapevine->routers[timer.node])) {
-                gv_queues_hear(grapevine->routers[timer.node].queues, timer.generation,
-                               (void *)timer.bytes, wall_ms_of(grapevine, timer.node));
-            }
-            grapevine->idle_until_us = 0;
-            gv_mem_free(GV_MEM_GENERAL, timer.bytes);
-            continue;
-        }
         struct routed *request = grapevine->requests[timer.node];
         if (!gv_queued_is_waiting(&request->queued) || request->look_at_us != at_us) {
             continue;
@@ -173,14 +121,4 @@ bool routers_take_released(void *state, uint64_t now_us, struct lab_release *rel
         }
     }
     return false;
-}
-
-void routers_free_timers(struct grapevine *grapevine)
-{
-    struct world_event timer;
-    uint64_t at_us;
-    while (queue_pop(&grapevine->timers, LAB_NEVER, &at_us, &timer)) {
-        gv_mem_free(GV_MEM_GENERAL, timer.bytes);
-    }
-    queue_deinit(&grapevine->timers);
 }

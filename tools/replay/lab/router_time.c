@@ -5,6 +5,7 @@
 #include "routers.h"
 
 #define CATCH_UP_SWEEPS 20
+#define NOTICE_US 1000 /* a request that a notice wakes looks again within this time */
 
 void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker,
                      const struct gv_gossip_load *load)
@@ -192,7 +193,7 @@ static uint64_t step_router(struct router_node *router, uint64_t now_ms, bool pu
     if (publishes) {
         publish_loads(router->grapevine, router->number);
     }
-    bool has_queue = routers_tick_queues(router);
+    bool has_queue = world_tick_queues(router->grapevine->world, router->number);
     sweep(router, wall_ms);
     gv_estimator_update(&router->estimator, now_ms);
     if (has_queue || router->any_changed || catches_up(router, wall_ms)) {
@@ -242,15 +243,20 @@ uint64_t routers_advance(void *state, uint64_t now_us)
 {
     struct grapevine *grapevine = state;
     uint64_t until_us = now_us == LAB_NEVER ? LAB_NEVER : grapevine->start_us + now_us;
-    for (;;) {
+    struct world *world = grapevine->world;
+    do {
         const struct world_event *timer = queue_first(&grapevine->timers);
-        until_us = timer != NULL ? lab_earlier(timer->number, until_us) : until_us;
-        skip_idle_steps(grapevine, until_us);
-        if (grapevine->step_at_us > until_us) {
-            break;
+        uint64_t next_us = until_us;
+        if (timer != NULL) {
+            until_us = lab_earlier(timer->number, until_us);
+            next_us = lab_earlier(world->now_us + NOTICE_US, until_us);
         }
-        step(grapevine);
-    }
-    world_run_until(grapevine->world, until_us);
-    return until_us - grapevine->start_us;
+        skip_idle_steps(grapevine, next_us);
+        if (grapevine->step_at_us <= next_us) {
+            step(grapevine);
+        } else {
+            world_run_until(world, next_us);
+        }
+    } while (world->now_us < until_us);
+    return world->now_us - grapevine->start_us;
 }

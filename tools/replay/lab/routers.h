@@ -54,7 +54,6 @@ struct router_node {
     struct gv_placement placement;          /* owns its registry, load table and breakers */
     struct gv_policy *policy;               /* owned */
     struct gv_queues *queues;               /* owned */
-    uint64_t notice_at_us[LAB_ROUTERS_MAX]; /* when its last notice reaches each router */
     struct gv_estimator estimator;
     struct gv_load_prompts remote[LAB_ENGINES_MAX]; /* what the other routers have measured */
     struct received received[LAB_ENGINES_MAX];
@@ -80,8 +79,7 @@ struct grapevine {
     struct lab_listener listeners[LAB_ENGINES_MAX]; /* of LAB_EVENTS */
     struct routed **requests;                       /* owned, one by one; by lab_query.number */
     size_t request_count, request_capacity;
-    struct queue timers; /* of router_queues.c; number: the time */
-    struct gv_prng prng;
+    struct queue timers; /* when requests that wait look again; number: the time, node: which */
     struct lab_truth truth;
 };
 
@@ -117,9 +115,6 @@ bool routers_take_released(void *state, uint64_t now_us, struct lab_release *rel
 void routers_charge_answer(const struct routed *request, uint32_t output_tokens);
 /** The request gives up its place, if it waits. */
 void routers_leave(struct routed *request);
-/** As gv_queues_tick(). */
-bool routers_tick_queues(struct router_node *router);
-void routers_free_timers(struct grapevine *grapevine);
 
 /* router_time.c */
 /** The load of another router has arrived over the mesh. */

@@ -5,6 +5,7 @@
 #include "run.h"
 
 #define STALL_US UINT64_C(30000000)
+#define HOST_SPEEDUP 10 /* of loading a prefix from the host over computing it, as in mockworker */
 
 /* ---- engines and faults -------------------------------------------------------------------------
  */
@@ -152,7 +153,9 @@ static bool open_lab(struct lab *lab)
             limits.prefill_us_per_token *= 2;
             limits.context_us_per_token *= 2;
         }
+        limits.load_us_per_token = limits.prefill_us_per_token / HOST_SPEEDUP;
         lab_engine_init(&lab->engines[i], lab->corpus, limits);
+        lab->engines[i].host_tokens = options->host_tokens;
         lab->due_us[i] = LAB_NEVER;
         lab->sums[i].up = i < options->engines;
         lab->sums[i].is_steady = i < options->engines;
