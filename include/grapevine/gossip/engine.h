@@ -157,7 +157,7 @@ struct gv_gossip_notice {
     struct gv_slice key;
     uint32_t waiting[GV_GOSSIP_CLASSES];
     uint64_t first_flow;
-    uint32_t first_age_ms, oldest_age_ms;
+    uint32_t first_age_ms, first_passed_ms, oldest_age_ms;
     uint32_t reason;
     int32_t due_in_ms, urgent_due_in_ms;
     uint32_t flow_count; /* in each of the next three */

@@ -30,6 +30,7 @@
 
 #include "grapevine/base/list.h"
 #include "grapevine/routing/hold.h"
+#include "grapevine/routing/quota.h"
 #include "grapevine/routing/worker.h"
 
 #define GV_QUEUES_MAX          1024u  /* keys with a queue; requests for further ones go at once */
@@ -72,14 +73,16 @@ uint64_t gv_queues_tenant(struct gv_slice name);
 struct gv_queues;
 struct gv_queue_flow;
 
-/* A request as the queues see it. The caller sets the first two members and zeroes the others, and
- * keeps the memory in place while it waits. Only one thread passes it to the functions below. */
+/* A request as the queues see it. The caller sets the first three members and zeroes the others,
+ * and keeps the memory in place while it waits. Only one thread passes it to the functions below.
+ */
 struct gv_queued {
     struct gv_sender sender;
     /** It has become the first of its key at this node. Called on any thread, under the lock, also
      * from within the caller's own calls: it may only post a message. It may be called again before
      * the request has looked, and never after the request has left. */
     void (*on_first)(struct gv_queued *request);
+    const char *tenant_name; /* borrowed while it waits, and read on any thread; may be NULL */
     struct gv_list link;
     struct gv_queue_flow *flow; /* borrowed; NULL: it does not wait */
     uint64_t since_ms;          /* when it began to wait */
@@ -139,9 +142,10 @@ struct gv_notice_flow {
 /* What a node tells the others about one key. It replaces the one before. */
 struct gv_queue_notice {
     char key[GV_KEY_MAX];
-    uint32_t waiting[GV_PRIORITY_COUNT]; /* requests at the node; all 0: the next four are 0 */
+    uint32_t waiting[GV_PRIORITY_COUNT]; /* requests at the node; all 0: the next five are 0 */
     uint64_t first_flow;                 /* the flow of its first request, */
-    uint64_t first_since_ms;             /* and since when that waits */
+    uint64_t first_since_ms;             /* since when that waits, */
+    uint64_t first_passed_ms; /* and since when no node has let a request of the flow go */
     uint64_t oldest_since_ms;
     enum gv_hold_reason reason; /* what its first request last waited for */
     /* Until when the engines' share for requests without room is used up; the second is the share
@@ -161,7 +165,9 @@ bool gv_queues_tick(struct gv_queues *queues, uint64_t wall_ms,
                     void *owner);
 
 /** A notice of another node has arrived; `node` is any number that stands for that node alone. Its
- * numbers need not be sane, but `key` is terminated, and `reason` and `flow_count` are in range. */
+ * numbers need not be sane, but `key` is terminated, and `reason` and `flow_count` are in range.
+ * Its times are dated by this node's clock: nodes that disagree about the age of a request could
+ * wait for each other. */
 void gv_queues_hear(struct gv_queues *queues, uint64_t node, const struct gv_queue_notice *notice,
                     uint64_t wall_ms);
 
@@ -186,5 +192,20 @@ bool gv_queues_view(struct gv_queues *queues, const char *key, uint64_t wall_ms,
 /** Describe up to `max_count` queues. Returns how many. */
 uint32_t gv_queues_views(struct gv_queues *queues, uint64_t wall_ms, struct gv_queue_view *views,
                          uint32_t max_count);
+
+/* The requests of one flow that wait at this node. */
+struct gv_flow_view {
+    char tenant[GV_TENANT_NAME_MAX]; /* "": none, or those beyond GV_QUEUE_FLOWS_MAX */
+    enum gv_priority priority;
+    double weight;
+    uint32_t waiting;
+    uint64_t longest_ms;
+    uint64_t served_tokens; /* by all nodes, faded */
+};
+
+/** Describe the flows of `key` that wait at this node, or the `max_count` of them with the most
+ * requests; in no order. Returns how many. */
+uint32_t gv_queues_flows(struct gv_queues *queues, const char *key, uint64_t wall_ms,
+                         struct gv_flow_view *views, uint32_t max_count);
 
 #endif

@@ -32,6 +32,7 @@ void gv_gossip_send_notice(struct gv_gossip *gossip, const struct gv_gossip_noti
     message.n_waiting = GV_GOSSIP_CLASSES;
     message.first_flow = copy.first_flow;
     message.first_age_ms = copy.first_age_ms;
+    message.first_passed_ms = copy.first_passed_ms;
     message.oldest_age_ms = copy.oldest_age_ms;
     message.reason = copy.reason;
     message.due_in_ms = copy.due_in_ms;
@@ -73,6 +74,7 @@ static void decode(const Mesh__QueueNotice *message, struct gv_gossip_notice *no
     *notice = (struct gv_gossip_notice){.key = gv_slice_text(message->key),
                                         .first_flow = message->first_flow,
                                         .first_age_ms = message->first_age_ms,
+                                        .first_passed_ms = message->first_passed_ms,
                                         .oldest_age_ms = message->oldest_age_ms,
                                         .reason = message->reason,
                                         .due_in_ms = message->due_in_ms,

@@ -51,6 +51,7 @@ static void send_notice(void *owner, const struct gv_queue_notice *from)
     struct gv_gossip_notice notice = {.key = gv_slice_text(from->key),
                                       .first_flow = from->first_flow,
                                       .first_age_ms = age_of(from->first_since_ms, wall_ms),
+                                      .first_passed_ms = age_of(from->first_passed_ms, wall_ms),
                                       .oldest_age_ms = age_of(from->oldest_since_ms, wall_ms),
                                       .reason = from->reason,
                                       .due_in_ms = offset_of(from->due_ms, wall_ms),
@@ -86,6 +87,7 @@ void gv_queue_sync_receive(struct gv_queues *queues, const char *node,
     struct gv_queue_notice notice = {
         .first_flow = from->first_flow,
         .first_since_ms = time_of(from->first_age_ms, wall_ms),
+        .first_passed_ms = time_of(from->first_passed_ms, wall_ms),
         .oldest_since_ms = time_of(from->oldest_age_ms, wall_ms),
         /* A later version may know more reasons. */
         .reason = from->reason < GV_HOLD_COUNT ? (enum gv_hold_reason)from->reason : GV_HOLD_TURN,

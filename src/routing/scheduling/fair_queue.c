@@ -108,20 +108,9 @@ static void fade(struct gv_fair_queue *queue, uint64_t wall_ms)
     }
 }
 
-void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *sender,
-                          uint64_t tokens)
-{
-    struct gv_queue_flow *flow = flow_of(queue, sender);
-    if (flow != NULL) {
-        flow->service = fmin(flow->service + (double)tokens * SERVICE_UNIT / sender->weight,
-                             (double)SERVICE_MAX);
-        queue->has_service = true;
-    }
-}
-
 /* ---- the order ---- */
 
-/* Of the first request of a flow at some node. Each node works it out from what it knows itself. */
+/* Of the first request of a flow at some node. */
 struct rank {
     uint64_t flow;
     int64_t level; /* its class, less one for each period in which the flow was passed over */
@@ -129,18 +118,24 @@ struct rank {
     uint64_t since_ms;
 };
 
-static struct rank rank_of(const struct gv_queue_flow *flow, uint64_t id, uint64_t since_ms,
-                           uint64_t wall_ms)
+static uint64_t passed_since(const struct gv_queue_flow *flow)
 {
-    struct rank rank = {.flow = id, .since_ms = since_ms};
-    uint64_t passed_since_ms = since_ms;
-    if (flow != NULL) {
-        rank.service = flow->service + (double)flow->remote_service;
-        passed_since_ms = later(since_ms, later(flow->released_ms, flow->remote_released_ms));
-    }
-    rank.level = (int64_t)(id & CLASS_MASK) -
-                 (int64_t)(since(passed_since_ms, wall_ms) / GV_QUEUE_AGEING_MS);
-    return rank;
+    return later(head_of(flow)->since_ms, later(flow->released_ms, flow->remote_released_ms));
+}
+
+/*
+ * No two nodes may each take the other's request for the better one. So a flow ages as the node of
+ * the request says, and no node counts less service for it than that node does. `flow` is NULL if
+ * the table has no room for it.
+ */
+static struct rank rank_of(const struct gv_queue_flow *flow, uint64_t id, uint64_t since_ms,
+                           uint64_t passed_for_ms)
+{
+    return (struct rank){
+        .flow = id,
+        .level = (int64_t)(id & CLASS_MASK) - (int64_t)(passed_for_ms / GV_QUEUE_AGEING_MS),
+        .service = flow != NULL ? flow->service + (double)flow->remote_service : (double)INFINITY,
+        .since_ms = since_ms};
 }
 
 static bool is_before(const struct rank *a, const struct rank *b)
@@ -172,8 +167,9 @@ static const struct gv_queue_notice *find_ahead(const struct gv_fair_queue *queu
         if (!gv_notice_has_waiting(notice)) {
             continue;
         }
-        struct rank rank = rank_of(find_flow(queue, notice->first_flow), notice->first_flow,
-                                   notice->first_since_ms, wall_ms);
+        struct rank rank = rank_of(
+            find_flow(queue, notice->first_flow), notice->first_flow, notice->first_since_ms,
+            since(later(notice->first_since_ms, notice->first_passed_ms), wall_ms));
         if ((own == NULL || is_clearly_before(&rank, own)) &&
             (ahead == NULL || is_before(&rank, &best))) {
             ahead = notice;
@@ -192,16 +188,18 @@ static void find_first(struct gv_fair_queue *queue, uint64_t wall_ms)
     GV_LIST_EACH(&queue->backlog, at, following)
     {
         const struct gv_queue_flow *flow = GV_CONTAINER(at, struct gv_queue_flow, link);
-        struct rank rank = rank_of(flow, flow->id, head_of(flow)->since_ms, wall_ms);
+        struct rank rank =
+            rank_of(flow, flow->id, head_of(flow)->since_ms, since(passed_since(flow), wall_ms));
         if (first == NULL || is_before(&rank, &best)) {
             first = head_of(flow);
             best = rank;
         }
     }
-    bool was_behind = queue->ahead != NULL;
+    bool was_behind = queue->is_behind;
     bool is_new = first != queue->first;
     queue->first = first;
     queue->ahead = find_ahead(queue, first != NULL ? &best : NULL, wall_ms);
+    queue->is_behind = queue->ahead != NULL;
     queue->has_news = queue->has_news || is_new;
     if (first != NULL && (is_new || (was_behind && queue->ahead == NULL))) {
         first->on_first(first);
@@ -236,11 +234,27 @@ enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *req
     queue->busy_ms = wall_ms;
     bool is_head = gv_list_is_empty(&flow->requests);
     gv_list_add(&flow->requests, &request->link);
+    flow->waiting += 1;
     if (is_head) {
         gv_list_add(&queue->backlog, &flow->link);
         find_first(queue, wall_ms);
     }
     return GV_OK;
+}
+
+void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *sender,
+                          uint64_t tokens)
+{
+    struct gv_queue_flow *flow = flow_of(queue, sender);
+    if (flow != NULL) {
+        flow->service = fmin(flow->service + (double)tokens * SERVICE_UNIT / sender->weight,
+                             (double)SERVICE_MAX);
+        queue->has_service = true;
+    }
+    /* Until the next tick, the flow could otherwise take all the room that there is. */
+    if (queue->first != NULL && queue->first->flow == flow) {
+        find_first(queue, queue->busy_ms);
+    }
 }
 
 static bool is_urgent(const struct gv_queued *request)
@@ -283,6 +297,7 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
     struct gv_fair_queue *queue = flow->queue;
     gv_list_remove(&request->link);
     request->flow = NULL;
+    flow->waiting -= 1;
     queue->waiting[request->sender.priority] -= 1;
     queue->busy_ms = wall_ms;
     if (gv_list_is_empty(&flow->requests)) {
@@ -349,6 +364,7 @@ bool gv_fair_queue_tell(struct gv_fair_queue *queue, uint64_t wall_ms,
         tell_flow(notice, first);
         notice->first_flow = first->id;
         notice->first_since_ms = queue->first->since_ms;
+        notice->first_passed_ms = passed_since(first);
         notice->oldest_since_ms = oldest_since(queue);
         notice->reason = queue->reason;
     }
@@ -446,6 +462,7 @@ void gv_fair_queue_forget(struct gv_fair_queue *queue, uint64_t node)
     struct heard *heard = find_heard(queue, node);
     if (heard != NULL) {
         drop_heard(queue, heard);
+        find_first(queue, queue->busy_ms); /* while anybody waits, the time of the last tick */
     }
 }
 
@@ -460,6 +477,7 @@ struct gv_fair_queue *gv_fair_queue_new(const char *key, uint64_t wall_ms)
         gv_list_init(&queue->backlog);
         gv_list_init(&queue->heard);
         queue->faded_ms = wall_ms;
+        queue->due_ms = wall_ms; /* also if a notice opens it: no credit is older than the queue */
         queue->busy_ms = wall_ms;
     }
     return queue;
@@ -522,4 +540,42 @@ void gv_fair_queue_view(const struct gv_fair_queue *queue, uint64_t wall_ms,
             view->longest_ms = later(view->longest_ms, since(notice->oldest_since_ms, wall_ms));
         }
     }
+}
+
+static struct gv_flow_view *smallest(struct gv_flow_view *views, uint32_t count)
+{
+    struct gv_flow_view *found = NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        found = found == NULL || views[i].waiting < found->waiting ? &views[i] : found;
+    }
+    return found;
+}
+
+uint32_t gv_fair_queue_flows(const struct gv_fair_queue *queue, uint64_t wall_ms,
+                             struct gv_flow_view *views, uint32_t max_count)
+{
+    uint32_t count = 0;
+    GV_LIST_EACH(&queue->backlog, at, following)
+    {
+        const struct gv_queue_flow *flow = GV_CONTAINER(at, struct gv_queue_flow, link);
+        bool has_room = count < max_count;
+        struct gv_flow_view *view = has_room ? &views[count++] : smallest(views, count);
+        if (!has_room && (view == NULL || view->waiting >= flow->waiting)) {
+            continue;
+        }
+        const struct gv_queued *head = head_of(flow);
+        double service = flow->service + (double)flow->remote_service;
+        *view = (struct gv_flow_view){
+            .priority = head->sender.priority,
+            .weight = head->sender.weight,
+            .waiting = flow->waiting,
+            .longest_ms = since(head->since_ms, wall_ms),
+            .served_tokens =
+                (uint64_t)fmin(service * head->sender.weight / SERVICE_UNIT, (double)SERVICE_MAX)};
+        if (flow->id > CLASS_MASK && head->tenant_name != NULL) {
+            (void)gv_slice_copy_text(gv_slice_text(head->tenant_name), view->tenant,
+                                     sizeof view->tenant);
+        }
+    }
+    return count;
 }

@@ -19,6 +19,7 @@ struct gv_fair_queue {
     uint32_t remote_waiting;             /* nodes of them at which requests wait */
     struct gv_queued *first;             /* borrowed: at this node; NULL: nobody waits here */
     const struct gv_queue_notice *ahead; /* borrowed: the best of those ahead of it; NULL: none */
+    bool is_behind; /* `ahead` was set when the first was last found; it may be dropped since */
     uint32_t waiting[GV_PRIORITY_COUNT];
     enum gv_hold_reason reason;     /* what the first at this node last waited for */
     uint64_t due_ms, urgent_due_ms; /* as in a notice: the latest that any node has set */
@@ -37,6 +38,7 @@ struct gv_queue_flow {
     uint64_t id;
     struct gv_list link;     /* in the backlog, while it has requests */
     struct gv_list requests; /* borrowed, the oldest first */
+    uint32_t waiting;        /* of `requests` */
     double service;          /* given by this node, in the unit of notices */
     uint64_t remote_service; /* the sum over the notices of the others */
     uint64_t released_ms;    /* at this node */
@@ -81,6 +83,8 @@ void gv_fair_queue_forget(struct gv_fair_queue *queue, uint64_t node);
 
 void gv_fair_queue_view(const struct gv_fair_queue *queue, uint64_t wall_ms,
                         struct gv_queue_view *view);
+uint32_t gv_fair_queue_flows(const struct gv_fair_queue *queue, uint64_t wall_ms,
+                             struct gv_flow_view *views, uint32_t max_count);
 
 static inline bool gv_notice_has_waiting(const struct gv_queue_notice *notice)
 {

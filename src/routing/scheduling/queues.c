@@ -309,3 +309,13 @@ uint32_t gv_queues_views(struct gv_queues *queues, uint64_t wall_ms, struct gv_q
     gv_mutex_unlock(&queues->lock);
     return count;
 }
+
+uint32_t gv_queues_flows(struct gv_queues *queues, const char *key, uint64_t wall_ms,
+                         struct gv_flow_view *views, uint32_t max_count)
+{
+    gv_mutex_lock(&queues->lock);
+    const struct gv_fair_queue *queue = find_queue(queues, key);
+    uint32_t count = queue != NULL ? gv_fair_queue_flows(queue, wall_ms, views, max_count) : 0;
+    gv_mutex_unlock(&queues->lock);
+    return count;
+}

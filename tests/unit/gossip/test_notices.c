@@ -64,6 +64,7 @@ static void a_notice_arrives_as_it_was_sent(void)
                                       .waiting = {1, 0, UINT32_MAX, 4},
                                       .first_flow = UINT64_MAX,
                                       .first_age_ms = 6,
+                                      .first_passed_ms = 5,
                                       .oldest_age_ms = 7,
                                       .reason = 3,
                                       .due_in_ms = -8,
@@ -84,6 +85,7 @@ static void a_notice_arrives_as_it_was_sent(void)
     CU_ASSERT_STRING_EQUAL(last_key, "prefill::m");
     CU_ASSERT(last.first_flow == UINT64_MAX && last.first_age_ms == 6 && last.oldest_age_ms == 7);
     CU_ASSERT(last.reason == 3 && last.due_in_ms == -8 && last.urgent_due_in_ms == INT32_MAX);
+    CU_ASSERT_EQUAL(last.first_passed_ms, 5);
     CU_ASSERT_EQUAL(last.flow_count, GV_GOSSIP_FLOWS_MAX);
     CU_ASSERT(memcmp(last.waiting, notice.waiting, sizeof last.waiting) == 0);
     CU_ASSERT(memcmp(last.flows, notice.flows, sizeof last.flows) == 0);
