@@ -173,7 +173,8 @@ static void release_all(struct lab_cache *cache, struct lab_job *job)
     }
 }
 
-static void add_blocks(struct lab_cache *cache, const struct corpus_prompt *prompt, uint32_t blocks, uint64_t max_blocks)
+static void add_blocks(struct lab_cache *cache, const struct corpus_prompt *prompt, uint32_t blocks,
+                       uint64_t max_blocks)
 {
     struct lab_job job = {.prompt = prompt};
     (void)store_blocks(cache, &job, blocks);

@@ -29,9 +29,11 @@ static bool put_engine(struct router_node *router, uint32_t engine)
     (void)gv_slice_copy_text(gv_slice_text(world_worker_url(engine)), worker.url,
                              sizeof worker.url);
     const struct lab_options *options = router->grapevine->context.options;
-    struct gv_cache_told told = {.host_tokens = (uint64_t)((double)options->host_tokens * options->told),
-                                 .farthest = options->host_tokens > 0 ? GV_TIER_HOST : GV_TIER_DEVICE,
-                                 .block_tokens = LAB_BLOCK_TOKENS, .has_full_attention = true};
+    struct gv_cache_told told = {
+        .host_tokens = (uint64_t)((double)options->host_tokens * options->told),
+        .farthest = options->host_tokens > 0 ? GV_TIER_HOST : GV_TIER_DEVICE,
+        .block_tokens = LAB_BLOCK_TOKENS,
+        .has_full_attention = true};
     gv_engine_cache_set_told(gv_load_cache(router->placement.load, engine), &told);
     return gv_registry_put(router->placement.registry, &worker) == GV_OK;
 }

@@ -107,7 +107,7 @@ struct lab_options {
     uint32_t engines;
     struct sched_limits engine;
     uint64_t host_tokens; /* of each engine's tier in the memory of its host; 0: none */
-    double told; /* engines report so many times their capacity */
+    double told;          /* engines report so many times their capacity */
     enum lab_knowledge knowledge;
     enum lab_situation situation;
     double end_s;      /* no request is sent later; 0: no limit */

@@ -62,13 +62,14 @@ static uint64_t key_of(const struct lab_options *options, const char *descriptio
     static const uint64_t secret[2] = {0x726567726574, 1};
     const struct lab_agents *agents = &options->agents;
     char text[2 * TEXT_BYTES];
-    (void)snprintf(text, sizeof text, "%s %s %llu %g %g %u %u %g %g %u %llu %g %u %g %llu", description,
-                   options->contenders[which].name, (unsigned long long)options->trace.seed,
-                   agents->visitors_per_s, agents->chats_per_s, agents->chat_tokens,
-                   agents->source.shape.context_tokens, agents->source.shape.pause_max_s,
-                   options->told, options->knowledge, (unsigned long long)options->poll_ms,
-                   options->policy.cache_threshold, options->policy.balance_abs_threshold,
-                   options->policy.balance_rel_threshold, (unsigned long long)options->host_tokens);
+    (void)snprintf(text, sizeof text, "%s %s %llu %g %g %u %u %g %g %u %llu %g %u %g %llu",
+                   description, options->contenders[which].name,
+                   (unsigned long long)options->trace.seed, agents->visitors_per_s,
+                   agents->chats_per_s, agents->chat_tokens, agents->source.shape.context_tokens,
+                   agents->source.shape.pause_max_s, options->told, options->knowledge,
+                   (unsigned long long)options->poll_ms, options->policy.cache_threshold,
+                   options->policy.balance_abs_threshold, options->policy.balance_rel_threshold,
+                   (unsigned long long)options->host_tokens);
     return gv_siphash(secret, gv_slice_text(text));
 }
 

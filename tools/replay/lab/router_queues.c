@@ -23,8 +23,8 @@ static void look_after(struct routed *request, uint64_t ms)
     uint64_t at_us = grapevine->world->now_us + ms * 1000;
     if (at_us < request->look_at_us) {
         request->look_at_us = at_us;
-        *queue_push(&grapevine->timers, at_us) = (struct world_event){
-            .node = request->query.number, .number = at_us};
+        *queue_push(&grapevine->timers, at_us) =
+            (struct world_event){.node = request->query.number, .number = at_us};
     }
 }
 

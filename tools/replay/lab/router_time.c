@@ -5,7 +5,7 @@
 #include "routers.h"
 
 #define CATCH_UP_SWEEPS 20
-#define NOTICE_US 1000 /* a request that a notice wakes looks again within this time */
+#define NOTICE_US       1000 /* a request that a notice wakes looks again within this time */
 
 void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker,
                      const struct gv_gossip_load *load)

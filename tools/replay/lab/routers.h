@@ -51,9 +51,9 @@ struct routed {
 struct router_node {
     struct grapevine *grapevine; /* borrowed */
     uint32_t number;
-    struct gv_placement placement;          /* owns its registry, load table and breakers */
-    struct gv_policy *policy;               /* owned */
-    struct gv_queues *queues;               /* owned */
+    struct gv_placement placement; /* owns its registry, load table and breakers */
+    struct gv_policy *policy;      /* owned */
+    struct gv_queues *queues;      /* owned */
     struct gv_estimator estimator;
     struct gv_load_prompts remote[LAB_ENGINES_MAX]; /* what the other routers have measured */
     struct received received[LAB_ENGINES_MAX];

@@ -5,7 +5,9 @@
 #include "run.h"
 
 #define STALL_US UINT64_C(30000000)
-#define HOST_SPEEDUP 10 /* of loading a prefix from the host over computing it, as in mockworker */
+#define HOST_SPEEDUP                                                                               \
+    10 /* of loading a prefix from the host over computing it, as in mockworker                    \
+        */
 
 /* ---- engines and faults -------------------------------------------------------------------------
  */
