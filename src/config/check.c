@@ -224,19 +224,6 @@ static void check_ports(struct gv_loading *loading)
     }
 }
 
-static bool has_key(const struct gv_config *config, const char *wanted)
-{
-    char name[GV_TENANT_NAME_MAX];
-    struct gv_slice key;
-    for (size_t i = 0; i < config->tenant_api_keys.count; i++) {
-        if (gv_tenant_key_parse(config->tenant_api_keys.items[i], name, &key) &&
-            strcmp(name, wanted) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void check_tenants(struct gv_loading *loading)
 {
     const struct gv_config *config = loading->config;
@@ -256,7 +243,7 @@ static void check_tenants(struct gv_loading *loading)
                             limits->items[i], GV_TENANT_RATE_MAX);
             continue;
         }
-        if (!has_key(config, name)) {
+        if (!gv_tenant_has_key(config, name)) {
             gv_config_error(loading,
                             "--tenant-rate-limit: no key of tenant '%s' is given; add "
                             "--tenant-api-keys %s:KEY",
@@ -541,5 +528,6 @@ void gv_config_check(struct gv_loading *loading)
     check_error_codes(loading);
     check_paths(loading);
     check_tenants(loading);
+    gv_config_check_terms(loading);
     check_tls(loading);
 }

@@ -26,6 +26,7 @@ static const struct {
     {"idle-connection-timeout-secs", "client-idle-timeout-secs"},
     {"kv-connector", "pd-protocol"},
     {"least-load-max-waiting-requests", "worker-overload-waiting-requests"},
+    {"priority-scheduler-default-max-class", "max-class"},
     {"runtime-worker-threads", "threads"},
     {"spill-abs-threshold", "balance-abs-threshold"},
     {"spill-rel-threshold", "balance-rel-threshold"},
@@ -153,8 +154,6 @@ static const char no_media[] = "images and other media are fetched and prepared 
 static const char no_plugins[] = "there are no plug-ins; let a proxy in front do this";
 static const char no_encode_pool[] = "there is no pool for encoding; prefill workers do it";
 static const char no_training[] = "call the engines themselves";
-static const char no_scheduler[] =
-    "all requests are equal; limit tenants with --tenant-rate-limit NAME=RATE";
 static const char no_tenant_file[] = "limit each tenant with --tenant-rate-limit NAME=RATE";
 static const char no_mesh_tls[] = "nodes know each other by the keys of --mesh-keyring FILE";
 static const char own_prediction[] =
@@ -245,15 +244,12 @@ static const struct gv_compat flags[] = {
           "workers do not announce themselves: give them with --prefill URL and --decode URL, and "
           "start them with NixlConnector or MooncakeConnector in place of P2pNcclConnector"),
     NOTE("pd-admission-wait-secs prefill-queue-size prefill-queue-timeout-secs",
-         "requests wait in the queues of their engines"),
+         "pairs wait for room as other requests do; limit that with --max-wait-secs"),
     ERROR_UNLESS("prefill-max-inflight-requests-per-worker", "-1 0",
                  "limit the requests of all workers with --max-concurrent-requests"),
 
     /* requests */
     NOTE("max-buffered-request-bytes", "bodies are kept for retries within --max-buffer-memory"),
-    ERROR_UNLESS("sse-keepalive-secs", "0",
-                 "nothing is sent while an engine is silent; let proxies in front wait as long as "
-                 "a prefill may take"),
     NOTE("model-path tokenizer-path chat-template tokenizer-cache-l0-max-entries "
          "tokenizer-cache-l0-max-memory tokenizer-cache-l1-max-memory",
          no_tokens),
@@ -289,14 +285,16 @@ static const struct gv_compat flags[] = {
     /* keys, tenants and the mesh */
     ERROR("jwt-issuer jwt-audience jwt-jwks-uri jwt-role-mapping jwt-role-claim", no_roles),
     ERROR("api-key-validation-urls", "give the keys themselves, with --api-key-file FILE"),
-    ERROR_SWITCH("trust-tenant-header", "tell tenants by their keys: --tenant-api-keys NAME:KEY"),
-    ERROR("tenant-header-name", "tell tenants by their keys: --tenant-api-keys NAME:KEY"),
     ERROR_SWITCH("tenant-rate-limit-enabled", no_tenant_file),
     ERROR("tenant-rate-limit-config", no_tenant_file),
-    ERROR_SWITCH("priority-scheduler-enabled", no_scheduler),
-    NOTE("priority-scheduler-default-max-class priority-scheduler-config "
-         "priority-scheduler-tenant-metric-top-n",
-         no_scheduler),
+    {.names = "priority-scheduler-enabled",
+     .kind = GV_COMPAT_SETTINGS,
+     .is_switch = true,
+     .text = "admission=on"},
+    NOTE("priority-scheduler-config",
+         "classes need no sizes; give tenants --tenant-max-class and --tenant-max-wait-secs"),
+    NOTE("priority-scheduler-tenant-metric-top-n",
+         "metrics name the tenants that have a key, a weight, a class or a longest wait"),
     NOTE_SWITCH("control-plane-audit-enabled disable-audit-logging",
                 "changes by operators are always logged, as admin.audit"),
     ERROR("mesh-tls-ca-cert mesh-tls-cert mesh-tls-key", no_mesh_tls),

@@ -128,6 +128,9 @@ bool gv_config_read_file(struct gv_loading *loading, const char *path);
 /** Warn of variables that are not read although their name is nearly that of an option. */
 void gv_config_check_variables(struct gv_loading *loading, char **environment);
 
+/** Validate the options of waiting, and derive `admission_off` and `tenant_terms`. */
+void gv_config_check_terms(struct gv_loading *loading);
+
 /** Validate the options of service discovery, and clear the selectors that have no effect. */
 void gv_config_check_discovery(struct gv_loading *loading);
 

@@ -302,6 +302,34 @@ static const struct gv_option table[] = {
     ROW("decision-headers", SWITCH, ROUTING, decision_headers, "false", 0, 1,
         "Say in response headers which worker was chosen and why."),
 
+    WORD("admission", WAITING, admission, "on", 1, 16,
+         "'on': while the engines are full, a request whose prompt none has cached waits in the "
+         "router until one has room; 'off': every request goes to a worker at once."),
+    ROW("max-wait-secs", SECONDS, WAITING, max_wait_ms, "0", 0, WEEK_S,
+        "Longest wait of a request for room at a worker; then 429; 0 means no limit."),
+    ROW("sse-keepalive-secs", SECONDS, WAITING, sse_keepalive_ms, "15", 0, DAY_S,
+        "Time between the events that keep a stream alive, from the start of its wait for room "
+        "until its first output; 0: none are sent."),
+    WORD("max-class", WAITING, max_class, "auto", 0, 255,
+         "Highest priority class that a request gets without a --tenant-max-class: system, "
+         "interactive, default or bulk; 'auto' means default for tenants and interactive for other "
+         "clients."),
+    ROW("objective-class", LIST, WAITING, objectives, "", 0, 256,
+        "Priority class for a name in the header x-llm-d-inference-objective, written NAME=CLASS."),
+    ROW("tenant-weight", LIST, WAITING, tenant_weights, "", 0, 256,
+        "A tenant's share of the tokens while requests wait, written NAME=WEIGHT; others have 1."),
+    ROW("tenant-max-class", LIST, WAITING, tenant_max_classes, "", 0, 256,
+        "Highest priority class that the requests of a tenant get, written NAME=CLASS."),
+    ROW("tenant-max-wait-secs", LIST, WAITING, tenant_max_waits, "", 0, 256,
+        "Longest wait of a tenant's requests for room at a worker, written NAME=SECONDS; then "
+        "429."),
+    ROW("trust-tenant-header", SWITCH, WAITING, trust_tenant_header, "false", 0, 1,
+        "Take the tenant of a request without a tenant's key from --tenant-header-name; only "
+        "behind "
+        "a gateway that sets or removes that header in every request."),
+    ROW("tenant-header-name", LIST, WAITING, tenant_headers, "", 0, 64,
+        "Headers that may name the tenant, the first that does counts; without one: "
+        "x-smg-tenant-id, x-llm-d-inference-fairness-id."),
     ROW("retry-max-retries", COUNT, RETRYING, retry_max, "5", 1, 100,
         "Attempts for one request in all."),
     ROW("retry-initial-backoff-ms", MILLIS, RETRYING, retry_initial_backoff_ms, "50", 0, 600000,

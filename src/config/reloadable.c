@@ -33,6 +33,9 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
     "request-id-headers header-policy routing-key-headers decision-headers "
     "prometheus-require-key error-codes model-memory-secs "
     "worker-admin-api-key worker-admin-api-key-file "
+    /* waiting for room */
+    "admission max-wait-secs sse-keepalive-secs max-class objective-class tenant-weight "
+    "tenant-max-class tenant-max-wait-secs trust-tenant-header tenant-header-name "
     /* routing and retries */
     "cache-threshold balance-abs-threshold balance-rel-threshold retry-max-retries "
     "retry-initial-backoff-ms retry-max-backoff-ms retry-backoff-multiplier retry-jitter-factor "

@@ -59,5 +59,5 @@ bool gv_option_is_unordered(const char *name)
     const struct gv_option *option = gv_option_find(gv_slice_text(name));
     return option != NULL &&
            (option->type == GV_OPTION_LIST || option->type == GV_OPTION_PREFILLS) &&
-           !is_among(name, "request-id-headers routing-key-headers");
+           !is_among(name, "request-id-headers routing-key-headers tenant-header-name");
 }

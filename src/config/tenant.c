@@ -5,8 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Copy the name before `mark` and return the text behind it. NULL: the name is invalid. */
-static const char *split(const char *item, char mark, char name[GV_TENANT_NAME_MAX])
+const char *gv_tenant_split(const char *item, char mark, char name[GV_TENANT_NAME_MAX])
 {
     size_t len = strspn(item, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-");
     if (len == 0 || len >= GV_TENANT_NAME_MAX || item[len] != mark) {
@@ -18,18 +17,36 @@ static const char *split(const char *item, char mark, char name[GV_TENANT_NAME_M
 
 bool gv_tenant_key_parse(const char *item, char name[GV_TENANT_NAME_MAX], struct gv_slice *key)
 {
-    const char *text = split(item, ':', name);
+    const char *text = gv_tenant_split(item, ':', name);
     *key = gv_slice_text(text == NULL ? "" : text);
     return key->len > 0;
 }
 
-bool gv_tenant_limit_parse(const char *item, char name[GV_TENANT_NAME_MAX], double *per_second)
+bool gv_tenant_has_key(const struct gv_config *config, const char *name)
 {
-    const char *text = split(item, '=', name);
-    if (text == NULL || *text < '0' || *text > '9') {
+    char owner[GV_TENANT_NAME_MAX];
+    struct gv_slice key;
+    for (size_t i = 0; i < config->tenant_api_keys.count; i++) {
+        if (gv_tenant_key_parse(config->tenant_api_keys.items[i], owner, &key) &&
+            strcmp(owner, name) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gv_tenant_number_parse(const char *text, double most, double *number)
+{
+    if (*text < '0' || *text > '9') {
         return false; /* strtod() would accept spaces, signs and "inf" */
     }
     char *end;
-    *per_second = strtod(text, &end);
-    return *end == '\0' && *per_second > 0 && *per_second <= GV_TENANT_RATE_MAX;
+    *number = strtod(text, &end);
+    return *end == '\0' && *number > 0 && *number <= most;
+}
+
+bool gv_tenant_limit_parse(const char *item, char name[GV_TENANT_NAME_MAX], double *per_second)
+{
+    const char *text = gv_tenant_split(item, '=', name);
+    return text != NULL && gv_tenant_number_parse(text, GV_TENANT_RATE_MAX, per_second);
 }

@@ -522,6 +522,9 @@ void gv_config_deinit(struct gv_config *config)
         }
     }
     clear_prefills(config);
+    gv_mem_free(GV_MEM_GENERAL, config->tenant_terms);
+    config->tenant_terms = NULL;
+    config->tenant_terms_count = 0;
     gv_mem_free(GV_MEM_GENERAL, config->config_file);
     config->config_file = NULL;
 }

@@ -132,6 +132,7 @@ static void fail(struct gv_health_check *check, const struct gv_health_check *le
     check->failure_count += 1;
     check->listing = GV_LISTING_NONE; /* an engine that returns has all its time to list models */
     if (check->failure_count >= threshold) {
+        gv_activity_note_pause(check->probe->shared->activity, check->endpoint->engine, false);
         gv_health_check_set_state(check, GV_WORKER_NOT_READY, reason);
     }
     gv_health_check_retry(check);
@@ -189,6 +190,8 @@ void gv_health_check_withhold(struct gv_health_check *check, const char *reason)
 {
     check->success_count = 0;
     gv_activity_withhold(check->probe->shared->activity, check->endpoint->engine);
+    gv_activity_note_pause(check->probe->shared->activity, check->endpoint->engine,
+                           check->info.sleep == GV_ENGINE_ASLEEP);
     gv_health_check_set_state(check, GV_WORKER_NOT_READY, reason);
     gv_health_check_retry(check);
 }

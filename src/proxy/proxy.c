@@ -9,6 +9,7 @@
 #include "grapevine/proxy/admission.h"
 #include "proxy/pd/mooncake.h"
 #include "proxy/proxy_internal.h"
+#include "proxy/queue/holding.h"
 #include "proxy/request/abort.h"
 #include "proxy/request/gate.h"
 #include "proxy/request/lifetime.h"
@@ -39,6 +40,7 @@ static void free_proxy(struct gv_proxy *proxy)
     gv_buf_deinit(&proxy->header_lines);
     gv_mem_free(GV_MEM_NET, proxy->placement.eligible);
     gv_requests_free(proxy);
+    gv_wakeups_deinit(&proxy->wakeups);
     gv_series_cache_deinit(&proxy->series);
     gv_mem_free(GV_MEM_NET, proxy);
 }
@@ -190,6 +192,9 @@ static void on_message(void *owner, void *message)
         gv_registry_watcher_rearm(&proxy->watcher);
         gv_wait_wake_all(proxy);
         return;
+    case GV_MESSAGE_FIRST:
+        gv_holding_wake_firsts(proxy);
+        return;
     case GV_MESSAGE_DRAIN:
         begin_drain(proxy, message);
         gv_mem_free(GV_MEM_NET, message);
@@ -332,11 +337,14 @@ static enum gv_err open_parts(struct gv_proxy *proxy)
         err = gv_mooncake_open(proxy, &proxy->mooncake);
     }
     if (err == GV_OK) {
-        /* One place each for the registry's message, a drain and a close. */
-        uint32_t most = GV_LOCAL_CALLS_MAX + GV_ADMISSION_WAITING_MAX + GV_TICKETS_EXTRA + 3;
+        /* One place each for the messages of registry and queues, a drain and a close. */
+        uint32_t most = GV_LOCAL_CALLS_MAX + GV_ADMISSION_WAITING_MAX + GV_TICKETS_EXTRA +
+                        GV_TICKETS_RETURN_MAX + 4;
         err = gv_inbox_open(proxy->loop, most, on_message, proxy, &proxy->inbox);
     }
     if (err == GV_OK) {
+        proxy->first_message.kind = GV_MESSAGE_FIRST;
+        gv_wakeups_open(&proxy->wakeups, proxy->inbox, &proxy->first_message);
         proxy->registry_message.kind = GV_MESSAGE_REGISTRY;
         gv_registry_watcher_open(&proxy->watcher, proxy->shared->registry, proxy->inbox,
                                  &proxy->registry_message);
@@ -408,6 +416,7 @@ static void init(struct gv_proxy *proxy, struct gv_loop *loop, const struct gv_p
     gv_list_init(&proxy->writing);
     gv_list_init(&proxy->waiting);
     gv_list_init(&proxy->ended);
+    gv_wakeups_init(&proxy->wakeups);
     gv_http_calls_init(&proxy->aborts);
     gv_series_cache_init(&proxy->series, config->metrics_max_pairs);
     gv_buf_init(&proxy->prompt_text, GV_MEM_REQUEST, config->max_payload_bytes * 2);
@@ -439,6 +448,7 @@ enum gv_err gv_proxy_open(struct gv_loop *loop, const struct gv_proxy_shared *sh
     enum gv_err err = gv_access_register();
     err = err == GV_OK ? gv_worker_series_register() : err;
     err = err == GV_OK ? gv_continuation_register() : err;
+    err = err == GV_OK ? gv_queue_metrics_register() : err;
     struct gv_proxy *proxy = err == GV_OK ? gv_mem_new(GV_MEM_NET, sizeof *proxy) : NULL;
     if (proxy == NULL) {
         return err == GV_OK ? GV_ENOMEM : err;
@@ -448,6 +458,7 @@ enum gv_err gv_proxy_open(struct gv_loop *loop, const struct gv_proxy_shared *sh
     proxy->trims_heap = opened_count == 0;
     snprintf(name, sizeof name, "%u", opened_count++);
     gv_access_gauges(name, proxy->gauges);
+    gv_queue_metrics_init(&proxy->queue_metrics, name);
     proxy->continuation_gauge = gv_continuation_gauge(name);
     err = open_parts(proxy);
     if (err == GV_OK) {

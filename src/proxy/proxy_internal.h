@@ -33,6 +33,8 @@
 #include "proxy/client/client.h"
 #include "proxy/heap_trim.h"
 #include "proxy/list_walk.h"
+#include "proxy/queue/queue_metrics.h"
+#include "proxy/queue/wakeups.h"
 #include "proxy/registry_watch.h"
 #include "proxy/telemetry/worker_series.h"
 
@@ -48,9 +50,10 @@
 #define GV_CLIENT_WORKER_WAIT_MS    2000u  /* for the first health check of the only workers */
 #define GV_FREE_LIST_MAX            64u    /* requests whose memory a loop keeps for reuse */
 #define GV_TICKETS_EXTRA            1024u  /* admitted, but not yet delivered to the loop */
-#define GV_RETRY_RESERVE            10u    /* retries of a loop before any traffic */
-#define GV_RETRY_BURST              100u   /* retries that a loop may save up */
-#define GV_RETRY_FLOOR_PER_S        3u     /* retries that a loop may always send */
+#define GV_TICKETS_RETURN_MAX       64u  /* of requests that have waited for room; more ask later */
+#define GV_RETRY_RESERVE            10u  /* retries of a loop before any traffic */
+#define GV_RETRY_BURST              100u /* retries that a loop may save up */
+#define GV_RETRY_FLOOR_PER_S        3u   /* retries that a loop may always send */
 
 struct gv_mooncake;
 
@@ -59,6 +62,7 @@ enum gv_proxy_message_kind {
     GV_MESSAGE_CALL = 0, /* the admin API has answered a call */
     GV_MESSAGE_ADMITTED, /* admission lets a waiting request through */
     GV_MESSAGE_REGISTRY, /* the worker registry has changed */
+    GV_MESSAGE_FIRST,    /* requests have become the first of their queues */
     GV_MESSAGE_DRAIN,
     GV_MESSAGE_CLOSE
 };
@@ -100,12 +104,16 @@ struct gv_proxy {
     struct gv_turn_hook turn_end;
     struct gv_registry_watcher watcher;
     struct gv_proxy_message registry_message; /* posted by `watcher` */
+    struct gv_wakeups wakeups;                /* of requests that wait for room, see holding.h */
+    struct gv_proxy_message first_message;    /* posted by `wakeups` */
+    struct gv_queue_metrics queue_metrics;
     struct gv_http_calls aborts; /* owned, see abort.h; and questions of stored_response.h */
     uint32_t client_count;       /* connections */
     uint32_t http2_count;        /* of them, those that speak HTTP/2 */
     uint32_t active_count;       /* requests and pending calls */
     uint32_t call_count;         /* pending calls */
     uint32_t ticket_count;       /* places in the queue of admission, see gate.h */
+    uint32_t return_count;       /* of them, those of requests that have had a permit before */
     uint32_t planning_count;     /* bodies that are read on another thread, see planning.h */
     uint64_t request_count;
     uint64_t serial; /* of the last request */

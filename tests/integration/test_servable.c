@@ -113,12 +113,14 @@ static void paused_engine_gets_nothing_even_in_panic_mode_until_it_resumes(void)
     GV_AWAIT(all_are_ready(node));
     serve(engine, "GET /is_sleeping", 200, SLEEPING(true));
     GV_AWAIT(shows(node, engine, "asleep or paused"));
-    CU_ASSERT_EQUAL(chat(node, "a", 9), 503);
+    CU_ASSERT_TRUE(explains(node, "a", 9, "\"reason\":\"worker\""));
+    int waiting = gv_talk_post(node->port, "/v1/chat/completions", chat_body("a", 9));
+    GV_AWAIT(gv_talk_says(node->port, "/metrics", "class=\"default\",reason=\"worker\"} 1"));
     CU_ASSERT_EQUAL(count_of(engine, CHAT), 0);
     GV_AWAIT(gv_process_has_said(&node->process, "worker.forgotten"));
     serve(engine, "GET /metrics", 200, GAUGE(0.0));
     serve(engine, "GET /is_sleeping", 200, SLEEPING(false));
-    GV_AWAIT(all_are_ready(node));
+    CU_ASSERT_EQUAL(gv_talk_read_status(waiting), 200);
     CU_ASSERT_EQUAL(chat(node, "a", 9), 200);
     end_all();
 }

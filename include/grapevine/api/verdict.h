@@ -40,4 +40,7 @@ struct gv_verdict gv_verdict_of_error(uint16_t status, struct gv_slice text);
 GV_MUST_USE enum gv_err gv_verdict_write_error(enum gv_api api, uint16_t status,
                                                struct gv_slice body, struct gv_buf *out);
 
+/** A static event that the clients of `api` ignore. Empty: the form of its streams is unknown. */
+struct gv_slice gv_verdict_keep_alive(enum gv_api api);
+
 #endif

@@ -26,6 +26,8 @@ struct gv_config_prefill {
     int32_t bootstrap_port; /* -1: none */
 };
 
+struct gv_tenant_terms;
+
 struct gv_config {
     /* serving clients */
     char *host;               /* "0.0.0.0" */
@@ -75,6 +77,18 @@ struct gv_config {
     uint32_t max_pipelined_bytes;               /* buffered behind the current request; 64 KiB */
     uint32_t pool_idle_per_worker;              /* idle connections per worker and loop; 500 */
     uint64_t pool_idle_timeout_ms;              /* 50 s */
+    /* waiting for room at a worker */
+    char *admission;                      /* "on" or "off" */
+    uint32_t admission_off;               /* derived from it; not an option */
+    uint64_t max_wait_ms;                 /* 0: no limit */
+    uint64_t sse_keepalive_ms;            /* 15 s; 0: off */
+    char *max_class;                      /* "auto", or the name of a class; see terms.h */
+    struct gv_config_list objectives;     /* "NAME=CLASS" */
+    uint32_t trust_tenant_header;         /* a header may name the tenant of a request */
+    struct gv_config_list tenant_headers; /* empty: those of SMG and llm-d */
+    struct gv_config_list tenant_weights, tenant_max_classes, tenant_max_waits; /* "NAME=VALUE" */
+    struct gv_tenant_terms *tenant_terms; /* owned; derived from these three, sorted by name */
+    size_t tenant_terms_count;
     /* service discovery */
     char *discovery_file;         /* "": none */
     char *discovery_provider;     /* "kubernetes" sets service_discovery */

@@ -7,10 +7,20 @@
 #define GV_CONFIG_TENANT_H
 
 #include "grapevine/base/slice.h"
+#include "grapevine/config/config.h"
 #include "grapevine/routing/quota.h"
 #include <stdbool.h>
 
 #define GV_TENANT_RATE_MAX 1e6 /* requests per second */
+
+/** Copy the name before `mark`, and return the text behind it. NULL: the name is invalid. */
+const char *gv_tenant_split(const char *item, char mark, char name[GV_TENANT_NAME_MAX]);
+
+/** Parse a number above 0 and up to `most`. false: `text` is something else. */
+bool gv_tenant_number_parse(const char *text, double most, double *number);
+
+/** Is a key of the tenant with this name given? */
+bool gv_tenant_has_key(const struct gv_config *config, const char *name);
 
 /** Parse "NAME:KEY"; `key` is borrowed from `item`. false: another form. */
 bool gv_tenant_key_parse(const char *item, char name[GV_TENANT_NAME_MAX], struct gv_slice *key);

@@ -66,6 +66,8 @@
       "too many requests; try again later")                                                        \
     X(TENANT_LIMIT, 429, "rate_limit_error", "tenant_rate_limited",                                \
       "this key's tenant sends more requests than it may; Retry-After says when to try again")     \
+    X(WAIT_LIMIT, 429, "rate_limit_error", "max_wait_exceeded",                                    \
+      "no worker had room for this request within the time that it may wait")                      \
     X(HEAD_TOO_BIG, 431, "invalid_request_error", "header_too_large",                              \
       "the request head is too large")                                                             \
     X(INTERNAL, 500, "server_error", "internal_error", "the router failed; its log says why")      \

@@ -11,6 +11,10 @@
  * response is complete), and requests per second (a token bucket that holds the tokens of one
  * second). Requests above a limit wait in a queue, first in, first out.
  *
+ * This limiter counts requests and knows nothing of engines. The wait for room at a worker
+ * (--admission, src/proxy/queue/holding.h) comes after it. A request gives its permit back for that
+ * time, and returns for another.
+ *
  * A node has one instance. Any thread.
  */
 #ifndef GV_PROXY_ADMISSION_H
@@ -38,6 +42,7 @@ struct gv_waiter {
     /** The waiter holds a permit now. Called on any thread, under the lock: it may only post a
      * message. */
     void (*on_admitted)(struct gv_waiter *waiter);
+    bool has_returned; /* set by the limiter */
 };
 
 enum gv_admission_verdict {
@@ -66,6 +71,11 @@ void gv_admission_set_limits(struct gv_admission *admission, struct gv_admission
 /** Ask for a permit; `waiter->on_admitted` is set. */
 GV_MUST_USE enum gv_admission_verdict gv_admission_enter(struct gv_admission *admission,
                                                          struct gv_waiter *waiter, uint64_t now_us);
+
+/** Ask again, after a permit was given back before the request reached a worker. Only the limit on
+ * concurrent requests applies, and the waiter goes before all new ones. Never FULL. */
+GV_MUST_USE enum gv_admission_verdict gv_admission_return(struct gv_admission *admission,
+                                                          struct gv_waiter *waiter);
 
 /** Give a permit back, exactly once. The oldest waiter gets it. */
 void gv_admission_leave(struct gv_admission *admission, uint64_t now_us);

@@ -9,6 +9,7 @@
 
 #include "grapevine/api/prompt.h"
 #include "grapevine/proxy/proxy.h"
+#include "grapevine/routing/queues.h"
 
 /* The decision for one leg. */
 struct gv_explain_leg {
@@ -27,6 +28,18 @@ struct gv_explain_leg {
 struct gv_explain_headers {
     struct gv_slice routing_key; /* X-SMG-Routing-Key */
     struct gv_slice target;      /* X-SMG-Target-Worker */
+    struct gv_slice priority;    /* X-SMG-Priority */
+    struct gv_slice tenant;      /* the name that its key or a trusted header would give */
+};
+
+/* Would the request wait in the router? Its legs have the workers that it would get if it did not.
+ */
+struct gv_explain_wait {
+    enum gv_priority priority; /* the class that it would get */
+    const char *reason;        /* static: what it would wait for; NULL: it would go at once */
+    const char *meaning;       /* static: the same as a sentence */
+    uint64_t ahead_count; /* requests of its class and of higher ones that wait, at all nodes */
+    uint64_t longest_ms;  /* for how long the oldest request of its queue has waited */
 };
 
 struct gv_explain {
@@ -36,6 +49,7 @@ struct gv_explain {
     uint32_t leg_count; /* 1; 2 with prefill and decode, in this order; 0 with some problems */
     enum gv_skip skip;  /* why a pair has only the leg of decode */
     struct gv_explain_leg legs[2];
+    struct gv_explain_wait wait;
     const struct gv_registry_view *view; /* a reference: the candidates point to its workers */
     struct gv_registry *registry;        /* borrowed */
 };

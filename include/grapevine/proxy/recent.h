@@ -21,7 +21,10 @@ struct gv_recent_request {
     uint64_t ended_at_ms;   /* of the loops' clock */
     uint64_t first_byte_us; /* 0: none came */
     uint64_t total_us;
-    const char *outcome; /* static; as in the access log */
+    const char *outcome;      /* static; as in the access log */
+    const char *priority;     /* the same: its class; NULL: it has none */
+    const char *queue_reason; /* the same; NULL: it has not waited for a worker */
+    uint64_t queue_us;
     uint16_t status;
     bool has_failed;
     uint32_t retry_count;

@@ -57,6 +57,11 @@ bool gv_activity_was_ready(const struct gv_activity *activity, uint32_t engine);
 void gv_activity_withhold(struct gv_activity *activity, uint32_t engine);
 bool gv_activity_is_withheld(const struct gv_activity *activity, uint32_t engine);
 
+/** An operator has paused the engine or put it to sleep; or it no longer says so. That, too, ends
+ * with gv_activity_approve(). */
+void gv_activity_note_pause(struct gv_activity *activity, uint32_t engine, bool is_paused);
+bool gv_activity_is_paused(const struct gv_activity *activity, uint32_t engine);
+
 /** A request waits for output at the engine now. Repeat this every GV_ACTIVITY_TICK_MS
  * while that is so. */
 void gv_activity_await(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);

@@ -36,6 +36,7 @@
 #define GV_QUEUES_MAX          1024u  /* keys with a queue; requests for further ones go at once */
 #define GV_QUEUE_FLOWS_MAX     1024u  /* of one key; further tenants share one flow in each class */
 #define GV_QUEUE_NODES_MAX     1024u  /* whose notices are kept for one key */
+#define GV_QUEUE_RETURN_MAX    64u    /* a request that waits again finds its place among so many */
 #define GV_NOTICE_FLOWS_MAX    64u    /* a notice has the flows with the most service */
 #define GV_QUEUE_OUTPUT_WEIGHT 2u     /* a token of an answer counts as so many of a prompt */
 #define GV_QUEUE_FADE_MS       60000u /* service falls to 1/e in this time */
@@ -85,7 +86,7 @@ struct gv_queued {
     const char *tenant_name; /* borrowed while it waits, and read on any thread; may be NULL */
     struct gv_list link;
     struct gv_queue_flow *flow; /* borrowed; NULL: it does not wait */
-    uint64_t since_ms;          /* when it began to wait */
+    uint64_t since_ms; /* when it first began to wait; by this it is ranked if it returns */
     enum gv_hold_reason reason; /* of the last hold */
 };
 

@@ -2,8 +2,9 @@
  * explain_api.c - POST /grapevine/v1/explain: where would this request go, and why?
  *
  * The body is the body of the request. The parameter `endpoint` is the path that the request would
- * be sent to, /v1/chat/completions when absent; `routing_key` and `target_worker` stand for the
- * X-SMG- headers of these names. Nothing is sent to a worker and no state changes.
+ * be sent to, /v1/chat/completions when absent; `routing_key`, `target_worker` and `priority` stand
+ * for the X-SMG- headers of these names, and `tenant` for a tenant's key. Nothing is sent to a
+ * worker and no state changes.
  */
 #include "admin/admin_internal.h"
 #include "grapevine/proxy/explain.h"
@@ -68,6 +69,16 @@ static json_t *leg_json(const struct gv_explain *explain, const struct gv_explai
                      leg->panics, "candidates", candidates, "passed_over", passed_over_json(leg));
 }
 
+static json_t *wait_json(const struct gv_explain_wait *wait)
+{
+    bool waits = wait->reason != NULL;
+    return json_pack("{s:b, s:s, s:s, s:s, s:I, s:I}", "waits", waits, "reason",
+                     waits ? wait->reason : "", "why", waits ? wait->meaning : "", "class",
+                     gv_priority_name(wait->priority), "ahead",
+                     (json_int_t)(waits ? wait->ahead_count : 0), "longest_wait_ms",
+                     (json_int_t)wait->longest_ms);
+}
+
 static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_explain *explain)
 {
     json_t *legs = json_array();
@@ -82,11 +93,11 @@ static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_
                  explain->legs[1].worker);
     }
     bool good = explain->problem == GV_PROBLEM_NONE;
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:o}", "node", parts->shared->node_name,
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:o, s:o}", "node", parts->shared->node_name,
                      "model", explain->model, "worker", worker, "problem",
                      good ? "" : gv_problem_code(explain->problem), "detail",
                      good ? "" : explain->detail, "prefill_skipped", gv_skip_name(explain->skip),
-                     "legs", legs);
+                     "queue", wait_json(&explain->wait), "legs", legs);
 }
 
 void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
@@ -95,10 +106,14 @@ void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admi
     char path[128];
     char routing_key[256] = "";
     char target[GV_WORKER_URL_MAX] = "";
+    char priority[32] = "";
+    char tenant[256] = "";
     (void)gv_slice_copy_text(gv_slice_text(gv_api_default_path()), path, sizeof path);
     (void)gv_request_parameter(request, "endpoint", path, sizeof path);
     (void)gv_request_parameter(request, "routing_key", routing_key, sizeof routing_key);
     (void)gv_request_parameter(request, "target_worker", target, sizeof target);
+    (void)gv_request_parameter(request, "priority", priority, sizeof priority);
+    (void)gv_request_parameter(request, "tenant", tenant, sizeof tenant);
     enum gv_api endpoint;
     if (!gv_api_find(gv_slice_text(path), &endpoint)) {
         gv_response_problem(response, GV_PROBLEM_BAD_TARGET,
@@ -109,7 +124,9 @@ void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admi
     struct gv_explain explain;
     if (gv_explain_init(&explain, parts->shared, endpoint, request->body,
                         (struct gv_explain_headers){.routing_key = gv_slice_text(routing_key),
-                                                    .target = gv_slice_text(target)}) != GV_OK) {
+                                                    .target = gv_slice_text(target),
+                                                    .priority = gv_slice_text(priority),
+                                                    .tenant = gv_slice_text(tenant)}) != GV_OK) {
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
         return;
     }

@@ -45,6 +45,11 @@ static json_t *request_json(const struct gv_recent_request *request, uint64_t no
     json_object_set_new(json, "outcome", json_string(request->outcome));
     json_object_set_new(json, "retries", json_integer(request->retry_count));
     json_object_set_new(json, "total_ms", json_real((double)request->total_us / 1000));
+    if (request->queue_reason != NULL) {
+        json_object_set_new(json, "class", json_string(request->priority));
+        json_object_set_new(json, "queue_reason", json_string(request->queue_reason));
+        json_object_set_new(json, "queue_ms", json_real((double)request->queue_us / 1000));
+    }
     if (request->first_byte_us > 0) {
         json_object_set_new(json, "first_token_ms",
                             json_real((double)request->first_byte_us / 1000));

@@ -30,6 +30,8 @@ struct gv_answer_format {
     bool (*judge_body)(struct gv_slice json, struct gv_verdict *trouble);
     /* `message` is a raw JSON string. Errors: as gv_buf_append(). */
     enum gv_err (*write_error)(uint16_t status, struct gv_slice message, struct gv_buf *out);
+    /* An event that clients ignore. NULL: the API has none, and a comment serves. */
+    const char *keep_alive;
 };
 
 #define GV_VERDICT_ABORT ((struct gv_verdict){GV_VERDICT_ABORTED, 200})

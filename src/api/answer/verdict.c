@@ -145,3 +145,12 @@ enum gv_err gv_verdict_write_error(enum gv_api api, uint16_t status, struct gv_s
     }
     return gv_api_get(api)->answer->write_error(status, message, out);
 }
+
+struct gv_slice gv_verdict_keep_alive(enum gv_api api)
+{
+    const struct gv_answer_format *format = gv_api_get(api)->answer;
+    if (format == NULL) {
+        return gv_slice_of(NULL, 0);
+    }
+    return gv_slice_text(format->keep_alive != NULL ? format->keep_alive : ": keep-alive\n\n");
+}

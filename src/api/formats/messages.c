@@ -69,6 +69,7 @@ static const struct gv_answer_format answer = {
     .judge_event = judge_event,
     .judge_body = judge_body,
     .write_error = write_error,
+    .keep_alive = "event: ping\ndata: {\"type\":\"ping\"}\n\n",
 };
 
 const struct gv_api_spec gv_api_messages = {

@@ -289,6 +289,9 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
         GV_STR("tenant", record->tenant),
         GV_STR("request_id", record->request_id),
         GV_STR("protocol", protocol_name(record->protocol)),
+        GV_STR("class", record->priority != NULL ? record->priority : ""),
+        GV_REAL("queue_ms", (double)record->queue_us / 1e3),
+        GV_STR("queue_reason", record->queue_reason != NULL ? record->queue_reason : ""),
         {.key = NULL},
     };
     gv_access_output_write(level, fields);

@@ -88,12 +88,15 @@ struct gv_access_record {
     uint64_t cached_tokens; /* as the engine reported */
     bool has_cached;        /* the engine reported them */
     struct gv_access_delays delays;
+    const char *priority;     /* static: the name of its class; NULL: it was not placed */
+    const char *queue_reason; /* static: what it waited for in the router; NULL: it did not */
+    uint64_t queue_us;
     uint64_t first_byte_us; /* from the request's last byte; 0: none came */
     uint64_t total_us;
     uint64_t body_bytes; /* sent to the client */
     uint32_t retry_count;
     const char *request_id;
-    const char *tenant; /* owner of the API key; "" none */
+    const char *tenant; /* owner of the API key, or as a trusted header says; "" none */
     struct gv_addr client;
     enum gv_access_protocol protocol;
     bool is_routine; /* a successful readiness probe: logged at debug level only */

@@ -40,7 +40,8 @@ static const struct gv_metric_family waiting_family = {
 struct gv_admission {
     struct gv_mutex lock; /* guards everything below */
     struct gv_admission_limits limits;
-    struct gv_list waiting; /* oldest first */
+    struct gv_list waiting;  /* oldest first */
+    struct gv_list returned; /* the same; they are not in `waiting_count` or any metric */
     uint32_t running_count;
     uint32_t waiting_count;
     double tokens; /* in the bucket; below 1 the next request must wait */
@@ -101,6 +102,7 @@ enum gv_err gv_admission_new(struct gv_admission_limits limits, uint64_t now_us,
     made->tokens = bucket_size(made);
     made->filled_at_us = now_us;
     gv_list_init(&made->waiting);
+    gv_list_init(&made->returned);
     gv_mutex_init(&made->lock);
     check(made);
     *admission = made;
@@ -132,11 +134,15 @@ static void fill(struct gv_admission *admission, uint64_t now_us)
     admission->filled_at_us = now_us;
 }
 
+static bool has_permit(const struct gv_admission *admission)
+{
+    uint32_t most = admission->limits.running_max;
+    return most == 0 || admission->running_count < most;
+}
+
 static bool can_admit(const struct gv_admission *admission)
 {
-    const struct gv_admission_limits *limits = &admission->limits;
-    return (limits->running_max == 0 || admission->running_count < limits->running_max) &&
-           (limits->per_second <= 0 || admission->tokens >= 1);
+    return has_permit(admission) && (admission->limits.per_second <= 0 || admission->tokens >= 1);
 }
 
 static void admit(struct gv_admission *admission, enum result result)
@@ -157,6 +163,12 @@ static void remove_waiter(struct gv_admission *admission, struct gv_waiter *wait
 static void admit_waiting(struct gv_admission *admission)
 {
     struct gv_list *first;
+    while ((first = gv_list_first(&admission->returned)) != NULL && has_permit(admission)) {
+        struct gv_waiter *waiter = GV_CONTAINER(first, struct gv_waiter, link);
+        gv_list_remove(first);
+        admission->running_count += 1;
+        waiter->on_admitted(waiter);
+    }
     while ((first = gv_list_first(&admission->waiting)) != NULL && can_admit(admission)) {
         struct gv_waiter *waiter = GV_CONTAINER(first, struct gv_waiter, link);
         remove_waiter(admission, waiter);
@@ -189,12 +201,29 @@ enum gv_admission_verdict gv_admission_enter(struct gv_admission *admission,
         gv_metric_add(admission->results[RESULT_REFUSED], 1);
         verdict = GV_ADMISSION_FULL;
     } else {
+        waiter->has_returned = false;
         gv_list_init(&waiter->link);
         gv_list_add(&admission->waiting, &waiter->link);
         admission->waiting_count += 1;
     }
     unlock(admission);
     return verdict;
+}
+
+enum gv_admission_verdict gv_admission_return(struct gv_admission *admission,
+                                              struct gv_waiter *waiter)
+{
+    gv_mutex_lock(&admission->lock);
+    bool is_admitted = has_permit(admission); /* then no other one waits to return */
+    if (is_admitted) {
+        admission->running_count += 1;
+    } else {
+        waiter->has_returned = true;
+        gv_list_init(&waiter->link);
+        gv_list_add(&admission->returned, &waiter->link);
+    }
+    unlock(admission);
+    return is_admitted ? GV_ADMISSION_ADMITTED : GV_ADMISSION_WAITING;
 }
 
 void gv_admission_leave(struct gv_admission *admission, uint64_t now_us)
@@ -211,7 +240,9 @@ bool gv_admission_withdraw(struct gv_admission *admission, struct gv_waiter *wai
 {
     gv_mutex_lock(&admission->lock);
     bool was_queued = !gv_list_is_empty(&waiter->link);
-    if (was_queued) {
+    if (was_queued && waiter->has_returned) {
+        gv_list_remove(&waiter->link);
+    } else if (was_queued) {
         remove_waiter(admission, waiter);
         gv_metric_add(admission->results[is_late ? RESULT_LATE : RESULT_GONE], 1);
     }

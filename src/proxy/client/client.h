@@ -121,7 +121,7 @@ struct gv_client {
     enum gv_steering steering;       /* what is taken out of the request */
     uint8_t form_matched;            /* see gv_steering_is_in_form() */
     const struct gv_tenant *tenant;  /* borrowed: the owner of the API key; NULL: not a tenant's */
-    uint32_t retry_after_s;          /* sent with TENANT_LIMIT */
+    uint32_t retry_after_s;          /* sent with TENANT_LIMIT and WAIT_LIMIT */
     enum gv_problem request_problem; /* why the request that arrives is refused; NONE: it is not */
     const char *problem_detail;      /* static; what request_problem leaves open; NULL: nothing */
     uint64_t since_ms;               /* when the state began, or a request head last progressed */

@@ -373,7 +373,7 @@ enum gv_err gv_request_head_lines(const struct gv_client *client, enum gv_proble
     if (problem == GV_PROBLEM_COMPRESSED) {
         err = gv_writer_header(out, gv_slice_text("Accept-Encoding"), gv_slice_text("identity"));
     }
-    if (problem == GV_PROBLEM_TENANT_LIMIT) {
+    if (problem == GV_PROBLEM_TENANT_LIMIT || problem == GV_PROBLEM_WAIT_LIMIT) {
         err = gv_buf_append_format(out, "Retry-After: %u\r\n", client->retry_after_s);
     }
     if (err != GV_OK) {

@@ -85,6 +85,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     bool is_pair = request->plan.leg_count == 2;
     const struct gv_leg *leg = &request->legs[is_pair ? GV_LEG_DECODE : 0];
     const struct gv_leg *prompt_leg = &request->legs[is_pair ? GV_LEG_PREFILL : 0];
+    const struct gv_holding *holding = &request->holding;
     uint32_t attempts = request->retry.attempt;
     struct gv_access_record record = {
         .api = (uint32_t)client->api,
@@ -105,12 +106,15 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .has_cached = usage->found[GV_USAGE_CACHED],
         .cached_tokens = usage->tokens[GV_USAGE_CACHED],
         .delays = delays_of(request),
+        .priority = holding->key != NULL ? gv_priority_name(holding->queued.sender.priority) : NULL,
+        .queue_reason = holding->reason,
+        .queue_us = holding->waited_us,
         .first_byte_us = request->times.first_byte_us,
         .total_us = gv_clock_us() - client->started_us,
         .body_bytes = request->relay.body_bytes,
         .retry_count = attempts > 0 ? attempts - 1 : 0,
         .request_id = client->request_id,
-        .tenant = gv_request_head_tenant(client),
+        .tenant = holding->tenant.len > 0 ? holding->tenant_name : gv_request_head_tenant(client),
         .client = gv_stream_peer(client->stream),
         .protocol = gv_client_protocol(client),
     };

@@ -5,14 +5,17 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/proxy/plan.h"
+#include "grapevine/proxy/sender.h"
 #include "proxy/pd/skipping.h"
+#include "proxy/queue/exemption.h"
 #include "proxy/request/stored_response.h"
 #include <stdio.h>
 
 static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_placement *placement,
-                               const struct gv_plan *plan, uint32_t leg,
-                               struct gv_explain_headers headers)
+                               struct gv_placement_query query)
 {
+    const struct gv_plan *plan = query.plan;
+    uint32_t leg = query.leg;
     struct gv_explain_leg *result = &explain->legs[leg];
     struct gv_candidate *candidates =
         gv_mem_new(GV_MEM_GENERAL, GV_CANDIDATES_MAX * sizeof *candidates);
@@ -21,13 +24,6 @@ static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_place
     }
     struct gv_reservation none = {
         .decision = {.candidates = candidates, .candidate_room = GV_CANDIDATES_MAX}};
-    struct gv_placement_query query = {.plan = plan,
-                                       .leg = leg,
-                                       .routing_key = headers.routing_key,
-                                       .target = headers.target,
-                                       .now_ms = gv_clock_us() / 1000,
-                                       .wall_ms = gv_clock_wall_ms(),
-                                       .dry = true};
     gv_random_bytes(&query.random, sizeof query.random);
     struct gv_pick pick = gv_placement_pick(placement, explain->view, &query, &none);
     result->pool = plan->legs[leg].pool;
@@ -37,9 +33,11 @@ static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_place
         gv_placement_passed_over(placement, explain->view, &query, none.panics, result->passed);
     snprintf(result->key, sizeof result->key, "%s", plan->legs[leg].key);
     explain->leg_count = leg + 1;
-    if (pick.result == GV_PICK_PLACED) {
-        snprintf(result->worker, sizeof result->worker, "%s", pick.worker->url);
-        result->context_tokens = gv_placement_context_needed(placement, plan, pick.worker);
+    if (pick.result == GV_PICK_PLACED || pick.result == GV_PICK_HELD) {
+        const struct gv_worker *worker =
+            gv_registry_find_index(explain->view, none.decision.worker);
+        snprintf(result->worker, sizeof result->worker, "%s", worker->url);
+        result->context_tokens = gv_placement_context_needed(placement, plan, worker);
     } else if (explain->problem == GV_PROBLEM_NONE) {
         explain->problem = gv_plan_problem(plan, pick.result);
         gv_placement_describe(placement, explain->view, &query, explain->detail);
@@ -91,6 +89,56 @@ static void skip_prefill(struct gv_explain *explain, const struct gv_proxy_share
     explain->skip = plan->skip;
 }
 
+/* The class of the request, and where it would stand. false: it could not wait. */
+static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                          struct gv_explain_headers headers, struct gv_placement_query *query)
+{
+    const char *key = query->plan->legs[0].key;
+    enum gv_priority asked = gv_terms_class(headers.priority);
+    struct gv_queued queued = {
+        .sender = gv_sender_of(shared->config, headers.tenant,
+                               asked < GV_PRIORITY_COUNT ? asked : GV_PRIORITY_DEFAULT)};
+    explain->wait.priority = queued.sender.priority;
+    if (gv_exemption_is_off(shared) || query->plan->text_bytes == 0 ||
+        gv_exemption_is_near_limit(shared, gv_proxy_buffer_budget(shared->config))) {
+        return false;
+    }
+    struct gv_queue_view view;
+    (void)gv_queues_view(shared->queues, key, query->wall_ms, &view);
+    for (uint32_t i = 0; i <= (uint32_t)queued.sender.priority; i++) {
+        explain->wait.ahead_count += view.all[i];
+    }
+    explain->wait.longest_ms = view.longest_ms;
+    query->standing = gv_queues_standing(shared->queues, key, &queued, query->wall_ms);
+    return true;
+}
+
+/* As in holding.c: a leg has no room, or each leg without a worker has a paused engine. */
+static void find_wait(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                      const struct gv_plan *plan)
+{
+    bool has_none =
+        explain->problem == GV_PROBLEM_NO_AVAILABLE || explain->problem == GV_PROBLEM_NO_PAIR;
+    bool awaits_worker = has_none;
+    for (uint32_t i = 0; i < explain->leg_count; i++) {
+        const struct gv_explain_leg *leg = &explain->legs[i];
+        enum gv_hold_reason reason = leg->decision.hold.reason;
+        if (leg->worker[0] == '\0') {
+            awaits_worker =
+                awaits_worker && gv_exemption_has_paused(shared, explain->view, plan, i);
+        } else if (reason != GV_HOLD_NONE && explain->problem == GV_PROBLEM_NONE &&
+                   explain->wait.reason == NULL) {
+            explain->wait.reason = gv_hold_name(reason);
+            explain->wait.meaning = gv_hold_meaning(reason);
+        }
+    }
+    if (awaits_worker) {
+        explain->problem = GV_PROBLEM_NONE;
+        explain->wait.reason = GV_AWAITS_WORKER;
+        explain->wait.meaning = GV_AWAITS_WORKER_MEANING;
+    }
+}
+
 static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_proxy_shared *shared,
                                 struct gv_prompt_reader *reader, enum gv_api api,
                                 struct gv_slice body, struct gv_explain_headers headers)
@@ -105,11 +153,21 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
         gv_mem_resize(GV_MEM_REQUEST, NULL, GV_WORKERS_MAX * sizeof *eligible);
     struct gv_placement placement = gv_proxy_placement(shared, eligible);
     err = eligible == NULL ? GV_ENOMEM : GV_OK;
-    for (uint32_t i = 0; i < plan.leg_count && err == GV_OK; i++) {
-        err = explain_leg(explain, &placement, &plan, i, headers);
+    struct gv_placement_query query = {.plan = &plan,
+                                       .routing_key = headers.routing_key,
+                                       .target = headers.target,
+                                       .now_ms = gv_clock_us() / 1000,
+                                       .wall_ms = gv_clock_wall_ms(),
+                                       .dry = true};
+    bool may_wait = find_standing(explain, shared, headers, &query);
+    for (; query.leg < plan.leg_count && err == GV_OK; query.leg++) {
+        err = explain_leg(explain, &placement, query);
     }
     if (err == GV_OK) {
         skip_prefill(explain, shared, &plan);
+    }
+    if (err == GV_OK && may_wait) {
+        find_wait(explain, shared, &plan);
     }
     gv_mem_free(GV_MEM_REQUEST, eligible);
     gv_plan_deinit(&plan);
@@ -126,6 +184,7 @@ enum gv_err gv_explain_init(struct gv_explain *explain, const struct gv_proxy_sh
         return err;
     }
     memset(explain, 0, sizeof *explain);
+    explain->wait.priority = GV_PRIORITY_DEFAULT;
     explain->registry = shared->registry;
     explain->view = gv_registry_acquire(shared->registry);
     err = explain_plan(explain, shared, reader, api, body, headers);

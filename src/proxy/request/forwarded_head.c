@@ -6,6 +6,7 @@
 #include "grapevine/http/forward.h"
 #include "grapevine/http/writer.h"
 #include "proxy/request/upload.h"
+#include "proxy/response/keep_alive.h"
 #include "proxy/telemetry/trace.h"
 #include <stdio.h>
 
@@ -61,6 +62,8 @@ static enum gv_err append_forwarded(const struct gv_request *request,
     const struct gv_head *head = &request->client->head;
     bool has_own_key = gv_worker_key(worker)[0] != '\0';
     bool hides_key = gv_request_head_hides_key(request->client);
+    /* The router has to read the answer, or may have begun it. */
+    bool needs_plain_answer = request->client->asks_description || gv_keep_alive_is_on(request);
     bool strict = request->proxy->shared->config->header_policy_strict != 0;
     enum gv_err err = GV_OK;
     struct gv_slice type = gv_api_get(request->client->api)->is_opaque
@@ -75,8 +78,7 @@ static enum gv_err append_forwarded(const struct gv_request *request,
             gv_slice_equal_nocase(name, gv_slice_text("x-request-id")) ||
             (request->trace != NULL && gv_trace_replaces_header(request->trace, name)) ||
             (has_rank && gv_slice_equal_nocase(name, gv_slice_text(rank_header))) ||
-            (request->client->asks_description && /* the router has to read the answer */
-             gv_slice_equal_nocase(name, gv_slice_text("accept-encoding"))) ||
+            (needs_plain_answer && gv_slice_equal_nocase(name, gv_slice_text("accept-encoding"))) ||
             gv_steering_has_header(request->client->steering, name) ||
             (hides_key && gv_request_head_is_key_header(name)) ||
             (has_own_key && (gv_slice_equal_nocase(name, gv_slice_text("authorization")) ||

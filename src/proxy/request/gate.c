@@ -21,6 +21,7 @@ struct gv_ticket {
     struct gv_waiter waiter;
     struct gv_proxy *proxy;     /* borrowed; outlives the ticket */
     struct gv_request *request; /* borrowed; NULL once it has finished; used by the loop only */
+    bool is_return;             /* its request has had a permit before */
 };
 
 static uint64_t age_ms_of(const struct gv_request *request)
@@ -77,10 +78,12 @@ static void on_admitted(struct gv_waiter *waiter)
     GV_ASSERT(err == GV_OK);
 }
 
-static struct gv_ticket *new_ticket(struct gv_request *request)
+static struct gv_ticket *new_ticket(struct gv_request *request, bool is_return)
 {
     struct gv_proxy *proxy = request->proxy;
-    if (proxy->ticket_count >= proxy->shared->config->queue_size + GV_TICKETS_EXTRA) {
+    if (is_return ? proxy->return_count >= GV_TICKETS_RETURN_MAX
+                  : proxy->ticket_count - proxy->return_count >=
+                        proxy->shared->config->queue_size + GV_TICKETS_EXTRA) {
         return NULL;
     }
     struct gv_ticket *ticket = gv_mem_new(GV_MEM_REQUEST, sizeof *ticket);
@@ -89,7 +92,9 @@ static struct gv_ticket *new_ticket(struct gv_request *request)
         ticket->waiter.on_admitted = on_admitted;
         ticket->proxy = proxy;
         ticket->request = request;
+        ticket->is_return = is_return;
         proxy->ticket_count += 1;
+        proxy->return_count += is_return ? 1 : 0;
         request->wait.ticket = ticket;
     }
     return ticket;
@@ -101,6 +106,7 @@ static void free_ticket(struct gv_ticket *ticket)
         ticket->request->wait.ticket = NULL;
     }
     ticket->proxy->ticket_count -= 1;
+    ticket->proxy->return_count -= ticket->is_return ? 1 : 0;
     gv_mem_free(GV_MEM_REQUEST, ticket);
 }
 
@@ -129,7 +135,7 @@ static enum gv_problem ask_for_permit(struct gv_request *request)
     if (admission == NULL) {
         return GV_PROBLEM_NONE;
     }
-    struct gv_ticket *ticket = new_ticket(request);
+    struct gv_ticket *ticket = new_ticket(request, false);
     if (ticket == NULL) {
         return GV_PROBLEM_OVERLOADED;
     }
@@ -208,6 +214,30 @@ enum gv_problem gv_gate_ask(struct gv_request *request)
         open_gate(request);
     }
     return problem;
+}
+
+void gv_gate_lend_permit(struct gv_request *request)
+{
+    if (request->wait.holds_permit) {
+        request->wait.holds_permit = false;
+        request->wait.has_lent_permit = true;
+        gv_admission_leave(request->proxy->shared->admission, gv_clock_us());
+    }
+}
+
+bool gv_gate_reclaim_permit(struct gv_request *request)
+{
+    struct gv_wait *wait = &request->wait;
+    if (!wait->has_lent_permit || wait->holds_permit) {
+        return true;
+    }
+    struct gv_ticket *ticket = wait->ticket == NULL ? new_ticket(request, true) : NULL;
+    if (ticket != NULL && gv_admission_return(request->proxy->shared->admission, &ticket->waiter) ==
+                              GV_ADMISSION_ADMITTED) {
+        free_ticket(ticket);
+        wait->holds_permit = true;
+    }
+    return wait->holds_permit;
 }
 
 void gv_gate_leave(struct gv_request *request)

@@ -22,6 +22,13 @@ static inline bool gv_gate_is_open(const struct gv_request *request)
     return request->times.admitted_us > 0;
 }
 
+/** The request waits for room at a worker (holding.h). Others, which have room, get its permit. */
+void gv_gate_lend_permit(struct gv_request *request);
+
+/** Before such a request chooses a worker: may it? false: it has to ask again, and is usually woken
+ * when it has a permit. */
+bool gv_gate_reclaim_permit(struct gv_request *request);
+
 /** The request has finished: give back its permit, or its place in the queue. */
 void gv_gate_leave(struct gv_request *request);
 

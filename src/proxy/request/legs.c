@@ -301,15 +301,29 @@ void gv_legs_readmit(struct gv_request *request, uint32_t index)
 
 /* ---- choosing ---- */
 
+/* What the picks of one attempt share. */
+struct choice {
+    const struct gv_standing *standing;
+    struct gv_hold *hold; /* of the leg that has to wait, or else of the one that costs most */
+    const struct gv_worker *workers[GV_PLAN_LEGS_MAX];
+};
+
 /* Pick the worker of leg `i`. The legs of an attempt use the same view. */
 static enum gv_problem pick_leg(struct gv_request *request, const struct gv_placement_query *query,
-                                const struct gv_worker **worker)
+                                struct choice *choice)
 {
     struct gv_proxy *proxy = request->proxy;
     struct gv_leg *leg = &request->legs[query->leg];
     struct gv_pick pick =
         gv_placement_pick(&proxy->placement, proxy->view, query, &leg->reservation);
+    const struct gv_hold *hold = &leg->reservation.decision.hold;
+    if (pick.result == GV_PICK_HELD || hold->cost_ms > choice->hold->cost_ms) {
+        *choice->hold = *hold;
+    }
     leg->endpoint = NULL;
+    if (pick.result == GV_PICK_HELD) {
+        return gv_plan_problem(&request->plan, pick.result);
+    }
     if (pick.result != GV_PICK_PLACED || leg->reservation.panics) {
         char detail[GV_PLACEMENT_DETAIL_BYTES];
         gv_placement_describe(&proxy->placement, proxy->view, query, detail);
@@ -325,7 +339,7 @@ static enum gv_problem pick_leg(struct gv_request *request, const struct gv_plac
         return gv_plan_problem(&request->plan, pick.result);
     }
     log_turn(pick.worker->url, pick.turn);
-    *worker = pick.worker;
+    choice->workers[query->leg] = pick.worker;
     leg->worker = pick.worker->index;
     gv_leg_forget_answer(leg);
     leg->first_byte_us = 0;
@@ -359,38 +373,38 @@ void gv_leg_on_success(struct gv_request *request, uint32_t i)
     }
 }
 
-static enum gv_problem pick_for(struct gv_request *request, uint32_t i,
-                                const struct gv_worker **workers)
+static enum gv_problem pick_for(struct gv_request *request, uint32_t i, struct choice *choice)
 {
     struct gv_placement_query query = gv_legs_query(request, i);
+    query.standing = *choice->standing;
     gv_handover_steer(request, &query);
     avoid_full(request, &query);
-    return pick_leg(request, &query, &workers[i]);
+    return pick_leg(request, &query, choice);
 }
 
 /* Only a first attempt goes without prefill: a failed one may have left entries in the trie. */
-static enum gv_problem pick_legs(struct gv_request *request, const struct gv_worker **workers)
+static enum gv_problem pick_legs(struct gv_request *request, struct choice *choice)
 {
     struct gv_plan *plan = &request->plan;
     const struct gv_proxy_shared *shared = request->proxy->shared;
     gv_skipping_undo(plan);
     if (request->retry.attempt > 0 || !gv_skipping_is_possible(plan, shared->config)) {
-        enum gv_problem problem = pick_for(request, 0, workers);
+        enum gv_problem problem = pick_for(request, 0, choice);
         bool has_more = problem == GV_PROBLEM_NONE && plan->leg_count == 2;
-        return has_more ? pick_for(request, GV_LEG_DECODE, workers) : problem;
+        return has_more ? pick_for(request, GV_LEG_DECODE, choice) : problem;
     }
-    enum gv_problem problem = pick_for(request, GV_LEG_DECODE, workers);
+    enum gv_problem problem = pick_for(request, GV_LEG_DECODE, choice);
     if (problem != GV_PROBLEM_NONE) {
         return problem;
     }
     struct gv_leg decode = request->legs[GV_LEG_DECODE];
     if (!gv_skipping_apply(plan, shared, &decode.reservation.decision)) {
-        return pick_for(request, GV_LEG_PREFILL, workers);
+        return pick_for(request, GV_LEG_PREFILL, choice);
     }
     decode.reservation.leg = 0;
     request->legs[GV_LEG_DECODE] = request->legs[0];
     request->legs[0] = decode;
-    workers[0] = workers[GV_LEG_DECODE];
+    choice->workers[0] = choice->workers[GV_LEG_DECODE];
     return GV_PROBLEM_NONE;
 }
 
@@ -419,13 +433,15 @@ void gv_legs_record_decode(struct gv_request *request)
     }
 }
 
-enum gv_problem gv_legs_choose(struct gv_request *request)
+enum gv_problem gv_legs_choose(struct gv_request *request, const struct gv_standing *standing,
+                               struct gv_hold *hold)
 {
     struct gv_proxy *proxy = request->proxy;
     const struct gv_plan *plan = &request->plan;
-    const struct gv_worker *workers[GV_PLAN_LEGS_MAX] = {NULL};
+    struct choice choice = {.standing = standing, .hold = hold};
+    *hold = (struct gv_hold){.reason = GV_HOLD_NONE};
     (void)gv_proxy_view(proxy); /* brings proxy->view up to date */
-    enum gv_problem problem = pick_legs(request, workers);
+    enum gv_problem problem = pick_legs(request, &choice);
     enum gv_err err = problem == GV_PROBLEM_NONE ? gv_sending_write(request) : GV_OK;
     if (err != GV_OK) {
         problem = err == GV_ENOMEM ? GV_PROBLEM_OVERLOADED : GV_PROBLEM_BAD_FIELD;
@@ -435,9 +451,11 @@ enum gv_problem gv_legs_choose(struct gv_request *request)
         if (problem != GV_PROBLEM_NONE) { /* nothing was sent */
             (void)gv_placement_finish(&proxy->placement, reservation, GV_BREAKER_NEUTRAL,
                                       gv_request_now_ms(request));
+            request->legs[i].endpoint =
+                hold->reason == GV_HOLD_NONE ? request->legs[i].endpoint : NULL;
             continue;
         }
-        record_leg(request, i, workers[i]);
+        record_leg(request, i, choice.workers[i]);
         gv_access_decision(&proxy->access, plan->legs[i].pool, &reservation->decision);
         warn_of_idle_workers(proxy, plan->legs[i].pool, &reservation->decision);
     }

@@ -68,6 +68,9 @@ static void fill(struct gv_recent_request *request, const struct gv_access_recor
     request->first_byte_us = record->first_byte_us;
     request->total_us = record->total_us;
     request->outcome = gv_access_outcome_name(record);
+    request->priority = record->priority;
+    request->queue_reason = record->queue_reason;
+    request->queue_us = record->queue_us;
     request->status = record->status;
     request->has_failed = has_failed(record);
     request->retry_count = record->retry_count;

@@ -32,9 +32,11 @@
 #include "proxy/request/stored_response.h"
 #include "proxy/request/token_count.h"
 #include "proxy/request/waiting.h"
+#include "proxy/response/keep_alive.h"
 
 static void wake(struct gv_request *request);
 static void place_first(struct gv_request *request);
+static void place_or_fail(struct gv_request *request);
 static bool send_legs(struct gv_request *request, struct gv_retry_event *failure);
 static void run_with(struct gv_request *request, struct gv_retry_event event,
                      struct gv_slice first);
@@ -99,28 +101,37 @@ void gv_request_start(struct gv_client *client)
 /* Time has passed, or something has happened that the request may wait for; see waiting.h. */
 static void wake(struct gv_request *request)
 {
-    if (gv_gate_is_open(request)) {
+    if (gv_holding_is_waiting(&request->holding)) {
+        if (request->client->state == GV_CLIENT_BUSY) { /* else the end of its connection is next */
+            place_or_fail(request);
+        }
+    } else if (gv_gate_is_open(request)) {
         run(request, gv_leg_events_tick(request));
     } else if (ask_gate(request)) {
         on_read(request);
     }
 }
 
-/* Begin an attempt. false: `*failure` says why it is not on its way. */
+/* Begin an attempt, or wait for room (holding.h). false: `*failure` says why it does neither. */
 static bool place(struct gv_request *request, struct gv_retry_event *failure)
 {
     gv_filters_reset(&request->filters);
     gv_blame_end_attempt(request);
     gv_handover_reset(request);
     enum gv_problem problem = gv_continuation_begin_attempt(request) == GV_OK
-                                  ? gv_legs_choose(request)
+                                  ? gv_holding_choose(request)
                                   : GV_PROBLEM_OVERLOADED;
     if (request->times.decided_us == 0) {
         request->times.decided_us = gv_clock_us();
     }
     if (problem != GV_PROBLEM_NONE) {
-        *failure = (struct gv_retry_event){.kind = GV_RETRY_NOT_PICKED, .problem = problem};
+        bool is_final = problem == GV_PROBLEM_WAIT_LIMIT; /* whatever has failed before */
+        *failure = (struct gv_retry_event){
+            .kind = is_final ? GV_RETRY_REFUSED : GV_RETRY_NOT_PICKED, .problem = problem};
         return false;
+    }
+    if (gv_holding_is_waiting(&request->holding)) {
+        return true;
     }
     struct gv_retry_event picked = {.kind = GV_RETRY_PICKED, .leg_count = request->plan.leg_count};
     struct gv_retry_effects none;
@@ -128,15 +139,20 @@ static bool place(struct gv_request *request, struct gv_retry_event *failure)
     return send_legs(request, failure);
 }
 
-static void place_first(struct gv_request *request)
+static void place_or_fail(struct gv_request *request)
 {
     struct gv_retry_event failure;
-    if (request->plan.is_unlisted) { /* an engine may have just loaded it */
-        gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
-    }
     if (!place(request, &failure)) {
         run(request, failure);
     }
+}
+
+static void place_first(struct gv_request *request)
+{
+    if (request->plan.is_unlisted) { /* an engine may have just loaded it */
+        gv_activity_miss_model(request->proxy->shared->activity, gv_request_now_ms(request));
+    }
+    place_or_fail(request);
 }
 
 /* ---- send: the request, as its workers need it ---- */
@@ -397,6 +413,9 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
 static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
 {
     struct gv_request *request = owner;
+    if (request->legs[i].reservation.watched_bytes > 0) {
+        gv_placement_first_event(&request->proxy->placement, &request->legs[i].reservation);
+    }
     enum gv_err err = gv_answer_reader_feed(&request->legs[i].reader, &bytes);
     if (err == GV_OK) {
         follow_reader(request, i, bytes);
@@ -462,6 +481,7 @@ static void finish(struct gv_request *request, const struct gv_retry_effects *ef
     bool close = request->relay.started ? request->relay.close : gv_client_must_close(client);
     enum gv_outcome outcome = end_response(request, effects);
     client->request = NULL;
+    gv_holding_finish(request);
     gv_completion_record(request, outcome);
     gv_request_end(request);
     if (effects->cut && request->relay.framing == GV_WRITER_UNTIL_CLOSE) {
@@ -525,6 +545,13 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
     struct gv_retry_event silence;
     if (gv_relay_is_stalled(request, now_ms)) {
         gv_client_close(request->client);
+        return;
+    }
+    gv_keep_alive_tick(request, now_ms);
+    if (gv_holding_is_waiting(&request->holding)) {
+        if (now_ms >= request->holding.tick_at_ms) {
+            wake(request);
+        }
         return;
     }
     enum gv_cause cause = gv_stall_judge(request, now_ms);

@@ -17,6 +17,7 @@
 #include "grapevine/upstream/upstream.h"
 #include "proxy/filters/chain.h"
 #include "proxy/proxy_internal.h"
+#include "proxy/queue/holding.h"
 #include "proxy/response/buffered_response.h"
 #include "proxy/response/continuation.h"
 #include "proxy/response/relay.h"
@@ -76,9 +77,10 @@ struct gv_reading {
 /* See waiting.h and gate.h. */
 struct gv_wait {
     gv_request_fn on_wake;
-    struct gv_timer *timer;   /* owned; NULL until a backoff is needed */
+    struct gv_timer *timer;   /* owned; NULL until it is needed */
     struct gv_ticket *ticket; /* borrowed: its place in the queue of admission; NULL: it has none */
     bool holds_permit;        /* not while admission is unlimited */
+    bool has_lent_permit;     /* it gave one back to wait for room, and needs one to go on */
 };
 
 /* What earlier attempts have left, see leg_failure.h. */
@@ -121,6 +123,7 @@ struct gv_request {
     struct gv_plan plan;
     /* place */
     struct gv_wait wait;
+    struct gv_holding holding;
     struct gv_retry retry;
     struct gv_failures failures;
     /* send */

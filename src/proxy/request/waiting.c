@@ -8,20 +8,25 @@ static void on_timer(void *owner)
     gv_wait_wake(owner);
 }
 
+void gv_wait_until(struct gv_request *request, uint64_t until_ms)
+{
+    struct gv_wait *wait = &request->wait;
+    uint64_t now_ms = gv_request_now_ms(request);
+    if (wait->timer == NULL &&
+        gv_timer_open(request->proxy->loop, on_timer, request, &wait->timer) != GV_OK) {
+        return; /* the tick wakes it a little later */
+    }
+    gv_timer_start(wait->timer, until_ms > now_ms ? until_ms - now_ms : 0, 0);
+}
+
 void gv_wait_for_worker(struct gv_request *request, uint64_t until_ms)
 {
     struct gv_proxy *proxy = request->proxy;
-    struct gv_wait *wait = &request->wait;
-    uint64_t now_ms = gv_request_now_ms(request);
     if (gv_list_is_empty(&request->link)) {
         gv_list_add(&proxy->waiting, &request->link);
     }
     gv_registry_watcher_enable(&proxy->watcher, true);
-    if (wait->timer == NULL &&
-        gv_timer_open(proxy->loop, on_timer, request, &wait->timer) != GV_OK) {
-        return; /* the tick wakes it a little later */
-    }
-    gv_timer_start(wait->timer, until_ms > now_ms ? until_ms - now_ms : 0, 0);
+    gv_wait_until(request, until_ms);
 }
 
 void gv_wait_end(struct gv_request *request)

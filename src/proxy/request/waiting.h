@@ -1,6 +1,6 @@
 /*
  * waiting.h - the one way in which a request waits: for the start of its node or for a permit
- * (gate.h), or for a worker after a failure (BACKOFF in retry.h).
+ * (gate.h), for room at a worker (holding.h), or for a worker after a failure (BACKOFF in retry.h).
  *
  * A request that cannot go on returns to the loop. Whatever may have changed that wakes it, and it
  * looks for itself whether it can go on now; so a needless wake is harmless. Every tick of the
@@ -16,7 +16,10 @@ static inline void gv_wait_wake(struct gv_request *request)
     request->wait.on_wake(request);
 }
 
-/** Also wake the request at `until_ms`, and whenever a worker may have become eligible. */
+/** Also wake the request at `until_ms`. */
+void gv_wait_until(struct gv_request *request, uint64_t until_ms);
+
+/** The same, and whenever a worker may have become eligible. */
 void gv_wait_for_worker(struct gv_request *request, uint64_t until_ms);
 
 /** It waits for a worker no more. Harmless when it does not. */

@@ -41,7 +41,7 @@ static enum gv_err append_leg(const struct gv_request *request, const struct gv_
     return err;
 }
 
-enum gv_err gv_decision_headers_append(const struct gv_request *request, struct gv_buf *out)
+static enum gv_err append_workers(const struct gv_request *request, struct gv_buf *out)
 {
     const struct gv_leg *leg = &request->legs[request->plan.leg_count - 1];
     enum gv_err err = append_header(out, "x-grapevine-worker", leg->endpoint->url);
@@ -54,6 +54,17 @@ enum gv_err gv_decision_headers_append(const struct gv_request *request, struct 
         if (err == GV_OK) {
             err = append_leg(request, prefill, "prefill-", out);
         }
+    }
+    return err;
+}
+
+enum gv_err gv_decision_headers_append(const struct gv_request *request, struct gv_buf *out)
+{
+    bool has_workers = !gv_holding_is_waiting(&request->holding);
+    enum gv_err err = has_workers ? append_workers(request, out) : GV_OK;
+    if (err == GV_OK && has_workers && request->holding.reason != NULL) {
+        err = gv_buf_append_format(out, "x-grapevine-queue-ms: %llu\r\n",
+                                   (unsigned long long)(request->holding.waited_us / 1000));
     }
     if (err == GV_OK && request->proxy->shared->node_name != NULL) {
         err = append_header(out, "x-grapevine-node", request->proxy->shared->node_name);

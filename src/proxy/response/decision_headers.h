@@ -5,7 +5,8 @@
 
 #include "proxy/request/request_internal.h"
 
-/** Append those of the present attempt. Errors: as gv_buf_append(). */
+/** Append those of the present attempt; while the request waits, only the node. Errors: as
+ * gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_decision_headers_append(const struct gv_request *request,
                                                    struct gv_buf *out);
 

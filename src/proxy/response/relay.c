@@ -128,6 +128,22 @@ void gv_relay_keep_alive(struct gv_request *request, struct gv_slice event)
     }
 }
 
+void gv_relay_own_event(struct gv_request *request, struct gv_slice event)
+{
+    static const struct gv_header fields[] = {
+        {GV_SLICE("Content-Type"), GV_SLICE("text/event-stream; charset=utf-8")},
+        {GV_SLICE("Cache-Control"), GV_SLICE("no-cache")},
+        {GV_SLICE("X-Accel-Buffering"), GV_SLICE("no")}, /* nginx would collect the events */
+    };
+    static const struct gv_head head = {
+        .status = 200, .headers = fields, .header_count = sizeof fields / sizeof fields[0]};
+    if (request->relay.started) {
+        gv_relay_body(request, event);
+    } else {
+        send_head(request, &head, true, event);
+    }
+}
+
 void gv_relay_problem(struct gv_request *request, enum gv_problem problem)
 {
     struct gv_buf body;

@@ -6,9 +6,9 @@
  * frames, or for HTTP/1.0 clients until the connection closes. While the client's queue is full,
  * the worker is not read. When nothing can be sent, the client is closed, which ends its request.
  *
- * An engine may keep a waiting stream alive with comments. Then the head goes to the client before
- * there is output. The request can still be retried, but an error has to become an event.
- * One thread.
+ * An engine or the router (keep_alive.h) may keep a waiting stream alive. Then the head goes to the
+ * client before there is output. The request can still be retried, but an error has to become an
+ * event. One thread.
  */
 #ifndef GV_PROXY_RELAY_H
 #define GV_PROXY_RELAY_H
@@ -34,6 +34,9 @@ void gv_relay_start(struct gv_request *request, struct gv_slice first);
 
 /** Send `event`, which only keeps the stream of the answer's leg alive, and first the head. */
 void gv_relay_keep_alive(struct gv_request *request, struct gv_slice event);
+
+/** The same for an event of the router, with a head of the router. There may be no worker yet. */
+void gv_relay_own_event(struct gv_request *request, struct gv_slice event);
 
 /** The client has the head of a stream and no output: end it with an error of the router. */
 void gv_relay_problem(struct gv_request *request, enum gv_problem problem);

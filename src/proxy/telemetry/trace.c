@@ -208,8 +208,12 @@ void gv_trace_end(struct gv_request *request, const struct gv_access_record *rec
     gv_otlp_add_text(&attributes, "grapevine.request_id", record->request_id);
     gv_otlp_add_text(&attributes, "grapevine.tenant", record->tenant);
     gv_otlp_add_number(&attributes, "grapevine.retries", record->retry_count);
+    gv_otlp_add_text(&attributes, "grapevine.class", record->priority);
+    gv_otlp_add_text(&attributes, "grapevine.queue_reason", record->queue_reason);
     describe_inference(request, &attributes);
     export_span(request, span);
     export_phase(request, &span, "wait", span.start_us, request->times.admitted_us);
     export_phase(request, &span, "decide", request->times.admitted_us, request->times.decided_us);
+    const struct gv_holding *holding = &request->holding;
+    export_phase(request, &span, "queue", holding->began_us, holding->began_us + holding->last_us);
 }

@@ -217,6 +217,18 @@ enum gv_hold_reason gv_fair_queue_reason(const struct gv_fair_queue *queue)
 
 /* ---- requests ---- */
 
+/* The link before which a request belongs that has waited before. It was near the front then. */
+static struct gv_list *find_old_place(struct gv_queue_flow *flow, uint64_t since_ms)
+{
+    struct gv_list *at = flow->requests.next;
+    for (uint32_t i = 0; i < GV_QUEUE_RETURN_MAX && at != &flow->requests; i++, at = at->next) {
+        if (GV_CONTAINER(at, struct gv_queued, link)->since_ms > since_ms) {
+            return at;
+        }
+    }
+    return &flow->requests;
+}
+
 enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *request,
                               uint64_t wall_ms)
 {
@@ -228,15 +240,18 @@ enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *req
         queue->due_ms = later(queue->due_ms, wall_ms);
         queue->own_due_ms = queue->due_ms;
     }
+    bool is_back = request->since_ms > 0;
     request->flow = flow;
-    request->since_ms = wall_ms;
+    request->since_ms = is_back ? request->since_ms : wall_ms;
     queue->waiting[request->sender.priority] += 1;
     queue->busy_ms = wall_ms;
-    bool is_head = gv_list_is_empty(&flow->requests);
-    gv_list_add(&flow->requests, &request->link);
     flow->waiting += 1;
-    if (is_head) {
+    if (gv_list_is_empty(&flow->requests)) {
         gv_list_add(&queue->backlog, &flow->link);
+    }
+    gv_list_add(is_back ? find_old_place(flow, request->since_ms) : &flow->requests,
+                &request->link);
+    if (head_of(flow) == request) {
         find_first(queue, wall_ms);
     }
     return GV_OK;

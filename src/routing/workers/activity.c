@@ -17,6 +17,7 @@ struct cell {
     _Atomic uint64_t full_until_ms; /* of the worker with this index, not of its engine */
     _Atomic bool was_ready;
     _Atomic bool is_withheld;
+    _Atomic bool is_paused;
 };
 
 struct reached {
@@ -83,6 +84,7 @@ void gv_activity_reset(struct gv_activity *activity, uint32_t engine)
     atomic_store_explicit(&cell->models_doubted_at_ms, 0, memory_order_relaxed);
     atomic_store_explicit(&cell->was_ready, false, memory_order_relaxed);
     atomic_store_explicit(&cell->is_withheld, false, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_paused, false, memory_order_relaxed);
 }
 
 void gv_activity_hear(struct gv_activity *activity, uint32_t engine, uint64_t now_ms)
@@ -143,6 +145,7 @@ void gv_activity_approve(struct gv_activity *activity, uint32_t engine)
 {
     atomic_store_explicit(&cell_at(activity, engine)->was_ready, true, memory_order_relaxed);
     atomic_store_explicit(&cell_at(activity, engine)->is_withheld, false, memory_order_relaxed);
+    gv_activity_note_pause(activity, engine, false);
 }
 
 void gv_activity_withhold(struct gv_activity *activity, uint32_t engine)
@@ -154,6 +157,17 @@ bool gv_activity_is_withheld(const struct gv_activity *activity, uint32_t engine
 {
     GV_ASSERT(engine < GV_WORKERS_MAX);
     return atomic_load_explicit(&activity->cells[engine].is_withheld, memory_order_relaxed);
+}
+
+void gv_activity_note_pause(struct gv_activity *activity, uint32_t engine, bool is_paused)
+{
+    atomic_store_explicit(&cell_at(activity, engine)->is_paused, is_paused, memory_order_relaxed);
+}
+
+bool gv_activity_is_paused(const struct gv_activity *activity, uint32_t engine)
+{
+    GV_ASSERT(engine < GV_WORKERS_MAX);
+    return atomic_load_explicit(&activity->cells[engine].is_paused, memory_order_relaxed);
 }
 
 bool gv_activity_was_ready(const struct gv_activity *activity, uint32_t engine)

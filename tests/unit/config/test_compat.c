@@ -165,15 +165,16 @@ static void missing_features_are_notes_or_errors_that_say_what_to_do(void)
     struct run run;
     load(&run,
          FLAGS("--eviction-interval", "5", "--max-concurrent-requests", "-1", "--log-json",
-               "--disable-tokenizer-autoload", "--sse-keepalive-secs", "0"),
+               "--disable-tokenizer-autoload", "--prefill-max-inflight-requests-per-worker", "0"),
          NULL);
     CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
     CU_ASSERT(has_message(&run, "--eviction-interval has no effect"));
     CU_ASSERT(has_message(&run, "--disable-tokenizer-autoload has no effect"));
-    CU_ASSERT(has_message(&run, "--sse-keepalive-secs has no effect"));
+    CU_ASSERT(has_message(&run, "--prefill-max-inflight-requests-per-worker has no effect"));
     CU_ASSERT_EQUAL(run.config.log_json, 1);
     done(&run);
-    refuses(FLAGS("--sse-keepalive-secs=15"), "--sse-keepalive-secs is not supported");
+    refuses(FLAGS("--prefill-max-inflight-requests-per-worker=15"),
+            "--prefill-max-inflight-requests-per-worker is not supported");
     refuses(FLAGS("--model-alias", "a=b"), "give the worker the other name");
     load(&run, FLAGS("--enable-wasm", "--model-alias", "x", "--compat=warn", "--log-json"), NULL);
     CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);

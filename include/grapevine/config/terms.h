@@ -1,0 +1,38 @@
+/*
+ * terms.h - the terms on which requests wait for room at a worker (routing/queues.h), as the
+ * operator has set them: weights, highest priority classes and longest waits.
+ *
+ * The functions read a configuration that is valid. Pure.
+ */
+#ifndef GV_CONFIG_TERMS_H
+#define GV_CONFIG_TERMS_H
+
+#include "grapevine/config/config.h"
+#include "grapevine/routing/queues.h"
+#include "grapevine/routing/quota.h"
+
+#define GV_TERMS_ITEMS_MAX  1024u /* of each option that is written NAME=VALUE */
+#define GV_TERMS_WEIGHT_MIN 0.001
+#define GV_TERMS_WEIGHT_MAX 1000.0
+#define GV_TERMS_WAIT_MAX_S 604800.0
+
+struct gv_tenant_terms {
+    char name[GV_TENANT_NAME_MAX];
+    double weight;              /* 0: none is given */
+    enum gv_priority max_class; /* GV_PRIORITY_COUNT: none is given */
+    uint64_t max_wait_ms;       /* 0: none is given */
+};
+
+/** The class with this name, in any letter case; GV_PRIORITY_COUNT: there is none. */
+enum gv_priority gv_terms_class(struct gv_slice name);
+
+/** The class that --objective-class gives to `name`, or else gv_terms_class(). */
+enum gv_priority gv_terms_objective(const struct gv_config *config, struct gv_slice name);
+
+/** The highest class by --max-class, for the request of a tenant or of another client. */
+enum gv_priority gv_terms_max_class(const struct gv_config *config, bool is_tenant);
+
+/** The terms of a tenant, borrowed from `config`; NULL: none are given. */
+const struct gv_tenant_terms *gv_terms_find(const struct gv_config *config, struct gv_slice name);
+
+#endif

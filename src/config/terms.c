@@ -1,0 +1,208 @@
+/* terms.c - see terms.h; and the checks of the options that it reads. */
+#include "grapevine/config/terms.h"
+
+#include "config/config_internal.h"
+#include "grapevine/base/mem.h"
+#include "grapevine/config/tenant.h"
+#include <math.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define CLASSES "system, interactive, default or bulk"
+
+enum gv_priority gv_terms_class(struct gv_slice name)
+{
+    enum gv_priority found = 0;
+    while (found < GV_PRIORITY_COUNT &&
+           !gv_slice_equal_nocase(name, gv_slice_text(gv_priority_name(found)))) {
+        found++;
+    }
+    return found;
+}
+
+enum gv_priority gv_terms_objective(const struct gv_config *config, struct gv_slice name)
+{
+    for (size_t i = 0; i < config->objectives.count; i++) {
+        const char *item = config->objectives.items[i];
+        size_t len = strcspn(item, "=");
+        if (gv_slice_equal(name, gv_slice_of(item, len))) {
+            return gv_terms_class(gv_slice_text(item + len + 1));
+        }
+    }
+    return gv_terms_class(name);
+}
+
+/* A tenant that could raise its own class would escape from its share. */
+enum gv_priority gv_terms_max_class(const struct gv_config *config, bool is_tenant)
+{
+    const char *name = config->max_class;
+    if (name == NULL || name[0] == '\0' || strcmp(name, "auto") == 0) {
+        return is_tenant ? GV_PRIORITY_DEFAULT : GV_PRIORITY_INTERACTIVE;
+    }
+    enum gv_priority named = gv_terms_class(gv_slice_text(name));
+    return named < GV_PRIORITY_COUNT ? named : GV_PRIORITY_DEFAULT;
+}
+
+static int by_name(const void *name, const void *terms)
+{
+    return strcmp(name, ((const struct gv_tenant_terms *)terms)->name);
+}
+
+const struct gv_tenant_terms *gv_terms_find(const struct gv_config *config, struct gv_slice name)
+{
+    char text[GV_TENANT_NAME_MAX];
+    if (config->tenant_terms_count == 0 || !gv_slice_copy_text(name, text, sizeof text)) {
+        return NULL;
+    }
+    return bsearch(text, config->tenant_terms, config->tenant_terms_count,
+                   sizeof *config->tenant_terms, by_name);
+}
+
+/* ---- checks ---- */
+
+static bool read_weight(const char *text, struct gv_tenant_terms *terms, bool *was_given)
+{
+    *was_given = terms->weight > 0;
+    return gv_tenant_number_parse(text, GV_TERMS_WEIGHT_MAX, &terms->weight) &&
+           terms->weight >= GV_TERMS_WEIGHT_MIN;
+}
+
+static bool read_class(const char *text, struct gv_tenant_terms *terms, bool *was_given)
+{
+    *was_given = terms->max_class < GV_PRIORITY_COUNT;
+    terms->max_class = gv_terms_class(gv_slice_text(text));
+    return terms->max_class < GV_PRIORITY_COUNT;
+}
+
+static bool read_wait(const char *text, struct gv_tenant_terms *terms, bool *was_given)
+{
+    double seconds = 0;
+    bool is_read = gv_tenant_number_parse(text, GV_TERMS_WAIT_MAX_S, &seconds);
+    *was_given = terms->max_wait_ms > 0;
+    terms->max_wait_ms = is_read ? (uint64_t)ceil(seconds * 1000) : 0;
+    return is_read;
+}
+
+/* An option that gives one of the terms. */
+struct column {
+    const char *flag;
+    const struct gv_config_list *list;
+    bool (*read)(const char *text, struct gv_tenant_terms *terms, bool *was_given);
+    const char *form;
+};
+
+/* Find the tenant, or insert it in its place; the table has room for that. */
+static struct gv_tenant_terms *open_terms(struct gv_config *config, const char *name)
+{
+    struct gv_tenant_terms *terms = config->tenant_terms;
+    const struct gv_tenant_terms *end = terms + config->tenant_terms_count;
+    while (terms < end && by_name(name, terms) > 0) {
+        terms++;
+    }
+    if (terms == end || by_name(name, terms) != 0) {
+        memmove(terms + 1, terms, (size_t)(end - terms) * sizeof *terms);
+        *terms = (struct gv_tenant_terms){.max_class = GV_PRIORITY_COUNT};
+        (void)gv_slice_copy_text(gv_slice_text(name), terms->name, sizeof terms->name);
+        config->tenant_terms_count += 1;
+    }
+    return terms;
+}
+
+static void read_item(struct gv_loading *loading, const struct column *column, const char *item)
+{
+    struct gv_config *config = loading->config;
+    char name[GV_TENANT_NAME_MAX];
+    bool was_given = false;
+    const char *text = gv_tenant_split(item, '=', name);
+    if (text == NULL || !column->read(text, open_terms(config, name), &was_given)) {
+        gv_config_error(loading, "%s: '%s' is not %s", column->flag, item, column->form);
+    } else if (was_given) {
+        gv_config_error(loading, "%s: '%s' is given twice", column->flag, name);
+    } else if (!config->trust_tenant_header && !gv_tenant_has_key(config, name)) {
+        gv_config_error(loading,
+                        "%s: no request can be of tenant '%s'; add --tenant-api-keys %s:KEY, or "
+                        "--trust-tenant-header",
+                        column->flag, name, name);
+    }
+}
+
+static bool is_short_enough(struct gv_loading *loading, const char *flag,
+                            const struct gv_config_list *list)
+{
+    if (list->count > GV_TERMS_ITEMS_MAX) {
+        gv_config_error(loading, "%s: %zu values; allowed are %u", flag, list->count,
+                        GV_TERMS_ITEMS_MAX);
+    }
+    return list->count <= GV_TERMS_ITEMS_MAX;
+}
+
+static void check_tenants(struct gv_loading *loading)
+{
+    struct gv_config *config = loading->config;
+    const struct column columns[] = {
+        {"--tenant-weight", &config->tenant_weights, read_weight,
+         "NAME=WEIGHT with a weight from 0.001 to 1000"},
+        {"--tenant-max-class", &config->tenant_max_classes, read_class,
+         "NAME=CLASS with the class " CLASSES},
+        {"--tenant-max-wait-secs", &config->tenant_max_waits, read_wait,
+         "NAME=SECONDS with a time above 0 and up to a week"},
+    };
+    const struct column *end = columns + sizeof columns / sizeof columns[0];
+    size_t count = 0;
+    for (const struct column *column = columns; column < end; column++) {
+        if (!is_short_enough(loading, column->flag, column->list)) {
+            return;
+        }
+        count += column->list->count;
+    }
+    if (count == 0) {
+        return;
+    }
+    config->tenant_terms = gv_mem_new(GV_MEM_GENERAL, count * sizeof *config->tenant_terms);
+    if (config->tenant_terms == NULL) {
+        gv_config_error(loading, "out of memory");
+        return;
+    }
+    for (const struct column *column = columns; column < end; column++) {
+        for (size_t i = 0; i < column->list->count; i++) {
+            read_item(loading, column, column->list->items[i]);
+        }
+    }
+}
+
+static void check_objectives(struct gv_loading *loading)
+{
+    const struct gv_config_list *list = &loading->config->objectives;
+    size_t count = is_short_enough(loading, "--objective-class", list) ? list->count : 0;
+    for (size_t i = 0; i < count; i++) {
+        const char *mark = strchr(list->items[i], '=');
+        if (mark == NULL || mark == list->items[i] ||
+            gv_terms_class(gv_slice_text(mark + 1)) == GV_PRIORITY_COUNT) {
+            gv_config_error(loading,
+                            "--objective-class: '%s' is not NAME=CLASS with the class " CLASSES,
+                            list->items[i]);
+        }
+    }
+}
+
+void gv_config_check_terms(struct gv_loading *loading)
+{
+    struct gv_config *config = loading->config;
+    config->admission_off = strcmp(config->admission, "off") == 0;
+    if (!config->admission_off && strcmp(config->admission, "on") != 0) {
+        gv_config_error(loading, "--admission: '%s' is neither on nor off", config->admission);
+    }
+    /* No error, because version 0.2.0 took any value under SMG's name of this option. */
+    if (config->max_class[0] != '\0' && strcmp(config->max_class, "auto") != 0 &&
+        gv_terms_class(gv_slice_text(config->max_class)) == GV_PRIORITY_COUNT) {
+        gv_config_notice(loading,
+                         "WARNING: --max-class: '%s' is taken as default; a class is " CLASSES,
+                         config->max_class);
+    }
+    if (config->tenant_headers.count > 0 && !config->trust_tenant_header) {
+        gv_config_notice(loading,
+                         "--tenant-header-name has no effect without --trust-tenant-header");
+    }
+    check_objectives(loading);
+    check_tenants(loading);
+}

@@ -1,0 +1,333 @@
+/* holding.c - see holding.h. */
+#include "proxy/queue/holding.h"
+
+#include "grapevine/proxy/tenants.h"
+#include "proxy/pd/skipping.h"
+#include "proxy/queue/exemption.h"
+#include "proxy/request/gate.h"
+#include "proxy/request/legs.h"
+#include "proxy/request/waiting.h"
+#include "proxy/response/keep_alive.h"
+
+/* ---- whose request it is, and its service ---- */
+
+/* Any thread, under the lock of the queues. */
+static void on_first(struct gv_queued *queued)
+{
+    struct gv_request *request = GV_CONTAINER(queued, struct gv_request, holding.queued);
+    gv_wakeups_add(&request->proxy->wakeups, &request->holding.wakeup);
+}
+
+/* Names from header fields could be endless, so a tenant has a series only if the options name it.
+ */
+static void identify(struct gv_request *request)
+{
+    struct gv_holding *holding = &request->holding;
+    const struct gv_config *config = request->proxy->shared->config;
+    const struct gv_client *client = request->client;
+    holding->key = request->plan.legs[0].key;
+    holding->tenant = client->tenant != NULL ? gv_slice_text(client->tenant->name)
+                                             : gv_sender_named_tenant(config, &client->head);
+    holding->queued.sender =
+        gv_sender_of(config, holding->tenant, gv_sender_asked_class(config, &client->head));
+    holding->queued.on_first = on_first;
+    gv_list_init(&holding->wakeup);
+    if (holding->tenant.len > 0) {
+        (void)gv_slice_copy_text(holding->tenant, holding->tenant_name,
+                                 sizeof holding->tenant_name);
+        holding->queued.tenant_name = holding->tenant_name;
+        bool is_named = client->tenant != NULL || gv_terms_find(config, holding->tenant) != NULL;
+        holding->service = gv_queue_metrics_service(is_named ? holding->tenant_name : NULL);
+    }
+}
+
+static void charge(struct gv_request *request, uint64_t tokens)
+{
+    struct gv_holding *holding = &request->holding;
+    struct gv_queues *queues = request->proxy->shared->queues;
+    if (queues != NULL && tokens > 0) {
+        gv_queues_charge(queues, holding->key, &holding->queued.sender, tokens);
+    }
+    if (holding->service != NULL) {
+        gv_metric_add(holding->service, tokens);
+    }
+}
+
+/* The first leg is the one that computes the prompt, also where prefill is skipped. */
+static void charge_prompt(struct gv_request *request)
+{
+    const struct gv_decision *decision = &request->legs[0].reservation.decision;
+    double bytes = (double)(request->plan.text_bytes - decision->held_bytes);
+    if (bytes > 0) {
+        struct gv_load_table *load = request->proxy->shared->load;
+        charge(request, (uint64_t)(bytes / gv_load_belief(load, decision->worker).bytes_per_token));
+    }
+}
+
+/* ---- the beginning and the end of a wait ---- */
+
+static void set_state(struct gv_request *request, enum gv_holding_state state)
+{
+    struct gv_holding *holding = &request->holding;
+    if ((holding->state == GV_HOLDING_PARKED) != (state == GV_HOLDING_PARKED)) {
+        holding->parked_at_ms = gv_request_now_ms(request);
+        gv_queue_metrics_park(&request->proxy->queue_metrics, state == GV_HOLDING_PARKED);
+    }
+    holding->state = state;
+}
+
+static void begin_wait(struct gv_request *request)
+{
+    struct gv_holding *holding = &request->holding;
+    holding->began_us = gv_clock_us();
+    holding->limit = gv_sender_wait_limit(request->proxy->shared->config, holding->tenant,
+                                          &request->client->head);
+    gv_queue_metrics_begin(holding->queued.sender.priority, holding->reason);
+    gv_keep_alive_begin(request);
+}
+
+/* `hold` is the verdict with which it was placed; NULL: it was not. */
+static void leave_queue(struct gv_request *request, const struct gv_hold *hold)
+{
+    struct gv_holding *holding = &request->holding;
+    struct gv_queues *queues = request->proxy->shared->queues;
+    if (hold != NULL) {
+        gv_queues_release(queues, &holding->queued, hold, gv_clock_wall_ms());
+    } else {
+        gv_queues_leave(queues, &holding->queued, gv_clock_wall_ms());
+    }
+    gv_wakeups_remove(&request->proxy->wakeups, &holding->wakeup);
+}
+
+static void end_wait(struct gv_request *request, enum gv_wait_end end, const struct gv_hold *hold)
+{
+    struct gv_holding *holding = &request->holding;
+    leave_queue(request, hold);
+    set_state(request, GV_HOLDING_FREE);
+    holding->last_us = gv_clock_us() - holding->began_us;
+    holding->waited_us += holding->last_us;
+    request->retry.started_at_ms +=
+        holding->last_us / 1000; /* --request-timeout-secs stood still */
+    gv_queue_metrics_end(&request->proxy->queue_metrics, holding->queued.sender.priority, end,
+                         holding->last_us);
+}
+
+/* A client that comes back at once would only wait again, about as long as the oldest has. */
+static enum gv_problem refuse(struct gv_request *request)
+{
+    struct gv_holding *holding = &request->holding;
+    struct gv_queue_view view;
+    (void)gv_queues_view(request->proxy->shared->queues, holding->key, gv_clock_wall_ms(), &view);
+    uint64_t after_s =
+        (view.longest_ms > holding->limit.ms ? view.longest_ms : holding->limit.ms) / 1000;
+    after_s = after_s < GV_HOLDING_RETRY_AFTER_MAX_S ? after_s : GV_HOLDING_RETRY_AFTER_MAX_S;
+    request->client->retry_after_s = after_s > 0 ? (uint32_t)after_s : 1;
+    gv_request_set_detail(request, "%.10g s by %s, waiting for '%s'; try again in %u s",
+                          (double)holding->limit.ms / 1000, holding->limit.source, holding->reason,
+                          request->client->retry_after_s);
+    end_wait(request, GV_WAIT_END_REFUSED, NULL);
+    return GV_PROBLEM_WAIT_LIMIT;
+}
+
+/* The request waits, or goes on doing so, unless its time is up. `again_ms` as of gv_queues_hold().
+ */
+static enum gv_problem wait_on(struct gv_request *request, enum gv_holding_state state,
+                               uint32_t again_ms)
+{
+    struct gv_holding *holding = &request->holding;
+    if (!gv_holding_is_waiting(holding)) {
+        begin_wait(request);
+    }
+    set_state(request, state);
+    uint64_t now_ms = gv_request_now_ms(request);
+    uint64_t pause_ms = GV_HOLDING_LOOK_MS;
+    if (holding->limit.ms > 0) {
+        uint64_t waited_ms = (holding->waited_us + gv_clock_us() - holding->began_us) / 1000;
+        if (waited_ms >= holding->limit.ms) {
+            return refuse(request);
+        }
+        uint64_t left_ms = holding->limit.ms - waited_ms;
+        pause_ms = left_ms < pause_ms ? left_ms : pause_ms;
+    }
+    holding->tick_at_ms = now_ms + pause_ms;
+    if (again_ms > 0) {
+        gv_wait_until(request, now_ms + again_ms);
+    }
+    gv_gate_lend_permit(request);
+    return GV_PROBLEM_NONE;
+}
+
+/* ---- who may wait ---- */
+
+/* A worker that refuses or fails a request looks as if it had room, and no wait would change that.
+ * And a retry that waits may come back to the lost worker, so it needs an attempt to spare. */
+static bool may_wait_again(const struct gv_request *request)
+{
+    const struct gv_retry *retry = &request->retry;
+    return !retry->has_begun && !gv_retry_is_charged(retry, retry->last_cause) &&
+           retry->attempt + 2 <= retry->limits.max_attempts &&
+           retry->crash_count + 2 <= GV_RETRY_CRASHES_MAX &&
+           (!request->holding.has_readmitted || gv_holding_is_waiting(&request->holding));
+}
+
+/* Why the request must go now; ROOM: it may wait. */
+static enum gv_wait_end find_exemption(const struct gv_request *request)
+{
+    const struct gv_proxy *proxy = request->proxy;
+    if (gv_exemption_is_off(proxy->shared) || request->plan.text_bytes == 0 ||
+        request->upload.is_open || (request->retry.attempt > 0 && !may_wait_again(request))) {
+        return GV_WAIT_END_OFF;
+    }
+    if (proxy->draining) {
+        return GV_WAIT_END_DRAINING;
+    }
+    return gv_exemption_is_near_limit(proxy->shared, proxy->buffer_budget_bytes) ? GV_WAIT_END_LIMIT
+                                                                                 : GV_WAIT_END_ROOM;
+}
+
+static void readmit_workers(struct gv_request *request)
+{
+    struct gv_holding *holding = &request->holding;
+    if (request->failures.excluded_count > 0 &&
+        gv_clock_us() - holding->began_us >= GV_HOLDING_EXCLUSION_MS * UINT64_C(1000)) {
+        request->failures.excluded_count = 0;
+        holding->has_readmitted = true;
+    }
+}
+
+/* Is a leg without a healthy worker, and is it worth waiting for one? Only new requests try
+ * unhealthy workers (panic.h), since they have no place to lose. */
+static bool awaits_worker(struct gv_request *request)
+{
+    struct gv_proxy *proxy = request->proxy;
+    const struct gv_holding *holding = &request->holding;
+    const struct gv_registry_view *view = gv_proxy_view(proxy);
+    uint64_t parked_ms = holding->state == GV_HOLDING_PARKED
+                             ? gv_request_now_ms(request) - holding->parked_at_ms
+                             : 0;
+    uint64_t outage_ms = gv_holding_is_waiting(holding) ? GV_HOLDING_OUTAGE_MS : 0;
+    bool lacks = false;
+    gv_skipping_undo(&request->plan);
+    for (uint32_t i = 0; i < request->plan.leg_count; i++) {
+        struct gv_placement_query query = gv_legs_query(request, i);
+        query.has_panicked = false;
+        if (gv_placement_has_another(&proxy->placement, view, &query)) {
+            continue;
+        }
+        lacks = true;
+        if (parked_ms >= outage_ms &&
+            (parked_ms >= proxy->shared->config->request_timeout_ms ||
+             !gv_exemption_has_paused(proxy->shared, view, &request->plan, i))) {
+            return false;
+        }
+    }
+    return lacks;
+}
+
+/* ---- one look ---- */
+
+static enum gv_problem park(struct gv_request *request)
+{
+    if (request->holding.state == GV_HOLDING_QUEUED) {
+        leave_queue(request, NULL);
+    }
+    request->holding.reason = GV_AWAITS_WORKER;
+    return wait_on(request, GV_HOLDING_PARKED, 0);
+}
+
+/* Join the queue, or stay in it. false: there is none for this request. */
+static bool hold_in_queue(struct gv_request *request, const struct gv_standing *standing,
+                          enum gv_hold_reason reason, enum gv_problem *problem)
+{
+    struct gv_holding *holding = &request->holding;
+    uint32_t again_ms = 0;
+    if (gv_queues_hold(request->proxy->shared->queues, holding->key, &holding->queued, reason,
+                       gv_clock_wall_ms(), &again_ms) != GV_OK) {
+        return false;
+    }
+    /* What the first waits for tells an operator more than that this one is behind it. */
+    reason = holding->queued.reason;
+    bool is_behind = reason == GV_HOLD_TURN && standing->first_reason != GV_HOLD_NONE;
+    holding->reason = gv_hold_name(is_behind ? standing->first_reason : reason);
+    *problem = wait_on(request, GV_HOLDING_QUEUED, again_ms);
+    return true;
+}
+
+/* The request has asked for workers with this result, and does not wait. */
+static enum gv_problem go(struct gv_request *request, enum gv_problem problem, enum gv_wait_end end,
+                          const struct gv_hold *hold)
+{
+    bool is_placed = problem == GV_PROBLEM_NONE;
+    if (is_placed && !request->retry.has_begun) {
+        charge_prompt(request); /* before the next one is found, whom it may change */
+    }
+    if (gv_holding_is_waiting(&request->holding)) {
+        end = hold->is_forced ? GV_WAIT_END_FORCED : end;
+        end_wait(request, is_placed ? end : GV_WAIT_END_FAILED, is_placed ? hold : NULL);
+    }
+    return problem;
+}
+
+enum gv_problem gv_holding_choose(struct gv_request *request)
+{
+    static const struct gv_standing exempt = {.position = GV_POSITION_EXEMPT};
+    struct gv_holding *holding = &request->holding;
+    if (holding->key == NULL) {
+        identify(request);
+    }
+    enum gv_wait_end end = find_exemption(request);
+    bool may_wait = end == GV_WAIT_END_ROOM;
+    struct gv_standing standing =
+        may_wait ? gv_queues_standing(request->proxy->shared->queues, holding->key,
+                                      &holding->queued, gv_clock_wall_ms())
+                 : exempt;
+    end = may_wait && standing.position == GV_POSITION_EXEMPT ? GV_WAIT_END_OFF : end;
+    enum gv_problem problem = GV_PROBLEM_NONE;
+    if (standing.stays && hold_in_queue(request, &standing, GV_HOLD_NONE, &problem)) {
+        return problem;
+    }
+    if (gv_holding_is_waiting(holding)) {
+        readmit_workers(request);
+        if (may_wait && awaits_worker(request)) {
+            return park(request);
+        }
+        if (!gv_gate_reclaim_permit(request)) {
+            return wait_on(request, holding->state, 0);
+        }
+    }
+    struct gv_hold hold;
+    problem = gv_legs_choose(request, &standing, &hold);
+    if (hold.reason != GV_HOLD_NONE) {
+        if (hold_in_queue(request, &standing, hold.reason, &problem)) {
+            return problem;
+        }
+        end = GV_WAIT_END_LIMIT;
+        problem = gv_legs_choose(request, &exempt, &hold);
+    }
+    bool has_none = problem == GV_PROBLEM_NO_AVAILABLE || problem == GV_PROBLEM_NO_PAIR;
+    return has_none && may_wait && awaits_worker(request) ? park(request)
+                                                          : go(request, problem, end, &hold);
+}
+
+void gv_holding_finish(struct gv_request *request)
+{
+    const struct gv_usage *usage = &request->usage;
+    if (gv_holding_is_waiting(&request->holding)) {
+        end_wait(request, GV_WAIT_END_GONE, NULL);
+    } else if (request->holding.key != NULL) {
+        /* Without a count from the engine, as when the client has left, an event is one token. */
+        uint64_t pieces = request->plan.stream ? usage->piece_count : 0;
+        uint64_t tokens = usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : pieces;
+        charge(request, (tokens < UINT32_MAX ? tokens : UINT32_MAX) * GV_QUEUE_OUTPUT_WEIGHT);
+    }
+}
+
+static void wake_first(struct gv_list *link)
+{
+    gv_wait_wake(GV_CONTAINER(link, struct gv_request, holding.wakeup));
+}
+
+void gv_holding_wake_firsts(struct gv_proxy *proxy)
+{
+    gv_wakeups_deliver(&proxy->wakeups, wake_first);
+}

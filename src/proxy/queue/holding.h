@@ -1,0 +1,86 @@
+/*
+ * holding.h - lets a request wait in the router until a worker has room for it (--admission). The
+ * rules and the order are those of routing/queues.h; this is the side of the request.
+ *
+ *                 held                         no worker is eligible
+ *     FREE ----------------> QUEUED ---------------------------------> PARKED
+ *      ^ |                    |  ^                held                  | ^
+ *      | |                    |  +--------------------------------------+ |
+ *      | +--------------------|------- all its engines are paused --------+
+ *      +----------------------+--- from both: placed, out of time, client gone
+ *
+ * A request that waits has no worker and no permit of --max-concurrent-requests, and none of its
+ * timeouts runs. Whenever it is woken it tries the place phase again. The first of a queue is woken
+ * by a timer, and whichever thread makes another one the first wakes that (wakeups.h). A parked
+ * request is in no queue, so that it holds up nobody at a node that still has workers; it keeps its
+ * rank.
+ *
+ * A retry waits, too, if its worker was lost: the sessions of that engine are cold at all others.
+ * One thread.
+ */
+#ifndef GV_PROXY_HOLDING_H
+#define GV_PROXY_HOLDING_H
+
+#include "grapevine/http/problem.h"
+#include "grapevine/proxy/sender.h"
+
+#define GV_HOLDING_LOOK_MS 400u /* between the looks of a request that is not the first */
+/* A request that waits outlasts so long a time without an eligible worker. While an engine is
+ * paused it is --request-timeout-secs, for which it could have waited there. */
+#define GV_HOLDING_OUTAGE_MS 60000u
+/* A retry that waits avoids the lost worker for so long. Health checks have judged that by then,
+ * and after a restart it may be the only one with room. */
+#define GV_HOLDING_EXCLUSION_MS 5000u
+#define GV_HOLDING_RETRY_AFTER_MAX_S                                                               \
+    60u /* the SDKs of OpenAI and Anthropic ignore a longer one                                    \
+         */
+
+struct gv_metric;
+struct gv_proxy;
+struct gv_request;
+
+enum gv_holding_state {
+    GV_HOLDING_FREE = 0,
+    GV_HOLDING_QUEUED,
+    GV_HOLDING_PARKED
+};
+
+/* All zero: the request has not reached the place phase. */
+struct gv_holding {
+    enum gv_holding_state state;
+    bool has_readmitted;       /* it has forgotten the workers that failed it */
+    uint64_t tick_at_ms;       /* while it waits: until then the tick has nothing to do for it */
+    uint64_t keep_alive_at_ms; /* see keep_alive.h; 0: never */
+    struct gv_queued queued;
+    struct gv_list wakeup;                /* in proxy->wakeups, under its lock */
+    const char *key;                      /* borrowed from the plan: that of its first leg */
+    struct gv_slice tenant;               /* borrowed from the head or the options; empty: none */
+    struct gv_metric *service;            /* of the tenant; NULL: there is none */
+    const char *reason;                   /* static: what it last waited for; NULL: it never has */
+    char tenant_name[GV_TENANT_NAME_MAX]; /* for operators; a longer one is cut */
+    struct gv_wait_limit limit;
+    uint64_t began_us;     /* of the present or last wait */
+    uint64_t waited_us;    /* in waits that have ended */
+    uint64_t last_us;      /* the length of the last of them */
+    uint64_t parked_at_ms; /* meaningful while PARKED */
+};
+
+static inline bool gv_holding_is_waiting(const struct gv_holding *holding)
+{
+    return holding->state != GV_HOLDING_FREE;
+}
+
+/**
+ * gv_legs_choose() for an attempt that may have to wait. Returns the error for the client, or
+ * GV_PROBLEM_NONE: then the request has its workers, or gv_holding_is_waiting() and it will be
+ * woken (waiting.h).
+ */
+enum gv_problem gv_holding_choose(struct gv_request *request);
+
+/** The request ends: it leaves its queue, and its answer counts as service. Before it is logged. */
+void gv_holding_finish(struct gv_request *request);
+
+/** GV_MESSAGE_FIRST has arrived. */
+void gv_holding_wake_firsts(struct gv_proxy *proxy);
+
+#endif

@@ -1,0 +1,80 @@
+/* sender.c - see sender.h. */
+#include "grapevine/proxy/sender.h"
+
+#include "grapevine/http/duration.h"
+
+struct gv_slice gv_sender_named_tenant(const struct gv_config *config, const struct gv_head *head)
+{
+    static const char *const usual[] = {"x-smg-tenant-id", "x-llm-d-inference-fairness-id"};
+    struct gv_slice name = gv_slice_of(NULL, 0);
+    if (!config->trust_tenant_header) {
+        return name;
+    }
+    const struct gv_config_list *own = &config->tenant_headers;
+    size_t count = own->count > 0 ? own->count : sizeof usual / sizeof usual[0];
+    for (size_t i = 0; i < count && name.len == 0; i++) {
+        name = gv_head_find(head, own->count > 0 ? own->items[i] : usual[i]);
+    }
+    return name;
+}
+
+/* In Dynamo a higher number goes first, and a request without one has 0. */
+static enum gv_priority class_of_number(struct gv_slice text)
+{
+    size_t sign_len = text.data[0] == '-' || text.data[0] == '+' ? 1 : 0;
+    uint64_t size = 0;
+    if (!gv_slice_to_u64(gv_slice_of(text.data + sign_len, text.len - sign_len), &size)) {
+        return GV_PRIORITY_COUNT;
+    }
+    if (size == 0) {
+        return GV_PRIORITY_DEFAULT;
+    }
+    return text.data[0] == '-' ? GV_PRIORITY_BULK : GV_PRIORITY_INTERACTIVE;
+}
+
+enum gv_priority gv_sender_asked_class(const struct gv_config *config, const struct gv_head *head)
+{
+    struct gv_slice value = gv_head_find(head, "x-smg-priority");
+    enum gv_priority asked = value.len > 0 ? gv_terms_class(value) : GV_PRIORITY_COUNT;
+    if (asked == GV_PRIORITY_COUNT) {
+        value = gv_head_find(head, "x-llm-d-inference-objective");
+        asked = value.len > 0 ? gv_terms_objective(config, value) : asked;
+    }
+    if (asked == GV_PRIORITY_COUNT) {
+        value = gv_head_find(head, "x-dynamo-request-priority");
+        asked = value.len > 0 ? class_of_number(value) : asked;
+    }
+    return asked < GV_PRIORITY_COUNT ? asked : GV_PRIORITY_DEFAULT;
+}
+
+struct gv_sender gv_sender_of(const struct gv_config *config, struct gv_slice tenant,
+                              enum gv_priority asked)
+{
+    const struct gv_tenant_terms *terms = tenant.len > 0 ? gv_terms_find(config, tenant) : NULL;
+    enum gv_priority highest = terms != NULL && terms->max_class < GV_PRIORITY_COUNT
+                                   ? terms->max_class
+                                   : gv_terms_max_class(config, tenant.len > 0);
+    return (struct gv_sender){.tenant = gv_queues_tenant(tenant),
+                              .weight = terms != NULL && terms->weight > 0 ? terms->weight : 1,
+                              .priority = asked > highest ? asked : highest};
+}
+
+static void shorten(struct gv_wait_limit *limit, uint64_t ms, const char *source)
+{
+    if (ms > 0 && (limit->ms == 0 || ms < limit->ms)) {
+        *limit = (struct gv_wait_limit){ms, source};
+    }
+}
+
+struct gv_wait_limit gv_sender_wait_limit(const struct gv_config *config, struct gv_slice tenant,
+                                          const struct gv_head *head)
+{
+    const struct gv_tenant_terms *terms = tenant.len > 0 ? gv_terms_find(config, tenant) : NULL;
+    struct gv_wait_limit limit = {.source = ""};
+    uint64_t asked_ms = 0;
+    (void)gv_duration_parse(gv_head_find(head, GV_SENDER_TTL_HEADER), &asked_ms);
+    shorten(&limit, config->max_wait_ms, "--max-wait-secs");
+    shorten(&limit, terms != NULL ? terms->max_wait_ms : 0, "--tenant-max-wait-secs");
+    shorten(&limit, asked_ms, GV_SENDER_TTL_HEADER);
+    return limit;
+}
