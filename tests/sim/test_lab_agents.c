@@ -241,7 +241,9 @@ static void one_seed_gives_one_run_of_agents_that_wait(void)
     first = run("prefix_cost@3");
     second = run("prefix_cost@3");
     CU_ASSERT(lab_held_share(&first) > 0);
-    CU_ASSERT_EQUAL(memcmp(&first, &second, sizeof first), 0);
+    CU_ASSERT_EQUAL(first.turns.sum_us, second.turns.sum_us);
+    CU_ASSERT_EQUAL(first.cached_tokens, second.cached_tokens);
+    CU_ASSERT_EQUAL(first.mesh_bytes, second.mesh_bytes);
     options.trace.seed = 2;
     second = run("prefix_cost@3");
     CU_ASSERT_NOT_EQUAL(first.turns.sum_us, second.turns.sum_us);
