@@ -4,7 +4,7 @@
  */
 #include "routers.h"
 
-#define BEHIND_MS 250 /* after which a request looks again that is not the first of its router */
+#define BEHIND_MS 400 /* between the looks of a request that is not the first, as in the proxy */
 
 static struct gv_queues *queues_of(const struct routed *request)
 {
@@ -57,9 +57,9 @@ static uint32_t look(struct routed *request)
     if (engine == LAB_NONE) {
         gv_queues_leave(queues, queued, wall_ms);
     } else {
-        gv_queues_release(queues, queued, hold, wall_ms);
         gv_queues_charge(queues, KEY, &queued->sender,
                          request->reservation.uncached_bytes / BYTES_PER_TOKEN);
+        gv_queues_release(queues, queued, hold, wall_ms);
     }
     return engine;
 }
