@@ -171,10 +171,12 @@ static void both_sides_of_a_partition_go_on_and_find_one_order_afterwards(void)
 static void credit_grows_with_time_while_several_nodes_wait(void)
 {
     begin_behind_node_0();
-    uint64_t before_ms = standing(0).credit_ms;
     run(20000);
-    uint64_t earned_ms = standing(0).credit_ms - before_ms;
-    CU_ASSERT(earned_ms >= 19980 && earned_ms <= 20000);
+    double waited_ms = (double)standing(0).waited_ms;
+    double share = GV_QUEUE_SHARE_MAX * waited_ms / GV_QUEUE_SHARE_MAX_MS;
+    CU_ASSERT(waited_ms >= 20000);
+    CU_ASSERT_DOUBLE_EQUAL((double)standing(0).credit_ms, waited_ms * share,
+                           waited_ms * share / 50);
     end();
 }
 

@@ -48,10 +48,8 @@ struct gv_standing {
 /* The verdict on a request that was not exempt. */
 struct gv_hold {
     enum gv_hold_reason reason; /* NONE: it goes */
-    /* The time for which its prefill uses up the engines' share for requests without room, and how
-     * far ahead that share can be used up. Both are 0 for a warm or a small request. */
+    /* FIRST: the time of its prefill, divided by the number of workers; 0: it is warm or small. */
     uint32_t cost_ms;
-    uint32_t debt_max_ms;
     bool is_forced; /* it goes without room, on its credit */
 };
 

@@ -152,10 +152,11 @@ uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker);
  * running ones, and has run no more since. A single report may fall into a burst of prefills. */
 uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker);
 
-/** Add a request that is sent to the worker. The sums are halved when they have more than
- * `memory_blocks`. */
+/** Add a request that is sent to the worker. */
 void gv_load_note_reuse(struct gv_load_table *table, uint32_t worker,
-                        const struct gv_reuse_sums *sample, uint64_t memory_blocks);
+                        const struct gv_reuse_sums *sample);
+/** Multiply this node's sums of them by a factor below 1. */
+void gv_load_fade_reuse(struct gv_load_table *table, uint32_t worker, double factor);
 /** Record that a prompt of `bytes` has `tokens`, as counted by the engine. */
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
                          uint64_t tokens);

@@ -96,11 +96,12 @@ struct gv_reservation {
     struct gv_tries_recall
         recall; /* the part of the prompt that the worker was given before; zeros: none */
     struct gv_recorded_prompt recorded;
-    uint64_t uncached_bytes; /* counted as load until the first output */
-    uint64_t watched_bytes;  /* the same until the first event, if that tells the end of prefill */
-    uint64_t kv_bytes;       /* counted as load from the record to the finish */
-    uint64_t wall_ms;        /* of the pick */
-    uint64_t waited_ms;      /* before it, in the queue of its key */
+    uint64_t uncached_bytes;  /* counted as load until the first output */
+    uint64_t watched_bytes;   /* the same until the first event, if that tells the end of prefill */
+    uint64_t kv_bytes;        /* counted as load from the record to the finish */
+    uint64_t beside_kv_bytes; /* that the other requests at the worker held at the pick */
+    uint64_t wall_ms;         /* of the pick */
+    uint64_t waited_ms;       /* before it, in the queue of its key */
     uint32_t leg;
     uint32_t epoch;     /* of the breaker */
     bool is_admitted;   /* the breaker waits for a report */

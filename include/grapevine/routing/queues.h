@@ -45,6 +45,12 @@
 #define GV_NOTICE_RENEW_MS     250u   /* while anybody waits */
 #define GV_NOTICE_STALE_MS     2000u
 
+/* The share of the engines' time that requests get for which there is no room: the most, and the
+ * longest wait at which that is reached. The classes above the default have another one. */
+#define GV_QUEUE_SHARE_MAX    0.5
+#define GV_QUEUE_SHARE_MAX_MS 500000u
+#define GV_QUEUE_URGENT_SHARE 0.25
+
 /* X(NAME, "name"), the most urgent first. The mesh protocol depends on this order. */
 #define GV_PRIORITY_LIST(X)                                                                        \
     X(SYSTEM, "system")                                                                            \

@@ -29,8 +29,8 @@ enum gv_reuse_sum {
 };
 
 #define GV_REUSE_LOG_STEPS 16u
-/* A node halves its sums of a worker when they have so many times the capacity of its cache. */
-#define GV_REUSE_MEMORY 16u
+/* The sums of all nodes for a worker fade beyond so many times the capacity of its cache. */
+#define GV_REUSE_MEMORY 4u
 
 struct gv_reuse_sums {
     uint64_t of[GV_REUSE_SUM_COUNT];

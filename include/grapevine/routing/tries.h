@@ -235,9 +235,11 @@ bool gv_tries_has_key(struct gv_tries *tries, const char *key);
 uint64_t gv_tries_refused_keys(struct gv_tries *tries);
 /** The number of live blocks of a worker under one key, without ghosts. */
 uint64_t gv_tries_worker_blocks(struct gv_tries *tries, const char *key, uint32_t worker);
-/** The number of those that it was last given at `wall_ms` or later, by their stamps. */
-uint64_t gv_tries_blocks_since(struct gv_tries *tries, const char *key, uint32_t worker,
-                               uint64_t wall_ms);
+/** The blocks, also ghosts, that it was last given within `span_ms`, rounded up to whole stamps. */
+uint64_t gv_tries_blocks_within(struct gv_tries *tries, const char *key, uint32_t worker,
+                                uint32_t span_ms, uint64_t wall_ms);
+/** The stamp that a prompt would get now. The clock that is furthest ahead of all nodes sets it. */
+uint32_t gv_tries_now(struct gv_tries *tries, uint64_t wall_ms);
 /** The number of live blocks with ghosts. */
 uint64_t gv_tries_live_blocks(struct gv_tries *tries, const char *key, uint32_t worker);
 

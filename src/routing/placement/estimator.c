@@ -23,6 +23,8 @@
 #define FILL_FACTOR_MAX    16.0
 #define FILL_MEMORY_TOKENS UINT64_C(4000000) /* without a reported capacity */
 
+#define REUSE_FADE 0.875 /* in one update */
+
 struct model {
     const char *name; /* borrowed from the view */
     struct gv_load_prompts prompts;
@@ -300,6 +302,20 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
                                      : gv_tier_ends_told(device, host, capacity, tiers.farthest));
 }
 
+/* The sums of other nodes arrive late, so a node fades its own only a little at a time. */
+static void fade_reuse(struct gv_estimator *estimator, const struct gv_reuse_sums *sums,
+                       struct gv_estimate *estimate)
+{
+    uint32_t index = estimate->worker->index;
+    double blocks = (double)sums->of[GV_REUSE_FRESH] + (double)sums->of[GV_REUSE_AGAIN];
+    double memory =
+        (double)gv_tries_worker_capacity(estimator->options.tries, index) * GV_REUSE_MEMORY;
+    if (blocks > memory) {
+        gv_load_fade_reuse(estimator->options.load, index, REUSE_FADE);
+        estimate->has_faded = true;
+    }
+}
+
 static void set_worker(struct gv_estimator *estimator, const struct gv_worker *worker,
                        const struct gv_load_prompts *model)
 {
@@ -312,6 +328,7 @@ static void set_worker(struct gv_estimator *estimator, const struct gv_worker *w
                                              .events = events_state(&own)}};
     set_service(estimator, &own, model, &estimate);
     set_cache(estimator, &own, model, &estimate);
+    fade_reuse(estimator, &own.reuse, &estimate);
     gv_load_believe(options->load, worker->index, estimate.after);
     if (options->on_estimate != NULL) {
         options->on_estimate(options->owner, &estimate);

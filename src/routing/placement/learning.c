@@ -220,7 +220,10 @@ static uint32_t note_finding(const struct lesson *lesson, enum finding finding)
         gv_watch_hit(watch, lesson->cache, &seen);
         return 0;
     }
-    if (recall->stamp <= seen.emptied_at || !seen.is_expected) {
+    /* Requests that ran or waited there may have evicted it, and be older by their stamps. */
+    bool was_crowded = belief.memory_bytes > 0 && (double)reservation->beside_kv_bytes >
+                                                      NEARLY_ALL * (double)belief.memory_bytes;
+    if (recall->stamp <= seen.emptied_at || !seen.is_expected || was_crowded) {
         return 0;
     }
     note_barren(lesson, &belief, seen.depth);

@@ -118,6 +118,7 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
     }
     struct gv_load load = gv_load_get(placement->load, worker);
     reservation->is_checkable = load.own_bytes + load.remote_bytes == 0;
+    reservation->beside_kv_bytes = load.own_kv_bytes + load.remote_kv_bytes;
     reservation->uncached_bytes =
         gv_placement_uncached_bytes(query->plan, query->leg, &reservation->decision);
     reservation->has_load = true;
@@ -204,13 +205,13 @@ static void note_reuse(const struct gv_placement *placement, const struct gv_pla
     uint32_t known =
         answered > recall->upto ? (uint32_t)(answered < count ? answered : count) : recall->upto;
     bool is_found = recall->upto > 0 && 2 * (uint64_t)recall->upto >= known;
-    uint32_t arrived = gv_stamp_from_wall_ms(reservation->wall_ms - reservation->waited_ms);
+    uint32_t arrived = gv_tries_now(placement->tries, reservation->wall_ms) -
+                       (uint32_t)(reservation->waited_ms / 1000);
     uint64_t age_ms = arrived > recall->stamp ? (arrived - recall->stamp) * UINT64_C(1000) : 500;
     uint32_t again = known - (is_found ? recall->from : recall->upto);
     struct gv_reuse_sums sample =
         gv_reuse_sample(count - known, again, is_found ? again : 0, age_ms);
-    gv_load_note_reuse(placement->load, worker, &sample,
-                       gv_tries_worker_capacity(placement->tries, worker) * GV_REUSE_MEMORY);
+    gv_load_note_reuse(placement->load, worker, &sample);
 }
 
 /*

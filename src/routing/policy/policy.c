@@ -200,8 +200,13 @@ static uint32_t choose_admitted(struct gv_policy *policy, const struct gv_policy
                                 struct gv_hold *hold)
 {
     uint32_t place = choose(policy, request, memory, rule);
-    if (place != GV_POLICY_NONE && request->standing.position != GV_POSITION_EXEMPT &&
-        gv_working_set_judge(policy, request, &memory->all, place, policy->row->seeks_cache,
+    if (place == GV_POLICY_NONE || request->standing.position == GV_POSITION_EXEMPT) {
+        return place;
+    }
+    if (gv_working_set_discount(policy, request, &memory->all, place) && policy->row->seeks_cache) {
+        place = choose(policy, request, memory, rule);
+    }
+    if (gv_working_set_judge(policy, request, &memory->all, place, policy->row->seeks_cache,
                              hold)) {
         place = choose(policy, request, memory, rule);
     }

@@ -277,17 +277,46 @@ static bool is_urgent(const struct gv_queued *request)
     return request->sender.priority < GV_PRIORITY_DEFAULT;
 }
 
+static uint64_t oldest_since(const struct gv_fair_queue *queue)
+{
+    uint64_t oldest_ms = UINT64_MAX;
+    GV_LIST_EACH(&queue->backlog, at, following)
+    {
+        oldest_ms =
+            earlier(oldest_ms, head_of(GV_CONTAINER(at, struct gv_queue_flow, link))->since_ms);
+    }
+    return oldest_ms;
+}
+
+/* For how long the oldest request of all nodes has waited. */
+static uint64_t longest_wait(const struct gv_fair_queue *queue, uint64_t wall_ms)
+{
+    uint64_t oldest_ms = oldest_since(queue);
+    GV_LIST_EACH(&queue->heard, at, following)
+    {
+        const struct gv_queue_notice *notice = &GV_CONTAINER(at, struct heard, link)->notice;
+        if (gv_notice_has_waiting(notice)) {
+            oldest_ms = earlier(oldest_ms, notice->oldest_since_ms);
+        }
+    }
+    return since(oldest_ms, wall_ms);
+}
+
 /*
- * Requests that wait get a share of the engines' time even if there is never room. It is kept as
- * the time until which it is used up (the generic cell rate algorithm). Those that found room count
- * against it too, so nothing is forced while the queue moves by itself. Urgent requests have a
- * share of their own, and pay for it afterwards.
+ * Requests that wait get a share of the engines' time even if there is never room. To let all go
+ * after a fixed wait would bring thrashing back, so the share grows with the longest wait, up to a
+ * limit. The credit starts anew with every cold request that leaves, so nothing is forced while the
+ * queue moves by itself. Urgent requests have a share of their own, and pay for it afterwards.
  */
 uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms)
 {
-    return is_urgent(queue->first) && queue->urgent_due_ms <= wall_ms
-               ? UINT64_MAX
-               : since(queue->due_ms, wall_ms);
+    if (is_urgent(queue->first) && queue->urgent_due_ms <= wall_ms) {
+        return UINT64_MAX;
+    }
+    uint64_t earning_ms = since(queue->due_ms, wall_ms);
+    uint64_t longest_ms = later(longest_wait(queue, wall_ms), earning_ms); /* clocks may step */
+    double share = GV_QUEUE_SHARE_MAX * fmin((double)longest_ms / GV_QUEUE_SHARE_MAX_MS, 1);
+    return (uint64_t)((double)earning_ms * share);
 }
 
 static void pay(struct gv_fair_queue *queue, const struct gv_queued *request,
@@ -297,12 +326,12 @@ static void pay(struct gv_fair_queue *queue, const struct gv_queued *request,
         return;
     }
     if (is_urgent(request) && hold->is_forced && queue->urgent_due_ms <= wall_ms) {
-        queue->urgent_due_ms = wall_ms + hold->cost_ms;
+        uint64_t paid_ms = (uint64_t)(hold->cost_ms / GV_QUEUE_URGENT_SHARE);
+        queue->urgent_due_ms = wall_ms + earlier(paid_ms, DUE_AHEAD_MAX_MS);
         queue->own_urgent_due_ms = queue->urgent_due_ms;
         return;
     }
-    uint64_t due_ms = earlier(queue->due_ms + hold->cost_ms, wall_ms + hold->debt_max_ms);
-    queue->due_ms = later(later(due_ms, queue->due_ms), wall_ms);
+    queue->due_ms = later(queue->due_ms, wall_ms);
     queue->own_due_ms = queue->due_ms;
 }
 
@@ -328,17 +357,6 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
 }
 
 /* ---- notices ---- */
-
-static uint64_t oldest_since(const struct gv_fair_queue *queue)
-{
-    uint64_t oldest_ms = UINT64_MAX;
-    GV_LIST_EACH(&queue->backlog, at, following)
-    {
-        oldest_ms =
-            earlier(oldest_ms, head_of(GV_CONTAINER(at, struct gv_queue_flow, link))->since_ms);
-    }
-    return oldest_ms;
-}
 
 /* Add a flow. If the notice is full, it replaces the one with the least service but the first. */
 static void tell_flow(struct gv_queue_notice *notice, const struct gv_queue_flow *flow)
@@ -539,20 +557,17 @@ void gv_fair_queue_view(const struct gv_fair_queue *queue, uint64_t wall_ms,
                         struct gv_queue_view *view)
 {
     *view = (struct gv_queue_view){.own_longest_ms = since(oldest_since(queue), wall_ms),
+                                   .longest_ms = longest_wait(queue, wall_ms),
                                    .reason = gv_fair_queue_reason(queue)};
     memcpy(view->key, queue->key, sizeof view->key);
     memcpy(view->own, queue->waiting, sizeof view->own);
     memcpy(view->all, queue->waiting, sizeof view->all);
-    view->longest_ms = view->own_longest_ms;
     GV_LIST_EACH(&queue->heard, at, following)
     {
         const struct gv_queue_notice *notice = &GV_CONTAINER(at, struct heard, link)->notice;
         for (int i = 0; i < GV_PRIORITY_COUNT; i++) {
             view->all[i] =
                 (uint32_t)earlier((uint64_t)view->all[i] + notice->waiting[i], UINT32_MAX);
-        }
-        if (gv_notice_has_waiting(notice)) {
-            view->longest_ms = later(view->longest_ms, since(notice->oldest_since_ms, wall_ms));
         }
     }
 }

@@ -5,12 +5,15 @@
 
 /* A request is small if it adds at most this share to a cache. */
 #define SMALL_SHARE (1.0 / 64)
-/* A prompt without an answer in it is warm if at most this share of it is new. */
-#define WARM_SHARE 0.25
+/* It is warm if at most this share of it is new. That may be more at the worker that holds its
+ * history; elsewhere what is held may be only a system prompt that all sessions share. */
+#define WARM_SHARE         0.125
+#define WARM_HISTORY_SHARE 0.5
 /* The share of a cache that admission fills. The rest is left for the growth of its sessions. */
 #define FILLED_SHARE 0.9
-/* The share of the engines' time that requests get which find no room. */
-#define FORCED_SHARE 0.15
+/* A prefill is cheap if it takes this share of a period from the others together; see is_cheap().
+ */
+#define CHEAP_SHARE 0.25
 /* A queue forms when every worker has so much prefill ahead. */
 #define BACKLOG_MS 2000.0
 /* A worker without requests counts as idle when it was given none for so long. */
@@ -18,17 +21,26 @@
 /* An engine's own queue is kept this long, so that it never lacks work and shows its limit. */
 #define SPARE_SLOTS 2u
 
+/* One decision. */
 struct verdict {
     const struct gv_policy *policy;
     const struct gv_policy_request *request;
     const struct gv_policy_facts *facts;
 };
 
+/* ---- what is known of the worker at a place ---- */
+
 static double missing_bytes(const struct verdict *verdict, uint32_t place)
 {
     return (double)(verdict->request->prompt_bytes - verdict->facts->held_bytes[place]);
 }
 
+static bool is_sized(const struct verdict *verdict, uint32_t place)
+{
+    return gv_load_is_sized(verdict->policy->load, verdict->facts->index[place]);
+}
+
+/* Of all tiers together: a history that has moved to the host's memory is not computed again. */
 static double capacity_bytes(const struct verdict *verdict, uint32_t place)
 {
     const struct gv_policy *policy = verdict->policy;
@@ -36,13 +48,36 @@ static double capacity_bytes(const struct verdict *verdict, uint32_t place)
            policy->options.block_bytes;
 }
 
-/* The speed of prefill in bytes per ms. A worker may stand for several data-parallel ranks. */
+/* A worker may stand for several data-parallel ranks. */
+static uint32_t rank_count(const struct verdict *verdict, uint32_t place)
+{
+    struct gv_engine_cache *cache =
+        gv_load_cache(verdict->policy->load, verdict->facts->index[place]);
+    uint32_t count = gv_engine_cache_told(cache).rank_count;
+    return count > 1 ? count : 1;
+}
+
+/* In bytes per ms. */
 static double prefill_speed(const struct verdict *verdict, uint32_t place)
 {
-    const struct gv_policy_facts *facts = verdict->facts;
-    uint32_t ranks =
-        gv_engine_cache_told(gv_load_cache(verdict->policy->load, facts->index[place])).rank_count;
-    return facts->service[place]->prefill_bytes_per_ms * (ranks > 1 ? ranks : 1);
+    return verdict->facts->service[place]->prefill_bytes_per_ms * rank_count(verdict, place);
+}
+
+static double given_bytes(const struct verdict *verdict, uint32_t place, double within_ms)
+{
+    const struct gv_policy *policy = verdict->policy;
+    uint64_t blocks =
+        gv_tries_blocks_within(policy->tries, verdict->request->key, verdict->facts->index[place],
+                               (uint32_t)fmin(within_ms, INT32_MAX), verdict->request->wall_ms);
+    return (double)blocks * policy->options.block_bytes;
+}
+
+/* At an engine that thrashes, requests stay for longer than the horizon. They count all the same.
+ */
+static double working_bytes(const struct verdict *verdict, uint32_t place, struct gv_reuse reuse)
+{
+    return fmax(given_bytes(verdict, place, reuse.horizon_ms),
+                (double)verdict->facts->kv_bytes[place]);
 }
 
 /* Is the request neither warm nor small at this worker? */
@@ -50,12 +85,11 @@ static bool is_cold(const struct verdict *verdict, uint32_t place)
 {
     const struct gv_policy_request *request = verdict->request;
     double missing = missing_bytes(verdict, place);
-    bool is_warm = request->answered_bytes > 0
-                       ? verdict->facts->held_bytes[place] >= request->answered_bytes
-                       : false;
-    return !is_warm && missing > (double)request->prompt_bytes * WARM_SHARE &&
-           missing > capacity_bytes(verdict, place) * SMALL_SHARE &&
-           gv_load_is_sized(verdict->policy->load, verdict->facts->index[place]);
+    bool has_history =
+        request->answered_bytes > 0 && verdict->facts->held_bytes[place] >= request->answered_bytes;
+    return missing >
+               (double)request->prompt_bytes * (has_history ? WARM_HISTORY_SHARE : WARM_SHARE) &&
+           missing > capacity_bytes(verdict, place) * SMALL_SHARE && is_sized(verdict, place);
 }
 
 /* ---- engines that are busy ---- */
@@ -63,21 +97,20 @@ static bool is_cold(const struct verdict *verdict, uint32_t place)
 static bool lacks_slot(const struct verdict *verdict, uint32_t place)
 {
     uint32_t limit = gv_load_batch_limit(verdict->policy->load, verdict->facts->index[place]);
-    return limit != GV_LOAD_SLOTS_UNKNOWN && verdict->facts->load[place] >= limit + SPARE_SLOTS;
+    return limit != GV_LOAD_SLOTS_UNKNOWN &&
+           verdict->facts->load[place] >= (uint64_t)limit + SPARE_SLOTS;
 }
 
 /* Once there is a queue, engines get one long prompt at a time. So the order is the queue's, and a
  * warm request finds at most one prefill ahead of it. */
 static bool is_prefilling(const struct verdict *verdict, uint32_t place)
 {
-    uint32_t worker = verdict->facts->index[place];
-    struct gv_load load = gv_load_get(verdict->policy->load, worker);
+    struct gv_load load = gv_load_get(verdict->policy->load, verdict->facts->index[place]);
     double backlog = (double)(load.own_watched_bytes + load.remote_watched_bytes);
-    double small = capacity_bytes(verdict, place) * SMALL_SHARE;
     bool is_alone = verdict->request->standing.position == GV_POSITION_ALONE;
-    uint32_t ranks = gv_engine_cache_told(gv_load_cache(verdict->policy->load, worker)).rank_count;
-    return backlog > (is_alone ? fmax(small, BACKLOG_MS * prefill_speed(verdict, place)) : small) &&
-           ranks <= 1 && gv_load_is_sized(verdict->policy->load, worker);
+    return backlog > capacity_bytes(verdict, place) * SMALL_SHARE &&
+           (!is_alone || backlog > BACKLOG_MS * prefill_speed(verdict, place)) &&
+           rank_count(verdict, place) == 1 && is_sized(verdict, place);
 }
 
 /* The chosen worker is looked at first, since it rarely is busy. */
@@ -93,20 +126,11 @@ static bool are_all(const struct verdict *verdict, uint32_t chosen,
 
 /* ---- room ---- */
 
-static double given_bytes(const struct verdict *verdict, uint32_t place, double within_ms)
-{
-    const struct gv_policy_request *request = verdict->request;
-    uint64_t ms = (uint64_t)within_ms;
-    uint64_t since_ms = request->wall_ms > ms ? request->wall_ms - ms : 0;
-    return (double)gv_tries_blocks_since(verdict->policy->tries, request->key,
-                                         verdict->facts->index[place], since_ms) *
-           verdict->policy->options.block_bytes;
-}
-
 /*
  * A prefill holds up the requests that run at the engine, and those that arrive meanwhile. In a
  * closed loop, each period that they lose together is one turn less, and the request itself is one
- * turn more. So where sessions pause for long and prefill is quick, nobody waits for memory.
+ * turn more. The sessions that it evicts cost as much again, or more. So where sessions pause for
+ * long and prefill is quick, nobody waits for memory.
  */
 static bool is_cheap(const struct verdict *verdict, uint32_t place, struct gv_reuse reuse)
 {
@@ -117,7 +141,7 @@ static bool is_cheap(const struct verdict *verdict, uint32_t place, struct gv_re
     double prefill_ms = missing_bytes(verdict, place) / prefill_speed(verdict, place);
     double arriving =
         given_bytes(verdict, place, prefill_ms) / (double)verdict->request->prompt_bytes;
-    return prefill_ms * (running + arriving / 2) < reuse.period_ms;
+    return prefill_ms * (running + arriving / 2) < reuse.period_ms * CHEAP_SHARE;
 }
 
 static bool has_room(const struct verdict *verdict, uint32_t place)
@@ -126,10 +150,19 @@ static bool has_room(const struct verdict *verdict, uint32_t place)
         return true;
     }
     struct gv_reuse reuse = gv_load_reuse(verdict->policy->load, verdict->facts->index[place]);
-    return reuse.horizon_ms == 0 ||
-           given_bytes(verdict, place, reuse.horizon_ms) + missing_bytes(verdict, place) <=
-               capacity_bytes(verdict, place) * FILLED_SHARE ||
-           is_cheap(verdict, place, reuse);
+    if (reuse.horizon_ms == 0) {
+        return true;
+    }
+    /* A long prefill stops the turns of the others, so the working set looks smaller than it is. */
+    return !is_prefilling(verdict, place) &&
+           (working_bytes(verdict, place, reuse) + missing_bytes(verdict, place) <=
+                capacity_bytes(verdict, place) * FILLED_SHARE ||
+            is_cheap(verdict, place, reuse));
+}
+
+static bool is_not_cold(const struct verdict *verdict, uint32_t place)
+{
+    return !is_cold(verdict, place);
 }
 
 /* Mark the workers for which `admits` is false as full, unless that leaves none. */
@@ -150,9 +183,39 @@ static bool keep_only(const struct verdict *verdict, struct gv_policy_facts *fac
     return any;
 }
 
-static bool is_not_cold(const struct verdict *verdict, uint32_t place)
+/* ---- histories that are lost ---- */
+
+bool gv_working_set_discount(const struct gv_policy *policy,
+                             const struct gv_policy_request *request, struct gv_policy_facts *facts,
+                             uint32_t place)
 {
-    return !is_cold(verdict, place);
+    const struct verdict verdict = {policy, request, facts};
+    uint32_t worker = facts->index[place];
+    double block_bytes = policy->options.block_bytes;
+    double capacity = capacity_bytes(&verdict, place);
+    if ((double)facts->held_bytes[place] <= capacity * SMALL_SHARE || !is_sized(&verdict, place)) {
+        return false;
+    }
+    struct gv_reuse reuse = gv_load_reuse(policy->load, worker);
+    struct gv_tries_recall recall;
+    if (reuse.horizon_ms == 0 || working_bytes(&verdict, place, reuse) <= capacity / 2 ||
+        !gv_tries_recall(policy->tries, request->key, request->chain, request->count, worker,
+                         &recall)) {
+        return false;
+    }
+    /* Requests that the engine has not begun yet come first, however old their stamps are. */
+    double before = fmax((double)recall.newer * block_bytes, (double)facts->kv_bytes[place]);
+    uint64_t kept_bytes = (uint64_t)recall.from * policy->options.block_bytes;
+    if (before + (recall.upto - recall.from) * block_bytes <= capacity ||
+        kept_bytes >= facts->held_bytes[place]) {
+        return false;
+    }
+    facts->depth[place] = recall.from;
+    facts->held_bytes[place] = kept_bytes;
+    if (facts->saved_bytes[place] > kept_bytes) {
+        facts->saved_bytes[place] = kept_bytes;
+    }
+    return true;
 }
 
 /* ---- the verdict ---- */
@@ -188,10 +251,8 @@ bool gv_working_set_judge(const struct gv_policy *policy, const struct gv_policy
     bool must_move = false;
     *hold = (struct gv_hold){.reason = find_reason(&verdict, facts, place, may_move, &must_move)};
     if (request->standing.position == GV_POSITION_FIRST && is_cold(&verdict, place)) {
-        double share_ms =
-            missing_bytes(&verdict, place) / prefill_speed(&verdict, place) / FORCED_SHARE;
-        hold->debt_max_ms = (uint32_t)fmin(share_ms, UINT32_MAX);
-        hold->cost_ms = hold->debt_max_ms / request->eligible_count + 1;
+        double prefill_ms = missing_bytes(&verdict, place) / prefill_speed(&verdict, place);
+        hold->cost_ms = (uint32_t)fmin(prefill_ms / request->eligible_count + 1, UINT32_MAX);
         hold->is_forced = hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS &&
                           request->standing.credit_ms >= hold->cost_ms;
         hold->reason = hold->is_forced ? GV_HOLD_NONE : hold->reason;

@@ -24,6 +24,16 @@
 #include "routing/policy/policy_internal.h"
 
 /**
+ * Sessions grow, so a working set may exceed its cache after all. The tries evict nothing that is
+ * young, and would let every turn go on as warm. Take the history out of the facts of the worker at
+ * `place` if its engine will have evicted it before it comes to this request. The session then
+ * waits or moves, and the others fit again. Returns whether the facts have changed.
+ */
+bool gv_working_set_discount(const struct gv_policy *policy,
+                             const struct gv_policy_request *request, struct gv_policy_facts *facts,
+                             uint32_t place);
+
+/**
  * Judge the request, for which the policy has chosen the worker at `place`. If it may go, but only
  * to other workers, all the rest are marked in facts->is_full, and true is returned: the policy has
  * to choose again. That happens only if `may_move`.

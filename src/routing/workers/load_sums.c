@@ -114,13 +114,20 @@ static void halve(_Atomic uint64_t *a, _Atomic uint64_t *b, uint64_t *a_now, uin
 }
 
 void gv_load_note_reuse(struct gv_load_table *table, uint32_t worker,
-                        const struct gv_reuse_sums *sample, uint64_t memory_blocks)
+                        const struct gv_reuse_sums *sample)
 {
     /* Loops that meet here may lose a sample. That is cheaper than four locked additions. */
     _Atomic uint64_t *sums = cell_at(table, worker)->reuse;
-    bool is_full = load_of(&sums[GV_REUSE_FRESH]) + load_of(&sums[GV_REUSE_AGAIN]) > memory_blocks;
     for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
-        atomic_store_explicit(&sums[i], (load_of(&sums[i]) >> is_full) + sample->of[i],
+        atomic_store_explicit(&sums[i], load_of(&sums[i]) + sample->of[i], memory_order_relaxed);
+    }
+}
+
+void gv_load_fade_reuse(struct gv_load_table *table, uint32_t worker, double factor)
+{
+    _Atomic uint64_t *sums = cell_at(table, worker)->reuse;
+    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
+        atomic_store_explicit(&sums[i], (uint64_t)((double)load_of(&sums[i]) * factor),
                               memory_order_relaxed);
     }
 }

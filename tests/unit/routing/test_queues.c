@@ -163,16 +163,18 @@ static void credit_is_earned_by_waiting_and_spent_by_a_release(void)
 {
     struct waiter waiters[] = {waiter_of(0, GV_PRIORITY_DEFAULT),
                                waiter_of(0, GV_PRIORITY_DEFAULT)};
-    const struct gv_hold forced = {.cost_ms = 3000, .debt_max_ms = 12000, .is_forced = true};
+    const struct gv_hold forced = {.cost_ms = 3000, .is_forced = true};
     begin();
     hold(&waiters[0]);
     hold(&waiters[1]);
-    (void)advance(3000);
-    CU_ASSERT_EQUAL(standing_of(&waiters[0]).credit_ms, 3000);
+    (void)advance(GV_QUEUE_SHARE_MAX_MS / 4);
+    CU_ASSERT_EQUAL(standing_of(&waiters[0]).credit_ms, GV_QUEUE_SHARE_MAX_MS / 4 / 8);
+    (void)advance(GV_QUEUE_SHARE_MAX_MS / 4 * 7); /* the share grows no further */
+    CU_ASSERT_EQUAL(standing_of(&waiters[0]).credit_ms, GV_QUEUE_SHARE_MAX_MS);
     CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 0);
     gv_queues_release(queues, &waiters[0].queued, &forced, wall_ms);
     (void)advance(10);
-    CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 10);
+    CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 5);
     gv_queues_leave(queues, &waiters[1].queued, wall_ms);
     (void)advance(30000);
     hold(&waiters[0]);
@@ -183,13 +185,13 @@ static void credit_is_earned_by_waiting_and_spent_by_a_release(void)
 static void urgent_requests_go_at_once_and_pay_afterwards(void)
 {
     struct waiter waiter = waiter_of(0, GV_PRIORITY_INTERACTIVE);
-    const struct gv_hold forced = {.cost_ms = 3000, .debt_max_ms = 12000, .is_forced = true};
+    const struct gv_hold forced = {.cost_ms = 3000, .is_forced = true};
     begin();
     hold(&waiter);
     CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, UINT64_MAX);
     gv_queues_release(queues, &waiter.queued, &forced, wall_ms);
     hold(&waiter);
-    (void)advance(2999);
+    (void)advance(4 * 3000 - 1);
     CU_ASSERT(standing_of(&waiter).credit_ms < forced.cost_ms);
     (void)advance(1);
     CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, UINT64_MAX);

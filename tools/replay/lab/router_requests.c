@@ -39,6 +39,14 @@ static void add_turn(struct routed *routed, uint64_t *chain)
         leg->asked = chain;
         leg->asked_count = asked->block_count;
         routed->plan.answered_bytes = tokens * BYTES_PER_TOKEN;
+    } else if (routed->grapevine->context.corpus->grows) {
+        /* An agent that has edited or cut its history still sends the answers that it has kept. */
+        uint32_t kept = 0;
+        while (kept < whole && kept < leg->count && chain[kept] == leg->chain[kept]) {
+            kept += 1;
+        }
+        bool has_history = kept > routed->grapevine->context.corpus->shared_blocks;
+        routed->plan.answered_bytes = has_history ? (uint64_t)kept * LAB_BLOCK_BYTES : 0;
     }
 }
 
