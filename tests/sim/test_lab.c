@@ -123,7 +123,7 @@ static void eight_routers_do_as_well_as_one(void)
             CU_ASSERT(bench.possible.pooled < bench.possible.infinite);
             struct lab_result one = run(&bench, "prefix_cost@1");
             struct lab_result eight = run(&bench, "prefix_cost");
-            struct lab_result turns = run(&bench, "round_robin");
+            struct lab_result turns = run(&bench, "round_robin@1");
             first_ms[0] += lab_first_ms(&one);
             first_ms[1] += lab_first_ms(&eight);
             hit_rates[0] += lab_hit_rate(&one);
@@ -148,7 +148,7 @@ static void prefixes_are_followed_under_overload(void)
         static struct bench bench;
         bench_open(&bench, traces[i], 3000, 30, 131072);
         struct lab_result cost = run(&bench, "prefix_cost");
-        struct lab_result aware = run(&bench, "cache_aware");
+        struct lab_result aware = run(&bench, "cache_aware@1");
         printf("%s: hit rate %.3f, first token %.1f s; cache_aware %.3f, %.1f s; possible %.3f\n",
                traces[i], lab_hit_rate(&cost), lab_first_ms(&cost) / 1000, lab_hit_rate(&aware),
                lab_first_ms(&aware) / 1000, bench.possible.pooled);
@@ -165,7 +165,7 @@ static void a_prefix_shared_by_all_prompts_leaves_no_engine_idle(void)
     static struct bench bench;
     bench_open(&bench, "root", 3000, 12, 100000);
     struct lab_result cost = run(&bench, "prefix_cost");
-    struct lab_result aware = run(&bench, "cache_aware");
+    struct lab_result aware = run(&bench, "cache_aware@1");
     printf("hit rate %.3f, first token %.0f ms, spread %.3f; cache_aware %.3f, %.0f ms\n",
            lab_hit_rate(&cost), lab_first_ms(&cost), cost.spread_requests, lab_hit_rate(&aware),
            lab_first_ms(&aware));

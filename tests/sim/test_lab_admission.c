@@ -1,0 +1,254 @@
+/*
+ * test_lab_admission.c - agents whose sessions outgrow the KV memory, at the product's routers in
+ * virtual time: the cluster keeps its throughput, nobody starves, and faults release requests. The
+ * last case judges the default on a sample of drawn loads.
+ *
+ * The load is `replay lab --agents coding`, of which about 30 users fit, for a shorter time and at
+ * two routers.
+ */
+#include "replay/lab/regret.h"
+#include "support/suite.h"
+#include <math.h>
+#include <stdio.h>
+
+#define FITTING     20
+#define TWICE       60
+#define WAIT_MAX_S  90
+#define SAMPLE_HALF 4
+
+static struct lab_options options;
+
+static void use_coding(uint32_t users)
+{
+    lab_options_init(&options);
+    CU_ASSERT_TRUE_FATAL(lab_agents_named("coding", &options));
+    options.agents.users = users;
+    options.agents.ramp_s = 20;
+    options.agents.warm_up_s = 50;
+    options.end_s = 150;
+    options.routers = 2;
+    options.sweep_ms = LAB_SWEEP_QUICK_MS;
+}
+
+static double longest_s(const struct lab_result *result)
+{
+    return (double)result->turns.longest_wait_us / 1e6;
+}
+
+static double median_s(const struct gv_hist *us)
+{
+    return (double)gv_hist_quantile(us, 0.5) / 1e6;
+}
+
+static struct lab_result run(const char *name)
+{
+    struct lab_contender contender;
+    struct lab_result result;
+    CU_ASSERT_TRUE_FATAL(lab_contender_parse(name, &contender));
+    contender.routers = contender.routers == 0 ? options.routers : contender.routers;
+    CU_ASSERT_TRUE_FATAL(lab_run_agents(&options, &contender, &result));
+    CU_ASSERT_STRING_EQUAL(result.violation, "");
+    printf(
+        "\n    %s, seed %llu, %u users, %s: %.0f turns a minute of %.2f s, cached %.2f, held %.3f, "
+        "longest wait %.1f s ",
+        name, (unsigned long long)options.trace.seed, options.agents.users,
+        lab_situation_name(options.situation), lab_turns_per_minute(&result), lab_turn_s(&result),
+        lab_hit_rate(&result), lab_held_share(&result), longest_s(&result));
+    return result;
+}
+
+static double rate_of(const char *name)
+{
+    struct lab_result result = run(name);
+    CU_ASSERT(longest_s(&result) <= WAIT_MAX_S);
+    return lab_turns_per_minute(&result);
+}
+
+/* The rates at twice what fits in a calm cluster, which many cases compare with. */
+static double calm_rate(bool has_admission)
+{
+    static double rates[2];
+    if (rates[has_admission] <= 0) {
+        use_coding(TWICE);
+        rates[has_admission] = rate_of(has_admission ? "prefix_cost" : "prefix_cost/off");
+    }
+    return rates[has_admission];
+}
+
+static void admission_triples_the_turns_at_twice_what_fits(void)
+{
+    CU_ASSERT(calm_rate(true) >= 3 * calm_rate(false));
+}
+
+static void the_rate_stays_near_its_best_from_24_to_60_users(void)
+{
+    double best = calm_rate(true);
+    double worst = best;
+    for (uint32_t users = 24; users < TWICE; users += 12) {
+        use_coding(users);
+        double rate = rate_of("prefix_cost");
+        best = fmax(best, rate);
+        worst = fmin(worst, rate);
+    }
+    CU_ASSERT(worst >= 0.9 * best);
+}
+
+static void warm_turns_and_chats_do_not_wait_behind_cold_turns(void)
+{
+    use_coding(TWICE);
+    options.agents.chats_per_s = 1;
+    struct lab_result result = run("prefix_cost");
+    CU_ASSERT(median_s(&result.first_us) < 0.5);
+    CU_ASSERT(median_s(&result.turns.chat_first_us) < 0.5);
+    CU_ASSERT(lab_held_share(&result) > 0);
+    CU_ASSERT_EQUAL(result.failed, 0);
+}
+
+/* The rates of such runs differ by several per cent with the seed alone, and their cached shares
+ * much less. So the narrow bound is on the latter. */
+static void eight_routers_finish_as_many_turns_as_one(void)
+{
+    double rates[2] = {0, 0};
+    double hit_rates[2] = {0, 0};
+    use_coding(TWICE);
+    for (options.trace.seed = 1; options.trace.seed <= 2; options.trace.seed++) {
+        for (size_t i = 0; i < 2; i++) {
+            struct lab_result result = run(i == 0 ? "prefix_cost@1" : "prefix_cost@8");
+            CU_ASSERT(longest_s(&result) <= WAIT_MAX_S);
+            rates[i] += lab_turns_per_minute(&result);
+            hit_rates[i] += lab_hit_rate(&result);
+        }
+    }
+    CU_ASSERT(rates[1] >= 0.9 * rates[0]);
+    CU_ASSERT(hit_rates[1] >= 0.98 * hit_rates[0]);
+}
+
+static void nothing_is_held_where_engines_have_room(void)
+{
+    for (uint32_t large = 0; large < 2; large++) {
+        use_coding(large ? FITTING : FITTING / 2);
+        options.engine.memory_tokens *= large ? 10 : 1;
+        options.engine.cache_tokens = options.engine.memory_tokens;
+        options.agents.chats_per_s = 1;
+        struct lab_result result = run("prefix_cost");
+        CU_ASSERT_EQUAL(lab_held_share(&result), 0);
+    }
+}
+
+/* The admitted sessions never end here, so room is never freed for the others. */
+static void nobody_starves_beside_endless_sessions(void)
+{
+    use_coding(TWICE);
+    options.agents.source.shape.turns = (struct spread){2000, 2000, 0};
+    options.agents.source.shape.growth_tokens = (struct spread){1, 1, 0};
+    options.agents.source.shape.answer_tokens = (struct spread){10, 10, 0};
+    options.end_s = 300;
+    struct lab_result result = run("prefix_cost@1");
+    CU_ASSERT(lab_held_share(&result) > 0);
+    CU_ASSERT(longest_s(&result) <= 2 * WAIT_MAX_S);
+}
+
+static void tenants_at_different_routers_get_tokens_by_their_weights(void)
+{
+    static const struct lab_tenant pairs[][2] = {{{1, 1, 0, 1}, {3, 1, 1, 1}},
+                                                 {{1, 3, 0, 1}, {1, 1, 1, 1}}};
+    for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++) {
+        use_coding(2 * TWICE);
+        memcpy(options.agents.tenants, pairs[i], sizeof pairs[i]);
+        options.agents.tenant_count = 2;
+        struct lab_result result = run("prefix_cost");
+        double due = (double)pairs[i][0].weight / (pairs[i][0].weight + pairs[i][1].weight);
+        printf("share %.3f of %.3f ", lab_tenant_share(&result, 0), due);
+        CU_ASSERT_DOUBLE_EQUAL(lab_tenant_share(&result, 0), due, 0.1 * due);
+    }
+}
+
+/* Their prompts are as long as those of the sessions that wait, and as cold. */
+static void interactive_requests_overtake_those_that_wait(void)
+{
+    use_coding(TWICE);
+    options.agents.chats_per_s = 0.1;
+    options.agents.chat_tokens = 8000;
+    struct lab_result plain = run("prefix_cost");
+    options.agents.chats_are_interactive = true;
+    struct lab_result urgent = run("prefix_cost");
+    double prefill_s = options.engine.prefill_us_per_token / 1e6;
+    double bound_s = (2 * 8000 + 13000) * prefill_s; /* twice an idle cluster's, and one prefill */
+    printf("first token %.1f s, without the class %.1f s ", median_s(&urgent.turns.chat_first_us),
+           median_s(&plain.turns.chat_first_us));
+    CU_ASSERT(median_s(&urgent.turns.chat_first_us) <= bound_s);
+    CU_ASSERT(median_s(&plain.turns.chat_first_us) > bound_s);
+}
+
+/* Both halves of a partition fill the same engines, so it may cost all that admission gains while
+ * it lasts, which is half of the measured time. The other faults cost little. */
+static void faults_of_routers_and_engines_keep_nobody_waiting(void)
+{
+    static const enum lab_situation situations[] = {LAB_PARTITION, LAB_ROUTER_CHURN, LAB_RESTART,
+                                                    LAB_WORKER_CHURN};
+    double calm = calm_rate(true);
+    for (size_t i = 0; i < sizeof situations / sizeof situations[0]; i++) {
+        use_coding(TWICE);
+        options.situation = situations[i];
+        CU_ASSERT(rate_of("prefix_cost") >= (situations[i] == LAB_PARTITION ? 0.5 : 0.8) * calm);
+    }
+}
+
+static void with_a_host_tier_the_room_is_that_of_the_tier(void)
+{
+    double without = calm_rate(false);
+    use_coding(TWICE);
+    options.host_tokens = 4 * options.engine.memory_tokens;
+    options.end_s = 100;
+    struct lab_result roomy = run("prefix_cost");
+    CU_ASSERT_EQUAL(roomy.turns.held[GV_HOLD_MEMORY], 0);
+    CU_ASSERT(lab_hit_rate(&roomy) >= 0.9);
+    use_coding(TWICE);
+    options.host_tokens = options.engine.memory_tokens;
+    options.engine.memory_tokens = options.engine.cache_tokens = options.host_tokens / 2;
+    CU_ASSERT(rate_of("prefix_cost") >= 2.5 * without);
+}
+
+static double regret(void)
+{
+    static const char *const simple[] = {"least_load@1", "cache_aware@1", "manual:min_load@1"};
+    struct lab_result own = run("prefix_cost");
+    double best_s = INFINITY;
+    CU_ASSERT_EQUAL(own.failed, 0);
+    for (size_t i = 0; i < sizeof simple / sizeof simple[0]; i++) {
+        struct lab_result other = run(simple[i]);
+        best_s = fmin(best_s, lab_turn_s(&other));
+    }
+    return lab_turn_s(&own) / best_s;
+}
+
+/* The sample is chosen by size, whatever the results: the first loads that are quick to simulate,
+ * as many that fit into the KV memory as that do not. */
+static void the_default_is_near_the_best_simple_policy_on_drawn_loads(void)
+{
+    uint32_t counts[2] = {0, 0};
+    for (uint64_t seed = 1; counts[0] + counts[1] < 2 * SAMPLE_HALF; seed++) {
+        lab_options_init(&options);
+        lab_agents_draw(seed, &options);
+        options.sweep_ms = LAB_SWEEP_QUICK_MS;
+        bool fits = options.agents.users <= lab_agents_that_fit(&options);
+        bool is_quick = options.agents.users * options.routers <= 500 &&
+                        options.end_s * options.routers <= 2500;
+        if (is_quick && counts[fits] < SAMPLE_HALF) {
+            counts[fits] += 1;
+            CU_ASSERT(regret() <= REGRET_NEAR);
+        }
+    }
+}
+
+GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_fits),
+         GV_CASE(the_rate_stays_near_its_best_from_24_to_60_users),
+         GV_CASE(warm_turns_and_chats_do_not_wait_behind_cold_turns),
+         GV_CASE(eight_routers_finish_as_many_turns_as_one),
+         GV_CASE(nothing_is_held_where_engines_have_room),
+         GV_CASE(nobody_starves_beside_endless_sessions),
+         GV_CASE(tenants_at_different_routers_get_tokens_by_their_weights),
+         GV_CASE(interactive_requests_overtake_those_that_wait),
+         GV_CASE(faults_of_routers_and_engines_keep_nobody_waiting),
+         GV_CASE(with_a_host_tier_the_room_is_that_of_the_tier),
+         GV_CASE(the_default_is_near_the_best_simple_policy_on_drawn_loads))
