@@ -24,6 +24,10 @@ void gv_gossip_send_notice(struct gv_gossip *gossip, const struct gv_gossip_noti
         return; /* peers would close their sessions */
     }
     gv_wire_begin(gossip, now);
+    /* The notice may give another node the turn. That node must know by then what the last request
+     * has taken, or it would take the same room. */
+    gv_replication_flush(gossip, true);
+    gv_records_flush(gossip);
     struct gv_gossip_notice copy = *notice; /* protobuf-c has no const lists */
     Mesh__QueueNotice message = MESH__QUEUE_NOTICE__INIT;
     message.key = key;

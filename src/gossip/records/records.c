@@ -280,6 +280,15 @@ void gv_records_tick(struct gv_gossip *gossip)
     gv_workers_expire(gossip);
 }
 
+void gv_records_flush(struct gv_gossip *gossip)
+{
+    bool has_busy;
+    if (has_pending(gossip, &has_busy)) {
+        gossip->records.sent_at_ms = gossip->now.now_ms;
+        send_own(gossip, NULL, false);
+    }
+}
+
 uint64_t gv_records_wake_at(const struct gv_gossip *gossip)
 {
     const struct gv_records *records = &gossip->records;

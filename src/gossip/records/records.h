@@ -43,6 +43,9 @@ void gv_records_send_own(struct gv_gossip *gossip, struct gv_peer_session *sessi
 /** Send a message to all, as the next one of this node's state. */
 void gv_records_broadcast(struct gv_gossip *gossip, Mesh__NodeState *state);
 
+/** Send the loads that have changed now, without waiting for the interval. */
+void gv_records_flush(struct gv_gossip *gossip);
+
 /** The shortest time between two messages of changed loads. */
 uint64_t gv_records_interval_ms(const struct gv_gossip *gossip);
 

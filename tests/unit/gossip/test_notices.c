@@ -199,6 +199,29 @@ static void notices_are_paced_like_loads_and_need_a_session(void)
     end();
 }
 
+static void a_notice_does_not_overtake_operations_and_loads(void)
+{
+    static const uint64_t prints[] = {1, 2};
+    struct gv_gossip_load load = {.worker = gv_slice_text("http://w")};
+    begin_with_a_peer();
+    for (load.count = 1; load.count <= 2; load.count++) { /* the second ones have to wait */
+        drain();
+        publish_prints(prints, load.count);
+        gv_gossip_set_load(here, &load, now);
+    }
+    CU_ASSERT_PTR_NULL(next_sent(1, MESH__MESSAGE__BODY_NODE_STATE));
+    gv_gossip_send_notice(here, &(struct gv_gossip_notice){.key = gv_slice_text("k")}, now);
+    Mesh__Message *batch = next_sent(1, MESH__MESSAGE__BODY_BATCH);
+    Mesh__Message *loads = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE);
+    Mesh__Message *notice = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE);
+    CU_ASSERT_FATAL(batch != NULL && loads != NULL && notice != NULL);
+    CU_ASSERT(loads->node_state->n_loads == 1 && notice->node_state->notice != NULL);
+    mesh__message__free_unpacked(batch, NULL);
+    mesh__message__free_unpacked(loads, NULL);
+    mesh__message__free_unpacked(notice, NULL);
+    end();
+}
+
 static void the_state_that_a_peer_requests_has_no_notice(void)
 {
     begin_with_a_peer();
@@ -223,4 +246,5 @@ GV_SUITE("gossip/notices", GV_CASE(a_notice_arrives_as_it_was_sent),
          GV_CASE(a_clock_that_has_lost_seconds_is_believed_again_within_a_minute),
          GV_CASE(the_store_is_told_when_the_node_restarts),
          GV_CASE(notices_are_paced_like_loads_and_need_a_session),
+         GV_CASE(a_notice_does_not_overtake_operations_and_loads),
          GV_CASE(the_state_that_a_peer_requests_has_no_notice))
