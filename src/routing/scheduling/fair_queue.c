@@ -195,6 +195,8 @@ static void find_first(struct gv_fair_queue *queue, uint64_t wall_ms)
             best = rank;
         }
     }
+    /* After a step back of the clock its age is not known, and every notice would seem older. */
+    best.since_ms = best.since_ms > wall_ms + SAME_ARRIVAL_MS ? 0 : best.since_ms;
     bool was_behind = queue->is_behind;
     bool is_new = first != queue->first;
     queue->first = first;

@@ -125,6 +125,8 @@ static void a_notice_goes_stale_when_the_clock_steps_back(void)
     CU_ASSERT(is_first(&waiter) && standing_of(&waiter).waited_ms == 0);
     (void)advance(100000);
     CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, 10000);
+    hear(1, notice_of(0, GV_PRIORITY_DEFAULT, wall_ms)); /* its clock has stepped back too */
+    CU_ASSERT(is_first(&waiter));
     end(&waiter, 1);
 }
 
