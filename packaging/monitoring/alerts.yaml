@@ -70,6 +70,14 @@ groups:
           summary: "{{ $value }} requests wait for admission at {{ $labels.instance }}."
           description: "Add workers, or raise --max-concurrent-requests or the rate limit if they have room."
 
+      - alert: GrapevineWaitingForRoom
+        expr: sum by (namespace, job, key) (gv_queue_waiting{scope="node"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} requests wait in the routers for a worker of {{ $labels.key }}."
+          description: "Its engines are full. `vinectl top` says who waits, and for what. Add workers or KV memory."
+
       - alert: GrapevineEngineSaturated
         expr: |
           max by (namespace, job, worker) (

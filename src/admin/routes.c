@@ -2,6 +2,7 @@
  * routes.c - the table of all paths that admin serves, with their handlers and what they need of a
  * caller.
  */
+#include "admin/api/queue_state.h"
 #include "admin/audit.h"
 #include "admin/auth.h"
 #include "admin/dashboard/dashboard.h"
@@ -56,6 +57,7 @@ static const struct route routes[] = {
     LOCAL(PUT, "/grapevine/v1/drained/{id}", CHANGE, gv_workers_api_drain),
     LOCAL(DELETE, "/grapevine/v1/drained/{id}", CHANGE, gv_workers_api_drain),
     LOCAL(GET, "/grapevine/v1/trees", READ, gv_cluster_api_trees),
+    LOCAL(GET, "/grapevine/v1/queues", READ, gv_queue_state_get),
     LOCAL(GET, "/grapevine/v1/digest", READ, gv_cluster_api_digest),
     LOCAL(GET, "/grapevine/v1/keys", READ, gv_keys_api_list),
     LOCAL(POST, "/grapevine/v1/keys/install", CHANGE, gv_keys_api_install),

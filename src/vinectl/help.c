@@ -30,6 +30,9 @@ static const struct command commands[] = {
      "  HITS  prompt tokens that the engines report as cached\n"
      "  TTFT, P95  time to the first token: median, 95th percentile\n"
      "  TOK/s  output tokens\n"
+     "  WAIT  requests that wait for room at a worker\n"
+     "  TOKENS  what a waiting tenant was given in about the last minute\n"
+     "  WSET  a worker's working set, as a share of its cache\n"
      "  BLOCKS-HELD  how much of the prompt the chosen worker had\n",
      false, top_command},
     {"nodes", "[-o wide] [forget NAME]",
@@ -81,7 +84,9 @@ static const struct command commands[] = {
      "  --one-node           only on the node asked\n"
      "  --request-path PATH  what the request would be sent to [/v1/chat/completions]\n"
      "  --routing-key KEY    as if it were sent with X-SMG-Routing-Key\n"
-     "  --target-worker W    as if it were sent with X-SMG-Target-Worker\n",
+     "  --target-worker W    as if it were sent with X-SMG-Target-Worker\n"
+     "  --priority CLASS     as if it were sent with X-SMG-Priority\n"
+     "  --tenant NAME        as if it were sent with a key of this tenant\n",
      true, explain_command},
     {"diff", "[--deep]", "what differs between the nodes: state, options, keys",
      "  --deep               the tries themselves, too, not only what was applied to them\n"
@@ -160,6 +165,8 @@ static const struct {
     {"--request-path PATH", "explain: what the request would be sent to [/v1/chat/completions]"},
     {"--routing-key KEY", "explain: as if it were sent with X-SMG-Routing-Key"},
     {"--target-worker W", "explain: as if it were sent with X-SMG-Target-Worker"},
+    {"--priority CLASS", "explain: as if it were sent with X-SMG-Priority"},
+    {"--tenant NAME", "explain: as if it were sent with a key of this tenant"},
     {"-h, --help", "this text; COMMAND --help: more of the command"},
     {"--version", "the version"},
 };

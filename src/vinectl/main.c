@@ -61,6 +61,8 @@ struct values {
     const char *path;
     const char *routing_key;
     const char *target;
+    const char *priority;
+    const char *tenant;
     const char *until;
     const char *nodes;
     const char *keyring;
@@ -183,6 +185,8 @@ static enum outcome apply(struct values *values, struct context *context)
     context->keyring = values->keyring;
     context->routing_key = values->routing_key;
     context->target = values->target;
+    context->priority = values->priority;
+    context->tenant = values->tenant;
     context->ca = values->ca;
     context->cert = values->cert;
     context->key = values->key;
@@ -322,6 +326,8 @@ int main(int argc, char **argv)
                                  {"--request-path", &values.path},
                                  {"--routing-key", &values.routing_key},
                                  {"--target-worker", &values.target},
+                                 {"--priority", &values.priority},
+                                 {"--tenant", &values.tenant},
                                  {"--mesh-keyring", &values.keyring},
                                  {"--for", &values.until},
                                  {"--nodes", &values.nodes},

@@ -40,6 +40,8 @@ struct context {
     const char *path;        /* --request-path of explain: "/v1/chat/completions" */
     const char *routing_key; /* --routing-key of explain; NULL: none */
     const char *target;      /* --target-worker of explain; NULL: none */
+    const char *priority;    /* --priority of explain; NULL: none */
+    const char *tenant;      /* --tenant of explain; NULL: none */
     const char *until;       /* --for of wait: "converged" or "ready" */
     uint64_t node_count;     /* --nodes of wait: at least so many are alive */
     bool quiet;              /* no messages on stderr about nodes that do not answer */

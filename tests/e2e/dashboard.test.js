@@ -5,6 +5,7 @@ import axe from 'axe-core';
 import { startBrowser } from './browser.js';
 import { bearer, chat, fail, overviewOf, overviewWhen, startNode } from './cluster.js';
 import { startEngine, stop, until } from './programs.js';
+import { startStuckCluster } from './queues.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 const browser = await startBrowser();
@@ -83,6 +84,18 @@ test('the page follows a cluster from health to an outage', async (t) => {
   await shows(page, '#verdict', /No answer[^]*cannot be reached[^]*The figures are of/);
   await startNode('vine-a', null, '--prometheus-port', new URL(a.metrics).port);
   await shows(page, '#verdict', /There are no workers/);
+});
+
+test('the page says who waits, and for what', async (t) => {
+  const { nodes: [a], send } = await startStuckCluster(t, 1);
+  const waiter = send(a, { 'x-tenant': MARKUP });
+  const page = await open(t, a);
+  await shows(page, '#queues', /regular::mock-model\s+1 default\s+1\s[^]*prefill\s+every worker[^]*<img src=x/);
+  await shows(page, '#traffic', /1 wait at routers/);
+  if (process.env.GV_SCREENSHOTS) await page.screenshot({ path: `${process.env.GV_SCREENSHOTS}/queues.png`, fullPage: true });
+  waiter.destroy();
+  await shows(page, '#traffic', /0 wait at routers/);
+  assert.ok(await page.locator('#waiting').isHidden());
 });
 
 test('a key is asked for, and everything works by keyboard', async (t) => {

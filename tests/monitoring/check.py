@@ -32,13 +32,15 @@ ENGINES = {
     "breaking": (8003, "--speed 1"),
     "forgetful": (8004, "--speed 0 --capacity-tokens 0 --kv-tokens 500000"),
     "slow": (8005, "--max-running 1 --decode-ms 50"),
+    "full": (8007, "--prefill-tps 1 --batch-tokens 16"),  # never ends a prefill, so further long prompts wait
 }
 Results = dict[str, bool]
 
 
 def chat(node: int, model: str, stream: bool = True) -> str | None:
     # A prompt that is repeated would stay with the engine that has answered it.
-    prompt = f"{time.time() if model == 'failing' else ''} Why do vines climb?" * 200
+    mark = time.time() if model in ("failing", "full") else ""
+    prompt = f"{mark} Why do vines climb?" * (20000 if model == "full" else 200)
     body: dict[str, Any] = {"model": model, "messages": [{"role": "user", "content": prompt}]}
     if stream:
         body |= {"stream": True, "stream_options": {"include_usage": True}}
@@ -122,6 +124,7 @@ class Cluster:
             keep_asking(0, model)
         for _ in range(6):
             keep_asking(1, "slow")
+            keep_asking(0, "full")
 
 
 def query(expression: str) -> list[Any]:

@@ -6,6 +6,7 @@
  */
 #include "admin/admin_internal.h"
 #include "admin/api/cache_state.h"
+#include "admin/api/queue_state.h"
 #include "admin/json_input.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/routing/labels.h"
@@ -206,6 +207,7 @@ void gv_cluster_api_status(const struct gv_admin_parts *parts,
         json_object_set_new(json, "forest", tries_json(shared->tries));
         json_object_set_new(json, "counters", counters_json(&view));
         json_object_set_new(json, "clients", clients_json(parts));
+        json_object_set_new(json, "admission", gv_queue_state_json(shared));
     }
     gv_registry_release(shared->registry, registry);
     gv_mesh_view_deinit(&view);
@@ -324,6 +326,7 @@ void gv_cluster_api_workers(const struct gv_admin_parts *parts,
             json_object_set_new(json, "capacity_blocks",
                                 number(gv_tries_worker_capacity(shared->tries, worker->index)));
             gv_cache_state_add(json, shared, worker);
+            gv_queue_state_add_worker(json, shared, worker);
             json_t *report = gv_engine_report_json(parts, worker);
             if (report != NULL) {
                 json_object_set_new(json, "engine", report);

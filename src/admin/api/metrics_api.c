@@ -10,6 +10,7 @@
  */
 #include "admin/admin_internal.h"
 #include "admin/api/process_metrics.h"
+#include "admin/api/queue_state.h"
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
@@ -174,7 +175,7 @@ enum gv_err gv_admin_metrics_register(void)
             return err;
         }
     }
-    return GV_OK;
+    return gv_queue_state_register_metrics();
 }
 
 static void set(const struct gv_metric_family *family, const char *a, const char *b, double value)
@@ -388,6 +389,7 @@ void gv_metrics_api_get(const struct gv_admin_parts *parts, const struct gv_admi
     copy_workers(parts);
     copy_panic(parts->shared);
     copy_tries(parts);
+    gv_queue_state_copy_metrics(parts->shared);
     copy_proxies(parts);
     response->content_type = "text/plain; version=0.0.4; charset=utf-8";
     if (gv_metric_render(&response->body) != GV_OK) {

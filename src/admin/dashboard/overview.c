@@ -1,8 +1,10 @@
 /* overview.c - see overview.h. */
 #include "admin/dashboard/overview.h"
 
+#include "admin/api/queue_state.h"
 #include "admin/dashboard/dashboard.h"
 #include "admin/dashboard/verdict.h"
+#include "admin/dashboard/waiting.h"
 #include "grapevine/mesh/view.h"
 
 #include <stdlib.h>
@@ -26,11 +28,13 @@ enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin
     overview->nodes = json_array();
     overview->decisions = json_array();
     overview->failures = json_array();
+    overview->tenants = json_object();
     return GV_OK;
 }
 
 void gv_overview_deinit(struct gv_overview *overview)
 {
+    json_decref(overview->tenants);
     json_decref(overview->failures);
     json_decref(overview->decisions);
     json_decref(overview->nodes);
@@ -103,6 +107,9 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     for (size_t i = 0; i < sizeof copied / sizeof copied[0]; i++) {
         json_object_set(node, copied[i], json_object_get(report, copied[i]));
     }
+    const json_t *admission = json_object_get(report, "admission");
+    json_object_set(node, "queued", json_object_get(admission, "waiting_here"));
+    gv_waiting_add(overview->tenants, admission);
     add_to_workers(overview, report, per_window);
     merge_requests(overview->decisions, json_object_get(report, "decisions"), name, room);
     merge_requests(overview->failures, json_object_get(report, "failures"), name, room);
@@ -173,6 +180,7 @@ static json_t *worker_json(const struct gv_overview *overview, const struct gv_w
                         json_integer((json_int_t)load.own_count + load.remote_count));
     json_object_set_new(json, "engine", gv_engine_report_json(overview->parts, worker));
     json_object_set_new(json, "traffic", gv_figures_describe(&sums->per_second));
+    gv_queue_state_add_worker(json, overview->parts->shared, worker);
     return json;
 }
 
@@ -242,6 +250,9 @@ json_t *gv_overview_json(struct gv_overview *overview)
         gv_figures_describe(&overview->per_second), "nodes", overview->nodes, "groups",
         groups_json(overview), "decisions", overview->decisions, "failures", overview->failures);
     if (json != NULL) {
+        json_t *admission = gv_queue_state_json(shared);
+        gv_waiting_set(admission, overview->tenants);
+        json_object_set_new(json, "admission", admission);
         gv_verdict_set(json, &overview->per_second);
     }
     return json;

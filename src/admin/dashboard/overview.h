@@ -16,9 +16,10 @@ struct gv_overview_worker;
 
 struct gv_overview {
     struct gv_overview_worker *workers; /* owned; one for each of `view`, in its order */
-    json_t *nodes;                      /* owned, as the next two */
+    json_t *nodes;                      /* owned, as the next three */
     json_t *decisions;
     json_t *failures;
+    json_t *tenants;                    /* that wait; see waiting.h */
     const struct gv_admin_parts *parts; /* borrowed, as the next one */
     const struct gv_registry_view *view;
     struct gv_figures per_second;

@@ -4,6 +4,7 @@
  * Nodes of other versions read it: fields are added, never renamed. Times are ages, because clocks
  * differ.
  */
+#include "admin/api/queue_state.h"
 #include "admin/dashboard/dashboard.h"
 #include "admin/dashboard/window.h"
 
@@ -157,6 +158,7 @@ json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts)
     json_object_set_new(json, "in_flight",
                         json_integer((json_int_t)gv_load_own_total(shared->load)));
     json_object_set_new(json, "waiting", json_integer(gauge("gv_admission_waiting")));
+    json_object_set_new(json, "admission", gv_queue_state_json(shared));
     json_object_set_new(json, "alarms", alarms_json(parts, now_ms));
     json_object_set_new(json, "avoided", avoided_json(shared, view));
     set_requests(json, shared->recent, now_ms);

@@ -161,6 +161,21 @@ static size_t print_nodes(const struct context *context, const struct answers *a
     return different;
 }
 
+/* The nodes at which the request would wait. Its worker is chosen only after that. */
+static void print_waits(const struct answers *answers)
+{
+    for (size_t i = 0; i < answers->count; i++) {
+        const json_t *queue = json_object_get(answers->items[i].json, "queue");
+        if (flag_of(queue, "waits")) {
+            print_line(stdout,
+                       "at %s it would wait for %s: %s. Class %s, %llu ahead, longest wait %.1f s",
+                       answers->items[i].node, text_of(queue, "reason"), text_of(queue, "why"),
+                       text_of(queue, "class"), (unsigned long long)number_of(queue, "ahead"),
+                       (double)number_of(queue, "longest_wait_ms") / 1000);
+        }
+    }
+}
+
 static void print_all_json(const struct answers *answers, const char *worker, bool agree)
 {
     print_verdict_json(answers, json_pack("{s:b, s:s, s:o}", "agree", agree, "worker", worker,
@@ -180,6 +195,9 @@ static enum outcome print_verdict(const struct context *context, const struct an
         putchar('\n');
     }
     size_t different = print_nodes(context, answers, first);
+    if (!context->json) {
+        print_waits(answers);
+    }
     size_t asked = answers->answered;
     if (context->json) {
         print_all_json(answers, worker, different == 0);
@@ -230,7 +248,11 @@ static char *make_path(const struct context *context)
 {
     char *plain = request_path_with("/grapevine/v1/explain", "endpoint", context->path);
     char *keyed = request_path_with(plain, "routing_key", context->routing_key);
-    char *path = request_path_with(keyed, "target_worker", context->target);
+    char *aimed = request_path_with(keyed, "target_worker", context->target);
+    char *classed = request_path_with(aimed, "priority", context->priority);
+    char *path = request_path_with(classed, "tenant", context->tenant);
+    free(classed);
+    free(aimed);
     free(keyed);
     free(plain);
     return path;

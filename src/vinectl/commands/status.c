@@ -213,6 +213,24 @@ static void print_status_json(const struct answers *answers, const struct summar
     print_verdict_json(answers, json);
 }
 
+/* Requests that wait are no fault, so this does not change the verdict. */
+static void print_admission(const json_t *admission)
+{
+    size_t at;
+    json_t *queue;
+    if (text_of(admission, "note")[0] != '\0') {
+        print_line(stdout, "%s", text_of(admission, "note"));
+    }
+    json_array_foreach(json_object_get(admission, "queues"), at, queue)
+    {
+        print_line(stdout,
+                   "waiting: %" PRIu64
+                   " for %s, up to %.1f s; the first for %s. `vinectl top` says who",
+                   number_of(queue, "waiting"), text_of(queue, "key"),
+                   (double)number_of(queue, "longest_wait_ms") / 1000, text_of(queue, "reason"));
+    }
+}
+
 static void print_verdict(const struct answers *answers, const struct summary *summary,
                           const char *problem)
 {
@@ -252,6 +270,7 @@ enum outcome status_command(const struct context *context)
         print_status_json(&answers, &summary, &differences, problem);
     } else {
         differences_print_lines(&differences);
+        print_admission(json_object_get(answers_own(&answers), "admission"));
         print_verdict(&answers, &summary, problem);
     }
     outcome = answers_outcome(&answers, problem[0] == '\0');

@@ -44,7 +44,7 @@ static struct figure_text figure(const json_t *json, const char *name, enum unit
 }
 
 #define TRAFFIC_TITLES "STATE", "#LOAD", "#REQ/s", "#FAIL", "#HITS", "#TTFT", "#P95", "#TOK/s"
-static const char *const optional[] = {"TOK/s", "P95", "FAIL", NULL};
+static const char *const optional[] = {"TOKENS", "WEIGHT", "TOK/s", "P95", "FAIL", NULL};
 
 /* `item` is a node or a worker. */
 static void add_traffic(struct table *table, const json_t *item)
@@ -102,14 +102,39 @@ static void print_summary(const json_t *overview)
     }
 }
 
+static void print_queue(const struct context *context, const json_t *queue)
+{
+    static const char *const names[] = {"TENANT",  "CLASS",   "#WAIT", "#LONGEST",
+                                        "#WEIGHT", "#TOKENS", NULL};
+    print_line(stdout, "%s: %" PRIu64 " waiting, up to %s; the first for %s: %s",
+               text_of(queue, "key"), number_of(queue, "waiting"),
+               figure(queue, "longest_wait_ms", UNIT_MS).text, text_of(queue, "reason"),
+               text_of(queue, "why"));
+    struct table table;
+    table_init(&table, names);
+    size_t at;
+    json_t *tenant;
+    json_array_foreach(json_object_get(queue, "tenants"), at, tenant)
+    {
+        table_text(&table, text_of(tenant, "tenant"));
+        table_text(&table, text_of(tenant, "class"));
+        table_number(&table, number_of(tenant, "waiting"));
+        table_text(&table, figure(tenant, "longest_wait_ms", UNIT_MS).text);
+        table_text(&table, figure(tenant, "weight", UNIT_AMOUNT).text);
+        table_number(&table, number_of(tenant, "served_tokens"));
+    }
+    print_table(context, &table);
+}
+
 static void print_nodes(const struct context *context, const json_t *nodes)
 {
-    static const char *const names[] = {"NODE", TRAFFIC_TITLES, NULL};
+    static const char *const names[] = {"NODE", TRAFFIC_TITLES, "#WAIT", NULL};
     struct table table;
     table_init(&table, names);
     for (size_t i = 0; i < json_array_size(nodes); i++) {
         table_text(&table, text_of(json_array_get(nodes, i), "name"));
         add_traffic(&table, json_array_get(nodes, i));
+        table_text(&table, figure(json_array_get(nodes, i), "queued", UNIT_AMOUNT).text);
     }
     print_table(context, &table);
 }
@@ -140,7 +165,7 @@ static void print_group(const struct context *context, const json_t *group)
         sorted[i] = json_array_get(workers, i);
     }
     qsort(sorted, count, sizeof *sorted, by_urgency);
-    static const char *const names[] = {"WORKER", TRAFFIC_TITLES, NULL};
+    static const char *const names[] = {"WORKER", TRAFFIC_TITLES, "#WSET", NULL};
     print_line(stdout, "%s, %s pool",
                text_of(group, "model")[0] != '\0' ? text_of(group, "model") : "Model not known",
                text_of(group, "pool"));
@@ -149,6 +174,7 @@ static void print_group(const struct context *context, const json_t *group)
     for (size_t i = 0; i < count; i++) {
         table_text(&table, address_of(text_of(sorted[i], "url")));
         add_traffic(&table, sorted[i]);
+        table_text(&table, figure(sorted[i], "working_set_share", UNIT_SHARE).text);
     }
     free(sorted);
     print_table(context, &table);
@@ -207,8 +233,16 @@ enum outcome top_command(const struct context *context)
         return outcome;
     }
     const json_t *groups = json_object_get(overview, "groups");
+    const json_t *admission = json_object_get(overview, "admission");
+    const json_t *queues = json_object_get(admission, "queues");
     print_summary(overview);
+    if (text_of(admission, "note")[0] != '\0') {
+        print_line(stdout, "%s", text_of(admission, "note"));
+    }
     putchar('\n');
+    for (size_t i = 0; i < json_array_size(queues); i++) {
+        print_queue(context, json_array_get(queues, i));
+    }
     print_nodes(context, json_object_get(overview, "nodes"));
     for (size_t i = 0; i < json_array_size(groups); i++) {
         print_group(context, json_array_get(groups, i));

@@ -114,7 +114,7 @@ function showVerdict(tone, state, summary, alarms = []) {
 
 const histories = new Map(); // the values of each tile since the page was opened
 
-function showTraffic({ traffic, nodes, groups, window_s }) {
+function showTraffic({ traffic, nodes, groups, window_s, admission }) {
   const tile = (title, value, format, detail, tone = '') => {
     histories.set(title, [...histories.get(title) ?? [value], value].slice(-TREND_POINTS));
     return element('div', {}, element('dt', {}, title),
@@ -132,9 +132,31 @@ function showTraffic({ traffic, nodes, groups, window_s }) {
     tile('Cache hits', traffic.hit_rate ?? traffic.predicted_hit_rate, percent,
       isPredicted ? 'as the routers predict' : 'of prompt tokens'),
     tile('In flight', sum(answering, (worker) => worker.in_flight), amount,
-      `${amount(sum(nodes, (node) => node.waiting))} wait at routers`),
+      `${amount(sum(nodes, (node) => node.waiting) + (admission?.waiting ?? 0))} wait at routers`),
     tile('Output tokens', traffic.output_tokens_per_s, amount, `per s; input ${amount(traffic.input_tokens_per_s)}`),
   ]);
+}
+
+const classesOf = ({ classes }) =>
+  Object.entries(classes).filter(([, count]) => count > 0).map(([name, count]) => `${count} ${name}`).join(', ');
+
+const QUEUE_COLUMNS = [
+  column('text', 'Queue and tenant', (item) => item.key ?? (item.tenant || 'No tenant')),
+  column('text', 'Class', (item) => (item.key ? classesOf(item) : item.class)),
+  column('number', 'Waiting', (item) => amount(item.waiting)),
+  column('number', 'Longest wait', (item) => time(item.longest_wait_ms)),
+  column('number', 'Weight', (item) => amount(item.weight)),
+  column('number', 'Recent tokens', (item) => amount(item.served_tokens)),
+  column('text', 'The first waits for', ({ reason, why }) => (reason ? [reason, note(why)] : UNKNOWN)),
+];
+
+// Behind a load balancer the overview may come from an older node, which has no admission.
+function showQueues({ admission: { note: text = '', queues = [] } = {} }) {
+  byId('waiting').hidden = !text && queues.length === 0;
+  byId('queues-frame').hidden = queues.length === 0;
+  setText('admission', text);
+  patch(byId('queues'), [head(QUEUE_COLUMNS), ...queues.map((queue) => element('tbody', {},
+    row(QUEUE_COLUMNS, queue, 'group'), queue.tenants.map((tenant) => row(QUEUE_COLUMNS, tenant))))]);
 }
 
 function workerColumns(highestLoad) {
@@ -151,6 +173,7 @@ function workerColumns(highestLoad) {
     ...TRAFFIC_COLUMNS,
     column('number', 'Engine queue', (item) => amount(engineOf(item)?.waiting), 'Queue'),
     column('number', 'KV in use', (item) => percent(engineOf(item)?.token_usage)),
+    column('number', 'Working set', (item) => percent(item.working_set_share)),
   ];
 }
 
@@ -177,6 +200,7 @@ const NODE_COLUMNS = [
   column('text', 'Node', (node) => [node.name, note(node.reason), note(node.no_report && `no figures: ${node.no_report}`)]),
   column('state', 'State', (node) => badge(node.state)),
   column('number', 'In flight', (node) => amount(node.in_flight)),
+  column('number', 'Waiting', (node) => amount(node.queued)),
   ...TRAFFIC_COLUMNS,
   column('number', 'Up', (node) => age(node.uptime_s)),
   column('number', 'Version', (node) => node.version),
@@ -186,11 +210,12 @@ const NODE_COLUMNS = [
 const showNodes = ({ nodes }) => patch(byId('nodes'),
   [head(NODE_COLUMNS), element('tbody', {}, nodes.map((node) => row(NODE_COLUMNS, node, troubleOf(node))))]);
 
-function reasonOf({ rule, depth, blocks, load, eligible, retries }) {
+function reasonOf({ rule, depth, blocks, load, eligible, retries, queue_ms, queue_reason }) {
   if (!rule) return UNKNOWN;
   const facts = [
     blocks > 0 && `had ${percent(depth / blocks)} of the prompt`,
     `${load} in flight`,
+    queue_reason && `waited ${time(queue_ms)} for ${queue_reason}`,
     retries > 0 && `attempt ${retries + 1}`,
   ];
   return [facts.filter(Boolean).join(', '), note(`rule “${rule}”; ${eligible} eligible`)];
@@ -239,7 +264,7 @@ function showOverview() {
   byId('cluster').className = '';
   setText('source', `Cluster ${cluster_id}, seen from ${node} at ${shownAt}`);
   showVerdict(TONES[state], state[0].toUpperCase() + state.slice(1), summary, alarms);
-  for (const show of [showTraffic, showWorkers, showNodes, showDecisions]) show(overview);
+  for (const show of [showTraffic, showQueues, showWorkers, showNodes, showDecisions]) show(overview);
 }
 
 function showNoAnswer(what) {

@@ -1,0 +1,118 @@
+// One order of waiting requests over three real nodes, and the views of it.
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { setTimeout } from 'node:timers/promises';
+import { overviewWhen } from './cluster.js';
+import { startRouterOf, stop, until } from './programs.js';
+import { longChat, read, startStuckCluster } from './queues.js';
+import { run } from './releases.js';
+
+const waitingAt = async (node) => (await read(node, 'queues')).waiting_here;
+const sum = (numbers) => numbers.reduce((total, number) => total + number, 0);
+
+// The requests that wait at each node, once they are fewer than `count`. The numbers only fall, so two equal readings
+// are of one moment.
+const whenFewerWait = (nodes, count) => until(`fewer than ${count} wait`, async () => {
+  const [one, other] = [await Promise.all(nodes.map(waitingAt)), await Promise.all(nodes.map(waitingAt))];
+  return sum(one) < count && String(one) === String(other) && one;
+});
+
+const vinectl = (node, words, input) => run(`${process.env.GV_BIN}/vinectl`, ['--endpoint', node.url, ...words], input);
+const metricsOf = async (node) => (await fetch(`${node.metrics}/metrics`)).text();
+
+// The tests mostly wait for timers of the product, so they run at once.
+describe('requests that wait', { concurrency: true }, () => {
+  test('go in the order of arrival, at whichever node', async (t) => {
+    const { nodes, send, blocker, awaitWaiting } = await startStuckCluster(t, 3);
+    const places = [1, 0, 2, 1];
+    const requests = [blocker];
+    for (const place of places) {
+      requests.push(send(nodes[place]));
+      await awaitWaiting(requests.length - 1);
+      await setTimeout(300); // requests that arrive together have no order
+    }
+    // Two nodes may take the same room, but no request may pass an earlier one.
+    for (let left = places.length; left > 0;) {
+      requests.slice(0, requests.length - left).forEach((one) => one.destroy());
+      const waiting = await whenFewerWait(nodes, left);
+      left = sum(waiting);
+      assert.deepEqual(waiting, nodes.map((_, i) => places.slice(places.length - left).filter((at) => at === i).length));
+    }
+  });
+
+  test('of a quiet tenant pass a flood at another node, and every view says who waits', async (t) => {
+    const { nodes: [a, b, c], send, blocker, awaitWaiting } = await startStuckCluster(t, 3);
+    const first = send(a, { 'x-tenant': 'flood' });
+    await until('the first waits', () => waitingAt(a));
+    [a, a, a].forEach((node) => send(node, { 'x-tenant': 'flood' }));
+    await awaitWaiting(4);
+    await setTimeout(300);
+    send(c, { 'x-tenant': 'flood' });
+    send(b, { 'x-tenant': 'bulky', 'x-smg-priority': 'bulk' });
+    await awaitWaiting(6);
+
+    const { admission, nodes, groups } = await overviewWhen(b, ({ admission }) => admission.queues[0].reason === 'prefill');
+    assert.deepEqual(admission.queues[0].classes, { system: 0, interactive: 0, default: 5, bulk: 1 });
+    assert.deepEqual(admission.queues[0].tenants.map(({ tenant, waiting }) => [tenant, waiting]), [['flood', 5], ['bulky', 1]]);
+    assert.ok(admission.queues[0].longest_wait_ms >= 300);
+    assert.deepEqual(nodes.map(({ queued }) => queued), [4, 1, 1]);
+    assert.equal(groups[0].workers[0].working_set_share, 0);
+    const metrics = await metricsOf(b);
+    for (const line of ['gv_queue_waiting{key="regular::mock-model",class="default",scope="cluster"} 5',
+      'gv_queue_waiting{key="regular::mock-model",class="default",scope="node"} 0',
+      'gv_queue_reason{key="regular::mock-model",reason="prefill"} 1', 'gv_queue_state{state="on"} 1']) {
+      assert.ok(metrics.includes(`${line}\n`), line);
+    }
+    assert.match((await vinectl(b, ['top'])).stdout,
+      /regular::mock-model: 6 waiting, up to \S+; the first for prefill: every worker[^]*flood +default +5 [^]*bulky +bulk +1 /);
+    assert.match((await vinectl(b, ['status'])).stdout, /^waiting: 6 for regular::mock-model, .*\n(alarms: .*\n)?healthy: /m);
+    assert.match((await vinectl(b, ['explain', '--priority', 'bulk', '--tenant', 'bulky', '-'], longChat())).stdout,
+      /at c it would wait for turn: .* Class bulk, 6 ahead/);
+
+    blocker.destroy();
+    await until('the flood was served', async () => (await read(c, 'queues')).queues[0].tenants[0]?.served_tokens > 0);
+    await awaitWaiting(5);
+    send(b, { 'x-tenant': 'quiet' });
+    await awaitWaiting(6);
+    first.destroy();
+    await whenFewerWait([a, b, c], 6);
+    assert.deepEqual((await read(b, 'queues')).queues[0].tenants.map(({ tenant }) => tenant), ['bulky']);
+  });
+
+  for (const [what, signal] of [['killed', 'SIGKILL'], ['frozen', 'SIGSTOP']]) {
+    test(`at a node that is ${what} hold up nobody`, async (t) => {
+      const { nodes: [a, b], send, blocker, awaitWaiting } = await startStuckCluster(t, 3);
+      send(a);
+      await awaitWaiting(1);
+      send(b, { 'x-smg-priority': 'bulk' });
+      await awaitWaiting(2);
+      a.child.kill(signal);
+      blocker.destroy();
+      await until('the request at b goes', async () => (await read(b, 'status')).in_flight === 1);
+      await until('b counts no waiting request', async () => (await read(b, 'queues')).waiting === 0);
+    });
+  }
+
+  test('go at once while a node of 0.2.0 is a member', { skip: !process.env.GV_RELEASES }, async (t) => {
+    const { engine, nodes: [a, b], send, awaitWaiting } = await startStuckCluster(t, 2);
+    const awaitState = (wanted) => until(`admission is ${wanted}`, async () =>
+      (await Promise.all([a, b].map((node) => read(node, 'queues')))).every(({ state }) => state === wanted));
+    const awaitInFlight = (count) => until(`${count} at the engine`, async () => (await read(a, 'status')).in_flight === count);
+    send(a);
+    await awaitWaiting(1);
+    const old = await startRouterOf(`${process.env.GV_RELEASES}/0.2.0/bin`, '--node-name', 'old', '--enable-mesh',
+      '--mesh-host', '127.0.0.1', '--mesh-port', '0', '--seeds', a.mesh, '--worker-urls', engine.url, '--drain-settle-secs', '0');
+    await awaitState('suspended');
+    await awaitInFlight(1);
+    send(a);
+    await awaitInFlight(2);
+    assert.match((await vinectl(a, ['top'])).stdout, /Admission is suspended/);
+    // It was sent notices until then.
+    assert.match(await metricsOf(old), /malformed\S* 0\n/);
+
+    await stop(old);
+    await awaitState('on');
+    send(a);
+    await awaitWaiting(1);
+  });
+});
