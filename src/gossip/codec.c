@@ -31,8 +31,7 @@ static ProtobufCMessage *unpack(struct gv_arena *arena, const ProtobufCMessageDe
                                      bytes.len == 0 ? nothing : bytes.data);
 }
 
-/* ---- checks ------------------------------------------------------------------------------------
- */
+/* ---- checks ---- */
 
 static bool text_fits(const char *text, size_t max)
 {
@@ -366,8 +365,7 @@ enum gv_err gv_codec_unpack_packet(struct gv_arena *arena, struct gv_slice bytes
     return GV_OK;
 }
 
-/* ---- addresses, members, workers ---------------------------------------------------------------
- */
+/* ---- addresses, members, workers ---- */
 
 void gv_codec_addr_out(const struct gv_addr *addr, Mesh__Address *message)
 {
@@ -530,8 +528,7 @@ void gv_codec_worker_in(const Mesh__Worker *message, struct gv_gossip_worker *wo
     }
 }
 
-/* ---- HELLO -------------------------------------------------------------------------------------
- */
+/* ---- HELLO ---- */
 
 enum gv_err gv_gossip_hello_encode(const struct gv_gossip_hello *hello, uint8_t *into, size_t room,
                                    size_t *len)

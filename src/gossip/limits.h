@@ -8,6 +8,7 @@
 #define GV_GOSSIP_LIMITS_H
 
 #include "grapevine/gossip/engine.h"
+#include "grapevine/gossip/notice.h"
 
 /* ---- clocks and sequences ---- */
 

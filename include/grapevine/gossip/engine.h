@@ -31,6 +31,7 @@
 #define GV_INCARNATION_AHEAD_MAX_MS (UINT64_C(24) * 3600 * 1000)
 
 struct gv_gossip;
+struct gv_gossip_notice; /* notice.h */
 
 /* ---- what is gossiped ------------------------------------------------------------------------ */
 
@@ -146,24 +147,6 @@ struct gv_gossip_health {
     uint8_t state;     /* enum gv_worker_state of routing */
     uint64_t since_ms; /* wall clock; 0: the node has no opinion any more */
     struct gv_slice reason;
-};
-
-#define GV_GOSSIP_CLASSES        4
-#define GV_GOSSIP_FLOWS_MAX      64
-#define GV_GOSSIP_NOTICE_LATE_MS 2000 /* a notice that is delayed by so much is dropped */
-
-/* The requests that wait at one node for one key; QueueNotice in proto/mesh.proto explains it. */
-struct gv_gossip_notice {
-    struct gv_slice key;
-    uint32_t waiting[GV_GOSSIP_CLASSES];
-    uint64_t first_flow;
-    uint32_t first_age_ms, first_passed_ms, oldest_age_ms;
-    uint32_t reason;
-    int32_t due_in_ms, urgent_due_in_ms;
-    uint32_t flow_count; /* in each of the next three */
-    uint64_t flows[GV_GOSSIP_FLOWS_MAX];
-    uint64_t services[GV_GOSSIP_FLOWS_MAX];
-    uint32_t release_ages_ms[GV_GOSSIP_FLOWS_MAX];
 };
 
 enum gv_member_status {
@@ -515,12 +498,6 @@ void gv_gossip_set_load(struct gv_gossip *gossip, const struct gv_gossip_load *l
                         struct gv_now now);
 void gv_gossip_set_health(struct gv_gossip *gossip, const struct gv_gossip_health *health,
                           struct gv_now now);
-
-/** Notices are paced as loads are. When it is time, any number of them may be sent, each at once.
- */
-bool gv_gossip_may_send_notices(const struct gv_gossip *gossip, struct gv_now now);
-void gv_gossip_send_notice(struct gv_gossip *gossip, const struct gv_gossip_notice *notice,
-                           struct gv_now now);
 
 /** Compare live sets with all peers now, and repair what differs. */
 void gv_gossip_compare(struct gv_gossip *gossip, struct gv_now now);

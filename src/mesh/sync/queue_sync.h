@@ -10,7 +10,7 @@
 #ifndef GV_MESH_QUEUE_SYNC_H
 #define GV_MESH_QUEUE_SYNC_H
 
-#include "grapevine/gossip/engine.h"
+#include "grapevine/gossip/notice.h"
 #include "grapevine/routing/queues.h"
 
 /**
