@@ -56,7 +56,7 @@ describe('requests that wait', { concurrency: true }, () => {
     assert.deepEqual(admission.queues[0].tenants.map(({ tenant, waiting }) => [tenant, waiting]), [['flood', 5], ['bulky', 1]]);
     assert.ok(admission.queues[0].longest_wait_ms >= 300);
     assert.deepEqual(nodes.map(({ queued }) => queued), [4, 1, 1]);
-    assert.equal(groups[0].workers[0].working_set_share, 0);
+    assert.ok(Math.abs(groups[0].workers[0].working_set_share - 600000 / 4 / 2000000) < 0.02);
     const metrics = await metricsOf(b);
     for (const line of ['gv_queue_waiting{key="regular::mock-model",class="default",scope="cluster"} 5',
       'gv_queue_waiting{key="regular::mock-model",class="default",scope="node"} 0',

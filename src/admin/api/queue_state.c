@@ -85,11 +85,13 @@ static bool find_working_set(const struct gv_proxy_shared *shared, uint32_t work
     }
     *set = (struct working_set){.horizon_ms = gv_load_reuse(shared->load, worker).horizon_ms};
     uint64_t wall_ms = gv_clock_wall_ms();
-    uint64_t since_ms = wall_ms > set->horizon_ms ? wall_ms - set->horizon_ms : 0;
     char key[GV_KEY_MAX];
     for (uint32_t i = 0; set->horizon_ms > 0 && gv_tries_key(shared->tries, i, key); i++) {
-        set->blocks += gv_tries_blocks_since(shared->tries, key, worker, since_ms);
+        set->blocks += gv_tries_blocks_within(shared->tries, key, worker, set->horizon_ms, wall_ms);
     }
+    struct gv_load load = gv_load_get(shared->load, worker);
+    uint64_t held = (load.own_kv_bytes + load.remote_kv_bytes) / shared->config->block_bytes;
+    set->blocks = held > set->blocks ? held : set->blocks; /* requests may outlast the horizon */
     set->share = (double)set->blocks / (double)capacity;
     return true;
 }

@@ -4,10 +4,6 @@
 #include <math.h>
 #include <string.h>
 
-#define CLASS_MASK       UINT64_C(3)         /* the id of a flow has its class in these bits */
-#define SERVICE_UNIT     1000.0              /* of a token with weight 1 */
-#define SERVICE_MAX      (UINT64_C(1) << 46) /* of a flow in a notice, so that no sum overflows */
-#define FADE_STEP_MS     100u
 #define SERVICE_NEWS_MS  50u     /* a notice that has only new service waits so long */
 #define DUE_AHEAD_MAX_MS 600000u /* what another node says beyond this is not believed */
 
@@ -19,94 +15,12 @@
 #define SAME_ARRIVAL_MS 50u
 #define SAME_SERVICE    0.01
 
-_Static_assert(GV_PRIORITY_COUNT == CLASS_MASK + 1, "every id has a class");
-
 struct heard {
     struct gv_list link;
     uint64_t node;
     uint64_t at_ms;
     struct gv_queue_notice notice; /* with only the flows that are counted */
 };
-
-static uint64_t later(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-/* The wall clock may step back, and those of other nodes may be ahead. */
-static uint64_t since(uint64_t then_ms, uint64_t wall_ms)
-{
-    return wall_ms > then_ms ? wall_ms - then_ms : 0;
-}
-
-/* The time between two readings of this node's clock. After a step back it is long, too. */
-static uint64_t apart(uint64_t a, uint64_t b)
-{
-    return later(a, b) - earlier(a, b);
-}
-
-/* ---- flows ---- */
-
-static struct gv_queue_flow *find_flow(const struct gv_fair_queue *queue, uint64_t id)
-{
-    return gv_map_find(&queue->flows, gv_slice_of(&id, sizeof id));
-}
-
-/* NULL: there are too many, or there is no memory. A flow without a tenant always has room. */
-static struct gv_queue_flow *open_flow(struct gv_fair_queue *queue, uint64_t id)
-{
-    struct gv_queue_flow *flow = find_flow(queue, id);
-    if (flow != NULL || (id > CLASS_MASK && queue->flows.count >= GV_QUEUE_FLOWS_MAX)) {
-        return flow;
-    }
-    flow = gv_mem_new(GV_MEM_REQUEST, sizeof *flow);
-    if (flow == NULL || gv_map_put(&queue->flows, gv_slice_of(&id, sizeof id), flow) != GV_OK) {
-        gv_mem_free(GV_MEM_REQUEST, flow);
-        return NULL;
-    }
-    *flow = (struct gv_queue_flow){.queue = queue, .id = id};
-    gv_list_init(&flow->link);
-    gv_list_init(&flow->requests);
-    return flow;
-}
-
-static struct gv_queue_flow *flow_of(struct gv_fair_queue *queue, const struct gv_sender *sender)
-{
-    struct gv_queue_flow *flow =
-        open_flow(queue, (sender->tenant & ~CLASS_MASK) | sender->priority);
-    return flow != NULL ? flow : open_flow(queue, sender->priority);
-}
-
-static struct gv_queued *head_of(const struct gv_queue_flow *flow)
-{
-    return GV_CONTAINER(flow->requests.next, struct gv_queued, link);
-}
-
-/* Fade the service of all flows, and drop those that have less than a token left. */
-static void fade(struct gv_fair_queue *queue, uint64_t wall_ms)
-{
-    if (apart(queue->faded_ms, wall_ms) < FADE_STEP_MS) {
-        return;
-    }
-    double factor = exp(-(double)since(queue->faded_ms, wall_ms) / GV_QUEUE_FADE_MS);
-    queue->faded_ms = wall_ms;
-    size_t cursor = 0;
-    struct gv_slice id;
-    void *value;
-    while (gv_map_next(&queue->flows, &cursor, &id, &value)) {
-        struct gv_queue_flow *flow = value;
-        flow->service *= factor;
-        if (flow->service < SERVICE_UNIT && flow->mentions == 0 &&
-            gv_list_is_empty(&flow->requests)) {
-            gv_mem_free(GV_MEM_REQUEST, gv_map_take(&queue->flows, id));
-        }
-    }
-}
 
 /* ---- the order ---- */
 
@@ -167,9 +81,10 @@ static const struct gv_queue_notice *find_ahead(const struct gv_fair_queue *queu
         if (!gv_notice_has_waiting(notice)) {
             continue;
         }
-        struct rank rank = rank_of(
-            find_flow(queue, notice->first_flow), notice->first_flow, notice->first_since_ms,
-            since(later(notice->first_since_ms, notice->first_passed_ms), wall_ms));
+        struct rank rank =
+            rank_of(gv_flows_find(&queue->flows, notice->first_flow), notice->first_flow,
+                    notice->first_since_ms,
+                    since(later(notice->first_since_ms, notice->first_passed_ms), wall_ms));
         if ((own == NULL || is_clearly_before(&rank, own)) &&
             (ahead == NULL || is_before(&rank, &best))) {
             ahead = notice;
@@ -234,7 +149,7 @@ static struct gv_list *find_old_place(struct gv_queue_flow *flow, uint64_t since
 enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *request,
                               uint64_t wall_ms)
 {
-    struct gv_queue_flow *flow = flow_of(queue, &request->sender);
+    struct gv_queue_flow *flow = gv_flows_of(&queue->flows, &request->sender);
     if (flow == NULL) {
         return GV_ENOMEM;
     }
@@ -262,7 +177,7 @@ enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *req
 void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *sender,
                           uint64_t tokens)
 {
-    struct gv_queue_flow *flow = flow_of(queue, sender);
+    struct gv_queue_flow *flow = gv_flows_of(&queue->flows, sender);
     if (flow != NULL) {
         flow->service = fmin(flow->service + (double)tokens * SERVICE_UNIT / sender->weight,
                              (double)SERVICE_MAX);
@@ -379,7 +294,7 @@ bool gv_fair_queue_tell(struct gv_fair_queue *queue, uint64_t wall_ms,
                         struct gv_queue_notice *notice)
 {
     /* With one flow, its service decides nothing. */
-    bool has_service = queue->has_service && queue->flows.count > 1;
+    bool has_service = queue->has_service && queue->flows.by_id.count > 1;
     uint64_t interval_ms = has_service ? SERVICE_NEWS_MS : GV_NOTICE_RENEW_MS;
     if (!queue->has_news &&
         (!gv_fair_queue_is_busy(queue) || apart(queue->told_ms, wall_ms) < interval_ms)) {
@@ -406,7 +321,7 @@ bool gv_fair_queue_tell(struct gv_fair_queue *queue, uint64_t wall_ms,
     size_t cursor = 0;
     struct gv_slice id;
     void *value;
-    while (gv_map_next(&queue->flows, &cursor, &id, &value)) {
+    while (gv_map_next(&queue->flows.by_id, &cursor, &id, &value)) {
         const struct gv_queue_flow *flow = value;
         if (flow != first && flow->service > 0) {
             tell_flow(notice, flow);
@@ -421,7 +336,7 @@ static void count_notice(struct gv_fair_queue *queue, struct gv_queue_notice *no
     uint32_t counted = 0;
     for (uint32_t i = 0; i < notice->flow_count; i++) {
         struct gv_notice_flow told = notice->flows[i];
-        struct gv_queue_flow *flow = open_flow(queue, told.id);
+        struct gv_queue_flow *flow = gv_flows_open(&queue->flows, told.id);
         if (flow != NULL) {
             told.service = earlier(told.service, SERVICE_MAX);
             flow->remote_service += told.service;
@@ -438,7 +353,7 @@ static void count_notice(struct gv_fair_queue *queue, struct gv_queue_notice *no
 static void discount_notice(struct gv_fair_queue *queue, const struct gv_queue_notice *notice)
 {
     for (uint32_t i = 0; i < notice->flow_count; i++) {
-        struct gv_queue_flow *flow = find_flow(queue, notice->flows[i].id);
+        struct gv_queue_flow *flow = gv_flows_find(&queue->flows, notice->flows[i].id);
         flow->remote_service -= notice->flows[i].service;
         flow->mentions -= 1;
     }
@@ -508,10 +423,9 @@ struct gv_fair_queue *gv_fair_queue_new(const char *key, uint64_t wall_ms)
     struct gv_fair_queue *queue = gv_mem_new(GV_MEM_REQUEST, sizeof *queue);
     if (queue != NULL) {
         (void)gv_slice_copy_text(gv_slice_text(key), queue->key, sizeof queue->key);
-        gv_map_init(&queue->flows, GV_MEM_REQUEST, GV_QUEUE_FLOWS_MAX + GV_PRIORITY_COUNT, NULL);
+        gv_flows_init(&queue->flows, queue, wall_ms);
         gv_list_init(&queue->backlog);
         gv_list_init(&queue->heard);
-        queue->faded_ms = wall_ms;
         queue->due_ms = wall_ms; /* also if a notice opens it: no credit is older than the queue */
         queue->busy_ms = wall_ms;
     }
@@ -525,13 +439,7 @@ void gv_fair_queue_free(struct gv_fair_queue *queue)
     {
         gv_mem_free(GV_MEM_REQUEST, GV_CONTAINER(at, struct heard, link));
     }
-    size_t cursor = 0;
-    struct gv_slice id;
-    void *flow;
-    while (gv_map_next(&queue->flows, &cursor, &id, &flow)) {
-        gv_mem_free(GV_MEM_REQUEST, flow);
-    }
-    gv_map_deinit(&queue->flows);
+    gv_flows_deinit(&queue->flows);
     gv_mem_free(GV_MEM_REQUEST, queue);
 }
 
@@ -550,7 +458,7 @@ void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms)
         queue->own_due_ms = wall_ms;
         queue->own_urgent_due_ms = wall_ms;
     }
-    fade(queue, wall_ms);
+    gv_flows_fade(&queue->flows, wall_ms);
     find_first(queue, wall_ms);
     queue->busy_ms = gv_fair_queue_is_busy(queue) ? wall_ms : earlier(queue->busy_ms, wall_ms);
 }
@@ -572,42 +480,4 @@ void gv_fair_queue_view(const struct gv_fair_queue *queue, uint64_t wall_ms,
                 (uint32_t)earlier((uint64_t)view->all[i] + notice->waiting[i], UINT32_MAX);
         }
     }
-}
-
-static struct gv_flow_view *smallest(struct gv_flow_view *views, uint32_t count)
-{
-    struct gv_flow_view *found = NULL;
-    for (uint32_t i = 0; i < count; i++) {
-        found = found == NULL || views[i].waiting < found->waiting ? &views[i] : found;
-    }
-    return found;
-}
-
-uint32_t gv_fair_queue_flows(const struct gv_fair_queue *queue, uint64_t wall_ms,
-                             struct gv_flow_view *views, uint32_t max_count)
-{
-    uint32_t count = 0;
-    GV_LIST_EACH(&queue->backlog, at, following)
-    {
-        const struct gv_queue_flow *flow = GV_CONTAINER(at, struct gv_queue_flow, link);
-        bool has_room = count < max_count;
-        struct gv_flow_view *view = has_room ? &views[count++] : smallest(views, count);
-        if (!has_room && (view == NULL || view->waiting >= flow->waiting)) {
-            continue;
-        }
-        const struct gv_queued *head = head_of(flow);
-        double service = flow->service + (double)flow->remote_service;
-        *view = (struct gv_flow_view){
-            .priority = head->sender.priority,
-            .weight = head->sender.weight,
-            .waiting = flow->waiting,
-            .longest_ms = since(head->since_ms, wall_ms),
-            .served_tokens =
-                (uint64_t)fmin(service * head->sender.weight / SERVICE_UNIT, (double)SERVICE_MAX)};
-        if (flow->id > CLASS_MASK && head->tenant_name != NULL) {
-            (void)gv_slice_copy_text(gv_slice_text(head->tenant_name), view->tenant,
-                                     sizeof view->tenant);
-        }
-    }
-    return count;
 }

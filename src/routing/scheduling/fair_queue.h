@@ -7,12 +7,11 @@
 #ifndef GV_ROUTING_FAIR_QUEUE_H
 #define GV_ROUTING_FAIR_QUEUE_H
 
-#include "grapevine/base/map.h"
-#include "grapevine/routing/queues.h"
+#include "routing/scheduling/flows.h"
 
 struct gv_fair_queue {
     char key[GV_KEY_MAX];
-    struct gv_map flows;                 /* id -> struct gv_queue_flow, owned */
+    struct gv_flows flows;
     struct gv_list backlog;              /* the flows that have requests at this node */
     struct gv_list heard;                /* the last notice of each other node, owned */
     uint32_t heard_count;                /* of `heard` */
@@ -26,24 +25,10 @@ struct gv_fair_queue {
     /* As this node has last set them. Only these are told: a time that went back and forth between
      * nodes would grow by each trip. */
     uint64_t own_due_ms, own_urgent_due_ms;
-    uint64_t faded_ms; /* service is faded up to this time */
-    uint64_t busy_ms;  /* when a request last waited at any node */
-    uint64_t told_ms;  /* when the last notice was made */
-    bool has_news;     /* the next notice should not wait */
-    bool has_service;  /* some was given since the last notice */
-};
-
-struct gv_queue_flow {
-    struct gv_fair_queue *queue; /* borrowed */
-    uint64_t id;
-    struct gv_list link;     /* in the backlog, while it has requests */
-    struct gv_list requests; /* borrowed, the oldest first */
-    uint32_t waiting;        /* of `requests` */
-    double service;          /* given by this node, in the unit of notices */
-    uint64_t remote_service; /* the sum over the notices of the others */
-    uint64_t released_ms;    /* at this node */
-    uint64_t remote_released_ms;
-    uint32_t mentions; /* in notices that are kept */
+    uint64_t busy_ms; /* when a request last waited at any node */
+    uint64_t told_ms; /* when the last notice was made */
+    bool has_news;    /* the next notice should not wait */
+    bool has_service; /* some was given since the last notice */
 };
 
 /** NULL: no memory. */
@@ -83,8 +68,6 @@ void gv_fair_queue_forget(struct gv_fair_queue *queue, uint64_t node);
 
 void gv_fair_queue_view(const struct gv_fair_queue *queue, uint64_t wall_ms,
                         struct gv_queue_view *view);
-uint32_t gv_fair_queue_flows(const struct gv_fair_queue *queue, uint64_t wall_ms,
-                             struct gv_flow_view *views, uint32_t max_count);
 
 static inline bool gv_notice_has_waiting(const struct gv_queue_notice *notice)
 {

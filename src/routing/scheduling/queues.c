@@ -315,7 +315,7 @@ uint32_t gv_queues_flows(struct gv_queues *queues, const char *key, uint64_t wal
 {
     gv_mutex_lock(&queues->lock);
     const struct gv_fair_queue *queue = find_queue(queues, key);
-    uint32_t count = queue != NULL ? gv_fair_queue_flows(queue, wall_ms, views, max_count) : 0;
+    uint32_t count = queue != NULL ? gv_flows_view(&queue->backlog, wall_ms, views, max_count) : 0;
     gv_mutex_unlock(&queues->lock);
     return count;
 }

@@ -1,0 +1,110 @@
+/* flows.c - see flows.h. */
+#include "routing/scheduling/flows.h"
+
+#include <math.h>
+
+#define FADE_STEP_MS 100u
+
+void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue, uint64_t wall_ms)
+{
+    *flows = (struct gv_flows){.queue = queue, .faded_ms = wall_ms};
+    gv_map_init(&flows->by_id, GV_MEM_REQUEST, GV_QUEUE_FLOWS_MAX + GV_PRIORITY_COUNT, NULL);
+}
+
+void gv_flows_deinit(struct gv_flows *flows)
+{
+    size_t cursor = 0;
+    struct gv_slice id;
+    void *flow;
+    while (gv_map_next(&flows->by_id, &cursor, &id, &flow)) {
+        gv_mem_free(GV_MEM_REQUEST, flow);
+    }
+    gv_map_deinit(&flows->by_id);
+}
+
+struct gv_queue_flow *gv_flows_find(const struct gv_flows *flows, uint64_t id)
+{
+    return gv_map_find(&flows->by_id, gv_slice_of(&id, sizeof id));
+}
+
+struct gv_queue_flow *gv_flows_open(struct gv_flows *flows, uint64_t id)
+{
+    struct gv_queue_flow *flow = gv_flows_find(flows, id);
+    if (flow != NULL || (id > CLASS_MASK && flows->by_id.count >= GV_QUEUE_FLOWS_MAX)) {
+        return flow;
+    }
+    flow = gv_mem_new(GV_MEM_REQUEST, sizeof *flow);
+    if (flow == NULL || gv_map_put(&flows->by_id, gv_slice_of(&id, sizeof id), flow) != GV_OK) {
+        gv_mem_free(GV_MEM_REQUEST, flow);
+        return NULL;
+    }
+    *flow = (struct gv_queue_flow){.queue = flows->queue, .id = id};
+    gv_list_init(&flow->link);
+    gv_list_init(&flow->requests);
+    return flow;
+}
+
+struct gv_queue_flow *gv_flows_of(struct gv_flows *flows, const struct gv_sender *sender)
+{
+    struct gv_queue_flow *flow =
+        gv_flows_open(flows, (sender->tenant & ~CLASS_MASK) | sender->priority);
+    return flow != NULL ? flow : gv_flows_open(flows, sender->priority);
+}
+
+void gv_flows_fade(struct gv_flows *flows, uint64_t wall_ms)
+{
+    if (apart(flows->faded_ms, wall_ms) < FADE_STEP_MS) {
+        return;
+    }
+    double factor = exp(-(double)since(flows->faded_ms, wall_ms) / GV_QUEUE_FADE_MS);
+    flows->faded_ms = wall_ms;
+    size_t cursor = 0;
+    struct gv_slice id;
+    void *value;
+    while (gv_map_next(&flows->by_id, &cursor, &id, &value)) {
+        struct gv_queue_flow *flow = value;
+        flow->service *= factor;
+        if (flow->service < SERVICE_UNIT && flow->mentions == 0 &&
+            gv_list_is_empty(&flow->requests)) {
+            gv_mem_free(GV_MEM_REQUEST, gv_map_take(&flows->by_id, id));
+        }
+    }
+}
+
+static struct gv_flow_view *smallest(struct gv_flow_view *views, uint32_t count)
+{
+    struct gv_flow_view *found = NULL;
+    for (uint32_t i = 0; i < count; i++) {
+        found = found == NULL || views[i].waiting < found->waiting ? &views[i] : found;
+    }
+    return found;
+}
+
+uint32_t gv_flows_view(const struct gv_list *backlog, uint64_t wall_ms, struct gv_flow_view *views,
+                       uint32_t max_count)
+{
+    uint32_t count = 0;
+    GV_LIST_EACH(backlog, at, following)
+    {
+        const struct gv_queue_flow *flow = GV_CONTAINER(at, struct gv_queue_flow, link);
+        bool has_room = count < max_count;
+        struct gv_flow_view *view = has_room ? &views[count++] : smallest(views, count);
+        if (!has_room && (view == NULL || view->waiting >= flow->waiting)) {
+            continue;
+        }
+        const struct gv_queued *head = head_of(flow);
+        double service = flow->service + (double)flow->remote_service;
+        *view = (struct gv_flow_view){
+            .priority = head->sender.priority,
+            .weight = head->sender.weight,
+            .waiting = flow->waiting,
+            .longest_ms = since(head->since_ms, wall_ms),
+            .served_tokens =
+                (uint64_t)fmin(service * head->sender.weight / SERVICE_UNIT, (double)SERVICE_MAX)};
+        if (flow->id > CLASS_MASK && head->tenant_name != NULL) {
+            (void)gv_slice_copy_text(gv_slice_text(head->tenant_name), view->tenant,
+                                     sizeof view->tenant);
+        }
+    }
+    return count;
+}

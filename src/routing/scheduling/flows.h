@@ -1,0 +1,88 @@
+/*
+ * flows.h - the table of a queue's flows: one for each tenant and class, with its requests and the
+ * service that it has had.
+ *
+ * Private to routing. The caller holds the lock of the queues.
+ */
+#ifndef GV_ROUTING_FLOWS_H
+#define GV_ROUTING_FLOWS_H
+
+#include "grapevine/base/map.h"
+#include "grapevine/routing/queues.h"
+
+#define CLASS_MASK   UINT64_C(3)         /* the id of a flow has its class in these bits */
+#define SERVICE_UNIT 1000.0              /* of a token with weight 1 */
+#define SERVICE_MAX  (UINT64_C(1) << 46) /* of a flow in a notice, so that no sum overflows */
+
+_Static_assert(GV_PRIORITY_COUNT == CLASS_MASK + 1, "every id has a class");
+
+struct gv_fair_queue;
+
+struct gv_queue_flow {
+    struct gv_fair_queue *queue; /* borrowed */
+    uint64_t id;
+    struct gv_list link;     /* in the backlog, while it has requests */
+    struct gv_list requests; /* borrowed, the oldest first */
+    uint32_t waiting;        /* of `requests` */
+    double service;          /* given by this node, in the unit of notices */
+    uint64_t remote_service; /* the sum over the notices of the others */
+    uint64_t released_ms;    /* at this node */
+    uint64_t remote_released_ms;
+    uint32_t mentions; /* in notices that are kept */
+};
+
+struct gv_flows {
+    struct gv_map by_id;         /* struct gv_queue_flow, owned */
+    struct gv_fair_queue *queue; /* borrowed */
+    uint64_t faded_ms;           /* service is faded up to this time */
+};
+
+void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue, uint64_t wall_ms);
+void gv_flows_deinit(struct gv_flows *flows);
+
+struct gv_queue_flow *gv_flows_find(const struct gv_flows *flows, uint64_t id);
+
+/** NULL: there are too many, or there is no memory. A flow without a tenant always has room. */
+struct gv_queue_flow *gv_flows_open(struct gv_flows *flows, uint64_t id);
+
+/** The sender's flow, or if there are too many, that of its class. NULL: there is no memory. */
+struct gv_queue_flow *gv_flows_of(struct gv_flows *flows, const struct gv_sender *sender);
+
+/** Fade the service of all flows, and drop those that have less than a token left. */
+void gv_flows_fade(struct gv_flows *flows, uint64_t wall_ms);
+
+/** Describe the flows in a list; see gv_queues_flows(). */
+uint32_t gv_flows_view(const struct gv_list *backlog, uint64_t wall_ms, struct gv_flow_view *views,
+                       uint32_t max_count);
+
+/* The oldest request of a flow that has any. */
+static inline struct gv_queued *head_of(const struct gv_queue_flow *flow)
+{
+    return GV_CONTAINER(flow->requests.next, struct gv_queued, link);
+}
+
+/* ---- times ---- */
+
+static inline uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static inline uint64_t earlier(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* The wall clock may step back. */
+static inline uint64_t since(uint64_t then_ms, uint64_t wall_ms)
+{
+    return wall_ms > then_ms ? wall_ms - then_ms : 0;
+}
+
+/* The time between two readings of this node's clock. After a step back it is long, too. */
+static inline uint64_t apart(uint64_t a, uint64_t b)
+{
+    return later(a, b) - earlier(a, b);
+}
+
+#endif
