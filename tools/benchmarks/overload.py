@@ -20,9 +20,10 @@ from lib.overload.contenders import RELEASE, RELEASE_BIN, SMG, Grapevine
 from lib.overload.part import Given, Part
 from lib.overload.points import Plan, Point, measure_points
 from lib.routers import install, isolate
-from lib.run import BIN, build, machine, run
+from lib.run import BIN, BenchmarkError, build, machine, run
 
 PARTS = {"mocks": on_mocks.PART, "dynamo": on_dynamo.PART, "tenants": tenants.PART}
+LATENESS_MAX_S = 0.1  # of the clients' timers, p99; engines and routers are then as late
 
 
 def read_options() -> tuple[Part, argparse.Namespace]:
@@ -95,6 +96,8 @@ def main() -> None:
     for contender in options.only:
         for failure in list(dict.fromkeys(results.failures(contender)))[:3]:
             print(f"failed at {contender}: {failure}", file=sys.stderr)
+    if results.lateness_p99_s > LATENESS_MAX_S:
+        raise BenchmarkError("the machine was too busy for these figures: end other work, or lower --at-once")
     if options.docs:
         report.write_to_page(options.part, footnote)
 

@@ -104,7 +104,9 @@ class Process:
 
 
 class Processes:
-    def __init__(self) -> None:
+    def __init__(self, own_sessions: bool = False) -> None:
+        """Linux shares CPU time between sessions first, so many programs in one starve beside other work."""
+        self._launcher = ["setsid"] if own_sessions else []
         self.folder = Path(tempfile.mkdtemp(prefix="grapevine-bench."))
         self._started: list[subprocess.Popen[bytes]] = []
 
@@ -112,7 +114,7 @@ class Processes:
         words = [str(word) for word in command]
         log = self.folder / f"{Path(words[0]).name}-{len(self._started)}.log"
         with log.open("ab") as file:
-            pinned = ["taskset", "-c", ",".join(map(str, cores)), *words]
+            pinned = [*self._launcher, "taskset", "-c", ",".join(map(str, cores)), *words]
             self._started.append(subprocess.Popen(pinned, stdin=subprocess.DEVNULL, stdout=file, stderr=file))
         return Process(self._started[-1], log)
 
@@ -123,9 +125,9 @@ class Processes:
 
 
 @contextmanager
-def processes() -> Iterator[Processes]:
+def processes(own_sessions: bool = False) -> Iterator[Processes]:
     """Processes that are killed at the end of the block. After a failure their logs stay."""
-    group = Processes()
+    group = Processes(own_sessions)
     try:
         yield group
     except BenchmarkError as error:
@@ -150,7 +152,8 @@ def in_turns(names: Iterable[str], count: int) -> Iterator[str]:
 
 
 def run(main: Callable[[], None]) -> None:
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
+    for ending in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(ending, lambda number, _: sys.exit(128 + number))
     most_files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
     try:

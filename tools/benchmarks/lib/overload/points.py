@@ -64,7 +64,7 @@ def measure_points(points: Sequence[Point], plan: Plan) -> Results:
         wave = points[first : first + plan.at_once]
         print(f"points {first + 1} to {first + len(wave)} of {len(points)}, for {plan.seconds:g} s", file=sys.stderr)
         with ExitStack() as stack:
-            groups = [stack.enter_context(processes()) for _ in wave]
+            groups = [stack.enter_context(processes(own_sessions=True)) for _ in wave]
             started = [point.start(group) for point, group in zip(wave, groups, strict=True)]
             measured = asyncio.run(_measure_wave(started, plan, lateness_s))
             print(f"load of the machine: {os.getloadavg()[0]:.1f}", file=sys.stderr)

@@ -6,7 +6,7 @@ from ..run import Processes
 from .client import Client
 from .contenders import start_mocks
 from .figures import Figures, Players
-from .loads import Agents, Chats, Flood, Load
+from .loads import Agents, Chats, Flood, Load, Range
 from .on_mocks import ENGINES, PREFILL_TOKENS_PER_S
 from .part import Given, Part
 from .points import Results
@@ -14,7 +14,7 @@ from .report import Report, longest, seconds
 
 WEIGHTS = {"1:1": (1, 1), "3:1": (3, 1)}  # of the tenants a and b
 SHARE_ERROR_MAX = 0.1
-INTERACTIVE = Chats(gap_s=2, prompt_tokens=2000, output_tokens=8)
+USERS = (32, 64)
 
 
 @dataclass(frozen=True)
@@ -23,34 +23,36 @@ class Scene:
 
     title: str
     engines: str
-    a: Load
-    b: Load
-    prefill_s: float  # of a mean prompt of theirs
+    loads: tuple[Load, Load]
+    prompt_tokens: int  # of a first prompt of theirs, on average
+    interactive_tokens: int
 
 
-LARGE, SMALL = (8000, 12000), (50, 150)
+def floods(prompt_tokens: Range, output_tokens: int) -> tuple[Load, Load]:
+    return Flood(USERS[0], prompt_tokens, output_tokens), Flood(USERS[1], prompt_tokens, output_tokens)
+
+
 FEW_SLOTS = f"--max-running 4 --prefill-tps {PREFILL_TOKENS_PER_S} --decode-ms 40 --per-running-ms 0.5"
 SCENES = {
-    "agents": Scene("agents", ENGINES, Agents(32), Agents(64), 10000 / PREFILL_TOKENS_PER_S),
-    "prompts": Scene(
-        "large prompts", ENGINES, Flood(32, LARGE, 40), Flood(64, LARGE, 40), 10000 / PREFILL_TOKENS_PER_S
-    ),
-    "small": Scene("small requests", FEW_SLOTS, Flood(32, SMALL, 20), Flood(64, SMALL, 20), 100 / PREFILL_TOKENS_PER_S),
+    "agents": Scene("agents", ENGINES, (Agents(USERS[0]), Agents(USERS[1])), 10000, 2000),
+    "prompts": Scene("large prompts", ENGINES, floods((8000, 12000), 40), 10000, 2000),
+    "small": Scene("small requests", FEW_SLOTS, floods((50, 150), 20), 100, 100),
 }
 
 
 def start(given: Given, load: str, contender: str, group: Processes) -> Players:
     """The contender `off` has no admission, and `idle` has no flood."""
     scene = SCENES[load]
-    flags = ["--tenant-api-keys", "a:key-of-tenant-a", "b:key-of-tenant-b"]
+    flags = ["--tenant-api-keys", "a:key-of-tenant-a", "b:key-of-tenant-b", "--tenant-max-class", "b=interactive"]
     if contender in WEIGHTS:
         flags += ["--tenant-weight", *map("{}={}".format, "ab", WEIGHTS[contender])]
     first, second, third = given.grapevine.start(contender, group, start_mocks(group, scene.engines), flags)
     of_a, of_b = (f"authorization: Bearer key-of-tenant-{name}" for name in "ab")
+    questions = Chats(gap_s=2, prompt_tokens=scene.interactive_tokens, output_tokens=8)
     # A third tenant would go first by its share alone, whatever its class.
-    players: Players = {"interactive": (INTERACTIVE, Client([third], (of_b, "x-smg-priority: interactive")))}
-    floods = {"a": (scene.a, Client([first], (of_a,))), "b": (scene.b, Client([second], (of_b,)))}
-    return players if contender == "idle" else {**players, **floods}
+    players: Players = {"interactive": (questions, Client([third], (of_b, "x-smg-priority: interactive")))}
+    flooding = {"a": (scene.loads[0], Client([first], (of_a,))), "b": (scene.loads[1], Client([second], (of_b,)))}
+    return players if contender == "idle" else {**players, **flooding}
 
 
 def share_of_a(players: dict[str, Figures]) -> float:
@@ -73,7 +75,7 @@ def add_goals(report: Report, results: Results, load: str) -> None:
         ", ".join(f"{error * 100:.0f} % at {name}" for name, error in errors.items()),
     )
     if idle := results.figures.get((load, "idle")):
-        limit_s = 2 * idle["interactive"].first_p50_s + scene.prefill_s
+        limit_s = 2 * idle["interactive"].first_p50_s + scene.prompt_tokens / PREFILL_TOKENS_PER_S
         worst_s = max(players["interactive"].first_p90_s for players in points.values())
         report.add_goal(
             worst_s <= limit_s,
@@ -86,14 +88,14 @@ def report_of(results: Results) -> Report:
     report = Report()
     rows = []
     for (load, name), players in results.figures.items():
-        floods = ["", "", ""]
+        cells = ["", "", ""]
         if name != "idle":
             a, b = players["a"], players["b"]
-            floods = [f"{share_of_a(players):.2f}", f"{a.per_s:.1f}; {b.per_s:.1f}", f"{longest(a)}; {longest(b)}"]
+            cells = [f"{share_of_a(players):.2f}", f"{a.per_s:.1f}; {b.per_s:.1f}", f"{longest(a)}; {longest(b)}"]
         interactive = players["interactive"]
         waits = f"{seconds(interactive.first_p50_s)} / {seconds(interactive.first_p90_s)}"
         weights = {"off": "`--admission off`", "idle": "no flood"}.get(name, name)
-        rows.append((SCENES[load].title, weights, *floods, waits, sum(len(each.failures) for each in players.values())))
+        rows.append((SCENES[load].title, weights, *cells, waits, sum(len(each.failures) for each in players.values())))
     heads = ("flood", "weights", "share of a", "requests a second: a; b", "longest wait, s: a; b")
     report.add_table((*heads, "interactive first token, p50 / p90, s", "failed"), rows)
     for load in results.loads():
