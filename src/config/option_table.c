@@ -154,7 +154,8 @@ static const struct gv_option table[] = {
     ROW("queue-size", COUNT, SERVING, queue_size, "100", 0, 1000000,
         "Requests that may wait for a place; more get 429."),
     ROW("queue-timeout-secs", SECONDS, SERVING, queue_timeout_ms, "60", 0.001, DAY_S,
-        "Longest wait for a place; then 408."),
+        "Longest wait for a place; then 408. A request that waits for room at a worker outlasts as "
+        "long a time without any worker."),
     ROW("rate-limit-tokens-per-second", REAL, SERVING, rate_per_second, "0", 0, MANY,
         "Requests let through per second in the long run, up to one second's worth at once; 0 "
         "means "

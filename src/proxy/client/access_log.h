@@ -79,7 +79,7 @@ struct gv_access_record {
     enum gv_problem problem;            /* with GV_OUTCOME_PROBLEM */
     const char *worker;                 /* URL of the worker that answered; "" none */
     const char *prefill;                /* URL; "" none */
-    const char *key;                    /* "pool::model" of the answering worker; "" or NULL none */
+    const char *key;                    /* "pool::model" of its worker or queue; "" or NULL none */
     const struct gv_decision *decision; /* that chose the worker; NULL none */
     const struct gv_decision *prefill_decision; /* NULL none */
     enum gv_skip skip;                          /* why there is none */

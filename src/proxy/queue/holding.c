@@ -185,27 +185,32 @@ static enum gv_wait_end find_exemption(const struct gv_request *request)
                                                                                  : GV_WAIT_END_ROOM;
 }
 
+/* A retry avoids the worker that it has lost only until a health check can have judged that. After
+ * a restart it may be the only one with room, and the retry would hold up all behind it. */
 static void readmit_workers(struct gv_request *request)
 {
     struct gv_holding *holding = &request->holding;
     if (request->failures.excluded_count > 0 &&
-        gv_clock_us() - holding->began_us >= GV_HOLDING_EXCLUSION_MS * UINT64_C(1000)) {
+        gv_clock_us() - holding->began_us >=
+            request->proxy->shared->config->health_timeout_ms * 1000) {
         request->failures.excluded_count = 0;
         holding->has_readmitted = true;
     }
 }
 
-/* Is a leg without a healthy worker, and is it worth waiting for one? Only new requests try
- * unhealthy workers (panic.h), since they have no place to lose. */
+/* Is a leg without a healthy worker, and is it worth waiting for one? A request that waits already
+ * outlasts a short outage. For a paused engine any request waits as long as it could have there.
+ * Meanwhile only new requests try unhealthy workers (panic.h), since they have no place to lose. */
 static bool awaits_worker(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
     const struct gv_holding *holding = &request->holding;
+    const struct gv_config *config = proxy->shared->config;
     const struct gv_registry_view *view = gv_proxy_view(proxy);
     uint64_t parked_ms = holding->state == GV_HOLDING_PARKED
                              ? gv_request_now_ms(request) - holding->parked_at_ms
                              : 0;
-    uint64_t outage_ms = gv_holding_is_waiting(holding) ? GV_HOLDING_OUTAGE_MS : 0;
+    uint64_t outage_ms = gv_holding_is_waiting(holding) ? config->queue_timeout_ms : 0;
     bool lacks = false;
     gv_skipping_undo(&request->plan);
     for (uint32_t i = 0; i < request->plan.leg_count; i++) {
@@ -216,7 +221,7 @@ static bool awaits_worker(struct gv_request *request)
         }
         lacks = true;
         if (parked_ms >= outage_ms &&
-            (parked_ms >= proxy->shared->config->request_timeout_ms ||
+            (parked_ms >= config->request_timeout_ms ||
              !gv_exemption_has_paused(proxy->shared, view, &request->plan, i))) {
             return false;
         }

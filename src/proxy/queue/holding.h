@@ -25,12 +25,6 @@
 #include "grapevine/proxy/sender.h"
 
 #define GV_HOLDING_LOOK_MS 400u /* between the looks of a request that is not the first */
-/* A request that waits outlasts so long a time without an eligible worker. While an engine is
- * paused it is --request-timeout-secs, for which it could have waited there. */
-#define GV_HOLDING_OUTAGE_MS 60000u
-/* A retry that waits avoids the lost worker for so long. Health checks have judged that by then,
- * and after a restart it may be the only one with room. */
-#define GV_HOLDING_EXCLUSION_MS 5000u
 #define GV_HOLDING_RETRY_AFTER_MAX_S                                                               \
     60u /* the SDKs of OpenAI and Anthropic ignore a longer one                                    \
          */

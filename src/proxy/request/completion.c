@@ -86,6 +86,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     const struct gv_leg *leg = &request->legs[is_pair ? GV_LEG_DECODE : 0];
     const struct gv_leg *prompt_leg = &request->legs[is_pair ? GV_LEG_PREFILL : 0];
     const struct gv_holding *holding = &request->holding;
+    const char *waited_key = holding->reason != NULL ? holding->key : "";
     uint32_t attempts = request->retry.attempt;
     struct gv_access_record record = {
         .api = (uint32_t)client->api,
@@ -100,7 +101,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .prefill_decision =
             is_pair && prompt_leg->endpoint != NULL ? &prompt_leg->reservation.decision : NULL,
         .skip = leg->endpoint != NULL ? request->plan.skip : GV_SKIP_NONE,
-        .key = leg->endpoint != NULL ? request->plan.legs[leg - request->legs].key : "",
+        .key = leg->endpoint != NULL ? request->plan.legs[leg - request->legs].key : waited_key,
         .predicted_tokens =
             prompt_leg->endpoint != NULL ? gv_completion_predicted(request, prompt_leg) : 0,
         .has_cached = usage->found[GV_USAGE_CACHED],
