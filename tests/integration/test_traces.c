@@ -1,5 +1,6 @@
 /* test_traces.c - spans, their propagation and their queue, with a fake collector. */
 #include "grapevine/base/metric.h"
+#include "grapevine/routing/queues.h"
 #include "support/replies.h"
 #include "support/suite.h"
 #include <jansson.h>
@@ -146,6 +147,26 @@ static void spans_lie_between_that_of_the_client_and_that_of_the_engine(void)
     CU_ASSERT_PTR_NULL(strstr(collector->request, "hello there"));
 }
 
+static void wait_for_a_worker_has_a_span(void)
+{
+    uint32_t index = 0;
+    prepare(gv_fake_stream, collect);
+    struct gv_slice url = gv_slice_text(worker->url);
+    CU_ASSERT_EQUAL_FATAL(gv_queues_new(&rig.shared.queues), GV_OK);
+    CU_ASSERT_EQUAL(gv_registry_set_state(rig.registry, url, GV_WORKER_NOT_READY, "", 1), GV_OK);
+    CU_ASSERT_EQUAL(gv_registry_index(rig.registry, url, &index), GV_OK);
+    gv_activity_note_pause(rig.activity, index, true);
+    rig.config.max_wait_ms = 1;
+    gv_rig_start(&rig);
+    CU_ASSERT_EQUAL(ask("x-smg-priority: bulk\r\n"), 429);
+    stop_after(4);
+    CU_ASSERT(is_inside(find_span("queue", 0), find_span(REQUEST_SPAN, 0)));
+    CU_ASSERT(strstr(collector->request, "\"grapevine.class\",\"value\":{\"stringValue\":\"bulk") !=
+              NULL);
+    CU_ASSERT(strstr(collector->request, "queue_reason\",\"value\":{\"stringValue\":\"worker") !=
+              NULL);
+}
+
 static void an_invalid_traceparent_begins_a_new_trace(void)
 {
     prepare(gv_fake_hello, collect);
@@ -250,7 +271,7 @@ static void a_drain_sends_the_last_spans_and_ends_without_an_answer(void)
 }
 
 GV_SUITE("traces", GV_CASE(spans_lie_between_that_of_the_client_and_that_of_the_engine),
-         GV_CASE(an_invalid_traceparent_begins_a_new_trace),
+         GV_CASE(wait_for_a_worker_has_a_span), GV_CASE(an_invalid_traceparent_begins_a_new_trace),
          GV_CASE(the_client_decides_on_sampling_unless_it_is_ignored),
          GV_CASE(each_attempt_has_a_span_with_its_failure),
          GV_CASE(spans_outlast_an_outage_as_far_as_the_queue_holds_them),

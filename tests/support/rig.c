@@ -1,5 +1,6 @@
 /* rig.c - see rig.h. */
 #include "support/rig.h"
+#include "grapevine/routing/queues.h"
 
 #include "grapevine/base/mem.h"
 #include "grapevine/config/routing.h"
@@ -257,6 +258,7 @@ void gv_rig_stop(struct gv_rig *rig)
     for (int i = 0; i < GV_POOL_COUNT; i++) {
         gv_policy_free(rig->shared.policies[i]);
     }
+    gv_queues_free(rig->shared.queues);
     gv_tries_free(rig->tries);
     gv_load_free(rig->load);
     gv_breakers_free(rig->breakers);

@@ -2,7 +2,8 @@
  * rig.h - the data path of one loop for tests, with everything below it.
  *
  * Timeouts and limits are small; a test may change rig->config between gv_rig_init() and
- * gv_rig_start(). gv_rig_stop() asserts that no load and no request memory is left.
+ * gv_rig_start(). gv_rig_stop() asserts that no load and no request memory is left; it frees
+ * rig->shared.queues, if the test has made them.
  */
 #ifndef GV_TESTS_SUPPORT_RIG_H
 #define GV_TESTS_SUPPORT_RIG_H

@@ -159,10 +159,33 @@ static void failed_allocation_is_reported_and_leaks_nothing(void)
     gv_admission_free(NULL);
 }
 
+static void waiter_that_returns_goes_first_and_needs_neither_a_token_nor_a_place(void)
+{
+    struct gv_admission *admission = open_with(1, 1, 1);
+    struct waiting_request first, fresh;
+    struct waiting_request back[2] = {{.waiter.on_admitted = on_admitted},
+                                      {.waiter.on_admitted = on_admitted}};
+    CU_ASSERT_EQUAL(enter(admission, &first, 0), GV_ADMISSION_ADMITTED);
+    gv_admission_leave(admission, 0);
+    CU_ASSERT_EQUAL(gv_admission_return(admission, &first.waiter), GV_ADMISSION_ADMITTED);
+    CU_ASSERT_EQUAL(gv_admission_return(admission, &back[0].waiter), GV_ADMISSION_WAITING);
+    CU_ASSERT_EQUAL(enter(admission, &fresh, 0), GV_ADMISSION_WAITING);
+    CU_ASSERT_EQUAL(gv_admission_return(admission, &back[1].waiter), GV_ADMISSION_WAITING);
+    CU_ASSERT_TRUE(gv_admission_withdraw(admission, &back[0].waiter, false));
+    gv_admission_leave(admission, SECOND);
+    CU_ASSERT(back[0].position == 0 && back[1].position == 1 && fresh.position == 0);
+    CU_ASSERT(stats_of(admission).running == 1 && stats_of(admission).waiting == 1);
+    gv_admission_leave(admission, SECOND);
+    CU_ASSERT_EQUAL(fresh.position, 2);
+    gv_admission_leave(admission, SECOND);
+    gv_admission_free(admission);
+}
+
 GV_SUITE("proxy/admission", GV_CASE(requests_above_the_limit_wait_and_then_are_refused),
          GV_CASE(request_above_the_limit_is_refused_without_a_queue),
          GV_CASE(waiting_requests_are_admitted_in_order),
          GV_CASE(waiter_withdrawn_after_admission_still_holds_a_permit),
          GV_CASE(token_bucket_holds_one_second_and_fills_with_time),
          GV_CASE(rate_below_one_admits_one_request_at_a_time),
+         GV_CASE(waiter_that_returns_goes_first_and_needs_neither_a_token_nor_a_place),
          GV_CASE(failed_allocation_is_reported_and_leaks_nothing))

@@ -1,0 +1,545 @@
+/*
+ * test_waiting.c - requests wait in the router for room at a worker: who waits, in which order they
+ * go on, and that waiting never costs a request that would have been served.
+ */
+#include "grapevine/base/mem.h"
+#include "grapevine/proxy/explain.h"
+#include "support/h2_talk.h"
+#include "waiting_rig.h"
+
+static void cold_requests_of_every_api_wait_and_warm_or_small_ones_pass_them(void)
+{
+    int fds[2 * GV_ANSWERS_APIS];
+    init(1);
+    start();
+    CU_ASSERT(is_answered(POST(.user = 100)));
+    close_queue();
+    long held = metric("gv_queue_holds_total", 2, "memory");
+    long released = exits("room");
+    for (int i = 0; i < 2 * GV_ANSWERS_APIS; i++) {
+        fds[i] = ENQUEUE(.user = i + 1, .api = (enum gv_answers_api)(i / 2), .is_stream = i % 2);
+    }
+    CU_ASSERT(is_answered(POST(.user = 101, .seed = 100)));
+    CU_ASSERT(is_answered(POST(.user = 102, .bytes = SMALL_BYTES)));
+    CU_ASSERT_EQUAL(gv_talk_status(rig.port, "POST", "/v1/audio/speech", NULL, "{\"model\":\"m\"}"),
+                    200);
+    CU_ASSERT_EQUAL(arrival_count, 4);
+    GV_AWAIT(gv_rig_is_unloaded(&rig)); /* those that wait have reserved nothing */
+    open_queue();
+    for (int i = 0; i < 2 * GV_ANSWERS_APIS; i++) {
+        CU_ASSERT(is_answered(fds[i]));
+    }
+    CU_ASSERT_EQUAL(metric("gv_queue_holds_total", 2, "memory"), held + 2 * GV_ANSWERS_APIS);
+    CU_ASSERT_EQUAL(exits("room"), released + 2 * GV_ANSWERS_APIS);
+    stop();
+}
+
+static struct gv_explain_wait explain_wait(struct ask ask, const char *priority)
+{
+    static struct gv_explain explain;
+    struct gv_explain_headers headers = {.priority = gv_slice_text(priority)};
+    enum gv_api api = 0;
+    CU_ASSERT(gv_api_find(gv_slice_text(GV_RIG_CHAT), &api));
+    CU_ASSERT_EQUAL_FATAL(
+        gv_explain_init(&explain, &rig.shared, api, gv_slice_text(body_of(ask)), headers), GV_OK);
+    CU_ASSERT_EQUAL(explain.problem, GV_PROBLEM_NONE);
+    CU_ASSERT_STRING_EQUAL(explain.legs[0].worker, rig.fakes[0].url);
+    gv_explain_deinit(&explain);
+    return explain.wait;
+}
+
+static void explain_says_whether_a_request_would_wait_and_behind_how_many(void)
+{
+    init(1);
+    start();
+    CU_ASSERT_PTR_NULL(explain_wait((struct ask){.user = 9}, "").reason);
+    close_queue();
+    int fds[] = {ENQUEUE(.user = 1), ENQUEUE(.user = 2, .headers = "x-smg-priority: bulk\r\n")};
+    struct gv_explain_wait wait = explain_wait((struct ask){.user = 9}, "");
+    CU_ASSERT(wait.reason != NULL && strcmp(wait.reason, "turn") == 0);
+    CU_ASSERT(wait.ahead_count == 2 && wait.longest_ms >= GV_QUEUE_AGEING_MS);
+    CU_ASSERT_EQUAL(explain_wait((struct ask){.user = 9}, "interactive").ahead_count, 1);
+    CU_ASSERT_EQUAL(explain_wait((struct ask){.user = 9}, "bulk").ahead_count, 3);
+    CU_ASSERT_PTR_NULL(explain_wait((struct ask){.user = 9, .bytes = SMALL_BYTES}, "").reason);
+    CU_ASSERT_EQUAL(waiting(), 2);
+    close(fds[0]);
+    close(fds[1]);
+    stop();
+}
+
+static void worker_is_chosen_only_at_the_release(void)
+{
+    init(1);
+    start();
+    close_queue();
+    int fd = ENQUEUE(.user = 1);
+    struct gv_fake *later = add_engine(GV_POOL_REGULAR);
+    set_state(&rig.fakes[0], GV_WORKER_DRAINING);
+    open_queue();
+    CU_ASSERT(is_answered(fd));
+    CU_ASSERT_PTR_EQUAL(last_engine[1], later);
+    stop();
+}
+
+/* One permit makes the order at the engine that of the releases. */
+static void classes_go_in_their_order_and_each_in_the_order_of_arrival_over_all_loops(void)
+{
+    static const char *const headers[] = {"x-smg-priority: bulk\r\n",
+                                          "x-dynamo-request-priority: -3\r\n",
+                                          NULL,
+                                          "x-smg-priority: nonsense\r\n",
+                                          "X-SMG-Priority: Interactive\r\n",
+                                          "x-smg-priority: system\r\n",
+                                          "x-llm-d-inference-objective: interactive\r\n"};
+    static const int order[] = {5, 6, 7, 3, 4, 1, 2};
+    int fds[7];
+    init(1);
+    limit_concurrent_requests(1);
+    start();
+    close_queue();
+    for (int i = 0; i < 7; i++) {
+        fds[i] = ENQUEUE(.user = i + 1, .headers = headers[i]);
+    }
+    open_queue();
+    for (int i = 0; i < 7; i++) {
+        CU_ASSERT(is_answered(fds[order[i] - 1]));
+        CU_ASSERT_EQUAL(arrivals[i], order[i]);
+    }
+    stop();
+}
+
+static void tenant_that_floods_is_served_in_turn_with_another_only_if_its_header_is_trusted(void)
+{
+    for (uint32_t is_trusted = 0; is_trusted < 2; is_trusted++) {
+        int fds[6];
+        init(1);
+        rig.config.trust_tenant_header = is_trusted;
+        limit_concurrent_requests(1);
+        start();
+        close_queue();
+        long service = metric("gv_tenant_service_tokens_total", 1, "(other)");
+        for (int i = 0; i < 6; i++) {
+            fds[i] = ENQUEUE(.user = i + 1,
+                             .headers = i < 5 ? "x-smg-tenant-id: flood\r\n"
+                                              : "x-llm-d-inference-fairness-id: calm\r\n");
+        }
+        open_queue();
+        for (int i = 0; i < 6; i++) {
+            CU_ASSERT(is_answered(fds[i]));
+        }
+        CU_ASSERT_EQUAL(arrivals[is_trusted ? 1 : 5], 6);
+        service = metric("gv_tenant_service_tokens_total", 1, "(other)") - service;
+        CU_ASSERT(is_trusted ? service >= 6 * COLD_BYTES / 5 : service == 0);
+        stop();
+    }
+}
+
+/* Each release wakes the next request, mostly on another loop, while others leave. */
+static void no_request_is_left_behind_while_clients_come_and_go(void)
+{
+    enum {
+        COUNT = 150
+    };
+    int fds[COUNT];
+    init(2);
+    start();
+    close_queue();
+    for (int i = 0; i < COUNT; i++) {
+        if (i == 2 * COUNT / 3) {
+            GV_AWAIT(waiting() == (uint32_t)i);
+            open_queue();
+        }
+        fds[i] = POST(.user = i + 1);
+        if (i >= 2 * COUNT / 3) {
+            gv_talk_reset(fds[2 * (i - 2 * COUNT / 3)]);
+        }
+    }
+    for (int i = 0; i < COUNT; i++) {
+        CU_ASSERT((i < 2 * COUNT / 3 && i % 2 == 0) || is_answered(fds[i]));
+    }
+    GV_AWAIT(waiting() == 0);
+    stop();
+}
+
+static void client_that_leaves_frees_its_place_and_its_body(void)
+{
+    static struct gv_h2_talk talk;
+    init(1);
+    start();
+    close_queue();
+    long gone = exits("client_gone");
+    int closing = ENQUEUE(.user = 1, .bytes = 80000);
+    int resetting = ENQUEUE(.user = 2, .bytes = 80000, .is_stream = true);
+    const char *body = body_of((struct ask){.user = 3});
+    gv_h2_talk_open(&talk, rig.port);
+    struct gv_h2_reply *replies[3];
+    for (int i = 0; i < 3; i++) {
+        replies[i] = gv_h2_talk_ask(&talk, "POST", GV_RIG_CHAT, NULL, body, strlen(body));
+        CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_sent, replies[i]));
+    }
+    GV_AWAIT(waiting() == 5);
+    size_t used = gv_mem_used(GV_MEM_BUFFER);
+    close(closing);
+    gv_talk_reset(resetting);
+    gv_h2_talk_cancel(&talk, replies[0]);
+    CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, replies[0]));
+    GV_AWAIT(waiting() == 2 && gv_mem_used(GV_MEM_BUFFER) + 150000 < used);
+    gv_h2_talk_close(&talk);
+    GV_AWAIT(waiting() == 0 && exits("client_gone") == gone + 5);
+    CU_ASSERT_EQUAL(arrival_count, 0);
+    stop();
+}
+
+static void waiters_hold_no_permit_and_need_one_to_go_on(void)
+{
+    struct gv_admission_stats stats;
+    int fds[4];
+    init(1);
+    rig.config.queue_size = 0; /* whoever finds no permit is refused */
+    limit_concurrent_requests(1);
+    start();
+    close_queue();
+    for (int i = 0; i < 4; i++) {
+        fds[i] = ENQUEUE(.user = i + 1);
+        GV_AWAIT((gv_admission_stats(rig.shared.admission, &stats), stats.running == 0));
+    }
+    deeds[9] = DEED_HOLD;
+    int small = POST(.user = 9, .bytes = SMALL_BYTES);
+    GV_AWAIT(arrival_count == 1);
+    open_queue();
+    CU_ASSERT_EQUAL(status_of(POST(.user = 10, .bytes = SMALL_BYTES)), 429);
+    close(fds[0]); /* while it asks for a permit */
+    GV_AWAIT(waiting() == 3);
+    CU_ASSERT_EQUAL(arrival_count, 1);
+    deeds[9] = DEED_ANSWER;
+    CU_ASSERT(is_answered(small) && is_answered(fds[1]) && is_answered(fds[2]) &&
+              is_answered(fds[3]));
+    stop();
+}
+
+static void shortest_time_limit_gives_429_and_only_to_requests_that_wait(void)
+{
+    struct gv_reply reply;
+    init(1);
+    start();
+    close_queue();
+    int patient = ENQUEUE(.user = 1, .headers = "x-llm-d-inference-ttl: soon\r\n");
+    reloaded_config = rig.config;
+    reloaded_config.max_wait_ms = 150;
+    reload();
+    long refused = exits("refused");
+    int by_client = POST(.user = 2, .headers = "x-llm-d-inference-ttl: 20ms\r\n");
+    int by_operator =
+        POST(.user = 3, .is_stream = true, .headers = "x-llm-d-inference-ttl: 1h\r\n");
+    gv_talk_read(by_client, &reply);
+    GV_ASSERT_HEADER(&reply, "retry-after", "60"); /* the oldest request has waited for longer */
+    GV_ASSERT_HEADER(&reply, "x-smg-error-code", "max_wait_exceeded");
+    GV_CONSUME_REPLY(&reply, 429, "0.02 s by x-llm-d-inference-ttl, waiting for 'memory'");
+    gv_talk_read(by_operator, &reply);
+    GV_CONSUME_REPLY(&reply, 429, "0.15 s by --max-wait-secs");
+    CU_ASSERT_EQUAL(exits("refused"), refused + 2);
+    CU_ASSERT(is_answered(
+        POST(.user = 4, .bytes = SMALL_BYTES, .headers = "x-llm-d-inference-ttl: 1ns\r\n")));
+    open_queue();
+    CU_ASSERT(is_answered(patient));
+    close(by_client);
+    close(by_operator);
+    stop();
+}
+
+/* The refusal of one request shows that the other has waited for longer than its timeouts. The
+ * engine never answers that one, so the time until its 504 is all that has counted. */
+static void request_timeout_begins_at_the_release(void)
+{
+    init(1);
+    rig.config.request_timeout_ms = 200;
+    rig.config.first_byte_timeout_ms = 200;
+    rig.config.queue_timeout_ms = 200;
+    start();
+    close_queue();
+    deeds[1] = DEED_HOLD;
+    int fd = ENQUEUE(.user = 1);
+    CU_ASSERT_EQUAL(status_of(POST(.user = 2, .headers = "x-llm-d-inference-ttl: 0.3s\r\n")), 429);
+    CU_ASSERT_FALSE(gv_talk_has_arrived(fd));
+    uint64_t released_ms = gv_test_now_ms();
+    open_queue();
+    CU_ASSERT_EQUAL(status_of(fd), 504);
+    CU_ASSERT(gv_test_now_ms() - released_ms >= 150);
+    stop();
+}
+
+static void drained(void *owner)
+{
+    (void)owner;
+}
+
+static void waiters_go_when_admission_is_off_or_suspended_or_the_node_drains(void)
+{
+    for (int way = 0; way < 3; way++) {
+        const char *result = way < 2 ? "off" : "draining";
+        int fds[6];
+        init(1);
+        start();
+        close_queue();
+        long before = exits(result);
+        for (int i = 0; i < 6; i++) {
+            fds[i] = ENQUEUE(.user = i + 1);
+        }
+        reloaded_config = rig.config;
+        reloaded_config.admission_off = way == 0;
+        reload();
+        gv_queues_suspend(rig.shared.queues, way == 1);
+        for (int i = 0; way == 2 && i < LOOPS; i++) {
+            gv_proxy_drain(loops[i].proxy, 60000, drained, NULL);
+        }
+        for (int i = 0; i < 6; i++) {
+            CU_ASSERT(is_answered(fds[i]));
+        }
+        CU_ASSERT(is_answered(POST(.user = 7)));
+        CU_ASSERT_EQUAL(exits(result), before + 6);
+        stop();
+    }
+}
+
+static void waiters_go_before_their_connections_would_cause_a_refusal(void)
+{
+    int fds[7];
+    init(1);
+    rig.config.max_connections = 8;
+    start();
+    close_queue();
+    long before = exits("node_limit");
+    for (int i = 0; i < 6; i++) { /* three quarters */
+        fds[i] = ENQUEUE(.user = i + 1);
+    }
+    fds[6] = gv_talk_connect(rig.port);
+    GV_AWAIT(arrival_count == 6);
+    for (int i = 0; i < 6; i++) {
+        CU_ASSERT(is_answered(fds[i]));
+    }
+    close(fds[6]);
+    CU_ASSERT_EQUAL(exits("node_limit"), before + 6);
+    stop();
+}
+
+/* Twice as much is sent as the node may hold, and the queue never opens. A buffer may be larger
+ * than its body, but not four times. */
+static void waiters_go_before_their_bodies_would_cause_a_refusal(void)
+{
+    enum {
+        COUNT = 32,
+        BYTES = 80000,
+        BUDGET = COUNT / 2 * BYTES
+    };
+    int fds[COUNT];
+    init(1);
+    rig.config.max_buffer_bytes = BUDGET;
+    start();
+    close_queue();
+    for (int i = 0; i < COUNT; i++) {
+        fds[i] = POST(.user = i + 1, .bytes = BYTES);
+        GV_AWAIT(waiting() + (uint32_t)arrival_count == (uint32_t)i + 1 &&
+                 gv_mem_used(GV_MEM_BUFFER) <= BUDGET / 4 * 3);
+        CU_ASSERT(i >= 2 || arrival_count == 0);
+    }
+    CU_ASSERT(arrival_count >= COUNT - 12);
+    open_queue();
+    for (int i = 0; i < COUNT; i++) {
+        CU_ASSERT(is_answered(fds[i]));
+    }
+    stop();
+}
+
+/* ---- workers that come and go ---- */
+
+static void waiters_outlast_a_time_without_workers_in_which_new_requests_get_503(void)
+{
+    int fds[4];
+    init(1);
+    start();
+    close_queue();
+    for (int i = 0; i < 4; i++) {
+        fds[i] = ENQUEUE(.user = i + 1);
+    }
+    set_state(&rig.fakes[0], GV_WORKER_NOT_READY);
+    open_queue();
+    GV_AWAIT(parked() == 4 && waiting() == 0);
+    CU_ASSERT_EQUAL(status_of(POST(.user = 9)), 503);
+    close(fds[3]);
+    GV_AWAIT(parked() == 3);
+    set_state(&rig.fakes[0], GV_WORKER_READY);
+    CU_ASSERT(is_answered(fds[0]) && is_answered(fds[1]) && is_answered(fds[2]));
+    CU_ASSERT_EQUAL(parked(), 0);
+    stop();
+}
+
+/* A paused engine is waited for longer, also by new requests; but not for ever. */
+static void waiters_get_503_when_no_worker_comes(void)
+{
+    uint32_t index = 0;
+    init(2);
+    rig.config.queue_timeout_ms = 1;
+    rig.config.request_timeout_ms = 1;
+    start();
+    close_queue();
+    long failed = exits("failed");
+    int fd = ENQUEUE(.user = 1);
+    set_state(&rig.fakes[0], GV_WORKER_NOT_READY);
+    set_state(&rig.fakes[1], GV_WORKER_NOT_READY);
+    open_queue();
+    CU_ASSERT_EQUAL(status_of(fd), 503);
+    CU_ASSERT_EQUAL(exits("failed"), failed + 1);
+    CU_ASSERT_EQUAL(gv_registry_index(rig.registry, gv_slice_text(rig.fakes[1].url), &index),
+                    GV_OK);
+    gv_activity_note_pause(rig.activity, index, true);
+    CU_ASSERT_EQUAL(status_of(POST(.user = 2, .bytes = SMALL_BYTES)), 503);
+    CU_ASSERT_EQUAL(exits("failed"), failed + 2);
+    stop();
+}
+
+static void retry_waits_after_the_loss_of_its_worker_and_not_after_an_error(void)
+{
+    init(2);
+    start();
+    deeds[1] = deeds[2] = DEED_HOLD;
+    int lost = POST(.user = 1, .is_stream = true);
+    int failed = POST(.user = 2);
+    GV_AWAIT_FATAL(arrival_count == 2);
+    struct gv_fake *first = last_engine[1];
+    close_queue();
+    deeds[1] = DEED_DIE_ONCE;
+    deeds[2] = DEED_FAIL_ONCE;
+    CU_ASSERT(is_answered(failed));
+    GV_AWAIT(waiting() == 1);
+    open_queue();
+    CU_ASSERT(is_answered(lost));
+    CU_ASSERT_PTR_NOT_EQUAL(last_engine[1], first);
+    stop();
+}
+
+static void retry_keeps_its_place_and_its_time_limit(void)
+{
+    init(2);
+    limit_concurrent_requests(1);
+    start();
+    close_queue();
+    deeds[1] = DEED_HOLD;
+    int old = ENQUEUE(.user = 1);
+    uint64_t since_ms = gv_clock_wall_ms();
+    open_queue();
+    GV_AWAIT_FATAL(arrival_count == 1 && gv_clock_wall_ms() > since_ms);
+    close_queue();
+    int young = POST(.user = 2);
+    struct gv_admission_stats stats;
+    GV_AWAIT((gv_admission_stats(rig.shared.admission, &stats), stats.waiting == 1));
+    deeds[1] = DEED_DIE_ONCE;
+    GV_AWAIT(waiting() == 2);
+    open_queue();
+    CU_ASSERT(is_answered(old) && is_answered(young));
+    CU_ASSERT_EQUAL(arrivals[1], 1);
+
+    deeds[3] = DEED_HOLD;
+    int limited = POST(.user = 3, .headers = "x-llm-d-inference-ttl: 1ms\r\n");
+    GV_AWAIT_FATAL(arrival_count == 4);
+    close_queue();
+    deeds[3] = DEED_DIE_ONCE;
+    CU_ASSERT_EQUAL(status_of(limited), 429);
+    stop();
+}
+
+static void retry_that_waits_returns_to_its_worker_when_no_other_is_left(void)
+{
+    init(2);
+    rig.config.health_timeout_ms = 1;
+    start();
+    deeds[1] = DEED_HOLD;
+    int fd = POST(.user = 1);
+    GV_AWAIT_FATAL(arrival_count == 1);
+    struct gv_fake *first = last_engine[1];
+    close_queue();
+    deeds[1] = DEED_DIE_ONCE;
+    GV_AWAIT(waiting() == 1);
+    set_state(&rig.fakes[first == &rig.fakes[0]], GV_WORKER_NOT_READY);
+    open_queue();
+    CU_ASSERT(is_answered(fd));
+    CU_ASSERT_PTR_EQUAL(last_engine[1], first);
+    stop();
+}
+
+/* ---- pairs ---- */
+
+static void init_pair(char *protocol)
+{
+    init(0);
+    rig.config.pd_disaggregation = 1;
+    rig.config.pd_protocol = protocol;
+    rig.config.pd_skip_prefill_tokens = 1000;
+    queue_key = "prefill::m";
+    (void)add_engine(GV_POOL_PREFILL);
+    (void)add_engine(GV_POOL_DECODE);
+}
+
+static void forget_size(const struct gv_fake *fake)
+{
+    uint32_t index = 0;
+    CU_ASSERT_EQUAL(gv_registry_index(rig.registry, gv_slice_text(fake->url), &index), GV_OK);
+    struct gv_load_belief belief = gv_load_belief(rig.load, index);
+    belief.is_sized = false;
+    gv_load_believe(rig.load, index, belief);
+}
+
+/* A worker of unknown size takes everything, so only the other leg is held. */
+static void pair_waits_for_either_leg_and_reserves_neither(void)
+{
+    static char protocols[][8] = {"sglang", "vllm"};
+    for (int i = 0; i < 4; i++) {
+        init_pair(protocols[i / 2]);
+        forget_size(&rig.fakes[i % 2]);
+        start();
+        close_queue();
+        int fd = ENQUEUE(.user = 1, .is_stream = i % 2);
+        GV_AWAIT(gv_rig_is_unloaded(&rig));
+        CU_ASSERT_EQUAL(arrival_count, 0);
+        open_queue();
+        CU_ASSERT(is_answered(fd));
+        GV_AWAIT(rig.fakes[1].request_count == 1);
+        stop();
+    }
+}
+
+static void request_that_decode_holds_skips_prefill_and_its_queue(void)
+{
+    static char protocol[] = "vllm";
+    init_pair(protocol);
+    start();
+    CU_ASSERT(is_answered(POST(.user = 1)));
+    close_queue();
+    int cold = ENQUEUE(.user = 2);
+    CU_ASSERT(is_answered(POST(.user = 3, .seed = 1)));
+    CU_ASSERT_EQUAL(rig.fakes[0].request_count, 1);
+    open_queue();
+    CU_ASSERT(is_answered(cold));
+    stop();
+}
+
+GV_SUITE("integration/waiting",
+         GV_CASE(cold_requests_of_every_api_wait_and_warm_or_small_ones_pass_them),
+         GV_CASE(explain_says_whether_a_request_would_wait_and_behind_how_many),
+         GV_CASE(worker_is_chosen_only_at_the_release),
+         GV_CASE(classes_go_in_their_order_and_each_in_the_order_of_arrival_over_all_loops),
+         GV_CASE(tenant_that_floods_is_served_in_turn_with_another_only_if_its_header_is_trusted),
+         GV_CASE(no_request_is_left_behind_while_clients_come_and_go),
+         GV_CASE(client_that_leaves_frees_its_place_and_its_body),
+         GV_CASE(waiters_hold_no_permit_and_need_one_to_go_on),
+         GV_CASE(shortest_time_limit_gives_429_and_only_to_requests_that_wait),
+         GV_CASE(request_timeout_begins_at_the_release),
+         GV_CASE(waiters_go_when_admission_is_off_or_suspended_or_the_node_drains),
+         GV_CASE(waiters_go_before_their_connections_would_cause_a_refusal),
+         GV_CASE(waiters_go_before_their_bodies_would_cause_a_refusal),
+         GV_CASE(waiters_outlast_a_time_without_workers_in_which_new_requests_get_503),
+         GV_CASE(waiters_get_503_when_no_worker_comes),
+         GV_CASE(retry_waits_after_the_loss_of_its_worker_and_not_after_an_error),
+         GV_CASE(retry_keeps_its_place_and_its_time_limit),
+         GV_CASE(retry_that_waits_returns_to_its_worker_when_no_other_is_left),
+         GV_CASE(pair_waits_for_either_leg_and_reserves_neither),
+         GV_CASE(request_that_decode_holds_skips_prefill_and_its_queue))

@@ -1,0 +1,243 @@
+/*
+ * test_waiting_streams.c - a stream that waits in the router is kept alive until its first output,
+ * and an error after that is an event of its API.
+ */
+#include "support/h2_talk.h"
+#include "waiting_rig.h"
+
+#define TEXT_BYTES 16384
+
+static const char *beat_of(int api)
+{
+    return api == GV_ANSWERS_MESSAGES ? "event: ping\ndata: {\"type\":\"ping\"}\n\n"
+                                      : ": keep-alive\n\n";
+}
+
+static void begin(void)
+{
+    init(1);
+    rig.config.sse_keepalive_ms = 1; /* with every tick */
+    start();
+    close_queue();
+}
+
+/* Has an event that keeps the stream alive arrived so often? Takes nothing from the connection. */
+static bool has_beats(int fd, int api, int count)
+{
+    char text[TEXT_BYTES];
+    ssize_t len = recv(fd, text, sizeof text - 1, MSG_PEEK | MSG_DONTWAIT);
+    text[len > 0 ? len : 0] = '\0';
+    return gv_test_count(text, beat_of(api)) >= count;
+}
+
+static void expect_head(const struct gv_reply *reply)
+{
+    char value[64];
+    CU_ASSERT(reply->status == 200 && reply->whole);
+    GV_ASSERT_HEADER(reply, "content-type", "text/event-stream; charset=utf-8");
+    GV_ASSERT_HEADER(reply, "x-accel-buffering", "no");
+    GV_ASSERT_HEADER(reply, "x-request-id", "mine");
+    GV_ASSERT_HEADER(reply, "access-control-allow-origin", "*");
+    GV_ASSERT_HEADER(reply, "x-grapevine-node", "n1");
+    CU_ASSERT(gv_reply_header(reply, "date", value, sizeof value));
+    CU_ASSERT_FALSE(gv_reply_header(reply, "x-grapevine-worker", value, sizeof value));
+}
+
+/* The body without the events that have kept it alive; there was at least one. */
+static const char *skip_beats(const char *body, int api)
+{
+    size_t len = strlen(beat_of(api));
+    CU_ASSERT_EQUAL(strncmp(body, beat_of(api), len), 0);
+    while (strncmp(body, beat_of(api), len) == 0) {
+        body += len;
+    }
+    return body;
+}
+
+#define HEADERS "x-request-id: mine\r\nOrigin: https://a.example\r\nAccept-Encoding: gzip\r\n"
+
+static void stream_is_kept_alive_in_the_queue_and_at_the_engine_and_then_is_the_engines(void)
+{
+    int fds[GV_ANSWERS_APIS];
+    begin();
+    int whole = ENQUEUE(.user = 9);
+    for (int api = 0; api < GV_ANSWERS_APIS; api++) {
+        deeds[api + 1] = api % 2 == 0 ? DEED_HOLD : DEED_THINK;
+        fds[api] = ENQUEUE(.user = api + 1, .api = (enum gv_answers_api)api, .is_stream = true,
+                           .headers = HEADERS);
+    }
+    for (int api = 0; api < GV_ANSWERS_APIS; api++) {
+        GV_AWAIT(has_beats(fds[api], api, 1));
+    }
+    CU_ASSERT_FALSE(gv_talk_has_arrived(whole));
+    gv_queues_suspend(rig.shared.queues, true);
+    CU_ASSERT(is_answered(whole));
+    GV_AWAIT(arrival_count == GV_ANSWERS_APIS + 1);
+    CU_ASSERT_FALSE(gv_fake_was_sent(&rig.fakes[0], "gzip"));
+    int beats[GV_ANSWERS_APIS] = {0};
+    for (int api = 0; api < GV_ANSWERS_APIS; api++) {
+        while (has_beats(fds[api], api, beats[api] + 1)) {
+            beats[api] += 1;
+        }
+    }
+    for (int api = 0; api < GV_ANSWERS_APIS; api++) {
+        struct gv_reply reply;
+        char wanted[GV_ANSWERS_BYTES];
+        GV_AWAIT(has_beats(fds[api], api, beats[api] + 1));
+        deeds[api + 1] = DEED_ANSWER;
+        gv_talk_read(fds[api], &reply);
+        expect_head(&reply);
+        (void)gv_answers_write(&(struct gv_answers_plan){(enum gv_answers_api)api, true, true, 0,
+                                                         WORDS, GV_ANSWERS_WHOLE},
+                               wanted);
+        CU_ASSERT_STRING_EQUAL(skip_beats(reply.body, api), wanted);
+        gv_reply_deinit(&reply);
+        close(fds[api]);
+    }
+    stop();
+}
+
+static void expect_error(int fd, int api, const char *type, const char *text)
+{
+    struct gv_reply reply;
+    gv_talk_read(fd, &reply);
+    expect_head(&reply);
+    const char *event = skip_beats(reply.body, api);
+    const char *start = api >= GV_ANSWERS_MESSAGES ? "event: error\ndata: {\"type\":\"error\""
+                                                   : "data: {\"error\":{";
+    CU_ASSERT_EQUAL(strncmp(event, start, strlen(start)), 0);
+    CU_ASSERT(strstr(event, type) != NULL && strstr(event, text) != NULL);
+    gv_reply_deinit(&reply);
+}
+
+/* The tick sends the event that is due before it looks at the time limit. */
+static void refusal_after_the_head_is_an_error_event_and_the_connection_goes_on(void)
+{
+    int fds[GV_ANSWERS_APIS];
+    char text[TEXT_BYTES];
+    begin();
+    for (int api = 0; api < GV_ANSWERS_APIS; api++) {
+        fds[api] = POST(.user = api + 1, .api = (enum gv_answers_api)api, .is_stream = true,
+                        .headers = HEADERS "x-llm-d-inference-ttl: 500ms\r\n");
+    }
+    for (int api = 0; api < GV_ANSWERS_APIS; api++) {
+        expect_error(fds[api], api, "rate_limit_error", "try again in 60 s");
+        CU_ASSERT(gv_talk_send_text(fds[api], "GET /liveness HTTP/1.1\r\nHost: a\r\n\r\n"));
+        CU_ASSERT(gv_talk_read_until(fds[api], "HTTP/1.1 200", text, sizeof text));
+        close(fds[api]);
+    }
+    stop();
+}
+
+static void engines_400_after_the_head_is_an_error_event(void)
+{
+    int fds[GV_ANSWERS_APIS];
+    begin();
+    for (int api = 0; api < GV_ANSWERS_APIS; api++) {
+        deeds[api + 1] = DEED_REJECT;
+        fds[api] = POST(.user = api + 1, .api = (enum gv_answers_api)api, .is_stream = true,
+                        .headers = HEADERS);
+    }
+    for (int api = 0; api < GV_ANSWERS_APIS; api++) {
+        GV_AWAIT(has_beats(fds[api], api, 1));
+    }
+    open_queue();
+    for (int api = 0; api < GV_ANSWERS_APIS; api++) {
+        expect_error(fds[api], api, "invalid_request_error", "no good");
+        close(fds[api]);
+    }
+    stop();
+}
+
+static void streams_of_http2_and_http10_are_kept_alive_and_retried(void)
+{
+    static struct gv_h2_talk talk;
+    char text[TEXT_BYTES];
+    begin();
+    (void)add_engine(GV_POOL_REGULAR);
+    deeds[1] = DEED_FAIL_ONCE;
+    deeds[2] = DEED_DIE_ONCE;
+    const char *body = body_of((struct ask){.user = 1, .is_stream = true});
+    int old = gv_talk_connect(rig.port);
+    (void)snprintf(text, sizeof text,
+                   "POST " GV_RIG_CHAT " HTTP/1.0\r\nContent-Length: %zu\r\n\r\n%.9000s",
+                   strlen(body), body);
+    CU_ASSERT(gv_talk_send_text(old, text));
+    body = body_of((struct ask){.user = 2, .is_stream = true});
+    gv_h2_talk_open(&talk, loops[1].port);
+    struct gv_h2_reply *reply =
+        gv_h2_talk_ask(&talk, "POST", GV_RIG_CHAT, NULL, body, strlen(body));
+    CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_has_body, reply));
+    GV_AWAIT(has_beats(old, GV_ANSWERS_CHAT, 1));
+    open_queue();
+    CU_ASSERT(gv_h2_talk_await(&talk, gv_h2_is_closed, reply));
+    CU_ASSERT_FATAL(reply->status == 200 && reply->is_whole);
+    CU_ASSERT(gv_answers_is_whole(skip_beats(reply->body, GV_ANSWERS_CHAT), WORDS));
+    CU_ASSERT(is_answered(old));
+    CU_ASSERT_EQUAL(arrival_count, 4);
+    gv_h2_talk_close(&talk);
+    stop();
+}
+
+/* The other stream shows that ticks have passed. */
+static void stream_that_has_not_waited_keeps_the_status_of_its_engine(void)
+{
+    begin();
+    deeds[3] = DEED_HOLD;
+    int small = POST(.user = 3, .is_stream = true, .bytes = SMALL_BYTES);
+    GV_AWAIT(arrival_count == 1);
+    int cold = POST(.user = 3 + LOOPS, .is_stream = true);
+    GV_AWAIT(has_beats(cold, GV_ANSWERS_CHAT, 2));
+    deeds[3] = DEED_REJECT;
+    CU_ASSERT_EQUAL(status_of(small), 400);
+    close(cold);
+    stop();
+}
+
+static void stream_that_goes_before_the_first_event_is_due_has_all_decision_headers(void)
+{
+    struct gv_reply reply;
+    char value[64];
+    init(1);
+    rig.config.sse_keepalive_ms = 600000;
+    start();
+    close_queue();
+    int fd = ENQUEUE(.user = 1, .is_stream = true);
+    open_queue();
+    gv_talk_read(fd, &reply);
+    GV_ASSERT_HEADER(&reply, "x-grapevine-worker", rig.fakes[0].url);
+    CU_ASSERT(gv_reply_header(&reply, "x-grapevine-queue-ms", value, sizeof value));
+    CU_ASSERT_PTR_NULL(strstr(reply.body, "keep-alive"));
+    gv_reply_deinit(&reply);
+    close(fd);
+    stop();
+}
+
+static void first_event_ends_the_prefill_that_others_wait_for(void)
+{
+    uint32_t index = 0;
+    init(1);
+    start();
+    CU_ASSERT_EQUAL(gv_registry_index(rig.registry, gv_slice_text(rig.fakes[0].url), &index),
+                    GV_OK);
+    deeds[1] = DEED_THINK;
+    int thinking = POST(.user = 1, .is_stream = true, .api = GV_ANSWERS_RESPONSES);
+    GV_AWAIT(arrival_count == 1 && gv_load_get(rig.load, index).own_watched_bytes == 0);
+    CU_ASSERT(gv_load_get(rig.load, index).own_bytes > 0); /* there is no output yet */
+    deeds[2] = DEED_HOLD;
+    int computing = POST(.user = 2, .is_stream = true);
+    GV_AWAIT(arrival_count == 2);
+    CU_ASSERT(gv_load_get(rig.load, index).own_watched_bytes >= COLD_BYTES / 2);
+    deeds[1] = deeds[2] = DEED_ANSWER;
+    CU_ASSERT(is_answered(thinking) && is_answered(computing));
+    stop();
+}
+
+GV_SUITE("integration/waiting_streams",
+         GV_CASE(stream_is_kept_alive_in_the_queue_and_at_the_engine_and_then_is_the_engines),
+         GV_CASE(refusal_after_the_head_is_an_error_event_and_the_connection_goes_on),
+         GV_CASE(engines_400_after_the_head_is_an_error_event),
+         GV_CASE(streams_of_http2_and_http10_are_kept_alive_and_retried),
+         GV_CASE(stream_that_has_not_waited_keeps_the_status_of_its_engine),
+         GV_CASE(stream_that_goes_before_the_first_event_is_due_has_all_decision_headers),
+         GV_CASE(first_event_ends_the_prefill_that_others_wait_for))

@@ -1,0 +1,84 @@
+/* test_terms.c - the options of waiting for room at a worker. */
+#include "grapevine/config/terms.h"
+#include "run.h"
+
+#define TRUST "--trust-tenant-header"
+
+static void admission_is_on_unless_it_is_turned_off(void)
+{
+    struct run run;
+    load(&run, NULL, NULL);
+    CU_ASSERT(!run.config.admission_off && !run.config.trust_tenant_header);
+    CU_ASSERT(run.config.max_wait_ms == 0 && run.config.sse_keepalive_ms == 15000);
+    done(&run);
+    load(&run,
+         FLAGS("--admission", "OFF", "--priority-scheduler-enabled", "--priority-scheduler-config",
+               "a.yaml", "--priority-scheduler-tenant-metric-top-n", "9"),
+         NULL);
+    CU_ASSERT(run.outcome == GV_CONFIG_RUN && run.config.admission_off);
+    done(&run);
+    load(&run,
+         FLAGS("--config",
+               write_file("admission: off\ntenant_weight: [a=2]\ntrust_tenant_header: true\n")),
+         NULL);
+    CU_ASSERT(run.outcome == GV_CONFIG_RUN && run.config.admission_off &&
+              run.config.tenant_terms_count == 1);
+    done(&run);
+    (void)unlink(path);
+    refuses(FLAGS("--admission", "maybe"), "neither on nor off");
+}
+
+static void terms_are_checked_on_both_sides_of_their_limits(void)
+{
+    struct run run;
+    load(&run,
+         FLAGS(TRUST, "--tenant-weight", "b=1000", "a=0.001", "--tenant-max-wait-secs", "c=604800",
+               "b=0.0001"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    const struct gv_tenant_terms *terms = gv_terms_find(&run.config, gv_slice_text("b"));
+    CU_ASSERT(terms->weight == 1000 && terms->max_wait_ms == 1 &&
+              terms->max_class == GV_PRIORITY_COUNT);
+    done(&run);
+    static const char *const weights[] = {"a",   "a=",       "=1",     "a/b=1",
+                                          "a=0", "a=0.0009", "a=1001", "a=nan"};
+    for (size_t i = 0; i < sizeof weights / sizeof weights[0]; i++) {
+        refuses(FLAGS(TRUST, "--tenant-weight", weights[i]), "is not NAME=WEIGHT");
+    }
+    refuses(FLAGS(TRUST, "--tenant-max-wait-secs", "a=0"), "is not NAME=SECONDS");
+    refuses(FLAGS(TRUST, "--tenant-max-wait-secs", "a=604801"), "is not NAME=SECONDS");
+    refuses(FLAGS(TRUST, "--tenant-max-class", "a=high"), "is not NAME=CLASS");
+    refuses(FLAGS(TRUST, "--tenant-max-class", "a=bulk", "a=bulk"), "'a' is given twice");
+    refuses(FLAGS("--tenant-api-keys", "b:sk", "--tenant-weight", "a=1"),
+            "no request can be of tenant 'a'");
+    refuses(FLAGS("--objective-class", "a"), "is not NAME=CLASS");
+    refuses(FLAGS("--objective-class", "=bulk"), "is not NAME=CLASS");
+}
+
+static void each_of_the_most_tenants_is_found_and_one_more_is_refused(void)
+{
+    static char list[(GV_TERMS_ITEMS_MAX + 1) * 16];
+    size_t len = 0;
+    struct run run;
+    for (unsigned i = 0; i < GV_TERMS_ITEMS_MAX; i++) {
+        unsigned number = i * 389 % GV_TERMS_ITEMS_MAX;
+        len += (size_t)snprintf(list + len, sizeof list - len, "%st%u=%u", i > 0 ? "," : "", number,
+                                number % 1000 + 1);
+    }
+    load(&run, FLAGS(TRUST, "--tenant-weight", list), NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    for (unsigned i = 0; i <= GV_TERMS_ITEMS_MAX; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "t%u", i);
+        const struct gv_tenant_terms *terms = gv_terms_find(&run.config, gv_slice_text(name));
+        CU_ASSERT(i < GV_TERMS_ITEMS_MAX ? terms != NULL && terms->weight == i % 1000 + 1
+                                         : terms == NULL);
+    }
+    done(&run);
+    (void)snprintf(list + len, sizeof list - len, ",more=1");
+    refuses(FLAGS(TRUST, "--tenant-weight", list), "1025 values; allowed are 1024");
+}
+
+GV_SUITE("config/terms", GV_CASE(admission_is_on_unless_it_is_turned_off),
+         GV_CASE(terms_are_checked_on_both_sides_of_their_limits),
+         GV_CASE(each_of_the_most_tenants_is_found_and_one_more_is_refused))

@@ -1,0 +1,141 @@
+/* test_sender.c - the class, tenant and longest wait of a request, by its header fields and flags.
+ */
+#include "../config/run.h"
+#include "grapevine/proxy/sender.h"
+
+static struct run run;
+
+static void configure(const char *const *flags)
+{
+    load(&run, flags, NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+}
+
+/* Of names and values in turn. Static. */
+static const struct gv_head *head_of(const char *const *texts)
+{
+    static struct gv_header fields[4];
+    static struct gv_head head;
+    head = (struct gv_head){.headers = fields};
+    for (; texts[0] != NULL; texts += 2) {
+        fields[head.header_count++] =
+            (struct gv_header){gv_slice_text(texts[0]), gv_slice_text(texts[1])};
+    }
+    return &head;
+}
+
+#define HEAD(...)  head_of(FLAGS(__VA_ARGS__))
+#define ASKED(...) gv_sender_asked_class(&run.config, HEAD(__VA_ARGS__))
+#define SMG        "x-smg-priority"
+#define OBJECTIVE  "x-llm-d-inference-objective"
+#define DYNAMO     "x-dynamo-request-priority"
+
+static enum gv_priority granted(const char *tenant, enum gv_priority asked)
+{
+    return gv_sender_of(&run.config, gv_slice_text(tenant), asked).priority;
+}
+
+static void first_header_that_can_be_read_names_the_class(void)
+{
+    configure(FLAGS("--objective-class", "batch=bulk", "batch-now=Interactive", "bulk=default"));
+    CU_ASSERT_EQUAL(ASKED("other", "bulk"), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(ASKED(SMG, "SYSTEM"), GV_PRIORITY_SYSTEM);
+    CU_ASSERT_EQUAL(ASKED(SMG, "batch"), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(ASKED(OBJECTIVE, "batch"), GV_PRIORITY_BULK);
+    CU_ASSERT_EQUAL(ASKED(OBJECTIVE, "batch-now"), GV_PRIORITY_INTERACTIVE);
+    CU_ASSERT_EQUAL(ASKED(OBJECTIVE, "bulk"), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(ASKED(OBJECTIVE, "interactive"), GV_PRIORITY_INTERACTIVE);
+    CU_ASSERT_EQUAL(ASKED(DYNAMO, "1"), GV_PRIORITY_INTERACTIVE);
+    CU_ASSERT_EQUAL(ASKED(DYNAMO, "+7"), GV_PRIORITY_INTERACTIVE);
+    CU_ASSERT_EQUAL(ASKED(DYNAMO, "-0"), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(ASKED(DYNAMO, "-1"), GV_PRIORITY_BULK);
+    CU_ASSERT_EQUAL(ASKED(DYNAMO, "-"), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(ASKED(DYNAMO, "1", OBJECTIVE, "batch", SMG, "default"), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(ASKED(DYNAMO, "1", OBJECTIVE, "batch", SMG, "?"), GV_PRIORITY_BULK);
+    CU_ASSERT_EQUAL(ASKED(DYNAMO, "1", OBJECTIVE, "?", SMG, ""), GV_PRIORITY_INTERACTIVE);
+    done(&run);
+}
+
+static void by_default_tenants_cannot_raise_their_class_and_others_up_to_interactive(void)
+{
+    configure(FLAGS("--trust-tenant-header", "--tenant-max-class", "ops=system", "night=bulk",
+                    "--tenant-weight", "big=3"));
+    CU_ASSERT_EQUAL(granted("", GV_PRIORITY_SYSTEM), GV_PRIORITY_INTERACTIVE);
+    CU_ASSERT_EQUAL(granted("", GV_PRIORITY_DEFAULT), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(granted("big", GV_PRIORITY_INTERACTIVE), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(granted("unknown", GV_PRIORITY_INTERACTIVE), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(granted("unknown", GV_PRIORITY_BULK), GV_PRIORITY_BULK);
+    CU_ASSERT_EQUAL(granted("ops", GV_PRIORITY_SYSTEM), GV_PRIORITY_SYSTEM);
+    CU_ASSERT_EQUAL(granted("ops", GV_PRIORITY_DEFAULT), GV_PRIORITY_DEFAULT);
+    CU_ASSERT_EQUAL(granted("night", GV_PRIORITY_DEFAULT), GV_PRIORITY_BULK);
+    CU_ASSERT_EQUAL(gv_sender_of(&run.config, gv_slice_text("big"), GV_PRIORITY_BULK).weight, 3);
+    CU_ASSERT_EQUAL(gv_sender_of(&run.config, gv_slice_text("ops"), GV_PRIORITY_BULK).weight, 1);
+    done(&run);
+}
+
+static void highest_class_of_the_operator_holds_for_all_without_their_own(void)
+{
+    static const char *const names[] = {"System", "interactive", "default", "bulk", "nonsense"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        enum gv_priority highest =
+            i < GV_PRIORITY_COUNT ? (enum gv_priority)i : GV_PRIORITY_DEFAULT;
+        configure(FLAGS("--priority-scheduler-enabled", "--priority-scheduler-default-max-class",
+                        names[i], "--tenant-api-keys", "ops:sk", "--tenant-max-class",
+                        "ops=interactive"));
+        CU_ASSERT_EQUAL(granted("", GV_PRIORITY_SYSTEM), highest);
+        CU_ASSERT_EQUAL(granted("acme", GV_PRIORITY_SYSTEM), highest);
+        CU_ASSERT_EQUAL(granted("ops", GV_PRIORITY_SYSTEM), GV_PRIORITY_INTERACTIVE);
+        CU_ASSERT(i < GV_PRIORITY_COUNT || has_message(&run, "'nonsense' is taken as default"));
+        done(&run);
+    }
+}
+
+static bool names(const struct gv_head *head, const char *tenant)
+{
+    return gv_slice_is(gv_sender_named_tenant(&run.config, head), tenant);
+}
+
+static void header_names_a_tenant_only_if_the_operator_trusts_that_header(void)
+{
+    configure(FLAGS("--tenant-header-name", "x-team"));
+    CU_ASSERT(names(HEAD("x-team", "a", "x-smg-tenant-id", "b"), ""));
+    CU_ASSERT(has_message(&run, "no effect without --trust-tenant-header"));
+    done(&run);
+    configure(FLAGS("--trust-tenant-header"));
+    CU_ASSERT(names(HEAD("x-llm-d-inference-fairness-id", "a", "x-smg-tenant-id", "b"), "b"));
+    CU_ASSERT(names(HEAD("x-llm-d-inference-fairness-id", "a"), "a"));
+    done(&run);
+    configure(FLAGS("--trust-tenant-header", "--tenant-header-name", "X-Team"));
+    CU_ASSERT(names(HEAD("x-smg-tenant-id", "b", "x-team", "a"), "a"));
+    CU_ASSERT(names(HEAD("x-llm-d-inference-fairness-id", "a", "x-smg-tenant-id", "b"), ""));
+    done(&run);
+}
+
+static bool is_limited(const char *tenant, const char *ttl, uint64_t ms, const char *source)
+{
+    struct gv_wait_limit limit =
+        gv_sender_wait_limit(&run.config, gv_slice_text(tenant), HEAD(GV_SENDER_TTL_HEADER, ttl));
+    return limit.ms == ms && strcmp(limit.source, source) == 0;
+}
+
+static void shortest_limit_of_client_tenant_and_operator_holds(void)
+{
+    configure(NULL);
+    CU_ASSERT(is_limited("", "", 0, "") && is_limited("", "0s", 0, "") &&
+              is_limited("", "x", 0, ""));
+    CU_ASSERT(is_limited("", "30s", 30000, GV_SENDER_TTL_HEADER));
+    done(&run);
+    configure(FLAGS("--max-wait-secs", "60", "--trust-tenant-header", "--tenant-max-wait-secs",
+                    "quick=0.5", "slow=90"));
+    CU_ASSERT(is_limited("slow", "2m", 60000, "--max-wait-secs"));
+    CU_ASSERT(is_limited("quick", "501ms", 500, "--tenant-max-wait-secs"));
+    CU_ASSERT(is_limited("quick", "499ms", 499, GV_SENDER_TTL_HEADER));
+    CU_ASSERT(is_limited("quick", "0", 500, "--tenant-max-wait-secs"));
+    done(&run);
+}
+
+GV_SUITE("proxy/sender", GV_CASE(first_header_that_can_be_read_names_the_class),
+         GV_CASE(by_default_tenants_cannot_raise_their_class_and_others_up_to_interactive),
+         GV_CASE(highest_class_of_the_operator_holds_for_all_without_their_own),
+         GV_CASE(header_names_a_tenant_only_if_the_operator_trusts_that_header),
+         GV_CASE(shortest_limit_of_client_tenant_and_operator_holds))
