@@ -1,0 +1,76 @@
+"""Agents that need twice the KV memory of a real engine, with and without admission.
+
+The clients are those of `tools/bench overload`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import replace
+
+from harness.case import SHORT, Case, Group, expect
+from harness.engines import MODEL, Setup, sglang, vllm
+from harness.fleet import Fleet, as_workers, mesh
+from lib.overload.client import Client
+from lib.overload.figures import Figures, measure
+from lib.overload.loads import Agents, Writer
+from lib.overload.report import first_token, longest
+
+CACHE_TOKENS = 16384
+VLLM_BLOCK_TOKENS = 32
+SECONDS = 60
+SHAPE = Agents(
+    users=0,
+    shared_tokens=200,
+    first_tokens=(800, 1200),
+    turn_tokens=30,
+    output_tokens=4,
+    turns=(8, 16),
+    pause_s=(1, 2),
+    ramp_s=8,
+    writer=Writer(SHORT),
+)
+AGENTS = replace(SHAPE, users=SHAPE.users_at(2.0, 1, CACHE_TOKENS))
+
+
+def play(fleet: Fleet, options: list[str], seed: int) -> Figures:
+    with mesh(fleet.setup, as_workers(fleet.engines) + options, nodes=3) as routers:
+        told = routers[0].workers()[0]["capacity_tokens"]
+        expect(told == CACHE_TOKENS, f"the engine has {told} tokens of KV memory")
+        client = Client([router.port for router in routers], model=MODEL)
+        figures = asyncio.run(measure({"turns": (AGENTS, client)}, SECONDS, seed))["turns"]
+    expect(not figures.failures, f"{len(figures.failures)} requests failed with {options}: {figures.failures[:1]}")
+    return figures
+
+
+def describe(figures: Figures) -> str:
+    return (
+        f"{figures.per_s:.1f} turns/s, {figures.cached_share:.2f} cached, "
+        f"first token {first_token(figures)} s, longest {longest(figures)} s"
+    )
+
+
+def admission_keeps_histories_cached(fleet: Fleet) -> str:
+    """The seeds differ, so that the second run finds nothing of the first. Rates vary with the machine."""
+    without = play(fleet, ["--admission", "off"], seed=1)
+    admitted = play(fleet, [], seed=2)
+    said = f"{AGENTS.users} agents; with admission {describe(admitted)}; without {describe(without)}"
+    expect(without.per_s > 0 and without.cached_share < 0.5, f"the agents did not overload the cache: {said}")
+    expect(admitted.cached_share > without.cached_share + 0.25, said)
+    return said
+
+
+def small_vllm(setup: Setup) -> Fleet:
+    small = ("--num-gpu-blocks-override", str(CACHE_TOKENS // VLLM_BLOCK_TOKENS), "--max-model-len", "4096")
+    return Fleet(setup, "small-vllm", [vllm(setup, "vllm-for-agents", *small)], nodes=0)
+
+
+def small_sglang(setup: Setup) -> Fleet:
+    engine = sglang(setup, "sglang-for-agents", "--max-total-tokens", str(CACHE_TOKENS))
+    return Fleet(setup, "small-sglang", [engine], nodes=0)
+
+
+GROUPS = [
+    Group([Case("vllm_admission_keeps_histories_cached", admission_keeps_histories_cached)], small_vllm),
+    Group([Case("sglang_admission_keeps_histories_cached", admission_keeps_histories_cached)], small_sglang),
+]
