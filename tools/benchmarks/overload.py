@@ -86,10 +86,11 @@ def main() -> None:
         for load in options.loads
         for contender in options.only
     ]
+    where = machine().rpartition("; load")[0]
     results = measure_points(points, Plan(options.seconds, options.at_once, options.seed, options.logs))
     report = part.report(results)
     footnote = (
-        f"One run of {options.seconds:g} s for each row; {machine().rpartition('; load')[0]}. "
+        f"One run of {options.seconds:g} s for each row; {where}. "
         f"The clients' timers were up to {results.lateness_p99_s * 1000:.0f} ms late (p99)."
     )
     print(report.text(footnote))
