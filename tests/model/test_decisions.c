@@ -7,6 +7,7 @@
 #include "grapevine/routing/policy.h"
 #include "support/suite.h"
 #include "support/usual_limits.h"
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -38,9 +39,10 @@ static uint32_t draw(struct fleet *fleet, uint32_t below)
 /* ---- the plain implementation ---- */
 
 struct plain {
-    double load, slots, queued_bytes, held_bytes, score, compute_ms;
+    double load, slots, queued_bytes, held_bytes, score, recompute_ms;
+    uint64_t kv_bytes, memory_bytes;
     uint32_t depth, usage;
-    bool is_full;
+    bool is_full; /* or left out for another reason */
     struct gv_service_time service;
 };
 
@@ -53,7 +55,9 @@ static void look_at(struct fleet *fleet, const struct gv_policy_request *request
     struct gv_load_report report;
     struct plain *plain = &plains[i];
     *plain = (struct plain){.load = (double)load.own_count + load.remote_count,
-                            .slots = gv_load_slots(fleet->load, index),
+                            .slots = gv_load_batch_limit(fleet->load, index),
+                            .kv_bytes = load.own_kv_bytes + load.remote_kv_bytes,
+                            .memory_bytes = gv_load_belief(fleet->load, index).memory_bytes,
                             .queued_bytes = (double)(load.own_bytes + load.remote_bytes),
                             .usage = GV_LOAD_USAGE_UNKNOWN,
                             .service = gv_load_belief(fleet->load, index).service};
@@ -61,6 +65,9 @@ static void look_at(struct fleet *fleet, const struct gv_policy_request *request
         request->now_ms <= report.at_ms + fleet->options.report_stale_ms) {
         plain->usage = report.usage_permille;
         plain->load += report.foreign;
+        uint64_t used = plain->usage <= 1000 ? plain->memory_bytes * plain->usage / 1000 : 0;
+        used = plain->load < report.running ? used / report.running * (uint64_t)plain->load : used;
+        plain->kv_bytes = used > plain->kv_bytes ? used : plain->kv_bytes;
     }
     uint32_t asked = 0;
     gv_tries_match(fleet->tries, KEY, request->chain, request->count, &index, 1, &plain->depth);
@@ -95,35 +102,66 @@ static void mark_full(const struct fleet *fleet)
     }
 }
 
-/* How many future requests a prefill delays. */
-static double delayed_later(const struct fleet *fleet, const struct gv_policy_request *request)
+/* The longest prefix that is held. */
+struct prefix {
+    double bytes, holder_count, holder_load, holder_sum, mean_load;
+    bool is_shared;
+};
+
+static struct prefix find_prefix(const struct fleet *fleet, const struct gv_policy_request *request)
 {
-    double lowest_bytes = plains[0].queued_bytes;
-    bool is_next_turn = false;
+    struct prefix prefix = {.holder_load = INFINITY};
+    uint32_t holder = 0;
     for (uint32_t i = 0; i < fleet->count; i++) {
-        double queued_bytes = plains[i].queued_bytes;
-        lowest_bytes = queued_bytes < lowest_bytes ? queued_bytes : lowest_bytes;
-        is_next_turn = is_next_turn || (request->answered_bytes > 0 &&
-                                        plains[i].held_bytes >= (double)request->answered_bytes);
+        prefix.bytes = fmax(prefix.bytes, plains[i].held_bytes);
+        prefix.mean_load += plains[i].load;
     }
-    return lowest_bytes * 32 / ((double)request->prompt_bytes + 1) + (is_next_turn ? 32 : 8);
+    prefix.mean_load /= fleet->count;
+    for (uint32_t i = 0; i < fleet->count; i++) {
+        if (plains[i].held_bytes == prefix.bytes) {
+            prefix.holder_count += 1;
+            prefix.holder_sum += plains[i].load;
+            holder = plains[i].load < prefix.holder_load ? i : holder;
+            prefix.holder_load = plains[holder].load;
+        }
+    }
+    struct gv_tries_recall recall;
+    prefix.is_shared = prefix.bytes > 0 && prefix.bytes <= plains[holder].depth * BLOCK_BYTES &&
+                       gv_tries_recall(fleet->tries, KEY, request->chain, plains[holder].depth,
+                                       fleet->eligible[holder]->index, &recall) &&
+                       recall.newer == 0;
+    return prefix;
 }
 
-static void set_score(const struct gv_policy_request *request, struct plain *plain, double later)
+static void set_score(const struct gv_policy_request *request, struct plain *plain,
+                      const struct prefix *prefix)
 {
     const struct gv_service_time *service = &plain->service;
-    double running = plain->load < plain->slots ? plain->load : plain->slots;
+    double running = fmin(plain->load, plain->slots);
     double usual = service->answer_tokens;
-    double limit = request->max_tokens;
-    double tokens = limit > 0 && limit < usual ? limit : usual;
+    double tokens = request->max_tokens > 0 ? fmin(request->max_tokens, usual) : usual;
     double token_ms = service->token_ms + service->crowd_ms * running;
-    double ahead = plain->load + 1 > plain->slots ? plain->load + 1 - plain->slots : 0;
-    double missing_bytes = (double)request->prompt_bytes - plain->held_bytes;
-    plain->compute_ms = missing_bytes / service->prefill_bytes_per_ms * (running + later);
-    plain->score = ahead * usual * token_ms / plain->slots +
-                   plain->queued_bytes / service->prefill_bytes_per_ms +
-                   (tokens * token_ms + running * service->crowd_ms * usual / 2) +
-                   plain->compute_ms;
+    double turnover_ms = running > 0 ? usual * token_ms / running : 0;
+    double wait_ms = fmax(plain->load + 1 - plain->slots, 0) * turnover_ms;
+    double decode_ms = tokens * token_ms + running * service->crowd_ms * usual / 2;
+    double over_bound =
+        prefix->holder_count * fmax(prefix->holder_load - 1.25 * prefix->mean_load, 0);
+    double over_idle = prefix->holder_load > 0 ? prefix->holder_sum : 0;
+    double surplus = !prefix->is_shared ? 0 : plain->load == 0 ? over_idle : over_bound;
+    double byte_ms = 1 / service->prefill_bytes_per_ms;
+    double copy_ms = (prefix->bytes - plain->held_bytes) * byte_ms / (1 + surplus);
+    double prefill_ms = ((double)request->prompt_bytes - prefix->bytes) * byte_ms + copy_ms;
+    double delayed = 1 + running + prefix->mean_load;
+    double compute_ms = prefill_ms * delayed + (surplus > 0 ? 0 : 24 * copy_ms);
+    plain->recompute_ms = prefill_ms * (delayed + 24);
+    plain->score = wait_ms + decode_ms + compute_ms + plain->queued_bytes * (2 * byte_ms);
+    double kv_bytes = (double)plain->kv_bytes;
+    double excess = kv_bytes + (double)request->prompt_bytes - plain->held_bytes + 4 * tokens -
+                    (double)plain->memory_bytes;
+    if (excess > 0 && plain->memory_bytes > 0 && kv_bytes > 0 && plain->load > 0) {
+        double ahead = ceil(fmin(excess / kv_bytes, 1) * plain->load);
+        plain->score += fmax(ahead * turnover_ms - wait_ms, 0) + plain->recompute_ms;
+    }
 }
 
 static uint32_t find_lowest(const struct fleet *fleet)
@@ -143,10 +181,37 @@ static double near_ms(uint32_t i)
     return plains[i].service.crowd_ms * plains[i].service.answer_tokens;
 }
 
+/* Leave out the workers that are outside the sample and hold no more than its best. */
+static void leave_sample(const struct fleet *fleet, uint64_t seed)
+{
+    uint32_t open[WORKERS_MAX];
+    uint32_t count = 0;
+    double sum = 0;
+    for (uint32_t i = 0; i < fleet->count; i++) {
+        if (!plains[i].is_full) {
+            open[count++] = i;
+            sum += plains[i].score;
+        }
+    }
+    uint32_t step = count / 8;
+    if (step < 2) {
+        return;
+    }
+    uint32_t best = open[(seed >> 1) % step];
+    for (uint32_t i = 0; i < count; i++) {
+        bool is_sampled = i % step == (seed >> 1) % step;
+        best = is_sampled && plains[open[i]].score < plains[best].score ? open[i] : best;
+    }
+    for (uint32_t i = 0; i < count && plains[best].score <= sum / count + near_ms(best); i++) {
+        plains[open[i]].is_full =
+            i % step != (seed >> 1) % step && plains[open[i]].held_bytes <= plains[best].held_bytes;
+    }
+}
+
 static void add_evictions(struct fleet *fleet, const struct gv_policy_request *request)
 {
     uint32_t lowest = find_lowest(fleet);
-    double limit = plains[lowest].score + plains[lowest].compute_ms + near_ms(lowest);
+    double limit = plains[lowest].score + 0.2 * plains[lowest].recompute_ms + near_ms(lowest);
     uint32_t places[WORKERS_MAX];
     uint32_t indexes[WORKERS_MAX];
     uint32_t ages_s[WORKERS_MAX];
@@ -155,7 +220,7 @@ static void add_evictions(struct fleet *fleet, const struct gv_policy_request *r
     uint32_t youngest_s = GV_TRIES_NO_EVICTION;
     bool any_half_empty = false;
     for (uint32_t i = 0; i < fleet->count; i++) {
-        if (plains[i].score <= limit) {
+        if (!plains[i].is_full && plains[i].score <= limit) {
             uint32_t own = request->count - plains[i].depth;
             missing = own < missing ? own : missing;
             places[count] = i;
@@ -174,7 +239,7 @@ static void add_evictions(struct fleet *fleet, const struct gv_policy_request *r
         if (ages_s[i] != GV_TRIES_NO_EVICTION) {
             double youth = ((double)youngest_s + 1) / ((double)ages_s[i] + 1);
             plains[places[i]].score +=
-                0.2 * (any_half_empty ? 1 : youth) * plains[places[i]].compute_ms;
+                0.2 * (any_half_empty ? 1 : youth) * plains[places[i]].recompute_ms;
         }
     }
 }
@@ -187,15 +252,16 @@ static uint32_t choose_plainly(struct fleet *fleet, const struct gv_policy_reque
         deepest = plains[i].depth > deepest ? plains[i].depth : deepest;
     }
     mark_full(fleet);
-    double later = delayed_later(fleet, request);
+    struct prefix prefix = find_prefix(fleet, request);
     for (uint32_t i = 0; i < fleet->count; i++) {
-        set_score(request, &plains[i], later);
+        set_score(request, &plains[i], &prefix);
     }
+    uint64_t seed = request->chain[deepest < request->count ? deepest : request->count - 1];
+    leave_sample(fleet, seed);
     add_evictions(fleet, request);
     uint32_t lowest = find_lowest(fleet);
     uint32_t best = lowest;
     uint64_t best_weight = 0;
-    uint64_t seed = request->chain[deepest < request->count ? deepest : request->count - 1];
     for (uint32_t i = 0; i < fleet->count; i++) {
         if (!plains[i].is_full && plains[i].score <= plains[lowest].score + near_ms(lowest) &&
             plains[i].held_bytes >= plains[lowest].held_bytes) {
@@ -218,6 +284,7 @@ static void set_worker(struct fleet *fleet, uint32_t index, uint32_t kinds)
                                                 .token_ms = 16 / factor,
                                                 .crowd_ms = 0.25 * factor,
                                                 .answer_tokens = 128},
+                                    .memory_bytes = draw(fleet, 3) * 30000,
                                     .trust_permille = GV_TRUST_FULL};
     if (draw(fleet, 4) > 0) {
         gv_load_believe(fleet->load, index, belief);
@@ -225,7 +292,8 @@ static void set_worker(struct fleet *fleet, uint32_t index, uint32_t kinds)
     for (uint32_t i = draw(fleet, 6); i > 0; i--) {
         gv_load_take(fleet->load, index, draw(fleet, 3) * 1000);
     }
-    gv_load_set_remote(fleet->load, index, draw(fleet, 30), draw(fleet, 5) * 700);
+    gv_load_set_remote(fleet->load, index, draw(fleet, 4) * draw(fleet, 10), draw(fleet, 5) * 700);
+    gv_load_set_remote_parts(fleet->load, index, 0, draw(fleet, 5) * 9000);
     if (draw(fleet, 2) == 0) {
         bool is_known = draw(fleet, 5) > 0;
         struct gv_load_report report = {.at_ms = 1 + draw(fleet, 10000),
@@ -234,6 +302,8 @@ static void set_worker(struct fleet *fleet, uint32_t index, uint32_t kinds)
                                         .foreign = draw(fleet, 3),
                                         .usage_permille =
                                             is_known ? draw(fleet, 1001) : GV_LOAD_USAGE_UNKNOWN};
+        gv_load_hear(fleet->load, index, &report);
+        report.at_ms += draw(fleet, 2); /* a second one makes the batch limit certain */
         gv_load_hear(fleet->load, index, &report);
     }
 }
@@ -323,4 +393,31 @@ static void decisions_in_random_fleets_are_those_of_the_definition(void)
     }
 }
 
-GV_SUITE("model/decisions", GV_CASE(decisions_in_random_fleets_are_those_of_the_definition))
+/* Other nodes do not see these decisions yet, so all are made with the same loads. */
+static void new_prompts_of_one_moment_do_not_queue_at_the_best_worker(void)
+{
+    for (uint32_t seed = 1; seed <= FLEETS; seed += 6) { /* seeds without full workers */
+        struct fleet fleet;
+        uint32_t given[WORKERS_MAX] = {0};
+        uint32_t used = 0;
+        open_fleet(&fleet, seed);
+        for (uint32_t i = 0; i < fleet.count; i++) {
+            uint64_t chain[1] = {gv_prng_next(&fleet.prng) | 1};
+            struct gv_policy_request request = {.key = KEY,
+                                                .chain = chain,
+                                                .count = 1,
+                                                .prompt_bytes = 40000,
+                                                .eligible = fleet.eligible,
+                                                .eligible_count = fleet.count,
+                                                .now_ms = 10000};
+            struct gv_decision decision = {.candidates = NULL};
+            gv_policy_decide(fleet.policy, &request, &decision);
+            used += given[(decision.worker - seed) / 7]++ == 0 ? 1 : 0;
+        }
+        CU_ASSERT(used >= fleet.count / 12);
+        close_fleet(&fleet);
+    }
+}
+
+GV_SUITE("model/decisions", GV_CASE(new_prompts_of_one_moment_do_not_queue_at_the_best_worker),
+         GV_CASE(decisions_in_random_fleets_are_those_of_the_definition))

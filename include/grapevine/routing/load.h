@@ -96,7 +96,7 @@ struct gv_load_belief {
  * caller owns. */
 struct gv_load_survey {
     uint32_t *load;  /* requests in flight, also those that did not come from this cluster */
-    uint32_t *slots; /* gv_load_slots() */
+    uint32_t *slots; /* gv_load_batch_limit() */
     uint32_t *usage_permille; /* from a fresh report, else GV_LOAD_USAGE_UNKNOWN */
     uint64_t *queued_bytes;   /* uncached prompt bytes that wait for prefill */
     uint64_t *kv_bytes; /* KV memory that requests hold, by the nodes' count or a fresh report */

@@ -107,6 +107,15 @@ void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *
 bool gv_policy_key_entry(const struct gv_policy *policy, uint64_t routing_key, uint64_t wall_ms,
                          uint64_t *fingerprint);
 
+/**
+ * How many of the `held_bytes` that a worker has of a prompt does it share with other requests?
+ * Those that it was given more recently than the rest, or with its latest prompt. A worker that
+ * holds more than it was given has generated an answer: that is a history, whose turn before has
+ * ended.
+ */
+uint64_t gv_policy_shared_bytes(const struct gv_tries_recall *recall, uint64_t held_bytes,
+                                uint32_t block_bytes);
+
 /** The names of all policies, NULL-terminated, for --help and checks. */
 const char *const *gv_policy_names(void);
 

@@ -214,22 +214,15 @@ static void note_reuse(const struct gv_placement *placement, const struct gv_pla
     gv_load_note_reuse(placement->load, worker, &sample);
 }
 
-/*
- * The KV memory that the request will hold: its prompt and the answer to come, less the prefix that
- * it shares with requests that run already. A prefix is taken to be shared if the worker was given
- * it more recently than the rest, or with its latest prompt. The history of a conversation is not,
- * since the turn before has ended.
- */
+/* The KV memory that the request will hold: its prompt and the answer to come, less the prefix that
+ * it shares with requests that run already. */
 static uint64_t kv_bytes_of(const struct gv_placement *placement, const struct gv_plan *plan,
                             const struct gv_reservation *reservation)
 {
-    const struct gv_tries_recall *recall = &reservation->recall;
     const struct gv_decision *decision = &reservation->decision;
-    uint64_t recalled_bytes = (uint64_t)recall->upto * placement->block_bytes;
-    bool is_latest = recall->newer == 0 && decision->held_bytes <= recalled_bytes;
-    uint64_t shared = is_latest ? recalled_bytes : (uint64_t)recall->from * placement->block_bytes;
-    shared = shared < decision->held_bytes ? shared : decision->held_bytes;
-    return plan->text_bytes + decision->answer_bytes - (decision->load > 0 ? shared : 0);
+    uint64_t shared_bytes =
+        gv_policy_shared_bytes(&reservation->recall, decision->held_bytes, placement->block_bytes);
+    return plan->text_bytes + decision->answer_bytes - (decision->load > 0 ? shared_bytes : 0);
 }
 
 void gv_placement_record(const struct gv_placement *placement, const struct gv_plan *plan,

@@ -3,72 +3,70 @@
  *
  * The score of a worker is a marginal cost in milliseconds: by how much the completion times of all
  * requests together, this one and those already there, grow if this one is sent to the worker. The
- * lowest score wins. Four terms add up:
+ * lowest score wins. These terms add up:
  *
- *   wait     Time until the engine admits the request, if it has more requests than it runs at a
- *            time (its batch size): those ahead, divided by the rate at which requests finish.
+ *   wait     Time until the engine admits the request, if it lacks a slot or KV memory for it: the
+ *            requests that must end first, divided by the rate at which requests end.
  *   queue    Time until the prefill of this prompt can start: uncached prompt bytes that are
  *            queued at the worker, divided by its prefill speed.
  *   decode   Time to generate the answer in a batch that is larger by one, plus the time by which
  *            the larger batch delays the answers that are being generated already.
  *   compute  Prefill time for the part of the prompt that is not in the worker's KV cache, times
- *            the number of requests that it delays: prefill interrupts all running requests and
- *            holds up those behind. What must be loaded from the host's memory or from disk counts
- *            with the measured share of its prefill time (grapevine/routing/cache_tiers.h).
+ *            the number of requests that it delays: this one, those that run there, and as many
+ *            future ones as an average worker has. What must be loaded from the host's memory or
+ *            from disk counts with the measured share of its prefill time (cache_tiers.h).
+ *   evict    The recomputation that the entries cause which this prompt evicts.
  *
- * The KV cache entries of the prompt may also evict others, which costs a recomputation later
- * (add_eviction_cost()).
- *
- * So a popular prefix is replicated without any threshold: as soon as queueing for its holders
- * costs more than computing the prefix once more elsewhere, another worker gets a copy.
+ * To compute a prefix that another worker holds is mostly a waste, and has a surcharge. The
+ * exception is a prefix that many requests share and too few workers hold. Its copy is paid once
+ * and serves all later requests, so its cost is divided among those that the holders have too many.
  *
  * The speeds of each engine are measured on the responses that pass through the router
- * (grapevine/routing/service_time.h). Workers with nearly equal scores are told apart by rendezvous
- * hashing (choose_among_near()), not at random: nodes with the same tries and loads send the same
- * prompt to the same worker.
+ * (service_time.h). Workers with nearly equal scores are told apart by hashing, not at random:
+ * nodes with the same tries and loads send the same prompt to the same worker.
  *
  * docs/benchmarks.md describes the workloads on which the constants were chosen.
  */
 #include "grapevine/base/assert.h"
 #include "routing/policy/policy_internal.h"
+#include <math.h>
 
-/*
- * How many future requests a prefill delays, besides those that run at the worker now. For a new
- * conversation that is an estimate of the queue behind it. The next turn of a conversation has a
- * higher weight: if it leaves the worker that holds its history, the whole history is computed
- * again, and once more if it ever comes back. Half or double these values change cache hit rates by
- * about 1 %.
- */
-#define DELAYED_BY_NEW_CONVERSATION 8.0
-#define DELAYED_BY_NEXT_TURN        32.0
+/* The surcharge on computing a prefix again, in requests that it delays. A history that leaves its
+ * worker takes memory at two, and is computed once more if it ever comes back. */
+#define RECOMPUTE_WEIGHT 24.0
 
-/* A queued request has 1/32 of its prompt left to compute on average; the rest is cached. */
-#define QUEUED_PROMPT_SHARE 32.0
-
-/* The cost of evicting the youngest evictable entries, as a share of the compute term that evicts
- * them. Older entries are less likely to be used again and cost less, in inverse proportion. */
+/* The share of the youngest evictable entries that will have to be computed again. Older entries
+ * are less likely to be used again, in inverse proportion. */
 #define EVICTION_WEIGHT 0.2
 
-/* Scores are nearly equal if they differ by less than what this many more requests in the batch
- * would add to the time of one answer. */
-#define NEAR_REQUESTS        1.0
-#define NEAR_REQUESTS_DECODE 5.0
+/* A client sees nothing while its prompt is queued, so that time counts more than a slower stream.
+ */
+#define QUEUE_WEIGHT 2.0
 
 /* Blocks beyond a worker's assumed capacity count with this share. They may still be cached, and
  * only a request that goes there can show that the capacity is larger. */
 #define GHOST_WEIGHT 0.5
 
-#define TERMS_KEPT 16u
+/* See near_ms(). */
+#define NEAR_REQUESTS_DECODE 5.0
 
-/* The terms of a worker's score except for the queue, and what they follow from. */
+/* See keep_sample(). */
+#define SAMPLE_WORKERS 8u
+
+#define TERMS_KEPT 16u /* the size of a cache; it changes no decision */
+
+/* The terms of a worker's score that follow from the first four fields alone. */
 struct terms {
     const struct gv_service_time *service; /* NULL: not computed yet */
     uint32_t load;
     uint32_t slots;
     uint64_t saved_bytes;
-    double wait_ms;
-    double decode_ms;
-    double compute_ms;
+    double sum_ms;       /* the wait for a slot, decode and compute */
+    double wait_ms;      /* the first of these */
+    double turnover_ms;  /* from the end of one running request to the next */
+    double recompute_ms; /* to compute again as much as this prompt evicts */
+    double queue_ms_per_byte;
+    uint64_t needed_bytes; /* of KV memory, for the prompt without saved_bytes and the answer */
 };
 
 /* One decision. */
@@ -76,38 +74,21 @@ struct choice {
     const struct gv_policy *policy;
     const struct gv_policy_request *request;
     const struct gv_policy_facts *facts;
-    double delayed_later; /* future requests that a prefill delays */
+    uint64_t seed;
+    double mean_load;
+    uint64_t known_bytes; /* the longest prefix of the prompt that any worker holds */
+    /* If that prefix is shared, the requests that its holders have too many; else both are 0. */
+    double surplus_over_idle;
+    double surplus_over_bound;
+    /* The workers that may still be chosen. The array is the policy's first scratch array. */
+    uint32_t *places;
+    uint32_t count;
     /* Most workers are equally fast, hold nothing of the prompt and have few requests. So the terms
      * of one are often those of another. They are kept by load. */
     struct terms known[TERMS_KEPT];
 };
 
-/* Compute the terms for a worker of which the first part of `terms` is set. */
-static void compute_terms(const struct choice *choice, struct terms *terms)
-{
-    const struct gv_policy_request *request = choice->request;
-    const struct gv_service_time *service = terms->service;
-    double load = terms->load;
-    double slots = terms->slots;
-    double running = load < slots ? load : slots; /* the others wait for a slot */
-    /* A prefill worker generates one token; the decode worker of the pair generates the others. */
-    double usual_tokens = request->pool == GV_POOL_PREFILL ? 1 : service->answer_tokens;
-    double max_tokens = request->max_tokens;
-    double tokens = max_tokens > 0 && max_tokens < usual_tokens ? max_tokens : usual_tokens;
-    double token_ms = service->token_ms + service->crowd_ms * running;
-
-    /* `slots` requests finish in the time of one answer. */
-    double ahead = load + 1 > slots ? load + 1 - slots : 0;
-    terms->wait_ms = ahead * usual_tokens * token_ms / slots;
-    /* Each running request has half of its answer left on average, and each token of it takes
-     * crowd_ms longer in the larger batch. */
-    terms->decode_ms = tokens * token_ms + running * service->crowd_ms * usual_tokens / 2;
-    /* The decode worker of a pair does not compute the prompt. */
-    double uncached_bytes = (double)(request->prompt_bytes - terms->saved_bytes);
-    double prefill_ms = uncached_bytes / service->prefill_bytes_per_ms;
-    terms->compute_ms =
-        request->pool == GV_POOL_DECODE ? 0 : prefill_ms * (running + choice->delayed_later);
-}
+/* ---- who holds the prompt ---- */
 
 /* The bytes of the prompt that a worker is expected not to spend time on. */
 static uint64_t saved_at(const struct choice *choice, uint32_t place)
@@ -122,7 +103,114 @@ static uint64_t saved_at(const struct choice *choice, uint32_t place)
     return facts->saved_bytes[place] + (uint64_t)((double)ghost_bytes * GHOST_WEIGHT);
 }
 
-static const struct terms *terms_of(struct choice *choice, uint32_t place)
+/* The workers that hold most of the prompt. */
+struct holders {
+    uint64_t bytes;
+    uint64_t load_sum;
+    uint32_t count;
+    uint32_t least_busy; /* a place */
+};
+
+static bool is_shared(const struct choice *choice, const struct holders *holders)
+{
+    const struct gv_policy_request *request = choice->request;
+    const struct gv_policy_facts *facts = choice->facts;
+    uint32_t block_bytes = choice->policy->options.block_bytes;
+    uint32_t depth = facts->depth[holders->least_busy];
+    struct gv_tries_recall recall;
+    /* Most requests are next turns, and need no lookup: see gv_policy_shared_bytes(). */
+    return holders->bytes <= (uint64_t)depth * block_bytes &&
+           gv_tries_recall(choice->policy->tries, request->key, request->chain, depth,
+                           facts->index[holders->least_busy], &recall) &&
+           gv_policy_shared_bytes(&recall, holders->bytes, block_bytes) == holders->bytes;
+}
+
+/*
+ * Find the mean load, the longest prefix that is held, and whether that needs another copy. It does
+ * if it is shared, and even the least busy of its holders is above the load bound, or has requests
+ * while another worker has none. So each prefix gets copies in proportion to its traffic.
+ */
+static void survey_holders(struct choice *choice)
+{
+    const struct gv_policy_facts *facts = choice->facts;
+    uint32_t count = choice->request->eligible_count;
+    struct holders holders = {.bytes = 0};
+    uint32_t holder_load = UINT32_MAX;
+    uint32_t lowest_load = UINT32_MAX;
+    uint64_t load_sum = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        load_sum += facts->load[i];
+        lowest_load = facts->load[i] < lowest_load ? facts->load[i] : lowest_load;
+        if (facts->held_bytes[i] > holders.bytes) {
+            holders = (struct holders){facts->held_bytes[i], facts->load[i], 1, i};
+            holder_load = facts->load[i];
+        } else if (facts->held_bytes[i] == holders.bytes && holders.bytes > 0) {
+            holders.count += 1;
+            holders.load_sum += facts->load[i];
+            holders.least_busy = facts->load[i] < holder_load ? i : holders.least_busy;
+            holder_load = facts->load[holders.least_busy];
+        }
+    }
+    choice->mean_load = (double)load_sum / count;
+    uint64_t ghost_bytes = facts->ghost.depth > 0 ? saved_at(choice, facts->ghost.place) : 0;
+    choice->known_bytes = ghost_bytes > holders.bytes ? ghost_bytes : holders.bytes;
+    if (holders.count == 0 || choice->known_bytes > holders.bytes) {
+        return;
+    }
+    double over_idle = lowest_load == 0 && holder_load > 0 ? (double)holders.load_sum : 0;
+    double over_bound =
+        holder_load - fmax(choice->policy->options.load_bound, 1) * choice->mean_load;
+    if ((over_idle > 0 || over_bound > 0) && is_shared(choice, &holders)) {
+        choice->surplus_over_idle = over_idle;
+        choice->surplus_over_bound = over_bound > 0 ? holders.count * over_bound : 0;
+    }
+}
+
+/* ---- scores ---- */
+
+/* Set the terms that depend on the prompt. Returns the compute term. */
+static double weigh_prompt(const struct choice *choice, struct terms *terms, double running)
+{
+    const struct gv_policy_request *request = choice->request;
+    double ms_per_byte = 1 / terms->service->prefill_bytes_per_ms;
+    double surplus = terms->load == 0 ? choice->surplus_over_idle : choice->surplus_over_bound;
+    double new_ms = (double)(request->prompt_bytes - choice->known_bytes) * ms_per_byte;
+    double copy_ms =
+        (double)(choice->known_bytes - terms->saved_bytes) * ms_per_byte / (1 + surplus);
+    double delayed = 1 + running + choice->mean_load;
+    terms->queue_ms_per_byte = QUEUE_WEIGHT * ms_per_byte;
+    if (request->pool == GV_POOL_DECODE) { /* it does not compute the prompt */
+        terms->recompute_ms = 0;
+        return 0;
+    }
+    terms->recompute_ms = (new_ms + copy_ms) * (delayed + RECOMPUTE_WEIGHT);
+    return (new_ms + copy_ms) * delayed + (surplus > 0 ? 0 : copy_ms * RECOMPUTE_WEIGHT);
+}
+
+/* Compute the terms for a worker of which the first part of `terms` is set. */
+static void compute_terms(const struct choice *choice, struct terms *terms)
+{
+    const struct gv_policy_request *request = choice->request;
+    const struct gv_service_time *service = terms->service;
+    double load = terms->load;
+    double slots = terms->slots;
+    double running = load < slots ? load : slots; /* the others wait for a slot */
+    double usual_tokens = request->pool == GV_POOL_PREFILL ? 1 : service->answer_tokens;
+    double tokens = gv_policy_answer_tokens(request, service);
+    double token_ms = service->token_ms + service->crowd_ms * running;
+
+    /* The running requests end in the time of one answer. */
+    terms->turnover_ms = running > 0 ? usual_tokens * token_ms / running : 0;
+    terms->wait_ms = load + 1 > slots ? (load + 1 - slots) * terms->turnover_ms : 0;
+    /* Each running request has half of its answer left on average, and each token of it takes
+     * crowd_ms longer in the larger batch. */
+    double decode_ms = tokens * token_ms + running * service->crowd_ms * usual_tokens / 2;
+    terms->sum_ms = terms->wait_ms + decode_ms + weigh_prompt(choice, terms, running);
+    terms->needed_bytes =
+        request->prompt_bytes - terms->saved_bytes + (uint64_t)(tokens * GV_LOAD_BYTES_PER_TOKEN);
+}
+
+static inline const struct terms *terms_of(struct choice *choice, uint32_t place)
 {
     const struct gv_policy_facts *facts = choice->facts;
     struct terms *known = &choice->known[facts->load[place] % TERMS_KEPT];
@@ -138,68 +226,49 @@ static const struct terms *terms_of(struct choice *choice, uint32_t place)
     return known;
 }
 
-/* The sum of the four terms, without the cost of evictions. */
-static double score_of(struct choice *choice, uint32_t place)
-{
-    const struct terms *terms = terms_of(choice, place);
-    double queue_ms =
-        (double)choice->facts->queued_bytes[place] / terms->service->prefill_bytes_per_ms;
-    return terms->wait_ms + queue_ms + terms->decode_ms + terms->compute_ms;
-}
-
-/* Do `held_bytes` of the prompt include the last answer in it? */
-static bool holds_history(const struct gv_policy_request *request, uint64_t held_bytes)
-{
-    return request->answered_bytes > 0 && held_bytes >= request->answered_bytes;
-}
-
-/* Is the request the next turn of a conversation that an eligible worker holds? */
-static bool is_next_turn(const struct gv_policy_request *request,
-                         const struct gv_policy_facts *facts)
-{
-    for (uint32_t i = 0; i < request->eligible_count && request->answered_bytes > 0; i++) {
-        if (holds_history(request, facts->held_bytes[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /*
- * Estimate how many requests are queued at the least busy worker.
- *
- * No choice avoids that queue, and every prefill makes it longer for all who are in it. So the
- * higher the load of the whole cluster, the more a cached prefix is worth; under overload requests
- * nearly always follow their prefix, because recomputation lowers the throughput of all.
+ * What it costs that the request does not fit into the KV memory beside those that are there. It
+ * waits until enough of them have ended, unless it waits longer for a slot. And what it then evicts
+ * was in use a moment ago, so all of that is computed again.
  */
-static double shortest_queue(const struct gv_policy_request *request,
-                             const struct gv_policy_facts *facts)
+static double overflow_ms(const struct terms *terms, uint64_t kv_bytes, uint64_t memory_bytes)
 {
-    uint64_t lowest_bytes = UINT64_MAX;
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        uint64_t queued_bytes = facts->queued_bytes[i];
-        lowest_bytes = queued_bytes < lowest_bytes ? queued_bytes : lowest_bytes;
+    if (kv_bytes + terms->needed_bytes <= memory_bytes || memory_bytes == 0 || kv_bytes == 0 ||
+        terms->load == 0) {
+        return 0;
     }
-    return (double)lowest_bytes * QUEUED_PROMPT_SHARE / ((double)request->prompt_bytes + 1);
+    double share = (double)(kv_bytes + terms->needed_bytes - memory_bytes) / (double)kv_bytes;
+    double wait_ms = ceil(fmin(share, 1) * terms->load) * terms->turnover_ms;
+    return fmax(wait_ms - terms->wait_ms, 0) + terms->recompute_ms;
 }
 
-/* The place with the lowest score among the workers that are not full. */
-static uint32_t find_lowest(const struct choice *choice)
+/* Score all workers, without the cost of evictions. Those that are not full may be chosen. Returns
+ * the mean score of these. */
+static double score_all(struct choice *choice)
 {
     const struct gv_policy_facts *facts = choice->facts;
-    uint32_t lowest = GV_POLICY_NONE;
+    uint32_t count = 0;
+    double sum = 0;
     for (uint32_t i = 0; i < choice->request->eligible_count; i++) {
-        if (!facts->is_full[i] &&
-            (lowest == GV_POLICY_NONE || facts->score[i] < facts->score[lowest])) {
-            lowest = i;
+        const struct terms *terms = terms_of(choice, i);
+        double score = terms->sum_ms + (double)facts->queued_bytes[i] * terms->queue_ms_per_byte +
+                       overflow_ms(terms, facts->kv_bytes[i], facts->memory_bytes[i]);
+        facts->score[i] = score;
+        if (!facts->is_full[i]) {
+            choice->places[count++] = i;
+            sum += score;
         }
     }
-    GV_ASSERT(lowest < choice->request->eligible_count);
-    return lowest;
+    GV_ASSERT(count > 0);
+    choice->count = count;
+    return sum / count;
 }
 
+/* ---- narrowing the choice ---- */
+
 /*
- * The difference up to which scores count as equal.
+ * The difference up to which scores count as equal: what one more request in the batch adds to the
+ * time of an answer.
  *
  * Decode workers need a wider range: only their loads differ, and loads from other nodes arrive
  * late. With a narrow range a conversation would change its worker whenever the end of some request
@@ -208,45 +277,66 @@ static uint32_t find_lowest(const struct choice *choice)
 static double near_ms(const struct choice *choice, uint32_t place)
 {
     const struct gv_service_time *service = choice->facts->service[place];
-    bool is_decode = choice->request->pool == GV_POOL_DECODE;
-    return (is_decode ? NEAR_REQUESTS_DECODE : NEAR_REQUESTS) * service->crowd_ms *
-           service->answer_tokens;
+    double requests = choice->request->pool == GV_POOL_DECODE ? NEAR_REQUESTS_DECODE : 1;
+    return requests * service->crowd_ms * service->answer_tokens;
 }
 
-/* ---- evictions ---- */
-
-/* The workers that may still have the lowest score after the cost of evictions is added. The arrays
- * are the policy's scratch arrays. */
-struct contenders {
-    uint32_t count;
-    uint32_t *places;
-    uint32_t *indexes;
-    uint32_t *ages_s;        /* of the entries that each would evict; GV_TRIES_NO_EVICTION: none */
-    uint32_t missing_blocks; /* that each of them has to make room for, at least */
-};
-
-static struct contenders find_contenders(struct choice *choice, uint32_t lowest)
+/* The place with the lowest score among every `step`th of those that may be chosen, from `first`.
+ */
+static uint32_t find_lowest(const struct choice *choice, uint32_t first, uint32_t step)
 {
-    const struct gv_policy_request *request = choice->request;
+    const double *scores = choice->facts->score;
+    uint32_t lowest = choice->places[first];
+    for (uint32_t i = first; i < choice->count; i += step) {
+        lowest = scores[choice->places[i]] < scores[lowest] ? choice->places[i] : lowest;
+    }
+    return lowest;
+}
+
+/*
+ * The loads of other nodes arrive late, and a large fleet gets many requests in that time. If all
+ * nodes took the best worker, they would queue there. So a prompt chooses from a sample that its
+ * hash selects (Mitzenmacher, "How useful is old information?", 2000), and from the workers that
+ * hold more of it than the best of the sample. A sample without an average worker is not used.
+ */
+static void keep_sample(struct choice *choice, double mean_score)
+{
     const struct gv_policy_facts *facts = choice->facts;
-    struct contenders contenders = {.places = facts->scratch[0],
-                                    .indexes = facts->scratch[1],
-                                    .ages_s = facts->scratch[2],
-                                    .missing_blocks = request->count};
-    /* An eviction costs less than the compute term, so workers above this score can not win. */
-    double limit =
-        facts->score[lowest] + terms_of(choice, lowest)->compute_ms + near_ms(choice, lowest);
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        if (facts->score[i] <= limit) {
-            uint32_t missing = request->count - facts->depth[i];
-            contenders.missing_blocks =
-                missing < contenders.missing_blocks ? missing : contenders.missing_blocks;
-            contenders.places[contenders.count] = i;
-            contenders.indexes[contenders.count] = facts->index[i];
-            contenders.count += 1;
+    uint32_t step = choice->count / SAMPLE_WORKERS;
+    if (step < 2) {
+        return;
+    }
+    uint32_t next = (uint32_t)((choice->seed >> 1) % step);
+    uint32_t best = find_lowest(choice, next, step);
+    if (facts->score[best] > mean_score + near_ms(choice, best)) {
+        return;
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < choice->count; i++) {
+        uint32_t place = choice->places[i];
+        if (i == next || facts->held_bytes[place] > facts->held_bytes[best] ||
+            (place == facts->ghost.place && facts->ghost.depth > 0)) {
+            choice->places[kept++] = place;
+        }
+        next += i == next ? step : 0;
+    }
+    choice->count = kept;
+}
+
+/* Keep the workers that may still be near the lowest score after the cost of evictions is added. */
+static void keep_contenders(struct choice *choice)
+{
+    const double *scores = choice->facts->score;
+    uint32_t lowest = find_lowest(choice, 0, 1);
+    double limit = scores[lowest] + EVICTION_WEIGHT * terms_of(choice, lowest)->recompute_ms +
+                   near_ms(choice, lowest);
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < choice->count; i++) {
+        if (scores[choice->places[i]] <= limit) {
+            choice->places[kept++] = choice->places[i];
         }
     }
-    return contenders;
+    choice->count = kept;
 }
 
 /*
@@ -255,26 +345,30 @@ static struct contenders find_contenders(struct choice *choice, uint32_t lowest)
  * cache. While one of the contenders has a half-empty cache, every eviction elsewhere has the full
  * cost, because it can be avoided.
  */
-static void add_eviction_cost(struct choice *choice, uint32_t lowest)
+static void add_eviction_cost(struct choice *choice)
 {
-    struct contenders contenders = find_contenders(choice, lowest);
-    if (contenders.count < 2) {
-        return;
+    const struct gv_policy_facts *facts = choice->facts;
+    uint32_t *indexes = facts->scratch[1];
+    uint32_t *ages_s = facts->scratch[2];
+    uint32_t depth = 0;
+    for (uint32_t i = 0; i < choice->count; i++) {
+        uint32_t place = choice->places[i];
+        depth = facts->depth[place] > depth ? facts->depth[place] : depth;
+        indexes[i] = facts->index[place];
     }
-    const uint32_t *ages_s = contenders.ages_s;
-    bool any_half_empty = gv_tries_eviction_ages(choice->policy->tries, choice->request->key,
-                                                 contenders.missing_blocks, contenders.indexes,
-                                                 contenders.count, contenders.ages_s);
+    bool any_half_empty =
+        gv_tries_eviction_ages(choice->policy->tries, choice->request->key,
+                               choice->request->count - depth, indexes, choice->count, ages_s);
     uint32_t youngest_s = GV_TRIES_NO_EVICTION;
-    for (uint32_t i = 0; i < contenders.count; i++) {
+    for (uint32_t i = 0; i < choice->count; i++) {
         youngest_s = ages_s[i] < youngest_s ? ages_s[i] : youngest_s;
     }
-    for (uint32_t i = 0; i < contenders.count; i++) {
+    for (uint32_t i = 0; i < choice->count; i++) {
         if (ages_s[i] != GV_TRIES_NO_EVICTION) {
-            uint32_t place = contenders.places[i];
+            uint32_t place = choice->places[i];
             double youth = ((double)youngest_s + 1) / ((double)ages_s[i] + 1); /* 0 to 1 */
-            choice->facts->score[place] += EVICTION_WEIGHT * (any_half_empty ? 1 : youth) *
-                                           terms_of(choice, place)->compute_ms;
+            facts->score[place] += EVICTION_WEIGHT * (any_half_empty ? 1 : youth) *
+                                   terms_of(choice, place)->recompute_ms;
         }
     }
 }
@@ -293,8 +387,9 @@ static uint64_t affinity_bytes(const struct choice *choice, uint32_t place)
 {
     const struct gv_policy_request *request = choice->request;
     uint64_t held_bytes = choice->facts->held_bytes[place];
-    bool counts = request->pool != GV_POOL_DECODE || holds_history(request, held_bytes) ||
-                  held_bytes > request->prompt_bytes / 2;
+    bool holds_history = request->answered_bytes > 0 && held_bytes >= request->answered_bytes;
+    bool counts =
+        request->pool != GV_POOL_DECODE || holds_history || held_bytes > request->prompt_bytes / 2;
     return counts ? held_bytes : 0;
 }
 
@@ -304,23 +399,24 @@ static uint64_t affinity_bytes(const struct choice *choice, uint32_t place)
  * never an equal. A decode worker does not compute the prompt, so its score does not say what it
  * holds: there the worker that holds most is chosen, even if it has a few more requests.
  */
-static uint32_t choose_among_near(const struct choice *choice, uint32_t best)
+static uint32_t choose_among_near(const struct choice *choice)
 {
     const struct gv_policy_request *request = choice->request;
     const struct gv_policy_facts *facts = choice->facts;
+    uint32_t best = find_lowest(choice, 0, 1);
     double limit = facts->score[best] + near_ms(choice, best);
-    uint64_t seed = gv_policy_seed(request, facts);
     uint64_t best_bytes = affinity_bytes(choice, best);
     uint64_t best_weight = 0;
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        uint64_t bytes = affinity_bytes(choice, i);
-        if (facts->is_full[i] || facts->score[i] > limit || bytes < best_bytes) {
+    for (uint32_t i = 0; i < choice->count; i++) {
+        uint32_t place = choice->places[i];
+        uint64_t bytes = affinity_bytes(choice, place);
+        if (facts->score[place] > limit || bytes < best_bytes) {
             continue;
         }
         bool holds_more = bytes > best_bytes && request->pool == GV_POOL_DECODE;
-        uint64_t weight = gv_policy_weight(request, i, seed);
+        uint64_t weight = gv_policy_weight(request, place, choice->seed);
         if (best_weight == 0 || weight > best_weight || holds_more) {
-            best = i;
+            best = place;
             best_weight = weight;
         }
         best_bytes = holds_more ? bytes : best_bytes;
@@ -332,19 +428,22 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
                        const struct gv_policy_facts *facts, enum gv_rule *rule)
 {
     *rule = facts->any_full ? GV_RULE_BALANCE : GV_RULE_COST;
-    struct choice choice = {.policy = policy, .request = request, .facts = facts};
-    choice.delayed_later =
-        shortest_queue(request, facts) +
-        (is_next_turn(request, facts) ? DELAYED_BY_NEXT_TURN : DELAYED_BY_NEW_CONVERSATION);
-    for (uint32_t i = 0; i < request->eligible_count; i++) {
-        facts->score[i] = score_of(&choice, i);
-    }
-    uint32_t best = find_lowest(&choice);
+    struct choice choice = {.policy = policy,
+                            .request = request,
+                            .facts = facts,
+                            .seed = gv_policy_seed(request, facts),
+                            .places = facts->scratch[0]};
+    survey_holders(&choice);
+    double mean_score = score_all(&choice);
     if (request->pool != GV_POOL_DECODE) {
-        add_eviction_cost(&choice, best);
-        best = find_lowest(&choice);
+        keep_sample(&choice, mean_score);
+        keep_contenders(&choice);
+        if (choice.count == 1) {
+            return choice.places[0];
+        }
+        add_eviction_cost(&choice);
     }
-    return choose_among_near(&choice, best);
+    return choose_among_near(&choice);
 }
 
 const struct gv_policy_row gv_policy_prefix_cost = {

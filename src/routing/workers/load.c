@@ -115,15 +115,15 @@ void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t c
  * seen so far. */
 static void update_slots(struct line *line, struct cell *cell, const struct gv_load_report *report)
 {
-    uint32_t known = atomic_load_explicit(&line->slots, memory_order_relaxed);
+    uint32_t known = atomic_load_explicit(&cell->slots, memory_order_relaxed);
     bool is_full = report->waiting > 0 && report->running > 0;
     if (is_full && report->running == known) {
-        atomic_store_explicit(&cell->batch_limit, known, memory_order_relaxed);
-    } else if (report->running > atomic_load_explicit(&cell->batch_limit, memory_order_relaxed)) {
-        atomic_store_explicit(&cell->batch_limit, 0, memory_order_relaxed);
+        atomic_store_explicit(&line->batch_limit, known, memory_order_relaxed);
+    } else if (report->running > atomic_load_explicit(&line->batch_limit, memory_order_relaxed)) {
+        atomic_store_explicit(&line->batch_limit, 0, memory_order_relaxed);
     }
     if (is_full || (known > 0 && report->running > known)) {
-        atomic_store_explicit(&line->slots, report->running, memory_order_relaxed);
+        atomic_store_explicit(&cell->slots, report->running, memory_order_relaxed);
     }
 }
 
@@ -153,14 +153,14 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
 uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
-    uint32_t slots = atomic_load_explicit(&table->lines[worker].slots, memory_order_relaxed);
+    uint32_t slots = atomic_load_explicit(&table->cells[worker].slots, memory_order_relaxed);
     return slots > 0 ? slots : GV_LOAD_SLOTS_UNKNOWN;
 }
 
 uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
-    uint32_t limit = atomic_load_explicit(&table->cells[worker].batch_limit, memory_order_relaxed);
+    uint32_t limit = atomic_load_explicit(&table->lines[worker].batch_limit, memory_order_relaxed);
     return limit > 0 ? limit : GV_LOAD_SLOTS_UNKNOWN;
 }
 
@@ -295,7 +295,7 @@ static void survey_load(const struct line *line, uint64_t oldest_ms, uint32_t i,
     uint64_t count = (uint64_t)atomic_load_explicit(&line->own_count, memory_order_relaxed) +
                      atomic_load_explicit(&line->remote_count, memory_order_relaxed);
     uint64_t heard_at = atomic_load_explicit(&line->heard_at, memory_order_relaxed);
-    uint32_t slots = atomic_load_explicit(&line->slots, memory_order_relaxed);
+    uint32_t slots = atomic_load_explicit(&line->batch_limit, memory_order_relaxed);
     uint32_t usage = USAGE_NONE;
     count = capped(count);
     if (heard_at != 0 && heard_at >> MOMENT_SHIFT >= oldest_ms) {

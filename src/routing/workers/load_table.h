@@ -21,7 +21,7 @@ struct line {
     _Atomic uint64_t heard_at; /* time in ms << MOMENT_SHIFT | is_own | usage: one word, so they
                                   belong together */
     _Atomic uint32_t heard_foreign;
-    _Atomic uint32_t slots;       /* 0: unknown */
+    _Atomic uint32_t batch_limit; /* 0: unknown */
     _Atomic double prefill_speed; /* 0: no conclusion yet; nor for the other speeds */
     _Atomic double token_ms;
     _Atomic double crowd_ms;
@@ -43,7 +43,7 @@ struct cell {
     _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
-    _Atomic uint32_t batch_limit; /* 0: unknown */
+    _Atomic uint32_t slots; /* 0: unknown */
     _Atomic uint32_t period_ms, horizon_ms;
     _Atomic bool is_uncached, is_unsized, is_sized;
     _Atomic uint8_t events; /* enum gv_events_state */

@@ -124,6 +124,37 @@ static void finish(struct node *node, struct gv_reservation *reservation,
     (void)gv_placement_finish(&node->placement, reservation, outcome, node->now_ms);
 }
 
+/* Three prompts whose first `shared` blocks are equal, and whose answers have at most 10 tokens. */
+static void a_prefix_that_running_requests_share_holds_memory_once(void)
+{
+    for (uint32_t shared = 0; shared < BLOCKS; shared += 21) {
+        struct node node;
+        struct gv_reservation held[3];
+        open_node(&node, "prefix_cost", 1, "m");
+        node.plan.max_tokens = 10;
+        for (uint32_t i = 0; i < 3; i++) {
+            for (uint32_t at = shared; at < BLOCKS; at++) {
+                node.chain[at] += 2;
+            }
+            node.now_ms += 2000;
+            send(&node, &held[i]);
+            gv_placement_first_output(&node.placement, &held[i]);
+        }
+        uint32_t worker = held[0].decision.worker;
+        CU_ASSERT_EQUAL(gv_load_get(node.placement.load, worker).own_kv_bytes,
+                        (shared + 3 * (BLOCKS - shared)) * BLOCK_BYTES + 3 * 10 * 4);
+        for (uint32_t i = 0; i < 6; i++) {
+            finish(&node, &held[i / 2], GV_BREAKER_GOOD);
+        }
+        CU_ASSERT_EQUAL(gv_load_get(node.placement.load, worker).own_kv_bytes, 0);
+        send(&node, &held[0]); /* it is cached, but nothing runs that holds it */
+        CU_ASSERT_EQUAL(gv_load_get(node.placement.load, worker).own_kv_bytes,
+                        BLOCKS * BLOCK_BYTES + 10 * 4);
+        finish(&node, &held[0], GV_BREAKER_GOOD);
+        close_node(&node);
+    }
+}
+
 static void prompt_is_load_until_first_output_and_request_until_finish(void)
 {
     struct node node;
@@ -405,7 +436,8 @@ static void after_a_refusal_only_a_context_that_is_known_to_be_longer_is_eligibl
     close_node(&node);
 }
 
-GV_SUITE("routing/placement", GV_CASE(prompt_is_load_until_first_output_and_request_until_finish),
+GV_SUITE("routing/placement", GV_CASE(a_prefix_that_running_requests_share_holds_memory_once),
+         GV_CASE(prompt_is_load_until_first_output_and_request_until_finish),
          GV_CASE(unlisted_model_is_recorded_only_when_the_worker_accepts_it),
          GV_CASE(worker_on_trial_has_one_reservation_whose_release_wakes),
          GV_CASE(reservation_that_fails_leads_to_another_worker),

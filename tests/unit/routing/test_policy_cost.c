@@ -1,7 +1,8 @@
 /*
  * test_policy_cost.c - the policy prefix_cost. A block has 256 bytes and an engine computes 32
  * bytes per ms, so a block takes 8 ms. The cost of an uncached block is multiplied by the requests
- * that run there plus 8 for a new conversation, or 32 for the next turn of one.
+ * that it delays, 1 in an idle cluster, plus 24 if another worker holds it. A queued one counts
+ * twice.
  */
 #include "unit/routing/policy_fixture.h"
 
@@ -34,6 +35,8 @@ static void pace(struct fixture *fixture, double token_ms, double crowd_ms, uint
         gv_load_believe(fixture->load, i, belief);
         if (slots > 0) {
             gv_load_hear(fixture->load, i, &full);
+            full.at_ms += 1; /* one report is not believed */
+            gv_load_hear(fixture->load, i, &full);
         }
     }
 }
@@ -62,9 +65,9 @@ static void queued_prefill_is_weighed_against_uncached_blocks(void)
     CU_ASSERT_EQUAL(decision.rule, GV_RULE_COST);
     CU_ASSERT_EQUAL(decision.depth, 20);
     CU_ASSERT_EQUAL(decision.held_bytes, 20 * BLOCK);
-    wait_at(&fixture, 1, 20 * 8 - 1);
+    wait_at(&fixture, 1, 20 * 25 / 2 - 1);
     CU_ASSERT_EQUAL(decide(&fixture, "regular::m", path, 20).worker, 1);
-    wait_at(&fixture, 1, 20 * 8 + 1);
+    wait_at(&fixture, 1, 20 * 25 / 2 + 1);
     CU_ASSERT_EQUAL(decide(&fixture, "regular::m", path, 20).worker, 0);
     fixture_free(&fixture);
 }
@@ -92,7 +95,7 @@ static void every_cached_block_lowers_the_score(void)
     for (uint32_t held = 1; held <= 20; held++) {
         record(&fixture, "regular::m", path, held, 2);
         double saved = score_at(&fixture, whole_path, 3) - score_at(&fixture, whole_path, 2);
-        CU_ASSERT_DOUBLE_EQUAL(saved, held * 8 * BLOCK_MS, 1e-6);
+        CU_ASSERT_DOUBLE_EQUAL(saved, held * 25 * BLOCK_MS, 1e-6);
         CU_ASSERT_EQUAL(decide(&fixture, "regular::m", path, 20).worker, 2);
     }
     fixture_free(&fixture);
@@ -130,6 +133,95 @@ static void a_request_to_a_full_engine_waits_for_a_slot(void)
         take(&fixture, 1, 1);
         double more = score_at(&fixture, whole_path, 1) - score_at(&fixture, whole_path, 0);
         CU_ASSERT_DOUBLE_EQUAL(more, waiting * 62.5, 1e-3);
+    }
+    fixture_free(&fixture);
+}
+
+/* An engine also lets requests wait while it computes a long prompt. Taken for its limit, that
+ * would keep requests away, and so hide for good that it can run more. */
+static void one_report_of_waiting_requests_is_no_batch_limit(void)
+{
+    struct fixture fixture = fixture_of("prefix_cost", 2);
+    struct gv_load_report burst = {.at_ms = 1, .running = 1, .waiting = 1};
+    gv_load_hear(fixture.load, 0, &burst);
+    take(&fixture, 0, 2);
+    take(&fixture, 1, 6);
+    CU_ASSERT_EQUAL(decide(&fixture, "regular::m", path, 20).worker, 0);
+    fixture_free(&fixture);
+}
+
+#define LONG_BLOCKS 160u /* 40 KB */
+
+/* Worker 0 was given a long prompt, and after it another one if `is_stale`. Where does a prompt
+ * with the same beginning go while it runs `busy` requests, and the others `rest` each? */
+static bool is_copied(uint32_t busy, uint32_t rest, bool is_stale, bool is_next_turn)
+{
+    struct fixture fixture = fixture_of("prefix_cost", 4);
+    uint64_t first[LONG_BLOCKS + 1];
+    uint64_t second[LONG_BLOCKS + 2];
+    struct gv_operation operation;
+    pace(&fixture, 10, 2, 0);
+    unique(&fixture.prng, first, LONG_BLOCKS, LONG_BLOCKS + 1);
+    unique(&fixture.prng, second, LONG_BLOCKS, LONG_BLOCKS + 2);
+    record(&fixture, "regular::m", first, LONG_BLOCKS + 1, 0);
+    if (is_stale) {
+        CU_ASSERT(
+            gv_tries_record(fixture.tries, "regular::m", path, 20, 0, WALL + 9000, &operation));
+    }
+    for (uint32_t i = 0; i < 4; i++) {
+        take(&fixture, i, i == 0 ? busy : rest);
+    }
+    struct gv_policy_request request = {.chain = second,
+                                        .count = LONG_BLOCKS + 2,
+                                        .asked = is_next_turn ? first : NULL,
+                                        .asked_count = is_next_turn ? LONG_BLOCKS + 1 : 0,
+                                        .answered_bytes =
+                                            is_next_turn ? (LONG_BLOCKS + 1) * BLOCK : 0,
+                                        .prompt_bytes = (LONG_BLOCKS + 2) * BLOCK};
+    uint32_t worker = decide_on(&fixture, request).worker;
+    fixture_free(&fixture);
+    return worker != 0;
+}
+
+static void a_shared_prefix_is_copied_when_its_holder_has_too_many_requests(void)
+{
+    CU_ASSERT_FALSE(is_copied(1, 0, false, false));
+    CU_ASSERT_TRUE(is_copied(3, 0, false, false));
+    CU_ASSERT_FALSE(is_copied(12, 10, false, false)); /* within the load bound */
+    CU_ASSERT_TRUE(is_copied(26, 10, false, false));
+}
+
+/* The requests at its holder are not there for this prefix, so a copy would take none of them. */
+static void a_history_or_a_prefix_that_was_not_used_lately_is_not_copied(void)
+{
+    for (uint32_t busy = 1; busy <= 30; busy++) {
+        CU_ASSERT_FALSE(is_copied(busy, 0, true, false));
+        CU_ASSERT_FALSE(is_copied(busy, 0, false, true));
+    }
+}
+
+/* Examples of questions and answers in a system prompt are no history of a conversation. */
+static void a_shared_prefix_with_answers_in_it_is_copied_too(void)
+{
+    struct fixture fixture = fixture_of("prefix_cost", 4);
+    uint32_t given[WORKER_COUNT] = {0};
+    pace(&fixture, 10, 2, 0);
+    for (int i = 0; i < 24; i++) {
+        uint64_t chain[LONG_BLOCKS + 1];
+        unique(&fixture.prng, chain, LONG_BLOCKS, LONG_BLOCKS + 1);
+        struct gv_policy_request request = {.chain = chain,
+                                            .count = LONG_BLOCKS + 1,
+                                            .asked = chain,
+                                            .asked_count = LONG_BLOCKS - 8,
+                                            .answered_bytes = (LONG_BLOCKS - 1) * BLOCK,
+                                            .prompt_bytes = (LONG_BLOCKS + 1) * BLOCK};
+        uint32_t worker = decide_on(&fixture, request).worker;
+        record(&fixture, "regular::m", chain, LONG_BLOCKS + 1, worker);
+        take(&fixture, worker, 1);
+        given[worker] += 1;
+    }
+    for (int i = 0; i < 4; i++) {
+        CU_ASSERT(given[i] >= 3 && given[i] <= 9);
     }
     fixture_free(&fixture);
 }
@@ -198,8 +290,7 @@ static void uncached_blocks_cost_more_on_a_slow_engine(void)
     double usual_ms = score_at(&fixture, whole_path, 0);
     struct gv_load_belief slow = {.service = {8, 10, 1, 100}, .trust_permille = GV_TRUST_FULL};
     gv_load_believe(fixture.load, 0, slow);
-    CU_ASSERT_DOUBLE_EQUAL(score_at(&fixture, whole_path, 0) - usual_ms, 3 * 20 * 8 * BLOCK_MS,
-                           1e-6);
+    CU_ASSERT_DOUBLE_EQUAL(score_at(&fixture, whole_path, 0) - usual_ms, 3 * 20 * BLOCK_MS, 1e-6);
     CU_ASSERT_EQUAL(decide(&fixture, "regular::m", path, 20).worker, 1);
     fixture_free(&fixture);
 }
@@ -373,6 +464,10 @@ GV_SUITE("routing/policy cost", GV_CASE(queued_prefill_is_weighed_against_uncach
          GV_CASE(every_cached_block_lowers_the_score),
          GV_CASE(a_larger_batch_delays_this_request_and_the_running_ones),
          GV_CASE(a_request_to_a_full_engine_waits_for_a_slot),
+         GV_CASE(one_report_of_waiting_requests_is_no_batch_limit),
+         GV_CASE(a_shared_prefix_is_copied_when_its_holder_has_too_many_requests),
+         GV_CASE(a_history_or_a_prefix_that_was_not_used_lately_is_not_copied),
+         GV_CASE(a_shared_prefix_with_answers_in_it_is_copied_too),
          GV_CASE(requests_with_a_common_system_prompt_are_spread_over_all_workers),
          GV_CASE(a_short_next_turn_returns_to_the_worker_of_the_last_answer),
          GV_CASE(uncached_blocks_cost_more_on_a_slow_engine),
