@@ -89,7 +89,8 @@ if (process.env.GV_RELEASES) {
   const folder = mkdtempSync(`${tmpdir()}/grapevine-releases-`);
   after(() => rmSync(folder, { recursive: true }));
   writeFileSync(`${folder}/key`, offered.KEY, { mode: 0o600 });
-  const engines = [await startEngine('--decode-ms', '10'), await startEngine('--decode-ms', '10')];
+  const engines = [await startEngine('--decode-ms', '10', '--output-tokens-max', '100000'),
+    await startEngine('--decode-ms', '10')];
   const stream = await offered.startEndless(engines[0].url); // some fields are there only while an engine has load
   after(() => stream.destroy());
   test('what earlier releases offered is kept', { concurrency: true }, (all) => Promise.all(RELEASES.map((release) =>

@@ -8,6 +8,7 @@
 #define GV_TESTS_UNIT_GOSSIP_FIXTURE_H
 
 #include "gossip/gossip_internal.h"
+#include "grapevine/base/assert.h"
 #include "support/gossip_peer.h"
 
 #include <stdio.h>
@@ -131,7 +132,7 @@ static inline Mesh__Message *next_sent(uint64_t session, Mesh__Message__BodyCase
             continue;
         }
         Mesh__Message *message = mesh__message__unpack(NULL, effect.bytes.len, effect.bytes.data);
-        CU_ASSERT_PTR_NOT_NULL_FATAL(message);
+        GV_ASSERT(message != NULL);
         if (message->body_case == kind) {
             return message;
         }

@@ -214,7 +214,7 @@ static void a_notice_does_not_overtake_operations_and_loads(void)
     Mesh__Message *batch = next_sent(1, MESH__MESSAGE__BODY_BATCH);
     Mesh__Message *loads = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE);
     Mesh__Message *notice = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE);
-    CU_ASSERT_FATAL(batch != NULL && loads != NULL && notice != NULL);
+    GV_ASSERT(batch != NULL && loads != NULL && notice != NULL);
     CU_ASSERT(loads->node_state->n_loads == 1 && notice->node_state->notice != NULL);
     mesh__message__free_unpacked(batch, NULL);
     mesh__message__free_unpacked(loads, NULL);
@@ -233,7 +233,7 @@ static void the_state_that_a_peer_requests_has_no_notice(void)
     request.boot_id = 20;
     send(2, &GV_MESSAGE(STATE_REQUEST, state_request, &request));
     Mesh__Message *answer = next_sent(2, MESH__MESSAGE__BODY_NODE_STATE);
-    CU_ASSERT_PTR_NOT_NULL_FATAL(answer);
+    GV_ASSERT(answer != NULL);
     CU_ASSERT(answer->node_state->whole && answer->node_state->notice == NULL);
     mesh__message__free_unpacked(answer, NULL);
     end();

@@ -1,6 +1,8 @@
 /* The queues at one node: their order, credit, limits and views. */
 #include "queues_fixture.h"
 
+#include "grapevine/base/assert.h"
+
 #include <math.h>
 
 /* The one waiter that is first. */
@@ -13,7 +15,7 @@ static size_t find_first(const struct waiter *waiters, size_t count)
             first = i;
         }
     }
-    CU_ASSERT_FATAL(first < count);
+    GV_ASSERT(first < count);
     return first;
 }
 
