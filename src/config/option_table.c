@@ -282,7 +282,7 @@ static const struct gv_option table[] = {
         "blocks."),
     ROW("prefix-hash-load-factor", REAL, ROUTING, prefix_hash_load_factor, "1.25", 1, 1000,
         "Where a hash places a request, no worker gets more than this many times the mean load, "
-        "plus one."),
+        "plus one. prefix_cost copies a shared prefix whose holders all have more."),
     WORD("assignment-mode", ROUTING, assignment_mode, "random", 1, 16,
          "manual: which worker a new routing key gets: random, min_load (fewest requests) or "
          "min_group (fewest keys)."),
