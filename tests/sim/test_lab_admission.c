@@ -209,6 +209,18 @@ static void with_a_host_tier_the_room_is_that_of_the_tier(void)
     CU_ASSERT(rate_of("prefix_cost") >= 2.5 * without);
 }
 
+static void every_engine_gets_its_share_with_40_kb_of_shared_prompt(void)
+{
+    use_coding(24);
+    options.agents.source.shape.shared_tokens = 10000;
+    options.agents.source.shape.first_tokens = (struct spread){300, 300, 0};
+    options.agents.source.shape.turns = (struct spread){8, 8, 0};
+    options.engine.memory_tokens = options.engine.cache_tokens = 2000000;
+    options.end_s = 100;
+    struct lab_result result = run("prefix_cost");
+    CU_ASSERT(result.least_requests >= 0.5 && result.most_requests <= 1.5);
+}
+
 static double regret(void)
 {
     static const char *const simple[] = {"least_load@1", "cache_aware@1", "manual:min_load@1"};
@@ -251,4 +263,5 @@ GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_
          GV_CASE(interactive_requests_overtake_those_that_wait),
          GV_CASE(faults_of_routers_and_engines_keep_nobody_waiting),
          GV_CASE(with_a_host_tier_the_room_is_that_of_the_tier),
+         GV_CASE(every_engine_gets_its_share_with_40_kb_of_shared_prompt),
          GV_CASE(the_default_is_near_the_best_simple_policy_on_drawn_loads))
