@@ -11,9 +11,8 @@
 #define WARM_HISTORY_SHARE 0.5
 /* The share of a cache that admission fills. The rest is left for the growth of its sessions. */
 #define FILLED_SHARE 0.9
-/* A prefill is cheap if it takes this share of a period from the others together; see is_cheap().
- */
-#define CHEAP_SHARE 0.25
+/* Nobody waits for a cache that can be computed within so many pauses; see is_cheap(). */
+#define CHEAP_PAUSES 2.0
 /* A queue forms when every worker has so much prefill ahead. */
 #define BACKLOG_MS 2000.0
 /* A worker without requests counts as idle when it was given none for so long. */
@@ -127,21 +126,19 @@ static bool are_all(const struct verdict *verdict, uint32_t chosen,
 /* ---- room ---- */
 
 /*
- * A prefill holds up the requests that run at the engine, and those that arrive meanwhile. In a
- * closed loop, each period that they lose together is one turn less, and the request itself is one
- * turn more. The sessions that it evicts cost as much again, or more. So where sessions pause for
- * long and prefill is quick, nobody waits for memory.
+ * An engine that keeps its sessions serves one cache full of turns in each period. One that keeps
+ * nothing serves as many in the time that it takes to compute a cache full. So where sessions pause
+ * for long and prefill is quick, waiting for memory would only leave the engine unused. Thrashing
+ * makes the period longer, too, so only the part counts in which sessions are not at the engine.
  */
 static bool is_cheap(const struct verdict *verdict, uint32_t place, struct gv_reuse reuse)
 {
-    double running = verdict->facts->load[place];
-    if (running == 0 && given_bytes(verdict, place, IDLE_MS) == 0) {
+    if (verdict->facts->load[place] == 0 && given_bytes(verdict, place, IDLE_MS) == 0) {
         return true;
     }
-    double prefill_ms = missing_bytes(verdict, place) / prefill_speed(verdict, place);
-    double arriving =
-        given_bytes(verdict, place, prefill_ms) / (double)verdict->request->prompt_bytes;
-    return prefill_ms * (running + arriving / 2) < reuse.period_ms * CHEAP_SHARE;
+    double capacity = capacity_bytes(verdict, place);
+    double pause_ms = reuse.period_ms * (1 - (double)verdict->facts->kv_bytes[place] / capacity);
+    return capacity / prefill_speed(verdict, place) < pause_ms * CHEAP_PAUSES;
 }
 
 static bool has_room(const struct verdict *verdict, uint32_t place)
@@ -150,14 +147,13 @@ static bool has_room(const struct verdict *verdict, uint32_t place)
         return true;
     }
     struct gv_reuse reuse = gv_load_reuse(verdict->policy->load, verdict->facts->index[place]);
-    if (reuse.horizon_ms == 0) {
+    if (reuse.horizon_ms == 0 || is_cheap(verdict, place, reuse)) {
         return true;
     }
     /* A long prefill stops the turns of the others, so the working set looks smaller than it is. */
     return !is_prefilling(verdict, place) &&
-           (working_bytes(verdict, place, reuse) + missing_bytes(verdict, place) <=
-                capacity_bytes(verdict, place) * FILLED_SHARE ||
-            is_cheap(verdict, place, reuse));
+           working_bytes(verdict, place, reuse) + missing_bytes(verdict, place) <=
+               capacity_bytes(verdict, place) * FILLED_SHARE;
 }
 
 static bool is_not_cold(const struct verdict *verdict, uint32_t place)
@@ -198,15 +194,13 @@ bool gv_working_set_discount(const struct gv_policy *policy,
     }
     struct gv_reuse reuse = gv_load_reuse(policy->load, worker);
     struct gv_tries_recall recall;
-    if (reuse.horizon_ms == 0 || working_bytes(&verdict, place, reuse) <= capacity / 2 ||
+    if (reuse.horizon_ms == 0 || working_bytes(&verdict, place, reuse) <= capacity / 2 || is_cheap(&verdict, place, reuse) ||
         !gv_tries_recall(policy->tries, request->key, request->chain, request->count, worker,
                          &recall)) {
         return false;
     }
-    /* Requests that the engine has not begun yet come first, however old their stamps are. */
-    double before = fmax((double)recall.newer * block_bytes, (double)facts->kv_bytes[place]);
     uint64_t kept_bytes = (uint64_t)recall.from * policy->options.block_bytes;
-    if (before + (recall.upto - recall.from) * block_bytes <= capacity ||
+    if ((double)(recall.newer + recall.upto - recall.from) * block_bytes <= capacity ||
         kept_bytes >= facts->held_bytes[place]) {
         return false;
     }
