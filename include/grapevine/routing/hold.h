@@ -42,6 +42,7 @@ struct gv_standing {
     uint64_t waited_ms;
     uint64_t credit_ms; /* FIRST: it goes without room when this covers gv_hold.cost_ms */
     bool yields_slots;  /* it may have to let others have an engine's next free slot */
+    bool leaves_slot;   /* and leave the last one free, since urgent requests have come lately */
     bool stays;         /* it waits already, and placement would say the same again */
 };
 

@@ -58,12 +58,15 @@ void gv_flows_fade(struct gv_flows *flows, uint64_t wall_ms)
     }
     double factor = exp(-(double)since(flows->faded_ms, wall_ms) / GV_QUEUE_FADE_MS);
     flows->faded_ms = wall_ms;
+    flows->has_urgent = false;
     size_t cursor = 0;
     struct gv_slice id;
     void *value;
     while (gv_map_next(&flows->by_id, &cursor, &id, &value)) {
         struct gv_queue_flow *flow = value;
         flow->service *= factor;
+        flows->has_urgent |= (flow->id & CLASS_MASK) < GV_PRIORITY_DEFAULT &&
+                             flow->service + (double)flow->remote_service >= SERVICE_UNIT;
         if (flow->service < SERVICE_UNIT && flow->mentions == 0 &&
             gv_list_is_empty(&flow->requests)) {
             gv_mem_free(GV_MEM_REQUEST, gv_map_take(&flows->by_id, id));

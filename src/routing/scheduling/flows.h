@@ -35,6 +35,7 @@ struct gv_flows {
     struct gv_map by_id;         /* struct gv_queue_flow, owned */
     struct gv_fair_queue *queue; /* borrowed */
     uint64_t faded_ms;           /* service is faded up to this time */
+    bool has_urgent; /* a class above the default has had service that has not faded yet */
 };
 
 void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue, uint64_t wall_ms);

@@ -158,6 +158,7 @@ struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
     gv_mutex_lock(&queues->lock);
     bool is_waiting = gv_queued_is_waiting(request);
     const struct gv_fair_queue *queue = is_waiting ? request->flow->queue : find_queue(queues, key);
+    standing.leaves_slot = standing.yields_slots && queue != NULL && queue->flows.has_urgent;
     if (queue != NULL && gv_fair_queue_is_busy(queue)) {
         bool is_first = queue->first == request && queue->ahead == NULL;
         standing.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;

@@ -93,11 +93,23 @@ static bool is_cold(const struct verdict *verdict, uint32_t place)
 
 /* ---- engines that are busy ---- */
 
-static bool lacks_slot(const struct verdict *verdict, uint32_t place)
+/* Has every engine more requests than it runs at a time, or else is the last free slot meant for an
+ * urgent request? An engine's queue is in the order of arrival, so that must not get into one. */
+static bool lacks_slot(const struct verdict *verdict)
 {
-    uint32_t limit = gv_load_batch_limit(verdict->policy->load, verdict->facts->index[place]);
-    return limit != GV_LOAD_SLOTS_UNKNOWN &&
-           verdict->facts->load[place] >= (uint64_t)limit + SPARE_SLOTS;
+    bool leaves_slot = verdict->request->standing.leaves_slot;
+    uint64_t slots = 0;
+    uint64_t free = 0;
+    for (uint32_t i = 0; i < verdict->request->eligible_count && free <= 1; i++) {
+        uint64_t limit = gv_load_batch_limit(verdict->policy->load, verdict->facts->index[i]);
+        uint64_t load = verdict->facts->load[i];
+        if (limit == GV_LOAD_SLOTS_UNKNOWN || (!leaves_slot && load < limit + SPARE_SLOTS)) {
+            return false;
+        }
+        slots += limit;
+        free += limit > load ? limit - load : 0;
+    }
+    return free == 0 || (free == 1 && slots > 1);
 }
 
 /* Once there is a queue, engines get one long prompt at a time. So the order is the queue's, and a
@@ -113,12 +125,11 @@ static bool is_prefilling(const struct verdict *verdict, uint32_t place)
 }
 
 /* The chosen worker is looked at first, since it rarely is busy. */
-static bool are_all(const struct verdict *verdict, uint32_t chosen,
-                    bool (*is_busy)(const struct verdict *verdict, uint32_t place))
+static bool are_all_prefilling(const struct verdict *verdict, uint32_t chosen)
 {
-    bool all = is_busy(verdict, chosen);
+    bool all = is_prefilling(verdict, chosen);
     for (uint32_t i = 0; all && i < verdict->request->eligible_count; i++) {
-        all = is_busy(verdict, i);
+        all = is_prefilling(verdict, i);
     }
     return all;
 }
@@ -194,7 +205,8 @@ bool gv_working_set_discount(const struct gv_policy *policy,
     }
     struct gv_reuse reuse = gv_load_reuse(policy->load, worker);
     struct gv_tries_recall recall;
-    if (reuse.horizon_ms == 0 || working_bytes(&verdict, place, reuse) <= capacity / 2 || is_cheap(&verdict, place, reuse) ||
+    if (reuse.horizon_ms == 0 || working_bytes(&verdict, place, reuse) <= capacity / 2 ||
+        is_cheap(&verdict, place, reuse) ||
         !gv_tries_recall(policy->tries, request->key, request->chain, request->count, worker,
                          &recall)) {
         return false;
@@ -219,14 +231,14 @@ static enum gv_hold_reason find_reason(const struct verdict *verdict, struct gv_
 {
     const struct gv_standing *standing = &verdict->request->standing;
     bool is_behind = standing->position == GV_POSITION_BEHIND;
-    if (standing->yields_slots && ((is_behind && standing->first_reason == GV_HOLD_SLOTS) ||
-                                   are_all(verdict, place, lacks_slot))) {
+    if (standing->yields_slots &&
+        ((is_behind && standing->first_reason == GV_HOLD_SLOTS) || lacks_slot(verdict))) {
         return GV_HOLD_SLOTS;
     }
     if (!is_cold(verdict, place)) {
         return GV_HOLD_NONE;
     }
-    bool is_stuck = is_behind || are_all(verdict, place, is_prefilling);
+    bool is_stuck = is_behind || are_all_prefilling(verdict, place);
     if (!is_stuck && has_room(verdict, place)) {
         return GV_HOLD_NONE;
     }
