@@ -179,9 +179,10 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
  * cache. Any thread. */
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker);
 
-/** Parts of gv_load_belief(). A size is known if the engine reports one or one was learnt, and if
- * the engine caches at all. */
-struct gv_reuse gv_load_reuse(const struct gv_load_table *table, uint32_t worker);
+/** The horizon of a worker (reuse.h) whose cache holds `capacity_bytes` of prompts. */
+uint32_t gv_load_horizon_ms(struct gv_load_table *table, uint32_t worker, double capacity_bytes);
+
+/** Does its engine report a size of its cache, or was one learnt? Not if it caches nothing. */
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker);
 
 /** What is known of the worker's KV cache. Any thread. */

@@ -1,16 +1,22 @@
 /*
  * reuse.h - for how long is a cached prefix worth keeping?
  *
- * The working set of a worker (Denning, 1968) is what it was given within the last `horizon`. An
- * entry is worth keeping while it is more likely to be used again than not. Each byte that is
- * written to a cache is used again some number of times, and then abandoned once. With R bytes used
- * again and F written, and with pauses whose lengths are exponential around `period`, an entry of
- * age t will be used again with odds of R x exp(-t / period) to F. These are even at
+ * The working set of a worker (Denning, 1968) is what it was given within its `horizon`. How long
+ * that is follows the five-minute rule (Gray and Putzolu, 1987): an entry is kept while computing
+ * it again is expected to cost more than the memory that it takes meanwhile.
  *
- *      horizon = period x ln(R / F)
+ * Each block that is written is used again some number of times, and then abandoned once. With R
+ * blocks used again and F written, and with times between turns that are exponential around
+ * `period`, an entry of age t will return with odds of R / F x exp(-t / period).
  *
- * For agents, which use a history dozens of times, that is about three periods. For traffic in
- * which most prompts never return it is 0: no entry is worth a wait.
+ * An engine that keeps its sessions serves a cache full of turns in each pause. One that keeps none
+ * serves as many in the time that it takes to compute a cache full. If that takes r pauses, keeping
+ * pays while the odds are above 1 / (r - 1), so
+ *
+ *      horizon = period x ln(R / F x (r - 1))
+ *
+ * For agents that is about three periods. Where most prompts never return, or sessions pause for
+ * longer than it takes to compute the cache, it is 0: no entry is worth a wait.
  *
  * Only running sums are stored, so those of several workers and nodes can be added. Pure.
  */
@@ -37,8 +43,8 @@ struct gv_reuse_sums {
 };
 
 struct gv_reuse {
-    uint32_t period_ms;  /* from one turn of a session to the next; 0: unknown */
-    uint32_t horizon_ms; /* 0: nothing is worth keeping */
+    uint32_t period_ms; /* from one turn of a session to the next; 0: unknown */
+    float odds;         /* R / F */
 };
 
 /** The sums of one request. `timed` of its `again` blocks were last sent `age_ms` ago. */
@@ -49,5 +55,9 @@ struct gv_reuse_sums gv_reuse_sample(uint32_t fresh, uint32_t again, uint32_t ti
 void gv_reuse_add(struct gv_reuse_sums *sums, const struct gv_reuse_sums *more);
 
 struct gv_reuse gv_reuse_of(const struct gv_reuse_sums *sums);
+
+/** The horizon of an engine that computes a cache full in `fill_ms`, and whose requests in flight
+ * hold `running_share` of it; 0: nothing is worth keeping. */
+uint32_t gv_reuse_horizon_ms(struct gv_reuse reuse, double fill_ms, double running_share);
 
 #endif

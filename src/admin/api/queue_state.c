@@ -83,7 +83,9 @@ static bool find_working_set(const struct gv_proxy_shared *shared, uint32_t work
     if (!gv_load_is_sized(shared->load, worker) || capacity == 0) {
         return false;
     }
-    *set = (struct working_set){.horizon_ms = gv_load_reuse(shared->load, worker).horizon_ms};
+    double bytes =
+        (double)gv_tries_worker_capacity(shared->tries, worker) * shared->config->block_bytes;
+    *set = (struct working_set){.horizon_ms = gv_load_horizon_ms(shared->load, worker, bytes)};
     uint64_t wall_ms = gv_clock_wall_ms();
     char key[GV_KEY_MAX];
     for (uint32_t i = 0; set->horizon_ms > 0 && gv_tries_key(shared->tries, i, key); i++) {

@@ -9,6 +9,12 @@
  * logarithms, so that a few very long pauses do not decide. */
 #define MEAN_BY_GEOMETRIC_MEAN 1.781
 
+/* An entry is kept while its expected gain is so many times its cost, since a wait has one too. */
+#define WORTH_MIN 2.0
+/* Pauses are rarely longer, and finished sessions would take up ever more of the cache. */
+#define PERIODS_MAX     3.0
+#define PAUSE_SHARE_MIN 0.01
+
 struct gv_reuse_sums gv_reuse_sample(uint32_t fresh, uint32_t again, uint32_t timed,
                                      uint64_t age_ms)
 {
@@ -35,6 +41,16 @@ struct gv_reuse gv_reuse_of(const struct gv_reuse_sums *sums)
     double steps = (double)of[GV_REUSE_LOG_AGE] / (double)of[GV_REUSE_TIMED];
     double period_ms = fmin(exp2(steps / GV_REUSE_LOG_STEPS) * MEAN_BY_GEOMETRIC_MEAN, AGE_MAX_MS);
     double odds = ((double)of[GV_REUSE_AGAIN] + 1) / ((double)of[GV_REUSE_FRESH] + 1);
-    return (struct gv_reuse){.period_ms = (uint32_t)period_ms,
-                             .horizon_ms = (uint32_t)(period_ms * fmax(log(odds), 0))};
+    return (struct gv_reuse){.period_ms = (uint32_t)period_ms, .odds = (float)odds};
+}
+
+uint32_t gv_reuse_horizon_ms(struct gv_reuse reuse, double fill_ms, double running_share)
+{
+    if (reuse.period_ms == 0) {
+        return 0;
+    }
+    /* Thrashing makes the period longer, but not the part of it that sessions are away. */
+    double pause_ms = reuse.period_ms * fmax(1 - running_share, PAUSE_SHARE_MIN);
+    double worth = reuse.odds * (fill_ms / pause_ms - 1) / WORTH_MIN;
+    return worth > 1 ? (uint32_t)(reuse.period_ms * fmin(log(worth), PERIODS_MAX)) : 0;
 }

@@ -11,8 +11,8 @@
 #define WARM_HISTORY_SHARE 0.5
 /* The share of a cache that admission fills. The rest is left for the growth of its sessions. */
 #define FILLED_SHARE 0.9
-/* Nobody waits for a cache that can be computed within so many pauses; see is_cheap(). */
-#define CHEAP_PAUSES 2.0
+/* No wait is worth it at an engine that could compute all its prompts in this share of the time. */
+#define EASY_SHARE 0.4
 /* A queue forms when every worker has so much prefill ahead. */
 #define BACKLOG_MS 2000.0
 /* A worker without requests counts as idle when it was given none for so long. */
@@ -71,12 +71,17 @@ static double given_bytes(const struct verdict *verdict, uint32_t place, double 
     return (double)blocks * policy->options.block_bytes;
 }
 
+static uint32_t horizon_of(const struct verdict *verdict, uint32_t place)
+{
+    return gv_load_horizon_ms(verdict->policy->load, verdict->facts->index[place],
+                              capacity_bytes(verdict, place));
+}
+
 /* At an engine that thrashes, requests stay for longer than the horizon. They count all the same.
  */
-static double working_bytes(const struct verdict *verdict, uint32_t place, struct gv_reuse reuse)
+static double working_bytes(const struct verdict *verdict, uint32_t place, uint32_t horizon_ms)
 {
-    return fmax(given_bytes(verdict, place, reuse.horizon_ms),
-                (double)verdict->facts->kv_bytes[place]);
+    return fmax(given_bytes(verdict, place, horizon_ms), (double)verdict->facts->kv_bytes[place]);
 }
 
 /* Is the request neither warm nor small at this worker? */
@@ -136,35 +141,27 @@ static bool are_all_prefilling(const struct verdict *verdict, uint32_t chosen)
 
 /* ---- room ---- */
 
-/*
- * An engine that keeps its sessions serves one cache full of turns in each period. One that keeps
- * nothing serves as many in the time that it takes to compute a cache full. So where sessions pause
- * for long and prefill is quick, waiting for memory would only leave the engine unused. Thrashing
- * makes the period longer, too, so only the part counts in which sessions are not at the engine.
- */
-static bool is_cheap(const struct verdict *verdict, uint32_t place, struct gv_reuse reuse)
+/* A worker that is idle, or that has time to compute everything anew, has no working set that is
+ * worth a wait. */
+static bool has_time(const struct verdict *verdict, uint32_t place)
 {
     if (verdict->facts->load[place] == 0 && given_bytes(verdict, place, IDLE_MS) == 0) {
         return true;
     }
-    double capacity = capacity_bytes(verdict, place);
-    double pause_ms = reuse.period_ms * (1 - (double)verdict->facts->kv_bytes[place] / capacity);
-    return capacity / prefill_speed(verdict, place) < pause_ms * CHEAP_PAUSES;
+    double bytes = capacity_bytes(verdict, place) / 2; /* enough for a steady rate */
+    return given_bytes(verdict, place, bytes / prefill_speed(verdict, place)) < bytes * EASY_SHARE;
 }
 
 static bool has_room(const struct verdict *verdict, uint32_t place)
 {
-    if (!is_cold(verdict, place)) {
+    uint32_t horizon_ms = is_cold(verdict, place) ? horizon_of(verdict, place) : 0;
+    if (horizon_ms == 0) {
         return true;
     }
-    struct gv_reuse reuse = gv_load_reuse(verdict->policy->load, verdict->facts->index[place]);
-    if (reuse.horizon_ms == 0 || is_cheap(verdict, place, reuse)) {
-        return true;
-    }
+    bool fits = working_bytes(verdict, place, horizon_ms) + missing_bytes(verdict, place) <=
+                capacity_bytes(verdict, place) * FILLED_SHARE;
     /* A long prefill stops the turns of the others, so the working set looks smaller than it is. */
-    return !is_prefilling(verdict, place) &&
-           working_bytes(verdict, place, reuse) + missing_bytes(verdict, place) <=
-               capacity_bytes(verdict, place) * FILLED_SHARE;
+    return (fits && !is_prefilling(verdict, place)) || has_time(verdict, place);
 }
 
 static bool is_not_cold(const struct verdict *verdict, uint32_t place)
@@ -203,10 +200,10 @@ bool gv_working_set_discount(const struct gv_policy *policy,
     if ((double)facts->held_bytes[place] <= capacity * SMALL_SHARE || !is_sized(&verdict, place)) {
         return false;
     }
-    struct gv_reuse reuse = gv_load_reuse(policy->load, worker);
+    uint32_t horizon_ms = horizon_of(&verdict, place);
     struct gv_tries_recall recall;
-    if (reuse.horizon_ms == 0 || working_bytes(&verdict, place, reuse) <= capacity / 2 ||
-        is_cheap(&verdict, place, reuse) ||
+    if (horizon_ms == 0 || working_bytes(&verdict, place, horizon_ms) <= capacity / 2 ||
+        has_time(&verdict, place) ||
         !gv_tries_recall(policy->tries, request->key, request->chain, request->count, worker,
                          &recall)) {
         return false;

@@ -11,8 +11,7 @@
  * in the queue and
  *
  *   - some worker is not busy with other long prompts, and
- *   - it fits beside the working set of a worker, or its prefill there would cost the others less
- *     than it gains,
+ *   - it fits beside the working set of a worker, or that worker has time to spare,
  *
  * or else when its credit covers its prefill. A worker whose size is not known takes everything.
  *

@@ -211,7 +211,7 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
     atomic_store_explicit(&cell->is_unsized, belief.is_unsized, memory_order_relaxed);
     atomic_store_explicit(&cell->is_sized, belief.is_sized, memory_order_relaxed);
     atomic_store_explicit(&cell->period_ms, belief.reuse.period_ms, memory_order_relaxed);
-    atomic_store_explicit(&cell->horizon_ms, belief.reuse.horizon_ms, memory_order_relaxed);
+    atomic_store_explicit(&cell->odds, belief.reuse.odds, memory_order_relaxed);
     atomic_store_explicit(&cell->events, (uint8_t)belief.events, memory_order_relaxed);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         atomic_store_explicit(&cell->tier_costs[i], belief.tier_costs[i], memory_order_relaxed);
@@ -236,12 +236,26 @@ static struct gv_service_time service_of(const struct gv_load_table *table, uint
     };
 }
 
-struct gv_reuse gv_load_reuse(const struct gv_load_table *table, uint32_t worker)
+static struct gv_reuse reuse_of(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
     const struct cell *cell = &table->cells[worker];
     return (struct gv_reuse){atomic_load_explicit(&cell->period_ms, memory_order_relaxed),
-                             atomic_load_explicit(&cell->horizon_ms, memory_order_relaxed)};
+                             atomic_load_explicit(&cell->odds, memory_order_relaxed)};
+}
+
+uint32_t gv_load_horizon_ms(struct gv_load_table *table, uint32_t worker, double capacity_bytes)
+{
+    struct gv_reuse reuse = reuse_of(table, worker);
+    double speed = service_of(table, worker).prefill_bytes_per_ms;
+    if (reuse.period_ms == 0 || speed <= 0 || capacity_bytes <= 0) {
+        return 0;
+    }
+    uint32_t ranks =
+        atomic_load_explicit(&cell_at(table, worker)->cache.rank_count, memory_order_relaxed);
+    struct gv_load load = gv_load_get(table, worker);
+    return gv_reuse_horizon_ms(reuse, capacity_bytes / speed / (ranks > 1 ? ranks : 1),
+                               (double)(load.own_kv_bytes + load.remote_kv_bytes) / capacity_bytes);
 }
 
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker)
@@ -260,7 +274,7 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
     struct gv_load_belief belief = {
         .service = service.prefill_bytes_per_ms > 0 ? service : usual_service(),
         .slowness = slowness > 0 ? slowness : 1,
-        .reuse = gv_load_reuse(table, worker),
+        .reuse = reuse_of(table, worker),
         .is_sized = gv_load_is_sized(table, worker),
         .memory_bytes = load_of(&table->margins[worker].memory_bytes),
         .bytes_per_token = bytes > 0 ? bytes : GV_LOAD_BYTES_PER_TOKEN,

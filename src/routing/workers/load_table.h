@@ -44,7 +44,8 @@ struct cell {
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
     _Atomic uint32_t slots; /* 0: unknown */
-    _Atomic uint32_t period_ms, horizon_ms;
+    _Atomic uint32_t period_ms;
+    _Atomic float odds;
     _Atomic bool is_uncached, is_unsized, is_sized;
     _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;
