@@ -155,9 +155,9 @@ function(gv_test file prefix label timeout)
   target_link_libraries(${target} PRIVATE gv_support ${ARGN})
   add_test(NAME ${prefix}.${name} COMMAND ${target} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
   # Where threads meet, the test also runs under ThreadSanitizer (tools/check, step tsan).
-  # model.learning has one thread, and would take two minutes there.
+  # model.learning and unit.routing.queues_cluster have one thread, and would take long there.
   if(prefix MATCHES "^(unit[.](base|net|routing|mesh|upstream|engines|proxy|admin)|model|integration)$"
-      AND NOT target STREQUAL "test_model.learning")
+      AND NOT target MATCHES "^test_(model[.]learning|unit[.]routing[.]queues_cluster)$")
     list(APPEND label thread)
   endif()
   if(GV_SANITIZE)

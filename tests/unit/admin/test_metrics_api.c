@@ -10,7 +10,7 @@
 #include <string.h>
 
 #define ALIVE   300
-#define WORKERS 100000
+#define WORKERS 20000 /* more than there are indexes */
 
 static struct gv_proxy_shared shared;
 static struct gv_config config;
@@ -95,7 +95,7 @@ static void metrics_have_every_worker_that_is_there_and_none_that_is_gone(void)
             drop(i - ALIVE);
         }
         add(i);
-        if (i % 10000 == 9999) {
+        if (i % 1000 == 999) {
             late = scrape(i, i - ALIVE);
             early = early == 0 ? late : early;
         }
