@@ -11,8 +11,11 @@
 #define WARM_HISTORY_SHARE 0.5
 /* The share of a cache that admission fills. The rest is left for the growth of its sessions. */
 #define FILLED_SHARE 0.9
-/* No wait is worth it at an engine that could compute all its prompts in this share of the time. */
-#define EASY_SHARE 0.4
+/* No wait is worth it at an engine that could compute all its prompts anew in this share of the
+ * time. One that thrashes is near 1. So is one that just copes without its cache, which is why a
+ * queue forms only above the second share, or when requests in flight fill the memory. */
+#define EASY_SHARE   0.4
+#define COPING_SHARE 1.5
 /* A queue forms when every worker has so much prefill ahead. */
 #define BACKLOG_MS 2000.0
 /* A worker without requests counts as idle when it was given none for so long. */
@@ -148,8 +151,12 @@ static bool has_time(const struct verdict *verdict, uint32_t place)
     if (verdict->facts->load[place] == 0 && given_bytes(verdict, place, IDLE_MS) == 0) {
         return true;
     }
-    double bytes = capacity_bytes(verdict, place) / 2; /* enough for a steady rate */
-    return given_bytes(verdict, place, bytes / prefill_speed(verdict, place)) < bytes * EASY_SHARE;
+    double capacity = capacity_bytes(verdict, place);
+    bool copes = verdict->request->standing.position == GV_POSITION_ALONE &&
+                 (double)verdict->facts->kv_bytes[place] < capacity;
+    double bytes = capacity / 2; /* enough for a steady rate */
+    return given_bytes(verdict, place, bytes / prefill_speed(verdict, place)) <
+           bytes * (copes ? COPING_SHARE : EASY_SHARE);
 }
 
 static bool has_room(const struct verdict *verdict, uint32_t place)
