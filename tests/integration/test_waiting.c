@@ -15,7 +15,7 @@ static void cold_requests_of_every_api_wait_and_warm_or_small_ones_pass_them(voi
     CU_ASSERT(is_answered(POST(.user = 100)));
     close_queue();
     long held = metric("gv_queue_holds_total", 2, "memory");
-    long released = exits("room");
+    long released = exits("room") + exits("forced");
     for (int i = 0; i < 2 * GV_ANSWERS_APIS; i++) {
         fds[i] = ENQUEUE(.user = i + 1, .api = (enum gv_answers_api)(i / 2), .is_stream = i % 2);
     }
@@ -30,7 +30,7 @@ static void cold_requests_of_every_api_wait_and_warm_or_small_ones_pass_them(voi
         CU_ASSERT(is_answered(fds[i]));
     }
     CU_ASSERT_EQUAL(metric("gv_queue_holds_total", 2, "memory"), held + 2 * GV_ANSWERS_APIS);
-    CU_ASSERT_EQUAL(exits("room"), released + 2 * GV_ANSWERS_APIS);
+    CU_ASSERT_EQUAL(exits("room") + exits("forced"), released + 2 * GV_ANSWERS_APIS);
     stop();
 }
 
@@ -252,19 +252,19 @@ static void shortest_time_limit_gives_429_and_only_to_requests_that_wait(void)
 static void request_timeout_begins_at_the_release(void)
 {
     init(1);
-    rig.config.request_timeout_ms = 200;
-    rig.config.first_byte_timeout_ms = 200;
-    rig.config.queue_timeout_ms = 200;
+    rig.config.request_timeout_ms = 150;
+    rig.config.first_byte_timeout_ms = 150;
+    rig.config.queue_timeout_ms = 150;
     start();
     close_queue();
     deeds[1] = DEED_HOLD;
     int fd = ENQUEUE(.user = 1);
-    CU_ASSERT_EQUAL(status_of(POST(.user = 2, .headers = "x-llm-d-inference-ttl: 0.3s\r\n")), 429);
+    CU_ASSERT_EQUAL(status_of(POST(.user = 2, .headers = "x-llm-d-inference-ttl: 0.16s\r\n")), 429);
     CU_ASSERT_FALSE(gv_talk_has_arrived(fd));
     uint64_t released_ms = gv_test_now_ms();
     open_queue();
     CU_ASSERT_EQUAL(status_of(fd), 504);
-    CU_ASSERT(gv_test_now_ms() - released_ms >= 150);
+    CU_ASSERT(gv_test_now_ms() - released_ms >= 130);
     stop();
 }
 
@@ -373,6 +373,16 @@ static void waiters_outlast_a_time_without_workers_in_which_new_requests_get_503
     stop();
 }
 
+/* Any change of the workers makes such a request look again. */
+static int status_after_changes(int fd)
+{
+    for (int i = 0; !gv_talk_has_arrived(fd); i++) {
+        set_state(&rig.fakes[0], i % 2 == 0 ? GV_WORKER_PENDING : GV_WORKER_NOT_READY);
+        gv_test_pause();
+    }
+    return status_of(fd);
+}
+
 /* A paused engine is waited for longer, also by new requests; but not for ever. */
 static void waiters_get_503_when_no_worker_comes(void)
 {
@@ -387,12 +397,12 @@ static void waiters_get_503_when_no_worker_comes(void)
     set_state(&rig.fakes[0], GV_WORKER_NOT_READY);
     set_state(&rig.fakes[1], GV_WORKER_NOT_READY);
     open_queue();
-    CU_ASSERT_EQUAL(status_of(fd), 503);
+    CU_ASSERT_EQUAL(status_after_changes(fd), 503);
     CU_ASSERT_EQUAL(exits("failed"), failed + 1);
     CU_ASSERT_EQUAL(gv_registry_index(rig.registry, gv_slice_text(rig.fakes[1].url), &index),
                     GV_OK);
     gv_activity_note_pause(rig.activity, index, true);
-    CU_ASSERT_EQUAL(status_of(POST(.user = 2, .bytes = SMALL_BYTES)), 503);
+    CU_ASSERT_EQUAL(status_after_changes(POST(.user = 2, .bytes = SMALL_BYTES)), 503);
     CU_ASSERT_EQUAL(exits("failed"), failed + 2);
     stop();
 }

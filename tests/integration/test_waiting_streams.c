@@ -118,7 +118,7 @@ static void refusal_after_the_head_is_an_error_event_and_the_connection_goes_on(
     begin();
     for (int api = 0; api < GV_ANSWERS_APIS; api++) {
         fds[api] = POST(.user = api + 1, .api = (enum gv_answers_api)api, .is_stream = true,
-                        .headers = HEADERS "x-llm-d-inference-ttl: 500ms\r\n");
+                        .headers = HEADERS "x-llm-d-inference-ttl: 250ms\r\n");
     }
     for (int api = 0; api < GV_ANSWERS_APIS; api++) {
         expect_error(fds[api], api, "rate_limit_error", "try again in 60 s");

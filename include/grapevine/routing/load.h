@@ -184,6 +184,7 @@ uint32_t gv_load_horizon_ms(struct gv_load_table *table, uint32_t worker, double
 
 /** Does its engine report a size of its cache, or was one learnt? Not if it caches nothing. */
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker);
+double gv_load_bytes_per_token(const struct gv_load_table *table, uint32_t worker);
 
 /** What is known of the worker's KV cache. Any thread. */
 struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t worker);

@@ -60,7 +60,7 @@ static void charge_prompt(struct gv_request *request)
     double bytes = (double)(request->plan.text_bytes - decision->held_bytes);
     if (bytes > 0) {
         struct gv_load_table *load = request->proxy->shared->load;
-        charge(request, (uint64_t)(bytes / gv_load_belief(load, decision->worker).bytes_per_token));
+        charge(request, (uint64_t)(bytes / gv_load_bytes_per_token(load, decision->worker)));
     }
 }
 
@@ -72,6 +72,9 @@ static void set_state(struct gv_request *request, enum gv_holding_state state)
     if ((holding->state == GV_HOLDING_PARKED) != (state == GV_HOLDING_PARKED)) {
         holding->parked_at_ms = gv_request_now_ms(request);
         gv_queue_metrics_park(&request->proxy->queue_metrics, state == GV_HOLDING_PARKED);
+    }
+    if (state != GV_HOLDING_PARKED) {
+        gv_wait_end(request);
     }
     holding->state = state;
 }
@@ -150,7 +153,9 @@ static enum gv_problem wait_on(struct gv_request *request, enum gv_holding_state
         pause_ms = left_ms < pause_ms ? left_ms : pause_ms;
     }
     holding->tick_at_ms = now_ms + pause_ms;
-    if (again_ms > 0) {
+    if (state == GV_HOLDING_PARKED) {
+        gv_wait_for_worker(request, holding->tick_at_ms);
+    } else if (again_ms > 0) {
         gv_wait_until(request, now_ms + again_ms);
     }
     gv_gate_lend_permit(request);

@@ -13,7 +13,7 @@
  * timeouts runs. Whenever it is woken it tries the place phase again. The first of a queue is woken
  * by a timer, and whichever thread makes another one the first wakes that (wakeups.h). A parked
  * request is in no queue, so that it holds up nobody at a node that still has workers; it keeps its
- * rank.
+ * rank, and any change of the workers wakes it.
  *
  * A retry waits, too, if its worker was lost: the sessions of that engine are cold at all others.
  * One thread.

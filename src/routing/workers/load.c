@@ -264,12 +264,19 @@ bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker)
     return atomic_load_explicit(&table->cells[worker].is_sized, memory_order_relaxed);
 }
 
+double gv_load_bytes_per_token(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    double bytes =
+        atomic_load_explicit(&table->cells[worker].bytes_per_token, memory_order_relaxed);
+    return bytes > 0 ? bytes : GV_LOAD_BYTES_PER_TOKEN;
+}
+
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
     const struct cell *cell = &table->cells[worker];
     struct gv_service_time service = service_of(table, worker);
-    double bytes = atomic_load_explicit(&cell->bytes_per_token, memory_order_relaxed);
     double slowness = atomic_load_explicit(&cell->slowness, memory_order_relaxed);
     struct gv_load_belief belief = {
         .service = service.prefill_bytes_per_ms > 0 ? service : usual_service(),
@@ -277,7 +284,7 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
         .reuse = reuse_of(table, worker),
         .is_sized = gv_load_is_sized(table, worker),
         .memory_bytes = load_of(&table->margins[worker].memory_bytes),
-        .bytes_per_token = bytes > 0 ? bytes : GV_LOAD_BYTES_PER_TOKEN,
+        .bytes_per_token = gv_load_bytes_per_token(table, worker),
         .trust_permille =
             GV_TRUST_FULL - atomic_load_explicit(&cell->trust_gap, memory_order_relaxed),
         .is_uncached = atomic_load_explicit(&cell->is_uncached, memory_order_relaxed),
