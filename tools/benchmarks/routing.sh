@@ -30,7 +30,6 @@ main() {
     routing_table text "$traces/text/trace.jsonl" --engines 4 --cache-tokens 8000 --speed 4 --prefill 2000 --contenders "$all"
     routing_table chats chats --engines 24 --rate 82 --cache-tokens 180000 --requests 6000 --contenders "$all"
     routing_table agents agents --engines 24 --rate 82 --cache-tokens 200000 --prefill 32000 --requests 6000 --contenders "$all"
-    # Never looked at while the policy was tuned:
     routing_table hot hot --rate 40 --seed 7 --contenders "$all"
     routing_table pairs pairs --engines 32 --rate 100 --cache-tokens 1200000 --prefill 80000 --decode-ms 4.3 --slots 80 --contenders "$all"
 }
