@@ -1,4 +1,4 @@
-"""More and more agents on mock engines that have memory for about 28 of them."""
+"""More and more agents on mock engines that have memory for about 30 of them."""
 
 from ..run import Processes
 from .chart import line_chart
