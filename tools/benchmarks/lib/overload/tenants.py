@@ -56,8 +56,9 @@ def start(given: Given, load: str, contender: str, group: Processes) -> Players:
 
 
 def share_of_a(players: dict[str, Figures]) -> float:
-    tokens = {name: figures.service_tokens for name, figures in players.items()}
-    return tokens["a"] / max(sum(tokens.values()), 1)
+    """Weights apply within a class, so the interactive requests do not count."""
+    a, b = players["a"].service_tokens, players["b"].service_tokens
+    return a / max(a + b, 1)
 
 
 def add_goals(report: Report, results: Results, load: str) -> None:
