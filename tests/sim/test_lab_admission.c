@@ -194,6 +194,29 @@ static void faults_of_routers_and_engines_keep_nobody_waiting(void)
     }
 }
 
+static void a_size_that_is_not_reported_or_is_wrong_is_learnt(void)
+{
+    static const double told[] = {0, 0.5, 2};
+    double least = 3 * calm_rate(false);
+    for (size_t i = 0; i < sizeof told / sizeof told[0]; i++) {
+        use_coding(TWICE);
+        options.told = told[i];
+        options.agents.warm_up_s = 150;
+        options.end_s = 250;
+        CU_ASSERT(rate_of("prefix_cost") >= least);
+    }
+}
+
+/* Within the reported size no answer could show the true one, and half of the users would wait. */
+static void users_that_fit_are_not_kept_out_by_a_size_that_is_too_small(void)
+{
+    use_coding(20);
+    options.told = 0.5;
+    options.agents.warm_up_s = 150;
+    options.end_s = 250;
+    CU_ASSERT(rate_of("prefix_cost") >= 0.9 * rate_of("prefix_cost/off"));
+}
+
 static void with_a_host_tier_the_room_is_that_of_the_tier(void)
 {
     double without = calm_rate(false);
@@ -262,6 +285,8 @@ GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_
          GV_CASE(tenants_at_different_routers_get_tokens_by_their_weights),
          GV_CASE(interactive_requests_overtake_those_that_wait),
          GV_CASE(faults_of_routers_and_engines_keep_nobody_waiting),
+         GV_CASE(a_size_that_is_not_reported_or_is_wrong_is_learnt),
+         GV_CASE(users_that_fit_are_not_kept_out_by_a_size_that_is_too_small),
          GV_CASE(with_a_host_tier_the_room_is_that_of_the_tier),
          GV_CASE(every_engine_gets_its_share_with_40_kb_of_shared_prompt),
          GV_CASE(the_default_is_near_the_best_simple_policy_on_drawn_loads))

@@ -86,6 +86,7 @@ struct gv_load_belief {
     uint64_t memory_bytes;  /* its KV memory for running requests, in bytes of prompt; 0: unknown */
     uint32_t trust_permille; /* the share of its cache capacity to rely on; see cache_accuracy.h */
     bool is_uncached;        /* prefix caching is disabled in its engine */
+    bool is_size_open;       /* see gv_load_is_size_open() */
     bool is_sized;           /* see gv_load_is_sized() */
     bool is_unsized; /* its engine reports no capacity; the trust is a share of the default */
     enum gv_events_state events;      /* at the node that listens to its engine */
@@ -185,6 +186,8 @@ uint32_t gv_load_horizon_ms(struct gv_load_table *table, uint32_t worker, double
 /** Does its engine report a size of its cache, or was one learnt? Not if it caches nothing. */
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker);
 double gv_load_bytes_per_token(const struct gv_load_table *table, uint32_t worker);
+/** Have all nodes seen hits near that size, and no miss? Then the cache may well be larger. */
+bool gv_load_is_size_open(const struct gv_load_table *table, uint32_t worker);
 
 /** What is known of the worker's KV cache. Any thread. */
 struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t worker);

@@ -18,7 +18,7 @@
  *     query.standing = gv_queues_standing()
  *     unless standing.stays: gv_placement_pick(), for each leg
  *         held, or stays:  gv_queues_hold(); look again as it says, and when on_first is called
- *         placed:          gv_queues_release(); gv_queues_charge() with its uncached tokens
+ *         placed:          gv_queues_charge() with its uncached tokens; gv_queues_release()
  *         anything else:   gv_queues_leave()
  *     at the end of the answer: gv_queues_charge() with GV_QUEUE_OUTPUT_WEIGHT x its tokens
  *

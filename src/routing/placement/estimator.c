@@ -168,6 +168,16 @@ static enum gv_events_state events_state(const struct gv_load_prompts *sums)
     return state;
 }
 
+/* The nodes whose sums these are. Each is in one state, also if it does not listen. */
+static uint32_t node_count(const struct gv_load_prompts *sums)
+{
+    uint32_t count = 0;
+    for (int i = 0; i < GV_EVENTS_STATE_COUNT; i++) {
+        count += sums->listeners[i];
+    }
+    return count;
+}
+
 /* ---- shares ---- */
 
 static struct model sum_models(struct gv_estimator *estimator, const struct gv_registry_view *view,
@@ -292,6 +302,7 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     belief->memory_bytes = memory_of(worker, belief);
     estimate->told_blocks = told;
     bool is_default = device == 0 && capacity == told;
+    belief->is_size_open = size->open_count + sums->cache_size.open_count >= node_count(sums);
     belief->is_sized = !is_default && !belief->is_uncached;
     uint32_t listeners = sums->listeners[GV_EVENTS_DECISIVE];
     gv_tries_set_capacity(options->tries, worker->index, is_default ? 0 : capacity);

@@ -11,6 +11,9 @@
 #define WARM_HISTORY_SHARE 0.5
 /* The share of a cache that admission fills. The rest is left for the growth of its sessions. */
 #define FILLED_SHARE 0.9
+/* See limit_bytes(). */
+#define PROBE_FACTOR        1.6
+#define PROBE_RUNNING_SHARE 0.6
 /* No wait is worth it at an engine that could compute all its prompts anew in this share of the
  * time. One that thrashes is near 1. So is one that just copes without its cache, which is why a
  * queue forms only above the second share, or when requests in flight fill the memory. */
@@ -65,6 +68,17 @@ static double prefill_speed(const struct verdict *verdict, uint32_t place)
     return verdict->facts->service[place]->prefill_bytes_per_ms * rank_count(verdict, place);
 }
 
+/* What the working set may grow to. Within the believed size, no answer could ever show that an
+ * engine holds more than it reports. So that is exceeded until a miss is seen, or the requests in
+ * flight pile up. */
+static double limit_bytes(const struct verdict *verdict, uint32_t place)
+{
+    double capacity = capacity_bytes(verdict, place);
+    bool probes = gv_load_is_size_open(verdict->policy->load, verdict->facts->index[place]) &&
+                  (double)verdict->facts->kv_bytes[place] < capacity * PROBE_RUNNING_SHARE;
+    return probes ? capacity * PROBE_FACTOR : capacity;
+}
+
 static double given_bytes(const struct verdict *verdict, uint32_t place, double within_ms)
 {
     const struct gv_policy *policy = verdict->policy;
@@ -87,14 +101,16 @@ static double working_bytes(const struct verdict *verdict, uint32_t place, uint3
     return fmax(given_bytes(verdict, place, horizon_ms), (double)verdict->facts->kv_bytes[place]);
 }
 
-/* Is the request neither warm nor small at this worker? */
+/* Is the request neither warm nor small at this worker? What a decode worker lacks is sent to it,
+ * and not computed, so only the prefill leg of a pair can be cold. */
 static bool is_cold(const struct verdict *verdict, uint32_t place)
 {
     const struct gv_policy_request *request = verdict->request;
     double missing = missing_bytes(verdict, place);
     bool has_history =
         request->answered_bytes > 0 && verdict->facts->held_bytes[place] >= request->answered_bytes;
-    return missing >
+    return request->pool != GV_POOL_DECODE &&
+           missing >
                (double)request->prompt_bytes * (has_history ? WARM_HISTORY_SHARE : WARM_SHARE) &&
            missing > capacity_bytes(verdict, place) * SMALL_SHARE && is_sized(verdict, place);
 }
@@ -166,7 +182,7 @@ static bool has_room(const struct verdict *verdict, uint32_t place)
         return true;
     }
     bool fits = working_bytes(verdict, place, horizon_ms) + missing_bytes(verdict, place) <=
-                capacity_bytes(verdict, place) * FILLED_SHARE;
+                limit_bytes(verdict, place) * FILLED_SHARE;
     /* A long prefill stops the turns of the others, so the working set looks smaller than it is. */
     return (fits && !is_prefilling(verdict, place)) || has_time(verdict, place);
 }
@@ -204,7 +220,8 @@ bool gv_working_set_discount(const struct gv_policy *policy,
     uint32_t worker = facts->index[place];
     double block_bytes = policy->options.block_bytes;
     double capacity = capacity_bytes(&verdict, place);
-    if ((double)facts->held_bytes[place] <= capacity * SMALL_SHARE || !is_sized(&verdict, place)) {
+    if (request->pool == GV_POOL_DECODE ||
+        (double)facts->held_bytes[place] <= capacity * SMALL_SHARE || !is_sized(&verdict, place)) {
         return false;
     }
     uint32_t horizon_ms = horizon_of(&verdict, place);
@@ -216,7 +233,8 @@ bool gv_working_set_discount(const struct gv_policy *policy,
         return false;
     }
     uint64_t kept_bytes = (uint64_t)recall.from * policy->options.block_bytes;
-    if ((double)(recall.newer + recall.upto - recall.from) * block_bytes <= capacity ||
+    if ((double)(recall.newer + recall.upto - recall.from) * block_bytes <=
+            limit_bytes(&verdict, place) ||
         kept_bytes >= facts->held_bytes[place]) {
         return false;
     }

@@ -209,6 +209,7 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
                           memory_order_relaxed);
     atomic_store_explicit(&cell->is_uncached, belief.is_uncached, memory_order_relaxed);
     atomic_store_explicit(&cell->is_unsized, belief.is_unsized, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_size_open, belief.is_size_open, memory_order_relaxed);
     atomic_store_explicit(&cell->is_sized, belief.is_sized, memory_order_relaxed);
     atomic_store_explicit(&cell->period_ms, belief.reuse.period_ms, memory_order_relaxed);
     atomic_store_explicit(&cell->odds, belief.reuse.odds, memory_order_relaxed);
@@ -272,6 +273,12 @@ double gv_load_bytes_per_token(const struct gv_load_table *table, uint32_t worke
     return bytes > 0 ? bytes : GV_LOAD_BYTES_PER_TOKEN;
 }
 
+bool gv_load_is_size_open(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    return atomic_load_explicit(&table->cells[worker].is_size_open, memory_order_relaxed);
+}
+
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
@@ -282,6 +289,7 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
         .service = service.prefill_bytes_per_ms > 0 ? service : usual_service(),
         .slowness = slowness > 0 ? slowness : 1,
         .reuse = reuse_of(table, worker),
+        .is_size_open = gv_load_is_size_open(table, worker),
         .is_sized = gv_load_is_sized(table, worker),
         .memory_bytes = load_of(&table->margins[worker].memory_bytes),
         .bytes_per_token = gv_load_bytes_per_token(table, worker),

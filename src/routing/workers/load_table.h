@@ -46,7 +46,7 @@ struct cell {
     _Atomic uint32_t slots; /* 0: unknown */
     _Atomic uint32_t period_ms;
     _Atomic float odds;
-    _Atomic bool is_uncached, is_unsized, is_sized;
+    _Atomic bool is_uncached, is_unsized, is_sized, is_size_open;
     _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;
     _Atomic uint32_t reporting; /* one bit per kind of request */
