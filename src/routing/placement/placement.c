@@ -208,7 +208,8 @@ static void note_reuse(const struct gv_placement *placement, const struct gv_pla
     uint32_t arrived = gv_tries_now(placement->tries, reservation->wall_ms) -
                        (uint32_t)(reservation->waited_ms / 1000);
     uint64_t age_ms = arrived > recall->stamp ? (arrived - recall->stamp) * UINT64_C(1000) : 500;
-    uint32_t again = known - (is_found ? recall->from : recall->upto);
+    bool is_shared = answered == 0 && recall->newer == 0; /* the worker's latest prompt had it */
+    uint32_t again = known - (is_found && !is_shared ? recall->from : recall->upto);
     struct gv_reuse_sums sample =
         gv_reuse_sample(count - known, again, is_found ? again : 0, age_ms);
     gv_load_note_reuse(placement->load, worker, &sample);
