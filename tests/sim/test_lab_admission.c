@@ -194,10 +194,11 @@ static void faults_of_routers_and_engines_keep_nobody_waiting(void)
     }
 }
 
+/* A learnt size is off by up to a fifth, so the gain is less than with the true one. */
 static void a_size_that_is_not_reported_or_is_wrong_is_learnt(void)
 {
     static const double told[] = {0, 0.5, 2};
-    double least = 3 * calm_rate(false);
+    double least = 2.5 * calm_rate(false);
     for (size_t i = 0; i < sizeof told / sizeof told[0]; i++) {
         use_coding(TWICE);
         options.told = told[i];
