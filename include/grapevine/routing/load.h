@@ -150,7 +150,8 @@ bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
 uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker);
 
 /** The same, but only if it is certain: the engine has twice let requests wait beside as many
- * running ones, and has run no more since. A single report may fall into a burst of prefills. */
+ * running ones, and has run at most one more since. A single report may fall into a burst of
+ * prefills. */
 uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker);
 
 /** Add a request that is sent to the worker. */

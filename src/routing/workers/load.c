@@ -117,9 +117,12 @@ static void update_slots(struct line *line, struct cell *cell, const struct gv_l
 {
     uint32_t known = atomic_load_explicit(&cell->slots, memory_order_relaxed);
     bool is_full = report->waiting > 0 && report->running > 0;
-    if (is_full && report->running == known) {
-        atomic_store_explicit(&line->batch_limit, known, memory_order_relaxed);
-    } else if (report->running > atomic_load_explicit(&line->batch_limit, memory_order_relaxed)) {
+    uint32_t limit = atomic_load_explicit(&line->batch_limit, memory_order_relaxed);
+    /* Reports that fall between the end of a request and the start of the next are short by one.
+     * To lose the limit for that would make this the only worker that never seems full. */
+    if ((is_full && report->running == known) || (limit > 0 && report->running == limit + 1)) {
+        atomic_store_explicit(&line->batch_limit, report->running, memory_order_relaxed);
+    } else if (report->running > limit) {
         atomic_store_explicit(&line->batch_limit, 0, memory_order_relaxed);
     }
     if (is_full || (known > 0 && report->running > known)) {

@@ -138,6 +138,22 @@ static void the_batch_size_limit_is_known_once_requests_wait(void)
     gv_load_free(table);
 }
 
+static void a_certain_limit_needs_two_reports_and_survives_an_error_of_one(void)
+{
+    static const struct {
+        uint32_t running, waiting, limit;
+    } reports[] = {{3, 1, GV_LOAD_SLOTS_UNKNOWN}, {3, 2, 3}, {4, 0, 4}, {1, 0, 4}, {3, 1, 4},
+                   {6, 0, GV_LOAD_SLOTS_UNKNOWN}};
+    struct gv_load_table *table = new_table();
+    for (uint32_t i = 0; i < sizeof reports / sizeof reports[0]; i++) {
+        struct gv_load_report report = {
+            .at_ms = i + 1, .running = reports[i].running, .waiting = reports[i].waiting};
+        gv_load_hear(table, 1, &report);
+        CU_ASSERT_EQUAL(gv_load_batch_limit(table, 1), reports[i].limit);
+    }
+    gv_load_free(table);
+}
+
 static void a_failed_connection_is_reported_once(void)
 {
     struct gv_load_table *table = new_table();
@@ -172,5 +188,6 @@ GV_SUITE("routing/load", GV_CASE(the_newest_report_of_an_engine_is_kept),
          GV_CASE(prefill_speed_is_measured_on_unambiguous_responses_only),
          GV_CASE(token_times_are_recorded_with_the_batch_size),
          GV_CASE(the_batch_size_limit_is_known_once_requests_wait),
+         GV_CASE(a_certain_limit_needs_two_reports_and_survives_an_error_of_one),
          GV_CASE(a_failed_connection_is_reported_once),
          GV_CASE(trimming_keeps_the_workers_below_the_end_and_the_table_usable))
