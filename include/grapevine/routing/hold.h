@@ -49,7 +49,7 @@ struct gv_standing {
 /* The verdict on a request that was not exempt. */
 struct gv_hold {
     enum gv_hold_reason reason; /* NONE: it goes */
-    /* FIRST: the time of its prefill, divided by the number of workers; 0: it is warm or small. */
+    /* FIRST: what it takes of the time of all workers; 0: it could not have been held. */
     uint32_t cost_ms;
     bool is_forced; /* it goes without room, on its credit */
 };

@@ -158,7 +158,6 @@ struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
     gv_mutex_lock(&queues->lock);
     bool is_waiting = gv_queued_is_waiting(request);
     const struct gv_fair_queue *queue = is_waiting ? request->flow->queue : find_queue(queues, key);
-    standing.leaves_slot = standing.yields_slots && queue != NULL && queue->flows.has_urgent;
     if (queue != NULL && gv_fair_queue_is_busy(queue)) {
         bool is_first = queue->first == request && queue->ahead == NULL;
         standing.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;
@@ -169,7 +168,12 @@ struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
         /* One that needs only a slot may pass those that wait for something else. */
         bool may_pass = request->reason == GV_HOLD_SLOTS && standing.first_reason != GV_HOLD_SLOTS;
         standing.stays = is_waiting && !is_first && !may_pass;
+        /* Otherwise clients without a tenant would take all slots from those who wait for one. */
+        standing.yields_slots |=
+            request->sender.priority == GV_PRIORITY_DEFAULT &&
+            (standing.first_reason == GV_HOLD_SLOTS || request->reason == GV_HOLD_SLOTS);
     }
+    standing.leaves_slot = standing.yields_slots && queue != NULL && queue->flows.has_urgent;
     gv_mutex_unlock(&queues->lock);
     return standing;
 }

@@ -271,18 +271,33 @@ static enum gv_hold_reason find_reason(const struct verdict *verdict, struct gv_
                        : GV_HOLD_MEMORY;
 }
 
+/* What the request takes of the time of all workers: its prefill if it is cold, or else its slot.
+ */
+static double cost_ms(const struct verdict *verdict, uint32_t place)
+{
+    const struct gv_policy_request *request = verdict->request;
+    const struct gv_policy_facts *facts = verdict->facts;
+    if (is_cold(verdict, place)) {
+        return missing_bytes(verdict, place) / prefill_speed(verdict, place) /
+               request->eligible_count;
+    }
+    const struct gv_service_time *service = facts->service[place];
+    double answer_ms = gv_policy_answer_tokens(request, service) * service->token_ms;
+    return answer_ms / facts->slots[place] / request->eligible_count;
+}
+
 bool gv_working_set_judge(const struct gv_policy *policy, const struct gv_policy_request *request,
                           struct gv_policy_facts *facts, uint32_t place, bool may_move,
                           struct gv_hold *hold)
 {
     const struct verdict verdict = {policy, request, facts};
+    const struct gv_standing *standing = &request->standing;
     bool must_move = false;
     *hold = (struct gv_hold){.reason = find_reason(&verdict, facts, place, may_move, &must_move)};
-    if (request->standing.position == GV_POSITION_FIRST && is_cold(&verdict, place)) {
-        double prefill_ms = missing_bytes(&verdict, place) / prefill_speed(&verdict, place);
-        hold->cost_ms = (uint32_t)fmin(prefill_ms / request->eligible_count + 1, UINT32_MAX);
-        hold->is_forced = hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS &&
-                          request->standing.credit_ms >= hold->cost_ms;
+    if (standing->position == GV_POSITION_FIRST &&
+        (standing->yields_slots || is_cold(&verdict, place))) {
+        hold->cost_ms = (uint32_t)fmin(cost_ms(&verdict, place) + 1, UINT32_MAX);
+        hold->is_forced = hold->reason != GV_HOLD_NONE && standing->credit_ms >= hold->cost_ms;
         hold->reason = hold->is_forced ? GV_HOLD_NONE : hold->reason;
     }
     return must_move;

@@ -159,6 +159,25 @@ static void while_the_queues_are_suspended_every_request_is_exempt(void)
     end(waiters, 2);
 }
 
+static void clients_without_a_tenant_wait_for_slots_once_a_tenant_does(void)
+{
+    struct waiter waiters[] = {waiter_of(1, GV_PRIORITY_DEFAULT), waiter_of(0, GV_PRIORITY_DEFAULT),
+                               waiter_of(0, GV_PRIORITY_INTERACTIVE)};
+    uint32_t again_ms;
+    begin();
+    CU_ASSERT(standing_of(&waiters[0]).yields_slots && !standing_of(&waiters[1]).yields_slots);
+    CU_ASSERT_EQUAL(
+        gv_queues_hold(queues, KEY, &waiters[0].queued, GV_HOLD_SLOTS, wall_ms, &again_ms), GV_OK);
+    CU_ASSERT(standing_of(&waiters[1]).yields_slots && !standing_of(&waiters[2]).yields_slots);
+    CU_ASSERT_FALSE(standing_of(&waiters[0]).leaves_slot);
+    gv_queues_charge(queues, KEY, &waiters[2].queued.sender, 100);
+    (void)advance(100);
+    CU_ASSERT(standing_of(&waiters[0]).leaves_slot && standing_of(&waiters[1]).leaves_slot);
+    (void)advance(5 * GV_QUEUE_FADE_MS);
+    CU_ASSERT_FALSE(standing_of(&waiters[0]).leaves_slot);
+    end(waiters, 3);
+}
+
 /* ---- credit ---- */
 
 static void credit_is_earned_by_waiting_and_spent_by_a_release(void)
@@ -331,6 +350,7 @@ GV_SUITE("routing/queues", GV_CASE(request_that_returns_keeps_its_place_unless_t
          GV_CASE(service_fades_and_counts_only_while_there_is_a_queue),
          GV_CASE(only_a_request_that_needs_a_slot_may_pass_the_first),
          GV_CASE(while_the_queues_are_suspended_every_request_is_exempt),
+         GV_CASE(clients_without_a_tenant_wait_for_slots_once_a_tenant_does),
          GV_CASE(credit_is_earned_by_waiting_and_spent_by_a_release),
          GV_CASE(urgent_requests_go_at_once_and_pay_afterwards),
          GV_CASE(a_queue_is_freed_when_it_has_been_empty_for_its_time),

@@ -220,6 +220,13 @@ static void tenants_wait_for_slots_and_leave_one_to_urgent_requests(void)
                         load < WORKERS * slots - 1 ? GV_HOLD_NONE : GV_HOLD_SLOTS);
         take(&fixture, load % WORKERS, 1);
     }
+    /* Urgent requests may keep all slots taken for ever. */
+    tenant.position = GV_POSITION_FIRST;
+    struct gv_hold hold = decide_on(&fixture, request_of(NEW_SESSION, 1, NO_HISTORY, tenant)).hold;
+    CU_ASSERT_EQUAL(hold.reason, GV_HOLD_SLOTS);
+    CU_ASSERT_DOUBLE_EQUAL(hold.cost_ms, 50.0 * 10 / slots / WORKERS, 1);
+    tenant.credit_ms = hold.cost_ms;
+    CU_ASSERT_EQUAL(reason_of(NEW_SESSION, 1, NO_HISTORY, tenant), GV_HOLD_NONE);
     fixture_free(&fixture);
 }
 
