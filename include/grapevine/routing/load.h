@@ -182,7 +182,8 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker);
 
 /** The horizon of a worker (reuse.h) whose cache holds `capacity_bytes` of prompts. */
-uint32_t gv_load_horizon_ms(struct gv_load_table *table, uint32_t worker, double capacity_bytes);
+uint32_t gv_load_horizon_ms(struct gv_load_table *table, uint32_t worker, double capacity_bytes,
+                            bool has_queue);
 
 /** Does its engine report a size of its cache, or was one learnt? Not if it caches nothing. */
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker);

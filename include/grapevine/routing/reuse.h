@@ -23,6 +23,7 @@
 #ifndef GV_ROUTING_REUSE_H
 #define GV_ROUTING_REUSE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* Running sums over requests, in blocks of prompt. The wire format depends on this order. */
@@ -57,7 +58,8 @@ void gv_reuse_add(struct gv_reuse_sums *sums, const struct gv_reuse_sums *more);
 struct gv_reuse gv_reuse_of(const struct gv_reuse_sums *sums);
 
 /** The horizon of an engine that computes a cache full in `fill_ms`, and whose requests in flight
- * hold `running_share` of it; 0: nothing is worth keeping. */
-uint32_t gv_reuse_horizon_ms(struct gv_reuse reuse, double fill_ms, double running_share);
+ * hold `running_share` of it. `has_queue`: requests wait for it. 0: nothing is worth keeping. */
+uint32_t gv_reuse_horizon_ms(struct gv_reuse reuse, double fill_ms, double running_share,
+                             bool has_queue);
 
 #endif

@@ -83,13 +83,23 @@ static bool find_working_set(const struct gv_proxy_shared *shared, uint32_t work
     if (!gv_load_is_sized(shared->load, worker) || capacity == 0) {
         return false;
     }
-    double bytes =
-        (double)gv_tries_worker_capacity(shared->tries, worker) * shared->config->block_bytes;
-    *set = (struct working_set){.horizon_ms = gv_load_horizon_ms(shared->load, worker, bytes)};
+    double bytes = (double)capacity * shared->config->block_bytes;
+    uint32_t usual_ms = gv_load_horizon_ms(shared->load, worker, bytes, false);
+    uint32_t queued_ms = gv_load_horizon_ms(shared->load, worker, bytes, true);
+    *set = (struct working_set){.horizon_ms = usual_ms};
     uint64_t wall_ms = gv_clock_wall_ms();
     char key[GV_KEY_MAX];
-    for (uint32_t i = 0; set->horizon_ms > 0 && gv_tries_key(shared->tries, i, key); i++) {
-        set->blocks += gv_tries_blocks_within(shared->tries, key, worker, set->horizon_ms, wall_ms);
+    for (uint32_t i = 0; queued_ms > 0 && gv_tries_key(shared->tries, i, key); i++) {
+        struct gv_queue_view view;
+        bool has_queue = queued_ms > usual_ms && shared->queues != NULL &&
+                         gv_queues_view(shared->queues, key, wall_ms, &view) &&
+                         view.reason != GV_HOLD_NONE;
+        uint32_t horizon_ms = has_queue ? queued_ms : usual_ms;
+        uint64_t blocks =
+            horizon_ms > 0 ? gv_tries_blocks_within(shared->tries, key, worker, horizon_ms, wall_ms)
+                           : 0;
+        set->blocks += blocks;
+        set->horizon_ms = has_queue && blocks > 0 ? queued_ms : set->horizon_ms;
     }
     struct gv_load load = gv_load_get(shared->load, worker);
     uint64_t held = (load.own_kv_bytes + load.remote_kv_bytes) / shared->config->block_bytes;

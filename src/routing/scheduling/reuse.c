@@ -44,13 +44,17 @@ struct gv_reuse gv_reuse_of(const struct gv_reuse_sums *sums)
     return (struct gv_reuse){.period_ms = (uint32_t)period_ms, .odds = (float)odds};
 }
 
-uint32_t gv_reuse_horizon_ms(struct gv_reuse reuse, double fill_ms, double running_share)
+uint32_t gv_reuse_horizon_ms(struct gv_reuse reuse, double fill_ms, double running_share,
+                             bool has_queue)
 {
     if (reuse.period_ms == 0) {
         return 0;
     }
     /* Thrashing makes the period longer, but not the part of it that sessions are away. */
     double pause_ms = reuse.period_ms * fmax(1 - running_share, PAUSE_SHARE_MIN);
-    double worth = reuse.odds * (fill_ms / pause_ms - 1) / WORTH_MIN;
+    double gain = (fill_ms / pause_ms - 1) / WORTH_MIN;
+    /* A queue shows that the engines' time is short, whatever their speed was when they were idle.
+     */
+    double worth = reuse.odds * (has_queue ? fmax(gain, 1) : gain);
     return worth > 1 ? (uint32_t)(reuse.period_ms * fmin(log(worth), PERIODS_MAX)) : 0;
 }

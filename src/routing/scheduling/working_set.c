@@ -91,7 +91,8 @@ static double given_bytes(const struct verdict *verdict, uint32_t place, double 
 static uint32_t horizon_of(const struct verdict *verdict, uint32_t place)
 {
     return gv_load_horizon_ms(verdict->policy->load, verdict->facts->index[place],
-                              capacity_bytes(verdict, place));
+                              capacity_bytes(verdict, place),
+                              verdict->request->standing.position != GV_POSITION_ALONE);
 }
 
 /* At an engine that thrashes, requests stay for longer than the horizon. They count all the same.

@@ -248,7 +248,8 @@ static struct gv_reuse reuse_of(const struct gv_load_table *table, uint32_t work
                              atomic_load_explicit(&cell->odds, memory_order_relaxed)};
 }
 
-uint32_t gv_load_horizon_ms(struct gv_load_table *table, uint32_t worker, double capacity_bytes)
+uint32_t gv_load_horizon_ms(struct gv_load_table *table, uint32_t worker, double capacity_bytes,
+                            bool has_queue)
 {
     struct gv_reuse reuse = reuse_of(table, worker);
     double speed = service_of(table, worker).prefill_bytes_per_ms;
@@ -259,7 +260,8 @@ uint32_t gv_load_horizon_ms(struct gv_load_table *table, uint32_t worker, double
         atomic_load_explicit(&cell_at(table, worker)->cache.rank_count, memory_order_relaxed);
     struct gv_load load = gv_load_get(table, worker);
     return gv_reuse_horizon_ms(reuse, capacity_bytes / speed / (ranks > 1 ? ranks : 1),
-                               (double)(load.own_kv_bytes + load.remote_kv_bytes) / capacity_bytes);
+                               (double)(load.own_kv_bytes + load.remote_kv_bytes) / capacity_bytes,
+                               has_queue);
 }
 
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker)

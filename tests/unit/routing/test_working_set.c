@@ -137,13 +137,14 @@ static void nothing_waits_for_a_cache_that_is_unknown_or_not_worth_it(void)
     struct gv_load_belief beliefs[] = {agents, agents, agents, agents};
     beliefs[0].is_sized = false;
     beliefs[1].reuse.odds = 0.1F;
-    beliefs[2].reuse.period_ms = (uint32_t)FILL_MS;
+    beliefs[2].reuse.period_ms = (uint32_t)FILL_MS; /* which counts only until there is a queue */
     beliefs[3].is_size_open = true;
     begin_with("prefix_cost", CAPACITY);
     CU_ASSERT_EQUAL(reason_of_new(first), GV_HOLD_MEMORY);
     for (size_t i = 0; i < sizeof beliefs / sizeof beliefs[0]; i++) {
         believe(beliefs[i]);
-        CU_ASSERT_EQUAL(reason_of_new(first), GV_HOLD_NONE);
+        CU_ASSERT_EQUAL(reason_of_new(first), i == 2 ? GV_HOLD_MEMORY : GV_HOLD_NONE);
+        CU_ASSERT_EQUAL(reason_of_new(alone), GV_HOLD_NONE);
     }
     fixture_free(&fixture);
 }
@@ -252,14 +253,15 @@ static void the_period_is_the_mean_of_exponential_pauses(void)
 static void the_horizon_grows_with_reuse_and_with_the_cost_of_a_miss(void)
 {
     struct gv_reuse reuse = {.period_ms = 10000, .odds = 2};
-    CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 20000, 0), 0);
-    CU_ASSERT_DOUBLE_EQUAL(gv_reuse_horizon_ms(reuse, 50000, 0), 10000 * log(4), 1);
+    CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 20000, 0, false), 0);
+    CU_ASSERT_DOUBLE_EQUAL(gv_reuse_horizon_ms(reuse, 50000, 0, false), 10000 * log(4), 1);
     /* Where thrashing makes up most of the period, the pauses are short. */
-    CU_ASSERT_DOUBLE_EQUAL(gv_reuse_horizon_ms(reuse, 10000, 0.8), 10000 * log(4), 1);
-    CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 10000, 5), 30000);
+    CU_ASSERT_DOUBLE_EQUAL(gv_reuse_horizon_ms(reuse, 10000, 0.8, false), 10000 * log(4), 1);
+    CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 10000, 5, false), 30000);
+    CU_ASSERT_DOUBLE_EQUAL(gv_reuse_horizon_ms(reuse, 10000, 0, true), 10000 * log(2), 1);
     reuse.odds = 1000;
-    CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 20000, 0), 30000);
-    CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 10000, 0), 0);
+    CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 20000, 0, false), 30000);
+    CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 10000, 0, false), 0);
 }
 
 GV_SUITE("routing/working_set", GV_CASE(a_cold_request_goes_only_if_it_fits_beside_the_working_set),
