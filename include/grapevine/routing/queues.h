@@ -204,8 +204,8 @@ uint32_t gv_queues_views(struct gv_queues *queues, uint64_t wall_ms, struct gv_q
 struct gv_flow_view {
     char tenant[GV_TENANT_NAME_MAX]; /* "": none, or those beyond GV_QUEUE_FLOWS_MAX */
     enum gv_priority priority;
-    double weight;
     uint32_t waiting;
+    double weight;
     uint64_t longest_ms;
     uint64_t served_tokens; /* by all nodes, faded */
 };
