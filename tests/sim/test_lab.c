@@ -110,7 +110,8 @@ static void three_routers_spread_the_trace_of_the_demo_as_one_does(void)
 
 /* The caches are too small for everything that is repeated. Small changes move the mean latency of
  * one run by a tenth, and its hit rate by 1.4 % (standard deviation, "turns"), so several seeds are
- * averaged. */
+ * averaged. This is about shared tries and loads. "turns" fills the engines, and whether a queue
+ * forms there would outweigh both; test_lab_admission.c compares routers with admission. */
 static void eight_routers_do_as_well_as_one(void)
 {
     static const char *const traces[] = {"turns", "root", "chats"};
@@ -121,8 +122,8 @@ static void eight_routers_do_as_well_as_one(void)
             static struct bench bench;
             bench_open_seed(&bench, traces[i], 2500, 13, 100000, seed);
             CU_ASSERT(bench.possible.pooled < bench.possible.infinite);
-            struct lab_result one = run(&bench, "prefix_cost@1");
-            struct lab_result eight = run(&bench, "prefix_cost");
+            struct lab_result one = run(&bench, "prefix_cost/off@1");
+            struct lab_result eight = run(&bench, "prefix_cost/off");
             struct lab_result turns = run(&bench, "round_robin@1");
             first_ms[0] += lab_first_ms(&one);
             first_ms[1] += lab_first_ms(&eight);
