@@ -97,7 +97,7 @@ static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_
                      "model", explain->model, "worker", worker, "problem",
                      good ? "" : gv_problem_code(explain->problem), "detail",
                      good ? "" : explain->detail, "prefill_skipped", gv_skip_name(explain->skip),
-                     "queue", wait_json(&explain->wait), "legs", legs);
+                     "legs", legs, "queue", wait_json(&explain->wait));
 }
 
 void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
