@@ -218,6 +218,20 @@ static void users_that_fit_are_not_kept_out_by_a_size_that_is_too_small(void)
     CU_ASSERT(rate_of("prefix_cost") >= 0.9 * rate_of("prefix_cost/off"));
 }
 
+/* Sessions that pause for three times as long as it takes to compute the cache. A queue that formed
+ * by chance must not keep itself alive there. */
+static void long_pauses_are_not_worth_a_wait_at_any_overload(void)
+{
+    use_coding(80);
+    options.agents.source.shape.pause_s = (struct spread){.low = 30, .high = 40};
+    options.agents.ramp_s = 10;
+    options.agents.warm_up_s = 200;
+    options.end_s = 600;
+    struct lab_result with = run("prefix_cost");
+    struct lab_result without = run("prefix_cost/off");
+    CU_ASSERT(lab_turn_s(&with) <= 1.1 * lab_turn_s(&without));
+}
+
 static void with_a_host_tier_the_room_is_that_of_the_tier(void)
 {
     double without = calm_rate(false);
@@ -288,6 +302,7 @@ GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_
          GV_CASE(faults_of_routers_and_engines_keep_nobody_waiting),
          GV_CASE(a_size_that_is_not_reported_or_is_wrong_is_learnt),
          GV_CASE(users_that_fit_are_not_kept_out_by_a_size_that_is_too_small),
+         GV_CASE(long_pauses_are_not_worth_a_wait_at_any_overload),
          GV_CASE(with_a_host_tier_the_room_is_that_of_the_tier),
          GV_CASE(every_engine_gets_its_share_with_40_kb_of_shared_prompt),
          GV_CASE(the_default_is_near_the_best_simple_policy_on_drawn_loads))

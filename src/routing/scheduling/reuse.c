@@ -11,6 +11,9 @@
 
 /* An entry is kept while its expected gain is so many times its cost, since a wait has one too. */
 #define WORTH_MIN 2.0
+/* Prefill is measured on engines with little to do. While requests wait, it is taken to be so many
+ * times slower: a horizon that is too short then lets an engine go on thrashing. */
+#define LOADED_SLOWDOWN 2.0
 /* Pauses are rarely longer, and finished sessions would take up ever more of the cache. */
 #define PERIODS_MAX     3.0
 #define PAUSE_SHARE_MIN 0.01
@@ -52,9 +55,7 @@ uint32_t gv_reuse_horizon_ms(struct gv_reuse reuse, double fill_ms, double runni
     }
     /* Thrashing makes the period longer, but not the part of it that sessions are away. */
     double pause_ms = reuse.period_ms * fmax(1 - running_share, PAUSE_SHARE_MIN);
-    double gain = (fill_ms / pause_ms - 1) / WORTH_MIN;
-    /* A queue shows that the engines' time is short, whatever their speed was when they were idle.
-     */
-    double worth = reuse.odds * (has_queue ? fmax(gain, 1) : gain);
+    double miss_ms = has_queue ? fill_ms * LOADED_SLOWDOWN : fill_ms;
+    double worth = reuse.odds * (miss_ms / pause_ms - 1) / WORTH_MIN;
     return worth > 1 ? (uint32_t)(reuse.period_ms * fmin(log(worth), PERIODS_MAX)) : 0;
 }

@@ -258,7 +258,8 @@ static void the_horizon_grows_with_reuse_and_with_the_cost_of_a_miss(void)
     /* Where thrashing makes up most of the period, the pauses are short. */
     CU_ASSERT_DOUBLE_EQUAL(gv_reuse_horizon_ms(reuse, 10000, 0.8, false), 10000 * log(4), 1);
     CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 10000, 5, false), 30000);
-    CU_ASSERT_DOUBLE_EQUAL(gv_reuse_horizon_ms(reuse, 10000, 0, true), 10000 * log(2), 1);
+    CU_ASSERT_DOUBLE_EQUAL(gv_reuse_horizon_ms(reuse, 25000, 0, true), 10000 * log(4), 1);
+    CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 5000, 0, true), 0);
     reuse.odds = 1000;
     CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 20000, 0, false), 30000);
     CU_ASSERT_EQUAL(gv_reuse_horizon_ms(reuse, 10000, 0, false), 0);
