@@ -499,12 +499,11 @@ static void forget_size(const struct gv_fake *fake)
 }
 
 /* A worker of unknown size takes everything, so only the other leg is held. */
-static void pair_waits_for_either_leg_and_reserves_neither(void)
+static void pair_waits_for_prefill_and_reserves_neither_leg(void)
 {
     static char protocols[][8] = {"sglang", "vllm"};
     for (int i = 0; i < 4; i++) {
         init_pair(protocols[i / 2]);
-        forget_size(&rig.fakes[i % 2]);
         start();
         close_queue();
         int fd = ENQUEUE(.user = 1, .is_stream = i % 2);
@@ -512,6 +511,23 @@ static void pair_waits_for_either_leg_and_reserves_neither(void)
         CU_ASSERT_EQUAL(arrival_count, 0);
         open_queue();
         CU_ASSERT(is_answered(fd));
+        GV_AWAIT(rig.fakes[1].request_count == 1);
+        stop();
+    }
+}
+
+/* Decode computes no prompt. One without a cache would make every turn wait. */
+static void pair_does_not_wait_for_what_decode_lacks(void)
+{
+    static char protocols[][8] = {"sglang", "vllm"};
+    for (int i = 0; i < 2; i++) {
+        init_pair(protocols[i]);
+        forget_size(&rig.fakes[0]);
+        start();
+        close_queue();
+        long released = exits("room");
+        CU_ASSERT(is_answered(POST(.user = 1)));
+        CU_ASSERT_EQUAL(exits("room"), released);
         GV_AWAIT(rig.fakes[1].request_count == 1);
         stop();
     }
@@ -551,5 +567,6 @@ GV_SUITE("integration/waiting",
          GV_CASE(retry_waits_after_the_loss_of_its_worker_and_not_after_an_error),
          GV_CASE(retry_keeps_its_place_and_its_time_limit),
          GV_CASE(retry_that_waits_returns_to_its_worker_when_no_other_is_left),
-         GV_CASE(pair_waits_for_either_leg_and_reserves_neither),
+         GV_CASE(pair_waits_for_prefill_and_reserves_neither_leg),
+         GV_CASE(pair_does_not_wait_for_what_decode_lacks),
          GV_CASE(request_that_decode_holds_skips_prefill_and_its_queue))
