@@ -31,6 +31,7 @@ static void all_nodes_choose_the_same_worker_for_a_prompt(void)
     start(&world, 4);
     chat_some(&world, 60);
     CU_ASSERT_TRUE_FATAL(gv_world_await_agreement(&world));
+    CU_ASSERT_TRUE_FATAL(gv_world_await_idle(&world));
     int different = 0;
     for (int i = 0; i < 60; i++) {
         char prompt[2000];

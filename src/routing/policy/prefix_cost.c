@@ -129,6 +129,9 @@ static bool is_shared(const struct choice *choice, const struct holders *holders
  * Find the mean load, the longest prefix that is held, and whether that needs another copy. It does
  * if it is shared, and even the least busy of its holders is above the load bound, or has requests
  * while another worker has none. So each prefix gets copies in proportion to its traffic.
+ *
+ * A single request is no traffic. It may be this client's last one, whose end at another node is
+ * not yet known here.
  */
 static void survey_holders(struct choice *choice)
 {
@@ -154,7 +157,7 @@ static void survey_holders(struct choice *choice)
     choice->mean_load = (double)load_sum / count;
     uint64_t ghost_bytes = facts->ghost.depth > 0 ? saved_at(choice, facts->ghost.place) : 0;
     choice->known_bytes = ghost_bytes > holders.bytes ? ghost_bytes : holders.bytes;
-    if (holders.count == 0 || choice->known_bytes > holders.bytes) {
+    if (holders.load_sum <= 1 || choice->known_bytes > holders.bytes) {
         return;
     }
     double over_idle = lowest_load == 0 && holder_load > 0 ? (double)holders.load_sum : 0;

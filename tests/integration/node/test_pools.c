@@ -39,6 +39,7 @@ static void one_prompt_keeps_its_pair_for_1000_turns_on_three_nodes(void)
         struct gv_world_node *node = &world.nodes[turn % 3];
         if (turn % 10 == 0) {
             flips += gv_world_chat(node, prompt, NULL, 0) != 200;
+            CU_ASSERT_TRUE_FATAL(gv_world_await_idle(&world));
         }
         flips += !gv_world_explain(node, prompt, now, sizeof now) || strcmp(first, now) != 0;
     }

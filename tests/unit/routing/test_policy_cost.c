@@ -191,6 +191,27 @@ static void a_shared_prefix_is_copied_when_its_holder_has_too_many_requests(void
     CU_ASSERT_TRUE(is_copied(26, 10, false, false));
 }
 
+/* A client's next request can reach a node before the news that its last one has ended at another.
+ * That one may even still count as queued. */
+static void one_request_at_the_holder_is_no_reason_for_a_copy(void)
+{
+    for (uint32_t count = 2; count <= WORKER_COUNT; count++) {
+        for (uint32_t blocks = 2; blocks <= LONG_BLOCKS; blocks += 1 + blocks / 2) {
+            struct fixture fixture = fixture_of("prefix_cost", count);
+            uint32_t holder = blocks % count;
+            uint64_t last[LONG_BLOCKS];
+            uint64_t next[LONG_BLOCKS + 1];
+            unique(&fixture.prng, last, blocks, blocks);
+            unique(&fixture.prng, next, blocks, blocks + 1);
+            record(&fixture, "regular::m", last, blocks, holder);
+            gv_load_take(fixture.load, holder, (uint64_t)blocks * BLOCK);
+            CU_ASSERT_EQUAL(decide(&fixture, "regular::m", last, blocks).worker, holder);
+            CU_ASSERT_EQUAL(decide(&fixture, "regular::m", next, blocks + 1).worker, holder);
+            fixture_free(&fixture);
+        }
+    }
+}
+
 /* The requests at its holder are not there for this prefix, so a copy would take none of them. */
 static void a_history_or_a_prefix_that_was_not_used_lately_is_not_copied(void)
 {
@@ -466,6 +487,7 @@ GV_SUITE("routing/policy cost", GV_CASE(queued_prefill_is_weighed_against_uncach
          GV_CASE(a_request_to_a_full_engine_waits_for_a_slot),
          GV_CASE(one_report_of_waiting_requests_is_no_batch_limit),
          GV_CASE(a_shared_prefix_is_copied_when_its_holder_has_too_many_requests),
+         GV_CASE(one_request_at_the_holder_is_no_reason_for_a_copy),
          GV_CASE(a_history_or_a_prefix_that_was_not_used_lately_is_not_copied),
          GV_CASE(a_shared_prefix_with_answers_in_it_is_copied_too),
          GV_CASE(requests_with_a_common_system_prompt_are_spread_over_all_workers),
