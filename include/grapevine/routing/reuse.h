@@ -11,9 +11,9 @@
  *
  * An engine that keeps its sessions serves a cache full of turns in each pause. One that keeps none
  * serves as many in the time that it takes to compute a cache full. If that takes r pauses, keeping
- * pays while the odds are above 1 / (r - 1), so
+ * pays while the odds are above 1 / (r - 1). A wait has a cost too, so twice that is asked for:
  *
- *      horizon = period x ln(R / F x (r - 1))
+ *      horizon = period x ln(R / F x (r - 1) / 2)        at most three periods
  *
  * For agents that is about three periods. Where most prompts never return, or sessions pause for
  * longer than it takes to compute the cache, it is 0: no entry is worth a wait.
