@@ -126,7 +126,8 @@ static struct prefix find_prefix(const struct fleet *fleet, const struct gv_poli
         }
     }
     struct gv_tries_recall recall;
-    prefix.is_shared = prefix.bytes > 0 && prefix.bytes <= plains[holder].depth * BLOCK_BYTES &&
+    prefix.is_shared = prefix.holder_sum > 1 && prefix.bytes > 0 &&
+                       prefix.bytes <= plains[holder].depth * BLOCK_BYTES &&
                        gv_tries_recall(fleet->tries, KEY, request->chain, plains[holder].depth,
                                        fleet->eligible[holder]->index, &recall) &&
                        recall.newer == 0;
