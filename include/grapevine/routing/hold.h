@@ -41,6 +41,7 @@ struct gv_standing {
     enum gv_hold_reason first_reason; /* what the first of all waits for; NONE: nobody waits */
     uint64_t waited_ms;
     uint64_t credit_ms; /* FIRST: it goes without room when this covers gv_hold.cost_ms */
+    bool is_lasting;    /* some request has waited for GV_QUEUE_LASTING_MS */
     bool yields_slots;  /* it may have to let others have an engine's next free slot */
     bool leaves_slot;   /* and leave the last one free, since urgent requests have come lately */
     bool stays;         /* it waits already, and placement would say the same again */

@@ -51,6 +51,10 @@
 #define GV_QUEUE_SHARE_MAX_MS 500000u
 #define GV_QUEUE_URGENT_SHARE 0.25
 
+/* A queue in which no request has waited so long may come from a burst. It does not show yet that
+ * the engines cannot cope. */
+#define GV_QUEUE_LASTING_MS 1000u
+
 /* X(NAME, "name"), the most urgent first. The mesh protocol depends on this order. */
 #define GV_PRIORITY_LIST(X)                                                                        \
     X(SYSTEM, "system")                                                                            \

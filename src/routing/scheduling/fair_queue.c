@@ -205,8 +205,7 @@ static uint64_t oldest_since(const struct gv_fair_queue *queue)
     return oldest_ms;
 }
 
-/* For how long the oldest request of all nodes has waited. */
-static uint64_t longest_wait(const struct gv_fair_queue *queue, uint64_t wall_ms)
+uint64_t gv_fair_queue_longest_wait(const struct gv_fair_queue *queue, uint64_t wall_ms)
 {
     uint64_t oldest_ms = oldest_since(queue);
     GV_LIST_EACH(&queue->heard, at, following)
@@ -231,7 +230,8 @@ uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_m
         return UINT64_MAX;
     }
     uint64_t earning_ms = since(queue->due_ms, wall_ms);
-    uint64_t longest_ms = later(longest_wait(queue, wall_ms), earning_ms); /* clocks may step */
+    uint64_t longest_ms =
+        later(gv_fair_queue_longest_wait(queue, wall_ms), earning_ms); /* clocks may step */
     double share = GV_QUEUE_SHARE_MAX * fmin((double)longest_ms / GV_QUEUE_SHARE_MAX_MS, 1);
     return (uint64_t)((double)earning_ms * share);
 }
@@ -467,7 +467,7 @@ void gv_fair_queue_view(const struct gv_fair_queue *queue, uint64_t wall_ms,
                         struct gv_queue_view *view)
 {
     *view = (struct gv_queue_view){.own_longest_ms = since(oldest_since(queue), wall_ms),
-                                   .longest_ms = longest_wait(queue, wall_ms),
+                                   .longest_ms = gv_fair_queue_longest_wait(queue, wall_ms),
                                    .reason = gv_fair_queue_reason(queue)};
     memcpy(view->key, queue->key, sizeof view->key);
     memcpy(view->own, queue->waiting, sizeof view->own);

@@ -50,6 +50,9 @@ GV_MUST_USE enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv
 /** `hold` is the verdict with which it was placed; NULL: it was not. */
 void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold, uint64_t wall_ms);
 
+/** For how long the oldest request of all nodes has waited. */
+uint64_t gv_fair_queue_longest_wait(const struct gv_fair_queue *queue, uint64_t wall_ms);
+
 /** The credit of the first request; see struct gv_standing. */
 uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms);
 

@@ -164,6 +164,7 @@ struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
         standing.first_reason = gv_fair_queue_reason(queue);
         standing.waited_ms =
             is_waiting && wall_ms > request->since_ms ? wall_ms - request->since_ms : 0;
+        standing.is_lasting = gv_fair_queue_longest_wait(queue, wall_ms) >= GV_QUEUE_LASTING_MS;
         standing.credit_ms = is_first ? gv_fair_queue_credit(queue, wall_ms) : 0;
         /* One that needs only a slot may pass those that wait for something else. */
         bool may_pass = request->reason == GV_HOLD_SLOTS && standing.first_reason != GV_HOLD_SLOTS;

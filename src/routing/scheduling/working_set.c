@@ -16,7 +16,8 @@
 #define PROBE_RUNNING_SHARE 0.6
 /* No wait is worth it at an engine that could compute all its prompts anew in this share of the
  * time. One that thrashes is near 1. So is one that just copes without its cache, which is why a
- * queue forms only above the second share, or when requests in flight fill the memory. */
+ * queue forms only above the second share, or when requests in flight fill the memory. The first
+ * share applies once that queue lasts. */
 #define EASY_SHARE   0.4
 #define COPING_SHARE 1.5
 /* A queue forms when every worker has so much prefill ahead. */
@@ -170,7 +171,7 @@ static bool has_time(const struct applicant *applicant, uint32_t place)
         return true;
     }
     double capacity = capacity_bytes(applicant, place);
-    bool copes = applicant->request->standing.position == GV_POSITION_ALONE &&
+    bool copes = !applicant->request->standing.is_lasting &&
                  (double)applicant->facts->kv_bytes[place] < capacity;
     double bytes = capacity / 2; /* enough for a steady rate */
     return given_bytes(applicant, place, bytes / prefill_speed(applicant, place)) <

@@ -42,6 +42,22 @@ static void requests_go_by_class_then_service_then_arrival(void)
     end(waiters, 6);
 }
 
+static void a_queue_lasts_while_its_oldest_request_has_waited_long(void)
+{
+    struct waiter waiters[] = {waiter_of(1, GV_PRIORITY_DEFAULT),
+                               waiter_of(2, GV_PRIORITY_INTERACTIVE)};
+    begin();
+    hold(&waiters[0]);
+    (void)advance(GV_QUEUE_LASTING_MS - 1);
+    CU_ASSERT_FALSE(standing_of(&waiters[0]).is_lasting);
+    (void)advance(1);
+    hold(&waiters[1]);
+    CU_ASSERT(standing_of(&waiters[0]).is_lasting && standing_of(&waiters[1]).is_lasting);
+    release(&waiters[0], 100);
+    CU_ASSERT_FALSE(standing_of(&waiters[1]).is_lasting);
+    end(waiters, 2);
+}
+
 static void a_flow_that_is_passed_over_rises_by_a_class_each_period(void)
 {
     for (enum gv_priority other = GV_PRIORITY_SYSTEM; other < GV_PRIORITY_BULK; other++) {
@@ -343,6 +359,7 @@ static void request_that_returns_keeps_its_place_unless_too_many_are_older(void)
 
 GV_SUITE("routing/queues", GV_CASE(request_that_returns_keeps_its_place_unless_too_many_are_older),
          GV_CASE(requests_go_by_class_then_service_then_arrival),
+         GV_CASE(a_queue_lasts_while_its_oldest_request_has_waited_long),
          GV_CASE(a_flow_that_is_passed_over_rises_by_a_class_each_period),
          GV_CASE(an_old_backlog_gets_one_turn_by_its_age_and_not_all),
          GV_CASE(tenants_that_flood_get_tokens_by_their_weights),

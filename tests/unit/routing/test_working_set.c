@@ -149,6 +149,20 @@ static void nothing_waits_for_a_cache_that_is_unknown_or_not_worth_it(void)
     fixture_free(&fixture);
 }
 
+/* The request does not fit. An engine copes with less than 1.5 times what it could compute. */
+static void an_engine_that_copes_takes_requests_until_the_queue_lasts(void)
+{
+    const struct gv_standing lasting = {.position = GV_POSITION_FIRST, .is_lasting = true};
+    for (uint32_t blocks = CAPACITY / 2; blocks <= CAPACITY; blocks += CAPACITY / 8) {
+        enum gv_hold_reason at_first = blocks < CAPACITY * 3 / 4 ? GV_HOLD_NONE : GV_HOLD_MEMORY;
+        begin_with("prefix_cost", blocks);
+        CU_ASSERT_EQUAL(reason_of(NEW_SESSION, CAPACITY / 2, NO_HISTORY, alone), at_first);
+        CU_ASSERT_EQUAL(reason_of(NEW_SESSION, CAPACITY / 2, NO_HISTORY, first), at_first);
+        CU_ASSERT_EQUAL(reason_of(NEW_SESSION, CAPACITY / 2, NO_HISTORY, lasting), GV_HOLD_MEMORY);
+        fixture_free(&fixture);
+    }
+}
+
 static void an_idle_worker_takes_a_prompt_of_any_size(void)
 {
     begin_with("prefix_cost", CAPACITY);
@@ -269,6 +283,7 @@ GV_SUITE("routing/working_set", GV_CASE(a_cold_request_goes_only_if_it_fits_besi
          GV_CASE(it_goes_to_the_worker_that_has_room),
          GV_CASE(warm_and_small_requests_pass_the_queue), GV_CASE(a_decode_leg_is_never_cold),
          GV_CASE(nothing_waits_for_a_cache_that_is_unknown_or_not_worth_it),
+         GV_CASE(an_engine_that_copes_takes_requests_until_the_queue_lasts),
          GV_CASE(an_idle_worker_takes_a_prompt_of_any_size),
          GV_CASE(the_first_goes_without_room_when_its_credit_covers_its_prefill),
          GV_CASE(a_history_that_the_others_have_pushed_out_is_cold),
