@@ -155,9 +155,9 @@ function(gv_test file prefix label timeout)
   target_link_libraries(${target} PRIVATE gv_support ${ARGN})
   add_test(NAME ${prefix}.${name} COMMAND ${target} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
   # Where threads meet, the test also runs under ThreadSanitizer (tools/check, step tsan).
-  # model.learning and unit.routing.queues_cluster have one thread, and would take long there.
+  # The three that are named have one thread, and would take long there.
   if(prefix MATCHES "^(unit[.](base|net|routing|mesh|upstream|engines|proxy|admin)|model|integration)$"
-      AND NOT target MATCHES "^test_(model[.]learning|unit[.]routing[.]queues_cluster)$")
+      AND NOT target MATCHES "^test_(model[.]learning|integration[.]vinesim|unit[.]routing[.]queues_cluster)$")
     list(APPEND label thread)
   endif()
   if(GV_SANITIZE)
@@ -168,7 +168,8 @@ function(gv_test file prefix label timeout)
     set_tests_properties(${prefix}.${name} PROPERTIES COST 60)
   endif()
   # 77: it says why it cannot run here, and ctest counts it as skipped.
+  # SSL_CERT_FILE: no test trusts the system's authorities, and reading them is half of a node's start.
   set_tests_properties(${prefix}.${name} PROPERTIES LABELS "${label}" TIMEOUT ${timeout}
     SKIP_RETURN_CODE 77
-    ENVIRONMENT "GV_BIN=${CMAKE_BINARY_DIR}/bin;GV_SOURCE=${CMAKE_SOURCE_DIR}")
+    ENVIRONMENT "GV_BIN=${CMAKE_BINARY_DIR}/bin;GV_SOURCE=${CMAKE_SOURCE_DIR};SSL_CERT_FILE=/dev/null")
 endfunction()

@@ -506,9 +506,10 @@ static void contenders_are_parsed_from_name_blocks_and_routers(void)
 }
 
 GV_SUITE("sim/lab", GV_CASE(one_seed_gives_one_run_byte_for_byte),
-         GV_CASE(eight_routers_do_as_well_as_one), GV_CASE(prefixes_are_followed_under_overload),
+         GV_STATISTICAL_CASE(eight_routers_do_as_well_as_one),
+         GV_STATISTICAL_CASE(prefixes_are_followed_under_overload),
          GV_CASE(a_prefix_shared_by_all_prompts_leaves_no_engine_idle),
-         GV_CASE(engines_get_equal_shares_of_requests),
+         GV_STATISTICAL_CASE(engines_get_equal_shares_of_requests),
          GV_CASE(without_load_sync_waiting_times_are_longer),
          GV_CASE(every_situation_keeps_most_of_the_hit_rate),
          GV_CASE(old_loads_and_a_hot_prefix_cause_no_herding),
@@ -518,4 +519,4 @@ GV_SUITE("sim/lab", GV_CASE(one_seed_gives_one_run_byte_for_byte),
          GV_CASE(routers_receive_what_real_ones_see), GV_CASE(a_trace_can_be_skipped_into),
          GV_CASE(manual_policy_keeps_a_session_on_its_engine),
          GV_CASE(contenders_are_parsed_from_name_blocks_and_routers),
-         GV_CASE(three_routers_spread_the_trace_of_the_demo_as_one_does))
+         GV_STATISTICAL_CASE(three_routers_spread_the_trace_of_the_demo_as_one_does))

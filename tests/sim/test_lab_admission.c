@@ -295,7 +295,7 @@ static void the_default_is_near_the_best_simple_policy_on_drawn_loads(void)
 GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_fits),
          GV_CASE(the_rate_stays_near_its_best_from_24_to_60_users),
          GV_CASE(warm_turns_and_chats_do_not_wait_behind_cold_turns),
-         GV_CASE(eight_routers_finish_as_many_turns_as_one),
+         GV_STATISTICAL_CASE(eight_routers_finish_as_many_turns_as_one),
          GV_CASE(nothing_is_held_where_engines_have_room),
          GV_CASE(nobody_starves_beside_endless_sessions),
          GV_CASE(tenants_at_different_routers_get_tokens_by_their_weights),

@@ -66,19 +66,19 @@ static size_t body_length(const char *request)
     return at == NULL ? 0 : (size_t)strtoul(at + 16, NULL, 10);
 }
 
-/* Read one request into `into`. False: the connection has ended. */
-static bool read_request(int fd, char *into, size_t size)
+/* Read one request into `into`. Returns its length; 0: the connection has ended. */
+static size_t read_request(int fd, char *into, size_t size)
 {
     size_t len = 0;
     for (;;) {
         into[len] = '\0';
         char *end = strstr(into, "\r\n\r\n");
         if (end != NULL && len >= (size_t)(end + 4 - into) + body_length(into)) {
-            return true;
+            return len;
         }
         ssize_t got = len + 1 < size ? read(fd, into + len, size - 1 - len) : 0;
         if (got <= 0) {
-            return false;
+            return 0;
         }
         len += (size_t)got;
     }
@@ -88,13 +88,15 @@ static void *serve_connection(void *owner)
 {
     struct fake_connection line = *(struct fake_connection *)owner;
     free(owner);
-    char *request = calloc(1, sizeof line.fake->request);
+    char *request = malloc(sizeof line.fake->request);
+    request[0] = '\0';
     answered = request;
     bool open = true;
-    while (open &&
-           (line.fake->reply_reads || read_request(line.fd, request, sizeof line.fake->request))) {
+    size_t len = 0;
+    while (open && (line.fake->reply_reads ||
+                    (len = read_request(line.fd, request, sizeof line.fake->request)) > 0)) {
         pthread_mutex_lock(&line.fake->lock);
-        memcpy(line.fake->request, request, sizeof line.fake->request);
+        memcpy(line.fake->request, request, len + 1);
         pthread_mutex_unlock(&line.fake->lock);
         atomic_fetch_add(&line.fake->request_count, 1);
         open = line.fake->reply(line.fake, line.fd);

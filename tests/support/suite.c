@@ -4,6 +4,12 @@
 #include <stdio.h>
 #include <string.h>
 
+#ifdef GV_SANITIZED
+#define RUNS_STATISTICS false
+#else
+#define RUNS_STATISTICS true
+#endif
+
 int gv_suite_main(const char *suite, const struct gv_case *cases, size_t count, int argc,
                   char **argv)
 {
@@ -14,7 +20,8 @@ int gv_suite_main(const char *suite, const struct gv_case *cases, size_t count, 
     }
     CU_pSuite registered = CU_add_suite(suite, NULL, NULL);
     for (size_t i = 0; i < count; i++) {
-        if (strstr(cases[i].name, wanted) != NULL) {
+        if (strstr(cases[i].name, wanted) != NULL &&
+            (RUNS_STATISTICS || !cases[i].is_statistical)) {
             CU_add_test(registered, cases[i].name, cases[i].run);
         }
     }

@@ -12,11 +12,13 @@
 #define GV_TESTS_SUPPORT_SUITE_H
 
 #include <CUnit/CUnit.h>
+#include <stdbool.h>
 #include <stddef.h>
 
 struct gv_case {
     const char *name;
     void (*run)(void);
+    bool is_statistical;
 };
 
 /** Run the cases whose name contains `argv[1]`, or all, and print the result. Returns the program's
@@ -27,6 +29,12 @@ int gv_suite_main(const char *suite, const struct gv_case *cases, size_t count, 
 #define GV_CASE(function)                                                                          \
     {                                                                                              \
         .name = #function, .run = (function)                                                       \
+    }
+/* A case that repeats a simulation for its figures, over code that other cases run too. The figures
+ * are the same in every build, so those with sanitizers leave it out. */
+#define GV_STATISTICAL_CASE(function)                                                              \
+    {                                                                                              \
+        .name = #function, .run = (function), .is_statistical = true                               \
     }
 #define GV_SUITE(suite, ...)                                                                       \
     static const struct gv_case gv_cases[] = {__VA_ARGS__};                                        \
