@@ -168,7 +168,7 @@ function(gv_test file prefix label timeout)
     set_tests_properties(${prefix}.${name} PROPERTIES COST 60)
   endif()
   # 77: it says why it cannot run here, and ctest counts it as skipped.
-  # SSL_CERT_FILE: no test trusts the system's authorities, and reading them is half of a node's start.
+  # SSL_CERT_FILE: no test trusts the system's authorities, and reading them slows every node's start.
   set_tests_properties(${prefix}.${name} PROPERTIES LABELS "${label}" TIMEOUT ${timeout}
     SKIP_RETURN_CODE 77
     ENVIRONMENT "GV_BIN=${CMAKE_BINARY_DIR}/bin;GV_SOURCE=${CMAKE_SOURCE_DIR};SSL_CERT_FILE=/dev/null")

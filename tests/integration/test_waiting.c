@@ -498,7 +498,6 @@ static void forget_size(const struct gv_fake *fake)
     gv_load_believe(rig.load, index, belief);
 }
 
-/* A worker of unknown size takes everything, so only the other leg is held. */
 static void pair_waits_for_prefill_and_reserves_neither_leg(void)
 {
     static char protocols[][8] = {"sglang", "vllm"};
