@@ -74,6 +74,7 @@ static void a_worker_that_does_not_read_stops_the_client(void)
     send_numbered(client, 0, 100000);
     int worker = accept_any(1, &which);
     read_head(worker, head);
+    CU_ASSERT(gv_talk_limit_peer_buffer(client));
     fcntl(client, F_SETFL, O_NONBLOCK);
     static uint8_t bytes[65536];
     size_t sent = 100000;

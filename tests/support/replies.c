@@ -111,6 +111,7 @@ int gv_rig_chat_status(struct gv_rig *rig)
 
 bool gv_fake_flood(struct gv_fake *fake, int fd, const char *piece, size_t len, size_t bytes)
 {
+    (void)gv_talk_limit_peer_buffer(fd);
     for (size_t sent = 0; sent < bytes; sent += len) {
         if (!gv_talk_send(fd, piece, len)) {
             return false;

@@ -14,7 +14,9 @@
 #include <sys/time.h>
 #include <unistd.h>
 
-#define READ_BYTES 65536u
+#define READ_BYTES        65536u
+#define PEER_BUFFER_BYTES 131072
+#define PEER_FD_MAX       1024
 
 int gv_talk_connect(uint16_t port)
 {
@@ -92,6 +94,32 @@ bool gv_talk_has_arrived(int fd)
 {
     char byte;
     return recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) >= 0;
+}
+
+/* The local and the remote port of a connection; 0: `fd` is none. */
+static uint32_t ports_of(int fd, bool is_reversed)
+{
+    struct sockaddr_in local = {0}, remote = {0};
+    socklen_t local_len = sizeof local, remote_len = sizeof remote;
+    if (getsockname(fd, (struct sockaddr *)&local, &local_len) != 0 ||
+        getpeername(fd, (struct sockaddr *)&remote, &remote_len) != 0 ||
+        local.sin_family != AF_INET) {
+        return 0;
+    }
+    return is_reversed ? (uint32_t)remote.sin_port << 16 | local.sin_port
+                       : (uint32_t)local.sin_port << 16 | remote.sin_port;
+}
+
+bool gv_talk_limit_peer_buffer(int fd)
+{
+    uint32_t wanted = ports_of(fd, true);
+    int size = PEER_BUFFER_BYTES;
+    for (int peer = 0; wanted != 0 && peer < PEER_FD_MAX; peer++) {
+        if (ports_of(peer, false) == wanted) {
+            return setsockopt(peer, SOL_SOCKET, SO_RCVBUF, &size, sizeof size) == 0;
+        }
+    }
+    return false;
 }
 
 void gv_talk_reset(int fd)

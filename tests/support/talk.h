@@ -41,6 +41,10 @@ bool gv_talk_has_arrived(int fd);
 /** Close with a TCP reset, like a killed program. */
 void gv_talk_reset(int fd);
 
+/** Keep the receive buffer at the other end of `fd` small. Linux lets it grow to 32 MiB, which
+ * would hide that its owner has stopped reading. false: that end is not in this process. */
+bool gv_talk_limit_peer_buffer(int fd);
+
 /** Read one response. Always call gv_reply_deinit() on it. */
 void gv_talk_read(int fd, struct gv_reply *reply);
 
