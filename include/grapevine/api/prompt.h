@@ -45,6 +45,7 @@ struct gv_prompt {
     size_t asked_bytes;    /* the part of `canonical` before the last assistant message, which was
                               the prompt of an earlier request; 0: there is no such message */
     size_t answered_bytes; /* the same part and this message */
+    size_t opening_bytes;  /* the part of `canonical` before the first answer; all without one */
     bool ends_round; /* a new question follows this message, and that earlier prompt had answers
                         since its own last question. Some templates then drop their reasoning */
 };

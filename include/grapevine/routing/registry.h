@@ -13,6 +13,7 @@
 #include "grapevine/routing/worker.h"
 
 struct gv_departed_models;
+struct gv_names;
 struct gv_registry;
 
 struct gv_registry_view {
@@ -20,6 +21,7 @@ struct gv_registry_view {
     uint32_t count;
     uint32_t ready_count[GV_POOL_COUNT];
     const struct gv_worker *workers; /* sorted by url */
+    const struct gv_names *names;    /* the rules for model names; NULL: there are none */
 };
 
 /* A subscription to changes. The memory belongs to the caller. */
@@ -100,6 +102,10 @@ GV_MUST_USE enum gv_err gv_registry_set_context(struct gv_registry *registry, st
  */
 GV_MUST_USE enum gv_err gv_registry_set_models(struct gv_registry *registry, struct gv_slice url,
                                                const char *const *models, uint32_t count);
+
+/** Replace the rules for model names, which makes a new view. `names` is moved, also on an error;
+ * NULL removes all rules. Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_registry_set_names(struct gv_registry *registry, struct gv_names *names);
 
 /** Remove a worker. Errors: GV_ENOTFOUND, GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_registry_remove(struct gv_registry *registry, struct gv_slice url);

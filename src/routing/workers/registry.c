@@ -11,6 +11,7 @@
 #include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/routing/departed_models.h"
+#include "grapevine/routing/names.h"
 #include "routing/workers/model_list.h"
 #include "routing/workers/snapshot.h"
 #include "routing/workers/worker_indexes.h"
@@ -502,6 +503,19 @@ enum gv_err gv_registry_set_models(struct gv_registry *registry, struct gv_slice
     gv_mutex_lock(&registry->lock);
     enum gv_err err = set_models(registry, url, models,
                                  count < GV_WORKER_MODELS_MAX ? count : GV_WORKER_MODELS_MAX);
+    gv_mutex_unlock(&registry->lock);
+    return err;
+}
+
+enum gv_err gv_registry_set_names(struct gv_registry *registry, struct gv_names *names)
+{
+    struct gv_registry_snapshot *next;
+    gv_mutex_lock(&registry->lock);
+    enum gv_err err = gv_snapshots_rename(&registry->snapshots, names, &next);
+    if (err == GV_OK) {
+        publish(registry, next);
+    }
+    gv_names_free(names);
     gv_mutex_unlock(&registry->lock);
     return err;
 }

@@ -3,6 +3,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/names.h"
 #include "routing/workers/model_list.h"
 #include <string.h>
 
@@ -23,6 +24,7 @@ static void free_snapshot(struct gv_registry_snapshot *snapshot)
     for (uint32_t i = 0; snapshot != NULL && i < snapshot->view.count; i++) {
         gv_model_list_give(gv_model_list_of(&snapshot->workers[i]));
     }
+    gv_names_free(snapshot != NULL ? snapshot->names : NULL);
     gv_mem_free(GV_MEM_REGISTRY, snapshot);
 }
 
@@ -106,6 +108,8 @@ static struct gv_registry_snapshot *copy_around(const struct gv_registry_snapsho
         copy_workers(made->workers, current->workers, upto);
         copy_workers(made->workers + to, current->workers + from, current->view.count - from);
         memcpy(made->view.ready_count, current->view.ready_count, sizeof made->view.ready_count);
+        made->names = gv_names_take(current->names);
+        made->view.names = made->names;
         made->view.count = count;
         made->view.version = current->view.version;
     }
@@ -169,6 +173,21 @@ enum gv_err gv_snapshots_remove(struct gv_registry_snapshots *snapshots, uint32_
         return GV_ENOMEM;
     }
     snapshots->moved_version = current->view.version + 1;
+    return GV_OK;
+}
+
+enum gv_err gv_snapshots_rename(struct gv_registry_snapshots *snapshots, struct gv_names *names,
+                                struct gv_registry_snapshot **next)
+{
+    uint32_t count = snapshots->current->view.count;
+    *next = copy_around(snapshots, count, count, count, count);
+    if (*next == NULL) {
+        return GV_ENOMEM;
+    }
+    gv_names_free((*next)->names);
+    (*next)->names = gv_names_take(names);
+    (*next)->view.names = names;
+    snapshots->moved_version = snapshots->current->view.version + 1; /* no spare has these rules */
     return GV_OK;
 }
 
