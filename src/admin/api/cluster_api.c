@@ -7,6 +7,7 @@
 #include "admin/admin_internal.h"
 #include "admin/api/cache_state.h"
 #include "admin/api/queue_state.h"
+#include "admin/dashboard/pressures.h"
 #include "admin/json_input.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/routing/labels.h"
@@ -208,6 +209,7 @@ void gv_cluster_api_status(const struct gv_admin_parts *parts,
         json_object_set_new(json, "counters", counters_json(&view));
         json_object_set_new(json, "clients", clients_json(parts));
         json_object_set_new(json, "admission", gv_queue_state_json(shared));
+        json_object_set_new(json, "saturation", gv_pressures_saturated(parts->pressures));
     }
     gv_registry_release(shared->registry, registry);
     gv_mesh_view_deinit(&view);

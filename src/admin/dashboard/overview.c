@@ -3,6 +3,7 @@
 
 #include "admin/api/queue_state.h"
 #include "admin/dashboard/dashboard.h"
+#include "admin/dashboard/pressures.h"
 #include "admin/dashboard/verdict.h"
 #include "admin/dashboard/waiting.h"
 #include "grapevine/mesh/view.h"
@@ -213,9 +214,11 @@ static json_t *group_json(const struct gv_overview *overview,
         gv_figures_add(&per_second, &sums_of(overview, workers[i])->per_second, 1);
         json_array_append_new(list, worker_json(overview, workers[i]));
     }
-    return json_pack("{s:s, s:o, s:o, s:o}", "pool", gv_pool_name(workers[0]->pool), "model",
-                     gv_dashboard_text(model_of(workers[0])), "traffic",
-                     gv_figures_describe(&per_second), "workers", list);
+    json_t *json = json_pack("{s:s, s:o, s:o, s:o}", "pool", gv_pool_name(workers[0]->pool),
+                             "model", gv_dashboard_text(model_of(workers[0])), "traffic",
+                             gv_figures_describe(&per_second), "workers", list);
+    gv_pressures_describe(overview->parts->pressures, workers[0], json);
+    return json;
 }
 
 static json_t *groups_json(const struct gv_overview *overview)

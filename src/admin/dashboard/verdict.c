@@ -128,6 +128,23 @@ static void judge_share(struct findings *findings, enum alarm_level level, const
     }
 }
 
+/* Each model has an alarm of its own, since each has its own remedy. */
+static bool warn_of_saturation(struct findings *findings, const json_t *groups)
+{
+    bool is_saturated = false;
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        const json_t *found = json_object_get(json_array_get(groups, i), "saturation");
+        if (found != NULL) {
+            is_saturated = true;
+            json_object_set_new(findings->by_kind[WARNING], gv_json_input_member_text(found, "key"),
+                                json_pack("{s:s, s:s, s:s, s:i}", "level", level_names[WARNING],
+                                          "kind", "saturation", "text",
+                                          gv_json_input_member_text(found, "text"), "count", 1));
+        }
+    }
+    return is_saturated;
+}
+
 static json_t *summary_of(const struct findings *findings)
 {
     char draining[48] = "";
@@ -182,6 +199,8 @@ void gv_verdict_set(json_t *overview, const struct gv_figures *per_second)
                         : is_degraded                  ? "degraded"
                                                        : "healthy";
     json_object_set_new(overview, "state", json_string(state));
+    /* After the state: probes that read it must not fail because the cluster is busy. */
+    json_object_set_new(overview, "saturated", json_boolean(warn_of_saturation(&findings, groups)));
     json_object_set_new(overview, "summary", summary_of(&findings));
     json_object_set_new(overview, "alarms", take_alarms(&findings));
 }

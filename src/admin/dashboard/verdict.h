@@ -2,7 +2,8 @@
  * verdict.h - what an overview means: its alarms, and the state of the cluster in one word.
  *
  * "down": no node takes requests. "degraded": there is an alarm of the level "critical" or
- * "warning". Otherwise it is "healthy"; a "notice" does not change that. Pure.
+ * "warning". Otherwise it is "healthy"; a "notice" does not change that, nor does the warning of a
+ * saturated model, which sets "saturated". Pure.
  */
 #ifndef GV_ADMIN_DASHBOARD_VERDICT_H
 #define GV_ADMIN_DASHBOARD_VERDICT_H

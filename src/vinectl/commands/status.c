@@ -209,6 +209,7 @@ static void print_status_json(const struct answers *answers, const struct summar
     json_t *json =
         json_pack("{s:b, s:s, s:b, s:o}", "healthy", problem[0] == '\0', "complaint", problem,
                   "agree", summary->groups == 1 && summary->differing == 0, "nodes", nodes);
+    json_object_set(json, "saturation", json_object_get(answers_own(answers), "saturation"));
     differences_to_json(differences, json);
     print_verdict_json(answers, json);
 }
@@ -234,6 +235,10 @@ static void print_admission(const json_t *admission)
 static void print_verdict(const struct answers *answers, const struct summary *summary,
                           const char *problem)
 {
+    const json_t *saturation = json_object_get(answers_own(answers), "saturation");
+    for (size_t i = 0; i < json_array_size(saturation); i++) {
+        print_line(stdout, "warning: %s", text_of(json_array_get(saturation, i), "text"));
+    }
     if (summary->alarms[0] != '\0') {
         print_line(stdout, "alarms: %s", summary->alarms);
     }
@@ -242,9 +247,10 @@ static void print_verdict(const struct answers *answers, const struct summary *s
         return;
     }
     print_line(stdout,
-               "healthy: %zu nodes of cluster %s agree, %" PRIu64 " of %" PRIu64
+               "%s: %zu nodes of cluster %s agree, %" PRIu64 " of %" PRIu64
                " workers ready, %" PRIu64 " requests in flight",
-               summary->nodes, text_of(answers_own(answers), "cluster_id"), summary->workers_ready,
+               json_array_size(saturation) > 0 ? "saturated" : "healthy", summary->nodes,
+               text_of(answers_own(answers), "cluster_id"), summary->workers_ready,
                summary->workers, summary->in_flight);
 }
 

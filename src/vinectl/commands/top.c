@@ -44,7 +44,8 @@ static struct figure_text figure(const json_t *json, const char *name, enum unit
 }
 
 #define TRAFFIC_TITLES "STATE", "#LOAD", "#REQ/s", "#FAIL", "#HITS", "#TTFT", "#P95", "#TOK/s"
-static const char *const optional[] = {"TOKENS", "WEIGHT", "TOK/s", "P95", "FAIL", NULL};
+static const char *const optional[] = {"TOKENS", "WEIGHT", "TOK/s", "P95",
+                                       "FAIL",   "KV",     "QUEUE", NULL};
 
 /* `item` is a node or a worker. */
 static void add_traffic(struct table *table, const json_t *item)
@@ -165,7 +166,7 @@ static void print_group(const struct context *context, const json_t *group)
         sorted[i] = json_array_get(workers, i);
     }
     qsort(sorted, count, sizeof *sorted, by_urgency);
-    static const char *const names[] = {"WORKER", TRAFFIC_TITLES, "#WSET", NULL};
+    static const char *const names[] = {"WORKER", TRAFFIC_TITLES, "#QUEUE", "#KV", "#WSET", NULL};
     print_line(stdout, "%s, %s pool",
                text_of(group, "model")[0] != '\0' ? text_of(group, "model") : "Model not known",
                text_of(group, "pool"));
@@ -174,6 +175,10 @@ static void print_group(const struct context *context, const json_t *group)
     for (size_t i = 0; i < count; i++) {
         table_text(&table, address_of(text_of(sorted[i], "url")));
         add_traffic(&table, sorted[i]);
+        const json_t *engine = json_object_get(sorted[i], "engine");
+        engine = flag_of(engine, "stale") ? NULL : engine;
+        table_text(&table, figure(engine, "waiting", UNIT_AMOUNT).text);
+        table_text(&table, figure(engine, "token_usage", UNIT_SHARE).text);
         table_text(&table, figure(sorted[i], "working_set_share", UNIT_SHARE).text);
     }
     free(sorted);
@@ -251,10 +256,11 @@ enum outcome top_command(const struct context *context)
     print_requests(context, "LAST FAILED AT", json_object_get(overview, "failures"));
     const char *state = text_of(overview, "state");
     print_line(stdout, "%s: %s",
-               strcmp(state, "down") == 0      ? "DOWN"
-               : strcmp(state, "healthy") != 0 ? "DEGRADED"
-               : outcome == OUTCOME_PARTIAL    ? "PARTIAL"
-                                               : "healthy",
+               strcmp(state, "down") == 0       ? "DOWN"
+               : strcmp(state, "healthy") != 0  ? "DEGRADED"
+               : outcome == OUTCOME_PARTIAL     ? "PARTIAL"
+               : flag_of(overview, "saturated") ? "saturated"
+                                                : "healthy",
                text_of(overview, "summary"));
     json_decref(overview);
     return outcome;

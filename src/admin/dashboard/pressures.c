@@ -1,0 +1,183 @@
+/* pressures.c - see pressures.h. */
+#include "admin/dashboard/pressures.h"
+
+#include "admin/dashboard/dashboard.h"
+#include "admin/dashboard/saturation.h"
+#include "admin/json_input.h"
+#include "grapevine/net/loop.h"
+#include "grapevine/routing/queues.h"
+
+#include <stdio.h>
+#include <string.h>
+
+struct model {
+    char key[GV_KEY_MAX];
+    struct gv_pressure now;
+    struct gv_saturation saturation;
+};
+
+void gv_pressures_init(struct gv_pressures *pressures)
+{
+    uint64_t secret[2];
+    gv_random_bytes(secret, sizeof secret);
+    gv_map_init(&pressures->models, GV_MEM_GENERAL, 2 * GV_WORKERS_MAX, secret);
+}
+
+void gv_pressures_deinit(struct gv_pressures *pressures)
+{
+    struct gv_slice key;
+    void *model;
+    for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &model);) {
+        gv_mem_free(GV_MEM_GENERAL, model);
+    }
+    gv_map_deinit(&pressures->models);
+}
+
+static struct gv_slice key_of(const struct gv_worker *worker, uint32_t model, char key[GV_KEY_MAX])
+{
+    (void)snprintf(key, GV_KEY_MAX, "%s::%s", gv_pool_name(worker->pool),
+                   model < worker->model_count ? worker->models[model] : "");
+    return gv_slice_text(key);
+}
+
+/* NULL: out of memory. */
+static struct model *find_or_add(struct gv_pressures *pressures, const struct gv_worker *worker)
+{
+    char text[GV_KEY_MAX];
+    struct gv_slice key = key_of(worker, 0, text);
+    struct model *model = gv_map_find(&pressures->models, key);
+    if (model != NULL) {
+        return model;
+    }
+    model = gv_mem_new(GV_MEM_GENERAL, sizeof *model);
+    if (model == NULL || gv_map_put(&pressures->models, key, model) != GV_OK) {
+        gv_mem_free(GV_MEM_GENERAL, model);
+        return NULL;
+    }
+    memcpy(model->key, text, key.len + 1);
+    return model;
+}
+
+/* The queues of the worker's model and of its adapters. */
+static void add_queues(struct gv_pressure *sum, const struct gv_proxy_shared *shared,
+                       const struct gv_worker *worker)
+{
+    for (uint32_t i = 0; shared->queues != NULL && i < worker->model_count; i++) {
+        char key[GV_KEY_MAX];
+        struct gv_queue_view view;
+        (void)key_of(worker, i, key);
+        if (gv_queues_view(shared->queues, key, gv_clock_wall_ms(), &view)) {
+            for (size_t priority = 0; priority < GV_PRIORITY_COUNT; priority++) {
+                sum->queued += view.all[priority];
+            }
+            sum->is_held_for_memory = sum->is_held_for_memory || view.reason == GV_HOLD_MEMORY;
+        }
+    }
+}
+
+static void add_worker(struct gv_pressure *sum, const struct gv_proxy_shared *shared,
+                       const struct gv_worker *worker, uint64_t now_ms)
+{
+    struct gv_load load = gv_load_get(shared->load, worker->index);
+    struct gv_load_belief belief = gv_load_belief(shared->load, worker->index);
+    struct gv_load_report report;
+    uint64_t held = (uint64_t)load.own_count + load.remote_count;
+    uint64_t waiting = 0;
+    uint64_t stale_ms = shared->config->load_monitor_interval_ms * GV_LOAD_STALE_INTERVALS;
+    if (gv_load_heard(shared->load, worker->index, &report) && now_ms <= report.at_ms + stale_ms) {
+        /* The routers' count is newer than the report: a burst that has ended waits no more. */
+        held += report.foreign;
+        waiting = held > report.running ? held - report.running : 0;
+        waiting = waiting < report.waiting ? waiting : report.waiting;
+        held = waiting > 0 ? waiting + report.running : held;
+        if (report.usage_permille != GV_LOAD_USAGE_UNKNOWN) {
+            sum->kv_count += 1;
+            sum->kv_sum += report.usage_permille / 1000.0;
+        }
+    }
+    sum->worker_count += 1;
+    sum->running += held - waiting;
+    sum->engine_waiting += waiting;
+    sum->missing_count += !belief.is_unsized && !belief.is_uncached &&
+                          belief.trust_permille <= 1000 * GV_SATURATION_TRUST;
+    if (belief.slowness > sum->slowness) {
+        sum->slowness = belief.slowness;
+        sum->slowest_waiting = waiting;
+        (void)snprintf(sum->slowest, sizeof sum->slowest, "%.255s", worker->url);
+    }
+}
+
+void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_proxy_shared *shared)
+{
+    uint64_t now_ms = gv_clock_us() / 1000;
+    struct gv_slice key;
+    void *value;
+    for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &value);) {
+        ((struct model *)value)->now = (struct gv_pressure){.worker_count = 0};
+    }
+    const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        struct model *model =
+            worker->state == GV_WORKER_READY ? find_or_add(pressures, worker) : NULL;
+        if (model == NULL) {
+            continue;
+        }
+        if (model->now.worker_count == 0) {
+            add_queues(&model->now, shared, worker);
+        }
+        add_worker(&model->now, shared, worker, now_ms);
+    }
+    gv_registry_release(shared->registry, view);
+    for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &value);) {
+        struct model *model = value;
+        gv_saturation_step(&model->saturation, &model->now, now_ms);
+        if (model->now.worker_count == 0) {
+            gv_mem_free(GV_MEM_GENERAL, gv_map_take(&pressures->models, key));
+        }
+    }
+}
+
+static json_t *saturation_json(const struct model *model)
+{
+    json_t *json = gv_saturation_json(&model->saturation, gv_clock_us() / 1000);
+    if (json != NULL) {
+        json_object_set_new(json, "key", gv_dashboard_text(model->key));
+        json_object_set_new(
+            json, "text",
+            json_sprintf("%s has been saturated for %" JSON_INTEGER_FORMAT " s. %s %s",
+                         gv_json_input_member_text(json, "key"),
+                         json_integer_value(json_object_get(json, "since_ms")) / 1000,
+                         gv_json_input_member_text(json, "evidence"),
+                         gv_json_input_member_text(json, "remedy")));
+    }
+    return json;
+}
+
+void gv_pressures_describe(const struct gv_pressures *pressures, const struct gv_worker *worker,
+                           json_t *group)
+{
+    char key[GV_KEY_MAX];
+    const struct model *model = gv_map_find(&pressures->models, key_of(worker, 0, key));
+    if (model == NULL) {
+        return;
+    }
+    const struct gv_pressure *now = &model->now;
+    json_object_set_new(group, "engine_waiting", json_integer((json_int_t)now->engine_waiting));
+    json_object_set_new(group, "queued", json_integer((json_int_t)now->queued));
+    if (now->kv_count > 0) {
+        json_object_set_new(group, "kv_usage", json_real(now->kv_sum / now->kv_count));
+    }
+    json_object_set_new(group, "saturation", saturation_json(model));
+}
+
+json_t *gv_pressures_saturated(const struct gv_pressures *pressures)
+{
+    json_t *list = json_array();
+    struct gv_slice key;
+    void *model;
+    for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &model);) {
+        json_array_append_new(list, saturation_json(model));
+    }
+    return list;
+}

@@ -1,0 +1,30 @@
+/*
+ * pressures.h - follows the pressure on each model, whether or not anybody looks.
+ *
+ * It reads the load table and the queues, which the mesh keeps up to date, so no node is asked. A
+ * worker counts for its first model. Service thread.
+ */
+#ifndef GV_ADMIN_DASHBOARD_PRESSURES_H
+#define GV_ADMIN_DASHBOARD_PRESSURES_H
+
+#include "admin/admin_internal.h"
+#include "grapevine/base/map.h"
+
+struct gv_pressures {
+    struct gv_map models; /* owned; by "POOL::MODEL", for those with a ready worker */
+};
+
+void gv_pressures_init(struct gv_pressures *pressures);
+void gv_pressures_deinit(struct gv_pressures *pressures);
+
+/** Call it about every second. */
+void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_proxy_shared *shared);
+
+/** Set "engine_waiting", "queued", "kv_usage" and "saturation" of the group of `worker`. */
+void gv_pressures_describe(const struct gv_pressures *pressures, const struct gv_worker *worker,
+                           json_t *group);
+
+/** A new array of the saturated models: gv_saturation_json() with "key" and "text". */
+json_t *gv_pressures_saturated(const struct gv_pressures *pressures);
+
+#endif
