@@ -35,6 +35,8 @@ struct gv_usage {
     uint64_t number;                 /* the value so far of the one that is being read */
     uint64_t written, rest;          /* parts of the prompt */
     uint64_t piece_count;            /* calls of gv_usage_feed(): about one per token in a stream */
+    uint64_t event_count;            /* events that have ended since the last count of the output */
+    bool is_line_empty;              /* the last read ended at the beginning of a line */
 };
 
 /** Search the next bytes of an answer to `api`. Begin with a zeroed struct. */

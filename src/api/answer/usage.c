@@ -17,9 +17,26 @@ static void take_part(struct gv_usage *usage, uint32_t name)
     usage->found[GV_USAGE_PROMPT] = usage->tokens[GV_USAGE_PROMPT] > 0;
 }
 
+/* An empty line ends an event. Reads are no measure: under load, one has many events. */
+static void count_events(struct gv_usage *usage, struct gv_slice bytes)
+{
+    while (bytes.len > 0) {
+        const uint8_t *end = memchr(bytes.data, '\n', bytes.len);
+        size_t len = end != NULL ? (size_t)(end - bytes.data) : bytes.len;
+        usage->is_line_empty &= len == 0 || (len == 1 && bytes.data[0] == '\r');
+        if (end == NULL) {
+            return;
+        }
+        usage->event_count += usage->is_line_empty;
+        usage->is_line_empty = true;
+        bytes = gv_slice_of(end + 1, bytes.len - len - 1);
+    }
+}
+
 void gv_usage_feed(struct gv_usage *usage, enum gv_api api, struct gv_slice bytes)
 {
     struct gv_scan_part part;
+    struct gv_slice uncounted = bytes;
     usage->piece_count += 1;
     while (gv_scan_next(&usage->scan, gv_api_get(api)->usage, &bytes, &part)) {
         for (size_t i = 0; i < part.bytes.len && usage->number < UINT32_MAX; i++) {
@@ -34,6 +51,12 @@ void gv_usage_feed(struct gv_usage *usage, enum gv_api api, struct gv_slice byte
             usage->found[part.name] = true;
             usage->tokens[part.name] = usage->number;
         }
+        if (part.name == GV_USAGE_OUTPUT) {
+            usage->event_count = 0;
+            usage->is_line_empty = false;
+            uncounted = bytes;
+        }
         usage->number = 0;
     }
+    count_events(usage, uncounted);
 }

@@ -292,6 +292,12 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
         GV_STR("class", record->priority != NULL ? record->priority : ""),
         GV_REAL("queue_ms", (double)record->queue_us / 1e3),
         GV_STR("queue_reason", record->queue_reason != NULL ? record->queue_reason : ""),
+        GV_BYTES("model", record->model),
+        GV_UINT("prompt_tokens", record->spent.prompt_tokens),
+        GV_INT("prompt_cached_tokens",
+               record->spent.has_cached ? (int64_t)record->spent.cached_tokens : -1),
+        GV_UINT("output_tokens", record->spent.output_tokens),
+        GV_STR("estimated", gv_spent_mark(&record->spent)),
         {.key = NULL},
     };
     gv_access_output_write(level, fields);

@@ -8,6 +8,7 @@
 #define GV_PROXY_ACCESS_LOG_H
 
 #include "grapevine/api/prompt.h"
+#include "grapevine/api/spent.h"
 #include "grapevine/api/verdict.h"
 #include "grapevine/base/addr.h"
 #include "grapevine/base/metric.h"
@@ -90,6 +91,8 @@ struct gv_access_record {
         predicted_tokens; /* cached at the worker that computes the prompt, as the trie predicts */
     uint64_t cached_tokens; /* as the engine reported */
     bool has_cached;        /* the engine reported them */
+    struct gv_spent spent;
+    struct gv_slice model; /* as workers list it; empty: none */
     struct gv_access_delays delays;
     const char *priority;     /* static: the name of its class; NULL: it was not placed */
     const char *queue_reason; /* static: what it waited for in the router; NULL: it did not */

@@ -1,0 +1,39 @@
+/*
+ * spent.h - the tokens that one request has spent: its line in a bill.
+ *
+ * The client's prompt counts once, however many workers saw it, and the output is what was
+ * generated for the client. What the engine has reported is taken as it is; the rest is estimated,
+ * and marked. Pure.
+ */
+#ifndef GV_API_SPENT_H
+#define GV_API_SPENT_H
+
+#include "grapevine/api/usage.h"
+
+/* All zero: the request cost nothing. */
+struct gv_spent {
+    uint64_t prompt_tokens; /* with the cached ones */
+    uint64_t cached_tokens; /* never estimated; 0 unless has_cached */
+    uint64_t output_tokens;
+    bool has_cached;
+    bool is_prompt_estimated;
+    bool is_output_estimated;
+};
+
+/* What is known of a request besides the counts in its answer. */
+struct gv_spending {
+    enum gv_api api;
+    uint64_t prompt_estimate; /* tokens */
+    uint64_t unseen_tokens;   /* estimated output of an answer that is not streamed */
+    bool is_whole;            /* the answer came to its end */
+    bool is_stream;
+    bool is_continued; /* at another worker */
+};
+
+/** What a request has spent that an engine worked on. `usage` is of the client's answer. */
+struct gv_spent gv_spent_of(const struct gv_usage *usage, const struct gv_spending *spending);
+
+/** Which counts are estimates: "", "prompt", "output" or "both"; static. */
+const char *gv_spent_mark(const struct gv_spent *spent);
+
+#endif

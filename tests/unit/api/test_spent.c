@@ -1,0 +1,72 @@
+/* test_spent.c - the rule of the bill, for answers that arrive in reads of any size. */
+#include "grapevine/api/spent.h"
+#include "grapevine/base/prng.h"
+#include "support/suite.h"
+
+#define ESTIMATE 77
+#define TOKEN    "data: {\"choices\":[{\"delta\":{\"content\":\"a\\n\\n\"}}]}"
+#define COUNTS   "{\"usage\":{\"prompt_tokens\":90,\"cached_tokens\":64,\"completion_tokens\":500}}"
+
+static void feed(struct gv_usage *usage, const char *text, struct gv_prng *prng)
+{
+    for (size_t left = strlen(text); left > 0;) {
+        size_t len = 1 + (size_t)(gv_prng_unit(prng) * (double)(left - 1));
+        gv_usage_feed(usage, GV_API_CHAT, gv_slice_of(text, len));
+        text += len;
+        left -= len;
+    }
+}
+
+static void a_stream_is_estimated_until_its_engine_reports(void)
+{
+    for (uint64_t seed = 1; seed <= 200; seed++) {
+        struct gv_prng prng;
+        struct gv_usage usage = {0};
+        struct gv_spending spending = {
+            .api = GV_API_CHAT, .prompt_estimate = ESTIMATE, .is_stream = true};
+        gv_prng_init(&prng, seed);
+        feed(&usage, "data: {\"choices\":[{\"delta\":{\"role\":\"assistant\"}}]}\n\n", &prng);
+        for (uint64_t i = 0; i < seed; i++) {
+            feed(&usage, TOKEN "\n\n" TOKEN "\r\n\r\n", &prng);
+        }
+        struct gv_spent spent = gv_spent_of(&usage, &spending);
+        CU_ASSERT_EQUAL(spent.prompt_tokens, ESTIMATE);
+        CU_ASSERT_EQUAL(spent.output_tokens, 2 * seed);
+        CU_ASSERT_FALSE(spent.has_cached);
+        CU_ASSERT_STRING_EQUAL(gv_spent_mark(&spent), "both");
+
+        feed(&usage, "data: " COUNTS "\n\ndata: [DONE]\n\n", &prng);
+        spending.is_whole = seed % 2 == 0;
+        spending.is_continued = seed % 3 == 0;
+        spent = gv_spent_of(&usage, &spending);
+        CU_ASSERT_EQUAL(spent.prompt_tokens, 90);
+        CU_ASSERT_EQUAL(spent.output_tokens, 500);
+        CU_ASSERT_EQUAL(spent.has_cached, !spending.is_continued);
+        CU_ASSERT_EQUAL(spent.cached_tokens, spending.is_continued ? 0 : 64);
+        CU_ASSERT_STRING_EQUAL(gv_spent_mark(&spent), "");
+    }
+}
+
+static void an_opaque_request_is_never_estimated(void)
+{
+    for (int api = 0; api < GV_API_COUNT; api++) {
+        struct gv_usage usage = {0};
+        struct gv_spending spending = {.api = (enum gv_api)api, .prompt_estimate = ESTIMATE};
+        CU_ASSERT_EQUAL(gv_spent_of(&usage, &spending).prompt_tokens,
+                        gv_api_get(spending.api)->is_opaque ? 0 : ESTIMATE);
+    }
+}
+
+static void embeddings_have_no_output(void)
+{
+    struct gv_usage usage = {0};
+    struct gv_spending spending = {.api = GV_API_EMBEDDINGS, .is_whole = true};
+    gv_usage_feed(&usage, spending.api, gv_slice_text("{\"usage\":{\"prompt_tokens\":9}}\n\n"));
+    struct gv_spent spent = gv_spent_of(&usage, &spending);
+    CU_ASSERT_EQUAL(spent.prompt_tokens, 9);
+    CU_ASSERT_EQUAL(spent.output_tokens, 0);
+    CU_ASSERT_STRING_EQUAL(gv_spent_mark(&spent), "");
+}
+
+GV_SUITE("api/spent", GV_CASE(a_stream_is_estimated_until_its_engine_reports),
+         GV_CASE(an_opaque_request_is_never_estimated), GV_CASE(embeddings_have_no_output))
