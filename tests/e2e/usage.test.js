@@ -1,0 +1,80 @@
+// The tokens in the access log, and the bill that docs/tenants.md makes of them.
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { test } from 'node:test';
+import { startEngine, startRouter, until } from './programs.js';
+
+const model = 'mock-model';
+const text = 'Tell me a story about a vine. '.repeat(40);
+const messages = [{ role: 'user', content: text }];
+const chat = '/v1/chat/completions';
+
+// `send` returns the response, and `line` waits for the access line of the last one.
+const start = async (t, kind, ...flags) => {
+  const folder = mkdtempSync(`${tmpdir()}/grapevine-usage-`);
+  t.after(() => rmSync(folder, { recursive: true }));
+  const engine = await startEngine('--kind', kind, '--prefill-tps', '0', '--decode-ms', '1', '--per-running-ms', '0');
+  const router = await startRouter('--worker-urls', engine.url, '--log-json', '--access-log', `${folder}/access.log`, ...flags);
+  await until('readiness', async () => (await fetch(`${router.url}/readiness`)).ok);
+  let count = 0;
+  const send = (path, body, options = {}) => fetch(`${router.url}${path}`, {
+    method: 'POST', body: JSON.stringify({ model, ...body }), ...options,
+    headers: { 'content-type': 'application/json', 'x-request-id': `usage-${++count}`, ...options.headers },
+  });
+  const line = () => until('the access line', () => readFileSync(`${folder}/access.log`, 'utf8').split('\n').slice(0, -1)
+    .map((one) => JSON.parse(one)).find((one) => one.request_id === `usage-${count}`));
+  return { folder, send, line };
+};
+
+const requests = [
+  [chat, { messages, max_tokens: 20 }],
+  ['/v1/completions', { prompt: text, max_tokens: 20 }],
+  ['/v1/messages', { messages, max_tokens: 20 }],
+  ['/v1/responses', { input: text, max_output_tokens: 20 }],
+];
+
+for (const kind of ['vllm', 'sglang']) {
+  test(`the bill has what ${kind} has reported, in every API`, async (t) => {
+    const { folder, send, line } = await start(t, kind);
+    let prompt = 0;
+    for (const [path, body] of requests) {
+      const { usage } = await (await send(path, body)).json();
+      const tokens = usage.prompt_tokens ?? usage.input_tokens + (usage.cache_read_input_tokens ?? 0);
+      const whole = await line();
+      const asking = path.endsWith('completions') ? { stream_options: { include_usage: true } } : {};
+      await (await send(path, { ...body, stream: true, ...asking })).text();
+      for (const one of [whole, await line()]) {
+        assert.deepEqual([one.model, one.prompt_tokens, one.output_tokens, one.estimated ?? ''], [model, tokens, 20, ''], path);
+        prompt += tokens;
+      }
+    }
+    const page = readFileSync(new URL('../../docs/tenants.md', import.meta.url), 'utf8');
+    const [bill] = JSON.parse(execFileSync('sh', ['-c', /^jq -n[^`]*access\.log$/m.exec(page)[0]], { cwd: folder }));
+    assert.deepEqual([bill.model, bill.prompt, bill.output, bill.estimated], [model, prompt, 160, 0]);
+  });
+}
+
+test('what no engine has reported is estimated, and what none has answered is free', async (t) => {
+  const { send, line } = await start(t, 'vllm');
+  await (await send(chat, { messages, max_tokens: 50, stream: true })).text();
+  let one = await line();
+  assert.equal(one.estimated, 'both');
+  assert.equal(one.prompt_cached_tokens, -1);
+  assert.ok(Math.abs(one.output_tokens - 50) <= 2, `${one.output_tokens}`);
+  assert.ok(Math.abs(one.prompt_tokens - text.length / 4) <= 30, `${one.prompt_tokens}`);
+
+  let events = 0;
+  for await (const bytes of (await send(chat, { messages, max_tokens: 4000, stream: true })).body) {
+    events += Buffer.from(bytes).toString().split('\n\n').length - 1;
+    if (events > 30) break;
+  }
+  one = await line();
+  assert.deepEqual([one.outcome, one.estimated], ['client_gone', 'both']);
+  assert.ok(one.output_tokens >= 30 && one.output_tokens < 4000, `${one.output_tokens}`);
+
+  assert.ok(!(await send(chat, {}, { body: '{' })).ok);
+  one = await line();
+  assert.deepEqual([one.prompt_tokens, one.output_tokens], [0, 0]);
+});
