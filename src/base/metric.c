@@ -426,8 +426,13 @@ void gv_metric_observe(struct gv_metric *metric, double value)
     }
     GV_ASSERT(metric->family->type == GV_METRIC_HISTOGRAM);
     size_t bucket = 0;
-    while (bucket < metric->family->bound_count && value > metric->family->bounds[bucket]) {
-        bucket += 1;
+    for (size_t end = metric->family->bound_count; bucket < end;) {
+        size_t middle = (bucket + end) / 2;
+        if (value > metric->family->bounds[middle]) {
+            bucket = middle + 1;
+        } else {
+            end = middle;
+        }
     }
     atomic_fetch_add_explicit(&metric->buckets[bucket], 1, memory_order_relaxed);
     add_double(&metric->value, value);

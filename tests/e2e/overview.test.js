@@ -65,7 +65,17 @@ test('without cached tokens in the answers, the hit rate is a prediction', async
   await chat(a, { stream: true });
   const { traffic } = await overviewWhen(a, ({ decisions }) => decisions.length === 2);
   assert.equal(traffic.hit_rate, undefined);
+  assert.ok(traffic.between_tokens_p50_ms > 0);
   assert.ok(traffic.predicted_hit_rate > 0.4);
+});
+
+test('top counts the workers of one state that it does not list', async () => {
+  const urls = [1, 2, 3, 4, 5, 6].map((i) => `${engine.url}/none${i}`);
+  const a = await startNode('a', null, '--worker-urls', ...urls);
+  await overviewWhen(a, ({ groups }) => groups[0]?.workers.length === 6);
+  const rows = (...flags) => top(a.url, ...flags).stdout.match(/^127\S*none\d/gm).length;
+  assert.deepEqual([rows(), rows('-o', 'wide')], [5, 6]);
+  assert.match(top(a.url).stdout, /^6 workers are \w+; the first 5 follow/m);
 });
 
 test('each node checks the key, and no more nodes are asked than configured', async () => {

@@ -19,6 +19,7 @@ test('two engines with 4 places each and 120 requests are saturated', async (t) 
   }
   const seen = await overviewWhen(node, ({ groups }) => groups[0].saturation?.more_engines === 28);
   assert.deepEqual([seen.state, seen.saturated, seen.groups[0].saturation.cause], ['healthy', true, 'queue']);
+  assert.match(await (await fetch(`${node.metrics}/metrics`)).text(), /^gv_model_saturated\{key="regular::mock-model",cause="queue"\} 1$/m);
   for (const command of ['status', 'top']) {
     const { status, stdout } = spawnSync(`${process.env.GV_BIN}/vinectl`, ['--endpoint', node.url, command], { encoding: 'utf8' });
     assert.equal(status, 0);

@@ -11,6 +11,7 @@
 #include "admin/admin_internal.h"
 #include "admin/api/process_metrics.h"
 #include "admin/api/queue_state.h"
+#include "admin/dashboard/pressures.h"
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
@@ -175,7 +176,8 @@ enum gv_err gv_admin_metrics_register(void)
             return err;
         }
     }
-    return gv_queue_state_register_metrics();
+    enum gv_err err = gv_pressures_register_metrics();
+    return err == GV_OK ? gv_queue_state_register_metrics() : err;
 }
 
 static void set(const struct gv_metric_family *family, const char *a, const char *b, double value)

@@ -63,12 +63,12 @@ struct gv_figures gv_figures_decode(const json_t *json)
     return counts;
 }
 
-/* Interpolated within the bucket, as Prometheus's histogram_quantile() does. */
-static double quantile_ms(const double *buckets, double rank)
+double gv_figures_quantile_ms(const double *bounds, size_t count, const double *buckets,
+                              double rank)
 {
     double lower = 0;
-    for (size_t i = 0; i < gv_metric_seconds_bound_count; i++) {
-        double upper = 1000 * gv_metric_seconds_bounds[i];
+    for (size_t i = 0; i < count; i++) {
+        double upper = 1000 * bounds[i];
         if (buckets[i] >= rank) {
             return lower + (upper - lower) * rank / buckets[i];
         }
@@ -101,9 +101,13 @@ json_t *gv_figures_describe(const struct gv_figures *per_second)
     }
     if (answers > 0) {
         json_object_set_new(json, "first_token_p50_ms",
-                            json_real(quantile_ms(buckets, 0.5 * answers)));
+                            json_real(gv_figures_quantile_ms(gv_metric_seconds_bounds,
+                                                             gv_metric_seconds_bound_count, buckets,
+                                                             0.5 * answers)));
         json_object_set_new(json, "first_token_p95_ms",
-                            json_real(quantile_ms(buckets, 0.95 * answers)));
+                            json_real(gv_figures_quantile_ms(gv_metric_seconds_bounds,
+                                                             gv_metric_seconds_bound_count, buckets,
+                                                             0.95 * answers)));
     }
     return json;
 }

@@ -39,6 +39,10 @@ json_t *gv_figures_encode(const struct gv_figures *counts);
 /** Unknown names and values that are no counts are ignored. `json` may be NULL. */
 struct gv_figures gv_figures_decode(const json_t *json);
 
+/** The value of this `rank`, interpolated as by Prometheus. `bounds` are `count` seconds. */
+double gv_figures_quantile_ms(const double *bounds, size_t count, const double *buckets,
+                              double rank);
+
 /** Rates, ratios and percentiles for display; unknown ones are absent. A new reference. */
 json_t *gv_figures_describe(const struct gv_figures *per_second);
 

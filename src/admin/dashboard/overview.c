@@ -105,6 +105,12 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     gv_figures_add(&per_second, &counts, per_window);
     gv_figures_add(&overview->per_second, &per_second, 1);
     json_object_set_new(node, "traffic", gv_figures_describe(&per_second));
+    const json_t *encoded = json_object_get(report, "token_times");
+    struct gv_token_times times = {{{0}}};
+    gv_token_times_add_encoded(&times, encoded, per_window);
+    gv_token_times_describe(&times, true, json_object_get(node, "traffic"));
+    gv_token_times_add(&overview->token_times, &times, 1);
+    overview->lacks_token_times = overview->lacks_token_times || encoded == NULL;
     for (size_t i = 0; i < sizeof copied / sizeof copied[0]; i++) {
         json_object_set(node, copied[i], json_object_get(report, copied[i]));
     }
@@ -256,6 +262,8 @@ json_t *gv_overview_json(struct gv_overview *overview)
         json_t *admission = gv_queue_state_json(shared);
         gv_waiting_set(admission, overview->tenants);
         json_object_set_new(json, "admission", admission);
+        gv_token_times_describe(&overview->token_times, !overview->lacks_token_times,
+                                json_object_get(json, "traffic"));
         gv_verdict_set(json, &overview->per_second);
     }
     return json;

@@ -10,6 +10,7 @@
 
 #include "admin/admin_internal.h"
 #include "admin/dashboard/figures.h"
+#include "admin/dashboard/token_times.h"
 #include "grapevine/mesh/view.h"
 
 struct gv_overview_worker;
@@ -23,6 +24,8 @@ struct gv_overview {
     const struct gv_admin_parts *parts; /* borrowed, as the next one */
     const struct gv_registry_view *view;
     struct gv_figures per_second;
+    struct gv_token_times token_times; /* per second */
+    bool lacks_token_times; /* of a node of 0.2.0, so only `per_second` has all first tokens */
     uint32_t report_count;
 };
 

@@ -4,6 +4,7 @@
 #include "admin/dashboard/dashboard.h"
 #include "admin/dashboard/saturation.h"
 #include "admin/json_input.h"
+#include "grapevine/base/metric.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/routing/queues.h"
 
@@ -15,6 +16,25 @@ struct model {
     struct gv_pressure now;
     struct gv_saturation saturation;
 };
+
+static const struct gv_metric_family saturated_family = {
+    .name = "gv_model_saturated",
+    .help = "1 for the cause for which a model is saturated; absent while it is not.",
+    .type = GV_METRIC_GAUGE,
+    .labels = {"key", "cause"}};
+
+enum gv_err gv_pressures_register_metrics(void)
+{
+    return gv_metric_register(&saturated_family);
+}
+
+static bool is_present_cause(const void *owner, const char *const *values)
+{
+    const struct gv_pressures *pressures = owner;
+    const struct model *model = gv_map_find(&pressures->models, gv_slice_text(values[0]));
+    return model != NULL &&
+           strcmp(gv_saturation_cause_name(model->saturation.cause), values[1]) == 0;
+}
 
 void gv_pressures_init(struct gv_pressures *pressures)
 {
@@ -134,8 +154,12 @@ void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_proxy_sha
         gv_saturation_step(&model->saturation, &model->now, now_ms);
         if (model->now.worker_count == 0) {
             gv_mem_free(GV_MEM_GENERAL, gv_map_take(&pressures->models, key));
+        } else if (model->saturation.cause != GV_SATURATION_NONE) {
+            const char *values[2] = {model->key, gv_saturation_cause_name(model->saturation.cause)};
+            gv_metric_set(gv_metric_get(&saturated_family, values), 1);
         }
     }
+    gv_metric_retain(&saturated_family, is_present_cause, pressures);
 }
 
 static json_t *saturation_json(const struct model *model)

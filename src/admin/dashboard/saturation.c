@@ -8,6 +8,12 @@
 
 #define SLOW_FLEET_MAX 4 /* workers; among so few, one slow one is a large loss */
 
+const char *gv_saturation_cause_name(enum gv_saturation_cause cause)
+{
+    static const char *const names[] = {"", "queue", "kv_memory", "slow_worker", "cache_misses"};
+    return names[cause];
+}
+
 static uint64_t waiting_of(const struct gv_pressure *pressure)
 {
     return pressure->engine_waiting + pressure->queued;
@@ -88,7 +94,6 @@ static void describe_cause(const struct gv_saturation *state, char *text, size_t
 
 json_t *gv_saturation_json(const struct gv_saturation *state, uint64_t now_ms)
 {
-    static const char *const names[] = {"", "queue", "kv_memory", "slow_worker", "cache_misses"};
     const struct gv_pressure *seen = &state->evidence;
     if (state->cause == GV_SATURATION_NONE) {
         return NULL;
@@ -106,13 +111,13 @@ json_t *gv_saturation_json(const struct gv_saturation *state, uint64_t now_ms)
             more, more == 1 ? "" : "s", seen->worker_count,
             state->cause == GV_SATURATION_KV_MEMORY ? ", or give them more KV memory" : "");
     }
-    json_t *json = json_pack("{s:s, s:o, s:o, s:I, s:I}", "cause", names[state->cause], "evidence",
-                             json_sprintf("%s: %" PRIu64 " wait at engines and %" PRIu64
-                                          " at routers, %" PRIu64 " run.",
-                                          why, seen->engine_waiting, seen->queued, seen->running),
-                             "remedy", gv_dashboard_text(remedy), "since_ms",
-                             (json_int_t)(now_ms > state->since_ms ? now_ms - state->since_ms : 0),
-                             "more_engines", (json_int_t)more);
+    json_t *json = json_pack(
+        "{s:s, s:o, s:o, s:I, s:I}", "cause", gv_saturation_cause_name(state->cause), "evidence",
+        json_sprintf("%s: %" PRIu64 " wait at engines and %" PRIu64 " at routers, %" PRIu64 " run.",
+                     why, seen->engine_waiting, seen->queued, seen->running),
+        "remedy", gv_dashboard_text(remedy), "since_ms",
+        (json_int_t)(now_ms > state->since_ms ? now_ms - state->since_ms : 0), "more_engines",
+        (json_int_t)more);
     if (state->cause == GV_SATURATION_SLOW_WORKER) {
         json_object_set_new(json, "worker", gv_dashboard_text(seen->slowest));
     }

@@ -54,6 +54,9 @@ struct gv_saturation {
     uint64_t changing_since_ms;
 };
 
+/** "" for none. */
+const char *gv_saturation_cause_name(enum gv_saturation_cause cause);
+
 /** Take the pressure at `now_ms` into account. */
 void gv_saturation_step(struct gv_saturation *state, const struct gv_pressure *pressure,
                         uint64_t now_ms);

@@ -158,6 +158,7 @@ void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_m
         }
     }
     window->node.readings[window->oldest] = window->node.now;
+    gv_token_times_read(&window->token_times[window->oldest]);
     window->read_at_ms[window->oldest] = now_ms;
     window->oldest = (window->oldest + 1) % GV_WINDOW_STEPS;
 }
@@ -180,7 +181,11 @@ json_t *gv_window_json(struct gv_window *window, uint64_t now_ms)
                                  gv_figures_encode(&counts));
         }
     }
-    return json_pack("{s:I, s:o, s:o}", "window_ms",
+    struct gv_token_times times;
+    gv_token_times_read(&times);
+    gv_token_times_add(&times, &window->token_times[window->oldest], -1);
+    return json_pack("{s:I, s:o, s:o, s:o}", "window_ms",
                      (json_int_t)(now_ms - window->read_at_ms[window->oldest]), "counts",
-                     gv_figures_encode(&total), "workers", workers);
+                     gv_figures_encode(&total), "workers", workers, "token_times",
+                     gv_token_times_encode(&times));
 }

@@ -9,6 +9,7 @@
 #define GV_ADMIN_DASHBOARD_WINDOW_H
 
 #include "admin/dashboard/figures.h"
+#include "admin/dashboard/token_times.h"
 #include "grapevine/base/map.h"
 
 #define GV_WINDOW_STEPS 6
@@ -24,6 +25,7 @@ struct gv_window_series {
 struct gv_window {
     struct gv_map workers; /* owned; URL -> struct gv_window_series, of workers that had requests */
     struct gv_window_series node;
+    struct gv_token_times token_times[GV_WINDOW_STEPS];
     uint64_t read_at_ms[GV_WINDOW_STEPS];
     uint32_t oldest; /* index of a reading */
 };
@@ -35,7 +37,7 @@ void gv_window_deinit(struct gv_window *window);
 void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_ms);
 
 /** {"window_ms": N, "counts": COUNTS, "workers": {URL: COUNTS}}, see gv_figures_encode(). A new
- * reference. */
+ * reference. It also has "token_times", see gv_token_times_encode(). */
 json_t *gv_window_json(struct gv_window *window, uint64_t now_ms);
 
 #endif

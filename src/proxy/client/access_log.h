@@ -40,6 +40,8 @@ struct gv_access {
     struct gv_metric *requests[GV_API_COUNT + 1][GV_ACCESS_STATUS_COUNT];
     struct gv_metric *duration[GV_API_COUNT + 1];
     struct gv_metric *first_byte[GV_API_COUNT + 1];
+    struct gv_metric *first_token;
+    struct gv_metric *between_tokens;
     struct gv_metric *retries[GV_CAUSE_COUNT];
     struct gv_metric *decisions[GV_POOL_COUNT][GV_RULE_COUNT];
     struct gv_metric *skips[GV_SKIP_COUNT];
@@ -97,7 +99,8 @@ struct gv_access_record {
     const char *priority;     /* static: the name of its class; NULL: it was not placed */
     const char *queue_reason; /* static: what it waited for in the router; NULL: it did not */
     uint64_t queue_us;
-    uint64_t first_byte_us; /* from the request's last byte; 0: none came */
+    uint64_t streamed_tokens; /* of a stream that one worker made; else 0 */
+    uint64_t first_byte_us;   /* from the request's last byte; 0: none came */
     uint64_t total_us;
     uint64_t body_bytes; /* sent to the client */
     uint32_t retry_count;

@@ -198,6 +198,9 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .priority = holding->key != NULL ? gv_priority_name(holding->queued.sender.priority) : NULL,
         .queue_reason = holding->reason,
         .queue_us = holding->waited_us,
+        .streamed_tokens = !request->plan.stream || request->continuation.count > 0 ? 0
+                           : usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT]
+                                                           : usage->piece_count,
         .first_byte_us = request->times.first_byte_us,
         .total_us = gv_clock_us() - client->started_us,
         .body_bytes = request->relay.body_bytes,

@@ -10,6 +10,8 @@
 #include <string.h>
 
 #define DECISION_ROWS 5
+#define READY_ROWS    20 /* of a model, as the next one; -o wide has all */
+#define FAULT_ROWS    5  /* for each other state */
 
 enum unit {
     UNIT_AMOUNT = 0,
@@ -93,6 +95,11 @@ static void print_summary(const json_t *overview)
                figure(traffic, "first_token_p95_ms", UNIT_MS).text,
                figure(traffic, is_predicted ? "predicted_hit_rate" : "hit_rate", UNIT_SHARE).text,
                is_predicted ? " (predicted)" : "");
+    if (json_object_get(traffic, "between_tokens_p50_ms") != NULL) {
+        print_line(stdout, "Between tokens %s, p95 %s",
+                   figure(traffic, "between_tokens_p50_ms", UNIT_MS).text,
+                   figure(traffic, "between_tokens_p95_ms", UNIT_MS).text);
+    }
     json_array_foreach(json_object_get(overview, "alarms"), at, alarm)
     {
         char more[48] = "";
@@ -153,6 +160,35 @@ static int by_urgency(const void *first, const void *second)
     return order != 0 ? order : strcmp(text_of(a, "url"), text_of(b, "url"));
 }
 
+static uint64_t rows_of(const char *state)
+{
+    return strcmp(state, "ready") == 0 ? READY_ROWS : FAULT_ROWS;
+}
+
+/* Count the worker in `counts`, by its state. false: there are enough rows of that state. */
+static bool has_row(json_t *counts, const json_t *worker)
+{
+    const char *state = text_of(worker, "state");
+    uint64_t count = number_of(counts, state) + 1;
+    json_object_set_new(counts, state, json_integer((json_int_t)count));
+    return count <= rows_of(state);
+}
+
+static void print_left_out(json_t *counts)
+{
+    const char *state;
+    json_t *count;
+    json_object_foreach(counts, state, count)
+    {
+        if ((uint64_t)json_integer_value(count) > rows_of(state)) {
+            print_line(stdout,
+                       "%" PRIu64 " workers are %s; the first %" PRIu64
+                       " follow, -o wide lists all",
+                       (uint64_t)json_integer_value(count), state, rows_of(state));
+        }
+    }
+}
+
 static void print_group(const struct context *context, const json_t *group)
 {
     const json_t *workers = json_object_get(group, "workers");
@@ -172,7 +208,11 @@ static void print_group(const struct context *context, const json_t *group)
                text_of(group, "pool"));
     struct table table;
     table_init(&table, names);
+    json_t *counts = json_object();
     for (size_t i = 0; i < count; i++) {
+        if (!context->wide && !has_row(counts, sorted[i])) {
+            continue;
+        }
         table_text(&table, address_of(text_of(sorted[i], "url")));
         add_traffic(&table, sorted[i]);
         const json_t *engine = json_object_get(sorted[i], "engine");
@@ -181,6 +221,8 @@ static void print_group(const struct context *context, const json_t *group)
         table_text(&table, figure(engine, "token_usage", UNIT_SHARE).text);
         table_text(&table, figure(sorted[i], "working_set_share", UNIT_SHARE).text);
     }
+    print_left_out(counts);
+    json_decref(counts);
     free(sorted);
     print_table(context, &table);
 }

@@ -1,0 +1,34 @@
+/*
+ * token_times.h - the time to the first token and between tokens, of a node or the cluster, in the
+ * buckets of fine_bounds.h. Pure, except for gv_token_times_read().
+ */
+#ifndef GV_ADMIN_DASHBOARD_TOKEN_TIMES_H
+#define GV_ADMIN_DASHBOARD_TOKEN_TIMES_H
+
+#include "grapevine/base/fine_bounds.h"
+
+#include <jansson.h>
+#include <stdbool.h>
+
+/* Counts, or counts per second: of first tokens, then of times between tokens. */
+struct gv_token_times {
+    double of[2][GV_FINE_BOUND_COUNT + 1];
+};
+
+/** The counts of this node since its start. */
+void gv_token_times_read(struct gv_token_times *counts);
+
+/** Add `factor` times `more`. */
+void gv_token_times_add(struct gv_token_times *times, const struct gv_token_times *more,
+                        double factor);
+
+/** {"first": [COUNT, ...], "between": [...]}, as nodes exchange them. A new reference. */
+json_t *gv_token_times_encode(const struct gv_token_times *counts);
+
+/** Add `factor` times the encoded counts; values that are no counts are ignored. */
+void gv_token_times_add_encoded(struct gv_token_times *times, const json_t *json, double factor);
+
+/** Set the known percentiles in `traffic`; those of the first token only if `with_first`. */
+void gv_token_times_describe(const struct gv_token_times *times, bool with_first, json_t *traffic);
+
+#endif

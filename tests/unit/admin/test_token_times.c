@@ -1,0 +1,63 @@
+/*
+ * test_token_times.c - percentiles from the fine histogram against those of the single values.
+ */
+#include "admin/dashboard/token_times.h"
+#include "grapevine/base/metric.h"
+#include "grapevine/base/prng.h"
+#include "support/suite.h"
+
+#include <math.h>
+#include <stdlib.h>
+
+#define COUNT 501
+
+static const struct gv_metric_family family = {.name = "gv_token_time_seconds",
+                                               .help = "As the proxy has it.",
+                                               .type = GV_METRIC_HISTOGRAM,
+                                               .labels = {"token"},
+                                               .bounds = gv_fine_bounds,
+                                               .bound_count = GV_FINE_BOUND_COUNT};
+
+static int ascending(const void *a, const void *b)
+{
+    return (*(const double *)a > *(const double *)b) - (*(const double *)a < *(const double *)b);
+}
+
+static void check(const json_t *traffic, const char *name, double seconds)
+{
+    CU_ASSERT_DOUBLE_EQUAL(json_number_value(json_object_get(traffic, name)), 1000 * seconds,
+                           100 * seconds);
+}
+
+static void percentiles_are_within_ten_percent_however_narrow_the_times(void)
+{
+    CU_ASSERT_EQUAL_FATAL(gv_metric_register(&family), GV_OK);
+    for (uint64_t seed = 0; seed < 300; seed++) {
+        struct gv_prng prng;
+        struct gv_token_times before, counts, sum = {{{0}}};
+        double values[COUNT];
+        gv_prng_init(&prng, seed);
+        double least = 0.0002 * pow(10, 4 * gv_prng_unit(&prng));
+        double decades = (double)(seed % 3) * gv_prng_unit(&prng);
+        const char *kind = seed % 2 == 0 ? "first" : "between";
+        gv_token_times_read(&before);
+        for (size_t i = 0; i < COUNT; i++) {
+            values[i] = least * pow(10, decades * gv_prng_unit(&prng));
+            gv_metric_observe(gv_metric_get(&family, &kind), values[i]);
+        }
+        qsort(values, COUNT, sizeof values[0], ascending);
+        gv_token_times_read(&counts);
+        gv_token_times_add(&counts, &before, -1);
+        json_t *report = gv_token_times_encode(&counts);
+        json_t *traffic = json_object();
+        gv_token_times_add_encoded(&sum, report, 1.0 / 60);
+        gv_token_times_describe(&sum, true, traffic);
+        check(traffic, seed % 2 == 0 ? "first_token_p50_ms" : "between_tokens_p50_ms", values[250]);
+        check(traffic, seed % 2 == 0 ? "first_token_p95_ms" : "between_tokens_p95_ms", values[475]);
+        CU_ASSERT_EQUAL(json_object_size(traffic), 2);
+        json_decref(traffic);
+        json_decref(report);
+    }
+}
+
+GV_SUITE("admin/token_times", GV_CASE(percentiles_are_within_ten_percent_however_narrow_the_times))
