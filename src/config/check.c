@@ -297,6 +297,11 @@ static void check_headers(struct gv_loading *loading)
         gv_config_error(loading, "--unknown-model: '%s' is neither pass nor refuse",
                         config->unknown_model);
     }
+    if (strcmp(config->stream_usage, "tenants") != 0 && strcmp(config->stream_usage, "all") != 0 &&
+        strcmp(config->stream_usage, "off") != 0) {
+        gv_config_error(loading, "--stream-usage: '%s' is not tenants, all or off",
+                        config->stream_usage);
+    }
     (void)gv_config_is_off(loading, "stream-continuation", config->stream_continuation);
     config->hold_tool_calls_off =
         gv_config_is_off(loading, "hold-tool-calls", config->hold_tool_calls);

@@ -40,7 +40,7 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
     "cache-threshold balance-abs-threshold balance-rel-threshold retry-max-retries "
     "retry-initial-backoff-ms retry-max-backoff-ms retry-backoff-multiplier retry-jitter-factor "
     "disable-retries abort-cut-streams pd-skip-prefill-tokens hold-tool-calls "
-    "max-held-tool-call-size max-held-tool-call-secs "
+    "max-held-tool-call-size max-held-tool-call-secs stream-usage "
     /* health checks */
     "health-check-interval-secs health-check-timeout-secs health-failure-threshold "
     "health-success-threshold health-check-endpoint worker-busy-timeout-secs "

@@ -78,3 +78,18 @@ test('what no engine has reported is estimated, and what none has answered is fr
   one = await line();
   assert.deepEqual([one.prompt_tokens, one.output_tokens], [0, 0]);
 });
+
+for (const kind of ['vllm', 'sglang']) {
+  test(`${kind} is asked for counts that the client does not get`, async (t) => {
+    const [asking, plain] = await Promise.all(['all', 'off'].map((whose) => start(t, kind, '--stream-usage', whose)));
+    const read = async (router, path, body) => (await (await router.send(path, { ...body, stream: true })).text())
+      .replace(/"(id|created)": ?("[^"]*"|\d+)/g, '');
+    for (const [path, body] of requests.slice(0, 2)) {
+      assert.equal(await read(asking, path, body), await read(plain, path, body));
+      const one = await asking.line();
+      assert.deepEqual([one.output_tokens, one.estimated ?? ''], [20, '']);
+      assert.equal((await plain.line()).estimated, 'both');
+      assert.match(await read(asking, path, { ...body, stream_options: { include_usage: true } }), /"prompt_tokens"/);
+    }
+  });
+}

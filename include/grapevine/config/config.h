@@ -143,6 +143,7 @@ struct gv_config {
     double retry_backoff_multiplier, retry_jitter_factor;    /* 1.5, 0.2 */
     double retry_budget_ratio; /* retries per first attempt at most; 0.2 */
     bool abort_cut_streams;
+    char *stream_usage;                 /* "tenants", "all", "off" */
     char *stream_continuation;          /* "on", "off" */
     uint64_t continuation_stream_bytes; /* kept to continue one answer; 32 MiB */
     uint64_t continuation_node_bytes;   /* the same of all answers; 1 GiB */

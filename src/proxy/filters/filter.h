@@ -22,6 +22,7 @@
     X(cached_parts)                                                                                \
     X(transcript)                                                                                  \
     X(usage) /* before the body is replaced by one that may lack the counts */                     \
+    X(unasked_usage)                                                                               \
     X(merging)                                                                                     \
     X(rewriting)
 

@@ -140,6 +140,7 @@ struct gv_request {
     struct gv_relay relay;
     /* finish */
     struct gv_usage usage; /* token counts that the engine reported */
+    bool is_usage_asked;   /* by the router, and not by the client: see usage_asking.h */
     struct gv_request_times times;
     struct gv_trace *trace;  /* owned; NULL: the request is not traced */
     enum gv_problem problem; /* the error that the client got; NONE: none */
