@@ -18,10 +18,10 @@ static bool read_bearer(const struct gv_admin_request *request, struct gv_slice 
     return given->data != NULL;
 }
 
-static bool is_client_key(const struct gv_config *config, struct gv_slice given)
+static bool is_client_key(const struct gv_admin_parts *parts, struct gv_slice given)
 {
-    const struct gv_config_list *keys = &config->api_keys;
-    return gv_token_is_any(given, (const char *const *)keys->items, keys->count);
+    const struct gv_api_key *key = gv_tenants_find_key(parts->shared->tenants, given);
+    return key != NULL && key->tenant == NULL;
 }
 
 static bool is_tenant_key(const struct gv_admin_parts *parts, struct gv_slice given)
@@ -89,7 +89,7 @@ static bool admit_to_models(const struct gv_admin_parts *parts,
     struct gv_slice given;
     struct gv_control_key key;
     if (!are_clients_checked(parts) || !read_bearer(request, &given) ||
-        is_client_key(config, given) || is_tenant_key(parts, given) ||
+        is_client_key(parts, given) || is_tenant_key(parts, given) ||
         gv_control_key_find(&config->control_keys, given, &key)) {
         return true;
     }
@@ -113,7 +113,7 @@ static bool admit_to_metrics(const struct gv_admin_parts *parts,
         refuse_bearer(request, response);
         return false;
     }
-    if (is_client_key(config, given) || gv_control_key_find(&config->control_keys, given, &key)) {
+    if (is_client_key(parts, given) || gv_control_key_find(&config->control_keys, given, &key)) {
         return true;
     }
     if (is_tenant_key(parts, given)) {
@@ -148,7 +148,7 @@ bool gv_auth_admit(const struct gv_admin_parts *parts, const struct gv_admin_req
         return need != GV_AUTH_CHANGE || gv_csrf_admit(parts->shared->config, request, response);
     }
     struct gv_slice given;
-    if (read_bearer(request, &given) && is_client_key(config, given)) {
+    if (read_bearer(request, &given) && is_client_key(parts, given)) {
         return true;
     }
     refuse_bearer(request, response);

@@ -102,6 +102,9 @@ void gv_config_check_placeholders(struct gv_loading *loading);
 void gv_config_add_text(struct gv_loading *loading, struct gv_config_list *list,
                         struct gv_slice text, const char *named);
 
+/** Sort the keys of tenants by tenant; those of one tenant keep their order. */
+void gv_config_sort_tenant_keys(struct gv_loading *loading);
+
 /** Report keys that stand for more than one role: client, tenant, user, administrator. */
 void gv_config_check_roles(struct gv_loading *loading);
 

@@ -65,7 +65,8 @@ static bool find_key(const struct gv_option *option, const char *value, struct g
     char name[GV_TENANT_NAME_MAX];
     struct gv_control_key control;
     if (option->offset == offsetof(struct gv_config, tenant_api_keys)) {
-        *form = "NAME:KEY, the name 1 to 63 of the letters a-z and A-Z, digits, '.', '_' and '-'";
+        *form = "NAME:KEY, the name 1 to 63 of the letters a-z and A-Z, digits, '.', '_' and '-'; "
+                "or NAME@KEY_NAME:KEY, with 1 to 31 of them as the name of the key";
         return gv_tenant_key_parse(value, name, key);
     }
     if (option->offset == offsetof(struct gv_config, control_keys)) {

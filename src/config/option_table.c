@@ -69,8 +69,9 @@ static const struct gv_option table[] = {
     SECRET("tenant-api-keys", KEYS, SERVING, tenant_api_keys, 1, 4096,
            "Key of a tenant, written NAME:KEY; several may be given, also several for one name. "
            "Clients may show it as they may --api-key; the admin port does not take it."),
-    SECRET("tenant-api-keys-file", KEY_FILE, SERVING, tenant_api_keys, 0, 0,
-           "File with one NAME:KEY per line."),
+    SECRET(
+        "tenant-api-keys-file", KEY_FILE, SERVING, tenant_api_keys, 0, 0,
+        "File with one NAME:KEY per line, or NAME@KEY_NAME:KEY to name the key in the access log."),
     ROW("tenant-rate-limit", LIST, SERVING, tenant_rate_limits, "", 0, 256,
         "Requests per second that all nodes together let a tenant send, written NAME=RATE; more "
         "get "

@@ -91,21 +91,30 @@ struct column {
     const char *form;
 };
 
-/* Find the tenant, or insert it in its place; the table has room for that. */
-static struct gv_tenant_terms *open_terms(struct gv_config *config, const char *name)
+/* Make one row for each tenant that the columns name, sorted; the table has room for all items. */
+static void list_tenants(struct gv_config *config, const struct column *column,
+                         const struct column *end)
 {
     struct gv_tenant_terms *terms = config->tenant_terms;
-    const struct gv_tenant_terms *end = terms + config->tenant_terms_count;
-    while (terms < end && by_name(name, terms) > 0) {
-        terms++;
+    size_t count = 0;
+    for (; column < end; column++) {
+        for (size_t i = 0; i < column->list->count; i++) {
+            terms[count].max_class = GV_PRIORITY_COUNT;
+            count += gv_tenant_split(column->list->items[i], '=', terms[count].name) != NULL;
+        }
     }
-    if (terms == end || by_name(name, terms) != 0) {
-        memmove(terms + 1, terms, (size_t)(end - terms) * sizeof *terms);
-        *terms = (struct gv_tenant_terms){.max_class = GV_PRIORITY_COUNT};
-        (void)gv_slice_copy_text(gv_slice_text(name), terms->name, sizeof terms->name);
-        config->tenant_terms_count += 1;
+    qsort(terms, count, sizeof *terms, by_name); /* a row begins with its name */
+    for (size_t i = 0; i < count; i++) {
+        if (i == 0 || by_name(terms[i].name, &terms[config->tenant_terms_count - 1]) != 0) {
+            terms[config->tenant_terms_count++] = terms[i];
+        }
     }
-    return terms;
+}
+
+static struct gv_tenant_terms *open_terms(struct gv_config *config, const char *name)
+{
+    return bsearch(name, config->tenant_terms, config->tenant_terms_count,
+                   sizeof *config->tenant_terms, by_name);
 }
 
 static void read_item(struct gv_loading *loading, const struct column *column, const char *item)
@@ -150,9 +159,6 @@ static void check_tenants(struct gv_loading *loading)
     const struct column *end = columns + sizeof columns / sizeof columns[0];
     size_t count = 0;
     for (const struct column *column = columns; column < end; column++) {
-        if (!is_short_enough(loading, column->flag, column->list)) {
-            return;
-        }
         count += column->list->count;
     }
     if (count == 0) {
@@ -163,6 +169,7 @@ static void check_tenants(struct gv_loading *loading)
         gv_config_error(loading, "out of memory");
         return;
     }
+    list_tenants(config, columns, end);
     for (const struct column *column = columns; column < end; column++) {
         for (size_t i = 0; i < column->list->count; i++) {
             read_item(loading, column, column->list->items[i]);

@@ -91,7 +91,7 @@ bool gv_config_read_text(const char *path, size_t bytes_max, struct gv_buf *text
         is_read = true;
     }
     if (raw != NULL) {
-        explicit_bzero(raw, bytes_max + 1);
+        explicit_bzero(raw, len); /* the pages behind it were never touched */
     }
     gv_mem_free(GV_MEM_GENERAL, raw);
     if (!is_read) {

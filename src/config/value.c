@@ -5,6 +5,7 @@
 #include "grapevine/base/addr.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/config/key_file.h"
 #include "grapevine/config/variable.h"
 #include <ctype.h>
 #include <math.h>
@@ -238,10 +239,10 @@ static void clear_prefills(struct gv_config *config)
 }
 
 /* One error is enough, however many values there are. */
-static void refuse_value(struct gv_loading *loading, const char *named)
+static void refuse_value(struct gv_loading *loading, const char *named, int most)
 {
     if (!loading->has_full_list) {
-        gv_config_error(loading, "%s: more than %d values", named, GV_CONFIG_LIST_MAX);
+        gv_config_error(loading, "%s: more than %d values", named, most);
     }
     loading->has_full_list = true;
 }
@@ -253,12 +254,17 @@ void gv_config_add_text(struct gv_loading *loading, struct gv_config_list *list,
         gv_config_error(loading, "%s: a value that is empty or has a control character", named);
         return;
     }
-    if (list->count == GV_CONFIG_LIST_MAX) {
-        refuse_value(loading, named);
+    bool has_keys = list == &loading->config->api_keys || list == &loading->config->tenant_api_keys;
+    int most = has_keys ? GV_API_KEYS_MAX : GV_CONFIG_LIST_MAX;
+    if (list->count == (size_t)most) {
+        refuse_value(loading, named, most);
         return;
     }
     char *copy = gv_mem_new(GV_MEM_GENERAL, text.len + 1);
-    char **items = gv_mem_resize(GV_MEM_GENERAL, list->items, (list->count + 1) * sizeof *items);
+    char **items = list->items;
+    if ((list->count & (list->count - 1)) == 0) { /* the room doubles at each power of two */
+        items = gv_mem_resize(GV_MEM_GENERAL, items, (2 * list->count + 1) * sizeof *items);
+    }
     if (items != NULL) {
         list->items = items;
     }
@@ -325,7 +331,7 @@ static void add_prefill(struct gv_loading *loading, const char *value, const cha
         return;
     }
     if (config->prefill_count == GV_CONFIG_LIST_MAX) {
-        refuse_value(loading, named);
+        refuse_value(loading, named, GV_CONFIG_LIST_MAX);
         return;
     }
     struct gv_config_prefill *prefills = gv_mem_resize(

@@ -58,7 +58,7 @@ struct gv_node {
     struct gv_policy *keyed[GV_POOL_COUNT]; /* for requests with a routing key; may be NULL */
     struct gv_admission *admission;         /* NULL without limits */
     struct gv_quota *quota;                 /* NULL: no tenant has a limit */
-    struct gv_tenants *tenants;             /* NULL: there are none */
+    struct gv_tenants *tenants;             /* NULL: clients need no key */
     struct gv_latest *latest;
     struct gv_generation *generation; /* of the last reload; NULL: there was none */
     struct gv_fingerprint_secret secret;

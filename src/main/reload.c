@@ -162,7 +162,7 @@ static enum gv_err make_parts(struct reload *reload)
     if (err == GV_OK && reload->changes[GV_RELOAD_QUOTA]) {
         err = gv_node_make_quota(config, &shared->quota);
     }
-    if (err == GV_OK && config->tenant_api_keys.count > 0 &&
+    if (err == GV_OK && config->tenant_api_keys.count + config->api_keys.count > 0 &&
         (reload->changes[GV_RELOAD_KEYS] || reload->changes[GV_RELOAD_QUOTA])) {
         err = gv_tenants_new(config, shared->quota, &shared->tenants);
     }

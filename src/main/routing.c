@@ -75,7 +75,7 @@ enum gv_err gv_node_make_quota(const struct gv_config *config, struct gv_quota *
 static enum gv_err open_tenants(struct gv_node *node)
 {
     enum gv_err err = gv_node_make_quota(node->config, &node->quota);
-    if (err == GV_OK && node->config->tenant_api_keys.count > 0) {
+    if (err == GV_OK && node->config->tenant_api_keys.count + node->config->api_keys.count > 0) {
         err = gv_tenants_new(node->config, node->quota, &node->tenants);
     }
     return err;

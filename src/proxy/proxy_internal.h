@@ -186,6 +186,9 @@ bool gv_request_head_hides_key(const struct gv_client *client);
 /** The name of the tenant that sent the current request; "" for others. */
 const char *gv_request_head_tenant(const struct gv_client *client);
 
+/** The name or digest of the API key of the current request; "" if it has shown none. */
+const char *gv_request_head_key_name(const struct gv_client *client);
+
 /** Append the header lines that every response to the current request carries; `problem` is the
  * error it reports, or NONE. If the request head could not be parsed, that is the request id alone.
  * Errors: as gv_buf_append(). */

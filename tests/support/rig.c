@@ -1,5 +1,6 @@
 /* rig.c - see rig.h. */
 #include "support/rig.h"
+#include "grapevine/proxy/tenants.h"
 #include "grapevine/routing/queues.h"
 
 #include "grapevine/base/mem.h"
@@ -207,6 +208,11 @@ void gv_rig_start(struct gv_rig *rig)
     rig->probe_shared.breakers = rig->breakers;
     CU_ASSERT_EQUAL_FATAL(gv_panic_new(rig->config.panic_per_second, &rig->panic), GV_OK);
     rig->shared.panic = rig->panic;
+    rig->keys = NULL;
+    if (rig->shared.tenants == NULL && rig->config.api_keys.count > 0) {
+        CU_ASSERT_EQUAL_FATAL(gv_tenants_new(&rig->config, NULL, &rig->keys), GV_OK);
+        rig->shared.tenants = rig->keys;
+    }
     CU_ASSERT_EQUAL_FATAL(gv_proxy_open(rig->loop, &rig->shared, &addr, &rig->proxy), GV_OK);
     rig->port = gv_proxy_address(rig->proxy).port;
     CU_ASSERT_EQUAL_FATAL(gv_loop_start(rig->loop), GV_OK);
@@ -265,6 +271,7 @@ void gv_rig_stop(struct gv_rig *rig)
     gv_breakers_free(rig->breakers);
     gv_activity_free(rig->activity);
     gv_panic_free(rig->panic);
+    gv_tenants_free(rig->keys);
     gv_registry_free(rig->registry);
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_REQUEST), 0);
     for (size_t i = 0; i < rig->fake_count; i++) {

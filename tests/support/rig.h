@@ -22,7 +22,8 @@ struct gv_rig {
     struct gv_load_table *load;
     struct gv_breakers *breakers; /* made by gv_rig_start() from the config */
     struct gv_activity *activity;
-    struct gv_panic *panic; /* made by gv_rig_start() from the config */
+    struct gv_tenants *keys; /* made by gv_rig_start() for --api-key, unless `shared` has them */
+    struct gv_panic *panic;  /* made by gv_rig_start() from the config */
     struct gv_fingerprint_secret secret;
     struct gv_proxy_shared shared;
     struct gv_probe_shared probe_shared;

@@ -17,9 +17,10 @@
 #include "grapevine/base/buf.h"
 #include <stdbool.h>
 
-#define GV_KEY_FILE_BYTES_MAX 65536
-#define GV_API_KEY_BYTES_MAX  4096 /* of a key with the names in front of it */
-#define GV_KEY_WHY_BYTES      256  /* of an error message, with its NUL */
+#define GV_KEY_FILE_BYTES_MAX (32u * 1024 * 1024)
+#define GV_API_KEYS_MAX       262144 /* of --api-key, and of --tenant-api-keys */
+#define GV_API_KEY_BYTES_MAX  4096   /* of a key with the names in front of it */
+#define GV_KEY_WHY_BYTES      256    /* of an error message, with its NUL */
 
 struct gv_key_file {
     struct gv_buf text; /* owned; wiped by gv_key_file_close() */

@@ -1,7 +1,8 @@
 /*
  * tenant.h - parses the API keys and rate limits of tenants: "acme:sk-123" and "acme=50".
  *
- * The name of a tenant has 1 to 63 letters, digits, '.', '_' or '-'. Pure.
+ * The name of a tenant has 1 to 63 letters, digits, '.', '_' or '-'. A key may have a name of
+ * 1 to 31 of the same characters: "acme@ci:sk-123". Pure.
  */
 #ifndef GV_CONFIG_TENANT_H
 #define GV_CONFIG_TENANT_H
@@ -11,7 +12,8 @@
 #include "grapevine/routing/quota.h"
 #include <stdbool.h>
 
-#define GV_TENANT_RATE_MAX 1e6 /* requests per second */
+#define GV_TENANT_RATE_MAX  1e6 /* requests per second */
+#define GV_API_KEY_NAME_MAX 32  /* with its NUL */
 
 /** Copy the name before `mark`, and return the text behind it. NULL: the name is invalid. */
 const char *gv_tenant_split(const char *item, char mark, char name[GV_TENANT_NAME_MAX]);
@@ -19,10 +21,13 @@ const char *gv_tenant_split(const char *item, char mark, char name[GV_TENANT_NAM
 /** Parse a number above 0 and up to `most`. false: `text` is something else. */
 bool gv_tenant_number_parse(const char *text, double most, double *number);
 
-/** Is a key of the tenant with this name given? */
+/** Is a key of the tenant with this name given? A binary search, in keys that are sorted. */
 bool gv_tenant_has_key(const struct gv_config *config, const char *name);
 
-/** Parse "NAME:KEY"; `key` is borrowed from `item`. false: another form. */
+/** The name of the key in a valid item, borrowed from it; empty: it has none. */
+struct gv_slice gv_tenant_key_name(const char *item);
+
+/** Parse "NAME:KEY" or "NAME@KEY_NAME:KEY"; `key` is borrowed from `item`. false: another form. */
 bool gv_tenant_key_parse(const char *item, char name[GV_TENANT_NAME_MAX], struct gv_slice *key);
 
 /** Parse "NAME=RATE" with 0 < RATE <= GV_TENANT_RATE_MAX. false: another form. */

@@ -11,7 +11,7 @@
 #include "grapevine/routing/queues.h"
 #include "grapevine/routing/quota.h"
 
-#define GV_TERMS_ITEMS_MAX  1024u /* of each option that is written NAME=VALUE */
+#define GV_TERMS_ITEMS_MAX  1024u /* of --objective-class */
 #define GV_TERMS_WEIGHT_MIN 0.001
 #define GV_TERMS_WEIGHT_MAX 1000.0
 #define GV_TERMS_WAIT_MAX_S 604800.0

@@ -2,15 +2,20 @@
  * tenants.h - finds the tenant that an API key belongs to.
  *
  * A tenant has its own API keys (--tenant-api-keys) and may have a rate limit
- * (--tenant-rate-limit). Only hashes of the keys are stored, and a lookup takes the same time
- * whatever the key is. Immutable once made: any thread.
+ * (--tenant-rate-limit). Only hashes of the keys are stored, in a hash table that also has those of
+ * --api-key. The time of a lookup depends on the hash alone, so it does not tell how much of a key
+ * was right. Immutable once made: any thread.
  */
 #ifndef GV_PROXY_TENANTS_H
 #define GV_PROXY_TENANTS_H
 
 #include "grapevine/base/slice.h"
 #include "grapevine/config/config.h"
+#include "grapevine/config/tenant.h"
 #include "grapevine/routing/quota.h"
+
+/* The digest of a shorter key is never shown, since guesses could be tested against it. */
+#define GV_API_KEY_DIGEST_BYTES_MIN 20
 
 struct gv_tenants;
 
@@ -18,6 +23,11 @@ struct gv_tenant {
     char name[GV_TENANT_NAME_MAX];
     struct gv_quota *limits; /* borrowed; may be NULL */
     uint32_t quota;          /* index in `limits`; GV_QUOTA_NONE: no limit */
+};
+
+struct gv_api_key {
+    const struct gv_tenant *tenant; /* NULL: an --api-key */
+    char name[GV_API_KEY_NAME_MAX]; /* the operator's, 12 hex digits of its hash, or "(short)" */
 };
 
 /** Write the limits of `config` for gv_quota_new(), and return their number. They point into
@@ -32,6 +42,9 @@ uint32_t gv_tenants_limits(const struct gv_config *config,
 GV_MUST_USE enum gv_err gv_tenants_new(const struct gv_config *config, struct gv_quota *quota,
                                        struct gv_tenants **tenants);
 void gv_tenants_free(struct gv_tenants *tenants); /* NULL is fine */
+
+/** The key of a tenant or of --api-key, borrowed from `tenants` (may be NULL); NULL: unknown. */
+const struct gv_api_key *gv_tenants_find_key(const struct gv_tenants *tenants, struct gv_slice key);
 
 /** The owner of `key`; NULL: not a tenant. */
 const struct gv_tenant *gv_tenants_find(const struct gv_tenants *tenants, struct gv_slice key);

@@ -334,6 +334,7 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
         GV_UINT("output_tokens", record->spent.output_tokens),
         GV_STR("estimated", gv_spent_mark(&record->spent)),
         GV_REAL("between_tokens_ms", between_tokens_us(record) / 1e3),
+        GV_STR("api_key", record->api_key != NULL ? record->api_key : ""),
         {.key = NULL},
     };
     gv_access_output_write(level, fields);

@@ -105,7 +105,8 @@ struct gv_access_record {
     uint64_t body_bytes; /* sent to the client */
     uint32_t retry_count;
     const char *request_id;
-    const char *tenant; /* owner of the API key, or as a trusted header says; "" none */
+    const char *tenant;  /* owner of the API key, or as a trusted header says; "" none */
+    const char *api_key; /* its name or digest; "" or NULL none */
     struct gv_addr client;
     enum gv_access_protocol protocol;
     bool is_routine; /* a successful readiness probe: logged at debug level only */

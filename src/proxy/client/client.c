@@ -120,6 +120,7 @@ static void write_access_log(struct gv_client *client, uint16_t status, enum gv_
         .body_bytes = bytes,
         .request_id = client->request_id,
         .tenant = gv_request_head_tenant(client),
+        .api_key = gv_request_head_key_name(client),
         .client = gv_stream_peer(client->stream),
         .is_routine =
             client->has_head && status == 200 &&

@@ -58,6 +58,7 @@ static bool is_authorized(struct gv_client *client, const struct gv_head *head)
     const struct gv_config_list *keys = &shared->config->api_keys;
     bool is_open = keys->count == 0 && shared->tenants == NULL;
     client->tenant = NULL;
+    client->api_key = NULL;
     if (is_open || is_public(head->path)) {
         return true;
     }
@@ -73,11 +74,9 @@ static bool is_authorized(struct gv_client *client, const struct gv_head *head)
     if (given.len == 0) {
         return false;
     }
-    if (shared->tenants != NULL) {
-        client->tenant = gv_tenants_find(shared->tenants, given);
-    }
-    return gv_token_is_any(given, (const char *const *)keys->items, keys->count) ||
-           client->tenant != NULL;
+    client->api_key = gv_tenants_find_key(shared->tenants, given);
+    client->tenant = client->api_key != NULL ? client->api_key->tenant : NULL;
+    return client->api_key != NULL;
 }
 
 /* Does the admin API have a handler for this method and path that reads the body? */
@@ -280,6 +279,11 @@ bool gv_request_head_hides_key(const struct gv_client *client)
 const char *gv_request_head_tenant(const struct gv_client *client)
 {
     return client->has_head && client->tenant != NULL ? client->tenant->name : "";
+}
+
+const char *gv_request_head_key_name(const struct gv_client *client)
+{
+    return client->has_head && client->api_key != NULL ? client->api_key->name : "";
 }
 
 /* ---- the request id ---- */

@@ -6,13 +6,20 @@
 #include "grapevine/config/tenant.h"
 #include "grapevine/crypto/token.h"
 
+#include <stdio.h>
+#include <string.h>
+
 struct entry {
-    struct gv_token_hash key;
-    struct gv_tenant tenant;
+    struct gv_token_hash hash;
+    struct gv_api_key key;
 };
 
 struct gv_tenants {
-    size_t count;
+    struct gv_tenant *tenants; /* owned */
+    size_t tenant_count;
+    uint32_t *slots;  /* owned: 1 + an index in `entries`; 0: free, as at least half of them are */
+    size_t slot_mask; /* their number, a power of two, less one */
+    uint32_t count;
     struct entry entries[];
 };
 
@@ -30,24 +37,79 @@ uint32_t gv_tenants_limits(const struct gv_config *config,
     return (uint32_t)list->count;
 }
 
+/* The slot that has this hash, or else the free one where it belongs. */
+static uint32_t *slot_of(const struct gv_tenants *tenants, const struct gv_token_hash *hash)
+{
+    size_t at;
+    memcpy(&at, hash->bytes, sizeof at);
+    for (;; at++) {
+        uint32_t *slot = &tenants->slots[at & tenants->slot_mask];
+        if (*slot == 0 || gv_token_hash_equal(hash, &tenants->entries[*slot - 1].hash)) {
+            return slot;
+        }
+    }
+}
+
+/* A key that is given twice keeps its first name. */
+static void add_key(struct gv_tenants *tenants, struct gv_slice key, struct gv_slice name,
+                    const struct gv_tenant *tenant)
+{
+    struct entry entry = {.hash = gv_token_hash(key), .key = {.tenant = tenant, .name = "(short)"}};
+    const uint8_t *bytes = entry.hash.bytes;
+    if (name.len > 0) {
+        (void)gv_slice_copy_text(name, entry.key.name, sizeof entry.key.name);
+    } else if (key.len >= GV_API_KEY_DIGEST_BYTES_MIN) {
+        (void)snprintf(entry.key.name, sizeof entry.key.name, "%02x%02x%02x%02x%02x%02x", bytes[0],
+                       bytes[1], bytes[2], bytes[3], bytes[4], bytes[5]);
+    }
+    uint32_t *slot = slot_of(tenants, &entry.hash);
+    if (*slot == 0) {
+        tenants->entries[tenants->count++] = entry;
+        *slot = tenants->count;
+    }
+}
+
+/* The keys of one tenant follow each other in the configuration. */
+static void add_tenant_key(struct gv_tenants *tenants, const char *item, struct gv_quota *quota)
+{
+    struct gv_tenant *next = &tenants->tenants[tenants->tenant_count];
+    struct gv_slice key;
+    bool is_key = gv_tenant_key_parse(item, next->name, &key);
+    GV_ASSERT(is_key);
+    if (tenants->tenant_count == 0 || strcmp(next[-1].name, next->name) != 0) {
+        next->limits = quota;
+        next->quota = quota == NULL ? GV_QUOTA_NONE : gv_quota_find(quota, next->name);
+        tenants->tenant_count += 1;
+    }
+    add_key(tenants, key, gv_tenant_key_name(item), &tenants->tenants[tenants->tenant_count - 1]);
+}
+
 enum gv_err gv_tenants_new(const struct gv_config *config, struct gv_quota *quota,
                            struct gv_tenants **tenants)
 {
     const struct gv_config_list *keys = &config->tenant_api_keys;
+    size_t count = keys->count + config->api_keys.count;
+    size_t slot_count = 1;
+    while (slot_count < 2 * count) {
+        slot_count *= 2;
+    }
     struct gv_tenants *made =
-        gv_mem_new(GV_MEM_GENERAL, sizeof *made + keys->count * sizeof made->entries[0]);
+        gv_mem_new(GV_MEM_GENERAL, sizeof *made + count * sizeof made->entries[0]);
     if (made == NULL) {
         return GV_ENOMEM;
     }
+    made->slot_mask = slot_count - 1;
+    made->slots = gv_mem_new(GV_MEM_GENERAL, slot_count * sizeof *made->slots);
+    made->tenants = gv_mem_new(GV_MEM_GENERAL, (keys->count + 1) * sizeof *made->tenants);
+    if (made->slots == NULL || made->tenants == NULL) {
+        gv_tenants_free(made);
+        return GV_ENOMEM;
+    }
     for (size_t i = 0; i < keys->count; i++) {
-        struct entry *entry = &made->entries[made->count++];
-        struct gv_slice key;
-        bool is_key = gv_tenant_key_parse(keys->items[i], entry->tenant.name, &key);
-        GV_ASSERT(is_key);
-        entry->key = gv_token_hash(key);
-        entry->tenant.limits = quota;
-        entry->tenant.quota =
-            quota == NULL ? GV_QUOTA_NONE : gv_quota_find(quota, entry->tenant.name);
+        add_tenant_key(made, keys->items[i], quota);
+    }
+    for (size_t i = 0; i < config->api_keys.count; i++) {
+        add_key(made, gv_slice_text(config->api_keys.items[i]), gv_slice_text(""), NULL);
     }
     *tenants = made;
     return GV_OK;
@@ -55,16 +117,25 @@ enum gv_err gv_tenants_new(const struct gv_config *config, struct gv_quota *quot
 
 void gv_tenants_free(struct gv_tenants *tenants)
 {
+    if (tenants != NULL) {
+        gv_mem_free(GV_MEM_GENERAL, tenants->slots);
+        gv_mem_free(GV_MEM_GENERAL, tenants->tenants);
+    }
     gv_mem_free(GV_MEM_GENERAL, tenants);
+}
+
+const struct gv_api_key *gv_tenants_find_key(const struct gv_tenants *tenants, struct gv_slice key)
+{
+    if (tenants == NULL) {
+        return NULL;
+    }
+    struct gv_token_hash given = gv_token_hash(key);
+    uint32_t found = *slot_of(tenants, &given);
+    return found == 0 ? NULL : &tenants->entries[found - 1].key;
 }
 
 const struct gv_tenant *gv_tenants_find(const struct gv_tenants *tenants, struct gv_slice key)
 {
-    struct gv_token_hash given = gv_token_hash(key);
-    const struct gv_tenant *found = NULL;
-    for (size_t i = 0; i < tenants->count; i++) {
-        bool is_equal = gv_token_hash_equal(&given, &tenants->entries[i].key);
-        found = is_equal ? &tenants->entries[i].tenant : found;
-    }
-    return found;
+    const struct gv_api_key *found = gv_tenants_find_key(tenants, key);
+    return found == NULL ? NULL : found->tenant;
 }

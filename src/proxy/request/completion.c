@@ -207,6 +207,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .retry_count = attempts > 0 ? attempts - 1 : 0,
         .request_id = client->request_id,
         .tenant = holding->tenant.len > 0 ? holding->tenant_name : gv_request_head_tenant(client),
+        .api_key = gv_request_head_key_name(client),
         .client = gv_stream_peer(client->stream),
         .protocol = gv_client_protocol(client),
     };

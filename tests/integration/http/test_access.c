@@ -162,6 +162,8 @@ static void a_refused_key_is_answered_with_the_accepted_scheme(void)
     char *text = end();
     CU_ASSERT_PTR_NULL(strstr(text, "sesame")); /* API keys are never logged */
     CU_ASSERT_PTR_NULL(strstr(text, "wrong"));
+    const char *named = strstr(text, "(short)"); /* the name of the key, in the second line alone */
+    CU_ASSERT(named != NULL && named > strstr(text, " status=200 "));
     free(text);
 }
 

@@ -3,6 +3,9 @@
  */
 #include "run.h"
 
+#include "grapevine/config/key_file.h"
+#include "grapevine/config/tenant.h"
+
 static void tenant_keys_and_limits_are_validated(void)
 {
     struct run run;
@@ -29,4 +32,51 @@ static void tenant_keys_and_limits_are_validated(void)
             "'acme' is given twice");
 }
 
-GV_SUITE("config/tenant", GV_CASE(tenant_keys_and_limits_are_validated))
+static void a_key_may_have_a_name_of_31_characters(void)
+{
+    struct run run;
+    load(&run,
+         FLAGS("--tenant-api-keys", "acme@0123456789012345678901234567890:sk@1", "--tenant-weight",
+               "acme=2"),
+         NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    done(&run);
+    static const char *const bad[] = {
+        "acme@:sk", "@ci:sk",       "acme@ci",
+        "acme@ci:", "acme@c\"i:sk", "acme@01234567890123456789012345678901:sk"};
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+        refuses(FLAGS("--tenant-api-keys", bad[i]), "NAME@KEY_NAME:KEY");
+    }
+    refuses(FLAGS("--tenant-api-keys", "a@ci:sk", "--tenant-api-keys", "b@ci:sk"), "the same key");
+}
+
+static void the_most_keys_load_and_one_more_is_refused(void)
+{
+    size_t room = (GV_API_KEYS_MAX + 1) * 24, len = 0;
+    char *text = malloc(room);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(text);
+    for (unsigned i = 0; i < GV_API_KEYS_MAX; i++) {
+        len += (size_t)snprintf(text + len, room - len, "t%u:k%u\n", i % 20000, i);
+    }
+    struct run run;
+    load(&run, FLAGS("--tenant-api-keys-file", write_file(text)), NULL);
+    CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+    CU_ASSERT_EQUAL(run.config.tenant_api_keys.count, GV_API_KEYS_MAX);
+    for (unsigned i = 0; i < 21000; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "t%u", i);
+        CU_ASSERT_EQUAL(gv_tenant_has_key(&run.config, name), i < 20000);
+    }
+    done(&run);
+    (void)unlink(path);
+    (void)snprintf(text + len, room - len, "one:more\n");
+    refuses(FLAGS("--tenant-api-keys-file", write_file(text)), "more than 262144 values");
+    CU_ASSERT_EQUAL(truncate(path, GV_KEY_FILE_BYTES_MAX + 1), 0);
+    refuses(FLAGS("--tenant-api-keys-file", path), "is larger than 32 MiB");
+    (void)unlink(path);
+    free(text);
+}
+
+GV_SUITE("config/tenant", GV_CASE(tenant_keys_and_limits_are_validated),
+         GV_CASE(a_key_may_have_a_name_of_31_characters),
+         GV_CASE(the_most_keys_load_and_one_more_is_refused))

@@ -57,26 +57,26 @@ static void terms_are_checked_on_both_sides_of_their_limits(void)
 
 static void each_of_the_most_tenants_is_found_and_one_more_is_refused(void)
 {
-    static char list[(GV_TERMS_ITEMS_MAX + 1) * 16];
+    static char list[(GV_CONFIG_LIST_MAX + 1) * 16];
     size_t len = 0;
     struct run run;
-    for (unsigned i = 0; i < GV_TERMS_ITEMS_MAX; i++) {
-        unsigned number = i * 389 % GV_TERMS_ITEMS_MAX;
+    for (unsigned i = 0; i < GV_CONFIG_LIST_MAX; i++) {
+        unsigned number = i * 389 % GV_CONFIG_LIST_MAX;
         len += (size_t)snprintf(list + len, sizeof list - len, "%st%u=%u", i > 0 ? "," : "", number,
                                 number % 1000 + 1);
     }
     load(&run, FLAGS(TRUST, "--tenant-weight", list), NULL);
     CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
-    for (unsigned i = 0; i <= GV_TERMS_ITEMS_MAX; i++) {
+    for (unsigned i = 0; i <= GV_CONFIG_LIST_MAX; i++) {
         char name[16];
         (void)snprintf(name, sizeof name, "t%u", i);
         const struct gv_tenant_terms *terms = gv_terms_find(&run.config, gv_slice_text(name));
-        CU_ASSERT(i < GV_TERMS_ITEMS_MAX ? terms != NULL && terms->weight == i % 1000 + 1
+        CU_ASSERT(i < GV_CONFIG_LIST_MAX ? terms != NULL && terms->weight == i % 1000 + 1
                                          : terms == NULL);
     }
     done(&run);
     (void)snprintf(list + len, sizeof list - len, ",more=1");
-    refuses(FLAGS(TRUST, "--tenant-weight", list), "1025 values; allowed are 1024");
+    refuses(FLAGS(TRUST, "--tenant-weight", list), "more than 16384 values");
 }
 
 GV_SUITE("config/terms", GV_CASE(admission_is_on_unless_it_is_turned_off),
