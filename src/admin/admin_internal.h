@@ -160,6 +160,9 @@ void gv_config_api_reload(const struct gv_admin_parts *, const struct gv_admin_r
 /* explain_api.c */
 void gv_explain_api_run(const struct gv_admin_parts *, const struct gv_admin_request *,
                         struct gv_response *);
+/* tenants_api.c */
+void gv_tenants_api_get(const struct gv_admin_parts *, const struct gv_admin_request *,
+                        struct gv_response *);
 /* keys_api.c */
 void gv_keys_api_list(const struct gv_admin_parts *, const struct gv_admin_request *,
                       struct gv_response *);

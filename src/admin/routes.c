@@ -58,6 +58,7 @@ static const struct route routes[] = {
     LOCAL(DELETE, "/grapevine/v1/drained/{id}", CHANGE, gv_workers_api_drain),
     LOCAL(GET, "/grapevine/v1/trees", READ, gv_cluster_api_trees),
     LOCAL(GET, "/grapevine/v1/queues", READ, gv_queue_state_get),
+    LOCAL(GET, "/grapevine/v1/tenants", READ, gv_tenants_api_get),
     LOCAL(GET, "/grapevine/v1/digest", READ, gv_cluster_api_digest),
     LOCAL(GET, "/grapevine/v1/keys", READ, gv_keys_api_list),
     LOCAL(POST, "/grapevine/v1/keys/install", CHANGE, gv_keys_api_install),

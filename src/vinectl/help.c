@@ -108,6 +108,11 @@ static const struct command commands[] = {
      "Rotate by generate, install, use, retire, in this order; a step that was interrupted can be "
      "taken again. Needs nodes with an API key. docs/security.md says what it is worth.\n",
      true, keys_command},
+    {"tenants", "[NAME]", "the requests and tokens of each tenant, over all nodes",
+     "With NAME, those of one tenant by model and by key. LIMITED: requests that its limits "
+     "refused. CACHED is a part of PROMPT, and ESTIMATED of PROMPT and OUTPUT. IDLE: the time "
+     "since the last request. The tenant (none) has the requests with an --api-key.\n",
+     true, tenants_command},
     {"settings", "list|set|unset", "values that hold on all nodes while they run: look, change",
      "  settings list\n"
      "  settings set NAME VALUE\n"

@@ -65,6 +65,7 @@ enum outcome wait_command(const struct context *context);
 enum outcome keys_command(const struct context *context);
 enum outcome settings_command(const struct context *context);
 enum outcome config_command(const struct context *context);
+enum outcome tenants_command(const struct context *context);
 enum outcome reload_command(const struct context *context);
 
 /** Print `json` to stdout and free it: indented, unless the next one was called for --watch. */

@@ -32,13 +32,14 @@ static bool has_keyboard;
 
 bool watch_is_allowed(const struct context *context, const char *command)
 {
-    static const char *const readers[] = {"status", "top",      "nodes", "reachability",
-                                          "gossip", "workers",  "tree",  "diff",
-                                          "keys",   "settings", "config"};
+    static const char *const readers[] = {"status", "top",      "nodes",  "reachability",
+                                          "gossip", "workers",  "tree",   "diff",
+                                          "keys",   "settings", "config", "tenants"};
     bool only_lists = context->arg_count == 0 || strcmp(context->args[0], "list") == 0;
     for (size_t i = 0; i < sizeof readers / sizeof readers[0]; i++) {
         if (strcmp(command, readers[i]) == 0) {
-            return only_lists || strcmp(command, "config") == 0; /* its words are a filter */
+            /* The words of these two are a filter. */
+            return only_lists || strcmp(command, "config") == 0 || strcmp(command, "tenants") == 0;
         }
     }
     return false;

@@ -209,6 +209,7 @@ struct gv_config {
     char *access_log;                /* "stderr", "stdout", "off", or a path */
     double access_log_sample;        /* share of the successful requests, 0 to 1 */
     uint32_t reuse_port;             /* another process may listen on `port`, too */
+    uint32_t tenant_metrics_max;     /* pairs of tenant and model with series of their own */
     uint32_t prometheus_require_key; /* for GET /metrics on the admin port */
     uint32_t routing_key_override;   /* routing keys are sticky under every policy */
     uint32_t decision_headers; /* report the chosen worker and the reason in response headers */

@@ -4,6 +4,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/proxy/recent.h"
+#include "grapevine/proxy/tally.h"
 #include "proxy/request/gate.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
@@ -159,6 +160,21 @@ static struct gv_access_delays delays_of(const struct gv_request *request)
     };
 }
 
+/* A model that no worker serves is left out, or a client could fill the tally with names. */
+static void tally(const struct gv_request *request, const struct gv_access_record *record)
+{
+    bool is_served = record->key != NULL && record->key[0] != '\0';
+    const struct gv_tally_request ended = {.tenant = gv_slice_text(record->tenant),
+                                           .model = is_served ? record->model : gv_slice_text(""),
+                                           .key = gv_slice_text(record->api_key),
+                                           .spent = record->spent,
+                                           .is_limited =
+                                               record->outcome == GV_OUTCOME_PROBLEM &&
+                                               record->problem == GV_PROBLEM_TENANT_LIMIT};
+    gv_tally_add(&ended, request->proxy->shared->config->tenant_metrics_max,
+                 gv_loop_now_ms(request->proxy->loop));
+}
+
 void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
 {
     if (!gv_gate_is_open(request) && outcome == GV_OUTCOME_CLIENT_GONE) {
@@ -212,6 +228,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .protocol = gv_client_protocol(client),
     };
     gv_access_write(&request->proxy->access, &record);
+    tally(request, &record);
     if (!gv_gate_is_open(request)) {
         return;
     }

@@ -1,0 +1,55 @@
+/*
+ * tally.h - what each tenant has used of each model at this node, and which keys it has shown.
+ *
+ * Like the metrics, the tally belongs to the process and begins with it. Any thread.
+ */
+#ifndef GV_PROXY_TALLY_H
+#define GV_PROXY_TALLY_H
+
+#include "grapevine/api/spent.h"
+#include "grapevine/base/slice.h"
+
+#define GV_TALLY_MODEL_ROWS_MAX 65536u    /* pairs of tenant and model */
+#define GV_TALLY_KEY_ROWS_MAX   262144u   /* pairs of tenant and key */
+#define GV_TALLY_OTHER          "(other)" /* the tenant and name of all that has found no room */
+#define GV_TALLY_NO_TENANT      "(none)"  /* the tenant of an --api-key */
+
+enum gv_tally_table {
+    GV_TALLY_MODELS = 0,
+    GV_TALLY_KEYS,
+    GV_TALLY_TABLE_COUNT
+};
+
+enum gv_tally_count {
+    GV_TALLY_REQUESTS = 0,
+    GV_TALLY_LIMITED, /* those of the requests that a limit of the tenant has refused */
+    GV_TALLY_PROMPT,
+    GV_TALLY_CACHED,
+    GV_TALLY_OUTPUT,
+    GV_TALLY_ESTIMATED, /* those of the tokens of prompt and output that are estimates */
+    GV_TALLY_COUNT
+};
+
+/* A request that has ended. Its names may be any bytes. */
+struct gv_tally_request {
+    struct gv_slice tenant, model, key; /* each may be empty */
+    struct gv_spent spent;
+    bool is_limited;
+};
+
+struct gv_tally_row {
+    const char *tenant, *name; /* printable UTF-8, valid until the process ends */
+    uint64_t counts[GV_TALLY_COUNT];
+    uint64_t tokens_per_min; /* of prompts and output, in about the last minute */
+    uint64_t idle_ms;        /* since the last request */
+};
+
+/** Count a request, unless it has neither tenant nor key. The first `series_max` pairs of tenant
+ * and model get metrics of their own. */
+void gv_tally_add(const struct gv_tally_request *request, uint32_t series_max, uint64_t now_ms);
+
+/** Call `on_row` for each row of a table; no lock is held meanwhile. */
+void gv_tally_each(enum gv_tally_table table, uint64_t now_ms,
+                   void (*on_row)(void *owner, const struct gv_tally_row *row), void *owner);
+
+#endif
