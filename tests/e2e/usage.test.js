@@ -15,8 +15,8 @@ const chat = '/v1/chat/completions';
 const start = async (t, kind, ...flags) => {
   const folder = mkdtempSync(`${tmpdir()}/grapevine-usage-`);
   t.after(() => rmSync(folder, { recursive: true }));
-  const engine = await startEngine('--kind', kind, '--prefill-tps', '0', '--decode-ms', '1', '--per-running-ms', '0');
-  const router = await startRouter('--worker-urls', engine.url, '--log-json', '--access-log', `${folder}/access.log`, ...flags);
+  const engine = await startEngine('--count', '2', '--kind', kind, '--prefill-tps', '0', '--decode-ms', '1', '--per-running-ms', '0');
+  const router = await startRouter('--worker-urls', ...engine.urls, '--log-json', '--access-log', `${folder}/access.log`, ...flags);
   await until('readiness', async () => (await fetch(`${router.url}/readiness`)).ok);
   let count = 0;
   const send = (path, body, options = {}) => fetch(`${router.url}${path}`, {
@@ -25,7 +25,7 @@ const start = async (t, kind, ...flags) => {
   });
   const line = () => until('the access line', () => readFileSync(`${folder}/access.log`, 'utf8').split('\n').slice(0, -1)
     .map((one) => JSON.parse(one)).find((one) => one.request_id === `usage-${count}`));
-  return { folder, send, line };
+  return { engine, folder, send, line };
 };
 
 const requests = [
@@ -93,3 +93,18 @@ for (const kind of ['vllm', 'sglang']) {
     }
   });
 }
+
+test('a continued answer is charged once, and its prompt is marked', async (t) => {
+  const { engine, send, line } = await start(t, 'vllm', '--stream-usage', 'all');
+  const body = { messages, max_tokens: 60, stream: true };
+  await (await send(chat, body)).text();
+  const unbroken = await line();
+  const fault = JSON.stringify({ kind: 'close_mid_stream', count: 1, after_bytes: 3000 });
+  assert.ok((await fetch(`${unbroken.worker}/_mock/fault`, { method: 'POST', body: fault })).ok);
+  assert.doesNotMatch(await (await send(chat, body)).text(), /prompt_tokens/);
+  const one = await line();
+  assert.equal(one.worker, engine.urls.find((url) => url !== unbroken.worker));
+  assert.deepEqual([one.outcome, one.estimated, one.prompt_cached_tokens, one.output_tokens], ['ok', 'prompt', -1, 60]);
+  const excess = one.prompt_tokens - unbroken.prompt_tokens;
+  assert.ok(Math.abs(excess) <= 8, `${excess}`);
+});

@@ -40,7 +40,8 @@ struct gv_spent gv_spent_of(const struct gv_usage *usage, const struct gv_spendi
         return spent;
     }
     spent.prompt_tokens = has_prompt ? usage->tokens[GV_USAGE_PROMPT] : spending->prompt_estimate;
-    spent.is_prompt_estimated = !has_prompt;
+    /* A later worker counts the answer so far into the prompt, and may split it differently. */
+    spent.is_prompt_estimated = !has_prompt || spending->is_continued;
     /* The cache of a later worker was filled by the router's own questions. */
     spent.has_cached = usage->found[GV_USAGE_CACHED] && !spending->is_continued;
     if (spent.has_cached) {

@@ -43,7 +43,7 @@ static void a_stream_is_estimated_until_its_engine_reports(void)
         CU_ASSERT_EQUAL(spent.output_tokens, 500);
         CU_ASSERT_EQUAL(spent.has_cached, !spending.is_continued);
         CU_ASSERT_EQUAL(spent.cached_tokens, spending.is_continued ? 0 : 64);
-        CU_ASSERT_STRING_EQUAL(gv_spent_mark(&spent), "");
+        CU_ASSERT_STRING_EQUAL(gv_spent_mark(&spent), spending.is_continued ? "prompt" : "");
     }
 }
 
