@@ -76,7 +76,7 @@ static void add_tenant_key(struct gv_tenants *tenants, const char *item, struct 
     struct gv_slice key;
     bool is_key = gv_tenant_key_parse(item, next->name, &key);
     GV_ASSERT(is_key);
-    if (tenants->tenant_count == 0 || strcmp(next[-1].name, next->name) != 0) {
+    if (tenants->tenant_count == 0 || !gv_slice_is(gv_slice_text(next[-1].name), next->name)) {
         next->limits = quota;
         next->quota = quota == NULL ? GV_QUOTA_NONE : gv_quota_find(quota, next->name);
         tenants->tenant_count += 1;
