@@ -75,6 +75,7 @@ static const struct route routes[] = {
     LOCAL(GET, "/grapevine/dashboard", NOTHING, gv_dashboard_file),
     LOCAL(GET, "/grapevine/dashboard.css", NOTHING, gv_dashboard_file),
     LOCAL(GET, "/grapevine/dashboard.js", NOTHING, gv_dashboard_file),
+    LOCAL(GET, "/grapevine/dashboard/{id}", NOTHING, gv_dashboard_file),
 };
 
 /* Any path of engines that goes to all workers. */

@@ -12,9 +12,56 @@ static const unsigned char html[] = {
 static const unsigned char css[] = {
 #include "dashboard.css.inc"
 };
-static const unsigned char script[] = {
+static const unsigned char activity_js[] = {
+#include "activity.js.inc"
+};
+static const unsigned char charts_js[] = {
+#include "charts.js.inc"
+};
+static const unsigned char dashboard_js[] = {
 #include "dashboard.js.inc"
 };
+static const unsigned char elements_js[] = {
+#include "elements.js.inc"
+};
+static const unsigned char format_js[] = {
+#include "format.js.inc"
+};
+static const unsigned char verdict_js[] = {
+#include "verdict.js.inc"
+};
+static const unsigned char workers_js[] = {
+#include "workers.js.inc"
+};
+
+#define SCRIPT "text/javascript; charset=utf-8"
+
+static const struct file {
+    const char *name; /* the last part of its path */
+    const char *content_type;
+    const unsigned char *bytes;
+    size_t size;
+} files[] = {
+    {"dashboard", "text/html; charset=utf-8", html, sizeof html},
+    {"dashboard.css", "text/css; charset=utf-8", css, sizeof css},
+    {"activity.js", SCRIPT, activity_js, sizeof activity_js},
+    {"charts.js", SCRIPT, charts_js, sizeof charts_js},
+    {"dashboard.js", SCRIPT, dashboard_js, sizeof dashboard_js},
+    {"elements.js", SCRIPT, elements_js, sizeof elements_js},
+    {"format.js", SCRIPT, format_js, sizeof format_js},
+    {"verdict.js", SCRIPT, verdict_js, sizeof verdict_js},
+    {"workers.js", SCRIPT, workers_js, sizeof workers_js},
+};
+
+static const struct file *find_file(const char *name)
+{
+    for (size_t i = 0; i < sizeof files / sizeof files[0]; i++) {
+        if (strcmp(files[i].name, name) == 0) {
+            return &files[i];
+        }
+    }
+    return NULL;
+}
 
 void gv_dashboard_file(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                        struct gv_response *response)
@@ -27,17 +74,13 @@ void gv_dashboard_file(const struct gv_admin_parts *parts, const struct gv_admin
                             "the dashboard is on the admin port, see --prometheus-port");
         return;
     }
-    const char *name = gv_request_id(request);
-    struct gv_slice bytes = gv_slice_of(html, sizeof html);
-    response->content_type = "text/html; charset=utf-8";
-    if (strcmp(name, "dashboard.css") == 0) {
-        bytes = gv_slice_of(css, sizeof css);
-        response->content_type = "text/css; charset=utf-8";
-    } else if (strcmp(name, "dashboard.js") == 0) {
-        bytes = gv_slice_of(script, sizeof script);
-        response->content_type = "text/javascript; charset=utf-8";
+    const struct file *file = find_file(gv_request_id(request));
+    if (file == NULL) {
+        gv_response_problem(response, GV_PROBLEM_NO_ROUTE, "the dashboard has no such file");
+        return;
     }
-    if (gv_buf_append(&response->body, bytes) != GV_OK) {
+    response->content_type = file->content_type;
+    if (gv_buf_append(&response->body, gv_slice_of(file->bytes, file->size)) != GV_OK) {
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "out of memory");
     }
 }

@@ -1,0 +1,89 @@
+// The queues, the router nodes, and what has happened lately.
+import { TRAFFIC_COLUMNS, badge, byId, column, element, filled, head, note, patch, remark, row, setText, showTable,
+  troubleOf } from './elements.js';
+import { UNKNOWN, address, age, amount, grouped, naturally, percent, time, whole } from './format.js';
+
+const DECISION_ROWS = 12;
+
+const classesOf = ({ classes }) =>
+  Object.entries(classes).filter(([, count]) => count > 0).map(([name, count]) => `${count} ${name}`).join(', ');
+
+const QUEUE_COLUMNS = [
+  column('text', 'Queue and tenant', (item) => item.key ?? (item.tenant || 'No tenant')),
+  column('text', 'Class', (item) => (item.key ? classesOf(item) : item.class)),
+  column('number', 'Waiting', (item) => amount(item.waiting)),
+  column('number', 'Longest wait', (item) => time(item.longest_wait_ms)),
+  column('number', 'Weight', (item) => amount(item.weight)),
+  column('number', 'Recent tokens', (item) => amount(item.served_tokens)),
+  column('text', 'The first waits for', ({ reason, why }) => (reason ? [reason, note(why)] : UNKNOWN)),
+];
+
+// Behind a load balancer the overview may come from an older node, which has no admission.
+export function showQueues({ admission: { note: text = '', queues = [] } = {} }) {
+  byId('waiting').hidden = !text && queues.length === 0;
+  byId('queues-frame').hidden = queues.length === 0;
+  setText('admission', text);
+  patch(byId('queues'), [head(QUEUE_COLUMNS), ...queues.map((queue) => element('tbody', {},
+    row(QUEUE_COLUMNS, queue, 'group'), queue.tenants.map((tenant) => row(QUEUE_COLUMNS, tenant))))]);
+}
+
+const NODE_COLUMNS = [
+  column('text', 'Node', (node) => [node.name, note(node.reason), note(node.no_report && `no figures: ${node.no_report}`)]),
+  column('state', 'State', (node) => badge(node.state)),
+  column('number', 'In flight', (node) => amount(node.in_flight)),
+  column('number', 'Waiting', (node) => amount(node.queued)),
+  ...TRAFFIC_COLUMNS,
+  column('number', 'Up', (node) => age(node.uptime_s)),
+  column('number', 'Version', (node) => node.version),
+  column('text', 'Address', (node) => address(node.url)),
+];
+
+export function showNodes({ nodes }) {
+  const columns = filled(NODE_COLUMNS, nodes);
+  showTable('nodes', columns,
+    [...nodes].sort((a, b) => naturally(a.name, b.name)).map((node) => row(columns, node, troubleOf(node))));
+}
+
+function reasonOf({ rule, depth, blocks, load, eligible, retries, queue_ms, queue_reason }) {
+  if (!rule) return UNKNOWN;
+  const facts = [
+    blocks > 0 && `had ${percent(depth / blocks)} of the prompt`,
+    `${load} in flight`,
+    queue_reason && `waited ${time(queue_ms)} for ${queue_reason}`,
+    retries > 0 && `attempt ${retries + 1}`,
+  ];
+  return [facts.filter(Boolean).join(', '), note(`rule “${rule}”; ${eligible} eligible`)];
+}
+
+const DECISION_COLUMNS = [
+  column('text', 'Sent to', ({ prefill, worker, model }) =>
+    [[prefill, worker].filter(Boolean).map(address).join(' → ') || 'no worker', note(model)]),
+  column('state', 'Answer', ({ status, outcome, hasFailed }) => [
+    badge(String(status), hasFailed ? 'bad' : outcome === 'ok' ? 'good' : 'neutral'),
+    note(outcome !== 'ok' && String(outcome).replaceAll('_', ' ')),
+  ]),
+  column('text', 'Why this worker', reasonOf),
+  column('number', 'Requests', (request) => whole(request.count)),
+  column('number', 'First token', (request) => time(request.first_token_ms)),
+  column('number', 'Total', (request) => time(request.total_ms)),
+  column('number', 'Ended', (request) => `${age(request.age_ms / 1000)} ago`),
+  column('text', 'Node and request', (request) => [request.node, note(request.request_id)]),
+];
+
+// Requests are alike if the same rule sent them to the same worker, which held about as much, with the same result.
+const likeness = ({ prefill, worker, model, status, outcome, rule, queue_reason, depth, blocks }) =>
+  [prefill, worker, model, status, outcome, rule, queue_reason, Math.round(4 * depth / blocks)];
+
+export function showDecisions({ decisions = [], failures = [] }) {
+  const onlyFailures = byId('only-failures').checked;
+  const requests = [...onlyFailures ? [] : decisions, ...failures.map((request) => ({ ...request, hasFailed: true }))]
+    .sort((a, b) => a.age_ms - b.age_ms);
+  const kinds = grouped(requests, likeness).map((alike) => ({ ...alike[0], count: alike.length }));
+  const shown = kinds.slice(0, onlyFailures ? Infinity : DECISION_ROWS);
+  showTable('decisions', DECISION_COLUMNS, shown.map((request) => row(DECISION_COLUMNS, request)),
+    kinds.length > shown.length && remark(DECISION_COLUMNS, `${kinds.length - shown.length} older ones are not shown.`),
+    kinds.length === 0 && remark(DECISION_COLUMNS, `No ${onlyFailures ? 'failures' : 'requests'} are recorded.`));
+  const rules = new Map(shown.filter(({ rule }) => rule).map(({ rule, why }) => [rule, why]));
+  patch(byId('rules'), [...rules].sort().flatMap(([rule, why]) =>
+    [element('dt', {}, `Rule “${rule}”`), element('dd', {}, why)]));
+}

@@ -1,0 +1,141 @@
+// The figures of the whole cluster, each with a chart of up to an hour. One cursor, moved by pointer or keys, reads all.
+import { byId, element, note, patch, setText } from './elements.js';
+import { age, amount, clock, percent, sum, time } from './format.js';
+
+const HOUR_MS = 3600e3;
+const SPANS_MS = [2, 10, 30, 60].map((minutes) => minutes * 60e3); // the shortest that holds all points is shown
+const GAP_MS = 7000; // points that are further apart are not joined
+const WIDTH = 1000;
+const HEIGHT = 100;
+
+const shortTime = (ms) => (ms < 1000 ? `${amount(ms)} ms` : `${amount(ms / 1000)} s`);
+
+// `lines` are fields of a point: the second is dotted. The scale reaches `least` at least.
+const CHARTS = [
+  { title: 'First token', lines: ['first_token_p50_ms', 'first_token_p95_ms'], format: time, tick: shortTime, least: 10,
+    detail: (point) => `median; ┄ p95 ${time(point.first_token_p95_ms)}` },
+  { title: 'Between tokens', lines: ['between_tokens_p50_ms', 'between_tokens_p95_ms'], format: time, tick: shortTime, least: 10,
+    detail: (point) => `median; ┄ p95 ${time(point.between_tokens_p95_ms)}`, isOptional: true },
+  { title: 'In flight', lines: ['in_flight', 'waiting'], format: amount, least: 2,
+    detail: (point) => `┄ ${amount(point.waiting)} wait at routers` },
+  { title: 'Engine queues', lines: ['engine_waiting'], format: amount, least: 2, detail: () => 'wait in engines' },
+  { title: 'KV in use', lines: ['kv_usage'], format: percent, least: 1, detail: () => 'in the fullest model' },
+  { title: 'Requests', lines: ['requests_per_s'], format: amount, least: 1, detail: () => 'per second' },
+  { title: 'Failed', lines: ['failed_share'], format: percent, least: 0.02, detail: () => 'answered with 5xx',
+    isBad: (point) => point.failed_share >= 0.01 },
+  { title: 'Cache hits', lines: ['hit_rate'], format: percent, least: 1,
+    detail: (point) => (point.isPredicted ? 'as the routers predict' : 'of prompt tokens') },
+  { title: 'Output tokens', lines: ['output_tokens_per_s'], format: amount, least: 2,
+    detail: (point) => `per s; input ${amount(point.input_tokens_per_s)}` },
+];
+
+let points = []; // oldest first; the last one is the present
+let spanMs;
+let cursorAtMs; // undefined while the present is shown
+
+function pointOf({ traffic = {}, nodes, groups, admission, atMs }) {
+  // A request at a prefill worker is at a decode worker, too.
+  const answering = groups.filter(({ pool }) => pool !== 'prefill').flatMap(({ workers }) => workers);
+  const reported = (field) => groups.map((group) => group[field]).filter(Number.isFinite);
+  return {
+    ...traffic,
+    atMs,
+    hit_rate: traffic.hit_rate ?? traffic.predicted_hit_rate,
+    isPredicted: !('hit_rate' in traffic) && 'predicted_hit_rate' in traffic,
+    in_flight: sum(answering, (worker) => worker.in_flight),
+    waiting: sum(nodes, (node) => node.waiting) + (admission?.waiting ?? 0),
+    engine_waiting: reported('engine_waiting').length > 0 ? sum(groups, (group) => group.engine_waiting) : undefined,
+    kv_usage: Math.max(...reported('kv_usage')),
+  };
+}
+
+// The next round number whose half is round, too.
+function roundUp(value) {
+  const unit = 10 ** Math.floor(Math.log10(value));
+  return unit * [1, 2, 4, 6, 8, 10].find((factor) => factor * unit >= value * (1 - 1e-9));
+}
+
+const xOf = (atMs) => (WIDTH * (1 - (points.at(-1).atMs - atMs) / spanMs)).toFixed(1);
+
+// Each stretch begins with a line of no length, so that a single point is a dot.
+const pathOf = (field, top) => points.map((point, i) => {
+  if (!Number.isFinite(point[field])) return '';
+  const place = `${xOf(point.atMs)} ${(HEIGHT * (1 - point[field] / top)).toFixed(1)}`;
+  const isJoined = Number.isFinite(points[i - 1]?.[field]) && point.atMs - points[i - 1].atMs <= GAP_MS;
+  return isJoined ? `L${place}` : `M${place}h0`;
+}).join('');
+
+const nearest = (atMs) =>
+  points.reduce((best, point) => (Math.abs(point.atMs - atMs) < Math.abs(best.atMs - atMs) ? point : best));
+
+// In a gap, the cursor has a time and no figures.
+function pointAtCursor() {
+  if (cursorAtMs === undefined) return points.at(-1);
+  const point = nearest(cursorAtMs);
+  return Math.abs(point.atMs - cursorAtMs) <= GAP_MS ? point : { atMs: cursorAtMs };
+}
+
+function tile({ title, lines, format, tick = format, least, detail, isBad }, point) {
+  const top = roundUp(Math.max(least, ...lines.flatMap((field) => points.map((each) => each[field]).filter(Number.isFinite))));
+  const labels = (kind, texts) => element('div', { class: kind }, texts.map((text) => element('span', {}, text)));
+  const endMs = points.at(-1).atMs;
+  const value = format(point[lines[0]]);
+  return element('div', {}, element('dt', {}, title), element('dd', {},
+    element('strong', { class: isBad?.(point) ? 'bad' : '' }, value), ' ', note(detail(point)),
+    element('div', {
+      class: 'chart', role: 'slider', tabindex: 0, 'aria-label': `${title} over time`,
+      'aria-valuemin': -spanMs / 1000, 'aria-valuemax': 0, 'aria-valuenow': Math.round((point.atMs - endMs) / 1000),
+      'aria-valuetext': `${clock(point.atMs)}: ${value} ${detail(point)}`,
+    },
+    labels('scale', [tick(top), tick(top / 2), '0']),
+    element('svg', { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: 'none', 'aria-hidden': true },
+      element('path', { class: 'grid', d: [0, HEIGHT / 2, HEIGHT].map((y) => `M0 ${y}H${WIDTH}`).join('') }),
+      lines.map((field, i) => element('path', { class: i === 0 ? 'first' : 'second', d: pathOf(field, top) })),
+      cursorAtMs !== undefined && element('path', { class: 'cursor', d: `M${xOf(point.atMs)} 0V${HEIGHT}` })),
+    labels('times', [1, 0.5, 0].map((back) => clock(endMs - back * spanMs).slice(0, 5))))));
+}
+
+let presentText = '';
+
+function draw() {
+  if (cursorAtMs < points.at(-1).atMs - spanMs) cursorAtMs = points[0].atMs;
+  const point = pointAtCursor();
+  const shown = CHARTS.filter(({ isOptional, lines }) => !isOptional || points.some((each) => lines[0] in each));
+  setText('window', cursorAtMs === undefined ? presentText : `at ${clock(point.atMs)}`);
+  patch(byId('traffic'), shown.map((chart) => tile(chart, point)));
+}
+
+export function showCharts(overview) {
+  const { nodes, window_s, atMs } = overview;
+  const reporting = nodes.filter((node) => node.traffic).length;
+  presentText = `last ${age(window_s)}, ${reporting < nodes.length ? `${reporting} of ${nodes.length}` : 'all'} nodes`;
+  points = [...points.filter((point) => point.atMs >= atMs - HOUR_MS && point.atMs < atMs), pointOf(overview)];
+  spanMs = SPANS_MS.find((span) => span >= atMs - points[0].atMs);
+  draw();
+}
+
+function moveCursor(atMs) {
+  if (atMs === cursorAtMs) return;
+  cursorAtMs = atMs;
+  draw();
+}
+
+function onPointer({ target, clientX }) {
+  const box = target.closest('.chart')?.querySelector('svg').getBoundingClientRect();
+  moveCursor(box && points.at(-1).atMs - spanMs * Math.min(1, Math.max(0, (box.right - clientX) / box.width)));
+}
+
+function onKey(event) {
+  const step = { ArrowLeft: -1, ArrowRight: 1, PageDown: -10, PageUp: 10, Home: -Infinity, End: Infinity, Escape: Infinity }[event.key];
+  if (!step || event.altKey || event.metaKey) return;
+  event.preventDefault();
+  moveCursor(points[Math.max(0, points.indexOf(nearest(cursorAtMs ?? points.at(-1).atMs)) + step)]?.atMs);
+}
+
+const traffic = byId('traffic');
+traffic.addEventListener('pointermove', onPointer);
+traffic.addEventListener('pointerdown', onPointer);
+traffic.addEventListener('keydown', onKey);
+// A finger leaves as soon as it is lifted; its cursor stays until the focus moves on.
+traffic.addEventListener('pointerleave', ({ pointerType }) => pointerType === 'touch' || moveCursor(undefined));
+traffic.addEventListener('focusout', ({ relatedTarget }) => traffic.contains(relatedTarget) || moveCursor(undefined));
