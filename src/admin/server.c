@@ -7,6 +7,7 @@
 #include "admin/admin_internal.h"
 #include "admin/connection.h"
 #include "admin/dashboard/pressures.h"
+#include "admin/dashboard/recorder.h"
 #include "admin/dashboard/window.h"
 #include "admin/fan_out.h"
 #include "admin/jobs.h"
@@ -30,6 +31,7 @@ struct gv_admin {
     struct gv_jobs jobs;
     struct gv_window window;
     struct gv_pressures pressures;
+    struct gv_recorder recorder;
     struct gv_setting_writes setting_writes;
     struct gv_inbox *inbox; /* owned; calls of the data port */
     struct gv_timer *sweep; /* owned */
@@ -127,6 +129,7 @@ static void on_sweep(void *owner)
     gv_admin_connection_sweep(&admin->probes.connections, now_ms, GV_ADMIN_IDLE_MS);
     gv_window_tick(&admin->window, admin->parts.shared->config->dashboard_window_ms, now_ms);
     gv_pressures_tick(&admin->pressures, admin->parts.shared);
+    gv_recorder_tick(&admin->recorder, &admin->parts);
     gv_metrics_api_sweep(&admin->parts, now_ms);
 }
 
@@ -187,6 +190,8 @@ enum gv_err gv_admin_open(struct gv_loop *loop, const struct gv_admin_parts *par
     gv_window_init(&admin->window, gv_loop_now_ms(loop));
     admin->parts.pressures = &admin->pressures;
     gv_pressures_init(&admin->pressures);
+    admin->parts.recorder = &admin->recorder;
+    gv_events_init(&admin->recorder.events);
     gv_list_init(&admin->fan_outs.list);
     init_port(admin, &admin->main, false);
     init_port(admin, &admin->probes, true);
@@ -220,6 +225,7 @@ void gv_admin_close(struct gv_admin *admin)
     gv_timer_close(admin->sweep);
     gv_inbox_close(admin->inbox);
     gv_fan_outs_close(&admin->fan_outs);
+    gv_events_deinit(&admin->recorder.events);
     gv_pressures_deinit(&admin->pressures);
     gv_window_deinit(&admin->window);
     gv_admin_connection_sweep(&admin->main.connections, 0, 0);

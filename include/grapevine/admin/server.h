@@ -41,6 +41,7 @@ struct gv_jobs;
 struct gv_fan_outs;
 struct gv_setting_writes;
 struct gv_pressures;
+struct gv_recorder;
 struct gv_window;
 
 /* The parts of the node that admin shows and changes. Borrowed; they must outlive it. */
@@ -60,6 +61,7 @@ struct gv_admin_parts {
     struct gv_setting_writes *setting_writes;
     struct gv_window *window;
     struct gv_pressures *pressures;
+    struct gv_recorder *recorder;
 };
 
 /** Listen on `addr`. Errors: as gv_listener_open(); GV_ENOMEM. */

@@ -24,7 +24,9 @@ bool gv_dashboard_redirect(const struct gv_admin_request *, struct gv_response *
 void gv_dashboard_report(const struct gv_admin_parts *, const struct gv_admin_request *,
                          struct gv_response *);
 /** The report of this node. A new reference, or NULL. */
-json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts);
+json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_history);
+/** Whether the request has the parameter history=1. */
+bool gv_dashboard_wants_history(const struct gv_admin_request *request);
 /** A JSON string of any bytes, with escapes for invalid and invisible ones. A new reference. */
 json_t *gv_dashboard_text(const char *text);
 

@@ -4,6 +4,7 @@
 #include "admin/api/queue_state.h"
 #include "admin/dashboard/dashboard.h"
 #include "admin/dashboard/pressures.h"
+#include "admin/dashboard/recorder.h"
 #include "admin/dashboard/verdict.h"
 #include "admin/dashboard/waiting.h"
 #include "grapevine/mesh/view.h"
@@ -27,6 +28,7 @@ enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin
         return GV_ENOMEM;
     }
     overview->nodes = json_array();
+    overview->histories = json_array();
     overview->decisions = json_array();
     overview->failures = json_array();
     overview->tenants = json_object();
@@ -38,6 +40,7 @@ void gv_overview_deinit(struct gv_overview *overview)
     json_decref(overview->tenants);
     json_decref(overview->failures);
     json_decref(overview->decisions);
+    json_decref(overview->histories);
     json_decref(overview->nodes);
     gv_mem_free(GV_MEM_GENERAL, overview->workers);
 }
@@ -120,6 +123,7 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     add_to_workers(overview, report, per_window);
     merge_requests(overview->decisions, json_object_get(report, "decisions"), name, room);
     merge_requests(overview->failures, json_object_get(report, "failures"), name, room);
+    json_array_append(overview->histories, json_object_get(report, "history"));
     overview->report_count += 1;
 }
 
@@ -264,6 +268,7 @@ json_t *gv_overview_json(struct gv_overview *overview)
         json_object_set_new(json, "admission", admission);
         gv_token_times_describe(&overview->token_times, !overview->lacks_token_times,
                                 json_object_get(json, "traffic"));
+        gv_recorder_describe(overview->parts, overview->histories, json);
         gv_verdict_set(json, &overview->per_second);
     }
     return json;

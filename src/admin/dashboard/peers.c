@@ -26,6 +26,7 @@ struct peer {
 /* The members that have not left, as they were when the request came. */
 struct peer_list {
     char api_key[GV_API_KEY_BYTES_MAX + 1];
+    bool with_history;
     uint32_t count;
     struct peer peers[];
 };
@@ -87,7 +88,8 @@ static void finish(struct gv_fan_out *fan_out, struct gv_response *response)
         const struct peer *peer = &list->peers[i];
         char why[WHY_BYTES] = "";
         if (is_self(fan_out->parts, &peer->member)) {
-            gv_overview_add(&overview, &peer->member, gv_dashboard_report_json(fan_out->parts), "");
+            gv_overview_add(&overview, &peer->member,
+                            gv_dashboard_report_json(fan_out->parts, list->with_history), "");
         } else if (peer->why_not_asked != NULL) {
             gv_overview_add(&overview, &peer->member, NULL, peer->why_not_asked);
         } else {
@@ -166,8 +168,11 @@ struct gv_fan_out *gv_dashboard_overview(const struct gv_admin_parts *parts,
     (void)gv_slice_copy_text(key, list->api_key, sizeof list->api_key);
     bool has_tls = (request->is_from_data_port ? shared->client_tls : parts->tls) != NULL;
     uint32_t count = choose_targets(parts, list, has_tls && key.len > 0, targets);
+    list->with_history = gv_dashboard_wants_history(request);
+    const char *path =
+        list->with_history ? GV_LOCAL_REPORT_PATH "?history=1" : GV_LOCAL_REPORT_PATH;
     const struct gv_fan_out_plan plan = {.method = "GET",
-                                         .path = GV_LOCAL_REPORT_PATH,
+                                         .path = path,
                                          .timeout_ms = shared->config->dashboard_timeout_ms,
                                          .finish = finish,
                                          .asks_nodes = true,

@@ -195,6 +195,22 @@ void gv_pressures_describe(const struct gv_pressures *pressures, const struct gv
     json_object_set_new(group, "saturation", saturation_json(model));
 }
 
+void gv_pressures_totals(const struct gv_pressures *pressures, double *engine_waiting,
+                         double *kv_usage)
+{
+    struct gv_slice key;
+    void *model;
+    *engine_waiting = 0;
+    *kv_usage = -1;
+    for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &model);) {
+        const struct gv_pressure *now = &((const struct model *)model)->now;
+        *engine_waiting += (double)now->engine_waiting;
+        if (now->kv_count > 0 && now->kv_sum / now->kv_count > *kv_usage) {
+            *kv_usage = now->kv_sum / now->kv_count;
+        }
+    }
+}
+
 json_t *gv_pressures_saturated(const struct gv_pressures *pressures)
 {
     json_t *list = json_array();

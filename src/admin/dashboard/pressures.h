@@ -27,6 +27,10 @@ void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_proxy_sha
 void gv_pressures_describe(const struct gv_pressures *pressures, const struct gv_worker *worker,
                            json_t *group);
 
+/** The requests that wait in all engines, and the KV use of the fullest model; -1: not known. */
+void gv_pressures_totals(const struct gv_pressures *pressures, double *engine_waiting,
+                         double *kv_usage);
+
 /** A new array of the saturated models: gv_saturation_json() with "key" and "text". */
 json_t *gv_pressures_saturated(const struct gv_pressures *pressures);
 

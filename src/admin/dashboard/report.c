@@ -6,6 +6,7 @@
  */
 #include "admin/api/queue_state.h"
 #include "admin/dashboard/dashboard.h"
+#include "admin/dashboard/recorder.h"
 #include "admin/dashboard/window.h"
 
 #include "grapevine/base/encoding.h"
@@ -138,7 +139,7 @@ static json_t *avoided_json(const struct gv_proxy_shared *shared,
     return urls;
 }
 
-json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts)
+json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts, bool with_history)
 {
     const struct gv_proxy_shared *shared = parts->shared;
     const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
@@ -161,14 +162,23 @@ json_t *gv_dashboard_report_json(const struct gv_admin_parts *parts)
     json_object_set_new(json, "admission", gv_queue_state_json(shared));
     json_object_set_new(json, "alarms", alarms_json(parts, now_ms));
     json_object_set_new(json, "avoided", avoided_json(shared, view));
+    if (with_history) {
+        json_object_set_new(json, "history", gv_history_encode(&parts->recorder->history, now_ms));
+    }
     set_requests(json, shared->recent, now_ms);
     gv_registry_release(shared->registry, view);
     return json;
 }
 
+bool gv_dashboard_wants_history(const struct gv_admin_request *request)
+{
+    char value[2];
+    return gv_request_parameter(request, "history", value, sizeof value) && value[0] == '1';
+}
+
 void gv_dashboard_report(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                          struct gv_response *response)
 {
-    (void)request;
-    gv_response_json(response, 200, gv_dashboard_report_json(parts));
+    gv_response_json(response, 200,
+                     gv_dashboard_report_json(parts, gv_dashboard_wants_history(request)));
 }

@@ -1,7 +1,7 @@
 // The queues, the router nodes, and what has happened lately.
 import { TRAFFIC_COLUMNS, badge, byId, column, element, filled, head, note, patch, remark, row, setText, showTable,
   troubleOf } from './elements.js';
-import { UNKNOWN, address, age, amount, grouped, naturally, percent, time, whole } from './format.js';
+import { UNKNOWN, address, age, amount, clock, grouped, naturally, percent, time, whole } from './format.js';
 
 const DECISION_ROWS = 12;
 
@@ -25,6 +25,13 @@ export function showQueues({ admission: { note: text = '', queues = [] } = {} })
   setText('admission', text);
   patch(byId('queues'), [head(QUEUE_COLUMNS), ...queues.map((queue) => element('tbody', {},
     row(QUEUE_COLUMNS, queue, 'group'), queue.tenants.map((tenant) => row(QUEUE_COLUMNS, tenant))))]);
+}
+
+export function showEvents({ events = [], atMs }) {
+  byId('happened').hidden = events.length === 0;
+  patch(byId('events'), events.map(({ age_ms, level, text, count }) => element('li', {},
+    element('span', { class: 'since' }, `${age_ms < 86400e3 ? `${clock(atMs - age_ms).slice(0, 5)}, ` : ''}${age(age_ms / 1000)} ago`),
+    badge(level), element('span', {}, text, count > 1 && ` (and ${whole(count - 1)} more like it)`))));
 }
 
 const NODE_COLUMNS = [

@@ -4,7 +4,7 @@ import { age, amount, clock, percent, sum, time } from './format.js';
 
 const HOUR_MS = 3600e3;
 const SPANS_MS = [2, 10, 30, 60].map((minutes) => minutes * 60e3); // the shortest that holds all points is shown
-const GAP_MS = 7000; // points that are further apart are not joined
+const REACH_MS = 10000; // of the page's own points: those that are further apart are not joined
 const WIDTH = 1000;
 const HEIGHT = 100;
 
@@ -33,15 +33,30 @@ let points = []; // oldest first; the last one is the present
 let spanMs;
 let cursorAtMs; // undefined while the present is shown
 
+const withHits = (traffic) => ({
+  ...traffic,
+  hit_rate: traffic.hit_rate ?? traffic.predicted_hit_rate,
+  isPredicted: !('hit_rate' in traffic) && 'predicted_hit_rate' in traffic,
+});
+
+// At the start, and after a time in which the page did not ask or got no answer.
+export const lacksHistory = () => !(Date.now() - points.at(-1)?.atMs <= REACH_MS);
+
+// What the page has seen itself is finer than the history, and outlives nodes, so the history only fills its gaps.
+function addHistory({ step_ms, points: past }, nowMs) {
+  const added = past.map((point) => ({ ...withHits(point), atMs: nowMs - point.age_ms, reachMs: 1.5 * step_ms }))
+    .filter(({ atMs }) => !points.some((point) => Math.abs(point.atMs - atMs) < step_ms / 2));
+  points = [...points, ...added].sort((a, b) => a.atMs - b.atMs);
+}
+
 function pointOf({ traffic = {}, nodes, groups, admission, atMs }) {
   // A request at a prefill worker is at a decode worker, too.
   const answering = groups.filter(({ pool }) => pool !== 'prefill').flatMap(({ workers }) => workers);
   const reported = (field) => groups.map((group) => group[field]).filter(Number.isFinite);
   return {
-    ...traffic,
+    ...withHits(traffic),
     atMs,
-    hit_rate: traffic.hit_rate ?? traffic.predicted_hit_rate,
-    isPredicted: !('hit_rate' in traffic) && 'predicted_hit_rate' in traffic,
+    reachMs: REACH_MS,
     in_flight: sum(answering, (worker) => worker.in_flight),
     waiting: sum(nodes, (node) => node.waiting) + (admission?.waiting ?? 0),
     engine_waiting: reported('engine_waiting').length > 0 ? sum(groups, (group) => group.engine_waiting) : undefined,
@@ -61,7 +76,7 @@ const xOf = (atMs) => (WIDTH * (1 - (points.at(-1).atMs - atMs) / spanMs)).toFix
 const pathOf = (field, top) => points.map((point, i) => {
   if (!Number.isFinite(point[field])) return '';
   const place = `${xOf(point.atMs)} ${(HEIGHT * (1 - point[field] / top)).toFixed(1)}`;
-  const isJoined = Number.isFinite(points[i - 1]?.[field]) && point.atMs - points[i - 1].atMs <= GAP_MS;
+  const isJoined = Number.isFinite(points[i - 1]?.[field]) && point.atMs - points[i - 1].atMs <= Math.max(point.reachMs, points[i - 1].reachMs);
   return isJoined ? `L${place}` : `M${place}h0`;
 }).join('');
 
@@ -72,7 +87,7 @@ const nearest = (atMs) =>
 function pointAtCursor() {
   if (cursorAtMs === undefined) return points.at(-1);
   const point = nearest(cursorAtMs);
-  return Math.abs(point.atMs - cursorAtMs) <= GAP_MS ? point : { atMs: cursorAtMs };
+  return Math.abs(point.atMs - cursorAtMs) <= point.reachMs / 2 ? point : { atMs: cursorAtMs };
 }
 
 function tile({ title, lines, format, tick = format, least, detail, isBad }, point) {
@@ -109,6 +124,7 @@ export function showCharts(overview) {
   const { nodes, window_s, atMs } = overview;
   const reporting = nodes.filter((node) => node.traffic).length;
   presentText = `last ${age(window_s)}, ${reporting < nodes.length ? `${reporting} of ${nodes.length}` : 'all'} nodes`;
+  if (overview.history) addHistory(overview.history, atMs);
   points = [...points.filter((point) => point.atMs >= atMs - HOUR_MS && point.atMs < atMs), pointOf(overview)];
   spanMs = SPANS_MS.find((span) => span >= atMs - points[0].atMs);
   draw();

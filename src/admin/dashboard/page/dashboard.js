@@ -1,6 +1,6 @@
 // The dashboard: asks its node for the overview of the cluster every two seconds, and hands it to the parts of the page.
-import { showDecisions, showNodes, showQueues } from './activity.js';
-import { showCharts } from './charts.js';
+import { showDecisions, showEvents, showNodes, showQueues } from './activity.js';
+import { lacksHistory, showCharts } from './charts.js';
 import { byId, setText } from './elements.js';
 import { clock } from './format.js';
 import { showState, showVerdict } from './verdict.js';
@@ -9,7 +9,7 @@ import { showModels, showWorkers } from './workers.js';
 const INTERVAL_MS = 2000;
 const LATE_MS = 6000; // until the figures are marked as old
 const TIMEOUT_MS = 60000;
-const PARTS = [showState, showCharts, showModels, showQueues, showWorkers, showNodes, showDecisions];
+const PARTS = [showState, showCharts, showModels, showQueues, showEvents, showWorkers, showNodes, showDecisions];
 
 let overview; // the last one
 let shownAt = ''; // its time of day
@@ -49,7 +49,7 @@ const authorization = () => (key ? { authorization: `Bearer ${String.fromCharCod
 async function ask() {
   const late = setTimeout(showNoAnswer, LATE_MS, 'is slow to answer');
   try {
-    const response = await fetch(new URL('v1/overview', location.origin + location.pathname),
+    const response = await fetch(new URL(`v1/overview${lacksHistory() ? '?history=1' : ''}`, location.origin + location.pathname),
       { headers: authorization(), cache: 'no-store', signal: AbortSignal.timeout(TIMEOUT_MS) });
     return { status: response.status, body: response.ok && await response.json() };
   } catch {

@@ -5,7 +5,7 @@
 import { UNKNOWN, amount, percent, time } from './format.js';
 
 const TONES = new Map(Object.entries({
-  healthy: 'good', ready: 'good',
+  healthy: 'good', ready: 'good', over: 'good',
   degraded: 'warning', warning: 'warning', pending: 'warning', suspect: 'warning', saturated: 'warning',
   down: 'bad', critical: 'bad', dead: 'bad', not_ready: 'bad', failed: 'bad', failing: 'bad',
 }));

@@ -1,0 +1,80 @@
+/* events.c - see events.h. */
+#include "admin/dashboard/events.h"
+
+#include <stdbool.h>
+
+void gv_events_init(struct gv_events *events)
+{
+    *events = (struct gv_events){.conditions = json_object(), .entries = json_array()};
+}
+
+void gv_events_deinit(struct gv_events *events)
+{
+    json_decref(events->entries);
+    json_decref(events->conditions);
+}
+
+static json_int_t integer(const json_t *json, const char *name)
+{
+    return json_integer_value(json_object_get(json, name));
+}
+
+static bool have_same(const json_t *a, const json_t *b, const char *name)
+{
+    return json_equal(json_object_get(a, name), json_object_get(b, name));
+}
+
+/* An entry takes in further events only until one of another kind comes, which keeps the order of
+ * the events of each subject. */
+static void add_event(struct gv_events *events, const json_t *condition, bool is_end,
+                      uint64_t now_ms)
+{
+    json_t *last = json_array_get(events->entries, 0);
+    if (have_same(last, condition, "kind") &&
+        json_is_true(json_object_get(last, "is_end")) == is_end &&
+        now_ms <= (uint64_t)integer(last, "at_ms") + GV_EVENTS_LIKE_MS) {
+        json_object_set_new(last, "count", json_integer(integer(last, "count") + 1));
+        return;
+    }
+    const char *level = is_end ? "over" : json_string_value(json_object_get(condition, "level"));
+    json_array_insert_new(
+        events->entries, 0,
+        json_pack("{s:O, s:b, s:I, s:s, s:O, s:i}", "kind", json_object_get(condition, "kind"),
+                  "is_end", is_end, "at_ms", (json_int_t)now_ms, "level", level, "text",
+                  json_object_get(condition, is_end ? "end" : "text"), "count", 1));
+    json_array_remove(events->entries, GV_EVENTS_MAX);
+}
+
+void gv_events_step(struct gv_events *events, json_t *conditions, uint64_t now_ms)
+{
+    const char *subject;
+    json_t *condition;
+    json_object_foreach(events->conditions, subject, condition)
+    {
+        if (json_object_get(conditions, subject) == NULL) {
+            add_event(events, condition, true, now_ms);
+        }
+    }
+    json_object_foreach(conditions, subject, condition)
+    {
+        if (!have_same(json_object_get(events->conditions, subject), condition, "kind")) {
+            add_event(events, condition, false, now_ms);
+        }
+    }
+    json_decref(events->conditions);
+    events->conditions = conditions;
+}
+
+json_t *gv_events_json(const struct gv_events *events, uint64_t now_ms)
+{
+    json_t *list = json_array();
+    for (size_t i = 0; i < json_array_size(events->entries); i++) {
+        const json_t *entry = json_array_get(events->entries, i);
+        json_array_append_new(list, json_pack("{s:I, s:O, s:O, s:I}", "age_ms",
+                                              (json_int_t)now_ms - integer(entry, "at_ms"), "level",
+                                              json_object_get(entry, "level"), "text",
+                                              json_object_get(entry, "text"), "count",
+                                              integer(entry, "count")));
+    }
+    return list;
+}

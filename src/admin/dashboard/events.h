@@ -1,0 +1,35 @@
+/*
+ * events.h - the list of what has changed in the cluster, as one node saw it.
+ *
+ * The caller says again and again which conditions hold. One that begins or ends is an event. Like
+ * events that follow each other closely are one entry with a count, so that the loss of a rack
+ * does not push all else out. Pure.
+ */
+#ifndef GV_ADMIN_DASHBOARD_EVENTS_H
+#define GV_ADMIN_DASHBOARD_EVENTS_H
+
+#include <jansson.h>
+#include <stdint.h>
+
+#define GV_EVENTS_MAX     50
+#define GV_EVENTS_LIKE_MS 30000 /* from the first of like events */
+
+struct gv_events {
+    json_t *conditions; /* owned, as the next one */
+    json_t *entries;    /* newest first */
+};
+
+void gv_events_init(struct gv_events *events);
+void gv_events_deinit(struct gv_events *events);
+
+/**
+ * `conditions` (moved) are those that hold now: {SUBJECT: {"kind", "level", "text", "end"}}. "text"
+ * is the event when a subject appears or changes its kind, "end" when it has gone. Events of one
+ * kind are alike.
+ */
+void gv_events_step(struct gv_events *events, json_t *conditions, uint64_t now_ms);
+
+/** "age_ms", "level", "text" and "count" of each entry, newest first. A new reference. */
+json_t *gv_events_json(const struct gv_events *events, uint64_t now_ms);
+
+#endif

@@ -1,0 +1,53 @@
+/*
+ * history.h - the figures of the last hour, for charts that are there when the dashboard opens.
+ *
+ * Each node keeps its own points in memory, whether or not anybody looks. They travel in reports
+ * only on request, and the node that is asked adds them up. Times are ages. Pure.
+ */
+#ifndef GV_ADMIN_DASHBOARD_HISTORY_H
+#define GV_ADMIN_DASHBOARD_HISTORY_H
+
+#include "admin/dashboard/figures.h"
+
+#define GV_HISTORY_POINTS      120
+#define GV_HISTORY_STEP_MS_MAX 30000
+#define GV_HISTORY_LATE_MS     1000 /* a point may be taken so much later than it is due */
+
+enum gv_level {
+    GV_LEVEL_WAITING = 0, /* at this node; the others are those of the whole cluster */
+    GV_LEVEL_IN_FLIGHT,
+    GV_LEVEL_ENGINE_WAITING,
+    GV_LEVEL_KV_USAGE, /* of the fullest model */
+    GV_LEVEL_COUNT
+};
+
+struct gv_history_point {
+    uint64_t at_ms;
+    uint64_t window_ms; /* in which `counts` were counted */
+    struct gv_figures counts;
+    double levels[GV_LEVEL_COUNT]; /* negative: not known */
+};
+
+/* All zero at first. */
+struct gv_history {
+    struct gv_history_point points[GV_HISTORY_POINTS]; /* a ring buffer */
+    uint64_t count;                                    /* ever added */
+};
+
+/** The time between two points, for figures that cover `window_ms`. */
+uint64_t gv_history_step_ms(uint64_t window_ms);
+
+bool gv_history_is_due(const struct gv_history *history, uint64_t step_ms, uint64_t now_ms);
+void gv_history_add(struct gv_history *history, const struct gv_history_point *point);
+
+/** The points as nodes exchange them, newest first. A new reference. */
+json_t *gv_history_encode(const struct gv_history *history, uint64_t now_ms);
+
+/**
+ * Add up `encoded`, an array with the points of each node, to {"step_ms", "points"}, oldest first.
+ * A moment for which no node has a point is left out. Anything malformed counts as absent. A new
+ * reference.
+ */
+json_t *gv_history_merge(const json_t *encoded, uint64_t step_ms);
+
+#endif

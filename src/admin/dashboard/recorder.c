@@ -1,0 +1,145 @@
+/* recorder.c - see recorder.h. */
+#include "admin/dashboard/recorder.h"
+
+#include "admin/dashboard/dashboard.h"
+#include "admin/dashboard/pressures.h"
+#include "admin/json_input.h"
+#include "grapevine/mesh/view.h"
+
+#include <string.h>
+
+/* ---- events ---- */
+
+struct condition {
+    const char *noun;
+    const char *name; /* any bytes, as `detail` */
+    const char *state;
+    const char *level;
+    const char *detail;
+    const char *kind; /* NULL: all with this noun and state are alike */
+};
+
+static void add_condition(json_t *conditions, struct condition of)
+{
+    json_t *name = gv_dashboard_text(of.name);
+    json_t *detail = gv_dashboard_text(of.detail);
+    json_t *subject = json_sprintf("%s %s", of.noun, name != NULL ? json_string_value(name) : "");
+    if (subject != NULL && detail != NULL) {
+        const char *who = json_string_value(subject);
+        json_object_set_new(
+            conditions, who,
+            json_pack("{s:o, s:s, s:o, s:o}", "kind",
+                      json_sprintf("%s %s", of.kind != NULL ? who : of.noun,
+                                   of.kind != NULL ? of.kind : of.state),
+                      "level", of.level, "text",
+                      json_sprintf("%s is %s%s%s", who, of.state, of.detail[0] != '\0' ? ": " : "",
+                                   json_string_value(detail)),
+                      "end", json_sprintf("%s is no longer listed as %s", who, of.state)));
+    }
+    json_decref(subject);
+    json_decref(detail);
+    json_decref(name);
+}
+
+static void add_workers(json_t *conditions, const struct gv_registry_view *view)
+{
+    static const char *const states[GV_WORKER_STATE_COUNT] = {[GV_WORKER_NOT_READY] = "not ready",
+                                                              [GV_WORKER_DRAINING] = "draining",
+                                                              [GV_WORKER_REFUSED] = "failed"};
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        const char *level = worker->state == GV_WORKER_DRAINING ? "notice" : "warning";
+        if (states[worker->state] != NULL) {
+            add_condition(conditions,
+                          (struct condition){"Worker", worker->url, states[worker->state], level,
+                                             worker->reason, NULL});
+        }
+    }
+}
+
+static void add_nodes(json_t *conditions, const struct gv_mesh_view *view)
+{
+    for (uint32_t i = 0; i < view->member_count; i++) {
+        if (view->members[i].status == GV_MEMBER_DEAD) {
+            add_condition(conditions, (struct condition){"Node", view->members[i].name, "dead",
+                                                         "warning", "", NULL});
+        }
+    }
+}
+
+static void add_models(json_t *conditions, const struct gv_pressures *pressures)
+{
+    json_t *saturated = gv_pressures_saturated(pressures);
+    for (size_t i = 0; i < json_array_size(saturated); i++) {
+        const json_t *model = json_array_get(saturated, i);
+        const char *key = gv_json_input_member_text(model, "key");
+        const char *name = strncmp(key, "regular::", 9) == 0 ? key + 9 : key;
+        add_condition(conditions, (struct condition){"Model", name, "saturated", "warning",
+                                                     gv_json_input_member_text(model, "evidence"),
+                                                     gv_json_input_member_text(model, "cause")});
+    }
+    json_decref(saturated);
+}
+
+/* ---- the history ---- */
+
+static double number(const json_t *json, const char *name)
+{
+    return json_number_value(json_object_get(json, name));
+}
+
+static void add_point(struct gv_history *history, const struct gv_admin_parts *parts,
+                      const struct gv_registry_view *view, uint64_t now_ms)
+{
+    json_t *report = gv_dashboard_report_json(parts, false);
+    struct gv_history_point point = {.at_ms = now_ms,
+                                     .window_ms = (uint64_t)number(report, "window_ms"),
+                                     .counts =
+                                         gv_figures_decode(json_object_get(report, "counts"))};
+    point.levels[GV_LEVEL_WAITING] =
+        number(report, "waiting") + number(json_object_get(report, "admission"), "waiting_here");
+    json_decref(report);
+    for (uint32_t i = 0; i < view->count; i++) {
+        /* A request at a prefill worker is at a decode worker, too. */
+        if (view->workers[i].pool != GV_POOL_PREFILL) {
+            struct gv_load load = gv_load_get(parts->shared->load, view->workers[i].index);
+            point.levels[GV_LEVEL_IN_FLIGHT] += (double)load.own_count + load.remote_count;
+        }
+    }
+    gv_pressures_totals(parts->pressures, &point.levels[GV_LEVEL_ENGINE_WAITING],
+                        &point.levels[GV_LEVEL_KV_USAGE]);
+    gv_history_add(history, &point);
+}
+
+void gv_recorder_tick(struct gv_recorder *recorder, const struct gv_admin_parts *parts)
+{
+    const struct gv_proxy_shared *shared = parts->shared;
+    uint64_t now_ms = gv_clock_us() / 1000;
+    uint64_t step_ms = gv_history_step_ms(shared->config->dashboard_window_ms);
+    struct gv_mesh_view mesh;
+    if (gv_mesh_view_get(parts->mesh, &mesh) != GV_OK) {
+        return;
+    }
+    const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
+    json_t *conditions = json_object();
+    add_nodes(conditions, &mesh);
+    add_workers(conditions, view);
+    add_models(conditions, parts->pressures);
+    gv_events_step(&recorder->events, conditions, now_ms);
+    if (gv_history_is_due(&recorder->history, step_ms, now_ms)) {
+        add_point(&recorder->history, parts, view, now_ms);
+    }
+    gv_registry_release(shared->registry, view);
+    gv_mesh_view_deinit(&mesh);
+}
+
+void gv_recorder_describe(const struct gv_admin_parts *parts, const json_t *histories,
+                          json_t *overview)
+{
+    uint64_t step_ms = gv_history_step_ms(parts->shared->config->dashboard_window_ms);
+    json_object_set_new(overview, "events",
+                        gv_events_json(&parts->recorder->events, gv_clock_us() / 1000));
+    if (json_array_size(histories) > 0) {
+        json_object_set_new(overview, "history", gv_history_merge(histories, step_ms));
+    }
+}

@@ -1,0 +1,25 @@
+/*
+ * recorder.h - feeds the history and the list of events from the state of the running node.
+ *
+ * Service thread.
+ */
+#ifndef GV_ADMIN_DASHBOARD_RECORDER_H
+#define GV_ADMIN_DASHBOARD_RECORDER_H
+
+#include "admin/admin_internal.h"
+#include "admin/dashboard/events.h"
+#include "admin/dashboard/history.h"
+
+struct gv_recorder {
+    struct gv_history history;
+    struct gv_events events;
+};
+
+/** Call it every second, after gv_pressures_tick(). */
+void gv_recorder_tick(struct gv_recorder *recorder, const struct gv_admin_parts *parts);
+
+/** Set "events" of `overview`, and "history" if the array `histories` has that of any node. */
+void gv_recorder_describe(const struct gv_admin_parts *parts, const json_t *histories,
+                          json_t *overview);
+
+#endif

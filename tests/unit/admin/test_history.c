@@ -1,0 +1,117 @@
+/*
+ * test_history.c - the dashboard's memory: the points of the last hour, and the list of events.
+ */
+#include "admin/dashboard/events.h"
+#include "admin/dashboard/history.h"
+#include "support/suite.h"
+
+#include <stdio.h>
+
+#define STEP_MS 30000
+#define NOW_MS  20000000
+
+static double number(const json_t *list, size_t at, const char *name)
+{
+    return json_number_value(json_object_get(json_array_get(list, at), name));
+}
+
+/* A node with 10 requests a second, whose timer ran from `from_ms` to `to_ms` ago and was late. */
+static json_t *node(uint64_t from_ms, uint64_t to_ms)
+{
+    static struct gv_history history;
+    history.count = 0;
+    for (uint64_t at_ms = NOW_MS - from_ms; at_ms <= NOW_MS - to_ms; at_ms += 997) {
+        struct gv_history_point point = {at_ms, 60000, {{600}}, {2, 7, 0, -1}};
+        if (gv_history_is_due(&history, STEP_MS, at_ms)) {
+            gv_history_add(&history, &point);
+        }
+    }
+    return gv_history_encode(&history, NOW_MS);
+}
+
+static json_t *merged(json_t *nodes)
+{
+    json_t *history = gv_history_merge(nodes, STEP_MS);
+    json_t *points = json_incref(json_object_get(history, "points"));
+    json_decref(history);
+    json_decref(nodes);
+    return points;
+}
+
+static void nodes_add_up_without_dips_whenever_they_take_their_points(void)
+{
+    for (uint64_t offset_ms = 0; offset_ms < STEP_MS; offset_ms += 3700) {
+        json_t *points =
+            merged(json_pack("[o, o]", node(9000000, 0), node(8000000 + offset_ms, 0)));
+        CU_ASSERT_EQUAL(json_array_size(points), GV_HISTORY_POINTS - 1);
+        for (size_t i = 0; i < json_array_size(points); i++) {
+            CU_ASSERT_DOUBLE_EQUAL(number(points, i, "requests_per_s"), 20, 1e-6);
+            CU_ASSERT_DOUBLE_EQUAL(number(points, i, "waiting"), 4, 0);
+            CU_ASSERT_DOUBLE_EQUAL(number(points, i, "in_flight"), 7, 0);
+            CU_ASSERT_PTR_NULL(json_object_get(json_array_get(points, i), "kv_usage"));
+        }
+        json_decref(points);
+    }
+}
+
+static void a_time_without_points_is_a_gap_and_nonsense_is_ignored(void)
+{
+    json_t *points = merged(json_pack("[o, o, s, [i, {s:s}]]", node(600000, 600000),
+                                      node(60000, 60000), "text", 1, "age_ms", "old"));
+    CU_ASSERT_EQUAL(json_array_size(points), 2);
+    CU_ASSERT_DOUBLE_EQUAL(number(points, 0, "age_ms"), 600000, 0);
+    CU_ASSERT_DOUBLE_EQUAL(number(points, 1, "age_ms"), 60000, 0);
+    CU_ASSERT_DOUBLE_EQUAL(number(points, 1, "node_count"), 1, 0);
+    json_decref(points);
+}
+
+static void step(struct gv_events *events, unsigned dead_count, uint64_t now_ms)
+{
+    json_t *conditions = json_object();
+    for (unsigned i = 0; i < dead_count; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "w%u", i);
+        json_object_set_new(conditions, name,
+                            json_pack("{s:s, s:s, s:s, s:s}", "kind", "dead", "level", "warning",
+                                      "text", name, "end", "back"));
+    }
+    gv_events_step(events, conditions, now_ms);
+}
+
+static void like_events_are_one_entry_while_they_are_close(void)
+{
+    struct gv_events events;
+    gv_events_init(&events);
+    step(&events, 200, 0);
+    step(&events, 250, GV_EVENTS_LIKE_MS);
+    step(&events, 251, GV_EVENTS_LIKE_MS + 1);
+    step(&events, 251, 40000);
+    step(&events, 0, 50000);
+    json_t *list = gv_events_json(&events, 60000);
+    CU_ASSERT_EQUAL(json_array_size(list), 3);
+    CU_ASSERT_DOUBLE_EQUAL(number(list, 0, "count"), 251, 0);
+    CU_ASSERT_DOUBLE_EQUAL(number(list, 1, "count"), 1, 0);
+    CU_ASSERT_DOUBLE_EQUAL(number(list, 2, "count"), 250, 0);
+    CU_ASSERT_DOUBLE_EQUAL(number(list, 2, "age_ms"), 60000, 0);
+    json_decref(list);
+    gv_events_deinit(&events);
+}
+
+static void the_oldest_events_are_dropped(void)
+{
+    struct gv_events events;
+    gv_events_init(&events);
+    for (unsigned i = 1; i <= GV_EVENTS_MAX + 1; i++) {
+        step(&events, i % 2, i);
+    }
+    json_t *list = gv_events_json(&events, GV_EVENTS_MAX + 1);
+    CU_ASSERT_EQUAL(json_array_size(list), GV_EVENTS_MAX);
+    CU_ASSERT_DOUBLE_EQUAL(number(list, 0, "age_ms"), 0, 0);
+    json_decref(list);
+    gv_events_deinit(&events);
+}
+
+GV_SUITE("admin/history", GV_CASE(nodes_add_up_without_dips_whenever_they_take_their_points),
+         GV_CASE(a_time_without_points_is_a_gap_and_nonsense_is_ignored),
+         GV_CASE(like_events_are_one_entry_while_they_are_close),
+         GV_CASE(the_oldest_events_are_dropped))
