@@ -13,7 +13,7 @@ after(() => browser.close());
 const pending = new Set(); // requests of the open page
 
 // The test fails if the page throws, opens a dialog, breaks its content security policy, or asks another site.
-const open = async (t, node) => {
+const open = async (t, node, prepare = () => {}, path = '') => {
   const page = await browser.newPage();
   const faults = [];
   page.setDefaultTimeout(60000);
@@ -29,7 +29,8 @@ const open = async (t, node) => {
     assert.deepEqual(faults, []);
   });
   await page.clock.install();
-  await page.goto(node.metrics);
+  await prepare(page);
+  await page.goto(node.metrics + path);
   return page;
 };
 
@@ -45,6 +46,14 @@ const violations = async (page) => {
   return found.map(({ id, nodes }) => `${id}: ${nodes[0].html} ${nodes[0].failureSummary}`);
 };
 
+const fitsSideways = (page) => page.$$eval('html, .frame', (boxes) => boxes.every((box) => box.scrollWidth <= box.clientWidth));
+const names = (page, table) => page.locator(`${table} tbody th`).allInnerTexts();
+
+// From now on the page gets what `overview()` returns, in place of its node's answer.
+const answerWith = (page, overview) => page.route('**/overview*', (route) => route.fulfill({ json: overview() }));
+
+const SATURATION = { cause: 'queue', since_ms: 300000, evidence: 'Requests queue: 112 wait at engines and 0 at routers, 8 run.', remedy: 'Add 28 engines to the 2.' };
+
 test('the page follows a cluster from health to an outage', async (t) => {
   const engines = [await startEngine('--speed', '0'), await startEngine('--speed', '0', '--model', 'org/other')];
   const a = await startNode('vine-a', null, '--worker-urls', ...engines.map(({ url }) => url), '--health-check-interval-secs', '0.2');
@@ -52,7 +61,7 @@ test('the page follows a cluster from health to an outage', async (t) => {
   await overviewWhen(b, ({ state }) => state === 'healthy');
   const page = await open(t, a);
   await shows(page, '#verdict', /Healthy\s+2 of 2 nodes and 2 of 2 workers ready/);
-  await shows(page, '#workers', /mock-model regular pool\s+1\/1 ready[^]*org\/other regular pool\s+1\/1 ready/);
+  await shows(page, '#models', /mock-model regular pool\s+ready\s+1\/1 ready[^]*org\/other regular pool\s+ready\s+1\/1 ready/);
 
   await page.locator('#nodes tbody th').first().selectText();
   await chat(b);
@@ -70,7 +79,7 @@ test('the page follows a cluster from health to an outage', async (t) => {
     await page.setViewportSize({ width, height: 900 });
     await page.emulateMedia({ colorScheme });
     if ((width === 400) === (colorScheme === 'dark')) assert.deepEqual(await violations(page), []);
-    assert.ok(await page.$$eval('html, .frame', (boxes) => boxes.every((box) => box.scrollWidth <= box.clientWidth)));
+    assert.ok(await fitsSideways(page));
     if (process.env.GV_SCREENSHOTS) {
       await page.screenshot({ path: `${process.env.GV_SCREENSHOTS}/${width}-${colorScheme}.png`, fullPage: true });
     }
@@ -78,6 +87,7 @@ test('the page follows a cluster from health to an outage', async (t) => {
 
   await stop(b, 'SIGKILL');
   await shows(page, '#nodes', /vine-b\s+dead/);
+  await shows(page, '#events', /Node vine-b is dead[^]*Worker \S+ is not ready/);
   await stop(engines[0], 'SIGKILL');
   await shows(page, '#state', /Down/);
   await stop(a, 'SIGKILL');
@@ -115,11 +125,18 @@ test('a key is asked for, and everything works by keyboard', async (t) => {
   await shows(page, '#decisions', /200/);
   assert.doesNotMatch(await page.evaluate(() => JSON.stringify([location, localStorage, sessionStorage, document.cookie])), /secret/);
 
-  await press('Tab', 'z');
+  const tabTo = (id, name = 'Tab') => until(`the focus is in ${id}`, async () => {
+    await press(name);
+    return page.evaluate((wanted) => document.activeElement.id === wanted, id);
+  });
+  await tabTo('filter');
+  await press('z');
   await shows(page, '#workers', /No worker matches/);
-  await press('Tab', 'Tab', 'Tab', 'Space');
+  await tabTo('only-failures');
+  await press('Space');
   await shows(page, '#decisions', /No failures/);
-  await press(...Array(4).fill('Shift+Tab'), 'Enter');
+  await tabTo('pause', 'Shift+Tab');
+  await press('Enter');
   await page.clock.fastForward(10000);
   await stop(b);
   assert.equal(await page.title(), 'Paused · Grapevine');
@@ -137,21 +154,110 @@ test('names that look like markup stay text', async (t) => {
   await shows(page, '#decisions', /<img src=x onerror/);
 
   // A node refuses such a name for a worker. The page must not rely on that, for any text.
-  const overview = { ...await overviewOf(a), alarms: [{ level: '', text: '' }] };
+  const overview = { ...await overviewOf(a), alarms: [{ level: '', text: '' }], events: [{ age_ms: 0, level: '', text: '' }] };
+  overview.groups[0].saturation = SATURATION;
   const body = JSON.stringify(overview, (name, value) => (typeof value === 'string' ? `"'>${MARKUP}${name}` : value));
-  await page.route('**/overview', (route) => route.fulfill({ body }));
+  await page.route('**/overview*', (route) => route.fulfill({ body }));
   await shows(page, '#workers', /<img src=x onerror=alert\(1\)>url/);
   await shows(page, '#alarms', /<img src=x onerror=alert\(1\)>text/);
+  for (const [place, fields] of Object.entries({
+    '#saturated': ['model', 'pool', 'cause', 'evidence', 'remedy'], '#models': ['model', 'cause'], '#events': ['text'],
+    '#filter-model': ['model'], '#filter-state': ['state'],
+  })) {
+    const text = await page.locator(place).textContent();
+    for (const field of fields) assert.ok(text.includes(`${MARKUP}${field}`), `${place} has ${field}`);
+  }
   assert.equal(await page.locator('img').count(), 0);
 });
 
-test('of many workers, those with a fault come first, and the filter finds the others', async (t) => {
-  const a = await startNode('a', null);
-  const workers = Array.from({ length: 51 }, (_, i) => ({ url: `engine-${i}`, state: i < 50 ? 'ready' : 'not_ready', in_flight: 0 }));
-  const json = { ...await overviewOf(a), groups: [{ pool: 'decode', model: 'm', workers }] };
+test('a saturated model is in the first screen, above charts that have a past when the page opens', async (t) => {
+  const model = 'an-organisation/a-model-with-a-long-name-70B-Instruct-FP8';
+  const { urls } = await startEngine('--count', '2', '--max-running', '4', '--decode-ms', '100', '--model', model);
+  const flags = ['--worker-urls', ...urls, '--load-monitor-interval', '1', '--admission', 'off', '--dashboard-window-secs', '6'];
+  const a = await startNode('a', null, ...flags);
+  const b = await startNode('b', a, ...flags);
+  await overviewWhen(b, ({ summary }) => summary.startsWith('2 of 2 nodes and 2 of 2 workers'));
+  await chat(b, { model });
+  for (let i = 0; i < 40; i++) chat(b, { model, content: `${i}`, max_tokens: 4000 }).catch(() => {});
+  t.after(() => Promise.all([a, b].map((node) => stop(node, 'SIGKILL'))));
+  await overviewWhen(a, ({ groups }) => groups[0].saturation?.more_engines === 8);
+  const { history } = await (await fetch(`${a.metrics}/grapevine/v1/overview?history=1`)).json();
+  assert.ok(history.points.some((point) => point.node_count === 2));
+  assert.equal((await overviewOf(a)).history, undefined);
+
   const page = await open(t, a);
-  await page.route('**/overview', (route) => route.fulfill({ json }));
-  await shows(page, '#workers', /m decode pool\s+50\/51 ready[^]*engine-50[^]*engine-48[^e]*ready[^e]*1 more/);
-  await page.getByLabel('Filter workers').fill('decode -49');
-  await shows(page, '#workers tbody tr:nth-child(2)', /engine-49/);
+  const chart = page.getByRole('slider', { name: 'In flight over time' });
+  assert.match(await chart.innerText(), /^40\s+20\s+0\s+\d\d:\d\d/);
+  await chart.press('Home');
+  assert.ok(Number(await chart.getAttribute('aria-valuenow')) <= -3);
+  assert.match(await page.locator('#verdict').innerText(),
+    /Saturated[^]*FP8 is saturated: requests queue up for \d+ s, since \d\d:\d\d\s+Why[^]*32 wait[^]*What helps\s+Add 8 engines/);
+  assert.match(await page.locator('#events').innerText(), /FP8 is saturated/);
+  for (const [width, height] of [[1400, 700], [400, 600]]) {
+    await page.setViewportSize({ width, height });
+    assert.ok(await page.$eval('.remedy', (remedy) => remedy.getBoundingClientRect().bottom + scrollY <= innerHeight));
+    assert.ok(await fitsSideways(page));
+  }
+  assert.deepEqual(await violations(page), []);
+});
+
+test('a chart shows a gap as a gap, and is read by keys and by pointer', async (t) => {
+  const a = await startNode('a', null);
+  const points = [59, 58, 57, 2, 1].map((minutes) => ({ age_ms: minutes * 60000, requests_per_s: minutes }));
+  const overview = { ...await overviewOf(a), history: { step_ms: 60000, points } };
+  const page = await open(t, a, (opening) => answerWith(opening, () => overview));
+  const chart = page.getByRole('slider', { name: 'Requests over time' });
+  assert.match(await chart.innerText(), /^60\s+30\s+0\s/);
+  assert.equal((await chart.locator('.first').getAttribute('d')).match(/M/g).length, 2);
+  await chart.press('Home');
+  await chart.press('ArrowRight');
+  overview.summary = 'renewed';
+  await shows(page, '#summary', /renewed/);
+  await page.keyboard.press('ArrowRight');
+  assert.match(await chart.getAttribute('aria-valuetext'), /: 57 per second/);
+  await chart.locator('svg').hover();
+  assert.match(await chart.getAttribute('aria-valuetext'), /: – per second/);
+  await chart.locator('svg').hover({ position: { x: 3, y: 10 } });
+  assert.match(await page.locator('#traffic').innerText(), /Requests\s+59\s/);
+});
+
+test('of 2,000 workers the worst come first, and filter, order and focus survive an update', async (t) => {
+  const a = await startNode('a', null);
+  const workers = Array.from({ length: 2000 }, (_, i) =>
+    ({ url: `engine-${i}`, in_flight: i, ...i < 1750 ? { state: 'ready' } : { state: 'not_ready', reason: 'refused' } }));
+  workers[700].state = 'pending';
+  const decision = { worker: 'engine-1', status: 200, outcome: 'ok', age_ms: 0 };
+  const overview = {
+    ...await overviewOf(a),
+    nodes: ['vine-1', 'vine-10', 'vine-2'].map((name) => ({ name, state: 'ready' })),
+    groups: [0, 1].map((side) => ({ pool: 'decode', model: `m${side}`, workers: workers.filter((_, i) => i % 2 === side) })),
+    decisions: [...Array(19).fill(decision), { ...decision, worker: 'engine-2' }],
+  };
+  const page = await open(t, a, (opening) => answerWith(opening, () => overview));
+  await shows(page, '#workers', /List 250 workers\s+refused[^]*engine-700\s+pending[^]*engine-9\s[^]*engine-10\s[^]*1,701 more/);
+  assert.equal((await names(page, '#workers')).length, 50);
+  assert.deepEqual(await names(page, '#nodes'), ['vine-1', 'vine-2', 'vine-10']);
+  assert.deepEqual(await names(page, '#decisions'), ['engine-1', 'engine-2']);
+
+  await page.getByRole('button', { name: 'List 250 workers' }).click();
+  await page.getByLabel('Only this model').selectOption('m1 (decode)');
+  assert.equal(await page.locator('#found').innerText(), '125 of 2,000');
+  await page.getByLabel('Filter workers').fill('REFUSED -199');
+  await page.getByRole('button', { name: 'In flight' }).press('Enter');
+  workers[1993].in_flight = 5000;
+  overview.groups.push({ pool: 'regular', model: 'a-new-first-choice', workers: [{ url: 'new', state: 'draining' }] });
+  await shows(page, '#workers', /engine-1993[^]*engine-1999/);
+  await page.keyboard.press('Enter');
+  assert.deepEqual((await names(page, '#workers')).map((name) => name.slice(7, 11)), ['1991', '1995', '1997', '1999', '1993']);
+  assert.equal(await page.locator('[aria-sort=ascending]').innerText(), 'In flight');
+});
+
+test('the page works behind a path prefix', async (t) => {
+  const a = await startNode('a', null);
+  const page = await open(t, { metrics: `${a.metrics}/some/prefix/` }, (opening) => opening.route('**/some/prefix/**', async (route) => {
+    const url = route.request().url().replace('/some/prefix', '');
+    await route.fulfill({ response: await route.fetch({ url }) });
+  }), 'grapevine/dashboard');
+  await shows(page, '#verdict', /There are no workers/);
+  assert.equal((await fetch(`${a.metrics}/grapevine/dashboard/absent.js`)).status, 404);
 });
