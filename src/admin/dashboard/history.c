@@ -43,6 +43,7 @@ json_t *gv_history_encode(const struct gv_history *history, uint64_t now_ms)
         json_t *json =
             json_pack("{s:I, s:I, s:o}", "age_ms", (json_int_t)(now_ms - point->at_ms), "window_ms",
                       (json_int_t)point->window_ms, "counts", gv_figures_encode(&point->counts));
+        json_object_set_new(json, "token_times", gv_token_times_encode(&point->token_times));
         set_levels(json, point->levels);
         json_array_append_new(list, json);
     }
@@ -66,12 +67,14 @@ static const json_t *find_nearest(const json_t *points, double age_ms, uint64_t 
     return nearest;
 }
 
-static void add_point(struct gv_figures *per_second, double *levels, const json_t *point)
+static void add_point(struct gv_figures *per_second, struct gv_token_times *times, double *levels,
+                      const json_t *point)
 {
     struct gv_figures counts = gv_figures_decode(json_object_get(point, "counts"));
     double window_ms = json_number_value(json_object_get(point, "window_ms"));
-    gv_figures_add(per_second, &counts,
-                   1000 / (window_ms > WINDOW_MS_MIN ? window_ms : WINDOW_MS_MIN));
+    double per_window = 1000 / (window_ms > WINDOW_MS_MIN ? window_ms : WINDOW_MS_MIN);
+    gv_figures_add(per_second, &counts, per_window);
+    gv_token_times_add_encoded(times, json_object_get(point, "token_times"), per_window);
     for (size_t i = 0; i < GV_LEVEL_COUNT; i++) {
         const json_t *level = json_object_get(point, level_names[i]);
         double value = json_is_number(level) ? json_number_value(level) : -1;
@@ -87,12 +90,13 @@ static void add_point(struct gv_figures *per_second, double *levels, const json_
 static json_t *merge_moment(const json_t *encoded, uint64_t age_ms, uint64_t step_ms)
 {
     struct gv_figures per_second = {{0}};
+    struct gv_token_times times = {{{0}}};
     double levels[GV_LEVEL_COUNT] = {-1, -1, -1, -1};
     json_int_t node_count = 0;
     for (size_t i = 0; i < json_array_size(encoded); i++) {
         const json_t *point = find_nearest(json_array_get(encoded, i), (double)age_ms, step_ms);
         if (point != NULL) {
-            add_point(&per_second, levels, point);
+            add_point(&per_second, &times, levels, point);
             node_count += 1;
         }
     }
@@ -100,6 +104,7 @@ static json_t *merge_moment(const json_t *encoded, uint64_t age_ms, uint64_t ste
         return NULL;
     }
     json_t *json = gv_figures_describe(&per_second);
+    gv_token_times_describe(&times, true, json);
     json_object_set_new(json, "age_ms", json_integer((json_int_t)age_ms));
     json_object_set_new(json, "node_count", json_integer(node_count));
     set_levels(json, levels);

@@ -8,6 +8,7 @@
 #define GV_ADMIN_DASHBOARD_HISTORY_H
 
 #include "admin/dashboard/figures.h"
+#include "admin/dashboard/token_times.h"
 
 #define GV_HISTORY_POINTS      120
 #define GV_HISTORY_STEP_MS_MAX 30000
@@ -25,6 +26,7 @@ struct gv_history_point {
     uint64_t at_ms;
     uint64_t window_ms; /* in which `counts` were counted */
     struct gv_figures counts;
+    struct gv_token_times token_times;
     double levels[GV_LEVEL_COUNT]; /* negative: not known */
 };
 

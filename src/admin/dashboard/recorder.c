@@ -98,6 +98,7 @@ static void add_point(struct gv_history *history, const struct gv_admin_parts *p
                                          gv_figures_decode(json_object_get(report, "counts"))};
     point.levels[GV_LEVEL_WAITING] =
         number(report, "waiting") + number(json_object_get(report, "admission"), "waiting_here");
+    gv_token_times_add_encoded(&point.token_times, json_object_get(report, "token_times"), 1);
     json_decref(report);
     for (uint32_t i = 0; i < view->count; i++) {
         /* A request at a prefill worker is at a decode worker, too. */

@@ -21,7 +21,8 @@ static json_t *node(uint64_t from_ms, uint64_t to_ms)
     static struct gv_history history;
     history.count = 0;
     for (uint64_t at_ms = NOW_MS - from_ms; at_ms <= NOW_MS - to_ms; at_ms += 997) {
-        struct gv_history_point point = {at_ms, 60000, {{600}}, {2, 7, 0, -1}};
+        struct gv_history_point point = {
+            .at_ms = at_ms, .window_ms = 60000, .counts = {{600}}, .levels = {2, 7, 0, -1}};
         if (gv_history_is_due(&history, STEP_MS, at_ms)) {
             gv_history_add(&history, &point);
         }

@@ -15,18 +15,18 @@ const CHARTS = [
   { title: 'First token', lines: ['first_token_p50_ms', 'first_token_p95_ms'], format: time, tick: shortTime, least: 10,
     detail: (point) => `median; ┄ p95 ${time(point.first_token_p95_ms)}` },
   { title: 'Between tokens', lines: ['between_tokens_p50_ms', 'between_tokens_p95_ms'], format: time, tick: shortTime, least: 10,
-    detail: (point) => `median; ┄ p95 ${time(point.between_tokens_p95_ms)}`, isOptional: true },
-  { title: 'In flight', lines: ['in_flight', 'waiting'], format: amount, least: 2,
+    detail: (point) => `median; ┄ p95 ${time(point.between_tokens_p95_ms)}` },
+  { title: 'In flight', lines: ['in_flight'], format: amount, least: 2, detail: () => 'at engines' },
+  { title: 'Engine queues', lines: ['engine_waiting', 'waiting'], format: amount, least: 2,
     detail: (point) => `┄ ${amount(point.waiting)} wait at routers` },
-  { title: 'Engine queues', lines: ['engine_waiting'], format: amount, least: 2, detail: () => 'wait in engines' },
   { title: 'KV in use', lines: ['kv_usage'], format: percent, least: 1, detail: () => 'in the fullest model' },
   { title: 'Requests', lines: ['requests_per_s'], format: amount, least: 1, detail: () => 'per second' },
   { title: 'Failed', lines: ['failed_share'], format: percent, least: 0.02, detail: () => 'answered with 5xx',
     isBad: (point) => point.failed_share >= 0.01 },
   { title: 'Cache hits', lines: ['hit_rate'], format: percent, least: 1,
     detail: (point) => (point.isPredicted ? 'as the routers predict' : 'of prompt tokens') },
-  { title: 'Output tokens', lines: ['output_tokens_per_s'], format: amount, least: 2,
-    detail: (point) => `per s; input ${amount(point.input_tokens_per_s)}` },
+  { title: 'Input tokens', lines: ['input_tokens_per_s'], format: amount, least: 2, detail: () => 'per second' },
+  { title: 'Output tokens', lines: ['output_tokens_per_s'], format: amount, least: 2, detail: () => 'per second' },
 ];
 
 let points = []; // oldest first; the last one is the present
@@ -115,9 +115,8 @@ let presentText = '';
 function draw() {
   if (cursorAtMs < points.at(-1).atMs - spanMs) cursorAtMs = points[0].atMs;
   const point = pointAtCursor();
-  const shown = CHARTS.filter(({ isOptional, lines }) => !isOptional || points.some((each) => lines[0] in each));
   setText('window', cursorAtMs === undefined ? presentText : `at ${clock(point.atMs)}`);
-  patch(byId('traffic'), shown.map((chart) => tile(chart, point)));
+  patch(byId('traffic'), CHARTS.map((chart) => tile(chart, point)));
 }
 
 export function showCharts(overview) {
