@@ -46,6 +46,9 @@ struct gv_explain {
     enum gv_problem problem; /* the error that the client would get, or GV_PROBLEM_NONE */
     char detail[GV_PLACEMENT_DETAIL_BYTES]; /* explains `problem`; "" without */
     char model[GV_WORKER_MODEL_MAX];
+    char asked_model[GV_WORKER_MODEL_MAX]; /* the name whose rule led to `model`; "": none did */
+    bool is_fallback; /* `model` stands in for the one that the rule prefers, */
+    char preferred_model[GV_WORKER_MODEL_MAX]; /* which is this one */
     uint32_t leg_count; /* 1; 2 with prefill and decode, in this order; 0 with some problems */
     enum gv_skip skip;  /* why a pair has only the leg of decode */
     struct gv_explain_leg legs[2];

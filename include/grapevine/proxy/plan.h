@@ -8,6 +8,8 @@
 #include "grapevine/api/prompt.h"
 #include "grapevine/proxy/proxy.h"
 
+struct gv_name_rule;
+
 /**
  * Make the plan of a request whose `prompt` was read from `body`. The slices of the prompt are
  * borrowed; its text and a model outside of `body` for the call only. On GV_OK the plan must be
@@ -21,6 +23,12 @@ GV_MUST_USE enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy
                                      const struct gv_prompt *prompt, struct gv_slice body,
                                      enum gv_problem *problem);
 
+/** The rule for the model `name` of a request, or for its base if it is "base:adapter" and no model
+ * of its own. NULL: there is none. Borrowed from the view. */
+const struct gv_name_rule *gv_plan_find_rule(const struct gv_proxy_shared *shared,
+                                             const struct gv_registry_view *view,
+                                             struct gv_slice name);
+
 /** Can a pair serve the request as it was planned? Engines do not report these cases: they would
  * wait forever, or answer in part. Returns GV_PROBLEM_NONE, or the error for the client, explained
  * in `detail`. */
@@ -30,7 +38,8 @@ enum gv_problem gv_plan_check_pair(const struct gv_plan *plan, const struct gv_c
 
 void gv_plan_deinit(struct gv_plan *plan);
 
-/** Do the workers serve different models, so that a request must name one? */
+/** Does the name of its model matter to a request? It does if the workers serve different models,
+ * or if there are rules for names. */
 bool gv_plan_needs_model(const struct gv_registry_view *view);
 
 /** Copy the name of the model, so that the body can be freed before the plan. Errors: GV_ENOMEM. */

@@ -67,9 +67,12 @@ uint32_t gv_names_count(const struct gv_names *names);
 const struct gv_name_rule *gv_names_get(const struct gv_names *names, uint32_t index);
 const struct gv_name_rule *gv_names_find(const struct gv_names *names, struct gv_slice name);
 
+/** Is `model` the name of a rule, or a target or fallback in one? */
+bool gv_names_mention(const struct gv_names *names, struct gv_slice model);
+
 struct gv_name_choice {
     const char *model; /* borrowed from the table */
-    bool is_fallback;  /* otherwise it is a side of a split, or the only target */
+    bool is_idle;      /* only a target of weight 0 leads to it */
     /* It relieves the choices from index `relieves_from` up to itself of requests that wait for
      * `wait_ms`. With a wait of 0 it only stands in for choices without a worker. */
     uint32_t relieves_from;
@@ -88,5 +91,9 @@ struct gv_name_choices {
  */
 void gv_names_resolve(const struct gv_names *names, const struct gv_name_rule *rule,
                       uint64_t conversation, struct gv_name_choices *choices);
+
+/** The same for no conversation in particular, and with the targets of weight 0. */
+void gv_names_reach(const struct gv_names *names, const struct gv_name_rule *rule,
+                    struct gv_name_choices *choices);
 
 #endif

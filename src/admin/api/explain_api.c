@@ -94,11 +94,16 @@ static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_
                  explain->legs[1].worker);
     }
     bool good = explain->problem == GV_PROBLEM_NONE;
-    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:o, s:o}", "node", parts->shared->node_name,
-                     "model", explain->model, "worker", worker, "problem",
+    json_t *resolution =
+        explain->asked_model[0] == '\0'
+            ? NULL
+            : json_pack("{s:s, s:s, s:b}", "name", explain->asked_model, "preferred",
+                        explain->preferred_model, "fallback", explain->is_fallback);
+    return json_pack("{s:s, s:s, s:s, s:s, s:s, s:s, s:o, s:o, s:o*}", "node",
+                     parts->shared->node_name, "model", explain->model, "worker", worker, "problem",
                      good ? "" : gv_problem_code(explain->problem), "detail",
                      good ? "" : explain->detail, "prefill_skipped", gv_skip_name(explain->skip),
-                     "legs", legs, "queue", wait_json(&explain->wait));
+                     "legs", legs, "queue", wait_json(&explain->wait), "resolution", resolution);
 }
 
 void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admin_request *request,

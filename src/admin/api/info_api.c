@@ -5,6 +5,7 @@
 #include "admin/admin_internal.h"
 #include "grapevine/base/encoding.h"
 #include "grapevine/proxy/readiness.h"
+#include "grapevine/routing/names.h"
 
 #include <string.h>
 
@@ -35,17 +36,17 @@ void gv_info_api_readiness(const struct gv_admin_parts *parts,
     }
 }
 
-static bool has_model(json_t *models, const char *id)
+static json_t *find_model(json_t *models, const char *id)
 {
     size_t at;
     json_t *model;
     json_array_foreach(models, at, model)
     {
         if (strcmp(json_string_value(json_object_get(model, "id")), id) == 0) {
-            return true;
+            return model;
         }
     }
-    return false;
+    return NULL;
 }
 
 /* As the engine describes the model, or the little that the registry knows. */
@@ -63,6 +64,42 @@ static json_t *make_model(const struct gv_admin_parts *parts, const struct gv_wo
                            "owned_by", worker->runtime[0] ? worker->runtime : "grapevine");
 }
 
+/* The context that a client can rely on, whichever model it gets: the shortest of their longest
+ * ones, since a long prompt finds the worker that can take it. 0: unknown. */
+static uint32_t context_of(const struct gv_registry_view *view, const struct gv_name_rule *rule)
+{
+    struct gv_name_choices choices;
+    uint32_t shortest = 0;
+    gv_names_resolve(view->names, rule, 0, &choices);
+    for (uint32_t c = 0; c < choices.count; c++) {
+        uint32_t longest = 0;
+        for (uint32_t i = 0; i < view->count; i++) {
+            const struct gv_worker *worker = &view->workers[i];
+            if (worker->context_tokens > longest &&
+                gv_worker_serves(worker, gv_slice_text(choices.list[c].model))) {
+                longest = worker->context_tokens;
+            }
+        }
+        shortest = longest > 0 && (shortest == 0 || longest < shortest) ? longest : shortest;
+    }
+    return shortest;
+}
+
+/* The entry for the name of `rule`. `model` is that of a model with this name, or NULL. */
+static json_t *describe_rule(const struct gv_registry_view *view, const struct gv_name_rule *rule,
+                             json_t *model)
+{
+    if (model == NULL) {
+        model = json_pack("{s:s, s:s, s:i, s:s}", "id", rule->name, "object", "model", "created", 0,
+                          "owned_by", "grapevine");
+    }
+    uint32_t context_tokens = context_of(view, rule);
+    if (context_tokens > 0) {
+        json_object_set_new(model, "max_model_len", json_integer(context_tokens));
+    }
+    return model;
+}
+
 void gv_info_api_models(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                         struct gv_response *response)
 {
@@ -73,9 +110,17 @@ void gv_info_api_models(const struct gv_admin_parts *parts, const struct gv_admi
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         for (uint32_t m = 0; m < worker->model_count; m++) {
-            if (!has_model(models, worker->models[m])) {
+            if (find_model(models, worker->models[m]) == NULL) {
                 json_array_append_new(models, make_model(parts, worker, worker->models[m]));
             }
+        }
+    }
+    for (uint32_t i = 0; i < gv_names_count(view->names); i++) {
+        const struct gv_name_rule *rule = gv_names_get(view->names, i);
+        json_t *listed = find_model(models, rule->name);
+        json_t *model = describe_rule(view, rule, listed);
+        if (listed == NULL) {
+            json_array_append_new(models, model);
         }
     }
     gv_registry_release(registry, view);
@@ -119,6 +164,12 @@ void gv_info_api_model(const struct gv_admin_parts *parts, const struct gv_admin
             if (is_name_of(name, worker->models[m])) {
                 model = make_model(parts, worker, worker->models[m]);
             }
+        }
+    }
+    for (uint32_t i = 0; i < gv_names_count(view->names); i++) {
+        const struct gv_name_rule *rule = gv_names_get(view->names, i);
+        if (is_name_of(name, rule->name)) {
+            model = describe_rule(view, rule, model);
         }
     }
     gv_registry_release(registry, view);

@@ -188,6 +188,17 @@ static enum gv_err write_reasoning(struct message *message)
                                      GV_TAG_REASONING, message->reasoning);
 }
 
+/* An answer begins with a message of the assistant, or with an item without a role, such as a call.
+ * A greeting before the first question is the same in all conversations, and does not count. */
+static void find_opening(struct gv_messages *messages, const struct message *message)
+{
+    if (!messages->has_question) {
+        messages->has_question = gv_escape_equals(message->role, "user");
+    } else if (message->role.len == 0 || gv_escape_equals(message->role, "assistant")) {
+        messages->opening_bytes = message->from - messages->system_bytes;
+    }
+}
+
 static enum gv_err on_message(void *owner, struct gv_json_value *value);
 
 /* A list of conversations: they usually begin alike, so the first one is enough for routing. */
@@ -224,6 +235,9 @@ static enum gv_err on_message(void *owner, struct gv_json_value *value)
     if (err == GV_OK) {
         err = gv_canonical_append(text, GV_TAG_NAME, message.name);
     }
+    if (messages->opening_bytes == 0) {
+        find_opening(messages, &message);
+    }
     if (gv_escape_equals(message.role, "assistant")) {
         messages->answer_from = message.from;
         messages->answer_to = text->len;
@@ -242,6 +256,8 @@ enum gv_err gv_messages_read(struct gv_messages *messages, struct gv_json_value 
     messages->text->len = messages->system_bytes; /* of two members the last one counts */
     messages->answer_from = 0;
     messages->answer_to = 0;
+    messages->opening_bytes = 0;
+    messages->has_question = false;
     messages->round_answers = 0;
     messages->batch_size = 0;
     return gv_json_kind(value) == GV_JSON_ARRAY ? gv_json_items(value, on_message, messages)
@@ -256,6 +272,7 @@ enum gv_err gv_messages_read_input(struct gv_messages *messages, struct gv_json_
     messages->text->len = messages->system_bytes;
     messages->answer_from = 0;
     messages->answer_to = 0;
+    messages->opening_bytes = 0;
     enum gv_err err = gv_canonical_append(messages->text, GV_TAG_ROLE, gv_slice_text("user"));
     return err == GV_OK ? append_value(messages->text, GV_TAG_TEXT, value) : err;
 }

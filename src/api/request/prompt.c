@@ -47,6 +47,7 @@ struct reading {
     size_t prompt_bytes;         /* of its normal form */
     uint32_t prompt_index;       /* in the batch */
     enum gv_tag prompt_tag;
+    size_t leading_bytes; /* of the canonical prompt, before the messages */
 };
 
 /* Refuse a value by which the router cannot route. `what` is the place of the value. */
@@ -366,6 +367,7 @@ static enum gv_err write_leading(struct reading *reading)
         bool is_cut = messages->text->len == messages->text->max_bytes;
         size_t bytes =
             is_cut ? gv_canonical_bytes(tags[leading], piece) : messages->text->len - before;
+        reading->leading_bytes += bytes;
         messages->answer_from += bytes;
         messages->answer_to += bytes;
     }
@@ -484,6 +486,9 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
     size_t asked = reading->messages.answer_from;
     size_t answered = reading->messages.answer_to;
     bool is_answered = answered > asked && answered <= text->len;
+    size_t opening =
+        reading->leading_bytes + reading->messages.system_bytes + reading->messages.opening_bytes;
+    bool has_opening = reading->messages.opening_bytes > 0 && opening <= text->len;
     *prompt = (struct gv_prompt){
         .model = model_of(reading, body),
         .previous = in_body(reading, reading->raw[GV_FIELD_PREVIOUS], body),
@@ -499,6 +504,7 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .canonical = gv_buf_slice(text),
         .asked_bytes = is_answered ? asked : 0,
         .answered_bytes = is_answered ? answered : 0,
+        .opening_bytes = has_opening ? opening : text->len,
         .ends_round = is_answered && reading->messages.ends_round,
     };
 }

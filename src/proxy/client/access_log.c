@@ -95,6 +95,13 @@ static const struct gv_metric_family tenants_family = {
     .type = GV_METRIC_COUNTER,
     .labels = {"tenant", "result"},
 };
+static const struct gv_metric_family names_family = {
+    .name = "gv_model_name_requests_total",
+    .help = "Requests for a name that has a rule, by the model that they got, and whether it stood "
+            "in for another.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"name", "model", "fallback"},
+};
 static const struct gv_metric_family protocols_family = {
     .name = "gv_http_protocol_requests_total",
     .help = "Requests answered, by the protocol that the client speaks.",
@@ -146,7 +153,7 @@ enum gv_err gv_access_register(void)
         &gauge_families[0], &gauge_families[1], &gauge_families[2], &gauge_families[3],
         &gauge_families[4], &gauge_families[5], &tenants_family,    &delays_family,
         &protocols_family,  &http2_ends_family, &failures_family,   &skips_family,
-        &token_family,
+        &token_family,      &names_family,
     };
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
         enum gv_err err = gv_metric_register(families[i]);
@@ -227,6 +234,11 @@ static void count(struct gv_access *access, const struct gv_access_record *recor
         gv_metric_add(metric_at(&access->skips[record->skip], &skips_family,
                                 gv_skip_name(record->skip), NULL),
                       1);
+    }
+    if (record->asked_model != NULL) {
+        const char *values[3] = {record->asked_model, record->chosen_model,
+                                 record->is_fallback ? "true" : "false"};
+        gv_metric_add(gv_metric_get(&names_family, values), 1);
     }
     if (record->first_byte_us > 0) {
         gv_metric_observe(
@@ -335,6 +347,10 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
         GV_STR("estimated", gv_spent_mark(&record->spent)),
         GV_REAL("between_tokens_ms", between_tokens_us(record) / 1e3),
         GV_STR("api_key", record->api_key != NULL ? record->api_key : ""),
+        /* The line ends here unless a rule has applied. */
+        record->asked_model != NULL ? GV_STR("asked_model", record->asked_model)
+                                    : (struct gv_log_field){.key = NULL},
+        GV_FLAG("fallback", record->is_fallback),
         {.key = NULL},
     };
     gv_access_output_write(level, fields);

@@ -317,6 +317,18 @@ enum gv_problem gv_holding_choose(struct gv_request *request)
                                                           : go(request, problem, end, &hold);
 }
 
+void gv_holding_follow_plan(struct gv_request *request)
+{
+    struct gv_holding *holding = &request->holding;
+    if (holding->state == GV_HOLDING_QUEUED) {
+        leave_queue(request, NULL);
+        set_state(request, GV_HOLDING_PARKED);
+    }
+    if (holding->key != NULL) {
+        holding->key = request->plan.legs[0].key;
+    }
+}
+
 void gv_holding_finish(struct gv_request *request)
 {
     const struct gv_usage *usage = &request->usage;

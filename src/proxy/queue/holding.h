@@ -70,6 +70,10 @@ static inline bool gv_holding_is_waiting(const struct gv_holding *holding)
  */
 enum gv_problem gv_holding_choose(struct gv_request *request);
 
+/** request->plan is now that of another model. A request that waits leaves its queue, and keeps its
+ * rank for gv_holding_choose(), which must follow. */
+void gv_holding_follow_plan(struct gv_request *request);
+
 /** The request ends: it leaves its queue, and its answer counts as service. Before it is logged. */
 void gv_holding_finish(struct gv_request *request);
 

@@ -6,6 +6,7 @@
 #include "grapevine/proxy/recent.h"
 #include "grapevine/proxy/tally.h"
 #include "proxy/request/gate.h"
+#include "proxy/request/naming.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
 #include <math.h>
@@ -175,6 +176,15 @@ static void tally(const struct gv_request *request, const struct gv_access_recor
                  gv_loop_now_ms(request->proxy->loop));
 }
 
+static void add_names(struct gv_access_record *record, const struct gv_naming *naming)
+{
+    if (naming != NULL) {
+        record->asked_model = naming->name;
+        record->chosen_model = naming->options[naming->current].model;
+        record->is_fallback = gv_naming_is_fallback(naming);
+    }
+}
+
 void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
 {
     if (!gv_gate_is_open(request) && outcome == GV_OUTCOME_CLIENT_GONE) {
@@ -227,6 +237,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .client = gv_stream_peer(client->stream),
         .protocol = gv_client_protocol(client),
     };
+    add_names(&record, request->naming);
     gv_access_write(&request->proxy->access, &record);
     tally(request, &record);
     if (!gv_gate_is_open(request)) {

@@ -45,18 +45,41 @@ static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_place
     return GV_OK;
 }
 
-/* Errors: GV_EINVAL `explain` says why the request has no plan; GV_ENOMEM. */
-static enum gv_err make_plan(struct gv_explain *explain, const struct gv_proxy_shared *shared,
-                             struct gv_prompt_reader *reader, enum gv_api api, struct gv_slice body,
-                             struct gv_plan *plan)
+/* Let `plan` be that of the model which the request would get now. */
+static void pick_model(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                       struct gv_naming *naming, struct gv_plan *plan)
 {
+    struct gv_placement placement = gv_proxy_placement(shared, NULL);
+    struct gv_naming_scene scene = {
+        .placement = &placement,
+        .view = explain->view,
+        .queues = shared->queues,
+        .query = {.plan = plan,
+                  .now_ms = gv_clock_us() / 1000,
+                  .wall_ms = gv_clock_wall_ms(),
+                  .dry = true},
+    };
+    gv_naming_use(naming, gv_naming_pick(naming, &scene), plan);
+    memcpy(explain->asked_model, naming->name, sizeof explain->asked_model);
+    memcpy(explain->preferred_model, naming->options[0].model, sizeof explain->preferred_model);
+    explain->is_fallback = gv_naming_is_fallback(naming);
+}
+
+/* Errors: GV_EINVAL `explain` says why the request has no plan; GV_ENOMEM. */
+static enum gv_err make_plan(struct gv_explain *explain, struct gv_naming_input input,
+                             struct gv_prompt_reader *reader, struct gv_plan *plan)
+{
+    const struct gv_proxy_shared *shared = input.shared;
+    struct gv_naming *naming = NULL;
     struct gv_buf text;
     struct gv_prompt prompt;
     struct gv_slice id;
     gv_buf_init(&text, GV_MEM_REQUEST, shared->config->max_payload_bytes * 2);
-    enum gv_err err = gv_prompt_read(reader, api, body, &text, &prompt, &explain->problem);
+    enum gv_err err =
+        gv_prompt_read(reader, input.api, input.body, &text, &prompt, &explain->problem);
     if (err == GV_OK) {
-        err = gv_plan_make(plan, shared, explain->view, api, &prompt, body, &explain->problem);
+        input.prompt = &prompt;
+        err = gv_naming_plan(&input, plan, &naming, &explain->problem);
     }
     gv_buf_deinit(&text);
     if (err != GV_OK) {
@@ -65,11 +88,16 @@ static enum gv_err make_plan(struct gv_explain *explain, const struct gv_proxy_s
     }
     explain->problem = gv_plan_check_pair(plan, shared->config, &prompt, explain->detail);
     if (explain->problem != GV_PROBLEM_NONE) {
+        gv_naming_free(naming);
         gv_plan_deinit(plan);
         return GV_EINVAL;
     }
-    if (gv_stored_find(api, gv_slice_text(""), prompt.previous, &id) != NULL) {
-        (void)gv_stored_response_bind(shared, explain->view, id, plan);
+    if (gv_stored_find(input.api, gv_slice_text(""), prompt.previous, &id) != NULL) {
+        (void)gv_stored_response_bind(shared, explain->view, id, plan, naming);
+    }
+    if (naming != NULL) {
+        pick_model(explain, shared, naming, plan);
+        gv_naming_free(naming);
     }
     return GV_OK;
 }
@@ -144,7 +172,12 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
                                 struct gv_slice body, struct gv_explain_headers headers)
 {
     struct gv_plan plan;
-    enum gv_err err = make_plan(explain, shared, reader, api, body, &plan);
+    struct gv_naming_input input = {.shared = shared,
+                                    .view = explain->view,
+                                    .api = api,
+                                    .body = body,
+                                    .session = gv_naming_session(shared, headers.routing_key)};
+    enum gv_err err = make_plan(explain, input, reader, &plan);
     if (err != GV_OK) {
         return err == GV_EINVAL ? GV_OK : err;
     }

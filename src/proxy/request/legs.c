@@ -5,6 +5,7 @@
 #include "proxy/pd/skipping.h"
 #include "proxy/request/abort.h"
 #include "proxy/request/abort_check.h"
+#include "proxy/request/naming.h"
 #include "proxy/request/sending.h"
 #include "proxy/request/stall.h"
 #include "proxy/telemetry/leg_metrics.h"
@@ -178,8 +179,7 @@ static void avoid_full(const struct gv_request *request, struct gv_placement_que
     }
 }
 
-/* The value of the first of the --routing-key-headers that the request has. */
-static struct gv_slice routing_key_of(const struct gv_request *request)
+struct gv_slice gv_legs_routing_key(const struct gv_request *request)
 {
     const struct gv_config_list *names = &request->proxy->shared->config->routing_key_headers;
     const struct gv_head *head = &request->client->head;
@@ -210,7 +210,7 @@ struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg
     return (struct gv_placement_query){
         .plan = &request->plan,
         .leg = leg,
-        .routing_key = routing_key_of(request),
+        .routing_key = gv_legs_routing_key(request),
         .client = client_of(head),
         .target = gv_head_find(head, "x-smg-target-worker"),
         .random = gv_prng_next(&request->proxy->prng),
@@ -266,8 +266,10 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
     excluded[request->failures.excluded_count] = but;
     event->has_another = true;
     event->may_recover = may_repeat(request);
+    bool may_move = event->may_recover && request->naming != NULL && !request->retry.has_begun;
+    struct gv_placement_query query = {.plan = &request->plan};
     for (uint32_t i = 0; i < request->plan.leg_count && event->may_recover; i++) {
-        struct gv_placement_query query = gv_legs_query(request, i);
+        query = gv_legs_query(request, i);
         query.excluded = excluded;
         query.excluded_count =
             request->failures.excluded_count + (but == GV_LEGS_NO_WORKER ? 0 : 1);
@@ -276,6 +278,11 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
         event->may_recover = has_another || gv_placement_may_recover(placement, view, &query);
     }
     event->has_another = event->has_another && event->may_recover;
+    if (!event->has_another && may_move) { /* to a fallback, or to another side of a split */
+        struct gv_naming_scene scene = {.placement = placement, .view = view, .query = query};
+        event->has_another = gv_naming_has_other(request->naming, &scene);
+        event->may_recover = event->may_recover || event->has_another;
+    }
     event->budget_spent = gv_legs_budget(request) == 0;
     event->jitter = gv_prng_unit(&request->proxy->prng);
 }
@@ -389,8 +396,8 @@ void gv_leg_on_success(struct gv_request *request, uint32_t i)
 {
     struct gv_reservation *reservation = &request->legs[i].reservation;
     if (reservation->is_unrecorded) { /* most requests are spared the search for the key */
-        gv_placement_accepted(&request->proxy->placement, &request->plan, routing_key_of(request),
-                              reservation);
+        gv_placement_accepted(&request->proxy->placement, &request->plan,
+                              gv_legs_routing_key(request), reservation);
     }
 }
 
@@ -443,7 +450,7 @@ static void record_leg(struct gv_request *request, uint32_t i, const struct gv_w
         without_prompt.records = false;
         plan = &without_prompt;
     }
-    gv_placement_record(&request->proxy->placement, plan, worker, routing_key_of(request),
+    gv_placement_record(&request->proxy->placement, plan, worker, gv_legs_routing_key(request),
                         &request->legs[i].reservation);
 }
 

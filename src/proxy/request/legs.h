@@ -40,6 +40,9 @@ struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg
 uint32_t gv_leg_exclusion(const struct gv_request *request, const struct gv_leg *leg,
                           enum gv_cause cause);
 
+/** The value of the first of the --routing-key-headers that the request has; may be empty. */
+struct gv_slice gv_legs_routing_key(const struct gv_request *request);
+
 /** Say in `event` whether a retry is possible: has_another, may_recover, budget_spent and jitter.
  * `but`, a worker that has just failed, is counted as excluded; it may be GV_LEGS_NO_WORKER. */
 void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,

@@ -6,6 +6,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/routing/departed_models.h"
+#include "grapevine/routing/names.h"
 #include <stdio.h>
 
 static bool pool_lists(const struct gv_registry_view *view, enum gv_pool pool,
@@ -56,7 +57,7 @@ static bool find_default_model(const struct gv_registry_view *view, const char *
 bool gv_plan_needs_model(const struct gv_registry_view *view)
 {
     const char *model;
-    return !find_default_model(view, &model);
+    return gv_names_count(view->names) > 0 || !find_default_model(view, &model);
 }
 
 /* ---- the name of the model ---- */
@@ -111,8 +112,8 @@ static bool is_only_model(const struct gv_registry_view *view, const char *model
  * A name that no worker lists may still be served. Ollama takes "name" for "name:latest". SGLang
  * takes "base:adapter" for a LoRA adapter of the model `base`; both parts may contain colons, so
  * the longest base that is served counts. Where there is only one model, engines may accept any
- * name for it (--unknown-model). But a model whose workers have gone lately is no other name for
- * one that is left.
+ * name for it (--unknown-model). But a model whose workers have gone lately, or that a rule
+ * mentions, is no other name for one that is left.
  */
 static struct named_model resolve_model(const struct gv_proxy_shared *shared,
                                         const struct gv_registry_view *view, struct gv_slice name)
@@ -134,7 +135,8 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
         if (len < name.len && is_listed(view, base)) {
             return (struct named_model){.routed = base, .hashed = name};
         }
-        if (has_departed(shared, base)) {
+        if (has_departed(shared, base) ||
+            (gv_names_mention(view->names, base) && !has_unknown_models(view))) {
             return (struct named_model){.routed = base, .hashed = name, .is_unlisted = true};
         }
     }
@@ -150,6 +152,31 @@ static struct named_model resolve_model(const struct gv_proxy_shared *shared,
     }
     as_listed.is_unlisted = true;
     return as_listed;
+}
+
+const struct gv_name_rule *gv_plan_find_rule(const struct gv_proxy_shared *shared,
+                                             const struct gv_registry_view *view,
+                                             struct gv_slice name)
+{
+    if (view->names == NULL || name.len >= GV_WORKER_MODEL_MAX) {
+        return NULL;
+    }
+    for (size_t len = name.len; len > 0; len--) {
+        if (len < name.len && name.data[len] != ':') {
+            continue;
+        }
+        struct gv_slice base = gv_slice_of(name.data, len);
+        const struct gv_name_rule *rule = gv_names_find(view->names, base);
+        if (rule != NULL) {
+            return rule;
+        }
+        bool has_colon = memchr(base.data, ':', len) != NULL;
+        if (!has_colon || is_listed(view, base) || has_departed(shared, base) ||
+            gv_names_mention(view->names, base)) {
+            break;
+        }
+    }
+    return NULL;
 }
 
 /* ---- pairs ---- */

@@ -11,6 +11,8 @@
 #include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
 #include "proxy/request/gate.h"
+#include "proxy/request/legs.h"
+#include "proxy/request/naming.h"
 #include "proxy/request/request_body.h"
 #include "proxy/request/unpacking.h"
 #include <stdio.h>
@@ -27,8 +29,10 @@ struct reading {
     struct gv_buf *body;
     struct gv_buf *pair_members; /* see struct gv_handover; NULL: leave them in the body */
     struct gv_prompt *prompt;
-    struct gv_plan *plan; /* set when the result is GV_PROBLEM_NONE */
-    char *detail;         /* GV_PROMPT_DETAIL_BYTES, for the client; "" without */
+    struct gv_plan *plan;      /* set when the result is GV_PROBLEM_NONE */
+    struct gv_naming **naming; /* may be set with any result */
+    uint64_t session;          /* see session_of() */
+    char *detail;              /* GV_PROMPT_DETAIL_BYTES, for the client; "" without */
 };
 
 static enum gv_problem problem_of(enum gv_err err, enum gv_problem problem)
@@ -82,8 +86,13 @@ static enum gv_problem read_body(const struct reading *reading)
         !gv_steering_remove(reading->steering, reading->body)) {
         return GV_PROBLEM_BAD_JSON;
     }
-    err = gv_plan_make(reading->plan, reading->shared, reading->view, reading->api, reading->prompt,
-                       body, &problem);
+    struct gv_naming_input input = {.shared = reading->shared,
+                                    .view = reading->view,
+                                    .api = reading->api,
+                                    .prompt = reading->prompt,
+                                    .body = body,
+                                    .session = reading->session};
+    err = gv_naming_plan(&input, reading->plan, reading->naming, &problem);
     if (err != GV_OK) {
         return problem_of(err, problem);
     }
@@ -94,6 +103,14 @@ static enum gv_problem read_body(const struct reading *reading)
         return problem;
     }
     return split_for_pair(reading);
+}
+
+/* The head stays on the loop, so its routing key is hashed before the body is read. */
+static uint64_t session_of(const struct gv_request *request, const struct gv_registry_view *view)
+{
+    return view->names != NULL
+               ? gv_naming_session(request->proxy->shared, gv_legs_routing_key(request))
+               : 0;
 }
 
 /* ---- the end; on the loop ---- */
@@ -134,6 +151,8 @@ struct gv_planning {
     enum gv_problem problem;
     struct gv_prompt prompt;
     struct gv_plan plan;
+    struct gv_naming *naming; /* owned */
+    uint64_t session;
     uint64_t body_fingerprint;
     char detail[GV_PROMPT_DETAIL_BYTES];
 };
@@ -160,6 +179,8 @@ static void run(void *owner)
                               .pair_members = planning->is_early ? NULL : &planning->pair_members,
                               .prompt = &planning->prompt,
                               .plan = &planning->plan,
+                              .naming = &planning->naming,
+                              .session = planning->session,
                               .detail = planning->detail};
     planning->problem = read_body(&reading);
     planning->body_fingerprint =
@@ -181,6 +202,7 @@ static void on_done(void *owner)
         request->body = planning->body;
         request->prompt = planning->prompt;
         request->plan = planning->plan;
+        request->naming = planning->naming;
         request->failures.body_fingerprint = planning->body_fingerprint;
         finish(request, problem, planning->detail, &planning->pair_members);
         planning->on_read(request);
@@ -188,6 +210,7 @@ static void on_done(void *owner)
         if (problem == GV_PROBLEM_NONE) {
             gv_plan_deinit(&planning->plan);
         }
+        gv_naming_free(planning->naming);
         gv_work_free_buf(proxy->loop, &planning->body);
         gv_buf_deinit(&planning->pair_members);
     }
@@ -213,6 +236,7 @@ static bool start_elsewhere(struct gv_request *request, gv_request_fn on_read)
     planning->body = request->body;
     gv_buf_init(&planning->pair_members, GV_MEM_BUFFER, SIZE_MAX / 2);
     planning->view = gv_registry_acquire(proxy->shared->registry);
+    planning->session = session_of(request, planning->view);
     if (gv_work_start(proxy->loop, run, on_done, planning) != GV_OK) {
         gv_registry_release(proxy->shared->registry, planning->view);
         gv_mem_free(GV_MEM_REQUEST, planning);
@@ -260,12 +284,21 @@ static enum gv_problem plan_without_prompt(struct gv_request *request)
     struct gv_prompt prompt = {.model = gv_slice_of(NULL, 0)};
     char text[GV_WORKER_MODEL_MAX];
     enum gv_problem problem = GV_PROBLEM_OVERLOADED;
-    if (!gv_form_find(gv_head_find(head, "content-type"), body, "model", &prompt.model) &&
-        gv_query_find(head->query, "model", text, sizeof text)) {
+    const struct gv_registry_view *view = gv_proxy_view(request->proxy);
+    struct gv_naming_input input = {.shared = shared,
+                                    .view = view,
+                                    .api = request->client->api,
+                                    .prompt = &prompt,
+                                    .body = body,
+                                    .session = session_of(request, view)};
+    input.is_form = gv_form_find(gv_head_find(head, "content-type"), body, "model", &prompt.model);
+    if (!input.is_form && gv_query_find(head->query, "model", text, sizeof text)) {
         prompt.model = gv_slice_text(text);
     }
-    enum gv_err err = gv_plan_make(&request->plan, shared, gv_proxy_view(request->proxy),
-                                   request->client->api, &prompt, body, &problem);
+    enum gv_err err =
+        input.is_form
+            ? gv_naming_plan(&input, &request->plan, &request->naming, &problem)
+            : gv_plan_make(&request->plan, shared, view, input.api, &prompt, body, &problem);
     if (err == GV_OK && request->upload.is_open) { /* the body moves as it grows */
         err = gv_plan_own_model(&request->plan);
     }
@@ -278,9 +311,10 @@ static void read_here(struct gv_request *request)
     char detail[GV_PROMPT_DETAIL_BYTES];
     struct gv_buf members;
     gv_buf_init(&members, GV_MEM_BUFFER, SIZE_MAX / 2);
+    const struct gv_registry_view *view = gv_proxy_view(proxy);
     struct reading reading = {
         .shared = proxy->shared,
-        .view = gv_proxy_view(proxy),
+        .view = view,
         .reader = proxy->reader,
         .text = &proxy->prompt_text,
         .api = request->client->api,
@@ -290,6 +324,8 @@ static void read_here(struct gv_request *request)
         .pair_members = request->reading.early_shared == NULL ? &members : NULL,
         .prompt = &request->prompt,
         .plan = &request->plan,
+        .naming = &request->naming,
+        .session = session_of(request, view),
         .detail = detail};
     enum gv_problem problem = read_body(&reading);
     if (proxy->prompt_text.room > GV_PROXY_TEXT_KEEP_BYTES) {
@@ -347,6 +383,8 @@ void gv_planning_drop(struct gv_request *request)
     gv_blame_end_attempt(request);
     gv_handover_free(request->handover);
     request->handover = NULL;
+    gv_naming_free(request->naming);
+    request->naming = NULL;
     gv_plan_deinit(&request->plan);
     request->plan.leg_count = 0;
 }

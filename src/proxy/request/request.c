@@ -28,6 +28,7 @@
 #include "proxy/request/leg_failure.h"
 #include "proxy/request/lifetime.h"
 #include "proxy/request/planning.h"
+#include "proxy/request/renaming.h"
 #include "proxy/request/sending.h"
 #include "proxy/request/stall.h"
 #include "proxy/request/stored_response.h"
@@ -120,7 +121,9 @@ static bool place(struct gv_request *request, struct gv_retry_event *failure)
     gv_blame_end_attempt(request);
     gv_handover_reset(request);
     gv_continuation_begin_attempt(request);
-    enum gv_problem problem = gv_holding_choose(request);
+    enum gv_problem problem =
+        request->naming != NULL ? gv_renaming_choose(request) : GV_PROBLEM_NONE;
+    problem = problem == GV_PROBLEM_NONE ? gv_holding_choose(request) : problem;
     if (request->times.decided_us == 0) {
         request->times.decided_us = gv_clock_us();
     }

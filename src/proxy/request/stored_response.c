@@ -134,8 +134,9 @@ void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
 
 /* ---- binding a plan to an engine ---- */
 
-static void bind(struct gv_plan *plan, const struct gv_worker *worker)
+static void bind(struct gv_plan *plan, struct gv_naming *naming, const struct gv_worker *worker)
 {
+    gv_naming_bind(naming, worker, plan);
     plan->has_holder = true;
     plan->holder = worker->engine;
     char key[GV_KEY_MAX];
@@ -150,11 +151,11 @@ static void bind(struct gv_plan *plan, const struct gv_worker *worker)
 
 bool gv_stored_response_bind(const struct gv_proxy_shared *shared,
                              const struct gv_registry_view *view, struct gv_slice id,
-                             struct gv_plan *plan)
+                             struct gv_plan *plan, struct gv_naming *naming)
 {
     const struct gv_worker *worker = look_up(shared, view, id);
     if (worker != NULL) {
-        bind(plan, worker);
+        bind(plan, naming, worker);
     }
     return worker != NULL;
 }
@@ -201,8 +202,10 @@ static bool may_have(const struct gv_stored_lookup *lookup, uint32_t place)
             return false;
         }
     }
+    const struct gv_naming *naming = lookup->request->naming;
     return worker->state != GV_WORKER_REFUSED &&
-           gv_worker_serves(worker, lookup->request->plan.model);
+           (gv_worker_serves(worker, lookup->request->plan.model) ||
+            (naming != NULL && gv_naming_find_served(naming, worker) < naming->count));
 }
 
 static void ask(struct question *question, const struct gv_worker *worker)
@@ -247,7 +250,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     if (has_it) {
         const struct gv_worker *worker = gv_registry_find_index(lookup->view, question->worker);
         (void)record(request->proxy, worker, gv_slice_text(strrchr(lookup->path, '/') + 1));
-        bind(&request->plan, worker);
+        bind(&request->plan, request->naming, worker);
     } else {
         ask_more(lookup);
     }
@@ -264,8 +267,8 @@ bool gv_stored_response_find(struct gv_request *request, gv_request_fn on_done)
     struct gv_slice id;
     const char *collection = gv_stored_find(request->client->api, request->client->head.path,
                                             request->prompt.previous, &id);
-    if (collection == NULL ||
-        gv_stored_response_bind(proxy->shared, gv_proxy_view(proxy), id, &request->plan)) {
+    if (collection == NULL || gv_stored_response_bind(proxy->shared, gv_proxy_view(proxy), id,
+                                                      &request->plan, request->naming)) {
         return false;
     }
     bool is_busy = proxy->aborts.count >= GV_ABORTS_MAX / 2; /* leave room for what calls are for */

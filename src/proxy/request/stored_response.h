@@ -15,6 +15,7 @@
 #ifndef GV_PROXY_STORED_RESPONSE_H
 #define GV_PROXY_STORED_RESPONSE_H
 
+#include "proxy/request/naming.h"
 #include "proxy/request/request_internal.h"
 
 #define GV_STORED_ASKED_MAX    64u   /* engines that are asked at a time for one request */
@@ -25,10 +26,11 @@
  * another worker, that one no longer has it. */
 void gv_stored_response_record(struct gv_request *request, struct gv_slice id);
 
-/** Bind `plan` to the engine that the tries have for `id`. false: they have none. Any thread. */
+/** Bind `plan` to the engine that the tries have for `id`, and `naming`, which may be NULL, to its
+ * model. false: they have none. Any thread. */
 bool gv_stored_response_bind(const struct gv_proxy_shared *shared,
                              const struct gv_registry_view *view, struct gv_slice id,
-                             struct gv_plan *plan);
+                             struct gv_plan *plan, struct gv_naming *naming);
 
 /**
  * If the request names a stored response, bind its plan to the engine that has it. true: the

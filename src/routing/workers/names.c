@@ -209,6 +209,19 @@ const struct gv_name_rule *gv_names_find(const struct gv_names *names, struct gv
     return found ? &names->rules[at] : NULL;
 }
 
+bool gv_names_mention(const struct gv_names *names, struct gv_slice model)
+{
+    for (uint32_t i = 0; i < gv_names_count(names); i++) {
+        const char *links[LINKS_MAX];
+        for (uint32_t k = links_of(&names->rules[i], links); k-- > 0;) {
+            if (gv_slice_is(model, links[k])) {
+                return true;
+            }
+        }
+    }
+    return gv_names_find(names, model) != NULL;
+}
+
 /* ---- ways through the rules ---- */
 
 struct way {
@@ -274,6 +287,7 @@ bool gv_names_check(const struct gv_names *names, const char *name, char why[GV_
 struct resolution {
     struct way way;
     uint64_t conversation;
+    bool has_idle; /* targets of weight 0 are followed, too */
     uint32_t visit_count;
     struct gv_name_choices *choices;
 };
@@ -320,7 +334,8 @@ static void add_choice(struct gv_name_choices *choices, struct gv_name_choice ch
 {
     for (uint32_t i = 0; i < choices->count; i++) {
         /* A second mention adds something only if it relieves a queue. */
-        if (choice.wait_ms == 0 && strcmp(choices->list[i].model, choice.model) == 0) {
+        if (choice.wait_ms == 0 && !choices->list[i].is_idle &&
+            strcmp(choices->list[i].model, choice.model) == 0) {
             return;
         }
     }
@@ -341,7 +356,7 @@ static void expand(struct resolution *resolution, struct gv_name_choice choice)
         add_choice(resolution->choices, choice);
         return;
     }
-    struct gv_name_choice fallback = {.is_fallback = true,
+    struct gv_name_choice fallback = {.is_idle = choice.is_idle,
                                       .relieves_from = resolution->choices->count,
                                       .wait_ms = rule->fallback_wait_ms};
     const char *order[GV_NAMES_TARGETS_MAX] = {rule->name};
@@ -351,6 +366,12 @@ static void expand(struct resolution *resolution, struct gv_name_choice choice)
     for (uint32_t i = 0; i < count; i++) {
         choice.model = order[i];
         expand(resolution, choice);
+    }
+    for (uint32_t i = 0; i < rule->target_count && resolution->has_idle; i++) {
+        if (rule->targets[i].weight == 0) {
+            expand(resolution,
+                   (struct gv_name_choice){.model = rule->targets[i].name, .is_idle = true});
+        }
     }
     for (uint32_t i = 0; i < rule->fallback_count; i++) {
         fallback.model = rule->fallbacks[i];
@@ -367,4 +388,12 @@ void gv_names_resolve(const struct gv_names *names, const struct gv_name_rule *r
     choices->count = 0;
     expand(&resolution, (struct gv_name_choice){.model = rule->name});
     GV_ASSERT(choices->count > 0);
+}
+
+void gv_names_reach(const struct gv_names *names, const struct gv_name_rule *rule,
+                    struct gv_name_choices *choices)
+{
+    struct resolution resolution = {.way = {.names = names}, .has_idle = true, .choices = choices};
+    choices->count = 0;
+    expand(&resolution, (struct gv_name_choice){.model = rule->name});
 }

@@ -1,0 +1,20 @@
+/*
+ * conversation.h - finds the bytes that all turns of a conversation have in common, and that tell
+ * it from other conversations. Pure.
+ */
+#ifndef GV_API_CONVERSATION_H
+#define GV_API_CONVERSATION_H
+
+#include "grapevine/api/prompt.h"
+
+/**
+ * The first of these that the request has, borrowed from `body` or the canonical prompt:
+ *  - its "prompt_cache_key";
+ *  - its messages before the first answer, with the system prompt. Tools and options are left out,
+ *    because agents change them between turns;
+ *  - its plain prompt, up to where a known chat template begins the first answer;
+ *  - its body.
+ */
+struct gv_slice gv_conversation_find(const struct gv_prompt *prompt, struct gv_slice body);
+
+#endif

@@ -1,0 +1,189 @@
+/* renaming.c - see renaming.h. */
+#include "proxy/request/renaming.h"
+
+#include "grapevine/api/pair.h"
+#include "grapevine/base/encoding.h"
+#include "grapevine/http/splice.h"
+#include "grapevine/http/writer.h"
+#include "proxy/pd/handover.h"
+#include "proxy/pd/skipping.h"
+#include "proxy/request/legs.h"
+#include "proxy/request/naming.h"
+
+#define NAME_BYTES_MAX (12u * GV_WORKER_MODEL_MAX) /* model and adapter, every byte escaped */
+
+/* Replace `bytes` at the offset `at` of the body by `text`. The limit of a body is for what the
+ * client sends, so it grows with the name. */
+static enum gv_err replace(struct gv_request *request, size_t at, size_t bytes,
+                           struct gv_slice text)
+{
+    struct gv_buf *body = &request->body;
+    struct gv_slice *previous = &request->prompt.previous;
+    size_t previous_at = previous->len > 0 ? (size_t)(previous->data - gv_buf_slice(body).data) : 0;
+    if (text.len > bytes) {
+        uint8_t *end;
+        body->max_bytes += text.len - bytes;
+        enum gv_err err = gv_buf_fit(body, text.len - bytes);
+        err = err == GV_OK ? gv_buf_reserve(body, text.len - bytes, &end) : err;
+        if (err != GV_OK) {
+            return err;
+        }
+    }
+    uint8_t *data = body->data + body->start;
+    if (text.len != bytes) {
+        memmove(data + at + text.len, data + at + bytes, body->len - at - bytes);
+    }
+    memcpy(data + at, text.data, text.len);
+    body->len = body->len - bytes + text.len;
+    if (previous->len > 0) {
+        previous->data = data + (previous_at > at ? previous_at - bytes + text.len : previous_at);
+    }
+    if (request->naming->name_at > at) {
+        request->naming->name_at = request->naming->name_at - bytes + text.len;
+    }
+    return GV_OK;
+}
+
+/* The body of an upload of unknown length has the size lines of its chunks (upload.c). Correct the
+ * one of the chunk with the name, which is about to have `name_bytes`. */
+static enum gv_err resize_chunk(struct gv_request *request, size_t name_bytes)
+{
+    const struct gv_naming *naming = request->naming;
+    const uint8_t *data = gv_buf_slice(&request->body).data;
+    for (size_t at = 0; at < naming->name_at;) {
+        size_t size = 0;
+        size_t end = at;
+        for (; data[end] != '\r'; end++) {
+            size = size * 16 + (size_t)gv_encoding_hex_digit(data[end]);
+        }
+        end += 2;
+        if (naming->name_at >= end && naming->name_at + naming->name_bytes <= end + size) {
+            char line[20];
+            size_t len = gv_writer_chunk_line(line, size - naming->name_bytes + name_bytes);
+            return replace(request, at, end - at, gv_slice_of(line, len));
+        }
+        at = end + size + 2;
+    }
+    return GV_EINVAL;
+}
+
+static enum gv_err append_name(struct gv_buf *out, const char *text, bool is_json)
+{
+    enum gv_err err = GV_OK;
+    for (; *text != '\0' && err == GV_OK; text++) {
+        bool needs_escape = is_json && ((uint8_t)*text < 0x20 || *text == '"' || *text == '\\');
+        err = needs_escape ? gv_buf_append_format(out, "\\u%04x", (unsigned)*text)
+                           : gv_buf_append(out, gv_slice_of(text, 1));
+    }
+    return err;
+}
+
+static enum gv_err write_name(struct gv_request *request, const char *model)
+{
+    struct gv_naming *naming = request->naming;
+    struct gv_buf name;
+    gv_buf_init(&name, GV_MEM_REQUEST, NAME_BYTES_MAX);
+    enum gv_err err = append_name(&name, model, !naming->is_form);
+    err = err == GV_OK ? append_name(&name, naming->adapter, !naming->is_form) : err;
+    if (err == GV_OK && request->upload.is_chunked) {
+        err = resize_chunk(request, name.len);
+    }
+    if (err == GV_OK) {
+        err = replace(request, naming->name_at, naming->name_bytes, gv_buf_slice(&name));
+    }
+    if (err == GV_OK) {
+        request->upload.body_bytes += request->upload.body_bytes > 0 ? name.len : 0;
+        request->upload.body_bytes -= request->upload.body_bytes > 0 ? naming->name_bytes : 0;
+        request->prompt.model = gv_slice_text(model); /* it pointed into the body */
+        naming->name_bytes = name.len;
+        naming->written = model;
+    }
+    gv_buf_deinit(&name);
+    return err;
+}
+
+/* The model in use has no pair: the members that were taken out for one go back into the body. */
+static enum gv_err leave_pair(struct gv_request *request)
+{
+    struct gv_buf *members = &request->handover->members;
+    struct gv_slice rest;
+    enum gv_err err = GV_OK;
+    if (members->len > strlen("{}")) {
+        err = gv_splice_front(gv_buf_slice(&request->body), members, &rest);
+        err = err == GV_OK
+                  ? replace(request, 0, request->body.len - rest.len, gv_buf_slice(members))
+                  : err;
+    }
+    gv_handover_free(request->handover);
+    request->handover = NULL;
+    return err;
+}
+
+static enum gv_err enter_pair(struct gv_request *request)
+{
+    struct gv_buf members;
+    gv_buf_init(&members, GV_MEM_BUFFER, SIZE_MAX / 2);
+    enum gv_err err = gv_pair_is_sequential(request->proxy->shared->config->pd_protocol)
+                          ? gv_pair_split(&request->body, &members)
+                          : GV_OK;
+    err = err == GV_OK ? gv_handover_new(request, &members) : err;
+    gv_buf_deinit(&members);
+    gv_handover_reset(request);
+    return err;
+}
+
+/* Legs cannot be added after the first attempt, so there is room for those of any option. */
+static enum gv_err fit_legs(struct gv_request *request)
+{
+    const struct gv_naming *naming = request->naming;
+    uint32_t most = request->plan.leg_count;
+    for (uint32_t i = 0; i < naming->count; i++) {
+        uint32_t count = naming->options[i].plan.leg_count;
+        most = count > most ? count : most;
+    }
+    enum gv_err err = most > request->leg_room ? gv_request_reserve_legs(request, most) : GV_OK;
+    bool is_pair = request->plan.leg_count == 2;
+    if (err != GV_OK || is_pair == (request->handover != NULL)) {
+        return err;
+    }
+    return is_pair ? enter_pair(request) : leave_pair(request);
+}
+
+static uint32_t pick(struct gv_request *request)
+{
+    const struct gv_naming *naming = request->naming;
+    const struct gv_holding *holding = &request->holding;
+    uint64_t since_us = naming->moved_us > holding->began_us ? naming->moved_us : holding->began_us;
+    struct gv_naming_scene scene = {
+        .placement = &request->proxy->placement,
+        .view = gv_proxy_view(request->proxy),
+        .queues = request->proxy->shared->queues,
+        .query = gv_legs_query(request, 0),
+        .waited_ms = gv_holding_is_waiting(holding) ? (gv_clock_us() - since_us) / 1000 : 0,
+    };
+    return gv_naming_pick(naming, &scene);
+}
+
+enum gv_problem gv_renaming_choose(struct gv_request *request)
+{
+    struct gv_naming *naming = request->naming;
+    if (request->retry.has_begun) {
+        return GV_PROBLEM_NONE;
+    }
+    gv_skipping_undo(&request->plan);
+    uint32_t option = naming->count > 1 ? pick(request) : 0;
+    if (option != naming->current) {
+        gv_naming_use(naming, option, &request->plan);
+        naming->moved_us = gv_clock_us();
+        gv_holding_follow_plan(request);
+    }
+    const char *model = naming->options[option].model;
+    if (naming->written == model) {
+        return GV_PROBLEM_NONE;
+    }
+    enum gv_err err = write_name(request, model);
+    err = err == GV_OK ? fit_legs(request) : err;
+    return err == GV_OK       ? GV_PROBLEM_NONE
+           : err == GV_EINVAL ? GV_PROBLEM_BAD_JSON
+                              : GV_PROBLEM_OVERLOADED;
+}

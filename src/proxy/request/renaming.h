@@ -1,0 +1,19 @@
+/*
+ * renaming.h - gives a request with a naming (naming.h) its model for the next attempt, and writes
+ * the name of that model into its body.
+ *
+ * The name is replaced in request->body itself. So both legs of a pair, retries, continuations and
+ * their probes have it without knowing of rules. An answer that has begun keeps its model.
+ *
+ * One thread.
+ */
+#ifndef GV_PROXY_RENAMING_H
+#define GV_PROXY_RENAMING_H
+
+#include "proxy/request/request_internal.h"
+
+/** Call this before each look for workers. It may replace request->plan, and take the request out
+ * of its queue. Returns the error for the client, or GV_PROBLEM_NONE. */
+enum gv_problem gv_renaming_choose(struct gv_request *request);
+
+#endif
