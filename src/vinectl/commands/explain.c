@@ -176,6 +176,17 @@ static void print_waits(const struct answers *answers)
     }
 }
 
+static void print_resolution(const json_t *answer)
+{
+    const json_t *resolution = json_object_get(answer, "resolution");
+    bool is_fallback = json_is_true(json_object_get(resolution, "fallback"));
+    if (resolution != NULL) {
+        print_line(stdout, "%s resolves to %s%s%s", text_of(resolution, "name"),
+                   text_of(answer, "model"), is_fallback ? ", as a fallback for " : "",
+                   is_fallback ? text_of(resolution, "preferred") : "");
+    }
+}
+
 static void print_all_json(const struct answers *answers, const char *worker, bool agree)
 {
     print_verdict_json(answers, json_pack("{s:b, s:s, s:o}", "agree", agree, "worker", worker,
@@ -190,6 +201,7 @@ static enum outcome print_verdict(const struct context *context, const struct an
     }
     const char *worker = text_of(first, "worker");
     if (!context->json) {
+        print_resolution(first);
         print_candidates(context, answers, first);
         print_passed_over(first);
         putchar('\n');
