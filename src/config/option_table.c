@@ -312,6 +312,20 @@ static const struct gv_option table[] = {
          "router until one has room; 'off': every request goes to a worker at once."),
     ROW("max-wait-secs", SECONDS, WAITING, max_wait_ms, "0", 0, WEEK_S,
         "Longest wait of a request for room at a worker; then 429; 0 means no limit."),
+    ROW("worker-wait-secs", SECONDS, WAITING, worker_wait_ms, "0", 0, DAY_S,
+        "Longest wait of a request for a known model that has no ready worker, to scale from zero; "
+        "then 503. Above 0, the node is ready without workers."),
+    ROW("known-model", LIST, WAITING, known_models, "", 0, 1024,
+        "Models that exist while no worker lists them: they have gauges for scaling, and their "
+        "requests wait or get 503 instead of 404."),
+    ROW("scaling-target-utilization", REAL, WAITING, scaling_utilization, "0.7", 0.05, 1,
+        "Share of an engine's slots, KV memory and prefill time that gv_model_engines_needed plans "
+        "to use."),
+    ROW("scaling-window-secs", SECONDS, WAITING, scaling_window_ms, "30", 1, 3600,
+        "Time over which gv_model_engines_needed averages the demand."),
+    ROW("scaling-engine-requests", COUNT, WAITING, scaling_engine_requests, "0", 0, 1000000,
+        "Requests that gv_model_engines_needed takes an engine to run at a time, at most; 0 means "
+        "the limit that engines show, and 256 until then."),
     ROW("sse-keepalive-secs", SECONDS, WAITING, sse_keepalive_ms, "15", 0, DAY_S,
         "A stream that has got nothing for this time gets an event that keeps it alive; 0: none "
         "are sent."),

@@ -36,6 +36,8 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
     /* waiting for room */
     "admission max-wait-secs sse-keepalive-secs max-class objective-class tenant-weight "
     "tenant-max-class tenant-max-wait-secs trust-tenant-header tenant-header-name "
+    "worker-wait-secs known-model scaling-target-utilization scaling-window-secs "
+    "scaling-engine-requests "
     /* routing and retries */
     "cache-threshold balance-abs-threshold balance-rel-threshold retry-max-retries "
     "retry-initial-backoff-ms retry-max-backoff-ms retry-backoff-multiplier retry-jitter-factor "

@@ -82,6 +82,11 @@ struct gv_config {
     char *admission;                      /* "on" or "off" */
     uint32_t admission_off;               /* derived from it; not an option */
     uint64_t max_wait_ms;                 /* 0: no limit */
+    uint64_t worker_wait_ms;              /* for a known model without workers; 0: none */
+    struct gv_config_list known_models;   /* names */
+    double scaling_utilization;           /* 0.7 */
+    uint64_t scaling_window_ms;           /* 30 s */
+    uint32_t scaling_engine_requests;     /* 0: the engines' own limit */
     uint64_t sse_keepalive_ms;            /* 15 s; 0: off */
     char *max_class;                      /* "auto", or the name of a class; see terms.h */
     struct gv_config_list objectives;     /* "NAME=CLASS" */

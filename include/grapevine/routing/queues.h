@@ -142,6 +142,10 @@ void gv_queues_leave(struct gv_queues *queues, struct gv_queued *request, uint64
 void gv_queues_charge(struct gv_queues *queues, const char *key, const struct gv_sender *sender,
                       uint64_t tokens);
 
+/** Requests of `key` that wait while no worker is eligible are held under another key. There they
+ * hold up nobody, and all nodes can count them. gv_queues_views() leaves such keys out. */
+void gv_queues_parked_key(const char *key, char parked[GV_KEY_MAX]);
+
 /* ---- the other nodes ---- */
 
 struct gv_notice_flow {

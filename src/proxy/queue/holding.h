@@ -45,6 +45,8 @@ struct gv_holding {
     bool has_readmitted; /* it has forgotten the workers that failed it */
     uint64_t tick_at_ms; /* while it waits: until then the tick has nothing to do for it */
     struct gv_queued queued;
+    struct gv_queued parked;              /* under gv_queues_parked_key(), while PARKED */
+    bool has_lacked_worker;               /* it was counted in unserved.h */
     struct gv_list wakeup;                /* in proxy->wakeups, under its lock */
     const char *key;                      /* borrowed from the plan: that of its first leg */
     struct gv_slice tenant;               /* borrowed from the head or the options; empty: none */

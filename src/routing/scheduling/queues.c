@@ -4,6 +4,9 @@
 #include "grapevine/base/lock.h"
 #include "routing/scheduling/fair_queue.h"
 #include <stdatomic.h>
+#include <stdio.h>
+
+#define PARKED_PREFIX "parked::"
 
 /* How soon the first request looks again. Slots and prefills end at any moment, and an engine would
  * lose the time until that is noticed. Memory is freed as stamps grow old, once a second. */
@@ -50,6 +53,12 @@ uint64_t gv_queues_tenant(struct gv_slice name)
 {
     static const uint64_t fixed[2] = {0, 0};
     return name.len > 0 ? gv_siphash(fixed, name) | UINT64_C(1) << 63 : 0;
+}
+
+void gv_queues_parked_key(const char *key, char parked[GV_KEY_MAX])
+{
+    (void)snprintf(parked, GV_KEY_MAX, PARKED_PREFIX "%.*s",
+                   (int)(GV_KEY_MAX - sizeof PARKED_PREFIX), key);
 }
 
 /* ---- the table ---- */
@@ -310,7 +319,9 @@ uint32_t gv_queues_views(struct gv_queues *queues, uint64_t wall_ms, struct gv_q
     gv_mutex_lock(&queues->lock);
     for (const struct gv_fair_queue *queue;
          count < max_count && (queue = next_queue(queues, &cursor)) != NULL;) {
-        gv_fair_queue_view(queue, wall_ms, &views[count++]);
+        if (!gv_slice_starts_with(gv_slice_text(queue->key), PARKED_PREFIX)) {
+            gv_fair_queue_view(queue, wall_ms, &views[count++]);
+        }
     }
     gv_mutex_unlock(&queues->lock);
     return count;

@@ -1,0 +1,420 @@
+/* demand.c - see demand.h. */
+#include "grapevine/routing/demand.h"
+
+#include "grapevine/base/map.h"
+#include "grapevine/routing/departed_models.h"
+#include <math.h>
+
+#define BUCKETS 10u /* of a window */
+/* A backlog of prompts should be computed within this time, beside those that arrive. */
+#define BACKLOG_MS 30000.0
+/* A first token takes about so many iterations of an engine, however short the prompt is. */
+#define FIRST_TOKEN_ITERATIONS 2.0
+/* The prompts of this time divide the load of a worker among its models. */
+#define SHARE_MS 60000u
+/* A request that began and ended between two samples shows in the tries for this time. */
+#define RECENT_MS 2000u
+/* What a sample with any demand counts for at least, so that the need is not 0. */
+#define LEAST_ENGINES 0.001
+/* A sample stands for at most this time, since the clock may have stepped. */
+#define GAP_MAX_MS 10000u
+
+/* A limit of the workers that have one. Those without are taken to have the mean. */
+struct limit {
+    double sum;
+    uint32_t count;
+};
+
+/* One sample of one model: sums over its workers. */
+struct sample {
+    uint32_t workers, engines, ready_engines;
+    uint32_t last_engine, last_ready_engine; /* the ranks of an engine are adjacent in a view */
+    struct limit slots, memory_bytes, cache_bytes, prefill_speed;
+    double requests, engine_waiting;
+    double kv_bytes, working_bytes, backlog_bytes;
+    double usage;      /* reported shares of KV memory, in workers */
+    double prefilling; /* in workers */
+    bool is_active;
+};
+
+struct bucket {
+    uint64_t number; /* the wall clock, divided by the length of a bucket */
+    double ms;
+    double engine_ms[GV_DEMAND_PART_COUNT];
+};
+
+struct row {
+    struct gv_need need;
+    char key[GV_KEY_MAX];
+    bool is_known; /* in the present sample */
+    struct sample sample;
+    struct bucket buckets[BUCKETS];
+};
+
+struct gv_demand {
+    struct gv_map rows; /* by key; owned */
+    uint64_t sampled_at_ms;
+};
+
+/* What is read once of a worker, for all its models. */
+struct reading {
+    uint32_t load, slots, usage_permille, ranks, waiting;
+    uint64_t queued_bytes, kv_bytes, memory_bytes;
+    struct gv_service_time service;
+    double cache_bytes; /* 0: unknown */
+    double backlog_bytes;
+    uint32_t horizon_ms;
+};
+
+const char *gv_demand_part_name(enum gv_demand_part part)
+{
+#define PART_NAME(name, label) label,
+    static const char *const names[] = {GV_DEMAND_PART_LIST(PART_NAME)};
+#undef PART_NAME
+    GV_ASSERT(part < GV_DEMAND_PART_COUNT);
+    return names[part];
+}
+
+/* ---- the table ---- */
+
+struct gv_demand *gv_demand_new(void)
+{
+    struct gv_demand *demand = gv_mem_new(GV_MEM_GENERAL, sizeof *demand);
+    if (demand != NULL) {
+        gv_map_init(&demand->rows, GV_MEM_GENERAL, GV_DEMAND_MODELS_MAX, NULL);
+    }
+    return demand;
+}
+
+static struct row *next_row(const struct gv_demand *demand, size_t *cursor)
+{
+    struct gv_slice key;
+    void *row;
+    return gv_map_next(&demand->rows, cursor, &key, &row) ? row : NULL;
+}
+
+void gv_demand_free(struct gv_demand *demand)
+{
+    if (demand == NULL) {
+        return;
+    }
+    size_t cursor = 0;
+    for (struct row *row; (row = next_row(demand, &cursor)) != NULL;) {
+        gv_mem_free(GV_MEM_GENERAL, row);
+    }
+    gv_map_deinit(&demand->rows);
+    gv_mem_free(GV_MEM_GENERAL, demand);
+}
+
+static struct row *find_row(const struct gv_demand *demand, enum gv_pool pool,
+                            struct gv_slice model)
+{
+    char key[GV_KEY_MAX];
+    return gv_key_compose(pool, model, key) == GV_OK
+               ? gv_map_find(&demand->rows, gv_slice_text(key))
+               : NULL;
+}
+
+/* NULL: there is no room for it. */
+static struct row *open_row(struct gv_demand *demand, enum gv_pool pool, const char *model)
+{
+    struct gv_slice name = gv_slice_text(model);
+    struct row *row = find_row(demand, pool, name);
+    if (row == NULL) {
+        row = gv_mem_new(GV_MEM_GENERAL, sizeof *row);
+        if (row == NULL || gv_key_compose(pool, name, row->key) != GV_OK ||
+            gv_map_put(&demand->rows, gv_slice_text(row->key), row) != GV_OK) {
+            gv_mem_free(GV_MEM_GENERAL, row);
+            return NULL;
+        }
+        row->need.pool = pool;
+        (void)gv_slice_copy_text(name, row->need.model, sizeof row->need.model);
+    }
+    row->is_known = true;
+    return row;
+}
+
+const struct gv_need *gv_demand_find(const struct gv_demand *demand, enum gv_pool pool,
+                                     struct gv_slice model)
+{
+    const struct row *row = demand != NULL ? find_row(demand, pool, model) : NULL;
+    return row != NULL ? &row->need : NULL;
+}
+
+const struct gv_need *gv_demand_next(const struct gv_demand *demand, size_t *cursor)
+{
+    const struct row *row = next_row(demand, cursor);
+    return row != NULL ? &row->need : NULL;
+}
+
+/* ---- workers ---- */
+
+static struct reading read_worker(const struct gv_demand_sources *sources,
+                                  const struct gv_demand_options *options,
+                                  const struct gv_worker *worker)
+{
+    struct reading reading = {.load = 0};
+    const struct gv_service_time *service;
+    const struct gv_load_survey survey = {.load = &reading.load,
+                                          .slots = &reading.slots,
+                                          .usage_permille = &reading.usage_permille,
+                                          .queued_bytes = &reading.queued_bytes,
+                                          .kv_bytes = &reading.kv_bytes,
+                                          .memory_bytes = &reading.memory_bytes,
+                                          .service = &service,
+                                          .speeds = &reading.service};
+    uint64_t stale_ms = options->report_stale_ms;
+    uint64_t oldest_ms = sources->now_ms > stale_ms ? sources->now_ms - stale_ms : 0;
+    gv_load_survey(sources->load, &worker->index, 1, oldest_ms, &survey);
+    struct gv_load_report report;
+    if (gv_load_heard(sources->load, worker->index, &report) && report.at_ms >= oldest_ms) {
+        reading.waiting = report.waiting < reading.load ? report.waiting : reading.load;
+    }
+    uint32_t ranks = gv_engine_cache_told(gv_load_cache(sources->load, worker->index)).rank_count;
+    reading.ranks = ranks > 1 ? ranks : 1;
+    /* What a decode worker lacks is sent to it, so it neither computes nor has to keep it. */
+    if (worker->pool == GV_POOL_DECODE) {
+        return reading;
+    }
+    /* At a regular worker, only streams show when their prefill ends. */
+    struct gv_load load = gv_load_get(sources->load, worker->index);
+    reading.backlog_bytes = (double)(worker->pool == GV_POOL_PREFILL
+                                         ? reading.queued_bytes
+                                         : load.own_watched_bytes + load.remote_watched_bytes);
+    if (gv_load_is_sized(sources->load, worker->index)) {
+        reading.cache_bytes =
+            (double)gv_tries_worker_capacity(sources->tries, worker->index) * options->block_bytes;
+        reading.horizon_ms =
+            gv_load_horizon_ms(sources->load, worker->index, reading.cache_bytes, false);
+    }
+    return reading;
+}
+
+static void add_limit(struct limit *limit, double value)
+{
+    limit->sum += value;
+    limit->count += value > 0;
+}
+
+static void add_limits(struct sample *sample, const struct gv_worker *worker,
+                       const struct reading *reading)
+{
+    sample->engines += sample->workers == 0 || sample->last_engine != worker->engine;
+    sample->last_engine = worker->engine;
+    sample->workers += 1;
+    if (worker->state == GV_WORKER_READY) {
+        sample->ready_engines +=
+            sample->ready_engines == 0 || sample->last_ready_engine != worker->engine;
+        sample->last_ready_engine = worker->engine;
+    }
+    add_limit(&sample->slots, reading->slots != GV_LOAD_SLOTS_UNKNOWN ? reading->slots : 0);
+    add_limit(&sample->memory_bytes, (double)reading->memory_bytes);
+    add_limit(&sample->cache_bytes, reading->cache_bytes);
+    add_limit(&sample->prefill_speed, reading->service.prefill_bytes_per_ms * reading->ranks);
+}
+
+/* `share` is the part of the worker's load that belongs to the model. */
+static void add_load(struct sample *sample, const struct reading *reading, double share)
+{
+    sample->requests += share * reading->load;
+    sample->engine_waiting += share * reading->waiting;
+    sample->kv_bytes += share * (double)reading->kv_bytes;
+    sample->backlog_bytes += share * reading->backlog_bytes;
+    if (reading->usage_permille != GV_LOAD_USAGE_UNKNOWN && reading->load > 0) {
+        sample->usage += share * reading->usage_permille / 1000;
+    }
+    /* The mean of this over time is the share of its time that the worker spends on prompts. */
+    double work_ms = reading->backlog_bytes / reading->service.prefill_bytes_per_ms;
+    if (work_ms > 0) {
+        double busy = work_ms / (work_ms + FIRST_TOKEN_ITERATIONS * reading->service.token_ms);
+        sample->prefilling += share * busy * fmin((double)reading->load / reading->ranks, 1);
+    }
+}
+
+static double given_blocks(const struct gv_demand_sources *sources, const struct row *row,
+                           const struct gv_worker *worker, uint32_t span_ms)
+{
+    return row != NULL && span_ms > 0
+               ? (double)gv_tries_blocks_within(sources->tries, row->key, worker->index, span_ms,
+                                                sources->wall_ms)
+               : 0;
+}
+
+static void add_worker(struct gv_demand *demand, const struct gv_demand_sources *sources,
+                       const struct gv_demand_options *options, const struct gv_worker *worker)
+{
+    static const char *const unknown[] = {GV_MODEL_UNKNOWN};
+    const char *const *models = worker->model_count > 0 ? worker->models : unknown;
+    uint32_t count = worker->model_count > 0 ? worker->model_count : 1;
+    bool serves = worker->state == GV_WORKER_READY || worker->state == GV_WORKER_DRAINING;
+    struct reading reading = read_worker(sources, options, worker);
+    double all_blocks = 0;
+    for (uint32_t i = 0; count > 1 && reading.load > 0 && i < count; i++) {
+        all_blocks +=
+            given_blocks(sources, open_row(demand, worker->pool, models[i]), worker, SHARE_MS);
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        struct row *row = open_row(demand, worker->pool, models[i]);
+        if (row == NULL || !serves) {
+            continue;
+        }
+        struct sample *sample = &row->sample;
+        add_limits(sample, worker, &reading);
+        add_load(sample, &reading,
+                 all_blocks > 0 ? given_blocks(sources, row, worker, SHARE_MS) / all_blocks
+                                : 1.0 / count);
+        sample->working_bytes +=
+            given_blocks(sources, row, worker, reading.horizon_ms) * options->block_bytes;
+        sample->is_active = sample->is_active || given_blocks(sources, row, worker, RECENT_MS) > 0;
+    }
+}
+
+/* ---- from a sample to engines ---- */
+
+static double count_queue(const struct gv_demand_sources *sources, const char *key,
+                          enum gv_hold_reason *reason)
+{
+    struct gv_queue_view view = {.reason = GV_HOLD_NONE};
+    double count = 0;
+    if (sources->queues != NULL && gv_queues_view(sources->queues, key, sources->wall_ms, &view)) {
+        for (int i = 0; i < GV_PRIORITY_COUNT; i++) {
+            count += view.all[i];
+        }
+    }
+    *reason = view.reason;
+    return count;
+}
+
+/* The requests that wait in routers. A pair waits under the key of its prefill leg, and needs decode
+ * engines unless it waits for room at a prefill worker. */
+static double count_waiting(const struct gv_demand_sources *sources, const struct row *row)
+{
+    char key[GV_KEY_MAX];
+    char parked[GV_KEY_MAX];
+    enum gv_hold_reason reason;
+    gv_queues_parked_key(row->key, parked);
+    double count = count_queue(sources, parked, &reason) + count_queue(sources, row->key, &reason);
+    if (row->need.pool == GV_POOL_DECODE &&
+        gv_key_compose(GV_POOL_PREFILL, gv_slice_text(row->need.model), key) == GV_OK) {
+        gv_queues_parked_key(key, parked);
+        count += count_queue(sources, parked, &reason);
+        double queued = count_queue(sources, key, &reason);
+        count += reason == GV_HOLD_SLOTS ? queued : 0;
+    }
+    return count;
+}
+
+/* How many workers `amount` fills. 0: none has such a limit. */
+static double workers_for(double amount, struct limit limit)
+{
+    return limit.count > 0 ? amount * limit.count / limit.sum : 0;
+}
+
+/* A request that waits in a router is taken to be as large as those in flight. */
+static void find_parts(const struct sample *sample, double waiting,
+                       const struct gv_demand_options *options, double parts[GV_DEMAND_PART_COUNT])
+{
+    double per_engine = sample->engines > 0 ? (double)sample->workers / sample->engines : 1;
+    double requests = sample->requests + waiting;
+    double waiting_bytes = sample->requests > 0 ? waiting * sample->kv_bytes / sample->requests : 0;
+    double by_slots = sample->slots.count > 0        ? workers_for(requests, sample->slots)
+                      : options->engine_requests > 0 ? 0
+                                                     : requests / GV_DEMAND_USUAL_SLOTS;
+    parts[GV_DEMAND_REQUESTS] =
+        options->engine_requests > 0
+            ? fmax(by_slots, requests * per_engine / options->engine_requests)
+            : by_slots;
+    parts[GV_DEMAND_MEMORY] =
+        sample->memory_bytes.count > 0
+            ? workers_for(sample->kv_bytes + waiting_bytes, sample->memory_bytes)
+            : sample->usage;
+    parts[GV_DEMAND_WORKING_SET] =
+        sample->working_bytes > 0
+            ? workers_for(sample->working_bytes + waiting_bytes, sample->cache_bytes)
+            : 0;
+    parts[GV_DEMAND_PREFILL] =
+        sample->backlog_bytes > 0
+            ? sample->prefilling + workers_for((sample->backlog_bytes + waiting_bytes) / BACKLOG_MS,
+                                               sample->prefill_speed)
+            : 0;
+    for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {
+        parts[i] /= per_engine * options->utilization;
+    }
+    if (sample->is_active || requests > 0) {
+        parts[GV_DEMAND_REQUESTS] = fmax(parts[GV_DEMAND_REQUESTS], LEAST_ENGINES);
+    }
+}
+
+/* Each part is averaged before the largest is taken: the mean of maxima would grow with noise. */
+static void average(struct row *row, uint64_t number)
+{
+    struct gv_need *need = &row->need;
+    struct bucket sum = {.ms = 0};
+    for (const struct bucket *at = row->buckets; at < row->buckets + BUCKETS; at++) {
+        if (at->number <= number && number - at->number < BUCKETS) {
+            sum.ms += at->ms;
+            for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {
+                sum.engine_ms[i] += at->engine_ms[i];
+            }
+        }
+    }
+    need->deciding = GV_DEMAND_REQUESTS;
+    for (enum gv_demand_part part = 0; part < GV_DEMAND_PART_COUNT; part++) {
+        /* Rounded, so that an error of the last bit does not cost an engine. */
+        need->parts[part] = ceil(sum.engine_ms[part] / sum.ms * 1000 - 1e-6) / 1000 + 0.0;
+        need->deciding = need->parts[part] > need->parts[need->deciding] ? part : need->deciding;
+    }
+    need->engines = (uint32_t)fmin(ceil(need->parts[need->deciding]), UINT32_MAX);
+}
+
+static void conclude(struct row *row, const struct gv_demand_sources *sources,
+                     const struct gv_demand_options *options, double span_ms)
+{
+    double parts[GV_DEMAND_PART_COUNT];
+    double waiting = count_waiting(sources, row);
+    find_parts(&row->sample, waiting, options, parts);
+    uint64_t number = sources->wall_ms / (options->window_ms / BUCKETS + 1);
+    struct bucket *bucket = &row->buckets[number % BUCKETS];
+    if (bucket->number != number) {
+        *bucket = (struct bucket){.number = number};
+    }
+    bucket->ms += span_ms;
+    for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {
+        bucket->engine_ms[i] += parts[i] * span_ms;
+    }
+    average(row, number);
+    row->need.engine_seconds += row->need.parts[row->need.deciding] * span_ms / 1000;
+    row->need.ready_engines = row->sample.ready_engines;
+    row->need.waiting = (uint32_t)fmin(waiting + row->sample.engine_waiting, UINT32_MAX);
+}
+
+void gv_demand_sample(struct gv_demand *demand, const struct gv_demand_sources *sources,
+                      const struct gv_demand_options *options)
+{
+    GV_ASSERT(options->utilization > 0);
+    double span_ms = demand->sampled_at_ms > 0
+                         ? fmin((double)(sources->now_ms - demand->sampled_at_ms), GAP_MAX_MS)
+                         : 0;
+    demand->sampled_at_ms = sources->now_ms;
+    const struct gv_registry_view *view = gv_registry_acquire(sources->registry);
+    for (uint32_t i = 0; i < view->count; i++) {
+        add_worker(demand, sources, options, &view->workers[i]);
+    }
+    gv_registry_release(sources->registry, view);
+    struct gv_departed_models *departed = gv_registry_departed_models(sources->registry);
+    enum gv_pool pool;
+    char model[GV_WORKER_MODEL_MAX];
+    for (size_t at = 0; gv_departed_models_next(departed, &at, &pool, model);) {
+        (void)open_row(demand, pool, model);
+    }
+    size_t cursor = 0;
+    for (struct row *row; (row = next_row(demand, &cursor)) != NULL;) {
+        if (!row->is_known) {
+            gv_mem_free(GV_MEM_GENERAL, gv_map_take(&demand->rows, gv_slice_text(row->key)));
+            continue;
+        }
+        conclude(row, sources, options, fmax(span_ms, 1));
+        row->is_known = false;
+        row->sample = (struct sample){.workers = 0};
+    }
+}
