@@ -5,6 +5,7 @@
 #include "grapevine/admin/server.h"
 
 #include "admin/admin_internal.h"
+#include "admin/api/scaling.h"
 #include "admin/connection.h"
 #include "admin/dashboard/pressures.h"
 #include "admin/dashboard/recorder.h"
@@ -29,6 +30,7 @@ struct gv_admin {
     struct gv_admin_parts parts;
     struct gv_fan_outs fan_outs;
     struct gv_jobs jobs;
+    struct gv_scaling scaling;
     struct gv_window window;
     struct gv_pressures pressures;
     struct gv_recorder recorder;
@@ -157,6 +159,10 @@ static enum gv_err open_parts(struct gv_admin *admin, const struct gv_addr *addr
         err = gv_fan_outs_open(&admin->fan_outs, admin->loop, admin->parts.shared);
     }
     if (err == GV_OK) {
+        err = gv_scaling_open(&admin->scaling, admin->loop, &admin->parts);
+        admin->parts.demand = admin->scaling.demand;
+    }
+    if (err == GV_OK) {
         err = listen_on(admin, &admin->main, addr, admin->parts.tls);
     }
     if (err == GV_OK && admin->parts.probe_addr.family != 0) {
@@ -198,6 +204,7 @@ enum gv_err gv_admin_open(struct gv_loop *loop, const struct gv_admin_parts *par
     enum gv_err err = open_parts(admin, addr);
     if (err != GV_OK) {
         close_ports(admin);
+        gv_scaling_close(&admin->scaling);
         gv_fan_outs_close(&admin->fan_outs);
         if (admin->inbox != NULL) {
             gv_inbox_close(admin->inbox);
@@ -226,6 +233,8 @@ void gv_admin_close(struct gv_admin *admin)
     gv_inbox_close(admin->inbox);
     gv_fan_outs_close(&admin->fan_outs);
     gv_events_deinit(&admin->recorder.events);
+    gv_scaling_close(&admin->scaling);
+    admin->parts.demand = NULL;
     gv_pressures_deinit(&admin->pressures);
     gv_window_deinit(&admin->window);
     gv_admin_connection_sweep(&admin->main.connections, 0, 0);

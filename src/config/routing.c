@@ -56,3 +56,13 @@ struct gv_breaker_limits gv_config_breaker_limits(const struct gv_config *config
         .cooldown_ms = config->cb_timeout_ms < 1 ? 1 : config->cb_timeout_ms,
     };
 }
+
+struct gv_demand_options gv_config_demand_options(const struct gv_config *config)
+{
+    return (struct gv_demand_options){.utilization = config->scaling_utilization,
+                                      .window_ms = config->scaling_window_ms,
+                                      .engine_requests = config->scaling_engine_requests,
+                                      .block_bytes = config->block_bytes,
+                                      .report_stale_ms = config->load_monitor_interval_ms *
+                                                         GV_LOAD_STALE_INTERVALS};
+}

@@ -168,12 +168,12 @@ static void on_proxy_closed(void *owner)
 /* ---- readiness ---------------------------------------------------------------------------------
  */
 
-static bool has_workers(struct gv_node *node)
+static bool takes_requests(struct gv_node *node)
 {
     const struct gv_registry_view *view = gv_registry_acquire(node->registry);
-    bool has = gv_readiness_has_workers(node->config, view);
+    bool takes = gv_readiness_takes_requests(node->config, view);
     gv_registry_release(node->registry, view);
-    return has;
+    return takes;
 }
 
 /* The start is complete once requests are answered without a wait. It does not depend on workers:
@@ -196,7 +196,7 @@ static void update_readiness(void *owner)
     if (started) {
         announce_start(node);
     }
-    bool ready = started && has_workers(node);
+    bool ready = started && takes_requests(node);
     if (ready == node->announced_ready) {
         return;
     }

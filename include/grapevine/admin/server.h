@@ -56,12 +56,13 @@ struct gv_admin_parts {
     uint64_t started_at_ms;       /* of the loops' clock */
     struct gv_tls *tls;           /* of the admin port; NULL: plain HTTP */
     struct gv_addr probe_addr;    /* of the port for probes only; family 0: none */
-    struct gv_fan_outs *fan_outs; /* set by gv_admin_open(), as the next three; leave NULL */
+    struct gv_fan_outs *fan_outs; /* set by gv_admin_open(), as those that follow; leave NULL */
     struct gv_jobs *jobs;
     struct gv_setting_writes *setting_writes;
     struct gv_window *window;
     struct gv_pressures *pressures;
     struct gv_recorder *recorder;
+    const struct gv_demand *demand;
 };
 
 /** Listen on `addr`. Errors: as gv_listener_open(); GV_ENOMEM. */

@@ -4,10 +4,12 @@
 
 #include "grapevine/config/config.h"
 #include "grapevine/routing/breaker.h"
+#include "grapevine/routing/demand.h"
 #include "grapevine/routing/policy.h"
 
 struct gv_policy_options gv_config_policy_options(const struct gv_config *config);
 struct gv_tries_limits gv_config_tries_limits(const struct gv_config *config);
 struct gv_breaker_limits gv_config_breaker_limits(const struct gv_config *config);
+struct gv_demand_options gv_config_demand_options(const struct gv_config *config);
 
 #endif

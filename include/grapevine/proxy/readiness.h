@@ -3,8 +3,8 @@
  *
  * A node is ready when its own start is complete, and its ready workers can serve requests: a
  * prefill and a decode worker together, or a regular worker, unless this router is configured for
- * prefill/decode. Every port that answers /readiness asks here, and so does the member record of
- * the mesh. Any thread.
+ * prefill/decode. With --worker-wait-secs it needs no worker. Every port that answers /readiness
+ * asks here, and so does the member record of the mesh. Any thread.
  */
 #ifndef GV_PROXY_READINESS_H
 #define GV_PROXY_READINESS_H
@@ -15,6 +15,11 @@
 
 /** Can the ready workers of `view` serve requests? */
 bool gv_readiness_has_workers(const struct gv_config *config, const struct gv_registry_view *view);
+
+/** That, or may requests wait for a worker? No request could reach a node that is not ready, and so
+ * none could have an engine started. */
+bool gv_readiness_takes_requests(const struct gv_config *config,
+                                 const struct gv_registry_view *view);
 
 /** Is no worker of `view` able to serve requests, and one about to have its first health check?
  * Then a request can wait for it: a worker that was just added may be called healthy by another

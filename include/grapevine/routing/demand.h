@@ -2,9 +2,9 @@
  * demand.h - how many engines the present demand needs, for each pool and model.
  *
  * Demand is measured against four limits of an engine. Each gives a number of engines, and the
- * largest decides. The unit is the mean engine of the model with all its data-parallel ranks, filled
- * to the target utilisation. A worker that serves several models divides its load among them by the
- * prompts that it was given lately, so the parts of these models can be added.
+ * largest decides. The unit is the mean engine of the model with all its data-parallel ranks,
+ * filled to the target utilisation. A worker that serves several models divides its load among them
+ * by the prompts that it was given lately, so the parts of these models can be added.
  *
  * All inputs are those that the nodes share. Samples are averaged over a window of the wall clock,
  * so nodes agree but for the moments at which they sample. docs/scaling.md has the formulas.

@@ -6,6 +6,8 @@
  * each change takes away, whether or not other workers still serve it. So readers look at the
  * workers first, and ask only about a model that none of them lists.
  *
+ * An operator may also declare models. They count as departed for as long as they are declared.
+ *
  * Pure. Any thread: the set has a lock of its own.
  */
 #ifndef GV_ROUTING_DEPARTED_MODELS_H
@@ -43,6 +45,13 @@ void gv_departed_models_hear(struct gv_departed_models *models, enum gv_pool poo
 bool gv_departed_models_take_new(struct gv_departed_models *models, enum gv_pool *pool,
                                  char model[GV_WORKER_MODEL_MAX]);
 
+/** Declare a model, up to GV_DEPARTED_MODELS_MAX. Does nothing without memory. */
+void gv_departed_models_declare(struct gv_departed_models *models, enum gv_pool pool,
+                                struct gv_slice model);
+
+/** Withdraw the declarations that were not made or repeated since the last call. */
+void gv_departed_models_end_declarations(struct gv_departed_models *models);
+
 /** That of the last tick. */
 uint64_t gv_departed_models_keep_ms(struct gv_departed_models *models);
 
@@ -50,7 +59,8 @@ uint64_t gv_departed_models_keep_ms(struct gv_departed_models *models);
 bool gv_departed_models_has(struct gv_departed_models *models, struct gv_slice model);
 
 /** Copy the model at `*cursor`, which starts at 0, and advance. One that is added or removed during
- * the iteration may make it skip or repeat others. false: there are no more. */
+ * the iteration may make it skip or repeat others; one that is also declared comes twice. false:
+ * there are no more. */
 bool gv_departed_models_next(struct gv_departed_models *models, size_t *cursor, enum gv_pool *pool,
                              char model[GV_WORKER_MODEL_MAX]);
 

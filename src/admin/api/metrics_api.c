@@ -12,6 +12,7 @@
 #include "admin/api/process_metrics.h"
 #include "admin/api/queue_state.h"
 #include "admin/dashboard/pressures.h"
+#include "admin/api/scaling.h"
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
@@ -392,6 +393,7 @@ void gv_metrics_api_get(const struct gv_admin_parts *parts, const struct gv_admi
     copy_panic(parts->shared);
     copy_tries(parts);
     gv_queue_state_copy_metrics(parts->shared);
+    gv_scaling_copy_metrics(parts->demand);
     copy_proxies(parts);
     response->content_type = "text/plain; version=0.0.4; charset=utf-8";
     if (gv_metric_render(&response->body) != GV_OK) {

@@ -12,6 +12,12 @@ bool gv_readiness_has_workers(const struct gv_config *config, const struct gv_re
     return pairs || (alone && !config->pd_disaggregation);
 }
 
+bool gv_readiness_takes_requests(const struct gv_config *config,
+                                 const struct gv_registry_view *view)
+{
+    return config->worker_wait_ms > 0 || gv_readiness_has_workers(config, view);
+}
+
 bool gv_readiness_awaits_worker(const struct gv_config *config, const struct gv_registry_view *view)
 {
     bool awaits = false;
@@ -32,7 +38,7 @@ bool gv_readiness_judge(const struct gv_proxy_shared *shared, const struct gv_re
         reason_text = "draining";
     } else if (!shared->events->is_ready(shared->owner, reason)) {
         reason_text = reason;
-    } else if (!gv_readiness_has_workers(shared->config, view)) {
+    } else if (!gv_readiness_takes_requests(shared->config, view)) {
         reason_text = "insufficient healthy workers";
     }
     const char *panic =

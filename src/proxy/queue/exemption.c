@@ -2,6 +2,7 @@
 #include "proxy/queue/exemption.h"
 
 #include "grapevine/base/mem.h"
+#include "grapevine/routing/departed_models.h"
 
 bool gv_exemption_is_near_limit(const struct gv_proxy_shared *shared, uint64_t budget_bytes)
 {
@@ -24,4 +25,23 @@ bool gv_exemption_has_paused(const struct gv_proxy_shared *shared,
         }
     }
     return false;
+}
+
+uint64_t gv_exemption_start_wait_ms(const struct gv_proxy_shared *shared,
+                                    const struct gv_registry_view *view, const struct gv_plan *plan)
+{
+    /* No new engine has a stored response. */
+    if (shared->config->worker_wait_ms == 0 || shared->queues == NULL || plan->has_holder) {
+        return 0;
+    }
+    enum gv_pool pool;
+    struct gv_slice model; /* the key also has the default model of a request that names none */
+    if (gv_key_split(gv_slice_text(plan->legs[0].key), &pool, &model) != GV_OK) {
+        return 0;
+    }
+    bool is_known = gv_departed_models_has(gv_registry_departed_models(shared->registry), model);
+    for (uint32_t i = 0; i < view->count && !is_known; i++) {
+        is_known = view->workers[i].model_count > 0 && gv_worker_serves(&view->workers[i], model);
+    }
+    return is_known ? shared->config->worker_wait_ms : 0;
 }

@@ -12,8 +12,9 @@
 #define GV_EXEMPTION_PERCENT 75u
 
 /* In logs, metrics and `explain`, beside the names of enum gv_hold_reason. */
-#define GV_AWAITS_WORKER         "worker"
-#define GV_AWAITS_WORKER_MEANING "no worker is eligible now, and an engine is paused or sleeps"
+#define GV_AWAITS_WORKER "worker"
+#define GV_AWAITS_WORKER_MEANING                                                                   \
+    "no worker is eligible now, and an engine is paused, sleeps or may be started"
 
 static inline bool gv_exemption_is_off(const struct gv_proxy_shared *shared)
 {
@@ -28,5 +29,11 @@ bool gv_exemption_is_near_limit(const struct gv_proxy_shared *shared, uint64_t b
 bool gv_exemption_has_paused(const struct gv_proxy_shared *shared,
                              const struct gv_registry_view *view, const struct gv_plan *plan,
                              uint32_t leg);
+
+/** For how long a new request may wait until an engine is started for it: --worker-wait-secs if its
+ * model is known, otherwise 0. */
+uint64_t gv_exemption_start_wait_ms(const struct gv_proxy_shared *shared,
+                                    const struct gv_registry_view *view,
+                                    const struct gv_plan *plan);
 
 #endif

@@ -2,6 +2,7 @@
 #include "proxy/queue/holding.h"
 
 #include "grapevine/proxy/tenants.h"
+#include "grapevine/proxy/unserved.h"
 #include "proxy/pd/skipping.h"
 #include "proxy/queue/exemption.h"
 #include "proxy/request/gate.h"
@@ -65,12 +66,37 @@ static void charge_prompt(struct gv_request *request)
 
 /* ---- the beginning and the end of a wait ---- */
 
+static void ignore_first(struct gv_queued *queued)
+{
+    (void)queued;
+}
+
+/* All nodes count parked requests as demand. One that finds no place there waits all the same. */
+static void publish_parked(struct gv_request *request, bool is_parked)
+{
+    struct gv_holding *holding = &request->holding;
+    struct gv_queues *queues = request->proxy->shared->queues;
+    if (!is_parked) {
+        gv_queues_leave(queues, &holding->parked, gv_clock_wall_ms());
+        return;
+    }
+    char key[GV_KEY_MAX];
+    uint32_t again_ms;
+    gv_queues_parked_key(holding->key, key);
+    holding->parked = (struct gv_queued){.sender = {.weight = 1, .priority = GV_PRIORITY_DEFAULT},
+                                         .on_first = ignore_first};
+    enum gv_err err =
+        gv_queues_hold(queues, key, &holding->parked, GV_HOLD_TURN, gv_clock_wall_ms(), &again_ms);
+    (void)err;
+}
+
 static void set_state(struct gv_request *request, enum gv_holding_state state)
 {
     struct gv_holding *holding = &request->holding;
     if ((holding->state == GV_HOLDING_PARKED) != (state == GV_HOLDING_PARKED)) {
         holding->parked_at_ms = gv_request_now_ms(request);
         gv_queue_metrics_park(&request->proxy->queue_metrics, state == GV_HOLDING_PARKED);
+        publish_parked(request, state == GV_HOLDING_PARKED);
     }
     if (state != GV_HOLDING_PARKED) {
         gv_wait_end(request);
@@ -173,12 +199,12 @@ static bool may_wait_again(const struct gv_request *request)
            (!request->holding.has_readmitted || gv_holding_is_waiting(&request->holding));
 }
 
-/* Why the request must go now; ROOM: it may wait. */
+/* Why the request must go now, whatever --admission says; ROOM: it may wait. */
 static enum gv_wait_end find_exemption(const struct gv_request *request)
 {
     const struct gv_proxy *proxy = request->proxy;
-    if (gv_exemption_is_off(proxy->shared) || request->plan.text_bytes == 0 ||
-        request->upload.is_open || (request->retry.attempt > 0 && !may_wait_again(request))) {
+    if (proxy->shared->queues == NULL || request->plan.text_bytes == 0 || request->upload.is_open ||
+        (request->retry.attempt > 0 && !may_wait_again(request))) {
         return GV_WAIT_END_OFF;
     }
     if (proxy->draining) {
@@ -203,6 +229,7 @@ static void readmit_workers(struct gv_request *request)
 
 /* Is a leg without a healthy worker, and is it worth waiting for one? A request that waits already
  * outlasts a short outage. For a paused engine any request waits as long as it could have there.
+ * For an engine that may be started it waits for --worker-wait-secs, also without admission.
  * Meanwhile only new requests try unhealthy workers (panic.h), since they have no place to lose. */
 static bool awaits_worker(struct gv_request *request)
 {
@@ -213,7 +240,14 @@ static bool awaits_worker(struct gv_request *request)
     uint64_t parked_ms = holding->state == GV_HOLDING_PARKED
                              ? gv_request_now_ms(request) - holding->parked_at_ms
                              : 0;
-    uint64_t outage_ms = gv_holding_is_waiting(holding) ? config->queue_timeout_ms : 0;
+    bool is_off = gv_exemption_is_off(proxy->shared);
+    uint64_t outage_ms = gv_exemption_start_wait_ms(proxy->shared, view, &request->plan);
+    if (outage_ms == 0 && is_off) {
+        return false;
+    }
+    if (outage_ms == 0 && gv_holding_is_waiting(holding)) {
+        outage_ms = config->queue_timeout_ms;
+    }
     bool lacks = false;
     gv_skipping_undo(&request->plan);
     for (uint32_t i = 0; i < request->plan.leg_count; i++) {
@@ -224,7 +258,7 @@ static bool awaits_worker(struct gv_request *request)
         }
         lacks = true;
         if (parked_ms >= outage_ms &&
-            (parked_ms >= config->request_timeout_ms ||
+            (is_off || parked_ms >= config->request_timeout_ms ||
              !gv_exemption_has_paused(proxy->shared, view, &request->plan, i))) {
             return false;
         }
@@ -284,6 +318,8 @@ enum gv_problem gv_holding_choose(struct gv_request *request)
         identify(request);
     }
     enum gv_wait_end end = find_exemption(request);
+    bool may_park = end == GV_WAIT_END_ROOM;
+    end = gv_exemption_is_off(request->proxy->shared) ? GV_WAIT_END_OFF : end;
     bool may_wait = end == GV_WAIT_END_ROOM;
     struct gv_standing standing =
         may_wait ? gv_queues_standing(request->proxy->shared->queues, holding->key,
@@ -296,7 +332,7 @@ enum gv_problem gv_holding_choose(struct gv_request *request)
     }
     if (gv_holding_is_waiting(holding)) {
         readmit_workers(request);
-        if (may_wait && awaits_worker(request)) {
+        if (may_park && awaits_worker(request)) {
             return park(request);
         }
         if (!gv_gate_reclaim_permit(request)) {
@@ -313,7 +349,11 @@ enum gv_problem gv_holding_choose(struct gv_request *request)
         problem = gv_legs_choose(request, &exempt, &hold);
     }
     bool has_none = problem == GV_PROBLEM_NO_AVAILABLE || problem == GV_PROBLEM_NO_PAIR;
-    return has_none && may_wait && awaits_worker(request) ? park(request)
+    if (has_none && !holding->has_lacked_worker) {
+        holding->has_lacked_worker = true;
+        gv_unserved_note(request->plan.model);
+    }
+    return has_none && may_park && awaits_worker(request) ? park(request)
                                                           : go(request, problem, end, &hold);
 }
 

@@ -6,14 +6,14 @@
  *     FREE ----------------> QUEUED ---------------------------------> PARKED
  *      ^ |                    |  ^                held                  | ^
  *      | |                    |  +--------------------------------------+ |
- *      | +--------------------|------- all its engines are paused --------+
+ *      | +--------------------|------- no engine runs, or all are paused -+
  *      +----------------------+--- from both: placed, out of time, client gone
  *
  * A request that waits has no worker and no permit of --max-concurrent-requests, and none of its
  * timeouts runs. Whenever it is woken it tries the place phase again. The first of a queue is woken
  * by a timer, and whichever thread makes another one the first wakes that (wakeups.h). A parked
- * request is in no queue, so that it holds up nobody at a node that still has workers; it keeps its
- * rank, and any change of the workers wakes it.
+ * request is not in the queue of its key, so that it holds up nobody at a node that still has
+ * workers; it keeps its rank, and any change of the workers wakes it.
  *
  * A retry waits, too, if its worker was lost: the sessions of that engine are cold at all others.
  * One thread.

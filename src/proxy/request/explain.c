@@ -141,7 +141,8 @@ static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shar
     return true;
 }
 
-/* As in holding.c: a leg has no room, or each leg without a worker has a paused engine. */
+/* As in holding.c: a leg has no room, or each leg without a worker has an engine that is
+ * paused or may be started. */
 static void find_wait(struct gv_explain *explain, const struct gv_proxy_shared *shared,
                       const struct gv_plan *plan)
 {
@@ -153,7 +154,8 @@ static void find_wait(struct gv_explain *explain, const struct gv_proxy_shared *
         enum gv_hold_reason reason = leg->decision.hold.reason;
         if (leg->worker[0] == '\0') {
             awaits_worker =
-                awaits_worker && gv_exemption_has_paused(shared, explain->view, plan, i);
+                awaits_worker && (gv_exemption_has_paused(shared, explain->view, plan, i) ||
+                                  gv_exemption_start_wait_ms(shared, explain->view, plan) > 0);
         } else if (reason != GV_HOLD_NONE && explain->problem == GV_PROBLEM_NONE &&
                    explain->wait.reason == NULL) {
             explain->wait.reason = gv_hold_name(reason);

@@ -285,8 +285,8 @@ static double count_queue(const struct gv_demand_sources *sources, const char *k
     return count;
 }
 
-/* The requests that wait in routers. A pair waits under the key of its prefill leg, and needs decode
- * engines unless it waits for room at a prefill worker. */
+/* The requests that wait in routers. A pair waits under the key of its prefill leg, and needs
+ * decode engines unless it waits for room at a prefill worker. */
 static double count_waiting(const struct gv_demand_sources *sources, const struct row *row)
 {
     char key[GV_KEY_MAX];

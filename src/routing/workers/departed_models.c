@@ -7,19 +7,22 @@
 #include "grapevine/base/lock.h"
 #include "grapevine/base/map.h"
 
+#define CURSOR_DECLARED (SIZE_MAX / 2 + 1) /* from here on, a cursor is in `declared` */
+
 struct entry {
     struct gv_list by_age;
     uint64_t since_ms; /* meaningful if `is_stamped` */
     bool is_stamped;   /* a tick has seen it */
     bool is_heard;     /* from the mesh, not seen here */
-    bool is_new;       /* seen here, and not taken yet */
+    bool is_new;       /* seen here, and not taken yet; or declared in the present round */
     char key[GV_KEY_MAX];
 };
 
 struct gv_departed_models {
-    struct gv_mutex lock; /* guards the rest */
-    struct gv_map by_key; /* owns the entries */
-    struct gv_list ages;  /* the same, oldest first */
+    struct gv_mutex lock;   /* guards the rest */
+    struct gv_map by_key;   /* owns the entries */
+    struct gv_list ages;    /* the same, oldest first */
+    struct gv_map declared; /* owns its entries, which have no age */
     uint64_t keep_ms;
 };
 
@@ -30,6 +33,7 @@ struct gv_departed_models *gv_departed_models_new(void)
         gv_mutex_init(&models->lock);
         /* Clients look names up, but only engines and operators add any: no secret is needed. */
         gv_map_init(&models->by_key, GV_MEM_REGISTRY, GV_DEPARTED_MODELS_MAX, NULL);
+        gv_map_init(&models->declared, GV_MEM_REGISTRY, GV_DEPARTED_MODELS_MAX, NULL);
         gv_list_init(&models->ages);
     }
     return models;
@@ -54,6 +58,12 @@ void gv_departed_models_free(struct gv_departed_models *models)
 {
     if (models != NULL) {
         gv_departed_models_tick(models, 0, 0);
+        struct gv_slice key;
+        void *entry;
+        for (size_t at = 0; gv_map_next(&models->declared, &at, &key, &entry);) {
+            gv_mem_free(GV_MEM_REGISTRY, entry);
+        }
+        gv_map_deinit(&models->declared);
         gv_map_deinit(&models->by_key);
         gv_mutex_deinit(&models->lock);
         gv_mem_free(GV_MEM_REGISTRY, models);
@@ -81,12 +91,11 @@ void gv_departed_models_tick(struct gv_departed_models *models, uint64_t now_ms,
 }
 
 /* The lock is held. */
-static struct entry *find(const struct gv_departed_models *models, enum gv_pool pool,
-                          struct gv_slice model)
+static struct entry *find(const struct gv_map *map, enum gv_pool pool, struct gv_slice model)
 {
     char key[GV_KEY_MAX];
-    return models->by_key.count > 0 && model.len > 0 && gv_key_compose(pool, model, key) == GV_OK
-               ? gv_map_find(&models->by_key, gv_slice_text(key))
+    return map->count > 0 && model.len > 0 && gv_key_compose(pool, model, key) == GV_OK
+               ? gv_map_find(map, gv_slice_text(key))
                : NULL;
 }
 
@@ -98,7 +107,7 @@ static void add(struct gv_departed_models *models, enum gv_pool pool, struct gv_
     if (entry == NULL) {
         return;
     }
-    forget(models, find(models, pool, model));
+    forget(models, find(&models->by_key, pool, model));
     if (models->by_key.count == GV_DEPARTED_MODELS_MAX) {
         forget(models, entry_at(models->ages.next));
     }
@@ -124,13 +133,49 @@ void gv_departed_models_hear(struct gv_departed_models *models, enum gv_pool poo
                              struct gv_slice model, bool has_departed)
 {
     gv_mutex_lock(&models->lock);
-    struct entry *entry = find(models, pool, model);
+    struct entry *entry = find(&models->by_key, pool, model);
     if (entry != NULL && !entry->is_heard) {
         entry->is_new &= !has_departed; /* another node was first to tell */
     } else if (has_departed) {
         add(models, pool, model, true);
     } else {
         forget(models, entry);
+    }
+    gv_mutex_unlock(&models->lock);
+}
+
+void gv_departed_models_declare(struct gv_departed_models *models, enum gv_pool pool,
+                                struct gv_slice model)
+{
+    gv_mutex_lock(&models->lock);
+    struct entry *entry = find(&models->declared, pool, model);
+    if (entry == NULL && model.len > 0 && model.len < GV_WORKER_MODEL_MAX) {
+        entry = gv_mem_new(GV_MEM_REGISTRY, sizeof *entry);
+        if (entry != NULL &&
+            (gv_key_compose(pool, model, entry->key) != GV_OK ||
+             gv_map_put(&models->declared, gv_slice_text(entry->key), entry) != GV_OK)) {
+            gv_mem_free(GV_MEM_REGISTRY, entry);
+            entry = NULL;
+        }
+    }
+    if (entry != NULL) {
+        entry->is_new = true;
+    }
+    gv_mutex_unlock(&models->lock);
+}
+
+void gv_departed_models_end_declarations(struct gv_departed_models *models)
+{
+    struct gv_slice key;
+    void *value;
+    gv_mutex_lock(&models->lock);
+    for (size_t at = 0; gv_map_next(&models->declared, &at, &key, &value);) {
+        struct entry *entry = value;
+        if (entry->is_new) {
+            entry->is_new = false;
+        } else {
+            gv_mem_free(GV_MEM_REGISTRY, gv_map_take(&models->declared, gv_slice_text(entry->key)));
+        }
     }
     gv_mutex_unlock(&models->lock);
 }
@@ -173,7 +218,7 @@ void gv_departed_models_remove(struct gv_departed_models *models, enum gv_pool p
                                struct gv_slice model)
 {
     gv_mutex_lock(&models->lock);
-    forget(models, find(models, pool, model));
+    forget(models, find(&models->by_key, pool, model));
     gv_mutex_unlock(&models->lock);
 }
 
@@ -182,7 +227,8 @@ bool gv_departed_models_has(struct gv_departed_models *models, struct gv_slice m
     bool has = false;
     gv_mutex_lock(&models->lock);
     for (enum gv_pool pool = 0; pool < GV_POOL_COUNT && !has; pool++) {
-        has = find(models, pool, model) != NULL;
+        has = find(&models->by_key, pool, model) != NULL ||
+              find(&models->declared, pool, model) != NULL;
     }
     gv_mutex_unlock(&models->lock);
     return has;
@@ -194,7 +240,12 @@ bool gv_departed_models_next(struct gv_departed_models *models, size_t *cursor, 
     struct gv_slice key;
     void *entry;
     gv_mutex_lock(&models->lock);
-    bool has_next = gv_map_next(&models->by_key, cursor, &key, &entry);
+    bool has_next = *cursor < CURSOR_DECLARED && gv_map_next(&models->by_key, cursor, &key, &entry);
+    if (!has_next) {
+        size_t at = *cursor < CURSOR_DECLARED ? 0 : *cursor - CURSOR_DECLARED;
+        has_next = gv_map_next(&models->declared, &at, &key, &entry);
+        *cursor = CURSOR_DECLARED + at;
+    }
     if (has_next) {
         copy_entry(entry, pool, model);
     }

@@ -141,10 +141,14 @@ int agent_flags_run(struct agent_flags *flags, struct lab_options *options,
     bool good = true;
     for (uint32_t size = 0; good && size < count; size++) {
         options->agents.users = users[size];
-        for (uint32_t i = 0; good && i < options->contender_count; i++) {
+        bool has_fleet = options->fleet.most > 0;
+        good = !has_fleet || lab_run_fleets(options, results);
+        for (uint32_t i = 0; good && !has_fleet && i < options->contender_count; i++) {
             good = lab_run_agents(options, &options->contenders[i], &results[i]);
         }
-        if (good) {
+        if (good && has_fleet) {
+            lab_print_fleets(options, results);
+        } else if (good) {
             lab_print_agents(options, results, options->contender_count, size == 0);
         } else {
             (void)fprintf(stderr, "replay lab: out of memory\n");

@@ -135,6 +135,16 @@ static uint32_t add_client(struct agents *agents, enum client_kind kind, double 
     return number;
 }
 
+/* Is an arrival of the peak rate left out at this time? */
+static bool is_thinned(const struct lab_agents *load, struct gv_prng *prng, uint64_t at_us)
+{
+    if (load->wave_s == 0) {
+        return false;
+    }
+    double height = pow(sin(acos(-1) * (double)at_us / 1e6 / load->wave_s), 2);
+    return gv_prng_unit(prng) >= LAB_WAVE_LOW + (1 - LAB_WAVE_LOW) * height;
+}
+
 /* Queue the next arrival of a Poisson process. */
 static void add_arrival(struct agents *agents, enum client_kind kind, uint64_t now_us)
 {
@@ -143,7 +153,11 @@ static void add_arrival(struct agents *agents, enum client_kind kind, uint64_t n
         struct gv_prng *prng = &agents->prngs[kind];
         uint32_t number = add_client(agents, kind, gv_prng_unit(prng));
         begin_session(agents, &agents->list[number], false);
-        queue_turn(agents, number, now_us + (uint64_t)(-log(1 - gv_prng_unit(prng)) / per_s * 1e6));
+        uint64_t at_us = now_us;
+        do {
+            at_us += (uint64_t)(-log(1 - gv_prng_unit(prng)) / per_s * 1e6);
+        } while (is_thinned(agents->load, prng, at_us));
+        queue_turn(agents, number, at_us);
     }
 }
 

@@ -138,6 +138,34 @@ void routers_set_engine(void *state, uint32_t engine, bool up)
     }
 }
 
+static void drain_engine(void *state, uint32_t engine)
+{
+    struct grapevine *grapevine = state;
+    grapevine->idle_until_us = 0;
+    for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
+        GV_ASSERT(gv_registry_set_state(grapevine->routers[i].placement.registry,
+                                        gv_slice_text(world_worker_url(engine)), GV_WORKER_DRAINING,
+                                        "scaled down", grapevine->wall_ms) == GV_OK);
+    }
+}
+
+static const struct gv_need *sample_demand(void *state, uint64_t now_us)
+{
+    struct grapevine *grapevine = state;
+    const struct router_node *router = &grapevine->routers[0];
+    const struct gv_demand_sources sources = {.registry = router->placement.registry,
+                                              .tries = router->placement.tries,
+                                              .load = router->placement.load,
+                                              .queues = router->queues,
+                                              .now_ms = ms_of(now_us),
+                                              .wall_ms = world_now(grapevine->world, 0).wall_ms};
+    gv_demand_sample(grapevine->demand, &sources, &grapevine->context.options->demand);
+    const struct gv_need *need =
+        gv_demand_find(grapevine->demand, GV_POOL_REGULAR, gv_slice_text(MODEL));
+    GV_ASSERT(need != NULL); /* a fleet keeps one engine */
+    return need;
+}
+
 /* ---- situations --------------------------------------------------------------------------------
  */
 
@@ -200,6 +228,7 @@ static void free_state(void *state)
     for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
         lab_listener_close(&grapevine->listeners[i], &grapevine->context.engines[i]);
     }
+    gv_demand_free(grapevine->demand);
     queue_deinit(&grapevine->timers);
     if (grapevine->world != NULL) {
         world_free(grapevine->world);
@@ -245,7 +274,8 @@ void *lab_grapevine_new(const struct lab_context *context)
     struct world_options options = world_options(grapevine);
     grapevine->world = world_new(&options);
     lab_truth_init(&grapevine->truth, context);
-    if (grapevine->world == NULL) {
+    grapevine->demand = gv_demand_new();
+    if (grapevine->world == NULL || grapevine->demand == NULL) {
         free_state(grapevine);
         return NULL;
     }
@@ -277,6 +307,8 @@ const struct lab_router_ops lab_grapevine_ops = {.choose = routers_choose,
                                                  .on_engine_load = routers_on_engine_load,
                                                  .advance = routers_advance,
                                                  .set_engine = routers_set_engine,
+                                                 .drain_engine = drain_engine,
+                                                 .sample_demand = sample_demand,
                                                  .set_router = set_router,
                                                  .set_partition = set_partition,
                                                  .add_result = add_result,

@@ -29,6 +29,8 @@
 #define LAB_BUCKETS        60 /* of time, in plots */
 #define LAB_NAME_BYTES     40
 #define LAB_TENANTS_MAX    8
+#define LAB_FLEETS         4 /* gauge, queue, fixed at the peak of the first, and at its mean */
+#define LAB_WAVE_LOW       0.1
 #define LAB_USERS_MAX      1000000
 #define LAB_PAUSE_MIN_US   1000 /* between an answer and an agent's next turn */
 /* Stamps count seconds, so sweeps at this interval mark the same entries as the product's, which
@@ -88,6 +90,7 @@ struct lab_agents {
     struct session_source source;
     uint32_t users;
     double visitors_per_s; /* 0: a closed loop */
+    double wave_s;         /* visitors rise from LAB_WAVE_LOW of that rate and fall; 0: steady */
     double ramp_s;         /* users begin within this time */
     double warm_up_s;      /* is not measured; below lab_options.end_s */
     bool begins_under_way; /* users begin in the middle of a session */
@@ -100,9 +103,32 @@ struct lab_agents {
 
 struct lab_router_ops;
 
+enum lab_fleet_kind {
+    LAB_FLEET_NONE = 0,
+    LAB_FLEET_FIXED,
+    LAB_FLEET_GAUGE, /* it follows gv_model_engines_needed */
+    LAB_FLEET_QUEUE  /* it follows the requests that wait in routers and engines */
+};
+
+/* See fleet.h. A run begins with lab_options.engines. */
+struct lab_fleet {
+    enum lab_fleet_kind kind;
+    uint32_t most;
+    double start_s; /* from the order of an engine until it is ready */
+};
+
+struct lab_fleet_result {
+    double engine_s;
+    uint32_t most;
+    uint32_t reversals; /* between growing and shrinking */
+    uint32_t engines[LAB_BUCKETS];
+    uint32_t deciding[GV_DEMAND_PART_COUNT]; /* scrapes */
+};
+
 struct lab_options {
     struct options trace; /* file, format, rate, speed, seed ... */
     struct lab_agents agents;
+    struct lab_fleet fleet;
     uint32_t routers;
     uint32_t engines;
     struct sched_limits engine;
@@ -125,6 +151,7 @@ struct lab_options {
     struct gv_policy_options policy;
     struct gv_tries_limits tries;
     struct gv_breaker_limits breakers;
+    struct gv_demand_options demand;
     struct lab_contender contenders[LAB_CONTENDERS_MAX];
     uint32_t contender_count;
     bool json;
@@ -181,6 +208,7 @@ struct lab_result {
     double span_s;           /* virtual */
     char violation[160];     /* a broken promise of the mesh; "" none */
     struct lab_turns turns;
+    struct lab_fleet_result fleet;
     struct lab_bucket buckets[LAB_BUCKETS];
 };
 
@@ -251,6 +279,10 @@ struct lab_router_ops {
     /** Advance the time to `now_us`, or only to when a held request may go. Returns how far. */
     uint64_t (*advance)(void *state, uint64_t now_us);
     void (*set_engine)(void *state, uint32_t engine, bool up);
+    /** For fleets: give an engine no new request; sample the demand, borrowed until the next call.
+     */
+    void (*drain_engine)(void *state, uint32_t engine);
+    const struct gv_need *(*sample_demand)(void *state, uint64_t now_us);
     void (*set_router)(void *state, uint32_t router, bool up);
     void (*set_partition)(void *state, bool is_partitioned); /* into two halves */
     void (*add_result)(void *state, struct lab_result *result);
@@ -342,6 +374,11 @@ void lab_print(const struct lab_options *options, const struct corpus *corpus,
 /** report_agents.c. `is_first`: the head of the table is printed, too. */
 void lab_print_agents(const struct lab_options *options, const struct lab_result *results,
                       uint32_t count, bool is_first);
+/** report_fleets.c. Run options->agents with the first contender and each fleet. false: out of
+ * memory. */
+bool lab_run_fleets(const struct lab_options *options, struct lab_result results[LAB_FLEETS]);
+void lab_print_fleets(const struct lab_options *options,
+                      const struct lab_result results[LAB_FLEETS]);
 /** false: a message was printed. */
 bool lab_plot(const struct lab_options *options, const struct lab_possible *possible,
               const struct lab_result *results, uint32_t count);

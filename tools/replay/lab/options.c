@@ -144,6 +144,8 @@ void lab_options_init(struct lab_options *options)
                    .memory_tokens = 524288,
                    .cache_tokens = 524288},
         .told = 1,
+        .fleet = {.start_s = 120},
+        .demand = gv_config_demand_options(&config),
         .sweep_ms = GV_MESH_SWEEP_MS,
         .poll_ms = config.load_monitor_interval_ms,
         .policy = gv_config_policy_options(&config),
@@ -218,6 +220,16 @@ static const struct flag flags[] = {
      "WEIGHT[xPART][@FIRST[-LAST]]: a tenant with PART of the users (1), at these routers from 0 "
      "on (all)",
      .text = &agent_flags.tenants},
+    {"--wave-s N", "visitors and chats rise from a tenth of their rate and fall again in this time",
+     .real = &given.agents.wave_s, .min = 1, .max = 1e6},
+    {"--fleet N",
+     "compare autoscalers that begin with --engines and may have N, and fixed fleets, under the "
+     "first contender",
+     .u32 = &given.fleet.most, .min = 1, .max = 240},
+    {"--engine-start-s N", "from the order of an engine until it is ready (120)",
+     .real = &given.fleet.start_s, .max = 1e6},
+    {"--scaling-target-utilization X", "as the product", .real = &given.demand.utilization,
+     .min = 0.05, .max = 1},
     {.name = "", .help = "Or many drawn loads. The other flags change each of them:"},
     {"--regret FIRST-LAST",
      "for these seeds, the first contender's mean time of a turn over the least of the others', "
@@ -420,6 +432,9 @@ int lab_main(char **argv)
     if ((given.trace.trace_file != NULL) + (agent_flags.name != NULL) + (regret_seeds != NULL) !=
         1) {
         flags_refuse("one of --trace, --agents and --regret is needed");
+    }
+    if (given.fleet.most > 0 && (agent_flags.name == NULL || given.situation != LAB_CALM)) {
+        flags_refuse("--fleet needs --agents, and takes no --situation");
     }
     if (regret_seeds != NULL) {
         return run_regret();

@@ -81,6 +81,7 @@ struct grapevine {
     size_t request_count, request_capacity;
     struct queue timers; /* when requests that wait look again; number: the time, node: which */
     struct lab_truth truth;
+    struct gv_demand *demand; /* owned; that of the first router */
 };
 
 static inline bool is_up(const struct router_node *router)

@@ -33,7 +33,13 @@ static void poll_one(struct lab *lab)
     lab->ops->on_engine_load(lab->state, &report);
 }
 
-static void end_engine(struct lab *lab, uint32_t number)
+void run_start_engine(struct lab *lab, uint32_t number)
+{
+    lab->sums[number].up = true;
+    lab->ops->set_engine(lab->state, number, true);
+}
+
+void run_end_engine(struct lab *lab, uint32_t number)
 {
     lab->sums[number].up = false;
     lab->sums[number].is_steady = false;
@@ -53,11 +59,10 @@ static void inject(struct lab *lab, const struct fault *fault)
 {
     switch (fault->kind) {
     case FAULT_ENGINE_UP:
-        lab->sums[fault->target].up = true;
-        lab->ops->set_engine(lab->state, fault->target, true);
+        run_start_engine(lab, fault->target);
         return;
     case FAULT_ENGINE_DOWN:
-        end_engine(lab, fault->target);
+        run_end_engine(lab, fault->target);
         return;
     case FAULT_ENGINE_FLUSH:
         lab_engine_flush(&lab->engines[fault->target]);
@@ -116,6 +121,7 @@ static bool step(struct lab *lab)
         return false;
     }
     at_us = lab_earlier(lab_earlier(at_us, lab->poll_at_us), lab->stops_at_us);
+    at_us = lab_earlier(at_us, lab->fleet.due_us);
     uint64_t reached_us = lab->ops->advance(lab->state, at_us > lab->now_us ? at_us : lab->now_us);
     lab->now_us = reached_us;
     if (reached_us < at_us) {
@@ -124,6 +130,8 @@ static bool step(struct lab *lab)
         return false;
     } else if (at_us == lab->poll_at_us) {
         poll_one(lab);
+    } else if (at_us == lab->fleet.due_us) {
+        fleet_tick(lab);
     } else if (at_us == fault_at_us) {
         inject(lab, &lab->faults.list[lab->fault_at++]);
     } else if (at_us == engine_at_us) {
@@ -142,7 +150,11 @@ static bool open_lab(struct lab *lab)
 {
     const struct lab_options *options = lab->options;
     uint32_t later = options->situation == LAB_WORKER_CHURN ? options->engines / 3 : 0;
-    lab->engine_count = options->engines + later;
+    if (options->fleet.kind > LAB_FLEET_FIXED) {
+        later = options->fleet.most * FLEET_NUMBERS_SPARE;
+    }
+    lab->engine_count = (uint32_t)lab_earlier(options->engines + later, LAB_ENGINES_MAX);
+    fleet_begin(lab);
     lab->engines = gv_mem_new(GV_MEM_GENERAL, lab->engine_count * sizeof *lab->engines);
     if (lab->engines == NULL || lab->clients == NULL) {
         return false;

@@ -1,8 +1,9 @@
 /*
- * run.h - the state of one run, which its three files share.
+ * run.h - the state of one run, which its files share.
  *
  *     run.c      the order of events, faults, the beginning and the end
  *     flights.c  the way of a request: client, router, engine
+ *     fleet.c    engines that an autoscaler starts and stops
  *     tally.c    what is measured of it
  */
 #ifndef REPLAY_LAB_RUN_H
@@ -10,6 +11,7 @@
 
 #include "clients.h"
 #include "faults.h"
+#include "fleet.h"
 
 /* A request in flight. */
 struct flight {
@@ -44,6 +46,7 @@ struct lab {
     uint64_t due_us[LAB_ENGINES_MAX];
     struct engine_totals sums[LAB_ENGINES_MAX];
     uint32_t engine_count;
+    struct fleet fleet;
     struct fault_plan faults;
     uint32_t fault_at; /* the next of them */
     const struct lab_router_ops *ops;
@@ -61,6 +64,10 @@ struct lab {
     uint64_t poll_at_us, poll_us;
     uint32_t poll_engine;
 };
+
+/* run.c */
+void run_start_engine(struct lab *lab, uint32_t number);
+void run_end_engine(struct lab *lab, uint32_t number);
 
 /* flights.c */
 /** The next request of the clients arrives. */
