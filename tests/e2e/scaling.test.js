@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { chat, startNode } from './cluster.js';
-import { startEngine, until } from './programs.js';
+import { freePort, startEngine, until } from './programs.js';
 
 const MODEL = 'mock-model';
 const metricsOf = async (node) => (await fetch(`${node.metrics}/metrics`)).text();
@@ -92,7 +92,9 @@ test('scaling', { concurrency: true }, (all) => Promise.all([
     const answer = chat(nodes[1]);
     await everywhere(nodes, needed('prefill'), 1);
     await everywhere(nodes, needed('decode'), 1);
-    for (const role of ['prefill', 'decode']) await addEngine(t, nodes[0], ['--role', role], { worker_type: role });
+    const port = await freePort();
+    await addEngine(t, nodes[0], ['--role', 'prefill', '--bootstrap-port', `${port}`], { worker_type: 'prefill', bootstrap_port: port });
+    await addEngine(t, nodes[0], ['--role', 'decode'], { worker_type: 'decode' });
     const { status, text } = await answer;
     assert.equal(status, 200, text);
   }),
