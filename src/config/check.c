@@ -120,6 +120,7 @@ static void check_workers(struct gv_loading *loading)
         gv_config_error(loading, "--worker-urls means nothing with --pd-disaggregation; say "
                                  "--prefill URL or --decode URL");
     } else if (config->pd_disaggregation != 0 && !discovers_workers(config) &&
+               config->worker_wait_ms == 0 &&
                (config->prefill_count == 0 || config->decode_urls.count == 0)) {
         gv_config_error(loading,
                         "--pd-disaggregation needs at least one --prefill URL and one "

@@ -31,6 +31,7 @@ struct sample {
     uint32_t last_engine, last_ready_engine; /* the ranks of an engine are adjacent in a view */
     struct limit slots, memory_bytes, cache_bytes, prefill_speed;
     double requests, engine_waiting;
+    double unlimited_running; /* the most that a worker without a known limit has reported */
     double kv_bytes, working_bytes, backlog_bytes;
     double usage;      /* reported shares of KV memory, in workers */
     double prefilling; /* in workers */
@@ -58,7 +59,7 @@ struct gv_demand {
 
 /* What is read once of a worker, for all its models. */
 struct reading {
-    uint32_t load, slots, usage_permille, ranks, waiting;
+    uint32_t load, slots, usage_permille, ranks, running, waiting;
     uint64_t queued_bytes, kv_bytes, memory_bytes;
     struct gv_service_time service;
     double cache_bytes; /* 0: unknown */
@@ -168,6 +169,7 @@ static struct reading read_worker(const struct gv_demand_sources *sources,
     gv_load_survey(sources->load, &worker->index, 1, oldest_ms, &survey);
     struct gv_load_report report;
     if (gv_load_heard(sources->load, worker->index, &report) && report.at_ms >= oldest_ms) {
+        reading.running = report.running;
         reading.waiting = report.waiting < reading.load ? report.waiting : reading.load;
     }
     uint32_t ranks = gv_engine_cache_told(gv_load_cache(sources->load, worker->index)).rank_count;
@@ -207,7 +209,11 @@ static void add_limits(struct sample *sample, const struct gv_worker *worker,
             sample->ready_engines == 0 || sample->last_ready_engine != worker->engine;
         sample->last_ready_engine = worker->engine;
     }
-    add_limit(&sample->slots, reading->slots != GV_LOAD_SLOTS_UNKNOWN ? reading->slots : 0);
+    if (reading->slots != GV_LOAD_SLOTS_UNKNOWN) {
+        add_limit(&sample->slots, reading->slots);
+    } else {
+        sample->unlimited_running = fmax(sample->unlimited_running, reading->running);
+    }
     add_limit(&sample->memory_bytes, (double)reading->memory_bytes);
     add_limit(&sample->cache_bytes, reading->cache_bytes);
     add_limit(&sample->prefill_speed, reading->service.prefill_bytes_per_ms * reading->ranks);
@@ -310,6 +316,15 @@ static double workers_for(double amount, struct limit limit)
     return limit.count > 0 ? amount * limit.count / limit.sum : 0;
 }
 
+/* A burst of prefills can make an engine show a limit that is far too low. So the workers that have
+ * shown none are not taken to have less than one of them runs. */
+static struct limit all_slots(const struct sample *sample)
+{
+    struct limit slots = sample->slots;
+    double each = fmax(slots.sum / slots.count, sample->unlimited_running);
+    return (struct limit){slots.sum + each * (sample->workers - slots.count), sample->workers};
+}
+
 /* A request that waits in a router is taken to be as large as those in flight. */
 static void find_parts(const struct sample *sample, double waiting,
                        const struct gv_demand_options *options, double parts[GV_DEMAND_PART_COUNT])
@@ -317,7 +332,7 @@ static void find_parts(const struct sample *sample, double waiting,
     double per_engine = sample->engines > 0 ? (double)sample->workers / sample->engines : 1;
     double requests = sample->requests + waiting;
     double waiting_bytes = sample->requests > 0 ? waiting * sample->kv_bytes / sample->requests : 0;
-    double by_slots = sample->slots.count > 0        ? workers_for(requests, sample->slots)
+    double by_slots = sample->slots.count > 0        ? workers_for(requests, all_slots(sample))
                       : options->engine_requests > 0 ? 0
                                                      : requests / GV_DEMAND_USUAL_SLOTS;
     parts[GV_DEMAND_REQUESTS] =

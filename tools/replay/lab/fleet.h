@@ -11,13 +11,14 @@
 
 #include "lab.h"
 
-#define FLEET_SYNC_MS       15000u /* of the autoscaler, and of Prometheus' scrapes */
-#define FLEET_STABLE_SYNCS  20u    /* the fleet shrinks to the largest wish of five minutes */
-#define FLEET_TOLERANCE     0.1
-#define FLEET_STEP_LEAST    4u /* a sync adds at most so many engines, or doubles them */
-#define FLEET_QUEUE_TARGET  5u /* LAB_FLEET_QUEUE: waiting requests for each engine */
-#define FLEET_NUMBERS_SPARE 4u /* times the largest fleet, so that a new engine has a new address  \
-                                */
+#define FLEET_SYNC_MS      15000u /* of the autoscaler, and of Prometheus' scrapes */
+#define FLEET_STABLE_SYNCS 20u    /* the fleet shrinks to the largest wish of five minutes */
+#define FLEET_TOLERANCE    0.1
+#define FLEET_STEP_LEAST   4u /* a sync adds at most so many engines, or doubles them */
+#define FLEET_QUEUE_TARGET 5u /* LAB_FLEET_QUEUE: waiting requests for each engine */
+#define FLEET_NUMBERS_SPARE                                                                        \
+    4u /* times the largest fleet, so that a new engine has a new address                          \
+        */
 
 enum fleet_state {
     FLEET_ABSENT = 0,
