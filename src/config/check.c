@@ -237,6 +237,10 @@ static void check_tenants(struct gv_loading *loading)
                         GV_TENANT_LIMITS_MAX);
     }
     for (size_t i = 0; i < limits->count; i++) {
+        if (strncmp(limits->items[i], "*=", 2) == 0 &&
+            gv_tenant_number_parse(limits->items[i] + 2, GV_TENANT_RATE_MAX, &per_second)) {
+            continue;
+        }
         if (!gv_tenant_limit_parse(limits->items[i], name, &per_second)) {
             gv_config_error(loading,
                             "--tenant-rate-limit: '%s' is not NAME=RATE with a rate "
@@ -244,7 +248,7 @@ static void check_tenants(struct gv_loading *loading)
                             limits->items[i], GV_TENANT_RATE_MAX);
             continue;
         }
-        if (!gv_tenant_has_key(config, name)) {
+        if (!config->trust_tenant_header && !gv_tenant_has_key(config, name)) {
             gv_config_error(loading,
                             "--tenant-rate-limit: no key of tenant '%s' is given; add "
                             "--tenant-api-keys %s:KEY",
@@ -542,5 +546,6 @@ void gv_config_check(struct gv_loading *loading)
     check_paths(loading);
     check_tenants(loading);
     gv_config_check_terms(loading);
+    gv_config_check_limit_rules(loading);
     check_tls(loading);
 }

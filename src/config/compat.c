@@ -154,7 +154,6 @@ static const char no_media[] = "images and other media are fetched and prepared 
 static const char no_plugins[] = "there are no plug-ins; let a proxy in front do this";
 static const char no_encode_pool[] = "there is no pool for encoding; prefill workers do it";
 static const char no_training[] = "call the engines themselves";
-static const char no_tenant_file[] = "limit each tenant with --tenant-rate-limit NAME=RATE";
 static const char no_mesh_tls[] = "nodes know each other by the keys of --mesh-keyring FILE";
 static const char own_prediction[] =
     "what engines have cached follows from the requests that they were given";
@@ -285,8 +284,7 @@ static const struct gv_compat flags[] = {
     /* keys, tenants and the mesh */
     ERROR("jwt-issuer jwt-audience jwt-jwks-uri jwt-role-mapping jwt-role-claim", no_roles),
     ERROR("api-key-validation-urls", "give the keys themselves, with --api-key-file FILE"),
-    ERROR_SWITCH("tenant-rate-limit-enabled", no_tenant_file),
-    ERROR("tenant-rate-limit-config", no_tenant_file),
+    NOTE_SWITCH("tenant-rate-limit-enabled", "--tenant-rate-limit-config applies if it is given"),
     {.names = "priority-scheduler-enabled",
      .kind = GV_COMPAT_SETTINGS,
      .is_switch = true,

@@ -134,6 +134,9 @@ void gv_config_check_variables(struct gv_loading *loading, char **environment);
 /** Validate the options of waiting, and derive `admission_off` and `tenant_terms`. */
 void gv_config_check_terms(struct gv_loading *loading);
 
+/** Validate the limits of tenants, and derive `limit_rules`. */
+void gv_config_check_limit_rules(struct gv_loading *loading);
+
 /** Validate the options of service discovery, and clear the selectors that have no effect. */
 void gv_config_check_discovery(struct gv_loading *loading);
 

@@ -74,8 +74,12 @@ static const struct gv_option table[] = {
         "File with one NAME:KEY per line, or NAME@KEY_NAME:KEY to name the key in the access log."),
     ROW("tenant-rate-limit", LIST, SERVING, tenant_rate_limits, "", 0, 256,
         "Requests per second that all nodes together let a tenant send, written NAME=RATE; more "
-        "get "
-        "429."),
+        "get 429. The name * gives the default for each tenant."),
+    ROW("tenant-token-limit", LIST, SERVING, tenant_token_limits, "", 0, 512,
+        "Tokens per minute that all nodes together let a tenant use, written NAME=TOKENS or "
+        "NAME:MODEL=TOKENS; more get 429. The name * gives the default for each tenant."),
+    ROW("tenant-rate-limit-config", TEXT, SERVING, limit_file, "", 0, 4096,
+        "File in SMG's YAML format with tokens and requests per minute, by tenant and model."),
     SECRET(
         "control-plane-api-keys", KEYS, SERVING, control_keys, 1, 4096,
         "Key of an operator as ID:NAME:ROLE:KEY; with one, /workers and all other administration "

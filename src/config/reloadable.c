@@ -23,6 +23,7 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
         /* limits */
     "max-payload-size max-buffer-memory max-connections max-head-bytes max-header-count "
     "max-uri-bytes max-chunk-ext-bytes max-trailer-bytes client-body-min-rate max-unpacked-size "
+    "tenant-token-limit tenant-rate-limit-config "
     /* timeouts */
     "request-timeout-secs connect-timeout-secs first-byte-timeout-secs stream-idle-timeout-secs "
     "client-idle-timeout-secs client-head-timeout-secs client-body-timeout-secs queue-timeout-secs "

@@ -530,6 +530,8 @@ void gv_config_deinit(struct gv_config *config)
     clear_prefills(config);
     gv_mem_free(GV_MEM_GENERAL, config->tenant_terms);
     config->tenant_terms = NULL;
+    gv_mem_free(GV_MEM_GENERAL, config->limit_rules);
+    config->limit_rules = NULL;
     config->tenant_terms_count = 0;
     gv_mem_free(GV_MEM_GENERAL, config->config_file);
     config->config_file = NULL;

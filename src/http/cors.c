@@ -9,6 +9,11 @@
 #define LISTED_HEADERS "authorization, content-type"
 #define MAX_AGE_S      "3600"
 
+#define EXPOSED                                                                                    \
+    "x-request-id, retry-after, retry-after-ms, x-ratelimit-limit-tokens, "                        \
+    "x-ratelimit-remaining-tokens, x-ratelimit-reset-tokens, x-ratelimit-limit-requests, "         \
+    "x-ratelimit-remaining-requests, x-ratelimit-reset-requests"
+
 static enum gv_err add(struct gv_buf *out, const char *name, struct gv_slice value)
 {
     return gv_writer_header(out, gv_slice_text(name), value);
@@ -40,7 +45,7 @@ static enum gv_err add_origin(const struct gv_cors *cors, const struct gv_head *
     }
     err = add(out, "Access-Control-Allow-Origin", cors->count == 0 ? gv_slice_text("*") : origin);
     return err == GV_OK ? add(out, "Access-Control-Expose-Headers",
-                              gv_slice_text(cors->count == 0 ? "*" : "x-request-id"))
+                              gv_slice_text(cors->count == 0 ? "*" : EXPOSED))
                         : err;
 }
 

@@ -69,6 +69,7 @@ static void fill_shared(struct gv_node *node, uint32_t loop_count)
                                             .tenants = node->tenants,
                                             .latest = node->latest,
                                             .quota = node->quota,
+                                            .allowance = node->allowance,
                                             .node_name = node->name,
                                             .client_tls = node->client_tls,
                                             .worker_tls = node->worker_tls,

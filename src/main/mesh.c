@@ -78,6 +78,7 @@ enum gv_err gv_node_open_mesh(struct gv_node *node)
                                       .tries = node->tries,
                                       .load = node->load,
                                       .quota = node->quota,
+                                      .allowance = node->allowance,
                                       .queues = node->queues,
                                       .events = {.on_synced = gv_lifecycle_on_synced,
                                                  .on_conflict = gv_lifecycle_on_conflict,

@@ -23,6 +23,7 @@
 #include "grapevine/proxy/latest.h"
 #include "grapevine/proxy/proxy.h"
 #include "grapevine/proxy/tenants.h"
+#include "grapevine/routing/allowance.h"
 #include "grapevine/routing/panic.h"
 #include "grapevine/routing/quota.h"
 #include "main/node.h"
@@ -58,6 +59,7 @@ struct gv_node {
     struct gv_policy *keyed[GV_POOL_COUNT]; /* for requests with a routing key; may be NULL */
     struct gv_admission *admission;         /* NULL without limits */
     struct gv_quota *quota;                 /* NULL: no tenant has a limit */
+    struct gv_allowance *allowance;         /* what tenants have spent; outlives reloads */
     struct gv_tenants *tenants;             /* NULL: clients need no key */
     struct gv_latest *latest;
     struct gv_generation *generation; /* of the last reload; NULL: there was none */

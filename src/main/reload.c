@@ -133,6 +133,10 @@ static void compare(struct reload *reload)
             refuse(reload, "%s has changed, which needs a restart", option->name);
         }
     }
+    if (old->limit_file_hash != fresh->limit_file_hash &&
+        strcmp(old->limit_file, fresh->limit_file) == 0) {
+        add_line(&reload->report->changed, "tenant-rate-limit-config");
+    }
     if (had_file && !has_file) {
         refuse(reload, "%s sets no option any more; if that is meant, restart", fresh->config_file);
     }

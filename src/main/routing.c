@@ -74,7 +74,10 @@ enum gv_err gv_node_make_quota(const struct gv_config *config, struct gv_quota *
 
 static enum gv_err open_tenants(struct gv_node *node)
 {
-    enum gv_err err = gv_node_make_quota(node->config, &node->quota);
+    uint64_t secret[2];
+    gv_random_bytes(secret, sizeof secret);
+    enum gv_err err = gv_allowance_new(secret, &node->allowance);
+    err = err == GV_OK ? gv_node_make_quota(node->config, &node->quota) : err;
     if (err == GV_OK && node->config->tenant_api_keys.count + node->config->api_keys.count > 0) {
         err = gv_tenants_new(node->config, node->quota, &node->tenants);
     }
@@ -131,6 +134,7 @@ void gv_node_close_routing(struct gv_node *node)
     gv_tenants_free(node->tenants);
     gv_latest_free(node->latest);
     gv_quota_free(node->quota);
+    gv_allowance_free(node->allowance);
     if (node->load != NULL) {
         gv_load_free(node->load);
     }

@@ -26,6 +26,7 @@ struct gv_config_prefill {
     int32_t bootstrap_port; /* -1: none */
 };
 
+struct gv_limit_rule;
 struct gv_tenant_terms;
 
 struct gv_config {
@@ -36,12 +37,17 @@ struct gv_config {
     uint32_t spin_us;         /* busy polling of a data loop before it sleeps; 0 */
     uint32_t tcp_keepalive_s; /* idle time before TCP keep-alive probes; 30; 0: no probes */
     struct gv_config_list worker_urls;
-    struct gv_config_list api_keys;           /* --api-key; empty: no authentication */
-    struct gv_config_list control_keys;       /* see control.h; empty: api_keys are used */
-    struct gv_config_list tenant_api_keys;    /* "NAME:KEY", see tenant.h */
-    struct gv_config_list tenant_rate_limits; /* "NAME=RATE" */
-    char *worker_admin_api_key;               /* for the admin routes of engines; "": none */
-    char *worker_api_key;                     /* for workers given by flags; "": none */
+    struct gv_config_list api_keys;            /* --api-key; empty: no authentication */
+    struct gv_config_list control_keys;        /* see control.h; empty: api_keys are used */
+    struct gv_config_list tenant_api_keys;     /* "NAME:KEY", see tenant.h */
+    struct gv_config_list tenant_rate_limits;  /* "NAME=RATE" */
+    struct gv_config_list tenant_token_limits; /* "NAME=TOKENS" or "NAME:MODEL=TOKENS" */
+    char *limit_file;                          /* --tenant-rate-limit-config */
+    uint64_t limit_file_hash;                  /* derived: of its content */
+    struct gv_limit_rule *limit_rules;         /* owned; derived, sorted by tenant */
+    size_t limit_rule_count;
+    char *worker_admin_api_key; /* for the admin routes of engines; "": none */
+    char *worker_api_key;       /* for workers given by flags; "": none */
     char *model; /* of workers given by flags that do not report their model; "": none */
     uint64_t max_payload_bytes;      /* 536870912 */
     uint64_t max_unpacked_bytes;     /* 67108864 */

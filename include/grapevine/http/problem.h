@@ -75,7 +75,7 @@
     X(TOO_MANY, 429, "rate_limit_error", "too_many_requests",                                      \
       "too many requests; try again later")                                                        \
     X(TENANT_LIMIT, 429, "rate_limit_error", "tenant_rate_limited",                                \
-      "this key's tenant sends more requests than it may; Retry-After says when to try again")     \
+      "the tenant has reached a limit of requests or tokens; Retry-After says when to try again")  \
     X(WAIT_LIMIT, 429, "rate_limit_error", "max_wait_exceeded",                                    \
       "no worker had room for this request within the time that it may wait")                      \
     X(HEAD_TOO_BIG, 431, "invalid_request_error", "header_too_large",                              \

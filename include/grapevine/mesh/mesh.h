@@ -51,10 +51,11 @@ struct gv_mesh_options {
     struct gv_registry *registry;     /* borrowed until the loop is freed, as the next two */
     struct gv_tries *tries;
     struct gv_load_table *load;
-    struct gv_quota *quota;       /* borrowed, too; NULL: no tenant has a limit */
-    struct gv_queues *queues;     /* borrowed, too; NULL: no request waits for room */
-    struct gv_mesh_events events; /* copied */
-    void *owner;                  /* borrowed; first argument of each event */
+    struct gv_quota *quota;         /* borrowed, too; NULL: no tenant has a limit */
+    struct gv_allowance *allowance; /* borrowed, too; NULL: nothing is counted */
+    struct gv_queues *queues;       /* borrowed, too; NULL: no request waits for room */
+    struct gv_mesh_events events;   /* copied */
+    void *owner;                    /* borrowed; first argument of each event */
 };
 
 /** Can all --seeds be read? Logs those that cannot; gv_mesh_open() would fail for them. */

@@ -4,12 +4,19 @@
  * A demand is sent as a load record whose subject is "tenant:NAME" instead of a worker's URL. The
  * count is 0 and the bytes are thousandths of a request per second. So a demand is published as
  * often as loads are, is forgotten with its node, and costs nothing where no tenant has a limit.
+ *
+ * The report of an account (allowance.h) has the subject "tenant:#ID", with the id in hexadecimal.
+ * The bytes are what was spent, and the count is the claim. Nodes up to 0.2.0 take it for the
+ * demand of a tenant without a limit, since no name has a '#'.
  */
 #include "grapevine/base/metric.h"
+#include "grapevine/routing/allowance.h"
 #include "grapevine/routing/quota.h"
 #include "mesh/mesh_internal.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define SUBJECT      "tenant:"
@@ -43,6 +50,28 @@ static void count_demand(struct gv_mesh *mesh, struct demand *demand)
     }
 }
 
+static void hear_report(struct gv_mesh *mesh, const char *node, const char *id,
+                        const struct gv_gossip_load *load)
+{
+    struct gv_allowance *allowance = mesh->options.allowance;
+    struct gv_allowance_report report = {strtoull(id, NULL, 16), load->bytes, load->count};
+    uint64_t number = gv_siphash(mesh->quota_sync.demands.secret, gv_slice_text(node));
+    if (allowance != NULL &&
+        gv_allowance_hear(allowance, number, &report, gv_clock_us() / 1000) != GV_OK) {
+        mesh->counters.loads_dropped += 1;
+    }
+}
+
+static void tell_report(void *owner, const struct gv_allowance_report *report)
+{
+    struct gv_mesh *mesh = owner;
+    char subject[SUBJECT_ROOM];
+    (void)snprintf(subject, sizeof subject, SUBJECT "#%" PRIx64, report->id);
+    struct gv_gossip_load record = {
+        .worker = gv_slice_text(subject), .bytes = report->spent, .count = report->claim};
+    gv_gossip_set_load(mesh->gossip, &record, gv_mesh_now());
+}
+
 bool gv_quota_sync_receive(struct gv_mesh *mesh, const char *node,
                            const struct gv_gossip_load *load)
 {
@@ -54,6 +83,10 @@ bool gv_quota_sync_receive(struct gv_mesh *mesh, const char *node,
         gv_slice_of(load->worker.data + SUBJECT_LEN, load->worker.len - SUBJECT_LEN);
     if (!gv_slice_copy_text(given, name, sizeof name)) {
         return true; /* no tenant has such a name */
+    }
+    if (name[0] == '#') {
+        hear_report(mesh, node, name + 1, load);
+        return true;
     }
     char text[KEY_ROOM];
     int len = snprintf(text, sizeof text, "%s\n%s", node, name);
@@ -111,14 +144,14 @@ void gv_quota_sync_replace(struct gv_mesh *mesh, struct gv_quota *quota)
 void gv_quota_sync_exchange(struct gv_mesh *mesh)
 {
     struct gv_quota *quota = mesh->options.quota;
-    if (quota == NULL) {
-        return;
-    }
     struct gv_now now = gv_mesh_now();
     uint64_t now_us = gv_clock_us();
     uint32_t nodes = gv_gossip_active(mesh->gossip);
     nodes = nodes > 0 ? nodes : 1; /* the last node does not count itself once it leaves */
-    for (uint32_t i = 0; i < gv_quota_count(quota); i++) {
+    if (mesh->options.allowance != NULL) {
+        gv_allowance_exchange(mesh->options.allowance, nodes, now_us / 1000, tell_report, mesh);
+    }
+    for (uint32_t i = 0; quota != NULL && i < gv_quota_count(quota); i++) {
         publish_demand(mesh, gv_quota_name(quota, i), gv_quota_demand(quota, i, now_us), now);
         gv_quota_set_others(quota, i, mesh->quota_sync.sums[i], nodes, now_us);
         const char *name = gv_quota_name(quota, i);

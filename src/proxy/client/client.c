@@ -5,6 +5,7 @@
 #include "grapevine/http/writer.h"
 #include "grapevine/net/work_queue.h"
 #include "proxy/proxy_internal.h"
+#include "proxy/request/metering.h"
 
 #define BODY_BYTES_MAX (64u * 1024) /* of an error response */
 
@@ -96,7 +97,8 @@ bool gv_client_gets_header(const struct gv_client *client, const struct gv_head 
                            size_t index)
 {
     struct gv_slice name = worker->headers[index].name;
-    return gv_forward_response_header(worker, index) && !gv_cors_is_ours(&client->head, name) &&
+    return !(client->request != NULL && gv_metering_replaces(client->request, name)) &&
+           gv_forward_response_header(worker, index) && !gv_cors_is_ours(&client->head, name) &&
            !gv_slice_equal_nocase(name, gv_slice_text("x-request-id"));
 }
 

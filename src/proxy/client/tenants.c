@@ -29,12 +29,15 @@ uint32_t gv_tenants_limits(const struct gv_config *config,
 {
     const struct gv_config_list *list = &config->tenant_rate_limits;
     GV_ASSERT(list->count <= GV_TENANT_LIMITS_MAX);
-    for (size_t i = 0; i < list->count; i++) {
-        bool is_limit = gv_tenant_limit_parse(list->items[i], names[i], &limits[i].per_second);
-        GV_ASSERT(is_limit);
-        limits[i].tenant = names[i];
+    uint32_t count = 0;
+    for (size_t i = 0; i < list->count; i++) { /* limit_rules.h has the default and the keyless */
+        if (gv_tenant_limit_parse(list->items[i], names[count], &limits[count].per_second) &&
+            gv_tenant_has_key(config, names[count])) {
+            limits[count].tenant = names[count];
+            count += 1;
+        }
     }
-    return (uint32_t)list->count;
+    return count;
 }
 
 /* The slot that has this hash, or else the free one where it belongs. */

@@ -6,6 +6,7 @@
 #include "grapevine/proxy/recent.h"
 #include "grapevine/proxy/tally.h"
 #include "proxy/request/gate.h"
+#include "proxy/request/metering.h"
 #include "proxy/request/naming.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
@@ -240,6 +241,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     add_names(&record, request->naming);
     gv_access_write(&request->proxy->access, &record);
     tally(request, &record);
+    gv_metering_settle(request, record.spent.prompt_tokens, record.spent.output_tokens);
     if (!gv_gate_is_open(request)) {
         return;
     }

@@ -27,6 +27,7 @@
 #include "proxy/request/leg_events.h"
 #include "proxy/request/leg_failure.h"
 #include "proxy/request/lifetime.h"
+#include "proxy/request/metering.h"
 #include "proxy/request/planning.h"
 #include "proxy/request/renaming.h"
 #include "proxy/request/sending.h"
@@ -80,8 +81,12 @@ static void on_read(struct gv_request *request)
     }
     if (gv_planning_is_outdated(request)) {
         gv_planning_start(request, on_read);
-    } else if (request->reading.problem != GV_PROBLEM_NONE) {
-        refuse(request, request->reading.problem);
+        return;
+    }
+    enum gv_problem problem = request->reading.problem;
+    problem = problem == GV_PROBLEM_NONE ? gv_metering_ask(request) : problem;
+    if (problem != GV_PROBLEM_NONE) {
+        refuse(request, problem);
     } else if (!gv_stored_response_find(request, place_first)) {
         place_first(request);
     }

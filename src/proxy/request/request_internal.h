@@ -123,6 +123,7 @@ struct gv_request {
     struct gv_reading reading;
     struct gv_prompt prompt; /* what the body asks for; its text is not kept */
     struct gv_plan plan;
+    struct gv_charge *charge; /* owned; NULL: no limit of metering.h applies */
     struct gv_naming *naming; /* owned; NULL: no rule applies to the name of its model */
     /* place */
     struct gv_wait wait;

@@ -1,0 +1,45 @@
+/*
+ * limit_rules.h - which limits of allowance.h apply to a request.
+ *
+ * The rules come from --tenant-token-limit, --tenant-rate-limit-config, and those items of
+ * --tenant-rate-limit that are not for a tenant with a key (quota.h has these). In each unit a
+ * request has at most one rule for all models and one for its model. Pure.
+ */
+#ifndef GV_CONFIG_LIMIT_RULES_H
+#define GV_CONFIG_LIMIT_RULES_H
+
+#include "grapevine/config/tenant.h"
+#include "grapevine/routing/allowance.h"
+
+#define GV_LIMIT_RULES_MAX      65536
+#define GV_LIMIT_MOST           1e12 /* in a minute */
+#define GV_LIMIT_MODEL_MAX      256  /* with the final NUL */
+#define GV_LIMIT_FILE_BYTES_MAX (16u * 1024 * 1024)
+#define GV_LIMIT_DEFAULT        "*" /* in place of a tenant's name */
+
+enum gv_limit_unit {
+    GV_LIMIT_TOKENS,   /* a minute */
+    GV_LIMIT_REQUESTS, /* a minute */
+    GV_LIMIT_RATE,     /* requests a second */
+    GV_LIMIT_UNIT_COUNT,
+};
+
+struct gv_limit_rule {
+    char tenant[GV_TENANT_NAME_MAX];
+    char model[GV_LIMIT_MODEL_MAX]; /* "" with `is_prefix`: all models */
+    bool is_prefix;
+    enum gv_limit_unit unit;
+    double most;
+    uint64_t salt; /* derived: a hash of model and unit */
+};
+
+/** Set the limits of `charge` and their count. `has_quota`: the tenant has a rate of its own in
+ * quota.h, so the default rate does not apply. */
+void gv_limit_rules_find(const struct gv_config *config, struct gv_slice tenant,
+                         struct gv_slice model, bool has_quota, struct gv_charge *charge);
+
+/** Find the limit of a tenant's tokens per minute over all models. false: it has none. */
+bool gv_limit_rules_tokens(const struct gv_config *config, struct gv_slice tenant,
+                           struct gv_allowance_limit *limit);
+
+#endif

@@ -1,0 +1,97 @@
+/*
+ * allowance.h - limits on what a tenant spends in a sliding window, over the whole cluster.
+ *
+ * Each limit has an account at each node: what the node has spent in the window, what it holds for
+ * answers under way, and what the other nodes report. A request is admitted if it fits into what is
+ * left. Tokens and requests are counted in the same way.
+ *
+ *   - Reports are late. So within GV_ALLOWANCE_PATIENCE_MS a node spends only its equal share of
+ *     what is left, and one request more.
+ *   - A request that is larger than the limit is admitted when nothing is spent.
+ *   - What was spent above the limit is a debt: it enters the window again instead of expiring.
+ *   - A refused request claims its size, and much smaller ones must leave room for it. Refusals
+ *     cost nothing else.
+ *
+ * An account exists only while it has something in it. It does not depend on the configuration, so
+ * a reload keeps it. All `now_ms` are of one monotonic clock. Any thread.
+ */
+#ifndef GV_ROUTING_ALLOWANCE_H
+#define GV_ROUTING_ALLOWANCE_H
+
+#include "grapevine/base/err.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+#define GV_ALLOWANCE_ACCOUNTS_MAX 131072 /* beyond them, a request that needs a new one waits */
+#define GV_ALLOWANCE_REPORTS_MAX  8192   /* of one node; half of its rows are left to workers */
+#define GV_ALLOWANCE_LIMITS_MAX   5      /* of one request */
+#define GV_ALLOWANCE_PATIENCE_MS  100    /* the delay is between this and twice as long */
+#define GV_ALLOWANCE_WAIT_MAX_MS  59000  /* SDKs ignore a Retry-After of a minute or more */
+
+struct gv_allowance;
+struct gv_account;
+
+struct gv_allowance_limit {
+    uint64_t id; /* of the account; equal on all nodes */
+    double most; /* above 0; in the window, over all nodes */
+    uint32_t window_ms;
+    bool counts_tokens; /* false: requests */
+};
+
+struct gv_allowance_part {
+    struct gv_allowance_limit limit; /* set by the caller */
+    double left;                     /* of the limit, after this request if it was admitted */
+    uint64_t reset_ms;               /* until all that is spent now has left the window */
+    struct gv_account *account;      /* private */
+    double held;                     /* private */
+};
+
+/* What one request takes from its limits. */
+struct gv_charge {
+    struct gv_allowance_part parts[GV_ALLOWANCE_LIMITS_MAX];
+    uint32_t count;
+    uint32_t max_tokens;    /* of the answer; 0: not given */
+    uint64_t prompt_tokens; /* an estimate */
+    uint64_t at_ms;         /* when it was admitted */
+    uint64_t wait_ms;       /* after a refusal: when a retry makes sense; otherwise 0 */
+    uint32_t refused_by;    /* after a refusal: index in `parts` */
+};
+
+/* What a node tells the others of an account. All zero but the id: nothing any more. */
+struct gv_allowance_report {
+    uint64_t id;
+    uint64_t spent; /* with what is held */
+    uint32_t claim;
+};
+
+typedef void (*gv_allowance_tell_fn)(void *owner, const struct gv_allowance_report *report);
+
+/** `secret` is the key of the hash table, as in map.h. Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_allowance_new(const uint64_t secret[2], struct gv_allowance **allowance);
+void gv_allowance_free(struct gv_allowance *allowance); /* NULL is fine */
+
+/** Reserve the prompt and the expected answer in all limits of `charge`, or in none. After true,
+ * gv_allowance_settle() must follow. */
+GV_MUST_USE bool gv_allowance_ask(struct gv_allowance *allowance, struct gv_charge *charge,
+                                  uint64_t now_ms);
+
+/** Replace the reservation by the tokens that were spent. No tokens are a refund; the request still
+ * counts as one. */
+void gv_allowance_settle(struct gv_allowance *allowance, const struct gv_charge *charge,
+                         uint64_t prompt_tokens, uint64_t output_tokens, uint64_t now_ms);
+
+/** What is left of `limit` in the whole cluster, as far as this node knows. */
+double gv_allowance_left(struct gv_allowance *allowance, const struct gv_allowance_limit *limit);
+
+/** Take the report of the node that the caller knows by the number `node`.
+ * Errors: GV_ENOMEM, also when there are too many accounts. */
+GV_MUST_USE enum gv_err gv_allowance_hear(struct gv_allowance *allowance, uint64_t node,
+                                          const struct gv_allowance_report *report,
+                                          uint64_t now_ms);
+
+/** Pass the reports that have changed to `tell`, which must not call back, and forget empty
+ * accounts. `nodes` includes this one. Call it in every round of gossip. */
+void gv_allowance_exchange(struct gv_allowance *allowance, uint32_t nodes, uint64_t now_ms,
+                           gv_allowance_tell_fn tell, void *owner);
+
+#endif

@@ -1,0 +1,217 @@
+/* limit_file.c - see limit_file.h. docs/tenants.md has an example of the file. */
+#include "config/limit_file.h"
+
+#include "grapevine/base/map.h"
+#include "grapevine/config/text_file.h"
+#include <stdio.h>
+#include <string.h>
+#include <yaml.h>
+
+#define BRACKETS_MAX 64
+
+struct reading {
+    struct gv_loading *loading;
+    struct gv_buf *rules;
+    yaml_document_t document;
+};
+
+bool gv_limit_rules_add(struct gv_loading *loading, struct gv_buf *rules,
+                        const struct gv_limit_rule *rule)
+{
+    enum gv_err err = gv_buf_append(rules, gv_slice_of((const char *)rule, sizeof *rule));
+    if (err != GV_OK) {
+        gv_config_error(loading, "the limits of tenants do not fit: %s; allowed are %d",
+                        gv_err_text(err), GV_LIMIT_RULES_MAX);
+    }
+    return err == GV_OK;
+}
+
+static bool fail(struct reading *reading, yaml_mark_t where, const char *what, const char *more)
+{
+    gv_config_error(reading->loading, "--tenant-rate-limit-config: %s:%zu: %s%s",
+                    reading->loading->config->limit_file, where.line + 1, what, more);
+    return false;
+}
+
+static const char *text_of(const yaml_node_t *node)
+{
+    bool is_text = node != NULL && node->type == YAML_SCALAR_NODE;
+    return is_text ? (const char *)node->data.scalar.value : "";
+}
+
+/* Find the members of a mapping. `names` ends with NULL; any other member is an error. */
+static bool read_members(struct reading *reading, const yaml_node_t *node, const char *const *names,
+                         const yaml_node_t **values)
+{
+    if (node->type != YAML_MAPPING_NODE) {
+        return fail(reading, node->start_mark, "expected a mapping with ", names[0]);
+    }
+    for (const yaml_node_pair_t *pair = node->data.mapping.pairs.start;
+         pair < node->data.mapping.pairs.top; pair++) {
+        const yaml_node_t *key = yaml_document_get_node(&reading->document, pair->key);
+        size_t i = 0;
+        while (names[i] != NULL && strcmp(names[i], text_of(key)) != 0) {
+            i++;
+        }
+        if (names[i] == NULL || values[i] != NULL) {
+            return fail(reading, key->start_mark, "unknown or repeated key ", text_of(key));
+        }
+        values[i] = yaml_document_get_node(&reading->document, pair->value);
+    }
+    return true;
+}
+
+/* Add `rule` for the tokens and the requests that are the first two `values` of `node`. */
+static bool add_both(struct reading *reading, const yaml_node_t *node,
+                     const yaml_node_t *const *values, struct gv_limit_rule rule)
+{
+    for (rule.unit = GV_LIMIT_TOKENS; rule.unit <= GV_LIMIT_REQUESTS; rule.unit++) {
+        if (!gv_tenant_number_parse(text_of(values[rule.unit]), GV_LIMIT_MOST, &rule.most)) {
+            return fail(reading, node->start_mark, "a number above 0 is needed as ",
+                        rule.unit == GV_LIMIT_TOKENS ? "tokens_per_minute" : "requests_per_minute");
+        }
+        if (!gv_limit_rules_add(reading->loading, reading->rules, &rule)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+typedef bool (*item_fn)(struct reading *reading, const yaml_node_t *node,
+                        struct gv_limit_rule rule);
+
+static bool read_list(struct reading *reading, const yaml_node_t *list, item_fn read_item,
+                      struct gv_limit_rule rule)
+{
+    if (list == NULL || (list->type == YAML_SCALAR_NODE && text_of(list)[0] == '\0')) {
+        return true;
+    }
+    if (list->type != YAML_SEQUENCE_NODE) {
+        return fail(reading, list->start_mark, "expected a list", "");
+    }
+    const yaml_node_item_t *item = list->data.sequence.items.start;
+    while (item < list->data.sequence.items.top &&
+           read_item(reading, yaml_document_get_node(&reading->document, *item), rule)) {
+        item++;
+    }
+    return item == list->data.sequence.items.top;
+}
+
+static bool read_model_rule(struct reading *reading, const yaml_node_t *node,
+                            struct gv_limit_rule rule)
+{
+    static const char *const names[] = {"tokens_per_minute", "requests_per_minute", "matcher",
+                                        "rule_id", NULL};
+    static const char *const matcher_names[] = {"type", "value", NULL};
+    const yaml_node_t *values[5] = {0};
+    const yaml_node_t *matcher[3] = {0};
+    if (!read_members(reading, node, names, values) ||
+        (values[2] != NULL && !read_members(reading, values[2], matcher_names, matcher))) {
+        return false;
+    }
+    rule.is_prefix = strcmp(text_of(matcher[0]), "prefix") == 0;
+    if ((!rule.is_prefix && strcmp(text_of(matcher[0]), "exact") != 0) ||
+        !gv_slice_copy_text(gv_slice_text(text_of(matcher[1])), rule.model, sizeof rule.model) ||
+        rule.model[0] == '\0') {
+        return fail(reading, node->start_mark,
+                    "a rule needs a matcher with the type exact or prefix, and a value", "");
+    }
+    return add_both(reading, node, values, rule);
+}
+
+/* A tenant has one name here, whether it comes from a key or from a header. */
+static bool read_tenant_key(const char *key, char name[GV_TENANT_NAME_MAX])
+{
+    struct gv_slice text = gv_slice_text(key);
+    return (gv_slice_starts_with(text, "auth:") || gv_slice_starts_with(text, "header:")) &&
+           gv_slice_copy_text(gv_slice_text(strchr(key, ':') + 1), name, GV_TENANT_NAME_MAX) &&
+           name[0] != '\0' && strcmp(name, GV_LIMIT_DEFAULT) != 0;
+}
+
+/* rule.tenant is set for the default policy, and empty for an item of "tenants". */
+static bool read_policy(struct reading *reading, const yaml_node_t *node, struct gv_limit_rule rule)
+{
+    static const char *const names[] = {"tokens_per_minute", "requests_per_minute", "model_rules",
+                                        "tenant_key", NULL};
+    const yaml_node_t *values[5] = {0};
+    if (!read_members(reading, node, names, values)) {
+        return false;
+    }
+    if (rule.tenant[0] != '\0' && values[3] != NULL) {
+        return fail(reading, node->start_mark, "default_policy takes no tenant_key", "");
+    }
+    if (rule.tenant[0] == '\0' && !read_tenant_key(text_of(values[3]), rule.tenant)) {
+        return fail(reading, node->start_mark,
+                    "tenant_key must be auth:NAME or header:NAME with up to 63 bytes of name, as "
+                    "only tenants have limits; it is ",
+                    values[3] != NULL ? text_of(values[3]) : "missing");
+    }
+    return add_both(reading, node, values, rule) &&
+           read_list(reading, values[2], read_model_rule, rule);
+}
+
+static bool read_root(struct reading *reading)
+{
+    static const char *const names[] = {"default_policy", "tenants", NULL};
+    const yaml_node_t *values[3] = {0};
+    const yaml_node_t *root = yaml_document_get_root_node(&reading->document);
+    if (root != NULL && !read_members(reading, root, names, values)) {
+        return false;
+    }
+    if (values[0] == NULL) {
+        return fail(reading, (yaml_mark_t){0}, "default_policy is missing", "");
+    }
+    return read_policy(reading, values[0],
+                       (struct gv_limit_rule){.tenant = GV_LIMIT_DEFAULT, .is_prefix = true}) &&
+           read_list(reading, values[1], read_policy, (struct gv_limit_rule){.is_prefix = true});
+}
+
+/* libyaml's time grows with the square of the depth. */
+static bool is_shallow(struct gv_slice text)
+{
+    size_t depth = 0;
+    for (size_t i = 0; i < text.len && depth <= BRACKETS_MAX; i++) {
+        depth += text.data[i] == '[' || text.data[i] == '{';
+        depth -= depth > 0 && (text.data[i] == ']' || text.data[i] == '}');
+    }
+    return depth <= BRACKETS_MAX;
+}
+
+void gv_limit_file_parse(struct gv_loading *loading, struct gv_slice text, struct gv_buf *rules)
+{
+    struct reading reading = {.loading = loading, .rules = rules};
+    yaml_parser_t parser;
+    if (!is_shallow(text)) {
+        (void)fail(&reading, (yaml_mark_t){0}, "too many brackets are open at once", "");
+        return;
+    }
+    if (!yaml_parser_initialize(&parser)) {
+        gv_config_error(loading, "out of memory");
+        return;
+    }
+    yaml_parser_set_input_string(
+        &parser, (const unsigned char *)(text.len > 0 ? (const char *)text.data : ""), text.len);
+    if (yaml_parser_load(&parser, &reading.document)) {
+        (void)read_root(&reading);
+        yaml_document_delete(&reading.document);
+    } else {
+        (void)fail(&reading, parser.problem_mark,
+                   "not valid YAML: ", parser.problem != NULL ? parser.problem : "no memory");
+    }
+    yaml_parser_delete(&parser);
+}
+
+void gv_limit_file_read(struct gv_loading *loading, struct gv_buf *rules)
+{
+    static const uint64_t hash_key[2] = {0, 0};
+    struct gv_config *config = loading->config;
+    struct gv_buf text;
+    char why[GV_CONFIG_WHY_BYTES];
+    if (!gv_config_read_text(config->limit_file, GV_LIMIT_FILE_BYTES_MAX, &text, why)) {
+        gv_config_error(loading, "--tenant-rate-limit-config: %s: %s", config->limit_file, why);
+        return;
+    }
+    config->limit_file_hash = gv_siphash(hash_key, gv_buf_slice(&text));
+    gv_limit_file_parse(loading, gv_buf_slice(&text), rules);
+    gv_config_wipe_text(&text);
+}

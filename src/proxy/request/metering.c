@@ -1,0 +1,108 @@
+/* metering.c - see metering.h. */
+#include "proxy/request/metering.h"
+
+#include "grapevine/config/limit_rules.h"
+#include "grapevine/proxy/sender.h"
+#include "grapevine/proxy/tenants.h"
+#include <inttypes.h>
+
+/* Some policies do not read the prompt; then the size of the body stands for it. */
+static uint64_t estimate_prompt(const struct gv_request *request)
+{
+    uint64_t bytes = request->plan.text_bytes > 0 ? request->plan.text_bytes : request->body.len;
+    return (uint64_t)((double)bytes / GV_LOAD_BYTES_PER_TOKEN);
+}
+
+static void explain(struct gv_request *request)
+{
+    const struct gv_charge *charge = request->charge;
+    const struct gv_allowance_part *part = &charge->parts[charge->refused_by];
+    bool is_tokens = part->limit.counts_tokens;
+    request->client->retry_after_s = (uint32_t)((charge->wait_ms + 999) / 1000);
+    gv_request_set_detail(
+        request, "the limit is %.13g %s in %u s, %.0f are left, and this request needs about %.0f",
+        part->limit.most, is_tokens ? "tokens" : "requests", part->limit.window_ms / 1000,
+        part->left, is_tokens ? (double)charge->prompt_tokens + part->held : 1);
+}
+
+enum gv_problem gv_metering_ask(struct gv_request *request)
+{
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    if (shared->config->limit_rule_count == 0 || request->charge != NULL) {
+        return GV_PROBLEM_NONE;
+    }
+    const struct gv_tenant *tenant = request->client->tenant;
+    bool has_quota = tenant != NULL && tenant->quota != GV_QUOTA_NONE;
+    struct gv_slice name = tenant != NULL
+                               ? gv_slice_text(tenant->name)
+                               : gv_sender_named_tenant(shared->config, &request->client->head);
+    struct gv_charge charge = {.prompt_tokens = estimate_prompt(request),
+                               .max_tokens = request->prompt.max_tokens};
+    gv_limit_rules_find(shared->config, name, request->plan.model, has_quota, &charge);
+    if (charge.count == 0) {
+        return GV_PROBLEM_NONE;
+    }
+    request->charge = gv_mem_new(GV_MEM_REQUEST, sizeof charge);
+    if (request->charge == NULL) {
+        return GV_PROBLEM_OVERLOADED;
+    }
+    *request->charge = charge;
+    if (gv_allowance_ask(shared->allowance, request->charge, gv_clock_us() / 1000)) {
+        return GV_PROBLEM_NONE;
+    }
+    explain(request);
+    return GV_PROBLEM_TENANT_LIMIT;
+}
+
+/* Describe the limit of which the least is left. */
+static enum gv_err append_limit(const struct gv_charge *charge, bool is_tokens, struct gv_buf *out)
+{
+    const struct gv_allowance_part *least = NULL;
+    for (const struct gv_allowance_part *part = charge->parts; part < charge->parts + charge->count;
+         part++) {
+        if (part->limit.counts_tokens == is_tokens && (least == NULL || part->left < least->left)) {
+            least = part;
+        }
+    }
+    if (least == NULL) {
+        return GV_OK;
+    }
+    const char *unit = is_tokens ? "tokens" : "requests";
+    return gv_buf_append_format(out,
+                                "x-ratelimit-limit-%s: %" PRIu64 "\r\n"
+                                "x-ratelimit-remaining-%s: %" PRIu64 "\r\n"
+                                "x-ratelimit-reset-%s: %" PRIu64 "s\r\n",
+                                unit, (uint64_t)least->limit.most, unit, (uint64_t)least->left,
+                                unit, (least->reset_ms + 999) / 1000);
+}
+
+enum gv_err gv_metering_lines(const struct gv_request *request, struct gv_buf *out)
+{
+    const struct gv_charge *charge = request->charge;
+    if (charge == NULL) {
+        return GV_OK;
+    }
+    enum gv_err err = append_limit(charge, true, out);
+    err = err == GV_OK ? append_limit(charge, false, out) : err;
+    if (err == GV_OK && charge->wait_ms > 0) {
+        err = gv_buf_append_format(out, "retry-after-ms: %" PRIu64 "\r\n", charge->wait_ms);
+    }
+    return err;
+}
+
+bool gv_metering_replaces(const struct gv_request *request, struct gv_slice name)
+{
+    struct gv_slice family = gv_slice_text("x-ratelimit-");
+    return request->charge != NULL && name.len > family.len &&
+           gv_slice_equal_nocase(gv_slice_of(name.data, family.len), family);
+}
+
+void gv_metering_settle(struct gv_request *request, uint64_t prompt_tokens, uint64_t output_tokens)
+{
+    if (request->charge != NULL && request->charge->wait_ms == 0) {
+        gv_allowance_settle(request->proxy->shared->allowance, request->charge, prompt_tokens,
+                            output_tokens, gv_clock_us() / 1000);
+    }
+    gv_mem_free(GV_MEM_REQUEST, request->charge);
+    request->charge = NULL;
+}

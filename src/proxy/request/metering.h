@@ -1,0 +1,23 @@
+/*
+ * metering.h - holds a request to the limits of its tenant that need its body: tokens, and rules by
+ * model (allowance.h). One thread.
+ */
+#ifndef GV_PROXY_METERING_H
+#define GV_PROXY_METERING_H
+
+#include "proxy/request/request_internal.h"
+
+/** The request has its plan: reserve what it is expected to spend. Returns GV_PROBLEM_NONE, or the
+ * error for the client, explained in request->detail. */
+enum gv_problem gv_metering_ask(struct gv_request *request);
+
+/** Append the x-ratelimit-* fields, and retry-after-ms after a refusal. Errors: those of `out`. */
+GV_MUST_USE enum gv_err gv_metering_lines(const struct gv_request *request, struct gv_buf *out);
+
+/** Does gv_metering_lines() take the place of the engine's header field `name`? */
+bool gv_metering_replaces(const struct gv_request *request, struct gv_slice name);
+
+/** The request has finished, and has spent these tokens. Frees request->charge. */
+void gv_metering_settle(struct gv_request *request, uint64_t prompt_tokens, uint64_t output_tokens);
+
+#endif
