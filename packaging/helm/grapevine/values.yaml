@@ -52,6 +52,24 @@ serviceMonitor: # needs the Prometheus Operator
   endpoint: # further fields, such as `authorization` or `tlsConfig`
     interval: 15s
 
+keda: # a ScaledObject for each entry of `models`; needs KEDA and Prometheus. See docs/scaling.md
+  enabled: false
+  prometheus: {} # fields of KEDA's trigger, at least `serverAddress`
+  authenticationRef: {}
+  seriesSelector: "" # PromQL matchers for this release's series; empty: those that `serviceMonitor` gives
+  pollingInterval: 15
+  cooldownPeriod: 300 # seconds without demand before the last engine stops
+  scaleDownStabilizationSeconds: 300
+  workerWaitSeconds: 600 # requests wait so long for an engine, if any entry has `minReplicas: 0`
+  models: []
+  # - model: Qwen/Qwen3-32B
+  #   scaleTargetRef: {name: qwen3} # a Deployment, unless `apiVersion` and `kind` say otherwise
+  #   maxReplicas: 16
+  #   minReplicas: 1
+  #   pool: regular # or prefill, or decode
+  #   alsoServes: [] # adapters and other names of the same engines
+  #   namespace: "" # empty: that of the workers
+
 resources:
   requests: {cpu: 500m, memory: 1536Mi} # the tries take up to 1 GiB
   limits: {memory: 3Gi}

@@ -8,6 +8,7 @@
 #include "admin/dashboard/verdict.h"
 #include "admin/dashboard/waiting.h"
 #include "grapevine/mesh/view.h"
+#include "grapevine/routing/demand.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -228,6 +229,11 @@ static json_t *group_json(const struct gv_overview *overview,
                              "model", gv_dashboard_text(model_of(workers[0])), "traffic",
                              gv_figures_describe(&per_second), "workers", list);
     gv_pressures_describe(overview->parts->pressures, workers[0], json);
+    const struct gv_need *need = gv_demand_find(overview->parts->demand, workers[0]->pool,
+                                                gv_slice_text(model_of(workers[0])));
+    if (need != NULL) {
+        json_object_set_new(json, "engines_needed", json_integer(need->engines));
+    }
     return json;
 }
 

@@ -230,6 +230,7 @@ static const struct flag flags[] = {
      .real = &given.fleet.start_s, .max = 1e6},
     {"--scaling-target-utilization X", "as the product", .real = &given.demand.utilization,
      .min = 0.05, .max = 1},
+    {"--scaling-engine-requests N", "as the product", .u32 = &given.demand.engine_requests},
     {.name = "", .help = "Or many drawn loads. The other flags change each of them:"},
     {"--regret FIRST-LAST",
      "for these seeds, the first contender's mean time of a turn over the least of the others', "

@@ -50,6 +50,18 @@ seeds: [{{ include "grapevine.name" . }}-mesh.{{ .Release.Namespace }}.svc]
 {{ get $options $name }}: /run/grapevine/{{ kebabcase $name }}/{{ eq $name "meshKeyring" | ternary "mesh.keys" "keys" }}
 {{- end }}
 {{- end }}
+{{- if .Values.keda.enabled }}
+{{- $known := list }}
+{{- $reachesZero := false }}
+{{- range .Values.keda.models }}
+{{- $known = concat $known (list .model) (.alsoServes | default list) }}
+{{- $reachesZero = or $reachesZero (eq (int (dig "minReplicas" 1 .)) 0) }}
+{{- end }}
+known_model: {{ uniq $known | toJson }}
+{{- if $reachesZero }}
+worker_wait_secs: {{ int .Values.keda.workerWaitSeconds }}
+{{- end }}
+{{- end }}
 worker_urls: {{ toJson $workers.urls }}
 {{- if or $workers.selector $workers.prefillSelector $workers.decodeSelector }}
 service_discovery: true

@@ -1,0 +1,217 @@
+/* test_demand.c - the engines that a demand needs. */
+#include "grapevine/routing/demand.h"
+#include "grapevine/routing/departed_models.h"
+#include "support/suite.h"
+#include <stdio.h>
+
+#define WINDOW_MS   10000u
+#define BLOCK_BYTES 64u
+
+static struct gv_demand *demand;
+static struct gv_demand_sources sources;
+static struct gv_demand_options options;
+static const char *const models[] = {"m", "adapter"};
+
+static void begin(void)
+{
+    const struct gv_tries_limits limits = {
+        .max_bytes = 1 << 24, .max_keys = 8, .worker_blocks = 100000, .max_ahead_s = 60};
+    sources = (struct gv_demand_sources){.now_ms = 1, .wall_ms = UINT64_C(1800000000000)};
+    options = (struct gv_demand_options){.utilization = 0.5,
+                                         .window_ms = WINDOW_MS,
+                                         .block_bytes = BLOCK_BYTES,
+                                         .report_stale_ms = 1000000};
+    demand = gv_demand_new();
+    CU_ASSERT_FATAL(demand != NULL && gv_registry_new(&sources.registry) == GV_OK &&
+                    gv_load_new(&sources.load) == GV_OK &&
+                    gv_queues_new(&sources.queues) == GV_OK &&
+                    gv_tries_new(limits, &sources.tries) == GV_OK);
+}
+
+static void end(void)
+{
+    gv_demand_free(demand);
+    gv_tries_free(sources.tries);
+    gv_queues_free(sources.queues);
+    gv_load_free(sources.load);
+    gv_registry_free(sources.registry);
+}
+
+/* A `rank` below 0: the worker is the whole engine. Returns its index. */
+static uint32_t add(enum gv_pool pool, uint32_t engine, int rank, uint32_t model_count)
+{
+    struct gv_worker worker = {
+        .pool = pool, .state = GV_WORKER_READY, .models = models, .model_count = model_count};
+    int len = snprintf(worker.url, sizeof worker.url, "http://e%u:1", engine);
+    if (rank >= 0) {
+        (void)snprintf(worker.url + len, sizeof worker.url - (size_t)len, "@%d", rank);
+    }
+    uint32_t index = 0;
+    CU_ASSERT(gv_registry_put(sources.registry, &worker) == GV_OK &&
+              gv_registry_index(sources.registry, gv_slice_text(worker.url), &index) == GV_OK);
+    return index;
+}
+
+static void show_slots(uint32_t worker, uint32_t slots)
+{
+    for (uint64_t at_ms = 1; at_ms <= 2; at_ms++) {
+        gv_load_hear(sources.load, worker,
+                     &(struct gv_load_report){.at_ms = at_ms, .running = slots, .waiting = 1});
+    }
+}
+
+static void give(const char *key, uint32_t worker, uint64_t seed, uint32_t blocks)
+{
+    static uint64_t chain[1000];
+    struct gv_operation operation;
+    for (uint32_t i = 0; i < blocks; i++) {
+        chain[i] = (seed * 1000 + i + 1) * UINT64_C(0x9e3779b97f4a7c15);
+    }
+    (void)gv_tries_record(sources.tries, key, chain, blocks, worker, sources.wall_ms, &operation);
+}
+
+static void pass(uint32_t span_ms)
+{
+    for (uint32_t ms = 0; ms < span_ms; ms += GV_DEMAND_SAMPLE_MS) {
+        sources.now_ms += GV_DEMAND_SAMPLE_MS;
+        sources.wall_ms += GV_DEMAND_SAMPLE_MS;
+        gv_demand_sample(demand, &sources, &options);
+    }
+}
+
+static struct gv_need need_of(enum gv_pool pool, const char *model)
+{
+    const struct gv_need *need = gv_demand_find(demand, pool, gv_slice_text(model));
+    CU_ASSERT_PTR_NOT_NULL_FATAL(need);
+    return *need;
+}
+
+static void the_need_counts_engines_and_ignores_how_many_there_are(void)
+{
+    for (uint32_t engines = 1; engines <= 12; engines++) {
+        for (int ranks = 1; ranks <= 4; ranks *= 2) {
+            begin();
+            uint32_t count = engines * (uint32_t)ranks;
+            for (uint32_t i = 0; i < count; i++) {
+                uint32_t worker =
+                    add(GV_POOL_REGULAR, i % engines, ranks > 1 ? (int)(i / engines) : -1, 1);
+                gv_load_set_remote(sources.load, worker, 96 / count + (i < 96 % count), 0);
+                if (i == 0) {
+                    show_slots(worker, 8);
+                }
+            }
+            pass(1000);
+            CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").engines, 24 / ranks);
+            CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").ready_engines, engines);
+            end();
+        }
+    }
+}
+
+static void unequal_engines_count_as_their_mean(void)
+{
+    begin();
+    for (uint32_t i = 0; i < 3; i++) { /* the first reports no size */
+        uint32_t worker = add(GV_POOL_DECODE, i, -1, 1);
+        gv_load_believe(sources.load, worker,
+                        (struct gv_load_belief){.memory_bytes = i * i * UINT64_C(1000)});
+        gv_load_set_remote(sources.load, worker, 1, 1000000);
+        gv_load_set_remote_parts(sources.load, worker, 0, 2500);
+    }
+    pass(1000);
+    struct gv_need need = need_of(GV_POOL_DECODE, "m");
+    CU_ASSERT(need.engines == 6 && need.deciding == GV_DEMAND_MEMORY);
+    CU_ASSERT_EQUAL(need.parts[GV_DEMAND_PREFILL], 0);
+    end();
+}
+
+static void a_backlog_of_prompts_decides_in_a_prefill_pool(void)
+{
+    begin();
+    gv_load_set_remote(sources.load, add(GV_POOL_PREFILL, 0, -1, 1), 2, 1000000);
+    pass(1000);
+    struct gv_need need = need_of(GV_POOL_PREFILL, "m");
+    CU_ASSERT(need.engines >= 2 && need.deciding == GV_DEMAND_PREFILL);
+    end();
+}
+
+static void the_working_set_counts_until_its_horizon_has_passed(void)
+{
+    begin();
+    uint32_t worker = add(GV_POOL_REGULAR, 0, -1, 1);
+    gv_tries_set_capacity(sources.tries, worker, 1000);
+    gv_load_believe(sources.load, worker,
+                    (struct gv_load_belief){.service = {.prefill_bytes_per_ms = 0.1},
+                                            .reuse = {.period_ms = 5000, .odds = 20},
+                                            .is_sized = true});
+    give("regular::m", worker, 1, 800);
+    pass(WINDOW_MS);
+    struct gv_need need = need_of(GV_POOL_REGULAR, "m");
+    CU_ASSERT(need.engines == 2 && need.deciding == GV_DEMAND_WORKING_SET);
+    pass(2 * WINDOW_MS);
+    CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").engines, 0);
+    end();
+}
+
+static void models_of_one_worker_divide_its_load(void)
+{
+    begin();
+    options.engine_requests = 10;
+    uint32_t worker = add(GV_POOL_REGULAR, 0, -1, 2);
+    gv_load_set_remote(sources.load, worker, 20, 0);
+    give("regular::m", worker, 1, 300);
+    give("regular::adapter", worker, 2, 100);
+    pass(1000);
+    CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").engines, 3);
+    CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "adapter").engines, 1);
+    end();
+}
+
+static void a_burst_stays_in_the_counter_after_the_gauge_is_zero(void)
+{
+    begin();
+    options.engine_requests = 10;
+    uint32_t worker = add(GV_POOL_REGULAR, 0, -1, 1);
+    pass(2 * WINDOW_MS);
+    gv_load_set_remote(sources.load, worker, 50, 0);
+    pass(2000);
+    gv_load_set_remote(sources.load, worker, 0, 0);
+    pass(WINDOW_MS + 1000);
+    CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").engines, 0);
+    CU_ASSERT_DOUBLE_EQUAL(need_of(GV_POOL_REGULAR, "m").engine_seconds, 20, 1);
+    give("regular::m", worker, 1, 1); /* a request that no sample has seen in flight */
+    pass(GV_DEMAND_SAMPLE_MS);
+    CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").engines, 1);
+    end();
+}
+
+static void declared_models_are_measured_up_to_the_limit_until_they_are_withdrawn(void)
+{
+    begin();
+    struct gv_departed_models *known = gv_registry_departed_models(sources.registry);
+    (void)add(GV_POOL_REGULAR, 0, -1, 1);
+    for (uint32_t i = 0; i < GV_DEMAND_MODELS_MAX; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "k%u", i);
+        gv_departed_models_declare(known, GV_POOL_REGULAR, gv_slice_text(name));
+    }
+    for (uint32_t round = 0; round < 2; round++) {
+        gv_departed_models_end_declarations(known);
+        pass(GV_DEMAND_SAMPLE_MS);
+        uint32_t count = 0;
+        for (size_t at = 0; gv_demand_next(demand, &at) != NULL;) {
+            count += 1;
+        }
+        CU_ASSERT_EQUAL(count, round == 0 ? GV_DEMAND_MODELS_MAX : 1);
+        CU_ASSERT_EQUAL(gv_departed_models_has(known, gv_slice_text("k7")), round == 0);
+    }
+    end();
+}
+
+GV_SUITE("routing/demand", GV_CASE(the_need_counts_engines_and_ignores_how_many_there_are),
+         GV_CASE(unequal_engines_count_as_their_mean),
+         GV_CASE(a_backlog_of_prompts_decides_in_a_prefill_pool),
+         GV_CASE(the_working_set_counts_until_its_horizon_has_passed),
+         GV_CASE(models_of_one_worker_divide_its_load),
+         GV_CASE(a_burst_stays_in_the_counter_after_the_gauge_is_zero),
+         GV_CASE(declared_models_are_measured_up_to_the_limit_until_they_are_withdrawn))
