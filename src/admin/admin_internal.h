@@ -172,6 +172,12 @@ void gv_keys_api_use(const struct gv_admin_parts *, const struct gv_admin_reques
                      struct gv_response *);
 void gv_keys_api_retire(const struct gv_admin_parts *, const struct gv_admin_request *,
                         struct gv_response *);
+/* models_api.c */
+void gv_models_api_list(const struct gv_admin_parts *, const struct gv_admin_request *,
+                        struct gv_response *);
+void gv_models_api_edit(const struct gv_admin_parts *, const struct gv_admin_request *,
+                        struct gv_response *);
+
 /* settings_api.c */
 void gv_settings_api_list(const struct gv_admin_parts *, const struct gv_admin_request *,
                           struct gv_response *);

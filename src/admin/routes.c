@@ -66,6 +66,8 @@ static const struct route routes[] = {
     LOCAL(POST, "/grapevine/v1/keys/retire", CHANGE, gv_keys_api_retire),
     LOCAL(GET, "/grapevine/v1/config", READ, gv_config_api_get),
     LOCAL(POST, "/grapevine/v1/reload", CHANGE, gv_config_api_reload),
+    LOCAL(GET, "/grapevine/v1/models", READ, gv_models_api_list),
+    LOCAL(POST, "/grapevine/v1/models", CHANGE, gv_models_api_edit),
     LOCAL(GET, "/grapevine/v1/settings", READ, gv_settings_api_list),
     LOCAL(PUT, "/grapevine/v1/settings/{id}", CHANGE, gv_settings_api_put),
     LOCAL(DELETE, "/grapevine/v1/settings/{id}", CHANGE, gv_settings_api_delete),

@@ -547,5 +547,6 @@ void gv_config_check(struct gv_loading *loading)
     check_tenants(loading);
     gv_config_check_terms(loading);
     gv_config_check_limit_rules(loading);
+    gv_config_check_model_options(loading);
     check_tls(loading);
 }

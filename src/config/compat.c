@@ -206,7 +206,7 @@ static const struct gv_compat flags[] = {
                 "with --dp-aware each rank is a worker, and the policy looks at its load"),
     NOTE_SWITCH("enable-igw", "several models at once need no switch"),
     NOTE_SWITCH("mini-lb", "there is one kind of router"),
-    ERROR("model-alias served-model-name",
+    ERROR("served-model-name",
           "give the worker the other name, too (vLLM: --served-model-name A B), or rewrite it in "
           "front of grapevine"),
 

@@ -137,6 +137,9 @@ void gv_config_check_terms(struct gv_loading *loading);
 /** Validate the limits of tenants, and derive `limit_rules`. */
 void gv_config_check_limit_rules(struct gv_loading *loading);
 
+/** Validate the options that give aliases, splits and fallbacks. */
+void gv_config_check_model_options(struct gv_loading *loading);
+
 /** Validate the options of service discovery, and clear the selectors that have no effect. */
 void gv_config_check_discovery(struct gv_loading *loading);
 

@@ -103,6 +103,17 @@ static const struct gv_option table[] = {
         "unknown-model", SERVING, unknown_model, "pass", 1, 16,
         "What happens to a model name that no worker lists: 'pass', workers get the request if all "
         "serve one and the same model; or 'refuse', it gets 404."),
+    ROW("model-alias", LIST, SERVING, model_aliases, "", 0, 530,
+        "Another name for a model, written ALIAS=NAME; several may be given."),
+    ROW("model-split", LIST, SERVING, model_splits, "", 0, 530,
+        "One side of a name that is split among models, written NAME=TARGET:WEIGHT, e.g. "
+        "coder=old:90 coder=new:10."),
+    ROW("model-fallback", LIST, SERVING, model_fallbacks, "", 0, 530,
+        "Model that takes the requests of another that has no worker or too long a queue, written "
+        "NAME=TARGET."),
+    ROW("model-fallback-wait-secs", SECONDS, SERVING, fallback_wait_ms, "0", 0, 3600,
+        "Wait in a model's queue from which its --model-fallback is used; 0: only while it has no "
+        "worker."),
     ROW("model-memory-secs", SECONDS, SERVING, model_memory_ms, "3600", 0, WEEK_S,
         "How long a model whose last worker has gone is answered with 503 and reported with 0 "
         "ready "

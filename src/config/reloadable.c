@@ -18,6 +18,7 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
         "prefix-hash-load-factor assignment-mode manual-max-idle-secs routing-key-override",
     [GV_RELOAD_ADMISSION] = "max-concurrent-requests queue-size rate-limit-tokens-per-second",
     [GV_RELOAD_QUOTA] = "tenant-rate-limit",
+    [GV_RELOAD_NAMES] = "model-alias model-split model-fallback model-fallback-wait-secs",
     [GV_RELOAD_ACCESS_LOG] = "access-log access-log-sample",
     [GV_RELOAD_VALUE] =
         /* limits */

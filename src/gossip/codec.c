@@ -192,11 +192,12 @@ static bool settings_fit(const Mesh__Settings *list)
 
 static bool workers_fit(const Mesh__Workers *list)
 {
-    if (list->n_workers > GV_RECORDS_MAX) {
+    if (list->n_workers + list->n_rules > GV_RECORDS_MAX) {
         return false;
     }
-    for (size_t i = 0; i < list->n_workers; i++) {
-        if (!worker_fits(list->workers[i])) {
+    for (size_t i = 0; i < list->n_workers + list->n_rules; i++) {
+        if (!worker_fits(i < list->n_workers ? list->workers[i]
+                                             : list->rules[i - list->n_workers])) {
             return false;
         }
     }

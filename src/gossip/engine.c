@@ -73,6 +73,7 @@ static void on_clock_jumped(struct gv_gossip *gossip, int64_t jump_ms)
         uint64_t back_ms = (uint64_t)-jump_ms;
         gv_workers_redate(gossip, back_ms);
         gv_settings_redate(gossip, back_ms);
+        gv_rules_redate(gossip, back_ms);
     }
 }
 
@@ -205,6 +206,7 @@ void gv_gossip_free(struct gv_gossip *gossip)
     gv_reconciler_deinit(gossip);
     gv_own_list_deinit(gossip);
     gv_workers_deinit(gossip);
+    gv_worker_table_deinit(&gossip->rules);
     gv_records_deinit(gossip);
     gv_snapshot_deinit(gossip);
     gv_replication_deinit(gossip);

@@ -30,6 +30,7 @@
  *     records/workers.h             worker records of the cluster
  *     records/own_list.h            the workers that this node lists
  *     records/reconciler.h          worker records follow the lists of all nodes
+ *     records/rules.h               rules for model names
  *     records/settings.h            settings of the cluster
  *
  * Three structs hold the state: of the engine, of one peer and of one session. Each begins with
@@ -59,6 +60,7 @@
 #include "gossip/records/own_list.h"
 #include "gossip/records/reconciler.h"
 #include "gossip/records/records.h"
+#include "gossip/records/rules.h"
 #include "gossip/records/settings.h"
 #include "gossip/records/workers.h"
 #include "gossip/replication/anti_entropy.h"
@@ -155,6 +157,7 @@ struct gv_gossip {
     struct gv_records records;
     struct gv_notices notices;
     struct gv_worker_table workers;
+    struct gv_worker_table rules;
     struct gv_own_list own_list;
     struct gv_reconciler reconciler;
     struct gv_gossip_settings settings;

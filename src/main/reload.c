@@ -12,6 +12,7 @@
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/mesh/model_rules.h"
 #include "main/node_internal.h"
 #include "main/notify.h"
 
@@ -206,6 +207,9 @@ static enum gv_err tell_mesh(struct reload *reload)
     enum gv_err err = GV_OK;
     if (reload->changes[GV_RELOAD_QUOTA]) {
         err = gv_mesh_set_quota(node->mesh, node->shared.quota);
+    }
+    if (err == GV_OK && reload->changes[GV_RELOAD_NAMES]) {
+        err = gv_mesh_set_option_rules(node->mesh, config);
     }
     if (err == GV_OK && reload->changes[GV_RELOAD_WORKER_KEY]) {
         err = gv_mesh_set_worker_key(node->mesh, gv_config_worker_key(config));

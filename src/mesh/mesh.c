@@ -9,6 +9,7 @@
 #include "grapevine/crypto/keyring.h"
 #include "mesh/mesh_internal.h"
 #include "mesh/sync/departures.h"
+#include "mesh/sync/model_rules.h"
 #include "mesh/transport/address.h"
 
 #include <stdio.h>
@@ -47,6 +48,7 @@ static void on_refresh_time(void *owner)
     gv_mesh_metrics_refresh(mesh);
     gv_saved_state_save(mesh);
     gv_saved_workers_save(mesh);
+    gv_model_rules_refresh(mesh);
 }
 
 /* ---- opening -----------------------------------------------------------------------------------
@@ -281,6 +283,9 @@ enum gv_err gv_mesh_open(struct gv_loop *loop, const struct gv_mesh_options *opt
     if (err == GV_OK) {
         err = open_parts(made);
     }
+    if (err == GV_OK) {
+        err = gv_model_rules_open(made);
+    }
     if (err != GV_OK) {
         gv_log(GV_LOG_ERROR, "mesh.unopened", GV_ERR(err));
         gv_mesh_close(made);
@@ -306,6 +311,7 @@ void gv_mesh_close(struct gv_mesh *mesh)
     }
     mesh->closing = true;
     gv_saved_workers_save(mesh);
+    gv_model_rules_free(mesh);
     gv_seeds_close(mesh->seeds);
     gv_rounds_close(mesh);
     gv_commands_close(mesh);

@@ -29,6 +29,7 @@
  *       quota_sync.c       demands of tenants, over all nodes
  *       queue_sync.c       requests that wait, over all nodes
  *       saved_state.c      what survives a restart
+ *       model_rules.c      aliases, splits and fallbacks: of the options, the cluster and the disk
  *       saved_workers.c    what operators did to workers, on disk
  *       reclaim.c          indexes and tries of workers and models that are gone
  *
@@ -364,10 +365,19 @@ void gv_overrides_renew(struct gv_mesh *mesh, struct gv_now now, bool may_expire
 
 /* ---- sync/saved_workers.c ---- */
 
+#define GV_STATE_PATH_BYTES 1024
+
 struct gv_saved_workers {
     bool is_dirty;       /* the file lacks a change */
     uint64_t next_at_ms; /* the earliest next write */
 };
+
+/** The path of `file` in the state directory. false: there is none. */
+bool gv_saved_records_path(const struct gv_mesh *mesh, const char *file,
+                           char path[GV_STATE_PATH_BYTES]);
+/** Read {"version": 1, "records": [...]}; a new reference. NULL: there is no such file, or it
+ * cannot be used; then it is set aside, and `event` is logged with `advice`. */
+struct json_t *gv_saved_records_read(const char *path, const char *event, const char *advice);
 
 /** Give the engine the records of the file. One that cannot be used is logged and set aside. */
 void gv_saved_workers_restore(struct gv_mesh *mesh);
@@ -449,8 +459,6 @@ void gv_reclaim_look(struct gv_mesh *mesh, struct gv_now now);
 
 /* ---- sync/saved_state.c ------------------------------------------------------------------------
  */
-
-#define GV_STATE_PATH_BYTES 1024
 
 struct gv_saved_state;
 
@@ -567,6 +575,7 @@ struct gv_mesh {
     struct gv_listers listers;
     struct gv_worker_records worker_records;
     struct gv_saved_workers saved_workers;
+    struct gv_model_rules *model_rules; /* owned */
     struct gv_remote_state remote_state;
     struct gv_estimator estimator;
     struct gv_quota_sync quota_sync;

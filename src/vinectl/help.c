@@ -113,6 +113,22 @@ static const struct command commands[] = {
      "refused. CACHED is a part of PROMPT, and ESTIMATED of PROMPT and OUTPUT. IDLE: the time "
      "since the last request. The tenant (none) has the requests with an --api-key.\n",
      true, tenants_command},
+    {"models", "[alias|split|fallback|unset]",
+     "models and the names that clients use: look, change",
+     "  models                                     models with their workers, and all rules\n"
+     "  models alias NAME TARGET                   NAME stands for TARGET\n"
+     "  models split NAME TARGET:WEIGHT...         shares of the conversations, e.g. old:90 "
+     "new:10\n"
+     "  models fallback NAME [TARGET...]           used while NAME has no worker; none: remove "
+     "them\n"
+     "  models unset NAME                          as the options of each node say\n"
+     "  --after SECONDS                            fallback: also for requests that wait so long\n"
+     "  --force                                    allow a target that has no worker yet\n"
+     "  --no-wait                                  return before the other nodes have the change\n"
+     "A change holds on all nodes, and is kept in their --state-dir. Nodes of 0.1.0 and 0.2.0 do "
+     "not "
+     "know the rules. docs/models.md has more.\n",
+     true, models_command},
     {"settings", "list|set|unset", "values that hold on all nodes while they run: look, change",
      "  settings list\n"
      "  settings set NAME VALUE\n"

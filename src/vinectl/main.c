@@ -63,6 +63,7 @@ struct values {
     const char *target;
     const char *priority;
     const char *tenant;
+    const char *after;
     const char *until;
     const char *nodes;
     const char *keyring;
@@ -187,6 +188,7 @@ static enum outcome apply(struct values *values, struct context *context)
     context->target = values->target;
     context->priority = values->priority;
     context->tenant = values->tenant;
+    context->after = values->after;
     context->ca = values->ca;
     context->cert = values->cert;
     context->key = values->key;
@@ -259,6 +261,8 @@ static bool take_switch(const char *arg, struct context *context)
         context->all_nodes = true;
     } else if (strcmp(arg, "--watch") == 0 || strcmp(arg, "-w") == 0) {
         context->watch = true;
+    } else if (strcmp(arg, "--force") == 0) {
+        context->force = true;
     } else if (strcmp(arg, "--no-wait") == 0) {
         context->no_wait = true;
     } else if (strcmp(arg, "--no-headers") == 0) {
@@ -328,6 +332,7 @@ int main(int argc, char **argv)
                                  {"--target-worker", &values.target},
                                  {"--priority", &values.priority},
                                  {"--tenant", &values.tenant},
+                                 {"--after", &values.after},
                                  {"--mesh-keyring", &values.keyring},
                                  {"--for", &values.until},
                                  {"--nodes", &values.nodes},

@@ -32,6 +32,8 @@ struct context {
     bool json;               /* -o json */
     bool wide;               /* -o wide: more columns */
     bool deep;               /* --deep */
+    bool force;              /* --force of models */
+    const char *after;       /* --after of models fallback; NULL: none */
     bool no_wait;            /* --no-wait of workers */
     bool all_nodes;          /* --all-nodes of reload and config */
     bool one_node;           /* --one-node of explain: only the endpoint's node */
@@ -63,6 +65,7 @@ enum outcome gossip_command(const struct context *context);
 enum outcome reachability_command(const struct context *context);
 enum outcome wait_command(const struct context *context);
 enum outcome keys_command(const struct context *context);
+enum outcome models_command(const struct context *context);
 enum outcome settings_command(const struct context *context);
 enum outcome config_command(const struct context *context);
 enum outcome tenants_command(const struct context *context);

@@ -13,6 +13,7 @@
  *     GET  /grapevine/v1/status nodes workers trees digest, POST /grapevine/v1/explain
  *     GET  /grapevine/v1/overview report, /grapevine/dashboard (the page: admin port only)
  *     GET  /grapevine/v1/keys, POST /grapevine/v1/keys/install use retire
+ *     GET POST /grapevine/v1/models
  *     GET  /grapevine/v1/settings, PUT DELETE /grapevine/v1/settings/{name}
  *     GET  /grapevine/v1/config, POST /grapevine/v1/reload, PUT DELETE /grapevine/v1/drained/{id}
  *

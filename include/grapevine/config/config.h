@@ -68,22 +68,24 @@ struct gv_config {
     struct gv_config_list cors_allowed_origins; /* empty: any */
     struct gv_config_list request_id_headers;   /* empty: the four common ones */
     char *unknown_model;                        /* "pass" or "refuse" */
-    uint64_t model_memory_ms;                   /* after its last worker has gone; 1 h; 0: none */
-    char *forward_paths;                        /* "all" or "known" */
-    struct gv_config_list open_engine_paths;    /* closed otherwise, see api/path.h */
-    struct gv_config_list open_tenant_paths;    /* rules, see struct gv_path_rule */
-    char *error_codes;                          /* "0.2" or "0.1", see http/problem.h */
-    uint32_t error_code_set;                    /* derived: an enum gv_problem_codes */
-    char *header_policy;                        /* "pass", or "strict", see http/forward.h */
-    uint32_t header_policy_strict;              /* derived from header_policy; not an option */
-    uint32_t max_head_bytes;                    /* 64 KiB */
-    uint32_t max_header_count;                  /* 128 */
-    uint32_t max_uri_bytes;                     /* 8 KiB */
-    uint32_t max_chunk_ext_bytes;               /* of a request; 16 KiB */
-    uint32_t max_trailer_bytes;                 /* of a request; 16 KiB */
-    uint32_t max_pipelined_bytes;               /* buffered behind the current request; 64 KiB */
-    uint32_t pool_idle_per_worker;              /* idle connections per worker and loop; 500 */
-    uint64_t pool_idle_timeout_ms;              /* 50 s */
+    struct gv_config_list model_aliases, model_splits, model_fallbacks; /* see model_option.h */
+    uint64_t fallback_wait_ms; /* of model_fallbacks; 0: only a lack of workers counts */
+    uint64_t model_memory_ms;  /* after its last worker has gone; 1 h; 0: none */
+    char *forward_paths;       /* "all" or "known" */
+    struct gv_config_list open_engine_paths; /* closed otherwise, see api/path.h */
+    struct gv_config_list open_tenant_paths; /* rules, see struct gv_path_rule */
+    char *error_codes;                       /* "0.2" or "0.1", see http/problem.h */
+    uint32_t error_code_set;                 /* derived: an enum gv_problem_codes */
+    char *header_policy;                     /* "pass", or "strict", see http/forward.h */
+    uint32_t header_policy_strict;           /* derived from header_policy; not an option */
+    uint32_t max_head_bytes;                 /* 64 KiB */
+    uint32_t max_header_count;               /* 128 */
+    uint32_t max_uri_bytes;                  /* 8 KiB */
+    uint32_t max_chunk_ext_bytes;            /* of a request; 16 KiB */
+    uint32_t max_trailer_bytes;              /* of a request; 16 KiB */
+    uint32_t max_pipelined_bytes;            /* buffered behind the current request; 64 KiB */
+    uint32_t pool_idle_per_worker;           /* idle connections per worker and loop; 500 */
+    uint64_t pool_idle_timeout_ms;           /* 50 s */
     /* waiting for room at a worker */
     char *admission;                      /* "on" or "off" */
     uint32_t admission_off;               /* derived from it; not an option */

@@ -7,6 +7,7 @@
 #include "admin/dashboard/recorder.h"
 #include "admin/dashboard/verdict.h"
 #include "admin/dashboard/waiting.h"
+#include "grapevine/mesh/model_rules.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/routing/demand.h"
 
@@ -272,6 +273,7 @@ json_t *gv_overview_json(struct gv_overview *overview)
         json_t *admission = gv_queue_state_json(shared);
         gv_waiting_set(admission, overview->tenants);
         json_object_set_new(json, "admission", admission);
+        json_object_set_new(json, "names", gv_mesh_model_rules(overview->parts->mesh));
         gv_token_times_describe(&overview->token_times, !overview->lacks_token_times,
                                 json_object_get(json, "traffic"));
         gv_recorder_describe(overview->parts, overview->histories, json);

@@ -33,15 +33,21 @@ uint64_t gv_workers_digest(const struct gv_gossip *gossip)
 }
 
 /* To one session, or, if `to` is NULL, along the tree but not to `except`. */
-static void send_list(struct gv_gossip *gossip, struct gv_peer_session *to, Mesh__Worker **list,
-                      size_t count, const struct gv_peer_session *except)
+static void send_list(struct gv_gossip *gossip, const struct gv_worker_table *table,
+                      struct gv_peer_session *to, Mesh__Worker **list, size_t count,
+                      const struct gv_peer_session *except)
 {
     if (count == 0) {
         return;
     }
     Mesh__Workers workers = MESH__WORKERS__INIT;
-    workers.workers = list;
-    workers.n_workers = count;
+    if (table == &gossip->rules) {
+        workers.rules = list;
+        workers.n_rules = count;
+    } else {
+        workers.workers = list;
+        workers.n_workers = count;
+    }
     Mesh__Message message = GV_MESSAGE(WORKERS, workers, &workers);
     if (to != NULL) {
         gv_wire_send(gossip, to, &message);
@@ -50,27 +56,42 @@ static void send_list(struct gv_gossip *gossip, struct gv_peer_session *to, Mesh
     }
 }
 
-void gv_workers_send_all(struct gv_gossip *gossip, struct gv_peer_session *session)
+void gv_workers_send_table(struct gv_gossip *gossip, const struct gv_worker_table *table,
+                           struct gv_peer_session *session)
 {
     Mesh__Worker *list[LIST_MAX];
     size_t count = 0, bytes = 0;
     gv_arena_reset(&gossip->scratch);
-    for (uint32_t i = 0; i < gossip->workers.count; i++) {
-        Mesh__Worker *message =
-            gv_codec_worker_out(&gossip->scratch, gv_worker_table_at(&gossip->workers, i));
+    for (uint32_t i = 0; i < table->count; i++) {
+        Mesh__Worker *message = gv_codec_worker_out(&gossip->scratch, gv_worker_table_at(table, i));
         if (message == NULL) {
             return; /* out of memory: digests will differ, and it is tried again */
         }
         list[count++] = message;
         bytes += mesh__worker__get_packed_size(message) + 4;
         if (count == LIST_MAX || bytes >= GV_WORKERS_BYTES) {
-            send_list(gossip, session, list, count, NULL);
+            send_list(gossip, table, session, list, count, NULL);
             gv_arena_reset(&gossip->scratch);
             count = 0;
             bytes = 0;
         }
     }
-    send_list(gossip, session, list, count, NULL);
+    send_list(gossip, table, session, list, count, NULL);
+}
+
+void gv_workers_send_all(struct gv_gossip *gossip, struct gv_peer_session *session)
+{
+    gv_workers_send_table(gossip, &gossip->workers, session);
+}
+
+void gv_workers_pass_on(struct gv_gossip *gossip, const struct gv_worker_table *table,
+                        const struct gv_gossip_worker *record, const struct gv_peer_session *except)
+{
+    gv_arena_reset(&gossip->scratch);
+    Mesh__Worker *message = gv_codec_worker_out(&gossip->scratch, record);
+    if (message != NULL) {
+        send_list(gossip, table, NULL, &message, 1, except);
+    }
 }
 
 /* The record of `url` has changed: tell the store, and pass it on. */
@@ -83,11 +104,7 @@ static void publish(struct gv_gossip *gossip, struct gv_slice url,
     if (gossip->store.worker_changed != NULL) {
         gossip->store.worker_changed(gossip->store.owner, record);
     }
-    gv_arena_reset(&gossip->scratch);
-    Mesh__Worker *message = gv_codec_worker_out(&gossip->scratch, record);
-    if (message != NULL) {
-        send_list(gossip, NULL, &message, 1, except);
-    }
+    gv_workers_pass_on(gossip, &gossip->workers, record, except);
 }
 
 /* `from` is NULL for a record that no peer has sent. */
@@ -106,6 +123,7 @@ static enum gv_err merge(struct gv_gossip *gossip, const struct gv_gossip_worker
 void gv_workers_on_workers(struct gv_gossip *gossip, struct gv_peer_session *session,
                            const Mesh__Workers *workers)
 {
+    gv_rules_on_rules(gossip, session, workers);
     for (size_t i = 0; i < workers->n_workers; i++) {
         struct gv_gossip_worker record;
         gv_codec_worker_in(workers->workers[i], &record);

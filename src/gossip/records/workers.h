@@ -10,6 +10,7 @@
 #include "gossip/records/lww_register.h"
 
 struct gv_peer_session;
+struct gv_worker_table;
 
 void gv_workers_init(struct gv_gossip *gossip);
 void gv_workers_deinit(struct gv_gossip *gossip);
@@ -37,5 +38,13 @@ uint64_t gv_workers_digest(const struct gv_gossip *gossip);
 
 /** This node's clock was set back by `back_ms`: redate the records that it wrote in the future. */
 void gv_workers_redate(struct gv_gossip *gossip, uint64_t back_ms);
+
+/** Send all records of `table`, which is that of the workers or that of the rules. */
+void gv_workers_send_table(struct gv_gossip *gossip, const struct gv_worker_table *table,
+                           struct gv_peer_session *session);
+/** Send one of its records along the tree, but not to `except`. */
+void gv_workers_pass_on(struct gv_gossip *gossip, const struct gv_worker_table *table,
+                        const struct gv_gossip_worker *record,
+                        const struct gv_peer_session *except);
 
 #endif

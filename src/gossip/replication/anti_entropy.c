@@ -164,6 +164,7 @@ void gv_anti_entropy_send_state(struct gv_gossip *gossip, struct gv_peer_session
     }
     gv_workers_send_all(gossip, session);
     gv_settings_send_all(gossip, session);
+    gv_workers_send_table(gossip, &gossip->rules, session);
     gv_records_send_own(gossip, session);
 }
 
@@ -217,6 +218,7 @@ static void make_digest(struct gv_gossip *gossip, uint8_t *live, bool is_fresh,
     digest->positions_lo = read_half(positions, 0);
     digest->positions_hi = read_half(positions, 1);
     digest->workers = gv_records_digest(gossip);
+    digest->rules = gv_gossip_rules_digest(gossip);
     digest->synced = gossip->synced;
     digest->members = gv_neighbours_is_relaying(gossip) ? gv_dissemination_digest(gossip) : 0;
     digest->wall_ms = gossip->now.wall_ms;
@@ -344,12 +346,13 @@ void gv_anti_entropy_on_digest(struct gv_gossip *gossip, struct gv_peer_session 
     bool has_same_positions = digest->positions_lo == read_half(positions, 0) &&
                               digest->positions_hi == read_half(positions, 1);
     bool has_same_records = digest->workers == gv_records_digest(gossip);
+    bool has_same_rules = digest->rules == 0 || digest->rules == gv_gossip_rules_digest(gossip);
     gv_clock_check_note_clock(gossip, session, digest->wall_ms);
     compare_live_sets(gossip, session, digest, positions, has_same_positions);
     compare_members(gossip, session, digest->members);
     /* While logs move, announcements tell what is missing. */
     bool is_moving = gv_neighbours_is_relaying(gossip) && !gossip->anti_entropy.is_quiet;
-    if ((has_same_positions || is_moving) && has_same_records) {
+    if ((has_same_positions || is_moving) && has_same_records && has_same_rules) {
         *misses = 0;
         return;
     }
@@ -362,6 +365,9 @@ void gv_anti_entropy_on_digest(struct gv_gossip *gossip, struct gv_peer_session 
     if (!has_same_records) {
         gv_workers_send_all(gossip, session);
         gv_settings_send_all(gossip, session);
+    }
+    if (!has_same_rules) {
+        gv_workers_send_table(gossip, &gossip->rules, session);
     }
     if (!has_same_positions) {
         send_vector(gossip, session, false);

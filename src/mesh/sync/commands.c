@@ -10,6 +10,7 @@
  * rounds, so that their effects leave in one write for each peer.
  */
 #include "mesh/mesh_internal.h"
+#include "mesh/sync/model_rules.h"
 
 #include <string.h>
 
@@ -29,6 +30,7 @@ enum command_kind {
     COMMAND_QUOTA,
     COMMAND_HEALTH,
     COMMAND_SETTING,
+    COMMAND_RULES,
     COMMAND_FORGET,
     COMMAND_COMPARE,
     COMMAND_WAKE
@@ -266,6 +268,12 @@ enum gv_err gv_mesh_put_setting(struct gv_mesh *mesh, const char *name, const ch
     return post(mesh, command);
 }
 
+enum gv_err gv_commands_post_rules(struct gv_mesh *mesh)
+{
+    struct command *command = write_command(mesh, COMMAND_RULES, sizeof *command);
+    return command == NULL ? GV_EFULL : post(mesh, command);
+}
+
 enum gv_err gv_mesh_forget_member(struct gv_mesh *mesh, const char *name)
 {
     struct forget_command *command = write_command(mesh, COMMAND_FORGET, sizeof *command);
@@ -350,6 +358,9 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
         gv_apply_put_setting(mesh, setting->name, setting->is_unset ? NULL : setting->value);
         break;
     }
+    case COMMAND_RULES:
+        gv_model_rules_serve(mesh);
+        break;
     case COMMAND_FORGET: {
         const struct forget_command *forget = command;
         if (gv_gossip_forget_member(mesh->gossip, forget->name, gv_mesh_now()) == GV_EREFUSED) {

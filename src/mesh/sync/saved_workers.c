@@ -20,12 +20,12 @@
 #define FILE_BYTES_MAX ((size_t)64 * 1024 * 1024) /* a full table with keys and escapes fits */
 #define PAUSE_MS       1000                       /* between two writes */
 
-/* false: there is no state directory. */
-static bool find_path(const struct gv_mesh *mesh, char path[GV_STATE_PATH_BYTES])
+bool gv_saved_records_path(const struct gv_mesh *mesh, const char *file,
+                           char path[GV_STATE_PATH_BYTES])
 {
     const char *dir = mesh->options.config->state_dir;
     return dir != NULL && dir[0] != '\0' &&
-           snprintf(path, GV_STATE_PATH_BYTES, "%s/workers.json", dir) < GV_STATE_PATH_BYTES;
+           snprintf(path, GV_STATE_PATH_BYTES, "%s/%s", dir, file) < GV_STATE_PATH_BYTES;
 }
 
 /* ---- writing ---- */
@@ -115,7 +115,7 @@ void gv_saved_workers_save(struct gv_mesh *mesh)
     uint64_t now_ms = gv_mesh_now().now_ms;
     char path[GV_STATE_PATH_BYTES];
     if (!saved->is_dirty || (now_ms < saved->next_at_ms && !mesh->closing) ||
-        !find_path(mesh, path)) {
+        !gv_saved_records_path(mesh, "workers.json", path)) {
         return;
     }
     saved->next_at_ms = now_ms + PAUSE_MS;
@@ -199,21 +199,33 @@ static json_t *read_file(const char *path, char why[GV_CONFIG_WHY_BYTES])
     return whole;
 }
 
-void gv_saved_workers_restore(struct gv_mesh *mesh)
+json_t *gv_saved_records_read(const char *path, const char *event, const char *advice)
 {
-    char path[GV_STATE_PATH_BYTES];
     char why[GV_CONFIG_WHY_BYTES];
-    if (!find_path(mesh, path) || access(path, F_OK) != 0) {
-        return;
+    if (access(path, F_OK) != 0) {
+        return NULL;
     }
     json_t *whole = read_file(path, why);
     if (whole == NULL) { /* the next write must not destroy what can be repaired */
         char aside[GV_STATE_PATH_BYTES + sizeof ".unusable"];
         (void)snprintf(aside, sizeof aside, "%s.unusable", path);
         bool is_moved = rename(path, aside) == 0;
-        gv_log(GV_LOG_WARN, "workers.unrestored", GV_STR("path", is_moved ? aside : path),
-               GV_STR("why", why),
-               GV_STR("advice", "unless another node knows them, add and drain the workers again"));
+        gv_log(GV_LOG_WARN, event, GV_STR("path", is_moved ? aside : path), GV_STR("why", why),
+               GV_STR("advice", advice));
+    }
+    return whole;
+}
+
+void gv_saved_workers_restore(struct gv_mesh *mesh)
+{
+    char path[GV_STATE_PATH_BYTES];
+    if (!gv_saved_records_path(mesh, "workers.json", path)) {
+        return;
+    }
+    json_t *whole =
+        gv_saved_records_read(path, "workers.unrestored",
+                              "unless another node knows them, add and drain the workers again");
+    if (whole == NULL) {
         return;
     }
     const json_t *records = json_object_get(whole, "records");

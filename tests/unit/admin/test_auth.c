@@ -63,6 +63,8 @@ static const struct {
     {"POST", "/grapevine/v1/keys/install", CHANGE},
     {"POST", "/grapevine/v1/keys/use", CHANGE},
     {"POST", "/grapevine/v1/keys/retire", CHANGE},
+    {"GET", "/grapevine/v1/models", READ},
+    {"POST", "/grapevine/v1/models", CHANGE},
     {"GET", "/grapevine/v1/settings", READ},
     {"PUT", "/grapevine/v1/settings/log-level", CHANGE},
     {"DELETE", "/grapevine/v1/settings/log-level", CHANGE},

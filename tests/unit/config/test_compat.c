@@ -175,8 +175,9 @@ static void missing_features_are_notes_or_errors_that_say_what_to_do(void)
     done(&run);
     refuses(FLAGS("--prefill-max-inflight-requests-per-worker=15"),
             "--prefill-max-inflight-requests-per-worker is not supported");
-    refuses(FLAGS("--model-alias", "a=b"), "give the worker the other name");
-    load(&run, FLAGS("--enable-wasm", "--model-alias", "x", "--compat=warn", "--log-json"), NULL);
+    refuses(FLAGS("--served-model-name", "a"), "give the worker the other name");
+    load(&run, FLAGS("--enable-wasm", "--served-model-name", "x", "--compat=warn", "--log-json"),
+         NULL);
     CU_ASSERT_EQUAL(run.outcome, GV_CONFIG_RUN);
     CU_ASSERT(has_message(&run, "--enable-wasm is not supported and is ignored"));
     CU_ASSERT_EQUAL(run.config.log_json, 1);
