@@ -31,6 +31,7 @@ struct gv_admin_request {
     struct gv_slice body; /* borrowed */
     struct gv_addr peer;  /* of the client */
     bool is_from_data_port;
+    bool accepts_gzip;
 };
 
 struct gv_response {
@@ -39,6 +40,7 @@ struct gv_response {
     char location[80];        /* Location header; "" without */
     const char *authenticate; /* static: WWW-Authenticate header; NULL without */
     struct gv_buf body;       /* owned */
+    bool is_gzip;             /* `body` is packed */
     enum gv_problem problem;  /* not NONE: the body is made from it and `detail` */
     char detail[320];
 };

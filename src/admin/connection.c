@@ -10,6 +10,7 @@
 
 #include "grapevine/config/key_file.h"
 #include "grapevine/http/charset.h"
+#include "grapevine/http/coding.h"
 #include "grapevine/http/parser.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/proxy/proxy.h"
@@ -34,6 +35,7 @@ struct connection {
     uint64_t budget_bytes;            /* of all bodies of the node; meaningful if `keeps_body` */
     enum gv_method method;
     bool keep_alive;
+    bool accepts_gzip;
     bool keeps_body;     /* a handler will read it; else it is dropped as it arrives */
     bool is_over_budget; /* the body was refused */
     bool ending;
@@ -60,6 +62,9 @@ static void send_head(struct connection *connection, const struct gv_response *r
     if (err == GV_OK && response->authenticate != NULL) {
         err = gv_writer_header(head, gv_slice_text("WWW-Authenticate"),
                                gv_slice_text(response->authenticate));
+    }
+    if (err == GV_OK && response->is_gzip) {
+        err = gv_writer_header(head, gv_slice_text("Content-Encoding"), gv_slice_text("gzip"));
     }
     if (err == GV_OK) {
         err = gv_writer_end_head(head, response->body.len, !connection->keep_alive);
@@ -117,7 +122,8 @@ static struct gv_admin_request request_of(const struct connection *connection)
                                      .origin = connection->origin,
                                      .host = connection->host,
                                      .body = gv_buf_slice(&connection->body),
-                                     .peer = gv_stream_peer(connection->stream)};
+                                     .peer = gv_stream_peer(connection->stream),
+                                     .accepts_gzip = connection->accepts_gzip};
 }
 
 static enum gv_err on_head(void *owner, const struct gv_head *head)
@@ -125,6 +131,7 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
     struct connection *connection = owner;
     connection->method = head->method;
     connection->keep_alive = head->keep_alive;
+    connection->accepts_gzip = gv_coding_accepts_gzip(gv_head_find(head, "Accept-Encoding"));
     gv_buf_clear(&connection->body);
     copy_header(head, "Authorization", connection->authorization, sizeof connection->authorization);
     copy_header(head, "Content-Type", connection->content_type, sizeof connection->content_type);

@@ -49,13 +49,16 @@ static void reply(void *owner, struct gv_response *response)
         gv_local_reply_problem(call, response->problem, response->detail);
         return;
     }
-    struct gv_local_header headers[2];
+    struct gv_local_header headers[3];
     size_t count = 0;
     if (response->location[0] != '\0') {
         headers[count++] = (struct gv_local_header){"Location", response->location};
     }
     if (response->authenticate != NULL) {
         headers[count++] = (struct gv_local_header){"WWW-Authenticate", response->authenticate};
+    }
+    if (response->is_gzip) {
+        headers[count++] = (struct gv_local_header){"Content-Encoding", "gzip"};
     }
     gv_local_reply(call, &(struct gv_local_answer){.status = response->status,
                                                    .content_type = response->content_type,
@@ -77,7 +80,8 @@ static void on_call(void *owner, void *message)
                                              .host = call->host,
                                              .body = call->body,
                                              .peer = call->peer,
-                                             .is_from_data_port = true};
+                                             .is_from_data_port = true,
+                                             .accepts_gzip = call->accepts_gzip};
     struct gv_response response;
     gv_response_init(&response);
     if (admin->closing) { /* the inbox delivers what waits before it closes */

@@ -1,5 +1,5 @@
 /*
- * coding.h - unpacks a body that has a Content-Encoding (RFC 9110, 8.4.1; RFC 8878).
+ * coding.h - unpacks a body that has a Content-Encoding (RFC 9110, 8.4.1; RFC 8878), and packs one.
  *
  * A body is unpacked as a whole, into the buffer that keeps it. That buffer is also the window of
  * zstd, so the limit on the unpacked size bounds the memory, whatever window a frame asks for. The
@@ -34,5 +34,12 @@ enum gv_coding gv_coding_find(struct gv_slice value);
  */
 GV_MUST_USE enum gv_err gv_coding_unpack(enum gv_coding coding, struct gv_buf *body,
                                          size_t max_bytes, const char **why);
+
+/** Does this value of Accept-Encoding name gzip, with a weight above 0? */
+bool gv_coding_accepts_gzip(struct gv_slice value);
+
+/** Replace the content of `body` by its gzip form, made for speed. Errors: GV_ETOOBIG, GV_ENOMEM;
+ * `body` is unchanged then. */
+GV_MUST_USE enum gv_err gv_coding_pack_gzip(struct gv_buf *body);
 
 #endif

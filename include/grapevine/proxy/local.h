@@ -35,6 +35,7 @@ struct gv_local_call {
     char *request_id;     /* the client's or a new one; the proxy adds it to the response */
     struct gv_slice body; /* owned; empty without */
     struct gv_addr peer;  /* the client */
+    bool accepts_gzip;
 };
 
 struct gv_local_header {

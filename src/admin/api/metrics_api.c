@@ -17,6 +17,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/metric.h"
+#include "grapevine/http/coding.h"
 #include "grapevine/proxy/worker_metrics.h"
 #include "grapevine/routing/departed_models.h"
 #include "grapevine/routing/panic.h"
@@ -376,7 +377,6 @@ void gv_metrics_api_sweep(const struct gv_admin_parts *parts, uint64_t now_ms)
 void gv_metrics_api_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                         struct gv_response *response)
 {
-    (void)request;
     const char *const labels[] = {GV_VERSION, parts->shared->node_name,
                                   parts->shared->config->cluster_id};
     gv_metric_set(gv_metric_get(&info, labels), 1);
@@ -398,6 +398,8 @@ void gv_metrics_api_get(const struct gv_admin_parts *parts, const struct gv_admi
     response->content_type = "text/plain; version=0.0.4; charset=utf-8";
     if (gv_metric_render(&response->body) != GV_OK) {
         gv_response_problem(response, GV_PROBLEM_INTERNAL, "the metrics do not fit");
+    } else if (request->accepts_gzip) {
+        response->is_gzip = gv_coding_pack_gzip(&response->body) == GV_OK;
     }
     drop_workers(parts, GV_METRIC_COUNTER);
 }

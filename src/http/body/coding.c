@@ -1,6 +1,8 @@
 /* coding.c - implements coding.h by zlib and libzstd. */
 #include "grapevine/http/coding.h"
 
+#include "http/parser/token.h"
+
 #define ZLIB_CONST
 #include <zlib.h>
 #include <zstd.h>
@@ -9,6 +11,7 @@
 #define STEP_BYTES_MIN 4096u
 #define STEP_BYTES_MAX (1u << 30) /* zlib counts in 32 bits */
 #define USUAL_RATIO    4u         /* of JSON to its packed form */
+#define MEMORY_LEVEL   8          /* the default of zlib */
 #define GZIP_BITS      (MAX_WBITS + 16)
 
 static const char ends_early[] = "it ends too early";
@@ -30,6 +33,30 @@ enum gv_coding gv_coding_find(struct gv_slice value)
         }
     }
     return value.len == 0 ? GV_CODING_IDENTITY : GV_CODING_UNKNOWN;
+}
+
+/* `parameter` is "q=0.5". Only a weight of 0 has no other digit. */
+static bool has_weight(struct gv_slice parameter)
+{
+    for (size_t i = 0; i < parameter.len; i++) {
+        if (parameter.data[i] >= '1' && parameter.data[i] <= '9') {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool gv_coding_accepts_gzip(struct gv_slice value)
+{
+    struct gv_slice item;
+    while (gv_token_list_next(&value, &item)) {
+        const uint8_t *mark = gv_slice_find(item, gv_slice_text(";"));
+        size_t len = mark == NULL ? item.len : (size_t)(mark - item.data);
+        if (gv_coding_find(gv_slice_trim(gv_slice_of(item.data, len))) == GV_CODING_GZIP) {
+            return mark == NULL || has_weight(gv_slice_of(mark, item.len - len));
+        }
+    }
+    return false;
 }
 
 static size_t least(size_t a, size_t b)
@@ -104,6 +131,37 @@ static enum gv_err unpack_zlib(bool is_gzip, struct gv_slice in, struct gv_buf *
                                                        : GV_EINVAL;
     }
     (void)inflateEnd(&stream);
+    return err;
+}
+
+enum gv_err gv_coding_pack_gzip(struct gv_buf *body)
+{
+    struct gv_slice in = gv_buf_slice(body);
+    if (in.len > STEP_BYTES_MAX) {
+        return GV_ETOOBIG;
+    }
+    z_stream stream = {
+        .next_in = in.data, .avail_in = (uInt)in.len, .zalloc = allocate, .zfree = release};
+    int result = deflateInit2(&stream, Z_BEST_SPEED, Z_DEFLATED, GZIP_BITS, MEMORY_LEVEL,
+                              Z_DEFAULT_STRATEGY);
+    struct gv_buf out;
+    gv_buf_init(&out, body->kind, body->max_bytes);
+    enum gv_err err = result == Z_OK ? GV_OK : GV_ENOMEM;
+    while (err == GV_OK && result != Z_STREAM_END) {
+        size_t room;
+        err = make_room(&out, STEP_BYTES_MIN, &stream.next_out, &room);
+        if (err == GV_OK) {
+            room = least(room, STEP_BYTES_MAX);
+            stream.avail_out = (uInt)room;
+            result = deflate(&stream, Z_FINISH);
+            gv_buf_commit(&out, room - stream.avail_out);
+        }
+    }
+    (void)deflateEnd(&stream);
+    gv_buf_deinit(err == GV_OK ? body : &out);
+    if (err == GV_OK) {
+        *body = out;
+    }
     return err;
 }
 

@@ -132,9 +132,46 @@ static void names_ignore_case_and_lists_are_unknown(void)
     CU_ASSERT_EQUAL(gv_coding_find(gv_slice_text("br")), GV_CODING_UNKNOWN);
 }
 
+static void packed_body_unpacks_to_what_it_was(void)
+{
+    struct gv_prng prng;
+    gv_prng_init(&prng, 1);
+    for (size_t len = 0; len <= BYTES_MAX / 2; len = 7 * len + 1) {
+        for (unsigned letters = 1; letters <= 256; letters *= 16) {
+            struct gv_slice text = text_of(&prng, len, letters);
+            gv_buf_init(&body, GV_MEM_BUFFER, BYTES_MAX);
+            CU_ASSERT_EQUAL(gv_buf_append(&body, text), GV_OK);
+            CU_ASSERT_EQUAL(gv_coding_pack_gzip(&body), GV_OK);
+            CU_ASSERT_EQUAL(gv_coding_unpack(GV_CODING_GZIP, &body, BYTES_MAX, &why), GV_OK);
+            CU_ASSERT(gv_slice_equal(gv_buf_slice(&body), text));
+            gv_buf_deinit(&body);
+        }
+    }
+    struct gv_slice noise = text_of(&prng, 10000, 256);
+    gv_buf_init(&body, GV_MEM_BUFFER, noise.len);
+    CU_ASSERT_EQUAL(gv_buf_append(&body, noise), GV_OK);
+    CU_ASSERT_EQUAL(gv_coding_pack_gzip(&body), GV_ETOOBIG);
+    CU_ASSERT(gv_slice_equal(gv_buf_slice(&body), noise));
+    gv_buf_deinit(&body);
+}
+
+static void gzip_is_accepted_by_name_unless_its_weight_is_0(void)
+{
+    static const char *const yes[] = {"gzip", "br, GZIP", "zstd,gzip ; q=0.5,br", "gzip;q=1"};
+    static const char *const no[] = {"", "identity", "gzip;q=0", "br;q=1, gzip;q=0.000", ",;,"};
+    for (size_t i = 0; i < sizeof yes / sizeof yes[0]; i++) {
+        CU_ASSERT(gv_coding_accepts_gzip(gv_slice_text(yes[i])));
+    }
+    for (size_t i = 0; i < sizeof no / sizeof no[0]; i++) {
+        CU_ASSERT_FALSE(gv_coding_accepts_gzip(gv_slice_text(no[i])));
+    }
+}
+
 GV_SUITE("http/coding", GV_CASE(body_unpacks_up_to_the_limit_and_not_a_byte_more),
          GV_CASE(limit_of_the_buffer_holds_too),
          GV_CASE(members_and_frames_are_joined_under_one_limit),
          GV_CASE(cut_damaged_or_extended_body_is_invalid),
          GV_CASE(lack_of_memory_leaves_the_body_as_it_was),
+         GV_CASE(packed_body_unpacks_to_what_it_was),
+         GV_CASE(gzip_is_accepted_by_name_unless_its_weight_is_0),
          GV_CASE(names_ignore_case_and_lists_are_unknown))
