@@ -93,6 +93,39 @@ int gv_text_compare(struct gv_slice a, struct gv_slice b)
     return a.len < b.len ? -1 : a.len > b.len ? 1 : 0;
 }
 
+/* Take the digits off the beginning of `*text`, and return them without leading zeros. */
+static struct gv_slice take_number(const char **text)
+{
+    const char *first = *text + strspn(*text, "0");
+    size_t len = strspn(first, "0123456789");
+    *text = first + len;
+    return gv_slice_of(first, len);
+}
+
+int gv_text_compare_natural(const char *a, const char *b)
+{
+    const char *x = a;
+    const char *y = b;
+    while (*x != '\0' || *y != '\0') {
+        if (*x >= '0' && *x <= '9' && *y >= '0' && *y <= '9') {
+            struct gv_slice left = take_number(&x);
+            struct gv_slice right = take_number(&y);
+            int order = left.len < right.len   ? -1
+                        : left.len > right.len ? 1
+                                               : gv_text_compare(left, right);
+            if (order != 0) {
+                return order;
+            }
+        } else if (*x != *y) {
+            return (uint8_t)*x < (uint8_t)*y ? -1 : 1;
+        } else {
+            x++;
+            y++;
+        }
+    }
+    return strcmp(a, b); /* they differ at most in leading zeros */
+}
+
 struct gv_slice gv_text_take_line(struct gv_slice *text)
 {
     const uint8_t *end = text->len == 0 ? NULL : memchr(text->data, '\n', text->len);

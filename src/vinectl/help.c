@@ -172,6 +172,11 @@ static const struct {
     {"--color WHEN",
      "colour: 'always', 'never', or 'auto': on a terminal, unless $NO_COLOR is set [auto]"},
     {"--width COLUMNS", "fit tables to this width [that of the terminal]"},
+    {"--filter FILTER", "in lists, only rows that contain a text, or with COLUMN=VALUE or "
+                        "COLUMN!=VALUE, where * stands for anything; repeatable"},
+    {"--sort COLUMN", "in lists, order the rows: numbers from the largest, or as COLUMN:asc or "
+                      "COLUMN:desc says"},
+    {"--limit N", "in lists, only the first rows; 0 shows all"},
     {"--no-headers", "tables without their first line"},
     {"--all-nodes",
      "explain: on all nodes, side by side, the default; config, reload: on all nodes"},
@@ -295,6 +300,7 @@ void help_all(FILE *out)
           "Examples:\n"
           "  vinectl status\n"
           "  vinectl --endpoint router-1:30000 workers --watch\n"
+          "  vinectl workers --filter 'state!=ready'\n"
           "  vinectl wait --for ready --nodes 3 --timeout 60\n"
           "  vinectl explain request.json\n"
           "  vinectl keys generate mesh.keys\n"

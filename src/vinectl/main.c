@@ -74,14 +74,41 @@ struct values {
     const char *interval;
     const char *color;
     const char *width;
+    const char *filter; /* the one that was read last */
+    const char *sort;
+    const char *limit;
     char url[GV_URI_BYTES_MAX]; /* `endpoint` with scheme and port */
 };
 
 /* If argv[*at] is a flag with a value, store the value and return 1. 0: it is not; -1: the value is
  * missing. */
-static int take_value(const struct flag *flags, size_t count, int argc, char **argv, int *at)
+static int take_value(struct values *values, int argc, char **argv, int *at)
 {
-    for (size_t i = 0; i < count; i++) {
+    const struct flag flags[] = {{"--endpoint", &values->endpoint},
+                                 {"--api-key-file", &values->key_file},
+                                 {"--timeout", &values->timeout},
+                                 {"--output", &values->output},
+                                 {"-o", &values->output},
+                                 {"--interval", &values->interval},
+                                 {"--color", &values->color},
+                                 {"--width", &values->width},
+                                 {"--filter", &values->filter},
+                                 {"--sort", &values->sort},
+                                 {"--limit", &values->limit},
+                                 {"--request-path", &values->path},
+                                 {"--routing-key", &values->routing_key},
+                                 {"--target-worker", &values->target},
+                                 {"--priority", &values->priority},
+                                 {"--tenant", &values->tenant},
+                                 {"--after", &values->after},
+                                 {"--mesh-keyring", &values->keyring},
+                                 {"--for", &values->until},
+                                 {"--nodes", &values->nodes},
+                                 {"--cacert", &values->ca},
+                                 {"--cert", &values->cert},
+                                 {"--key", &values->key},
+                                 {"--tls-name", &values->tls_name}};
+    for (size_t i = 0; i < sizeof flags / sizeof flags[0]; i++) {
         size_t len = strlen(flags[i].name);
         if (strcmp(argv[*at], flags[i].name) == 0) {
             if (*at + 1 >= argc) {
@@ -167,6 +194,22 @@ static enum outcome apply_terminal(const struct values *values, const struct con
         }
     }
     terminal_init(options);
+    return OUTCOME_OK;
+}
+
+static enum outcome apply_selection(const struct values *values, const char *command,
+                                    struct selection *selection)
+{
+    uint64_t limit = 0;
+    if (values->limit != NULL && !gv_slice_to_u64(gv_slice_text(values->limit), &limit)) {
+        return usage("--limit '%s' is not a number of rows, or 0 for all", values->limit);
+    }
+    selection->sort = values->sort;
+    selection->limit = values->limit != NULL && limit == 0 ? SIZE_MAX : (size_t)limit;
+    if (selection_is_given(selection) && command_of(command) != NULL &&
+        !selection_is_allowed(command)) {
+        return usage("%s takes no --filter, --sort or --limit", command);
+    }
     return OUTCOME_OK;
 }
 
@@ -299,6 +342,9 @@ static enum outcome carry_out(struct values *values, struct context *context, co
         outcome = apply_wait(values, command, context);
     }
     if (outcome == OUTCOME_OK) {
+        outcome = apply_selection(values, command, &context->selection);
+    }
+    if (outcome == OUTCOME_OK) {
         outcome = run(context, command);
     }
     free(context->api_key);
@@ -319,36 +365,22 @@ int main(int argc, char **argv)
         .color = "auto",
         .nodes = "1",
         .path = "/v1/chat/completions"};
-    const struct flag flags[] = {{"--endpoint", &values.endpoint},
-                                 {"--api-key-file", &values.key_file},
-                                 {"--timeout", &values.timeout},
-                                 {"--output", &values.output},
-                                 {"-o", &values.output},
-                                 {"--interval", &values.interval},
-                                 {"--color", &values.color},
-                                 {"--width", &values.width},
-                                 {"--request-path", &values.path},
-                                 {"--routing-key", &values.routing_key},
-                                 {"--target-worker", &values.target},
-                                 {"--priority", &values.priority},
-                                 {"--tenant", &values.tenant},
-                                 {"--after", &values.after},
-                                 {"--mesh-keyring", &values.keyring},
-                                 {"--for", &values.until},
-                                 {"--nodes", &values.nodes},
-                                 {"--cacert", &values.ca},
-                                 {"--cert", &values.cert},
-                                 {"--key", &values.key},
-                                 {"--tls-name", &values.tls_name}};
     struct context context = {.headers = true, .args = argv};
     const char *command = NULL;
     bool wants_help = false;
     gv_log_set_level(GV_LOG_ERROR);
     for (int at = 1; at < argc; at++) {
         const char *arg = argv[at];
-        int taken = take_value(flags, sizeof flags / sizeof flags[0], argc, argv, &at);
+        int taken = take_value(&values, argc, argv, &at);
         if (taken < 0) {
             return (int)usage("%s needs a value", arg);
+        }
+        if (values.filter != NULL) {
+            if (context.selection.filter_count == SELECTION_FILTERS_MAX) {
+                return (int)usage("--filter may be given %d times", SELECTION_FILTERS_MAX);
+            }
+            context.selection.filters[context.selection.filter_count++] = values.filter;
+            values.filter = NULL;
         }
         if (taken > 0) {
             continue;

@@ -3,6 +3,7 @@
  */
 #include "vinectl/members.h"
 
+#include "grapevine/base/text.h"
 #include "vinectl/visible.h"
 
 #include <stdio.h>
@@ -39,7 +40,8 @@ static void merge(json_t *members, const json_t *list, bool is_first)
 
 static int by_name(const void *a, const void *b)
 {
-    return strcmp(((const struct answer *)a)->node, ((const struct answer *)b)->node);
+    return gv_text_compare_natural(((const struct answer *)a)->node,
+                                   ((const struct answer *)b)->node);
 }
 
 /* `lists` has the answer at each of `addrs`, or NULL; `first` is the first that there is. */

@@ -3,9 +3,11 @@
  */
 #include "vinectl/table.h"
 
+#include "vinectl/vinectl.h"
 #include "vinectl/visible.h"
 
 #include <inttypes.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,6 +34,7 @@ void table_deinit(struct table *table)
         free(table->cells[i]);
     }
     free(table->cells);
+    free(table->values);
 }
 
 void table_text(struct table *table, const char *text)
@@ -39,13 +42,18 @@ void table_text(struct table *table, const char *text)
     if (table->cell_count == table->cell_capacity) {
         size_t capacity = table->cell_capacity == 0 ? 64 : 2 * table->cell_capacity;
         char **cells = realloc(table->cells, capacity * sizeof *cells);
-        if (cells == NULL) {
+        double *values = realloc(table->values, capacity * sizeof *values);
+        if (cells == NULL || values == NULL) {
             fputs("vinectl: out of memory\n", stderr);
             exit(1);
         }
         table->cells = cells;
+        table->values = values;
         table->cell_capacity = capacity;
     }
+    char *end = NULL;
+    double value = text == NULL ? NAN : strtod(text, &end);
+    table->values[table->cell_count] = end == text ? NAN : value;
     table->cells[table->cell_count++] =
         visible_text(text == NULL || text[0] == '\0' ? "-" : text, GV_ENCODING_LINE);
 }
@@ -69,6 +77,7 @@ void table_bytes(struct table *table, uint64_t bytes)
     char text[32];
     snprintf(text, sizeof text, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
     table_text(table, text);
+    table->values[table->cell_count - 1] = (double)bytes;
 }
 
 void table_age(struct table *table, uint64_t seconds)
@@ -86,4 +95,27 @@ void table_age(struct table *table, uint64_t seconds)
         snprintf(text, sizeof text, "%" PRIu64 "s", seconds);
     }
     table_text(table, text);
+    table->values[table->cell_count - 1] = (double)seconds;
+}
+
+void table_keep_rows(struct table *table, const size_t *rows, size_t count)
+{
+    size_t cell_count = count * table->columns;
+    char **cells = new_array(cell_count, sizeof *cells);
+    double *values = new_array(cell_count, sizeof *values);
+    for (size_t i = 0; i < cell_count; i++) {
+        size_t from = rows[i / table->columns] * table->columns + i % table->columns;
+        cells[i] = table->cells[from];
+        values[i] = table->values[from];
+        table->cells[from] = NULL;
+    }
+    for (size_t i = 0; i < table->cell_count; i++) {
+        free(table->cells[i]);
+    }
+    free(table->cells);
+    free(table->values);
+    table->dropped_count += table->cell_count / table->columns - count;
+    table->cells = cells;
+    table->values = values;
+    table->cell_count = table->cell_capacity = cell_count;
 }

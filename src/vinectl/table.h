@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 #define TABLE_COLUMNS_MAX 34
+#define TABLE_GAP         2u /* between columns */
 
 struct table {
     char *titles[TABLE_COLUMNS_MAX];   /* owned */
@@ -21,9 +22,11 @@ struct table {
     bool is_sentence[TABLE_COLUMNS_MAX];
     const char *const *optional; /* borrowed; titles, the least useful first, then NULL; or NULL */
     size_t columns;
-    char **cells; /* owned; row by row */
+    char **cells;   /* owned; row by row */
+    double *values; /* owned; the number of each cell, to sort by; NAN: it has none */
     size_t cell_count;
     size_t cell_capacity;
+    size_t dropped_count; /* of rows, by table_keep_rows() */
 };
 
 /** `names` is NULL-terminated; '#' before a name marks a column of numbers, '>' one of sentences.
@@ -40,6 +43,9 @@ void table_bytes(struct table *table, uint64_t bytes);
 
 /** Add seconds as "3m12s". */
 void table_age(struct table *table, uint64_t seconds);
+
+/** Keep only the rows with these different indexes, in this order. */
+void table_keep_rows(struct table *table, const size_t *rows, size_t count);
 
 /** Print to stdout. */
 void table_print(const struct table *table, bool headers);

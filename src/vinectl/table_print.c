@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#define GAP               2u
 #define WRAPPED_WIDTH_MIN 10u
 
 struct layout {
@@ -27,9 +26,9 @@ static bool fits(const struct table *table, const struct layout *layout)
 {
     size_t sum = 0;
     for (size_t i = 0; i < table->columns; i++) {
-        sum += layout->width[i] > 0 ? layout->width[i] + GAP : 0;
+        sum += layout->width[i] > 0 ? layout->width[i] + TABLE_GAP : 0;
     }
-    return terminal_width() == 0 || sum <= terminal_width() + GAP;
+    return terminal_width() == 0 || sum <= terminal_width() + TABLE_GAP;
 }
 
 static bool is_empty(const struct table *table, size_t column)
@@ -124,7 +123,7 @@ static bool print_row_line(const struct table *table, const struct layout *layou
             terminal_print(style_of(table, row, i), text, len);
             blanks = 0;
         }
-        blanks += GAP + (table->is_number[i] ? 0 : padding);
+        blanks += TABLE_GAP + (table->is_number[i] ? 0 : padding);
         done[i] += len + strspn(text + len, " ");
         has_more = has_more || row[i][done[i]] != '\0';
     }
@@ -153,6 +152,13 @@ void table_print(const struct table *table, bool headers)
     }
     for (size_t i = 0; i + table->columns <= table->cell_count; i += table->columns) {
         print_row(table, &layout, table->cells + i);
+    }
+    if (headers && table->dropped_count > 0) {
+        char note[96];
+        size_t shown = table->cell_count / table->columns;
+        snprintf(note, sizeof note, "(%zu of %zu rows; see --limit and --filter)", shown,
+                 shown + table->dropped_count);
+        terminal_print_indented(STYLE_FAINT, note);
     }
     if (headers && layout.omitted_count > 0) {
         terminal_print_indented(STYLE_FAINT, "(more columns with -o wide)");

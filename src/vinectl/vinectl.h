@@ -4,6 +4,8 @@
 #ifndef GV_VINECTL_H
 #define GV_VINECTL_H
 
+#include "vinectl/selection.h"
+
 #include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -49,6 +51,8 @@ struct context {
     bool quiet;              /* no messages on stderr about nodes that do not answer */
     int arg_count;           /* arguments behind the name of the command */
     char **args;             /* borrowed */
+
+    struct selection selection;
 };
 
 typedef enum outcome (*command_fn)(const struct context *context);

@@ -78,6 +78,9 @@ bool gv_text_is_clean(struct gv_slice text);
 /** As strcmp(): by unsigned bytes, and a prefix comes first. */
 int gv_text_compare(struct gv_slice a, struct gv_slice b);
 
+/** As strcmp(), but runs of digits count as numbers: node-2 comes before node-10. */
+int gv_text_compare_natural(const char *a, const char *b);
+
 /** Take the first line off `text`, and return it without its '\n'. */
 struct gv_slice gv_text_take_line(struct gv_slice *text);
 

@@ -14,6 +14,7 @@
 
 #define REQUEST_BYTES_MAX ((size_t)8 * 1024 * 1024)
 #define PATH_BYTES_MAX    4096
+#define ROWS_SHOWN        20 /* of candidates and of workers passed over, unless more are asked for */
 
 static bool read_request(const char *path, struct gv_buf *request)
 {
@@ -72,9 +73,17 @@ static void add_candidate(struct table *table, const char *node, const json_t *l
     table_text(table, mark);
 }
 
+static size_t shown_count(const struct context *context)
+{
+    if (context->selection.limit > 0) {
+        return context->selection.limit;
+    }
+    return context->wide ? SIZE_MAX : ROWS_SHOWN;
+}
+
 /* The candidates of each leg as the first node sees them, and where other nodes differ (with -o
- * wide all of them). */
-static void print_candidates(const struct context *context, const struct answers *answers,
+ * wide all of them). Of a long list the best are shown. false: a message was printed. */
+static bool print_candidates(const struct context *context, const struct answers *answers,
                              const json_t *first)
 {
     static const char *const names[] = {"NODE",   "KEY",    "CANDIDATE", "#DEPTH", "#LOAD",
@@ -101,21 +110,39 @@ static void print_candidates(const struct context *context, const struct answers
             }
         }
     }
-    table_print(&table, context->headers);
+    struct selection selection = context->selection;
+    selection.limit = shown_count(context);
+    bool is_valid = true;
+    if (selection.sort == NULL && table.cell_count / table.columns > selection.limit) {
+        is_valid = selection_apply(&(struct selection){.sort = "SCORE:asc"}, &table, NULL);
+        selection.sort = "CHOSEN:desc"; /* the others keep the order of their scores */
+    }
+    is_valid = is_valid && selection_apply(&selection, &table, NULL);
+    if (is_valid) {
+        table_print(&table, context->headers);
+    }
     table_deinit(&table);
+    return is_valid;
 }
 
 /* The workers that are no candidates at the first node. */
-static void print_passed_over(const json_t *first)
+static void print_passed_over(const struct context *context, const json_t *first)
 {
+    size_t most = shown_count(context);
+    size_t count = 0;
     for (size_t l = 0; leg_at(first, l) != NULL; l++) {
         size_t at;
         const json_t *passed;
         json_array_foreach(json_object_get(leg_at(first, l), "passed_over"), at, passed)
         {
-            print_line(stdout, "passed over %s: %s", text_of(passed, "worker"),
-                       text_of(passed, "why"));
+            if (count++ < most) {
+                print_line(stdout, "passed over %s: %s", text_of(passed, "worker"),
+                           text_of(passed, "why"));
+            }
         }
+    }
+    if (count > most) {
+        print_line(stdout, "passed over %zu more; --limit 0 lists them", count - most);
     }
 }
 
@@ -202,8 +229,10 @@ static enum outcome print_verdict(const struct context *context, const struct an
     const char *worker = text_of(first, "worker");
     if (!context->json) {
         print_resolution(first);
-        print_candidates(context, answers, first);
-        print_passed_over(first);
+        if (!print_candidates(context, answers, first)) {
+            return OUTCOME_USAGE;
+        }
+        print_passed_over(context, first);
         putchar('\n');
     }
     size_t different = print_nodes(context, answers, first);
@@ -274,6 +303,10 @@ enum outcome explain_command(const struct context *context)
 {
     if (context->arg_count != 1) {
         fputs("vinectl: usage: vinectl explain FILE|- (the JSON body of a request)\n", stderr);
+        return OUTCOME_USAGE;
+    }
+    if (context->json && selection_is_given(&context->selection)) {
+        print_error("explain -o json has all candidates; leave out --filter, --sort and --limit");
         return OUTCOME_USAGE;
     }
     struct gv_buf request;

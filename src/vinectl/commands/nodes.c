@@ -153,13 +153,17 @@ enum outcome nodes_command(const struct context *context)
     }
     size_t reached = counts.expected <= ALL_IN_SESSION ? counts.connected : counts.alive;
     bool is_good = reached == counts.expected && counts.wrong_clocks == 0;
-    if (context->json) {
+    outcome = answers_outcome(&others, is_good);
+    struct selection selection = context->selection;
+    selection.sort = selection.sort == NULL && !context->json ? "NODE" : selection.sort;
+    if (!selection_apply(&selection, &table, json_object_get(json, "nodes"))) {
+        outcome = OUTCOME_USAGE;
+    } else if (context->json) {
         print_json(json_incref(json));
     } else {
         table_print(&table, context->headers);
         print_verdict(json, &others, &counts, is_good);
     }
-    outcome = answers_outcome(&others, is_good);
     answers_deinit(&others);
     table_deinit(&table);
     json_decref(json);

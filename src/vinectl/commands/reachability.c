@@ -6,6 +6,7 @@
  */
 #include "vinectl/ask.h"
 #include "vinectl/table.h"
+#include "vinectl/terminal.h"
 #include "vinectl/visible.h"
 
 #include <stdio.h>
@@ -13,6 +14,7 @@
 #include <string.h>
 
 #define MATRIX_MAX 32 /* nodes; with more only the findings are printed */
+#define CORNER     "SAYS \\ OF"
 
 /* All nodes that occur in an answer, in the order of the answers. */
 struct names {
@@ -116,17 +118,18 @@ static void check_pairs(const struct context *context, const struct answers *ans
     }
 }
 
-static void print_matrix(const struct context *context, const struct answers *answers,
-                         const struct names *names)
+/* The columns of `count` nodes from `first` on. */
+static void print_columns(const struct context *context, const struct answers *answers,
+                          const struct names *names, size_t first, size_t count)
 {
     struct table table;
-    const char *columns[MATRIX_MAX + 2] = {"SAYS \\ OF"};
-    memcpy(columns + 1, names->items, names->count * sizeof columns[0]);
+    const char *columns[MATRIX_MAX + 2] = {CORNER};
+    memcpy(columns + 1, names->items + first, count * sizeof columns[0]);
     table_init(&table, columns);
     for (size_t i = 0; i < names->count; i++) {
         const struct answer *answer = find(answers, names->items[i]);
         table_text(&table, names->items[i]);
-        for (size_t k = 0; k < names->count; k++) {
+        for (size_t k = first; k < first + count; k++) {
             table_text(&table, answer == NULL || answer->json == NULL
                                    ? "?"
                                    : state_name(answer_member(answer, names->items[k])));
@@ -134,6 +137,26 @@ static void print_matrix(const struct context *context, const struct answers *an
     }
     table_print(&table, context->headers);
     table_deinit(&table);
+}
+
+/* A matrix that is wider than the terminal is printed in several parts, one below the other. */
+static void print_matrix(const struct context *context, const struct answers *answers,
+                         const struct names *names)
+{
+    size_t widest = strlen(CORNER); /* no state is longer */
+    for (size_t i = 0; i < names->count; i++) {
+        size_t width = terminal_columns(names->items[i], strlen(names->items[i]));
+        widest = width > widest ? width : widest;
+    }
+    size_t room = (terminal_width() + TABLE_GAP) / (widest + TABLE_GAP);
+    size_t step = terminal_width() == 0 ? names->count : room > 2 ? room - 1 : 1;
+    for (size_t first = 0; first < names->count; first += step) {
+        if (first > 0) {
+            putchar('\n');
+        }
+        print_columns(context, answers, names, first,
+                      step < names->count - first ? step : names->count - first);
+    }
 }
 
 static json_t *matrix_json(const struct answers *answers, const struct names *names)

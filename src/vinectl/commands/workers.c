@@ -135,13 +135,8 @@ static void print_warnings(const json_t *json, size_t avoided)
     }
 }
 
-static enum outcome list(const struct context *context)
+static void init_table(struct table *table, bool is_wide)
 {
-    enum outcome outcome = OUTCOME_OK;
-    json_t *json = ask_one(context, "/grapevine/v1/workers", gv_slice_of(NULL, 0), &outcome);
-    if (json == NULL) {
-        return outcome;
-    }
     static const char *const names[] = {"WORKER",     "POOL",      "MODEL",   "STATE",
                                         "#IN-FLIGHT", "#QUEUED",   "#BLOCKS", "CACHE",
                                         "SOURCE",     "LISTED-BY", ">REASON", NULL};
@@ -155,11 +150,21 @@ static enum outcome list(const struct context *context)
                                              "ENGINE-LOAD", "SAID",
                                              "#PREFILL/S",  "#CONTEXT",
                                              NULL};
-    struct table table;
-    table_init(&table, context->wide ? wide_names : names);
+    table_init(table, is_wide ? wide_names : names);
     static const char *const optional[] = {"SOURCE",    "QUEUED", "BLOCKS", "CACHE",
                                            "LISTED-BY", "POOL",   NULL};
-    table.optional = optional;
+    table->optional = optional;
+}
+
+static enum outcome list(const struct context *context)
+{
+    enum outcome outcome = OUTCOME_OK;
+    json_t *json = ask_one(context, "/grapevine/v1/workers", gv_slice_of(NULL, 0), &outcome);
+    if (json == NULL) {
+        return outcome;
+    }
+    struct table table;
+    init_table(&table, context->wide);
     size_t ready = 0;
     size_t avoided = 0;
     size_t total = 0;
@@ -188,7 +193,10 @@ static enum outcome list(const struct context *context)
         total += strcmp(text_of(worker, "status"), "draining") != 0; /* which is no fault */
     }
     bool good = total > 0 && ready == total && avoided == 0;
-    if (context->json) {
+    outcome = good ? OUTCOME_OK : OUTCOME_DEGRADED;
+    if (!selection_apply(&context->selection, &table, json_object_get(json, "workers"))) {
+        outcome = OUTCOME_USAGE;
+    } else if (context->json) {
         print_json(json_incref(json));
     } else {
         table_print(&table, context->headers);
@@ -199,10 +207,15 @@ static enum outcome list(const struct context *context)
     }
     table_deinit(&table);
     json_decref(json);
-    return good ? OUTCOME_OK : OUTCOME_DEGRADED;
+    return outcome;
 }
 
 enum outcome workers_command(const struct context *context)
 {
+    if (context->arg_count > 0 && selection_is_given(&context->selection)) {
+        print_error("--filter, --sort and --limit are for the list; workers %s takes one worker",
+                    context->args[0]);
+        return OUTCOME_USAGE;
+    }
     return context->arg_count == 0 ? list(context) : worker_verb(context);
 }

@@ -1,0 +1,36 @@
+/*
+ * selection.h - which rows of a table are shown, and in which order: --filter, --sort and --limit.
+ *
+ * A selection changes what is shown, never a verdict or an exit code.
+ */
+#ifndef GV_VINECTL_SELECTION_H
+#define GV_VINECTL_SELECTION_H
+
+#include "vinectl/table.h"
+
+#include <jansson.h>
+
+#define SELECTION_FILTERS_MAX 16
+
+struct selection {
+    const char *filters[SELECTION_FILTERS_MAX]; /* borrowed: TEXT, COLUMN=TEXT or COLUMN!=TEXT */
+    size_t filter_count;
+    const char *sort; /* borrowed: COLUMN, COLUMN:asc or COLUMN:desc; NULL: as they come */
+    size_t limit;     /* of rows; 0: none is given */
+};
+
+static inline bool selection_is_given(const struct selection *selection)
+{
+    return selection->filter_count > 0 || selection->sort != NULL || selection->limit > 0;
+}
+
+/** Does the command of this name have a table that can be selected from? */
+bool selection_is_allowed(const char *command);
+
+/**
+ * Leave in `table` the selected rows, in their order. `items` is NULL, or an array with one item
+ * for each row, which is changed alike. false: a column does not exist, and a message was printed.
+ */
+bool selection_apply(const struct selection *selection, struct table *table, json_t *items);
+
+#endif
