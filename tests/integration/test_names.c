@@ -4,6 +4,7 @@
  */
 #include "grapevine/proxy/explain.h"
 #include "grapevine/routing/names.h"
+#include "support/packing.h"
 #include "waiting_rig.h"
 
 #define LONG "a-model-with-a-long-name"
@@ -94,6 +95,28 @@ static void an_alias_shares_the_trie_of_its_model(void)
     CU_ASSERT(explain.is_fallback && strcmp(explain.preferred_model, "gone") == 0);
     gv_explain_deinit(&explain);
     free(body);
+    stop();
+}
+
+static void a_compressed_body_gets_the_name_too(void)
+{
+    struct gv_buf packed;
+    char head[200];
+    init(0);
+    rig.config.max_unpacked_bytes = 1000;
+    struct gv_fake *fake = add_model(LONG);
+    set_split(0, 1);
+    start();
+    gv_buf_init(&packed, GV_MEM_GENERAL, 1000);
+    pack(PACK_GZIP, gv_slice_text("{\"model\":\"m\"}"), &packed);
+    snprintf(head, sizeof head,
+             "POST " GV_RIG_CHAT " HTTP/1.1\r\nHost: a\r\nContent-Encoding: gzip\r\n"
+             "Content-Length: %zu\r\n\r\n",
+             packed.len);
+    int fd = gv_talk_connect(rig.port);
+    CU_ASSERT(gv_talk_send_text(fd, head) && gv_talk_send(fd, packed.data, packed.len));
+    CU_ASSERT(is_answered(fd) && gv_fake_was_sent(fake, "{\"model\":\"" LONG "\"}"));
+    gv_buf_deinit(&packed);
     stop();
 }
 
@@ -229,6 +252,7 @@ static void a_request_moves_between_a_pair_and_a_single_worker(void)
 
 GV_SUITE("names", GV_CASE(the_engine_gets_the_name_of_its_model_in_every_api),
          GV_CASE(an_alias_shares_the_trie_of_its_model),
+         GV_CASE(a_compressed_body_gets_the_name_too),
          GV_CASE(a_form_keeps_its_framing_with_the_new_name),
          GV_CASE(a_side_without_workers_loses_nothing_unless_the_other_has_weight_0),
          GV_CASE(a_routing_key_keeps_different_prompts_on_one_side),

@@ -178,7 +178,7 @@ static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_prox
                                     .view = explain->view,
                                     .api = api,
                                     .body = body,
-                                    .session = gv_naming_session(shared, headers.routing_key)};
+                                    .session = gv_naming_session(headers.routing_key)};
     enum gv_err err = make_plan(explain, input, reader, &plan);
     if (err != GV_OK) {
         return err == GV_EINVAL ? GV_OK : err;

@@ -9,10 +9,10 @@
 
 /* ---- the plans ---- */
 
-uint64_t gv_naming_session(const struct gv_proxy_shared *shared, struct gv_slice routing_key)
+/* The secret of the cluster is left out, so that a new key moves no conversation. */
+uint64_t gv_naming_session(struct gv_slice routing_key)
 {
-    return routing_key.len > 0 ? gv_fingerprint_extend(shared->secret, "session", 0, routing_key)
-                               : 0;
+    return routing_key.len > 0 ? gv_fingerprint_rendezvous(0, routing_key) : 0;
 }
 
 static void resolve(const struct gv_naming_input *input, const struct gv_name_rule *rule,
@@ -26,7 +26,7 @@ static void resolve(const struct gv_naming_input *input, const struct gv_name_ru
     gv_names_resolve(names, rule, input->session, choices);
     if (choices->count > 1 && input->session == 0) {
         struct gv_slice opening = gv_conversation_find(input->prompt, input->body);
-        gv_names_resolve(names, rule, gv_naming_session(input->shared, opening), choices);
+        gv_names_resolve(names, rule, gv_naming_session(opening), choices);
     }
 }
 

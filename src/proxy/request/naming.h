@@ -42,7 +42,7 @@ struct gv_naming_input {
 };
 
 /** The identity of a conversation whose requests have this routing key; 0: the key is empty. */
-uint64_t gv_naming_session(const struct gv_proxy_shared *shared, struct gv_slice routing_key);
+uint64_t gv_naming_session(struct gv_slice routing_key);
 
 /** As gv_plan_make(), for the preferred model. `*naming` is NULL unless a rule applies; otherwise
  * the caller owns it. */

@@ -108,9 +108,7 @@ static enum gv_problem read_body(const struct reading *reading)
 /* The head stays on the loop, so its routing key is hashed before the body is read. */
 static uint64_t session_of(const struct gv_request *request, const struct gv_registry_view *view)
 {
-    return view->names != NULL
-               ? gv_naming_session(request->proxy->shared, gv_legs_routing_key(request))
-               : 0;
+    return view->names != NULL ? gv_naming_session(gv_legs_routing_key(request)) : 0;
 }
 
 /* ---- the end; on the loop ---- */

@@ -179,10 +179,10 @@ class Breaker:
 
 
 @contextlib.contextmanager
-def breaking(fleet: Fleet, engines: tuple[int, ...] = (0, 0, 0)) -> Iterator[Breaker]:
+def breaking(fleet: Fleet, engines: tuple[int, ...] = (0, 0, 0), options: tuple[str, ...] = ()) -> Iterator[Breaker]:
     """A router with a relay for each of `engines`. One engine can stand for several workers."""
     plans: dict[str, Plan] = {}
     with contextlib.ExitStack() as stack:
         urls = [stack.enter_context(Relay(fleet.engines[engine].port, plans)).url for engine in engines]
-        router = stack.enter_context(own_router(fleet, urls, "--disable-circuit-breaker"))
+        router = stack.enter_context(own_router(fleet, urls, "--disable-circuit-breaker", *options))
         yield Breaker(router, fleet.engines[engines[0]], plans)
