@@ -1,6 +1,7 @@
 /* usage_asking.c - see usage_asking.h. */
 #include "proxy/request/usage_asking.h"
 
+#include "grapevine/api/unasked_usage.h"
 #include "grapevine/engines/engine.h"
 
 #define NAME   "\"stream_options\""
@@ -11,7 +12,7 @@ static bool is_wanted(const struct gv_request *request)
     const char *whose = request->proxy->shared->config->stream_usage;
     enum gv_api api = request->client->api;
     if (whose == NULL || !request->plan.stream || request->retry.attempt > 1 ||
-        (api != GV_API_CHAT && api != GV_API_COMPLETIONS)) {
+        !gv_usage_needs_asking(api)) {
         return false;
     }
     return strcmp(whose, "all") == 0 ||
