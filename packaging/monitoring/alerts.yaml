@@ -89,6 +89,25 @@ groups:
           summary: "{{ $value }} requests wait inside {{ $labels.worker }}."
           description: "Add workers for its model, or raise the engine's batch size."
 
+      - alert: GrapevineModelSaturated
+        # Without the cause, whose changes would start the wait anew.
+        expr: max by (namespace, job, key) (gv_model_saturated) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Model {{ $labels.key }} is saturated: its requests wait."
+          description: "`vinectl status` and the dashboard give the cause and what would help."
+
+      - alert: GrapevineTenantAtLimit
+        expr: |
+          sum by (namespace, job, tenant) (rate(gv_tenant_limited_total[5m]))
+          / sum by (namespace, job, tenant) (rate(gv_tenant_ended_total[5m])) > 0.05
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "Limits refuse {{ $value | humanizePercentage }} of the requests of tenant {{ $labels.tenant }}."
+          description: "`vinectl tenants NAME` shows its use by model and key. Raise its limit, or ask it to send less."
+
       - alert: GrapevinePrefixCachingOff
         expr: max by (namespace, job, worker) (gv_worker_prefix_caching) == 0
         for: 30m

@@ -34,23 +34,26 @@ ENGINES = {
     "slow": (8005, "--max-running 1 --decode-ms 50"),
     "full": (8007, "--prefill-tps 1 --batch-tokens 16"),  # never ends a prefill, so further long prompts wait
 }
+# A tenant's key is its name. No worker has the model "absent", so its requests take the fallback.
+TENANTS = "--tenant-api-keys modest:modest greedy:greedy --tenant-token-limit greedy=5000"
+NAMES = "--model-alias alias=good --model-fallback absent=good"
 Results = dict[str, bool]
 
 
-def chat(node: int, model: str, stream: bool = True) -> str | None:
+def chat(node: int, model: str, stream: bool = True, tenant: str = "modest") -> str | None:
     # A prompt that is repeated would stay with the engine that has answered it.
     mark = time.time() if model in ("failing", "full") else ""
     prompt = f"{mark} Why do vines climb?" * (20000 if model == "full" else 200)
     body: dict[str, Any] = {"model": model, "messages": [{"role": "user", "content": prompt}]}
     if stream:
         body |= {"stream": True, "stream_options": {"include_usage": True}}
-    return ask(ROUTER + node, "/v1/chat/completions", json.dumps(body))
+    return ask(ROUTER + node, "/v1/chat/completions", json.dumps(body), tenant)
 
 
-def keep_asking(node: int, model: str) -> None:
+def keep_asking(node: int, model: str, tenant: str = "modest") -> None:
     def repeat() -> None:
         while True:
-            chat(node, model)
+            chat(node, model, tenant=tenant)
             time.sleep(0.2)
 
     threading.Thread(target=repeat, daemon=True).start()
@@ -83,7 +86,8 @@ class Cluster:
     def start_node(self, node: int, flags: str) -> Process:
         return self.start(
             f"{BIN}/grapevine --host 127.0.0.1 --port {ROUTER + node} --prometheus-port {ADMIN + node} --threads 1 "
-            f"--mesh-port {MESH + node} --seeds 127.0.0.1:{MESH} --load-monitor-interval 1 {flags}"
+            f"--mesh-port {MESH + node} --seeds 127.0.0.1:{MESH} --load-monitor-interval 1 {flags} "
+            f"{TENANTS} {NAMES}"
         )
 
     def start_prometheus(self) -> None:
@@ -120,8 +124,9 @@ class Cluster:
             process.popen.kill()
         ask(ENGINES["failing"][0], "/_mock/fault", '{"kind": "error", "count": 0}')
         ask(ENGINES["breaking"][0], "/_mock/fault", '{"kind": "close_mid_stream", "count": 0, "after_bytes": 600}')
-        for model in ("dying", "failing", "breaking", "forgetful"):
+        for model in ("dying", "failing", "breaking", "forgetful", "alias", "absent"):
             keep_asking(0, model)
+        keep_asking(0, "good", "greedy")
         for _ in range(6):
             keep_asking(1, "slow")
             keep_asking(0, "full")
