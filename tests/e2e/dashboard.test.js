@@ -8,6 +8,7 @@ import { startEngine, stop, until } from './programs.js';
 import { startStuckCluster } from './queues.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
+const MARKUP_NAME = '<b>coder';
 const browser = await startBrowser();
 after(() => browser.close());
 const pending = new Set(); // requests of the open page
@@ -156,13 +157,16 @@ test('names that look like markup stay text', async (t) => {
   // A node refuses such a name for a worker. The page must not rely on that, for any text.
   const overview = { ...await overviewOf(a), alarms: [{ level: '', text: '' }], events: [{ age_ms: 0, level: '', text: '' }] };
   overview.groups[0].saturation = SATURATION;
+  overview.tenants = [{ name: '' }];
+  overview.names = [{ name: '', fault: '', targets: [{ model: '', weight: 1 }], fallbacks: [''] }];
   const body = JSON.stringify(overview, (name, value) => (typeof value === 'string' ? `"'>${MARKUP}${name}` : value));
   await page.route('**/overview*', (route) => route.fulfill({ body }));
   await shows(page, '#workers', /<img src=x onerror=alert\(1\)>url/);
   await shows(page, '#alarms', /<img src=x onerror=alert\(1\)>text/);
   for (const [place, fields] of Object.entries({
     '#saturated': ['model', 'pool', 'cause', 'evidence', 'remedy'], '#models': ['model', 'cause'], '#events': ['text'],
-    '#filter-model': ['model'], '#filter-state': ['state'],
+    '#filter-model': ['model'], '#filter-state': ['state'], '#tenants': ['name'],
+    '#names th[scope=row]': ['name', 'fault'], '#names td:nth-child(2)': ['model'], '#names td:nth-child(3)': ['0'],
   })) {
     const text = await page.locator(place).textContent();
     for (const field of fields) assert.ok(text.includes(`${MARKUP}${field}`), `${place} has ${field}`);
@@ -224,7 +228,7 @@ test('a chart shows a gap as a gap, and is read by keys and by pointer', async (
 test('of 2,000 workers the worst come first, and filter, order and focus survive an update', async (t) => {
   const a = await startNode('a', null);
   const workers = Array.from({ length: 2000 }, (_, i) =>
-    ({ url: `engine-${i}`, in_flight: i, ...i < 1750 ? { state: 'ready' } : { state: 'not_ready', reason: 'refused' } }));
+    ({ url: `engine-${i}`, in_flight: i, ...i < 1750 ? { state: 'ready' } : { state: 'not_ready', reason: `10.0.0.1:${i} refused` } }));
   workers[700].state = 'pending';
   const decision = { worker: 'engine-1', status: 200, outcome: 'ok', age_ms: 0 };
   const overview = {
@@ -234,7 +238,7 @@ test('of 2,000 workers the worst come first, and filter, order and focus survive
     decisions: [...Array(19).fill(decision), { ...decision, worker: 'engine-2' }],
   };
   const page = await open(t, a, (opening) => answerWith(opening, () => overview));
-  await shows(page, '#workers', /List 250 workers\s+refused[^]*engine-700\s+pending[^]*engine-9\s[^]*engine-10\s[^]*1,701 more/);
+  await shows(page, '#workers', /List 250 workers\s+such as engine-1750\s+\S+ refused[^]*engine-700\s+pending[^]*engine-9\s[^]*engine-10\s[^]*1,701 more/);
   assert.equal((await names(page, '#workers')).length, 50);
   assert.deepEqual(await names(page, '#nodes'), ['vine-1', 'vine-2', 'vine-10']);
   assert.deepEqual(await names(page, '#decisions'), ['engine-1', 'engine-2']);
@@ -250,6 +254,27 @@ test('of 2,000 workers the worst come first, and filter, order and focus survive
   await page.keyboard.press('Enter');
   assert.deepEqual((await names(page, '#workers')).map((name) => name.slice(7, 11)), ['1991', '1995', '1997', '1999', '1993']);
   assert.equal(await page.locator('[aria-sort=ascending]').innerText(), 'In flight');
+});
+
+test('tenants are added up over nodes and models, next to their limits and the names of models', async (t) => {
+  const engines = [await startEngine('--speed', '0'), await startEngine('--speed', '0', '--model', 'next')];
+  const flags = ['--worker-urls', ...engines.map(({ url }) => url), '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
+    '--tenant-token-limit', 'acme=1000000', '--model-split', `${MARKUP_NAME}=mock-model:9`, `${MARKUP_NAME}=next:1`];
+  const a = await startNode('a', null, ...flags);
+  const b = await startNode('b', a, ...flags);
+  for (const node of [a, b]) await overviewWhen(node, ({ summary }) => summary.startsWith('2 of 2 nodes and 2 of 2 workers'));
+  const prompts = [];
+  for (const [node, model] of [[a, 'next'], [b, 'next'], [b, 'mock-model']]) {
+    prompts.push(JSON.parse((await chat(node, { model, headers: { 'x-tenant': 'acme' } })).text).usage.prompt_tokens);
+  }
+  await chat(a, { headers: { 'x-tenant': MARKUP } });
+  await Promise.all(Array.from({ length: 49 }, (_, i) => chat(b, { content: 'hi', headers: { 'x-tenant': `small-${i}` } })));
+  const { tenants } = await overviewWhen(a, (overview) => overview.has_more_tenants);
+  assert.deepEqual([tenants.length, tenants[0].requests, tenants[0].prompt_tokens], [50, 3, prompts[0] + prompts[1] + prompts[2]]);
+  const page = await open(t, a);
+  await shows(page, '#tenants', /acme\s+[\d.]+K\s+1M\s+<1%\s+3\s[^]*<img src=x[^]*lists all/);
+  await shows(page, '#names', /<b>coder\s+90%\s+mock-model\s+10%\s+next/);
+  assert.equal(await page.locator('img, b').count(), 0);
 });
 
 test('the page works behind a path prefix', async (t) => {

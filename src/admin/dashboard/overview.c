@@ -5,6 +5,7 @@
 #include "admin/dashboard/dashboard.h"
 #include "admin/dashboard/pressures.h"
 #include "admin/dashboard/recorder.h"
+#include "admin/dashboard/spending.h"
 #include "admin/dashboard/verdict.h"
 #include "admin/dashboard/waiting.h"
 #include "grapevine/mesh/model_rules.h"
@@ -31,6 +32,7 @@ enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin
     }
     overview->nodes = json_array();
     overview->histories = json_array();
+    overview->spending = json_object();
     overview->decisions = json_array();
     overview->failures = json_array();
     overview->tenants = json_object();
@@ -42,6 +44,7 @@ void gv_overview_deinit(struct gv_overview *overview)
     json_decref(overview->tenants);
     json_decref(overview->failures);
     json_decref(overview->decisions);
+    json_decref(overview->spending);
     json_decref(overview->histories);
     json_decref(overview->nodes);
     gv_mem_free(GV_MEM_GENERAL, overview->workers);
@@ -126,6 +129,7 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     merge_requests(overview->decisions, json_object_get(report, "decisions"), name, room);
     merge_requests(overview->failures, json_object_get(report, "failures"), name, room);
     json_array_append(overview->histories, json_object_get(report, "history"));
+    gv_spending_add(overview->spending, json_object_get(report, "tenants"));
     overview->report_count += 1;
 }
 
@@ -277,6 +281,7 @@ json_t *gv_overview_json(struct gv_overview *overview)
         gv_token_times_describe(&overview->token_times, !overview->lacks_token_times,
                                 json_object_get(json, "traffic"));
         gv_recorder_describe(overview->parts, overview->histories, json);
+        gv_spending_describe(overview->spending, shared->config, json);
         gv_verdict_set(json, &overview->per_second);
     }
     return json;

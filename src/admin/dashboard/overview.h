@@ -17,8 +17,9 @@ struct gv_overview_worker;
 
 struct gv_overview {
     struct gv_overview_worker *workers; /* owned; one for each of `view`, in its order */
-    json_t *nodes;                      /* owned, as the next four */
+    json_t *nodes;                      /* owned, as the next five */
     json_t *histories;                  /* of the reports that have one */
+    json_t *spending;                   /* see spending.h */
     json_t *decisions;
     json_t *failures;
     json_t *tenants;                    /* that wait; see waiting.h */

@@ -27,6 +27,9 @@ static const unsigned char elements_js[] = {
 static const unsigned char format_js[] = {
 #include "format.js.inc"
 };
+static const unsigned char tenants_js[] = {
+#include "tenants.js.inc"
+};
 static const unsigned char verdict_js[] = {
 #include "verdict.js.inc"
 };
@@ -49,6 +52,7 @@ static const struct file {
     {"dashboard.js", SCRIPT, dashboard_js, sizeof dashboard_js},
     {"elements.js", SCRIPT, elements_js, sizeof elements_js},
     {"format.js", SCRIPT, format_js, sizeof format_js},
+    {"tenants.js", SCRIPT, tenants_js, sizeof tenants_js},
     {"verdict.js", SCRIPT, verdict_js, sizeof verdict_js},
     {"workers.js", SCRIPT, workers_js, sizeof workers_js},
 };

@@ -5,7 +5,7 @@ import { address, amount, grouped, naturally, percent, plural, sum, whole } from
 import { causeOf } from './verdict.js';
 
 const ROWS = 50; // of each table
-const LIKE_FAULTS = 3; // so many workers with the same state and reason share a row
+const LIKE_FAULTS = 3; // so many workers with the same fault share a row
 
 const severity = ({ state }) => ['good', 'neutral', 'warning', 'bad'].indexOf(toneOf(state));
 const modelName = ({ model, pool }) => `${model || 'Model not known'}${pool === 'regular' ? '' : ` (${pool})`}`;
@@ -28,6 +28,7 @@ const MODEL_COLUMNS = [
     cell: ({ engines_needed, ready }) => element('span', { class: engines_needed > ready ? 'short' : '' }, whole(engines_needed)) },
   figure('In flight', (model) => model.in_flight, amount),
   figure('Engine queue', (model) => model.engine_waiting, amount, 'Queue'),
+  figure('Wait at routers', (model) => model.queued, amount, 'At routers'),
   figure('KV in use', (model) => model.kv_usage, percent),
   ...TRAFFIC_COLUMNS,
 ];
@@ -52,7 +53,7 @@ const byAddress = (a, b) => naturally(a.url, b.url);
 function nameOf({ url, alike, state, reason, model_count, listed_only_by }) {
   if (alike) {
     return [element('button', { type: 'button', 'data-state': state }, `List ${plural(alike.length, 'worker')}`),
-      note(reason), note(`${address(url)} and others`)];
+      note(`such as ${address(url)}`), note(reason)];
   }
   return [address(url), note(reason), note(model_count > 1 && `serves ${model_count} models`),
     note(listed_only_by && `listed only by ${listed_only_by}`)];
@@ -79,7 +80,11 @@ function comparison({ compare, value }) {
   return (a, b) => own(a, b) || byAddress(a, b);
 }
 
-const foldFaults = (found) => grouped(found, (worker) => (troubleOf(worker) ? [worker.state, worker.reason] : worker.url))
+// Reasons that differ only in addresses and numbers are alike.
+const faultOf = ({ url, state, reason = '' }) =>
+  [state, reason.replaceAll(url.replace(/^\w+:\/\//, ''), '').replace(/\S*\d\S*/g, '')];
+
+const foldFaults = (found) => grouped(found, (worker) => (troubleOf(worker) ? faultOf(worker) : worker.url))
   .flatMap((alike) => {
     if (alike.length < LIKE_FAULTS) return alike;
     const [{ url, state, reason, model }] = alike;
