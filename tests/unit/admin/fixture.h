@@ -8,6 +8,7 @@
 
 #include "grapevine/admin/server.h"
 #include "grapevine/config/routing.h"
+#include "grapevine/proxy/tenants.h"
 #include "support/process.h"
 #include "support/suite.h"
 #include "support/talk.h"
@@ -67,6 +68,9 @@ static inline void set_up(struct fixture *fixture, char *const *flags)
                                             shared->load, &shared->policies[pool]),
                               GV_OK);
     }
+    if (fixture->config.api_keys.count + fixture->config.tenant_api_keys.count > 0) {
+        CU_ASSERT_EQUAL_FATAL(gv_tenants_new(&fixture->config, NULL, &shared->tenants), GV_OK);
+    }
     const uint8_t zeros[32] = {0};
     gv_fingerprint_secret_init(&fixture->secret, zeros);
     shared->config = &fixture->config;
@@ -108,6 +112,7 @@ static inline void tear_down(struct fixture *fixture)
     for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
         gv_policy_free(fixture->shared.policies[pool]);
     }
+    gv_tenants_free(fixture->shared.tenants);
     gv_tries_free(fixture->shared.tries);
     gv_load_free(fixture->shared.load);
     gv_breakers_free(fixture->shared.breakers);
