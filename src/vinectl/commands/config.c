@@ -12,6 +12,8 @@
 
 #define PATH "/grapevine/v1/config"
 
+#define VALUE_BYTES_SHOWN 1000 /* of a longer list, only -o wide and JSON have the rest */
+
 /* With words: the options whose name has one of them. Without: those that were set. */
 static bool is_wanted(const struct context *context, const json_t *option)
 {
@@ -41,6 +43,19 @@ static void add_source(struct table *table, const json_t *option)
                                                                    : "restart");
 }
 
+static void add_value(const struct context *context, struct table *table, const char *value)
+{
+    bool is_long = !context->wide && strlen(value) > VALUE_BYTES_SHOWN;
+    const char *rest = is_long ? strchr(value + VALUE_BYTES_SHOWN, ' ') : NULL;
+    if (rest == NULL) {
+        table_text(table, value);
+        return;
+    }
+    json_t *text = json_sprintf("%.*s ... (-o wide shows all)", (int)(rest - value), value);
+    table_text(table, json_string_value(text));
+    json_decref(text);
+}
+
 static void print_options(const struct context *context, const json_t *config, size_t total)
 {
     static const char *const names[] = {"OPTION", "SOURCE", "CHANGE-BY", "VALUE", NULL};
@@ -54,7 +69,7 @@ static void print_options(const struct context *context, const json_t *config, s
     {
         table_text(&table, text_of(option, "name"));
         add_source(&table, option);
-        table_text(&table, text_of(option, "value"));
+        add_value(context, &table, text_of(option, "value"));
     }
     table_print(&table, context->headers);
     table_deinit(&table);
@@ -120,20 +135,22 @@ static enum outcome show_one(const struct context *context, json_t *wanted)
 
 /* ---- config --all-nodes ---- */
 
-static void add_group(struct table *table, const json_t *option, const json_t *nodes, bool is_all)
+static void add_group(const struct context *context, struct table *table, const json_t *option,
+                      const json_t *nodes, bool is_all)
 {
     char *names = join_texts(nodes, SIZE_MAX);
     char *digests = join_texts(json_object_get(option, "digests"), SIZE_MAX);
     table_text(table, text_of(option, "name"));
     table_text(table, is_all ? "(all)" : names);
     add_source(table, option);
-    table_text(table, digests[0] != '\0' ? digests : text_of(option, "value"));
+    add_value(context, table, digests[0] != '\0' ? digests : text_of(option, "value"));
     free(digests);
     free(names);
 }
 
 /* One row for each group of nodes that have the same value from the same source. */
-static void add_groups(struct table *table, const struct answers *answers, const char *name)
+static void add_groups(const struct context *context, struct table *table,
+                       const struct answers *answers, const char *name)
 {
     const json_t **options = new_array(answers->count, sizeof *options);
     for (size_t i = 0; i < answers->count; i++) {
@@ -149,7 +166,7 @@ static void add_groups(struct table *table, const struct answers *answers, const
             }
         }
         if (option != NULL) {
-            add_group(table, option, nodes,
+            add_group(context, table, option, nodes,
                       json_array_size(nodes) == answers->answered + answers->silent);
         }
         json_decref(nodes);
@@ -167,7 +184,7 @@ static void print_all_options(const struct context *context, const struct answer
     table_init(&table, names);
     json_object_foreach(wanted, name, unused)
     {
-        add_groups(&table, answers, name);
+        add_groups(context, &table, answers, name);
     }
     table_print(&table, context->headers);
     table_deinit(&table);
