@@ -4,6 +4,7 @@
 #include "grapevine/http/forward.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/net/work_queue.h"
+#include "grapevine/proxy/tally.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/request/metering.h"
 
@@ -130,6 +131,12 @@ static void write_access_log(struct gv_client *client, uint16_t status, enum gv_
         .protocol = gv_client_protocol(client),
     };
     gv_access_write(&client->proxy->access, &record);
+    if (to_worker || record.tenant[0] != '\0') { /* it shows that the key is still in use */
+        const struct gv_tally_request ended = {.tenant = gv_slice_text(record.tenant),
+                                               .key = gv_slice_text(record.api_key)};
+        gv_tally_add(&ended, client->proxy->shared->config->tenant_metrics_max,
+                     gv_loop_now_ms(client->proxy->loop));
+    }
 }
 
 /* Send a response whose body is known. HEAD gets the head that GET would get (RFC 9110, 9.3.2). */

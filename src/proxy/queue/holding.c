@@ -37,7 +37,8 @@ static void identify(struct gv_request *request)
                                  sizeof holding->tenant_name);
         holding->queued.tenant_name = holding->tenant_name;
         bool is_named = client->tenant != NULL || gv_terms_find(config, holding->tenant) != NULL;
-        holding->service = gv_queue_metrics_service(is_named ? holding->tenant_name : NULL);
+        holding->service = gv_queue_metrics_service(is_named ? holding->tenant_name : NULL,
+                                                    config->tenant_metrics_max);
     }
 }
 

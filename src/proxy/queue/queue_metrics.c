@@ -3,6 +3,7 @@
 
 #include "grapevine/base/log.h"
 #include "grapevine/net/loop.h"
+#include "grapevine/proxy/tally.h"
 
 #define WARN_EVERY_MS 60000u
 
@@ -96,8 +97,16 @@ void gv_queue_metrics_park(struct gv_queue_metrics *metrics, bool is_parked)
     gv_metric_set(metrics->parked_gauge, metrics->parked_count);
 }
 
-struct gv_metric *gv_queue_metrics_service(const char *tenant)
+struct gv_metric *gv_queue_metrics_service(const char *tenant, uint32_t series_max)
 {
-    const char *label = tenant != NULL ? tenant : "(other)"; /* no tenant has this name */
-    return gv_metric_get(&service_family, &label);
+    const char *other = GV_TALLY_OTHER;
+    struct gv_metric *cell = tenant != NULL ? gv_metric_find(&service_family, &tenant) : NULL;
+    if (cell != NULL) {
+        return cell;
+    }
+    cell = gv_metric_find(&service_family, &other);
+    if (tenant != NULL && gv_metric_cell_count(&service_family) - (cell != NULL) < series_max) {
+        return gv_metric_get(&service_family, &tenant);
+    }
+    return cell != NULL ? cell : gv_metric_get(&service_family, &other);
 }

@@ -46,7 +46,8 @@ void gv_queue_metrics_end(struct gv_queue_metrics *metrics, enum gv_priority pri
 /** A request begins to wait for an eligible worker, or ends that. */
 void gv_queue_metrics_park(struct gv_queue_metrics *metrics, bool is_parked);
 
-/** The counter of the tokens of a tenant; NULL stands for all whom the options do not name. */
-struct gv_metric *gv_queue_metrics_service(const char *tenant);
+/** The counter of the tokens of a tenant. Those behind the first `series_max` share one with NULL,
+ * which stands for all whom the options do not name. */
+struct gv_metric *gv_queue_metrics_service(const char *tenant, uint32_t series_max);
 
 #endif

@@ -4,6 +4,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/proxy/recent.h"
+#include "grapevine/proxy/sender.h"
 #include "grapevine/proxy/tally.h"
 #include "proxy/request/gate.h"
 #include "proxy/request/metering.h"
@@ -165,7 +166,8 @@ static struct gv_access_delays delays_of(const struct gv_request *request)
 /* A model that no worker serves is left out, or a client could fill the tally with names. */
 static void tally(const struct gv_request *request, const struct gv_access_record *record)
 {
-    bool is_served = record->key != NULL && record->key[0] != '\0';
+    bool is_served = (record->key != NULL && record->key[0] != '\0') ||
+                     (request->plan.leg_count > 0 && !request->plan.is_unlisted);
     const struct gv_tally_request ended = {.tenant = gv_slice_text(record->tenant),
                                            .model = is_served ? record->model : gv_slice_text(""),
                                            .key = gv_slice_text(record->api_key),
@@ -175,6 +177,21 @@ static void tally(const struct gv_request *request, const struct gv_access_recor
                                                record->problem == GV_PROBLEM_TENANT_LIMIT};
     gv_tally_add(&ended, request->proxy->shared->config->tenant_metrics_max,
                  gv_loop_now_ms(request->proxy->loop));
+}
+
+/* A request that was refused before it came to a queue has a tenant, too. */
+static const char *tenant_of(const struct gv_request *request, char named[GV_TENANT_NAME_MAX])
+{
+    const struct gv_client *client = request->client;
+    if (request->holding.tenant.len > 0) {
+        return request->holding.tenant_name;
+    }
+    if (client->tenant != NULL) {
+        return client->tenant->name;
+    }
+    (void)gv_slice_copy_text(gv_sender_named_tenant(request->proxy->shared->config, &client->head),
+                             named, GV_TENANT_NAME_MAX);
+    return named;
 }
 
 static void add_names(struct gv_access_record *record, const struct gv_naming *naming)
@@ -199,6 +216,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     const struct gv_holding *holding = &request->holding;
     const char *waited_key = holding->reason != NULL ? holding->key : "";
     uint32_t attempts = request->retry.attempt;
+    char named[GV_TENANT_NAME_MAX];
     drop_hidden_cached(request, leg);
     struct gv_access_record record = {
         .api = (uint32_t)client->api,
@@ -233,7 +251,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .body_bytes = request->relay.body_bytes,
         .retry_count = attempts > 0 ? attempts - 1 : 0,
         .request_id = client->request_id,
-        .tenant = holding->tenant.len > 0 ? holding->tenant_name : gv_request_head_tenant(client),
+        .tenant = tenant_of(request, named),
         .api_key = gv_request_head_key_name(client),
         .client = gv_stream_peer(client->stream),
         .protocol = gv_client_protocol(client),
