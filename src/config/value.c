@@ -6,6 +6,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/config/key_file.h"
+#include "grapevine/config/reload.h"
 #include "grapevine/config/variable.h"
 #include <ctype.h>
 #include <math.h>
@@ -515,6 +516,24 @@ enum gv_err gv_config_set_defaults(struct gv_loading *loading)
     return loading->config->config_file == NULL || loading->is_bad ? GV_ENOMEM : GV_OK;
 }
 
+void gv_config_drop_tenants(struct gv_config *config)
+{
+    if (config->api_keys.count > 1) { /* the only one may be the key of workers */
+        clear_list(&config->api_keys);
+    }
+    clear_list(&config->tenant_api_keys);
+    clear_list(&config->tenant_token_limits);
+    clear_list(&config->tenant_weights);
+    clear_list(&config->tenant_max_classes);
+    clear_list(&config->tenant_max_waits);
+    gv_mem_free(GV_MEM_GENERAL, config->tenant_terms);
+    config->tenant_terms = NULL;
+    config->tenant_terms_count = 0;
+    gv_mem_free(GV_MEM_GENERAL, config->limit_rules);
+    config->limit_rules = NULL;
+    config->limit_rule_count = 0;
+}
+
 void gv_config_deinit(struct gv_config *config)
 {
     size_t count;
@@ -528,11 +547,7 @@ void gv_config_deinit(struct gv_config *config)
         }
     }
     clear_prefills(config);
-    gv_mem_free(GV_MEM_GENERAL, config->tenant_terms);
-    config->tenant_terms = NULL;
-    gv_mem_free(GV_MEM_GENERAL, config->limit_rules);
-    config->limit_rules = NULL;
-    config->tenant_terms_count = 0;
+    gv_config_drop_tenants(config);
     gv_mem_free(GV_MEM_GENERAL, config->config_file);
     config->config_file = NULL;
 }

@@ -189,6 +189,7 @@ static void announce_start(struct gv_node *node)
 static void update_readiness(void *owner)
 {
     struct gv_node *node = owner;
+    gv_reload_reclaim(node);
     if (gv_start_knows_workers(node)) {
         gv_start_release(node);
     }

@@ -178,6 +178,9 @@ void gv_certs_close(struct gv_node *node);
 /** For SIGHUP and struct gv_reload_hooks. The outcome is logged. */
 bool gv_reload(void *owner, struct gv_reload_report *report);
 
+/** Free the tenants and keys of earlier reloads, if no loop uses them any more. */
+void gv_reload_reclaim(struct gv_node *node);
+
 /** Free what reloads have made. No loop may run any more. */
 void gv_reload_free(struct gv_node *node);
 

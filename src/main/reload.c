@@ -6,7 +6,8 @@
  *
  * The result is a new generation of what the loops share (proxy/latest.h). Requests under way and
  * workers' keys refer to earlier ones, so these stay until the node ends, and their number has a
- * limit. Service thread.
+ * limit. What grows with tenants and keys is freed as soon as all loops have left it. Service
+ * thread.
  */
 #include "grapevine/config/reload.h"
 #include "grapevine/base/access_output.h"
@@ -25,9 +26,11 @@
 
 struct gv_generation {
     struct gv_config config;
-    struct gv_proxy_shared shared;  /* owns the parts in which it differs from the one before */
+    struct gv_proxy_shared shared;  /* owns the other parts that are not those of the one before */
+    struct gv_tenants *tenants;     /* owned, until a generation that shares them takes them over */
     struct gv_generation *previous; /* owned; NULL: the start came before */
     uint32_t number;                /* from 1 */
+    bool has_dropped_tenants;       /* and so have all before it */
 };
 
 struct reload {
@@ -48,7 +51,7 @@ static void free_generation(struct gv_node *node, struct gv_generation *generati
         gv_policy_free(own->keyed[pool] != before->keyed[pool] ? own->keyed[pool] : NULL);
     }
     gv_admission_free(own->admission != before->admission ? own->admission : NULL);
-    gv_tenants_free(own->tenants != before->tenants ? own->tenants : NULL);
+    gv_tenants_free(generation->tenants);
     gv_quota_free(own->quota != before->quota ? own->quota : NULL);
     gv_config_deinit(&generation->config);
     gv_mem_free(GV_MEM_GENERAL, generation);
@@ -61,6 +64,22 @@ void gv_reload_free(struct gv_node *node)
         node->generation = newest->previous;
         free_generation(node, newest);
     }
+}
+
+void gv_reload_reclaim(struct gv_node *node)
+{
+    struct gv_generation *old = node->generation != NULL ? node->generation->previous : NULL;
+    if (old == NULL || old->has_dropped_tenants ||
+        gv_latest_confirmed_count(node->latest) < node->proxy_count) {
+        return;
+    }
+    for (; old != NULL && !old->has_dropped_tenants; old = old->previous) {
+        gv_tenants_free(old->tenants);
+        old->tenants = NULL;
+        gv_config_drop_tenants(&old->config);
+        old->has_dropped_tenants = true;
+    }
+    gv_mem_trim();
 }
 
 static void add_line(struct gv_buf *lines, const char *line)
@@ -169,7 +188,8 @@ static enum gv_err make_parts(struct reload *reload)
     }
     if (err == GV_OK && config->tenant_api_keys.count + config->api_keys.count > 0 &&
         (reload->changes[GV_RELOAD_KEYS] || reload->changes[GV_RELOAD_QUOTA])) {
-        err = gv_tenants_new(config, shared->quota, &shared->tenants);
+        err = gv_tenants_new(config, shared->quota, &reload->next->tenants);
+        shared->tenants = reload->next->tenants;
     }
     return err;
 }
@@ -243,6 +263,10 @@ static void commit(struct reload *reload)
     struct gv_node *node = reload->node;
     const struct gv_config *old = node->shared.config;
     const struct gv_proxy_shared *shared = &reload->next->shared;
+    if (reload->next->tenants == NULL && node->generation != NULL) {
+        reload->next->tenants = node->generation->tenants;
+        node->generation->tenants = NULL;
+    }
     node->generation = reload->next;
     reload->next = NULL;
     gv_mutex_lock(&node->lock);
@@ -306,6 +330,7 @@ bool gv_reload(void *owner, struct gv_reload_report *report)
         return false;
     }
     gv_notify_reloading();
+    gv_reload_reclaim(reload.node);
     reload.next = gv_mem_new(GV_MEM_GENERAL, sizeof *reload.next);
     if (reload.next == NULL) {
         refuse(&reload, "out of memory");

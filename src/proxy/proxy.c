@@ -286,7 +286,7 @@ static void sweep_endpoints(void *owner)
 static void on_tick(void *owner)
 {
     struct gv_proxy *proxy = owner;
-    gv_proxy_follow_reload(proxy);
+    gv_proxy_confirm_reload(proxy);
     if (proxy->awaits_port) {
         open_port(proxy);
     }

@@ -72,8 +72,9 @@ struct gv_proxy_message {
 };
 
 struct gv_proxy {
-    struct gv_loop *loop;                                /* borrowed */
-    const struct gv_proxy_shared *shared;                /* borrowed */
+    struct gv_loop *loop;                    /* borrowed */
+    const struct gv_proxy_shared *shared;    /* borrowed */
+    const struct gv_proxy_shared *confirmed; /* only compared; see gv_latest_confirm() */
     struct gv_listener *listeners[GV_PROXY_SOCKETS_MAX]; /* owned */
     uint32_t listener_count;                             /* 0 once they are closed */
     struct gv_addr addr;
@@ -156,6 +157,9 @@ void gv_proxy_acquire_view(struct gv_proxy *proxy);
 
 /** Change over to the options of the last reload, see latest.h. */
 void gv_proxy_follow_reload(struct gv_proxy *proxy);
+
+/** The same, and tell the node so. Only from a timer, where no caller has read the old options. */
+void gv_proxy_confirm_reload(struct gv_proxy *proxy);
 
 /** The current registry view; borrowed until the next call. */
 const struct gv_registry_view *gv_proxy_view(struct gv_proxy *proxy);

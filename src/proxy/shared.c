@@ -59,6 +59,15 @@ void gv_proxy_follow_reload(struct gv_proxy *proxy)
     }
 }
 
+void gv_proxy_confirm_reload(struct gv_proxy *proxy)
+{
+    gv_proxy_follow_reload(proxy);
+    if (proxy->confirmed != proxy->shared && proxy->shared->latest != NULL) {
+        proxy->confirmed = proxy->shared;
+        gv_latest_confirm(proxy->shared->latest, proxy->shared);
+    }
+}
+
 void gv_proxy_acquire_view(struct gv_proxy *proxy)
 {
     proxy->view = gv_registry_acquire(proxy->shared->registry);

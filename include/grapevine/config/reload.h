@@ -28,6 +28,10 @@ enum gv_config_outcome gv_config_load_into(int argc, char **argv, char **environ
                                            struct gv_config *config, struct gv_buf *out,
                                            struct gv_buf *err);
 
+/** Free what grows with the number of tenants and keys, in a configuration that has been replaced.
+ * The other values stay, and so does the answer of gv_config_worker_key(). */
+void gv_config_drop_tenants(struct gv_config *config);
+
 enum gv_reload_part gv_option_reload_part(const struct gv_option *option);
 
 /** Has the option another value? The keys of a file count for the option that has the same field.

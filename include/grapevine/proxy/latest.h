@@ -3,12 +3,15 @@
  *
  * Each loop changes over to it when a connection or request begins, and at its tick. So options,
  * keys and policies change together, and never during a routing decision. Requests under way still
- * point into earlier ones, which must live as long as the proxies. Any thread.
+ * point into earlier ones, which must live as long as the proxies. Only their tables of tenants and
+ * keys may go sooner, once every loop has confirmed a newer one: a loop reads these through its
+ * current gv_proxy_shared alone, and keeps no pointer into them. Any thread.
  */
 #ifndef GV_PROXY_LATEST_H
 #define GV_PROXY_LATEST_H
 
 #include "grapevine/base/err.h"
+#include <stdint.h>
 
 struct gv_latest;
 struct gv_proxy_shared;
@@ -22,5 +25,12 @@ void gv_latest_set(struct gv_latest *latest, const struct gv_proxy_shared *share
 
 /** NULL: none was set, or `latest` is NULL. */
 const struct gv_proxy_shared *gv_latest_find(struct gv_latest *latest);
+
+/** A loop has changed over to `shared`, and no function that read an earlier one is running on it.
+ * Once for each loop and `shared`. */
+void gv_latest_confirm(struct gv_latest *latest, const struct gv_proxy_shared *shared);
+
+/** How many loops have confirmed the newest one. */
+uint32_t gv_latest_confirmed_count(struct gv_latest *latest);
 
 #endif

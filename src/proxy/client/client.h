@@ -24,6 +24,7 @@
 #include "grapevine/http/coding.h"
 #include "grapevine/http/parser.h"
 #include "grapevine/net/stream.h"
+#include "grapevine/proxy/tenants.h"
 #include "proxy/client/access_log.h"
 #include "proxy/client/minimum_rate.h"
 
@@ -41,8 +42,6 @@ struct gv_client_connection;
 struct gv_pending_call;
 struct gv_proxy;
 struct gv_request;
-struct gv_api_key;
-struct gv_tenant;
 
 /* The head of a response. */
 struct gv_client_response {
@@ -123,13 +122,14 @@ struct gv_client {
     enum gv_steering steering; /* what is taken out of the request */
     enum gv_coding coding;     /* in which the router unpacks the body; IDENTITY: it does not */
     uint8_t form_matched;      /* see gv_steering_is_in_form() */
-    const struct gv_api_key *api_key; /* borrowed; NULL: none was shown */
-    const struct gv_tenant *tenant;   /* borrowed: the owner of the API key; NULL: not a tenant's */
-    uint32_t retry_after_s;           /* sent with TENANT_LIMIT and WAIT_LIMIT */
-    enum gv_problem request_problem;  /* why the request that arrives is refused; NONE: it is not */
-    const char *problem_detail;       /* static; what request_problem leaves open; NULL: nothing */
-    uint64_t since_ms;                /* when the state began, or a request head last progressed */
-    uint64_t started_us;              /* when the last byte of the request arrived */
+    const struct gv_tenant *tenant;     /* `key_owner`; NULL: the API key is not a tenant's */
+    struct gv_tenant key_owner;         /* copied, as the next: a reload frees the table of keys */
+    char key_name[GV_API_KEY_NAME_MAX]; /* "": no key was shown */
+    uint32_t retry_after_s;             /* sent with TENANT_LIMIT and WAIT_LIMIT */
+    enum gv_problem request_problem; /* why the request that arrives is refused; NONE: it is not */
+    const char *problem_detail;      /* static; what request_problem leaves open; NULL: nothing */
+    uint64_t since_ms;               /* when the state began, or a request head last progressed */
+    uint64_t started_us;             /* when the last byte of the request arrived */
     char request_id[GV_REQUEST_ID_BYTES];
     bool asks_description; /* of an engine; the answer is filtered, see description.h */
     bool has_head;

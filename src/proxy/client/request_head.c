@@ -59,7 +59,7 @@ static bool is_authorized(struct gv_client *client, const struct gv_head *head)
     const struct gv_config_list *keys = &shared->config->api_keys;
     bool is_open = keys->count == 0 && shared->tenants == NULL;
     client->tenant = NULL;
-    client->api_key = NULL;
+    client->key_name[0] = '\0';
     if (is_open || is_public(head->path)) {
         return true;
     }
@@ -75,9 +75,16 @@ static bool is_authorized(struct gv_client *client, const struct gv_head *head)
     if (given.len == 0) {
         return false;
     }
-    client->api_key = gv_tenants_find_key(shared->tenants, given);
-    client->tenant = client->api_key != NULL ? client->api_key->tenant : NULL;
-    return client->api_key != NULL;
+    const struct gv_api_key *key = gv_tenants_find_key(shared->tenants, given);
+    if (key == NULL) {
+        return false;
+    }
+    memcpy(client->key_name, key->name, sizeof client->key_name);
+    if (key->tenant != NULL) {
+        client->key_owner = *key->tenant;
+        client->tenant = &client->key_owner;
+    }
+    return true;
 }
 
 /* Does the admin API have a handler for this method and path that reads the body? */
@@ -284,7 +291,7 @@ const char *gv_request_head_tenant(const struct gv_client *client)
 
 const char *gv_request_head_key_name(const struct gv_client *client)
 {
-    return client->has_head && client->api_key != NULL ? client->api_key->name : "";
+    return client->has_head ? client->key_name : "";
 }
 
 /* ---- the request id ---- */

@@ -104,7 +104,7 @@ static void a_file_over_its_size_limit_is_an_error(void)
     char *large = malloc(GV_CONFIG_FILE_BYTES_MAX + 2);
     memset(large, '\n', GV_CONFIG_FILE_BYTES_MAX + 1);
     large[GV_CONFIG_FILE_BYTES_MAX + 1] = '\0';
-    refuses_file(large, "larger than 1 MiB");
+    refuses_file(large, "larger than 32 MiB");
     large[GV_CONFIG_FILE_BYTES_MAX] = '\0'; /* the very limit: an empty file */
     struct run run;
     load(&run, FLAGS("--config", write_file(large)), NULL);

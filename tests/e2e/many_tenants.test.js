@@ -1,0 +1,80 @@
+// 10,000 tenants with 100,000 keys, each tenant with a token limit and a weight: loading, reloading and the views.
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { bearer, chat, startNode } from './cluster.js';
+import { folder, replaceFile } from './discovery.js';
+import { startEngine, until } from './programs.js';
+import { expectRun, vinectl } from './vinectl.js';
+
+const TENANTS = 10000;
+const SERIES = 5;
+const file = `${folder}/many.yaml`;
+const log = `${folder}/many.log`;
+const keyOf = (number) => `sk-${String(number).padStart(40, '0')}`;
+const list = (name, count, item) => `${name}:\n${Array.from({ length: count }, (_, i) => `  - ${item(i)}\n`).join('')}`;
+// Each round replaces the oldest key.
+const configure = (round, limit = 1000000 + round) => replaceFile(file,
+  list('tenant_api_keys', 10 * TENANTS, (i) => `team-${(i + round) % TENANTS}@key-${i + round}:${keyOf(i + round)}`) +
+  list('tenant_token_limit', TENANTS, (i) => `team-${i}=${limit}`) + list('tenant_weight', TENANTS, (i) => `team-${i}=${1 + i % 9}`));
+
+configure(0);
+const engine = await startEngine('--prefill-tps', '0', '--decode-ms', '5');
+const began = Date.now();
+const node = await startNode('many', null, '--config', file, '--worker-urls', engine.url, '--api-key', 'sesame', '--threads', '2',
+  '--log-json', '--access-log', log, '--tenant-metrics-max', SERIES);
+const loadMs = Date.now() - began;
+const at = (...words) => vinectl(['--endpoint', node.url, '--timeout', '60', ...words]);
+const use = async (number) => (await chat(node, { content: 'vine', headers: bearer(keyOf(number)) })).status;
+const page = async () => (await fetch(`${node.metrics}/metrics`)).text();
+const mebibytes = async (series) => (await page()).split(`\n${series} `)[1].split('\n')[0] / 2 ** 20;
+const used = () => mebibytes('gv_memory_bytes{kind="general"}');
+
+test('reloads lose no request, and leave no earlier keys in memory', async (t) => {
+  const first = await used();
+  const stream = await fetch(`${node.url}/v1/completions`, { method: 'POST', headers: { ...bearer(keyOf(0)), 'x-request-id': 'long' },
+    body: JSON.stringify({ model: 'mock-model', prompt: 'a', max_tokens: 100000, ignore_eos: true, stream: true }) });
+  assert.equal(stream.status, 200);
+  let isDone = false;
+  const traffic = (async () => {
+    const statuses = new Set();
+    for (let i = 0; !isDone || i <= SERIES; i++) statuses.add(await use(100 + (i * 7919) % 90000));
+    return [...statuses];
+  })();
+  try {
+    // The second reload changes the limits alone, and so shares the keys of the first.
+    for (const [round, limit] of [[1], [1, 2000000], [2]]) {
+      configure(round, limit);
+      const since = Date.now();
+      expectRun(await at('reload'), 0);
+      const reloadMs = Date.now() - since;
+      await until('only the keys of the start and the present ones are left', async () => await used() < 2 * first + 1);
+      assert.deepEqual([await use(round - 1), await use(10 * TENANTS + round - 1)], [401, 200]);
+      t.diagnostic(`reload ${reloadMs} ms, resident ${Math.round(await mebibytes('process_resident_memory_bytes'))} MiB`);
+    }
+  } finally {
+    isDone = true;
+  }
+  assert.deepEqual(await traffic, [200]);
+  await stream.body.cancel();
+  const line = JSON.parse(await until('the line', () => /^.*"request_id":"long".*\n/m.exec(readFileSync(log, 'utf8'))?.[0]));
+  assert.deepEqual([line.tenant, line.api_key, line.status], ['team-0', 'key-0', 200]);
+  t.diagnostic(`start ${loadMs} ms, ${Math.round(first)} MiB`);
+});
+
+test('every metric by tenant ends at the bound', async () => {
+  const text = await page();
+  for (const name of ['service_tokens', 'ended', 'limited']) {
+    const tenants = [...text.matchAll(new RegExp(`^gv_tenant_${name}_total\\{tenant="(.*?)"`, 'gm'))].map((match) => match[1]);
+    assert.deepEqual([tenants.length, tenants.includes('(other)')], [SERIES + 1, true], name);
+  }
+});
+
+test('the views work at this size, and stay short', async () => {
+  const [config, wide, status, tenant] =
+    await Promise.all([at('config'), at('config', 'weight', '-o', 'wide'), at('status'), at('tenants', 'team-0')]);
+  expectRun(config, 0, /^tenant-api-keys .*100000/m, /^tenant-weight .* team-0=1 team-1=2 .{900,1000} \.\.\. \(-o wide shows all\)$/m);
+  expectRun(wide, 0, / team-9999=1$/m);
+  expectRun(status, 0);
+  expectRun(tenant, 0, /^key-0 +1 /m, /^key-100000 +2 /m);
+});
