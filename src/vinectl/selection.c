@@ -35,7 +35,7 @@ struct row {
 
 bool selection_is_allowed(const char *command)
 {
-    static const char *const commands[] = {"workers", "nodes", "explain"};
+    static const char *const commands[] = {"workers", "nodes", "explain", "models"};
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
         if (strcmp(commands[i], command) == 0) {
             return true;

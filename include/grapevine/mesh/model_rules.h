@@ -10,10 +10,12 @@
 #ifndef GV_MESH_MODEL_RULES_H
 #define GV_MESH_MODEL_RULES_H
 
-#include "grapevine/mesh/mesh.h"
+#include "grapevine/config/config.h"
 #include "grapevine/routing/names.h"
 
 #include <jansson.h>
+
+struct gv_mesh;
 
 /** The options have changed. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_mesh_set_option_rules(struct gv_mesh *mesh,

@@ -93,9 +93,10 @@ void gv_models_api_edit(const struct gv_admin_parts *parts, const struct gv_admi
         return;
     }
     enum gv_err err = gv_mesh_edit_rule(parts->mesh, edit, &version_ms, why);
-    if (err != GV_OK) {
-        gv_response_problem(response, err == GV_EINVAL ? GV_PROBLEM_BAD_FIELD : GV_PROBLEM_INTERNAL,
-                            "%s", why);
+    if (err == GV_EINVAL) {
+        gv_response_error(response, 400, "rule_refused", "%s", why);
+    } else if (err != GV_OK) {
+        gv_response_problem(response, GV_PROBLEM_INTERNAL, "%s", why);
     } else {
         const char *name = json_string_value(json_object_get(edit, "name"));
         const char *status = json_is_true(json_object_get(edit, "unset")) ? "unset" : "set";

@@ -108,21 +108,6 @@ static void add_rule(struct table *table, const json_t *rule)
     free(fallbacks);
 }
 
-static void print_rules(const struct context *context, const json_t *rules)
-{
-    static const char *const names[] = {"NAME",   "GOES TO", "FALLBACK", "SOURCE",
-                                        "SET BY", ">NOTE",   NULL};
-    static const char *const optional[] = {"SET BY", NULL};
-    struct table table;
-    table_init(&table, names);
-    table.optional = optional;
-    for (size_t i = 0; i < json_array_size(rules); i++) {
-        add_rule(&table, json_array_get(rules, i));
-    }
-    table_print(&table, context->headers);
-    table_deinit(&table);
-}
-
 static bool have_same_effect(const json_t *rules, const json_t *others)
 {
     static const char *const members[] = {"name", "targets", "fallbacks", "fallback_wait_ms"};
@@ -146,11 +131,11 @@ static const json_t *shown_answer(const struct answers *answers)
     return knows_rules(shown) ? shown : NULL;
 }
 
-static void print_verdict(const struct answers *answers, const json_t *shown, size_t faults)
+static void print_verdict(const struct answers *answers, const json_t *shown, size_t count,
+                          size_t faults)
 {
     const json_t *old = json_object_get(shown, "nodes_without_rules");
     const json_t *differing = json_object_get(shown, "nodes_that_differ");
-    size_t count = json_array_size(json_object_get(shown, "rules"));
     complain_of(old, too_old);
     complain_of(differing, "other rules are in force there; vinectl diff compares the options");
     if (faults > 0) {
@@ -163,6 +148,36 @@ static void print_verdict(const struct answers *answers, const json_t *shown, si
         print_verdict_line(answers, "%s: %zu nodes go by the same %zu rules", verdict_word(answers),
                            answers->answered, count);
     }
+}
+
+/* Print `shown` with the selected rules. false: the selection cannot be used. */
+static bool print_list(const struct context *context, const struct answers *answers, json_t *shown,
+                       size_t faults)
+{
+    static const char *const names[] = {"NAME",   "GOES TO", "FALLBACK", "SOURCE",
+                                        "SET BY", ">NOTE",   NULL};
+    static const char *const optional[] = {"SET BY", NULL};
+    json_t *rules = json_object_get(shown, "rules");
+    size_t count = json_array_size(rules);
+    struct table table;
+    table_init(&table, names);
+    table.optional = optional;
+    for (size_t i = 0; i < count; i++) {
+        add_rule(&table, json_array_get(rules, i));
+    }
+    bool is_usable = selection_apply(&context->selection, &table, rules);
+    if (is_usable && context->json) {
+        print_verdict_json(answers, json_incref(shown));
+    } else if (is_usable) {
+        print_models(context, json_object_get(shown, "models"));
+        if (count > 0) {
+            putchar('\n');
+            table_print(&table, context->headers);
+        }
+        print_verdict(answers, shown, count, faults);
+    }
+    table_deinit(&table);
+    return is_usable;
 }
 
 static enum outcome list(const struct context *context)
@@ -192,17 +207,8 @@ static enum outcome list(const struct context *context)
                    (json_array_size(old) == 0 || json_array_size(rules) == 0);
     json_object_set_new(shown, "nodes_without_rules", old);
     json_object_set_new(shown, "nodes_that_differ", differing);
-    if (context->json) {
-        print_verdict_json(&answers, json_incref(shown));
-    } else {
-        print_models(context, json_object_get(shown, "models"));
-        if (json_array_size(rules) > 0) {
-            putchar('\n');
-            print_rules(context, rules);
-        }
-        print_verdict(&answers, shown, faults);
-    }
-    outcome = answers_outcome(&answers, is_good);
+    outcome = print_list(context, &answers, shown, faults) ? answers_outcome(&answers, is_good)
+                                                           : OUTCOME_USAGE;
     answers_deinit(&answers);
     json_decref(shown);
     return outcome;

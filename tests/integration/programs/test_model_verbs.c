@@ -53,6 +53,8 @@ static void edits_are_checked_and_override_the_options(void)
     CU_ASSERT_EQUAL(run(a->port, ARGS("models")), 0);
     CU_ASSERT(printed("mock-model 90%, o/n:8b 10%") && printed("x after 1.5 s") &&
               printed("no worker serves o/n:8b") && strstr(all, "option") == NULL);
+    CU_ASSERT_EQUAL(run(a->port, ARGS("models", "--filter", "name=y")), 0);
+    CU_ASSERT(printed("x after") && strstr(all, "90%") == NULL && said("the same 3 rules"));
     CU_ASSERT_EQUAL(run(a->port, ARGS("models", "unset", "chat")), 0);
     CU_ASSERT(lists(a, "option"));
     gv_world_end(&world);
