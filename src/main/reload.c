@@ -185,6 +185,9 @@ static enum gv_err make_parts(struct reload *reload)
     }
     if (err == GV_OK && reload->changes[GV_RELOAD_QUOTA]) {
         err = gv_node_make_quota(config, &shared->quota);
+        if (shared->quota != NULL && reload->node->shared.quota != NULL) {
+            gv_quota_inherit(shared->quota, reload->node->shared.quota);
+        }
     }
     if (err == GV_OK && config->tenant_api_keys.count + config->api_keys.count > 0 &&
         (reload->changes[GV_RELOAD_KEYS] || reload->changes[GV_RELOAD_QUOTA])) {

@@ -30,7 +30,8 @@ const engine = await startEngine('--prefill-tps', '0');
 const common = ['--worker-urls', engine.url, '--enable-mesh', '--mesh-host', '127.0.0.1', '--mesh-port', '0',
   '--tenant-api-keys', 'acme:sk-acme', '--tenant-rate-limit', 'acme=90'];
 const flags = [...common, '--trust-tenant-header', '--tenant-header-name', 'x-tenant', '--tenant-rate-limit-enabled',
-  '--tenant-rate-limit-config', file, '--tenant-token-limit', 'green:mock-*=7000', '--api-key', 'sk-all'];
+  '--tenant-rate-limit-config', file, '--tenant-token-limit', 'green:mock-*=7000', '--api-key', 'sk-all',
+  '--model-alias', 'nickname=mock-model', '--model-fallback', 'absent=mock-model'];
 const first = await startRouter(...flags, '--node-name', 'a');
 const joining = (name) => ['--node-name', name, '--mesh-peer-urls', first.mesh];
 const nodes = [first, ...await Promise.all(['b', 'c'].map((name) => startRouter(...flags, ...joining(name))))];
@@ -75,12 +76,26 @@ test('the closest rule by model applies, in tokens and in requests', async () =>
   assert.equal((await ask(first, 'green', 1)).field('x-ratelimit-limit-tokens'), '7000');
 });
 
+test('no other name of a model is a way round its rule', async () => {
+  for (const name of ['nickname', 'absent', undefined]) {
+    const answer = await until(`the name ${name}`, async () => {
+      const one = await post(first, 'green', { ...body(1), model: name });
+      await one.text();
+      return one.ok && one;
+    }, 10);
+    assert.equal(answer.headers.get('x-ratelimit-limit-tokens'), '7000', name);
+  }
+});
+
 test('usage settles the reservation, and a reload of the file keeps what was spent', async () => {
   const { usage } = await ask(first, 'red', 4000);
   writeFileSync(file, policy(60000));
   first.child.kill('SIGHUP');
   await until('the reload', async () => (await ask(first, 'red', 70000)).field('x-ratelimit-limit-tokens') === '60000');
   assert.equal(left(await ask(first, 'red', 70000)), 60000 - usage.total_tokens);
+  const table = spawnSync(`${process.env.GV_BIN}/vinectl`, ['--endpoint', first.url, 'tenants'],
+    { encoding: 'utf8', timeout: 60000, env: { GRAPEVINE_API_KEY: 'sk-all' } });
+  assert.match(table.stdout + table.stderr, new RegExp(`^red .* 60,?000 +${String(60000 - usage.total_tokens).replace(/\d{3}$/, ',?$&')}$`, 'm'));
 });
 
 // A long answer holds most of the limit until its client leaves, which it does at the first refusal.

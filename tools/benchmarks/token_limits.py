@@ -1,8 +1,9 @@
 """tools/bench token-limits [--only minutes,cpu,instructions] [--seconds N] [--requests N]
     how closely three nodes keep a tenant's token limit, and what a request of such a tenant costs
 
-`minutes`: the tenant asks for some four times its limit, with prompts of 100 to 100,000 tokens, and moves to another node
-every 20 s. A prompt counts when it is sent, and its output evenly until its end. Another tenant uses half of its limit.
+`minutes`: the tenant asks for some four times its limit, with prompts of 100 to 100,000 tokens, and moves to another
+node every 20 s. A prompt counts when it is sent, and its output evenly until its end.
+Another tenant uses half of its limit.
 `cpu`, `instructions`: one router gets requests of 2 KB with 32 tokens of output; each has a key. `instructions` needs
 valgrind, and counts none of the kernel, which has most of the time.
 """

@@ -44,6 +44,9 @@ GV_MUST_USE enum gv_err gv_quota_new(const struct gv_quota_limit *limits, uint32
                                      uint64_t now_us, struct gv_quota **quota);
 void gv_quota_free(struct gv_quota *quota); /* NULL is fine */
 
+/** Take over the state of the limits that are the same in `old`. Before `quota` is shared. */
+void gv_quota_inherit(struct gv_quota *quota, struct gv_quota *old);
+
 /** The number of tenants that have a limit. */
 uint32_t gv_quota_count(const struct gv_quota *quota);
 const char *gv_quota_name(const struct gv_quota *quota, uint32_t tenant);

@@ -3,6 +3,7 @@
  * ?tenant=NAME it is what one tenant has used, by model and by key.
  */
 #include "admin/admin_internal.h"
+#include "grapevine/config/limit_rules.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/proxy/tally.h"
 
@@ -32,6 +33,25 @@ static void add_row(void *owner, const struct gv_tally_row *row)
     json_array_append_new(listing->rows, json);
 }
 
+/* Unlike the counts, these hold for the whole cluster, and for all models together. */
+static void add_limits(const struct gv_proxy_shared *shared, json_t *rows)
+{
+    size_t at;
+    json_t *row;
+    json_array_foreach(rows, at, row)
+    {
+        const char *name = json_string_value(json_object_get(row, "tenant"));
+        struct gv_allowance_limit limit;
+        if (name != NULL && strcmp(name, GV_TALLY_NO_TENANT) != 0 &&
+            strcmp(name, GV_TALLY_OTHER) != 0 &&
+            gv_limit_rules_tokens(shared->config, gv_slice_text(name), &limit)) {
+            double left = gv_allowance_left(shared->allowance, &limit);
+            json_object_set_new(row, "token_limit", json_integer((json_int_t)limit.most));
+            json_object_set_new(row, "tokens_left", json_integer((json_int_t)left));
+        }
+    }
+}
+
 void gv_tenants_api_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                         struct gv_response *response)
 {
@@ -41,6 +61,7 @@ void gv_tenants_api_get(const struct gv_admin_parts *parts, const struct gv_admi
     struct listing models = {.tenant = tenant, .column = "model", .rows = json_array()};
     struct listing keys = {.tenant = tenant, .column = "key", .rows = json_array()};
     gv_tally_each(GV_TALLY_MODELS, now_ms, add_row, &models);
+    add_limits(parts->shared, models.rows);
     if (tenant[0] != '\0') {
         gv_tally_each(GV_TALLY_KEYS, now_ms, add_row, &keys);
     }

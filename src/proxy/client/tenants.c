@@ -30,9 +30,8 @@ uint32_t gv_tenants_limits(const struct gv_config *config,
     const struct gv_config_list *list = &config->tenant_rate_limits;
     GV_ASSERT(list->count <= GV_TENANT_LIMITS_MAX);
     uint32_t count = 0;
-    for (size_t i = 0; i < list->count; i++) { /* limit_rules.h has the default and the keyless */
-        if (gv_tenant_limit_parse(list->items[i], names[count], &limits[count].per_second) &&
-            gv_tenant_has_key(config, names[count])) {
+    for (size_t i = 0; i < list->count; i++) { /* limit_rules.h has the default */
+        if (gv_tenant_limit_parse(list->items[i], names[count], &limits[count].per_second)) {
             limits[count].tenant = names[count];
             count += 1;
         }

@@ -5,12 +5,31 @@
 #include "grapevine/proxy/sender.h"
 #include "grapevine/proxy/tenants.h"
 #include <inttypes.h>
+#include <string.h>
 
 /* Some policies do not read the prompt; then the size of the body stands for it. */
 static uint64_t estimate_prompt(const struct gv_request *request)
 {
     uint64_t bytes = request->plan.text_bytes > 0 ? request->plan.text_bytes : request->body.len;
     return (uint64_t)((double)bytes / GV_LOAD_BYTES_PER_TOKEN);
+}
+
+/* A request that any worker may serve has the model of its key, "pool::model". */
+static struct gv_slice model_of(const struct gv_request *request)
+{
+    const struct gv_plan *plan = &request->plan;
+    const char *mark =
+        plan->model.len == 0 && plan->leg_count > 0 ? strstr(plan->legs[0].key, "::") : NULL;
+    return mark != NULL ? gv_slice_text(mark + 2) : plan->model;
+}
+
+static bool has_same_accounts(const struct gv_charge *a, const struct gv_charge *b)
+{
+    uint32_t i = 0;
+    while (i < a->count && i < b->count && a->parts[i].limit.id == b->parts[i].limit.id) {
+        i++;
+    }
+    return i == a->count && i == b->count;
 }
 
 static void explain(struct gv_request *request)
@@ -28,7 +47,7 @@ static void explain(struct gv_request *request)
 enum gv_problem gv_metering_ask(struct gv_request *request)
 {
     const struct gv_proxy_shared *shared = request->proxy->shared;
-    if (shared->config->limit_rule_count == 0 || request->charge != NULL) {
+    if (shared->config->limit_rule_count == 0 && request->charge == NULL) {
         return GV_PROBLEM_NONE;
     }
     const struct gv_tenant *tenant = request->client->tenant;
@@ -38,7 +57,11 @@ enum gv_problem gv_metering_ask(struct gv_request *request)
                                : gv_sender_named_tenant(shared->config, &request->client->head);
     struct gv_charge charge = {.prompt_tokens = estimate_prompt(request),
                                .max_tokens = request->prompt.max_tokens};
-    gv_limit_rules_find(shared->config, name, request->plan.model, has_quota, &charge);
+    gv_limit_rules_find(shared->config, name, model_of(request), has_quota, &charge);
+    if (request->charge != NULL && has_same_accounts(request->charge, &charge)) {
+        return GV_PROBLEM_NONE;
+    }
+    gv_metering_settle(request, 0, 0);
     if (charge.count == 0) {
         return GV_PROBLEM_NONE;
     }

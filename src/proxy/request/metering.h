@@ -8,7 +8,8 @@
 #include "proxy/request/request_internal.h"
 
 /** The request has its plan: reserve what it is expected to spend. Returns GV_PROBLEM_NONE, or the
- * error for the client, explained in request->detail. */
+ * error for the client, explained in request->detail. Call it again when the model may have
+ * changed. */
 enum gv_problem gv_metering_ask(struct gv_request *request);
 
 /** Append the x-ratelimit-* fields, and retry-after-ms after a refusal. Errors: those of `out`. */

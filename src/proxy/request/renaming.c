@@ -8,6 +8,7 @@
 #include "proxy/pd/handover.h"
 #include "proxy/pd/skipping.h"
 #include "proxy/request/legs.h"
+#include "proxy/request/metering.h"
 #include "proxy/request/naming.h"
 
 #define NAME_BYTES_MAX (12u * GV_WORKER_MODEL_MAX) /* model and adapter, every byte escaped */
@@ -176,6 +177,10 @@ enum gv_problem gv_renaming_choose(struct gv_request *request)
         gv_naming_use(naming, option, &request->plan);
         naming->moved_us = gv_clock_us();
         gv_holding_follow_plan(request);
+    }
+    enum gv_problem problem = gv_metering_ask(request);
+    if (problem != GV_PROBLEM_NONE) {
+        return problem;
     }
     const char *model = naming->options[option].model;
     if (naming->written == model) {

@@ -133,7 +133,8 @@ static bool place(struct gv_request *request, struct gv_retry_event *failure)
         request->times.decided_us = gv_clock_us();
     }
     if (problem != GV_PROBLEM_NONE) {
-        bool is_final = problem == GV_PROBLEM_WAIT_LIMIT; /* whatever has failed before */
+        /* whatever has failed before */
+        bool is_final = problem == GV_PROBLEM_WAIT_LIMIT || problem == GV_PROBLEM_TENANT_LIMIT;
         *failure = (struct gv_retry_event){
             .kind = is_final ? GV_RETRY_REFUSED : GV_RETRY_NOT_PICKED, .problem = problem};
         return false;

@@ -154,6 +154,18 @@ void gv_quota_free(struct gv_quota *quota)
     }
 }
 
+void gv_quota_inherit(struct gv_quota *quota, struct gv_quota *old)
+{
+    gv_mutex_lock(&old->lock);
+    for (uint32_t i = 0; i < quota->count; i++) {
+        uint32_t at = gv_quota_find(old, quota->tenants[i].name);
+        if (at != GV_QUOTA_NONE && old->tenants[at].limit == quota->tenants[i].limit) {
+            quota->tenants[i] = old->tenants[at];
+        }
+    }
+    gv_mutex_unlock(&old->lock);
+}
+
 uint32_t gv_quota_count(const struct gv_quota *quota)
 {
     return quota->count;

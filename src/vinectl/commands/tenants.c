@@ -26,6 +26,10 @@ static void add_row(json_t *sums, const json_t *row, const char *column)
         uint64_t total = number_of(sum, counts[i]) + number_of(row, counts[i]);
         json_object_set_new(sum, counts[i], json_integer((json_int_t)total));
     }
+    if (strcmp(column, "tenant") == 0 && json_object_get(row, "token_limit") != NULL) {
+        json_object_set(sum, "token_limit", json_object_get(row, "token_limit"));
+        json_object_set(sum, "tokens_left", json_object_get(row, "tokens_left"));
+    }
     if (json_object_get(sum, "idle_s") == NULL ||
         number_of(row, "idle_s") < number_of(sum, "idle_s")) {
         json_object_set_new(sum, "idle_s", json_integer((json_int_t)number_of(row, "idle_s")));
@@ -75,8 +79,11 @@ static json_t *add_up(const struct answers *answers, const char *member, const c
 static void print_rows(const struct context *context, const json_t *rows, const char *title,
                        const char *column)
 {
-    const char *const names[] = {title,     "#REQUESTS",  "#LIMITED",    "#PROMPT", "#CACHED",
-                                 "#OUTPUT", "#ESTIMATED", "#TOKENS/MIN", "#IDLE",   NULL};
+    bool has_limits = strcmp(column, "tenant") == 0;
+    const char *const names[] = {
+        title,     "#REQUESTS",  "#LIMITED",    "#PROMPT", "#CACHED",
+        "#OUTPUT", "#ESTIMATED", "#TOKENS/MIN", "#IDLE",   has_limits ? "#LIMIT/MIN" : NULL,
+        "#LEFT",   NULL};
     struct table table;
     size_t at;
     json_t *row;
@@ -88,6 +95,13 @@ static void print_rows(const struct context *context, const json_t *rows, const 
             table_number(&table, number_of(row, counts[i]));
         }
         table_age(&table, number_of(row, "idle_s"));
+        if (json_object_get(row, "token_limit") != NULL) {
+            table_number(&table, number_of(row, "token_limit"));
+            table_number(&table, number_of(row, "tokens_left"));
+        } else if (has_limits) {
+            table_text(&table, "-");
+            table_text(&table, "-");
+        }
     }
     table_print(&table, context->headers);
     table_deinit(&table);

@@ -257,7 +257,22 @@ static void the_reported_demand_of_a_node_is_capped_at_the_limit(void)
     gv_quota_free(quota);
 }
 
-GV_SUITE("routing/quota", GV_CASE(a_single_node_admits_the_limit_with_a_burst_of_one_second),
+static void a_reload_refills_only_a_limit_that_has_changed(void)
+{
+    struct gv_quota *old = open_with(1);
+    uint32_t after_s;
+    CU_ASSERT(gv_quota_ask(old, 0, 0, &after_s));
+    for (int limit = 1; limit <= 2; limit++) {
+        struct gv_quota *quota = open_with(limit);
+        gv_quota_inherit(quota, old);
+        CU_ASSERT_EQUAL(gv_quota_ask(quota, 0, 0, &after_s), limit == 2);
+        gv_quota_free(quota);
+    }
+    gv_quota_free(old);
+}
+
+GV_SUITE("routing/quota", GV_CASE(a_reload_refills_only_a_limit_that_has_changed),
+         GV_CASE(a_single_node_admits_the_limit_with_a_burst_of_one_second),
          GV_CASE(a_limit_below_one_per_second_sets_a_longer_retry_after),
          GV_CASE(tenants_are_independent_and_unknown_ones_have_no_limit),
          GV_CASE(invalid_names_and_limits_are_refused),
