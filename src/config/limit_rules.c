@@ -189,8 +189,9 @@ void gv_config_check_limit_rules(struct gv_loading *loading)
     if (loading->config->limit_file[0] != '\0') {
         gv_limit_file_read(loading, &rules);
     }
-    if (rules.len > 0) {
-        keep(loading, gv_buf_slice(&rules));
+    struct gv_slice bytes = gv_buf_slice(&rules);
+    if (bytes.len > 0 && bytes.data != NULL) {
+        keep(loading, bytes);
     }
     gv_buf_deinit(&rules);
 }

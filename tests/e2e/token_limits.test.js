@@ -93,8 +93,9 @@ test('usage settles the reservation, and a reload of the file keeps what was spe
   first.child.kill('SIGHUP');
   await until('the reload', async () => (await ask(first, 'red', 70000)).field('x-ratelimit-limit-tokens') === '60000');
   assert.equal(left(await ask(first, 'red', 70000)), 60000 - usage.total_tokens);
-  const table = spawnSync(`${process.env.GV_BIN}/vinectl`, ['--endpoint', first.url, 'tenants'],
-    { encoding: 'utf8', timeout: 60000, env: { GRAPEVINE_API_KEY: 'sk-all' } });
+  writeFileSync(`${folder}/key`, 'sk-all\n', { mode: 0o600 });
+  const table = spawnSync(`${process.env.GV_BIN}/vinectl`, ['--endpoint', first.url, '--api-key-file', `${folder}/key`,
+    'tenants'], { encoding: 'utf8', timeout: 60000 });
   assert.match(table.stdout + table.stderr, new RegExp(`^red .* 60,?000 +${String(60000 - usage.total_tokens).replace(/\d{3}$/, ',?$&')}$`, 'm'));
 });
 

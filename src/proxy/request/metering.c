@@ -1,6 +1,7 @@
 /* metering.c - see metering.h. */
 #include "proxy/request/metering.h"
 
+#include "grapevine/base/text.h"
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/proxy/sender.h"
 #include "grapevine/proxy/tenants.h"
@@ -90,13 +91,22 @@ static enum gv_err append_limit(const struct gv_charge *charge, bool is_tokens, 
     if (least == NULL) {
         return GV_OK;
     }
-    const char *unit = is_tokens ? "tokens" : "requests";
-    return gv_buf_append_format(out,
-                                "x-ratelimit-limit-%s: %" PRIu64 "\r\n"
-                                "x-ratelimit-remaining-%s: %" PRIu64 "\r\n"
-                                "x-ratelimit-reset-%s: %" PRIu64 "s\r\n",
-                                unit, (uint64_t)least->limit.most, unit, (uint64_t)least->left,
-                                unit, (least->reset_ms + 999) / 1000);
+    static const struct gv_slice texts[2][3] = {
+        {GV_SLICE("x-ratelimit-limit-requests: "), GV_SLICE("\r\nx-ratelimit-remaining-requests: "),
+         GV_SLICE("\r\nx-ratelimit-reset-requests: ")},
+        {GV_SLICE("x-ratelimit-limit-tokens: "), GV_SLICE("\r\nx-ratelimit-remaining-tokens: "),
+         GV_SLICE("\r\nx-ratelimit-reset-tokens: ")}};
+    uint64_t numbers[3] = {(uint64_t)least->limit.most, (uint64_t)least->left,
+                           (least->reset_ms + 999) / 1000};
+    char lines[192]; /* printf() would cost as much as the limit itself */
+    size_t len = 0;
+    for (size_t i = 0; i < 3; i++) {
+        memcpy(lines + len, texts[is_tokens][i].data, texts[is_tokens][i].len);
+        len += texts[is_tokens][i].len;
+        len += gv_text_decimal(numbers[i], lines + len);
+    }
+    enum gv_err err = gv_buf_append(out, gv_slice_of(lines, len));
+    return err == GV_OK ? gv_buf_append_text(out, "s\r\n") : err;
 }
 
 enum gv_err gv_metering_lines(const struct gv_request *request, struct gv_buf *out)

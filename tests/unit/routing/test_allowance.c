@@ -2,6 +2,7 @@
  * test_allowance.c - token limits: the rules at one node, and three nodes with late reports in
  * virtual time.
  */
+#include "grapevine/base/assert.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/allowance.h"
 #include "support/suite.h"
@@ -216,7 +217,7 @@ static void send_one(struct cluster *cluster, uint32_t node, uint64_t now_ms)
 static struct cluster *simulate(uint64_t seed, uint64_t cut_s, uint64_t healed_s)
 {
     struct cluster *cluster = calloc(1, sizeof *cluster);
-    CU_ASSERT_PTR_NOT_NULL_FATAL(cluster);
+    GV_ASSERT(cluster != NULL);
     gv_prng_init(&cluster->prng, seed);
     for (uint32_t i = 0; i < NODES; i++) {
         cluster->nodes[i] = open_node();
