@@ -3,6 +3,7 @@
  * moves to another model.
  */
 #include "grapevine/proxy/explain.h"
+#include "grapevine/proxy/unserved.h"
 #include "grapevine/routing/names.h"
 #include "support/packing.h"
 #include "waiting_rig.h"
@@ -183,6 +184,8 @@ static void a_fallback_takes_over_when_the_last_worker_dies_before_output(void)
     struct gv_fake *first = add_model("m");
     struct gv_fake *second = add_model(LONG);
     long before = fallbacks();
+    CU_ASSERT_EQUAL(gv_metric_register(&gv_unserved_family), GV_OK);
+    const struct gv_metric *unserved = gv_metric_get(&gv_unserved_family, (const char *[]){"m"});
     set_fallback(0);
     start();
     CU_ASSERT(is_answered(POST(.user = 1)) && last_engine[1] == first);
@@ -190,6 +193,7 @@ static void a_fallback_takes_over_when_the_last_worker_dies_before_output(void)
     CU_ASSERT(is_answered(POST(.user = 2)) && last_engine[2] == second);
     CU_ASSERT(gv_fake_was_sent(second, "\"model\":\"" LONG "\","));
     GV_AWAIT(fallbacks() == before + 1);
+    CU_ASSERT_EQUAL(gv_metric_value(unserved), 1);
     stop();
 }
 

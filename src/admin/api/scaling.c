@@ -54,7 +54,7 @@ static void declare_targets(const struct gv_proxy_shared *shared)
     const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
     for (uint32_t i = 0; i < gv_names_count(view->names); i++) {
         struct gv_name_choices choices;
-        gv_names_resolve(view->names, gv_names_get(view->names, i), 0, &choices);
+        gv_names_reach(view->names, gv_names_get(view->names, i), &choices);
         for (uint32_t at = 0; at < choices.count; at++) {
             declare(shared, choices.list[at].model);
         }

@@ -311,6 +311,14 @@ static enum gv_problem go(struct gv_request *request, enum gv_problem problem, e
     return problem;
 }
 
+void gv_holding_note_unserved(struct gv_request *request)
+{
+    if (!request->holding.has_lacked_worker) {
+        request->holding.has_lacked_worker = true;
+        gv_unserved_note(request->plan.model);
+    }
+}
+
 enum gv_problem gv_holding_choose(struct gv_request *request)
 {
     static const struct gv_standing exempt = {.position = GV_POSITION_EXEMPT};
@@ -350,9 +358,8 @@ enum gv_problem gv_holding_choose(struct gv_request *request)
         problem = gv_legs_choose(request, &exempt, &hold);
     }
     bool has_none = problem == GV_PROBLEM_NO_AVAILABLE || problem == GV_PROBLEM_NO_PAIR;
-    if (has_none && !holding->has_lacked_worker) {
-        holding->has_lacked_worker = true;
-        gv_unserved_note(request->plan.model);
+    if (has_none) {
+        gv_holding_note_unserved(request);
     }
     return has_none && may_park && awaits_worker(request) ? park(request)
                                                           : go(request, problem, end, &hold);
@@ -367,6 +374,11 @@ void gv_holding_follow_plan(struct gv_request *request)
     }
     if (holding->key != NULL) {
         holding->key = request->plan.legs[0].key;
+    }
+    holding->has_lacked_worker = false;
+    if (holding->state == GV_HOLDING_PARKED) { /* it is demand for the new model now */
+        publish_parked(request, false);
+        publish_parked(request, true);
     }
 }
 

@@ -76,6 +76,9 @@ enum gv_problem gv_holding_choose(struct gv_request *request);
  * rank for gv_holding_choose(), which must follow. */
 void gv_holding_follow_plan(struct gv_request *request);
 
+/** The model of the plan does not serve the request now. It is counted once for each model. */
+void gv_holding_note_unserved(struct gv_request *request);
+
 /** The request ends: it leaves its queue, and its answer counts as service. Before it is logged. */
 void gv_holding_finish(struct gv_request *request);
 

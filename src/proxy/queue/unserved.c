@@ -5,7 +5,8 @@
 
 const struct gv_metric_family gv_unserved_family = {
     .name = "gv_model_requests_unserved_total",
-    .help = "Requests at this node that found no eligible worker of a known model.",
+    .help = "Requests at this node that found no eligible worker of a known model, or left it "
+            "for a fallback.",
     .type = GV_METRIC_COUNTER,
     .labels = {"model"}};
 

@@ -174,6 +174,7 @@ enum gv_problem gv_renaming_choose(struct gv_request *request)
     gv_skipping_undo(&request->plan);
     uint32_t option = naming->count > 1 ? pick(request) : 0;
     if (option != naming->current) {
+        gv_holding_note_unserved(request);
         gv_naming_use(naming, option, &request->plan);
         naming->moved_us = gv_clock_us();
         gv_holding_follow_plan(request);

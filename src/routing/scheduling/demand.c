@@ -33,8 +33,10 @@ struct sample {
     double requests, engine_waiting;
     double unlimited_running; /* the most that a worker without a known limit has reported */
     double kv_bytes, working_bytes, backlog_bytes;
-    double usage;      /* reported shares of KV memory, in workers */
-    double prefilling; /* in workers */
+    double usage;            /* reported shares of KV memory, in workers */
+    double prefilling;       /* in workers */
+    double crowding;         /* in workers: the time for which requests hold up each other */
+    double crowded_requests; /* the part of `requests` that is in flight only because of that */
     bool is_active;
 };
 
@@ -220,7 +222,8 @@ static void add_limits(struct sample *sample, const struct gv_worker *worker,
 }
 
 /* `share` is the part of the worker's load that belongs to the model. */
-static void add_load(struct sample *sample, const struct reading *reading, double share)
+static void add_load(struct sample *sample, enum gv_pool pool, const struct reading *reading,
+                     double share)
 {
     sample->requests += share * reading->load;
     sample->engine_waiting += share * reading->waiting;
@@ -231,9 +234,19 @@ static void add_load(struct sample *sample, const struct reading *reading, doubl
     }
     /* The mean of this over time is the share of its time that the worker spends on prompts. */
     double work_ms = reading->backlog_bytes / reading->service.prefill_bytes_per_ms;
+    double prefilling = 0;
     if (work_ms > 0) {
-        double busy = work_ms / (work_ms + FIRST_TOKEN_ITERATIONS * reading->service.token_ms);
-        sample->prefilling += share * busy * fmin((double)reading->load / reading->ranks, 1);
+        prefilling = work_ms / (work_ms + FIRST_TOKEN_ITERATIONS * reading->service.token_ms) *
+                     fmin((double)reading->load / reading->ranks, 1);
+    }
+    sample->prefilling += share * prefilling;
+    if (pool != GV_POOL_PREFILL && reading->load > 0) {
+        double batch = fmin(reading->load, reading->slots) / reading->ranks;
+        double others_ms = reading->service.crowd_ms * fmax(batch - 1, 0);
+        double decoding = others_ms > 0 ? others_ms / (others_ms + reading->service.token_ms) : 0;
+        double crowding = share * (prefilling + (1 - prefilling) * decoding);
+        sample->crowding += crowding;
+        sample->crowded_requests += crowding * reading->load;
     }
 }
 
@@ -266,7 +279,7 @@ static void add_worker(struct gv_demand *demand, const struct gv_demand_sources 
         }
         struct sample *sample = &row->sample;
         add_limits(sample, worker, &reading);
-        add_load(sample, &reading,
+        add_load(sample, worker->pool, &reading,
                  all_blocks > 0 ? given_blocks(sources, row, worker, SHARE_MS) / all_blocks
                                 : 1.0 / count);
         sample->working_bytes +=
@@ -325,6 +338,21 @@ static struct limit all_slots(const struct sample *sample)
     return (struct limit){slots.sum + each * (sample->workers - slots.count), sample->workers};
 }
 
+/*
+ * Requests slow each other down, so fewer engines would have more of them in flight than there are
+ * now. A fleet that shrank to what the present number fills would be overloaded, and swing. If the
+ * requests hold up each other for W engines' time, N engines have 1 / (1 - W / N) times as many in
+ * flight as if each ran alone. They fit when N is W plus the engines for that smaller number.
+ */
+static double with_crowding(const struct sample *sample, double engines, double per_engine)
+{
+    if (engines == 0 || sample->requests == 0) {
+        return engines;
+    }
+    double alone = engines * (1 - sample->crowded_requests / sample->requests);
+    return fmax(engines, sample->crowding / per_engine + alone);
+}
+
 /* A request that waits in a router is taken to be as large as those in flight. */
 static void find_parts(const struct sample *sample, double waiting,
                        const struct gv_demand_options *options, double parts[GV_DEMAND_PART_COUNT])
@@ -355,6 +383,8 @@ static void find_parts(const struct sample *sample, double waiting,
     for (int i = 0; i < GV_DEMAND_PART_COUNT; i++) {
         parts[i] /= per_engine * options->utilization;
     }
+    parts[GV_DEMAND_REQUESTS] = with_crowding(sample, parts[GV_DEMAND_REQUESTS], per_engine);
+    parts[GV_DEMAND_MEMORY] = with_crowding(sample, parts[GV_DEMAND_MEMORY], per_engine);
     if (sample->is_active || requests > 0) {
         parts[GV_DEMAND_REQUESTS] = fmax(parts[GV_DEMAND_REQUESTS], LEAST_ENGINES);
     }

@@ -60,6 +60,13 @@ static void show_slots(uint32_t worker, uint32_t slots)
     }
 }
 
+static void set_crowd_ms(uint32_t worker, double crowd_ms)
+{
+    const struct gv_service_time service = {
+        .prefill_bytes_per_ms = 30, .token_ms = 10, .crowd_ms = crowd_ms};
+    gv_load_believe(sources.load, worker, (struct gv_load_belief){.service = service});
+}
+
 static void give(const char *key, uint32_t worker, uint64_t seed, uint32_t blocks)
 {
     static uint64_t chain[1000];
@@ -96,6 +103,7 @@ static void the_need_counts_engines_and_ignores_how_many_there_are(void)
                 uint32_t worker =
                     add(GV_POOL_REGULAR, i % engines, ranks > 1 ? (int)(i / engines) : -1, 1);
                 gv_load_set_remote(sources.load, worker, 96 / count + (i < 96 % count), 0);
+                set_crowd_ms(worker, 0);
                 if (i == 0) {
                     show_slots(worker, 8);
                 }
@@ -105,6 +113,24 @@ static void the_need_counts_engines_and_ignores_how_many_there_are(void)
             CU_ASSERT_EQUAL(need_of(GV_POOL_REGULAR, "m").ready_engines, engines);
             end();
         }
+    }
+}
+
+/* 10 tokens a ms, in iterations of 10 ms and 0.5 ms for each other request. */
+static void spare_engines_that_answer_faster_do_not_lower_the_need(void)
+{
+    static const uint32_t engine_counts[] = {10, 24}, batches[] = {19, 5};
+    for (uint32_t fleet = 0; fleet < 2; fleet++) {
+        begin();
+        options.engine_requests = 40;
+        for (uint32_t i = 0; i < engine_counts[fleet]; i++) {
+            uint32_t worker = add(GV_POOL_REGULAR, i, -1, 1);
+            set_crowd_ms(worker, 0.5);
+            gv_load_set_remote(sources.load, worker, batches[fleet], 0);
+        }
+        pass(1000);
+        CU_ASSERT_DOUBLE_EQUAL(need_of(GV_POOL_REGULAR, "m").parts[GV_DEMAND_REQUESTS], 9.5, 0.6);
+        end();
     }
 }
 
@@ -209,6 +235,7 @@ static void declared_models_are_measured_up_to_the_limit_until_they_are_withdraw
 }
 
 GV_SUITE("routing/demand", GV_CASE(the_need_counts_engines_and_ignores_how_many_there_are),
+         GV_CASE(spare_engines_that_answer_faster_do_not_lower_the_need),
          GV_CASE(unequal_engines_count_as_their_mean),
          GV_CASE(a_backlog_of_prompts_decides_in_a_prefill_pool),
          GV_CASE(the_working_set_counts_until_its_horizon_has_passed),
