@@ -87,6 +87,16 @@ test('scaling', { concurrency: true }, (all) => Promise.all([
     assert.equal(valueIn(await metricsOf(node), UNSERVED), 3);
   }),
 
+  all.test('the target of an alias is known, and its fallback goes before a wait', async (t) => {
+    const [node] = await startNodes(t, 1, '--worker-wait-secs', '120', '--model-alias', 'coder=large',
+      '--model-fallback', `large=${MODEL}`);
+    await everywhere([node], 'gv_model_engines_needed{pool="regular",model="large"}', 0);
+    await addEngine(t, node, ['--decode-ms', '1']);
+    await everywhere([node], `gv_model_engines_ready{pool="regular",model="${MODEL}"}`, 1);
+    assert.equal((await chat(node, { model: 'coder' })).status, 200);
+    assert.equal(valueIn(await metricsOf(node), 'gv_model_requests_unserved_total{model="large"}'), 1);
+  }),
+
   all.test('a pair asks for an engine in both pools, and waits for both', async (t) => {
     const nodes = await startNodes(t, 2, '--worker-wait-secs', '120', '--pd-disaggregation');
     const answer = chat(nodes[1]);

@@ -90,7 +90,7 @@ static struct gv_need need_of(enum gv_pool pool, const char *model)
 {
     const struct gv_need *need = gv_demand_find(demand, pool, gv_slice_text(model));
     CU_ASSERT_PTR_NOT_NULL_FATAL(need);
-    return *need;
+    return need != NULL ? *need : (struct gv_need){.engines = 0};
 }
 
 static void the_need_counts_engines_and_ignores_how_many_there_are(void)
