@@ -49,6 +49,12 @@ static json_t *find_model(json_t *models, const char *id)
     return NULL;
 }
 
+static json_t *bare_model(const char *id, const char *owner)
+{
+    return json_pack("{s:s, s:s, s:i, s:s}", "id", id, "object", "model", "created", 0, "owned_by",
+                     owner);
+}
+
 /* As the engine describes the model, or the little that the registry knows. */
 static json_t *make_model(const struct gv_admin_parts *parts, const struct gv_worker *worker,
                           const char *id)
@@ -58,10 +64,8 @@ static json_t *make_model(const struct gv_admin_parts *parts, const struct gv_wo
     if (model != NULL) {
         json_object_set_new(model, "id", json_string(id)); /* clients need it, whatever it is */
     }
-    return model != NULL
-               ? model
-               : json_pack("{s:s, s:s, s:i, s:s}", "id", id, "object", "model", "created", 0,
-                           "owned_by", worker->runtime[0] ? worker->runtime : "grapevine");
+    return model != NULL ? model
+                         : bare_model(id, worker->runtime[0] ? worker->runtime : "grapevine");
 }
 
 /* The context that a client can rely on, whichever model it gets: the shortest of their longest
@@ -90,8 +94,7 @@ static json_t *describe_rule(const struct gv_registry_view *view, const struct g
                              json_t *model)
 {
     if (model == NULL) {
-        model = json_pack("{s:s, s:s, s:i, s:s}", "id", rule->name, "object", "model", "created", 0,
-                          "owned_by", "grapevine");
+        model = bare_model(rule->name, "grapevine");
     }
     uint32_t context_tokens = context_of(view, rule);
     if (context_tokens > 0) {
@@ -113,6 +116,12 @@ void gv_info_api_models(const struct gv_admin_parts *parts, const struct gv_admi
             if (find_model(models, worker->models[m]) == NULL) {
                 json_array_append_new(models, make_model(parts, worker, worker->models[m]));
             }
+        }
+    }
+    const struct gv_config_list *known = &parts->shared->config->known_models;
+    for (size_t i = 0; i < known->count; i++) {
+        if (find_model(models, known->items[i]) == NULL) {
+            json_array_append_new(models, bare_model(known->items[i], "grapevine"));
         }
     }
     for (uint32_t i = 0; i < gv_names_count(view->names); i++) {
@@ -164,6 +173,12 @@ void gv_info_api_model(const struct gv_admin_parts *parts, const struct gv_admin
             if (is_name_of(name, worker->models[m])) {
                 model = make_model(parts, worker, worker->models[m]);
             }
+        }
+    }
+    const struct gv_config_list *known = &parts->shared->config->known_models;
+    for (size_t i = 0; i < known->count && model == NULL; i++) {
+        if (is_name_of(name, known->items[i])) {
+            model = bare_model(known->items[i], "grapevine");
         }
     }
     for (uint32_t i = 0; i < gv_names_count(view->names); i++) {

@@ -50,7 +50,7 @@ static enum gv_err replace(struct gv_request *request, size_t at, size_t bytes,
 static enum gv_err resize_chunk(struct gv_request *request, size_t name_bytes)
 {
     const struct gv_naming *naming = request->naming;
-    const uint8_t *data = gv_buf_slice(&request->body).data;
+    const uint8_t *data = request->body.data + request->body.start;
     for (size_t at = 0; at < naming->name_at;) {
         size_t size = 0;
         size_t end = at;

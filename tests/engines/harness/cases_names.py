@@ -23,7 +23,8 @@ def answers_behind_an_alias(fleet: Fleet) -> str:
     ways = []
     with breaking(fleet, options=("--model-alias", f"{ALIAS}={MODEL}")) as breaker:
         listed = {model["id"]: model for model in client.ask(breaker.router.port, "/v1/models").json()["data"]}
-        expect(listed[ALIAS]["max_model_len"] == listed[MODEL]["max_model_len"], f"the models are {listed}")
+        # SGLang lists a longer context than it takes if its KV cache is smaller.
+        expect(0 < listed[ALIAS]["max_model_len"] <= listed[MODEL]["max_model_len"], f"the models are {listed}")
         for api, question in QUESTIONS.items():
             path, body = PATHS[api], question | {"model": ALIAS, "temperature": 0, "stream": True}
             if engine.kind == "vllm":

@@ -9,8 +9,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define CONVERSATIONS 900 /* their sides follow from their texts alone, so every run is the same   \
-                           */
+#define CONVERSATIONS                                                                              \
+    900 /* their sides follow from their texts alone, so every run is the same                     \
+         */
 #define AT_ONCE 30
 #define CHAT    "/v1/chat/completions"
 #define RULES   "/grapevine/v1/models"
@@ -190,7 +191,8 @@ static void send_chunked_form(int fd, const char *bytes, size_t len)
 
 static void an_alias_is_listed_and_takes_large_bodies(void)
 {
-    static const char *const flags[] = {"--model-alias", "coder=old", NULL};
+    static const char *const flags[] = {"--model-alias", "coder=old", "--known-model", "idle",
+                                        NULL};
     static char body[3u << 19]; /* is read on another thread */
     start(1, flags);
     struct gv_world_node *node = &world.nodes[0];
@@ -198,6 +200,8 @@ static void an_alias_is_listed_and_takes_large_bodies(void)
     CU_ASSERT(context > 0);
     CU_ASSERT_EQUAL(gv_world_number(node, "/v1/models/coder", "", "max_model_len"), context);
     CU_ASSERT(gv_talk_says(node->port, "/v1/models", "\"id\":\"coder\""));
+    CU_ASSERT(gv_talk_says(node->port, "/v1/models", "\"id\":\"idle\""));
+    CU_ASSERT_EQUAL(gv_talk_get(node->port, "/v1/models/idle"), 200);
     snprintf(body, sizeof body,
              "{\"user\":\"%0*d\",\"model\":\"coder\",\"prompt\":\"hi\",\"max_tokens\":1}",
              (int)sizeof body - 100, 0);
