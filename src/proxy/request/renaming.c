@@ -18,6 +18,7 @@
 static enum gv_err replace(struct gv_request *request, size_t at, size_t bytes,
                            struct gv_slice text)
 {
+    GV_ASSERT(text.data != NULL && at + bytes <= request->body.len);
     struct gv_buf *body = &request->body;
     struct gv_slice *previous = &request->prompt.previous;
     size_t previous_at = previous->len > 0 ? (size_t)(previous->data - gv_buf_slice(body).data) : 0;
@@ -134,7 +135,7 @@ static enum gv_err enter_pair(struct gv_request *request)
 }
 
 /* Legs cannot be added after the first attempt, so there is room for those of any option. */
-static enum gv_err fit_legs(struct gv_request *request)
+static enum gv_err reserve_legs(struct gv_request *request)
 {
     const struct gv_naming *naming = request->naming;
     uint32_t most = request->plan.leg_count;
@@ -142,12 +143,7 @@ static enum gv_err fit_legs(struct gv_request *request)
         uint32_t count = naming->options[i].plan.leg_count;
         most = count > most ? count : most;
     }
-    enum gv_err err = most > request->leg_room ? gv_request_reserve_legs(request, most) : GV_OK;
-    bool is_pair = request->plan.leg_count == 2;
-    if (err != GV_OK || is_pair == (request->handover != NULL)) {
-        return err;
-    }
-    return is_pair ? enter_pair(request) : leave_pair(request);
+    return most > request->leg_room ? gv_request_reserve_legs(request, most) : GV_OK;
 }
 
 static uint32_t pick(struct gv_request *request)
@@ -172,6 +168,9 @@ enum gv_problem gv_renaming_choose(struct gv_request *request)
         return GV_PROBLEM_NONE;
     }
     gv_skipping_undo(&request->plan);
+    if (reserve_legs(request) != GV_OK) {
+        return GV_PROBLEM_OVERLOADED;
+    }
     uint32_t option = naming->count > 1 ? pick(request) : 0;
     if (option != naming->current) {
         gv_holding_note_unserved(request);
@@ -179,17 +178,13 @@ enum gv_problem gv_renaming_choose(struct gv_request *request)
         naming->moved_us = gv_clock_us();
         gv_holding_follow_plan(request);
     }
-    enum gv_problem problem = gv_metering_ask(request);
-    if (problem != GV_PROBLEM_NONE) {
-        return problem;
-    }
     const char *model = naming->options[option].model;
-    if (naming->written == model) {
-        return GV_PROBLEM_NONE;
+    enum gv_err err = naming->written != model ? write_name(request, model) : GV_OK;
+    bool is_pair = request->plan.leg_count == 2;
+    if (err == GV_OK && is_pair != (request->handover != NULL)) {
+        err = is_pair ? enter_pair(request) : leave_pair(request);
     }
-    enum gv_err err = write_name(request, model);
-    err = err == GV_OK ? fit_legs(request) : err;
-    return err == GV_OK       ? GV_PROBLEM_NONE
+    return err == GV_OK       ? gv_metering_ask(request)
            : err == GV_EINVAL ? GV_PROBLEM_BAD_JSON
                               : GV_PROBLEM_OVERLOADED;
 }
