@@ -1,6 +1,6 @@
 // The queues, the router nodes, and what has happened lately.
 import { TRAFFIC_COLUMNS, badge, byId, column, element, filled, head, note, patch, remark, row, setText, showTable,
-  troubleOf } from './elements.js';
+  stateOf, troubleOf } from './elements.js';
 import { UNKNOWN, address, age, amount, clock, grouped, naturally, percent, time, whole } from './format.js';
 
 const DECISION_ROWS = 12;
@@ -36,7 +36,7 @@ export function showEvents({ events = [], atMs }) {
 
 const NODE_COLUMNS = [
   column('text', 'Node', (node) => [node.name, note(node.reason), note(node.no_report && `no figures: ${node.no_report}`)]),
-  column('state', 'State', (node) => badge(node.state)),
+  column('state', 'State', stateOf),
   column('number', 'In flight', (node) => amount(node.in_flight)),
   column('number', 'Waiting', (node) => amount(node.queued)),
   ...TRAFFIC_COLUMNS,

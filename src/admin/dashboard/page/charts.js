@@ -17,7 +17,7 @@ const CHARTS = [
   { title: 'Between tokens', lines: ['between_tokens_p50_ms', 'between_tokens_p95_ms'], format: time, tick: shortTime, least: 10,
     detail: (point) => `median; ┄ p95 ${time(point.between_tokens_p95_ms)}` },
   { title: 'In flight', lines: ['in_flight'], format: amount, least: 2, detail: () => 'at engines' },
-  { title: 'Engine queues', lines: ['engine_waiting', 'waiting'], format: amount, least: 2,
+  { title: 'Waiting', lines: ['all_waiting', 'waiting'], format: amount, least: 2,
     detail: (point) => `┄ ${amount(point.waiting)} wait at routers` },
   { title: 'KV in use', lines: ['kv_usage'], format: percent, least: 1, detail: () => 'in the fullest model' },
   { title: 'Requests', lines: ['requests_per_s'], format: amount, least: 1, detail: () => 'per second' },
@@ -33,10 +33,11 @@ let points = []; // oldest first; the last one is the present
 let spanMs;
 let cursorAtMs; // undefined while the present is shown
 
-const withHits = (traffic) => ({
-  ...traffic,
-  hit_rate: traffic.hit_rate ?? traffic.predicted_hit_rate,
-  isPredicted: !('hit_rate' in traffic) && 'predicted_hit_rate' in traffic,
+const completed = (point) => ({
+  ...point,
+  all_waiting: point.waiting + (point.engine_waiting ?? 0),
+  hit_rate: point.hit_rate ?? point.predicted_hit_rate,
+  isPredicted: !('hit_rate' in point) && 'predicted_hit_rate' in point,
 });
 
 // At the start, and after a time in which the page did not ask or got no answer.
@@ -44,7 +45,7 @@ export const lacksHistory = () => !(Date.now() - points.at(-1)?.atMs <= REACH_MS
 
 // What the page has seen itself is finer than the history, and outlives nodes, so the history only fills its gaps.
 function addHistory({ step_ms, points: past }, nowMs) {
-  const added = past.map((point) => ({ ...withHits(point), atMs: nowMs - point.age_ms, reachMs: 1.5 * step_ms }))
+  const added = past.map((point) => ({ ...completed(point), atMs: nowMs - point.age_ms, reachMs: 1.5 * step_ms }))
     .filter(({ atMs }) => !points.some((point) => Math.abs(point.atMs - atMs) < step_ms / 2));
   points = [...points, ...added].sort((a, b) => a.atMs - b.atMs);
 }
@@ -52,16 +53,15 @@ function addHistory({ step_ms, points: past }, nowMs) {
 function pointOf({ traffic = {}, nodes, groups, admission, atMs }) {
   // A request at a prefill worker is at a decode worker, too.
   const answering = groups.filter(({ pool }) => pool !== 'prefill').flatMap(({ workers }) => workers);
-  const reported = (field) => groups.map((group) => group[field]).filter(Number.isFinite);
-  return {
-    ...withHits(traffic),
+  return completed({
+    ...traffic,
     atMs,
     reachMs: REACH_MS,
     in_flight: sum(answering, (worker) => worker.in_flight),
     waiting: sum(nodes, (node) => node.waiting) + (admission?.waiting ?? 0),
-    engine_waiting: reported('engine_waiting').length > 0 ? sum(groups, (group) => group.engine_waiting) : undefined,
-    kv_usage: Math.max(...reported('kv_usage')),
-  };
+    engine_waiting: sum(groups, (group) => group.engine_waiting),
+    kv_usage: Math.max(...groups.map((group) => group.kv_usage).filter(Number.isFinite)),
+  });
 }
 
 // The next round number whose half is round, too.

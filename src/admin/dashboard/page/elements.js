@@ -2,7 +2,7 @@
 //
 // Names of workers, models, tenants and requests may come from anybody. They enter the page as text nodes only; the
 // page's content security policy makes any use of HTML strings an error.
-import { UNKNOWN, amount, percent, time } from './format.js';
+import { UNKNOWN, age, amount, percent, time } from './format.js';
 
 const TONES = new Map(Object.entries({
   healthy: 'good', ready: 'good', over: 'good',
@@ -45,6 +45,8 @@ export const setText = (id, text) => patch(byId(id), [new Text(text)]);
 export const note = (text) => text && element('small', {}, text);
 export const badge = (word, tone = toneOf(word)) =>
   element('span', { class: `badge ${tone}` }, String(word).replace('_', ' '));
+// A state that is no fault needs no age.
+export const stateOf = (item) => [badge(item.state), note(item.state !== 'ready' && item.since_ms >= 0 && `for ${age(item.since_ms / 1000)}`)];
 export const bar = (share) => element('svg', { class: 'bar', 'aria-hidden': true },
   element('rect', { width: `${100 * Math.min(share || 0, 1)}%`, height: '100%' }));
 

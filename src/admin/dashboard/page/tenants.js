@@ -3,18 +3,18 @@ import { badge, bar, byId, column, element, figure, filled, note, remark, row, s
 import { UNKNOWN, amount, naturally, percent, sum, time } from './format.js';
 
 const NAME_ROWS = 50;
-const AT_LIMIT_SHARE = 0.9;
+const NEAR_LIMIT_SHARE = 0.8; // the use of a tenant that is being refused swings below its limit
 
 // ---- tenants ----
 
 const usedShare = ({ tokens_per_min, token_limit }) => tokens_per_min / token_limit;
-const isAtLimit = (tenant) => usedShare(tenant) >= AT_LIMIT_SHARE;
+const isNearLimit = (tenant) => usedShare(tenant) >= NEAR_LIMIT_SHARE;
 const estimatedShare = (tenant) => tenant.estimated_tokens / (tenant.prompt_tokens + tenant.output_tokens);
 
 const tokens = (title, field) => column('number', title, (tenant) => `${tenant.estimated_tokens > 0 ? '≈ ' : ''}${amount(tenant[field])}`);
 
 const TENANT_COLUMNS = [
-  column('text', 'Tenant', (tenant) => [element('bdi', {}, tenant.name), isAtLimit(tenant) && ' ', isAtLimit(tenant) && badge('at its limit', 'warning')]),
+  column('text', 'Tenant', (tenant) => [element('bdi', {}, tenant.name), isNearLimit(tenant) && ' ', isNearLimit(tenant) && badge('near its limit', 'warning')]),
   tokens('Tokens/min', 'tokens_per_min'),
   figure('Limit/min', (tenant) => tenant.token_limit, amount),
   { ...figure('Of its limit', usedShare, percent),
@@ -30,7 +30,7 @@ const TENANT_COLUMNS = [
 export function showTenants({ tenants = [], has_more_tenants }) {
   const columns = filled(TENANT_COLUMNS, tenants);
   byId('spending').hidden = tenants.length === 0;
-  showTable('tenants', columns, tenants.map((tenant) => row(columns, tenant, isAtLimit(tenant) ? 'warning' : '')),
+  showTable('tenants', columns, tenants.map((tenant) => row(columns, tenant, isNearLimit(tenant) ? 'warning' : '')),
     has_more_tenants && remark(columns, 'These use the most; “vinectl tenants” lists all.'));
 }
 

@@ -1,6 +1,6 @@
 // The tables of models and of workers. Both have the worst first and a bounded number of rows.
 import { TRAFFIC_COLUMNS, badge, bar, byId, column, element, figure, filled, note, patch, remark, row, setText, showTable,
-  toneOf, troubleOf } from './elements.js';
+  stateOf, toneOf, troubleOf } from './elements.js';
 import { address, amount, grouped, naturally, percent, plural, sum, whole } from './format.js';
 import { causeOf } from './verdict.js';
 
@@ -62,7 +62,7 @@ function nameOf({ url, alike, state, reason, model_count, listed_only_by }) {
 const workerColumns = (highestLoad) => [
   { ...column('text', 'Worker', nameOf), compare: byAddress, ascends: true },
   // Not by load, which would move the rows at every update.
-  { ...column('state', 'State', ({ state, isSlow }) => [badge(state), note(isSlow && 'slower than the others')]),
+  { ...column('state', 'State', (worker) => [...stateOf(worker), note(worker.isSlow && 'slower than the others')]),
     compare: (a, b) => severity(b) - severity(a) || b.strain - a.strain },
   { ...column('text', 'Model', (worker) => worker.model), compare: (a, b) => naturally(a.model, b.model), ascends: true },
   { ...figure('In flight', (worker) => worker.in_flight, amount),
@@ -89,7 +89,8 @@ const foldFaults = (found) => grouped(found, (worker) => (troubleOf(worker) ? fa
     if (alike.length < LIKE_FAULTS) return alike;
     const [{ url, state, reason, model }] = alike;
     const models = new Set(alike.map((worker) => worker.model)).size;
-    return { url, state, reason, alike, model: models > 1 ? plural(models, 'model') : model, in_flight: sum(alike, (each) => each.in_flight) };
+    const since_ms = Math.max(...alike.map((worker) => worker.since_ms));
+    return { url, state, reason, since_ms, alike, model: models > 1 ? plural(models, 'model') : model, in_flight: sum(alike, (each) => each.in_flight) };
   });
 
 // The choice stays in the list when no worker has it any more.
