@@ -9,7 +9,7 @@
 #include "grapevine/crypto/keyring.h"
 #include "mesh/mesh_internal.h"
 #include "mesh/sync/departures.h"
-#include "mesh/sync/model_rules.h"
+#include "mesh/sync/rule_sync.h"
 #include "mesh/transport/address.h"
 
 #include <stdio.h>

@@ -29,7 +29,7 @@
  *       quota_sync.c       demands of tenants, over all nodes
  *       queue_sync.c       requests that wait, over all nodes
  *       saved_state.c      what survives a restart
- *       model_rules.c      aliases, splits and fallbacks: of the options, the cluster and the disk
+ *       rule_sync.c        aliases, splits and fallbacks: of the options, the cluster and the disk
  *       saved_workers.c    what operators did to workers, on disk
  *       reclaim.c          indexes and tries of workers and models that are gone
  *

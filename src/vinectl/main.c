@@ -6,6 +6,7 @@
  * the exit code is 0 only if that is good (vinectl.h lists the others).
  */
 #include "vinectl/help.h"
+#include "vinectl/selection.h"
 #include "vinectl/terminal.h"
 #include "vinectl/visible.h"
 #include "vinectl/watch.h"

@@ -1,12 +1,13 @@
 /*
  * selection.c - see selection.h.
  */
-#define _GNU_SOURCE /* NOLINT: for strcasestr() and FNM_CASEFOLD */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE /* strcasestr(), FNM_CASEFOLD */
+#endif
 
 #include "vinectl/selection.h"
 
 #include "grapevine/base/text.h"
-#include "vinectl/vinectl.h"
 #include "vinectl/visible.h"
 
 #include <fnmatch.h>

@@ -7,17 +7,7 @@
 #define GV_VINECTL_SELECTION_H
 
 #include "vinectl/table.h"
-
-#include <jansson.h>
-
-#define SELECTION_FILTERS_MAX 16
-
-struct selection {
-    const char *filters[SELECTION_FILTERS_MAX]; /* borrowed: TEXT, COLUMN=TEXT or COLUMN!=TEXT */
-    size_t filter_count;
-    const char *sort; /* borrowed: COLUMN, COLUMN:asc or COLUMN:desc; NULL: as they come */
-    size_t limit;     /* of rows; 0: none is given */
-};
+#include "vinectl/vinectl.h"
 
 static inline bool selection_is_given(const struct selection *selection)
 {

@@ -4,8 +4,6 @@
 #ifndef GV_VINECTL_H
 #define GV_VINECTL_H
 
-#include "vinectl/selection.h"
-
 #include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -19,6 +17,16 @@ enum outcome {
     OUTCOME_PARTIAL = 4,     /* some nodes were not reached */
     OUTCOME_REFUSED = 5,     /* the key was not accepted */
     OUTCOME_TIMEOUT = 124    /* wait: the state was not reached in time; the code of timeout(1) */
+};
+
+#define SELECTION_FILTERS_MAX 16
+
+/* See selection.h. */
+struct selection {
+    const char *filters[SELECTION_FILTERS_MAX]; /* borrowed: TEXT, COLUMN=TEXT or COLUMN!=TEXT */
+    size_t filter_count;
+    const char *sort; /* borrowed: COLUMN, COLUMN:asc or COLUMN:desc; NULL: as they come */
+    size_t limit;     /* of rows; 0: none is given */
 };
 
 struct context {

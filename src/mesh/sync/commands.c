@@ -10,7 +10,7 @@
  * rounds, so that their effects leave in one write for each peer.
  */
 #include "mesh/mesh_internal.h"
-#include "mesh/sync/model_rules.h"
+#include "mesh/sync/rule_sync.h"
 
 #include <string.h>
 

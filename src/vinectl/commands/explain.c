@@ -4,6 +4,7 @@
  */
 #include "grapevine/base/buf.h"
 #include "vinectl/ask.h"
+#include "vinectl/selection.h"
 #include "vinectl/table.h"
 #include "vinectl/visible.h"
 

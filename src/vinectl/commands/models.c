@@ -7,6 +7,7 @@
 #include "grapevine/config/model_option.h"
 #include "grapevine/net/loop.h"
 #include "vinectl/ask.h"
+#include "vinectl/selection.h"
 #include "vinectl/table.h"
 #include "vinectl/visible.h"
 

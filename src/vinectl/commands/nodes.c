@@ -3,6 +3,7 @@
  * other nodes see each.
  */
 #include "vinectl/ask.h"
+#include "vinectl/selection.h"
 #include "vinectl/table.h"
 #include "vinectl/visible.h"
 

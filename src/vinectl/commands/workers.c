@@ -4,6 +4,7 @@
  */
 #include "vinectl/ask.h"
 #include "vinectl/commands/worker_verbs.h"
+#include "vinectl/selection.h"
 #include "vinectl/table.h"
 #include "vinectl/visible.h"
 

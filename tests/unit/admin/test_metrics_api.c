@@ -73,7 +73,7 @@ static size_t scrape(uint32_t shown, uint32_t gone)
     char url[GV_WORKER_URL_MAX];
     char line[GV_WORKER_URL_MAX + 64];
     gv_response_init(&response);
-    gv_metrics_api_get(&parts, NULL, &response);
+    gv_metrics_api_get(&parts, &(struct gv_admin_request){.path = "/metrics"}, &response);
     CU_ASSERT_EQUAL_FATAL(gv_buf_append(&response.body, gv_slice_of("", 1)), GV_OK);
     url_of(shown, url);
     (void)snprintf(line, sizeof line, "gv_engine_requests{worker=\"%s\",what=\"running\"} 1", url);

@@ -1,5 +1,5 @@
 /*
- * model_rules.c - see grapevine/mesh/model_rules.h.
+ * rule_sync.c - see grapevine/mesh/model_rules.h.
  *
  *     options ---------------------------+
  *     edit, models.json, peers -> engine +-> table in force -> registry -> data loops
@@ -12,9 +12,9 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/config/model_option.h"
 #include "mesh/mesh_internal.h"
-#include "mesh/sync/model_rules.h"
 #include "mesh/sync/rule_faults.h"
 #include "mesh/sync/rule_forms.h"
+#include "mesh/sync/rule_sync.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,8 +1,8 @@
 /*
- * model_rules.h - what the mesh thread does for grapevine/mesh/model_rules.h. Private to mesh.
+ * rule_sync.h - what the mesh thread does for grapevine/mesh/model_rules.h. Private to mesh.
  */
-#ifndef GV_MESH_SYNC_MODEL_RULES_H
-#define GV_MESH_SYNC_MODEL_RULES_H
+#ifndef GV_MESH_SYNC_RULE_SYNC_H
+#define GV_MESH_SYNC_RULE_SYNC_H
 
 #include "grapevine/mesh/model_rules.h"
 
