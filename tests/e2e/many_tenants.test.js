@@ -78,3 +78,25 @@ test('the views work at this size, and stay short', async () => {
   expectRun(status, 0);
   expectRun(tenant, 0, /^key-0 +1 /m, /^key-100000 +2 /m);
 });
+
+test('status compares up to 1,000 keys one by one and more as a whole, and diff names the key', async () => {
+  const path = (name) => `${folder}/${name}.keys`;
+  const write = (name, numbers) => replaceFile(path(name), numbers.map((i) => `team@key-${i}:${keyOf(i)}\n`).join(''));
+  const range = (from, count) => Array.from({ length: count }, (_, i) => from + i);
+  const start = (name, seed) => startNode(name, seed, '--worker-urls', engine.url, '--api-key', 'sesame', '--tenant-api-keys-file', path(name));
+  write('a', range(0, 1001));
+  write('b', range(0, 1001).reverse());
+  const a = await start('a', null);
+  await start('b', a);
+  const run = (...words) => vinectl(['--endpoint', a.url, '--timeout', '60', ...words]);
+  const differing = async (command) => (await run(command, '-o', 'json')).json.differences
+    .filter(({ kind }) => kind === 'keys').flatMap(({ groups }) => groups.flatMap(({ values }) => values.map((value) => value.split(':')[0]))).sort();
+  await until('two nodes', async () => (await run('nodes', '-o', 'json')).json.nodes.length === 2);
+  assert.deepEqual(await differing('status'), []);
+  for (const [count, inStatus] of [[1001, ['(all)', '(all)']], [1000, ['team@key-0', 'team@key-1000']]]) {
+    write('a', range(0, count));
+    write('b', range(1, count));
+    expectRun(await run('reload', '--all-nodes'), 0);
+    assert.deepEqual([await differing('status'), await differing('diff')], [inStatus, ['team@key-0', `team@key-${count}`]]);
+  }
+});

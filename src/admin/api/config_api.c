@@ -4,6 +4,7 @@
  *
  * Keys are shown as keyed digests, so that nodes can be compared. The secret is the mesh's, and no
  * caller has a say in it. Digests of two nodes are comparable if their "digest_id" is equal.
+ * With ?brief=1, a long list of keys has one digest for all of them, whatever their order.
  */
 #include "admin/admin_internal.h"
 #include "grapevine/base/encoding.h"
@@ -11,10 +12,13 @@
 #include "grapevine/crypto/token.h"
 #include "grapevine/mesh/keys.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #define NAME_BYTES_MAX 64 /* of a tenant or an operator, before the digest of a key */
+#define BRIEF_KEYS_MAX 1000
 
 /* Paths and other values need not be UTF-8. */
 static json_t *visible_json(struct gv_slice text)
@@ -46,8 +50,20 @@ static json_t *digest_json(const struct gv_config *config, const struct gv_optio
     return visible_json(gv_slice_text(text));
 }
 
+static json_t *joint_digest_json(const struct gv_option *option, const struct gv_config_list *keys,
+                                 const uint8_t *secret)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < keys->count; i++) {
+        char digest[GV_TOKEN_DIGEST_TEXT_BYTES];
+        gv_token_digest(secret, option->name, gv_slice_text(keys->items[i]), digest);
+        sum += strtoull(digest, NULL, 16);
+    }
+    return json_sprintf("(all):%016" PRIx64, sum);
+}
+
 static json_t *digests_json(const struct gv_config *config, const struct gv_option *option,
-                            const uint8_t *secret)
+                            const uint8_t *secret, bool is_brief)
 {
     const void *field = (const char *)config + option->offset;
     json_t *digests = json_array();
@@ -59,6 +75,10 @@ static json_t *digests_json(const struct gv_config *config, const struct gv_opti
         return digests;
     }
     const struct gv_config_list *keys = field;
+    if (is_brief && keys->count > BRIEF_KEYS_MAX) {
+        json_array_append_new(digests, joint_digest_json(option, keys, secret));
+        return digests;
+    }
     for (size_t i = 0; i < keys->count; i++) {
         json_array_append_new(digests, digest_json(config, option, keys->items[i], secret));
     }
@@ -67,7 +87,7 @@ static json_t *digests_json(const struct gv_config *config, const struct gv_opti
 
 /* `secret` is for digests; NULL: there is none. */
 static json_t *option_json(const struct gv_admin_parts *parts, const struct gv_option *option,
-                           const uint8_t *secret)
+                           const uint8_t *secret, bool is_brief)
 {
     const struct gv_reload_hooks *hooks = &parts->reload_hooks;
     const struct gv_config *config = parts->shared->config;
@@ -85,7 +105,7 @@ static json_t *option_json(const struct gv_admin_parts *parts, const struct gv_o
                              (int)option->is_secret);
     gv_buf_deinit(&value);
     if (option->is_secret && secret != NULL) {
-        json_object_set_new(json, "digests", digests_json(config, option, secret));
+        json_object_set_new(json, "digests", digests_json(config, option, secret, is_brief));
     }
     return json;
 }
@@ -93,7 +113,9 @@ static json_t *option_json(const struct gv_admin_parts *parts, const struct gv_o
 void gv_config_api_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                        struct gv_response *response)
 {
-    (void)request;
+    char brief[8] = "";
+    (void)gv_request_parameter(request, "brief", brief, sizeof brief);
+    bool is_brief = strcmp(brief, "1") == 0;
     size_t count;
     const struct gv_option *table = gv_option_table(&count);
     const char *file = parts->shared->config->config_file;
@@ -106,8 +128,8 @@ void gv_config_api_get(const struct gv_admin_parts *parts, const struct gv_admin
     json_t *options = json_array();
     for (size_t i = 0; i < count; i++) {
         if (table[i].type != GV_OPTION_KEY_FILE) {
-            json_array_append_new(options,
-                                  option_json(parts, &table[i], has_secret ? secret : NULL));
+            json_array_append_new(
+                options, option_json(parts, &table[i], has_secret ? secret : NULL, is_brief));
         }
     }
     gv_response_json(response, 200,

@@ -105,7 +105,7 @@ enum outcome diff_command(const struct context *context)
     if (!ask_names(context, &answers, &outcome)) {
         return outcome;
     }
-    differences_init(&differences, context, &answers);
+    differences_init(&differences, context, &answers, false);
     differences_add_listings(&differences, context, &answers);
     size_t groups = diff_ask(context, &answers);
     json_t *digests = digests_json(&answers);

@@ -219,13 +219,13 @@ static void add_policies(struct options *options, const struct context *context,
 }
 
 static void compare_options(struct differences *differences, const struct context *context,
-                            struct answers *answers)
+                            struct answers *answers, bool is_brief)
 {
+    const char *path = is_brief ? "/grapevine/v1/config?brief=1" : "/grapevine/v1/config";
     struct options options = {json_object(), json_object(), json_object()};
     json_t *too_old = json_array();
     json_t *only_counted = json_array();
-    ask_each(context, (struct question){.path = "/grapevine/v1/config", .is_recent = true},
-             answers);
+    ask_each(context, (struct question){.path = path, .is_recent = true}, answers);
     const char *digest_id = usual_digest_id(answers);
     for (size_t i = 0; i < answers->count; i++) {
         const struct answer *answer = &answers->items[i];
@@ -375,13 +375,13 @@ static void compare_source(struct differences *differences, const struct source 
 }
 
 void differences_init(struct differences *differences, const struct context *context,
-                      struct answers *answers)
+                      struct answers *answers, bool is_brief)
 {
     static const struct source ring = {"mesh-keyring", "keys", "/grapevine/v1/keys", read_ring,
                                        NULL};
     *differences = (struct differences){.list = json_array(), .notes = json_array()};
     if (answers->answered > 1) {
-        compare_options(differences, context, answers);
+        compare_options(differences, context, answers, is_brief);
         compare_source(differences, &ring, context, answers);
     }
 }

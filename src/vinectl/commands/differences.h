@@ -19,9 +19,10 @@ struct differences {
     size_t fault_count;
 };
 
-/** Ask the nodes for their options and keys, and compare them. The answers are replaced. */
+/** Ask the nodes for their options and keys, and compare them. The answers are replaced.
+ * `is_brief`: of a long list of keys it is enough to know whether it differs. */
 void differences_init(struct differences *differences, const struct context *context,
-                      struct answers *answers);
+                      struct answers *answers, bool is_brief);
 void differences_deinit(struct differences *differences);
 
 /** Compare the workers that each node lists, whatever its source. The answers are replaced. */

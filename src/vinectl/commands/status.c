@@ -262,7 +262,7 @@ enum outcome status_command(const struct context *context)
     if (!ask_names(context, &answers, &outcome)) {
         return outcome;
     }
-    differences_init(&differences, context, &answers);
+    differences_init(&differences, context, &answers, true);
     struct summary summary = {.groups = diff_ask(context, &answers),
                               .differing = differences.fault_count};
     ask_each(context, (struct question){.path = "/grapevine/v1/status"}, &answers);
