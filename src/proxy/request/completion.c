@@ -166,8 +166,8 @@ static struct gv_access_delays delays_of(const struct gv_request *request)
 /* A model that no worker serves is left out, or a client could fill the tally with names. */
 static void tally(const struct gv_request *request, const struct gv_access_record *record)
 {
-    bool is_served = (record->key != NULL && record->key[0] != '\0') ||
-                     (request->plan.leg_count > 0 && !request->plan.is_unlisted);
+    bool is_made_up = request->plan.is_unlisted && request->plan.model.len > 0;
+    bool is_served = (record->key != NULL && record->key[0] != '\0') || !is_made_up;
     const struct gv_tally_request ended = {.tenant = gv_slice_text(record->tenant),
                                            .model = is_served ? record->model : gv_slice_text(""),
                                            .key = gv_slice_text(record->api_key),
@@ -237,7 +237,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .has_cached = usage->found[GV_USAGE_CACHED],
         .cached_tokens = usage->tokens[GV_USAGE_CACHED],
         .spent = spent_of(request, leg, outcome),
-        .model = request->reading.problem == GV_PROBLEM_NONE ? request->plan.model
+        .model = request->reading.problem == GV_PROBLEM_NONE ? gv_metering_model(request)
                                                              : gv_slice_of(NULL, 0),
         .delays = delays_of(request),
         .priority = holding->key != NULL ? gv_priority_name(holding->queued.sender.priority) : NULL,

@@ -16,7 +16,7 @@ static uint64_t estimate_prompt(const struct gv_request *request)
 }
 
 /* A request that any worker may serve has the model of its key, "pool::model". */
-static struct gv_slice model_of(const struct gv_request *request)
+struct gv_slice gv_metering_model(const struct gv_request *request)
 {
     const struct gv_plan *plan = &request->plan;
     const char *mark =
@@ -58,7 +58,7 @@ enum gv_problem gv_metering_ask(struct gv_request *request)
                                : gv_sender_named_tenant(shared->config, &request->client->head);
     struct gv_charge charge = {.prompt_tokens = estimate_prompt(request),
                                .max_tokens = request->prompt.max_tokens};
-    gv_limit_rules_find(shared->config, name, model_of(request), has_quota, &charge);
+    gv_limit_rules_find(shared->config, name, gv_metering_model(request), has_quota, &charge);
     if (request->charge != NULL && has_same_accounts(request->charge, &charge)) {
         return GV_PROBLEM_NONE;
     }

@@ -12,6 +12,9 @@
  * changed. */
 enum gv_problem gv_metering_ask(struct gv_request *request);
 
+/** The model that a request is charged to, in limits and in the log. Borrowed from its plan. */
+struct gv_slice gv_metering_model(const struct gv_request *request);
+
 /** Append the x-ratelimit-* fields, and retry-after-ms after a refusal. Errors: those of `out`. */
 GV_MUST_USE enum gv_err gv_metering_lines(const struct gv_request *request, struct gv_buf *out);
 
