@@ -522,7 +522,7 @@ static const struct gv_option table[] = {
         "Admin port: GET /metrics and the admin API; 0 lets the kernel choose."),
     ROW("tenant-metrics-max", COUNT, WATCHING, tenant_metrics_max, "1000", 0, 16000,
         "Pairs of tenant and model whose usage has series of its own in /metrics; later ones add "
-        "up as (other)."),
+        "up as (other). It also bounds the tenants of gv_tenant_service_tokens_total."),
     ROW("prometheus-require-key", SWITCH, WATCHING, prometheus_require_key, "false", 0, 1,
         "Ask for an --api-key or the key of an operator on the admin port's GET /metrics, too."),
     ROW("dashboard-window-secs", SECONDS, WATCHING, dashboard_window_ms, "60", 6, 3600,

@@ -109,9 +109,11 @@ static const struct command commands[] = {
      "taken again. Needs nodes with an API key. docs/security.md says what it is worth.\n",
      true, keys_command},
     {"tenants", "[NAME]", "the requests and tokens of each tenant, over all nodes",
-     "With NAME, those of one tenant by model and by key. LIMITED: requests that its limits "
-     "refused. CACHED is a part of PROMPT, and ESTIMATED of PROMPT and OUTPUT. IDLE: the time "
-     "since the last request. The tenant (none) has the requests with an --api-key.\n",
+     "With NAME, those of one tenant by model and by key; --filter, --sort and --limit then choose "
+     "among its keys. LIMITED: requests that its limits refused. CACHED is a part of PROMPT, and "
+     "ESTIMATED of PROMPT and OUTPUT. TOKENS/MIN: of the requests that ended in about the last "
+     "minute. IDLE: the time since the last request. LIMIT/MIN: the token limit over all models, "
+     "of which LEFT remains. The tenant (none) has the requests with an --api-key.\n",
      true, tenants_command},
     {"models", "[alias|split|fallback|unset]",
      "models and the names that clients use: look, change",

@@ -3,53 +3,32 @@
  * ?tenant=NAME it is what one tenant has used, by model and by key.
  */
 #include "admin/admin_internal.h"
-#include "grapevine/config/limit_rules.h"
+#include "admin/dashboard/spending.h"
 #include "grapevine/net/loop.h"
-#include "grapevine/proxy/tally.h"
 
 #include <string.h>
 
 struct listing {
-    const char *tenant; /* "": all */
-    const char *column; /* the member for the name of a row */
+    const char *tenant;                   /* "": all */
+    const char *column;                   /* the member for the name of a row */
+    const struct gv_proxy_shared *limits; /* NULL: the rows do not tell them */
     json_t *rows;
 };
 
 static void add_row(void *owner, const struct gv_tally_row *row)
 {
-    static const char *const names[GV_TALLY_COUNT] = {"requests",      "limited",
-                                                      "prompt_tokens", "cached_tokens",
-                                                      "output_tokens", "estimated_tokens"};
     const struct listing *listing = owner;
     if (listing->tenant[0] != '\0' && strcmp(listing->tenant, row->tenant) != 0) {
         return;
     }
-    json_t *json = json_pack("{s:s, s:s, s:I, s:I}", "tenant", row->tenant, listing->column,
-                             row->name, "tokens_per_min", (json_int_t)row->tokens_per_min, "idle_s",
-                             (json_int_t)(row->idle_ms / 1000));
-    for (unsigned i = 0; i < GV_TALLY_COUNT; i++) {
-        json_object_set_new(json, names[i], json_integer((json_int_t)row->counts[i]));
+    json_t *json = gv_spending_of_row(row);
+    json_object_set_new(json, "tenant", json_string(row->tenant));
+    json_object_set_new(json, listing->column, json_string(row->name));
+    json_object_set_new(json, "idle_s", json_integer((json_int_t)(row->idle_ms / 1000)));
+    if (listing->limits != NULL) {
+        gv_spending_set_limit(json, listing->limits, row->tenant);
     }
     json_array_append_new(listing->rows, json);
-}
-
-/* Unlike the counts, these hold for the whole cluster, and for all models together. */
-static void add_limits(const struct gv_proxy_shared *shared, json_t *rows)
-{
-    size_t at;
-    json_t *row;
-    json_array_foreach(rows, at, row)
-    {
-        const char *name = json_string_value(json_object_get(row, "tenant"));
-        struct gv_allowance_limit limit;
-        if (name != NULL && strcmp(name, GV_TALLY_NO_TENANT) != 0 &&
-            strcmp(name, GV_TALLY_OTHER) != 0 &&
-            gv_limit_rules_tokens(shared->config, gv_slice_text(name), &limit)) {
-            double left = gv_allowance_left(shared->allowance, &limit);
-            json_object_set_new(row, "token_limit", json_integer((json_int_t)limit.most));
-            json_object_set_new(row, "tokens_left", json_integer((json_int_t)left));
-        }
-    }
 }
 
 void gv_tenants_api_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
@@ -58,10 +37,10 @@ void gv_tenants_api_get(const struct gv_admin_parts *parts, const struct gv_admi
     char tenant[1024] = "";
     (void)gv_request_parameter(request, "tenant", tenant, sizeof tenant);
     uint64_t now_ms = gv_clock_us() / 1000;
-    struct listing models = {.tenant = tenant, .column = "model", .rows = json_array()};
+    struct listing models = {
+        .tenant = tenant, .column = "model", .limits = parts->shared, .rows = json_array()};
     struct listing keys = {.tenant = tenant, .column = "key", .rows = json_array()};
     gv_tally_each(GV_TALLY_MODELS, now_ms, add_row, &models);
-    add_limits(parts->shared, models.rows);
     if (tenant[0] != '\0') {
         gv_tally_each(GV_TALLY_KEYS, now_ms, add_row, &keys);
     }

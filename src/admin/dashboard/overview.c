@@ -281,7 +281,7 @@ json_t *gv_overview_json(struct gv_overview *overview)
         gv_token_times_describe(&overview->token_times, !overview->lacks_token_times,
                                 json_object_get(json, "traffic"));
         gv_recorder_describe(overview->parts, overview->histories, json);
-        gv_spending_describe(overview->spending, shared->config, json);
+        gv_spending_describe(overview->spending, shared, json);
         gv_verdict_set(json, &overview->per_second);
     }
     return json;

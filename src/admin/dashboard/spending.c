@@ -3,7 +3,6 @@
 
 #include "grapevine/base/mem.h"
 #include "grapevine/config/limit_rules.h"
-#include "grapevine/proxy/tally.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -55,16 +54,26 @@ static void add_encoded(struct spender *spender, const json_t *json)
     }
 }
 
+static struct spender spender_of(const struct gv_tally_row *row)
+{
+    struct spender spender = {.name = row->tenant, .counts[PER_MINUTE] = row->tokens_per_min};
+    memcpy(spender.counts, row->counts, sizeof row->counts);
+    return spender;
+}
+
+json_t *gv_spending_of_row(const struct gv_tally_row *row)
+{
+    struct spender spender = spender_of(row);
+    return encode(&spender);
+}
+
 static void take_row(void *owner, const struct gv_tally_row *row)
 {
     struct list *list = owner;
     if (list->items == NULL) {
         list->room += 1;
     } else if (list->count < list->room) {
-        struct spender *spender = &list->items[list->count++];
-        spender->name = row->tenant;
-        memcpy(spender->counts, row->counts, sizeof row->counts);
-        spender->counts[PER_MINUTE] = row->tokens_per_min;
+        list->items[list->count++] = spender_of(row);
     }
 }
 
@@ -117,17 +126,19 @@ void gv_spending_add(json_t *sums, json_t *part)
     }
 }
 
-/* The limit for all models together. The tally's own names are no tenants, and have none. */
-static void set_limit(json_t *json, const struct gv_config *config, const char *name)
+/* The tally's own names are no tenants, and have no limit. */
+void gv_spending_set_limit(json_t *json, const struct gv_proxy_shared *shared, const char *tenant)
 {
     struct gv_allowance_limit limit;
-    if (strcmp(name, GV_TALLY_OTHER) != 0 && strcmp(name, GV_TALLY_NO_TENANT) != 0 &&
-        gv_limit_rules_tokens(config, gv_slice_text(name), &limit)) {
-        json_object_set_new(json, "token_limit", json_real(limit.most));
+    if (strcmp(tenant, GV_TALLY_OTHER) != 0 && strcmp(tenant, GV_TALLY_NO_TENANT) != 0 &&
+        gv_limit_rules_tokens(shared->config, gv_slice_text(tenant), &limit)) {
+        double left = gv_allowance_left(shared->allowance, &limit);
+        json_object_set_new(json, "token_limit", json_integer((json_int_t)limit.most));
+        json_object_set_new(json, "tokens_left", json_integer((json_int_t)left));
     }
 }
 
-void gv_spending_describe(json_t *sums, const struct gv_config *config, json_t *overview)
+void gv_spending_describe(json_t *sums, const struct gv_proxy_shared *shared, json_t *overview)
 {
     const char *name;
     json_t *counts;
@@ -146,7 +157,7 @@ void gv_spending_describe(json_t *sums, const struct gv_config *config, json_t *
     for (size_t i = 0; i < count && i < GV_SPENDING_SHOWN; i++) {
         json_t *json = encode(&all[i]);
         json_object_set_new(json, "name", json_string(all[i].name));
-        set_limit(json, config, all[i].name);
+        gv_spending_set_limit(json, shared, all[i].name);
         json_array_append_new(tenants, json);
     }
     json_object_set_new(overview, "tenants", tenants);

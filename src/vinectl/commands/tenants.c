@@ -2,11 +2,13 @@
  * tenants.c - vinectl tenants: what each tenant has used, added up over all nodes; or what one
  * tenant has used of each model and with each key.
  */
+#include "grapevine/base/text.h"
 #include "vinectl/ask.h"
 #include "vinectl/request.h"
 #include "vinectl/table.h"
 #include "vinectl/visible.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -36,15 +38,17 @@ static void add_row(json_t *sums, const json_t *row, const char *column)
     }
 }
 
-static uint64_t tokens_of(const void *row)
-{
-    const json_t *json = *(json_t *const *)row;
-    return number_of(json, "prompt_tokens") + number_of(json, "output_tokens");
-}
+struct ranked {
+    const char *name;
+    uint64_t tokens;
+    json_t *row;
+};
 
-static int by_tokens(const void *a, const void *b)
+static int heaviest_first(const void *left, const void *right)
 {
-    return (tokens_of(a) < tokens_of(b)) - (tokens_of(a) > tokens_of(b));
+    const struct ranked *a = left, *b = right;
+    int order = (a->tokens < b->tokens) - (a->tokens > b->tokens);
+    return order != 0 ? order : gv_text_compare_natural(a->name, b->name);
 }
 
 /* A new array: the rows in `member` of all nodes, added up by `column`, the heaviest first. */
@@ -59,52 +63,61 @@ static json_t *add_up(const struct answers *answers, const char *member, const c
             add_row(sums, row, column);
         }
     }
-    json_t **rows = new_array(json_object_size(sums) + 1, sizeof *rows);
+    struct ranked *rows = new_array(json_object_size(sums), sizeof *rows);
     size_t count = 0;
     const char *name;
     json_object_foreach(sums, name, row)
     {
-        rows[count++] = row;
+        uint64_t tokens = number_of(row, "prompt_tokens") + number_of(row, "output_tokens");
+        rows[count++] = (struct ranked){.name = name, .tokens = tokens, .row = row};
     }
-    qsort(rows, count, sizeof *rows, by_tokens);
+    qsort(rows, count, sizeof *rows, heaviest_first);
     json_t *sorted = json_array();
     for (size_t i = 0; i < count; i++) {
-        json_array_append(sorted, rows[i]);
+        json_array_append(sorted, rows[i].row);
     }
     free(rows);
     json_decref(sums);
     return sorted;
 }
 
-static void print_rows(const struct context *context, const json_t *rows, const char *title,
-                       const char *column)
+/* A member of the result, and its table. */
+struct list {
+    const char *member, *source, *column, *title;
+};
+
+static const struct list lists[] = {{"tenants", "models", "tenant", "TENANT"},
+                                    {"models", "models", "model", "MODEL"},
+                                    {"keys", "keys", "key", "KEY"}};
+#define LIST_COUNT (sizeof lists / sizeof lists[0])
+
+static void fill_table(struct table *table, const struct list *list, const json_t *rows)
 {
-    bool has_limits = strcmp(column, "tenant") == 0;
+    static const char *const optional[] = {"ESTIMATED", "CACHED", "LEFT", NULL};
+    bool has_limits = list == &lists[0];
     const char *const names[] = {
-        title,     "#REQUESTS",  "#LIMITED",    "#PROMPT", "#CACHED",
-        "#OUTPUT", "#ESTIMATED", "#TOKENS/MIN", "#IDLE",   has_limits ? "#LIMIT/MIN" : NULL,
-        "#LEFT",   NULL};
-    struct table table;
+        list->title, "#REQUESTS",  "#LIMITED",    "#PROMPT", "#CACHED",
+        "#OUTPUT",   "#ESTIMATED", "#TOKENS/MIN", "#IDLE",   has_limits ? "#LIMIT/MIN" : NULL,
+        "#LEFT",     NULL};
     size_t at;
     json_t *row;
-    table_init(&table, names);
+    table_init(table, names);
+    table->optional = optional;
     json_array_foreach(rows, at, row)
     {
-        table_text(&table, text_of(row, column));
+        table_text(table, text_of(row, list->column));
         for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
-            table_number(&table, number_of(row, counts[i]));
+            table_number(table, number_of(row, counts[i]));
         }
-        table_age(&table, number_of(row, "idle_s"));
+        table_age(table, number_of(row, "idle_s"));
         if (json_object_get(row, "token_limit") != NULL) {
-            table_number(&table, number_of(row, "token_limit"));
-            table_number(&table, number_of(row, "tokens_left"));
+            table_number(table, number_of(row, "token_limit"));
+            table_number(table, number_of(row, "tokens_left"));
         } else if (has_limits) {
-            table_text(&table, "-");
-            table_text(&table, "-");
+            table_text(table, "-");
+            table_text(table, "-");
         }
     }
-    table_print(&table, context->headers);
-    table_deinit(&table);
 }
 
 /* A new array of the names of the nodes whose version does not count usage. */
@@ -120,22 +133,43 @@ static json_t *older_nodes(const struct answers *answers)
     return older;
 }
 
-static void print_sums(const struct context *context, const struct answers *answers,
-                       const json_t *sums)
+static void print_verdict(const struct answers *answers, const json_t *older)
 {
-    const json_t *older = json_object_get(sums, "older");
-    if (context->arg_count == 0) {
-        print_rows(context, json_object_get(sums, "tenants"), "TENANT", "tenant");
-    } else {
-        print_rows(context, json_object_get(sums, "models"), "MODEL", "model");
-        print_rows(context, json_object_get(sums, "keys"), "KEY", "key");
-    }
     char *names = join_texts(older, SIZE_MAX);
     print_verdict_line(answers, "%susage at %zu nodes, since each was started%s%s",
                        answers->silent + json_array_size(older) > 0 ? "PARTIAL: " : "",
                        answers->answered - json_array_size(older),
                        names[0] != '\0' ? "; too old to count it: " : "", names);
     free(names);
+}
+
+/* The selection is of the last table: the tenants, or the keys of one. */
+static enum outcome show(const struct context *context, const struct answers *answers)
+{
+    size_t count = context->arg_count > 0 ? LIST_COUNT : 1;
+    struct table tables[LIST_COUNT];
+    json_t *sums = json_pack("{s:o}", "older", older_nodes(answers));
+    json_t *rows = NULL;
+    for (size_t i = 0; i < count; i++) {
+        rows = add_up(answers, lists[i].source, lists[i].column);
+        json_object_set_new(sums, lists[i].member, rows);
+        fill_table(&tables[i], &lists[i], rows);
+    }
+    bool is_good = selection_apply(&context->selection, &tables[count - 1], rows);
+    if (is_good && context->json) {
+        print_verdict_json(answers, json_incref(sums));
+    } else if (is_good) {
+        for (size_t i = 0; i < count; i++) {
+            fputs(i > 0 ? "\n" : "", stdout);
+            table_print(&tables[i], context->headers);
+        }
+        print_verdict(answers, json_object_get(sums, "older"));
+    }
+    for (size_t i = 0; i < count; i++) {
+        table_deinit(&tables[i]);
+    }
+    json_decref(sums);
+    return is_good ? answers_outcome(answers, true) : OUTCOME_USAGE;
 }
 
 enum outcome tenants_command(const struct context *context)
@@ -153,19 +187,7 @@ enum outcome tenants_command(const struct context *context)
                                    context->arg_count > 0 ? context->args[0] : NULL);
     ask_each(context, (struct question){.path = path, .is_recent = true}, &answers);
     free(path);
-    json_t *sums = json_pack("{s:o, s:o}", "tenants", add_up(&answers, "models", "tenant"), "older",
-                             older_nodes(&answers));
-    if (context->arg_count > 0) {
-        json_object_set_new(sums, "models", add_up(&answers, "models", "model"));
-        json_object_set_new(sums, "keys", add_up(&answers, "keys", "key"));
-    }
-    if (context->json) {
-        print_verdict_json(&answers, json_incref(sums));
-    } else {
-        print_sums(context, &answers, sums);
-    }
-    json_decref(sums);
-    outcome = answers_outcome(&answers, true);
+    outcome = show(context, &answers);
     answers_deinit(&answers);
     return outcome;
 }
