@@ -163,6 +163,16 @@ static struct gv_access_delays delays_of(const struct gv_request *request)
     };
 }
 
+/* For the time between tokens, which a move to another worker would distort. */
+static uint64_t streamed_tokens(const struct gv_request *request)
+{
+    const struct gv_usage *usage = &request->usage;
+    if (!request->plan.stream || request->continuation.count > 0) {
+        return 0;
+    }
+    return usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : usage->piece_count;
+}
+
 /* A model that no worker serves is left out, or a client could fill the tally with names. */
 static void tally(const struct gv_request *request, const struct gv_access_record *record)
 {
@@ -243,9 +253,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .priority = holding->key != NULL ? gv_priority_name(holding->queued.sender.priority) : NULL,
         .queue_reason = holding->reason,
         .queue_us = holding->waited_us,
-        .streamed_tokens = !request->plan.stream || request->continuation.count > 0 ? 0
-                           : usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT]
-                                                           : usage->piece_count,
+        .streamed_tokens = streamed_tokens(request),
         .first_byte_us = request->times.first_byte_us,
         .total_us = gv_clock_us() - client->started_us,
         .body_bytes = request->relay.body_bytes,
