@@ -5,6 +5,7 @@
 #include "grapevine/base/text.h"
 #include "vinectl/ask.h"
 #include "vinectl/request.h"
+#include "vinectl/selection.h"
 #include "vinectl/table.h"
 #include "vinectl/visible.h"
 
