@@ -380,7 +380,7 @@ static const struct gv_option table[] = {
     ROW("disable-retries", SWITCH, RETRYING, disable_retries, "false", 0, 1,
         "One attempt and no more."),
     WORD("stream-usage", RETRYING, stream_usage, "tenants", 3, 7,
-         "Whose streams vLLM and SGLang are asked to count if the client does not ask: 'tenants', "
+         "Whose streams engines are asked to count if the client does not ask: 'tenants', "
          "'all' or 'off'. The client gets no counts; without them, the access log has estimates."),
     WORD("stream-continuation", RETRYING, stream_continuation, "on", 2, 3,
          "'on': when a worker fails in the middle of a streamed answer, another one continues it; "

@@ -1,7 +1,10 @@
 // The tokens in the access log, and the bill that docs/tenants.md makes of them.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { connect } from 'node:http2';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
 import { startEngine, startRouter, until } from './programs.js';
@@ -10,23 +13,34 @@ const model = 'mock-model';
 const text = 'Tell me a story about a vine. '.repeat(40);
 const messages = [{ role: 'user', content: text }];
 const chat = '/v1/chat/completions';
+const fast = ['--prefill-tps', '0', '--decode-ms', '1', '--per-running-ms', '0'];
+const key = 'key-of-a-tenant';
+const tenant = ['--tenant-api-keys', `acme:${key}`, '--api-key', 'key-of-nobody'];
 
 // `send` returns the response, and `line` waits for the access line of the last one.
-const start = async (t, kind, ...flags) => {
+const route = async (t, ...flags) => {
   const folder = mkdtempSync(`${tmpdir()}/grapevine-usage-`);
   t.after(() => rmSync(folder, { recursive: true }));
-  const engine = await startEngine('--count', '2', '--kind', kind, '--prefill-tps', '0', '--decode-ms', '1', '--per-running-ms', '0');
-  const router = await startRouter('--worker-urls', ...engine.urls, '--log-json', '--access-log', `${folder}/access.log`, ...flags);
+  const router = await startRouter('--log-json', '--access-log', `${folder}/access.log`, ...flags);
   await until('readiness', async () => (await fetch(`${router.url}/readiness`)).ok);
   let count = 0;
+  const headers = () => ({ 'content-type': 'application/json', 'x-request-id': `usage-${++count}`, authorization: `Bearer ${key}` });
   const send = (path, body, options = {}) => fetch(`${router.url}${path}`, {
-    method: 'POST', body: JSON.stringify({ model, ...body }), ...options,
-    headers: { 'content-type': 'application/json', 'x-request-id': `usage-${++count}`, ...options.headers },
+    method: 'POST', body: JSON.stringify({ model, ...body }), ...options, headers: { ...headers(), ...options.headers },
   });
   const line = () => until('the access line', () => readFileSync(`${folder}/access.log`, 'utf8').split('\n').slice(0, -1)
     .map((one) => JSON.parse(one)).find((one) => one.request_id === `usage-${count}`));
-  return { engine, folder, send, line };
+  return { ...router, folder, headers, send, line };
 };
+
+const start = async (t, kind, ...flags) => {
+  const engine = await startEngine('--count', '2', '--kind', kind, ...fast);
+  return { engine, ...await route(t, '--worker-urls', ...engine.urls, ...flags) };
+};
+
+const comparable = (events) => events.replace(/"(id|created)": ?("[^"]*"|\d+)/g, '').replace(/"cached_tokens":\d+/g, '');
+const read = async (router, path, body) => comparable(await (await router.send(path, { ...body, stream: true })).text());
+const counts = (line) => [line.output_tokens, line.estimated ?? ''];
 
 const requests = [
   [chat, { messages, max_tokens: 20 }],
@@ -79,20 +93,129 @@ test('what no engine has reported is estimated, and what none has answered is fr
   assert.deepEqual([one.prompt_tokens, one.output_tokens], [0, 0]);
 });
 
-for (const kind of ['vllm', 'sglang']) {
-  test(`${kind} is asked for counts that the client does not get`, async (t) => {
-    const [asking, plain] = await Promise.all(['all', 'off'].map((whose) => start(t, kind, '--stream-usage', whose)));
-    const read = async (router, path, body) => (await (await router.send(path, { ...body, stream: true })).text())
-      .replace(/"(id|created)": ?("[^"]*"|\d+)/g, '');
-    for (const [path, body] of requests.slice(0, 2)) {
-      assert.equal(await read(asking, path, body), await read(plain, path, body));
-      const one = await asking.line();
-      assert.deepEqual([one.output_tokens, one.estimated ?? ''], [20, '']);
-      assert.equal((await plain.line()).estimated, 'both');
-      assert.match(await read(asking, path, { ...body, stream_options: { include_usage: true } }), /"prompt_tokens"/);
+const unasked = [undefined, null, {}, { include_usage: false }, { include_usage: 0, include_obfuscation: false }];
+
+// Tenants get the events that `--stream-usage off` gives them, and are counted by the engine.
+const checkAsking = async (t, flags, cases) => {
+  const [asking, plain] = await Promise.all([[], ['--stream-usage', 'off']].map((more) => route(t, ...flags, ...tenant, ...more)));
+  for (const [path, body, tokens = 20] of cases) {
+    const wanted = await read(plain, path, body);
+    for (const options of unasked) {
+      assert.equal(await read(asking, path, { ...body, stream_options: options }), wanted);
+      assert.deepEqual(counts(await asking.line()), [tokens, ''], `${path} ${JSON.stringify(options)}`);
     }
+  }
+  for (const value of [true, 1]) {
+    assert.match(await read(asking, chat, { messages, max_tokens: 2, stream_options: { include_usage: value } }), /"prompt_tokens"/);
+  }
+  return { asking, plain };
+};
+
+for (const kind of ['vllm', 'sglang', 'llamacpp', 'ollama']) {
+  test(`${kind} is asked for counts that a tenant does not get`, async (t) => {
+    const engine = await startEngine('--kind', kind, ...fast);
+    const batch = ['/v1/completions', { prompt: [text, 'Go on.'], max_tokens: 5 }, 10];
+    const cases = [...requests.slice(0, 2), ['/v1/completions', { prompt: text, max_tokens: 1 }, 1], ...kind === 'sglang' ? [batch] : []];
+    const { asking, plain } = await checkAsking(t, ['--worker-urls', engine.url], cases);
+    assert.equal(/system_fingerprint/.test(await read(asking, ...requests[0])), kind === 'vllm');
+    await read(plain, ...requests[0]);
+    assert.equal((await plain.line()).estimated, 'both');
+    await (await asking.send(chat, { messages, max_tokens: 2, stream: true }, { headers: { authorization: 'Bearer key-of-nobody' } })).text();
+    assert.equal((await asking.line()).estimated, 'both');
   });
 }
+
+for (const kind of ['vllm', 'sglang']) {
+  test(`a pair of ${kind} is asked, too`, async (t) => {
+    const own = ['--kind', kind, '--pd-protocol', kind, '--bootstrap-port', '0'];
+    const [prefill, decode] = await Promise.all(['prefill', 'decode'].map((role) => startEngine(...own, '--role', role, ...fast)));
+    const flags = ['--pd-disaggregation', '--pd-protocol', kind, '--prefill', prefill.url, '--decode', decode.url];
+    await checkAsking(t, flags, requests.slice(0, 2));
+  });
+}
+
+test('a client of HTTP/2 gets the same events', async (t) => {
+  const router = await start(t, 'vllm', ...tenant);
+  const session = connect(router.url);
+  t.after(() => session.destroy());
+  const stream = session.request({ ':method': 'POST', ':path': chat, ...router.headers() });
+  stream.end(JSON.stringify({ model, ...requests[0][1], stream: true }));
+  const events = comparable(Buffer.concat(await stream.toArray()).toString());
+  assert.deepEqual(counts(await router.line()), [20, '']);
+  assert.equal(events, await read(router, ...requests[0]));
+});
+
+const chunk = (content, finish) => `data: ${JSON.stringify({ id: 'a', created: 1, model, choices: [{ index: 0, delta: { content }, finish_reason: finish }] })}\n\n`;
+
+// An engine of `owner` whose chats `answer` writes.
+const script = async (t, owner, answer) => {
+  const server = createServer(async (request, response) => {
+    const body = Buffer.concat(await request.toArray()).toString();
+    if (request.url === chat) return answer(JSON.parse(body), response.setHeader('content-type', 'text/event-stream'));
+    response.statusCode = ['/health', '/v1/models'].includes(request.url) ? 200 : 404;
+    return response.end(JSON.stringify({ object: 'list', data: [{ id: model, owned_by: owner }] }));
+  }).listen(0, '127.0.0.1');
+  t.after(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  return `http://127.0.0.1:${server.address().port}`;
+};
+
+test('a stream that breaks before the counts is whole', async (t) => {
+  const url = await script(t, 'vllm', (body, response) => response.write(chunk('a', null) + chunk('b', 'stop'), () => response.socket.end()));
+  const router = await route(t, '--worker-urls', url, ...tenant);
+  assert.equal(await read(router, chat, { messages }), comparable(`${chunk('a', null)}${chunk('b', 'stop')}data: [DONE]\n\n`));
+  assert.equal((await router.line()).outcome, 'ok');
+});
+
+test('a retry at an engine of an unknown kind has the options of the client', async (t) => {
+  const seen = [];
+  const failing = await script(t, 'vllm', (body, response) => response.writeHead(503).end(`${seen.push(body.stream_options)}`));
+  const other = await script(t, 'somebody', (body, response) => {
+    seen.push(body.stream_options);
+    response.end(`${chunk('a', 'stop')}data: [DONE]\n\n`);
+  });
+  const router = await route(t, '--worker-urls', failing, other, '--policy', 'round_robin', '--disable-circuit-breaker', '--retry-initial-backoff-ms', '1', ...tenant);
+  for (const options of [undefined, { include_usage: false }]) {
+    await until('a request that is retried', async () => {
+      seen.length = 0;
+      assert.match(await read(router, chat, { messages, stream_options: options }), /DONE/);
+      return seen.length === 2;
+    });
+    assert.deepEqual(seen, [{ include_usage: true }, options]);
+  }
+});
+
+test('a client that leaves a request that is not streamed is charged an estimate', async (t) => {
+  const leaving = new AbortController();
+  const router = await route(t, '--worker-urls', await script(t, 'vllm', () => leaving.abort()), ...tenant);
+  await assert.rejects(router.send(chat, { messages, max_tokens: 7 }, { signal: leaving.signal }));
+  const one = await router.line();
+  assert.deepEqual([one.outcome, one.estimated], ['client_gone', 'both']);
+  assert.ok(Math.abs(one.prompt_tokens - text.length / 4) <= 30 && one.output_tokens <= 7, JSON.stringify(one));
+});
+
+test('a limit reserves a prompt by what was learnt of its model', async (t) => {
+  const usage = `data: ${JSON.stringify({ id: 'a', choices: [], usage: { prompt_tokens: text.length, completion_tokens: 1 } })}\n\n`;
+  const url = await script(t, 'vllm', (body, response) => response.end(`${chunk('a', 'stop')}${usage}data: [DONE]\n\n`));
+  const router = await route(t, '--worker-urls', url, ...tenant, '--tenant-token-limit', 'acme=5000');
+  await until('a refusal that expects about a token for each byte', async () => {
+    const needed = /needs about (\d+)/.exec(await read(router, chat, { messages, max_tokens: 1 }))?.[1];
+    return Math.abs(needed - text.length) < 50;
+  }, 20);
+});
+
+test('the prompt of a replayed answer is exact', async (t) => {
+  const { send, line } = await start(t, 'vllm');
+  const body = { messages, max_tokens: 60, stream: true, temperature: 0 };
+  await (await send('/v1/messages', body)).text();
+  const unbroken = await line();
+  const fault = JSON.stringify({ kind: 'close_mid_stream', count: 1, after_bytes: 3000 });
+  assert.ok((await fetch(`${unbroken.worker}/_mock/fault`, { method: 'POST', body: fault })).ok);
+  await (await send('/v1/messages', body)).text();
+  const one = await line();
+  assert.notEqual(one.worker, unbroken.worker);
+  assert.deepEqual([one.prompt_tokens, ...counts(one)], [unbroken.prompt_tokens, 60, '']);
+});
 
 test('a continued answer is charged once, and its prompt is marked', async (t) => {
   const { engine, send, line } = await start(t, 'vllm', '--stream-usage', 'all');

@@ -150,11 +150,20 @@ static bool finishes_with_usage(const struct job *job)
 static void put_chunk_usage(struct gv_buf *out, const struct job *job, bool is_finished)
 {
     if (is_finished && finishes_with_usage(job)) {
+        PUT(out, ",\"usage\":");
         put_usage(out, job);
-    } else if (!is_chat(job) && job->include_usage && worker_is(job->worker, MOCK_OLLAMA)) {
-        PUT(out, "{\"prompt_tokens\":0,\"completion_tokens\":0,\"total_tokens\":0}");
-    } else {
-        PUT(out, "null");
+    } else if (!worker_is(job->worker, MOCK_OLLAMA)) {
+        PUT(out, ",\"usage\":null");
+    } else if (!is_chat(job) && job->include_usage) {
+        PUT(out, ",\"usage\":{\"prompt_tokens\":0,\"completion_tokens\":0,\"total_tokens\":0}");
+    }
+}
+
+/* vLLM has its fingerprint in the event with the usage, or else in the chunks that finish. */
+static void put_last_members(struct gv_buf *out, const struct job *job, bool is_last)
+{
+    if (is_last && worker_is(job->worker, MOCK_VLLM)) {
+        PUT(out, ",\"system_fingerprint\":\"" MOCK_FINGERPRINT "\"");
     }
 }
 
@@ -175,9 +184,10 @@ static void put_chunk(struct gv_buf *out, const struct job *job, uint32_t item, 
         PUT(out, "\"delta\":%s",
             reason == NULL ? "{\"role\":\"assistant\",\"content\":\"\"}" : "{}");
     }
-    PUT(out, ",\"logprobs\":null,\"finish_reason\":%s%s%s,\"matched_stop\":null}],\"usage\":",
+    PUT(out, ",\"logprobs\":null,\"finish_reason\":%s%s%s,\"matched_stop\":null}]",
         reason == NULL ? "" : "\"", reason == NULL ? "null" : reason, reason == NULL ? "" : "\"");
     put_chunk_usage(out, job, reason != NULL);
+    put_last_members(out, job, reason != NULL && !job->include_usage);
     PUT(out, "}\n\n");
 }
 
@@ -257,6 +267,7 @@ void answer_close_stream(struct job *job)
         put_chunk_head(&event, job);
         PUT(&event, "],\"usage\":");
         put_usage(&event, job);
+        put_last_members(&event, job, true);
         PUT(&event, "}\n\n");
         send_event(job, &event);
     }

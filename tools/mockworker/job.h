@@ -7,6 +7,8 @@
 #include "mock.h"
 #include "room.h"
 
+#define MOCK_FINGERPRINT "vllm-mock" /* its "system_fingerprint" */
+
 struct job {
     struct gv_list link;
     struct mock_worker *worker; /* borrowed */

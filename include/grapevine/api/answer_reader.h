@@ -43,6 +43,7 @@ struct gv_answer_reader {
     uint32_t whole_bytes;  /* of a body that is held until it is whole */
     uint32_t mark_at;      /* of the last token mark, from the end of its event */
     uint32_t mark_from;    /* the same from its beginning */
+    uint32_t event_count;  /* of whole ones but keep-alives, since the caller has set it to 0 */
     struct gv_verdict verdict;
     enum gv_api api;
     enum gv_answer_form form;

@@ -22,6 +22,7 @@ struct gv_continued_body {
     const struct gv_request_format *format;
     enum gv_api api;
     bool has_no_default_limit; /* set by the caller: see struct gv_engine */
+    bool is_usage_hidden;      /* set by the caller: the client will not get the counts */
     bool wants_usage;       /* the client has asked for the token counts in an event of their own */
     bool wants_store;       /* an engine that can store the answer does */
     bool is_greedy;         /* its temperature is 0 */

@@ -26,6 +26,14 @@ struct gv_prompt_extras {
     bool hidden_states; /* of all tokens */
 };
 
+/* What the member "stream_options" asks for. */
+enum gv_usage_wish {
+    GV_WISH_NOTHING = 0, /* it is absent */
+    GV_WISH_OTHER,       /* not the token counts */
+    GV_WISH_LOOSE_USAGE, /* those, with a value such as 1 that only some engines take for true */
+    GV_WISH_USAGE
+};
+
 struct gv_prompt {
     struct gv_slice model; /* empty when there is none. Borrowed from the body or, when its escapes
                               had to be decoded, from the reader until its next use */
@@ -39,6 +47,7 @@ struct gv_prompt {
     bool has_router_fields; /* the client has set a field that routers add for an engine: "rid", a
                                data-parallel rank or a bootstrap field */
     bool may_steer;         /* gv_steering_remove() may find something in the body, or refuse it */
+    enum gv_usage_wish usage_wish;
     struct gv_prompt_extras extras;
     uint32_t max_tokens;       /* limit on the generated tokens; 0: not given */
     struct gv_slice canonical; /* borrowed from `text` */

@@ -28,6 +28,7 @@ struct gv_spending {
     bool is_whole;            /* the answer came to its end */
     bool is_stream;
     bool is_continued; /* at another worker */
+    bool knows_prompt; /* of that answer: an engine has counted the client's prompt alone */
 };
 
 /** What a request has spent that an engine worked on. `usage` is of the client's answer. */

@@ -36,10 +36,15 @@ struct gv_usage {
     uint64_t written, rest;          /* parts of the prompt */
     uint64_t piece_count;            /* calls of gv_usage_feed(): about one per token in a stream */
     uint64_t event_count;            /* events that have ended since the last count of the output */
-    bool is_line_empty;              /* the last read ended at the beginning of a line */
+    bool is_blank;      /* the last count of the prompt was 0, which only stands in for one */
+    bool is_line_empty; /* the last read ended at the beginning of a line */
 };
 
 /** Search the next bytes of an answer to `api`. Begin with a zeroed struct. */
 void gv_usage_feed(struct gv_usage *usage, enum gv_api api, struct gv_slice bytes);
+
+/** The same for a caller that knows the number of events in `bytes`, and has added it to
+ * `event_count`. true: they have a count of the output, so that number has begun anew. */
+bool gv_usage_scan(struct gv_usage *usage, enum gv_api api, struct gv_slice bytes);
 
 #endif

@@ -193,6 +193,7 @@ static size_t judge_events(struct gv_answer_reader *reader, struct gv_slice *eve
         if (reader->is_holding) {
             break;
         }
+        reader->event_count += alive_bytes == 0;
         *events = rest;
     }
     return alive_bytes;

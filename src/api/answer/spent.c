@@ -41,7 +41,7 @@ struct gv_spent gv_spent_of(const struct gv_usage *usage, const struct gv_spendi
     }
     spent.prompt_tokens = has_prompt ? usage->tokens[GV_USAGE_PROMPT] : spending->prompt_estimate;
     /* A later worker counts the answer so far into the prompt, and may split it differently. */
-    spent.is_prompt_estimated = !has_prompt || spending->is_continued;
+    spent.is_prompt_estimated = !has_prompt || (spending->is_continued && !spending->knows_prompt);
     /* The cache of a later worker was filled by the router's own questions. */
     spent.has_cached = usage->found[GV_USAGE_CACHED] && !spending->is_continued;
     if (spent.has_cached) {

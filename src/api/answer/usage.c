@@ -33,10 +33,24 @@ static void count_events(struct gv_usage *usage, struct gv_slice bytes)
     }
 }
 
-void gv_usage_feed(struct gv_usage *usage, enum gv_api api, struct gv_slice bytes)
+/* Ollama has counts of 0 in each chunk of a completion. false: this is one of them. */
+static bool take_count(struct gv_usage *usage, uint32_t name)
+{
+    if (name == GV_USAGE_PROMPT) {
+        usage->is_blank = usage->number == 0;
+    }
+    if (usage->is_blank && usage->number == 0) {
+        return false;
+    }
+    usage->found[name] = true;
+    usage->tokens[name] = usage->number;
+    return true;
+}
+
+bool gv_usage_scan(struct gv_usage *usage, enum gv_api api, struct gv_slice bytes)
 {
     struct gv_scan_part part;
-    struct gv_slice uncounted = bytes;
+    struct gv_slice behind = {NULL, 0}; /* the last count of the output */
     usage->piece_count += 1;
     while (gv_scan_next(&usage->scan, gv_api_get(api)->usage, &bytes, &part)) {
         for (size_t i = 0; i < part.bytes.len && usage->number < UINT32_MAX; i++) {
@@ -45,18 +59,26 @@ void gv_usage_feed(struct gv_usage *usage, enum gv_api api, struct gv_slice byte
         if (!part.is_last) {
             continue;
         }
+        bool is_count = true;
         if (gv_usage_is_in_parts(api)) {
             take_part(usage, part.name);
         } else {
-            usage->found[part.name] = true;
-            usage->tokens[part.name] = usage->number;
+            is_count = take_count(usage, part.name);
         }
-        if (part.name == GV_USAGE_OUTPUT) {
+        if (is_count && part.name == GV_USAGE_OUTPUT) {
             usage->event_count = 0;
             usage->is_line_empty = false;
-            uncounted = bytes;
+            behind = bytes;
         }
         usage->number = 0;
     }
-    count_events(usage, uncounted);
+    count_events(usage, behind);
+    return behind.data != NULL;
+}
+
+void gv_usage_feed(struct gv_usage *usage, enum gv_api api, struct gv_slice bytes)
+{
+    if (!gv_usage_scan(usage, api, bytes)) {
+        count_events(usage, bytes);
+    }
 }

@@ -113,8 +113,9 @@ bool gv_continued_body_is_answered(const struct gv_continued_body *continued,
                                    const struct gv_transcript *transcript, struct gv_slice *end)
 {
     *end = transcript->is_done ? gv_slice_of(NULL, 0) : gv_api_get(continued->api)->stream->end;
-    return transcript->is_done ||
-           (transcript->has_finish && (transcript->has_usage || !continued->wants_usage));
+    bool lacks_usage =
+        continued->wants_usage && !continued->is_usage_hidden && !transcript->has_usage;
+    return transcript->is_done || (transcript->has_finish && !lacks_usage);
 }
 
 bool gv_continued_body_is_exhausted(const struct gv_continued_body *continued,

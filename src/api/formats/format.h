@@ -26,6 +26,7 @@ enum gv_field_use {
     GV_FIELD_NONE = 0,
     GV_FIELD_MODEL,
     GV_FIELD_STREAM,
+    GV_FIELD_STREAM_OPTIONS,
     GV_FIELD_MESSAGES,
     GV_FIELD_INPUT,     /* messages, or the text of one */
     GV_FIELD_SYSTEM,    /* a system prompt beside the messages */

@@ -18,6 +18,7 @@
 /* clang-format off */
 #define GV_OPENAI_FIELDS \
     {GV_SLICE("stream"), GV_FIELD_STREAM}, \
+    {GV_SLICE("stream_options"), GV_FIELD_STREAM_OPTIONS}, \
     {GV_SLICE("n"), GV_FIELD_N}, \
     {GV_SLICE("max_tokens"), GV_FIELD_MAX_TOKENS}, \
     {GV_SLICE("max_completion_tokens"), GV_FIELD_MAX_TOKENS}, \

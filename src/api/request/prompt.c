@@ -38,6 +38,7 @@ struct reading {
     bool has_router_fields;
     bool may_steer;
     bool lacks_history; /* see read_thread() */
+    enum gv_usage_wish usage_wish;
     struct gv_prompt_extras extras;
     uint32_t n;          /* number of requested completions */
     uint32_t item_count; /* prompts in a batch; 0: not a batch */
@@ -209,6 +210,26 @@ static enum gv_err on_effort_member(void *owner, struct gv_slice name, struct gv
     return GV_OK;
 }
 
+static enum gv_err on_stream_option(void *owner, struct gv_slice name, struct gv_json_value *value)
+{
+    enum gv_usage_wish *wish = owner;
+    bool is_asked = false;
+    if (!gv_slice_is(name, "include_usage")) {
+        return GV_OK;
+    }
+    bool is_bool = gv_json_kind(value) == GV_JSON_BOOL;
+    enum gv_err err = read_flag(value, &is_asked);
+    *wish = !is_asked ? GV_WISH_OTHER : is_bool ? GV_WISH_USAGE : GV_WISH_LOOSE_USAGE;
+    return err;
+}
+
+static enum gv_err read_stream_options(struct gv_json_value *value, enum gv_usage_wish *wish)
+{
+    *wish = GV_WISH_OTHER;
+    return gv_json_kind(value) == GV_JSON_OBJECT ? gv_json_members(value, on_stream_option, wish)
+                                                 : GV_OK;
+}
+
 static enum gv_err on_thread_member(void *owner, struct gv_slice name, struct gv_json_value *value)
 {
     struct reading *reading = owner;
@@ -288,6 +309,8 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
         return read_model(reading, value);
     case GV_FIELD_STREAM:
         return read_flag(value, &reading->stream);
+    case GV_FIELD_STREAM_OPTIONS:
+        return read_stream_options(value, &reading->usage_wish);
     case GV_FIELD_MESSAGES:
         return gv_messages_read(&reading->messages, value);
     case GV_FIELD_INPUT:
@@ -498,6 +521,7 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .several_answers = reading->several_answers,
         .has_router_fields = reading->has_router_fields,
         .may_steer = reading->may_steer,
+        .usage_wish = reading->usage_wish,
         .extras = reading->extras,
         .batch_size = batch_size_of(reading),
         .max_tokens = reading->max_tokens,

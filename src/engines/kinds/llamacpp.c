@@ -86,6 +86,7 @@ const struct gv_engine gv_engine_llamacpp = {
     .continues_chat = true,
     .continues_reasoning = true,
     .stores_nothing = true,
+    .takes_stream_options = true,
     .has_no_default_limit = true,
     .stops_with_its_port = true,
     .tokenize_member = "content",

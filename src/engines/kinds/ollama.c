@@ -30,4 +30,5 @@ const struct gv_engine gv_engine_ollama = {
     .lists_all_models = true,
     .has_no_default_limit = true,
     .stores_nothing = true,
+    .takes_stream_options = true,
 };

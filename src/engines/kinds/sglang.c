@@ -280,6 +280,7 @@ static const struct gv_engine_question questions[] = {
 
 const struct gv_engine gv_engine_sglang = {
     .name = "sglang",
+    /* Its --stream-response-default-include-usage cannot be told from an answer. */
     .takes_stream_options = true,
     .owned_by = {"sglang"}, /* NVIDIA's builds say "nvidia", and /server_info identifies them */
     .metric_prefix = "sglang:",

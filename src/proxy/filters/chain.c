@@ -108,6 +108,17 @@ enum gv_flow gv_filters_end(struct gv_filters *filters, struct gv_request *reque
     return pass_end(filters, 0, request, bytes);
 }
 
+struct gv_slice gv_filters_break(struct gv_filters *filters)
+{
+    for (uint8_t i = 0; i < filters->count; i++) {
+        const struct gv_filter_link *link = &filters->links[i];
+        if (link->filter->broken != NULL) {
+            return link->filter->broken(link->state);
+        }
+    }
+    return gv_slice_of(NULL, 0);
+}
+
 enum gv_flow gv_filters_resume(struct gv_filters *filters, struct gv_request *request,
                                struct gv_slice *bytes)
 {

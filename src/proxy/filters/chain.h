@@ -44,6 +44,9 @@ enum gv_flow gv_filters_data(struct gv_filters *filters, struct gv_request *requ
 enum gv_flow gv_filters_end(struct gv_filters *filters, struct gv_request *request,
                             struct gv_slice *bytes);
 
+/** The answer has broken. Returns what the client has still to get of it, maybe nothing. */
+struct gv_slice gv_filters_break(struct gv_filters *filters);
+
 /** What a filter waits for has happened: go on from there, up to the end if that has arrived. */
 enum gv_flow gv_filters_resume(struct gv_filters *filters, struct gv_request *request,
                                struct gv_slice *bytes);

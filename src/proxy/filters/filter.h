@@ -48,6 +48,9 @@ struct gv_filter {
     enum gv_flow (*data)(void *state, struct gv_request *request, struct gv_slice *bytes);
     /** The same for the last bytes, which may be none: pass on all that was kept. */
     enum gv_flow (*end)(void *state, struct gv_request *request, struct gv_slice *bytes);
+    /** The answer has broken: return what was kept of the events that the transcript has passed.
+     * They go to the client as they are. Only one filter may have this. */
+    struct gv_slice (*broken)(void *state);
     /** The answer is over or is given up: free what the state owns. */
     void (*reset)(void *state);
 };

@@ -23,7 +23,15 @@ static enum gv_err on_head(void *state, struct gv_request *request, const struct
 static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_slice *bytes)
 {
     (void)state;
-    gv_usage_feed(&request->usage, request->client->api, *bytes);
+    struct gv_answer_reader *reader = &gv_request_answer_leg(request)->reader;
+    /* Of a worker that continues an answer, the client does not get all events. */
+    if (reader->form == GV_ANSWER_STREAM && request->continuation.resumption == NULL) {
+        request->usage.event_count += reader->event_count;
+        reader->event_count = 0;
+        (void)gv_usage_scan(&request->usage, request->client->api, *bytes);
+    } else {
+        gv_usage_feed(&request->usage, request->client->api, *bytes);
+    }
     return GV_FLOW_PASS;
 }
 

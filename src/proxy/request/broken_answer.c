@@ -10,6 +10,10 @@ bool gv_broken_answer_judge(struct gv_request *request, uint32_t i, struct gv_re
     if (gv_retry_state(&request->retry) != GV_RETRY_RELAYING || i != request->retry.answer_leg) {
         return false;
     }
+    struct gv_slice kept = gv_filters_break(&request->filters);
+    if (kept.len > 0) {
+        gv_relay_body(request, kept);
+    }
     request->failures.excluded_count =
         0; /* workers that failed before the last part may have recovered */
     request->continuation.doubt = GV_CUT_NONE;

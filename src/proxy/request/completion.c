@@ -9,9 +9,9 @@
 #include "proxy/request/gate.h"
 #include "proxy/request/metering.h"
 #include "proxy/request/naming.h"
+#include "proxy/request/prompt_estimate.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
-#include <math.h>
 
 static uint64_t reported(const struct gv_usage *usage, enum gv_usage_name name)
 {
@@ -70,17 +70,6 @@ static void learn(struct gv_request *request, const struct gv_leg *leg,
 
 /* ---- the bill ---- */
 
-/* Bytes per token are learnt for a model, and can be read at any of its workers. */
-uint64_t gv_completion_prompt_estimate(const struct gv_request *request)
-{
-    const struct gv_leg *leg = &request->legs[0];
-    double bytes_per_token =
-        leg->endpoint != NULL
-            ? gv_load_belief(request->proxy->shared->load, leg->worker).bytes_per_token
-            : GV_LOAD_BYTES_PER_TOKEN;
-    return (uint64_t)ceil((double)request->plan.text_bytes / bytes_per_token);
-}
-
 /* An answer that is not streamed shows nothing before its end, so only the time tells of it. */
 static uint64_t unseen_tokens(const struct gv_request *request, const struct gv_leg *leg)
 {
@@ -124,12 +113,12 @@ static struct gv_spent spent_of(const struct gv_request *request, const struct g
     const struct gv_usage *usage = &request->usage;
     struct gv_spending spending = {
         .api = request->client->api,
-        .prompt_estimate =
-            usage->found[GV_USAGE_PROMPT] ? 0 : gv_completion_prompt_estimate(request),
+        .prompt_estimate = usage->found[GV_USAGE_PROMPT] ? 0 : gv_prompt_estimate(request),
         .unseen_tokens = usage->found[GV_USAGE_OUTPUT] ? 0 : unseen_tokens(request, leg),
         .is_whole = outcome == GV_OUTCOME_OK,
         .is_stream = request->plan.stream,
         .is_continued = request->continuation.count > 0,
+        .knows_prompt = request->continuation.knows_prompt,
     };
     return gv_spent_of(usage, &spending);
 }

@@ -13,9 +13,6 @@
  * has not passed the gate is only logged and counted, and only if it got an answer. */
 void gv_completion_record(struct gv_request *request, enum gv_outcome outcome);
 
-/** The tokens of the client's prompt, estimated from its bytes. Valid once there is a plan. */
-uint64_t gv_completion_prompt_estimate(const struct gv_request *request);
-
 /** Prompt tokens that the worker of `leg` has cached, as the trie predicts. */
 uint64_t gv_completion_predicted(const struct gv_request *request, const struct gv_leg *leg);
 

@@ -94,6 +94,9 @@ void gv_request_end(struct gv_request *request)
     gv_stored_response_cancel(request);
     gv_planning_drop(request);
     gv_work_free_buf(proxy->loop, &request->body);
+    if (request->usage_asking.has_begun) {
+        gv_buf_deinit(&request->usage_asking.options);
+    }
     gv_buffered_response_drop(&request->failures.buffered);
     gv_wait_end(request);
     gv_timer_close(request->wait.timer);

@@ -5,14 +5,16 @@
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/proxy/sender.h"
 #include "grapevine/proxy/tenants.h"
+#include "proxy/request/prompt_estimate.h"
 #include <inttypes.h>
 #include <string.h>
 
-/* Some policies do not read the prompt; then the size of the body stands for it. */
+/* Where no prompt is known, the size of the body stands for it. */
 static uint64_t estimate_prompt(const struct gv_request *request)
 {
-    uint64_t bytes = request->plan.text_bytes > 0 ? request->plan.text_bytes : request->body.len;
-    return (uint64_t)((double)bytes / GV_LOAD_BYTES_PER_TOKEN);
+    return request->plan.text_bytes > 0
+               ? gv_prompt_estimate(request)
+               : (uint64_t)((double)request->body.len / GV_LOAD_BYTES_PER_TOKEN);
 }
 
 /* A request that any worker may serve has the model of its key, "pool::model". */
@@ -56,8 +58,7 @@ enum gv_problem gv_metering_ask(struct gv_request *request)
     struct gv_slice name = tenant != NULL
                                ? gv_slice_text(tenant->name)
                                : gv_sender_named_tenant(shared->config, &request->client->head);
-    struct gv_charge charge = {.prompt_tokens = estimate_prompt(request),
-                               .max_tokens = request->prompt.max_tokens};
+    struct gv_charge charge = {.max_tokens = request->prompt.max_tokens};
     gv_limit_rules_find(shared->config, name, gv_metering_model(request), has_quota, &charge);
     if (request->charge != NULL && has_same_accounts(request->charge, &charge)) {
         return GV_PROBLEM_NONE;
@@ -66,6 +67,7 @@ enum gv_problem gv_metering_ask(struct gv_request *request)
     if (charge.count == 0) {
         return GV_PROBLEM_NONE;
     }
+    charge.prompt_tokens = estimate_prompt(request);
     request->charge = gv_mem_new(GV_MEM_REQUEST, sizeof charge);
     if (request->charge == NULL) {
         return GV_PROBLEM_OVERLOADED;

@@ -106,6 +106,14 @@ struct gv_attempt_ids {
     char rid[48];                           /* raw JSON: the field "rid"; "": none was made */
 };
 
+/* See usage_asking.h. */
+struct gv_usage_asking {
+    struct gv_buf options; /* owned: the client's "stream_options", as raw JSON; empty: none */
+    bool has_begun;        /* an attempt has asked, so the body is no longer the client's */
+    bool is_hidden;        /* the present one asks for counts that the client must not get */
+    bool only_at_end;      /* see gv_stream_options_put_asking() */
+};
+
 struct gv_request_times {
     uint64_t admitted_us;   /* when the gate opened; 0: it has not */
     uint64_t decided_us;    /* when the first worker was chosen */
@@ -141,7 +149,7 @@ struct gv_request {
     struct gv_relay relay;
     /* finish */
     struct gv_usage usage; /* token counts that the engine reported */
-    bool is_usage_asked;   /* by the router, and not by the client: see usage_asking.h */
+    struct gv_usage_asking usage_asking;
     struct gv_request_times times;
     struct gv_trace *trace;  /* owned; NULL: the request is not traced */
     enum gv_problem problem; /* the error that the client got; NONE: none */

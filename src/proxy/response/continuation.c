@@ -155,6 +155,7 @@ static enum gv_cut_reason keep_original(struct gv_request *request)
     (void)gv_continued_body_init(&resumption->original, request->client->api, &request->body,
                                  members);
     resumption->original.has_no_default_limit = continuation->has_no_default_limit;
+    resumption->original.is_usage_hidden = request->usage_asking.is_hidden;
     return GV_CUT_NONE;
 }
 
@@ -495,6 +496,7 @@ void gv_continuation_resumed(struct gv_request *request)
     const struct gv_way *way = &continuation->resumption->way;
     const char *name = gv_way_name(way->kind);
     continuation->count += 1;
+    continuation->knows_prompt = way->prompt_tokens > 0 || way->kind == GV_WAY_REPLAY;
     continuation->resumption->trial = GV_TRIAL_NONE;
     gv_metric_add(gv_metric_get(&way_family, &name), 1);
     gv_metric_add(gv_metric_get(&continued_family, &cause), 1);

@@ -78,10 +78,11 @@ struct gv_continuation {
     struct gv_transcript transcript;
     struct gv_resumption *resumption; /* owned; NULL until the answer breaks */
     bool has_no_default_limit;        /* of its first worker, see struct gv_engine */
-    enum gv_cut_reason cut;           /* that was logged and counted; NONE: it is not cut */
-    uint32_t count;                   /* times that the answer has moved */
-    struct gv_stored_record stored;   /* see stored_response.h */
-    uint32_t release_count;           /* of the transcript, at held_since_ms */
+    bool knows_prompt;      /* the last worker's count of it is not corrected by an estimate */
+    enum gv_cut_reason cut; /* that was logged and counted; NONE: it is not cut */
+    uint32_t count;         /* times that the answer has moved */
+    struct gv_stored_record stored; /* see stored_response.h */
+    uint32_t release_count;         /* of the transcript, at held_since_ms */
     uint64_t held_since_ms;    /* since when a call has kept the client without output; 0: never */
     uint64_t worker_version;   /* of the registry view in which the worker was looked up last */
     uint64_t stays_until_ms;   /* at a worker that it should leave, for want of another */

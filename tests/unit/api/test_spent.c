@@ -5,6 +5,7 @@
 
 #define ESTIMATE 77
 #define TOKEN    "data: {\"choices\":[{\"delta\":{\"content\":\"a\\n\\n\"}}]}"
+#define ZEROS    "data: {\"usage\":{\"prompt_tokens\":0,\"completion_tokens\":0}}"
 #define COUNTS   "{\"usage\":{\"prompt_tokens\":90,\"cached_tokens\":64,\"completion_tokens\":500}}"
 
 static void feed(struct gv_usage *usage, const char *text, struct gv_prng *prng)
@@ -47,6 +48,25 @@ static void a_stream_is_estimated_until_its_engine_reports(void)
     }
 }
 
+static void counts_of_zero_in_each_chunk_are_no_report(void)
+{
+    static const struct gv_slice two = GV_SLICE(ZEROS "\n\n" ZEROS "\n\n");
+    struct gv_usage usage = {0};
+    struct gv_spending spending = {
+        .api = GV_API_COMPLETIONS, .prompt_estimate = ESTIMATE, .is_stream = true};
+    gv_usage_feed(&usage, spending.api, two);
+    usage.event_count += 2;
+    CU_ASSERT_FALSE(gv_usage_scan(&usage, spending.api, two));
+    struct gv_spent spent = gv_spent_of(&usage, &spending);
+    CU_ASSERT_EQUAL(spent.prompt_tokens, ESTIMATE);
+    CU_ASSERT_EQUAL(spent.output_tokens, 4);
+
+    CU_ASSERT(gv_usage_scan(&usage, spending.api, gv_slice_text(ZEROS "\n\ndata: " COUNTS "\n\n")));
+    spent = gv_spent_of(&usage, &spending);
+    CU_ASSERT_EQUAL(spent.output_tokens, 500);
+    CU_ASSERT_STRING_EQUAL(gv_spent_mark(&spent), "");
+}
+
 static void an_opaque_request_is_never_estimated(void)
 {
     for (int api = 0; api < GV_API_COUNT; api++) {
@@ -69,4 +89,5 @@ static void embeddings_have_no_output(void)
 }
 
 GV_SUITE("api/spent", GV_CASE(a_stream_is_estimated_until_its_engine_reports),
+         GV_CASE(counts_of_zero_in_each_chunk_are_no_report),
          GV_CASE(an_opaque_request_is_never_estimated), GV_CASE(embeddings_have_no_output))

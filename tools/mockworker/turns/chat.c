@@ -26,6 +26,15 @@ static json_t *make_chat(const struct reply *reply, json_t *choices)
                      "choices", choices);
 }
 
+/* vLLM has its fingerprint in the last event of a stream. */
+static json_t *with_fingerprint(const struct reply *reply, json_t *chunk, bool is_last)
+{
+    if (is_last && reply->job->stream && worker_is(reply->job->worker, MOCK_VLLM)) {
+        json_object_set_new(chunk, "system_fingerprint", json_string(MOCK_FINGERPRINT));
+    }
+    return chunk;
+}
+
 /* A chunk or a whole answer with one choice. `said` is moved; `reason` NULL: it goes on. */
 static json_t *make_choice(const struct reply *reply, json_t *said, const char *reason)
 {
@@ -36,7 +45,8 @@ static json_t *make_choice(const struct reply *reply, json_t *said, const char *
         json_object_set_new(choice, reply_is_sglang(reply) ? "matched_stop" : "stop_reason",
                             json_null());
     }
-    return make_chat(reply, json_pack("[o]", choice));
+    return with_fingerprint(reply, make_chat(reply, json_pack("[o]", choice)),
+                            reason != NULL && !reply->job->include_usage);
 }
 
 static json_t *make_usage(const struct reply *reply)
@@ -127,7 +137,7 @@ static void end_stream(struct reply *reply)
     if (reply->job->include_usage) {
         json_t *chunk = make_chat(reply, json_array());
         json_object_set_new(chunk, "usage", make_usage(reply));
-        reply_send(reply, chunk);
+        reply_send(reply, with_fingerprint(reply, chunk, true));
     }
     reply_send(reply, NULL);
 }
