@@ -211,7 +211,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     const struct gv_usage *usage = &request->usage;
     bool is_pair = request->plan.leg_count == 2;
     const struct gv_leg *leg = &request->legs[is_pair ? GV_LEG_DECODE : 0];
-    const struct gv_leg *prompt_leg = &request->legs[is_pair ? GV_LEG_PREFILL : 0];
+    const struct gv_leg *prompt_leg = &request->legs[GV_LEG_PREFILL]; /* or the only one */
     const struct gv_holding *holding = &request->holding;
     const char *waited_key = holding->reason != NULL ? holding->key : "";
     uint32_t attempts = request->retry.attempt;

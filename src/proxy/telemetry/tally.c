@@ -78,8 +78,8 @@ static struct row *new_row(struct gv_slice tenant, struct gv_slice name)
         row = gv_mem_new(GV_MEM_GENERAL, sizeof *row + text.len + 1);
     }
     if (row != NULL) {
-        struct gv_slice bytes = gv_buf_slice(&text);
-        row->sums.tenant = memcpy(row + 1, bytes.data, bytes.len);
+        (void)gv_slice_copy_text(gv_buf_slice(&text), (char *)(row + 1), text.len + 1);
+        row->sums.tenant = (const char *)(row + 1);
         row->sums.name = row->sums.tenant + strlen(row->sums.tenant) + 1;
     }
     gv_buf_deinit(&text);

@@ -7,6 +7,7 @@
 
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -209,6 +210,48 @@ static void tenant_limit_comes_and_goes(void)
     end();
 }
 
+static double general_bytes(const struct gv_world_node *node)
+{
+    static const char series[] = "\ngv_memory_bytes{kind=\"general\"} ";
+    struct gv_reply reply;
+    gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
+    const char *line = strstr(reply.body, series);
+    CU_ASSERT_PTR_NOT_NULL_FATAL(line);
+    double bytes = strtod(line + strlen(series), NULL);
+    gv_reply_deinit(&reply);
+    return bytes;
+}
+
+static void request_outlives_the_table_of_its_key(void)
+{
+    static char keys[10000 * 16];
+    size_t len = (size_t)sprintf(keys, "acme@ci:acme-key\n");
+    for (unsigned i = 0; i < 9000; i++) {
+        len += (size_t)sprintf(keys + len, "t%u:key-%u\n", i, i);
+    }
+    char lines[300];
+    (void)snprintf(lines, sizeof lines, "tenant_api_keys_file: %s",
+                   gv_test_file("many", "beta:beta-key\n"));
+    struct gv_world_node *node = begin(lines);
+    (void)gv_test_file("many", keys);
+    reload(node, "tenants=9001");
+    int fd = gv_talk_connect(node->port);
+    CU_ASSERT(gv_talk_send_text(fd, "POST /v1/completions HTTP/1.1\r\nHost: h\r\nAuthorization: "
+                                    "Bearer acme-key\r\nExpect: 100-continue\r\n"
+                                    "Content-Length: 14\r\n\r\n"));
+    CU_ASSERT(gv_talk_read_until(fd, "\r\n\r\n", lines, sizeof lines));
+    double before = general_bytes(node);
+    (void)gv_test_file("many", "beta:beta-key\n");
+    reload(node, "tenants=1 ");
+    GV_AWAIT(general_bytes(node) < before - 1e6);
+    CU_ASSERT(gv_talk_send_text(fd, "{\"prompt\":\"x\"}"));
+    CU_ASSERT_EQUAL(gv_talk_read_status(fd), 200);
+    CU_ASSERT(gv_process_await(&node->process, "api_key=ci", NULL, 0));
+    CU_ASSERT_EQUAL(send_padded(fd, 1), 401);
+    close(fd);
+    end();
+}
+
 static void workers_their_key_and_the_policy_follow_the_file(void)
 {
     char lines[200], first[64], second[64];
@@ -280,7 +323,7 @@ GV_SUITE("integration/reload", GV_CASE(client_keys_are_read_again_on_sighup),
          GV_CASE(last_key_of_a_kind_is_taken_away_by_a_restart_only),
          GV_CASE(concurrency_limit_comes_shrinks_and_goes_under_running_requests),
          GV_CASE(payload_limit_changes_and_open_connections_stay),
-         GV_CASE(tenant_limit_comes_and_goes),
+         GV_CASE(tenant_limit_comes_and_goes), GV_CASE(request_outlives_the_table_of_its_key),
          GV_CASE(workers_their_key_and_the_policy_follow_the_file),
          GV_CASE(refused_reload_changes_nothing_and_says_why),
          GV_CASE(config_shows_values_in_force_with_their_sources_and_no_key))
