@@ -134,7 +134,7 @@ static void on_sweep(void *owner)
     gv_admin_connection_sweep(&admin->main.connections, now_ms, GV_ADMIN_IDLE_MS);
     gv_admin_connection_sweep(&admin->probes.connections, now_ms, GV_ADMIN_IDLE_MS);
     gv_window_tick(&admin->window, admin->parts.shared->config->dashboard_window_ms, now_ms);
-    gv_pressures_tick(&admin->pressures, admin->parts.shared);
+    gv_pressures_tick(&admin->pressures, &admin->parts);
     gv_recorder_tick(&admin->recorder, &admin->parts);
     gv_metrics_api_sweep(&admin->parts, now_ms);
 }

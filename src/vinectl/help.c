@@ -29,12 +29,20 @@ static const struct command commands[] = {
      "  FAIL  5xx answers of a node; failed attempts at a worker\n"
      "  HITS  prompt tokens that the engines report as cached\n"
      "  TTFT, P95  time to the first token: median, 95th percentile\n"
+     "  ITL  time between tokens: median\n"
      "  TOK/s  output tokens\n"
+     "  NEEDED  engines that the demand for a model needs\n"
+     "  QUEUE  requests that wait in an engine; of a model, also those in routers\n"
      "  WAIT  requests that wait for room at a worker\n"
      "  TOKENS  what a waiting tenant was given in about the last minute\n"
      "  WSET  a worker's working set, as a share of its cache\n"
-     "  BLOCKS-HELD  how much of the prompt the chosen worker had\n",
+     "  BLOCKS-HELD  how much of the prompt the chosen worker had\n"
+     "  COUNT  like events; equal decisions, of which the newest is shown\n",
      false, top_command},
+    {"events", "", "what has happened: workers and nodes that failed, models that were saturated",
+     "The last 50, newest first, as the node asked saw them since its start. COUNT: like events "
+     "within 30 seconds, of which the first is shown. The LEVEL of an end is 'over'.\n",
+     false, events_command},
     {"nodes", "[-o wide] [forget NAME]",
      "the router nodes, as the node asked sees them; forget one that is gone",
      "  nodes forget NAME  take a node that is dead or has left off the lists of all nodes; it can "

@@ -80,20 +80,25 @@ void table_bytes(struct table *table, uint64_t bytes)
     table->values[table->cell_count - 1] = (double)bytes;
 }
 
-void table_age(struct table *table, uint64_t seconds)
+void age_text(uint64_t seconds, char text[AGE_TEXT_BYTES])
 {
-    char text[32];
     uint64_t minutes = seconds / 60;
     uint64_t hours = minutes / 60;
     if (hours >= 24) {
-        snprintf(text, sizeof text, "%" PRIu64 "d%02" PRIu64 "h", hours / 24, hours % 24);
+        snprintf(text, AGE_TEXT_BYTES, "%" PRIu64 "d%02" PRIu64 "h", hours / 24, hours % 24);
     } else if (hours > 0) {
-        snprintf(text, sizeof text, "%" PRIu64 "h%02" PRIu64 "m", hours, minutes % 60);
+        snprintf(text, AGE_TEXT_BYTES, "%" PRIu64 "h%02" PRIu64 "m", hours, minutes % 60);
     } else if (minutes > 0) {
-        snprintf(text, sizeof text, "%" PRIu64 "m%02" PRIu64 "s", minutes, seconds % 60);
+        snprintf(text, AGE_TEXT_BYTES, "%" PRIu64 "m%02" PRIu64 "s", minutes, seconds % 60);
     } else {
-        snprintf(text, sizeof text, "%" PRIu64 "s", seconds);
+        snprintf(text, AGE_TEXT_BYTES, "%" PRIu64 "s", seconds);
     }
+}
+
+void table_age(struct table *table, uint64_t seconds)
+{
+    char text[AGE_TEXT_BYTES];
+    age_text(seconds, text);
     table_text(table, text);
     table->values[table->cell_count - 1] = (double)seconds;
 }

@@ -41,7 +41,12 @@ void table_number(struct table *table, uint64_t number);
 /** Add a number of bytes as "12.3 MiB". */
 void table_bytes(struct table *table, uint64_t bytes);
 
-/** Add seconds as "3m12s". */
+#define AGE_TEXT_BYTES 32
+
+/** Write seconds as "3m12s". */
+void age_text(uint64_t seconds, char text[AGE_TEXT_BYTES]);
+
+/** Add them to a table. */
 void table_age(struct table *table, uint64_t seconds);
 
 /** Keep only the rows with these different indexes, in this order. */

@@ -177,14 +177,14 @@ test('names that look like markup stay text', async (t) => {
 test('a saturated model is in the first screen, above charts that have a past when the page opens', async (t) => {
   const model = 'an-organisation/a-model-with-a-long-name-70B-Instruct-FP8';
   const { urls } = await startEngine('--count', '2', '--max-running', '4', '--decode-ms', '100', '--model', model);
-  const flags = ['--worker-urls', ...urls, '--load-monitor-interval', '1', '--admission', 'off', '--dashboard-window-secs', '6'];
+  const flags = ['--worker-urls', ...urls, '--load-monitor-interval', '1', '--admission', 'off', '--scaling-window-secs', '1', '--dashboard-window-secs', '6'];
   const a = await startNode('a', null, ...flags);
   const b = await startNode('b', a, ...flags);
   await overviewWhen(b, ({ summary }) => summary.startsWith('2 of 2 nodes and 2 of 2 workers'));
   await chat(b, { model });
   for (let i = 0; i < 40; i++) chat(b, { model, content: `${i}`, max_tokens: 4000 }).catch(() => {});
   t.after(() => Promise.all([a, b].map((node) => stop(node, 'SIGKILL'))));
-  await overviewWhen(a, ({ groups }) => groups[0].saturation?.more_engines === 8);
+  await overviewWhen(a, ({ groups }) => groups[0].saturation?.more_engines === 13);
   const { history } = await (await fetch(`${a.metrics}/grapevine/v1/overview?history=1`)).json();
   assert.ok(history.points.some((point) => point.node_count === 2));
   assert.equal((await overviewOf(a)).history, undefined);
@@ -195,7 +195,7 @@ test('a saturated model is in the first screen, above charts that have a past wh
   await chart.press('Home');
   assert.ok(Number(await chart.getAttribute('aria-valuenow')) <= -3);
   assert.match(await page.locator('#verdict').innerText(),
-    /Saturated[^]*FP8 is saturated: requests queue up for \d+ s, since \d\d:\d\d\s+Why[^]*32 wait[^]*What helps\s+Add 8 engines/);
+    /Saturated[^]*FP8 is saturated: requests queue up for \d+ s, since \d\d:\d\d\s+Why[^]*32 wait[^]*What helps\s+Add 13 engines/);
   assert.match(await page.locator('#events').innerText(), /FP8 is saturated/);
   for (const [width, height] of [[1400, 700], [400, 600]]) {
     await page.setViewportSize({ width, height });

@@ -1,6 +1,6 @@
 // GET /grapevine/v1/overview, from which the dashboard and `vinectl top` take everything.
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -69,13 +69,29 @@ test('without cached tokens in the answers, the hit rate is a prediction', async
   assert.ok(traffic.predicted_hit_rate > 0.4);
 });
 
-test('top counts the workers of one state that it does not list', async () => {
+test('top has one line for many workers with the same fault', async () => {
   const urls = [1, 2, 3, 4, 5, 6].map((i) => `${engine.url}/none${i}`);
   const a = await startNode('a', null, '--worker-urls', ...urls);
   await overviewWhen(a, ({ groups }) => groups[0]?.workers.length === 6);
-  const rows = (...flags) => top(a.url, ...flags).stdout.match(/^127\S*none\d/gm).length;
-  assert.deepEqual([rows(), rows('-o', 'wide')], [5, 6]);
-  assert.match(top(a.url).stdout, /^6 workers are \w+; the first 5 follow/m);
+  const rows = (...flags) => top(a.metrics, ...flags).stdout.match(/^127\S*none\d/gm)?.length ?? 0;
+  assert.deepEqual([rows(), rows('-o', 'wide')], [0, 6]);
+  await until('one line for all', () => /^6 workers not ready for up to \d+s \((\S+none\d,? ){3}and 3 more\)/m.test(top(a.metrics).stdout));
+});
+
+test('top stays short for 2,000 workers whose reasons name their addresses, and many tenants', async (t) => {
+  const faults = [(i) => `connect: 10.0.0.${i}:8000 refuses the connection`, (i) => `engine-${i}: no such host`];
+  const all = Array.from({ length: 2000 }, (_, i) => ({ url: `http://engine-${i}:8000`, state: 'ready',
+    ...(i < 250 && { state: 'not_ready', reason: faults[Number(i >= 200)](i), since_ms: 1000 * i }) }));
+  const tenants = Array.from({ length: 50 }, (_, i) => ({ name: `team-${i}`, tokens_per_min: 900 - i, token_limit: 1000 }));
+  const overview = JSON.stringify({ state: 'degraded', groups: [{ model: 'm', pool: 'regular', workers: all }], tenants });
+  const server = createServer((_, response) => response.end(overview)).listen(0, '127.0.0.1');
+  t.after(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  const text = await new Promise((resolve) => execFile(`${process.env.GV_BIN}/vinectl`,
+    ['--endpoint', `127.0.0.1:${server.address().port}`, '--timeout', '60', 'top'], (_, stdout) => resolve(stdout)));
+  assert.match(text, /^200 workers not ready for up to 3m19s \(engine-0:8000, .* and 197 more\): connect.*\n50 workers .* 4m09s .*host\n\n/m);
+  assert.match(text, /^m +regular +1750\/2000 [^]*^team-0 +900 +1000 /m);
+  assert.deepEqual([/^team-/gm, /^engine-/gm].map((row) => text.match(row).length), [5, 20]);
 });
 
 test('each node checks the key, and no more nodes are asked than configured', async () => {

@@ -1,28 +1,111 @@
-// A model whose requests wait at its engines is a warning in every view, and fails no probe.
+// A model whose requests wait is a warning with its cause in every view, and fails no probe.
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
-import { test } from 'node:test';
-import { overviewWhen, startNode } from './cluster.js';
-import { startEngine } from './programs.js';
+import { execFile } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { describe, test } from 'node:test';
+import { promisify } from 'node:util';
+import { chat, overviewOf, overviewWhen, startNode } from './cluster.js';
+import { startEngine, stop, until } from './programs.js';
 
-test('two engines with 4 places each and 120 requests are saturated', async (t) => {
-  const engines = await Promise.all([0, 1].map(() => startEngine('--max-running', '4', '--decode-ms', '100')));
-  const node = await startNode('a', null, '--worker-urls', ...engines.map(({ url }) => url),
-    '--load-monitor-interval', '1', '--admission', 'off');
-  await overviewWhen(node, ({ summary, state }) => state === 'healthy' && summary.includes('2 of 2 workers'));
-  const clients = new AbortController();
-  t.after(() => clients.abort());
-  for (let i = 0; i < 120; i++) {
-    const body = JSON.stringify({ model: 'mock-model', max_tokens: 4000, messages: [{ role: 'user', content: `${i}` }] });
-    const headers = { 'content-type': 'application/json' };
-    fetch(`${node.url}/v1/chat/completions`, { method: 'POST', headers, body, signal: clients.signal }).catch(() => {});
-  }
-  const seen = await overviewWhen(node, ({ groups }) => groups[0].saturation?.more_engines === 28);
-  assert.deepEqual([seen.state, seen.saturated, seen.groups[0].saturation.cause], ['healthy', true, 'queue']);
-  assert.match(await (await fetch(`${node.metrics}/metrics`)).text(), /^gv_model_saturated\{key="regular::mock-model",cause="queue"\} 1$/m);
-  for (const command of ['status', 'top']) {
-    const { status, stdout } = spawnSync(`${process.env.GV_BIN}/vinectl`, ['--endpoint', node.url, command], { encoding: 'utf8' });
-    assert.equal(status, 0);
-    assert.match(stdout, /^warning: .*112 wait at engines and 0 at routers, 8 run\. Add 28 engines to the 2\.$[^]*^saturated: /m);
-  }
+// Fails unless the exit code is 0.
+const vinectl = async (node, ...words) =>
+  (await promisify(execFile)(`${process.env.GV_BIN}/vinectl`, ['--endpoint', node.url, '--timeout', '60', ...words])).stdout;
+
+// A node with a mock for each of `mocks`, which are their flags.
+const startFleet = async (t, mocks, ...flags) => {
+  const engines = await Promise.all(mocks.map((mock) => startEngine(...mock.split(' '))));
+  const urls = engines.flatMap((engine) => engine.urls);
+  const node = await startNode('a', null, '--worker-urls', ...urls, '--load-monitor-interval', '1', '--scaling-window-secs', '1', ...flags);
+  t.after(() => Promise.all([node, ...engines].map((program) => stop(program, 'SIGKILL'))));
+  await overviewWhen(node, ({ summary }) => summary.includes(`${urls.length} of ${urls.length} workers`));
+  return { ...node, urls };
+};
+
+const STREAM = { stream: true, stream_options: { include_usage: true } };
+
+// Each client sends `requestOf(client, turn)` again and again, until the node has gone.
+const load = (node, count, requestOf) => {
+  const run = async (client) => {
+    for (let turn = 0; ; turn++) await chat(node, { ...STREAM, ...requestOf(client, turn) });
+  };
+  for (let client = 0; client < count; client++) run(client).catch(() => {});
+};
+
+const saturationFor = async (node, cause) => {
+  let seen;
+  await until(cause, async () => {
+    await new Promise((resolve) => setTimeout(resolve, 100)); // the overview changes once a second
+    return (seen = (await overviewOf(node)).groups[0]).saturation?.cause === cause;
+  }).catch(() => assert.fail(JSON.stringify(seen)));
+  return seen.saturation;
+};
+
+describe('why it is slow', { concurrency: true }, () => {
+  test('two engines with 4 places each and 120 requests', async (t) => {
+    const node = await startFleet(t, ['--count 2 --max-running 4 --decode-ms 100'], '--admission', 'off');
+    load(node, 120, (client) => ({ content: `${client}`, max_tokens: 4000 }));
+    await saturationFor(node, 'queue');
+    const seen = await overviewWhen(node, ({ groups }) => groups[0].saturation.more_engines === 41);
+    assert.deepEqual([seen.state, seen.saturated, seen.groups[0].engines_needed], ['healthy', true, 43]);
+    const metrics = await (await fetch(`${node.metrics}/metrics`)).text();
+    assert.match(metrics, /^gv_model_saturated\{key="regular::mock-model",cause="queue"\} 1$/m);
+    assert.match(metrics, /^gv_model_engines_needed\{.*\} 43$/m);
+    for (const text of await Promise.all(['status', 'top'].map((command) => vinectl(node, command)))) {
+      assert.match(text, /^warning: .*112 wait at engines and 0 at routers, 8 run\. Add 41 engines to the 2\.$/m);
+      assert.match(text, /\nhealthy: .*; saturated: regular::mock-model\n$/);
+      assert.match(text, /^mock-model +regular +2\/2 +43 +120 +112 /m);
+    }
+    for (const command of ['top', 'events']) {
+      assert.match(await vinectl(node, command), /^ *\w+ +warning +1 +Model mock-model is saturated: Requests queue/m);
+    }
+    assert.deepEqual(JSON.parse(await vinectl(node, 'events', '--filter', 'LEVEL=over', '-o', 'json')), { node: 'a', events: [] });
+  });
+
+  test('prompts that fill the KV memory', async (t) => {
+    const node = await startFleet(t, ['--count 2 --kv-tokens 12000 --decode-ms 100']);
+    load(node, 40, (client, turn) => ({ content: `${client} ${turn} vine `.repeat(700), max_tokens: 30 }));
+    assert.match((await saturationFor(node, 'kv_memory')).remedy, /more KV memory/);
+  });
+
+  test('one slow worker', async (t) => {
+    const node = await startFleet(t, ['--max-running 4 --decode-ms 50', '--max-running 4 --decode-ms 500'], '--policy', 'round_robin');
+    load(node, 24, (client, turn) => ({ content: `${client} ${turn}`, max_tokens: 3 }));
+    const { worker, remedy } = await saturationFor(node, 'slow_worker');
+    assert.equal(worker, node.urls[1]);
+    assert.ok(remedy.includes(worker));
+  });
+
+  test('caches that are far smaller than they say', async (t) => {
+    const node = await startFleet(t, ['--count 2 --max-running 2 --prefill-tps 20000 --kv-tokens 500000 --capacity-tokens 2000 --told-tokens 500000']);
+    load(node, 60, (client, turn) => ({ content: `${`${client} vine `.repeat(600)}${turn}` }));
+    assert.match((await saturationFor(node, 'cache_misses')).remedy, /prefix caching/);
+  });
+
+  test('the quantiles of the cluster and of each model are within 10 % of the access log', async (t) => {
+    const folder = mkdtempSync(`${tmpdir()}/grapevine-quantiles-`);
+    t.after(() => rmSync(folder, { recursive: true }));
+    const node = await startFleet(t, ['--model quick --decode-ms 3', '--model slow --decode-ms 60'], '--access-log', `${folder}/log`, '--log-json');
+    await Promise.all(['quick', 'slow'].flatMap((model) => Array.from({ length: 31 }, (_, i) =>
+      chat(node, { ...STREAM, model, content: `${i} vine `.repeat(5 * i), max_tokens: 5 }))));
+    const lines = await until('all lines', () => {
+      const found = readFileSync(`${folder}/log`, 'utf8').split('\n').slice(0, -1).map((line) => JSON.parse(line)).filter(({ model }) => model);
+      return found.length === 62 && found;
+    });
+    const seen = await overviewOf(node);
+    for (const { model, traffic } of [seen, ...seen.groups]) {
+      for (const [name, field] of [['first_token', 'ttft_ms'], ['between_tokens', 'between_tokens_ms']]) {
+        const times = lines.filter((line) => !model || line.model === model).map((line) => line[field]).sort((a, b) => a - b);
+        for (const percent of [50, 95]) {
+          // Where the rank is whole, all between two neighbours is such a quantile. The first bucket ends at 0.1 ms.
+          const rank = times.length * percent / 100;
+          const [least, most, shown] = [times[Math.ceil(rank) - 1], times[Math.floor(rank)], traffic[`${name}_p${percent}_ms`]];
+          assert.ok(shown >= 0.9 * least - 0.1 && shown <= 1.1 * most + 0.1, `${model} ${name} p${percent}: ${shown}, log: ${least}`);
+        }
+      }
+    }
+    const top = await vinectl(node, 'top');
+    assert.match(top, /^slow +regular +1\/1 .*\dm?s$/m);
+    assert.ok(top.match(/ 200 .* (\d+)$/gm).some((row) => Number(row.split(' ').at(-1)) > 1));
+  });
 });

@@ -119,6 +119,13 @@ void gv_queue_state_add_worker(json_t *json, const struct gv_proxy_shared *share
     }
 }
 
+double gv_queue_state_working_share(const struct gv_proxy_shared *shared,
+                                    const struct gv_worker *worker)
+{
+    struct working_set set;
+    return find_working_set(shared, worker->index, &set) ? set.share : 0;
+}
+
 /* ---- queues ---- */
 
 static uint64_t total_of(const uint32_t counts[GV_PRIORITY_COUNT])

@@ -20,6 +20,10 @@ json_t *gv_queue_state_json(const struct gv_proxy_shared *shared);
 void gv_queue_state_add_worker(json_t *json, const struct gv_proxy_shared *shared,
                                const struct gv_worker *worker);
 
+/** The working set of a worker as a share of its cache; 0 if that size is not known. */
+double gv_queue_state_working_share(const struct gv_proxy_shared *shared,
+                                    const struct gv_worker *worker);
+
 /** GET /grapevine/v1/queues. */
 void gv_queue_state_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                         struct gv_response *response);

@@ -45,24 +45,39 @@ static void add_event(struct gv_events *events, const json_t *condition, bool is
     json_array_remove(events->entries, GV_EVENTS_MAX);
 }
 
+static bool is_event(const json_t *condition)
+{
+    return json_object_get(condition, "level") != NULL;
+}
+
 void gv_events_step(struct gv_events *events, json_t *conditions, uint64_t now_ms)
 {
     const char *subject;
     json_t *condition;
     json_object_foreach(events->conditions, subject, condition)
     {
-        if (json_object_get(conditions, subject) == NULL) {
+        if (is_event(condition) && !is_event(json_object_get(conditions, subject))) {
             add_event(events, condition, true, now_ms);
         }
     }
     json_object_foreach(conditions, subject, condition)
     {
-        if (!have_same(json_object_get(events->conditions, subject), condition, "kind")) {
+        const json_t *before = json_object_get(events->conditions, subject);
+        json_object_set_new(
+            condition, "at_ms",
+            json_integer(before != NULL ? integer(before, "at_ms") : (json_int_t)now_ms));
+        if (is_event(condition) && !have_same(before, condition, "kind")) {
             add_event(events, condition, false, now_ms);
         }
     }
     json_decref(events->conditions);
     events->conditions = conditions;
+}
+
+int64_t gv_events_age_ms(const struct gv_events *events, const char *subject, uint64_t now_ms)
+{
+    const json_t *condition = json_object_get(events->conditions, subject);
+    return condition != NULL ? (json_int_t)now_ms - integer(condition, "at_ms") : -1;
 }
 
 json_t *gv_events_json(const struct gv_events *events, uint64_t now_ms)

@@ -25,9 +25,12 @@ void gv_events_deinit(struct gv_events *events);
 /**
  * `conditions` (moved) are those that hold now: {SUBJECT: {"kind", "level", "text", "end"}}. "text"
  * is the event when a subject appears or changes its kind, "end" when it has gone. Events of one
- * kind are alike.
+ * kind are alike. A condition without "level" makes no event; only its age is kept.
  */
 void gv_events_step(struct gv_events *events, json_t *conditions, uint64_t now_ms);
+
+/** For how long a condition of `subject` has held, of whatever kind. -1: none holds. */
+int64_t gv_events_age_ms(const struct gv_events *events, const char *subject, uint64_t now_ms);
 
 /** "age_ms", "level", "text" and "count" of each entry, newest first. A new reference. */
 json_t *gv_events_json(const struct gv_events *events, uint64_t now_ms);

@@ -10,7 +10,6 @@
 #include "admin/dashboard/waiting.h"
 #include "grapevine/mesh/model_rules.h"
 #include "grapevine/mesh/view.h"
-#include "grapevine/routing/demand.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -33,6 +32,7 @@ enum gv_err gv_overview_init(struct gv_overview *overview, const struct gv_admin
     overview->nodes = json_array();
     overview->histories = json_array();
     overview->spending = json_object();
+    overview->model_times = json_array();
     overview->decisions = json_array();
     overview->failures = json_array();
     overview->tenants = json_object();
@@ -45,6 +45,7 @@ void gv_overview_deinit(struct gv_overview *overview)
     json_decref(overview->failures);
     json_decref(overview->decisions);
     json_decref(overview->spending);
+    json_decref(overview->model_times);
     json_decref(overview->histories);
     json_decref(overview->nodes);
     gv_mem_free(GV_MEM_GENERAL, overview->workers);
@@ -119,6 +120,9 @@ static void add_report(struct gv_overview *overview, json_t *node, const char *n
     gv_token_times_describe(&times, true, json_object_get(node, "traffic"));
     gv_token_times_add(&overview->token_times, &times, 1);
     overview->lacks_token_times = overview->lacks_token_times || encoded == NULL;
+    json_array_append_new(
+        overview->model_times,
+        json_pack("[O?, f]", json_object_get(report, "model_token_times"), per_window));
     for (size_t i = 0; i < sizeof copied / sizeof copied[0]; i++) {
         json_object_set(node, copied[i], json_object_get(report, copied[i]));
     }
@@ -221,6 +225,21 @@ static int by_group_and_url(const void *first, const void *second)
     return order != 0 ? order : strcmp(a->url, b->url);
 }
 
+/* As clients see them, so with the wait at routers, and the same in both pools of a pair. */
+static void set_model_times(const struct gv_overview *overview, const char *model, json_t *traffic)
+{
+    struct gv_token_times times = {{{0}}};
+    for (size_t i = 0; i < json_array_size(overview->model_times); i++) {
+        const json_t *part = json_array_get(overview->model_times, i);
+        const json_t *encoded =
+            json_object_get(json_array_get(part, 0), model[0] != '\0' ? model : GV_MODEL_UNKNOWN);
+        if (encoded != NULL) {
+            gv_token_times_add_encoded(&times, encoded, json_number_value(json_array_get(part, 1)));
+        }
+    }
+    gv_token_times_describe(&times, !overview->lacks_token_times, traffic);
+}
+
 static json_t *group_json(const struct gv_overview *overview,
                           const struct gv_worker *const *workers, uint32_t count)
 {
@@ -233,12 +252,10 @@ static json_t *group_json(const struct gv_overview *overview,
     json_t *json = json_pack("{s:s, s:o, s:o, s:o}", "pool", gv_pool_name(workers[0]->pool),
                              "model", gv_dashboard_text(model_of(workers[0])), "traffic",
                              gv_figures_describe(&per_second), "workers", list);
+    set_model_times(overview, model_of(workers[0]), json_object_get(json, "traffic"));
     gv_pressures_describe(overview->parts->pressures, workers[0], json);
-    const struct gv_need *need = gv_demand_find(overview->parts->demand, workers[0]->pool,
-                                                gv_slice_text(model_of(workers[0])));
-    if (need != NULL) {
-        json_object_set_new(json, "engines_needed", json_integer(need->engines));
-    }
+    json_object_set_new(json, "engines_needed",
+                        json_integer(gv_pressures_engines(overview->parts, workers[0]).needed));
     return json;
 }
 

@@ -1,19 +1,36 @@
 /* pressures.c - see pressures.h. */
 #include "admin/dashboard/pressures.h"
 
+#include "admin/api/queue_state.h"
 #include "admin/dashboard/dashboard.h"
-#include "admin/dashboard/saturation.h"
 #include "admin/json_input.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/net/loop.h"
+#include "grapevine/routing/demand.h"
 #include "grapevine/routing/queues.h"
 
+#include <math.h>
 #include <stdio.h>
 #include <string.h>
+
+#define PACE_FADE 0.7 /* with each tick */
+
+/* How quickly the engines of a model get through their requests. */
+struct pace {
+    uint64_t own_count; /* this node's requests at them, at this tick as the next two */
+    double expected_ms; /* the sum of the times for which waiting requests should wait */
+    double ended;       /* attempts of this node since its start */
+    double last_ended;  /* at the tick before, if `last_at_ms` is above 0 */
+    uint64_t last_at_ms;
+    double recent_request_ms; /* fading sums: the time that this node's requests spent there, ... */
+    double recent_ended;      /* ... and how many of them ended */
+};
 
 struct model {
     char key[GV_KEY_MAX];
     struct gv_pressure now;
+    struct pace pace;
+    struct gv_engine_counts engines;
     struct gv_saturation saturation;
 };
 
@@ -90,14 +107,36 @@ static void add_queues(struct gv_pressure *sum, const struct gv_proxy_shared *sh
             for (size_t priority = 0; priority < GV_PRIORITY_COUNT; priority++) {
                 sum->queued += view.all[priority];
             }
+            sum->wait_ms = fmax(sum->wait_ms, (double)view.longest_ms);
             sum->is_held_for_memory = sum->is_held_for_memory || view.reason == GV_HOLD_MEMORY;
         }
     }
 }
 
-static void add_worker(struct gv_pressure *sum, const struct gv_proxy_shared *shared,
+/* For how long a request waits behind `waiting` others, by the speed that the cluster has learnt.
+ */
+static double expected_wait_ms(const struct gv_service_time *service, const struct gv_load *load,
+                               uint64_t running, uint64_t waiting)
+{
+    double places = fmax((double)running, 1);
+    double answer_ms =
+        service->answer_tokens * (service->token_ms + service->crowd_ms * (places - 1));
+    return answer_ms * (double)waiting / places +
+           (double)(load->own_bytes + load->remote_bytes) / service->prefill_bytes_per_ms;
+}
+
+static bool is_cache_short(const struct gv_proxy_shared *shared, const struct gv_worker *worker,
+                           const struct gv_load_belief *belief)
+{
+    return belief->is_uncached || gv_load_is_cache_off(shared->load, worker->index) ||
+           (!belief->is_unsized && belief->trust_permille <= GV_TRUST_FULL * GV_SATURATION_TRUST) ||
+           gv_queue_state_working_share(shared, worker) >= GV_SATURATION_OVERFLOW;
+}
+
+static void add_worker(struct model *model, const struct gv_proxy_shared *shared,
                        const struct gv_worker *worker, uint64_t now_ms)
 {
+    struct gv_pressure *sum = &model->now;
     struct gv_load load = gv_load_get(shared->load, worker->index);
     struct gv_load_belief belief = gv_load_belief(shared->load, worker->index);
     struct gv_load_report report;
@@ -118,24 +157,90 @@ static void add_worker(struct gv_pressure *sum, const struct gv_proxy_shared *sh
     sum->worker_count += 1;
     sum->running += held - waiting;
     sum->engine_waiting += waiting;
-    sum->missing_count += !belief.is_unsized && !belief.is_uncached &&
-                          belief.trust_permille <= 1000 * GV_SATURATION_TRUST;
-    if (belief.slowness > sum->slowness) {
+    model->pace.own_count += load.own_count;
+    model->pace.expected_ms +=
+        (double)waiting * expected_wait_ms(&belief.service, &load, held - waiting, waiting);
+    if (waiting + sum->queued > 0 && belief.reuse.odds >= GV_SATURATION_REUSE_ODDS) {
+        sum->missing_count += is_cache_short(shared, worker, &belief);
+    }
+    sum->slowness_sum += belief.slowness;
+    if (belief.slowness > sum->slowness ||
+        (belief.slowness == sum->slowness && waiting > sum->slowest_waiting)) {
         sum->slowness = belief.slowness;
+        sum->slowest_running = held - waiting;
         sum->slowest_waiting = waiting;
         (void)snprintf(sum->slowest, sizeof sum->slowest, "%.255s", worker->url);
     }
 }
 
-void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_proxy_shared *shared)
+struct ended_reader {
+    struct gv_pressures *pressures;
+    const struct gv_registry_view *view;
+};
+
+static void add_ended(void *owner, const char *const *values, const struct gv_metric *cell)
 {
-    uint64_t now_ms = gv_clock_us() / 1000;
-    struct gv_slice key;
-    void *value;
-    for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &value);) {
-        ((struct model *)value)->now = (struct gv_pressure){.worker_count = 0};
+    const struct ended_reader *reader = owner;
+    double count = gv_metric_value(cell);
+    const struct gv_worker *worker =
+        count > 0 ? gv_registry_find(reader->view, gv_slice_text(values[0])) : NULL;
+    char key[GV_KEY_MAX];
+    struct model *model =
+        worker != NULL ? gv_map_find(&reader->pressures->models, key_of(worker, 0, key)) : NULL;
+    if (model != NULL) {
+        model->pace.ended += count;
     }
+}
+
+/* Engines do not say for how long requests wait. By Little's law, that is the time which this
+ * node's requests spend there, times the share of requests that wait. A node that has sent none
+ * relies on the learnt speed, which knows nothing of embeddings and lags behind a change of load.
+ */
+static double engine_wait_ms(struct pace *pace, const struct gv_pressure *now, uint64_t now_ms)
+{
+    double waiting = (double)now->engine_waiting;
+    if (now->engine_waiting == 0) {
+        *pace = (struct pace){.own_count = 0};
+        return 0;
+    }
+    if (pace->last_at_ms > 0) {
+        pace->recent_request_ms = PACE_FADE * pace->recent_request_ms +
+                                  (double)(pace->own_count * (now_ms - pace->last_at_ms));
+        pace->recent_ended =
+            PACE_FADE * pace->recent_ended + fmax(pace->ended - pace->last_ended, 0);
+    }
+    pace->last_ended = pace->ended;
+    pace->last_at_ms = now_ms;
+    if (pace->own_count == 0 || pace->recent_request_ms <= 0) {
+        return pace->expected_ms / waiting;
+    }
+    return pace->recent_request_ms / fmax(pace->recent_ended, 0.1) * waiting /
+           (waiting + (double)now->running);
+}
+
+struct gv_engine_counts gv_pressures_engines(const struct gv_admin_parts *parts,
+                                             const struct gv_worker *worker)
+{
+    double needed = 0;
+    uint32_t ready = 0;
+    for (uint32_t i = 0; i == 0 || i < worker->model_count; i++) {
+        const char *model = worker->model_count > 0 ? worker->models[i] : GV_MODEL_UNKNOWN;
+        const struct gv_need *need =
+            gv_demand_find(parts->demand, worker->pool, gv_slice_text(model));
+        if (need != NULL) {
+            needed += need->parts[need->deciding];
+            ready = i == 0 ? need->ready_engines : ready;
+        }
+    }
+    return (struct gv_engine_counts){(uint32_t)fmin(ceil(needed), UINT32_MAX), ready};
+}
+
+static void measure(struct gv_pressures *pressures, const struct gv_admin_parts *parts,
+                    uint64_t now_ms)
+{
+    const struct gv_proxy_shared *shared = parts->shared;
     const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
+    bool has_engine_queue = false;
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
         struct model *model =
@@ -145,12 +250,34 @@ void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_proxy_sha
         }
         if (model->now.worker_count == 0) {
             add_queues(&model->now, shared, worker);
+            model->engines = gv_pressures_engines(parts, worker);
         }
-        add_worker(&model->now, shared, worker, now_ms);
+        add_worker(model, shared, worker, now_ms);
+        has_engine_queue = has_engine_queue || model->now.engine_waiting > 0;
+    }
+    if (has_engine_queue) {
+        gv_metric_each("gv_worker_requests_total", add_ended,
+                       &(struct ended_reader){pressures, view});
     }
     gv_registry_release(shared->registry, view);
+}
+
+void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_admin_parts *parts)
+{
+    uint64_t now_ms = gv_clock_us() / 1000;
+    struct gv_slice key;
+    void *value;
     for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &value);) {
         struct model *model = value;
+        model->now = (struct gv_pressure){.worker_count = 0};
+        model->pace.own_count = 0;
+        model->pace.expected_ms = 0;
+        model->pace.ended = 0;
+    }
+    measure(pressures, parts, now_ms);
+    for (size_t at = 0; gv_map_next(&pressures->models, &at, &key, &value);) {
+        struct model *model = value;
+        model->now.wait_ms += engine_wait_ms(&model->pace, &model->now, now_ms);
         gv_saturation_step(&model->saturation, &model->now, now_ms);
         if (model->now.worker_count == 0) {
             gv_mem_free(GV_MEM_GENERAL, gv_map_take(&pressures->models, key));
@@ -164,7 +291,7 @@ void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_proxy_sha
 
 static json_t *saturation_json(const struct model *model)
 {
-    json_t *json = gv_saturation_json(&model->saturation, gv_clock_us() / 1000);
+    json_t *json = gv_saturation_json(&model->saturation, model->engines, gv_clock_us() / 1000);
     if (json != NULL) {
         json_object_set_new(json, "key", gv_dashboard_text(model->key));
         json_object_set_new(

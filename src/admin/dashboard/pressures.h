@@ -8,6 +8,7 @@
 #define GV_ADMIN_DASHBOARD_PRESSURES_H
 
 #include "admin/admin_internal.h"
+#include "admin/dashboard/saturation.h"
 #include "grapevine/base/map.h"
 
 struct gv_pressures {
@@ -21,7 +22,11 @@ void gv_pressures_init(struct gv_pressures *pressures);
 void gv_pressures_deinit(struct gv_pressures *pressures);
 
 /** Call it about every second. */
-void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_proxy_shared *shared);
+void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_admin_parts *parts);
+
+/** The need of the models of `worker`: that of its first one, and of its adapters. */
+struct gv_engine_counts gv_pressures_engines(const struct gv_admin_parts *parts,
+                                             const struct gv_worker *worker);
 
 /** Set "engine_waiting", "queued", "kv_usage" and "saturation" of the group of `worker`. */
 void gv_pressures_describe(const struct gv_pressures *pressures, const struct gv_worker *worker,

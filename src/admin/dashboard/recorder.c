@@ -14,7 +14,7 @@ struct condition {
     const char *noun;
     const char *name; /* any bytes, as `detail` */
     const char *state;
-    const char *level;
+    const char *level; /* NULL: too usual for an event */
     const char *detail;
     const char *kind; /* NULL: all with this noun and state are alike */
 };
@@ -28,7 +28,7 @@ static void add_condition(json_t *conditions, struct condition of)
         const char *who = json_string_value(subject);
         json_object_set_new(
             conditions, who,
-            json_pack("{s:o, s:s, s:o, s:o}", "kind",
+            json_pack("{s:o, s:s*, s:o, s:o}", "kind",
                       json_sprintf("%s %s", of.kind != NULL ? who : of.noun,
                                    of.kind != NULL ? of.kind : of.state),
                       "level", of.level, "text",
@@ -43,12 +43,15 @@ static void add_condition(json_t *conditions, struct condition of)
 
 static void add_workers(json_t *conditions, const struct gv_registry_view *view)
 {
-    static const char *const states[GV_WORKER_STATE_COUNT] = {[GV_WORKER_NOT_READY] = "not ready",
+    static const char *const states[GV_WORKER_STATE_COUNT] = {[GV_WORKER_PENDING] = "pending",
+                                                              [GV_WORKER_NOT_READY] = "not ready",
                                                               [GV_WORKER_DRAINING] = "draining",
                                                               [GV_WORKER_REFUSED] = "failed"};
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[i];
-        const char *level = worker->state == GV_WORKER_DRAINING ? "notice" : "warning";
+        const char *level = worker->state == GV_WORKER_PENDING    ? NULL
+                            : worker->state == GV_WORKER_DRAINING ? "notice"
+                                                                  : "warning";
         if (states[worker->state] != NULL) {
             add_condition(conditions,
                           (struct condition){"Worker", worker->url, states[worker->state], level,
@@ -60,9 +63,13 @@ static void add_workers(json_t *conditions, const struct gv_registry_view *view)
 static void add_nodes(json_t *conditions, const struct gv_mesh_view *view)
 {
     for (uint32_t i = 0; i < view->member_count; i++) {
-        if (view->members[i].status == GV_MEMBER_DEAD) {
-            add_condition(conditions, (struct condition){"Node", view->members[i].name, "dead",
-                                                         "warning", "", NULL});
+        const struct gv_member *member = &view->members[i];
+        if (member->status == GV_MEMBER_DEAD) {
+            add_condition(conditions,
+                          (struct condition){"Node", member->name, "dead", "warning", "", NULL});
+        } else if (member->status == GV_MEMBER_SUSPECT || !member->ready) {
+            add_condition(conditions,
+                          (struct condition){"Node", member->name, "not ready", NULL, "", NULL});
         }
     }
 }
@@ -134,12 +141,36 @@ void gv_recorder_tick(struct gv_recorder *recorder, const struct gv_admin_parts 
     gv_mesh_view_deinit(&mesh);
 }
 
+/* Set "since_ms" of the `items` that are not ready. `member` holds their names. */
+static void set_ages(const struct gv_events *events, const json_t *items, const char *noun,
+                     const char *member)
+{
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        json_t *item = json_array_get(items, i);
+        if (strcmp(gv_json_input_member_text(item, "state"), "ready") == 0) {
+            continue;
+        }
+        json_t *subject = json_sprintf("%s %s", noun, gv_json_input_member_text(item, member));
+        int64_t age_ms = gv_events_age_ms(events, json_string_value(subject), gv_clock_us() / 1000);
+        if (age_ms >= 0) {
+            json_object_set_new(item, "since_ms", json_integer(age_ms));
+        }
+        json_decref(subject);
+    }
+}
+
 void gv_recorder_describe(const struct gv_admin_parts *parts, const json_t *histories,
                           json_t *overview)
 {
     uint64_t step_ms = gv_history_step_ms(parts->shared->config->dashboard_window_ms);
     json_object_set_new(overview, "events",
                         gv_events_json(&parts->recorder->events, gv_clock_us() / 1000));
+    const json_t *groups = json_object_get(overview, "groups");
+    set_ages(&parts->recorder->events, json_object_get(overview, "nodes"), "Node", "name");
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        set_ages(&parts->recorder->events, json_object_get(json_array_get(groups, i), "workers"),
+                 "Worker", "url");
+    }
     if (json_array_size(histories) > 0) {
         json_object_set_new(overview, "history", gv_history_merge(histories, step_ms));
     }

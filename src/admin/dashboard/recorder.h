@@ -18,7 +18,8 @@ struct gv_recorder {
 /** Call it every second, after gv_pressures_tick(). */
 void gv_recorder_tick(struct gv_recorder *recorder, const struct gv_admin_parts *parts);
 
-/** Set "events" of `overview`, and "history" if the array `histories` has that of any node. */
+/** Set "events" of `overview`, "since_ms" of its nodes and workers that are not ready, and
+ * "history" if the array `histories` has that of any node. */
 void gv_recorder_describe(const struct gv_admin_parts *parts, const json_t *histories,
                           json_t *overview);
 

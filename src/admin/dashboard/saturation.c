@@ -7,10 +7,15 @@
 #include <stdio.h>
 
 #define SLOW_FLEET_MAX 4 /* workers; among so few, one slow one is a large loss */
+/* The signs of a cause come and go, as KV use does with each request that ends. So a cause is named
+ * from a share of the recent steps on, and until that has fallen well below. */
+#define STEP_WEIGHT 0.2
+#define NAMED_SHARE 0.35
+#define KEPT_SHARE  0.1
 
 const char *gv_saturation_cause_name(enum gv_saturation_cause cause)
 {
-    static const char *const names[] = {"", "queue", "kv_memory", "slow_worker", "cache_misses"};
+    static const char *const names[] = {"", "queue", "kv_memory", "cache_misses", "slow_worker"};
     return names[cause];
 }
 
@@ -24,75 +29,158 @@ static double kv_usage_of(const struct gv_pressure *pressure)
     return pressure->kv_count > 0 ? pressure->kv_sum / pressure->kv_count : 0;
 }
 
-/* The causes that more engines would only hide come first. */
-static enum gv_saturation_cause find_cause(const struct gv_pressure *pressure, bool is_saturated)
+/* Where requests are large, the memory is full long before 100 %: one more would not fit. */
+static bool is_kv_full(const struct gv_pressure *pressure)
+{
+    double usage = kv_usage_of(pressure);
+    double each =
+        pressure->running > 0 ? usage * pressure->worker_count / (double)pressure->running : 0;
+    return usage + each >= GV_SATURATION_KV_FULL;
+}
+
+static bool has_queue(const struct gv_pressure *pressure, bool is_saturated)
 {
     uint64_t waiting = waiting_of(pressure);
     double share = is_saturated ? GV_SATURATION_END_SHARE : GV_SATURATION_BEGIN_SHARE;
-    if (pressure->worker_count == 0 || waiting < (is_saturated ? 1 : GV_SATURATION_WAITING_MIN) ||
-        (double)waiting < share * (double)pressure->running) {
-        return GV_SATURATION_NONE;
+    return pressure->worker_count > 0 &&
+           waiting >= (is_saturated ? 1 : GV_SATURATION_WAITING_MIN) &&
+           (double)waiting >= share * (double)pressure->running &&
+           pressure->wait_ms >=
+               (is_saturated ? GV_SATURATION_END_WAIT_MS : GV_SATURATION_BEGIN_WAIT_MS);
+}
+
+/* Of the slowest worker, over the mean of the others. */
+static double slowness_of(const struct gv_pressure *pressure)
+{
+    double others = pressure->slowness_sum - pressure->slowness;
+    return others > 0 ? pressure->slowness * (pressure->worker_count - 1) / others : 1;
+}
+
+/* Under a policy that ignores load, a slow worker has the largest batches, and its measured speed
+ * is put down to those. It then shows by the requests that pile up there alone. */
+static bool has_laggard(const struct gv_pressure *pressure)
+{
+    uint64_t held = pressure->slowest_running + pressure->slowest_waiting;
+    uint64_t others = pressure->running + pressure->engine_waiting - held;
+    bool has_most = 2 * pressure->slowest_waiting >= waiting_of(pressure);
+    if (slowness_of(pressure) >= GV_SATURATION_SLOWNESS) {
+        return has_most || pressure->worker_count <= SLOW_FLEET_MAX;
     }
-    if (pressure->worker_count > 1 && pressure->slowness >= GV_SATURATION_SLOWNESS &&
-        (pressure->worker_count <= SLOW_FLEET_MAX || 2 * pressure->slowest_waiting >= waiting)) {
+    return has_most && held * (pressure->worker_count - 1) >= GV_SATURATION_BACKLOG * others;
+}
+
+static enum gv_saturation_cause find_cause(const struct gv_pressure *pressure)
+{
+    if (pressure->worker_count > 1 && has_laggard(pressure)) {
         return GV_SATURATION_SLOW_WORKER;
     }
-    if (pressure->is_held_for_memory || kv_usage_of(pressure) >= GV_SATURATION_KV_FULL) {
+    if (is_kv_full(pressure)) {
         return GV_SATURATION_KV_MEMORY;
     }
+    /* Routers also hold requests for memory when they have found a cache to be too small. */
     return 2 * pressure->missing_count >= pressure->worker_count ? GV_SATURATION_CACHE_MISSES
+           : pressure->is_held_for_memory                        ? GV_SATURATION_KV_MEMORY
                                                                  : GV_SATURATION_QUEUE;
+}
+
+/* Only a cause that this step shows is taken up, so there is evidence for it. */
+static void name_cause(struct gv_saturation *state, const struct gv_pressure *pressure,
+                       enum gv_saturation_cause shown)
+{
+    if (state->shares[state->cause] < KEPT_SHARE ||
+        (shown > state->cause && state->shares[shown] >= NAMED_SHARE)) {
+        state->cause = shown;
+    }
+    if (state->cause == shown) {
+        state->evidence = *pressure;
+    }
 }
 
 void gv_saturation_step(struct gv_saturation *state, const struct gv_pressure *pressure,
                         uint64_t now_ms)
 {
     bool is_saturated = state->cause != GV_SATURATION_NONE;
-    enum gv_saturation_cause cause = find_cause(pressure, is_saturated);
-    bool is_ending = cause == GV_SATURATION_NONE;
-    if (cause != state->cause) {
-        if (!state->is_changing || state->is_ending != is_ending) {
-            state->is_changing = true;
-            state->is_ending = is_ending;
-            state->changing_since_ms = now_ms;
-        }
-        if (now_ms - state->changing_since_ms <
-            (is_ending ? GV_SATURATION_END_MS : GV_SATURATION_BEGIN_MS)) {
-            return;
-        }
-        state->since_ms = is_saturated ? state->since_ms : state->changing_since_ms;
-        state->cause = cause;
+    enum gv_saturation_cause shown =
+        has_queue(pressure, is_saturated) ? find_cause(pressure) : GV_SATURATION_NONE;
+    bool is_changing = is_saturated == (shown == GV_SATURATION_NONE);
+    if (is_changing && !state->is_changing) {
+        state->changing_since_ms = now_ms;
     }
-    state->is_changing = false;
-    state->evidence = *pressure;
-}
-
-/* As many as would run the waiting requests, each as many as the present ones do. */
-static uint64_t more_engines(const struct gv_pressure *pressure)
-{
-    uint64_t running =
-        pressure->running > pressure->worker_count ? pressure->running : pressure->worker_count;
-    return (waiting_of(pressure) * pressure->worker_count + running - 1) / running;
+    state->is_changing = is_changing;
+    bool is_due = is_changing && now_ms - state->changing_since_ms >=
+                                     (is_saturated ? GV_SATURATION_END_MS : GV_SATURATION_BEGIN_MS);
+    if (shown == GV_SATURATION_NONE) {
+        if (is_due || !is_saturated) {
+            *state = (struct gv_saturation){.cause = GV_SATURATION_NONE};
+        }
+        return;
+    }
+    for (size_t i = GV_SATURATION_QUEUE; i < GV_SATURATION_CAUSE_COUNT; i++) {
+        state->shares[i] += STEP_WEIGHT * ((i == shown) - state->shares[i]);
+    }
+    if (is_due) {
+        state->since_ms = state->changing_since_ms;
+        state->is_changing = false;
+    }
+    if (is_due || is_saturated) {
+        name_cause(state, pressure, shown);
+    }
 }
 
 static void describe_cause(const struct gv_saturation *state, char *text, size_t size)
 {
     const struct gv_pressure *seen = &state->evidence;
-    if (state->cause == GV_SATURATION_SLOW_WORKER) {
-        (void)snprintf(text, size, "A worker takes %.1f times as long for a token", seen->slowness);
+    if (state->cause == GV_SATURATION_SLOW_WORKER && slowness_of(seen) >= GV_SATURATION_SLOWNESS) {
+        (void)snprintf(text, size, "A worker takes %.1f times as long for a token",
+                       slowness_of(seen));
+    } else if (state->cause == GV_SATURATION_SLOW_WORKER) {
+        (void)snprintf(text, size, "One worker falls behind while the others keep up");
     } else if (state->cause == GV_SATURATION_CACHE_MISSES) {
-        (void)snprintf(text, size, "%u of %u workers miss prefixes that they should hold",
+        (void)snprintf(text, size, "%u of %u workers cannot keep the prefixes that return",
                        seen->missing_count, seen->worker_count);
     } else if (state->cause == GV_SATURATION_QUEUE) {
         (void)snprintf(text, size, "Requests queue");
-    } else if (kv_usage_of(seen) >= GV_SATURATION_KV_FULL) {
+    } else if (is_kv_full(seen)) {
         (void)snprintf(text, size, "KV memory is %.0f%% full", 100 * kv_usage_of(seen));
     } else {
         (void)snprintf(text, size, "The prompts in use fill the KV memory");
     }
 }
 
-json_t *gv_saturation_json(const struct gv_saturation *state, uint64_t now_ms)
+static uint32_t more_engines(struct gv_engine_counts engines)
+{
+    return engines.needed > engines.ready ? engines.needed - engines.ready : 0;
+}
+
+/* The need is a mean, so at the beginning of a burst it may not yet exceed what is there. */
+static void describe_remedy(const struct gv_saturation *state, struct gv_engine_counts engines,
+                            char *text, size_t size)
+{
+    uint32_t more = more_engines(engines);
+    char added[64] = "engines if it lasts";
+    if (more > 0) {
+        (void)snprintf(added, sizeof added, "%u engine%s to the %u", more, more == 1 ? "" : "s",
+                       engines.ready);
+    }
+    if (state->cause == GV_SATURATION_SLOW_WORKER &&
+        slowness_of(&state->evidence) < GV_SATURATION_SLOWNESS) {
+        (void)snprintf(text, size, "Look at %s, or use a --policy that follows load.",
+                       state->evidence.slowest);
+    } else if (state->cause == GV_SATURATION_SLOW_WORKER) {
+        (void)snprintf(text, size, "Repair or replace %s, or add %s.", state->evidence.slowest,
+                       added);
+    } else if (state->cause == GV_SATURATION_CACHE_MISSES) {
+        (void)snprintf(text, size, "Check that prefix caching is on and has room, or add %s.",
+                       added);
+    } else {
+        (void)snprintf(text, size, "Add %s%s.", added,
+                       state->cause == GV_SATURATION_KV_MEMORY ? ", or give them more KV memory"
+                                                               : "");
+    }
+}
+
+json_t *gv_saturation_json(const struct gv_saturation *state, struct gv_engine_counts engines,
+                           uint64_t now_ms)
 {
     const struct gv_pressure *seen = &state->evidence;
     if (state->cause == GV_SATURATION_NONE) {
@@ -100,24 +188,15 @@ json_t *gv_saturation_json(const struct gv_saturation *state, uint64_t now_ms)
     }
     char why[100];
     char remedy[sizeof seen->slowest + 100];
-    uint64_t more = more_engines(seen);
     describe_cause(state, why, sizeof why);
-    if (state->cause == GV_SATURATION_SLOW_WORKER) {
-        (void)snprintf(remedy, sizeof remedy, "Look at %s, or replace it.", seen->slowest);
-    } else {
-        (void)snprintf(
-            remedy, sizeof remedy, "%s %" PRIu64 " engine%s to the %u%s.",
-            state->cause == GV_SATURATION_CACHE_MISSES ? "Give them larger caches, or add" : "Add",
-            more, more == 1 ? "" : "s", seen->worker_count,
-            state->cause == GV_SATURATION_KV_MEMORY ? ", or give them more KV memory" : "");
-    }
+    describe_remedy(state, engines, remedy, sizeof remedy);
     json_t *json = json_pack(
         "{s:s, s:o, s:o, s:I, s:I}", "cause", gv_saturation_cause_name(state->cause), "evidence",
         json_sprintf("%s: %" PRIu64 " wait at engines and %" PRIu64 " at routers, %" PRIu64 " run.",
                      why, seen->engine_waiting, seen->queued, seen->running),
         "remedy", gv_dashboard_text(remedy), "since_ms",
         (json_int_t)(now_ms > state->since_ms ? now_ms - state->since_ms : 0), "more_engines",
-        (json_int_t)more);
+        (json_int_t)more_engines(engines));
     if (state->cause == GV_SATURATION_SLOW_WORKER) {
         json_object_set_new(json, "worker", gv_dashboard_text(seen->slowest));
     }

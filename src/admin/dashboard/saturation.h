@@ -1,9 +1,9 @@
 /*
  * saturation.h - whether a model is saturated, why, and what would help.
  *
- * Only waiting makes a model saturated: full memory or missed caches alone harm nobody. The share
- * that begins it is higher than the one that ends it, and every change must last, so that the
- * warning does not flap. Pure.
+ * Only waiting makes a model saturated: full memory or missed caches alone harm nobody, and neither
+ * does a queue that is served quickly. The limits that begin it are higher than those that end it,
+ * and every change must last, so that the warning does not flap. Pure.
  */
 #ifndef GV_ADMIN_DASHBOARD_SATURATION_H
 #define GV_ADMIN_DASHBOARD_SATURATION_H
@@ -12,21 +12,28 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#define GV_SATURATION_WAITING_MIN 2    /* requests; fewer begin nothing */
-#define GV_SATURATION_BEGIN_SHARE 0.25 /* waiting requests for each running one */
-#define GV_SATURATION_END_SHARE   0.1
-#define GV_SATURATION_BEGIN_MS    5000 /* also for a change of the cause */
-#define GV_SATURATION_END_MS      10000
-#define GV_SATURATION_KV_FULL     0.9
-#define GV_SATURATION_SLOWNESS    2.0 /* time per token, over that of the model's workers */
-#define GV_SATURATION_TRUST       0.5 /* see cache_accuracy.h */
+#define GV_SATURATION_WAITING_MIN   2    /* requests; fewer begin nothing */
+#define GV_SATURATION_BEGIN_SHARE   0.25 /* waiting requests for each running one */
+#define GV_SATURATION_END_SHARE     0.1
+#define GV_SATURATION_BEGIN_WAIT_MS 1000.0 /* for which a request waits */
+#define GV_SATURATION_END_WAIT_MS   500.0
+#define GV_SATURATION_BEGIN_MS      5000
+#define GV_SATURATION_END_MS        10000
+#define GV_SATURATION_KV_FULL       0.9
+#define GV_SATURATION_SLOWNESS      1.5 /* time per token, over that of the other workers */
+#define GV_SATURATION_BACKLOG       4   /* requests at a worker, over those at each other one */
+#define GV_SATURATION_REUSE_ODDS    0.5 /* see reuse.h; from here on a cache would matter */
+#define GV_SATURATION_OVERFLOW      1.2 /* a working set, over its cache */
+#define GV_SATURATION_TRUST         0.5 /* see cache_accuracy.h */
 
+/* Of two that apply, the later one is named: more engines would only hide it. */
 enum gv_saturation_cause {
     GV_SATURATION_NONE = 0,
     GV_SATURATION_QUEUE,
     GV_SATURATION_KV_MEMORY,
+    GV_SATURATION_CACHE_MISSES,
     GV_SATURATION_SLOW_WORKER,
-    GV_SATURATION_CACHE_MISSES
+    GV_SATURATION_CAUSE_COUNT
 };
 
 /* Sums over the ready workers of a model in a pool, at one moment. */
@@ -35,11 +42,15 @@ struct gv_pressure {
     uint64_t running;
     uint64_t engine_waiting;
     uint64_t queued; /* at the routers */
+    double wait_ms;  /* about how long a request waits, at routers and engines together */
     bool is_held_for_memory;
     uint32_t kv_count; /* workers that report their KV use */
     double kv_sum;
-    uint32_t missing_count; /* workers that miss most of the cache that was counted on */
-    double slowness;        /* of the slowest worker, as the next two */
+    uint32_t missing_count; /* workers that cannot keep the prefixes that return */
+    double slowness_sum;    /* see struct gv_load_belief */
+    double
+        slowness; /* of the slowest worker, as the next three; of equals, that with most waiting */
+    uint64_t slowest_running;
     uint64_t slowest_waiting;
     char slowest[256];
 };
@@ -48,21 +59,28 @@ struct gv_pressure {
 struct gv_saturation {
     enum gv_saturation_cause cause;
     uint64_t since_ms;
-    struct gv_pressure evidence; /* the last one that showed `cause` */
-    bool is_changing;            /* the pressure shows another cause, or none: then it is ending */
-    bool is_ending;
+    struct gv_pressure evidence;              /* the last one that showed `cause` */
+    double shares[GV_SATURATION_CAUSE_COUNT]; /* of the recent steps that showed each cause */
+    bool is_changing;                         /* it is about to begin, or to end */
     uint64_t changing_since_ms;
+};
+
+/* Of a model, as the gauges for scaling have them. */
+struct gv_engine_counts {
+    uint32_t needed;
+    uint32_t ready;
 };
 
 /** "" for none. */
 const char *gv_saturation_cause_name(enum gv_saturation_cause cause);
 
-/** Take the pressure at `now_ms` into account. */
+/** Take the pressure at `now_ms` into account. Call it about every second. */
 void gv_saturation_step(struct gv_saturation *state, const struct gv_pressure *pressure,
                         uint64_t now_ms);
 
 /** "cause", "evidence", "remedy", "since_ms", "more_engines" and for a slow one "worker". A new
  * reference; NULL if the model is not saturated. */
-json_t *gv_saturation_json(const struct gv_saturation *state, uint64_t now_ms);
+json_t *gv_saturation_json(const struct gv_saturation *state, struct gv_engine_counts engines,
+                           uint64_t now_ms);
 
 #endif

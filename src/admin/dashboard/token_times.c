@@ -2,24 +2,18 @@
 #include "admin/dashboard/token_times.h"
 
 #include "admin/dashboard/figures.h"
-#include "grapevine/base/metric.h"
 
 #include <string.h>
 
 static const char *const kinds[2] = {"first", "between"};
 
-static void read_cell(void *owner, const char *const *values, const struct gv_metric *cell)
+void gv_token_times_read(struct gv_token_times *counts, const char *token,
+                         const struct gv_metric *cell)
 {
-    struct gv_token_times *counts = owner;
+    double *buckets = counts->of[strcmp(token, kinds[1]) == 0];
     for (size_t i = 0; i <= GV_FINE_BOUND_COUNT; i++) {
-        counts->of[strcmp(values[0], kinds[1]) == 0][i] += (double)gv_metric_bucket(cell, i);
+        buckets[i] = (double)gv_metric_bucket(cell, i);
     }
-}
-
-void gv_token_times_read(struct gv_token_times *counts)
-{
-    memset(counts, 0, sizeof *counts);
-    gv_metric_each("gv_token_time_seconds", read_cell, counts);
 }
 
 void gv_token_times_add(struct gv_token_times *times, const struct gv_token_times *more,

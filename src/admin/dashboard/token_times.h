@@ -1,11 +1,12 @@
 /*
- * token_times.h - the time to the first token and between tokens, of a node or the cluster, in the
- * buckets of fine_bounds.h. Pure, except for gv_token_times_read().
+ * token_times.h - the time to the first token and between tokens, of a model, a node or the
+ * cluster, in the buckets of fine_bounds.h. Pure.
  */
 #ifndef GV_ADMIN_DASHBOARD_TOKEN_TIMES_H
 #define GV_ADMIN_DASHBOARD_TOKEN_TIMES_H
 
 #include "grapevine/base/fine_bounds.h"
+#include "grapevine/base/metric.h"
 
 #include <jansson.h>
 #include <stdbool.h>
@@ -15,8 +16,10 @@ struct gv_token_times {
     double of[2][GV_FINE_BOUND_COUNT + 1];
 };
 
-/** The counts of this node since its start. */
-void gv_token_times_read(struct gv_token_times *counts);
+/** Set the counts of one kind to those of a cell of gv_token_time_seconds, with its label `token`.
+ */
+void gv_token_times_read(struct gv_token_times *counts, const char *token,
+                         const struct gv_metric *cell);
 
 /** Add `factor` times `more`. */
 void gv_token_times_add(struct gv_token_times *times, const struct gv_token_times *more,

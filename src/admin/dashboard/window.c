@@ -8,6 +8,12 @@
 
 #define SERIES_MAX (2 * GV_WORKERS_MAX) /* with removed workers whose metrics still exist */
 
+struct model_times {
+    struct gv_token_times now;
+    struct gv_token_times readings[GV_WINDOW_STEPS];
+    bool has_metrics; /* at the present reading */
+};
+
 /* What a metric family adds to the figures. */
 struct family_rule {
     const char *family;
@@ -39,33 +45,41 @@ void gv_window_init(struct gv_window *window, uint64_t now_ms)
     gv_random_bytes(secret, sizeof secret);
     *window = (struct gv_window){.oldest = 0};
     gv_map_init(&window->workers, GV_MEM_GENERAL, SERIES_MAX, secret);
+    gv_map_init(&window->models, GV_MEM_GENERAL, SERIES_MAX, secret);
     for (size_t i = 0; i < GV_WINDOW_STEPS; i++) {
         window->read_at_ms[i] = now_ms;
     }
 }
 
-void gv_window_deinit(struct gv_window *window)
+static void free_map(struct gv_map *map)
 {
-    struct gv_slice url;
-    void *series;
-    for (size_t at = 0; gv_map_next(&window->workers, &at, &url, &series);) {
-        gv_mem_free(GV_MEM_GENERAL, series);
+    struct gv_slice key;
+    void *value;
+    for (size_t at = 0; gv_map_next(map, &at, &key, &value);) {
+        gv_mem_free(GV_MEM_GENERAL, value);
     }
-    gv_map_deinit(&window->workers);
+    gv_map_deinit(map);
 }
 
-static struct gv_window_series *find_or_add(struct gv_window *window, const char *url)
+void gv_window_deinit(struct gv_window *window)
 {
-    struct gv_window_series *series = gv_map_find(&window->workers, gv_slice_text(url));
-    if (series != NULL) {
-        return series;
+    free_map(&window->models);
+    free_map(&window->workers);
+}
+
+/* A new value has `size` zero bytes. NULL: there is no room. */
+static void *find_or_add(struct gv_map *map, const char *key, size_t size)
+{
+    void *value = gv_map_find(map, gv_slice_text(key));
+    if (value != NULL) {
+        return value;
     }
-    series = gv_mem_new(GV_MEM_GENERAL, sizeof *series);
-    if (series != NULL && gv_map_put(&window->workers, gv_slice_text(url), series) != GV_OK) {
-        gv_mem_free(GV_MEM_GENERAL, series);
+    value = gv_mem_new(GV_MEM_GENERAL, size);
+    if (value != NULL && gv_map_put(map, gv_slice_text(key), value) != GV_OK) {
+        gv_mem_free(GV_MEM_GENERAL, value);
         return NULL;
     }
-    return series;
+    return value;
 }
 
 struct family_reader {
@@ -83,7 +97,8 @@ static void read_cell(void *owner, const char *const *values, const struct gv_me
         return;
     }
     struct gv_window_series *series =
-        rule->is_of_worker ? find_or_add(reader->window, values[0]) : &reader->window->node;
+        rule->is_of_worker ? find_or_add(&reader->window->workers, values[0], sizeof *series)
+                           : &reader->window->node;
     if (series == NULL) {
         return;
     }
@@ -95,6 +110,31 @@ static void read_cell(void *owner, const char *const *values, const struct gv_me
     }
     for (size_t i = 0; i < GV_WORKER_METRICS_BUCKETS; i++) {
         series->now.of[GV_FIGURE_FIRST_TOKEN + i] += (double)gv_metric_bucket(cell, i);
+    }
+}
+
+static void read_times(void *models, const char *const *values, const struct gv_metric *cell)
+{
+    struct model_times *model = find_or_add(models, values[0], sizeof *model);
+    if (model != NULL) {
+        model->has_metrics = true;
+        gv_token_times_read(&model->now, values[1], cell);
+    }
+}
+
+/* Set `now` of all models, and forget those whose metrics were dropped. */
+static void read_models(struct gv_map *models)
+{
+    struct gv_slice name;
+    void *value;
+    gv_metric_each("gv_token_time_seconds", read_times, models);
+    for (size_t at = 0; gv_map_next(models, &at, &name, &value);) {
+        struct model_times *model = value;
+        if (model->has_metrics) {
+            model->has_metrics = false;
+        } else {
+            gv_mem_free(GV_MEM_GENERAL, gv_map_take(models, name));
+        }
     }
 }
 
@@ -113,6 +153,7 @@ static void read_metrics(struct gv_window *window)
         struct family_reader reader = {window, &rules[i]};
         gv_metric_each(rules[i].family, read_cell, &reader);
     }
+    read_models(&window->models);
 }
 
 static uint32_t newest_of(const struct gv_window *window)
@@ -158,9 +199,30 @@ void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_m
         }
     }
     window->node.readings[window->oldest] = window->node.now;
-    gv_token_times_read(&window->token_times[window->oldest]);
+    for (size_t at = 0; gv_map_next(&window->models, &at, &url, &value);) {
+        struct model_times *model = value;
+        model->readings[window->oldest] = model->now;
+    }
     window->read_at_ms[window->oldest] = now_ms;
     window->oldest = (window->oldest + 1) % GV_WINDOW_STEPS;
+}
+
+static void set_token_times(const struct gv_window *window, json_t *json)
+{
+    struct gv_slice name;
+    void *value;
+    struct gv_token_times total = {{{0}}};
+    json_t *models = json_object();
+    for (size_t at = 0; gv_map_next(&window->models, &at, &name, &value);) {
+        const struct model_times *model = value;
+        struct gv_token_times times = model->now;
+        gv_token_times_add(&times, &model->readings[window->oldest], -1);
+        gv_token_times_add(&total, &times, 1);
+        json_object_setn_new(models, (const char *)name.data, name.len,
+                             gv_token_times_encode(&times));
+    }
+    json_object_set_new(json, "token_times", gv_token_times_encode(&total));
+    json_object_set_new(json, "model_token_times", models);
 }
 
 json_t *gv_window_json(struct gv_window *window, uint64_t now_ms)
@@ -181,11 +243,9 @@ json_t *gv_window_json(struct gv_window *window, uint64_t now_ms)
                                  gv_figures_encode(&counts));
         }
     }
-    struct gv_token_times times;
-    gv_token_times_read(&times);
-    gv_token_times_add(&times, &window->token_times[window->oldest], -1);
-    return json_pack("{s:I, s:o, s:o, s:o}", "window_ms",
-                     (json_int_t)(now_ms - window->read_at_ms[window->oldest]), "counts",
-                     gv_figures_encode(&total), "workers", workers, "token_times",
-                     gv_token_times_encode(&times));
+    json_t *json = json_pack("{s:I, s:o, s:o}", "window_ms",
+                             (json_int_t)(now_ms - window->read_at_ms[window->oldest]), "counts",
+                             gv_figures_encode(&total), "workers", workers);
+    set_token_times(window, json);
+    return json;
 }

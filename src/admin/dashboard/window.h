@@ -25,7 +25,7 @@ struct gv_window_series {
 struct gv_window {
     struct gv_map workers; /* owned; URL -> struct gv_window_series, of workers that had requests */
     struct gv_window_series node;
-    struct gv_token_times token_times[GV_WINDOW_STEPS];
+    struct gv_map models; /* owned; name -> the readings of its token times */
     uint64_t read_at_ms[GV_WINDOW_STEPS];
     uint32_t oldest; /* index of a reading */
 };
@@ -37,7 +37,8 @@ void gv_window_deinit(struct gv_window *window);
 void gv_window_tick(struct gv_window *window, uint64_t length_ms, uint64_t now_ms);
 
 /** {"window_ms": N, "counts": COUNTS, "workers": {URL: COUNTS}}, see gv_figures_encode(). A new
- * reference. It also has "token_times", see gv_token_times_encode(). */
+ * reference. It also has "token_times", see gv_token_times_encode(), and the same for each model in
+ * "model_token_times". */
 json_t *gv_window_json(struct gv_window *window, uint64_t now_ms);
 
 #endif

@@ -3,7 +3,6 @@
 
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/assert.h"
-#include "grapevine/base/fine_bounds.h"
 #include "grapevine/base/log.h"
 #include <stdio.h>
 
@@ -31,14 +30,6 @@ static struct gv_metric_family first_byte_family = {
     .help = "Time from a request's last byte to the first body byte of its answer.",
     .type = GV_METRIC_HISTOGRAM,
     .labels = {"endpoint"},
-};
-static const struct gv_metric_family token_family = {
-    .name = "gv_token_time_seconds",
-    .help = "Time to the first token, and a stream's mean time between tokens, in fine buckets.",
-    .type = GV_METRIC_HISTOGRAM,
-    .labels = {"token"},
-    .bounds = gv_fine_bounds,
-    .bound_count = GV_FINE_BOUND_COUNT,
 };
 /* A decision takes microseconds, a wait seconds. */
 static const double delay_bounds[] = {10e-6, 20e-6, 50e-6, 100e-6, 200e-6, 500e-6, 1e-3,
@@ -153,7 +144,7 @@ enum gv_err gv_access_register(void)
         &gauge_families[0], &gauge_families[1], &gauge_families[2], &gauge_families[3],
         &gauge_families[4], &gauge_families[5], &tenants_family,    &delays_family,
         &protocols_family,  &http2_ends_family, &failures_family,   &skips_family,
-        &token_family,      &names_family,
+        &names_family,
     };
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
         enum gv_err err = gv_metric_register(families[i]);
@@ -187,8 +178,7 @@ static const char *api_label(uint32_t api)
     return api == GV_ACCESS_LOCAL ? "local" : gv_api_get((enum gv_api)api)->name;
 }
 
-/* The mean of a whole stream, so that no token costs a look at the clock. 0: not known. */
-static double between_tokens_us(const struct gv_access_record *record)
+double gv_access_between_tokens_us(const struct gv_access_record *record)
 {
     if (record->outcome != GV_OUTCOME_OK || record->streamed_tokens < 2 ||
         record->first_byte_us == 0 || record->total_us < record->first_byte_us) {
@@ -196,19 +186,6 @@ static double between_tokens_us(const struct gv_access_record *record)
     }
     return (double)(record->total_us - record->first_byte_us) /
            (double)(record->streamed_tokens - 1);
-}
-
-static void observe_tokens(struct gv_access *access, const struct gv_access_record *record)
-{
-    double between_us = between_tokens_us(record);
-    if (record->first_byte_us > 0 && record->api != GV_ACCESS_LOCAL) {
-        gv_metric_observe(metric_at(&access->first_token, &token_family, "first", NULL),
-                          (double)record->first_byte_us / 1e6);
-    }
-    if (between_us > 0) {
-        gv_metric_observe(metric_at(&access->between_tokens, &token_family, "between", NULL),
-                          between_us / 1e6);
-    }
 }
 
 static void count(struct gv_access *access, const struct gv_access_record *record)
@@ -298,7 +275,6 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
     enum gv_log_level level = record->is_routine ? GV_LOG_DEBUG : GV_LOG_INFO;
     char client[GV_ADDR_TEXT_BYTES] = "";
     count(access, record);
-    observe_tokens(access, record);
     observe_delays(access, delays);
     bool has_failed =
         record->status >= 400 || record->retry_count > 0 || record->outcome != GV_OUTCOME_OK;
@@ -345,7 +321,7 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
                record->spent.has_cached ? (int64_t)record->spent.cached_tokens : -1),
         GV_UINT("output_tokens", record->spent.output_tokens),
         GV_STR("estimated", gv_spent_mark(&record->spent)),
-        GV_REAL("between_tokens_ms", between_tokens_us(record) / 1e3),
+        GV_REAL("between_tokens_ms", gv_access_between_tokens_us(record) / 1e3),
         GV_STR("api_key", record->api_key != NULL ? record->api_key : ""),
         /* The line ends here unless a rule has applied. */
         record->asked_model != NULL ? GV_STR("asked_model", record->asked_model)

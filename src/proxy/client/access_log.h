@@ -40,8 +40,6 @@ struct gv_access {
     struct gv_metric *requests[GV_API_COUNT + 1][GV_ACCESS_STATUS_COUNT];
     struct gv_metric *duration[GV_API_COUNT + 1];
     struct gv_metric *first_byte[GV_API_COUNT + 1];
-    struct gv_metric *first_token;
-    struct gv_metric *between_tokens;
     struct gv_metric *retries[GV_CAUSE_COUNT];
     struct gv_metric *decisions[GV_POOL_COUNT][GV_RULE_COUNT];
     struct gv_metric *skips[GV_SKIP_COUNT];
@@ -144,5 +142,8 @@ void gv_access_http2_end(const char *why);
  * [4] bytes queued for clients, [5] those of the connections that speak HTTP/2. */
 #define GV_ACCESS_GAUGES 6
 void gv_access_gauges(const char *loop, struct gv_metric *gauges[GV_ACCESS_GAUGES]);
+
+/** The mean of a whole stream, so that no token costs a look at the clock. 0: not known. */
+double gv_access_between_tokens_us(const struct gv_access_record *record);
 
 #endif

@@ -255,6 +255,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     };
     add_names(&record, request->naming);
     gv_access_write(&request->proxy->access, &record);
+    gv_leg_metrics_count_times(request, leg, &record);
     tally(request, &record);
     gv_metering_settle(request, record.spent.prompt_tokens, record.spent.output_tokens);
     if (!gv_gate_is_open(request)) {

@@ -39,6 +39,21 @@ void gv_leg_metrics_count(struct gv_request *request, const struct gv_leg *leg)
     }
 }
 
+void gv_leg_metrics_count_times(struct gv_request *request, const struct gv_leg *leg,
+                                const struct gv_access_record *record)
+{
+    struct gv_worker_series *series =
+        leg->endpoint != NULL && record->first_byte_us > 0 ? find_series(request, leg) : NULL;
+    if (series == NULL) {
+        return;
+    }
+    double between_us = gv_access_between_tokens_us(record);
+    gv_metric_observe(series->model_first_token, (double)record->first_byte_us / 1e6);
+    if (between_us > 0) {
+        gv_metric_observe(series->model_between_tokens, between_us / 1e6);
+    }
+}
+
 static void count_input(const struct gv_request *request, struct gv_worker_series *series,
                         uint64_t predicted)
 {

@@ -20,4 +20,8 @@ void gv_leg_metrics_count(struct gv_request *request, const struct gv_leg *leg);
  * cached. */
 void gv_leg_metrics_count_tokens(struct gv_request *request, uint64_t predicted);
 
+/** Count the time to the first token and between tokens of a request that `leg` has answered. */
+void gv_leg_metrics_count_times(struct gv_request *request, const struct gv_leg *leg,
+                                const struct gv_access_record *record);
+
 #endif

@@ -2,6 +2,7 @@
 #include "proxy/telemetry/worker_series.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/base/fine_bounds.h"
 #include "grapevine/net/loop.h"
 
 /* A full cache is emptied. It can fill with names that clients invent, where a worker takes any. */
@@ -46,6 +47,13 @@ static const struct gv_metric_family cached_tokens = {
     .help = "Cached prompt tokens as the engines reported.",
     .type = GV_METRIC_COUNTER,
     .labels = {"worker"}};
+static const struct gv_metric_family token_times = {
+    .name = "gv_token_time_seconds",
+    .help = "Time to the first token, and a stream's mean time between tokens, in fine buckets.",
+    .type = GV_METRIC_HISTOGRAM,
+    .labels = {"model", "token"},
+    .bounds = gv_fine_bounds,
+    .bound_count = GV_FINE_BOUND_COUNT};
 
 static const struct gv_metric_family *const pair_families[] = {
     &requests, &input_tokens, &output_tokens, &first_token, &duration};
@@ -64,6 +72,7 @@ enum gv_err gv_worker_series_register(void)
     GV_ASSERT(gv_metric_seconds_bound_count + 1 == GV_WORKER_METRICS_BUCKETS);
     enum gv_err err = gv_metric_register(&predicted_tokens);
     err = err == GV_OK ? gv_metric_register(&cached_tokens) : err;
+    err = err == GV_OK ? gv_metric_register(&token_times) : err;
     for (size_t i = 0; i < PAIR_FAMILY_COUNT && err == GV_OK; i++) {
         err = gv_metric_register(pair_families[i]);
     }
@@ -116,12 +125,33 @@ void gv_series_cache_deinit(struct gv_series_cache *cache)
     gv_map_deinit(&cache->by_pair);
 }
 
+/* Further models of a worker are usually LoRA adapters of the first, and may be hundreds. */
+static const char *first_model(const struct gv_worker *worker)
+{
+    return worker != NULL && worker->model_count > 0 ? worker->models[0] : GV_MODEL_UNKNOWN;
+}
+
+static void look_up_times(struct gv_worker_series *series, const char *model)
+{
+    const char *values[] = {GV_WORKER_METRICS_OTHER, "first"};
+    size_t models_max = GV_SERIES_TIMED_MODELS_MAX + (gv_metric_find(&token_times, values) != NULL);
+    values[0] = model;
+    if (gv_metric_find(&token_times, values) == NULL &&
+        gv_metric_cell_count(&token_times) >= 2 * models_max) {
+        values[0] = GV_WORKER_METRICS_OTHER;
+    }
+    series->model_first_token = gv_metric_get(&token_times, values);
+    values[1] = "between";
+    series->model_between_tokens = gv_metric_get(&token_times, values);
+}
+
 static struct gv_worker_series series_of(const struct gv_registry_view *view,
                                          struct gv_series_pair pair, uint32_t pairs_max)
 {
     const char *separator = strstr(pair.key, "::");
     const char *model = separator != NULL ? separator + 2 : GV_MODEL_UNKNOWN;
-    if (!lists_model(gv_registry_find(view, gv_slice_text(pair.url)), model)) {
+    const struct gv_worker *worker = gv_registry_find(view, gv_slice_text(pair.url));
+    if (!lists_model(worker, model)) {
         model = GV_MODEL_UNKNOWN;
     }
     const char *const values[] = {pair.url, model};
@@ -129,7 +159,10 @@ static struct gv_worker_series series_of(const struct gv_registry_view *view,
     size_t cells_max = pairs_max + (gv_metric_find(&duration, others) != NULL ? 1 : 0);
     bool fits =
         gv_metric_find(&duration, values) != NULL || gv_metric_cell_count(&duration) < cells_max;
-    return fits ? look_up(pair.url, model) : look_up(others[0], others[1]);
+    struct gv_worker_series series =
+        fits ? look_up(pair.url, model) : look_up(others[0], others[1]);
+    look_up_times(&series, first_model(worker));
+    return series;
 }
 
 struct gv_worker_series *gv_series_cache_find(struct gv_series_cache *cache,
@@ -184,8 +217,20 @@ static bool is_in_view(const void *view, const char *const *values)
     return strcmp(values[1], GV_MODEL_UNKNOWN) == 0 || lists_model(worker, values[1]);
 }
 
+static bool is_first_model(const void *owner, const char *const *values)
+{
+    const struct gv_registry_view *view = owner;
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (strcmp(first_model(&view->workers[i]), values[0]) == 0) {
+            return true;
+        }
+    }
+    return strcmp(values[0], GV_WORKER_METRICS_OTHER) == 0;
+}
+
 void gv_worker_metrics_prune(const struct gv_registry_view *view)
 {
+    gv_metric_retain(&token_times, is_first_model, view);
     for (size_t i = 0; i < PAIR_FAMILY_COUNT; i++) {
         gv_metric_retain(pair_families[i], is_in_view, view);
     }

@@ -13,6 +13,8 @@
 #include "grapevine/base/metric.h"
 #include "grapevine/proxy/worker_metrics.h"
 
+#define GV_SERIES_TIMED_MODELS_MAX 32 /* each has 470 buckets; further ones share theirs */
+
 enum gv_token_source {
     GV_TOKENS_REPORTED = 0, /* by the engine */
     GV_TOKENS_ESTIMATED,
@@ -26,6 +28,9 @@ struct gv_worker_series {
     struct gv_metric *output_tokens[GV_TOKEN_SOURCE_COUNT];
     struct gv_metric *first_token;
     struct gv_metric *duration;
+    struct gv_metric
+        *model_first_token; /* as clients see it; of all workers with its first model */
+    struct gv_metric *model_between_tokens;
     struct gv_metric *predicted_tokens; /* NULL until the engine reports cached tokens */
     struct gv_metric *cached_tokens;
 };

@@ -3,12 +3,14 @@
  */
 #include "vinectl/commands/diff.h"
 #include "vinectl/commands/differences.h"
-#include "vinectl/table.h"
+#include "vinectl/overview.h"
 #include "vinectl/visible.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+
+#define OVERVIEW_TIMEOUT_MS 3000
 
 struct summary {
     size_t nodes;     /* members that have not left */
@@ -214,6 +216,29 @@ static void print_status_json(const struct answers *answers, const struct summar
     print_verdict_json(answers, json);
 }
 
+/* An addition, which the verdict does not depend on. The endpoint would wait for a silent node
+ * again, unless that is dead. */
+static void print_overview(const struct context *context, const struct answers *answers)
+{
+    for (size_t i = 0; i < answers->count; i++) {
+        const struct answer *answer = &answers->items[i];
+        if (answer->json == NULL && strcmp(answer->status, "dead") != 0 &&
+            strcmp(answer->status, "left") != 0) {
+            return;
+        }
+    }
+    struct context brief = *context;
+    enum outcome ignored = OUTCOME_OK;
+    brief.quiet = true;
+    brief.timeout_ms =
+        brief.timeout_ms < OVERVIEW_TIMEOUT_MS ? brief.timeout_ms : OVERVIEW_TIMEOUT_MS;
+    json_t *overview = ask_one(&brief, OVERVIEW_PATH, gv_slice_of(NULL, 0), &ignored);
+    overview_print_models(context, overview);
+    overview_print_tenants(context, overview);
+    overview_print_faults(context, overview);
+    json_decref(overview);
+}
+
 /* Requests that wait are no fault, so this does not change the verdict. */
 static void print_admission(const json_t *admission)
 {
@@ -246,12 +271,13 @@ static void print_verdict(const struct answers *answers, const struct summary *s
         print_verdict_line(answers, "DEGRADED: %s", problem);
         return;
     }
+    json_t *saturated = overview_saturated_text(saturation);
     print_line(stdout,
-               "%s: %zu nodes of cluster %s agree, %" PRIu64 " of %" PRIu64
-               " workers ready, %" PRIu64 " requests in flight",
-               json_array_size(saturation) > 0 ? "saturated" : "healthy", summary->nodes,
-               text_of(answers_own(answers), "cluster_id"), summary->workers_ready,
-               summary->workers, summary->in_flight);
+               "healthy: %zu nodes of cluster %s agree, %" PRIu64 " of %" PRIu64
+               " workers ready, %" PRIu64 " requests in flight%s",
+               summary->nodes, text_of(answers_own(answers), "cluster_id"), summary->workers_ready,
+               summary->workers, summary->in_flight, json_string_value(saturated));
+    json_decref(saturated);
 }
 
 enum outcome status_command(const struct context *context)
@@ -275,6 +301,7 @@ enum outcome status_command(const struct context *context)
     if (context->json) {
         print_status_json(&answers, &summary, &differences, problem);
     } else {
+        print_overview(context, &answers);
         differences_print_lines(&differences);
         print_admission(json_object_get(answers_own(&answers), "admission"));
         print_verdict(&answers, &summary, problem);

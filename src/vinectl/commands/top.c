@@ -2,7 +2,7 @@
  * top.c - vinectl top: the dashboard as text. The node that is asked collects the figures of all.
  */
 #include "vinectl/ask.h"
-#include "vinectl/table.h"
+#include "vinectl/overview.h"
 #include "vinectl/visible.h"
 
 #include <inttypes.h>
@@ -10,44 +10,11 @@
 #include <string.h>
 
 #define DECISION_ROWS 5
-#define READY_ROWS    20 /* of a model, as the next one; -o wide has all */
-#define FAULT_ROWS    5  /* for each other state */
-
-enum unit {
-    UNIT_AMOUNT = 0,
-    UNIT_SHARE,
-    UNIT_MS
-};
-
-struct figure_text {
-    char text[32];
-};
-
-/* "-" for a figure that is not known. */
-static struct figure_text figure(const json_t *json, const char *name, enum unit unit)
-{
-    struct figure_text out = {"-"};
-    const json_t *member = json_object_get(json, name);
-    double value = json_number_value(member);
-    if (!json_is_number(member)) {
-        return out;
-    }
-    if (unit == UNIT_SHARE && value > 0 && value < 0.01) {
-        snprintf(out.text, sizeof out.text, "<1%%");
-    } else if (unit == UNIT_SHARE) {
-        snprintf(out.text, sizeof out.text, "%.0f%%", 100 * value);
-    } else if (unit == UNIT_MS && value >= 1000) {
-        snprintf(out.text, sizeof out.text, "%.1fs", value / 1000);
-    } else {
-        snprintf(out.text, sizeof out.text, value < 10 ? "%.2g%s" : "%.0f%s", value,
-                 unit == UNIT_MS ? "ms" : "");
-    }
-    return out;
-}
+#define EVENT_ROWS    5
+#define READY_ROWS    20 /* of a model; -o wide has all */
+#define FAULT_ROWS    5  /* of a model and state; if there are more, their line stands for them */
 
 #define TRAFFIC_TITLES "STATE", "#LOAD", "#REQ/s", "#FAIL", "#HITS", "#TTFT", "#P95", "#TOK/s"
-static const char *const optional[] = {"TOKENS", "WEIGHT", "TOK/s", "P95",
-                                       "FAIL",   "KV",     "QUEUE", NULL};
 
 /* `item` is a node or a worker. */
 static void add_traffic(struct table *table, const json_t *item)
@@ -61,21 +28,6 @@ static void add_traffic(struct table *table, const json_t *item)
     table_text(table, figure(traffic, "first_token_p50_ms", UNIT_MS).text);
     table_text(table, figure(traffic, "first_token_p95_ms", UNIT_MS).text);
     table_text(table, figure(traffic, "output_tokens_per_s", UNIT_AMOUNT).text);
-}
-
-static void print_table(const struct context *context, struct table *table)
-{
-    table->optional = optional;
-    if (table->cell_count > 0) {
-        table_print(table, context->headers);
-        putchar('\n');
-    }
-    table_deinit(table);
-}
-
-static const char *address_of(const char *url)
-{
-    return strncmp(url, "http://", 7) == 0 ? url + 7 : url;
 }
 
 static void print_summary(const json_t *overview)
@@ -131,7 +83,7 @@ static void print_queue(const struct context *context, const json_t *queue)
         table_text(&table, figure(tenant, "weight", UNIT_AMOUNT).text);
         table_number(&table, number_of(tenant, "served_tokens"));
     }
-    print_table(context, &table);
+    overview_print_table(context, &table);
 }
 
 static void print_nodes(const struct context *context, const json_t *nodes)
@@ -144,7 +96,7 @@ static void print_nodes(const struct context *context, const json_t *nodes)
         add_traffic(&table, json_array_get(nodes, i));
         table_text(&table, figure(json_array_get(nodes, i), "queued", UNIT_AMOUNT).text);
     }
-    print_table(context, &table);
+    overview_print_table(context, &table);
 }
 
 /* A window may have room for the first ones only: those that are not ready, then the busiest. */
@@ -160,33 +112,15 @@ static int by_urgency(const void *first, const void *second)
     return order != 0 ? order : strcmp(text_of(a, "url"), text_of(b, "url"));
 }
 
-static uint64_t rows_of(const char *state)
+/* The number of `workers` in each state. A new reference. */
+static json_t *count_states(const json_t *workers)
 {
-    return strcmp(state, "ready") == 0 ? READY_ROWS : FAULT_ROWS;
-}
-
-/* Count the worker in `counts`, by its state. false: there are enough rows of that state. */
-static bool has_row(json_t *counts, const json_t *worker)
-{
-    const char *state = text_of(worker, "state");
-    uint64_t count = number_of(counts, state) + 1;
-    json_object_set_new(counts, state, json_integer((json_int_t)count));
-    return count <= rows_of(state);
-}
-
-static void print_left_out(json_t *counts)
-{
-    const char *state;
-    json_t *count;
-    json_object_foreach(counts, state, count)
-    {
-        if ((uint64_t)json_integer_value(count) > rows_of(state)) {
-            print_line(stdout,
-                       "%" PRIu64 " workers are %s; the first %" PRIu64
-                       " follow, -o wide lists all",
-                       (uint64_t)json_integer_value(count), state, rows_of(state));
-        }
+    json_t *counts = json_object();
+    for (size_t i = 0; i < json_array_size(workers); i++) {
+        const char *state = text_of(json_array_get(workers, i), "state");
+        json_object_set_new(counts, state, json_integer((json_int_t)number_of(counts, state) + 1));
     }
+    return counts;
 }
 
 static void print_group(const struct context *context, const json_t *group)
@@ -203,14 +137,21 @@ static void print_group(const struct context *context, const json_t *group)
     }
     qsort(sorted, count, sizeof *sorted, by_urgency);
     static const char *const names[] = {"WORKER", TRAFFIC_TITLES, "#QUEUE", "#KV", "#WSET", NULL};
-    print_line(stdout, "%s, %s pool",
-               text_of(group, "model")[0] != '\0' ? text_of(group, "model") : "Model not known",
-               text_of(group, "pool"));
+    json_t *counts = count_states(workers);
+    char part[80] = "";
+    if (!context->wide && number_of(counts, "ready") > READY_ROWS) {
+        snprintf(part, sizeof part,
+                 ": the %d busiest of %" PRIu64 " ready workers; -o wide lists all", READY_ROWS,
+                 number_of(counts, "ready"));
+    }
     struct table table;
     table_init(&table, names);
-    json_t *counts = json_object();
-    for (size_t i = 0; i < count; i++) {
-        if (!context->wide && !has_row(counts, sorted[i])) {
+    for (size_t i = 0, ready_count = 0; i < count; i++) {
+        const char *state = text_of(sorted[i], "state");
+        bool is_ready = strcmp(state, "ready") == 0;
+        ready_count += is_ready;
+        if (!context->wide &&
+            (is_ready ? ready_count > READY_ROWS : number_of(counts, state) > FAULT_ROWS)) {
             continue;
         }
         table_text(&table, address_of(text_of(sorted[i], "url")));
@@ -221,19 +162,55 @@ static void print_group(const struct context *context, const json_t *group)
         table_text(&table, figure(engine, "token_usage", UNIT_SHARE).text);
         table_text(&table, figure(sorted[i], "working_set_share", UNIT_SHARE).text);
     }
-    print_left_out(counts);
+    if (table.cell_count > 0) {
+        print_line(stdout, "%s, %s pool%s",
+                   text_of(group, "model")[0] != '\0' ? text_of(group, "model") : "Model not known",
+                   text_of(group, "pool"), part);
+    }
     json_decref(counts);
     free(sorted);
-    print_table(context, &table);
+    overview_print_table(context, &table);
+}
+
+static bool are_equal(const json_t *a, const json_t *b)
+{
+    static const char *const names[] = {"worker", "prefill", "model", "outcome", "rule"};
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        if (strcmp(text_of(a, names[i]), text_of(b, names[i])) != 0) {
+            return false;
+        }
+    }
+    return number_of(a, "status") == number_of(b, "status");
+}
+
+/* How many requests the one at `at` stands for. 0: a newer one stands for it. */
+static uint64_t count_equal(const json_t *requests, size_t at)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < json_array_size(requests); i++) {
+        if (are_equal(json_array_get(requests, i), json_array_get(requests, at))) {
+            if (i < at) {
+                return 0;
+            }
+            count += 1;
+        }
+    }
+    return count;
 }
 
 static void print_requests(const struct context *context, const char *title, const json_t *requests)
 {
-    const char *const names[] = {title,          "#AGE",  "ANSWER", "RULE",
-                                 "#BLOCKS-HELD", "#LOAD", "#TTFT",  NULL};
+    const char *const names[] = {title,   "#AGE",  "ANSWER", "RULE", "#BLOCKS-HELD",
+                                 "#LOAD", "#TTFT", "#COUNT", NULL};
     struct table table;
     table_init(&table, names);
-    for (size_t i = 0; i < json_array_size(requests) && (context->wide || i < DECISION_ROWS); i++) {
+    for (size_t i = 0, rows = 0;
+         i < json_array_size(requests) && (context->wide || rows < DECISION_ROWS); i++) {
+        uint64_t count = context->wide ? 1 : count_equal(requests, i);
+        if (count == 0) {
+            continue;
+        }
+        rows += 1;
         const json_t *request = json_array_get(requests, i);
         const char *outcome = text_of(request, "outcome");
         bool has_prefill = text_of(request, "prefill")[0] != '\0';
@@ -249,8 +226,9 @@ static void print_requests(const struct context *context, const char *title, con
         table_text(&table, number_of(request, "blocks") > 0 ? text : "");
         table_text(&table, figure(request, "load", UNIT_AMOUNT).text);
         table_text(&table, figure(request, "first_token_ms", UNIT_MS).text);
+        table_number(&table, count);
     }
-    print_table(context, &table);
+    overview_print_table(context, &table);
 }
 
 /* A node without figures is dead or was not reached. The alarms and the table name it. */
@@ -270,7 +248,7 @@ static enum outcome outcome_of(const json_t *overview)
 enum outcome top_command(const struct context *context)
 {
     enum outcome outcome = OUTCOME_OK;
-    json_t *overview = ask_one(context, "/grapevine/v1/overview", gv_slice_of(NULL, 0), &outcome);
+    json_t *overview = ask_one(context, OVERVIEW_PATH, gv_slice_of(NULL, 0), &outcome);
     if (overview == NULL) {
         return outcome;
     }
@@ -286,10 +264,17 @@ enum outcome top_command(const struct context *context)
     if (text_of(admission, "note")[0] != '\0') {
         print_line(stdout, "%s", text_of(admission, "note"));
     }
+    overview_print_faults(context, overview);
     putchar('\n');
+    overview_print_models(context, overview);
     for (size_t i = 0; i < json_array_size(queues); i++) {
         print_queue(context, json_array_get(queues, i));
     }
+    overview_print_tenants(context, overview);
+    struct table events;
+    overview_list_events(&events, json_object_get(overview, "events"),
+                         context->wide ? SIZE_MAX : EVENT_ROWS);
+    overview_print_table(context, &events);
     print_nodes(context, json_object_get(overview, "nodes"));
     for (size_t i = 0; i < json_array_size(groups); i++) {
         print_group(context, json_array_get(groups, i));
@@ -297,13 +282,14 @@ enum outcome top_command(const struct context *context)
     print_requests(context, "LAST SENT TO", json_object_get(overview, "decisions"));
     print_requests(context, "LAST FAILED AT", json_object_get(overview, "failures"));
     const char *state = text_of(overview, "state");
-    print_line(stdout, "%s: %s",
-               strcmp(state, "down") == 0       ? "DOWN"
-               : strcmp(state, "healthy") != 0  ? "DEGRADED"
-               : outcome == OUTCOME_PARTIAL     ? "PARTIAL"
-               : flag_of(overview, "saturated") ? "saturated"
-                                                : "healthy",
-               text_of(overview, "summary"));
+    json_t *saturated = overview_saturated_text(groups);
+    print_line(stdout, "%s: %s%s",
+               strcmp(state, "down") == 0      ? "DOWN"
+               : strcmp(state, "healthy") != 0 ? "DEGRADED"
+               : outcome == OUTCOME_PARTIAL    ? "PARTIAL"
+                                               : "healthy",
+               text_of(overview, "summary"), json_string_value(saturated));
+    json_decref(saturated);
     json_decref(overview);
     return outcome;
 }

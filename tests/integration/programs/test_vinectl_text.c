@@ -169,10 +169,10 @@ static void a_key_file_serves_router_and_vinectl(void)
 
 static void the_role_user_sees_all_that_vinectl_shows_and_changes_nothing(void)
 {
-    static const char *const views[][2] = {
-        {"status"}, {"nodes"},        {"workers"},         {"tree"},
-        {"top"},    {"diff"},         {"gossip"},          {"reachability"},
-        {"config"}, {"keys", "list"}, {"settings", "list"}};
+    static const char *const views[][2] = {{"status"}, {"nodes"},        {"workers"},
+                                           {"tree"},   {"top"},          {"diff"},
+                                           {"gossip"}, {"reachability"}, {"events"},
+                                           {"config"}, {"keys", "list"}, {"settings", "list"}};
     struct gv_world world = {.node_count = 0};
     const char *path = gv_test_file("user.key", "bobs\n");
     const char *url = gv_world_add_worker(&world, "regular")->url;

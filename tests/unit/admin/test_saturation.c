@@ -25,7 +25,10 @@ static enum gv_saturation_cause hold(struct run *run, struct gv_pressure pressur
 
 static struct gv_pressure queue_of(uint64_t waiting)
 {
-    return (struct gv_pressure){.worker_count = 2, .running = 100, .engine_waiting = waiting};
+    return (struct gv_pressure){.worker_count = 2,
+                                .running = 100,
+                                .engine_waiting = waiting,
+                                .wait_ms = GV_SATURATION_BEGIN_WAIT_MS};
 }
 
 static void each_cause_is_named_only_while_requests_wait(void)
@@ -37,16 +40,20 @@ static void each_cause_is_named_only_while_requests_wait(void)
         uint32_t count = 2 + (uint32_t)gv_prng_below(&prng, 2000);
         struct gv_pressure pressure = {
             .worker_count = count,
-            .running = count * (1 + gv_prng_below(&prng, 256)),
+            .running = count * (9 + gv_prng_below(&prng, 256)),
+            .wait_ms = GV_SATURATION_BEGIN_WAIT_MS,
             .kv_count = count,
-            .kv_sum = count * (cause == GV_SATURATION_KV_MEMORY ? 0.91 : 0.89),
+            .kv_sum = count * (cause == GV_SATURATION_KV_MEMORY ? 0.91 : 0.8),
             .missing_count = cause == GV_SATURATION_CACHE_MISSES ? count : (count - 1) / 2,
-            .slowness = cause == GV_SATURATION_SLOW_WORKER ? 2 : 1.9};
+            .slowness = cause == GV_SATURATION_SLOW_WORKER ? 1.5 : 1};
+        pressure.slowness_sum = count - 1 + pressure.slowness;
         struct run run = {.now_ms = seed};
         CU_ASSERT_EQUAL(hold(&run, pressure, 60000), GV_SATURATION_NONE);
         uint64_t waiting = pressure.running * (1 + gv_prng_below(&prng, 10));
         pressure.queued = gv_prng_below(&prng, waiting / 2);
-        pressure.engine_waiting = pressure.slowest_waiting = waiting - pressure.queued;
+        pressure.engine_waiting = waiting - pressure.queued;
+        pressure.slowest_waiting =
+            pressure.engine_waiting / (cause == GV_SATURATION_SLOW_WORKER ? 1 : count);
         CU_ASSERT_EQUAL(hold(&run, pressure, GV_SATURATION_BEGIN_MS), cause);
     }
 }
@@ -62,19 +69,81 @@ static void bursts_and_lulls_change_nothing(void)
     CU_ASSERT_EQUAL(hold(&run, queue_of(0), GV_SATURATION_END_MS - 1), GV_SATURATION_QUEUE);
     CU_ASSERT_EQUAL(hold(&run, queue_of(10), 60000), GV_SATURATION_QUEUE);
     CU_ASSERT_EQUAL(hold(&run, queue_of(9), GV_SATURATION_END_MS), GV_SATURATION_NONE);
-    CU_ASSERT_PTR_NULL(gv_saturation_json(&run.state, run.now_ms));
+    CU_ASSERT_PTR_NULL(gv_saturation_json(&run.state, (struct gv_engine_counts){0}, run.now_ms));
 }
 
-static void the_remedy_has_room_for_all_that_wait(void)
+static void a_queue_that_is_served_quickly_is_no_saturation(void)
 {
+    struct run run = {.now_ms = 0};
+    struct gv_pressure pressure = queue_of(5000);
+    pressure.wait_ms = GV_SATURATION_BEGIN_WAIT_MS - 1;
+    CU_ASSERT_EQUAL(hold(&run, pressure, 60000), GV_SATURATION_NONE);
+    CU_ASSERT_EQUAL(hold(&run, queue_of(5000), GV_SATURATION_BEGIN_MS), GV_SATURATION_QUEUE);
+    pressure.wait_ms = GV_SATURATION_END_WAIT_MS;
+    CU_ASSERT_EQUAL(hold(&run, pressure, 60000), GV_SATURATION_QUEUE);
+    pressure.wait_ms -= 1;
+    CU_ASSERT_EQUAL(hold(&run, pressure, GV_SATURATION_END_MS), GV_SATURATION_NONE);
+}
+
+static void a_cause_whose_signs_come_and_go_is_named_steadily(void)
+{
+    struct run run = {.now_ms = 0};
+    struct gv_pressure full = queue_of(100);
+    full.is_held_for_memory = true;
+    CU_ASSERT_EQUAL(hold(&run, queue_of(100), 60000), GV_SATURATION_QUEUE);
+    CU_ASSERT_EQUAL(hold(&run, full, 0), GV_SATURATION_QUEUE);
+    for (int round = 0; round < 50; round++) {
+        CU_ASSERT(hold(&run, queue_of(100), 1000) == GV_SATURATION_KV_MEMORY || round < 5);
+        CU_ASSERT(hold(&run, full, 0) == GV_SATURATION_KV_MEMORY || round < 5);
+    }
+    CU_ASSERT_EQUAL(hold(&run, queue_of(100), 10000), GV_SATURATION_QUEUE);
+}
+
+static void memory_is_full_when_one_more_request_would_not_fit(void)
+{
+    for (uint64_t each = 2; each <= 3; each++) {
+        struct run run = {.now_ms = 0};
+        struct gv_pressure pressure = queue_of(100);
+        pressure.running = 2 * each;
+        pressure.kv_count = 2;
+        pressure.kv_sum = 2 * 0.65;
+        CU_ASSERT_EQUAL(hold(&run, pressure, 9000),
+                        each == 2 ? GV_SATURATION_KV_MEMORY : GV_SATURATION_QUEUE);
+    }
+}
+
+static void a_worker_at_which_alone_requests_pile_up_counts_as_slow(void)
+{
+    for (uint64_t waiting = 29; waiting <= 30; waiting++) {
+        struct run run = {.now_ms = 0};
+        struct gv_pressure pressure = queue_of(waiting);
+        pressure.running = 20;
+        pressure.slowest_running = 10;
+        pressure.slowest_waiting = waiting;
+        CU_ASSERT_EQUAL(hold(&run, pressure, 9000),
+                        waiting == 30 ? GV_SATURATION_SLOW_WORKER : GV_SATURATION_QUEUE);
+    }
+}
+
+static void the_remedy_is_what_the_gauge_lacks(void)
+{
+    static const char *const remedies[] = {"Add engines if it lasts.", "Add engines if it lasts.",
+                                           "Add 1 engine to the 2.", "Add 2 engines to the 2."};
     struct run run = {.now_ms = 7000};
-    (void)hold(&run, (struct gv_pressure){.worker_count = 2, .running = 8, .engine_waiting = 112},
-               9000);
-    json_t *json = gv_saturation_json(&run.state, run.now_ms);
-    CU_ASSERT_STRING_EQUAL(gv_json_input_member_text(json, "remedy"), "Add 28 engines to the 2.");
-    CU_ASSERT_EQUAL(json_integer_value(json_object_get(json, "since_ms")), 10000);
-    json_decref(json);
+    (void)hold(&run, queue_of(112), 9000);
+    for (uint32_t i = 0; i < 4; i++) {
+        json_t *json =
+            gv_saturation_json(&run.state, (struct gv_engine_counts){i + 1, 2}, run.now_ms);
+        CU_ASSERT_STRING_EQUAL(gv_json_input_member_text(json, "remedy"), remedies[i]);
+        CU_ASSERT_EQUAL(json_integer_value(json_object_get(json, "since_ms")), 10000);
+        json_decref(json);
+    }
 }
 
 GV_SUITE("admin/saturation", GV_CASE(each_cause_is_named_only_while_requests_wait),
-         GV_CASE(bursts_and_lulls_change_nothing), GV_CASE(the_remedy_has_room_for_all_that_wait))
+         GV_CASE(bursts_and_lulls_change_nothing),
+         GV_CASE(a_queue_that_is_served_quickly_is_no_saturation),
+         GV_CASE(a_cause_whose_signs_come_and_go_is_named_steadily),
+         GV_CASE(memory_is_full_when_one_more_request_would_not_fit),
+         GV_CASE(a_worker_at_which_alone_requests_pile_up_counts_as_slow),
+         GV_CASE(the_remedy_is_what_the_gauge_lacks))

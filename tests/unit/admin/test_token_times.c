@@ -34,19 +34,19 @@ static void percentiles_are_within_ten_percent_however_narrow_the_times(void)
     CU_ASSERT_EQUAL_FATAL(gv_metric_register(&family), GV_OK);
     for (uint64_t seed = 0; seed < 300; seed++) {
         struct gv_prng prng;
-        struct gv_token_times before, counts, sum = {{{0}}};
+        struct gv_token_times before = {{{0}}}, counts = {{{0}}}, sum = {{{0}}};
         double values[COUNT];
         gv_prng_init(&prng, seed);
         double least = 0.0002 * pow(10, 4 * gv_prng_unit(&prng));
         double decades = (double)(seed % 3) * gv_prng_unit(&prng);
         const char *kind = seed % 2 == 0 ? "first" : "between";
-        gv_token_times_read(&before);
+        gv_token_times_read(&before, kind, gv_metric_get(&family, &kind));
         for (size_t i = 0; i < COUNT; i++) {
             values[i] = least * pow(10, decades * gv_prng_unit(&prng));
             gv_metric_observe(gv_metric_get(&family, &kind), values[i]);
         }
         qsort(values, COUNT, sizeof values[0], ascending);
-        gv_token_times_read(&counts);
+        gv_token_times_read(&counts, kind, gv_metric_get(&family, &kind));
         gv_token_times_add(&counts, &before, -1);
         json_t *report = gv_token_times_encode(&counts);
         json_t *traffic = json_object();

@@ -1,0 +1,295 @@
+/* overview.c - see overview.h. */
+#include "vinectl/overview.h"
+
+#include "vinectl/visible.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+#include <string.h>
+
+#define MODEL_ROWS   10
+#define TENANT_ROWS  5
+#define FAULT_LINES  5   /* for nodes, and as many for workers */
+#define REASON_BYTES 512 /* that are compared */
+#define EXAMPLES     3   /* names in a line */
+
+struct figure_text figure(const json_t *json, const char *name, enum unit unit)
+{
+    struct figure_text out = {"-"};
+    const json_t *member = json_object_get(json, name);
+    double value = json_number_value(member);
+    if (!json_is_number(member)) {
+        return out;
+    }
+    if (unit == UNIT_SHARE && value > 0 && value < 0.01) {
+        snprintf(out.text, sizeof out.text, "<1%%");
+    } else if (unit == UNIT_SHARE) {
+        snprintf(out.text, sizeof out.text, "%.0f%%", 100 * value);
+    } else if (unit == UNIT_MS && value >= 1000) {
+        snprintf(out.text, sizeof out.text, "%.1fs", value / 1000);
+    } else {
+        snprintf(out.text, sizeof out.text, value < 10 ? "%.2g%s" : "%.0f%s", value,
+                 unit == UNIT_MS ? "ms" : "");
+    }
+    return out;
+}
+
+const char *address_of(const char *url)
+{
+    return strncmp(url, "http://", 7) == 0 ? url + 7 : url;
+}
+
+void overview_print_table(const struct context *context, struct table *table)
+{
+    static const char *const optional[] = {"TOKENS", "WEIGHT", "TOK/s", "P95",   "FAIL",
+                                           "KV",     "QUEUE",  "ITL",   "REQ/s", NULL};
+    table->optional = optional;
+    if (table->cell_count > 0) {
+        table_print(table, context->headers);
+        putchar('\n');
+    }
+    table_deinit(table);
+}
+
+static bool is_ready(const json_t *item)
+{
+    return strcmp(text_of(item, "state"), "ready") == 0;
+}
+
+/* ---- models and tenants ---- */
+
+static void add_model(struct table *table, const json_t *group)
+{
+    const json_t *workers = json_object_get(group, "workers");
+    const json_t *traffic = json_object_get(group, "traffic");
+    size_t ready_count = 0;
+    uint64_t load = 0;
+    char ready[48];
+    for (size_t i = 0; i < json_array_size(workers); i++) {
+        ready_count += is_ready(json_array_get(workers, i));
+        load += number_of(json_array_get(workers, i), "in_flight");
+    }
+    snprintf(ready, sizeof ready, "%zu/%zu", ready_count, json_array_size(workers));
+    table_text(table, text_of(group, "model"));
+    table_text(table, text_of(group, "pool"));
+    table_text(table, ready);
+    table_text(table, figure(group, "engines_needed", UNIT_AMOUNT).text);
+    table_number(table, load);
+    table_number(table, number_of(group, "engine_waiting") + number_of(group, "queued"));
+    table_text(table, figure(group, "kv_usage", UNIT_SHARE).text);
+    table_text(table, figure(traffic, "requests_per_s", UNIT_AMOUNT).text);
+    table_text(table, figure(traffic, "first_token_p50_ms", UNIT_MS).text);
+    table_text(table, figure(traffic, "first_token_p95_ms", UNIT_MS).text);
+    table_text(table, figure(traffic, "between_tokens_p50_ms", UNIT_MS).text);
+}
+
+void overview_print_models(const struct context *context, const json_t *overview)
+{
+    static const char *const names[] = {"MODEL", "POOL",   "#READY", "#NEEDED", "#LOAD", "#QUEUE",
+                                        "#KV",   "#REQ/s", "#TTFT",  "#P95",    "#ITL",  NULL};
+    const json_t *groups = json_object_get(overview, "groups");
+    size_t count = json_array_size(groups);
+    size_t room = context->wide ? count : MODEL_ROWS;
+    if (count > room) {
+        print_line(stdout, "%zu of %zu models follow; -o wide lists all", room, count);
+    }
+    struct table table;
+    table_init(&table, names);
+    for (size_t i = 0; i < 2 * count && room > 0; i++) {
+        const json_t *group = json_array_get(groups, i % count);
+        if ((json_object_get(group, "saturation") != NULL) == (i < count)) {
+            add_model(&table, group);
+            room -= 1;
+        }
+    }
+    overview_print_table(context, &table);
+}
+
+void overview_print_tenants(const struct context *context, const json_t *overview)
+{
+    static const char *const names[] = {"HEAVIEST TENANT", "#TOKENS/min", "#LIMIT",
+                                        "#REQUESTS",       "#LIMITED",    NULL};
+    const json_t *tenants = json_object_get(overview, "tenants");
+    struct table table;
+    table_init(&table, names);
+    for (size_t i = 0; i < json_array_size(tenants) && (context->wide || i < TENANT_ROWS); i++) {
+        const json_t *tenant = json_array_get(tenants, i);
+        table_text(&table, text_of(tenant, "name"));
+        table_number(&table, number_of(tenant, "tokens_per_min"));
+        table_text(&table, figure(tenant, "token_limit", UNIT_AMOUNT).text);
+        table_number(&table, number_of(tenant, "requests"));
+        table_number(&table, number_of(tenant, "limited"));
+    }
+    overview_print_table(context, &table);
+}
+
+/* ---- faults ---- */
+
+/* `names` is an array of strings: "a, b, c and 247 more". A new reference. */
+static json_t *examples_of(const json_t *names)
+{
+    size_t count = json_array_size(names);
+    json_t *text = json_string("");
+    for (size_t i = 0; i < count && i <= EXAMPLES; i++) {
+        const char *before = json_string_value(text);
+        json_t *longer = i == EXAMPLES ? json_sprintf("%s and %zu more", before, count - i)
+                                       : json_sprintf("%s%s%s", before, i > 0 ? ", " : "",
+                                                      json_string_value(json_array_get(names, i)));
+        if (longer != NULL) {
+            json_decref(text);
+            text = longer;
+        }
+    }
+    return text;
+}
+
+/* Is the word of `len` bytes an address with a port, or the host of `url`? */
+static bool is_address(const char *word, size_t len, const char *url)
+{
+    for (size_t i = 0; i + 1 < len; i++) {
+        if (word[i] == ':' && isdigit((unsigned char)word[i + 1])) {
+            return true;
+        }
+    }
+    const char *scheme_end = strstr(url, "://");
+    const char *host = scheme_end != NULL ? scheme_end + 3 : url;
+    size_t host_len = strcspn(host, ":/");
+    return host_len > 0 && host_len == strcspn(word, " :,") && strncmp(word, host, host_len) == 0;
+}
+
+/* State and reason, without the addresses by which like reasons differ. A new reference. */
+static json_t *kind_of(const json_t *item)
+{
+    char reason[REASON_BYTES];
+    size_t used = 0;
+    for (const char *word = text_of(item, "reason"); word[0] != '\0';) {
+        size_t len = strcspn(word, " ");
+        len += word[len] == ' ';
+        if (!is_address(word, len, text_of(item, "url")) && used + len < sizeof reason) {
+            memcpy(reason + used, word, len);
+            used += len;
+        }
+        word += len;
+    }
+    reason[used] = '\0';
+    return json_sprintf("%s %s", text_of(item, "state"), reason);
+}
+
+/* `faults` has an array of items for each kind. */
+static void add_faults(json_t *faults, const json_t *items)
+{
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        json_t *item = json_array_get(items, i);
+        json_t *kind = is_ready(item) ? NULL : kind_of(item);
+        const char *key = json_string_value(kind);
+        if (key != NULL && json_object_get(faults, key) == NULL) {
+            json_object_set_new(faults, key, json_array());
+        }
+        json_array_append(json_object_get(faults, key), item);
+        json_decref(kind);
+    }
+}
+
+static void print_fault(const json_t *items, const char *noun, const char *name_member)
+{
+    const json_t *first = json_array_get(items, 0);
+    const char *state = text_of(first, "state");
+    const char *reason = text_of(first, "reason");
+    size_t count = json_array_size(items);
+    json_t *names = json_array();
+    uint64_t oldest_ms = 0;
+    for (size_t i = 0; i < count; i++) {
+        const json_t *item = json_array_get(items, i);
+        uint64_t age_ms = number_of(item, "since_ms");
+        oldest_ms = age_ms > oldest_ms ? age_ms : oldest_ms;
+        json_array_append_new(names, json_string(address_of(text_of(item, name_member))));
+    }
+    json_t *examples = examples_of(names);
+    char age[AGE_TEXT_BYTES] = "";
+    if (oldest_ms > 0) {
+        age_text(oldest_ms / 1000, age);
+    }
+    print_line(stdout, "%zu %s%s %s%s%s (%s)%s%s", count, noun, count == 1 ? "" : "s",
+               strcmp(state, "not_ready") == 0 ? "not ready" : state,
+               oldest_ms == 0 ? ""
+               : count == 1   ? " for "
+                              : " for up to ",
+               age, json_string_value(examples), reason[0] != '\0' ? ": " : "", reason);
+    json_decref(examples);
+    json_decref(names);
+}
+
+/* The largest first. `faults` is moved. */
+static void print_faults(const struct context *context, json_t *faults, const char *noun,
+                         const char *name_member)
+{
+    for (size_t line_count = 0;
+         json_object_size(faults) > 0 && (context->wide || line_count < FAULT_LINES);
+         line_count++) {
+        const char *largest = NULL;
+        size_t most = 0;
+        const char *key;
+        json_t *items;
+        json_object_foreach(faults, key, items)
+        {
+            if (largest == NULL || json_array_size(items) > most) {
+                largest = key;
+                most = json_array_size(items);
+            }
+        }
+        print_fault(json_object_get(faults, largest), noun, name_member);
+        json_object_del(faults, largest);
+    }
+    if (json_object_size(faults) > 0) {
+        print_line(stdout, "%ss have %zu more kinds of fault; -o wide lists all", noun,
+                   json_object_size(faults));
+    }
+    json_decref(faults);
+}
+
+void overview_print_faults(const struct context *context, const json_t *overview)
+{
+    const json_t *groups = json_object_get(overview, "groups");
+    json_t *nodes = json_object();
+    json_t *workers = json_object();
+    add_faults(nodes, json_object_get(overview, "nodes"));
+    for (size_t i = 0; i < json_array_size(groups); i++) {
+        add_faults(workers, json_object_get(json_array_get(groups, i), "workers"));
+    }
+    print_faults(context, nodes, "node", "name");
+    print_faults(context, workers, "worker", "url");
+}
+
+/* ---- events and verdicts ---- */
+
+void overview_list_events(struct table *table, const json_t *events, size_t count_max)
+{
+    static const char *const names[] = {"#AGE", "LEVEL", "#COUNT", ">EVENT", NULL};
+    table_init(table, names);
+    for (size_t i = 0; i < json_array_size(events) && i < count_max; i++) {
+        const json_t *event = json_array_get(events, i);
+        table_age(table, number_of(event, "age_ms") / 1000);
+        table_text(table, text_of(event, "level"));
+        table_number(table, number_of(event, "count"));
+        table_text(table, text_of(event, "text"));
+    }
+}
+
+json_t *overview_saturated_text(const json_t *items)
+{
+    json_t *names = json_array();
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        const json_t *item = json_array_get(items, i);
+        const json_t *inner = json_object_get(item, "saturation");
+        const char *key = text_of(inner != NULL ? inner : item, "key");
+        if (key[0] != '\0') {
+            json_array_append_new(names, json_string(key));
+        }
+    }
+    json_t *examples = examples_of(names);
+    json_t *text = json_sprintf("%s%s", json_array_size(names) > 0 ? "; saturated: " : "",
+                                json_string_value(examples));
+    json_decref(examples);
+    json_decref(names);
+    return text;
+}

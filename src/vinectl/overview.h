@@ -1,0 +1,50 @@
+/*
+ * overview.h - prints the parts of a node's overview that several commands show.
+ *
+ * Each part has a few lines however large the cluster is; -o wide lifts the limits. An overview of
+ * an older node lacks some parts, and NULL lacks all.
+ */
+#ifndef GV_VINECTL_OVERVIEW_H
+#define GV_VINECTL_OVERVIEW_H
+
+#include "vinectl/table.h"
+#include "vinectl/vinectl.h"
+
+#define OVERVIEW_PATH "/grapevine/v1/overview"
+
+enum unit {
+    UNIT_AMOUNT = 0,
+    UNIT_SHARE,
+    UNIT_MS
+};
+
+struct figure_text {
+    char text[32];
+};
+
+/** A member of `json` for display; "-" if it is not known. */
+struct figure_text figure(const json_t *json, const char *name, enum unit unit);
+
+/** `url` without "http://". */
+const char *address_of(const char *url);
+
+/** Print `table` and an empty line if it has rows, and free it. */
+void overview_print_table(const struct context *context, struct table *table);
+
+/** A row for each model, the saturated ones first. */
+void overview_print_models(const struct context *context, const json_t *overview);
+
+/** The tenants that use the most tokens. */
+void overview_print_tenants(const struct context *context, const json_t *overview);
+
+/** One line for all nodes, or workers, that are not ready for the same reason. */
+void overview_print_faults(const struct context *context, const json_t *overview);
+
+/** Begin `table` with the newest `count_max` of the array `events`. */
+void overview_list_events(struct table *table, const json_t *events, size_t count_max);
+
+/** "; saturated: a, b", to end a verdict with, or "". `items` is an array of saturations, or of
+ * groups that may have one. A new reference. */
+json_t *overview_saturated_text(const json_t *items);
+
+#endif
