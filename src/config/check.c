@@ -9,6 +9,7 @@
 #include "grapevine/base/addr.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/config/limit_rules.h"
 #include "grapevine/config/tenant.h"
 #include "grapevine/http/problem.h"
 #include "grapevine/http/uri.h"
@@ -232,10 +233,6 @@ static void check_tenants(struct gv_loading *loading)
     char other[GV_TENANT_NAME_MAX];
     double per_second;
     const struct gv_config_list *limits = &config->tenant_rate_limits;
-    if (limits->count > GV_TENANT_LIMITS_MAX) {
-        gv_config_error(loading, "--tenant-rate-limit: %zu limits; allowed are %d", limits->count,
-                        GV_TENANT_LIMITS_MAX);
-    }
     for (size_t i = 0; i < limits->count; i++) {
         if (strncmp(limits->items[i], "*=", 2) == 0 &&
             gv_tenant_number_parse(limits->items[i] + 2, GV_TENANT_RATE_MAX, &per_second)) {
@@ -254,7 +251,8 @@ static void check_tenants(struct gv_loading *loading)
                             "--tenant-api-keys %s:KEY",
                             name, name);
         }
-        for (size_t j = 0; j < i; j++) {
+        /* limit_rules.c finds the repeats in a long list, by sorting. */
+        for (size_t j = 0; j < i && gv_limit_rules_use_quota(config); j++) {
             if (gv_tenant_limit_parse(limits->items[j], other, &per_second) &&
                 strcmp(name, other) == 0) {
                 gv_config_error(loading, "--tenant-rate-limit: '%s' is given twice", name);

@@ -3,11 +3,13 @@
 
 #include "config/limit_file.h"
 #include "grapevine/base/map.h"
+#include <math.h>
 #include <stdlib.h>
 #include <string.h>
 
-#define MINUTE_MS     60000
-#define RATE_WINDOW_S 10
+#define MINUTE_MS         60000
+#define RATE_WINDOW_S     10
+#define RATE_WINDOW_MAX_S 86400
 
 /* Ids of accounts travel between nodes, so this key and what is hashed must never change. */
 static const uint64_t id_key[2] = {1, 1};
@@ -48,15 +50,26 @@ static struct match match_of(const struct gv_config *config, const char *tenant,
 
 static void add_limit(struct gv_charge *charge, const struct gv_limit_rule *rule, uint64_t tenant)
 {
-    if (rule != NULL) {
-        bool is_rate = rule->unit == GV_LIMIT_RATE;
-        charge->parts[charge->count++].limit = (struct gv_allowance_limit){
-            .id = tenant ^ rule->salt,
-            .most = rule->most * (is_rate ? RATE_WINDOW_S : 1),
-            .window_ms = is_rate ? RATE_WINDOW_S * 1000 : MINUTE_MS,
-            .counts_tokens = rule->unit == GV_LIMIT_TOKENS,
-        };
+    if (rule == NULL) {
+        return;
     }
+    struct gv_allowance_limit *limit = &charge->parts[charge->count++].limit;
+    *limit = (struct gv_allowance_limit){
+        .id = tenant ^ rule->salt,
+        .most = rule->most,
+        .window_ms = MINUTE_MS,
+        .counts_tokens = rule->unit == GV_LIMIT_TOKENS,
+    };
+    if (rule->unit == GV_LIMIT_RATE) { /* the window grows until it holds whole requests */
+        limit->most = ceil(rule->most * RATE_WINDOW_S);
+        limit->window_ms =
+            (uint32_t)round(fmin(limit->most / rule->most, RATE_WINDOW_MAX_S) * 1000);
+    }
+}
+
+bool gv_limit_rules_use_quota(const struct gv_config *config)
+{
+    return config->tenant_rate_limits.count <= GV_TENANT_LIMITS_MAX;
 }
 
 void gv_limit_rules_find(const struct gv_config *config, struct gv_slice tenant,
@@ -143,7 +156,8 @@ static void read_options(struct gv_loading *loading, struct gv_buf *rules)
     for (size_t i = 0; i < config->tenant_rate_limits.count; i++) { /* check.c reports errors */
         struct gv_limit_rule rule = {.unit = GV_LIMIT_RATE};
         if (parse(config->tenant_rate_limits.items[i], &rule) &&
-            !gv_tenant_has_key(config, rule.tenant) && !gv_limit_rules_add(loading, rules, &rule)) {
+            !(gv_limit_rules_use_quota(config) && gv_tenant_has_key(config, rule.tenant)) &&
+            !gv_limit_rules_add(loading, rules, &rule)) {
             return;
         }
     }

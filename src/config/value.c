@@ -522,6 +522,7 @@ void gv_config_drop_tenants(struct gv_config *config)
         clear_list(&config->api_keys);
     }
     clear_list(&config->tenant_api_keys);
+    clear_list(&config->tenant_rate_limits);
     clear_list(&config->tenant_token_limits);
     clear_list(&config->tenant_weights);
     clear_list(&config->tenant_max_classes);

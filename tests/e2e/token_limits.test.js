@@ -1,7 +1,9 @@
 // Token limits of tenants, as users of the official SDKs and operators see them.
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, request as forward } from 'node:http';
 import { tmpdir } from 'node:os';
 import { after, test } from 'node:test';
 import Anthropic from '@anthropic-ai/sdk';
@@ -132,6 +134,56 @@ test('the default rate holds for each tenant of a header', async () => {
   const answers = await Promise.all(['x', 'x', 'y'].map((tenant) => ask(node, tenant, 1)));
   assert.deepEqual(answers.map(({ status }) => status).sort(), [200, 200, 429]);
   assert.equal(answers[2].status, 200);
+});
+
+test('the last tenant of a list of rates is limited, however long reloads make the list', async () => {
+  const list = (count, item) => Array.from({ length: count }, (_, i) => `- ${item(i + 1)}\n`).join('');
+  const configure = (count) => writeFileSync(`${folder}/rates.yaml`,
+    `tenant_api_keys:\n${list(count, (i) => `t${i}:sk-${count}-${i}`)}tenant_rate_limit:\n${list(count, (i) => `t${i}=0.001`)}`);
+  configure(300);
+  const node = await startRouter('--worker-urls', engine.url, '--config', `${folder}/rates.yaml`);
+  for (const count of [300, 256, 257, 10000]) {
+    configure(count);
+    node.child.kill('SIGHUP');
+    const use = (i) => ask(node, '', 1, `sk-${count}-${i}`);
+    await until('the reload', async () => (await use(1)).status !== 401);
+    const answers = [await use(count), await use(count), await use(count - 2)];
+    assert.deepEqual(answers.map(({ status }) => status), [200, 429, 200], `${count} rates`);
+    assert.equal(answers[1].field('x-ratelimit-limit-requests'), count > 256 ? '1' : null);
+  }
+});
+
+test('the fields of an engine are replaced for a tenant with a limit, and passed on to others', async (t) => {
+  const own = { 'X-RateLimit-Limit-Tokens': '11', 'x-ratelimit-remaining-requests': '22', 'x-other': '33' };
+  const front = createServer((from, response) => {
+    from.pipe(forward(engine.url + from.url, { method: from.method, headers: from.headers }, (answer) =>
+      answer.pipe(response.writeHead(answer.statusCode, { ...answer.headers, ...own }))).on('error', () => response.destroy()));
+  }).listen(0, '127.0.0.1');
+  t.after(() => front.close().closeAllConnections());
+  await once(front, 'listening');
+  const node = await startRouter('--worker-urls', `http://127.0.0.1:${front.address().port}`, '--trust-tenant-header',
+    '--tenant-header-name', 'x-tenant', '--tenant-token-limit', 'held=5000');
+  await until('the engine', async () => (await ask(node, '', 1)).status === 200);
+  for (const stream of [false, true]) {
+    for (const [tenant, expected] of [['held', ['5000', null, '33']], ['free', Object.values(own)], ['', Object.values(own)]]) {
+      const answer = await post(node, tenant, { ...body(1), stream });
+      await answer.text();
+      assert.deepEqual([answer.status, ...Object.keys(own).map((name) => answer.headers.get(name))], [200, ...expected], tenant);
+    }
+  }
+});
+
+test('a request that moves to a fallback with other rules counts once', async () => {
+  const node = await startRouter('--worker-urls', engine.url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
+    '--model-fallback', 'absent=mock-model', '--tenant-rate-limit', '*=0.002', '--tenant-token-limit', '*:mock-model=7000',
+    '--tenant-token-limit', '*:absent=6000');
+  await until('the engine', async () => (await ask(node, '', 1)).status === 200);
+  for (const status of [200, 429]) {
+    const answer = await post(node, 'x', { ...body(1), model: 'absent' });
+    await answer.text();
+    assert.equal(answer.status, status);
+    if (answer.ok) assert.equal(answer.headers.get('x-ratelimit-limit-tokens'), '7000');
+  }
 });
 
 test('wrong limits are refused with their place', () => {

@@ -2,8 +2,8 @@
  * limit_rules.h - which limits of allowance.h apply to a request.
  *
  * The rules come from --tenant-token-limit, --tenant-rate-limit-config, and those items of
- * --tenant-rate-limit that are not for a tenant with a key (quota.h has these). In each unit a
- * request has at most one rule for all models and one for its model. Pure.
+ * --tenant-rate-limit that quota.h does not count. In each unit a request has at most one rule for
+ * all models and one for its model. Pure.
  */
 #ifndef GV_CONFIG_LIMIT_RULES_H
 #define GV_CONFIG_LIMIT_RULES_H
@@ -32,6 +32,10 @@ struct gv_limit_rule {
     double most;
     uint64_t salt; /* derived: a hash of model and unit */
 };
+
+/** Does quota.h count the rates of tenants with a key? It does for every list that a node of 0.2.0
+ * can have, so that old and new nodes share them. A longer list is made into rules as a whole. */
+bool gv_limit_rules_use_quota(const struct gv_config *config);
 
 /** Set the limits of `charge` and their count. `has_quota`: the tenant has a rate of its own in
  * quota.h, so the default rate does not apply. */

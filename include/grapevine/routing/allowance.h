@@ -80,6 +80,11 @@ GV_MUST_USE bool gv_allowance_ask(struct gv_allowance *allowance, struct gv_char
 void gv_allowance_settle(struct gv_allowance *allowance, const struct gv_charge *charge,
                          uint64_t prompt_tokens, uint64_t output_tokens, uint64_t now_ms);
 
+/** In place of gv_allowance_settle(): undo the admission, so that the request does not count at all
+ * and can ask again under other limits. */
+void gv_allowance_withdraw(struct gv_allowance *allowance, const struct gv_charge *charge,
+                           uint64_t now_ms);
+
 /** What is left of `limit` in the whole cluster, as far as this node knows. */
 double gv_allowance_left(struct gv_allowance *allowance, const struct gv_allowance_limit *limit);
 

@@ -3,6 +3,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/config/limit_rules.h"
 #include "grapevine/config/tenant.h"
 #include "grapevine/crypto/token.h"
 
@@ -28,7 +29,9 @@ uint32_t gv_tenants_limits(const struct gv_config *config,
                            struct gv_quota_limit limits[GV_TENANT_LIMITS_MAX])
 {
     const struct gv_config_list *list = &config->tenant_rate_limits;
-    GV_ASSERT(list->count <= GV_TENANT_LIMITS_MAX);
+    if (!gv_limit_rules_use_quota(config)) {
+        return 0;
+    }
     uint32_t count = 0;
     for (size_t i = 0; i < list->count; i++) { /* limit_rules.h has the default */
         if (gv_tenant_limit_parse(list->items[i], names[count], &limits[count].per_second)) {

@@ -63,7 +63,11 @@ enum gv_problem gv_metering_ask(struct gv_request *request)
     if (request->charge != NULL && has_same_accounts(request->charge, &charge)) {
         return GV_PROBLEM_NONE;
     }
-    gv_metering_settle(request, 0, 0);
+    if (request->charge != NULL && request->charge->wait_ms == 0) {
+        gv_allowance_withdraw(shared->allowance, request->charge, gv_clock_us() / 1000);
+    }
+    gv_mem_free(GV_MEM_REQUEST, request->charge);
+    request->charge = NULL;
     if (charge.count == 0) {
         return GV_PROBLEM_NONE;
     }

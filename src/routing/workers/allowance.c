@@ -394,6 +394,28 @@ void gv_allowance_settle(struct gv_allowance *allowance, const struct gv_charge 
     gv_mutex_unlock(&allowance->lock);
 }
 
+void gv_allowance_withdraw(struct gv_allowance *allowance, const struct gv_charge *charge,
+                           uint64_t now_ms)
+{
+    gv_mutex_lock(&allowance->lock);
+    for (uint32_t i = 0; i < charge->count; i++) {
+        const struct gv_allowance_part *part = &charge->parts[i];
+        struct gv_account *account = part->account;
+        double prompt = prompt_cost(charge, part);
+        advance(account, now_ms);
+        account->open_count -= 1;
+        account->held -= part->held;
+        book(account, charge->at_ms / slot_ms(account), -prompt);
+        /* Otherwise the request would have to wait for the report of its own first admission. */
+        uint64_t age = account->interval - charge->at_ms / GV_ALLOWANCE_PATIENCE_MS;
+        if (age < 2) {
+            account->fresh[1 - age] = fmax(0, account->fresh[1 - age] - prompt - part->held);
+        }
+        note_change(allowance, account);
+    }
+    gv_mutex_unlock(&allowance->lock);
+}
+
 double gv_allowance_left(struct gv_allowance *allowance, const struct gv_allowance_limit *limit)
 {
     struct gv_slice key = gv_slice_of(&limit->id, sizeof limit->id);

@@ -4,6 +4,7 @@
 #include "run.h"
 
 #include "grapevine/config/key_file.h"
+#include "grapevine/config/limit_rules.h"
 #include "grapevine/config/tenant.h"
 
 static void tenant_keys_and_limits_are_validated(void)
@@ -77,6 +78,70 @@ static void the_most_keys_load_and_one_more_is_refused(void)
     free(text);
 }
 
+/* A file with `count` tenants that have a key and a rate, and then the line `more`. */
+static const char *write_rates(unsigned count, const char *more)
+{
+    struct gv_buf text;
+    gv_buf_init(&text, GV_MEM_BUFFER, 1 << 20);
+    CU_ASSERT_EQUAL(gv_buf_append_text(&text, "tenant_api_keys:\n"), GV_OK);
+    for (unsigned i = 0; i < count; i++) {
+        CU_ASSERT_EQUAL(gv_buf_append_format(&text, "- t%u:k%u\n", i, i), GV_OK);
+    }
+    CU_ASSERT_EQUAL(gv_buf_append_text(&text, "tenant_rate_limit:\n"), GV_OK);
+    for (unsigned i = 0; i < count; i++) {
+        CU_ASSERT_EQUAL(gv_buf_append_format(&text, "- t%u=5\n", i), GV_OK);
+    }
+    CU_ASSERT_EQUAL(gv_buf_append_text(&text, more), GV_OK);
+    (void)write_file(text_of(&text));
+    gv_buf_deinit(&text);
+    return path;
+}
+
+static void a_list_of_rates_too_long_for_the_quota_becomes_rules(void)
+{
+    const unsigned counts[] = {GV_TENANT_LIMITS_MAX, GV_TENANT_LIMITS_MAX + 1, GV_CONFIG_LIST_MAX};
+    for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
+        struct run run;
+        load(&run, FLAGS("--config", write_rates(counts[i], "")), NULL);
+        (void)unlink(path);
+        CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+        CU_ASSERT_EQUAL(gv_limit_rules_use_quota(&run.config), i == 0);
+        CU_ASSERT_EQUAL(run.config.limit_rule_count, i == 0 ? 0 : counts[i]);
+        done(&run);
+        refuses(FLAGS("--config", write_rates(counts[i] - 1, "- t7=1\n")), "'t7' is given twice");
+        (void)unlink(path);
+    }
+    refuses(FLAGS("--config", write_rates(GV_CONFIG_LIST_MAX, "- '*=1'\n")),
+            "more than 16384 values");
+    (void)unlink(path);
+}
+
+static void the_window_of_a_rate_holds_whole_requests(void)
+{
+    static const struct {
+        const char *item;
+        double most;
+        uint32_t window_ms;
+    } cases[] = {{"*=50", 500, 10000},
+                 {"*=0.1", 1, 10000},
+                 {"*=0.25", 3, 12000},
+                 {"*=0.001", 1, 1000000},
+                 {"*=1e-12", 1, 86400000}};
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct run run;
+        load(&run, FLAGS("--trust-tenant-header", "--tenant-rate-limit", cases[i].item), NULL);
+        CU_ASSERT_EQUAL_FATAL(run.outcome, GV_CONFIG_RUN);
+        struct gv_charge charge = {0};
+        gv_limit_rules_find(&run.config, gv_slice_text("acme"), gv_slice_text("m"), false, &charge);
+        CU_ASSERT_EQUAL(charge.count, 1);
+        CU_ASSERT_DOUBLE_EQUAL(charge.parts[0].limit.most, cases[i].most, 0);
+        CU_ASSERT_EQUAL(charge.parts[0].limit.window_ms, cases[i].window_ms);
+        done(&run);
+    }
+}
+
 GV_SUITE("config/tenant", GV_CASE(tenant_keys_and_limits_are_validated),
          GV_CASE(a_key_may_have_a_name_of_31_characters),
+         GV_CASE(a_list_of_rates_too_long_for_the_quota_becomes_rules),
+         GV_CASE(the_window_of_a_rate_holds_whole_requests),
          GV_CASE(the_most_keys_load_and_one_more_is_refused))

@@ -74,6 +74,25 @@ static void usage_corrects_the_estimate_and_nothing_is_a_refund(void)
     gv_allowance_free(node);
 }
 
+static void a_withdrawn_request_leaves_nothing_behind(void)
+{
+    const uint64_t delays_ms[] = {0, GV_ALLOWANCE_PATIENCE_MS, 5000};
+    for (size_t i = 0; i < sizeof delays_ms / sizeof delays_ms[0]; i++) {
+        struct gv_allowance *node = open_node();
+        int reports = 0;
+        gv_allowance_exchange(node, NODES, 0, count_report, &reports);
+        struct gv_charge charge = charge_of(1, LIMIT - 1000, 1000);
+        charge.parts[charge.count++].limit = (struct gv_allowance_limit){2, 1, 60000, false};
+        CU_ASSERT_FATAL(gv_allowance_ask(node, &charge, 0));
+        gv_allowance_withdraw(node, &charge, delays_ms[i]);
+        CU_ASSERT_FATAL(gv_allowance_ask(node, &charge, delays_ms[i]));
+        gv_allowance_settle(node, &charge, 0, 0, delays_ms[i]);
+        CU_ASSERT_DOUBLE_EQUAL(gv_allowance_left(node, &charge.parts[0].limit), LIMIT, 0);
+        CU_ASSERT_DOUBLE_EQUAL(gv_allowance_left(node, &charge.parts[1].limit), 0, 0);
+        gv_allowance_free(node);
+    }
+}
+
 static void a_prompt_above_the_limit_passes_and_is_paid_for(void)
 {
     struct gv_allowance *node = open_node();
@@ -291,6 +310,7 @@ static void each_side_of_a_partition_admits_the_limit_until_it_heals(void)
 
 GV_SUITE("routing/allowance", GV_CASE(the_limit_is_exact_and_the_wait_is_enough),
          GV_CASE(usage_corrects_the_estimate_and_nothing_is_a_refund),
+         GV_CASE(a_withdrawn_request_leaves_nothing_behind),
          GV_CASE(a_prompt_above_the_limit_passes_and_is_paid_for),
          GV_CASE(a_lowered_limit_makes_no_debt_of_what_was_allowed),
          GV_CASE(small_requests_do_not_starve_a_large_one),
