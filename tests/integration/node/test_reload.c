@@ -217,7 +217,7 @@ static double general_bytes(const struct gv_world_node *node)
     gv_talk_ask(node->metrics_port, "GET", "/metrics", NULL, NULL, &reply);
     const char *line = strstr(reply.body, series);
     CU_ASSERT_PTR_NOT_NULL_FATAL(line);
-    double bytes = strtod(line + strlen(series), NULL);
+    double bytes = line != NULL ? strtod(line + strlen(series), NULL) : 0;
     gv_reply_deinit(&reply);
     return bytes;
 }
