@@ -214,7 +214,6 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     const struct gv_leg *prompt_leg = &request->legs[GV_LEG_PREFILL]; /* or the only one */
     const struct gv_holding *holding = &request->holding;
     const char *waited_key = holding->reason != NULL ? holding->key : "";
-    uint32_t attempts = request->retry.attempt;
     char named[GV_TENANT_NAME_MAX];
     drop_hidden_cached(request, leg);
     struct gv_access_record record = {
@@ -246,7 +245,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .first_byte_us = request->times.first_byte_us,
         .total_us = gv_clock_us() - client->started_us,
         .body_bytes = request->relay.body_bytes,
-        .retry_count = attempts > 0 ? attempts - 1 : 0,
+        .retry_count = request->retry.attempt > 0 ? request->retry.attempt - 1 : 0,
         .request_id = client->request_id,
         .tenant = tenant_of(request, named),
         .api_key = gv_request_head_key_name(client),
