@@ -96,7 +96,7 @@ void overview_print_models(const struct context *context, const json_t *overview
     struct table table;
     table_init(&table, names);
     for (size_t i = 0; i < 2 * count && room > 0; i++) {
-        const json_t *group = json_array_get(groups, i % count);
+        const json_t *group = json_array_get(groups, i < count ? i : i - count);
         if ((json_object_get(group, "saturation") != NULL) == (i < count)) {
             add_model(&table, group);
             room -= 1;

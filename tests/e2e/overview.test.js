@@ -163,3 +163,16 @@ test('a node that hangs delays the overview until the timeout, and no stop', asy
   await until('c waits for b', () => isAskedByC);
   assert.equal(await stop(c), 0);
 });
+
+test('32 models have token times of their own, and further ones share theirs', async () => {
+  const models = Array.from({ length: 34 }, (_, i) => `m${i}`);
+  const engines = await Promise.all(models.map((model) => startEngine('--model', model, '--speed', '0')));
+  const a = await startNode('a', null, '--worker-urls', ...engines.map(({ url }) => url));
+  await overviewWhen(a, ({ summary }) => summary.includes('34 of 34 workers'));
+  for (const model of models) await chat(a, { model, content: 'vine' });
+  const labels = await until('all are counted', async () => {
+    const text = await (await fetch(`${a.metrics}/metrics`)).text();
+    return text.includes('{model="other",token="first"} 2\n') && text.match(/(?<=^gv_token_time_seconds_count\{model=")\w+(?=",token="first")/gm);
+  });
+  assert.deepEqual(labels.sort(), [...models.slice(0, 32), 'other'].sort());
+});

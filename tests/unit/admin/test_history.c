@@ -112,7 +112,25 @@ static void the_oldest_events_are_dropped(void)
     gv_events_deinit(&events);
 }
 
-GV_SUITE("admin/history", GV_CASE(nodes_add_up_without_dips_whenever_they_take_their_points),
+static void an_age_outlasts_a_change_of_kind_and_needs_no_event(void)
+{
+    struct gv_events events;
+    gv_events_init(&events);
+    gv_events_step(&events, json_pack("{s:{s:s}}", "w", "kind", "pending"), 1000);
+    CU_ASSERT_EQUAL(json_array_size(events.entries), 0);
+    gv_events_step(&events,
+                   json_pack("{s:{s:s, s:s, s:s, s:s}}", "w", "kind", "down", "level", "warning",
+                             "text", "down", "end", "up"),
+                   2000);
+    CU_ASSERT_EQUAL(gv_events_age_ms(&events, "w", 5000), 4000);
+    gv_events_step(&events, json_object(), 6000);
+    CU_ASSERT_EQUAL(gv_events_age_ms(&events, "w", 7000), -1);
+    CU_ASSERT_EQUAL(json_array_size(events.entries), 2);
+    gv_events_deinit(&events);
+}
+
+GV_SUITE("admin/history", GV_CASE(an_age_outlasts_a_change_of_kind_and_needs_no_event),
+         GV_CASE(nodes_add_up_without_dips_whenever_they_take_their_points),
          GV_CASE(a_time_without_points_is_a_gap_and_nonsense_is_ignored),
          GV_CASE(like_events_are_one_entry_while_they_are_close),
          GV_CASE(the_oldest_events_are_dropped))
