@@ -30,8 +30,8 @@ export function showVerdict(tone, state, summary, { alarms = [], groups = [], at
   patch(byId('saturated'), [...saturated.slice(0, CARDS).map((group) => card(group, atMs)),
     saturated.length > CARDS && element('li', {}, `The table of models has ${plural(saturated.length - CARDS, 'more saturated model')}.`),
   ].filter(Boolean));
-  patch(byId('alarms'), others.map(({ level, text, count, since_ms }) => element('li', {},
-    badge(level), ` ${text}`, count > 1 && ` (and ${count - 1} more)`, ' ', element('span', { class: 'since' }, since(since_ms, atMs)))));
+  patch(byId('alarms'), others.map(({ level, text, count }) =>
+    element('li', {}, badge(level), ` ${text}`, count > 1 && ` (and ${count - 1} more)`)));
 }
 
 export function showState(overview) {
