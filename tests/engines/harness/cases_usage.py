@@ -26,6 +26,7 @@ UNASKED: list[dict[str, Any]] = [
     {"stream_options": {"include_usage": False}},
     {"stream_options": {"include_usage": False, "continuous_usage_stats": True}},
 ]
+CACHED = {"vllm": "vllm:prefix_cache_hits_total", "sglang": "sglang:cached_tokens_total"}
 # They differ between any two answers.
 VARYING = ("id", "created", "timings", "prompt_tokens_details")
 
@@ -79,11 +80,13 @@ def requests(source: random.Random) -> Iterator[tuple[str, dict[str, Any]]]:
                 "/v1/responses": {"input": text, "max_output_tokens": tokens + 16, "store": False},
             }
             yield path, {"model": MODEL} | bodies[path] | more
-    yield COMPLETIONS, {"model": MODEL, "prompt": [opening, words(9, source)], "max_tokens": 5, "stream": True}
+    # vLLM reports the cached tokens of only one prompt of a batch, so these have none.
+    batch = [words(70, source), words(9, source)]
+    yield COMPLETIONS, {"model": MODEL, "prompt": batch, "max_tokens": 5, "stream": True}
 
 
 def the_log_sums_up_to_the_counters(kind: str, fleet: Fleet) -> str:
-    names = [f"{kind}:prompt_tokens_total", f"{kind}:generation_tokens_total"]
+    names = [f"{kind}:prompt_tokens_total", f"{kind}:generation_tokens_total", CACHED[kind]]
 
     def counted() -> list[int]:
         return [round(client.metric(fleet.engines[0].port, name)) for name in names]
@@ -94,11 +97,12 @@ def the_log_sums_up_to_the_counters(kind: str, fleet: Fleet) -> str:
         for path, body in requests(random.Random(1)):
             router.ask(path, body)
         lines = router.lines()
-        sums = [sum(line[field] for line in lines) for field in ("prompt_tokens", "output_tokens")]
+        fields = ("prompt_tokens", "output_tokens", "prompt_cached_tokens")
+        sums = [sum(max(line[field], 0) for line in lines) for field in fields]
         wait_for("the engine has counted", lambda: counted()[1] - before[1] >= sums[1], 30)
         grown = [now - then for now, then in zip(counted(), before, strict=True)]
-    expect(sums == grown, f"the log has {sums} prompt and output tokens, and the engine {grown}")
-    return f"{len(lines)} requests: {sums[0]} prompt and {sums[1]} output tokens in both"
+    expect(sums == grown, f"the log has {sums} prompt, output and cached tokens, and the engine {grown}")
+    return f"{len(lines)} requests: {sums[0]} prompt, {sums[1]} output and {sums[2]} cached tokens in both"
 
 
 def comparable(value: Any) -> Any:
