@@ -83,11 +83,23 @@ static enum gv_saturation_cause find_cause(const struct gv_pressure *pressure)
                                                                  : GV_SATURATION_QUEUE;
 }
 
+/* A plain queue is what is left when no other cause has been seen lately. */
+static bool is_worth_naming(const struct gv_saturation *state, enum gv_saturation_cause shown)
+{
+    for (size_t i = GV_SATURATION_QUEUE + 1; i < GV_SATURATION_CAUSE_COUNT; i++) {
+        if (shown == GV_SATURATION_QUEUE && state->shares[i] >= KEPT_SHARE) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Only a cause that this step shows is taken up, so there is evidence for it. */
 static void name_cause(struct gv_saturation *state, const struct gv_pressure *pressure,
                        enum gv_saturation_cause shown)
 {
-    if (state->shares[state->cause] < KEPT_SHARE ||
+    if (state->cause == GV_SATURATION_NONE ||
+        (state->shares[state->cause] < KEPT_SHARE && is_worth_naming(state, shown)) ||
         (shown > state->cause && state->shares[shown] >= NAMED_SHARE)) {
         state->cause = shown;
     }
