@@ -213,6 +213,7 @@ enum gv_err gv_admin_open(struct gv_loop *loop, const struct gv_admin_parts *par
         if (admin->inbox != NULL) {
             gv_inbox_close(admin->inbox);
         }
+        gv_events_deinit(&admin->recorder.events);
         gv_mem_free(GV_MEM_GENERAL, admin);
         return err;
     }
