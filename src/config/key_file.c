@@ -22,9 +22,17 @@ bool gv_key_file_open(const char *path, struct gv_key_file *file, char why[GV_KE
 const char *gv_key_file_next(struct gv_key_file *file)
 {
     while (*file->rest != '\0') {
-        char *line = file->rest + strspn(file->rest, " \t");
-        size_t len = strcspn(line, "\n");
+        char *line = file->rest;
+        size_t len = 0;
+        /* Not strcspn(): under AddressSanitizer it reads the whole rest of the file each time. */
+        while (line[len] != '\0' && line[len] != '\n') {
+            len += 1;
+        }
         file->rest = line + len + (line[len] == '\n' ? 1 : 0);
+        while (*line == ' ' || *line == '\t') {
+            line += 1;
+            len -= 1;
+        }
         file->line += 1;
         while (len > 0 && (line[len - 1] == ' ' || line[len - 1] == '\t')) {
             len -= 1;
