@@ -4,7 +4,8 @@
 `minutes`: the tenant asks for some four times its limit, with prompts of 100 to 100,000 tokens, and moves to another
 node every 20 s. A prompt counts when it is sent, and its output evenly until its end.
 Another tenant uses half of its limit.
-`cpu`, `instructions`: one router gets requests of 2 KB with 32 tokens of output; each has a key. `instructions` needs
+`cpu`, `instructions`: one router gets requests of 2 KB with 32 tokens of output; each has a key. With `cpu` they come
+over eight connections, and a token takes 1 ms. With `instructions` a whole answer arrives at once; that part needs
 valgrind, and counts none of the kernel, which has most of the time.
 """
 
@@ -36,6 +37,7 @@ from lib.table import Table
 LIMIT = 1_000_000
 PATH = "/v1/chat/completions"
 KEYS = ("--api-key=sk-none", "--tenant-api-keys=free:sk-free", "--tenant-api-keys=acme:sk-acme")
+CONNECTIONS = 8
 SENDERS = {"grapevine": "sk-acme", "no tenant": "sk-none", "no limit": "sk-free"}
 
 
@@ -94,10 +96,12 @@ def send_many(proxy: Proxy, key: str, is_streamed: bool, count: int) -> None:
 
 def measure_cost(requests: int, counts_instructions: bool) -> Table:
     table = Table()
-    with processes() as group:
+    connections = 1 if counts_instructions else CONNECTIONS
+    pace = ("--speed=0",) if counts_instructions else ("--prefill-tps=0", "--per-running-ms=0", "--decode-ms=1")
+    with processes() as group, ThreadPoolExecutor(connections) as pool:
         valgrind = ("valgrind", "--tool=callgrind", f"--callgrind-out-file={group.folder}/callgrind.%p")
         command = (*(valgrind if counts_instructions else ()), BIN / "grapevine", *KEYS)
-        proxy = start_engine(group, "--speed", "0").router(*command, "--tenant-token-limit=acme=1e12")
+        proxy = start_engine(group, *pace).router(*command, "--tenant-token-limit=acme=1e12")
 
         def so_far() -> float:
             if not counts_instructions:
@@ -106,13 +110,19 @@ def measure_cost(requests: int, counts_instructions: bool) -> Table:
             dumps = group.folder.glob("callgrind.*.*")
             return sum(int(count) for dump in dumps for count in re.findall(r"(?m)^totals: (\d+)", dump.read_text()))
 
+        def send(name: str, is_streamed: bool, count: int) -> None:
+            sent = [pool.submit(send_many, proxy, SENDERS[name], is_streamed, count) for _ in range(connections)]
+            for one in sent:
+                one.result()
+
+        count = max(1, requests // connections)
         for is_streamed in (False, True):
             row = f"{'instructions' if counts_instructions else 'µs'} of a {'stream' if is_streamed else 'request'}"
-            for name in in_turns(SENDERS, 3 if counts_instructions else 15):
-                send_many(proxy, SENDERS[name], is_streamed, 10)
+            for name in in_turns(SENDERS, 3 if counts_instructions else 21):
+                send(name, is_streamed, 2)
                 before = so_far()
-                send_many(proxy, SENDERS[name], is_streamed, requests)
-                table.add(row, name, (so_far() - before) / requests)
+                send(name, is_streamed, count)
+                table.add(row, name, (so_far() - before) / (count * connections))
     return table
 
 
@@ -120,7 +130,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", default="minutes,cpu")
     parser.add_argument("--seconds", type=int, default=180, choices=range(60, 3601), metavar="N")
-    parser.add_argument("--requests", type=int, default=500)
+    parser.add_argument("--requests", type=int, default=80)
     options = parser.parse_args()
     build("grapevine", "mockworker")
     print(machine())
