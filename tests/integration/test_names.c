@@ -249,7 +249,8 @@ static void a_request_moves_between_a_pair_and_a_single_worker(void)
         struct gv_fake *last = is_pair_first ? single : decode;
         CU_ASSERT(last_engine[1] == last && gv_fake_was_sent(last, "\"model\":\"" LONG "\""));
         CU_ASSERT(gv_fake_was_sent(last, "\"stream\":true"));
-        CU_ASSERT(is_pair_first || gv_fake_was_sent(prefill, "\"model\":\"" LONG "\""));
+        /* With the protocol of SGLang, the answer can come before the prefill worker has read. */
+        GV_AWAIT(is_pair_first || gv_fake_was_sent(prefill, "\"model\":\"" LONG "\""));
         stop();
     }
 }
