@@ -6,8 +6,8 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
+#include "routing/admission/working_set.h"
 #include "routing/policy/facts.h"
-#include "routing/scheduling/working_set.h"
 
 #define POLICY_ROW(name) &gv_policy_##name,
 static const struct gv_policy_row *const rows[] = {GV_POLICY_LIST(POLICY_ROW)};

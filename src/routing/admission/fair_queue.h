@@ -7,7 +7,7 @@
 #ifndef GV_ROUTING_FAIR_QUEUE_H
 #define GV_ROUTING_FAIR_QUEUE_H
 
-#include "routing/scheduling/flows.h"
+#include "routing/admission/flows.h"
 
 struct gv_fair_queue {
     char key[GV_KEY_MAX];

@@ -1,5 +1,5 @@
 /* flows.c - see flows.h. */
-#include "routing/scheduling/flows.h"
+#include "routing/admission/flows.h"
 
 #include <math.h>
 

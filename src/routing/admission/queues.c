@@ -2,7 +2,7 @@
 #include "grapevine/routing/queues.h"
 
 #include "grapevine/base/lock.h"
-#include "routing/scheduling/fair_queue.h"
+#include "routing/admission/fair_queue.h"
 #include <stdatomic.h>
 #include <stdio.h>
 

@@ -8,7 +8,7 @@
  * Only streams count as prefill that is ahead, and not those of pairs: other answers do not show
  * when their prefill ends.
  */
-#include "routing/scheduling/working_set.h"
+#include "routing/admission/working_set.h"
 
 #include <math.h>
 

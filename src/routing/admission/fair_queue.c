@@ -1,5 +1,5 @@
 /* fair_queue.c - see fair_queue.h. */
-#include "routing/scheduling/fair_queue.h"
+#include "routing/admission/fair_queue.h"
 
 #include <math.h>
 #include <string.h>
