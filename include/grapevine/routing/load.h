@@ -43,6 +43,10 @@ struct gv_load_report {
     uint32_t usage_permille; /* share of its KV cache in use; GV_LOAD_USAGE_UNKNOWN */
     uint64_t used_tokens;    /* tokens in its KV cache; 0: unknown */
     bool is_own;             /* this node did the poll */
+    /* The engine's counters since its start: tokens of prompts that it has looked up, and those
+     * that it has found in any tier of its cache. Both 0: it has no such counters. They are not
+     * stored, and not told to other nodes. */
+    uint64_t queried_tokens, cached_tokens;
 };
 
 #define GV_LOAD_SLOTS_UNKNOWN UINT32_MAX
