@@ -53,6 +53,7 @@ struct gv_plan {
     uint32_t batch_size;     /* 0: a single prompt */
     uint64_t text_bytes;     /* of the canonical prompt */
     uint64_t answered_bytes; /* of it, up to the end of the last answer in it; 0: there is none */
+    uint64_t opening_bytes;  /* of it, before the first answer in it; 0: not known */
     uint32_t max_tokens;     /* of the response; 0: not limited by the request */
     uint32_t min_context_tokens; /* workers with a shorter or unknown context are not eligible */
     enum gv_skip skip;

@@ -331,6 +331,7 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
     plan->batch_size = prompt->batch_size;
     plan->text_bytes = prompt->canonical.len;
     plan->answered_bytes = prompt->answered_bytes;
+    plan->opening_bytes = prompt->opening_bytes;
     plan->skips_cache = prompt->extras.prompt_logprobs || (prompt->extras.echo && prompt->logprobs);
     plan->ends_round = prompt->ends_round;
     plan->max_tokens = prompt->max_tokens;
