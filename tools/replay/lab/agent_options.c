@@ -20,6 +20,7 @@ void agent_flags_choose_load(struct agent_flags *flags, struct lab_options *opti
         }
         lab_agents_of_trace(&flags->library, options);
         options->agents.name = flags->name;
+        options->look_ms = LAB_LOOK_QUICK_MS;
     }
     options->sweep_ms = LAB_SWEEP_QUICK_MS;
     flags->usual_end_s = options->end_s;

@@ -36,7 +36,10 @@
 /* Stamps count seconds, so sweeps at this interval mark the same entries as the product's, which
  * are twenty times as frequent. They free them a little later. */
 #define LAB_SWEEP_QUICK_MS 1000
-#define LAB_HELD           (LAB_NONE - 1) /* instead of an engine: the request waits in its router */
+/* Turns of an agentic trace take seconds, so a request that looks only so often whether it may go
+ * loses nothing that can be measured. */
+#define LAB_LOOK_QUICK_MS 100
+#define LAB_HELD          (LAB_NONE - 1) /* instead of an engine: the request waits in its router */
 
 /* X(NAME, "name", "what happens") */
 #define LAB_SITUATION_LIST(X)                                                                      \
@@ -140,6 +143,8 @@ struct lab_options {
     uint32_t clients;  /* per engine, of a load with a closed loop */
     uint64_t poll_ms;  /* interval at which an engine reports its load; 0: never */
     uint32_t sweep_ms; /* interval at which routers sweep their tries */
+    uint32_t
+        look_ms; /* least interval between the looks of a request that waits; 0: the product's */
     size_t skip_count; /* requests to skip at the beginning of the trace */
     double gap_max_s;  /* limit of the gap between two requests of a session; 0: none */
     /* for ablations */

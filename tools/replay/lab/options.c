@@ -285,6 +285,10 @@ static const struct flag flags[] = {
      .max = 3600000},
     {"--sweep-ms N", "between two sweeps of the tries (50, as the product; agents: 1000)",
      .u32 = &given.sweep_ms, .min = 5, .max = 1000},
+    {"--look-ms N",
+     "the first request of a queue looks at most so often whether it may go, unless it is woken; "
+     "the others 20 times as seldom (0: as the product; agents of a trace: 100)",
+     .u32 = &given.look_ms, .max = 1000},
     {"--delay-us N", "one-way delay of the mesh, at least (200)", .u32 = &given.delay_us, .min = 1,
      .max = 6e7},
     {"--jitter-us N", "and on top, mean (800)", .u32 = &given.jitter_us, .max = 6e7},

@@ -4,8 +4,6 @@
  */
 #include "routers.h"
 
-#define BEHIND_MS 400 /* between the looks of a request that is not the first, as in the proxy */
-
 static struct gv_queues *queues_of(const struct routed *request)
 {
     return request->grapevine->routers[request->query.router].queues;
@@ -49,7 +47,7 @@ static uint32_t look(struct routed *request)
         enum gv_hold_reason reason = standing.stays ? GV_HOLD_NONE : hold->reason;
         request->first_reason = gv_queued_is_waiting(queued) ? request->first_reason : reason;
         if (gv_queues_hold(queues, KEY, queued, reason, wall_ms, &again_ms) == GV_OK) {
-            look_after(request, again_ms > 0 ? again_ms : BEHIND_MS);
+            look_after(request, routers_look_interval_ms(request->grapevine, again_ms));
             return LAB_HELD;
         }
         engine = routers_place(request, (struct gv_standing){.position = GV_POSITION_EXEMPT});

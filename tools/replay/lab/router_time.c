@@ -6,6 +6,8 @@
 
 #define CATCH_UP_SWEEPS 20
 #define NOTICE_US       1000 /* a request that a notice wakes looks again within this time */
+#define BEHIND_MS       400 /* between the looks of a request that is not the first, as in the proxy */
+#define BEHIND_LOOKS    20 /* of the first request for one of the others, under --look-ms */
 
 void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker,
                      const struct gv_gossip_load *load)
@@ -196,11 +198,13 @@ static uint64_t step_router(struct router_node *router, uint64_t now_ms, bool pu
     bool has_queue = world_tick_queues(router->grapevine->world, router->number);
     sweep(router, wall_ms);
     gv_estimator_update(&router->estimator, now_ms);
-    if (has_queue || router->any_changed || catches_up(router, wall_ms)) {
+    if (router->any_changed || catches_up(router, wall_ms)) {
         return 0;
     }
-    return lab_earlier(router->sweep_at_ms - wall_ms,
-                       router->estimator.updated_at_ms + GV_ESTIMATOR_INTERVAL_MS - now_ms);
+    uint64_t idle_ms =
+        lab_earlier(router->sweep_at_ms - wall_ms,
+                    router->estimator.updated_at_ms + GV_ESTIMATOR_INTERVAL_MS - now_ms);
+    return has_queue ? lab_earlier(idle_ms, router->grapevine->context.options->look_ms) : idle_ms;
 }
 
 static void step(struct grapevine *grapevine)
@@ -239,17 +243,26 @@ static void skip_idle_steps(struct grapevine *grapevine, uint64_t until_us)
     }
 }
 
+uint32_t routers_look_interval_ms(const struct grapevine *grapevine, uint32_t again_ms)
+{
+    uint32_t least_ms = grapevine->context.options->look_ms * (again_ms > 0 ? 1 : BEHIND_LOOKS);
+    uint32_t ms = again_ms > 0 ? again_ms : BEHIND_MS;
+    return ms > least_ms ? ms : least_ms;
+}
+
 uint64_t routers_advance(void *state, uint64_t now_us)
 {
     struct grapevine *grapevine = state;
     uint64_t until_us = now_us == LAB_NEVER ? LAB_NEVER : grapevine->start_us + now_us;
     struct world *world = grapevine->world;
+    bool hears_notices = grapevine->context.contender->routers > 1;
+    uint64_t notice_us = grapevine->context.options->look_ms > 0 ? 4 * STEP_US : NOTICE_US;
     do {
         const struct world_event *timer = queue_first(&grapevine->timers);
         uint64_t next_us = until_us;
         if (timer != NULL) {
             until_us = lab_earlier(timer->number, until_us);
-            next_us = lab_earlier(world->now_us + NOTICE_US, until_us);
+            next_us = hears_notices ? lab_earlier(world->now_us + notice_us, until_us) : until_us;
         }
         skip_idle_steps(grapevine, next_us);
         if (grapevine->step_at_us <= next_us) {
