@@ -139,7 +139,7 @@ static bool read_library(const char *text, struct session_library *library)
     int fd = mkstemp(name);
     CU_ASSERT_FATAL(fd >= 0 && write(fd, text, strlen(text)) == (ssize_t)strlen(text));
     (void)close(fd);
-    bool good = sessions_read(library, name);
+    bool good = sessions_read(library, name, SESSIONS_ALL);
     (void)unlink(name);
     return good;
 }

@@ -66,12 +66,36 @@ void lab_agents_of_trace(const struct session_library *library, struct lab_optio
     options->end_s = 3600;
 }
 
+/* Qwen3-Coder-30B-A3B-FP8 on two H100 under vLLM, as README.md explains. Such an engine needs
+ * minutes to compute its cache once, so the sessions of a trace get a longer run. */
+bool lab_engine_named(const char *name, struct lab_options *options)
+{
+    bool has_host = strcmp(name, "h100-host") == 0;
+    if (!has_host && strcmp(name, "h100") != 0) {
+        return false;
+    }
+    options->engine = (struct sched_limits){.step_us = 8000,
+                                            .context_us_per_token = 0.0105,
+                                            .prefill_us_per_token = 1e6 / 24000,
+                                            .max_running = 256,
+                                            .max_batched_tokens = 8192,
+                                            .memory_tokens = 2237040,
+                                            .cache_tokens = 2237040};
+    options->host_tokens = has_host ? 8740000 : 0;
+    if (options->agents.source.library != NULL) {
+        options->agents.warm_up_s = 1200;
+        options->end_s = 5400;
+    }
+    return true;
+}
+
 /* Every engine is taken to hold every system prompt, as far as they fit into half its memory. */
 double lab_agents_that_fit(const struct lab_options *options)
 {
     const struct session_source *source = &options->agents.source;
     double memory = fmax((double)options->engine.memory_tokens, (double)options->host_tokens);
-    double shared = (double)source->shape.shared_tokens * source->shape.shared_count;
+    double shared = (double)source->shape.shared_tokens * source->shape.shared_count *
+                    lab_model_count(&options->agents);
     return options->engines * (memory - fmin(shared, memory / 2)) /
            sessions_measure(source).own_tokens;
 }

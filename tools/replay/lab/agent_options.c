@@ -15,7 +15,7 @@ void agent_flags_choose_load(struct agent_flags *flags, struct lab_options *opti
     if (strcmp(flags->name, AGENTS_DRAWN) == 0) {
         lab_agents_draw(options->trace.seed, options);
     } else if (!lab_agents_named(flags->name, options)) {
-        if (!sessions_read(&flags->library, flags->name)) {
+        if (!sessions_read(&flags->library, flags->name, flags->half)) {
             flags_refuse("--agents takes an agentic trace or a name; not: %s", flags->name);
         }
         lab_agents_of_trace(&flags->library, options);
@@ -23,7 +23,6 @@ void agent_flags_choose_load(struct agent_flags *flags, struct lab_options *opti
         options->look_ms = LAB_LOOK_QUICK_MS;
     }
     options->sweep_ms = LAB_SWEEP_QUICK_MS;
-    flags->usual_end_s = options->end_s;
 }
 
 /* Read the number behind `mark` if the text goes on with that. False: it is out of range. */
@@ -103,6 +102,15 @@ void agent_flags_apply(const struct agent_flags *flags, struct lab_options *opti
     if (shape->shared_tokens >= shape->context_tokens) {
         flags_refuse("--shared-tokens must be below --context-tokens, which is %u",
                      shape->context_tokens);
+    }
+    if (flags->half != SESSIONS_ALL && agents->source.library == NULL) {
+        flags_refuse("--half needs the sessions of a trace");
+    }
+    if (agents->tries > 0 && agents->patience_s == 0) {
+        flags_refuse("--tries needs --patience-s");
+    }
+    if (agents->adapters > 1 && options->fleet.most > 0) {
+        flags_refuse("--fleet takes no --adapters");
     }
     if (flags->users != NULL && flags->fill != NULL) {
         flags_refuse("give either --users or --fill");

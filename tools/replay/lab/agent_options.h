@@ -15,6 +15,7 @@ struct agent_flags {
     const char *name;
     const char *users, *fill, *tenants;
     const char *first_tokens, *growth_tokens, *answer_tokens, *pause_s, *turns;
+    enum session_half half;
     double warm_up_s;
     bool has_warm_up;
     double usual_end_s;             /* of the load */

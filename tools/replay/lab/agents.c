@@ -22,6 +22,9 @@ struct client {
     struct corpus_prompt *prompts; /* owned: of its session */
     size_t count, next;
     struct gv_prng prng;
+    struct gv_prng traits; /* of its session; apart, so that they change none of its sizes */
+    uint32_t adapter;
+    bool is_unstreamed;
     enum client_kind kind;
     uint32_t tenant;
     uint32_t next_free;
@@ -70,10 +73,26 @@ static size_t draw_under_way(struct agents *agents, struct client *client)
     return gv_prng_below(&client->prng, agents->drawn.count);
 }
 
+static void draw_traits(const struct lab_agents *load, struct client *client)
+{
+    struct gv_prng copy = client->prng;
+    gv_prng_init(&client->traits, gv_prng_next(&copy));
+    client->is_unstreamed = gv_prng_unit(&client->traits) < load->unstreamed;
+    client->adapter = (uint32_t)gv_prng_below(&client->traits, lab_model_count(load));
+}
+
+/* An engine computes a system prompt anew for each adapter. */
+static uint32_t draw_system_prompt(const struct session_shape *shape, struct client *client)
+{
+    return client->adapter * shape->shared_count +
+           (uint32_t)gv_prng_below(&client->prng, shape->shared_count);
+}
+
 static void begin_session(struct agents *agents, struct client *client, bool is_under_way)
 {
     const struct session_source *source = &agents->load->source;
     size_t first = 0;
+    draw_traits(agents->load, client);
     if (client->kind == CLIENT_CHAT) {
         draw_chat(agents);
     } else if (is_under_way) {
@@ -84,9 +103,8 @@ static void begin_session(struct agents *agents, struct client *client, bool is_
     const struct corpus_session session = {
         .turns = agents->drawn.turns,
         .count = agents->drawn.count,
-        .shared = client->kind == CLIENT_CHAT
-                      ? LAB_NONE
-                      : (uint32_t)gv_prng_below(&client->prng, source->shape.shared_count),
+        .shared =
+            client->kind == CLIENT_CHAT ? LAB_NONE : draw_system_prompt(&source->shape, client),
         .name = ++agents->session_count};
     client->prompts =
         gv_mem_resize(GV_MEM_GENERAL, client->prompts, session.count * sizeof *client->prompts);
@@ -173,10 +191,14 @@ static struct lab_turn take(struct lab_clients *clients, uint64_t now_us)
     struct world_event event;
     GV_ASSERT(queue_pop(&agents->turns, LAB_NEVER, &now_us, &event));
     struct client *client = &agents->list[event.node];
+    bool is_stray = client->next > 0 && gv_prng_unit(&client->traits) < agents->load->stray_misses;
     const struct lab_turn turn = {.prompt = &client->prompts[client->next++],
                                   .client = event.node,
                                   .tenant = client->tenant,
-                                  .is_chat = client->kind == CLIENT_CHAT};
+                                  .adapter = client->adapter,
+                                  .is_chat = client->kind == CLIENT_CHAT,
+                                  .is_unstreamed = client->is_unstreamed,
+                                  .is_stray = is_stray};
     bool has_arrived = client->is_first && client->kind != CLIENT_USER;
     client->is_first = false;
     if (has_arrived) {
@@ -189,6 +211,7 @@ static void on_answer(struct lab_clients *clients, const struct lab_turn *turn, 
 {
     struct agents *agents = (struct agents *)clients;
     struct client *client = &agents->list[turn->client];
+    client->next = turn->is_given_up ? client->count : client->next;
     if (client->next == client->count && client->kind != CLIENT_USER) {
         client->next_free = agents->free_client;
         agents->free_client = turn->client;

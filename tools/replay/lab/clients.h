@@ -12,7 +12,11 @@ struct lab_turn {
     const struct corpus_prompt *prompt; /* borrowed until on_answer() */
     uint32_t client;
     uint32_t tenant; /* of lab_agents.tenants; 0 without any */
+    uint32_t adapter;
     bool is_chat;
+    bool is_unstreamed;
+    bool is_stray;    /* the engine that gets it has lost its history */
+    bool is_given_up; /* set for on_answer(): no try was answered in time, so the session ends */
 };
 
 /* The first member of each kind of clients. */

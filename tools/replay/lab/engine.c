@@ -37,6 +37,14 @@ static void report(const struct lab_cache *cache, struct lab_cache_change change
     }
 }
 
+static void drop(struct lab_cache *cache, struct held *held)
+{
+    cache->blocks -= held->count;
+    (void)gv_map_take(&cache->segments, key_of(&held->segment));
+    gv_list_remove(&held->link);
+    gv_mem_free(GV_MEM_GENERAL, held);
+}
+
 static void trim_blocks(struct lab_cache *cache, uint64_t most)
 {
     while (cache->blocks > most && !gv_list_is_empty(&cache->lru)) {
@@ -50,10 +58,7 @@ static void trim_blocks(struct lab_cache *cache, uint64_t most)
             cache->blocks -= over;
             return;
         }
-        cache->blocks -= oldest->count;
-        (void)gv_map_take(&cache->segments, key_of(&oldest->segment));
-        gv_list_remove(&oldest->link);
-        gv_mem_free(GV_MEM_GENERAL, oldest);
+        drop(cache, oldest);
     }
 }
 
@@ -187,6 +192,19 @@ void lab_cache_add(struct lab_cache *cache, const struct corpus_prompt *prompt, 
     add_blocks(cache, prompt, prompt->whole_count, max_blocks);
 }
 
+static void lose_history(struct lab_cache *cache, const struct corpus_prompt *prompt)
+{
+    uint32_t shared_count = cache->corpus->shared_blocks > 0 ? 1 : 0;
+    for (uint32_t i = prompt->path_count; i > shared_count; i--) {
+        struct held *held = find(cache, cache->corpus->paths[prompt->path + i - 1]);
+        if (held != NULL && held->jobs == 0) {
+            report(cache,
+                   (struct lab_cache_change){.segment = held->segment, .before = held->count});
+            drop(cache, held);
+        }
+    }
+}
+
 /* ---- for the scheduler -------------------------------------------------------------------------
  */
 
@@ -217,8 +235,21 @@ static uint64_t store(void *cache, struct sched_request *work, uint64_t tokens)
     return store_blocks(cache, job, blocks) * LAB_BLOCK_TOKENS;
 }
 
+/* The scheduler does not tell when it admits a job. So a job is counted when somebody asks while it
+ * runs, or else when it stops. */
+static void count_lookup(struct lab_engine *engine, struct sched_request *work)
+{
+    struct lab_job *job = GV_CONTAINER(work, struct lab_job, work);
+    if (work->is_admitted && !job->is_counted) {
+        job->is_counted = true;
+        engine->lookups.queried_tokens += work->prompt_tokens;
+        engine->lookups.cached_tokens += work->cached_tokens;
+    }
+}
+
 static void release(void *cache, struct sched_request *work)
 {
+    count_lookup(GV_CONTAINER(cache, struct lab_engine, cache), work);
     release_all(cache, GV_CONTAINER(work, struct lab_job, work));
 }
 
@@ -244,6 +275,7 @@ void lab_engine_init(struct lab_engine *engine, const struct corpus *corpus,
     lab_cache_init(&engine->cache, corpus);
     lab_cache_init(&engine->host, corpus);
     engine->host_tokens = 0;
+    engine->lookups = (struct lab_lookups){.queried_tokens = 0};
     sched_init(&engine->sched, limits, &cache_ops, &engine->cache);
 }
 
@@ -257,6 +289,7 @@ void lab_engine_deinit(struct lab_engine *engine)
 void lab_engine_submit(struct lab_engine *engine, struct lab_job *job, uint64_t now_us)
 {
     job->held_segments = 0;
+    job->is_counted = false;
     job->work = (struct sched_request){.prompt_tokens = job->prompt->tokens,
                                        .output_tokens = job->prompt->output_tokens};
     sched_submit(&engine->sched, &job->work, now_us);
@@ -296,6 +329,20 @@ void lab_engine_flush(struct lab_engine *engine)
     if (engine->cache.watcher.on_clear != NULL) {
         engine->cache.watcher.on_clear(engine->cache.watcher.owner);
     }
+}
+
+void lab_engine_lose(struct lab_engine *engine, const struct corpus_prompt *prompt)
+{
+    lose_history(&engine->cache, prompt);
+    lose_history(&engine->host, prompt);
+}
+
+struct lab_lookups lab_engine_lookups(struct lab_engine *engine)
+{
+    for (uint32_t i = 0; i < engine->sched.running_count; i++) {
+        count_lookup(engine, engine->sched.running[i]);
+    }
+    return engine->lookups;
 }
 
 uint64_t lab_engine_cached(const struct lab_engine *engine, const struct corpus_prompt *prompt)

@@ -29,6 +29,7 @@ struct lab_job {
     const struct corpus_prompt *prompt;
     uint32_t held_segments; /* leading segments of its text that it holds in the cache */
     uint32_t number;        /* for the owner's use */
+    bool is_counted;        /* in the engine's lookups */
 };
 
 /* A segment has `count` blocks in the cache now, and had `before`. */
@@ -56,11 +57,18 @@ struct lab_cache {
     uint64_t held_blocks;        /* of segments that a job holds */
 };
 
+/* Sums over the prompts that an engine has admitted, as vLLM's counters of its prefix cache. */
+struct lab_lookups {
+    uint64_t queried_tokens;
+    uint64_t cached_tokens; /* in any tier */
+};
+
 struct lab_engine {
     struct lab_cache cache;
     struct lab_cache host; /* has copies of what the device has computed */
     uint64_t host_tokens;  /* its size, which the owner may set; 0: there is none */
     struct sched sched;
+    struct lab_lookups lookups; /* read them with lab_engine_lookups() */
 };
 
 void lab_cache_init(struct lab_cache *cache, const struct corpus *corpus);
@@ -93,6 +101,12 @@ void lab_engine_remove(struct lab_engine *engine, struct lab_job *job, uint64_t 
 
 /** Empty the cache. */
 void lab_engine_flush(struct lab_engine *engine);
+
+/** Drop from all tiers what a prompt of agents has behind its system prompt, unless it is in use.
+ */
+void lab_engine_lose(struct lab_engine *engine, const struct corpus_prompt *prompt);
+
+struct lab_lookups lab_engine_lookups(struct lab_engine *engine);
 
 /** Tokens of `prompt` that are in the cache now. */
 uint64_t lab_engine_cached(const struct lab_engine *engine, const struct corpus_prompt *prompt);

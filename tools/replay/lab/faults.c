@@ -39,6 +39,9 @@ void faults_plan(struct fault_plan *plan, enum lab_situation situation, uint32_t
             add(plan, at_us + ROUTER_AWAY_US, FAULT_ROUTER_UP, i);
         }
         return;
+    case LAB_FRESH_ROUTERS:
+        add(plan, third_us, FAULT_ROUTERS_FRESH, 0);
+        return;
     case LAB_PARTITION:
         add(plan, third_us, FAULT_PARTITION, 0);
         add(plan, 2 * third_us, FAULT_PARTITION_END, 0);

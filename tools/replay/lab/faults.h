@@ -20,6 +20,7 @@ enum fault_kind {
     FAULT_ENGINE_ALONE,
     FAULT_ROUTER_UP,
     FAULT_ROUTER_DOWN,
+    FAULT_ROUTERS_FRESH, /* all restart at once */
     FAULT_PARTITION,
     FAULT_PARTITION_END
 };

@@ -3,6 +3,8 @@
  */
 #include "run.h"
 
+#define RETRY_US UINT64_C(1000000) /* from one try to the next, on average */
+
 static struct flight *new_flight(struct lab *lab)
 {
     if (lab->free_flight != LAB_NONE) {
@@ -33,6 +35,7 @@ static void end_flight(struct lab *lab, struct flight *flight)
     tally_leave(lab, flight);
     lab->clients->on_answer(lab->clients, &flight->turn, lab->now_us);
     flight->in_use = false;
+    flight->client_at_us = LAB_NEVER;
     flight->next_free = lab->free_flight;
     lab->free_flight = flight->job.number;
 }
@@ -75,6 +78,10 @@ static void submit(struct lab *lab, struct flight *flight)
     flight->sent_us = lab->now_us;
     tally_running(lab, flight->engine, 1);
     struct lab_engine *engine = &lab->engines[flight->engine];
+    if (flight->turn.is_stray) {
+        lab_engine_lose(engine, flight->job.prompt);
+        flight->turn.is_stray = false;
+    }
     lab_engine_submit(engine, &flight->job, lab->now_us);
     lab->due_us[flight->engine] = lab_engine_due(engine);
 }
@@ -88,10 +95,13 @@ static void send(struct lab *lab, struct flight *flight, uint32_t avoid)
                               .router = flight->router,
                               .avoid = avoid,
                               .tenant = flight->turn.tenant,
+                              .adapter = flight->turn.adapter,
                               .is_chat = flight->turn.is_chat,
+                              .is_unstreamed = flight->turn.is_unstreamed,
                               .random = gv_prng_next(&lab->prng),
                               .now_us = lab->now_us};
     flight->bytes = 0;
+    flight->has_first = false;
     flight->engine = flight->router == LAB_NONE
                          ? LAB_NONE
                          : lab->ops->choose(lab->state, &query, &flight->bytes);
@@ -102,17 +112,34 @@ static void send(struct lab *lab, struct flight *flight, uint32_t avoid)
     }
 }
 
+static void wake_client(struct lab *lab, struct flight *flight, uint64_t after_us)
+{
+    flight->client_at_us = lab->now_us + after_us;
+    *queue_push(&lab->client_timers, flight->client_at_us) =
+        (struct world_event){.number = flight->client_at_us, .node = flight->job.number};
+}
+
+static void begin_try(struct lab *lab, struct flight *flight)
+{
+    double patience_s = lab->corpus->grows ? lab->options->agents.patience_s : 0;
+    flight->client_at_us = LAB_NEVER;
+    if (patience_s > 0) {
+        wake_client(lab, flight, (uint64_t)(patience_s * 1e6));
+    }
+    send(lab, flight, LAB_NONE);
+}
+
 void flights_arrive(struct lab *lab)
 {
     struct flight *flight = new_flight(lab);
     GV_ASSERT(flight != NULL); /* a few hundred bytes of a tool */
     flight->turn = lab->clients->take(lab->clients, lab->now_us);
     flight->in_use = true;
-    flight->has_first = false;
+    flight->timeouts = 0;
     flight->job.prompt = flight->turn.prompt;
     flight->arrived_us = lab->now_us;
     tally_arrival(lab);
-    send(lab, flight, LAB_NONE);
+    begin_try(lab, flight);
 }
 
 void flights_take_released(struct lab *lab)
@@ -149,41 +176,110 @@ static struct lab_progress progress_of(const struct lab *lab, const struct fligh
                                  .output_tokens = made};
 }
 
-/* The engine or the router of a request has stopped. Without a token so far the request is retried
- * at once; otherwise it has failed. */
-static void fail_over(struct lab *lab, struct flight *flight)
+/* Take a request from its router and its engine before its end. */
+static void withdraw(struct lab *lab, struct flight *flight, bool is_given_up)
 {
     if (flight->engine == LAB_HELD) {
         lab->held_count -= 1;
-        lab->result->retries += 1;
-        send(lab, flight, LAB_NONE);
+        if (is_given_up) {
+            lab->ops->drop_held(lab->state, flight->job.number);
+        }
         return;
     }
     struct lab_engine *engine = &lab->engines[flight->engine];
     struct lab_progress answer = progress_of(lab, flight);
-    answer.is_broken = true;
+    answer.is_broken = !is_given_up;
+    answer.is_given_up = is_given_up;
     lab_engine_remove(engine, &flight->job, lab->now_us);
     lab->due_us[flight->engine] = lab_engine_due(engine);
     tally_running(lab, flight->engine, -1);
     if (lab->router_up[flight->router]) {
         lab->ops->handle_end(lab->state, &answer);
     }
-    if (answer.output_tokens > 0) {
+}
+
+/* The engine or the router of a request has stopped. If its client has received nothing so far, the
+ * request is retried at once; otherwise it has failed. */
+static void fail_over(struct lab *lab, struct flight *flight)
+{
+    bool is_held = flight->engine == LAB_HELD;
+    bool has_begun =
+        !is_held && !flight->turn.is_unstreamed && progress_of(lab, flight).output_tokens > 0;
+    withdraw(lab, flight, false);
+    if (has_begun) {
         lab->result->failed += 1;
         end_flight(lab, flight);
         return;
     }
     lab->result->retries += 1;
-    send(lab, flight, flight->engine);
+    send(lab, flight, is_held ? LAB_NONE : flight->engine);
+}
+
+static bool is_at_router(const struct flight *flight)
+{
+    return flight->in_use && flight->engine != LAB_BETWEEN_TRIES;
 }
 
 void flights_fail_over(struct lab *lab, uint32_t engine, uint32_t router)
 {
     for (uint32_t i = 0; i < lab->flight_count; i++) {
         struct flight *flight = lab->flights[i];
-        if (flight->in_use && (flight->engine == engine || flight->router == router)) {
+        if (is_at_router(flight) && (flight->engine == engine || flight->router == router)) {
             fail_over(lab, flight);
         }
+    }
+}
+
+static void try_again_soon(struct lab *lab, struct flight *flight)
+{
+    lab->result->retries += 1;
+    flight->engine = LAB_BETWEEN_TRIES;
+    wake_client(lab, flight, RETRY_US / 2 + gv_prng_below(&lab->prng, RETRY_US));
+}
+
+void flights_cut_all(struct lab *lab)
+{
+    for (uint32_t i = 0; i < lab->flight_count; i++) {
+        if (is_at_router(lab->flights[i])) {
+            withdraw(lab, lab->flights[i], false);
+            try_again_soon(lab, lab->flights[i]);
+        }
+    }
+}
+
+static void give_up(struct lab *lab, struct flight *flight)
+{
+    uint32_t tries = lab->options->agents.tries > 0 ? lab->options->agents.tries : LAB_TRIES;
+    withdraw(lab, flight, true);
+    flight->timeouts += 1;
+    flight->turn.is_given_up = flight->timeouts == tries;
+    tally_timeout(lab, flight);
+    if (flight->turn.is_given_up) {
+        end_flight(lab, flight);
+    } else {
+        try_again_soon(lab, flight);
+    }
+}
+
+uint64_t flights_client_due(const struct lab *lab)
+{
+    const struct world_event *timer = queue_first(&lab->client_timers);
+    return timer == NULL ? LAB_NEVER : timer->number;
+}
+
+void flights_run_client(struct lab *lab)
+{
+    struct world_event timer;
+    uint64_t at_us;
+    GV_ASSERT(queue_pop(&lab->client_timers, LAB_NEVER, &at_us, &timer));
+    struct flight *flight = lab->flights[timer.node];
+    if (flight->client_at_us != timer.number) {
+        return;
+    }
+    if (flight->engine == LAB_BETWEEN_TRIES) {
+        begin_try(lab, flight);
+    } else {
+        give_up(lab, flight);
     }
 }
 
@@ -192,8 +288,11 @@ static void handle_first_token(struct lab *lab, struct flight *flight, uint64_t 
     tally_first_token(lab, flight, at_us);
     const struct lab_progress answer = progress_of(lab, flight);
     lab->ops->on_first_token(lab->state, &answer);
-    flight->bytes = 0;
     flight->has_first = true;
+    if (!flight->turn.is_unstreamed) {
+        flight->bytes = 0;
+        flight->client_at_us = LAB_NEVER;
+    }
 }
 
 static void handle_end(struct lab *lab, struct flight *flight, uint64_t at_us)
@@ -228,7 +327,7 @@ void flights_stop(struct lab *lab)
         }
         tally_leave(lab, flight);
         lab->result->turns.unfinished += 1;
-        if (flight->engine != LAB_HELD) {
+        if (flight->engine != LAB_HELD && flight->engine != LAB_BETWEEN_TRIES) {
             tally_running(lab, flight->engine, -1);
             lab_engine_remove(&lab->engines[flight->engine], &flight->job, lab->now_us);
         }

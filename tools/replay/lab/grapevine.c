@@ -19,16 +19,15 @@ void routers_publish(void *owner, const struct gv_operation *operation)
 
 static bool put_engine(struct router_node *router, uint32_t engine)
 {
-    static const char *const models[] = {MODEL};
+    const struct lab_options *options = router->grapevine->context.options;
     struct gv_worker worker;
     gv_worker_blank(&worker);
     worker.state = GV_WORKER_READY;
-    worker.model_count = 1;
-    worker.models = models;
+    worker.model_count = lab_model_count(&options->agents);
+    worker.models = router->grapevine->models;
     worker.capacity_tokens = router->grapevine->told_tokens[engine];
     (void)gv_slice_copy_text(gv_slice_text(world_worker_url(engine)), worker.url,
                              sizeof worker.url);
-    const struct lab_options *options = router->grapevine->context.options;
     struct gv_cache_told told = {
         .host_tokens = (uint64_t)((double)options->host_tokens * options->told),
         .farthest = options->host_tokens > 0 ? GV_TIER_HOST : GV_TIER_DEVICE,
@@ -214,6 +213,7 @@ static void add_result(void *state, struct lab_result *result)
             result->node_blocks = stats.blocks;
         }
     }
+    result->emptied = grapevine->emptied_count;
     result->mesh_bytes = world->session_bytes + world->packet_bytes - grapevine->bytes_before;
     result->visible_p99_us = gv_hist_quantile(&world->visible_us, 0.99);
     (void)snprintf(result->violation, sizeof result->violation, "%s", world->wrong);
@@ -257,6 +257,15 @@ static struct world_options world_options(struct grapevine *grapevine)
                                   .workload = &grapevine->workload};
 }
 
+static void name_models(struct grapevine *grapevine)
+{
+    for (uint32_t i = 0; i < LAB_ADAPTERS_MAX; i++) {
+        /* With this precision, 0 has no digit. */
+        (void)snprintf(grapevine->keys[i], LAB_NAME_BYTES, POOL MODEL "%.0u", i);
+        grapevine->models[i] = grapevine->keys[i] + strlen(POOL);
+    }
+}
+
 void *lab_grapevine_new(const struct lab_context *context)
 {
     struct grapevine *grapevine = gv_mem_new(GV_MEM_GENERAL, sizeof *grapevine);
@@ -264,6 +273,7 @@ void *lab_grapevine_new(const struct lab_context *context)
         return NULL;
     }
     grapevine->context = *context;
+    name_models(grapevine);
     gv_fingerprint_secret_init(&grapevine->secret, (const uint8_t[32]){0});
     double told = context->options->knowledge == LAB_TRUTH ? 1 : context->options->told;
     for (uint32_t i = 0; i < context->engine_count; i++) {
@@ -302,6 +312,7 @@ void *lab_grapevine_new(const struct lab_context *context)
 
 const struct lab_router_ops lab_grapevine_ops = {.choose = routers_choose,
                                                  .take_released = routers_take_released,
+                                                 .drop_held = routers_drop_held,
                                                  .on_first_token = routers_on_first_token,
                                                  .handle_end = routers_handle_end,
                                                  .on_engine_load = routers_on_engine_load,

@@ -4,7 +4,8 @@
  *
  *     told       the capacity that engines report, right or wrong
  *     answers    and the cached tokens in their answers
- *     events     and their KV cache events
+ *     counters   or, in place of those, their sums in the engines' reports
+ *     events     answers, and KV cache events
  *     truth      what their caches hold at this moment, and what is being added: no router can know
  *                it, so this is what the others are measured by
  */

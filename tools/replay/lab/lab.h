@@ -29,8 +29,10 @@
 #define LAB_BUCKETS        60 /* of time, in plots */
 #define LAB_NAME_BYTES     40
 #define LAB_TENANTS_MAX    8
+#define LAB_ADAPTERS_MAX   16
 #define LAB_FLEETS         4 /* gauge, queue, fixed at the peak of the first, and at its mean */
 #define LAB_WAVE_LOW       0.1
+#define LAB_TRIES          5
 #define LAB_USERS_MAX      1000000
 #define LAB_PAUSE_MIN_US   1000 /* between an answer and an agent's next turn */
 /* Stamps count seconds, so sweeps at this interval mark the same entries as the product's, which
@@ -52,7 +54,8 @@
     X(STALL, "stall", "half the engines stand still for 30 s, from the middle on")                 \
     X(RESTART, "restart", "half the engines lose their caches in the middle, unnoticed")           \
     X(FOREIGN, "foreign", "others use half of each cache in the middle third")                     \
-    X(SLOW, "slow", "half the engines compute at half speed")
+    X(SLOW, "slow", "half the engines compute at half speed")                                      \
+    X(FRESH_ROUTERS, "fresh-routers", "all routers restart, knowing nothing, after a third")
 
 enum lab_situation {
 #define LAB_SITUATION_ENUM(name, text, meaning) LAB_##name,
@@ -67,6 +70,7 @@ enum lab_knowledge {
     LAB_TOLD,
     LAB_EVENTS,
     LAB_TRUTH,
+    LAB_COUNTERS,
     LAB_KNOWLEDGE_COUNT
 };
 
@@ -102,6 +106,12 @@ struct lab_agents {
     bool chats_are_interactive; /* they have the priority class of that name */
     struct lab_tenant tenants[LAB_TENANTS_MAX];
     uint32_t tenant_count; /* 0: requests have no tenant */
+    double unstreamed;     /* the share of sessions whose answers come in one piece */
+    double stray_misses;   /* the share of next turns whose history an engine has lost with room to
+                              spare */
+    double patience_s;     /* until a client that has received nothing gives up a try; 0: never */
+    uint32_t tries;        /* of a request, after which its session fails; 0: LAB_TRIES */
+    uint32_t adapters;     /* model names that all engines serve; 0: one */
 };
 
 struct lab_router_ops;
@@ -183,6 +193,9 @@ struct lab_served {
 struct lab_turns {
     double counted_s;             /* the time after the warm-up */
     double sum_us;                /* that turns have spent in it, whether they ended or not */
+    uint64_t output_tokens;       /* of finished turns */
+    uint64_t timeouts;            /* tries that clients gave up */
+    uint64_t failed_sessions;     /* whose client gave up the last try of a turn */
     uint64_t unfinished;          /* requests at the end */
     uint64_t longest_wait_us;     /* for a first token, also of those that never got one */
     uint64_t held[GV_HOLD_COUNT]; /* requests that waited in a router, by their first reason */
@@ -199,8 +212,9 @@ struct lab_result {
     uint64_t predicted_tokens;     /* cached, as the routers thought when they chose */
     uint64_t overpredicted_tokens; /* thought to be cached, and were not */
     uint64_t preemptions;
-    struct gv_hist first_us;              /* from its arrival to the first token, */
-    struct gv_hist last_us;               /* and to the last one */
+    uint64_t emptied;        /* times that a router took a cache for emptied, also in the warm-up */
+    struct gv_hist first_us; /* from its arrival to the first token, */
+    struct gv_hist last_us;  /* and to the last one */
     double most_requests, least_requests; /* of an engine, as a share of the mean */
     double spread_requests;               /* deviation / mean over engines: of requests, */
     double spread_tokens;                 /* prompt tokens, */
@@ -229,7 +243,9 @@ struct lab_query {
     uint32_t router;
     uint32_t avoid; /* engine on which it has failed; LAB_NONE */
     uint32_t tenant;
+    uint32_t adapter;
     bool is_chat;
+    bool is_unstreamed;
     uint64_t random;
     uint64_t now_us;
 };
@@ -254,6 +270,7 @@ struct lab_progress {
     uint64_t cached_tokens;
     uint32_t output_tokens; /* so far */
     bool is_broken;         /* the engine or the router stopped before the end */
+    bool is_given_up;       /* by the client, before it received anything */
 };
 
 /* The load that an engine reports. */
@@ -263,6 +280,7 @@ struct lab_engine_load {
     uint32_t max_running; /* limit of running requests */
     uint64_t used_tokens; /* of its KV memory, by running requests */
     uint64_t memory_tokens;
+    struct lab_lookups lookups;
     uint64_t now_us;
 };
 
@@ -275,7 +293,9 @@ struct lab_router_ops {
     /** Take a request that was held. False: none may go now. Asked after every event, unless it is
      * NULL. */
     bool (*take_released)(void *state, uint64_t now_us, struct lab_release *release);
-    /** The first token has arrived. Called once, unless the request breaks before. */
+    /** The client of a request that is held has gone. Needed only for impatient agents. */
+    void (*drop_held)(void *state, uint32_t number);
+    /** The first token exists. Called once, unless the request breaks before. */
     void (*on_first_token)(void *state, const struct lab_progress *answer);
     /** The request has ended. Called once, unless its router stopped. */
     void (*handle_end)(void *state, const struct lab_progress *answer);
@@ -307,6 +327,11 @@ struct lab_context {
 static inline uint64_t lab_earlier(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
+}
+
+static inline uint32_t lab_model_count(const struct lab_agents *agents)
+{
+    return agents->adapters > 0 ? agents->adapters : 1;
 }
 
 /** grapevine.c. NULL: out of memory. */
@@ -346,6 +371,9 @@ bool lab_run_agents(const struct lab_options *options, const struct lab_contende
  * sessions of a trace, which stay borrowed. False: unknown name. */
 bool lab_agents_named(const char *name, struct lab_options *options);
 void lab_agents_of_trace(const struct session_library *library, struct lab_options *options);
+
+/** The same file. Set the engines to a real one: "h100" or "h100-host". False: unknown name. */
+bool lab_engine_named(const char *name, struct lab_options *options);
 
 /** draw.c. Set the sessions, users, engines, routers and times of the load of `seed`. */
 void lab_agents_draw(uint64_t seed, struct lab_options *options);

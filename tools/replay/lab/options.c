@@ -158,7 +158,7 @@ void lab_options_init(struct lab_options *options)
 /* Values that the options have in another form. Below 0: not given. */
 static double decode_ms = -1, per_running_ms = -1, per_context_us = -1, prefill_per_s = -1;
 static bool has_cache_tokens;
-static const char *contenders;
+static const char *contenders, *engine_name;
 
 #define SITUATION_NAME(name, text, meaning) text,
 
@@ -191,6 +191,9 @@ static const struct flag flags[] = {
      "agentic trace; coding (small sessions on small engines); or drawn (all of the load from "
      "--seed)",
      .text = &agent_flags.name},
+    {"--half H",
+     "of a trace's sessions: all, the even ones to \"tune\" on, or the odd ones to \"test\" on",
+     .u32 = &agent_flags.half, FLAG_NAMES("all", "tune", "test")},
     {"--users N,...", "a run for each number", .text = &agent_flags.users},
     {"--fill X,...", "or as many as fill X times the KV memory (1)", .text = &agent_flags.fill},
     {"--visitors R", "an open loop: users leave after a session, and R new ones come each second",
@@ -212,6 +215,17 @@ static const struct flag flags[] = {
      .real = &given.agents.source.shape.pause_max_s, .max = 1e6},
     {"--context-tokens N", "the longest prompt (250000)",
      .u32 = &given.agents.source.shape.context_tokens, .min = 1, .max = 4e6},
+    {"--unstreamed X", "the share of sessions whose answers are not streamed (0)",
+     .real = &given.agents.unstreamed, .max = 1},
+    {"--patience-s N", "a client that has received nothing for so long tries again (0: never)",
+     .real = &given.agents.patience_s, .max = 1e6},
+    {"--tries N", "of a request; then its session fails (5)", .u32 = &given.agents.tries, .min = 1,
+     .max = 1000},
+    {"--stray-misses X",
+     "the share of next turns whose history the engine has lost, whatever room it has (0)",
+     .real = &given.agents.stray_misses, .max = 1},
+    {"--adapters N", "sessions are spread over so many models, which share each engine's cache (1)",
+     .u32 = &given.agents.adapters, .min = 1, .max = LAB_ADAPTERS_MAX},
     {"--chats R", "short questions a second beside the sessions (0)",
      .real = &given.agents.chats_per_s, .max = 1e5},
     {"--chat-tokens N", "of their prompts", .u32 = &given.agents.chat_tokens, .min = 1, .max = 4e6},
@@ -244,6 +258,9 @@ static const struct flag flags[] = {
     {"--routers N", "1 to 16 (8)", .u32 = &given.routers, .min = 1, .max = LAB_ROUTERS_MAX},
     {"--engines N", "1 to 240 (16)", .u32 = &given.engines, .min = 1, .max = 240},
     {.name = "", .help = "An engine; the loads published and shared bring their own:"},
+    {"--engine NAME",
+     "h100, or h100-host with a host tier: a 30B model on two H100. The next flags change it",
+     .text = &engine_name},
     {"--cache-tokens N", "KV memory, for running requests and cached prefixes (524288)",
      .u64 = &given.engine.memory_tokens, .min = LAB_BLOCK_TOKENS, .on = &has_cache_tokens},
     {"--host-tokens N", "a tier in the host's memory, ten times as fast as prefill (none)",
@@ -271,13 +288,15 @@ static const struct flag flags[] = {
      "NAME[:HOW][/off][@ROUTERS]: a policy; HOW is the blocks that prefix_hash hashes, or the "
      "assignment of manual; only prefix_cost has admission, unless it is /off (a usual choice)",
      .text = &contenders},
-    {"--situation S", "calm, worker-churn, router-churn, partition, stall, restart, foreign, slow",
+    {"--situation S",
+     "calm, worker-churn, router-churn, partition, stall, restart, foreign, slow, fresh-routers",
      .u32 = &given.situation,
      .names = (const char *const[]){LAB_SITUATION_LIST(SITUATION_NAME) NULL}},
     {"--knowledge K",
      "what our routers go by: the capacity that engines have \"told\", also their \"answers\", "
-     "also their cache \"events\"; or the \"truth\", to measure the others by (answers)",
-     .u32 = &given.knowledge, FLAG_NAMES("answers", "told", "events", "truth")},
+     "also their cache \"events\"; their \"counters\" of hits in place of answers; or the "
+     "\"truth\", to measure the others by (answers)",
+     .u32 = &given.knowledge, FLAG_NAMES("answers", "told", "events", "truth", "counters")},
     {"--no-prefix-sync", "routers do not tell each other who holds what",
      .on = &given.no_prefix_sync},
     {"--no-load-sync", "nor how busy engines are", .on = &given.no_load_sync},
@@ -314,12 +333,16 @@ static void read_load(void)
     } else {
         (void)lab_load_options(given.trace.trace_file, &given);
     }
+    if (engine_name != NULL && !lab_engine_named(engine_name, &given)) {
+        flags_refuse("--engine takes h100 or h100-host; not: %s", engine_name);
+    }
+    agent_flags.usual_end_s = given.end_s;
     flags_read("replay lab", summary, flags, arguments);
     if (agent_flags.name != NULL) {
         agent_flags_apply(&agent_flags, &given);
     }
-    if (given.host_tokens > 0 && given.knowledge >= LAB_EVENTS) {
-        flags_refuse("--host-tokens needs --knowledge answers or told");
+    if (given.host_tokens > 0 && (given.knowledge == LAB_EVENTS || given.knowledge == LAB_TRUTH)) {
+        flags_refuse("a host tier needs --knowledge answers, counters or told");
     }
     engine->context_us_per_token =
         per_context_us < 0 ? engine->context_us_per_token : per_context_us;

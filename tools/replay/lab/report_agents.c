@@ -47,6 +47,9 @@ static void print_head(const struct lab_options *options)
                  options->engines, (unsigned long long)engine->memory_tokens, engine->max_running,
                  1e6 / engine->prefill_us_per_token, engine->step_us / 1000,
                  engine->per_running_us / 1000, engine->context_us_per_token);
+    if (options->host_tokens > 0) {
+        (void)printf("host tier   %llu tokens\n", (unsigned long long)options->host_tokens);
+    }
     (void)printf("situation   %s\n\n", lab_situation_name(options->situation));
     (void)printf("%31s %8s %6s %7s  %-22s %-14s\n", "", "turns a", "cached", "a turn,",
                  "first token, s", agents->chats_per_s > 0 ? " of chats, s" : "");
@@ -78,6 +81,14 @@ static void print_details(const struct lab_options *options, const struct lab_re
     }
     if (result->failed > 0) {
         (void)printf("; %llu failed", (unsigned long long)result->failed);
+    }
+    if (options->agents.patience_s > 0) {
+        (void)printf("; %llu tries given up, %llu sessions failed",
+                     (unsigned long long)result->turns.timeouts,
+                     (unsigned long long)result->turns.failed_sessions);
+    }
+    if (result->emptied > 0) {
+        (void)printf("; %llu times a cache seemed emptied", (unsigned long long)result->emptied);
     }
     if (result->violation[0] != '\0') {
         (void)printf("; the mesh broke a promise: %s", result->violation);
@@ -138,6 +149,12 @@ static void print_json(const struct lab_options *options, const struct lab_resul
         result->busy, "unfinished", (json_int_t)turns->unfinished, "preemptions",
         (json_int_t)result->preemptions, "failed", (json_int_t)result->failed, "trouble",
         result->violation);
+    json_object_update_new(json, json_pack("{s:f,s:f,s:I,s:I,s:I}", "users_that_fit",
+                                           lab_agents_that_fit(options), "output_tokens_per_s",
+                                           (double)turns->output_tokens / turns->counted_s,
+                                           "timeouts", (json_int_t)turns->timeouts,
+                                           "failed_sessions", (json_int_t)turns->failed_sessions,
+                                           "emptied", (json_int_t)result->emptied));
     add_lists(options, result, json);
     char *text = json_dumps(json, JSON_REAL_PRECISION(6));
     (void)printf("%s\n", text == NULL ? "{}" : text);

@@ -38,7 +38,7 @@ static uint32_t look(struct routed *request)
     struct gv_queued *queued = &request->queued;
     const struct gv_hold *hold = &request->reservation.decision.hold;
     uint64_t wall_ms = wall_ms_of(request->grapevine, request->query.router);
-    struct gv_standing standing = gv_queues_standing(queues, KEY, queued, wall_ms);
+    struct gv_standing standing = gv_queues_standing(queues, key_of(request), queued, wall_ms);
     uint32_t engine = standing.stays ? LAB_HELD : routers_place(request, standing);
     uint32_t again_ms;
     request->look_at_us = LAB_NEVER;
@@ -46,7 +46,7 @@ static uint32_t look(struct routed *request)
     if (engine == LAB_HELD) {
         enum gv_hold_reason reason = standing.stays ? GV_HOLD_NONE : hold->reason;
         request->first_reason = gv_queued_is_waiting(queued) ? request->first_reason : reason;
-        if (gv_queues_hold(queues, KEY, queued, reason, wall_ms, &again_ms) == GV_OK) {
+        if (gv_queues_hold(queues, key_of(request), queued, reason, wall_ms, &again_ms) == GV_OK) {
             look_after(request, routers_look_interval_ms(request->grapevine, again_ms));
             return LAB_HELD;
         }
@@ -55,7 +55,7 @@ static uint32_t look(struct routed *request)
     if (engine == LAB_NONE) {
         gv_queues_leave(queues, queued, wall_ms);
     } else {
-        gv_queues_charge(queues, KEY, &queued->sender,
+        gv_queues_charge(queues, key_of(request), &queued->sender,
                          request->reservation.uncached_bytes / BYTES_PER_TOKEN);
         gv_queues_release(queues, queued, hold, wall_ms);
     }
@@ -88,7 +88,7 @@ uint32_t routers_admit(struct routed *request)
 
 void routers_charge_answer(const struct routed *request, uint32_t output_tokens)
 {
-    gv_queues_charge(queues_of(request), KEY, &request->queued.sender,
+    gv_queues_charge(queues_of(request), key_of(request), &request->queued.sender,
                      (uint64_t)GV_QUEUE_OUTPUT_WEIGHT * output_tokens);
 }
 

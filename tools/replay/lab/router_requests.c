@@ -50,18 +50,29 @@ static void add_turn(struct routed *routed, uint64_t *chain)
     }
 }
 
-/* All requests are streamed. */
+/* What the session's first prompt had stands before its first answer, whether a later turn has
+ * kept that text or changed it. */
+static uint64_t opening_bytes_of(const struct corpus_prompt *prompt)
+{
+    const struct corpus_prompt *first = prompt;
+    while (first->previous != NULL) {
+        first = first->previous;
+    }
+    return lab_earlier(first->tokens, prompt->tokens) * BYTES_PER_TOKEN;
+}
+
 static void make_plan(struct routed *routed)
 {
-    static char key[] = KEY;
     const struct grapevine *grapevine = routed->grapevine;
     const struct corpus_prompt *prompt = routed->query.prompt;
-    routed->plan = (struct gv_plan){.model = gv_slice_text(MODEL),
-                                    .stream = true,
-                                    .records = true,
-                                    .text_bytes = prompt->tokens * BYTES_PER_TOKEN,
-                                    .leg_count = 1,
-                                    .legs = {{.pool = GV_POOL_REGULAR, .key = key}}};
+    routed->plan =
+        (struct gv_plan){.model = gv_slice_text(grapevine->models[routed->query.adapter]),
+                         .stream = !routed->query.is_unstreamed,
+                         .records = true,
+                         .text_bytes = prompt->tokens * BYTES_PER_TOKEN,
+                         .opening_bytes = opening_bytes_of(prompt),
+                         .leg_count = 1,
+                         .legs = {{.pool = GV_POOL_REGULAR, .key = key_of(routed)}}};
     if (!gv_policy_uses_prefix(grapevine->routers[routed->query.router].policy) ||
         prompt->block_count == 0) {
         return;
@@ -137,19 +148,47 @@ uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *by
     return engine;
 }
 
+void routers_drop_held(void *state, uint32_t number)
+{
+    struct grapevine *grapevine = state;
+    routers_leave(routed_of(grapevine, number));
+    grapevine->idle_until_us = 0;
+}
+
 void routers_on_first_token(void *state, const struct lab_progress *answer)
 {
     struct grapevine *grapevine = state;
     struct router_node *router = &grapevine->routers[answer->router];
     struct routed *routed = routed_of(grapevine, answer->number);
     gv_list_remove(&routed->pending.link);
+    if (!routed->plan.stream) {
+        return;
+    }
     gv_placement_first_output(&router->placement, &routed->reservation);
     if (answer->bytes > 0) {
         mark_load_changed(router, answer->engine);
     }
 }
 
-/* Engines tell the usage at the end of a stream, so nothing is learnt from one that breaks. */
+/* The first output of an answer in one piece is its end. */
+static void learn(struct router_node *router, struct routed *routed, const struct lab_progress *end)
+{
+    enum lab_knowledge knowledge = router->grapevine->context.options->knowledge;
+    uint64_t total_us = end->first_us + end->stream_us;
+    struct gv_placement_answer answer = {.prompt_tokens = end->prompt_tokens,
+                                         .has_cached =
+                                             knowledge == LAB_ANSWERS || knowledge == LAB_EVENTS,
+                                         .is_timed = true,
+                                         .first_us = routed->plan.stream ? end->first_us : total_us,
+                                         .total_us = total_us,
+                                         .output_tokens = end->output_tokens};
+    answer.cached_tokens = answer.has_cached ? end->cached_tokens : 0;
+    router->grapevine->emptied_count +=
+        gv_placement_learn(&router->placement, &routed->plan, &routed->reservation, &answer) > 0;
+}
+
+/* Engines tell the usage at the end, so nothing is learnt from an answer that is cut off. As in the
+ * proxy, an unstreamed prompt whose client has gone is taken to be computed. */
 void routers_handle_end(void *state, const struct lab_progress *end)
 {
     struct grapevine *grapevine = state;
@@ -157,24 +196,19 @@ void routers_handle_end(void *state, const struct lab_progress *end)
     struct routed *routed = routed_of(grapevine, end->number);
     struct gv_reservation *reservation = &routed->reservation;
     gv_list_remove(&routed->pending.link);
-    gv_placement_settle(&router->placement, &routed->plan, reservation,
-                        !end->is_broken || reservation->uncached_bytes == 0);
-    (void)gv_placement_finish(&router->placement, reservation,
-                              end->is_broken ? GV_BREAKER_FAILED : GV_BREAKER_GOOD,
+    bool is_whole = !end->is_broken && !end->is_given_up;
+    bool is_computed =
+        end->is_given_up ? !routed->plan.stream : is_whole || reservation->uncached_bytes == 0;
+    enum gv_breaker_outcome cut = end->is_broken ? GV_BREAKER_FAILED : GV_BREAKER_NEUTRAL;
+    if (is_whole && !routed->plan.stream) {
+        gv_placement_first_output(&router->placement, reservation);
+    }
+    gv_placement_settle(&router->placement, &routed->plan, reservation, is_computed);
+    (void)gv_placement_finish(&router->placement, reservation, is_whole ? GV_BREAKER_GOOD : cut,
                               ms_of(end->now_us));
     mark_load_changed(router, end->engine);
     routers_charge_answer(routed, end->output_tokens);
-    if (end->is_broken) {
-        return;
+    if (is_whole) {
+        learn(router, routed, end);
     }
-    enum lab_knowledge knowledge = grapevine->context.options->knowledge;
-    struct gv_placement_answer answer = {.prompt_tokens = end->prompt_tokens,
-                                         .cached_tokens = end->cached_tokens,
-                                         .has_cached =
-                                             knowledge == LAB_ANSWERS || knowledge == LAB_EVENTS,
-                                         .is_timed = true,
-                                         .first_us = end->first_us,
-                                         .total_us = end->first_us + end->stream_us,
-                                         .output_tokens = end->output_tokens};
-    (void)gv_placement_learn(&router->placement, &routed->plan, reservation, &answer);
 }

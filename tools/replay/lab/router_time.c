@@ -63,9 +63,17 @@ void routers_on_engine_load(void *state, const struct lab_engine_load *polled)
         .foreign = all > ours ? all - ours : 0,
         .usage_permille = (uint32_t)(polled->used_tokens * 1000 / polled->memory_tokens),
         .used_tokens = polled->used_tokens};
+    struct gv_load_report own = report;
+    own.is_own = true;
+    if (grapevine->context.options->knowledge != LAB_TOLD) {
+        own.queried_tokens = polled->lookups.queried_tokens;
+        own.cached_tokens = polled->lookups.cached_tokens;
+    }
     for (uint32_t i = 0; i < grapevine->context.contender->routers; i++) {
-        if (is_up(&grapevine->routers[i])) {
-            gv_load_hear(grapevine->routers[i].placement.load, polled->engine, &report);
+        const struct router_node *router = &grapevine->routers[i];
+        if (is_up(router)) {
+            gv_load_hear(router->placement.load, polled->engine,
+                         router == watcher ? &own : &report);
         }
     }
 }

@@ -23,7 +23,7 @@
 #include "vinesim/world.h"
 
 #define MODEL           "lab"
-#define KEY             "regular::" MODEL
+#define POOL            "regular::" /* in a key, before the model */
 #define STEP_US         (GV_MESH_BUSY_MS * UINT64_C(1000))
 #define BYTES_PER_TOKEN (LAB_BLOCK_BYTES / LAB_BLOCK_TOKENS)
 
@@ -72,6 +72,9 @@ struct grapevine {
     uint64_t start_us;                     /* of the trace, in the world's time */
     uint64_t step_at_us, publish_at_us, estimate_at_us;
     uint64_t idle_until_us; /* earlier steps would find nothing to do; 0 after any change */
+    char keys[LAB_ADAPTERS_MAX][LAB_NAME_BYTES]; /* by adapter */
+    const char *models[LAB_ADAPTERS_MAX];        /* the ends of the keys */
+    uint64_t emptied_count;
     struct gv_fingerprint_secret secret; /* of routing keys */
     const struct gv_worker *eligible[LAB_ENGINES_MAX];
     uint64_t bytes_before;                          /* sent before the trace began */
@@ -87,6 +90,11 @@ struct grapevine {
 static inline bool is_up(const struct router_node *router)
 {
     return router->grapevine != NULL;
+}
+
+static inline char *key_of(const struct routed *request)
+{
+    return request->grapevine->keys[request->query.adapter];
 }
 
 /* The monotonic clock of the routers, on which 0 means never. */
@@ -106,6 +114,7 @@ void routers_set_engine(void *state, uint32_t engine, bool up);
 uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *bytes);
 /** Pick and reserve an engine. Returns as routers_choose(). */
 uint32_t routers_place(struct routed *routed, struct gv_standing standing);
+void routers_drop_held(void *state, uint32_t number);
 void routers_on_first_token(void *state, const struct lab_progress *answer);
 void routers_handle_end(void *state, const struct lab_progress *end);
 

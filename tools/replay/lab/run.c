@@ -29,6 +29,7 @@ static void poll_one(struct lab *lab)
                                            .max_running = sched->limits.max_running,
                                            .used_tokens = load.used_tokens,
                                            .memory_tokens = sched->limits.memory_tokens,
+                                           .lookups = lab_engine_lookups(&lab->engines[number]),
                                            .now_us = lab->now_us};
     lab->ops->on_engine_load(lab->state, &report);
 }
@@ -53,6 +54,20 @@ static void end_router(struct lab *lab, uint32_t router)
     lab->router_up[router] = false;
     lab->ops->set_router(lab->state, router, false);
     flights_fail_over(lab, LAB_NONE, router);
+}
+
+/* None starts before all have stopped, so that no router can tell another what it knew. */
+static void restart_routers(struct lab *lab)
+{
+    for (uint32_t i = 0; i < lab->contender->routers; i++) {
+        lab->router_up[i] = false;
+        lab->ops->set_router(lab->state, i, false);
+    }
+    flights_cut_all(lab);
+    for (uint32_t i = 0; i < lab->contender->routers; i++) {
+        lab->router_up[i] = true;
+        lab->ops->set_router(lab->state, i, true);
+    }
 }
 
 static void inject(struct lab *lab, const struct fault *fault)
@@ -84,6 +99,9 @@ static void inject(struct lab *lab, const struct fault *fault)
         return;
     case FAULT_ROUTER_DOWN:
         end_router(lab, fault->target);
+        return;
+    case FAULT_ROUTERS_FRESH:
+        restart_routers(lab);
         return;
     case FAULT_PARTITION:
     case FAULT_PARTITION_END:
@@ -117,6 +135,8 @@ static bool step(struct lab *lab)
     uint64_t fault_at_us =
         lab->fault_at < lab->faults.count ? lab->faults.list[lab->fault_at].at_us : LAB_NEVER;
     uint64_t at_us = lab_earlier(lab_earlier(engine_at_us, client_at_us), fault_at_us);
+    uint64_t retry_at_us = flights_client_due(lab);
+    at_us = lab_earlier(at_us, retry_at_us);
     if (at_us == LAB_NEVER && lab->held_count == 0) {
         return false;
     }
@@ -136,6 +156,8 @@ static bool step(struct lab *lab)
         inject(lab, &lab->faults.list[lab->fault_at++]);
     } else if (at_us == engine_at_us) {
         flights_run_engine(lab, engine);
+    } else if (at_us == retry_at_us) {
+        flights_run_client(lab);
     } else {
         flights_arrive(lab);
     }
@@ -208,6 +230,7 @@ static void free_lab(struct lab *lab)
     if (lab->clients != NULL) {
         lab->clients->free_clients(lab->clients);
     }
+    queue_deinit(&lab->client_timers);
     gv_mem_free(GV_MEM_GENERAL, lab->flights);
     gv_mem_free(GV_MEM_GENERAL, lab->engines);
     gv_mem_free(GV_MEM_GENERAL, lab);
@@ -268,7 +291,8 @@ bool lab_run_agents(const struct lab_options *options, const struct lab_contende
     if (lab == NULL) {
         return false;
     }
-    corpus_open(&corpus, shape->shared_count, shape->shared_tokens);
+    corpus_open(&corpus, shape->shared_count * lab_model_count(&options->agents),
+                shape->shared_tokens);
     lab->span_us = (uint64_t)(options->end_s * 1e6);
     lab->stops_at_us = lab->span_us;
     lab->counts_from_us = (uint64_t)(options->agents.warm_up_s * 1e6);

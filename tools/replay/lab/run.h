@@ -12,12 +12,17 @@
 #include "clients.h"
 #include "faults.h"
 #include "fleet.h"
+#include "vinesim/world/queue.h"
+
+#define LAB_BETWEEN_TRIES (LAB_HELD - 1) /* instead of an engine: the request is at its client */
 
 /* A request in flight. */
 struct flight {
     struct lab_job job;
     struct lab_turn turn;
-    uint64_t arrived_us, sent_us;
+    uint64_t arrived_us, sent_us; /* its first try at a router, and its last one to an engine */
+    uint64_t client_at_us;        /* when its client gives up or tries again; LAB_NEVER */
+    uint32_t timeouts;
     uint64_t bytes;            /* that its router counts as queued; 0 from the first token on */
     uint64_t predicted_tokens; /* that the router expected to be cached */
     uint32_t router;
@@ -56,6 +61,8 @@ struct lab {
     struct flight **flights; /* owned, one by one, because engines keep pointers to them */
     uint32_t flight_count, flight_capacity, free_flight;
     uint32_t held_count; /* flights that wait in routers */
+    struct queue
+        client_timers; /* number: a client_at_us, which may be outdated; node: the flight */
     struct gv_prng prng;
     uint64_t now_us;
     uint64_t span_us;        /* of the arrivals */
@@ -78,6 +85,11 @@ void flights_take_released(struct lab *lab);
 void flights_run_engine(struct lab *lab, uint32_t number);
 /** An engine or a router has stopped; the other number is LAB_NONE. */
 void flights_fail_over(struct lab *lab, uint32_t engine, uint32_t router);
+/** All routers have stopped. The clients send their requests again after a moment. */
+void flights_cut_all(struct lab *lab);
+/** When a client may give up a try or begin the next; LAB_NEVER. */
+uint64_t flights_client_due(const struct lab *lab);
+void flights_run_client(struct lab *lab);
 /** The run is over: count the requests that are unfinished, and take them from their engines. */
 void flights_stop(struct lab *lab);
 
@@ -87,6 +99,7 @@ void tally_arrival(struct lab *lab);
 void tally_release(struct lab *lab, const struct flight *flight, enum gv_hold_reason reason);
 void tally_first_token(struct lab *lab, const struct flight *flight, uint64_t at_us);
 void tally_last_token(struct lab *lab, const struct flight *flight, uint64_t at_us);
+void tally_timeout(struct lab *lab, const struct flight *flight);
 /** A request leaves the run: answered, failed or unfinished. */
 void tally_leave(struct lab *lab, const struct flight *flight);
 /** Compute the result. */

@@ -238,7 +238,19 @@ static bool read_lines(json_t *agents, FILE *file, const char *name)
     return good;
 }
 
-bool sessions_read(struct session_library *library, const char *file)
+/* `numbers` has the number of each original session that was asked for so far. */
+static bool is_in_half(json_t *numbers, const json_t *lines, enum session_half half)
+{
+    const char *trace = json_string_value(json_object_get(json_array_get(lines, 0), "trace"));
+    if (json_object_get(numbers, trace) == NULL) {
+        json_t *number = json_integer((json_int_t)json_object_size(numbers));
+        (void)json_object_set_new_nocheck(numbers, trace, number);
+    }
+    bool is_even = json_integer_value(json_object_get(numbers, trace)) % 2 == 0;
+    return half == SESSIONS_ALL || is_even == (half == SESSIONS_TUNE);
+}
+
+bool sessions_read(struct session_library *library, const char *file, enum session_half half)
 {
     *library = (struct session_library){.starts = NULL};
     FILE *stream = fopen(file, "r");
@@ -247,15 +259,18 @@ bool sessions_read(struct session_library *library, const char *file)
         return false;
     }
     json_t *agents = json_object(); /* it keeps the order of insertion */
+    json_t *numbers = json_object();
     bool good = read_lines(agents, stream, file);
     (void)fclose(stream);
     add_start(library);
     for (void *at = json_object_iter(agents); good && at != NULL;
          at = json_object_iter_next(agents, at)) {
-        if (json_array_size(json_object_iter_value(at)) >= TURNS_MIN) {
-            add_session(library, json_object_iter_value(at));
+        const json_t *lines = json_object_iter_value(at);
+        if (is_in_half(numbers, lines, half) && json_array_size(lines) >= TURNS_MIN) {
+            add_session(library, lines);
         }
     }
+    json_decref(numbers);
     json_decref(agents);
     if (good && library->count == 0) {
         (void)fprintf(stderr, "replay lab: %s: no session has %d turns\n", file, TURNS_MIN);

@@ -45,6 +45,13 @@ struct session_library {
     size_t count, capacity;
 };
 
+/* The sessions of a trace are numbered from 0 as they first appear. Subagents go with theirs. */
+enum session_half {
+    SESSIONS_ALL = 0,
+    SESSIONS_TUNE, /* the even ones */
+    SESSIONS_TEST  /* the odd ones */
+};
+
 /* Where sessions come from. */
 struct session_source {
     struct session_shape shape;            /* with a library only its two limits count */
@@ -62,7 +69,7 @@ struct session_means {
 
 /** Read the sessions of more than three turns from an agentic trace. Each agent of a session is a
  * session of its own. False: a message was printed. */
-bool sessions_read(struct session_library *library, const char *file);
+bool sessions_read(struct session_library *library, const char *file, enum session_half half);
 void sessions_free(struct session_library *library);
 
 /** Replace the turns of `list` by those of a random session. Aborts when out of memory. */

@@ -89,7 +89,16 @@ void tally_last_token(struct lab *lab, const struct flight *flight, uint64_t at_
     served->tokens += (uint64_t)GV_QUEUE_OUTPUT_WEIGHT * flight->job.work.output_tokens;
     if (!flight->turn.is_chat) {
         served->turns += 1;
+        result->turns.output_tokens += flight->job.work.output_tokens;
         gv_hist_add(&result->last_us, at_us - flight->arrived_us);
+    }
+}
+
+void tally_timeout(struct lab *lab, const struct flight *flight)
+{
+    if (counts(lab)) {
+        lab->result->turns.timeouts += 1;
+        lab->result->turns.failed_sessions += flight->turn.is_given_up;
     }
 }
 
