@@ -1,6 +1,4 @@
-/*
- * codec.c - see codec.h.
- */
+/* codec.c - see codec.h. */
 #include "gossip/codec.h"
 
 #include "gossip/limits.h"
@@ -221,7 +219,8 @@ static bool notice_fits(const Mesh__QueueNotice *notice)
 {
     return key_fits(notice->key) && notice->sent_ms <= GV_SEQUENCE_MAX &&
            notice->n_waiting == GV_GOSSIP_CLASSES && notice->n_flows <= GV_GOSSIP_FLOWS_MAX &&
-           notice->n_services == notice->n_flows && notice->n_release_ages_ms == notice->n_flows;
+           notice->n_services == notice->n_flows && notice->n_release_ages_ms == notice->n_flows &&
+           notice->n_places <= GV_GOSSIP_PLACES_MAX && notice->n_place_ages_ms == notice->n_places;
 }
 
 static bool node_state_fits(const Mesh__NodeState *state)

@@ -67,6 +67,8 @@ static void check_notice(const Mesh__QueueNotice *notice)
     GV_ASSERT(notice->n_waiting == GV_GOSSIP_CLASSES && notice->n_flows <= GV_GOSSIP_FLOWS_MAX);
     GV_ASSERT(notice->n_services == notice->n_flows);
     GV_ASSERT(notice->n_release_ages_ms == notice->n_flows);
+    GV_ASSERT(notice->n_places <= GV_GOSSIP_PLACES_MAX);
+    GV_ASSERT(notice->n_place_ages_ms == notice->n_places);
 }
 
 static void try_message(struct gv_arena *arena, struct gv_slice bytes)

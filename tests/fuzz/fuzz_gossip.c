@@ -10,6 +10,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/gossip/engine.h"
 #include "mesh/sync/queue_sync.h"
+#include "routing/admission/places.h"
 
 #include <string.h>
 
@@ -48,16 +49,23 @@ static void deep_digest(void *owner, uint8_t digest[16])
 static const struct gv_now now = {.now_ms = 1000, .wall_ms = UINT64_C(1767225600000)};
 
 static struct gv_queues *queues;
+static struct gv_queued request;
 
 static void notice_heard(void *owner, const char *node, const struct gv_gossip_notice *notice)
 {
     (void)owner;
     gv_queue_sync_receive(queues, node, notice, now.wall_ms);
+    if (notice != NULL && notice->place_count > 0) {
+        /* No fuzzer would guess the number of the place that the waiting request has. */
+        struct gv_gossip_notice aimed = *notice;
+        aimed.places[0] = gv_places_id(&request);
+        gv_queue_sync_receive(queues, node, &aimed, now.wall_ms);
+    }
 }
 
-static void on_first(struct gv_queued *request)
+static void on_first(struct gv_queued *first)
 {
-    GV_ASSERT(gv_queued_is_waiting(request));
+    GV_ASSERT(gv_queued_is_waiting(first));
 }
 
 /* Process the output of the engine, which must respect its own limits. */
@@ -128,8 +136,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     struct gv_slice rest = gv_slice_of(data + 1, size - 1);
     struct gv_gossip *gossip = make(&sum);
-    struct gv_queued request = {.sender = {.weight = 1, .priority = GV_PRIORITY_DEFAULT},
-                                .on_first = on_first};
+    request = (struct gv_queued){.sender = {.weight = 1, .priority = GV_PRIORITY_DEFAULT},
+                                 .on_first = on_first,
+                                 .fingerprint = 1};
     uint32_t again_ms;
     GV_ASSERT(gv_queues_new(&queues) == GV_OK);
     GV_ASSERT(gv_queues_hold(queues, "regular::m", &request, GV_HOLD_MEMORY, now.wall_ms,
@@ -147,6 +156,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     gv_gossip_tick(gossip, later);
     GV_ASSERT(gv_queue_sync_tick(queues, gossip, later));
     drain(gossip);
+    GV_ASSERT(gv_queues_hold(queues, "regular::m", &request, GV_HOLD_MEMORY, later.wall_ms,
+                             &again_ms) == GV_OK);
+    GV_ASSERT(request.since_ms > 0 && request.since_ms <= now.wall_ms);
     /* Whatever the peer has said, it holds no request once it is silent. */
     GV_ASSERT(gv_queues_standing(queues, "regular::m", &request, later.wall_ms).position ==
               GV_POSITION_FIRST);

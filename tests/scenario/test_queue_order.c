@@ -116,6 +116,30 @@ static void the_order_holds_in_a_mesh_that_relays(void)
     end();
 }
 
+/* The retries come at once, so the first is there before any news of its place. */
+static void a_retry_at_any_node_stays_ahead_whatever_the_clocks_say(void)
+{
+    begin(4);
+    world_set_clock(world, 1, -20000);
+    world_set_clock(world, 2, 20000);
+    requests[0].fingerprint = 7;
+    hold(0);
+    run(500);
+    hold(3);
+    for (uint32_t i = 1; i < 3; i++) {
+        run(500);
+        leave(i - 1);
+        requests[i].fingerprint = 7;
+        hold(i);
+        CU_ASSERT_EQUAL(is_first(i), i == 2);
+        run(50);
+        hold(i);
+        run(50);
+        CU_ASSERT(is_first(i) && !is_first(3));
+    }
+    end();
+}
+
 static void nothing_is_sent_while_nobody_waits(void)
 {
     begin(3);
@@ -183,6 +207,7 @@ static void credit_grows_with_time_while_several_nodes_wait(void)
 GV_SUITE("scenario/queue_order",
          GV_CASE(the_turn_passes_between_nodes_within_milliseconds_whatever_their_clocks_say),
          GV_CASE(the_order_holds_in_a_mesh_that_relays),
+         GV_CASE(a_retry_at_any_node_stays_ahead_whatever_the_clocks_say),
          GV_CASE(nothing_is_sent_while_nobody_waits), GV_CASE(a_node_that_leaves_holds_nobody),
          GV_CASE(both_sides_of_a_partition_go_on_and_find_one_order_afterwards),
          GV_CASE(credit_grows_with_time_while_several_nodes_wait))

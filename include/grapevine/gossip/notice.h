@@ -11,6 +11,7 @@
 
 #define GV_GOSSIP_CLASSES        4
 #define GV_GOSSIP_FLOWS_MAX      64
+#define GV_GOSSIP_PLACES_MAX     64
 #define GV_GOSSIP_NOTICE_LATE_MS 2000 /* a notice that is delayed by so much is dropped */
 
 /* The requests that wait at one node for one key; QueueNotice in proto/mesh.proto explains it. */
@@ -25,6 +26,9 @@ struct gv_gossip_notice {
     uint64_t flows[GV_GOSSIP_FLOWS_MAX];
     uint64_t services[GV_GOSSIP_FLOWS_MAX];
     uint32_t release_ages_ms[GV_GOSSIP_FLOWS_MAX];
+    uint32_t place_count; /* in each of the next two */
+    uint64_t places[GV_GOSSIP_PLACES_MAX];
+    uint32_t place_ages_ms[GV_GOSSIP_PLACES_MAX];
 };
 
 /** Notices are paced as loads are. When it is time, any number of them may be sent, each at once.

@@ -61,6 +61,14 @@ struct gv_plan {
     struct gv_plan_leg legs[GV_PLAN_LEGS_MAX];
 };
 
+/** The fingerprint of the whole prompt; 0: the policy needs none. The length tells prompts apart
+ * that are longer than a chain. */
+static inline uint64_t gv_plan_fingerprint(const struct gv_plan *plan)
+{
+    const struct gv_plan_leg *leg = &plan->legs[0];
+    return leg->count > 0 ? leg->chain[leg->count - 1] + plan->text_bytes : 0;
+}
+
 /** `worker` has refused the request as too long. From now on, only workers are eligible whose
  * context is known to be longer. */
 static inline void gv_plan_need_longer_context(struct gv_plan *plan, const struct gv_worker *worker)

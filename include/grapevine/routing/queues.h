@@ -13,6 +13,10 @@
  * better one. A notice that is not renewed is forgotten. So whatever goes wrong in the mesh
  * releases requests, and never holds them.
  *
+ * Clients give up and send the same request again, to any node. So a request that leaves unserved
+ * keeps its place: all nodes remember, by its sender and the fingerprint of its prompt, since when
+ * it has waited, and rank the next such request by that. A release uses the place up.
+ *
  * For the first attempt of a request, with the key of its first leg:
  *
  *     query.standing = gv_queues_standing()
@@ -21,9 +25,10 @@
  *         placed:          gv_queues_charge() with its uncached tokens; gv_queues_release()
  *         anything else:   gv_queues_leave()
  *     at the end of the answer: gv_queues_charge() with GV_QUEUE_OUTPUT_WEIGHT x its tokens
+ *     if it ends without any answer: gv_queues_leave()
  *
- * While no key has a queue, none of these calls takes the lock. Pure: all times are arguments, of
- * the wall clock. A node has one instance. Any thread.
+ * While there is no queue and no place, none of these calls takes the lock. Pure: all times are
+ * arguments, of the wall clock. A node has one instance. Any thread.
  */
 #ifndef GV_ROUTING_QUEUES_H
 #define GV_ROUTING_QUEUES_H
@@ -38,9 +43,15 @@
 #define GV_QUEUES_MAX 1024u
 /* Limit of waiting: Pairs of tenant and class (flows) that one queue tells apart. Beyond: Further
  * tenants share one flow in each class. */
-#define GV_QUEUE_FLOWS_MAX  1024u
-#define GV_QUEUE_NODES_MAX  1024u /* whose notices are kept for one key */
-#define GV_QUEUE_RETURN_MAX 64u   /* a request that waits again finds its place among so many */
+#define GV_QUEUE_FLOWS_MAX 1024u
+#define GV_QUEUE_NODES_MAX 1024u /* whose notices are kept for one key */
+/* Limit of waiting: Requests that have left a queue unserved and whose places a node keeps for a
+ * retry. Beyond: The place that was left first is forgotten. */
+#define GV_QUEUE_PLACES_MAX 65536u
+/* Limit of waiting, in ms: The time for which a place is kept. Beyond: A retry joins the
+ * end of the queue. */
+#define GV_QUEUE_PLACE_MS    120000u
+#define GV_NOTICE_PLACES_MAX 64u /* further ones go into the next notice */
 /* Limit of waiting: Flows of a queue of which a node tells the others. Beyond: It tells of those
  * with the most service. */
 #define GV_NOTICE_FLOWS_MAX    64u
@@ -90,7 +101,7 @@ uint64_t gv_queues_tenant(struct gv_slice name);
 struct gv_queues;
 struct gv_queue_flow;
 
-/* A request as the queues see it. The caller sets the first three members and zeroes the others,
+/* A request as the queues see it. The caller sets the first four members and zeroes the others,
  * and keeps the memory in place while it waits. Only one thread passes it to the functions below.
  */
 struct gv_queued {
@@ -100,9 +111,10 @@ struct gv_queued {
      * the request has looked, and never after the request has left. */
     void (*on_first)(struct gv_queued *request);
     const char *tenant_name; /* borrowed while it waits, and read on any thread; may be NULL */
+    uint64_t fingerprint;    /* of its prompt, the same on all nodes; 0: it keeps no place */
     struct gv_list link;
     struct gv_queue_flow *flow; /* borrowed; NULL: it does not wait */
-    uint64_t since_ms; /* when it first began to wait; by this it is ranked if it returns */
+    uint64_t since_ms; /* its rank: when it, or an earlier try of its client, began to wait */
     enum gv_hold_reason reason; /* of the last hold */
 };
 
@@ -137,11 +149,11 @@ GV_MUST_USE enum gv_err gv_queues_hold(struct gv_queues *queues, const char *key
                                        struct gv_queued *request, enum gv_hold_reason reason,
                                        uint64_t wall_ms, uint32_t *again_ms);
 
-/** The request was placed, with this verdict on its first leg. Nothing happens unless it waits. */
+/** The request was placed, with this verdict on its first leg, whether it has waited or not. */
 void gv_queues_release(struct gv_queues *queues, struct gv_queued *request,
                        const struct gv_hold *hold, uint64_t wall_ms);
 
-/** The request gives up its place. Nothing happens unless it waits. */
+/** The request leaves unserved, also after a release. If it has a rank, its place is kept. */
 void gv_queues_leave(struct gv_queues *queues, struct gv_queued *request, uint64_t wall_ms);
 
 /** Count `tokens` as service to the sender of any request, whether it has waited or not. */
@@ -160,7 +172,13 @@ struct gv_notice_flow {
     uint64_t released_ms; /* when the node last let one of its requests go; 0: never */
 };
 
-/* What a node tells the others about one key. It replaces the one before. */
+struct gv_notice_place {
+    uint64_t id;       /* of sender and prompt */
+    uint64_t since_ms; /* 0: the place is used up */
+};
+
+/* What a node tells the others about one key. It replaces the one before, but for the places: each
+ * is told once, and belongs to no key. */
 struct gv_queue_notice {
     char key[GV_KEY_MAX];
     uint32_t waiting[GV_PRIORITY_COUNT]; /* requests at the node; all 0: the next five are 0 */
@@ -174,6 +192,8 @@ struct gv_queue_notice {
     uint64_t due_ms, urgent_due_ms;
     uint32_t flow_count;
     struct gv_notice_flow flows[GV_NOTICE_FLOWS_MAX];
+    uint32_t place_count;
+    struct gv_notice_place places[GV_NOTICE_PLACES_MAX];
 };
 
 /**
@@ -186,7 +206,7 @@ bool gv_queues_tick(struct gv_queues *queues, uint64_t wall_ms,
                     void *owner);
 
 /** A notice of another node has arrived; `node` is any number that stands for that node alone. Its
- * numbers need not be sane, but `key` is terminated, and `reason` and `flow_count` are in range.
+ * numbers need not be sane, but `key` is terminated, and `reason` and the counts are in range.
  * Its times are dated by this node's clock: nodes that disagree about the age of a request could
  * wait for each other. */
 void gv_queues_hear(struct gv_queues *queues, uint64_t node, const struct gv_queue_notice *notice,

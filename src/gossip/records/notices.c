@@ -19,7 +19,8 @@ void gv_gossip_send_notice(struct gv_gossip *gossip, const struct gv_gossip_noti
 {
     char key[GV_GOSSIP_KEY_MAX + 1];
     bool fits = gv_slice_copy_text(notice->key, key, sizeof key);
-    GV_ASSERT(fits && notice->flow_count <= GV_GOSSIP_FLOWS_MAX);
+    GV_ASSERT(fits && notice->flow_count <= GV_GOSSIP_FLOWS_MAX &&
+              notice->place_count <= GV_GOSSIP_PLACES_MAX);
     if (key[0] == '\0') {
         return; /* peers would close their sessions */
     }
@@ -47,6 +48,10 @@ void gv_gossip_send_notice(struct gv_gossip *gossip, const struct gv_gossip_noti
     message.n_flows = copy.flow_count;
     message.n_services = copy.flow_count;
     message.n_release_ages_ms = copy.flow_count;
+    message.places = copy.places;
+    message.place_ages_ms = copy.place_ages_ms;
+    message.n_places = copy.place_count;
+    message.n_place_ages_ms = copy.place_count;
     Mesh__NodeState state = MESH__NODE_STATE__INIT;
     state.notice = &message;
     gv_records_broadcast(gossip, &state);
@@ -75,6 +80,7 @@ static bool is_late(struct gv_notices_peer *notices, uint64_t sent_ms, uint64_t 
 static void decode(const Mesh__QueueNotice *message, struct gv_gossip_notice *notice)
 {
     GV_ASSERT(message->n_flows <= GV_GOSSIP_FLOWS_MAX && message->n_waiting == GV_GOSSIP_CLASSES);
+    GV_ASSERT(message->n_places <= GV_GOSSIP_PLACES_MAX);
     *notice = (struct gv_gossip_notice){.key = gv_slice_text(message->key),
                                         .first_flow = message->first_flow,
                                         .first_age_ms = message->first_age_ms,
@@ -83,12 +89,17 @@ static void decode(const Mesh__QueueNotice *message, struct gv_gossip_notice *no
                                         .reason = message->reason,
                                         .due_in_ms = message->due_in_ms,
                                         .urgent_due_in_ms = message->urgent_due_in_ms,
-                                        .flow_count = (uint32_t)message->n_flows};
+                                        .flow_count = (uint32_t)message->n_flows,
+                                        .place_count = (uint32_t)message->n_places};
     memcpy(notice->waiting, message->waiting, sizeof notice->waiting);
     for (size_t i = 0; i < message->n_flows; i++) {
         notice->flows[i] = message->flows[i];
         notice->services[i] = message->services[i];
         notice->release_ages_ms[i] = message->release_ages_ms[i];
+    }
+    for (size_t i = 0; i < message->n_places; i++) {
+        notice->places[i] = message->places[i];
+        notice->place_ages_ms[i] = message->place_ages_ms[i];
     }
 }
 

@@ -8,6 +8,7 @@
 
 _Static_assert(GV_GOSSIP_CLASSES == GV_PRIORITY_COUNT, "the same classes, in order");
 _Static_assert(GV_GOSSIP_FLOWS_MAX == GV_NOTICE_FLOWS_MAX, "every flow of a notice travels");
+_Static_assert(GV_GOSSIP_PLACES_MAX == GV_NOTICE_PLACES_MAX, "and every place");
 _Static_assert(GV_GOSSIP_NOTICE_LATE_MS <= GV_NOTICE_STALE_MS, "none is stale when it arrives");
 
 /* Something that has never happened has the time 0, and the greatest age. */
@@ -56,12 +57,17 @@ static void send_notice(void *owner, const struct gv_queue_notice *from)
                                       .reason = from->reason,
                                       .due_in_ms = offset_of(from->due_ms, wall_ms),
                                       .urgent_due_in_ms = offset_of(from->urgent_due_ms, wall_ms),
-                                      .flow_count = from->flow_count};
+                                      .flow_count = from->flow_count,
+                                      .place_count = from->place_count};
     memcpy(notice.waiting, from->waiting, sizeof notice.waiting);
     for (uint32_t i = 0; i < from->flow_count; i++) {
         notice.flows[i] = from->flows[i].id;
         notice.services[i] = from->flows[i].service;
         notice.release_ages_ms[i] = age_of(from->flows[i].released_ms, wall_ms);
+    }
+    for (uint32_t i = 0; i < from->place_count; i++) {
+        notice.places[i] = from->places[i].id;
+        notice.place_ages_ms[i] = age_of(from->places[i].since_ms, wall_ms);
     }
     gv_gossip_send_notice(sending->gossip, &notice, sending->now);
 }
@@ -83,7 +89,7 @@ void gv_queue_sync_receive(struct gv_queues *queues, const char *node,
         gv_queues_forget(queues, number);
         return;
     }
-    GV_ASSERT(from->flow_count <= GV_NOTICE_FLOWS_MAX);
+    GV_ASSERT(from->flow_count <= GV_NOTICE_FLOWS_MAX && from->place_count <= GV_NOTICE_PLACES_MAX);
     struct gv_queue_notice notice = {
         .first_flow = from->first_flow,
         .first_since_ms = time_of(from->first_age_ms, wall_ms),
@@ -93,11 +99,16 @@ void gv_queue_sync_receive(struct gv_queues *queues, const char *node,
         .reason = from->reason < GV_HOLD_COUNT ? (enum gv_hold_reason)from->reason : GV_HOLD_TURN,
         .due_ms = time_at(from->due_in_ms, wall_ms),
         .urgent_due_ms = time_at(from->urgent_due_in_ms, wall_ms),
-        .flow_count = from->flow_count};
+        .flow_count = from->flow_count,
+        .place_count = from->place_count};
     memcpy(notice.waiting, from->waiting, sizeof notice.waiting);
     for (uint32_t i = 0; i < from->flow_count; i++) {
         notice.flows[i] = (struct gv_notice_flow){from->flows[i], from->services[i],
                                                   time_of(from->release_ages_ms[i], wall_ms)};
+    }
+    for (uint32_t i = 0; i < from->place_count; i++) {
+        notice.places[i] =
+            (struct gv_notice_place){from->places[i], time_of(from->place_ages_ms[i], wall_ms)};
     }
     if (gv_slice_copy_text(from->key, notice.key, sizeof notice.key)) {
         gv_queues_hear(queues, number, &notice, wall_ms);

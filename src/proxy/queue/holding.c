@@ -7,7 +7,11 @@
 #include "proxy/queue/exemption.h"
 #include "proxy/request/gate.h"
 #include "proxy/request/legs.h"
+#include "proxy/request/request_body.h"
 #include "proxy/request/waiting.h"
+
+_Static_assert(2 * GV_HOLDING_RETRY_AFTER_MAX_S * 1000 <= GV_QUEUE_PLACE_MS,
+               "a client that obeys Retry-After and adds its own pause still finds its place");
 
 /* ---- whose request it is, and its service ---- */
 
@@ -31,6 +35,7 @@ static void identify(struct gv_request *request)
     holding->queued.sender =
         gv_sender_of(config, holding->tenant, gv_sender_asked_class(config, &client->head));
     holding->queued.on_first = on_first;
+    holding->queued.fingerprint = gv_plan_fingerprint(&request->plan);
     gv_list_init(&holding->wakeup);
     if (holding->tenant.len > 0) {
         (void)gv_slice_copy_text(holding->tenant, holding->tenant_name,
@@ -284,6 +289,10 @@ static bool hold_in_queue(struct gv_request *request, const struct gv_standing *
 {
     struct gv_holding *holding = &request->holding;
     uint32_t again_ms = 0;
+    if (holding->queued.fingerprint == 0) { /* its policy has not hashed the prompt */
+        holding->queued.fingerprint = gv_request_body_fingerprint(request->proxy->shared->secret,
+                                                                  gv_buf_slice(&request->body));
+    }
     if (gv_queues_hold(request->proxy->shared->queues, holding->key, &holding->queued, reason,
                        gv_clock_wall_ms(), &again_ms) != GV_OK) {
         return false;
@@ -307,6 +316,10 @@ static enum gv_problem go(struct gv_request *request, enum gv_problem problem, e
     if (gv_holding_is_waiting(&request->holding)) {
         end = hold->is_forced ? GV_WAIT_END_FORCED : end;
         end_wait(request, is_placed ? end : GV_WAIT_END_FAILED, is_placed ? hold : NULL);
+    } else if (is_placed && request->proxy->shared->queues != NULL) {
+        /* It may be the retry of one that has waited. */
+        gv_queues_release(request->proxy->shared->queues, &request->holding.queued, hold,
+                          gv_clock_wall_ms());
     }
     return problem;
 }
@@ -382,7 +395,7 @@ void gv_holding_follow_plan(struct gv_request *request)
     }
 }
 
-void gv_holding_finish(struct gv_request *request)
+void gv_holding_finish(struct gv_request *request, bool is_unserved)
 {
     const struct gv_usage *usage = &request->usage;
     if (gv_holding_is_waiting(&request->holding)) {
@@ -392,6 +405,9 @@ void gv_holding_finish(struct gv_request *request)
         uint64_t pieces = request->plan.stream ? usage->piece_count : 0;
         uint64_t tokens = usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : pieces;
         charge(request, (tokens < UINT32_MAX ? tokens : UINT32_MAX) * GV_QUEUE_OUTPUT_WEIGHT);
+        if (is_unserved && request->holding.queued.since_ms > 0) {
+            leave_queue(request, NULL);
+        }
     }
 }
 

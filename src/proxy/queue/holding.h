@@ -79,8 +79,9 @@ void gv_holding_follow_plan(struct gv_request *request);
 /** The model of the plan does not serve the request now. It is counted once for each model. */
 void gv_holding_note_unserved(struct gv_request *request);
 
-/** The request ends: it leaves its queue, and its answer counts as service. Before it is logged. */
-void gv_holding_finish(struct gv_request *request);
+/** The request ends: it leaves its queue, and its answer counts as service. Before it is logged.
+ * `is_unserved`: its client has nothing of an answer, and may try again. */
+void gv_holding_finish(struct gv_request *request, bool is_unserved);
 
 /** GV_MESSAGE_FIRST has arrived. */
 void gv_holding_wake_firsts(struct gv_proxy *proxy);

@@ -505,7 +505,9 @@ static void finish(struct gv_request *request, const struct gv_retry_effects *ef
     struct gv_client *client = request->client;
     struct gv_ending ending = gv_ending_send(request, effects);
     client->request = NULL;
-    gv_holding_finish(request);
+    gv_holding_finish(request,
+                      !request->retry.has_begun && (ending.outcome == GV_OUTCOME_CLIENT_GONE ||
+                                                    ending.outcome == GV_OUTCOME_PROBLEM));
     gv_completion_record(request, ending.outcome);
     gv_request_end(request);
     gv_ending_leave(client, ending);

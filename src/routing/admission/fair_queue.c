@@ -134,16 +134,30 @@ enum gv_hold_reason gv_fair_queue_reason(const struct gv_fair_queue *queue)
 
 /* ---- requests ---- */
 
-/* The link before which a request belongs that has waited before. It was near the front then. */
+/* The link before which a request belongs that has waited before. That is usually near the front.
+ */
 static struct gv_list *find_old_place(struct gv_queue_flow *flow, uint64_t since_ms)
 {
     struct gv_list *at = flow->requests.next;
-    for (uint32_t i = 0; i < GV_QUEUE_RETURN_MAX && at != &flow->requests; i++, at = at->next) {
-        if (GV_CONTAINER(at, struct gv_queued, link)->since_ms > since_ms) {
-            return at;
-        }
+    while (at != &flow->requests &&
+           GV_CONTAINER(at, struct gv_queued, link)->since_ms <= since_ms) {
+        at = at->next;
     }
-    return &flow->requests;
+    return at;
+}
+
+void gv_fair_queue_backdate(struct gv_queued *request, uint64_t since_ms, uint64_t wall_ms)
+{
+    if (since_ms == 0 || (request->since_ms > 0 && request->since_ms <= since_ms)) {
+        return;
+    }
+    request->since_ms = since_ms;
+    if (request->flow != NULL) {
+        gv_list_remove(&request->link);
+        gv_list_add(find_old_place(request->flow, since_ms), &request->link);
+        request->flow->queue->has_news = true;
+        find_first(request->flow->queue, wall_ms);
+    }
 }
 
 enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *request,

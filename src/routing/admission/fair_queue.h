@@ -47,6 +47,8 @@ enum gv_hold_reason gv_fair_queue_reason(const struct gv_fair_queue *queue);
 /** Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_fair_queue_add(struct gv_fair_queue *queue, struct gv_queued *request,
                                           uint64_t wall_ms);
+/** Rank a request, which may wait, by `since_ms`, unless that is 0 or no better than its rank. */
+void gv_fair_queue_backdate(struct gv_queued *request, uint64_t since_ms, uint64_t wall_ms);
 /** `hold` is the verdict with which it was placed; NULL: it was not. */
 void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold, uint64_t wall_ms);
 

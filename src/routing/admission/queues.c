@@ -3,6 +3,7 @@
 
 #include "grapevine/base/lock.h"
 #include "routing/admission/fair_queue.h"
+#include "routing/admission/places.h"
 #include <stdatomic.h>
 #include <stdio.h>
 
@@ -15,8 +16,9 @@
 
 struct gv_queues {
     struct gv_mutex lock;
-    struct gv_map by_key;   /* struct gv_fair_queue, owned */
-    _Atomic uint32_t count; /* of by_key, for those who do not hold the lock */
+    struct gv_map by_key; /* struct gv_fair_queue, owned */
+    struct gv_places places;
+    _Atomic uint32_t count; /* of queues and places, for those who do not hold the lock */
     _Atomic bool is_suspended;
 };
 
@@ -71,6 +73,7 @@ enum gv_err gv_queues_new(struct gv_queues **queues)
     }
     gv_mutex_init(&made->lock);
     gv_map_init(&made->by_key, GV_MEM_REQUEST, GV_QUEUES_MAX, NULL);
+    gv_places_init(&made->places);
     *queues = made;
     return GV_OK;
 }
@@ -93,6 +96,7 @@ void gv_queues_free(struct gv_queues *queues)
         gv_fair_queue_free(queue);
     }
     gv_map_deinit(&queues->by_key);
+    gv_places_deinit(&queues->places);
     gv_mutex_deinit(&queues->lock);
     gv_mem_free(GV_MEM_GENERAL, queues);
 }
@@ -104,7 +108,8 @@ static bool has_any(const struct gv_queues *queues)
 
 static void update_count(struct gv_queues *queues)
 {
-    atomic_store_explicit(&queues->count, (uint32_t)queues->by_key.count, memory_order_relaxed);
+    size_t count = queues->by_key.count + queues->places.by_id.count;
+    atomic_store_explicit(&queues->count, (uint32_t)count, memory_order_relaxed);
 }
 
 static struct gv_fair_queue *find_queue(const struct gv_queues *queues, const char *key)
@@ -188,6 +193,12 @@ struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
     return standing;
 }
 
+/* Since when an earlier try of the request has waited; 0: no place is kept for it. */
+static uint64_t kept_since(const struct gv_queues *queues, const struct gv_queued *request)
+{
+    return request->fingerprint != 0 ? gv_places_since(&queues->places, gv_places_id(request)) : 0;
+}
+
 static uint32_t note_hold(struct gv_queued *request, enum gv_hold_reason reason)
 {
     struct gv_fair_queue *queue = request->flow->queue;
@@ -208,6 +219,8 @@ enum gv_err gv_queues_hold(struct gv_queues *queues, const char *key, struct gv_
 {
     enum gv_err err = GV_OK;
     gv_mutex_lock(&queues->lock);
+    /* This is asked at every look, because a retry may be quicker than the news of its place. */
+    gv_fair_queue_backdate(request, kept_since(queues, request), wall_ms);
     if (!gv_queued_is_waiting(request)) {
         struct gv_fair_queue *queue;
         err = open_queue(queues, key, wall_ms, &queue);
@@ -221,11 +234,22 @@ enum gv_err gv_queues_hold(struct gv_queues *queues, const char *key, struct gv_
 void gv_queues_release(struct gv_queues *queues, struct gv_queued *request,
                        const struct gv_hold *hold, uint64_t wall_ms)
 {
-    if (gv_queued_is_waiting(request)) {
-        gv_mutex_lock(&queues->lock);
-        gv_fair_queue_remove(request, hold, wall_ms);
-        gv_mutex_unlock(&queues->lock);
+    if (request->since_ms == 0 && !has_any(queues)) {
+        return;
     }
+    gv_mutex_lock(&queues->lock);
+    if (gv_queued_is_waiting(request)) {
+        gv_fair_queue_remove(request, hold, wall_ms);
+    }
+    /* A retry that goes at once takes over the rank, too: its client may give up again. */
+    uint64_t kept_ms = kept_since(queues, request);
+    gv_fair_queue_backdate(request, kept_ms, wall_ms);
+    if (hold != NULL ? kept_ms > 0 : request->since_ms > 0 && request->fingerprint != 0) {
+        struct gv_notice_place news = {gv_places_id(request), hold != NULL ? 0 : request->since_ms};
+        gv_places_note(&queues->places, news, true, wall_ms);
+        update_count(queues);
+    }
+    gv_mutex_unlock(&queues->lock);
 }
 
 void gv_queues_leave(struct gv_queues *queues, struct gv_queued *request, uint64_t wall_ms)
@@ -257,8 +281,8 @@ bool gv_queues_tick(struct gv_queues *queues, uint64_t wall_ms,
     }
     gv_mutex_lock(&queues->lock);
     size_t cursor = 0;
+    struct gv_queue_notice notice;
     for (struct gv_fair_queue *queue; (queue = next_queue(queues, &cursor)) != NULL;) {
-        struct gv_queue_notice notice;
         gv_fair_queue_tick(queue, wall_ms);
         if (publish != NULL && gv_fair_queue_tell(queue, wall_ms, &notice)) {
             publish(owner, &notice);
@@ -267,16 +291,26 @@ bool gv_queues_tick(struct gv_queues *queues, uint64_t wall_ms,
             gv_fair_queue_free(gv_map_take(&queues->by_key, gv_slice_text(queue->key)));
         }
     }
+    gv_places_expire(&queues->places, wall_ms);
+    while (publish != NULL && gv_places_tell(&queues->places, &notice)) {
+        publish(owner, &notice);
+    }
     update_count(queues);
+    bool has_queue = queues->by_key.count > 0;
     gv_mutex_unlock(&queues->lock);
-    return has_any(queues);
+    return has_queue;
 }
 
 void gv_queues_hear(struct gv_queues *queues, uint64_t node, const struct gv_queue_notice *notice,
                     uint64_t wall_ms)
 {
     GV_ASSERT(notice->flow_count <= GV_NOTICE_FLOWS_MAX && notice->reason < GV_HOLD_COUNT);
+    GV_ASSERT(notice->place_count <= GV_NOTICE_PLACES_MAX);
     gv_mutex_lock(&queues->lock);
+    for (uint32_t i = 0; i < notice->place_count; i++) {
+        gv_places_note(&queues->places, notice->places[i], false, wall_ms);
+    }
+    update_count(queues);
     struct gv_fair_queue *queue = find_queue(queues, notice->key);
     if (queue != NULL || (gv_notice_has_waiting(notice) &&
                           open_queue(queues, notice->key, wall_ms, &queue) == GV_OK)) {

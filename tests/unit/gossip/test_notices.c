@@ -69,7 +69,12 @@ static void a_notice_arrives_as_it_was_sent(void)
                                       .reason = 3,
                                       .due_in_ms = -8,
                                       .urgent_due_in_ms = INT32_MAX,
-                                      .flow_count = GV_GOSSIP_FLOWS_MAX};
+                                      .flow_count = GV_GOSSIP_FLOWS_MAX,
+                                      .place_count = GV_GOSSIP_PLACES_MAX};
+    for (uint32_t i = 0; i < GV_GOSSIP_PLACES_MAX; i++) {
+        notice.places[i] = UINT64_MAX - 2 * i;
+        notice.place_ages_ms[i] = UINT32_MAX - i;
+    }
     for (uint32_t i = 0; i < GV_GOSSIP_FLOWS_MAX; i++) {
         notice.flows[i] = UINT64_MAX - i;
         notice.services[i] = UINT64_C(1) << i;
@@ -87,6 +92,9 @@ static void a_notice_arrives_as_it_was_sent(void)
     CU_ASSERT(last.reason == 3 && last.due_in_ms == -8 && last.urgent_due_in_ms == INT32_MAX);
     CU_ASSERT_EQUAL(last.first_passed_ms, 5);
     CU_ASSERT_EQUAL(last.flow_count, GV_GOSSIP_FLOWS_MAX);
+    CU_ASSERT_EQUAL(last.place_count, GV_GOSSIP_PLACES_MAX);
+    CU_ASSERT(memcmp(last.places, notice.places, sizeof last.places) == 0);
+    CU_ASSERT(memcmp(last.place_ages_ms, notice.place_ages_ms, sizeof last.place_ages_ms) == 0);
     CU_ASSERT(memcmp(last.waiting, notice.waiting, sizeof last.waiting) == 0);
     CU_ASSERT(memcmp(last.flows, notice.flows, sizeof last.flows) == 0);
     CU_ASSERT(memcmp(last.services, notice.services, sizeof last.services) == 0);
@@ -126,6 +134,24 @@ static void a_notice_beyond_a_limit_is_malformed(void)
         notice.release_ages_ms = ages;
         notice.n_release_ages_ms = cases[i].ages;
         CU_ASSERT_EQUAL(deliver_notice(1, i + 1, notice), cases[i].err);
+    }
+    CU_ASSERT_EQUAL(heard_count, 1);
+    end();
+}
+
+static void too_many_places_or_one_without_an_age_are_malformed(void)
+{
+    static uint64_t places[GV_GOSSIP_PLACES_MAX + 1];
+    static uint32_t ages[GV_GOSSIP_PLACES_MAX + 1];
+    static const size_t counts[][2] = {{64, 64}, {65, 65}, {2, 1}, {1, 2}};
+    begin_with_a_peer();
+    for (size_t i = 0; i < sizeof counts / sizeof counts[0]; i++) {
+        Mesh__QueueNotice notice = plain_notice(0);
+        notice.places = places;
+        notice.n_places = counts[i][0];
+        notice.place_ages_ms = ages;
+        notice.n_place_ages_ms = counts[i][1];
+        CU_ASSERT_EQUAL(deliver_notice(1, i + 1, notice), i == 0 ? GV_OK : GV_EPROTO);
     }
     CU_ASSERT_EQUAL(heard_count, 1);
     end();
@@ -241,6 +267,7 @@ static void the_state_that_a_peer_requests_has_no_notice(void)
 
 GV_SUITE("gossip/notices", GV_CASE(a_notice_arrives_as_it_was_sent),
          GV_CASE(a_notice_beyond_a_limit_is_malformed),
+         GV_CASE(too_many_places_or_one_without_an_age_are_malformed),
          GV_CASE(a_repeated_or_overtaken_notice_is_dropped),
          GV_CASE(a_notice_that_lags_two_seconds_more_than_others_is_dropped),
          GV_CASE(a_clock_that_has_lost_seconds_is_believed_again_within_a_minute),

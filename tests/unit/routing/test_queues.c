@@ -334,31 +334,7 @@ static void views_say_who_waits_for_how_long_and_for_what(void)
     end(waiters, 2);
 }
 
-static void request_that_returns_keeps_its_place_unless_too_many_are_older(void)
-{
-    static struct waiter waiters[GV_QUEUE_RETURN_MAX + 2];
-    const uint32_t places[] = {0, 1, GV_QUEUE_RETURN_MAX - 1, GV_QUEUE_RETURN_MAX};
-    for (size_t at = 0; at < sizeof places / sizeof places[0]; at++) {
-        uint32_t back = places[at];
-        begin();
-        for (uint32_t i = 0; i < GV_QUEUE_RETURN_MAX + 2; i++) {
-            waiters[i] = waiter_of(0, GV_PRIORITY_DEFAULT);
-            hold(&waiters[i]);
-            (void)advance(1);
-        }
-        gv_queues_leave(queues, &waiters[back].queued, wall_ms);
-        hold(&waiters[back]);
-        CU_ASSERT_EQUAL(standing_of(&waiters[back]).waited_ms, GV_QUEUE_RETURN_MAX + 2 - back);
-        for (uint32_t i = 0; i < back; i++) {
-            release(&waiters[i], 0);
-        }
-        CU_ASSERT_EQUAL(is_first(&waiters[back]), back < GV_QUEUE_RETURN_MAX);
-        end(waiters, GV_QUEUE_RETURN_MAX + 2);
-    }
-}
-
-GV_SUITE("routing/queues", GV_CASE(request_that_returns_keeps_its_place_unless_too_many_are_older),
-         GV_CASE(requests_go_by_class_then_service_then_arrival),
+GV_SUITE("routing/queues", GV_CASE(requests_go_by_class_then_service_then_arrival),
          GV_CASE(a_queue_lasts_while_its_oldest_request_has_waited_long),
          GV_CASE(a_flow_that_is_passed_over_rises_by_a_class_each_period),
          GV_CASE(an_old_backlog_gets_one_turn_by_its_age_and_not_all),

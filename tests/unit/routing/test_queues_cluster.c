@@ -95,6 +95,9 @@ static void deliver(void)
         for (uint32_t k = 0; k < flight->notice.flow_count; k++) {
             date_anew(&flight->notice.flows[k].released_ms, flight);
         }
+        for (uint32_t k = 0; k < flight->notice.place_count; k++) {
+            date_anew(&flight->notice.places[k].since_ms, flight);
+        }
         gv_queues_hear(node->queues, flight->from, &flight->notice, wall_at(node));
         memmove(flight, &cluster.flights[--cluster.flight_count], sizeof *flight);
     }
@@ -149,6 +152,8 @@ static void arrive(struct node *node, struct waiter *waiter, bool is_flood)
     *waiter = waiter_of(tenant, is_flood ? GV_PRIORITY_INTERACTIVE
                                          : (enum gv_priority)below(GV_PRIORITY_COUNT));
     waiter->queued.sender.weight = 1 + (double)tenant;
+    waiter->queued.fingerprint =
+        is_flood ? 0 : below(3); /* so some are retries of those that left */
     CU_ASSERT_EQUAL(gv_queues_hold(node->queues, KEY, &waiter->queued, GV_HOLD_MEMORY,
                                    wall_at(node), &again_ms),
                     GV_OK);

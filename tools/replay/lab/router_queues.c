@@ -78,8 +78,10 @@ static struct gv_sender sender_of(const struct lab_agents *agents, const struct 
 uint32_t routers_admit(struct routed *request)
 {
     const struct lab_context *context = &request->grapevine->context;
-    request->queued = (struct gv_queued){
-        .sender = sender_of(&context->options->agents, &request->query), .on_first = on_first};
+    request->queued =
+        (struct gv_queued){.sender = sender_of(&context->options->agents, &request->query),
+                           .on_first = on_first,
+                           .fingerprint = gv_plan_fingerprint(&request->plan)};
     if (!context->contender->has_admission || request->query.avoid != LAB_NONE) {
         return routers_place(request, (struct gv_standing){.position = GV_POSITION_EXEMPT});
     }

@@ -123,7 +123,7 @@ void routers_handle_end(void *state, const struct lab_progress *end);
 uint32_t routers_admit(struct routed *request);
 bool routers_take_released(void *state, uint64_t now_us, struct lab_release *release);
 void routers_charge_answer(const struct routed *request, uint32_t output_tokens);
-/** The request gives up its place, if it waits. */
+/** The request ends without any answer. If it has waited, its place is kept for a retry. */
 void routers_leave(struct routed *request);
 
 /* router_time.c */

@@ -1,0 +1,102 @@
+/* places.c - see places.h. */
+#include "routing/admission/places.h"
+
+/* Places travel in notices of their own. No queue has this key and nobody waits in them, so nodes
+ * of version 0.3.0 make nothing of them. */
+#define NOTICE_KEY "places"
+
+struct place {
+    struct gv_list age_link, untold_link;
+    struct gv_notice_place news;
+    uint64_t noted_ms;
+};
+
+static struct place *oldest(const struct gv_places *places)
+{
+    return GV_CONTAINER(places->by_age.next, struct place, age_link);
+}
+
+static void drop(struct gv_places *places, struct place *place)
+{
+    (void)gv_map_take(&places->by_id, gv_slice_of(&place->news.id, sizeof place->news.id));
+    gv_list_remove(&place->age_link);
+    gv_list_remove(&place->untold_link);
+    gv_mem_free(GV_MEM_REQUEST, place);
+}
+
+void gv_places_init(struct gv_places *places)
+{
+    gv_map_init(&places->by_id, GV_MEM_REQUEST, GV_QUEUE_PLACES_MAX, NULL);
+    gv_list_init(&places->by_age);
+    gv_list_init(&places->untold);
+}
+
+void gv_places_deinit(struct gv_places *places)
+{
+    while (places->by_id.count > 0) {
+        drop(places, oldest(places));
+    }
+    gv_map_deinit(&places->by_id);
+}
+
+/* The class counts, too. Otherwise time spent in a low class would buy a rank in a high one. */
+uint64_t gv_places_id(const struct gv_queued *request)
+{
+    const uint64_t sender[2] = {request->sender.tenant, request->sender.priority};
+    return gv_siphash(sender, gv_slice_of(&request->fingerprint, sizeof request->fingerprint));
+}
+
+uint64_t gv_places_since(const struct gv_places *places, uint64_t id)
+{
+    const struct place *place = gv_map_find(&places->by_id, gv_slice_of(&id, sizeof id));
+    return place != NULL ? place->news.since_ms : 0;
+}
+
+void gv_places_note(struct gv_places *places, struct gv_notice_place news, bool is_own,
+                    uint64_t wall_ms)
+{
+    struct gv_slice id = gv_slice_of(&news.id, sizeof news.id);
+    struct place *place = gv_map_find(&places->by_id, id);
+    if (place == NULL) {
+        if (places->by_id.count == GV_QUEUE_PLACES_MAX) {
+            drop(places, oldest(places));
+        }
+        place = gv_mem_new(GV_MEM_REQUEST, sizeof *place);
+        if (place == NULL || gv_map_put(&places->by_id, id, place) != GV_OK) {
+            gv_mem_free(GV_MEM_REQUEST, place);
+            return;
+        }
+    }
+    uint64_t before_ms = place->news.since_ms > 0 ? place->news.since_ms : wall_ms;
+    place->news = (struct gv_notice_place){news.id, earlier(news.since_ms, before_ms)};
+    place->noted_ms = wall_ms;
+    gv_list_remove(&place->age_link);
+    gv_list_add(&places->by_age, &place->age_link);
+    if (is_own) {
+        gv_list_remove(&place->untold_link);
+        gv_list_add(&places->untold, &place->untold_link);
+    }
+}
+
+void gv_places_expire(struct gv_places *places, uint64_t wall_ms)
+{
+    while (places->by_id.count > 0 &&
+           apart(oldest(places)->noted_ms, wall_ms) >= GV_QUEUE_PLACE_MS) {
+        drop(places, oldest(places));
+    }
+    gv_map_shrink(&places->by_id);
+}
+
+bool gv_places_tell(struct gv_places *places, struct gv_queue_notice *notice)
+{
+    if (gv_list_is_empty(&places->untold)) {
+        return false;
+    }
+    *notice = (struct gv_queue_notice){.key = NOTICE_KEY};
+    while (notice->place_count < GV_NOTICE_PLACES_MAX && !gv_list_is_empty(&places->untold)) {
+        struct place *place = GV_CONTAINER(places->untold.next, struct place, untold_link);
+        notice->places[notice->place_count++] = place->news;
+        gv_list_remove(&place->untold_link);
+    }
+    return true;
+}

@@ -1,0 +1,104 @@
+/* test_waiting_places.c - a client that gives up and sends its request again keeps its place. */
+#include "waiting_rig.h"
+
+enum {
+    FIRST = 1, /* these two have the same prompt */
+    RETRY,
+    LATER
+};
+
+/* Ranks are in milliseconds. Returns the connection of a request whose rank is its own. */
+static int enqueue_later(void)
+{
+    uint64_t before_ms = gv_clock_wall_ms();
+    GV_AWAIT(gv_clock_wall_ms() > before_ms);
+    return ENQUEUE(.user = LATER);
+}
+
+/* One permit makes the order at the engine that of the releases. */
+static void start_in_order(void)
+{
+    init(1);
+    limit_concurrent_requests(1);
+    start();
+    close_queue();
+}
+
+/* Does the prompt of FIRST, sent again now, pass a request that came between? */
+static bool retry_passes(void)
+{
+    int later = enqueue_later();
+    int retry = ENQUEUE(.user = RETRY, .seed = FIRST);
+    int before = arrival_count;
+    open_queue();
+    CU_ASSERT(is_answered(retry) && is_answered(later));
+    return arrivals[before] == RETRY;
+}
+
+static void retry_keeps_its_place_after_its_client_has_left(void)
+{
+    start_in_order();
+    close(ENQUEUE(.user = FIRST));
+    GV_AWAIT(waiting() == 0);
+    CU_ASSERT(retry_passes());
+    stop();
+}
+
+static void retry_keeps_its_place_through_refusals_and_has_a_time_limit_of_its_own(void)
+{
+    start_in_order();
+    for (int i = 0; i < 3; i++) {
+        uint64_t sent_ms = gv_test_now_ms();
+        CU_ASSERT_EQUAL(
+            status_of(POST(.user = FIRST, .headers = "x-llm-d-inference-ttl: 100ms\r\n")), 429);
+        CU_ASSERT(gv_test_now_ms() - sent_ms >= 100);
+    }
+    GV_AWAIT(waiting() == 0);
+    CU_ASSERT(retry_passes());
+    stop();
+}
+
+static void place_is_of_no_use_to_another_tenant(void)
+{
+    init(1);
+    rig.config.trust_tenant_header = true;
+    limit_concurrent_requests(1);
+    start();
+    close_queue();
+    close(ENQUEUE(.user = FIRST, .headers = "x-smg-tenant-id: other\r\n"));
+    GV_AWAIT(waiting() == 0);
+    CU_ASSERT_FALSE(retry_passes());
+    stop();
+}
+
+/* The second engine has nothing of the prompt, so the retry is cold. */
+static void released_request_keeps_its_place_only_if_its_client_has_got_no_output(void)
+{
+    static const enum deed ways[] = {DEED_HOLD, DEED_THINK, DEED_ANSWER};
+    for (size_t i = 0; i < 3; i++) {
+        struct gv_admission_stats stats;
+        start_in_order();
+        close(ENQUEUE(.user = FIRST));
+        GV_AWAIT(waiting() == 0);
+        deeds[FIRST] = ways[i];
+        int fd = ENQUEUE(.user = FIRST, .is_stream = true);
+        open_queue();
+        GV_AWAIT(arrival_count == 1);
+        if (ways[i] == DEED_ANSWER) {
+            CU_ASSERT(is_answered(fd));
+        } else {
+            close(fd);
+        }
+        GV_AWAIT((gv_admission_stats(rig.shared.admission, &stats), stats.running == 0));
+        (void)add_engine(GV_POOL_REGULAR);
+        set_state(&rig.fakes[0], GV_WORKER_DRAINING);
+        close_queue();
+        CU_ASSERT_EQUAL(retry_passes(), ways[i] != DEED_ANSWER);
+        stop();
+    }
+}
+
+GV_SUITE("integration/waiting_places", GV_CASE(retry_keeps_its_place_after_its_client_has_left),
+         GV_CASE(retry_keeps_its_place_through_refusals_and_has_a_time_limit_of_its_own),
+         GV_CASE(place_is_of_no_use_to_another_tenant),
+         GV_CASE(released_request_keeps_its_place_only_if_its_client_has_got_no_output))
