@@ -1,7 +1,8 @@
 /*
  * test_learning.c - what nodes believe of an engine's cache, against a model of the engine: the
  * product's placement, learning and estimator in virtual time, with engines and traffic drawn from
- * seeds. GV_SEEDS=FIRST-LAST runs other seeds, and prints each one.
+ * seeds. GV_SEEDS=FIRST-LAST runs other seeds, and prints each one. GV_QUICK=1 leaves out engines
+ * with pages of one token, whose model takes most of the time.
  *
  * The nodes share one set of tries, and see each other's sums at each estimate.
  */
@@ -9,6 +10,7 @@
 #include "grapevine/routing/placement.h"
 #include "model/learning_settings.h"
 #include "model/paged_cache.h"
+#include "model/seeds.h"
 #include "support/suite.h"
 #include "support/usual_limits.h"
 #include <stdio.h>
@@ -431,19 +433,20 @@ static void conclude(bool is_good)
     end();
 }
 
-/* Twelve seeds in a row have each kind of attention with each kind of reasoning. */
-static void for_seeds(uint64_t last, void (*check)(uint64_t seed))
+static void (*check_engine)(uint64_t seed);
+
+static void check_unless_slow(uint64_t seed)
 {
-    uint64_t first = 1;
-    const char *range = getenv("GV_SEEDS");
-    if (range != NULL) {
-        char *rest;
-        first = strtoull(range, &rest, 10);
-        last = *rest == '-' ? strtoull(rest + 1, NULL, 10) : first;
+    if (getenv("GV_QUICK") == NULL || draw(seed).page_tokens > 1) {
+        check_engine(seed);
     }
-    for (uint64_t seed = first; seed <= last; seed++) {
-        check(seed);
-    }
+}
+
+/* Twelve seeds in a row have each kind of attention with each kind of reasoning. */
+static void for_engines(uint64_t last, void (*check)(uint64_t seed))
+{
+    check_engine = check;
+    for_seeds(last, check_unless_slow);
 }
 
 /* ---- properties ---- */
@@ -463,7 +466,7 @@ static void check_honest(uint64_t seed)
 
 static void engine_that_holds_what_it_reports_is_believed_at_every_moment(void)
 {
-    for_seeds(12, check_honest);
+    for_engines(12, check_honest);
 }
 
 /* After the flush, one node gets one request at a time, so that each is answered before the next is
@@ -495,7 +498,7 @@ static void check_emptied(uint64_t seed)
 
 static void emptied_engine_is_noticed_within_five_known_prompts_and_keeps_its_size(void)
 {
-    for_seeds(12, check_emptied);
+    for_engines(12, check_emptied);
 }
 
 static void check_size(uint64_t seed, double held_by_told)
@@ -520,12 +523,12 @@ static void check_fourfold(uint64_t seed)
 
 static void half_the_reported_size_is_found(void)
 {
-    for_seeds(6, check_half);
+    for_engines(6, check_half);
 }
 
 static void four_times_the_reported_size_is_found_and_is_no_tier(void)
 {
-    for_seeds(6, check_fourfold);
+    for_engines(6, check_fourfold);
 }
 
 static void check_unreported(uint64_t seed)
@@ -540,7 +543,7 @@ static void check_unreported(uint64_t seed)
 
 static void size_of_an_engine_that_reports_none_is_found(void)
 {
-    for_seeds(6, check_unreported);
+    for_engines(6, check_unreported);
 }
 
 GV_SUITE("model/learning", GV_CASE(engine_that_holds_what_it_reports_is_believed_at_every_moment),

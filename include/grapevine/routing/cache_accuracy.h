@@ -78,16 +78,4 @@ void gv_watch_hit(struct gv_watch *watch, struct gv_engine_cache *cache,
 uint32_t gv_watch_miss(struct gv_watch *watch, struct gv_engine_cache *cache,
                        const struct gv_watch_seen *seen);
 
-/* ---- prefill speed ---- */
-
-#define GV_PREFILL_USUAL 32.0 /* bytes per ms: 8,000 tokens of 4 bytes per second */
-#define GV_PREFILL_LEAST 1.0
-#define GV_PREFILL_MOST  4096.0
-
-/** The prefill speed in bytes per ms, from prompts that were computed on otherwise idle engines. It
- * is limited to a range and rounded to steps of 1/16, so that small differences between nodes
- * disappear. With fewer than GV_PREFILL_TRUSTED bytes it is GV_PREFILL_USUAL. */
-#define GV_PREFILL_TRUSTED UINT64_C(65536)
-double gv_prefill_speed(uint64_t bytes, uint64_t us);
-
 #endif

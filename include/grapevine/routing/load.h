@@ -57,8 +57,8 @@ struct gv_load_report {
 struct gv_load_prompts {
     uint64_t bytes; /* prompts with a known number of tokens: their bytes ... */
     uint64_t tokens;
-    uint64_t prefill_bytes; /* prefills on an otherwise idle engine: their bytes ... */
-    uint64_t prefill_us;    /* ... and the time until the first byte */
+    uint64_t prefill_bytes; /* the prefill speed, as so many bytes ... */
+    uint64_t prefill_us;    /* ... in this time */
     struct gv_cache_accuracy cache_accuracy;
     struct gv_cache_size cache_size; /* of other nodes' estimates */
     struct gv_cache_fill cache_fill;
@@ -72,6 +72,7 @@ struct gv_load_prompts {
 struct gv_load_served {
     uint32_t load;          /* requests at the worker when this one was sent */
     uint64_t queued_bytes;  /* uncached prompt bytes that were queued there then */
+    uint64_t backlog_ms;    /* gv_load_backlog_ms() then */
     uint64_t missing_bytes; /* uncached bytes of its own prompt */
     bool is_stream;         /* false: the response arrived in one piece */
     uint64_t first_us;      /* time from sending the request to the first byte of the response */
@@ -166,6 +167,11 @@ void gv_load_fade_reuse(struct gv_load_table *table, uint32_t worker, double fac
 /** Record that a prompt of `bytes` has `tokens`, as counted by the engine. */
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
                          uint64_t tokens);
+/** For how long prompts have been queued at the worker without a gap, as far as earlier calls have
+ * seen. `now_ms` is of the monotonic clock. */
+uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64_t now_ms);
+/** Store the measured prefill speed of the worker's model; 0: there is none. Mesh thread. */
+void gv_load_set_model_prefill(struct gv_load_table *table, uint32_t worker, double bytes_per_ms);
 /** Record the measurements of a response: they determine the engine's speed. */
 void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
                          const struct gv_load_served *served);

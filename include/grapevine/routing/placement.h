@@ -102,6 +102,7 @@ struct gv_reservation {
     uint64_t watched_bytes;   /* the same until the first event, if that tells the end of prefill */
     uint64_t kv_bytes;        /* counted as load from the record to the finish */
     uint64_t beside_kv_bytes; /* that the other requests at the worker held at the pick */
+    uint64_t backlog_ms;      /* gv_load_backlog_ms() then */
     uint64_t wall_ms;         /* of the pick */
     uint64_t waited_ms;       /* before it, in the queue of its key */
     uint32_t leg;

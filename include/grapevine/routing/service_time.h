@@ -48,6 +48,7 @@ struct gv_service_time {
 };
 
 /* Defaults until there are samples: a typical engine, and a chat answer. */
+#define GV_PREFILL_USUAL               32.0 /* bytes per ms: 8,000 tokens of 4 bytes per second */
 #define GV_SERVICE_USUAL_TOKEN_MS      20.0
 #define GV_SERVICE_USUAL_ANSWER_TOKENS 256.0
 
@@ -59,6 +60,12 @@ struct gv_service_time {
 #define GV_SERVICE_MEMORY      UINT64_C(500000)
 #define GV_SERVICE_FADE_MS     300000u /* the sums of a slow worker are dropped this often */
 #define GV_SERVICE_ANSWERS_MIN 32u     /* responses that are needed for a model */
+
+#define GV_PREFILL_LEAST (1.0 / 64) /* bytes per ms; beyond these, a speed is nonsense */
+#define GV_PREFILL_MOST  4096.0
+
+/** The prefill speed in bytes per ms, limited and rounded; 0: the sums are empty. */
+double gv_prefill_speed(uint64_t bytes, uint64_t us);
 
 /** Add a response: `tokens` after the first one took `us`, with `beside` other requests in the
  * batch. Values out of range are ignored. */

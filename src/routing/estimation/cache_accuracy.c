@@ -169,23 +169,3 @@ uint32_t gv_watch_miss(struct gv_watch *watch, struct gv_engine_cache *cache,
     end_row(watch, NULL);
     return count;
 }
-
-/* ---- prefill speed ---- */
-
-#define STEPS_PER_OCTAVE 16.0
-
-/* Uses only basic arithmetic, so the result is the same on every machine. */
-double gv_prefill_speed(uint64_t bytes, uint64_t us)
-{
-    if (bytes < GV_PREFILL_TRUSTED || us == 0) {
-        return GV_PREFILL_USUAL;
-    }
-    double speed = (double)bytes * 1000 / (double)us;
-    speed = speed < GV_PREFILL_LEAST ? GV_PREFILL_LEAST : speed;
-    speed = speed > GV_PREFILL_MOST ? GV_PREFILL_MOST : speed;
-    double unit = GV_PREFILL_LEAST / STEPS_PER_OCTAVE;
-    while (speed >= unit * STEPS_PER_OCTAVE * 2) {
-        unit *= 2;
-    }
-    return (double)(uint64_t)(speed / unit + 0.5) * unit;
-}

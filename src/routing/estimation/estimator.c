@@ -228,8 +228,12 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
                         const struct gv_load_prompts *model, struct gv_estimate *estimate)
 {
     struct gv_load_belief *belief = &estimate->after;
-    struct gv_service_time kind = gv_service_time_of(
-        &model->service, gv_prefill_speed(model->prefill_bytes, model->prefill_us));
+    double prefill = gv_prefill_speed(model->prefill_bytes, model->prefill_us);
+    struct gv_service_time kind =
+        gv_service_time_of(&model->service, prefill > 0 ? prefill : GV_PREFILL_USUAL);
+    gv_load_set_model_prefill(estimator->options.load, estimate->worker->index, prefill);
+    (void)gv_load_backlog_ms(estimator->options.load, estimate->worker->index,
+                             estimator->updated_at_ms);
     belief->service = gv_service_time_own(&kind, &own->service);
     belief->slowness = belief->service.token_ms / kind.token_ms;
     estimate->has_faded = forget_slowness(estimator, estimate->worker, &kind);

@@ -301,14 +301,15 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
 
 /* ---- the speed ---- */
 
-/* Bytes of the prompt that were cached: as the engine reported, or else as the trie predicted. */
-static uint64_t cached_bytes(const struct gv_plan *plan, const struct gv_decision *decision,
+/* Bytes of the prompt that were cached: as the engine reported, or else all that it may have had,
+ * because a hit that is taken for a prefill would make the engine seem far too fast. */
+static uint64_t cached_bytes(const struct gv_plan *plan, uint64_t given_bytes,
                              const struct gv_placement_answer *answer)
 {
-    bool is_told = answer->has_cached && answer->prompt_tokens > 0 &&
-                   answer->cached_tokens <= answer->prompt_tokens;
-    return is_told ? plan->text_bytes * answer->cached_tokens / answer->prompt_tokens
-                   : decision->held_bytes;
+    if (answer->has_cached && answer->prompt_tokens > 0 && is_plausible(answer)) {
+        return plan->text_bytes * answer->cached_tokens / answer->prompt_tokens;
+    }
+    return given_bytes < plan->text_bytes ? given_bytes : plan->text_bytes;
 }
 
 /* A prompt begins in the nearest tier, so what was not cached is missing from the farthest. */
@@ -336,13 +337,17 @@ static void learn_speed(const struct gv_placement *placement, const struct gv_pl
     struct gv_load_served served = {
         .load = decision->load,
         .queued_bytes = decision->queued_bytes,
+        .backlog_ms = reservation->backlog_ms,
         .is_stream = plan->leg_count == 2 || plan->stream,
         .first_us = answer->first_us,
         .total_us = answer->total_us,
         .tokens = generates ? answer->output_tokens : 0,
     };
     if (computes) {
-        uint64_t cached = cached_bytes(plan, decision, answer);
+        uint64_t given = (uint64_t)reservation->recall.upto * placement->block_bytes;
+        given = given > plan->answered_bytes ? given : plan->answered_bytes;
+        uint64_t cached =
+            cached_bytes(plan, given > decision->held_bytes ? given : decision->held_bytes, answer);
         served.missing_bytes = plan->text_bytes - cached;
         divide_by_tier(&served, decision, cached);
     }

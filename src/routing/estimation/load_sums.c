@@ -1,11 +1,16 @@
 /* load_sums.c - see load.h: the sums over the requests and responses of this node. */
 #include "routing/workers/load_table.h"
 
+#include <math.h>
+
 #define PROMPT_MEMORY     UINT64_C(4000000) /* tokens; beyond this the sums are halved */
 #define PROMPT_TOKENS_MAX UINT64_C(100000000)
 #define PREFILL_MEMORY    UINT64_C(4000000) /* bytes; beyond this the sums are halved */
 #define PREFILL_US_MAX    UINT64_C(600000000)
-/* Shorter prefills measure other overhead more than speed. */
+/* A node publishes its prefill speed as the bytes of so long a time. Nodes of version 0.3.0 ignore
+ * sums of less than 64 KiB. */
+#define PUBLISHED_PREFILL_MS 100000
+/* Shorter loads measure other overhead more than speed. */
 #define PREFILL_SAMPLE_BYTES UINT64_C(4096)
 
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
@@ -19,20 +24,58 @@ void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t 
     atomic_fetch_add_explicit(&cell->prompt_tokens, tokens, memory_order_relaxed);
 }
 
+uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64_t now_ms)
+{
+    const struct line *line = line_at(table, worker);
+    _Atomic uint64_t *empty_at_ms = &cell_at(table, worker)->empty_at_ms;
+    if (load_of(&line->own_bytes) + load_of(&line->remote_bytes) == 0) {
+        atomic_store_explicit(empty_at_ms, now_ms, memory_order_relaxed);
+    }
+    uint64_t since_ms = load_of(empty_at_ms);
+    return now_ms > since_ms ? now_ms - since_ms : 0;
+}
+
+void gv_load_set_model_prefill(struct gv_load_table *table, uint32_t worker, double bytes_per_ms)
+{
+    atomic_store_explicit(&cell_at(table, worker)->model_prefill, bytes_per_ms,
+                          memory_order_relaxed);
+}
+
+/* The rate of `bytes` that were computed within `us`; 0 if on a typical engine the `iterations` in
+ * that time take longer than the prefill, because then it says little. */
+static double delivery_rate(double bytes, double us, double iterations)
+{
+    bool is_mostly_prefill = bytes / GV_PREFILL_USUAL >= iterations * GV_SERVICE_USUAL_TOKEN_MS;
+    return is_mostly_prefill ? fmin(bytes * 1000 / us, GV_PREFILL_MOST) : 0;
+}
+
 /*
- * Measure prefill speed: the queued bytes and the uncached bytes of this prompt, over the time to
- * the first byte. Only if the request entered the batch at once, and if the queue was no longer
- * than its own prompt, because a part of the queue had been computed already.
+ * Each sample is a lower bound of the prefill speed, so the estimate is their maximum. The prompts
+ * that were queued ahead were computed, too, and not before the queue was last empty. They count
+ * as no longer than this one, which limits the error if they were cached or have been overtaken.
+ *
+ * Only a request that found no queue lets the maximum decay. Any other may have waited for memory
+ * or a slot, and so does not contradict what other nodes and workers have measured.
  */
 static void record_prefill(struct cell *cell, const struct gv_load_served *served)
 {
-    if (served->missing_bytes < PREFILL_SAMPLE_BYTES ||
-        served->queued_bytes > served->missing_bytes) {
+    double own = (double)served->missing_bytes;
+    double ahead = fmin((double)served->queued_bytes, own * served->load);
+    double us = (double)(served->is_stream ? served->first_us : served->total_us);
+    double iterations = 1 + (served->is_stream ? 1 : (double)served->tokens);
+    double sample = delivery_rate(own, us, iterations);
+    if (atomic_load_explicit(&cell->cache.rank_count, memory_order_relaxed) <= 1) {
+        us += (double)served->backlog_ms * 1000;
+        sample = fmax(sample, delivery_rate(own + ahead, us, iterations));
+    }
+    if (sample <= 0) {
         return;
     }
-    atomic_fetch_add_explicit(&cell->prefill_bytes, served->queued_bytes + served->missing_bytes,
-                              memory_order_relaxed);
-    atomic_fetch_add_explicit(&cell->prefill_us, served->first_us, memory_order_relaxed);
+    double peak = atomic_load_explicit(&cell->peak_prefill, memory_order_relaxed);
+    peak = served->queued_bytes == 0
+               ? peak * exp(-own / (GV_SERVICE_MEMORY * GV_LOAD_BYTES_PER_TOKEN))
+               : fmax(peak, atomic_load_explicit(&cell->model_prefill, memory_order_relaxed));
+    atomic_store_explicit(&cell->peak_prefill, fmax(peak, sample), memory_order_relaxed);
 }
 
 /* Measure how fast the farthest tier of a prompt loads: the time to the first byte, without one
@@ -60,12 +103,12 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
 {
     struct cell *cell = cell_at(table, worker);
     uint32_t slots = gv_load_slots(table, worker);
-    bool is_timed = served->is_stream && served->load < slots && served->first_us > 0 &&
-                    served->first_us <= PREFILL_US_MAX;
-    if (is_timed && served->tier_bytes[GV_TIER_HOST] + served->tier_bytes[GV_TIER_DISK] > 0) {
-        record_loading(cell, served, gv_load_belief(table, worker));
-    } else if (is_timed) {
+    bool is_timed = served->is_stream ? served->first_us > 0 : served->tokens > 0;
+    if (served->tier_bytes[GV_TIER_HOST] + served->tier_bytes[GV_TIER_DISK] == 0 && is_timed) {
         record_prefill(cell, served);
+    } else if (is_timed && served->is_stream && served->load < slots &&
+               served->first_us <= PREFILL_US_MAX) {
+        record_loading(cell, served, gv_load_belief(table, worker));
     }
     uint64_t prefill_us = served->first_us;
     if (!served->is_stream) { /* an estimate: the first byte came with the last */
@@ -149,11 +192,12 @@ void gv_load_forget_service(struct gv_load_table *table, uint32_t worker)
 struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker)
 {
     struct cell *cell = cell_at(table, worker);
+    double peak = atomic_load_explicit(&cell->peak_prefill, memory_order_relaxed);
     struct gv_load_prompts prompts = {
         .bytes = load_of(&cell->prompt_bytes),
         .tokens = load_of(&cell->prompt_tokens),
-        .prefill_bytes = load_of(&cell->prefill_bytes),
-        .prefill_us = load_of(&cell->prefill_us),
+        .prefill_bytes = (uint64_t)(peak * PUBLISHED_PREFILL_MS),
+        .prefill_us = peak > 0 ? PUBLISHED_PREFILL_MS * UINT64_C(1000) : 0,
         .cache_accuracy = {.count = load_of(&cell->cache_accuracy_count),
                            .predicted = load_of(&cell->cache_accuracy_predicted),
                            .reported = load_of(&cell->cache_accuracy_reported)},
@@ -161,9 +205,6 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
     };
     if (prompts.tokens > PROMPT_MEMORY) {
         halve(&cell->prompt_bytes, &cell->prompt_tokens, &prompts.bytes, &prompts.tokens);
-    }
-    if (prompts.prefill_bytes > PREFILL_MEMORY) {
-        halve(&cell->prefill_bytes, &cell->prefill_us, &prompts.prefill_bytes, &prompts.prefill_us);
     }
     for (int i = GV_TIER_HOST; i < GV_TIER_COUNT; i++) {
         struct gv_tier_sums *tier = &prompts.tiers[i];

@@ -2,6 +2,7 @@
 #include "grapevine/routing/service_time.h"
 
 #include "grapevine/base/assert.h"
+#include <math.h>
 
 /* Bounds of crowd_ms, relative to the time between two tokens: the value until different batch
  * sizes have been seen, and the lower limit. It is never 0, because each request in the batch reads
@@ -31,6 +32,15 @@ static double in_steps(double value)
         unit *= 2;
     }
     return (double)(uint64_t)(value / unit + 0.5) * unit;
+}
+
+double gv_prefill_speed(uint64_t bytes, uint64_t us)
+{
+    if (bytes == 0 || us == 0) {
+        return 0;
+    }
+    double speed = (double)bytes * 1000 / (double)us;
+    return in_steps(fmin(fmax(speed, GV_PREFILL_LEAST), GV_PREFILL_MOST));
 }
 
 void gv_service_note(struct gv_service_sums *sums, uint64_t tokens, uint64_t us, uint32_t beside)

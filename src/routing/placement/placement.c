@@ -122,6 +122,7 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
     struct gv_load load = gv_load_get(placement->load, worker);
     reservation->is_checkable = load.own_bytes + load.remote_bytes == 0;
     reservation->beside_kv_bytes = load.own_kv_bytes + load.remote_kv_bytes;
+    reservation->backlog_ms = gv_load_backlog_ms(placement->load, worker, query->now_ms);
     reservation->uncached_bytes =
         gv_placement_uncached_bytes(query->plan, query->leg, &reservation->decision);
     reservation->has_load = true;

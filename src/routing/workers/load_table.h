@@ -54,8 +54,9 @@ struct cell {
     /* Sums over completed requests. */
     _Atomic uint64_t prompt_bytes;
     _Atomic uint64_t prompt_tokens;
-    _Atomic uint64_t prefill_bytes;
-    _Atomic uint64_t prefill_us;
+    _Atomic double peak_prefill;  /* bytes per ms, by this node's samples; 0: there are none */
+    _Atomic double model_prefill; /* the same of all nodes and all workers of its model */
+    _Atomic uint64_t empty_at_ms; /* when no prompt was last seen queued */
     _Atomic uint64_t loaded_bytes[GV_TIER_COUNT];
     _Atomic uint64_t loaded_us[GV_TIER_COUNT];
     _Atomic uint64_t service[GV_SERVICE_SUM_COUNT];

@@ -162,17 +162,16 @@ static void an_engine_that_often_misses_needs_a_longer_row(void)
 
 static void prefill_speed_is_limited_and_rounded(void)
 {
-    CU_ASSERT_EQUAL(gv_prefill_speed(0, 0), GV_PREFILL_USUAL);
-    CU_ASSERT_EQUAL(gv_prefill_speed(GV_PREFILL_TRUSTED - 1, 1000), GV_PREFILL_USUAL);
-    CU_ASSERT_EQUAL(gv_prefill_speed(GV_PREFILL_TRUSTED, 1000000), 64); /* 65.5 */
-    CU_ASSERT_EQUAL(gv_prefill_speed(GV_PREFILL_TRUSTED + 300, 1000000), 64);
-    CU_ASSERT_EQUAL(gv_prefill_speed(GV_PREFILL_TRUSTED, 1), GV_PREFILL_MOST);
-    CU_ASSERT_EQUAL(gv_prefill_speed(GV_PREFILL_TRUSTED, UINT64_C(1) << 50), GV_PREFILL_LEAST);
+    CU_ASSERT_EQUAL(gv_prefill_speed(0, 0), 0);
+    CU_ASSERT_EQUAL(gv_prefill_speed(65536, 1000000), 64); /* 65.5 */
+    CU_ASSERT_EQUAL(gv_prefill_speed(65536 + 300, 1000000), 64);
+    CU_ASSERT_EQUAL(gv_prefill_speed(65536, 1), GV_PREFILL_MOST);
+    CU_ASSERT_EQUAL(gv_prefill_speed(65536, UINT64_C(1) << 50), GV_PREFILL_LEAST);
     CU_ASSERT_EQUAL(gv_prefill_speed(320000, 10000000), 32); /* the default is one of the steps */
     CU_ASSERT_EQUAL(gv_prefill_speed(1000000, 1000000000), 1);
 }
 
-static void recorded_predictions_are_summed_and_old_prefills_fade(void)
+static void recorded_predictions_are_summed(void)
 {
     struct gv_load_table *table;
     CU_ASSERT_EQUAL_FATAL(gv_load_new(&table), GV_OK);
@@ -180,18 +179,11 @@ static void recorded_predictions_are_summed_and_old_prefills_fade(void)
     gv_load_note_prediction(table, 3, 100,
                             900); /* more than predicted does not make up for another failure */
     gv_load_note_prediction(table, 3, 0, 900); /* nothing was predicted */
-    struct gv_load_served served = {.missing_bytes = 4000000, .is_stream = true, .first_us = 2000};
-    gv_load_note_served(table, 3, &served);
     struct gv_load_prompts prompts = gv_load_own_prompts(table, 3);
     CU_ASSERT_EQUAL(prompts.cache_accuracy.count, 2);
     CU_ASSERT_EQUAL(prompts.cache_accuracy.predicted, 200);
     CU_ASSERT_EQUAL(prompts.cache_accuracy.reported, 140);
-    CU_ASSERT_EQUAL(prompts.prefill_bytes, 4000000);
-    served = (struct gv_load_served){.missing_bytes = 5000, .is_stream = true, .first_us = 2};
-    gv_load_note_served(table, 3, &served);
     prompts = gv_load_own_prompts(table, 3);
-    CU_ASSERT_EQUAL(prompts.prefill_bytes, 2002500);
-    CU_ASSERT_EQUAL(prompts.prefill_us, 1001);
     CU_ASSERT_EQUAL(prompts.cache_accuracy.count,
                     2); /* these sums only grow, because others compute differences */
     gv_load_free(table);
@@ -231,6 +223,5 @@ GV_SUITE("routing/cache_accuracy",
          GV_CASE(an_earlier_hit_leads_to_no_second_flush_before_the_first_is_confirmed),
          GV_CASE(misses_are_dropped_when_somebody_else_finds_the_cache_emptied),
          GV_CASE(an_engine_that_often_misses_needs_a_longer_row),
-         GV_CASE(prefill_speed_is_limited_and_rounded),
-         GV_CASE(recorded_predictions_are_summed_and_old_prefills_fade),
+         GV_CASE(prefill_speed_is_limited_and_rounded), GV_CASE(recorded_predictions_are_summed),
          GV_CASE(conclusions_have_defaults_and_reports_are_known_by_kind))

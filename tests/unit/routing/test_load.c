@@ -64,32 +64,53 @@ static void sums_over_prompts_are_halved_beyond_their_limit(void)
     gv_load_free(table);
 }
 
-/* Only a streamed response shows the prefill speed, if the request entered the batch at once and
- * its own prompt was longer than the queue. */
-static void prefill_speed_is_measured_on_unambiguous_responses_only(void)
+static double prefill_after(struct gv_load_table *table, struct gv_load_served served)
+{
+    gv_load_note_served(table, 1, &served);
+    struct gv_load_prompts sums = gv_load_own_prompts(table, 1);
+    return gv_prefill_speed(sums.prefill_bytes, sums.prefill_us);
+}
+
+static void a_sample_of_prefill_is_a_lower_bound_of_the_speed(void)
+{
+    static const struct {
+        struct gv_load_served served;
+        double speed;
+    } rows[] = {
+        {{.missing_bytes = 1279, .is_stream = true}, 0},
+        {{.missing_bytes = 1280, .is_stream = true}, 1.25},
+        {{.missing_bytes = 8000, .tokens = 11}, 8},
+        {{.missing_bytes = 8000, .tokens = 12}, 0},
+        {{.missing_bytes = 8000}, 0}, /* the length of the answer is not known */
+        {{.missing_bytes = 8000, .is_stream = true, .load = 3, .queued_bytes = 24000}, 32},
+        {{.missing_bytes = 8000, .is_stream = true, .load = 1, .queued_bytes = 24000}, 16},
+        {{.missing_bytes = 8000, .load = 3, .queued_bytes = 24000, .tokens = 1, .backlog_ms = 1000},
+         16},
+        {{.missing_bytes = 8000, .load = 3, .queued_bytes = 24000, .tokens = 1, .backlog_ms = 9000},
+         8}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct gv_load_table *table = new_table();
+        struct gv_load_served served = rows[i].served;
+        served.first_us = served.total_us = 1000000;
+        CU_ASSERT_EQUAL(prefill_after(table, served), rows[i].speed);
+        gv_load_free(table);
+    }
+}
+
+static void only_requests_that_found_no_queue_lower_the_prefill_speed(void)
 {
     struct gv_load_table *table = new_table();
-    const struct gv_load_served clear = {
-        .queued_bytes = 1000, .missing_bytes = 8000, .is_stream = true, .first_us = 500};
-    struct gv_load_served odd = clear;
-    odd.is_stream = false;
-    gv_load_note_served(table, 1, &odd);
-    odd = clear;
-    odd.queued_bytes = 8001;
-    gv_load_note_served(table, 1, &odd);
-    odd = clear;
-    odd.missing_bytes = 4095;
-    gv_load_note_served(table, 1, &odd);
-    struct gv_load_report full = {.at_ms = 1, .running = 4, .waiting = 1};
-    gv_load_hear(table, 1, &full);
-    odd = clear;
-    odd.load = 4;
-    gv_load_note_served(table, 1, &odd);
-    CU_ASSERT_EQUAL(gv_load_own_prompts(table, 1).prefill_bytes, 0);
-    odd.load = 3;
-    gv_load_note_served(table, 1, &odd);
-    CU_ASSERT_EQUAL(gv_load_own_prompts(table, 1).prefill_bytes, 9000);
-    CU_ASSERT_EQUAL(gv_load_own_prompts(table, 1).prefill_us, 500);
+    struct gv_load_served served = {.missing_bytes = 64000, .is_stream = true, .first_us = 1000000};
+    CU_ASSERT_EQUAL(prefill_after(table, served), 64);
+    served.first_us *= 4;
+    for (served.queued_bytes = 100; served.queued_bytes > 0; served.queued_bytes--) {
+        CU_ASSERT_EQUAL(prefill_after(table, served), 64);
+    }
+    CU_ASSERT(prefill_after(table, served) > 60);
+    for (int i = 0; i < 100; i++) {
+        gv_load_note_served(table, 1, &served);
+    }
+    CU_ASSERT_EQUAL(prefill_after(table, served), 16);
     gv_load_free(table);
 }
 
@@ -185,7 +206,8 @@ static void trimming_keeps_the_workers_below_the_end_and_the_table_usable(void)
 
 GV_SUITE("routing/load", GV_CASE(the_newest_report_of_an_engine_is_kept),
          GV_CASE(sums_over_prompts_are_halved_beyond_their_limit),
-         GV_CASE(prefill_speed_is_measured_on_unambiguous_responses_only),
+         GV_CASE(a_sample_of_prefill_is_a_lower_bound_of_the_speed),
+         GV_CASE(only_requests_that_found_no_queue_lower_the_prefill_speed),
          GV_CASE(token_times_are_recorded_with_the_batch_size),
          GV_CASE(the_batch_size_limit_is_known_once_requests_wait),
          GV_CASE(a_certain_limit_needs_two_reports_and_survives_an_error_of_one),
