@@ -5,6 +5,9 @@
  * The numbers of engines and routers, and how full the KV memory is, are drawn first. Sessions and
  * engines are then drawn until they go with those: the users must not be too many to simulate, and
  * the engines must keep up with an open loop. A rough model of the engines gives the duration.
+ *
+ * Tests and published figures rely on the loads of the seeds below LAB_HARD_SEED. Whatever is added
+ * to the space must leave their draws as they are.
  */
 #include "lab.h"
 #include <math.h>
@@ -14,8 +17,11 @@
 #define OPEN_SHARE        0.25 /* of the loads */
 #define OPEN_TRIES        20   /* then the loop is closed */
 #define BUSY_MAX          0.7  /* the share of an engine that an open loop may need */
-#define TURNS_MEASURED    1500 /* at least, as far as SECONDS_MAX allows */
+#define TURNS_MEASURED    1500 /* at least, as far as the longest run allows */
 #define SECONDS_MAX       3600
+#define HARD_USERS_MAX    600 /* most of them may wait, and each that waits costs time */
+#define HARD_SECONDS_MAX  5400
+#define REAL_SHARE        0.35 /* of the harder loads have engines of real size */
 
 struct range {
     double low, high;
@@ -47,6 +53,11 @@ static const struct family families[] = {
      {3, 15}},
     {"chat", 0.25, {100, 8000}, {50, 6000}, {20, 300}, {150, 800}, {10, 180}, {1.5, 8}},
 };
+
+/* Sessions of the size that coding agents have, for engines of real size. */
+static const struct family long_family = {"long",          1,           {8000, SHARED_TOKENS_MAX},
+                                          {20000, 100000}, {800, 4000}, {150, 600},
+                                          {2, 60},         {20, 100}};
 
 static double uniform(struct gv_prng *prng, double low, double high)
 {
@@ -148,15 +159,13 @@ static struct estimate estimate_of(const struct lab_options *options, double fil
 
 /* Users begin in the middle of their sessions, so the state is steady once their contexts are
  * computed and the routers have seen a few turns of each. */
-static void set_times(struct lab_options *options, struct estimate estimate)
+static void set_times(struct lab_options *options, struct estimate estimate, double most_s)
 {
     struct lab_agents *agents = &options->agents;
     double periods = fmax(6, (double)TURNS_MEASURED / agents->users);
-    agents->ramp_s = fmin(SECONDS_MAX / 6.0, fmax(estimate.period_s, estimate.start_s));
-    agents->warm_up_s =
-        ceil(fmin(SECONDS_MAX / 3.0, agents->ramp_s + fmax(30, 3 * estimate.period_s)));
-    options->end_s =
-        ceil(fmin(SECONDS_MAX, agents->warm_up_s + fmax(60, periods * estimate.period_s)));
+    agents->ramp_s = fmin(most_s / 6, fmax(estimate.period_s, estimate.start_s));
+    agents->warm_up_s = ceil(fmin(most_s / 3, agents->ramp_s + fmax(30, 3 * estimate.period_s)));
+    options->end_s = ceil(fmin(most_s, agents->warm_up_s + fmax(60, periods * estimate.period_s)));
 }
 
 static const struct family *draw_family(struct gv_prng *prng)
@@ -179,33 +188,105 @@ static uint32_t draw_engine_count(struct gv_prng *prng)
     return (uint32_t)round(scale(prng, range));
 }
 
-void lab_agents_draw(uint64_t seed, struct lab_options *options)
+static void begin_load(struct gv_prng *prng, const struct family *family,
+                       struct lab_options *options)
+{
+    options->agents = (struct lab_agents){.name = family->name,
+                                          .begins_under_way = true,
+                                          .chat_tokens = 200,
+                                          .chat_answer_tokens = 100};
+    draw_sessions(prng, family, &options->agents.source.shape);
+}
+
+/* What is drawn once for a load, however often its sessions and engines are drawn again. */
+struct frame {
+    double fill;
+    bool is_open;
+    uint32_t users_max;
+    double most_s;
+};
+
+/* Set users and times. False: the sessions and engines do not go with the frame. */
+static bool finish_load(const struct frame *frame, uint32_t tries, struct lab_options *options)
 {
     struct lab_agents *agents = &options->agents;
+    agents->users = (uint32_t)fmax(2, round(frame->fill * lab_agents_that_fit(options)));
+    struct estimate estimate = estimate_of(options, frame->fill);
+    bool is_open = frame->is_open && tries <= OPEN_TRIES;
+    if (agents->users > frame->users_max || (is_open && estimate.busy > BUSY_MAX)) {
+        return false;
+    }
+    agents->visitors_per_s = is_open ? agents->users / (estimate.turns * estimate.period_s) : 0;
+    set_times(options, estimate, frame->most_s);
+    return true;
+}
+
+static void draw_usual(struct gv_prng *prng, struct lab_options *options)
+{
+    struct frame frame = {.users_max = USERS_MAX, .most_s = SECONDS_MAX};
+    options->engines = draw_engine_count(prng);
+    options->routers = (uint32_t)round(scale(prng, (struct range){1, 8.4}));
+    options->situation = chance(prng, 0.1) ? LAB_SLOW : LAB_CALM;
+    frame.fill = scale(prng, (struct range){0.3, 3});
+    frame.is_open = chance(prng, OPEN_SHARE);
+    uint32_t tries = 0;
+    do {
+        begin_load(prng, draw_family(prng), options);
+        draw_engine(prng, options);
+    } while (!finish_load(&frame, ++tries, options));
+}
+
+/* These change neither how many users fit nor how long a run has to be. */
+static void draw_hardships(struct gv_prng *prng, struct lab_options *options)
+{
+    static const double wrong_sizes[] = {0, 0.5, 4};
+    struct lab_agents *agents = &options->agents;
+    options->told = chance(prng, 0.3) ? wrong_sizes[gv_prng_below(prng, 3)] : 1;
+    options->knowledge = chance(prng, 0.15) ? LAB_COUNTERS : LAB_ANSWERS;
+    options->situation = chance(prng, 0.15) ? LAB_FRESH_ROUTERS : LAB_CALM;
+    agents->unstreamed = chance(prng, 0.25) ? fmin(1, scale(prng, (struct range){0.2, 2})) : 0;
+    agents->patience_s = chance(prng, 0.2) ? scale(prng, (struct range){120, 600}) : 0;
+    agents->stray_misses = chance(prng, 0.2) ? scale(prng, (struct range){0.005, 0.05}) : 0;
+}
+
+static void draw_hard(struct gv_prng *prng, struct lab_options *options)
+{
+    struct frame frame = {.users_max = HARD_USERS_MAX, .most_s = HARD_SECONDS_MAX};
+    bool is_real = chance(prng, REAL_SHARE);
+    bool has_host = chance(prng, 0.25);
+    uint32_t adapters = chance(prng, 0.1) ? 2 + (uint32_t)gv_prng_below(prng, 3) : 0;
+    /* In a long run, the gossip of more routers would take most of the time. */
+    options->routers = (uint32_t)round(scale(prng, (struct range){1, 4.4}));
+    options->situation = LAB_CALM;
+    frame.is_open = chance(prng, OPEN_SHARE);
+    frame.fill = scale(prng, (struct range){0.5, frame.is_open ? 2 : 8});
+    uint32_t tries = 0;
+    do {
+        options->engines = (uint32_t)round(scale(prng, (struct range){1, 8.4}));
+        begin_load(prng, is_real ? &long_family : draw_family(prng), options);
+        options->agents.adapters = adapters;
+        if (is_real) {
+            GV_ASSERT(lab_engine_named(has_host ? "h100-host" : "h100", options));
+        } else {
+            draw_engine(prng, options);
+            double times = has_host ? scale(prng, (struct range){2, 6}) : 0;
+            options->host_tokens = (uint64_t)round(times * (double)options->engine.memory_tokens);
+        }
+    } while (!finish_load(&frame, ++tries, options));
+    draw_hardships(prng, options);
+    /* Runs are long where turns are. */
+    options->look_ms = (uint32_t)(LAB_LOOK_QUICK_MS * options->end_s / HARD_SECONDS_MAX);
+}
+
+void lab_agents_draw(uint64_t seed, struct lab_options *options)
+{
     struct gv_prng prng;
     gv_prng_init(&prng, seed ^ UINT64_C(0x6472617700000000));
     options->trace.seed = seed;
-    options->engines = draw_engine_count(&prng);
-    options->routers = (uint32_t)round(scale(&prng, (struct range){1, 8.4}));
-    options->situation = chance(&prng, 0.1) ? LAB_SLOW : LAB_CALM;
-    double fill = scale(&prng, (struct range){0.3, 3});
-    bool is_open = chance(&prng, OPEN_SHARE);
-    for (uint32_t tries = 1;; tries++) {
-        const struct family *family = draw_family(&prng);
-        *agents = (struct lab_agents){.name = family->name,
-                                      .begins_under_way = true,
-                                      .chat_tokens = 200,
-                                      .chat_answer_tokens = 100};
-        draw_sessions(&prng, family, &agents->source.shape);
-        draw_engine(&prng, options);
-        agents->users = (uint32_t)fmax(2, round(fill * lab_agents_that_fit(options)));
-        struct estimate estimate = estimate_of(options, fill);
-        is_open = is_open && tries <= OPEN_TRIES;
-        if (agents->users <= USERS_MAX && (!is_open || estimate.busy <= BUSY_MAX)) {
-            agents->visitors_per_s =
-                is_open ? agents->users / (estimate.turns * estimate.period_s) : 0;
-            set_times(options, estimate);
-            return;
-        }
-    }
+    /* The options may be those of a harder load. */
+    options->host_tokens = 0;
+    options->told = 1;
+    options->knowledge = LAB_ANSWERS;
+    options->look_ms = 0;
+    (seed < LAB_HARD_SEED ? draw_usual : draw_hard)(&prng, options);
 }

@@ -32,6 +32,7 @@
 #define LAB_ADAPTERS_MAX   16
 #define LAB_FLEETS         4 /* gauge, queue, fixed at the peak of the first, and at its mean */
 #define LAB_WAVE_LOW       0.1
+#define LAB_HARD_SEED      2000 /* from this seed on, drawn loads are harder ones */
 #define LAB_TRIES          5
 #define LAB_USERS_MAX      1000000
 #define LAB_PAUSE_MIN_US   1000 /* between an answer and an agent's next turn */

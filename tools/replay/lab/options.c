@@ -5,6 +5,7 @@
 #include "common/flags.h"
 #include "grapevine/config/reload.h"
 #include "grapevine/routing/fingerprint.h"
+#include "judge.h"
 #include "mesh/sync/intervals.h"
 #include "regret.h"
 #include <stdio.h>
@@ -19,7 +20,7 @@ static const char usual_contenders[] =
 static const char agents_contenders[] =
     "prefix_cost,prefix_cost/off,least_load,cache_aware,manual:min_load";
 
-static const char *regret_seeds;
+static const char *regret_seeds, *judged_seeds;
 static struct regret_plan regret = {.jobs = 1, .listed_count = 20};
 static char **arguments;
 static struct agent_flags agent_flags;
@@ -250,6 +251,10 @@ static const struct flag flags[] = {
      "for these seeds, the first contender's mean time of a turn over the least of the others', "
      "worst first",
      .text = &regret_seeds},
+    {"--judge FIRST-LAST",
+     "or admission against none, by turns and the longest wait, worst first. Seeds from 2000 on "
+     "draw harder loads",
+     .text = &judged_seeds},
     {"--worst N", "loads that the table lists (20)", .u32 = &regret.listed_count},
     {"--jobs N", "processes (1)", .u32 = &regret.jobs, .min = 1, .max = REGRET_JOBS_MAX},
     {"--keep FILE", "of the other contenders' results, which later runs use instead of theirs",
@@ -361,6 +366,9 @@ static const char *contenders_of_load(void)
     if (agent_flags.name == NULL) {
         return usual_contenders;
     }
+    if (judged_seeds != NULL) {
+        return JUDGE_CONTENDERS;
+    }
     return strcmp(agent_flags.name, AGENTS_DRAWN) == 0 ? REGRET_CONTENDERS : agents_contenders;
 }
 
@@ -372,29 +380,29 @@ static const struct lab_options *options_of_seed(uint64_t seed)
     given.trace.seed = seed;
     read_contenders(contenders_of_load());
     if (given.contender_count < 2) {
-        flags_refuse("--regret needs at least two --contenders");
+        flags_refuse("--regret and --judge need at least two --contenders");
     }
     return &given;
 }
 
-static int run_regret(void)
+static int run_drawn(const char *flag, const char *seeds,
+                     int (*run)(const struct regret_plan *plan))
 {
-    struct gv_slice text = gv_slice_text(regret_seeds);
-    size_t len = strcspn(regret_seeds, "-");
+    struct gv_slice text = gv_slice_text(seeds);
+    size_t len = strcspn(seeds, "-");
     uint64_t last;
     if (len == text.len || !gv_slice_to_u64(gv_slice_of(text.data, len), &regret.first_seed) ||
-        !gv_slice_to_u64(gv_slice_text(regret_seeds + len + 1), &last) ||
-        last < regret.first_seed || last - regret.first_seed >= REGRET_LOADS_MAX) {
-        flags_refuse("--regret takes up to %d seeds, as 1-200; not: %s", REGRET_LOADS_MAX,
-                     regret_seeds);
+        !gv_slice_to_u64(gv_slice_text(seeds + len + 1), &last) || last < regret.first_seed ||
+        last - regret.first_seed >= REGRET_LOADS_MAX) {
+        flags_refuse("%s takes up to %d seeds, as 1-200; not: %s", flag, REGRET_LOADS_MAX, seeds);
     }
     if (agent_flags.users != NULL || agent_flags.fill != NULL) {
-        flags_refuse("--regret draws the number of users");
+        flags_refuse("%s draws the number of users", flag);
     }
     agent_flags.name = AGENTS_DRAWN;
     regret.load_count = (uint32_t)(last - regret.first_seed) + 1;
     regret.options_of = options_of_seed;
-    return regret_run(&regret);
+    return run(&regret);
 }
 
 size_t lab_skip(struct trace *trace, size_t count)
@@ -457,15 +465,22 @@ int lab_main(char **argv)
     arguments = argv;
     lab_options_init(&given);
     flags_read("replay lab", summary, flags, arguments);
-    if ((given.trace.trace_file != NULL) + (agent_flags.name != NULL) + (regret_seeds != NULL) !=
+    if ((given.trace.trace_file != NULL) + (agent_flags.name != NULL) + (regret_seeds != NULL) +
+            (judged_seeds != NULL) !=
         1) {
-        flags_refuse("one of --trace, --agents and --regret is needed");
+        flags_refuse("one of --trace, --agents, --regret and --judge is needed");
     }
     if (given.fleet.most > 0 && (agent_flags.name == NULL || given.situation != LAB_CALM)) {
         flags_refuse("--fleet needs --agents, and takes no --situation");
     }
     if (regret_seeds != NULL) {
-        return run_regret();
+        return run_drawn("--regret", regret_seeds, regret_run);
+    }
+    if (judged_seeds != NULL && regret.kept_file != NULL) {
+        flags_refuse("--judge takes no --keep");
+    }
+    if (judged_seeds != NULL) {
+        return run_drawn("--judge", judged_seeds, judge_run_loads);
     }
     read_load();
     read_contenders(contenders_of_load());

@@ -1,20 +1,15 @@
 /*
  * regret.c - see regret.h.
  *
- * Each job is a process that runs every n-th load, and writes a row for each into one pipe. The
- * file of kept results has a line "KEY SECONDS" for each run of a comparator, where the key is a
- * hash of the contender and of the load's parameters.
+ * The file of kept results has a line "KEY SECONDS" for each run of a comparator, where the key is
+ * a hash of the contender and of the load's parameters.
  */
 #include "regret.h"
+#include "drawn_runs.h"
 #include <jansson.h>
-#include <limits.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
-#define TEXT_BYTES 1024
 
 struct row {
     uint64_t seed;
@@ -26,42 +21,13 @@ struct row {
     uint64_t failed;
 };
 
-_Static_assert(sizeof(struct row) <= PIPE_BUF, "the rows of several jobs must not be interleaved");
-
-/* The parameters of a load, in three lines that begin with `indent`. */
-static void describe(const struct lab_options *options, const char *indent, char text[TEXT_BYTES])
-{
-    const struct lab_agents *agents = &options->agents;
-    const struct session_shape *shape = &agents->source.shape;
-    const struct sched_limits *engine = &options->engine;
-    const struct spread spreads[] = {shape->first_tokens, shape->growth_tokens,
-                                     shape->answer_tokens, shape->pause_s, shape->turns};
-    char words[5][SPREAD_TEXT_BYTES];
-    for (size_t i = 0; i < 5; i++) {
-        spread_format(spreads[i], words[i]);
-    }
-    (void)snprintf(
-        text, TEXT_BYTES,
-        "%s%s, %s loop: %u users fill %.2f of %u engines (%s) behind %u routers, %.0f to %.0f s\n"
-        "%sshared %u x %u, first %s, growth %s, answers %s, pauses %s s, turns %s\n"
-        "%smemory %llu, prefill %.0f/s%s, batch %u, slots %u, iteration %g + %g ms + %.2g us\n",
-        indent, agents->name, agents->visitors_per_s > 0 ? "open" : "closed", agents->users,
-        agents->users / lab_agents_that_fit(options), options->engines,
-        lab_situation_name(options->situation), options->routers, agents->warm_up_s, options->end_s,
-        indent, shape->shared_count, shape->shared_tokens, words[0], words[1], words[2], words[3],
-        words[4], indent, (unsigned long long)engine->memory_tokens,
-        1e6 / engine->prefill_us_per_token, engine->prefill_first ? " first" : "",
-        engine->max_batched_tokens, engine->max_running, engine->step_us / 1000,
-        engine->per_running_us / 1000, engine->context_us_per_token);
-}
-
 /* ---- kept results ---- */
 
 static uint64_t key_of(const struct lab_options *options, const char *description, uint32_t which)
 {
     static const uint64_t secret[2] = {0x726567726574, 1};
     const struct lab_agents *agents = &options->agents;
-    char text[2 * TEXT_BYTES];
+    char text[2 * DRAWN_TEXT_BYTES];
     (void)snprintf(text, sizeof text, "%s %s %llu %g %g %u %u %g %g %u %llu %g %u %g %llu",
                    description, options->contenders[which].name,
                    (unsigned long long)options->trace.seed, agents->visitors_per_s,
@@ -102,12 +68,13 @@ static bool keep(const char *name, uint64_t key, double turn_s)
 
 /* ---- running ---- */
 
-static bool run_load(const struct regret_plan *plan, uint64_t seed, struct row *row)
+static bool run_load(const struct regret_plan *plan, uint64_t seed, void *into)
 {
+    struct row *row = into;
     static struct lab_result result;
     const struct lab_options *options = plan->options_of(seed);
-    char description[TEXT_BYTES];
-    describe(options, "", description);
+    char description[DRAWN_TEXT_BYTES];
+    drawn_describe(options, "", description);
     if (!lab_run_agents(options, &options->contenders[0], &result)) {
         return false;
     }
@@ -136,41 +103,6 @@ static bool run_load(const struct regret_plan *plan, uint64_t seed, struct row *
     return true;
 }
 
-static GV_NORETURN void run_job(const struct regret_plan *plan, uint32_t job, int into)
-{
-    for (uint32_t i = job; i < plan->load_count; i += plan->jobs) {
-        struct row row;
-        if (!run_load(plan, plan->first_seed + i, &row) ||
-            write(into, &row, sizeof row) != (ssize_t)sizeof row) {
-            _exit(2);
-        }
-    }
-    _exit(0);
-}
-
-/* Fill `rows` in the order of the seeds. A load whose job has failed keeps `best` at 0. */
-static void run_jobs(const struct regret_plan *plan, struct row *rows)
-{
-    int ends[2];
-    if (pipe(ends) != 0) {
-        return;
-    }
-    for (uint32_t job = 0; job < plan->jobs; job++) {
-        if (fork() == 0) {
-            (void)close(ends[0]);
-            run_job(plan, job, ends[1]);
-        }
-    }
-    (void)close(ends[1]);
-    struct row row;
-    while (read(ends[0], &row, sizeof row) == (ssize_t)sizeof row) {
-        rows[row.seed - plan->first_seed] = row;
-    }
-    (void)close(ends[0]);
-    while (wait(NULL) > 0) {
-    }
-}
-
 /* ---- printing ---- */
 
 static int worst_first(const void *a, const void *b)
@@ -182,8 +114,8 @@ static int worst_first(const void *a, const void *b)
 
 static void print_row(const struct lab_options *options, const struct row *row)
 {
-    char description[TEXT_BYTES];
-    describe(options, "        ", description);
+    char description[DRAWN_TEXT_BYTES];
+    drawn_describe(options, "        ", description);
     (void)printf("%6.3f  replay lab --agents drawn --seed %llu\n        a turn, s:", row->regret,
                  (unsigned long long)row->seed);
     for (uint32_t i = 0; i < options->contender_count; i++) {
@@ -235,20 +167,9 @@ static void print_summary(const struct row *rows, uint32_t count)
 int regret_run(const struct regret_plan *plan)
 {
     bool json = plan->options_of(plan->first_seed)->json;
-    struct row *rows = gv_mem_new(GV_MEM_GENERAL, plan->load_count * sizeof *rows);
+    struct row *rows = drawn_run(plan, sizeof *rows, run_load);
     if (rows == NULL) {
-        (void)fprintf(stderr, "replay lab: out of memory\n");
         return 2;
-    }
-    run_jobs(plan, rows);
-    for (uint32_t i = 0; i < plan->load_count; i++) {
-        if (rows[i].best == 0) {
-            (void)fprintf(stderr,
-                          "replay lab: no result of: replay lab --agents drawn --seed %llu\n",
-                          (unsigned long long)plan->first_seed + i);
-            gv_mem_free(GV_MEM_GENERAL, rows);
-            return 2;
-        }
     }
     qsort(rows, plan->load_count, sizeof *rows, worst_first);
     for (uint32_t i = 0; i < plan->load_count && (json || i < plan->listed_count); i++) {
