@@ -61,6 +61,8 @@ static void report(struct gv_health_check *check, uint32_t index, uint32_t in_fl
             load->has_usage ? (uint32_t)(load->usage * 1000 + 0.5) : GV_LOAD_USAGE_UNKNOWN,
         .used_tokens = load->used_tokens,
         .is_own = true,
+        .queried_tokens = load->queried_tokens,
+        .cached_tokens = load->cached_tokens,
     };
     gv_load_hear(check->probe->shared->load, index, &result);
 }
@@ -75,6 +77,10 @@ static void report_sum(struct gv_health_check *check, const struct gv_engine_loa
         sum.running += loads[i].running;
         sum.waiting += loads[i].waiting;
         sum.used_tokens += loads[i].used_tokens;
+        if (!loads[i].counts_only_named) { /* this worker's requests name no rank */
+            sum.queried_tokens += loads[i].queried_tokens;
+            sum.cached_tokens += loads[i].cached_tokens;
+        }
         if (loads[i].has_usage) {
             sum.usage += loads[i].usage;
             usage_count += 1;

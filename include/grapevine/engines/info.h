@@ -72,6 +72,9 @@ struct gv_engine_load {
     double usage;         /* share of the KV cache in use, 0 to 1; meaningful when has_usage */
     uint64_t used_tokens; /* of the KV cache; 0: unknown */
     bool seems_asleep;    /* a hint; a health check decides */
+    /* Tokens of prompts since its start, as in struct gv_load_report. Both 0: it counts none. */
+    uint64_t queried_tokens, cached_tokens;
+    bool counts_only_named; /* they leave out the requests that have named no rank */
 };
 
 /** Add a model, unless it is there already. NULL, an empty or a too long name, and one beyond

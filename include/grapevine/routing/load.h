@@ -45,7 +45,9 @@ struct gv_load_report {
     bool is_own;             /* this node did the poll */
     /* The engine's counters since its start: tokens of prompts that it has looked up, and those
      * that it has found in any tier of its cache. Both 0: it has no such counters. They are not
-     * stored, and not told to other nodes. */
+     * stored, and not told to other nodes. Their difference, the misses, shrinks only with a
+     * restart. Each alone may fall back a little, since SGLang's newest batch counts as cached
+     * until it is computed. */
     uint64_t queried_tokens, cached_tokens;
 };
 

@@ -160,6 +160,11 @@ static uint32_t add_capped(uint32_t sum, double value)
     return total < (double)UINT32_MAX ? (uint32_t)total : UINT32_MAX;
 }
 
+static uint64_t add_tokens(uint64_t sum, double value)
+{
+    return (double)sum + value < VALUE_MAX ? sum + (uint64_t)value : (uint64_t)VALUE_MAX;
+}
+
 static void add_value(struct gv_engine_load *load, enum gv_scrape_measure measure, double value)
 {
     switch (measure) {
@@ -172,6 +177,12 @@ static void add_value(struct gv_engine_load *load, enum gv_scrape_measure measur
     case GV_SCRAPE_USAGE:
         load->has_usage = true;
         load->usage = value < 1 ? value : 1;
+        break;
+    case GV_SCRAPE_QUERIED:
+        load->queried_tokens = add_tokens(load->queried_tokens, value);
+        break;
+    case GV_SCRAPE_CACHED:
+        load->cached_tokens = add_tokens(load->cached_tokens, value);
         break;
     }
 }
@@ -186,11 +197,13 @@ uint32_t gv_scrape_loads(struct gv_slice text, const struct gv_scrape_gauge *gau
         while (gauge->name != NULL && !gv_slice_is(sample.name, gauge->name)) {
             gauge += 1;
         }
+        if (gauge->name == NULL) {
+            continue;
+        }
         double rank = 0;
         (void)gv_scrape_label(&sample, rank_label, &rank);
-        struct gv_engine_load *load = gauge->name != NULL && rank <= RANK_MAX
-                                          ? get_load(loads, &count, (uint32_t)rank)
-                                          : NULL;
+        struct gv_engine_load *load =
+            rank <= RANK_MAX ? get_load(loads, &count, (uint32_t)rank) : NULL;
         if (load != NULL) {
             add_value(load, gauge->measure, sample.value);
         }

@@ -20,7 +20,9 @@ struct gv_scrape_sample {
 enum gv_scrape_measure {
     GV_SCRAPE_RUNNING = 0, /* requests */
     GV_SCRAPE_WAITING,     /* requests */
-    GV_SCRAPE_USAGE        /* share of the KV cache in use, 0 to 1 */
+    GV_SCRAPE_USAGE,       /* share of the KV cache in use, 0 to 1 */
+    GV_SCRAPE_QUERIED,     /* tokens of prompts that were looked up in the cache */
+    GV_SCRAPE_CACHED       /* those that were found; the counters of several tiers are added */
 };
 
 struct gv_scrape_gauge {

@@ -207,6 +207,27 @@ static uint32_t read_count(const json_t *json, const char *name)
     return number < UINT32_MAX ? (uint32_t)number : UINT32_MAX;
 }
 
+/*
+ * Its counters of hits exist only with --enable-metrics, and would take a second, much longer
+ * answer. /v1/loads always has the tokens that it has received and those that it has computed.
+ * What was received, and neither waits nor was computed, was found in some tier. The computed ones
+ * are told one batch late, and again after a retraction.
+ */
+static void read_lookups(const json_t *json, struct gv_engine_load *load)
+{
+    const char *computed_name = "total_prefill_uncached_tokens";
+    uint64_t received = gv_json_uint(json, "total_received_tokens");
+    if (received == 0 || !json_is_integer(json_object_get(json, computed_name))) {
+        return;
+    }
+    uint64_t computed = gv_json_uint(json, computed_name);
+    uint64_t used = gv_json_uint(json, "num_used_tokens");
+    uint64_t total = gv_json_uint(json, "num_total_tokens"); /* used and waiting */
+    uint64_t not_found = computed + (total > used ? total - used : 0);
+    load->cached_tokens = received > not_found ? received - not_found : 0;
+    load->queried_tokens = load->cached_tokens + computed;
+}
+
 /* An element of /v1/loads, or of /get_load, which has other names for some fields. */
 static void read_rank(const json_t *json, uint32_t position, struct gv_engine_load *load)
 {
@@ -233,6 +254,7 @@ static void read_rank(const json_t *json, uint32_t position, struct gv_engine_lo
     }
     load->has_usage = json_is_number(usage) || capacity > 0;
     load->usage = share < 0 ? 0 : share > 1 ? 1 : share;
+    read_lookups(json, load);
 }
 
 static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
@@ -244,6 +266,7 @@ static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
         const json_t *item = json_array_get(ranks, i);
         if (json_is_object(item)) {
             read_rank(item, count, &loads[count]);
+            loads[count].counts_only_named = json_array_size(ranks) > 1;
             count += 1;
         }
     }

@@ -203,6 +203,8 @@ static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
     return has_run || tokens > 0;
 }
 
+/* A prompt is counted when it is first scheduled, and not again after a preemption. A connector is
+ * asked only for what the device lacks, so its hits are added and its queries are not. */
 static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
 {
     static const struct gv_scrape_gauge gauges[] = {
@@ -210,9 +212,18 @@ static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
         {"vllm:num_requests_waiting", GV_SCRAPE_WAITING},
         {"vllm:kv_cache_usage_perc", GV_SCRAPE_USAGE},
         {"vllm:gpu_cache_usage_perc", GV_SCRAPE_USAGE}, /* in older versions */
+        {"vllm:prefix_cache_queries_total", GV_SCRAPE_QUERIED},
+        {"vllm:prefix_cache_hits_total", GV_SCRAPE_CACHED},
+        {"vllm:external_prefix_cache_hits_total", GV_SCRAPE_CACHED},
         {NULL, GV_SCRAPE_RUNNING},
     };
     uint32_t count = gv_scrape_loads(body, gauges, "engine", loads);
+    for (uint32_t i = 0; i < count; i++) {
+        /* Without a prefix cache on the device, a connector has hits though nothing is queried. */
+        if (loads[i].cached_tokens > loads[i].queried_tokens) {
+            loads[i].cached_tokens = loads[i].queried_tokens;
+        }
+    }
     if (count > 0) {
         loads[0].seems_asleep = is_asleep_by_gauge(body);
     }

@@ -209,6 +209,57 @@ static void sglang_gives_the_load_of_each_rank_at_the_new_and_the_old_path(void)
     CU_ASSERT_EQUAL(read_loads_as("sglang", 0, "no", loads), 0);
 }
 
+static void vllm_counts_the_hits_of_all_tiers_and_each_query_once(void)
+{
+    struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
+    const char *metrics = "vllm:prefix_cache_queries_total{engine=\"0\"} 5e+09\n"
+                          "vllm:prefix_cache_queries_created{engine=\"0\"} 1.79e+09\n"
+                          "vllm:prefix_cache_hits_total{engine=\"0\"} 600.0\n"
+                          "vllm:external_prefix_cache_queries_total{engine=\"0\"} 400.0\n"
+                          "vllm:external_prefix_cache_hits_total{engine=\"0\"} 100.0\n"
+                          "vllm:prefix_cache_queries_total{engine=\"1\"} 0.0\n"
+                          "vllm:external_prefix_cache_hits_total{engine=\"1\"} 32.0\n"
+                          "vllm:prefix_cache_queries_total{engine=\"2\",model_name=\"a\"} 1e18\n"
+                          "vllm:prefix_cache_queries_total{engine=\"2\",model_name=\"b\"} 1e18\n";
+    CU_ASSERT_EQUAL_FATAL(read_loads_as("vllm", 0, metrics, loads), 3);
+    CU_ASSERT_EQUAL(loads[0].queried_tokens, UINT64_C(5000000000));
+    CU_ASSERT_EQUAL(loads[0].cached_tokens, 700);
+    CU_ASSERT_FALSE(loads[0].counts_only_named);
+    CU_ASSERT_EQUAL(loads[1].queried_tokens, 0);
+    CU_ASSERT_EQUAL(loads[1].cached_tokens, 0);
+    CU_ASSERT_EQUAL(loads[2].queried_tokens, UINT64_C(1000000000000000000));
+}
+
+#define SGLANG_COUNTS(received, computed, used, total)                                             \
+    "{\"total_received_tokens\":" #received ",\"total_prefill_uncached_tokens\":" #computed        \
+    ",\"num_used_tokens\":" #used ",\"num_total_tokens\":" #total "}"
+
+static void sglang_has_found_what_neither_waits_nor_was_computed(void)
+{
+    static const struct {
+        const char *answer;
+        uint64_t queried, cached;
+    } rows[] = {
+        {"[" SGLANG_COUNTS(1000, 300, 50, 50) "]", 1000, 700},
+        {"[" SGLANG_COUNTS(1000, 300, 50, 250) "]", 800, 500}, /* 200 wait */
+        {"[" SGLANG_COUNTS(1000, 1200, 0, 0) "]", 1200, 0},    /* some were computed twice */
+        {"[" SGLANG_COUNTS(0, 300, 0, 0) "]", 0, 0},           /* no request has named this rank */
+        {"[{\"total_received_tokens\":1000}]", 0, 0},
+        {"[{\"total_prefill_uncached_tokens\":300}]", 0, 0},
+    };
+    struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        CU_ASSERT_EQUAL_FATAL(read_loads_as("sglang", 0, rows[i].answer, loads), 1);
+        CU_ASSERT_EQUAL(loads[0].queried_tokens, rows[i].queried);
+        CU_ASSERT_EQUAL(loads[0].cached_tokens, rows[i].cached);
+        CU_ASSERT_FALSE(loads[0].counts_only_named);
+    }
+    const char *ranks = "[" SGLANG_COUNTS(9, 9, 0, 0) "," SGLANG_COUNTS(7, 3, 0, 0) "]";
+    CU_ASSERT_EQUAL_FATAL(read_loads_as("sglang", 0, ranks, loads), 2);
+    CU_ASSERT_EQUAL(loads[1].cached_tokens, 4);
+    CU_ASSERT(loads[0].counts_only_named && loads[1].counts_only_named);
+}
+
 static void sglang_metrics_give_the_load_of_each_rank(void)
 {
     struct gv_engine_load loads[GV_ENGINE_RANKS_MAX];
@@ -414,6 +465,8 @@ GV_SUITE("engines/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_a
          GV_CASE(sglang_capacity_is_that_of_all_ranks),
          GV_CASE(vllm_metrics_give_the_load_of_each_rank),
          GV_CASE(sglang_gives_the_load_of_each_rank_at_the_new_and_the_old_path),
+         GV_CASE(vllm_counts_the_hits_of_all_tiers_and_each_query_once),
+         GV_CASE(sglang_has_found_what_neither_waits_nor_was_computed),
          GV_CASE(sglang_metrics_give_the_load_of_each_rank),
          GV_CASE(llamacpp_props_give_slots_and_a_nonce_of_the_run),
          GV_CASE(llamacpp_gives_its_load_in_metrics_and_in_slots),
