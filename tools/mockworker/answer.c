@@ -70,7 +70,7 @@ static void put_usage(struct gv_buf *out, const struct job *job)
     PUT(out, "{\"prompt_tokens\":%llu,\"total_tokens\":%llu,\"completion_tokens\":%llu",
         ULL(job->work.request.prompt_tokens), ULL(job->work.request.prompt_tokens + made),
         ULL(made));
-    if (!dialect_of(job->worker)->hides_cached_tokens) {
+    if (!worker_hides_cached_tokens(job->worker)) {
         PUT(out, ",\"prompt_tokens_details\":{\"cached_tokens\":%llu},\"reasoning_tokens\":0",
             ULL(cached_tokens(job)));
     }

@@ -149,7 +149,8 @@ static json_t *load_of(const struct mock_worker *worker, uint32_t rank)
 {
     const struct mock_options *options = &worker->mock->options;
     struct sched_load load = measure(worker, rank);
-    return json_pack(
+    struct mock_lookups lookups = lookups_of(worker, rank);
+    json_t *json = json_pack(
         "{s:i,s:I,s:I,s:I,s:I,s:I,s:f,s:f,s:f,s:f,s:I,s:s}", "dp_rank", (int)rank,
         "num_running_reqs", (json_int_t)load.running, "num_waiting_reqs", (json_int_t)load.waiting,
         "num_total_reqs", (json_int_t)load.running + load.waiting, "num_used_tokens",
@@ -158,6 +159,12 @@ static json_t *load_of(const struct mock_worker *worker, uint32_t rank)
         "cache_hit_rate", share(worker->stats.cached_tokens, worker->stats.prompt_tokens),
         "utilization", share(load.running, options->max_running), "max_running_requests",
         (json_int_t)options->max_running, "disagg_mode", mock_role_name(options->role));
+    json_object_update_new(
+        json, json_pack("{s:I,s:I,s:I}", "num_total_tokens",
+                        (json_int_t)load.used_tokens + (json_int_t)lookups.waiting_tokens,
+                        "total_received_tokens", (json_int_t)lookups.received_tokens,
+                        "total_prefill_uncached_tokens", (json_int_t)lookups.computed_tokens));
+    return json;
 }
 
 static void reply_loads(struct conn *conn)
@@ -200,6 +207,23 @@ static enum gv_err write_gauges(const struct mock_worker *worker, uint32_t rank,
     return err;
 }
 
+/* vLLM's counters of one rank. */
+static enum gv_err write_lookups(const struct mock_worker *worker, uint32_t rank,
+                                 struct gv_buf *out)
+{
+    static const char *const names[] = {"prefix_cache_queries", "prefix_cache_hits",
+                                        "external_prefix_cache_hits"};
+    struct mock_lookups lookups = lookups_of(worker, rank);
+    uint64_t values[] = {lookups.queried_tokens, lookups.device_tokens, lookups.external_tokens};
+    enum gv_err err = GV_OK;
+    for (size_t i = 0; i < sizeof names / sizeof names[0] && err == GV_OK; i++) {
+        err = gv_buf_append_format(out, "vllm:%s_total{engine=\"%u\",model_name=\"%s\"} %llu.0\n",
+                                   names[i], (unsigned)rank, worker->mock->options.models[0],
+                                   (unsigned long long)values[i]);
+    }
+    return err;
+}
+
 /* vLLM has a line for each rank, with the tokens of that rank and the blocks of all. */
 static enum gv_err write_cache_config(const struct mock_options *options, uint32_t rank,
                                       struct gv_buf *out)
@@ -232,6 +256,7 @@ static void reply_metrics(struct conn *conn)
     }
     for (uint32_t i = 0; i < options->dp_size && err == GV_OK && options->kind == MOCK_VLLM; i++) {
         err = write_cache_config(options, i, &out);
+        err = err == GV_OK ? write_lookups(worker, i, &out) : err;
     }
     if (err == GV_OK) {
         err = gv_buf_append_format(&out, "process_start_time_seconds %.3f\n",

@@ -39,6 +39,11 @@ const struct dialect *dialect_of(const struct mock_worker *worker)
     return &dialects[worker->mock->options.kind];
 }
 
+bool worker_hides_cached_tokens(const struct mock_worker *worker)
+{
+    return dialect_of(worker)->hides_cached_tokens || worker->mock->options.hides_cached_tokens;
+}
+
 bool worker_is(const struct mock_worker *worker, enum mock_kind kind)
 {
     return worker->mock->options.kind == kind;

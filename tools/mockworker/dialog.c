@@ -10,9 +10,13 @@ bool dialog_is_meant(const struct job *job)
     return job->endpoint == GV_API_RESPONSES || job->endpoint == GV_API_MESSAGES;
 }
 
+/* vLLM and SGLang tell them in a response also without their option. */
 static uint64_t cached_tokens(const struct job *job)
 {
-    return dialect_of(job->worker)->hides_cached_tokens ? 0 : job->work.request.cached_tokens;
+    bool is_hidden = job->endpoint == GV_API_RESPONSES
+                         ? dialect_of(job->worker)->hides_cached_tokens
+                         : worker_hides_cached_tokens(job->worker);
+    return is_hidden ? 0 : job->work.request.cached_tokens;
 }
 
 /* ---- /v1/responses ---- */
@@ -96,7 +100,7 @@ static void put_message_usage(struct gv_buf *out, const struct job *job, uint32_
     uint64_t cached = cached_tokens(job);
     PUT(out, "\"usage\":{\"input_tokens\":%llu,\"output_tokens\":%u",
         ULL(job->work.request.prompt_tokens - cached), made);
-    if (!dialect_of(job->worker)->hides_cached_tokens) {
+    if (!worker_hides_cached_tokens(job->worker)) {
         PUT(out, ",\"cache_read_input_tokens\":%llu", ULL(cached));
     }
     PUT(out, "}");

@@ -13,6 +13,7 @@
 static void release(struct job *job)
 {
     struct mock_worker *worker = job->worker;
+    lookups_keep(job);
     engine_remove(&worker->engine, &job->work, gv_clock_us());
     engine_job_deinit(&job->work);
     room_release_all(job);
@@ -189,6 +190,7 @@ static bool start_with_transfer_params(struct job *job)
     } else if (is_true(params, "do_remote_prefill")) {
         json_int_t cached = json_integer_value(json_object_get(params, "cached_tokens"));
         job->work.request.cached_tokens = cached > 0 ? (uint64_t)cached : 0;
+        job->is_prefilled = true;
         engine_submit_prefilled(&job->worker->engine, &job->work, job->work.request.cached_tokens,
                                 gv_clock_us());
         worker_wake(job->worker);
@@ -240,6 +242,7 @@ static void read_rank(struct job *job)
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         const json_t *value = json_object_get(job->body, names[i]);
         rank = json_is_integer(value) ? json_integer_value(value) : rank;
+        job->names_rank = job->names_rank || json_is_integer(value);
     }
     bool known = rank >= 0 && rank < (json_int_t)job->worker->mock->options.dp_size;
     job->rank = known ? (uint32_t)rank : 0;
@@ -299,6 +302,7 @@ void job_on_room(struct job *job, struct room *room, bool ok, uint64_t cached_to
     }
     if (job->rooms_open == 0 && !job->failed && !job->is_aborted) {
         job->deadline_us = ENGINE_NEVER;
+        job->is_prefilled = true;
         engine_submit_prefilled(&job->worker->engine, &job->work, job->work.request.cached_tokens,
                                 gv_clock_us());
     }

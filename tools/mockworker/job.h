@@ -32,6 +32,8 @@ struct job {
     char *model_json;     /* owned: the model's name with its quotes */
     char id[40];          /* hexadecimal, or the request's own "rid" */
     uint32_t rank;        /* data-parallel rank */
+    bool names_rank;      /* in its body */
+    bool is_prefilled;    /* by another engine */
     uint64_t created_s;
     uint64_t deadline_us; /* for the other leg of a pair; ENGINE_NEVER: none */
     struct room *rooms;   /* owned; of prefill and decode jobs */
@@ -78,5 +80,13 @@ void dialog_put_whole(struct gv_buf *out, const struct job *job);
 void dialog_begin_response(struct job *job);
 void dialog_tokens(struct job *job, uint32_t from, uint32_t to);
 void dialog_end_stream(struct job *job, struct gv_buf *event);
+
+/* ---- lookups.c ---- */
+
+/** Add a job that is being released to the counters of its worker. */
+void lookups_keep(const struct job *job);
+
+/** The counters of one rank, with the jobs under way. */
+struct mock_lookups lookups_of(const struct mock_worker *worker, uint32_t rank);
 
 #endif

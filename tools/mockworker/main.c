@@ -117,6 +117,10 @@ static const struct flag flags[] = {
      .on = &given.ignores_token_ids},
     {"--no-store", "store no responses, as vLLM and SGLang do by default",
      .on = &given.lacks_store},
+    {"--hide-cached-tokens",
+     "chats, completions and messages without --turns do not tell them, as in vLLM and SGLang by "
+     "default; its counters still do",
+     .on = &given.hides_cached_tokens},
     {"--role R", "regular, prefill or decode (regular)", .u32 = &given.role,
      FLAG_NAMES("regular", "prefill", "decode")},
     {"--bootstrap-port N",

@@ -114,6 +114,7 @@ struct mock_options {
     uint64_t sleep_idle_ms;   /* llama.cpp; 0: it never sleeps */
     bool has_metrics;         /* llama.cpp */
     bool hangs_on_sigterm;
+    bool hides_cached_tokens;
     bool lacks_store;       /* it stores no responses */
     bool ignores_token_ids; /* that a request has in place of its messages */
     const char *turns_path; /* NULL: it starts without a script */
@@ -169,6 +170,16 @@ struct mock_stats {
     uint64_t rank_requests[MOCK_RANKS_MAX];
 };
 
+/* Tokens of the prompts of one rank, since the engine's start. */
+struct mock_lookups {
+    uint64_t received_tokens; /* with several ranks, only of requests that have named this one */
+    uint64_t waiting_tokens;  /* of requests that were not scheduled yet */
+    uint64_t queried_tokens;  /* of those that were; the sum of the next three */
+    uint64_t device_tokens;
+    uint64_t external_tokens; /* from the host, or from a prefill engine */
+    uint64_t computed_tokens;
+};
+
 struct mock_worker {
     struct mock *mock;                      /* borrowed */
     struct gv_listener *listener;           /* owned; NULL while refusing */
@@ -190,6 +201,7 @@ struct mock_worker {
     bool is_stopping;         /* after SIGTERM */
     uint64_t used_at_us;      /* when the model was last needed */
     struct mock_stats stats;
+    struct mock_lookups lookups[MOCK_RANKS_MAX]; /* of the jobs that were released */
     uint64_t started_wall_ms;
     uint64_t generation;     /* grows with each restart */
     char *last_head;         /* owned: JSON text of the last serving request; NULL: none */
@@ -263,6 +275,8 @@ void conn_close_stopped(struct mock_worker *worker);
 
 /* dialect.c: the kind of an engine. */
 const struct dialect *dialect_of(const struct mock_worker *worker);
+/** Do its answers to chats, completions and messages leave out the cached tokens? */
+bool worker_hides_cached_tokens(const struct mock_worker *worker);
 bool worker_is(const struct mock_worker *worker, enum mock_kind kind);
 
 /* operator.c: aborts, pauses and SIGTERM. */

@@ -147,6 +147,7 @@ void worker_restart(struct mock_worker *worker)
     conn_reset_all(worker);
     job_stop_all(worker);
     engine_flush(&worker->engine);
+    memset(worker->lookups, 0, sizeof worker->lookups);
     store_clear(worker);
     json_decref(worker->adapters);
     worker->adapters = NULL;

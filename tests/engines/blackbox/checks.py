@@ -179,6 +179,51 @@ def cache(engine: Subject) -> None:
     engine.note("cache new completion", usage_of(call).cached, call)
 
 
+def lookups(engine: Subject) -> tuple[int, int]:
+    """The tokens of prompts that it has taken, and those that it had to compute, as a router reads them."""
+    if engine.kind == "sglang":
+        rank = engine.call("/v1/loads?include=core,queues,memory").json()["loads"][0]
+        waiting = rank["num_total_tokens"] - rank["num_used_tokens"]
+        return rank["total_received_tokens"] - waiting, rank["total_prefill_uncached_tokens"]
+    queried, found, external = (
+        engine.metric(f"vllm:{name}_total") or 0
+        for name in ("prefix_cache_queries", "prefix_cache_hits", "external_prefix_cache_hits")
+    )
+    return queried, queried - found - external
+
+
+def counters(engine: Subject) -> None:
+    """How its counters of cache hits move, compared with what its answers say."""
+
+    def note_beyond(row: str, queried: int, missed: int) -> None:
+        def look() -> str:
+            now = lookups(engine)
+            return f"queried {now[0] - queried:+} missed {now[1] - missed:+}"
+
+        engine.note_soon(f"counters {row}", look)
+
+    await_load(engine, 0, 0)
+    queried, missed = lookups(engine)
+    prompt = engine.words(150)
+    for name in ("new", "repeated"):
+        usage = usage_of(engine.ask(COMPLETION, SHORT, prompt).wait())
+        queried += usage.prompt or 0
+        missed += (usage.prompt or 0) - (usage.cached or 0)
+        note_beyond(f"beyond the answer to a {name} prompt", queried, missed)
+
+    # These prompts are as long as the first, and have no page in common with any other.
+    def start_endless() -> Call:
+        return engine.ask(Form("completions", True), ENDLESS, engine.words(150))
+
+    running = [start_endless() for _ in range(SLOTS)]
+    engine.need("all streams have begun", lambda: all(call.data_count > PACE for call in running))
+    queried, missed = (count + SLOTS * (usage.prompt or 0) for count in (queried, missed))
+    note_beyond("beyond the prompts of running requests", queried, missed)
+    start_endless()
+    await_load(engine, SLOTS, 1)
+    note_beyond("beyond them while a request waits", queried, missed)
+
+
 def queued(engine: Subject) -> None:
     """What a request gets before its prompt is computed, and what one gets for which the queue has no room."""
     crowd = Crowd(engine)
@@ -270,6 +315,7 @@ def sigterm(engine: Subject) -> None:
 
 
 def checks_of(kind: str) -> list[Callable[[Subject], None]]:
-    """In the order in which they must run. Only vLLM and SGLang can abort, and Ollama has no sleep."""
-    optional = {abort: kind in ABORT_ALL, sleep: kind != "ollama"}
-    return [c for c in (metadata, answer, refusal, cache, queued, abort, sleep, sigterm) if optional.get(c, True)]
+    """In the order in which they must run. Only vLLM and SGLang abort and count hits; Ollama has no sleep."""
+    optional = {abort: kind in ABORT_ALL, sleep: kind != "ollama", counters: kind in ("vllm", "sglang")}
+    in_order = (metadata, answer, refusal, cache, counters, queued, abort, sleep, sigterm)
+    return [check for check in in_order if optional.get(check, True)]

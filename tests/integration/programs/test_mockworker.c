@@ -95,6 +95,30 @@ static void a_repeated_prompt_is_cached_until_a_flush(void)
     CU_ASSERT_EQUAL(gv_process_stop(&engines.process), 0);
 }
 
+static void hidden_cached_tokens_are_counted_until_a_restart(void)
+{
+    struct engines engines;
+    struct gv_reply reply;
+    start(&engines,
+          (const char *const[]){"--speed", "0", "--kind", "vllm", "--hide-cached-tokens", NULL});
+    for (int i = 0; i < 2; i++) {
+        gv_talk_ask(engines.ports[0], "POST", "/v1/completions", NULL,
+                    "{\"model\":\"mock-model\",\"prompt\":\"" LONG_PROMPT "\"}", &reply);
+        CU_ASSERT_EQUAL(reply.status, 200);
+        CU_ASSERT_PTR_NULL(strstr(reply.body, "cached_tokens"));
+        gv_reply_deinit(&reply);
+    }
+#define HITS "\nvllm:prefix_cache_hits_total{engine=\"0\",model_name=\"mock-model\"} "
+    gv_talk_ask(engines.ports[0], "GET", "/metrics", NULL, NULL, &reply);
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, HITS "32.0\n"));
+    gv_reply_deinit(&reply);
+    CU_ASSERT_EQUAL(gv_talk_status(engines.ports[0], "POST", "/_mock/restart", NULL, NULL), 200);
+    gv_talk_ask(engines.ports[0], "GET", "/metrics", NULL, NULL, &reply);
+    CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, HITS "0.0\n"));
+    gv_reply_deinit(&reply);
+    CU_ASSERT(gv_process_end(&engines.process));
+}
+
 static void a_stream_has_chunks_then_usage_then_done(void)
 {
     struct engines engines;
@@ -453,6 +477,7 @@ static void a_prompt_may_hold_a_nul(void)
 }
 
 GV_SUITE("mockworker", GV_CASE(a_repeated_prompt_is_cached_until_a_flush),
+         GV_CASE(hidden_cached_tokens_are_counted_until_a_restart),
          GV_CASE(a_stream_has_chunks_then_usage_then_done),
          GV_CASE(every_endpoint_of_an_engine_answers),
          GV_CASE(a_fault_applies_to_its_count_of_requests),

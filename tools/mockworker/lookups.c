@@ -1,0 +1,53 @@
+/*
+ * lookups.c - the counters of prompt tokens by which vLLM and SGLang tell their cache hits.
+ *
+ * A worker keeps the sums of the jobs that it has released, and adds those under way when it is
+ * asked. So the scheduler needs to know nothing of ranks or counters.
+ */
+#include "job.h"
+
+static void add(struct mock_lookups *sums, const struct job *job)
+{
+    const struct sched_request *request = &job->work.request;
+    const struct mock_options *options = &job->worker->mock->options;
+    if (request->state == SCHED_NEW && !request->is_admitted) {
+        return; /* it was refused, or has not reached the scheduler yet */
+    }
+    if (options->dp_size == 1 || job->names_rank) {
+        sums->received_tokens += request->prompt_tokens;
+    }
+    if (!request->is_admitted) {
+        sums->waiting_tokens += request->prompt_tokens;
+        return;
+    }
+    uint64_t cached = request->cached_tokens;
+    uint64_t loaded = request->loaded_tokens < cached ? request->loaded_tokens : cached;
+    sums->queried_tokens += request->prompt_tokens;
+    if (job->is_prefilled) {
+        sums->external_tokens += request->prompt_tokens;
+        return;
+    }
+    sums->device_tokens += cached - loaded;
+    sums->external_tokens += loaded;
+    sums->computed_tokens += request->prompt_tokens - cached;
+}
+
+void lookups_keep(const struct job *job)
+{
+    struct mock_lookups *sums = &job->worker->lookups[job->rank];
+    add(sums, job);
+    sums->waiting_tokens = 0;
+}
+
+struct mock_lookups lookups_of(const struct mock_worker *worker, uint32_t rank)
+{
+    struct mock_lookups sums = worker->lookups[rank];
+    GV_LIST_EACH(&worker->jobs, at, following)
+    {
+        const struct job *job = GV_CONTAINER(at, struct job, link);
+        if (job->rank == rank) {
+            add(&sums, job);
+        }
+    }
+    return sums;
+}
