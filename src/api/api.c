@@ -60,6 +60,13 @@ bool gv_api_is_harmless(const struct gv_head *head)
            (head->query.len == 0 || (row->harmless & NO_QUERY) == 0);
 }
 
+bool gv_api_computes_nothing(struct gv_slice path)
+{
+    enum gv_api api;
+    const struct gv_api_path *row = find_row(path, &api);
+    return row != NULL && (row->harmless & NO_COMPUTE) != 0;
+}
+
 const char *gv_api_default_path(void)
 {
     return gv_api_specs[0]->paths[0].path;

@@ -40,7 +40,7 @@ def known_paths(tree: Tree) -> Iterator[tuple[str, str, str]]:
         name = re.findall(r'\.name = "(\w+)"', source.partition(f"gv_api_spec gv_api_{api} =")[2])[0]
         for path, methods in re.findall(r'\{"(/[^"]*)", ([A-Z_| ]+)\}', initialiser(source, "paths")):
             shown = methods.replace(" | NO_QUERY", " without a query").replace(" |", ",").replace("NONE", "none")
-            yield path, name, shown
+            yield path, name, shown.replace(", NO_COMPUTE", "; it never waits for room or a slot")
 
 
 def patterns(tree: Tree, reach: str) -> str:

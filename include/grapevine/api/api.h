@@ -96,6 +96,9 @@ enum gv_api gv_api_of_method(enum gv_api api, enum gv_method method);
 /** Is it known that this request neither changes an engine for other clients nor tells of them? */
 bool gv_api_is_harmless(const struct gv_head *head);
 
+/** Does an engine answer `path` without running its model, as when it counts tokens? */
+bool gv_api_computes_nothing(struct gv_slice path);
+
 /** The path of the first API, for those who name none. */
 const char *gv_api_default_path(void);
 

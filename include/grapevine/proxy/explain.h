@@ -24,8 +24,9 @@ struct gv_explain_leg {
     struct gv_passed_over passed[GV_PASSED_OVER_MAX];
 };
 
-/* Header fields of the request; each may be empty. */
+/* Of the head of the request; each may be empty. */
 struct gv_explain_headers {
+    struct gv_slice path;
     struct gv_slice routing_key; /* X-SMG-Routing-Key */
     struct gv_slice target;      /* X-SMG-Target-Worker */
     struct gv_slice priority;    /* X-SMG-Priority */

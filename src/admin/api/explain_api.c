@@ -128,7 +128,8 @@ void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admi
         return;
     }
     struct gv_explain explain;
-    struct gv_explain_headers headers = {.routing_key = gv_slice_text(routing_key),
+    struct gv_explain_headers headers = {.path = gv_slice_text(path),
+                                         .routing_key = gv_slice_text(routing_key),
                                          .target = gv_slice_text(target),
                                          .priority = gv_slice_text(priority),
                                          .tenant = gv_slice_text(tenant)};

@@ -8,17 +8,18 @@
 #include "grapevine/api/api.h"
 
 /* Sets of methods. With NO_QUERY, they count only for a request without a query. */
-#define NONE     0u
-#define GET      (1u << GV_METHOD_GET | 1u << GV_METHOD_HEAD)
-#define POST     (1u << GV_METHOD_POST)
-#define DELETE   (1u << GV_METHOD_DELETE)
-#define NO_QUERY (1u << GV_METHOD_COUNT)
+#define NONE       0u
+#define GET        (1u << GV_METHOD_GET | 1u << GV_METHOD_HEAD)
+#define POST       (1u << GV_METHOD_POST)
+#define DELETE     (1u << GV_METHOD_DELETE)
+#define NO_QUERY   (1u << GV_METHOD_COUNT)
+#define NO_COMPUTE (2u << GV_METHOD_COUNT) /* an engine answers it without running its model */
 
 /* In a path, "{id}" stands for the id of something that an engine has stored, and a final '*' for
  * any rest. Such a folder is never harmless: nobody knows what later versions will put into it. */
 struct gv_api_path {
     const char *path;
-    unsigned harmless; /* the methods with which a tenant reaches it */
+    unsigned harmless; /* the methods with which a tenant reaches it, and the marks above */
 };
 
 /* What a top-level member of a request means to routing. */

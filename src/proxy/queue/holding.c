@@ -34,8 +34,11 @@ static void identify(struct gv_request *request)
                                              : gv_sender_named_tenant(config, &client->head);
     holding->queued.sender =
         gv_sender_of(config, holding->tenant, gv_sender_asked_class(config, &client->head));
+    holding->computes_nothing = gv_api_computes_nothing(client->head.path);
     holding->queued.on_first = on_first;
-    holding->queued.fingerprint = gv_plan_fingerprint(&request->plan);
+    /* Counting the tokens of a prompt must not use up the place of that prompt. */
+    holding->queued.fingerprint =
+        holding->computes_nothing ? 0 : gv_plan_fingerprint(&request->plan);
     gv_list_init(&holding->wakeup);
     if (holding->tenant.len > 0) {
         (void)gv_slice_copy_text(holding->tenant, holding->tenant_name,
@@ -51,6 +54,9 @@ static void charge(struct gv_request *request, uint64_t tokens)
 {
     struct gv_holding *holding = &request->holding;
     struct gv_queues *queues = request->proxy->shared->queues;
+    if (holding->computes_nothing) {
+        return;
+    }
     if (queues != NULL && tokens > 0) {
         gv_queues_charge(queues, holding->key, &holding->queued.sender, tokens);
     }
@@ -342,7 +348,7 @@ enum gv_problem gv_holding_choose(struct gv_request *request)
     enum gv_wait_end end = find_exemption(request);
     bool may_park = end == GV_WAIT_END_ROOM;
     end = gv_exemption_is_off(request->proxy->shared) ? GV_WAIT_END_OFF : end;
-    bool may_wait = end == GV_WAIT_END_ROOM;
+    bool may_wait = end == GV_WAIT_END_ROOM && !holding->computes_nothing;
     struct gv_standing standing =
         may_wait ? gv_queues_standing(request->proxy->shared->queues, holding->key,
                                       &holding->queued, gv_clock_wall_ms())

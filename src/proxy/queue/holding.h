@@ -42,8 +42,9 @@ enum gv_holding_state {
 /* All zero: the request has not reached the place phase. */
 struct gv_holding {
     enum gv_holding_state state;
-    bool has_readmitted; /* it has forgotten the workers that failed it */
-    uint64_t tick_at_ms; /* while it waits: until then the tick has nothing to do for it */
+    bool has_readmitted;   /* it has forgotten the workers that failed it */
+    bool computes_nothing; /* so it needs neither a slot nor room, and is no service */
+    uint64_t tick_at_ms;   /* while it waits: until then the tick has nothing to do for it */
     struct gv_queued queued;
     struct gv_queued parked;              /* under gv_queues_parked_key(), while PARKED */
     bool has_lacked_worker;               /* it was counted in unserved.h */

@@ -137,7 +137,9 @@ static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shar
         explain->wait.ahead_count += view.all[i];
     }
     explain->wait.longest_ms = view.longest_ms;
-    query->standing = gv_queues_standing(shared->queues, key, &queued, query->wall_ms);
+    if (!gv_api_computes_nothing(headers.path)) {
+        query->standing = gv_queues_standing(shared->queues, key, &queued, query->wall_ms);
+    }
     return true;
 }
 
