@@ -67,7 +67,7 @@ describe('requests that wait', { concurrency: true }, () => {
       /regular::mock-model: 6 waiting, up to \S+; the first for prefill: every worker[^]*flood +default +5 [^]*bulky +bulk +1 /);
     assert.match((await vinectl(b, ['status'])).stdout, /^waiting: 6 for regular::mock-model, .*\n(warning: .* saturated .*\n)?(alarms: .*\n)?healthy: /m);
     assert.match((await vinectl(b, ['explain', '--priority', 'bulk', '--tenant', 'bulky', '-'], longChat())).stdout,
-      /at c it would wait for turn: .* Class bulk, 6 ahead/);
+      /at c it would wait for turn: .* Class bulk, 6 ahead, longest wait .* s, expected wait [\d.]+ s/);
 
     blocker.destroy();
     await until('the flood was served', async () => (await read(c, 'queues')).queues[0].tenants[0]?.served_tokens > 0);

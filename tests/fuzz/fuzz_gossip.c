@@ -152,6 +152,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     } else {
         feed_messages(gossip, rest);
     }
+    (void)gv_queues_expected_wait(queues, "regular::m", &request, now.wall_ms);
     struct gv_now later = {.now_ms = now.now_ms + 3000, .wall_ms = now.wall_ms + 3000};
     gv_gossip_tick(gossip, later);
     GV_ASSERT(gv_queue_sync_tick(queues, gossip, later));

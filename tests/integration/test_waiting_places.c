@@ -98,7 +98,35 @@ static void released_request_keeps_its_place_only_if_its_client_has_got_no_outpu
     }
 }
 
-GV_SUITE("integration/waiting_places", GV_CASE(retry_keeps_its_place_after_its_client_has_left),
+/* The other node has `count` urgent requests, and lets one go every ten seconds. */
+static void expect_refusal(uint32_t count, const char *retry_after, const char *words)
+{
+    static struct gv_queue_notice notice = {
+        .key = "regular::m", .first_flow = GV_PRIORITY_SYSTEM, .releases_per_hour = 360};
+    struct gv_reply reply;
+    notice.waiting[GV_PRIORITY_SYSTEM] = count;
+    notice.oldest_since_ms = gv_clock_wall_ms() + 3600000; /* so the refused one is the oldest */
+    gv_queues_hear(rig.shared.queues, OTHER_NODE, &notice, gv_clock_wall_ms());
+    int fd = POST(.user = FIRST, .headers = "x-llm-d-inference-ttl: 20ms\r\n");
+    gv_talk_read(fd, &reply);
+    GV_ASSERT_HEADER(&reply, "retry-after", retry_after);
+    GV_CONSUME_REPLY(&reply, 429, words);
+    close(fd);
+}
+
+static void refusal_names_the_expected_wait_and_asks_back_within_a_minute(void)
+{
+    init(1);
+    start();
+    expect_refusal(2, "30", "expect to wait 30 s more; try again in 30 s");
+    expect_refusal(5, "60", "expect to wait 60 s more; try again in 60 s");
+    expect_refusal(89, "60", "expect to wait 900 s more; try again in 60 s");
+    stop();
+}
+
+GV_SUITE("integration/waiting_places",
+         GV_CASE(refusal_names_the_expected_wait_and_asks_back_within_a_minute),
+         GV_CASE(retry_keeps_its_place_after_its_client_has_left),
          GV_CASE(retry_keeps_its_place_through_refusals_and_has_a_time_limit_of_its_own),
          GV_CASE(place_is_of_no_use_to_another_tenant),
          GV_CASE(released_request_keeps_its_place_only_if_its_client_has_got_no_output))

@@ -140,6 +140,27 @@ static void a_retry_at_any_node_stays_ahead_whatever_the_clocks_say(void)
     end();
 }
 
+static void all_nodes_expect_the_same_wait_although_only_one_lets_requests_go(void)
+{
+    const struct gv_queued next = {.sender = requests[0].sender};
+    begin(3);
+    hold(1);
+    for (int i = 0; i < 20; i++) {
+        requests[0].since_ms = 0;
+        hold(0);
+        run(1000);
+        gv_queues_release(world->nodes[0].queues, &requests[0], &(struct gv_hold){.cost_ms = 0},
+                          wall_ms(0));
+    }
+    run(500);
+    for (uint32_t i = 0; i < 3; i++) {
+        CU_ASSERT_DOUBLE_EQUAL(
+            (double)gv_queues_expected_wait(world->nodes[i].queues, KEY, &next, wall_ms(i)), 2000,
+            100);
+    }
+    end();
+}
+
 static void nothing_is_sent_while_nobody_waits(void)
 {
     begin(3);
@@ -208,6 +229,7 @@ GV_SUITE("scenario/queue_order",
          GV_CASE(the_turn_passes_between_nodes_within_milliseconds_whatever_their_clocks_say),
          GV_CASE(the_order_holds_in_a_mesh_that_relays),
          GV_CASE(a_retry_at_any_node_stays_ahead_whatever_the_clocks_say),
+         GV_CASE(all_nodes_expect_the_same_wait_although_only_one_lets_requests_go),
          GV_CASE(nothing_is_sent_while_nobody_waits), GV_CASE(a_node_that_leaves_holds_nobody),
          GV_CASE(both_sides_of_a_partition_go_on_and_find_one_order_afterwards),
          GV_CASE(credit_grows_with_time_while_several_nodes_wait))

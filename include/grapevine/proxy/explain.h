@@ -41,6 +41,7 @@ struct gv_explain_wait {
     const char *meaning;       /* static: the same as a sentence */
     uint64_t ahead_count; /* requests of its class and of higher ones that wait, at all nodes */
     uint64_t longest_ms;  /* for how long the oldest request of its queue has waited */
+    uint64_t expected_ms; /* see gv_queues_expected_wait() */
 };
 
 struct gv_explain {

@@ -190,6 +190,7 @@ struct gv_queue_notice {
     /* Until when the engines' share for requests without room is used up; the second is the share
      * of the classes above the default. */
     uint64_t due_ms, urgent_due_ms;
+    uint32_t releases_per_hour; /* of the node, lately, while requests waited at any node */
     uint32_t flow_count;
     struct gv_notice_flow flows[GV_NOTICE_FLOWS_MAX];
     uint32_t place_count;
@@ -229,6 +230,12 @@ struct gv_queue_view {
 /** Describe the queue of `key`. false: it has none, and `*view` has zeros but for the key. */
 bool gv_queues_view(struct gv_queues *queues, const char *key, uint64_t wall_ms,
                     struct gv_queue_view *view);
+
+/** For how much longer the request, or its retry, is likely to wait for `key`: it and those ahead
+ * of it at all nodes, over the rate at which all nodes have lately let requests go. If there were
+ * hardly any, as long as the oldest has waited. The shares of tenants are not considered. */
+uint64_t gv_queues_expected_wait(struct gv_queues *queues, const char *key,
+                                 const struct gv_queued *request, uint64_t wall_ms);
 
 /** Describe up to `max_count` queues. Returns how many. */
 uint32_t gv_queues_views(struct gv_queues *queues, uint64_t wall_ms, struct gv_queue_view *views,

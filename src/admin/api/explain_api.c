@@ -73,11 +73,12 @@ static json_t *leg_json(const struct gv_explain *explain, const struct gv_explai
 static json_t *wait_json(const struct gv_explain_wait *wait)
 {
     bool waits = wait->reason != NULL;
-    return json_pack("{s:b, s:s, s:s, s:s, s:I, s:I}", "waits", waits, "reason",
+    return json_pack("{s:b, s:s, s:s, s:s, s:I, s:I, s:I}", "waits", waits, "reason",
                      waits ? wait->reason : "", "why", waits ? wait->meaning : "", "class",
                      gv_priority_name(wait->priority), "ahead",
                      (json_int_t)(waits ? wait->ahead_count : 0), "longest_wait_ms",
-                     (json_int_t)wait->longest_ms);
+                     (json_int_t)wait->longest_ms, "expected_wait_ms",
+                     (json_int_t)(waits ? wait->expected_ms : 0));
 }
 
 static json_t *explain_json(const struct gv_admin_parts *parts, const struct gv_explain *explain)

@@ -42,6 +42,7 @@ void gv_gossip_send_notice(struct gv_gossip *gossip, const struct gv_gossip_noti
     message.reason = copy.reason;
     message.due_in_ms = copy.due_in_ms;
     message.urgent_due_in_ms = copy.urgent_due_in_ms;
+    message.releases_per_hour = copy.releases_per_hour;
     message.flows = copy.flows;
     message.services = copy.services;
     message.release_ages_ms = copy.release_ages_ms;
@@ -89,6 +90,7 @@ static void decode(const Mesh__QueueNotice *message, struct gv_gossip_notice *no
                                         .reason = message->reason,
                                         .due_in_ms = message->due_in_ms,
                                         .urgent_due_in_ms = message->urgent_due_in_ms,
+                                        .releases_per_hour = message->releases_per_hour,
                                         .flow_count = (uint32_t)message->n_flows,
                                         .place_count = (uint32_t)message->n_places};
     memcpy(notice->waiting, message->waiting, sizeof notice->waiting);

@@ -57,6 +57,7 @@ static void send_notice(void *owner, const struct gv_queue_notice *from)
                                       .reason = from->reason,
                                       .due_in_ms = offset_of(from->due_ms, wall_ms),
                                       .urgent_due_in_ms = offset_of(from->urgent_due_ms, wall_ms),
+                                      .releases_per_hour = from->releases_per_hour,
                                       .flow_count = from->flow_count,
                                       .place_count = from->place_count};
     memcpy(notice.waiting, from->waiting, sizeof notice.waiting);
@@ -99,6 +100,7 @@ void gv_queue_sync_receive(struct gv_queues *queues, const char *node,
         .reason = from->reason < GV_HOLD_COUNT ? (enum gv_hold_reason)from->reason : GV_HOLD_TURN,
         .due_ms = time_at(from->due_in_ms, wall_ms),
         .urgent_due_ms = time_at(from->urgent_due_in_ms, wall_ms),
+        .releases_per_hour = from->releases_per_hour,
         .flow_count = from->flow_count,
         .place_count = from->place_count};
     memcpy(notice.waiting, from->waiting, sizeof notice.waiting);

@@ -151,19 +151,28 @@ static void end_wait(struct gv_request *request, enum gv_wait_end end, const str
                          holding->last_us);
 }
 
-/* A client that comes back at once would only wait again, about as long as the oldest has. */
+/* In whole seconds. A request that waits for a worker is in no queue, and all that is known is how
+ * long it has waited itself. */
+static uint64_t expected_wait_s(const struct gv_request *request)
+{
+    const struct gv_holding *holding = &request->holding;
+    uint64_t wait_ms = holding->state == GV_HOLDING_QUEUED
+                           ? gv_queues_expected_wait(request->proxy->shared->queues, holding->key,
+                                                     &holding->queued, gv_clock_wall_ms())
+                           : (gv_clock_us() - holding->began_us) / 1000;
+    return wait_ms > 1000 ? (wait_ms + 500) / 1000 : 1;
+}
+
 static enum gv_problem refuse(struct gv_request *request)
 {
     struct gv_holding *holding = &request->holding;
-    struct gv_queue_view view;
-    (void)gv_queues_view(request->proxy->shared->queues, holding->key, gv_clock_wall_ms(), &view);
-    uint64_t after_s =
-        (view.longest_ms > holding->limit.ms ? view.longest_ms : holding->limit.ms) / 1000;
-    after_s = after_s < GV_HOLDING_RETRY_AFTER_MAX_S ? after_s : GV_HOLDING_RETRY_AFTER_MAX_S;
-    request->client->retry_after_s = after_s > 0 ? (uint32_t)after_s : 1;
-    gv_request_set_detail(request, "%.10g s by %s, waiting for '%s'; try again in %u s",
-                          (double)holding->limit.ms / 1000, holding->limit.source, holding->reason,
-                          request->client->retry_after_s);
+    uint64_t wait_s = expected_wait_s(request);
+    request->client->retry_after_s =
+        wait_s < GV_HOLDING_RETRY_AFTER_MAX_S ? (uint32_t)wait_s : GV_HOLDING_RETRY_AFTER_MAX_S;
+    gv_request_set_detail(
+        request, "%.10g s by %s, waiting for '%s'; expect to wait %llu s more; try again in %u s",
+        (double)holding->limit.ms / 1000, holding->limit.source, holding->reason,
+        (unsigned long long)wait_s, request->client->retry_after_s);
     end_wait(request, GV_WAIT_END_REFUSED, NULL);
     return GV_PROBLEM_WAIT_LIMIT;
 }

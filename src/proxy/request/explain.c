@@ -125,7 +125,8 @@ static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shar
     enum gv_priority asked = gv_terms_class(headers.priority);
     struct gv_queued queued = {
         .sender = gv_sender_of(shared->config, headers.tenant,
-                               asked < GV_PRIORITY_COUNT ? asked : GV_PRIORITY_DEFAULT)};
+                               asked < GV_PRIORITY_COUNT ? asked : GV_PRIORITY_DEFAULT),
+        .fingerprint = gv_plan_fingerprint(query->plan)};
     explain->wait.priority = queued.sender.priority;
     if (gv_exemption_is_off(shared) || query->plan->text_bytes == 0 ||
         gv_exemption_is_near_limit(shared, gv_proxy_buffer_budget(shared->config))) {
@@ -137,6 +138,8 @@ static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shar
         explain->wait.ahead_count += view.all[i];
     }
     explain->wait.longest_ms = view.longest_ms;
+    explain->wait.expected_ms =
+        gv_queues_expected_wait(shared->queues, key, &queued, query->wall_ms);
     if (!gv_api_computes_nothing(headers.path)) {
         query->standing = gv_queues_standing(shared->queues, key, &queued, query->wall_ms);
     }

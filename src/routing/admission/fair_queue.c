@@ -4,7 +4,8 @@
 #include <math.h>
 #include <string.h>
 
-#define SERVICE_NEWS_MS  50u     /* a notice that has only new service waits so long */
+#define SERVICE_NEWS_MS  50u /* a notice that has only new service waits so long */
+#define HOUR_MS          3600000.0
 #define DUE_AHEAD_MAX_MS 600000u /* what another node says beyond this is not believed */
 
 /*
@@ -232,6 +233,35 @@ uint64_t gv_fair_queue_longest_wait(const struct gv_fair_queue *queue, uint64_t 
     return since(oldest_ms, wall_ms);
 }
 
+static uint32_t releases_per_hour(const struct gv_fair_queue *queue)
+{
+    double span_ms = fmax(queue->release_span_ms, GV_NOTICE_RENEW_MS);
+    return (uint32_t)fmin(round(queue->release_count * HOUR_MS / span_ms), UINT32_MAX);
+}
+
+/* A node knows only the number of requests at the others. So it takes those of the request's own
+ * class to have arrived evenly since the oldest one. */
+uint64_t gv_fair_queue_expected_wait(const struct gv_fair_queue *queue, enum gv_priority priority,
+                                     uint64_t since_ms, uint64_t wall_ms)
+{
+    struct gv_queue_view view;
+    gv_fair_queue_view(queue, wall_ms, &view);
+    double per_hour = releases_per_hour(queue);
+    GV_LIST_EACH(&queue->heard, at, following)
+    {
+        per_hour += GV_CONTAINER(at, struct heard, link)->notice.releases_per_hour;
+    }
+    if (per_hour < HOUR_MS / GV_QUEUE_FADE_MS) {
+        return view.longest_ms;
+    }
+    double newer = (double)since(since_ms, wall_ms) / (double)later(view.longest_ms, 1);
+    double ahead = view.all[priority] * fmax(1 - newer, 0);
+    for (uint32_t i = 0; i < (uint32_t)priority; i++) {
+        ahead += view.all[i];
+    }
+    return (uint64_t)((ahead + 1) * HOUR_MS / per_hour);
+}
+
 /*
  * Requests that wait get a share of the engines' time even if there is never room. To let all go
  * after a fixed wait would bring thrashing back, so the share grows with the longest wait, up to a
@@ -280,6 +310,7 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
     }
     if (hold != NULL) {
         flow->released_ms = wall_ms;
+        queue->release_count += 1;
         pay(queue, request, hold, wall_ms);
     }
     if (request == queue->first) {
@@ -318,7 +349,8 @@ bool gv_fair_queue_tell(struct gv_fair_queue *queue, uint64_t wall_ms,
     queue->has_service = false;
     queue->told_ms = wall_ms;
     *notice = (struct gv_queue_notice){.due_ms = queue->own_due_ms,
-                                       .urgent_due_ms = queue->own_urgent_due_ms};
+                                       .urgent_due_ms = queue->own_urgent_due_ms,
+                                       .releases_per_hour = releases_per_hour(queue)};
     memcpy(notice->key, queue->key, sizeof notice->key);
     memcpy(notice->waiting, queue->waiting, sizeof notice->waiting);
     const struct gv_queue_flow *first = queue->first != NULL ? queue->first->flow : NULL;
@@ -437,11 +469,12 @@ struct gv_fair_queue *gv_fair_queue_new(const char *key, uint64_t wall_ms)
     struct gv_fair_queue *queue = gv_mem_new(GV_MEM_REQUEST, sizeof *queue);
     if (queue != NULL) {
         (void)gv_slice_copy_text(gv_slice_text(key), queue->key, sizeof queue->key);
-        gv_flows_init(&queue->flows, queue, wall_ms);
+        gv_flows_init(&queue->flows, queue);
         gv_list_init(&queue->backlog);
         gv_list_init(&queue->heard);
         queue->due_ms = wall_ms; /* also if a notice opens it: no credit is older than the queue */
         queue->busy_ms = wall_ms;
+        queue->faded_ms = wall_ms;
     }
     return queue;
 }
@@ -455,6 +488,21 @@ void gv_fair_queue_free(struct gv_fair_queue *queue)
     }
     gv_flows_deinit(&queue->flows);
     gv_mem_free(GV_MEM_REQUEST, queue);
+}
+
+/* This visits every flow, so it is not done at every tick. */
+static void fade(struct gv_fair_queue *queue, uint64_t wall_ms)
+{
+    if (apart(queue->faded_ms, wall_ms) < GV_NOTICE_RENEW_MS) {
+        return;
+    }
+    double factor = exp(-(double)since(queue->faded_ms, wall_ms) / GV_QUEUE_FADE_MS);
+    bool was_busy = gv_fair_queue_is_busy(queue) || queue->busy_ms > queue->faded_ms;
+    queue->faded_ms = wall_ms;
+    queue->release_count *= factor;
+    queue->release_span_ms =
+        queue->release_span_ms * factor + was_busy * (1 - factor) * GV_QUEUE_FADE_MS;
+    gv_flows_fade(&queue->flows, factor);
 }
 
 void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms)
@@ -472,7 +520,7 @@ void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms)
         queue->own_due_ms = wall_ms;
         queue->own_urgent_due_ms = wall_ms;
     }
-    gv_flows_fade(&queue->flows, wall_ms);
+    fade(queue, wall_ms);
     find_first(queue, wall_ms);
     queue->busy_ms = gv_fair_queue_is_busy(queue) ? wall_ms : earlier(queue->busy_ms, wall_ms);
 }

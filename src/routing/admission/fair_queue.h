@@ -26,9 +26,12 @@ struct gv_fair_queue {
      * nodes would grow by each trip. */
     uint64_t own_due_ms, own_urgent_due_ms;
     uint64_t busy_ms; /* when a request last waited at any node */
-    uint64_t told_ms; /* when the last notice was made */
-    bool has_news;    /* the next notice should not wait */
-    bool has_service; /* some was given since the last notice */
+    /* Requests that this node has let go, and the time in which any waited; both fade. */
+    double release_count, release_span_ms;
+    uint64_t faded_ms; /* these two and the service of flows are faded up to this time */
+    uint64_t told_ms;  /* when the last notice was made */
+    bool has_news;     /* the next notice should not wait */
+    bool has_service;  /* some was given since the last notice */
 };
 
 /** NULL: no memory. */
@@ -54,6 +57,10 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
 
 /** For how long the oldest request of all nodes has waited. */
 uint64_t gv_fair_queue_longest_wait(const struct gv_fair_queue *queue, uint64_t wall_ms);
+
+/** See gv_queues_expected_wait(); the request has this class and rank. */
+uint64_t gv_fair_queue_expected_wait(const struct gv_fair_queue *queue, enum gv_priority priority,
+                                     uint64_t since_ms, uint64_t wall_ms);
 
 /** The credit of the first request; see struct gv_standing. */
 uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms);

@@ -3,11 +3,9 @@
 
 #include <math.h>
 
-#define FADE_STEP_MS 100u
-
-void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue, uint64_t wall_ms)
+void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue)
 {
-    *flows = (struct gv_flows){.queue = queue, .faded_ms = wall_ms};
+    *flows = (struct gv_flows){.queue = queue};
     gv_map_init(&flows->by_id, GV_MEM_REQUEST, GV_QUEUE_FLOWS_MAX + GV_PRIORITY_COUNT, NULL);
 }
 
@@ -51,13 +49,8 @@ struct gv_queue_flow *gv_flows_of(struct gv_flows *flows, const struct gv_sender
     return flow != NULL ? flow : gv_flows_open(flows, sender->priority);
 }
 
-void gv_flows_fade(struct gv_flows *flows, uint64_t wall_ms)
+void gv_flows_fade(struct gv_flows *flows, double factor)
 {
-    if (apart(flows->faded_ms, wall_ms) < FADE_STEP_MS) {
-        return;
-    }
-    double factor = exp(-(double)since(flows->faded_ms, wall_ms) / GV_QUEUE_FADE_MS);
-    flows->faded_ms = wall_ms;
     flows->has_urgent = false;
     size_t cursor = 0;
     struct gv_slice id;

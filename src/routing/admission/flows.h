@@ -34,11 +34,10 @@ struct gv_queue_flow {
 struct gv_flows {
     struct gv_map by_id;         /* struct gv_queue_flow, owned */
     struct gv_fair_queue *queue; /* borrowed */
-    uint64_t faded_ms;           /* service is faded up to this time */
     bool has_urgent; /* a class above the default has had service that has not faded yet */
 };
 
-void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue, uint64_t wall_ms);
+void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue);
 void gv_flows_deinit(struct gv_flows *flows);
 
 struct gv_queue_flow *gv_flows_find(const struct gv_flows *flows, uint64_t id);
@@ -49,8 +48,9 @@ struct gv_queue_flow *gv_flows_open(struct gv_flows *flows, uint64_t id);
 /** The sender's flow, or if there are too many, that of its class. NULL: there is no memory. */
 struct gv_queue_flow *gv_flows_of(struct gv_flows *flows, const struct gv_sender *sender);
 
-/** Fade the service of all flows, and drop those that have less than a token left. */
-void gv_flows_fade(struct gv_flows *flows, uint64_t wall_ms);
+/** Multiply the service of all flows by `factor`, and drop those that have less than a token left.
+ */
+void gv_flows_fade(struct gv_flows *flows, double factor);
 
 /** Describe the flows in a list; see gv_queues_flows(). */
 uint32_t gv_flows_view(const struct gv_list *backlog, uint64_t wall_ms, struct gv_flow_view *views,

@@ -345,6 +345,20 @@ bool gv_queues_view(struct gv_queues *queues, const char *key, uint64_t wall_ms,
     return queue != NULL;
 }
 
+uint64_t gv_queues_expected_wait(struct gv_queues *queues, const char *key,
+                                 const struct gv_queued *request, uint64_t wall_ms)
+{
+    gv_mutex_lock(&queues->lock);
+    const struct gv_fair_queue *queue = find_queue(queues, key);
+    uint64_t since_ms = request->since_ms > 0 ? request->since_ms : kept_since(queues, request);
+    uint64_t wait_ms = queue != NULL
+                           ? gv_fair_queue_expected_wait(queue, request->sender.priority,
+                                                         since_ms > 0 ? since_ms : wall_ms, wall_ms)
+                           : 0;
+    gv_mutex_unlock(&queues->lock);
+    return wait_ms;
+}
+
 uint32_t gv_queues_views(struct gv_queues *queues, uint64_t wall_ms, struct gv_queue_view *views,
                          uint32_t max_count)
 {

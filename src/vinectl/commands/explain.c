@@ -195,12 +195,18 @@ static void print_waits(const struct answers *answers)
 {
     for (size_t i = 0; i < answers->count; i++) {
         const json_t *queue = json_object_get(answers->items[i].json, "queue");
+        char expected[48] = ""; /* nodes up to 0.3.0 do not say, and 0 means that nobody can */
+        if (number_of(queue, "expected_wait_ms") > 0) {
+            (void)snprintf(expected, sizeof expected, ", expected wait %.1f s",
+                           (double)number_of(queue, "expected_wait_ms") / 1000);
+        }
         if (flag_of(queue, "waits")) {
-            print_line(stdout,
-                       "at %s it would wait for %s: %s. Class %s, %llu ahead, longest wait %.1f s",
-                       answers->items[i].node, text_of(queue, "reason"), text_of(queue, "why"),
-                       text_of(queue, "class"), (unsigned long long)number_of(queue, "ahead"),
-                       (double)number_of(queue, "longest_wait_ms") / 1000);
+            print_line(
+                stdout,
+                "at %s it would wait for %s: %s. Class %s, %llu ahead, longest wait %.1f s%s",
+                answers->items[i].node, text_of(queue, "reason"), text_of(queue, "why"),
+                text_of(queue, "class"), (unsigned long long)number_of(queue, "ahead"),
+                (double)number_of(queue, "longest_wait_ms") / 1000, expected);
         }
     }
 }

@@ -187,7 +187,7 @@ static void clients_without_a_tenant_wait_for_slots_once_a_tenant_does(void)
     CU_ASSERT(standing_of(&waiters[1]).yields_slots && !standing_of(&waiters[2]).yields_slots);
     CU_ASSERT_FALSE(standing_of(&waiters[0]).leaves_slot);
     gv_queues_charge(queues, KEY, &waiters[2].queued.sender, 100);
-    (void)advance(100);
+    (void)advance(GV_NOTICE_RENEW_MS);
     CU_ASSERT(standing_of(&waiters[0]).leaves_slot && standing_of(&waiters[1]).leaves_slot);
     (void)advance(5 * GV_QUEUE_FADE_MS);
     CU_ASSERT_FALSE(standing_of(&waiters[0]).leaves_slot);
@@ -334,7 +334,44 @@ static void views_say_who_waits_for_how_long_and_for_what(void)
     end(waiters, 2);
 }
 
-GV_SUITE("routing/queues", GV_CASE(requests_go_by_class_then_service_then_arrival),
+static double expected_s(const struct waiter *waiter)
+{
+    return (double)gv_queues_expected_wait(queues, KEY, &waiter->queued, wall_ms) / 1000;
+}
+
+/* Every two seconds a request arrives, and one that has waited for 40 s goes. */
+static void the_expected_wait_is_what_is_ahead_over_the_rate_of_releases(void)
+{
+    struct waiter waiters[20];
+    struct waiter next = waiter_of(0, GV_PRIORITY_DEFAULT);
+    const struct waiter urgent = waiter_of(0, GV_PRIORITY_INTERACTIVE);
+    begin();
+    CU_ASSERT_EQUAL(expected_s(&next), 0);
+    for (uint32_t i = 0; i < 200; i++) {
+        if (i >= 20) {
+            release(&waiters[i % 20], 0);
+        } else { /* without a rate it is the age of the oldest */
+            CU_ASSERT_EQUAL(expected_s(&next), 2 * i);
+        }
+        waiters[i % 20] = next;
+        waiters[i % 20].queued.fingerprint = i + 1;
+        hold(&waiters[i % 20]);
+        (void)advance(2000);
+    }
+    CU_ASSERT_DOUBLE_EQUAL(expected_s(&next), 42, 2);
+    CU_ASSERT_DOUBLE_EQUAL(expected_s(&urgent), 2, 0.1);
+    CU_ASSERT_DOUBLE_EQUAL(expected_s(&waiters[0]), 2, 0.1);
+    CU_ASSERT_DOUBLE_EQUAL(expected_s(&waiters[10]), 22, 1);
+    gv_queues_leave(queues, &waiters[10].queued, wall_ms);
+    next.queued.fingerprint = waiters[10].queued.fingerprint;
+    CU_ASSERT_DOUBLE_EQUAL(expected_s(&next), 21, 1);
+    (void)advance(600000); /* nothing moves any more */
+    CU_ASSERT_EQUAL(expected_s(&next), 640);
+    end(waiters, 20);
+}
+
+GV_SUITE("routing/queues", GV_CASE(the_expected_wait_is_what_is_ahead_over_the_rate_of_releases),
+         GV_CASE(requests_go_by_class_then_service_then_arrival),
          GV_CASE(a_queue_lasts_while_its_oldest_request_has_waited_long),
          GV_CASE(a_flow_that_is_passed_over_rises_by_a_class_each_period),
          GV_CASE(an_old_backlog_gets_one_turn_by_its_age_and_not_all),

@@ -116,6 +116,7 @@ static void hear_nonsense(struct node *node)
     notice.first_since_ms = any_number();
     notice.first_passed_ms = any_number();
     notice.oldest_since_ms = any_number();
+    notice.releases_per_hour = (uint32_t)any_number();
     notice.due_ms = any_number();
     notice.urgent_due_ms = any_number();
     notice.flow_count = (uint32_t)below(GV_NOTICE_FLOWS_MAX + 1);

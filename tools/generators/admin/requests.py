@@ -124,6 +124,10 @@ SCHEMAS: dict[str, Json] = {
             class_=CLASS,
             ahead=integer("The waiting requests of this class and of higher ones, at all nodes."),
             longest_wait_ms=integer(),
+            expected_wait_ms=integer(
+                "The requests ahead of it over the rate at which all nodes have lately released them; without such a "
+                "rate, `longest_wait_ms`. 0 if it would not wait, or if nothing is known yet."
+            ),
         ),
         resolution=Maybe(
             record(
