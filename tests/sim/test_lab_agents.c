@@ -133,15 +133,20 @@ static void drawn_sessions_have_the_means_of_their_shape_and_end_at_the_context(
     CU_ASSERT_DOUBLE_EQUAL(sessions_measure(&source).turns, 4, 0);
 }
 
-static bool read_library(const char *text, struct session_library *library)
+static bool read_half(const char *text, enum session_half half, struct session_library *library)
 {
     char name[] = "/tmp/grapevine-sessions-XXXXXX";
     int fd = mkstemp(name);
     CU_ASSERT_FATAL(fd >= 0 && write(fd, text, strlen(text)) == (ssize_t)strlen(text));
     (void)close(fd);
-    bool good = sessions_read(library, name, SESSIONS_ALL);
+    bool good = sessions_read(library, name, half);
     (void)unlink(name);
     return good;
+}
+
+static bool read_library(const char *text, struct session_library *library)
+{
+    return read_half(text, SESSIONS_ALL, library);
 }
 
 #define LINE(agent, tokens, runs, pause)                                                           \
@@ -179,6 +184,28 @@ static void each_agent_of_a_trace_with_four_turns_is_a_session(void)
     }
     gv_mem_free(GV_MEM_GENERAL, list.turns);
     sessions_free(&library);
+}
+
+#define TURN(trace, agent, tokens)                                                                 \
+    "{\"trace\":\"" trace "\",\"agent\":\"" agent "\",\"in\":" #tokens ",\"h\":[]}\n"
+#define SESSION(...) TURN(__VA_ARGS__) TURN(__VA_ARGS__) TURN(__VA_ARGS__) TURN(__VA_ARGS__)
+
+/* The second session is too short to be played, and has its number all the same. */
+static void the_halves_of_a_trace_keep_subagents_with_their_session(void)
+{
+    static const char text[] = SESSION("a", "", 100) TURN("b", "", 200) SESSION("c", "", 300)
+        SESSION("d", "", 400) SESSION("a", "sub", 101) SESSION("b", "sub", 201);
+    static const uint32_t expected[][3] = {
+        [SESSIONS_TUNE] = {100, 300, 101}, [SESSIONS_TEST] = {400, 201}};
+    for (enum session_half half = SESSIONS_TUNE; half <= SESSIONS_TEST; half++) {
+        struct session_library library;
+        CU_ASSERT_TRUE_FATAL(read_half(text, half, &library));
+        CU_ASSERT_EQUAL_FATAL(library.count, half == SESSIONS_TUNE ? 3 : 2);
+        for (size_t i = 0; i < library.count; i++) {
+            CU_ASSERT_EQUAL(library.all.turns[library.starts[i]].tokens, expected[half][i]);
+        }
+        sessions_free(&library);
+    }
 }
 
 /* ---- what is measured ---- */
@@ -380,6 +407,7 @@ GV_SUITE("sim/lab_agents",
          GV_CASE(a_turn_shares_what_it_keeps_and_sessions_only_their_system_prompt),
          GV_CASE(drawn_sessions_have_the_means_of_their_shape_and_end_at_the_context),
          GV_CASE(each_agent_of_a_trace_with_four_turns_is_a_session),
+         GV_CASE(the_halves_of_a_trace_keep_subagents_with_their_session),
          GV_CASE(the_time_of_a_turn_and_the_rate_obey_littles_law),
          GV_CASE(turns_that_never_end_count_in_the_mean_and_in_the_longest_wait),
          GV_CASE(visitors_and_chats_arrive_at_their_rates),
