@@ -132,7 +132,7 @@ static void a_router_sees_no_first_token_of_an_unstreamed_answer_and_a_key_for_e
     lab_engine_init(&engine, &corpus, options.engine);
     struct grapevine *grapevine =
         lab_grapevine_new(&(struct lab_context){&options, &contender, &corpus, &engine, 1, 1});
-    CU_ASSERT_PTR_NOT_NULL_FATAL(grapevine);
+    GV_ASSERT(grapevine != NULL);
     const struct gv_load_table *load = grapevine->routers[0].placement.load;
     first_token_of(grapevine, &prompts[0], 0);
     CU_ASSERT_EQUAL(gv_load_get(load, 0).own_bytes, 0);
