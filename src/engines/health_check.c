@@ -148,12 +148,14 @@ static void ask(struct gv_health_check *check, uint32_t number)
 {
     const struct gv_engine_question *questions = check->engine->questions;
     for (; questions[number].path != NULL; number++) {
-        if (!is_needed(check, &questions[number])) {
+        char path[GV_ENGINE_PATH_BYTES];
+        if (!is_needed(check, &questions[number]) ||
+            !gv_engine_question_path(&questions[number], &check->info, path)) {
             continue;
         }
         check->question = number;
         if (!gv_engine_is_slow(check->engine, &questions[number])) {
-            send(check, GV_HEALTH_CHECK_QUESTION, questions[number].path);
+            send(check, GV_HEALTH_CHECK_QUESTION, path);
             return;
         }
         check->is_understood = true; /* unless an answer comes in time */

@@ -205,8 +205,10 @@ static void capacity_of_dynamo_is_known_after_the_first_check(void)
     serve(dynamo, "GET /metrics", 200,
           "dynamo_frontend_model_kv_cache_block_size{model=\"a\"} 64\n"
           "dynamo_frontend_model_total_kv_blocks{model=\"a\"} 100\n");
+    serve(dynamo, "GET /v1/models/a/ready", 200, "{\"namespaces\":{\"own\":{}}}");
     serve(dynamo, "GET /health", 200,
-          "{\"instances\":[{\"endpoint\":\"worker_kv_query_source_1\"}]}");
+          "{\"instances\":[{\"endpoint\":\"worker_kv_query_source_1\",\"namespace\":\"own\"},"
+          "{\"endpoint\":\"worker_kv_query_source_2\",\"namespace\":\"other\"}]}");
     struct gv_world_node *node = ROUTER(SELDOM);
     GV_AWAIT(all_are_ready(node));
     CU_ASSERT_TRUE(shows(node, dynamo, "\"capacity_tokens\":6400,"));

@@ -17,6 +17,7 @@
 #include "grapevine/routing/registry.h"
 
 #define GV_ENGINE_LOADS_MAX  3 /* paths that may report the load */
+#define GV_ENGINE_PATH_BYTES 512
 #define GV_ENGINE_OWNERS_MAX 3
 #define GV_ENGINE_SLOW_MAX   2 /* paths that a busy engine answers late */
 
@@ -49,7 +50,7 @@ typedef bool (*gv_engine_read_fn)(struct gv_engine_info *info, struct gv_slice b
 typedef uint32_t (*gv_engine_read_loads_fn)(struct gv_slice body, struct gv_engine_load *loads);
 
 struct gv_engine_question {
-    const char *path; /* of a GET; NULL ends a list */
+    const char *path; /* of a GET, perhaps with "{model}" for the only one; NULL ends a list */
     enum gv_engine_need need;
     gv_engine_read_fn read;
 };
@@ -108,6 +109,11 @@ const char *gv_engines_find_listed_name(const struct gv_registry_view *view, str
 /** The question that tells `info` whether the engine sleeps; NULL: this kind has none. */
 const struct gv_engine_question *gv_engine_sleep_question(const struct gv_engine *engine);
 
+/** Write the path of a question. false: it names a model, and the engine has not exactly one, or
+ * the name is too long. */
+bool gv_engine_question_path(const struct gv_engine_question *question,
+                             const struct gv_engine_info *info, char path[GV_ENGINE_PATH_BYTES]);
+
 /** May a busy engine take minutes to answer this question? */
 bool gv_engine_is_slow(const struct gv_engine *engine, const struct gv_engine_question *question);
 
@@ -127,7 +133,8 @@ bool gv_sglang_read_model_info(struct gv_engine_info *info, struct gv_slice body
 bool gv_vllm_read_version(struct gv_engine_info *info, struct gv_slice body);
 bool gv_ollama_read_version(struct gv_engine_info *info, struct gv_slice body);
 
-/* Completes what the metrics said that identified the kind. */
+/* They complete what the metrics said that identified the kind. */
+bool gv_dynamo_read_namespaces(struct gv_engine_info *info, struct gv_slice body);
 bool gv_dynamo_read_health(struct gv_engine_info *info, struct gv_slice body);
 
 /** Asked in place of /health where that path is missing. Only an engine of a kind without /health

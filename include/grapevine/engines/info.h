@@ -30,6 +30,8 @@ struct gv_engine_run {
     double prompt_tokens; /* processed in this run; meaningful when has_prompt_tokens */
 };
 
+#define GV_ENGINE_NAMESPACES_MAX 8 /* of one frontend; with more, none is told from another */
+
 enum gv_engine_sleep {
     GV_ENGINE_AWAKE = 0,
     GV_ENGINE_IDLE,  /* it has unloaded its model and its KV cache; the next request wakes it */
@@ -43,8 +45,10 @@ struct gv_engine_info {
     char runtime[16];             /* name of its kind; "": not known yet */
     uint64_t capacity_tokens;     /* of the KV cache, over all ranks; 0: unknown */
     uint64_t rank_tokens;         /* of one rank, where another answer counts the ranks; else 0 */
-    uint32_t context_tokens;      /* the longest one in /v1/models; 0: unknown */
-    uint32_t prompt_max_tokens;   /* of a prompt, by another answer; 0: unknown */
+    uint32_t namespace_count;     /* of those whose ranks count; 0: all do */
+    uint64_t namespaces[GV_ENGINE_NAMESPACES_MAX]; /* hashes of their names */
+    uint32_t context_tokens;                       /* the longest one in /v1/models; 0: unknown */
+    uint32_t prompt_max_tokens;                    /* of a prompt, by another answer; 0: unknown */
     enum gv_engine_sleep sleep;
     bool has_sleep_path;   /* it answers at the sleep_path of its kind */
     bool sleeps_when_idle; /* it may, and then any question about its load counts as work */

@@ -7,10 +7,13 @@
  *
  * The metrics tell the KV cache of one rank of each model. /health lists an endpoint for each rank
  * that publishes KV cache events, without its model. So the capacity is known for a frontend with
- * one model whose engines publish events. The list may include the engines of other frontends; a
- * capacity that is too large delays no request, and answers correct it.
+ * one model whose engines publish events. The list has the engines of all frontends that share a
+ * discovery store, so only those count whose namespace serves the model at this one. The metrics
+ * name just the first of these namespaces, and the model's readiness names all. Where that path is
+ * missing, the capacity may be too large.
  */
 #include "engines/kinds/scrape.h"
+#include "grapevine/base/map.h"
 #include "grapevine/engines/engine.h"
 
 /* 0: it is not told, or there are several models. */
@@ -35,7 +38,44 @@ static uint64_t read_rank_tokens(struct gv_slice text)
 static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
 {
     info->rank_tokens = read_rank_tokens(body);
+    info->namespace_count = 0; /* until the next question is answered */
     return gv_scrape_run(body, NULL, &info->run) || info->rank_tokens > 0;
+}
+
+static uint64_t hash_of(const char *name)
+{
+    static const uint64_t no_secret[2] = {0, 0};
+    return gv_siphash(no_secret, gv_slice_text(name));
+}
+
+bool gv_dynamo_read_namespaces(struct gv_engine_info *info, struct gv_slice body)
+{
+    json_t *json = gv_json_parse(body);
+    json_t *namespaces = json_object_get(json, "namespaces");
+    bool is_understood =
+        json_is_object(namespaces) && json_object_size(namespaces) <= GV_ENGINE_NAMESPACES_MAX;
+    if (is_understood) {
+        const char *name;
+        json_t *state;
+        info->namespace_count = 0;
+        json_object_foreach(namespaces, name, state)
+        {
+            info->namespaces[info->namespace_count++] = hash_of(name);
+        }
+    }
+    json_decref(json);
+    return is_understood;
+}
+
+static bool is_own(const struct gv_engine_info *info, const json_t *instance)
+{
+    const char *name = json_string_value(json_object_get(instance, "namespace"));
+    for (uint32_t i = 0; name != NULL && i < info->namespace_count; i++) {
+        if (info->namespaces[i] == hash_of(name)) {
+            return true;
+        }
+    }
+    return info->namespace_count == 0;
 }
 
 bool gv_dynamo_read_health(struct gv_engine_info *info, struct gv_slice body)
@@ -50,7 +90,7 @@ bool gv_dynamo_read_health(struct gv_engine_info *info, struct gv_slice body)
     json_array_foreach(instances, i, instance)
     {
         const char *endpoint = json_string_value(json_object_get(instance, "endpoint"));
-        if (endpoint != NULL &&
+        if (endpoint != NULL && is_own(info, instance) &&
             gv_slice_starts_with(gv_slice_text(endpoint), "worker_kv_query_source")) {
             tokens += (double)info->rank_tokens;
         }
@@ -74,6 +114,7 @@ static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
 
 static const struct gv_engine_question questions[] = {
     {"/metrics", GV_ENGINE_ALWAYS, read_metrics},
+    {"/v1/models/{model}/ready", GV_ENGINE_FOR_RANK_COUNT, gv_dynamo_read_namespaces},
     {"/health", GV_ENGINE_FOR_RANK_COUNT, gv_dynamo_read_health},
     {NULL, GV_ENGINE_ALWAYS, NULL},
 };

@@ -2,6 +2,7 @@
 #include "grapevine/engines/engine.h"
 
 #include "engines/kinds/scrape.h"
+#include <stdio.h>
 #include <string.h>
 
 #define ENGINE_ROW(name) &gv_engine_##name,
@@ -20,6 +21,7 @@ static const struct gv_engine_question unknown_questions[] = {
     {"/model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
     {"/get_model_info", GV_ENGINE_FOR_MODELS, gv_sglang_read_model_info},
     {"/metrics", GV_ENGINE_FOR_RUN, gv_engine_read_metrics},
+    {"/v1/models/{model}/ready", GV_ENGINE_FOR_RANK_COUNT, gv_dynamo_read_namespaces},
     {"/health", GV_ENGINE_FOR_RANK_COUNT, gv_dynamo_read_health},
     {NULL, GV_ENGINE_ALWAYS, NULL},
 };
@@ -88,6 +90,32 @@ const struct gv_engine_question *gv_engine_sleep_question(const struct gv_engine
         }
     }
     return NULL;
+}
+
+bool gv_engine_question_path(const struct gv_engine_question *question,
+                             const struct gv_engine_info *info, char path[GV_ENGINE_PATH_BYTES])
+{
+    static const char mark[] = "{model}";
+    static const char plain[] =
+        "-._~0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+    const char *place = strstr(question->path, mark);
+    if (place == NULL) {
+        return gv_slice_copy_text(gv_slice_text(question->path), path, GV_ENGINE_PATH_BYTES);
+    }
+    if (info->model_count != 1) {
+        return false;
+    }
+    char name[3 * GV_WORKER_MODEL_MAX + 1] = "";
+    size_t len = 0;
+    for (const char *at = info->models[0]; *at != '\0'; at++) {
+        if (strchr(plain, *at) != NULL) {
+            name[len++] = *at;
+        } else {
+            len += (size_t)snprintf(name + len, sizeof name - len, "%%%02X", (unsigned char)*at);
+        }
+    }
+    return snprintf(path, GV_ENGINE_PATH_BYTES, "%.*s%s%s", (int)(place - question->path),
+                    question->path, name, place + strlen(mark)) < GV_ENGINE_PATH_BYTES;
 }
 
 bool gv_engine_is_slow(const struct gv_engine *engine, const struct gv_engine_question *question)

@@ -454,6 +454,62 @@ static void dynamo_has_the_capacity_of_all_ranks_of_its_only_model(void)
     }
 }
 
+#define DYNAMO_READY "/v1/models/{model}/ready"
+#define DYNAMO_RANK_IN(name)                                                                       \
+    "{\"endpoint\":\"worker_kv_query_source_1\",\"namespace\":\"" name "\"}"
+#define SEVEN_NAMESPACES "\"1\":{},\"2\":{},\"3\":{},\"4\":{},\"5\":{},\"6\":{},\"7\":{}"
+
+static void dynamo_counts_only_the_ranks_in_the_namespaces_of_its_model(void)
+{
+    static const struct {
+        const char *ready;
+        uint64_t rank_count;
+    } rows[] = {
+        {"{\"namespaces\":{\"x\":{}}}", 1},
+        {"{\"namespaces\":{\"x\":{},\"y\":{}}}", 3},
+        {"{\"namespaces\":{" SEVEN_NAMESPACES ",\"y\":{}}}", 2},
+        {"{\"namespaces\":{" SEVEN_NAMESPACES ",\"x\":{},\"y\":{}}}", 4},
+        {"{\"namespaces\":{\"x\":{}}}", 1},
+        {"{\"error\":\"no such path\"}", 4},
+    };
+    const char *health = "{\"instances\":[" DYNAMO_RANK_IN("x") "," DYNAMO_RANK_IN(
+        "y") "," DYNAMO_RANK_IN("y") "," DYNAMO_RANK_IN("z") "]}";
+    struct gv_engine_info info = {0};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        (void)read_as("dynamo", "/metrics", &info, DYNAMO_CACHE("a", "10"));
+        (void)read_as("dynamo", DYNAMO_READY, &info, rows[i].ready);
+        (void)read_as("dynamo", "/health", &info, health);
+        CU_ASSERT_EQUAL(info.capacity_tokens, 640 * rows[i].rank_count);
+    }
+}
+
+static bool writes_path(const char *model, char path[GV_ENGINE_PATH_BYTES])
+{
+    static const struct gv_engine_question question = {.path = DYNAMO_READY};
+    struct gv_engine_info info = {0};
+    gv_engine_info_add_model(&info, model);
+    bool is_written = gv_engine_question_path(&question, &info, path);
+    gv_engine_info_add_model(&info, model != NULL ? "second" : NULL);
+    char unused[GV_ENGINE_PATH_BYTES];
+    CU_ASSERT_FALSE(gv_engine_question_path(&question, &info, unused));
+    gv_engine_info_clear_models(&info);
+    return is_written;
+}
+
+static void a_path_names_the_only_model_if_it_fits(void)
+{
+    char path[GV_ENGINE_PATH_BYTES];
+    CU_ASSERT_TRUE_FATAL(writes_path("org/m 1.5?\xc3\xa4", path));
+    CU_ASSERT_STRING_EQUAL(path, "/v1/models/org%2Fm%201.5%3F%C3%A4/ready");
+    CU_ASSERT_FALSE(writes_path(NULL, path));
+    char name[GV_WORKER_MODEL_MAX] = "aa";
+    memset(name + 2, '/', 164);
+    CU_ASSERT_TRUE_FATAL(writes_path(name, path));
+    CU_ASSERT_EQUAL(strlen(path), GV_ENGINE_PATH_BYTES - 1);
+    name[166] = 'a';
+    CU_ASSERT_FALSE(writes_path(name, path));
+}
+
 GV_SUITE("engines/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_and_run),
          GV_CASE(answers_that_are_not_understood_change_nothing),
          GV_CASE(process_start_time_in_metrics_identifies_the_run),
@@ -474,5 +530,7 @@ GV_SUITE("engines/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_a
          GV_CASE(sglang_tells_its_tiers_by_ratio_or_by_size),
          GV_CASE(vllm_tells_that_it_offloads_and_sometimes_how_much),
          GV_CASE(dynamo_has_the_capacity_of_all_ranks_of_its_only_model),
+         GV_CASE(dynamo_counts_only_the_ranks_in_the_namespaces_of_its_model),
+         GV_CASE(a_path_names_the_only_model_if_it_fits),
          GV_CASE(engines_tell_the_ports_of_the_events_of_each_rank),
          GV_CASE(engines_tell_whether_all_layers_have_full_attention))
