@@ -77,6 +77,7 @@ class Client:
     headers: tuple[str, ...] = ()
     model: str = MODEL
     names_sessions: bool = False  # with Dynamo's headers
+    forbids_early_end: bool = False  # for a trained model, which would stop before the limit
     exchanges: list[Exchange] = field(default_factory=list)
 
     async def chat(self, messages: Sequence[bytes], output_tokens: int, session: str = "") -> bytes | None:
@@ -99,6 +100,7 @@ class Client:
 
     async def _post(self, exchange: Exchange, messages: Sequence[bytes], tokens: int, headers: list[str]) -> bytes:
         options = b'"max_tokens":%d,"stream":true,"stream_options":{"include_usage":true}' % tokens
+        options += b',"min_tokens":%d' % tokens if self.forbids_early_end else b""
         body = b'{"model":"%b",%b,"messages":[%b]}' % (self.model.encode(), options, b",".join(messages))
         lines = ["POST /v1/chat/completions HTTP/1.1", "host: 127.0.0.1", "connection: close"]
         lines += ["content-type: application/json", f"content-length: {len(body)}", *self.headers, *headers]
