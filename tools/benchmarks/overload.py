@@ -1,24 +1,27 @@
 """tools/bench overload mocks|dynamo|tenants [--docs] [options]
     more agents than the engines' caches hold: beside SMG on mock engines, and beside Dynamo's KV router and its
-    ThunderAgent on Dynamo's mockers; shares and priorities of tenants that flood; up to eight minutes a part
+    ThunderAgent on Dynamo's mockers; shares and priorities of tenants that flood; up to ten minutes a part
 
 tools/benchmarks/README.md has the method. Each point, which is one contender under one load, has engines of its own,
 and several run at the same time. SMG and Dynamo are installed from PyPI, and run in a network namespace that has
 nothing but loopback. One point, to try a setting:
 
     tools/bench overload mocks --only grapevine --loads 60 --seconds 90 --flags='--policy cache_aware'
+
+Points can be measured in separate runs with `--keep FOLDER`. `--combine FOLDER` then reports them together.
 """
 
 import argparse
 import subprocess
 import sys
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from lib.overload import dynamo, on_dynamo, on_mocks, tenants
+from lib.overload import dynamo, kept, on_dynamo, on_mocks, tenants
 from lib.overload.contenders import RELEASE, RELEASE_BIN, SMG, Grapevine
 from lib.overload.part import Given, Part
-from lib.overload.points import Plan, Point, measure_points
+from lib.overload.points import Plan, Point, Results, measure_points
 from lib.overload.report import paragraph
 from lib.routers import install, isolate
 from lib.run import BIN, BenchmarkError, build, machine, run
@@ -45,12 +48,16 @@ def read_options() -> tuple[Part, argparse.Namespace]:
     parser.add_argument("--bin", type=Path, default=BIN, help="folder with the grapevine under test")
     parser.add_argument("--flags", default="", help="more flags for it, as --flags='...'")
     parser.add_argument("--logs", type=Path, help="keep the logs of each point in this folder")
+    parser.add_argument("--keep", type=Path, help="keep the figures of each point in this folder")
+    parser.add_argument("--combine", type=Path, help="measure nothing, and report the points kept in this folder")
     parser.add_argument("--trace", type=Path, default="tools/replay/sample/conversation.jsonl", help="(the sample)")
     parser.add_argument("--cache", type=Path, default=dynamo.CACHE, help="of Dynamo, as for tests/engines/run")
     options = parser.parse_args()
     part = PARTS[options.part]
     if options.docs and (options.only or options.loads or options.flags):
         parser.error("--docs takes the whole part with the defaults: leave out --only, --loads and --flags")
+    if options.keep and options.combine:
+        parser.error("--combine measures nothing that --keep could keep")
     options.only, options.loads = options.only or part.contenders, options.loads or part.loads
     options.at_once = part.at_once if options.at_once is None else options.at_once
     known = (*part.contenders, *part.other_contenders)
@@ -78,19 +85,29 @@ def prepare(options: argparse.Namespace) -> None:
         isolate()
 
 
-def main() -> None:
-    part, options = read_options()
+def measure(part: Part, options: argparse.Namespace, wanted: list[tuple[str, str]]) -> tuple[Results, kept.Conditions]:
     prepare(options)
     given = Given(Grapevine(options.bin, options.flags), options.trace, options.cache)
-    points = [
-        Point(load, contender, partial(part.start, given, load, contender))
-        for load in options.loads
-        for contender in options.only
-    ]
-    where = machine().rpartition("; load")[0]
+    points = [Point(load, contender, partial(part.start, given, load, contender)) for load, contender in wanted]
+    conditions = kept.Conditions(options.seconds, options.flags, machine().rpartition("; load")[0])
     results = measure_points(points, Plan(options.seconds, options.at_once, options.seed, options.logs))
-    report = part.report(results)
-    footnote = f"One {options.seconds:g} s run each, {results.failure_count()} failures; {where}."
+    if options.keep:
+        kept.keep(options.keep, options.part, results, conditions)
+    return results, conditions
+
+
+def main() -> None:
+    part, options = read_options()
+    sources = {(load, name): (part.same_as(load, name), name) for load in options.loads for name in options.only}
+    wanted = list(dict.fromkeys(sources.values()))
+    if options.combine:
+        results, conditions = kept.combine(options.combine, options.part, wanted)
+    else:
+        results, conditions = measure(part, options, wanted)
+    if options.docs and conditions.flags:
+        raise BenchmarkError(f"--docs takes the defaults, but these points had --flags='{conditions.flags}'")
+    report = part.report(replace(results, figures={cell: results.figures[of] for cell, of in sources.items()}))
+    footnote = f"One {conditions.seconds:g} s run each, {results.failure_count()} failures; {conditions.where}."
     lateness = f"The clients' timers were up to {results.lateness_p99_s * 1000:.0f} ms late (p99)."
     print(report.details, paragraph(f"{footnote} {lateness}"), sep="\n\n")
     for contender in options.only:

@@ -118,6 +118,12 @@ class Processes:
             self._started.append(subprocess.Popen(pinned, stdin=subprocess.DEVNULL, stdout=file, stderr=file))
         return Process(self._started[-1], log)
 
+    def cpu_s(self) -> float:
+        """Of those that still run, without their children."""
+        running = (popen.pid for popen in self._started if popen.poll() is None)
+        times = (Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13] for pid in running)
+        return sum(int(user) + int(system) for user, system in times) / os.sysconf("SC_CLK_TCK")
+
     def kill(self) -> None:
         for popen in reversed(self._started):
             popen.kill()

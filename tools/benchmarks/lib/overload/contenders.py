@@ -45,6 +45,11 @@ def _view(port: int, name: str) -> list[Any]:
     return list(json.loads(ask(port, f"/grapevine/v1/{name}", key=OPERATOR_KEY) or "{}").get(name, []))
 
 
+def told_tokens(port: int) -> set[int]:
+    """The sizes of the KV memories, as a node has read them from its engines."""
+    return {worker.get("capacity_tokens", 0) for worker in _view(port, "workers")}
+
+
 @dataclass(frozen=True)
 class Grapevine:
     """The version under test."""

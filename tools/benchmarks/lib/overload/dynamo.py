@@ -1,6 +1,6 @@
 """NVIDIA's Dynamo: its installation, its simulated engines (mockers), and its two routers in front of them.
 
-The processes of one namespace find each other by the files of one folder, and need neither etcd nor NATS.
+The processes of one point find each other by the files of one folder, and need neither etcd nor NATS.
 """
 
 import json
@@ -19,6 +19,7 @@ CACHE = Path.home() / ".cache/grapevine/engines"  # as that of tests/engines/run
 PACKAGES = Path("tests/engines/packages/dynamo.txt")
 BLOCK_TOKENS = 64
 SLOWDOWN = 16
+NAMESPACE = "dynamo"  # of its own routers and their mockers
 HOSTS = ("EVENT_PLANE", "SELF", "SYSTEM", "TCP", "TCP_RESPONSE_STREAM", "TCP_RPC")
 
 
@@ -76,13 +77,13 @@ class Frontend:
     process: Process
     port: int
 
-    def wait(self, engine_count: int) -> int:
-        """Returns its port."""
+    def wait(self, rank_count: int) -> int:
+        """Wait until it lists so many ranks, which are those of all namespaces. Returns its port."""
 
         def is_ready() -> bool:
             instances = json.loads(ask(self.port, "/health") or "{}").get("instances", [])
             count = sum(instance["endpoint"].startswith("worker_kv_query_source") for instance in instances)
-            return count == engine_count and f'"{MODEL}"' in (ask(self.port, "/v1/models") or "")
+            return count == rank_count and f'"{MODEL}"' in (ask(self.port, "/v1/models") or "")
 
         self.process.wait_until(is_ready)
         return self.port
@@ -98,14 +99,18 @@ class Dynamo:
     def _model(self) -> Path:
         return self.group.folder / "model"
 
-    def _start(self, namespace: int, module: str, *arguments: object) -> Process:
+    def _start_python(self, namespace: str, *arguments: object) -> Process:
         variables = [f"DYN_{name}_HOST=127.0.0.1" for name in HOSTS]
-        variables += ["DYN_DISCOVERY_BACKEND=file", f"DYN_FILE_KV={self.group.folder / f'namespace-{namespace}'}"]
+        variables += ["DYN_DISCOVERY_BACKEND=file", f"DYN_FILE_KV={self.group.folder / 'discovery'}"]
+        variables += [f"DYN_NAMESPACE={namespace}"]
         variables += ["DYN_EVENT_PLANE=zmq", "DYN_REQUEST_PLANE=tcp", "DYN_LOG=warn"]
         variables += ["HF_HUB_OFFLINE=1", f"HOME={self.group.folder}"]
-        return self.group.start(CORES, "env", *variables, self.python, "-m", f"dynamo.{module}", *arguments)
+        return self.group.start(CORES, "env", *variables, self.python, *arguments)
 
-    def _start_namespace(self, namespace: int, engine_count: int, served: str, router_mode: str) -> Frontend:
+    def _start(self, namespace: str, module: str, *arguments: object) -> Process:
+        return self._start_python(namespace, "-m", f"dynamo.{module}", *arguments)
+
+    def _start_namespace(self, namespace: str, engine_count: int, served: str, router_mode: str) -> Frontend:
         if not self._model.exists():
             _write_model(self._model)
         self._start(
@@ -118,20 +123,27 @@ class Dynamo:
         address = ("--http-host", "127.0.0.1", "--http-port", port)
         return Frontend(self._start(namespace, "frontend", *address, "--router-mode", router_mode), port)
 
-    def start_engines(self) -> list[int]:
-        """For another router. A mocker has no HTTP port, so each gets a frontend of its own."""
-        frontends = [self._start_namespace(number, 1, MODEL, "round-robin") for number in range(ENGINE_COUNT)]
-        return [frontend.wait(1) for frontend in frontends]
+    def start_engines(self, told_factor: int = 1) -> list[int]:
+        """For another router. A mocker has no HTTP port, so each gets a namespace and a frontend of its own.
+
+        Each frontend seems to have `told_factor` times the KV memory of its mocker.
+        """
+        namespaces = [f"engine{number}" for number in range(ENGINE_COUNT)]
+        frontends = [self._start_namespace(namespace, 1, MODEL, "round-robin") for namespace in namespaces]
+        if told_factor > 1:
+            self._start_python(NAMESPACE, "-P", Path(__file__).with_name("idle_ranks.py"), told_factor - 1, *namespaces)
+        return [frontend.wait(ENGINE_COUNT * told_factor) for frontend in frontends]
 
     def start_kv_router(self) -> list[int]:
-        return [self._start_namespace(0, ENGINE_COUNT, MODEL, "kv").wait(ENGINE_COUNT)]
+        return [self._start_namespace(NAMESPACE, ENGINE_COUNT, MODEL, "kv").wait(ENGINE_COUNT)]
 
     def start_thunderagent(self) -> list[int]:
         """The mockers serve another name, so that no request passes the scheduler by."""
-        frontend = self._start_namespace(0, ENGINE_COUNT, "behind-the-scheduler", "round-robin")
+        frontend = self._start_namespace(NAMESPACE, ENGINE_COUNT, "behind-the-scheduler", "round-robin")
         self._start(
-            0,
-            *("thunderagent_router", "--endpoint", "dynamo.backend.generate", "--router-block-size", BLOCK_TOKENS),
+            NAMESPACE,
+            *("thunderagent_router", "--endpoint", f"{NAMESPACE}.backend.generate"),
+            *("--router-block-size", BLOCK_TOKENS),
             *("--model-name", MODEL, "--model-path", self._model),
         )
         return [frontend.wait(ENGINE_COUNT)]

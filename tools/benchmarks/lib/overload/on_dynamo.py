@@ -1,10 +1,11 @@
 """Agents and a trace on Dynamo's mockers, behind Grapevine and behind Dynamo's own routers."""
 
+import sys
 from dataclasses import replace
 
 from ..run import Processes
 from .client import Client
-from .contenders import ENGINE_COUNT, RELEASE, TITLES
+from .contenders import ENGINE_COUNT, RELEASE, TITLES, told_tokens
 from .dynamo import BLOCK_TOKENS, Dynamo, install
 from .figures import Figures, Players
 from .loads import Agents, Chats, Trace
@@ -22,8 +23,11 @@ CHATS = Chats(gap_s=4, output_tokens=OUTPUT_TOKENS)
 # By the share of the KV memory that they need.
 AGENTS = {
     share: replace(agents, users=agents.users_at(float(share), ENGINE_COUNT, AGENT_ENGINE_TOKENS))
-    for share, agents in (("0.7", EVEN), ("0.9", UNEVEN), ("2.0", EVEN))
+    for share, agents in (("0.7", EVEN), ("0.9", UNEVEN), ("2.0", EVEN), ("4.0", EVEN))
 }
+# The same loads on engines that seem to have four times their KV memory. Dynamo's routers read no such size.
+WRONG_SIZE, WRONG_FACTOR = "-wrong-size", 4
+AGENTS |= {share + WRONG_SIZE: agents for share, agents in AGENTS.items()}
 
 
 def start(given: Given, load: str, contender: str, group: Processes) -> Players:
@@ -34,17 +38,29 @@ def start(given: Given, load: str, contender: str, group: Processes) -> Players:
     elif contender == "thunderagent":
         ports = dynamo.start_thunderagent()
     else:
-        ports = given.grapevine.start(contender, group, dynamo.start_engines())
+        factor = WRONG_FACTOR if load.endswith(WRONG_SIZE) else 1
+        ports = given.grapevine.start(contender, group, dynamo.start_engines(factor))
+        if (told := told_tokens(ports[0])) != {factor * tokens}:
+            print(f"{contender} at {load} reads sizes of {told} tokens, not {factor * tokens}", file=sys.stderr)
     if load not in AGENTS:
         return {"turns": (Trace(given.trace, BLOCK_TOKENS, OUTPUT_TOKENS), Client(ports))}
     agents = Client(ports, names_sessions=contender == "thunderagent")
     return {"turns": (AGENTS[load], agents), "chats": (CHATS, Client(ports))}
 
 
+def same_as(load: str, contender: str) -> str:
+    return load.removesuffix(WRONG_SIZE) if contender in ("kv", "thunderagent") else load
+
+
+def agents_title(load: str) -> str:
+    uneven = "uneven " if AGENTS[load].large_factor > 1 else ""
+    return f"{AGENTS[load].users} {uneven}agents{', wrong size' if load.endswith(WRONG_SIZE) else ''}"
+
+
 def title(load: str) -> str:
     if load not in AGENTS:
         return "conversation trace"
-    return f"{load}, {AGENTS[load].users} {'uneven ' if AGENTS[load].large_factor > 1 else ''}agents"
+    return f"{load.removesuffix(WRONG_SIZE)}, {agents_title(load)}"
 
 
 def per_minute(figures: Figures) -> str:
@@ -52,11 +68,16 @@ def per_minute(figures: Figures) -> str:
 
 
 SUMMARY = (
-    Row("0.7", "turns a minute", per_minute),
+    Row("0.9", "turns a minute", per_minute),
+    Row("0.9", "longest wait, s", longest),
     Row("2.0", "turns a minute", per_minute),
     Row("2.0", "tokens cached, %", cached_percent),
     Row("2.0", "median wait, s", median),
     Row("2.0", "longest wait, s", longest),
+    Row("2.0" + WRONG_SIZE, "turns a minute", per_minute),
+    Row("2.0" + WRONG_SIZE, "longest wait, s", longest),
+    Row("4.0", "turns a minute", per_minute),
+    Row("4.0", "longest wait, s", longest),
 )
 
 
@@ -68,15 +89,17 @@ def report_of(results: Results) -> Report:
         cells = (per_minute(turns), f"{turns.cached_share:.2f}", first_token(turns), longest(turns))
         chats = first_token(players["chats"]) if "chats" in players else ""
         rows.append((title(load), TITLES[name], *cells, chats, sum(len(each.failures) for each in players.values())))
-    summary = summary_of(results, SUMMARY, lambda load: f"{AGENTS[load].users} agents")
+    summary = summary_of(results, SUMMARY, agents_title)
     return Report(table((*heads, "failed"), rows), summary)
 
 
 PART = Part(
-    loads=(*AGENTS, "trace"),
+    loads=("0.9", "2.0", "2.0" + WRONG_SIZE, "4.0"),
     contenders=("grapevine", "kv", "thunderagent"),
     at_once=6,
     start=start,
     report=report_of,
     other_contenders=("off", RELEASE),
+    is_load=lambda load: load in AGENTS or load == "trace",
+    same_as=same_as,
 )

@@ -29,3 +29,5 @@ class Part:
     report: Callable[[Results], Report]
     other_contenders: tuple[str, ...] = ()  # only on request
     is_load: Callable[[str], bool] = lambda _: False  # of loads only on request
+    # The load that is measured for a load and a contender. It is another where the contender sees no difference.
+    same_as: Callable[[str, str], str] = lambda load, _: load

@@ -72,9 +72,12 @@ def measure_points(points: Sequence[Point], plan: Plan) -> Results:
         with ExitStack() as stack:
             groups = [stack.enter_context(processes(own_sessions=True)) for _ in wave]
             started = [point.start(group) for point, group in zip(wave, groups, strict=True)]
+            start_cpu_s = [group.cpu_s() for group in groups]
             measured = asyncio.run(_measure_wave(started, plan, lateness_s))
             print(f"load of the machine: {os.getloadavg()[0]:.1f}", file=sys.stderr)
-            for point, group, players in zip(wave, groups, measured, strict=True):
+            for point, group, players, start_s in zip(wave, groups, measured, start_cpu_s, strict=True):
+                cpu = f"{start_s:.0f} s of CPU to start, then {(group.cpu_s() - start_s) / plan.seconds:.2f} cores"
+                print(f"{point.contender} at {point.load}: {cpu}", file=sys.stderr)
                 figures[point.load, point.contender] = players
                 if plan.logs:
                     _keep_logs(group, plan.logs / f"{point.load}-{point.contender}")
