@@ -208,6 +208,9 @@ void routers_handle_end(void *state, const struct lab_progress *end)
                               ms_of(end->now_us));
     mark_load_changed(router, end->engine);
     routers_charge_answer(routed, end->output_tokens);
+    if (end->is_given_up) {
+        routers_leave(routed);
+    }
     if (is_whole) {
         learn(router, routed, end);
     }
