@@ -1,7 +1,9 @@
 // One order of waiting requests over three real nodes, and the views of it.
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { describe, test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
+import OpenAI from 'openai';
 import { overviewWhen } from './cluster.js';
 import { startRouterOf, stop, until } from './programs.js';
 import { longChat, read, startStuckCluster } from './queues.js';
@@ -38,6 +40,40 @@ describe('requests that wait', { concurrency: true }, () => {
       left = sum(waiting);
       assert.deepEqual(waiting, nodes.map((_, i) => places.slice(places.length - left).filter((at) => at === i).length));
     }
+  });
+
+  test('keep their place when an SDK times out and tries again at another node', async (t) => {
+    const { nodes, send, blocker, awaitWaiting } = await startStuckCluster(t, 3);
+    const [a, b, c] = nodes;
+    // The SDK's timer runs out at once, but it ends a try only when the test lets it.
+    const tries = [];
+    const balanced = (url, init) => {
+      const gate = new AbortController();
+      const timedOut = init.signal.aborted || once(init.signal, 'abort');
+      const node = [a, c, b][tries.length];
+      tries.push({ timeOut: async () => { await timedOut; gate.abort(); } });
+      return fetch(`${node.url}${new URL(url).pathname}`, { ...init, signal: gate.signal });
+    };
+    const client = new OpenAI({ baseURL: `${a.url}/v1`, apiKey: 'unused', timeout: 1, maxRetries: 2, fetch: balanced });
+    const outcome = client.chat.completions.create({ ...JSON.parse(longChat()), stream: false }).catch((error) => error);
+    const awaitAt = (numbers) => until(`${numbers} wait at the nodes`, async () =>
+      String(await Promise.all(nodes.map(waitingAt))) === String(numbers));
+    await awaitWaiting(1);
+    await setTimeout(2500); // a place loses the time for which its news travel, which is less than two seconds
+    [1, 2, 3].forEach(() => send(a));
+    await awaitAt([4, 0, 0]);
+    await tries[0].timeOut();
+    await awaitAt([3, 0, 1]);
+    await tries[1].timeOut();
+    await awaitAt([3, 1, 0]);
+    await until('a knows of a request that is older than its own', async () => {
+      const [queue] = (await read(a, 'queues')).queues;
+      return queue.longest_wait_ms > queue.tenants[0].longest_wait_ms + 100 && queue.waiting === 4;
+    });
+    blocker.destroy();
+    assert.equal((await whenFewerWait(nodes, 4))[1], 0);
+    await tries[2].timeOut();
+    assert.ok(await outcome instanceof OpenAI.APIConnectionTimeoutError);
   });
 
   test('of a quiet tenant pass a flood at another node, and every view says who waits', async (t) => {
