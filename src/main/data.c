@@ -68,6 +68,7 @@ static void fill_shared(struct gv_node *node, uint32_t loop_count)
                                             .recent = node->recent,
                                             .panic = node->panic,
                                             .queues = node->queues,
+                                            .waiters = node->waiters,
                                             .secret = &node->secret,
                                             .admission = node->admission,
                                             .tenants = node->tenants,

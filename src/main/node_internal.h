@@ -57,6 +57,7 @@ struct gv_node {
     struct gv_recent *recent;
     struct gv_panic *panic;
     struct gv_queues *queues;
+    struct gv_waiters *waiters;
     struct gv_policy *policies[GV_POOL_COUNT];
     struct gv_policy *keyed[GV_POOL_COUNT]; /* for requests with a routing key; may be NULL */
     struct gv_admission *admission;         /* NULL without limits */

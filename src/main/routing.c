@@ -5,6 +5,7 @@
 #include "grapevine/config/routing.h"
 #include "grapevine/base/log.h"
 #include "grapevine/proxy/recent.h"
+#include "grapevine/proxy/waiters.h"
 #include "grapevine/routing/queues.h"
 #include "main/node_internal.h"
 
@@ -111,6 +112,9 @@ enum gv_err gv_node_open_routing(struct gv_node *node)
         err = gv_queues_new(&node->queues);
     }
     if (err == GV_OK) {
+        err = gv_waiters_new(&node->waiters);
+    }
+    if (err == GV_OK) {
         err = gv_node_make_policies(node, config, node->policies, node->keyed);
     }
     if (err == GV_OK) {
@@ -144,6 +148,7 @@ void gv_node_close_routing(struct gv_node *node)
     gv_recent_free(node->recent);
     gv_panic_free(node->panic);
     gv_queues_free(node->queues);
+    gv_waiters_free(node->waiters);
     if (node->tries != NULL) {
         gv_tries_free(node->tries);
     }

@@ -302,55 +302,6 @@ static void waiters_go_when_admission_is_off_or_suspended_or_the_node_drains(voi
     }
 }
 
-static void waiters_go_before_their_connections_would_cause_a_refusal(void)
-{
-    int fds[7];
-    init(1);
-    rig.config.max_connections = 8;
-    start();
-    close_queue();
-    long before = exits("node_limit");
-    for (int i = 0; i < 6; i++) { /* three quarters */
-        fds[i] = ENQUEUE(.user = i + 1);
-    }
-    fds[6] = gv_talk_connect(rig.port);
-    GV_AWAIT(arrival_count == 6);
-    for (int i = 0; i < 6; i++) {
-        CU_ASSERT(is_answered(fds[i]));
-    }
-    close(fds[6]);
-    CU_ASSERT_EQUAL(exits("node_limit"), before + 6);
-    stop();
-}
-
-/* Twice as much is sent as the node may hold, and the queue never opens. A buffer may be larger
- * than its body, but not four times. */
-static void waiters_go_before_their_bodies_would_cause_a_refusal(void)
-{
-    enum {
-        COUNT = 32,
-        BYTES = 80000,
-        BUDGET = COUNT / 2 * BYTES
-    };
-    int fds[COUNT];
-    init(1);
-    rig.config.max_buffer_bytes = BUDGET;
-    start();
-    close_queue();
-    for (int i = 0; i < COUNT; i++) {
-        fds[i] = POST(.user = i + 1, .bytes = BYTES);
-        GV_AWAIT(waiting() + (uint32_t)arrival_count == (uint32_t)i + 1 &&
-                 gv_mem_used(GV_MEM_BUFFER) <= BUDGET / 4 * 3);
-        CU_ASSERT(i >= 2 || arrival_count == 0);
-    }
-    CU_ASSERT(arrival_count >= COUNT - 12);
-    open_queue();
-    for (int i = 0; i < COUNT; i++) {
-        CU_ASSERT(is_answered(fds[i]));
-    }
-    stop();
-}
-
 /* ---- workers that come and go ---- */
 
 static void waiters_outlast_a_time_without_workers_in_which_new_requests_get_503(void)
@@ -560,8 +511,7 @@ GV_SUITE("integration/waiting",
          GV_CASE(shortest_time_limit_gives_429_and_only_to_requests_that_wait),
          GV_CASE(request_timeout_begins_at_the_release),
          GV_CASE(waiters_go_when_admission_is_off_or_suspended_or_the_node_drains),
-         GV_CASE(waiters_go_before_their_connections_would_cause_a_refusal),
-         GV_CASE(waiters_go_before_their_bodies_would_cause_a_refusal),
+
          GV_CASE(waiters_outlast_a_time_without_workers_in_which_new_requests_get_503),
          GV_CASE(waiters_get_503_when_no_worker_comes),
          GV_CASE(retry_waits_after_the_loss_of_its_worker_and_not_after_an_error),

@@ -11,6 +11,7 @@
 #include "grapevine/base/metric.h"
 #include "grapevine/proxy/admission.h"
 #include "grapevine/proxy/latest.h"
+#include "grapevine/proxy/waiters.h"
 #include "grapevine/routing/queues.h"
 #include "support/answers.h"
 #include "support/replies.h"
@@ -154,6 +155,7 @@ static inline void init(int engines)
     rig.config.health_timeout_ms = 600000;
     rig.shared.loop_count = LOOPS;
     CU_ASSERT_EQUAL_FATAL(gv_queues_new(&rig.shared.queues), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_waiters_new(&rig.shared.waiters), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_latest_new(&rig.shared.latest), GV_OK);
     queue_key = "regular::m";
     arrival_count = 0;
@@ -209,6 +211,7 @@ static inline void stop(void)
         gv_loop_free(loops[i].loop);
     }
     gv_rig_stop(&rig);
+    gv_waiters_free(rig.shared.waiters);
     gv_latest_free(rig.shared.latest);
     gv_admission_free(rig.shared.admission); /* which asserts that all permits are back */
 }

@@ -34,6 +34,7 @@ struct gv_queues;
 struct gv_quota;
 struct gv_recent;
 struct gv_tenants;
+struct gv_waiters;
 
 /* Callbacks to the owner of the proxies. Called on the thread of any loop; must not block. */
 struct gv_proxy_events {
@@ -67,6 +68,7 @@ struct gv_proxy_shared {
     struct gv_activity *activity;
     struct gv_panic *panic;                    /* NULL: panic_per_second is 0 */
     struct gv_queues *queues;                  /* NULL: no request waits for room */
+    struct gv_waiters *waiters;                /* NULL: none of those that wait is ever shed */
     struct gv_policy *policies[GV_POOL_COUNT]; /* one per pool; all set */
     struct gv_policy
         *keyed[GV_POOL_COUNT]; /* for requests with a routing key; NULL: as `policies` */

@@ -6,6 +6,7 @@
 #include "grapevine/net/work_queue.h"
 #include "grapevine/proxy/tally.h"
 #include "proxy/proxy_internal.h"
+#include "proxy/queue/shedding.h"
 #include "proxy/request/metering.h"
 
 #define BODY_BYTES_MAX (64u * 1024) /* of an error response */
@@ -29,11 +30,12 @@ struct gv_parser_limits gv_client_message_limits(const struct gv_config *config)
     };
 }
 
-void gv_client_init(struct gv_client *client, const struct gv_client_connection *connection)
+void gv_client_init(struct gv_client *client, struct gv_client_connection *connection)
 {
     struct gv_proxy *proxy = connection->proxy;
     client->protocol = connection->protocol;
     client->proxy = proxy;
+    client->connection = connection;
     client->stream = connection->stream;
     client->since_ms = gv_loop_now_ms(proxy->loop);
     gv_buf_init(&client->body, GV_MEM_BUFFER, proxy->shared->config->max_payload_bytes);
@@ -56,7 +58,7 @@ enum gv_access_protocol gv_client_protocol(const struct gv_client *client)
 bool gv_client_must_close(const struct gv_client *client)
 {
     return !client->has_head || !client->head.keep_alive || client->head.version_minor == 0 ||
-           client->proxy->draining || client->proxy->closing ||
+           client->proxy->draining || client->proxy->closing || client->connection->is_refused ||
            (client->state == GV_CLIENT_BUSY && !client->is_complete); /* the body still arrives */
 }
 
@@ -262,12 +264,40 @@ bool gv_client_connection_count(struct gv_client_connection *connection)
         }
     }
     connection->is_refused = true;
-    return false;
+    connection->is_on_trial = shared->waiters != NULL && gv_waiters_begin_trial(shared->waiters);
+    return connection->is_on_trial;
+}
+
+bool gv_client_connection_end_trial(struct gv_client *client)
+{
+    const struct gv_proxy_shared *shared = client->proxy->shared;
+    uint64_t count = (uint64_t)atomic_fetch_add(shared->connection_count, 1) + 1;
+    uint64_t max_count = shared->config->max_connections;
+    if (count > max_count &&
+        !gv_shedding_make_room(client, (struct gv_footprint){.connections = count - max_count})) {
+        atomic_fetch_sub(shared->connection_count, 1);
+        return false;
+    }
+    client->connection->is_refused = false;
+    client->connection->is_on_trial = false;
+    gv_waiters_end_trial(shared->waiters);
+    return true;
+}
+
+void gv_client_connection_give_up(struct gv_client_connection *connection)
+{
+    if (!connection->is_refused) {
+        connection->is_refused = true;
+        atomic_fetch_sub(connection->proxy->shared->connection_count, 1);
+    }
 }
 
 void gv_client_connection_uncount(const struct gv_client_connection *connection)
 {
     connection->proxy->client_count -= 1;
+    if (connection->is_on_trial) {
+        gv_waiters_end_trial(connection->proxy->shared->waiters);
+    }
     if (!connection->is_refused) {
         atomic_fetch_sub(connection->proxy->shared->connection_count, 1);
     }

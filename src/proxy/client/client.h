@@ -92,8 +92,9 @@ struct gv_client_connection {
     struct gv_proxy *proxy;   /* borrowed */
     struct gv_stream *stream; /* owned */
     const struct gv_client_protocol *protocol;
-    bool is_refused; /* beyond --max-connections, and not counted towards it */
-    bool was_spared; /* idle for too long, but with unread data at that time */
+    bool is_refused;  /* beyond --max-connections, and not counted towards it */
+    bool is_on_trial; /* the same, but a request on it may yet displace one that waits */
+    bool was_spared;  /* idle for too long, but with unread data at that time */
 };
 
 enum gv_client_state {
@@ -112,12 +113,13 @@ enum gv_client_route {
 
 struct gv_client {
     const struct gv_client_protocol *protocol;
-    struct gv_proxy *proxy;       /* borrowed */
-    struct gv_stream *stream;     /* borrowed: of the connection; for its address */
-    struct gv_request *request;   /* owned; NULL: none */
-    struct gv_pending_call *call; /* borrowed; NULL: none */
-    struct gv_buf body;           /* owned: of the request that arrives */
-    const uint8_t *data_end;      /* HTTP/1.1: end of the bytes just read from `stream`, or NULL */
+    struct gv_proxy *proxy;                  /* borrowed */
+    struct gv_client_connection *connection; /* borrowed */
+    struct gv_stream *stream;                /* borrowed: of the connection; for its address */
+    struct gv_request *request;              /* owned; NULL: none */
+    struct gv_pending_call *call;            /* borrowed; NULL: none */
+    struct gv_buf body;                      /* owned: of the request that arrives */
+    const uint8_t *data_end; /* HTTP/1.1: end of the bytes just read from `stream`, or NULL */
     struct gv_minimum_rate body_rate;
     struct gv_head head; /* of the current request; its slices are valid until the next one */
     enum gv_client_state state;
@@ -148,7 +150,7 @@ struct gv_client {
 struct gv_parser_limits gv_client_message_limits(const struct gv_config *config);
 
 /** Make a client that waits for its first request. */
-void gv_client_init(struct gv_client *client, const struct gv_client_connection *connection);
+void gv_client_init(struct gv_client *client, struct gv_client_connection *connection);
 
 /** Free what the client owns; its request has ended. */
 void gv_client_deinit(struct gv_client *client);
@@ -180,6 +182,13 @@ void gv_client_cancel(struct gv_client *client);
 /** Count a new connection. false: the node has --max-connections already, and it must be refused.
  */
 bool gv_client_connection_count(struct gv_client_connection *connection);
+
+/** Count the connection of a client that is on trial, if there is room by now or its request can
+ * make some. */
+bool gv_client_connection_end_trial(struct gv_client *client);
+
+/** The request on this connection was shed. It ends with the response, and no longer counts. */
+void gv_client_connection_give_up(struct gv_client_connection *connection);
 
 /** The connection has closed, refused or not. */
 void gv_client_connection_uncount(const struct gv_client_connection *connection);

@@ -6,6 +6,7 @@
  */
 #include "grapevine/base/mem.h"
 #include "grapevine/http/form.h"
+#include "proxy/queue/shedding.h"
 #include "proxy/request/upload.h"
 
 /* Allocate memory for the whole body at once, so that it is not copied as it grows. A
@@ -31,13 +32,15 @@ static bool is_whole_body(const struct gv_client *client, struct gv_slice bytes)
            client->head.content_length == bytes.len && client->data_end == bytes.data + bytes.len;
 }
 
-/* The memory that all loops have for bodies and answers is used up by others. A body that is alone
- * may always grow to --max-payload-size. */
+/* The memory that all loops have for bodies and answers is used up by others, and none of
+ * them has to give way. A body that is alone may always grow to --max-payload-size. */
 static bool is_memory_full(const struct gv_client *client)
 {
     size_t used = gv_mem_used(GV_MEM_BUFFER);
-    return used > client->body.room &&
-           used - client->body.room >= client->proxy->buffer_budget_bytes;
+    uint64_t others = used > client->body.room ? used - client->body.room : 0;
+    uint64_t budget = client->proxy->buffer_budget_bytes;
+    return others >= budget &&
+           !gv_shedding_make_room(client, (struct gv_footprint){.bytes = others - budget + 1});
 }
 
 bool gv_client_can_start(const struct gv_client *client)

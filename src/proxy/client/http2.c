@@ -472,8 +472,11 @@ bool gv_http2_open(const struct gv_client_connection *old, struct gv_slice first
         gv_mem_free(GV_MEM_NET, http2);
         return false;
     }
-    http2->connection =
-        (struct gv_client_connection){.proxy = proxy, .stream = old->stream, .protocol = &protocol};
+    http2->connection = (struct gv_client_connection){.proxy = proxy,
+                                                      .stream = old->stream,
+                                                      .protocol = &protocol,
+                                                      .is_refused = old->is_refused,
+                                                      .is_on_trial = old->is_on_trial};
     http2->since_ms = gv_loop_now_ms(proxy->loop);
     gv_list_init(&http2->connection.link);
     gv_list_init(&http2->streams);

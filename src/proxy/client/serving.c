@@ -15,6 +15,12 @@ enum gv_err gv_client_take_head(struct gv_client *client, const struct gv_head *
     gv_minimum_rate_begin(&client->body_rate, client->since_ms);
     client->request_problem = gv_request_head_judge(client, head);
     gv_request_head_name(client, head);
+    /* A probe is answered all the same: a full queue must not get the node restarted. */
+    if (client->connection->is_on_trial && client->request_problem == GV_PROBLEM_NONE &&
+        client->route != GV_ROUTE_PROBE && !gv_client_connection_end_trial(client)) {
+        client->request_problem = GV_PROBLEM_OVERLOADED;
+        client->problem_detail = "it has reached --max-connections";
+    }
     bool is_awaited = head->expect_continue && head->version_minor >= 1;
     return is_awaited && client->request_problem == GV_PROBLEM_NONE
                ? client->protocol->send_continue(client)

@@ -1,15 +1,7 @@
 /* exemption.c - see exemption.h. */
 #include "proxy/queue/exemption.h"
 
-#include "grapevine/base/mem.h"
 #include "grapevine/routing/departed_models.h"
-
-bool gv_exemption_is_near_limit(const struct gv_proxy_shared *shared, uint64_t budget_bytes)
-{
-    uint64_t connections = atomic_load_explicit(shared->connection_count, memory_order_relaxed);
-    return (uint64_t)gv_mem_used(GV_MEM_BUFFER) * 100 > budget_bytes * GV_EXEMPTION_PERCENT ||
-           connections * 100 > (uint64_t)shared->config->max_connections * GV_EXEMPTION_PERCENT;
-}
 
 bool gv_exemption_has_paused(const struct gv_proxy_shared *shared,
                              const struct gv_registry_view *view, const struct gv_plan *plan,

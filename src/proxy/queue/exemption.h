@@ -7,10 +7,6 @@
 
 #include "grapevine/proxy/proxy.h"
 
-/* Nothing waits while this share of --max-buffer-memory or of --max-connections is in use. The rest
- * is for the requests that arrive until those that were released have ended. */
-#define GV_EXEMPTION_PERCENT 75u
-
 /* In logs, metrics and `explain`, beside the names of enum gv_hold_reason. */
 #define GV_AWAITS_WORKER "worker"
 #define GV_AWAITS_WORKER_MEANING                                                                   \
@@ -20,10 +16,6 @@ static inline bool gv_exemption_is_off(const struct gv_proxy_shared *shared)
 {
     return shared->queues == NULL || shared->config->admission_off;
 }
-
-/** Is the node near a limit beyond which it refuses requests? `budget_bytes` is
- * gv_proxy_buffer_budget(). */
-bool gv_exemption_is_near_limit(const struct gv_proxy_shared *shared, uint64_t budget_bytes);
 
 /** Has an operator paused an engine that could serve this leg, or put it to sleep? */
 bool gv_exemption_has_paused(const struct gv_proxy_shared *shared,

@@ -5,6 +5,7 @@
 #include "grapevine/proxy/unserved.h"
 #include "proxy/pd/skipping.h"
 #include "proxy/queue/exemption.h"
+#include "proxy/queue/shedding.h"
 #include "proxy/request/gate.h"
 #include "proxy/request/legs.h"
 #include "proxy/request/request_body.h"
@@ -141,6 +142,7 @@ static void leave_queue(struct gv_request *request, const struct gv_hold *hold)
 static void end_wait(struct gv_request *request, enum gv_wait_end end, const struct gv_hold *hold)
 {
     struct gv_holding *holding = &request->holding;
+    gv_shedding_leave(request); /* first, since until then it may be woken */
     leave_queue(request, hold);
     set_state(request, GV_HOLDING_FREE);
     holding->last_us = gv_clock_us() - holding->began_us;
@@ -177,7 +179,18 @@ static enum gv_problem refuse(struct gv_request *request)
     return GV_PROBLEM_WAIT_LIMIT;
 }
 
-/* The request waits, or goes on doing so, unless its time is up. `again_ms` as of gv_queues_hold().
+static enum gv_problem shed(struct gv_request *request)
+{
+    gv_request_set_detail(request,
+                          "waiting requests fill --max-buffer-memory or --max-connections, and "
+                          "this one was the last of them; expect to wait %llu s more",
+                          (unsigned long long)expected_wait_s(request));
+    end_wait(request, GV_WAIT_END_LIMIT, NULL);
+    return GV_PROBLEM_OVERLOADED;
+}
+
+/* The request waits, or goes on doing so, unless it is shed or its time is up. `again_ms` as of
+ * gv_queues_hold().
  */
 static enum gv_problem wait_on(struct gv_request *request, enum gv_holding_state state,
                                uint32_t again_ms)
@@ -187,6 +200,9 @@ static enum gv_problem wait_on(struct gv_request *request, enum gv_holding_state
         begin_wait(request);
     }
     set_state(request, state);
+    if (!gv_shedding_stay(request)) {
+        return shed(request);
+    }
     uint64_t now_ms = gv_request_now_ms(request);
     uint64_t pause_ms = GV_HOLDING_LOOK_MS;
     if (holding->limit.ms > 0) {
@@ -228,11 +244,7 @@ static enum gv_wait_end find_exemption(const struct gv_request *request)
         (request->retry.attempt > 0 && !may_wait_again(request))) {
         return GV_WAIT_END_OFF;
     }
-    if (proxy->draining) {
-        return GV_WAIT_END_DRAINING;
-    }
-    return gv_exemption_is_near_limit(proxy->shared, proxy->buffer_budget_bytes) ? GV_WAIT_END_LIMIT
-                                                                                 : GV_WAIT_END_ROOM;
+    return proxy->draining ? GV_WAIT_END_DRAINING : GV_WAIT_END_ROOM;
 }
 
 /* A retry avoids the worker that it has lost only until a health check can have judged that. After
@@ -382,7 +394,7 @@ enum gv_problem gv_holding_choose(struct gv_request *request)
         if (hold_in_queue(request, &standing, hold.reason, &problem)) {
             return problem;
         }
-        end = GV_WAIT_END_LIMIT;
+        end = GV_WAIT_END_OFF; /* there is no queue for it */
         problem = gv_legs_choose(request, &exempt, &hold);
     }
     bool has_none = problem == GV_PROBLEM_NO_AVAILABLE || problem == GV_PROBLEM_NO_PAIR;

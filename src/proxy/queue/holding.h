@@ -7,7 +7,7 @@
  *      ^ |                    |  ^                held                  | ^
  *      | |                    |  +--------------------------------------+ |
  *      | +--------------------|------- no engine runs, or all are paused -+
- *      +----------------------+--- from both: placed, out of time, client gone
+ *      +----------------------+--- from both: placed, out of time, shed, client gone
  *
  * A request that waits has no worker and no permit of --max-concurrent-requests, and none of its
  * timeouts runs. Whenever it is woken it tries the place phase again. The first of a queue is woken
@@ -23,6 +23,7 @@
 
 #include "grapevine/http/problem.h"
 #include "grapevine/proxy/sender.h"
+#include "grapevine/proxy/waiters.h"
 
 #define GV_HOLDING_LOOK_MS 400u /* between the looks of a request that is not the first */
 /* Limit of waiting, in seconds: The `Retry-After` of 429 `max_wait_exceeded`. Beyond: It says this
@@ -47,6 +48,7 @@ struct gv_holding {
     uint64_t tick_at_ms;   /* while it waits: until then the tick has nothing to do for it */
     struct gv_queued queued;
     struct gv_queued parked;              /* under gv_queues_parked_key(), while PARKED */
+    struct gv_waiters_entry waiter;       /* see shedding.h */
     bool has_lacked_worker;               /* it was counted in unserved.h */
     struct gv_list wakeup;                /* in proxy->wakeups, under its lock */
     const char *key;                      /* borrowed from the plan: that of its first leg */

@@ -17,9 +17,9 @@ static const struct gv_metric_family holds_family = {
     .labels = {"class", "reason"},
 };
 /* Metric gv_queue_exits_total: `result` is `room` (a worker had room), `forced` (it went without
- * room so as not to starve; many mean too few engines), `off`, `draining` or `node_limit` (nothing
- * may wait at this node), `refused` (its time limit), `failed` (it found no worker) or
- * `client_gone`. */
+ * room so as not to starve; many mean too few engines), `off` or `draining` (nothing may wait at
+ * this node), `node_limit` (503, for want of memory or connections), `refused` (its time limit),
+ * `failed` (it found no worker) or `client_gone`. */
 static const struct gv_metric_family exits_family = {
     .name = "gv_queue_exits_total",
     .help = "Waits for a worker that have ended, by how.",
@@ -79,10 +79,10 @@ static void warn_of_limit(struct gv_queue_metrics *metrics)
     uint64_t now_ms = gv_clock_us() / 1000;
     if (metrics->warned_at_ms == 0 || now_ms >= metrics->warned_at_ms + WARN_EVERY_MS) {
         metrics->warned_at_ms = now_ms;
-        /* Event: Requests no longer wait for room at a worker, because the node uses three quarters
-         * of --max-buffer-memory or of --max-connections. */
+        /* Event: The newest waiting requests of the lowest class get 503, because the node is near
+         * --max-buffer-memory or --max-connections. */
         gv_log(GV_LOG_WARN, "queue.node_limit",
-               GV_STR("advice", "requests go to full engines, because this node is near its "
+               GV_STR("advice", "waiting requests are refused, because this node is near its "
                                 "--max-buffer-memory or --max-connections; raise that, or add "
                                 "nodes"));
     }

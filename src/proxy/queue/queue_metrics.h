@@ -14,7 +14,7 @@
     X(FORCED, "forced")     /* it goes without room, so that nobody starves */                     \
     X(OFF, "off")           /* by --admission off, or because the queues are suspended */          \
     X(DRAINING, "draining") /* the node shuts down */                                              \
-    X(LIMIT, "node_limit")  /* memory or connections run short */                                  \
+    X(LIMIT, "node_limit")  /* it is shed: memory or connections run short */                      \
     X(REFUSED, "refused")   /* its longest wait is over */                                         \
     X(FAILED, "failed")     /* no worker has come */                                               \
     X(GONE, "client_gone")

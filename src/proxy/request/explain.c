@@ -128,8 +128,7 @@ static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shar
                                asked < GV_PRIORITY_COUNT ? asked : GV_PRIORITY_DEFAULT),
         .fingerprint = gv_plan_fingerprint(query->plan)};
     explain->wait.priority = queued.sender.priority;
-    if (gv_exemption_is_off(shared) || query->plan->text_bytes == 0 ||
-        gv_exemption_is_near_limit(shared, gv_proxy_buffer_budget(shared->config))) {
+    if (gv_exemption_is_off(shared) || query->plan->text_bytes == 0) {
         return false;
     }
     struct gv_queue_view view;

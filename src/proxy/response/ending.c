@@ -29,7 +29,8 @@ static struct gv_ending send_cut(struct gv_request *request, enum gv_ending_kind
 struct gv_ending gv_ending_send(struct gv_request *request, const struct gv_retry_effects *effects)
 {
     const struct gv_relay *relay = &request->relay;
-    bool close = relay->started ? relay->close : gv_client_must_close(request->client);
+    bool close = relay->started ? relay->close || request->client->connection->is_refused
+                                : gv_client_must_close(request->client);
     enum gv_ending_kind kind = close ? GV_ENDING_CLOSE : GV_ENDING_KEEP;
     if (effects->problem != GV_PROBLEM_NONE) {
         send_problem(request, effects->problem);

@@ -1,0 +1,175 @@
+/* waiters.c - see waiters.h. */
+#include "grapevine/proxy/waiters.h"
+
+#include "grapevine/base/lock.h"
+#include "grapevine/base/mem.h"
+
+struct gv_waiters {
+    struct gv_mutex lock;
+    struct gv_list lines[GV_PRIORITY_COUNT];     /* borrowed: those not shed, the oldest first */
+    struct gv_footprint held[GV_PRIORITY_COUNT]; /* by each of these lines */
+    struct gv_footprint freed;                   /* by those that were shed and have not left */
+    uint64_t trial_count;
+};
+
+static struct gv_footprint plus(struct gv_footprint a, struct gv_footprint b)
+{
+    return (struct gv_footprint){a.bytes + b.bytes, a.connections + b.connections};
+}
+
+/* No part falls below 0. */
+static struct gv_footprint minus(struct gv_footprint a, struct gv_footprint b)
+{
+    return (struct gv_footprint){a.bytes > b.bytes ? a.bytes - b.bytes : 0,
+                                 a.connections > b.connections ? a.connections - b.connections : 0};
+}
+
+static bool is_nothing(struct gv_footprint footprint)
+{
+    return footprint.bytes == 0 && footprint.connections == 0;
+}
+
+static struct gv_waiters_entry *waiter_at(struct gv_list *link)
+{
+    return GV_CONTAINER(link, struct gv_waiters_entry, link);
+}
+
+enum gv_err gv_waiters_new(struct gv_waiters **waiters)
+{
+    struct gv_waiters *made = gv_mem_new(GV_MEM_GENERAL, sizeof *made);
+    if (made == NULL) {
+        return GV_ENOMEM;
+    }
+    gv_mutex_init(&made->lock);
+    for (int i = 0; i < GV_PRIORITY_COUNT; i++) {
+        gv_list_init(&made->lines[i]);
+    }
+    *waiters = made;
+    return GV_OK;
+}
+
+void gv_waiters_free(struct gv_waiters *waiters)
+{
+    if (waiters != NULL) {
+        gv_mutex_deinit(&waiters->lock);
+        gv_mem_free(GV_MEM_GENERAL, waiters);
+    }
+}
+
+/* ---- under the lock ---- */
+
+/* What the classes from `highest` down hold. */
+static struct gv_footprint held_from(const struct gv_waiters *waiters, int highest)
+{
+    struct gv_footprint sum = {0, 0};
+    for (int i = highest; i < GV_PRIORITY_COUNT; i++) {
+        sum = plus(sum, waiters->held[i]);
+    }
+    return sum;
+}
+
+static const struct gv_list *find_first(const struct gv_waiters *waiters)
+{
+    const struct gv_list *first = NULL;
+    for (int i = 0; i < GV_PRIORITY_COUNT && first == NULL; i++) {
+        first = gv_list_first(&waiters->lines[i]);
+    }
+    return first;
+}
+
+static void line_up(struct gv_waiters *waiters, struct gv_waiters_entry *waiter)
+{
+    struct gv_list *line = &waiters->lines[waiter->priority];
+    gv_list_remove(&waiter->link);
+    struct gv_list *before = line->prev;
+    while (before != line && waiter_at(before)->since_ms > waiter->since_ms) {
+        before = before->prev;
+    }
+    gv_list_add(before->next, &waiter->link);
+}
+
+/* Shed from the end of the line until `need` is met, but never `spared`, which may be NULL. A
+ * stream of HTTP/2 frees no connection, so it is not shed for one. */
+static void shed(struct gv_waiters *waiters, struct gv_footprint need, const struct gv_list *spared)
+{
+    for (int i = GV_PRIORITY_COUNT; i-- > 0;) {
+        struct gv_list *line = &waiters->lines[i];
+        for (struct gv_list *at = line->prev; at != line && !is_nothing(need);) {
+            struct gv_waiters_entry *waiter = waiter_at(at);
+            at = at->prev;
+            if (&waiter->link != spared && (need.bytes > 0 || waiter->holds.connections > 0)) {
+                need = minus(need, waiter->holds);
+                waiters->held[i] = minus(waiters->held[i], waiter->holds);
+                waiters->freed = plus(waiters->freed, waiter->holds);
+                gv_list_remove(&waiter->link);
+                waiter->is_shed = true;
+                waiter->on_shed(waiter);
+            }
+        }
+    }
+}
+
+/* ---- requests and connections ---- */
+
+bool gv_waiters_stay(struct gv_waiters *waiters, struct gv_waiters_entry *waiter, uint64_t since_ms,
+                     struct gv_footprint excess)
+{
+    gv_mutex_lock(&waiters->lock);
+    bool joins = waiter->since_ms == 0;
+    if (joins || (since_ms < waiter->since_ms && !waiter->is_shed)) {
+        waiter->since_ms = since_ms;
+        line_up(waiters, waiter);
+    }
+    if (joins) {
+        waiters->held[waiter->priority] = plus(waiters->held[waiter->priority], waiter->holds);
+        /* It makes up for no more than it holds itself, so nobody ahead of it is shed. */
+        struct gv_footprint need = minus(excess, waiters->freed);
+        shed(waiters, minus(need, minus(need, waiter->holds)), find_first(waiters));
+    }
+    bool stays = !waiter->is_shed;
+    gv_mutex_unlock(&waiters->lock);
+    return stays;
+}
+
+void gv_waiters_leave(struct gv_waiters *waiters, struct gv_waiters_entry *waiter)
+{
+    if (waiter->since_ms == 0) {
+        return;
+    }
+    gv_mutex_lock(&waiters->lock);
+    struct gv_footprint *sum = waiter->is_shed ? &waiters->freed : &waiters->held[waiter->priority];
+    *sum = minus(*sum, waiter->holds);
+    gv_list_remove(&waiter->link);
+    waiter->since_ms = 0;
+    waiter->is_shed = false;
+    gv_mutex_unlock(&waiters->lock);
+}
+
+bool gv_waiters_displace(struct gv_waiters *waiters, enum gv_priority priority,
+                         struct gv_footprint need)
+{
+    gv_mutex_lock(&waiters->lock);
+    need = minus(need, waiters->freed);
+    bool is_met = is_nothing(minus(need, held_from(waiters, (int)priority + 1)));
+    if (is_met) {
+        shed(waiters, need, NULL);
+    }
+    gv_mutex_unlock(&waiters->lock);
+    return is_met;
+}
+
+bool gv_waiters_begin_trial(struct gv_waiters *waiters)
+{
+    gv_mutex_lock(&waiters->lock);
+    bool has_room = waiters->trial_count < held_from(waiters, 0).connections;
+    waiters->trial_count += has_room;
+    gv_mutex_unlock(&waiters->lock);
+    return has_room;
+}
+
+void gv_waiters_end_trial(struct gv_waiters *waiters)
+{
+    gv_mutex_lock(&waiters->lock);
+    waiters->trial_count -= 1;
+    gv_mutex_unlock(&waiters->lock);
+}
