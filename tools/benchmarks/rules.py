@@ -1,0 +1,135 @@
+"""tools/bench rules [--traces DIR] [--list] [NAME...]
+    what each rule and tuned constant between a request and its worker gains; in virtual time, about half an hour
+
+Each rule of lib/rule_table.py is switched off in a copy of its file. The sources of src/routing that this concerns are
+compiled again, and linked before the libraries of the dev build. The tree itself is never changed.
+A NAME selects the rules whose names begin with it. The result is a table for tools/replay/rules.md.
+"""
+
+import argparse
+import json
+import os
+import re
+import shlex
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from statistics import fmean, geometric_mean
+from typing import Any
+
+from lib.rule import Lab, Model, Rule, Yardstick
+from lib.rule_table import RULES
+from lib.run import BenchmarkError, output_of, run
+
+BUILD = Path("build/dev").resolve()
+
+
+def sources_of(rule: Rule) -> list[Path]:
+    """A constant that no header uses concerns only the sources that name it."""
+    if rule.file.endswith(".c"):
+        return [Path(rule.file)]
+    sources = sorted(Path("src/routing").rglob("*.c"))
+    headers = [*Path("include/grapevine/routing").glob("*.h"), *Path("src/routing").rglob("*.h")]
+    code = re.sub(r"/\*.*?\*/", "", "".join(header.read_text() for header in headers), flags=re.DOTALL)
+    if rule.constant and len(re.findall(rf"\b{rule.constant}\b", code)) == 1:
+        return [source for source in sources if rule.constant in source.read_text()]
+    return sources
+
+
+def compile_without(rule: Rule, folder: Path) -> list[str]:
+    """Returns the objects."""
+    copy = folder / rule.file
+    copy.parent.mkdir(parents=True)
+    copy.write_text(rule.switched_off(Path(rule.file).read_text()))
+    entries = json.loads((BUILD / "compile_commands.json").read_text())
+    commands = {Path(entry["file"]): shlex.split(entry["command"]) for entry in entries}
+    objects = []
+    for number, source in enumerate(sources_of(rule)):
+        compiler, *words = commands[source.resolve()]
+        paths = [f"-I{folder}/include", f"-I{folder}/src", f"-iquote{source.resolve().parent}"]
+        objects.append(f"{folder}/{number}.o")
+        original = copy if source == Path(rule.file) else source
+        output_of(compiler, *paths, *words[: words.index("-o")], "-w", "-g0", "-o", objects[-1], "-c", original)
+    return objects
+
+
+def link(program: str, objects: list[str], folder: Path) -> Path:
+    command = output_of("ninja", "-C", BUILD, "-t", "commands", "-s", f"bin/{program}")
+    command = command.replace(f" -o bin/{program} ", f" {shlex.join([*objects, '-o', str(folder / program)])} ")
+    subprocess.run(command, shell=True, check=True, cwd=BUILD)
+    return folder / program
+
+
+def results_in(output: str) -> Iterator[dict[str, Any]]:
+    """Agents have a line for each result, and traces one object with all of them."""
+    if output.startswith("{\n"):
+        yield from json.loads(output)["results"]
+    else:
+        yield from map(json.loads, output.splitlines())
+
+
+def measure_lab(lab: Lab, program: Path, traces: Path) -> str:
+    words = [word.replace("DIR", str(traces)) for word in lab.flags.split()]
+    outputs = [output_of(program, "lab", "--json", *words, "--seed", seed) for seed in lab.seeds]
+    results = [result for output in outputs for result in results_in(output)]
+    cells = []
+    for field in lab.fields:
+        values = [float(result[field]) for result in results]
+        mean = geometric_mean(values) if min(values) > 0 else fmean(values)
+        cells.append(f"{mean:,.0f}" if mean >= 1000 else f"{mean:.3g}")
+    return "; ".join(cells)
+
+
+def measure_model(model: Model, program: Path) -> str:
+    """The test prints a verdict for each seed, and fails if any is bad."""
+    environment = os.environ | {"GV_SEEDS": model.seeds, "GV_QUICK": "1"}
+    done = subprocess.run([program, model.case], env=environment, capture_output=True, text=True, check=False)
+    verdicts = re.findall(r"(good|BAD) seed=", done.stdout)
+    if not verdicts or done.returncode < 0:
+        raise BenchmarkError(f"{program.name} {model.case}: {done.stderr or done.stdout}")
+    return f"{verdicts.count('good')} of {len(verdicts)}"
+
+
+def measure(yardstick: Yardstick, program: Path, traces: Path) -> str:
+    if isinstance(yardstick, Lab):
+        return measure_lab(yardstick, program, traces)
+    return measure_model(yardstick, program)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("--traces", type=Path, default=Path("traces"))
+    parser.add_argument("--list", action="store_true")
+    parser.add_argument("names", nargs="*")
+    arguments = parser.parse_args()
+    for name in arguments.names:
+        if not any(rule.name.startswith(name) for rule in RULES):
+            raise BenchmarkError(f"no rule begins with '{name}'; --list shows all")
+    rules = [rule for rule in RULES if rule.name.startswith(tuple(arguments.names) or "")]
+    if arguments.list:
+        print("\n".join(f"{rule.name}: {rule.purpose}" for rule in rules))
+        return
+    programs = sorted({rule.yardstick.program for rule in rules})
+    subprocess.run(["tools/build", "dev", *programs], check=True, stdout=sys.stderr)
+    usual: dict[Yardstick, str] = {}
+    print("| rule | constant | what it is for | load | with | without |\n|---|---|---|---|---|---|")
+    for rule in rules:
+        yardstick = rule.yardstick
+        if yardstick not in usual:
+            usual[yardstick] = measure(yardstick, BUILD / "bin" / yardstick.program, arguments.traces)
+        with tempfile.TemporaryDirectory(prefix="grapevine-bench.") as name:
+            program = link(yardstick.program, compile_without(rule, Path(name)), Path(name))
+            without = measure(yardstick, program, arguments.traces)
+        value = rule.value(Path(rule.file).read_text())
+        constant = f"`{rule.constant}` {value}; without: {rule.off}" if rule.constant else ""
+        cells = (rule.name, constant, rule.purpose, yardstick.name, usual[yardstick], without)
+        print("|", " | ".join(cells), "|", flush=True)
+    print("\n| load | figures | command |\n|---|---|---|")
+    for yardstick in usual:
+        print(f"| {yardstick.name} | {yardstick.describe()} |")
+
+
+if __name__ == "__main__":
+    run(main)
