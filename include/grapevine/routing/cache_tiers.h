@@ -1,14 +1,9 @@
 /*
- * cache_tiers.h - the tiers of an engine's KV cache, and what it costs to load a prefix from each.
+ * cache_tiers.h - the tiers of an engine's KV cache, and what it costs to load from each. Pure.
  *
  * An engine that offloads keeps the most recently used blocks on the device, older ones in the
  * memory of the host, and the oldest on disk. So the tier of an entry in the tries follows from its
  * stamp and the sizes of the tiers (gv_tries_set_tiers()).
- *
- * Loading is measured like prefill, by the time to the first token. Only sums are stored, so the
- * samples of several workers and nodes can be added.
- *
- * Pure.
  */
 #ifndef GV_ROUTING_CACHE_TIERS_H
 #define GV_ROUTING_CACHE_TIERS_H
@@ -33,11 +28,8 @@ struct gv_tier_sums {
     uint64_t held_tokens;  /* in it and in no nearer tier, by KV cache events */
 };
 
-/* Loading counts as measured from so many bytes on. */
-#define GV_TIER_TRUSTED_BYTES UINT64_C(65536)
-
-/** The time to load a prefix from `tier`, as a share of the time to compute it: 0 to 1, in steps of
- * 1/64 so that nodes agree. Until it is measured, it is that of a typical engine. */
+/** The time to load a prefix from `tier`, as a share of the time to compute it: 0 to 1. Until it is
+ * measured, it is that of a typical engine. */
 double gv_tier_cost(enum gv_tier tier, const struct gv_tier_sums *sums,
                     double prefill_bytes_per_ms);
 

@@ -1,20 +1,40 @@
 /*
- * estimator.h - from the measurements of all nodes to what placement goes by: how many blocks of
- * prompt each engine holds, which is its worker's share of a trie, and how fast it computes the
- * rest.
+ * estimator.h - how fast each engine is, and how many blocks of prompt its cache holds.
  *
- * The engine reports its capacity in tokens. How many bytes of prompt a token is follows from
- * prompts of known length whose tokens an engine has counted, by model, and is corrected by how the
- * cache of each worker fills (struct gv_cache_fill). All nodes publish these counts in their load
- * records and compute with the same sums, so that they evict alike. The ratios are rounded so that
- * they rarely depend on a record that has not arrived yet. While two nodes differ the lower share
- * wins, because a watermark that one node raises holds on all.
+ * Each node takes samples from the answers that pass through it (learning.c) and keeps sums
+ * (load_sums.c), which it publishes with its loads. Once a second every node adds up the sums of
+ * all nodes and rounds the results (sampling.h), so that all decide and evict alike. Workers of one
+ * model share their samples, except those of the size.
  *
- * A worker without a reported capacity has --max-tree-size, and no worker is taken to report more.
+ * Prefill speed. The bytes that were computed for a request, over its time to the first token, are
+ * a lower bound: waiting only makes a sample slower. So a node keeps their slowly decaying maximum,
+ * as BBR does for the rate of a bottleneck, and the estimate is the mean of these maxima. Loading
+ * from a farther tier of the cache is measured in relation to it (cache_tiers.h).
  *
- * What an engine really holds of our prompts may be less or more. All nodes estimate it from its
- * answers, and the one that listens to its KV cache events from these (engine_cache.h). They
- * publish their estimates with their loads, and use the same mean.
+ * Decode speed. The time between two tokens is a linear function of the batch size, fitted by least
+ * squares (service_time.h). A worker gets its own speed only if it clearly differs from its
+ * model's. A slow worker may get no request that would show its recovery, so its samples expire.
+ *
+ * Size of the cache. Engines evict the least recently used blocks, and the tries know the stack
+ * distance of a prompt: the blocks that the worker was given since. So one number says what an
+ * engine still has. It is the worker's capacity in the tries, and comes from the best of these:
+ *
+ * 1. The reported capacity, or without one --max-tree-size. Its tokens become blocks by the ratio
+ * in which requests have filled the tries and the cache.
+ * 2. Hits and misses, as a histogram by stack distance (engine_cache.h). A miss may have many
+ *    causes, but only eviction spares nothing beyond some distance. The most likely distance of
+ * that kind replaces the reported capacity if it passes a likelihood-ratio test against it.
+ * 3. KV cache events (src/kvevents), which outweigh all samples.
+ *
+ * While two nodes differ the smaller size wins, because a watermark that one raises holds on all.
+ *
+ * Emptied caches. A miss well within the distances of recent hits is held back while one flush
+ * would explain it and the others of its run. A hit on an older prompt refutes that, and the misses
+ * count for the size. If the run first grows too long for stray misses, by the same test, the tries
+ * of all nodes forget what the worker held. An engine that has no token of many recent prompts in a
+ * row has prefix caching switched off.
+ *
+ * tools/replay/rules.md has each rule and constant with what it gains.
  *
  * Pure: the time is an argument. One thread.
  */
@@ -26,7 +46,7 @@
 #include "grapevine/routing/tries.h"
 
 #define GV_ESTIMATOR_INTERVAL_MS 1000
-#define GV_ESTIMATOR_MODELS_MAX  128 /* workers of further models use the sum of all */
+#define GV_ESTIMATOR_MODELS_MAX  128 /* workers of further models count as of the last one */
 
 /* One update of one worker. */
 struct gv_estimate {
@@ -64,7 +84,7 @@ GV_MUST_USE enum gv_err gv_estimator_init(struct gv_estimator *estimator,
 /** Harmless when repeated, and on zeros. */
 void gv_estimator_deinit(struct gv_estimator *estimator);
 
-/** Set every worker's capacity and tiers in the tries, and its belief in the load table. Does so
+/** Set every worker's capacity and tiers in the tries, and its estimates in the load table. Does so
  * once in GV_ESTIMATOR_INTERVAL_MS and when the registry has changed; may be called more often. */
 void gv_estimator_update(struct gv_estimator *estimator, uint64_t now_ms);
 

@@ -10,7 +10,6 @@
 #ifndef GV_ROUTING_LOAD_H
 #define GV_ROUTING_LOAD_H
 
-#include "grapevine/routing/cache_accuracy.h"
 #include "grapevine/routing/engine_cache.h"
 #include "grapevine/routing/reuse.h"
 #include "grapevine/routing/service_time.h"
@@ -52,8 +51,20 @@ struct gv_load_report {
 };
 
 #define GV_LOAD_SLOTS_UNKNOWN UINT32_MAX
-/* An estimate until an engine has counted the tokens of a prompt. */
-#define GV_LOAD_BYTES_PER_TOKEN 4.0
+
+/* Permille of the reported capacity. */
+#define GV_TRUST_FULL 1000u  /* the engine holds what it says */
+#define GV_TRUST_MOST 64000u /* a limit against nonsense: 64 times as much, or as little */
+
+/* Predictions above 0 that could be checked, and their tokens. They fall when a node leaves. */
+struct gv_cache_accuracy {
+    uint64_t count, predicted, reported;
+};
+
+/* What requests have added to a cache: bytes of whole blocks in the tries, and tokens. */
+struct gv_cache_fill {
+    uint64_t bytes, tokens;
+};
 
 /* Sums over the responses of a worker. Those of several nodes can be added. */
 struct gv_load_prompts {
@@ -91,7 +102,7 @@ struct gv_load_belief {
     struct gv_reuse reuse;  /* of the prompts of its model */
     double bytes_per_token; /* average of the prompts of its model */
     uint64_t memory_bytes;  /* its KV memory for running requests, in bytes of prompt; 0: unknown */
-    uint32_t trust_permille; /* the share of its cache capacity to rely on; see cache_accuracy.h */
+    uint32_t trust_permille; /* the estimated size of its cache, by the reported capacity */
     bool is_uncached;        /* prefix caching is disabled in its engine */
     bool is_size_open;       /* see gv_load_is_size_open() */
     bool is_sized;           /* see gv_load_is_sized() */
@@ -169,6 +180,7 @@ void gv_load_fade_reuse(struct gv_load_table *table, uint32_t worker, double fac
 /** Record that a prompt of `bytes` has `tokens`, as counted by the engine. */
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
                          uint64_t tokens);
+void gv_load_note_fill(struct gv_load_table *table, uint32_t worker, struct gv_cache_fill fill);
 /** For how long prompts have been queued at the worker without a gap, as far as earlier calls have
  * seen. `now_ms` is of the monotonic clock. */
 uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64_t now_ms);
@@ -178,11 +190,11 @@ void gv_load_set_model_prefill(struct gv_load_table *table, uint32_t worker, dou
 void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
                          const struct gv_load_served *served);
 /** Record that of `predicted` cached tokens (above 0) the engine reported `reported`. Only for
- * predictions that can be checked; see cache_accuracy.h. */
+ * predictions that can be checked. */
 void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint64_t predicted,
                              uint64_t reported);
-/** Get the sums that this node has recorded. Sums beyond a limit are halved, so newer samples count
- * more; only the counts of predictions never fall. Only one thread may call this. */
+/** Get the sums that this node has recorded. All but the counts of predictions are
+ * halved after GV_HALF_LIFE_ANSWERS. Only one thread may call this. */
 struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker);
 /** Drop this node's measurements of a worker's time per token. The same thread. */
 void gv_load_forget_service(struct gv_load_table *table, uint32_t worker);
@@ -208,9 +220,6 @@ struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t work
 
 /** Does the worker's engine say that it keeps no prefix? See gv_cache_told.is_off. */
 bool gv_load_is_cache_off(struct gv_load_table *table, uint32_t worker);
-
-/** The worker's detector of flushed caches. Any thread. */
-struct gv_watch *gv_load_watch(struct gv_load_table *table, uint32_t worker);
 
 #define GV_LOAD_KINDS_MAX 32
 

@@ -1,22 +1,9 @@
 /*
- * service_time.h - a model of an engine's speed, fitted to the responses that pass through the
- * router.
+ * service_time.h - the speed of an engine, from sums over its answers; see estimator.h. Pure.
  *
- * A request costs prefill time, which is proportional to the uncached bytes of its prompt, and
- * decode time. All running requests form a batch, and each iteration makes one token for each of
- * them. An iteration takes longer with a larger batch, and in practice this is nearly linear:
+ * Prefill takes a time in proportion to the uncached bytes of a prompt. In decode,
  *
  *      time between two tokens = token_ms + crowd_ms x (other requests in the batch)
- *
- * The line is fitted by least squares. Only running sums are stored, so the samples of several
- * workers and nodes can be added up, and all nodes with the same sums compute the same model.
- *
- * Workers of the same kind (one model on one engine) share their samples and count as equally fast.
- * A single worker gets its own speed only if enough samples show a clear difference; otherwise
- * noise would move requests from one worker to another. A slow worker may get no request at all,
- * and so no sample that shows its recovery: its samples are dropped from time to time.
- *
- * Pure.
  */
 #ifndef GV_ROUTING_SERVICE_TIME_H
 #define GV_ROUTING_SERVICE_TIME_H
@@ -56,13 +43,8 @@ struct gv_service_time {
 #define GV_SERVICE_TOKENS_MAX (UINT32_C(1) << 20)
 #define GV_SERVICE_BESIDE_MAX 4096u
 #define GV_SERVICE_US_MAX     (UINT64_C(86400) * 1000000)
-/* Tokens; beyond this all sums are halved, so newer samples count more. */
-#define GV_SERVICE_MEMORY      UINT64_C(500000)
-#define GV_SERVICE_FADE_MS     300000u /* the sums of a slow worker are dropped this often */
-#define GV_SERVICE_ANSWERS_MIN 32u     /* responses that are needed for a model */
-
-#define GV_PREFILL_LEAST (1.0 / 64) /* bytes per ms; beyond these, a speed is nonsense */
-#define GV_PREFILL_MOST  4096.0
+#define GV_PREFILL_LEAST      (1.0 / 64) /* bytes per ms; beyond these, a speed is nonsense */
+#define GV_PREFILL_MOST       4096.0
 
 /** The prefill speed in bytes per ms, limited and rounded; 0: the sums are empty. */
 double gv_prefill_speed(uint64_t bytes, uint64_t us);
@@ -74,8 +56,7 @@ void gv_service_note(struct gv_service_sums *sums, uint64_t tokens, uint64_t us,
 /** sums += more. */
 void gv_service_add(struct gv_service_sums *sums, const struct gv_service_sums *more);
 
-/** Fit the model to the sums of all workers of a kind. `prefill_bytes_per_ms` is taken over. The
- * values are rounded to steps of 1/16, so that single responses rarely change them. */
+/** Fit the model to the sums of all workers of a kind. `prefill_bytes_per_ms` is taken over. */
 struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
                                           double prefill_bytes_per_ms);
 

@@ -24,7 +24,7 @@
 #define GV_SATURATION_BACKLOG       4   /* requests at a worker, over those at each other one */
 #define GV_SATURATION_REUSE_ODDS    0.5 /* see reuse.h; from here on a cache would matter */
 #define GV_SATURATION_OVERFLOW      1.2 /* a working set, over its cache */
-#define GV_SATURATION_TRUST         0.5 /* see cache_accuracy.h */
+#define GV_SATURATION_TRUST         0.5 /* see routing/estimator.h */
 
 /* Of two that apply, the later one is named: more engines would only hide it. */
 enum gv_saturation_cause {

@@ -2,10 +2,11 @@
 #include "grapevine/routing/cache_tiers.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/routing/sampling.h"
 
-#define COST_STEPS 64.0
-/* Estimates of a size are too coarse to tell a further tier from a smaller excess than this. */
-#define CLEARLY_LARGER 1.5
+/* For each tier beyond the device. It is low, because a tier that requests avoid is not measured.
+ */
+#define TIER_COST_USUAL 0.125
 
 const char *gv_tier_name(enum gv_tier tier)
 {
@@ -16,20 +17,18 @@ const char *gv_tier_name(enum gv_tier tier)
 
 double gv_tier_cost(enum gv_tier tier, const struct gv_tier_sums *sums, double prefill_bytes_per_ms)
 {
-    /* Low guesses: a tier that requests avoid would never be measured. */
-    static const double usual[GV_TIER_COUNT] = {0, 0.125, 0.25};
     GV_ASSERT(tier < GV_TIER_COUNT && prefill_bytes_per_ms > 0);
-    if (tier == GV_TIER_DEVICE || sums->loaded_bytes < GV_TIER_TRUSTED_BYTES) {
-        return usual[tier];
+    if (tier == GV_TIER_DEVICE ||
+        (double)sums->loaded_bytes < GV_ENOUGH_TOKENS * GV_LOAD_BYTES_PER_TOKEN) {
+        return TIER_COST_USUAL * tier;
     }
     double compute_us = (double)sums->loaded_bytes * 1000 / prefill_bytes_per_ms;
-    double cost = (double)sums->loaded_us / compute_us;
-    return cost < 1 ? (double)(uint32_t)(cost * COST_STEPS + 0.5) / COST_STEPS : 1;
+    return gv_round_to_level(fmin((double)sums->loaded_us / compute_us, 1));
 }
 
 static uint64_t end_if_exceeded(uint64_t blocks, uint64_t capacity)
 {
-    return (double)capacity > (double)blocks * CLEARLY_LARGER ? blocks : 0;
+    return (double)capacity > (double)blocks * GV_NOISE_FACTOR ? blocks : 0;
 }
 
 struct gv_tier_ends gv_tier_ends_told(uint64_t device, uint64_t host, uint64_t capacity,

@@ -1,233 +1,206 @@
 /* engine_cache.c - see engine_cache.h. */
 #include "grapevine/routing/engine_cache.h"
 
-#include <math.h>
-
-#define CLASSES_PER_DOUBLING 4.0
-
-/* Sizes are compared by the likelihood of the answers. Costs are its negative natural logarithm. */
-#define NEAR_HIT_COST  2.3  /* of a hit in the class after the size, since depths are not exact */
-#define FAR_HIT_COST   6.0  /* of one beyond that */
-#define MISS_SHARE_MAX 0.75 /* within the size, at most this share is missed for other causes */
-#define BETTER_COST    10.0 /* a size replaces the report if it costs so much less */
-#define AWAY_ANSWERS   0.01 /* that each class between a size and the report counts against it */
-/* Against the estimates of other nodes, the report has the weight of the answers within so many
- * classes of it. */
-#define SUPPORT_CLASSES 2u
-/* Each depth keeps its latest answers, however rare they are among all. Depths that no prompt has
- * any more fade with the number of all answers. */
-#define CLASS_ANSWERS_MAX 24u
-#define FADE_ANSWERS      1024u
-#define UNSEEN_MISSES     0.25 /* that are assumed beside those that were seen at some depth */
-#define OFF_WEIGHT_MAX    256u
-/* The tries may count so many times the blocks that an engine's tokens amount to. */
+/* The weight of evidence is the negative natural logarithm of a likelihood. Any sample may be
+ * wrong, so none weighs more than the first of these. A conclusion needs the second. */
+#define SAMPLE_WEIGHT_MAX 4.0
+#define CONCLUSIVE_WEIGHT 12.0
+/* An engine is taken to hold this part of its reported capacity before any hit proves it. */
+#define SURE_PART 8
+/* A limit against nonsense: the tries have so many times the blocks that events account for. */
 #define LIVE_EXCESS_MAX 2
 
-static uint32_t load(const _Atomic uint32_t *value)
-{
-    return atomic_load_explicit(value, memory_order_relaxed);
-}
+/* Two threads at once may lose a sample, which changes no estimate by much. */
+#define LOAD(value)      atomic_load_explicit(&(value), memory_order_relaxed)
+#define STORE(value, to) atomic_store_explicit(&(value), to, memory_order_relaxed)
+#define COUNT(value)     atomic_fetch_add_explicit(&(value), 1, memory_order_relaxed)
 
 static uint32_t class_of(double blocks)
 {
-    double class = blocks > 1 ? CLASSES_PER_DOUBLING * log2(blocks) : 0;
-    return class < GV_CACHE_CLASSES - 1 ? (uint32_t) class : GV_CACHE_CLASSES - 1;
-}
-
-static void add(_Atomic uint32_t *value, uint32_t count)
-{
-    atomic_fetch_add_explicit(value, count, memory_order_relaxed);
-}
-
-void gv_engine_cache_note_hit(struct gv_engine_cache *cache, uint64_t depth)
-{
-    add(&cache->hits[class_of((double)depth)], 1);
-    add(&cache->noted, 1);
-}
-
-void gv_engine_cache_note_miss(struct gv_engine_cache *cache, uint64_t depth)
-{
-    add(&cache->misses[class_of((double)depth)], 1);
-    add(&cache->noted, 1);
+    return (uint32_t)fmin(GV_CACHE_CLASSES_PER_DOUBLING * log2(fmax(blocks, 1)),
+                          GV_CACHE_CLASSES - 1);
 }
 
 static double sum_of(const _Atomic uint32_t *counts, uint32_t from, uint32_t end)
 {
     double sum = 0;
     for (uint32_t i = from; i < end && i < GV_CACHE_CLASSES; i++) {
-        sum += load(&counts[i]);
+        sum += LOAD(counts[i]);
     }
     return sum;
 }
 
-double gv_engine_cache_miss_chance(const struct gv_engine_cache *cache, uint64_t depth)
+/* The weight of a miss within a cache, where it has some other cause than eviction. */
+static double stray_weight(double hits, double misses)
 {
-    uint32_t class = class_of((double)depth);
-    double hits = sum_of(cache->hits, class, GV_CACHE_CLASSES);
-    double misses = sum_of(cache->misses, class > 0 ? class - 1 : 0, class + 1);
-    return (misses + UNSEEN_MISSES) / (misses + UNSEEN_MISSES + hits);
+    return misses > 0 ? fmin(log((hits + misses) / misses), SAMPLE_WEIGHT_MAX) : SAMPLE_WEIGHT_MAX;
 }
 
-bool gv_engine_cache_has_hits(const struct gv_engine_cache *cache)
-{
-    return sum_of(cache->hits, 0, GV_CACHE_CLASSES) > 0;
-}
+/* ---- samples ---- */
 
-void gv_engine_cache_note_caching(struct gv_engine_cache *cache, bool has_cached)
+/* No flush explains the run, so its misses count for the size. */
+static void release_run(struct gv_engine_cache *cache)
 {
-    uint32_t barren = load(&cache->barren);
-    if (has_cached && barren > 0) {
-        atomic_store_explicit(&cache->barren, 0, memory_order_relaxed);
-    } else if (!has_cached && barren < OFF_WEIGHT_MAX) {
-        add(&cache->barren, 1);
+    uint32_t count = atomic_exchange_explicit(&cache->run_count, 0, memory_order_relaxed);
+    for (uint32_t i = 0; i < count && i < GV_CACHE_RUN_MAX; i++) {
+        COUNT(cache->misses[LOAD(cache->run[i])]);
     }
 }
 
-/* ---- tokens and blocks ---- */
-
-void gv_engine_cache_note_fill(struct gv_engine_cache *cache, struct gv_cache_fill fill)
+/* A flush explains the run, whoever has noticed it. */
+static void note_flush(struct gv_engine_cache *cache, uint32_t emptied_at)
 {
-    atomic_fetch_add_explicit(&cache->fill_bytes, fill.bytes, memory_order_relaxed);
-    atomic_fetch_add_explicit(&cache->fill_tokens, fill.tokens, memory_order_relaxed);
+    if (LOAD(cache->emptied_at) != emptied_at) {
+        STORE(cache->emptied_at, emptied_at);
+        STORE(cache->run_count, 0);
+        STORE(cache->deepest_hit, 0);
+    }
 }
 
-struct gv_cache_fill gv_engine_cache_fill(const struct gv_engine_cache *cache)
+void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cache_sample *hit)
 {
-    return (struct gv_cache_fill){
-        .bytes = atomic_load_explicit(&cache->fill_bytes, memory_order_relaxed),
-        .tokens = atomic_load_explicit(&cache->fill_tokens, memory_order_relaxed)};
+    note_flush(cache, hit->emptied_at);
+    COUNT(cache->hits[class_of((double)hit->distance)]);
+    if (hit->distance > LOAD(cache->deepest_hit)) {
+        STORE(cache->deepest_hit, hit->distance);
+    }
+    if (LOAD(cache->run_count) > 0 && hit->sent_at >= LOAD(cache->missed_at) &&
+        hit->given_at < LOAD(cache->flushed_before)) {
+        STORE(cache->flushed_before, hit->given_at);
+        if (hit->given_at < LOAD(cache->flushed_after)) {
+            release_run(cache);
+        }
+    }
 }
 
-void gv_engine_cache_fade_fill(struct gv_engine_cache *cache, uint64_t tokens)
+/* Returns the length of the run with this miss. */
+static uint32_t add_to_run(struct gv_engine_cache *cache, const struct gv_cache_sample *miss)
 {
-    struct gv_cache_fill fill = gv_engine_cache_fill(cache);
-    if (fill.tokens > tokens) {
-        atomic_fetch_sub_explicit(&cache->fill_bytes, fill.bytes / 2, memory_order_relaxed);
-        atomic_fetch_sub_explicit(&cache->fill_tokens, fill.tokens / 2, memory_order_relaxed);
+    if (miss->given_at > LOAD(cache->flushed_before) ||
+        LOAD(cache->run_count) >= GV_CACHE_RUN_MAX) {
+        release_run(cache);
+    }
+    uint32_t at = COUNT(cache->run_count);
+    STORE(cache->run[at % GV_CACHE_RUN_MAX], class_of((double)miss->distance));
+    if (at == 0) {
+        STORE(cache->missed_at, miss->sent_at);
+        STORE(cache->flushed_before, miss->sent_at);
+    }
+    if (at == 0 || miss->given_at > LOAD(cache->flushed_after)) {
+        STORE(cache->flushed_after, miss->given_at);
+    }
+    return at + 1;
+}
+
+uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
+                                   const struct gv_cache_sample *miss)
+{
+    note_flush(cache, miss->emptied_at);
+    uint64_t sure = miss->is_reported ? miss->capacity / SURE_PART : 0;
+    uint64_t distance = miss->distance + miss->in_flight;
+    if (miss->is_uncached && (distance <= sure || miss->is_latest)) {
+        COUNT(cache->uncached_count);
+    }
+    /* After a flush only hits count as proof, or a small cache would seem flushed again and again.
+     */
+    uint64_t deepest = LOAD(cache->deepest_hit);
+    double proven = fmin((double)deepest, (double)miss->capacity / GV_NOISE_FACTOR);
+    proven = fmax(proven, deepest > 0 && miss->emptied_at == 0 ? (double)sure : 0);
+    if ((double)distance > proven || miss->has_events) {
+        COUNT(cache->misses[class_of((double)miss->distance)]);
+        return 0;
+    }
+    uint32_t count = add_to_run(cache, miss);
+    uint32_t end = class_of(proven) + 1;
+    if (count * stray_weight(sum_of(cache->hits, 0, end), sum_of(cache->misses, 0, end)) <
+        CONCLUSIVE_WEIGHT) {
+        return 0;
+    }
+    note_flush(cache, UINT32_MAX); /* the next sample has its stamp */
+    return count;
+}
+
+void gv_engine_cache_note_caching(struct gv_engine_cache *cache)
+{
+    if (LOAD(cache->uncached_count) > 0) {
+        STORE(cache->uncached_count, 0);
     }
 }
 
 /* ---- the size ---- */
 
-/* Keep half of a count, or nothing. What other threads add meanwhile stays. */
-static void reduce(_Atomic uint32_t *count, bool keeps_half)
-{
-    uint32_t now = load(count);
-    if (now > 0) {
-        atomic_fetch_sub_explicit(count, keeps_half ? now - now / 2 : now, memory_order_relaxed);
-    }
-}
-
+/* Each class keeps its latest samples, however rare they are among all. A cache that is off keeps
+ * none, since they say nothing of its size. */
 static void fade(struct gv_engine_cache *cache, bool is_off)
 {
-    bool is_due = load(&cache->noted) >= FADE_ANSWERS;
     for (uint32_t i = 0; i < GV_CACHE_CLASSES; i++) {
-        if (is_off || is_due ||
-            load(&cache->hits[i]) + load(&cache->misses[i]) > CLASS_ANSWERS_MAX) {
-            reduce(&cache->hits[i], !is_off);
-            reduce(&cache->misses[i], !is_off);
+        if (is_off || LOAD(cache->hits[i]) + LOAD(cache->misses[i]) > GV_ENOUGH_ANSWERS) {
+            STORE(cache->hits[i], is_off ? 0 : LOAD(cache->hits[i]) / 2);
+            STORE(cache->misses[i], is_off ? 0 : LOAD(cache->misses[i]) / 2);
         }
     }
-    if (is_due) {
-        reduce(&cache->noted, false);
-    }
 }
 
-/* The cost of the answers within a size, if misses there have some other cause that strikes at all
- * depths alike. The more there are of them, the less each one says. */
-static double cost_within(double hits, double misses)
+/*
+ * The class in which the cache ends: `prior`, unless another explains the samples conclusively
+ * better than it and its neighbours. Against a class speak the hits beyond it, and the misses
+ * before it. These may have other causes, which strike a minority, and at all distances alike.
+ */
+static uint32_t find_end(const struct gv_engine_cache *cache, uint32_t prior)
 {
-    if (misses <= 0) {
-        return 0;
-    }
-    double share = fmin(misses / (hits + misses), MISS_SHARE_MAX);
-    return -misses * log(share) - hits * log(1 - share);
-}
-
-/* Are there hits within a doubling of the class `end`, and no misses? */
-static bool is_open_ended(const struct gv_engine_cache *cache, uint32_t end)
-{
-    uint32_t span = (uint32_t)CLASSES_PER_DOUBLING;
-    uint32_t from = end >= span ? end + 1 - span : 0;
-    return sum_of(cache->hits, from, GV_CACHE_CLASSES) > 0 &&
-           sum_of(cache->misses, from > 0 ? from - 1 : 0, end + span) <= 0;
-}
-
-/* Is there a class that explains the answers much better than `told` and its neighbours, if the
- * cache ends in it? Then the result is the share of hits before it; otherwise 0. */
-static double contradict(const struct gv_engine_cache *cache, uint32_t told)
-{
-    double all_hits = sum_of(cache->hits, 0, GV_CACHE_CLASSES);
+    double all_hits = sum_of(cache->hits, 0, UINT32_MAX);
     double hits = 0;
     double misses = 0;
     double within = 0;
     double lowest = INFINITY;
-    double near_told = INFINITY;
-    double hit_share = 1;
+    double near_prior = INFINITY;
+    uint32_t best = prior;
     for (uint32_t end = 0; end < GV_CACHE_CLASSES; end++) {
-        uint32_t more_hits = load(&cache->hits[end]);
-        uint32_t more_misses = end > 0 ? load(&cache->misses[end - 1]) : 0;
-        hits += more_hits;
-        misses += more_misses;
-        within = more_hits > 0 || more_misses > 0 ? cost_within(hits, misses) : within;
-        double near = sum_of(cache->hits, end + 1, end + 2);
-        double cost = within + near * NEAR_HIT_COST + (all_hits - hits - near) * FAR_HIT_COST;
-        hit_share = cost < lowest && hits > 0 ? hits / (hits + misses) : hit_share;
-        lowest = fmin(lowest, cost);
-        near_told = end + 1 >= told && end <= told + 1 ? fmin(near_told, cost) : near_told;
+        double before = hits + misses;
+        hits += LOAD(cache->hits[end]);
+        misses += end > 0 ? LOAD(cache->misses[end - 1]) : 0;
+        if (misses > 0 && hits + misses > before) {
+            double share = misses / (fmax(hits, misses) + misses);
+            within = -misses * log(share) - hits * log(1 - share);
+        }
+        double weight = within + (all_hits - hits) * SAMPLE_WEIGHT_MAX;
+        best = weight < lowest || (weight == lowest && end <= prior) ? end : best;
+        lowest = fmin(lowest, weight);
+        near_prior = end + 1 >= prior && end <= prior + 1 ? fmin(near_prior, weight) : near_prior;
     }
-    return lowest + BETTER_COST <= near_told ? hit_share : 0;
-}
-
-/* Find the class in which the cache ends: where hits fall to half of `hit_share`. Among classes
- * that the answers do not tell apart it is the nearest to `told`. */
-static uint32_t find_end(const struct gv_engine_cache *cache, uint32_t told, double hit_share)
-{
-    double gain = 0; /* of the classes before */
-    double highest = -INFINITY;
-    uint32_t best = told;
-    for (uint32_t end = 0; end < GV_CACHE_CLASSES; end++) {
-        double hits = load(&cache->hits[end]);
-        double own = hits - (hits + load(&cache->misses[end])) * hit_share / 2;
-        double score = gain + fmax(own, 0) - fabs((double)end - (double)told) * AWAY_ANSWERS;
-        best = score > highest ? end : best;
-        highest = fmax(highest, score);
-        gain += own;
-    }
-    return best;
+    /* Misses alone do not tell a small cache from one that is off. */
+    bool may_be_off = all_hits <= 0 && LOAD(cache->uncached_count) > 0;
+    return !may_be_off && near_prior - lowest >= CONCLUSIVE_WEIGHT ? best : prior;
 }
 
 struct gv_cache_size gv_cache_size_of(uint64_t blocks, uint64_t weight)
 {
-    double level = blocks > 1 ? GV_CACHE_LEVELS * log2((double)blocks) : 1;
+    double level = blocks > 1 ? GV_LEVELS * log2((double)blocks) : 1;
     return (struct gv_cache_size){.weight = weight, .level = weight * (uint64_t)(level + 0.5)};
 }
 
-struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_t told,
+struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_t prior,
                                           bool is_reported)
 {
-    uint32_t barren = load(&cache->barren);
-    double hits = sum_of(cache->hits, 0, GV_CACHE_CLASSES);
-    uint64_t weight = (uint64_t)(hits + sum_of(cache->misses, 0, GV_CACHE_CLASSES));
-    uint32_t told_end = class_of((double)told);
-    double hit_share = weight > 0 ? contradict(cache, told_end) : 0;
-    uint32_t end = hit_share > 0 ? find_end(cache, told_end, hit_share) : told_end;
-    bool is_open = is_open_ended(cache, end);
-    uint32_t near = told_end > SUPPORT_CLASSES ? told_end - SUPPORT_CLASSES : 0;
-    uint64_t support = (uint64_t)(sum_of(cache->hits, near, told_end + 1) +
-                                  sum_of(cache->misses, told_end, told_end + SUPPORT_CLASSES + 1));
-    fade(cache, barren >= GV_CACHE_OFF_ANSWERS);
-    if (barren >= GV_CACHE_OFF_ANSWERS) {
-        return (struct gv_cache_size){.off_weight = barren};
+    uint32_t uncached_count = LOAD(cache->uncached_count);
+    fade(cache, uncached_count >= GV_ENOUGH_ANSWERS);
+    if (uncached_count >= GV_ENOUGH_ANSWERS) {
+        return (struct gv_cache_size){.off_weight = uncached_count};
     }
-    /* Misses alone do not tell a small cache from none, and a default is no estimate. */
-    if ((hits <= 0 && barren > 0) || (end == told_end && !is_reported)) {
-        return (struct gv_cache_size){.weight = 0};
-    }
-    uint64_t found = (uint64_t)exp2((end + 0.5) / CLASSES_PER_DOUBLING); /* the class's middle */
+    uint32_t end = find_end(cache, class_of((double)prior));
+    bool is_prior = end == class_of((double)prior);
+    double blocks = is_prior ? (double)prior : exp2((end + 0.5) / GV_CACHE_CLASSES_PER_DOUBLING);
+    /* Only samples near the prior speak for it, and a default is no estimate. */
+    uint32_t from = class_of(blocks / GV_NOISE_FACTOR);
+    uint32_t upto = class_of(blocks * GV_NOISE_FACTOR) + 1;
+    double near_misses = sum_of(cache->misses, from, upto);
+    double weight = is_prior
+                        ? sum_of(cache->hits, from, end + 1) + near_misses
+                        : sum_of(cache->hits, 0, UINT32_MAX) + sum_of(cache->misses, 0, UINT32_MAX);
+    bool is_default = is_prior && !is_reported;
     struct gv_cache_size size =
-        end == told_end ? gv_cache_size_of(told, support) : gv_cache_size_of(found, weight);
-    size.open_count = is_open;
+        gv_cache_size_of((uint64_t)blocks, is_default ? 0 : (uint64_t)weight);
+    size.open_count = !is_default && sum_of(cache->hits, from, UINT32_MAX) > 0 && near_misses <= 0;
     return size;
 }
 
@@ -236,7 +209,7 @@ struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_
  * filled. */
 struct gv_cache_size gv_engine_cache_size_heard(struct gv_engine_cache *cache,
                                                 const struct gv_cache_events *events,
-                                                double blocks_per_token, uint64_t told,
+                                                double blocks_per_token, uint64_t prior,
                                                 uint64_t live)
 {
     double tokens = 0;
@@ -249,89 +222,77 @@ struct gv_cache_size gv_engine_cache_size_heard(struct gv_engine_cache *cache,
     if (events->is_backlogged) { /* only answers show which part of the cache others use */
         return gv_cache_size_of(gv_cache_size_blocks(by_answers, held), GV_CACHE_SURE);
     }
-    uint64_t room = held > told ? held : told;
+    uint64_t room = held > prior ? held : prior;
     uint64_t size = events->watermark != 0 ? held : room;
     live = live / LIVE_EXCESS_MAX < room ? live : room * LIVE_EXCESS_MAX;
     return gv_cache_size_of(size > live ? size : live, GV_CACHE_SURE);
 }
 
-bool gv_cache_size_is_off(struct gv_cache_size sum)
-{
-    return sum.off_weight > sum.weight;
-}
-
-uint64_t gv_cache_size_blocks(struct gv_cache_size sum, uint64_t told)
+uint64_t gv_cache_size_blocks(struct gv_cache_size sum, uint64_t prior)
 {
     if (sum.weight == 0 || gv_cache_size_is_off(sum)) {
-        return told; /* a disabled cache may be enabled again */
+        return prior; /* a disabled cache may be enabled again */
     }
     uint64_t level = (sum.level + sum.weight / 2) / sum.weight;
-    if (level == gv_cache_size_of(told, 1).level) {
-        return told;
-    }
-    double blocks = exp2((double)level / GV_CACHE_LEVELS);
-    return blocks < 1e15 ? (uint64_t)(blocks + 0.5) : told;
+    double blocks = exp2((double)level / GV_LEVELS);
+    bool is_prior = level == gv_cache_size_of(prior, 1).level || blocks >= 1e15;
+    return is_prior ? prior : (uint64_t)(blocks + 0.5);
 }
 
-/* ---- events ---- */
+/* ---- what the engine says ---- */
 
 void gv_engine_cache_set_events(struct gv_engine_cache *cache, const struct gv_cache_events *events)
 {
-    atomic_store_explicit(&cache->state, events->state, memory_order_relaxed);
-    atomic_store_explicit(&cache->is_backlogged, events->is_backlogged, memory_order_relaxed);
-    atomic_store_explicit(&cache->watermark, events->watermark, memory_order_relaxed);
+    STORE(cache->state, events->state);
+    STORE(cache->is_backlogged, events->is_backlogged);
+    STORE(cache->watermark, events->watermark);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
-        atomic_store_explicit(&cache->tokens[i], events->tokens[i], memory_order_relaxed);
+        STORE(cache->tokens[i], events->tokens[i]);
     }
-    atomic_store_explicit(&cache->heard_at_ms, events->heard_at_ms, memory_order_relaxed);
+    STORE(cache->heard_at_ms, events->heard_at_ms);
 }
 
 struct gv_cache_events gv_engine_cache_events(const struct gv_engine_cache *cache)
 {
-    struct gv_cache_events events = {
-        .state = (enum gv_events_state)load(&cache->state),
-        .is_backlogged = load(&cache->is_backlogged) != 0,
-        .heard_at_ms = atomic_load_explicit(&cache->heard_at_ms, memory_order_relaxed),
-        .watermark = load(&cache->watermark)};
+    struct gv_cache_events events = {.state = (enum gv_events_state)LOAD(cache->state),
+                                     .is_backlogged = LOAD(cache->is_backlogged) != 0,
+                                     .heard_at_ms = LOAD(cache->heard_at_ms),
+                                     .watermark = LOAD(cache->watermark)};
     for (int i = 0; i < GV_TIER_COUNT; i++) {
-        events.tokens[i] = atomic_load_explicit(&cache->tokens[i], memory_order_relaxed);
+        events.tokens[i] = LOAD(cache->tokens[i]);
     }
     return events;
 }
 
-/* ---- what the engine tells ---- */
-
 void gv_engine_cache_set_told(struct gv_engine_cache *cache, const struct gv_cache_told *told)
 {
-    atomic_store_explicit(&cache->ports, told->ports.events | (uint32_t)told->ports.replay << 16,
-                          memory_order_relaxed);
-    atomic_store_explicit(&cache->host_tokens, told->host_tokens, memory_order_relaxed);
-    atomic_store_explicit(&cache->farthest, told->farthest, memory_order_relaxed);
-    atomic_store_explicit(&cache->block_tokens, told->block_tokens, memory_order_relaxed);
-    atomic_store_explicit(&cache->rank_count, told->rank_count, memory_order_relaxed);
-    atomic_store_explicit(&cache->bootstrap_port, told->bootstrap_port, memory_order_relaxed);
-    atomic_store_explicit(&cache->is_off, told->is_off, memory_order_relaxed);
-    atomic_store_explicit(&cache->has_full_attention, told->has_full_attention,
-                          memory_order_relaxed);
+    STORE(cache->ports, told->ports.events | (uint32_t)told->ports.replay << 16);
+    STORE(cache->host_tokens, told->host_tokens);
+    STORE(cache->farthest, told->farthest);
+    STORE(cache->block_tokens, told->block_tokens);
+    STORE(cache->rank_count, told->rank_count);
+    STORE(cache->bootstrap_port, told->bootstrap_port);
+    STORE(cache->is_off, told->is_off);
+    STORE(cache->has_full_attention, told->has_full_attention);
 }
 
 struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache)
 {
-    uint32_t ports = load(&cache->ports);
+    uint32_t ports = LOAD(cache->ports);
     return (struct gv_cache_told){
         .ports = {.events = (uint16_t)ports, .replay = (uint16_t)(ports >> 16)},
-        .host_tokens = atomic_load_explicit(&cache->host_tokens, memory_order_relaxed),
-        .farthest = (enum gv_tier)load(&cache->farthest),
-        .block_tokens = load(&cache->block_tokens),
-        .has_full_attention = load(&cache->has_full_attention) != 0,
-        .rank_count = load(&cache->rank_count),
-        .bootstrap_port = (uint16_t)load(&cache->bootstrap_port),
-        .is_off = load(&cache->is_off) != 0,
+        .host_tokens = LOAD(cache->host_tokens),
+        .farthest = (enum gv_tier)LOAD(cache->farthest),
+        .block_tokens = LOAD(cache->block_tokens),
+        .has_full_attention = LOAD(cache->has_full_attention) != 0,
+        .rank_count = LOAD(cache->rank_count),
+        .bootstrap_port = (uint16_t)LOAD(cache->bootstrap_port),
+        .is_off = LOAD(cache->is_off) != 0,
     };
 }
 
 int32_t gv_engine_cache_bootstrap_port(const struct gv_engine_cache *cache, int32_t given)
 {
-    uint32_t told = load(&cache->bootstrap_port);
+    uint32_t told = LOAD(cache->bootstrap_port);
     return given > 0 || told == 0 ? given : (int32_t)told;
 }

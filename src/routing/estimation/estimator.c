@@ -2,26 +2,15 @@
 #include "grapevine/routing/estimator.h"
 
 #include "grapevine/base/mem.h"
-#include <math.h>
 #include <string.h>
 
+/* Limits against nonsense. */
 #define LEAST_BYTES_PER_TOKEN 0.5
 #define MOST_BYTES_PER_TOKEN  16.0
-#define STEPS_PER_BYTE        8.0            /* bytes per token are rounded to an eighth */
-#define COUNTED_TOKENS_MIN    UINT64_C(2000) /* below, GV_LOAD_BYTES_PER_TOKEN is used */
-/* What an engine holds, against what it reports: at least 1 / LEAST_SHARE, at most MOST_SHARE times
- * as much. */
-#define LEAST_SHARE 50
-#define MOST_SHARE  (GV_TRUST_MOST / GV_TRUST_FULL)
-#define SAME_FACTOR 1.25 /* answers do not tell sizes apart that differ by less */
-/* How a cache fills is taken from so many times its capacity, and before that, from as much as this
- * part of it with the usual bytes per token. The result is rounded to steps of 9 %, and at most
- * FILL_FACTOR_MAX times more or less than usual. */
-#define FILL_MEMORY        4
-#define FILL_USUAL_PART    16.0
-#define FILL_STEPS         8.0 /* for each doubling */
-#define FILL_FACTOR_MAX    16.0
-#define FILL_MEMORY_TOKENS UINT64_C(4000000) /* without a reported capacity */
+#define MOST_SHARE            (GV_TRUST_MOST / GV_TRUST_FULL)
+
+/* A slow worker may get no request, so its samples are dropped this often. */
+#define SLOWNESS_MEMORY_MS 300000u
 
 #define REUSE_FADE 0.875 /* in one update */
 
@@ -30,16 +19,19 @@ struct model {
     struct gv_load_prompts prompts;
 };
 
+static struct gv_cache_size add_sizes(struct gv_cache_size a, struct gv_cache_size b)
+{
+    return (struct gv_cache_size){a.weight + b.weight, a.level + b.level,
+                                  a.off_weight + b.off_weight, a.open_count + b.open_count};
+}
+
 void gv_estimator_add(struct gv_load_prompts *sum, const struct gv_load_prompts *more)
 {
     sum->bytes += more->bytes;
     sum->tokens += more->tokens;
     sum->prefill_bytes += more->prefill_bytes;
     sum->prefill_us += more->prefill_us;
-    sum->cache_size.weight += more->cache_size.weight;
-    sum->cache_size.level += more->cache_size.level;
-    sum->cache_size.off_weight += more->cache_size.off_weight;
-    sum->cache_size.open_count += more->cache_size.open_count;
+    sum->cache_size = add_sizes(sum->cache_size, more->cache_size);
     sum->cache_fill.bytes += more->cache_fill.bytes;
     sum->cache_fill.tokens += more->cache_fill.tokens;
     gv_service_add(&sum->service, &more->service);
@@ -71,21 +63,22 @@ static struct model *model_of(struct model *models, uint32_t *count, const struc
         }
     }
     if (*count == GV_ESTIMATOR_MODELS_MAX) {
-        return NULL;
+        return &models[*count - 1];
     }
     models[*count] = (struct model){.name = name};
     return &models[(*count)++];
 }
 
-static double bytes_per_token(struct gv_load_prompts prompts)
+static double bytes_per_token(double bytes, double tokens)
 {
-    if (prompts.tokens < COUNTED_TOKENS_MIN) {
-        return GV_LOAD_BYTES_PER_TOKEN;
-    }
-    double ratio = (double)prompts.bytes / (double)prompts.tokens;
-    ratio = ratio < LEAST_BYTES_PER_TOKEN ? LEAST_BYTES_PER_TOKEN : ratio;
-    ratio = ratio > MOST_BYTES_PER_TOKEN ? MOST_BYTES_PER_TOKEN : ratio;
-    return (double)(uint64_t)(ratio * STEPS_PER_BYTE + 0.5) / STEPS_PER_BYTE;
+    double ratio = tokens >= GV_ENOUGH_TOKENS ? bytes / tokens : GV_LOAD_BYTES_PER_TOKEN;
+    return gv_round_to_level(fmin(fmax(ratio, LEAST_BYTES_PER_TOKEN), MOST_BYTES_PER_TOKEN));
+}
+
+/* Answers do not tell sizes apart that are within one class. */
+static bool is_same_size(double a, double b)
+{
+    return fabs(round(GV_LEVELS * log2(a / b))) * GV_CACHE_CLASSES_PER_DOUBLING <= GV_LEVELS;
 }
 
 /* ---- the size of a cache ---- */
@@ -103,55 +96,39 @@ static uint64_t largest_trie(struct gv_estimator *estimator, uint32_t index)
     return most;
 }
 
-/* By how many steps a cache fills with more bytes per token than `usual`. */
-static double fill_steps(struct gv_cache_fill fill, uint64_t capacity_tokens, double usual)
+/* The bytes in the tries that a token of the cache stands for. They differ from those of a prompt:
+ * the engine also keeps answers that never come back, and the tries count whole blocks. */
+static double fill_bytes_per_token(struct gv_cache_fill fill, double of_prompts)
 {
-    double usual_tokens = fmax((double)capacity_tokens / FILL_USUAL_PART, COUNTED_TOKENS_MIN);
-    double factor =
-        ((double)fill.bytes / usual + usual_tokens) / ((double)fill.tokens + usual_tokens);
-    return log2(fmin(fmax(factor, 1 / FILL_FACTOR_MAX), FILL_FACTOR_MAX)) * FILL_STEPS;
-}
-
-/* The bytes of blocks in the tries that a token of a worker's cache stands for. A difference of one
- * step may be chance, and would give equal engines unequal shares of requests. */
-static double fill_bytes_per_token(struct gv_cache_fill own, struct gv_cache_fill model,
-                                   uint64_t capacity_tokens, double usual)
-{
-    double own_steps = fill_steps(own, capacity_tokens, usual);
-    double model_steps = fill_steps(model, capacity_tokens, usual);
-    double steps = round(fabs(own_steps - model_steps) > 1 ? own_steps : model_steps);
-    return fabs(steps) > 1 ? usual * exp2(steps / FILL_STEPS) : usual;
+    double ratio = bytes_per_token((double)fill.bytes + of_prompts * GV_ENOUGH_TOKENS,
+                                   (double)fill.tokens + GV_ENOUGH_TOKENS);
+    return is_same_size(ratio, of_prompts) ? of_prompts : ratio;
 }
 
 /* This node's estimate. It has none while another node hears decisive events. */
 static struct gv_cache_size estimate_size(struct gv_estimator *estimator,
-                                          const struct gv_estimate *estimate, uint64_t told,
+                                          const struct gv_estimate *estimate, uint64_t prior,
                                           double blocks_per_token)
 {
-    const struct gv_worker *worker = estimate->worker;
-    struct gv_engine_cache *cache = gv_load_cache(estimator->options.load, worker->index);
+    uint32_t index = estimate->worker->index;
+    struct gv_engine_cache *cache = gv_load_cache(estimator->options.load, index);
     struct gv_cache_events events = gv_engine_cache_events(cache);
-    bool is_reported = !estimate->after.is_unsized;
-    gv_engine_cache_fade_fill(cache, is_reported ? worker->capacity_tokens * FILL_MEMORY
-                                                 : FILL_MEMORY_TOKENS);
-    if (events.state != GV_EVENTS_DECISIVE) {
-        struct gv_cache_size size = gv_engine_cache_size(cache, told, is_reported);
-        return estimate->after.events != GV_EVENTS_DECISIVE ? size
-                                                            : (struct gv_cache_size){.weight = 0};
+    if (events.state == GV_EVENTS_DECISIVE) {
+        return gv_engine_cache_size_heard(cache, &events, blocks_per_token, prior,
+                                          largest_trie(estimator, index));
     }
-    return gv_engine_cache_size_heard(cache, &events, blocks_per_token, told,
-                                      largest_trie(estimator, worker->index));
+    struct gv_cache_size size = gv_engine_cache_size(cache, prior, !estimate->after.is_unsized);
+    return estimate->after.events != GV_EVENTS_DECISIVE ? size : gv_cache_size_of(0, 0);
 }
 
 /* A hash of what this node knows of a cache, with sizes rounded to levels; 0: it knows nothing. */
-static uint32_t digest_of(struct gv_cache_size size, const struct gv_engine_cache *cache)
+static uint32_t digest_of(struct gv_cache_size size, const struct gv_engine_cache *cache,
+                          uint64_t fill_tokens)
 {
     struct gv_cache_events events = gv_engine_cache_events(cache);
-    uint64_t fill_tokens = gv_engine_cache_fill(cache).tokens;
     uint64_t digest = size.weight > 0 ? size.level / size.weight + 1 : size.off_weight > 0;
-    digest = 2 * digest + size.open_count;
-    digest +=
-        fill_tokens > 0 ? gv_cache_size_of(fill_tokens, 1).level * 2 * (GV_CACHE_LEVEL_MAX + 2) : 0;
+    digest = (2 * digest + size.open_count) * (GV_CACHE_LEVEL_MAX + 1) +
+             gv_cache_size_of(fill_tokens, fill_tokens > 0).level;
     for (int i = 0; i < GV_TIER_COUNT && events.state == GV_EVENTS_DECISIVE; i++) {
         digest = digest * (GV_CACHE_LEVEL_MAX + 1) + gv_cache_size_of(events.tokens[i], 1).level;
     }
@@ -178,39 +155,17 @@ static uint32_t node_count(const struct gv_load_prompts *sums)
     return count;
 }
 
-/* ---- shares ---- */
+/* ---- all workers ---- */
 
-static struct model sum_models(struct gv_estimator *estimator, const struct gv_registry_view *view,
-                               struct model *models, uint32_t *count)
-{
-    struct model all = {.name = ""};
-    for (uint32_t i = 0; i < view->count; i++) {
-        struct model *model = model_of(models, count, &view->workers[i]);
-        struct gv_load_prompts prompts = prompts_of(estimator, view->workers[i].index);
-        gv_estimator_add(&all.prompts, &prompts);
-        if (model != NULL) {
-            gv_estimator_add(&model->prompts, &prompts);
-        }
-    }
-    return all;
-}
-
-static bool is_time_to_fade(const struct gv_estimator *estimator)
-{
-    return estimator->updated_at_ms >= estimator->fade_at_ms;
-}
-
-/*
- * A slow worker may get no request, so no answer would show that it was repaired. Its samples are
- * dropped when it may have been: after a restart or a drain, and else every few minutes. Each node
- * judges by its own samples, so that none are left when the others have dropped theirs.
- */
+/* A slow worker may have been repaired after a restart or a drain, or just after some time. Each
+ * node judges by its own samples, so that none are left when the others have dropped theirs. */
 static bool forget_slowness(struct gv_estimator *estimator, const struct gv_worker *worker,
                             const struct gv_service_time *kind)
 {
     const struct gv_estimator_options *options = &estimator->options;
     uint64_t life = worker->ready_since_ms + gv_tries_emptied_at(options->tries, worker->index);
-    bool is_due = life != estimator->lives[worker->index] || is_time_to_fade(estimator);
+    bool is_due = life != estimator->lives[worker->index] ||
+                  estimator->updated_at_ms >= estimator->fade_at_ms;
     estimator->lives[worker->index] = life;
     if (!is_due) {
         return false;
@@ -227,19 +182,19 @@ static bool forget_slowness(struct gv_estimator *estimator, const struct gv_work
 static void set_service(struct gv_estimator *estimator, const struct gv_load_prompts *own,
                         const struct gv_load_prompts *model, struct gv_estimate *estimate)
 {
-    struct gv_load_belief *belief = &estimate->after;
+    struct gv_load_belief *after = &estimate->after;
     double prefill = gv_prefill_speed(model->prefill_bytes, model->prefill_us);
     struct gv_service_time kind =
         gv_service_time_of(&model->service, prefill > 0 ? prefill : GV_PREFILL_USUAL);
     gv_load_set_model_prefill(estimator->options.load, estimate->worker->index, prefill);
     (void)gv_load_backlog_ms(estimator->options.load, estimate->worker->index,
                              estimator->updated_at_ms);
-    belief->service = gv_service_time_own(&kind, &own->service);
-    belief->slowness = belief->service.token_ms / kind.token_ms;
+    after->service = gv_service_time_own(&kind, &own->service);
+    after->slowness = after->service.token_ms / kind.token_ms;
     estimate->has_faded = forget_slowness(estimator, estimate->worker, &kind);
     for (enum gv_tier tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {
-        belief->tier_costs[tier] =
-            gv_tier_cost(tier, &model->tiers[tier], belief->service.prefill_bytes_per_ms);
+        after->tier_costs[tier] =
+            gv_tier_cost(tier, &model->tiers[tier], after->service.prefill_bytes_per_ms);
     }
 }
 
@@ -252,26 +207,15 @@ static uint64_t blocks_of(uint64_t tokens, double blocks_per_token, uint64_t lim
 }
 
 /* The capacity in blocks that follows from the estimates of all nodes. */
-static uint64_t capacity_of(struct gv_cache_size sum, uint64_t told,
-                            const struct gv_load_belief *belief)
+static uint64_t capacity_of(struct gv_cache_size sum, uint64_t prior,
+                            const struct gv_load_belief *after)
 {
-    uint64_t capacity = gv_cache_size_blocks(sum, told);
-    uint64_t least = belief->is_unsized ? 1 : told / LEAST_SHARE + 1;
-    bool is_same = (double)capacity <= (double)told * SAME_FACTOR &&
-                   (double)told <= (double)capacity * SAME_FACTOR;
-    if (is_same && belief->events != GV_EVENTS_DECISIVE) {
-        return told;
+    uint64_t capacity = gv_cache_size_blocks(sum, prior);
+    if (is_same_size((double)capacity, (double)prior) && after->events != GV_EVENTS_DECISIVE) {
+        return prior;
     }
-    return capacity < least ? least : capacity > told * MOST_SHARE ? told * MOST_SHARE : capacity;
-}
-
-/* The KV memory for running requests. A cache that holds more than reported shows that the memory
- * is larger. One that holds less does not show the opposite: running requests may evict anything.
- */
-static uint64_t memory_of(const struct gv_worker *worker, const struct gv_load_belief *belief)
-{
-    double factor = fmax((double)belief->trust_permille / GV_TRUST_FULL, 1);
-    return (uint64_t)((double)worker->capacity_tokens * belief->bytes_per_token * factor);
+    uint64_t least = after->is_unsized ? 1 : prior / MOST_SHARE + 1;
+    return capacity < least ? least : capacity > prior * MOST_SHARE ? prior * MOST_SHARE : capacity;
 }
 
 /* Set the capacity and the tiers of a worker in the tries, and add the conclusions to `estimate`.
@@ -280,41 +224,40 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
                       const struct gv_load_prompts *model, struct gv_estimate *estimate)
 {
     const struct gv_estimator_options *options = &estimator->options;
-    const struct gv_worker *worker = estimate->worker;
-    struct gv_load_belief *belief = &estimate->after;
-    struct gv_engine_cache *cache = gv_load_cache(options->load, worker->index);
-    struct gv_cache_told tiers = gv_engine_cache_told(cache);
+    uint32_t index = estimate->worker->index;
+    uint64_t device_tokens = estimate->worker->capacity_tokens;
+    struct gv_load_belief *after = &estimate->after;
+    struct gv_engine_cache *cache = gv_load_cache(options->load, index);
+    struct gv_cache_told engine = gv_engine_cache_told(cache);
     uint64_t limit = options->max_tree_bytes / options->block_bytes;
     double blocks_per_token =
-        fill_bytes_per_token(sums->cache_fill, model->cache_fill, worker->capacity_tokens,
-                             belief->bytes_per_token) /
-        (double)options->block_bytes;
-    uint64_t device = blocks_of(worker->capacity_tokens, blocks_per_token, limit);
-    uint64_t host = blocks_of(tiers.host_tokens, blocks_per_token, limit);
-    uint64_t told = device == 0 ? limit : host > device ? host : device;
-    told = told == 0 ? 1 : told;
-    belief->is_unsized = device == 0;
-    struct gv_cache_size *size = &estimator->sizes[worker->index];
-    *size = estimate_size(estimator, estimate, told, blocks_per_token);
-    estimator->digests[worker->index] = digest_of(*size, cache);
-    struct gv_cache_size sum = {.weight = size->weight + sums->cache_size.weight,
-                                .level = size->level + sums->cache_size.level,
-                                .off_weight = size->off_weight + sums->cache_size.off_weight};
-    uint64_t capacity = capacity_of(sum, told, belief);
-    belief->trust_permille = (uint32_t)((double)capacity * GV_TRUST_FULL / (double)told + 0.5);
-    belief->is_uncached = gv_cache_size_is_off(sum);
-    belief->memory_bytes = memory_of(worker, belief);
-    estimate->told_blocks = told;
-    bool is_default = device == 0 && capacity == told;
-    belief->is_size_open = size->open_count + sums->cache_size.open_count >= node_count(sums);
-    belief->is_sized = !is_default && !belief->is_uncached;
+        fill_bytes_per_token(model->cache_fill, after->bytes_per_token) / options->block_bytes;
+    uint64_t device = blocks_of(device_tokens, blocks_per_token, limit);
+    uint64_t host = blocks_of(engine.host_tokens, blocks_per_token, limit);
+    uint64_t prior = device == 0 ? limit : host > device ? host : device;
+    prior = prior == 0 ? 1 : prior;
+    after->is_unsized = device == 0;
+    struct gv_cache_size own = estimate_size(estimator, estimate, prior, blocks_per_token);
+    estimator->sizes[index] = own;
+    estimator->digests[index] =
+        digest_of(own, cache, sums->cache_fill.tokens - options->remote[index].cache_fill.tokens);
+    struct gv_cache_size sum = add_sizes(own, sums->cache_size);
+    uint64_t capacity = capacity_of(sum, prior, after);
+    bool is_default = device == 0 && capacity == prior;
+    estimate->told_blocks = prior;
+    after->trust_permille = (uint32_t)((double)capacity * GV_TRUST_FULL / (double)prior + 0.5);
+    after->is_uncached = gv_cache_size_is_off(sum);
+    /* A smaller cache does not show a smaller memory: running requests may evict anything. */
+    after->memory_bytes = (uint64_t)((double)device_tokens * after->bytes_per_token *
+                                     fmax((double)after->trust_permille / GV_TRUST_FULL, 1));
+    after->is_size_open = sum.open_count >= node_count(sums);
+    after->is_sized = !is_default && !after->is_uncached;
     uint32_t listeners = sums->listeners[GV_EVENTS_DECISIVE];
-    gv_tries_set_capacity(options->tries, worker->index, is_default ? 0 : capacity);
-    gv_tries_widen_ghosts(options->tries, worker->index,
-                          size->open_count + sums->cache_size.open_count > 0);
-    gv_tries_set_tiers(options->tries, worker->index,
+    gv_tries_set_capacity(options->tries, index, is_default ? 0 : capacity);
+    gv_tries_widen_ghosts(options->tries, index, sum.open_count > 0);
+    gv_tries_set_tiers(options->tries, index,
                        listeners > 0 ? gv_tier_ends_heard(sums->tiers, blocks_per_token / listeners)
-                                     : gv_tier_ends_told(device, host, capacity, tiers.farthest));
+                                     : gv_tier_ends_told(device, host, capacity, engine.farthest));
 }
 
 /* The sums of other nodes arrive late, so a node fades its own only a little at a time. */
@@ -336,11 +279,12 @@ static void set_worker(struct gv_estimator *estimator, const struct gv_worker *w
 {
     const struct gv_estimator_options *options = &estimator->options;
     struct gv_load_prompts own = prompts_of(estimator, worker->index);
-    struct gv_estimate estimate = {.worker = worker,
-                                   .before = gv_load_belief(options->load, worker->index),
-                                   .after = {.bytes_per_token = bytes_per_token(*model),
-                                             .reuse = gv_reuse_of(&model->reuse),
-                                             .events = events_state(&own)}};
+    struct gv_estimate estimate = {
+        .worker = worker,
+        .before = gv_load_belief(options->load, worker->index),
+        .after = {.bytes_per_token = bytes_per_token((double)model->bytes, (double)model->tokens),
+                  .reuse = gv_reuse_of(&model->reuse),
+                  .events = events_state(&own)}};
     set_service(estimator, &own, model, &estimate);
     set_cache(estimator, &own, model, &estimate);
     fade_reuse(estimator, &own.reuse, &estimate);
@@ -354,10 +298,13 @@ static void set_all(struct gv_estimator *estimator, const struct gv_registry_vie
 {
     struct model models[GV_ESTIMATOR_MODELS_MAX];
     uint32_t count = 0;
-    struct model all = sum_models(estimator, view, models, &count);
     for (uint32_t i = 0; i < view->count; i++) {
-        const struct model *model = model_of(models, &count, &view->workers[i]);
-        set_worker(estimator, &view->workers[i], model != NULL ? &model->prompts : &all.prompts);
+        struct gv_load_prompts prompts = prompts_of(estimator, view->workers[i].index);
+        gv_estimator_add(&model_of(models, &count, &view->workers[i])->prompts, &prompts);
+    }
+    for (uint32_t i = 0; i < view->count; i++) {
+        set_worker(estimator, &view->workers[i],
+                   &model_of(models, &count, &view->workers[i])->prompts);
     }
 }
 
@@ -395,7 +342,7 @@ void gv_estimator_update(struct gv_estimator *estimator, uint64_t now_ms)
     const struct gv_registry_view *view = gv_registry_acquire(registry);
     set_all(estimator, view);
     gv_registry_release(registry, view);
-    if (is_time_to_fade(estimator)) {
-        estimator->fade_at_ms = now_ms + GV_SERVICE_FADE_MS;
+    if (now_ms >= estimator->fade_at_ms) {
+        estimator->fade_at_ms = now_ms + SLOWNESS_MEMORY_MS;
     }
 }

@@ -1,27 +1,16 @@
 /*
- * learning.c - what an answer tells of its worker; see placement.h.
+ * learning.c - the samples that an answer yields; see placement.h and estimator.h.
  *
- * The number of cached tokens that engines report is compared with the part of the prompt that the
- * worker was given longest ago, because that is evicted first. An answer is evidence of the size
- * only if nothing else explains it:
- *
- * - A hit has nearly all of that part, and a miss nearly nothing. The part must be long enough to
- *   tell these apart, although prompts begin alike, engines cache whole pages, and only bytes are
- *   known of where it lies.
- * - A miss counts only if the engine would have had the part but for eviction: see is_expected().
+ * The cached tokens of an answer are compared with the part of the prompt that the worker was given
+ * longest ago, because that is evicted first. A hit has nearly all of that part, and a miss nearly
+ * nothing. A miss is a sample only if the engine would have had the part but for eviction.
  */
 #include "grapevine/routing/placement.h"
 
-#include <math.h>
-
-#define PART_TOKENS_MIN   64.0
-#define ASKING_TOKENS     4.0
-#define HEADER_TOKENS_MAX 128.0 /* that a template puts before the first message */
-#define NEARLY_ALL        0.75
-/* A page of an engine that does not tell it, and the least step between recurrent states. */
-#define PAGE_TOKENS_USUAL 64u
-/* Even an engine that reports no capacity is taken to hold so many tokens, if it caches at all. */
-#define SMALL_CACHE_TOKENS 2048.0
+#define NEARLY_ALL 0.75
+/* A page of an engine that reports none, and the least step between recurrent states. Positions in
+ * a prompt are not known better than this. */
+#define PAGE_TOKENS_USUAL 64.0
 
 uint64_t gv_placement_predicted(const struct gv_placement *placement, const struct gv_plan *plan,
                                 const struct gv_reservation *reservation, uint64_t prompt_tokens)
@@ -49,12 +38,12 @@ enum finding {
 };
 
 /* One answer, and where the recalled part lies in it. Positions are in tokens, and estimated. */
-struct lesson {
+struct observation {
     const struct gv_placement *placement; /* borrowed, as the next three */
     const struct gv_plan *plan;
     const struct gv_reservation *reservation;
-    struct gv_engine_cache *cache;
-    struct gv_cache_told told;
+    const struct gv_plan_leg *leg;
+    struct gv_cache_told engine;
     uint64_t capacity; /* blocks */
     uint64_t queued;   /* blocks that waited at the engine */
     double prompt, cached;
@@ -62,54 +51,29 @@ struct lesson {
     double from, upto;
 };
 
-/* Bytes that a template drops make all positions seem nearer, so that a shared system prompt alone
- * could pass for the part behind it. Is more cached than it has at the usual bytes per token? */
-static bool exceeds_beginning(const struct lesson *lesson)
+static enum finding find(const struct observation *seen)
 {
-    double block = lesson->placement->block_bytes / GV_LOAD_BYTES_PER_TOKEN;
-    double from = lesson->reservation->recall.from * block;
-    return lesson->plan->answered_bytes == 0 || from <= lesson->from + block ||
-           lesson->cached >= from + block + HEADER_TOKENS_MAX;
-}
-
-static enum finding find(const struct lesson *lesson)
-{
-    uint32_t page = lesson->told.block_tokens;
-    bool is_exact = page > 0 && lesson->told.has_full_attention;
-    page = is_exact || page > PAGE_TOKENS_USUAL ? page : PAGE_TOKENS_USUAL;
+    double page = seen->engine.block_tokens;
+    page = page > 0 && seen->engine.has_full_attention ? page : fmax(page, PAGE_TOKENS_USUAL);
     /* Other prompts may share all but a byte of the first block. The last page is not cached. */
-    double begin = lesson->from + lesson->block;
-    double end = lesson->upto - page;
-    if (lesson->cached <= 0 && end >= PART_TOKENS_MIN) {
+    double begin = seen->from + seen->block;
+    double end = seen->upto - page;
+    if (seen->cached <= 0 && end >= PAGE_TOKENS_USUAL) {
         return FOUND_MISS;
     }
-    /* Bytes per token vary within a prompt, so a position is less sure the farther it is from both
-     * ends. */
-    double doubt = fmin(lesson->from, lesson->prompt - lesson->upto);
-    if (end - begin < fmax(PART_TOKENS_MIN, doubt)) {
+    if (end - begin < PAGE_TOKENS_USUAL) {
         return FOUND_UNCLEAR;
     }
-    double share = (lesson->cached - begin) / (end - begin);
+    double share = (seen->cached - begin) / (end - begin);
+    /* Bytes that a template drops make all positions seem nearer, so that a shared system prompt
+     * alone could pass for the part behind it. */
+    double shared = (seen->reservation->recall.from + 1.0) * seen->placement->block_bytes /
+                    GV_LOAD_BYTES_PER_TOKEN;
+    bool is_beyond = seen->plan->answered_bytes == 0 || seen->cached >= shared + PAGE_TOKENS_USUAL;
     if (share <= 1 - NEARLY_ALL) {
         return FOUND_MISS;
     }
-    return share >= NEARLY_ALL && exceeds_beginning(lesson) ? FOUND_HIT : FOUND_UNCLEAR;
-}
-
-/* Is the recalled part the end of the prompt that the last answer in this one was made for? Only a
- * miss is worth the lookup that makes sure. */
-static bool is_next_turn(const struct lesson *lesson, enum finding finding)
-{
-    const struct gv_plan_leg *leg = &lesson->plan->legs[lesson->reservation->leg];
-    uint32_t upto = lesson->reservation->recall.upto;
-    struct gv_tries_recall asked;
-    if (leg->asked_count == 0 || (upto != leg->asked_count && upto + 1 != leg->asked_count)) {
-        return false;
-    }
-    return finding == FOUND_HIT ||
-           (gv_tries_recall(lesson->placement->tries, leg->key, leg->asked, leg->asked_count,
-                            lesson->reservation->decision.worker, &asked) &&
-            asked.upto == leg->asked_count);
+    return share >= NEARLY_ALL && is_beyond ? FOUND_HIT : FOUND_UNCLEAR;
 }
 
 /*
@@ -119,29 +83,20 @@ static bool is_next_turn(const struct lesson *lesson, enum finding finding)
  * render in two ways. A prompt whose answer is not known may still have been waiting in the queue.
  * With several ranks behind one worker, the request may have gone to another.
  */
-static bool is_expected(const struct lesson *lesson, enum finding finding)
+static bool is_expected(const struct observation *seen)
 {
-    const struct gv_plan *plan = lesson->plan;
-    const struct gv_reservation *reservation = lesson->reservation;
-    if (lesson->told.rank_count > 1 || plan->skips_cache) {
+    const struct gv_plan_leg *leg = seen->leg;
+    const struct gv_tries_recall *recall = &seen->reservation->recall;
+    if (seen->engine.rank_count > 1 || seen->plan->skips_cache) {
         return false;
     }
-    if (plan->answered_bytes > 0 && reservation->recall.upto < plan->legs[reservation->leg].count) {
-        return !plan->ends_round && is_next_turn(lesson, finding);
+    if (seen->plan->answered_bytes == 0 || recall->upto == leg->count) {
+        return (recall->upto == leg->count || seen->engine.has_full_attention) &&
+               recall->newer >= seen->queued;
     }
-    bool is_whole = reservation->recall.upto == plan->legs[reservation->leg].count;
-    bool may_wait = reservation->recall.newer < lesson->queued;
-    return (is_whole || lesson->told.has_full_attention) && !may_wait;
-}
-
-/* Without full attention a prompt resumes at the last page that ends in the one before it. That
- * fails if the page ends in the few tokens that asked for an answer, and the template drops them.
- */
-static double stray_share(const struct lesson *lesson)
-{
-    double page = lesson->told.block_tokens > 0 ? lesson->told.block_tokens : PAGE_TOKENS_USUAL;
-    bool is_safe = lesson->told.has_full_attention || lesson->plan->answered_bytes == 0;
-    return is_safe ? 0 : fmin(ASKING_TOKENS / page, 1);
+    /* The part must be the end of the prompt that the last answer in this one was made for. */
+    return !seen->plan->ends_round && leg->asked_count > 0 &&
+           (recall->upto == leg->asked_count || recall->upto + 1 == leg->asked_count);
 }
 
 /*
@@ -149,110 +104,88 @@ static double stray_share(const struct lesson *lesson)
  * the share of its lifetime that had passed. A part that the engine lacked counts as if it had been
  * there: the result must not depend on the size, and some engines store no second copy.
  */
-static void note_fill(const struct lesson *lesson, enum finding finding, uint64_t output_tokens)
+static void note_fill(const struct observation *seen, enum finding finding, uint64_t output_tokens)
 {
-    const struct gv_tries_recall *recall = &lesson->reservation->recall;
-    const struct gv_plan *plan = lesson->plan;
-    double known = lesson->upto;
-    double surplus = lesson->cached - known;
+    const struct gv_tries_recall *recall = &seen->reservation->recall;
+    const struct gv_plan *plan = seen->plan;
+    double surplus = seen->cached - seen->upto;
     /* The engine has the last answer, too, and lacks what a template has changed. */
     bool is_turn =
         plan->answered_bytes > 0 && recall->upto > 0 && (finding != FOUND_MISS || plan->ends_round);
     /* It has what all prompts begin with. More than that would be a forgotten prompt. */
-    bool is_beginning = surplus > 0 && surplus <= fmax(lesson->block, (lesson->prompt - known) / 2);
-    known = is_turn || is_beginning ? lesson->cached : known;
-    double depth = (double)recall->newer + (double)recall->beside / 2;
-    double passed = fmin(depth / (double)lesson->capacity, 1);
-    double blocks = plan->legs[lesson->reservation->leg].count - recall->upto +
-                    passed * (recall->upto - recall->from);
-    double page = fmax(lesson->told.block_tokens, 1);
-    double stored = floor((lesson->prompt + (double)output_tokens) / page) * page;
-    known = floor(known / page) * page;
-    double tokens = stored - known + passed * fmax(known - lesson->from, 0);
-    gv_engine_cache_note_fill(
-        lesson->cache,
-        (struct gv_cache_fill){.bytes = (uint64_t)(blocks * lesson->placement->block_bytes),
+    bool is_beginning = surplus > 0 && surplus <= seen->block;
+    double page = fmax(seen->engine.block_tokens, 1);
+    double known = floor((is_turn || is_beginning ? seen->cached : seen->upto) / page) * page;
+    double stored = floor((seen->prompt + (double)output_tokens) / page) * page;
+    double passed = fmin((double)recall->newer / (double)seen->capacity, 1);
+    double blocks = seen->leg->count - recall->upto + passed * (recall->upto - recall->from);
+    double tokens = stored - known + passed * fmax(known - seen->from, 0);
+    gv_load_note_fill(
+        seen->placement->load, seen->reservation->decision.worker,
+        (struct gv_cache_fill){.bytes = (uint64_t)(blocks * seen->placement->block_bytes),
                                .tokens = (uint64_t)tokens + 1});
 }
 
-/* An engine that has nothing of a recent prompt may cache nothing at all. */
-static void note_barren(const struct lesson *lesson, const struct gv_load_belief *belief,
-                        uint64_t depth)
-{
-    double told = (double)lesson->capacity * GV_TRUST_FULL / fmax(belief->trust_permille, 1);
-    double own = lesson->reservation->recall.upto;
-    double recent = belief->is_unsized ? fmax(SMALL_CACHE_TOKENS / lesson->block, own) : told / 2;
-    if (lesson->cached <= 0 && (double)depth <= recent) {
-        gv_engine_cache_note_caching(lesson->cache, false);
-    }
-}
-
 /* Returns how many prompts have shown that the cache was emptied; 0: they have not. */
-static uint32_t note_finding(const struct lesson *lesson, enum finding finding)
+static uint32_t note_sample(const struct observation *seen, enum finding finding)
 {
-    const struct gv_placement *placement = lesson->placement;
-    const struct gv_reservation *reservation = lesson->reservation;
+    const struct gv_placement *placement = seen->placement;
+    const struct gv_reservation *reservation = seen->reservation;
     const struct gv_tries_recall *recall = &reservation->recall;
-    const struct gv_plan_leg *leg = &lesson->plan->legs[reservation->leg];
     uint32_t worker = reservation->decision.worker;
-    struct gv_load_belief belief = gv_load_belief(placement->load, worker);
-    struct gv_watch *watch = gv_load_watch(placement->load, worker);
+    struct gv_engine_cache *cache = gv_load_cache(placement->load, worker);
     double own = recall->upto - recall->from;
-    double share = (lesson->cached - lesson->from) / (lesson->upto - lesson->from);
-    /* A miss had no room for the first quarter of the part. */
-    uint64_t found = (uint64_t)ceil(own * (finding == FOUND_HIT ? fmin(share, 1) : 1 - NEARLY_ALL));
-    struct gv_watch_seen seen = {.prompt = leg->chain[leg->count - 1],
-                                 .depth = recall->newer + recall->beside + found,
-                                 .capacity = lesson->capacity,
-                                 .stray_share = stray_share(lesson),
-                                 .sent_at = gv_stamp_from_wall_ms(reservation->wall_ms),
-                                 .given_at = recall->stamp,
-                                 .given_by = recall->used_by,
-                                 .emptied_at = gv_tries_emptied_at(placement->tries, worker),
-                                 .is_reported = !belief.is_unsized,
-                                 .is_expected = is_expected(lesson, finding)};
+    struct gv_cache_sample sample = {.given_at = recall->stamp,
+                                     .sent_at = gv_stamp_from_wall_ms(reservation->wall_ms),
+                                     .emptied_at = gv_tries_emptied_at(placement->tries, worker)};
     if (finding == FOUND_HIT) {
-        /* A hit proves only the least depth that it may have: prompts of the same second may be
+        /* A hit proves only the least distance that it may have: prompts of the same second may be
          * older, and those that waited may have been refused since. */
-        uint64_t computed = recall->newer > lesson->queued ? recall->newer - lesson->queued : 0;
-        seen.depth = computed + found;
-        gv_engine_cache_note_hit(lesson->cache, seen.depth);
-        gv_watch_hit(watch, lesson->cache, &seen);
+        double share = fmin((seen->cached - seen->from) / (seen->upto - seen->from), 1);
+        sample.distance =
+            (uint64_t)(fmax((double)recall->newer - (double)seen->queued, 0) + ceil(own * share));
+        gv_engine_cache_note_hit(cache, &sample);
         return 0;
     }
-    /* Requests that ran or waited there may have evicted it, and be older by their stamps. */
-    bool was_crowded = belief.memory_bytes > 0 && (double)reservation->beside_kv_bytes >
-                                                      NEARLY_ALL * (double)belief.memory_bytes;
-    if (recall->stamp <= seen.emptied_at || !seen.is_expected || was_crowded) {
+    if (recall->stamp <= sample.emptied_at || !is_expected(seen)) {
         return 0;
     }
-    note_barren(lesson, &belief, seen.depth);
-    if (belief.events == GV_EVENTS_DECISIVE) { /* they would have said that it was emptied */
-        gv_engine_cache_note_miss(lesson->cache, seen.depth);
-        return 0;
-    }
-    return gv_watch_miss(watch, lesson->cache, &seen);
+    /* A miss counts at the greatest distance. Requests that ran there may be older by their stamps.
+     */
+    struct gv_load_belief estimate = gv_load_belief(placement->load, worker);
+    uint64_t others = recall->newer + recall->beside;
+    sample.in_flight = reservation->beside_kv_bytes / placement->block_bytes;
+    sample.distance = (others > sample.in_flight ? others : sample.in_flight) +
+                      (uint64_t)ceil(own * (1 - NEARLY_ALL));
+    sample.capacity = seen->capacity;
+    sample.is_reported = !estimate.is_unsized;
+    sample.has_events = estimate.events == GV_EVENTS_DECISIVE;
+    sample.is_latest = sample.distance <= recall->upto;
+    sample.is_uncached = seen->cached <= 0;
+    return gv_engine_cache_note_miss(cache, &sample);
 }
 
-static struct lesson lesson_of(const struct gv_placement *placement, const struct gv_plan *plan,
-                               const struct gv_reservation *reservation,
-                               const struct gv_placement_answer *answer)
+static struct observation observe(const struct gv_placement *placement, const struct gv_plan *plan,
+                                  const struct gv_reservation *reservation,
+                                  const struct gv_placement_answer *answer)
 {
     uint32_t worker = reservation->decision.worker;
     uint64_t capacity = gv_tries_worker_capacity(placement->tries, worker);
-    struct lesson lesson = {.placement = placement,
-                            .plan = plan,
-                            .reservation = reservation,
-                            .cache = gv_load_cache(placement->load, worker),
-                            .capacity = capacity > 0 ? capacity : 1,
-                            .queued = reservation->decision.queued_bytes / placement->block_bytes,
-                            .prompt = (double)answer->prompt_tokens,
-                            .cached = (double)answer->cached_tokens};
-    lesson.told = gv_engine_cache_told(lesson.cache);
-    lesson.block = placement->block_bytes * lesson.prompt / (double)plan->text_bytes;
-    lesson.from = fmin(reservation->recall.from * lesson.block, lesson.prompt);
-    lesson.upto = fmin(reservation->recall.upto * lesson.block, lesson.prompt);
-    return lesson;
+    double prompt = (double)answer->prompt_tokens;
+    double block = placement->block_bytes * prompt / (double)plan->text_bytes;
+    return (struct observation){
+        .placement = placement,
+        .plan = plan,
+        .reservation = reservation,
+        .leg = &plan->legs[reservation->leg],
+        .engine = gv_engine_cache_told(gv_load_cache(placement->load, worker)),
+        .capacity = capacity > 0 ? capacity : 1,
+        .queued = reservation->decision.queued_bytes / placement->block_bytes,
+        .prompt = prompt,
+        .cached = (double)answer->cached_tokens,
+        .block = block,
+        .from = fmin(reservation->recall.from * block, prompt),
+        .upto = fmin(reservation->recall.upto * block, prompt)};
 }
 
 /* Can these be the counts of the prompt? They are the engine's words, and go into sums. */
@@ -283,13 +216,13 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
     if (!reservation->recorded.is_in_trie || !is_plausible(answer)) {
         return 0;
     }
-    struct lesson lesson = lesson_of(placement, plan, reservation, answer);
-    enum finding finding = reservation->recall.upto > 0 ? find(&lesson) : FOUND_UNCLEAR;
+    struct observation seen = observe(placement, plan, reservation, answer);
+    enum finding finding = reservation->recall.upto > 0 ? find(&seen) : FOUND_UNCLEAR;
     if (answer->cached_tokens > 0) {
-        gv_engine_cache_note_caching(lesson.cache, true);
+        gv_engine_cache_note_caching(gv_load_cache(placement->load, worker));
     }
-    note_fill(&lesson, finding, plan->leg_count == 1 ? answer->output_tokens : 0);
-    uint32_t count = finding != FOUND_UNCLEAR ? note_finding(&lesson, finding) : 0;
+    note_fill(&seen, finding, plan->leg_count == 1 ? answer->output_tokens : 0);
+    uint32_t count = finding != FOUND_UNCLEAR ? note_sample(&seen, finding) : 0;
     if (count > 0) {
         struct gv_operation operation;
         gv_tries_forget(placement->tries, "*", worker, GV_WATERMARK_RESTARTED, reservation->wall_ms,
@@ -301,24 +234,24 @@ static uint32_t learn_cache(const struct gv_placement *placement, const struct g
 
 /* ---- the speed ---- */
 
-/* Bytes of the prompt that were cached: as the engine reported, or else all that it may have had,
- * because a hit that is taken for a prefill would make the engine seem far too fast. */
-static uint64_t cached_bytes(const struct gv_plan *plan, uint64_t given_bytes,
-                             const struct gv_placement_answer *answer)
+/* Without a count, all that the engine may have had is taken as cached, because a hit that is taken
+ * for a prefill would make it seem far too fast. A prompt begins in the nearest tier, so what was
+ * not cached is missing from the farthest. */
+static void divide_prompt(struct gv_load_served *served, const struct gv_plan *plan,
+                          const struct gv_decision *decision, uint64_t given_bytes,
+                          const struct gv_placement_answer *answer)
 {
+    double cached =
+        fmax((double)given_bytes, fmax((double)plan->answered_bytes, (double)decision->held_bytes));
     if (answer->has_cached && answer->prompt_tokens > 0 && is_plausible(answer)) {
-        return plan->text_bytes * answer->cached_tokens / answer->prompt_tokens;
+        cached = (double)plan->text_bytes * (double)answer->cached_tokens /
+                 (double)answer->prompt_tokens;
     }
-    return given_bytes < plan->text_bytes ? given_bytes : plan->text_bytes;
-}
-
-/* A prompt begins in the nearest tier, so what was not cached is missing from the farthest. */
-static void divide_by_tier(struct gv_load_served *served, const struct gv_decision *decision,
-                           uint64_t cached)
-{
+    uint64_t left = (uint64_t)fmin(cached, (double)plan->text_bytes);
+    served->missing_bytes = plan->text_bytes - left;
     for (int i = 0; i < GV_TIER_COUNT; i++) {
-        served->tier_bytes[i] = decision->tier_bytes[i] < cached ? decision->tier_bytes[i] : cached;
-        cached -= served->tier_bytes[i];
+        served->tier_bytes[i] = decision->tier_bytes[i] < left ? decision->tier_bytes[i] : left;
+        left -= served->tier_bytes[i];
     }
 }
 
@@ -344,12 +277,8 @@ static void learn_speed(const struct gv_placement *placement, const struct gv_pl
         .tokens = generates ? answer->output_tokens : 0,
     };
     if (computes) {
-        uint64_t given = (uint64_t)reservation->recall.upto * placement->block_bytes;
-        given = given > plan->answered_bytes ? given : plan->answered_bytes;
-        uint64_t cached =
-            cached_bytes(plan, given > decision->held_bytes ? given : decision->held_bytes, answer);
-        served.missing_bytes = plan->text_bytes - cached;
-        divide_by_tier(&served, decision, cached);
+        divide_prompt(&served, plan, decision,
+                      (uint64_t)reservation->recall.upto * placement->block_bytes, answer);
     }
     gv_load_note_served(placement->load, decision->worker, &served);
 }

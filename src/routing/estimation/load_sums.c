@@ -1,27 +1,29 @@
 /* load_sums.c - see load.h: the sums over the requests and responses of this node. */
 #include "routing/workers/load_table.h"
 
-#include <math.h>
-
-#define PROMPT_MEMORY     UINT64_C(4000000) /* tokens; beyond this the sums are halved */
 #define PROMPT_TOKENS_MAX UINT64_C(100000000)
-#define PREFILL_MEMORY    UINT64_C(4000000) /* bytes; beyond this the sums are halved */
-#define PREFILL_US_MAX    UINT64_C(600000000)
 /* A node publishes its prefill speed as the bytes of so long a time. Nodes of version 0.3.0 ignore
  * sums of less than 64 KiB. */
 #define PUBLISHED_PREFILL_MS 100000
-/* Shorter loads measure other overhead more than speed. */
-#define PREFILL_SAMPLE_BYTES UINT64_C(4096)
+
+static void add(_Atomic uint64_t *sum, uint64_t more)
+{
+    atomic_fetch_add_explicit(sum, more, memory_order_relaxed);
+}
 
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
                          uint64_t tokens)
 {
-    if (bytes == 0 || tokens == 0 || tokens > PROMPT_TOKENS_MAX) {
-        return;
+    if (bytes > 0 && tokens > 0 && tokens <= PROMPT_TOKENS_MAX) {
+        add(&cell_at(table, worker)->sums[SUM_PROMPT_BYTES], bytes);
+        add(&cell_at(table, worker)->sums[SUM_PROMPT_TOKENS], tokens);
     }
-    struct cell *cell = cell_at(table, worker);
-    atomic_fetch_add_explicit(&cell->prompt_bytes, bytes, memory_order_relaxed);
-    atomic_fetch_add_explicit(&cell->prompt_tokens, tokens, memory_order_relaxed);
+}
+
+void gv_load_note_fill(struct gv_load_table *table, uint32_t worker, struct gv_cache_fill fill)
+{
+    add(&cell_at(table, worker)->sums[SUM_FILL_BYTES], fill.bytes);
+    add(&cell_at(table, worker)->sums[SUM_FILL_TOKENS], fill.tokens);
 }
 
 uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64_t now_ms)
@@ -41,12 +43,15 @@ void gv_load_set_model_prefill(struct gv_load_table *table, uint32_t worker, dou
                           memory_order_relaxed);
 }
 
-/* The rate of `bytes` that were computed within `us`; 0 if on a typical engine the `iterations` in
- * that time take longer than the prefill, because then it says little. */
+/* Otherwise the time to compute `bytes` is lost in that of the iterations, on a typical engine. */
+static bool is_mostly_prefill(double bytes, double iterations)
+{
+    return bytes / GV_PREFILL_USUAL >= (iterations + 1) * GV_SERVICE_USUAL_TOKEN_MS;
+}
+
 static double delivery_rate(double bytes, double us, double iterations)
 {
-    bool is_mostly_prefill = bytes / GV_PREFILL_USUAL >= iterations * GV_SERVICE_USUAL_TOKEN_MS;
-    return is_mostly_prefill ? fmin(bytes * 1000 / us, GV_PREFILL_MOST) : 0;
+    return is_mostly_prefill(bytes, iterations) ? fmin(bytes * 1000 / us, GV_PREFILL_MOST) : 0;
 }
 
 /*
@@ -62,7 +67,7 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
     double own = (double)served->missing_bytes;
     double ahead = fmin((double)served->queued_bytes, own * served->load);
     double us = (double)(served->is_stream ? served->first_us : served->total_us);
-    double iterations = 1 + (served->is_stream ? 1 : (double)served->tokens);
+    double iterations = served->is_stream ? 1 : (double)served->tokens;
     double sample = delivery_rate(own, us, iterations);
     if (atomic_load_explicit(&cell->cache.rank_count, memory_order_relaxed) <= 1) {
         us += (double)served->backlog_ms * 1000;
@@ -73,7 +78,7 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
     }
     double peak = atomic_load_explicit(&cell->peak_prefill, memory_order_relaxed);
     peak = served->queued_bytes == 0
-               ? peak * exp(-own / (GV_SERVICE_MEMORY * GV_LOAD_BYTES_PER_TOKEN))
+               ? peak * exp2(-1.0 / GV_HALF_LIFE_ANSWERS)
                : fmax(peak, atomic_load_explicit(&cell->model_prefill, memory_order_relaxed));
     atomic_store_explicit(&cell->peak_prefill, fmax(peak, sample), memory_order_relaxed);
 }
@@ -88,14 +93,14 @@ static void record_loading(struct cell *cell, const struct gv_load_served *serve
     uint64_t bytes = served->tier_bytes[tier];
     double rest_bytes = (double)served->missing_bytes +
                         (double)served->tier_bytes[tier - 1] * belief.tier_costs[tier - 1];
-    if (bytes < PREFILL_SAMPLE_BYTES || served->queued_bytes > 0 || rest_bytes > (double)bytes) {
+    if (served->queued_bytes > 0 || rest_bytes > (double)bytes ||
+        !is_mostly_prefill((double)bytes, 1)) {
         return;
     }
     double rest_ms = rest_bytes / belief.service.prefill_bytes_per_ms + belief.service.token_ms;
     double us = (double)served->first_us - rest_ms * 1000;
-    atomic_fetch_add_explicit(&cell->loaded_bytes[tier], bytes, memory_order_relaxed);
-    atomic_fetch_add_explicit(&cell->loaded_us[tier], us > 0 ? (uint64_t)us : 0,
-                              memory_order_relaxed);
+    add(&cell->sums[SUM_LOADED_BYTES + tier], bytes);
+    add(&cell->sums[SUM_LOADED_US + tier], (uint64_t)fmax(us, 0));
 }
 
 void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
@@ -103,11 +108,12 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
 {
     struct cell *cell = cell_at(table, worker);
     uint32_t slots = gv_load_slots(table, worker);
+    add(&cell->answer_count, 1);
     bool is_timed = served->is_stream ? served->first_us > 0 : served->tokens > 0;
     if (served->tier_bytes[GV_TIER_HOST] + served->tier_bytes[GV_TIER_DISK] == 0 && is_timed) {
         record_prefill(cell, served);
     } else if (is_timed && served->is_stream && served->load < slots &&
-               served->first_us <= PREFILL_US_MAX) {
+               served->first_us <= GV_SERVICE_US_MAX) {
         record_loading(cell, served, gv_load_belief(table, worker));
     }
     uint64_t prefill_us = served->first_us;
@@ -127,7 +133,7 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
     gv_service_note(&one, served->tokens - 1, served->total_us - prefill_us,
                     beside < slots ? (uint32_t)beside : slots - 1);
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        atomic_fetch_add_explicit(&cell->service[i], one.of[i], memory_order_relaxed);
+        add(&cell->sums[SUM_SERVICE + i], one.of[i]);
     }
 }
 
@@ -138,22 +144,10 @@ void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint6
         return;
     }
     struct cell *cell = cell_at(table, worker);
-    reported =
-        reported < predicted
-            ? reported
-            : predicted; /* more than predicted does not make up for a wrong prediction elsewhere */
-    atomic_fetch_add_explicit(&cell->cache_accuracy_reported, reported, memory_order_relaxed);
-    atomic_fetch_add_explicit(&cell->cache_accuracy_predicted, predicted, memory_order_relaxed);
-    atomic_fetch_add_explicit(&cell->cache_accuracy_count, 1, memory_order_relaxed);
-}
-
-/* Halve two sums that belong together, so newer samples count more. */
-static void halve(_Atomic uint64_t *a, _Atomic uint64_t *b, uint64_t *a_now, uint64_t *b_now)
-{
-    atomic_fetch_sub_explicit(a, *a_now / 2, memory_order_relaxed);
-    atomic_fetch_sub_explicit(b, *b_now / 2, memory_order_relaxed);
-    *a_now -= *a_now / 2;
-    *b_now -= *b_now / 2;
+    /* More than predicted does not make up for a wrong prediction elsewhere. */
+    add(&cell->cache_accuracy_reported, reported < predicted ? reported : predicted);
+    add(&cell->cache_accuracy_predicted, predicted);
+    add(&cell->cache_accuracy_count, 1);
 }
 
 void gv_load_note_reuse(struct gv_load_table *table, uint32_t worker,
@@ -176,55 +170,48 @@ void gv_load_fade_reuse(struct gv_load_table *table, uint32_t worker, double fac
 }
 
 /* Subtract what was read, so that a sample that a loop adds meanwhile stays. */
-static void reduce_service(struct cell *cell, uint64_t divisor)
+static void reduce(struct cell *cell, int first, uint64_t divisor)
 {
-    for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        atomic_fetch_sub_explicit(&cell->service[i], load_of(&cell->service[i]) / divisor,
+    for (int i = first; i < SUM_COUNT; i++) {
+        atomic_fetch_sub_explicit(&cell->sums[i], load_of(&cell->sums[i]) / divisor,
                                   memory_order_relaxed);
     }
 }
 
 void gv_load_forget_service(struct gv_load_table *table, uint32_t worker)
 {
-    reduce_service(cell_at(table, worker), 1);
+    reduce(cell_at(table, worker), SUM_SERVICE, 1);
 }
 
 struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker)
 {
     struct cell *cell = cell_at(table, worker);
+    const _Atomic uint64_t *sums = cell->sums;
+    if (load_of(&cell->answer_count) >= GV_HALF_LIFE_ANSWERS) {
+        atomic_store_explicit(&cell->answer_count, 0, memory_order_relaxed);
+        reduce(cell, 0, 2);
+    }
     double peak = atomic_load_explicit(&cell->peak_prefill, memory_order_relaxed);
     struct gv_load_prompts prompts = {
-        .bytes = load_of(&cell->prompt_bytes),
-        .tokens = load_of(&cell->prompt_tokens),
+        .bytes = load_of(&sums[SUM_PROMPT_BYTES]),
+        .tokens = load_of(&sums[SUM_PROMPT_TOKENS]),
         .prefill_bytes = (uint64_t)(peak * PUBLISHED_PREFILL_MS),
         .prefill_us = peak > 0 ? PUBLISHED_PREFILL_MS * UINT64_C(1000) : 0,
         .cache_accuracy = {.count = load_of(&cell->cache_accuracy_count),
                            .predicted = load_of(&cell->cache_accuracy_predicted),
                            .reported = load_of(&cell->cache_accuracy_reported)},
-        .cache_fill = gv_engine_cache_fill(&cell->cache),
+        .cache_fill = {load_of(&sums[SUM_FILL_BYTES]), load_of(&sums[SUM_FILL_TOKENS])},
     };
-    if (prompts.tokens > PROMPT_MEMORY) {
-        halve(&cell->prompt_bytes, &cell->prompt_tokens, &prompts.bytes, &prompts.tokens);
-    }
-    for (int i = GV_TIER_HOST; i < GV_TIER_COUNT; i++) {
-        struct gv_tier_sums *tier = &prompts.tiers[i];
-        tier->loaded_bytes = load_of(&cell->loaded_bytes[i]);
-        tier->loaded_us = load_of(&cell->loaded_us[i]);
-        if (tier->loaded_bytes > PREFILL_MEMORY) {
-            halve(&cell->loaded_bytes[i], &cell->loaded_us[i], &tier->loaded_bytes,
-                  &tier->loaded_us);
-        }
-    }
     struct gv_cache_events events = gv_engine_cache_events(&cell->cache);
     prompts.listeners[events.state] = 1;
-    for (int i = 0; i < GV_TIER_COUNT && events.state == GV_EVENTS_DECISIVE; i++) {
-        prompts.tiers[i].held_tokens = events.tokens[i];
-    }
-    if (load_of(&cell->service[GV_SERVICE_TOKENS]) > GV_SERVICE_MEMORY) {
-        reduce_service(cell, 2);
+    for (int i = 0; i < GV_TIER_COUNT; i++) {
+        prompts.tiers[i] = (struct gv_tier_sums){
+            .loaded_bytes = load_of(&sums[SUM_LOADED_BYTES + i]),
+            .loaded_us = load_of(&sums[SUM_LOADED_US + i]),
+            .held_tokens = events.state == GV_EVENTS_DECISIVE ? events.tokens[i] : 0};
     }
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
-        prompts.service.of[i] = load_of(&cell->service[i]);
+        prompts.service.of[i] = load_of(&sums[SUM_SERVICE + i]);
     }
     for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
         prompts.reuse.of[i] = load_of(&cell->reuse[i]);

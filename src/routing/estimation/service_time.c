@@ -1,38 +1,11 @@
 /* service_time.c - see service_time.h. */
 #include "grapevine/routing/service_time.h"
 
-#include "grapevine/base/assert.h"
-#include <math.h>
+#include "grapevine/routing/sampling.h"
 
-/* Bounds of crowd_ms, relative to the time between two tokens: the value until different batch
- * sizes have been seen, and the lower limit. It is never 0, because each request in the batch reads
- * its part of the KV cache. */
+/* What another request in the batch adds to the time between two tokens, as a share of it, until
+ * batches of different sizes have been seen. */
 #define CROWD_USUAL 0.02
-#define CROWD_LEAST 0.002
-
-/* Ridge regression: this much variance with the usual slope is added to the samples. Without it a
- * nearly constant batch size would fit the line to noise. */
-#define PRIOR_VARIANCE 1.0
-
-/* A worker counts as equal to its kind within this factor. */
-#define SURELY_OTHER 1.5
-
-#define STEPS_PER_OCTAVE 16.0
-
-/* Round to one of 16 steps per octave. Uses only basic arithmetic, so the result is the same on
- * every machine. */
-static double in_steps(double value)
-{
-    GV_ASSERT(value > 0);
-    double unit = 1;
-    while (value < unit * STEPS_PER_OCTAVE) {
-        unit /= 2;
-    }
-    while (value >= unit * STEPS_PER_OCTAVE * 2) {
-        unit *= 2;
-    }
-    return (double)(uint64_t)(value / unit + 0.5) * unit;
-}
 
 double gv_prefill_speed(uint64_t bytes, uint64_t us)
 {
@@ -40,7 +13,7 @@ double gv_prefill_speed(uint64_t bytes, uint64_t us)
         return 0;
     }
     double speed = (double)bytes * 1000 / (double)us;
-    return in_steps(fmin(fmax(speed, GV_PREFILL_LEAST), GV_PREFILL_MOST));
+    return gv_round_to_level(fmin(fmax(speed, GV_PREFILL_LEAST), GV_PREFILL_MOST));
 }
 
 void gv_service_note(struct gv_service_sums *sums, uint64_t tokens, uint64_t us, uint32_t beside)
@@ -75,7 +48,7 @@ struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
     };
     double tokens = (double)kind->of[GV_SERVICE_TOKENS];
     double answers = (double)kind->of[GV_SERVICE_ANSWERS];
-    if (kind->of[GV_SERVICE_ANSWERS] < GV_SERVICE_ANSWERS_MIN || kind->of[GV_SERVICE_US] == 0 ||
+    if (kind->of[GV_SERVICE_ANSWERS] < GV_ENOUGH_ANSWERS || kind->of[GV_SERVICE_US] == 0 ||
         tokens < answers) {
         return time;
     }
@@ -83,17 +56,15 @@ struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
     double beside = (double)kind->of[GV_SERVICE_BESIDE] / tokens;
     double variance = (double)kind->of[GV_SERVICE_BESIDE_SQUARED] / tokens - beside * beside;
     double covariance = (double)kind->of[GV_SERVICE_BESIDE_US] / tokens / 1000 - beside * mean_ms;
-    variance = variance < 0 ? 0 : variance; /* rounding errors, or wrong sums from a peer */
-    double slope =
-        (covariance + CROWD_USUAL * mean_ms * PRIOR_VARIANCE) / (variance + PRIOR_VARIANCE);
-    double least = CROWD_LEAST * mean_ms;
-    double most = mean_ms / (beside + 1); /* a larger batch never makes an engine slower in total */
-    slope = slope < least ? least : slope;
-    slope = slope > most ? most : slope;
+    /* The batch is known to one request. This ridge keeps the line from being fitted to noise. */
+    double slope = (covariance + CROWD_USUAL * mean_ms) / (fmax(variance, 0) + 1);
+    /* A larger batch never makes an engine slower in total, and is never free. */
+    double most = mean_ms / (beside + 1);
+    slope = fmin(fmax(slope, CROWD_USUAL * most), most);
     double alone = mean_ms - slope * beside;
-    time.crowd_ms = in_steps(slope);
-    time.token_ms = in_steps(alone > slope ? alone : slope);
-    time.answer_tokens = in_steps(1 + tokens / answers);
+    time.crowd_ms = gv_round_to_level(slope);
+    time.token_ms = gv_round_to_level(alone > slope ? alone : slope);
+    time.answer_tokens = gv_round_to_level(1 + tokens / answers);
     return time;
 }
 
@@ -108,19 +79,18 @@ static double times_as_long(const struct gv_service_time *kind, const struct gv_
 
 bool gv_service_seems_slow(const struct gv_service_time *kind, const struct gv_service_sums *own)
 {
-    return times_as_long(kind, own) > SURELY_OTHER;
+    return times_as_long(kind, own) > GV_NOISE_FACTOR;
 }
 
 struct gv_service_time gv_service_time_own(const struct gv_service_time *kind,
                                            const struct gv_service_sums *own)
 {
     struct gv_service_time time = *kind;
-    double times =
-        own->of[GV_SERVICE_ANSWERS] < GV_SERVICE_ANSWERS_MIN ? 1 : times_as_long(kind, own);
-    if (times <= SURELY_OTHER && times >= 1 / SURELY_OTHER) {
+    double times = own->of[GV_SERVICE_ANSWERS] < GV_ENOUGH_ANSWERS ? 1 : times_as_long(kind, own);
+    if (times <= GV_NOISE_FACTOR && times >= 1 / GV_NOISE_FACTOR) {
         return time;
     }
-    times = in_steps(times);
+    times = gv_round_to_level(times);
     time.token_ms *= times;
     time.crowd_ms *= times;
     time.prefill_bytes_per_ms /= times;

@@ -396,11 +396,6 @@ bool gv_load_is_cache_off(struct gv_load_table *table, uint32_t worker)
     return atomic_load_explicit(&cell_at(table, worker)->cache.is_off, memory_order_relaxed) != 0;
 }
 
-struct gv_watch *gv_load_watch(struct gv_load_table *table, uint32_t worker)
-{
-    return &cell_at(table, worker)->watch;
-}
-
 bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind, bool has_reported)
 {
     GV_ASSERT(kind < GV_LOAD_KINDS_MAX);

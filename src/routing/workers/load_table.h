@@ -37,6 +37,18 @@ struct margin {
     _Atomic uint64_t heard_counts; /* running << 32 | waiting */
 };
 
+/* The sums that fade together. */
+enum sum {
+    SUM_PROMPT_BYTES = 0,
+    SUM_PROMPT_TOKENS,
+    SUM_FILL_BYTES,
+    SUM_FILL_TOKENS,
+    SUM_LOADED_BYTES, /* by tier, as the next */
+    SUM_LOADED_US = SUM_LOADED_BYTES + GV_TIER_COUNT,
+    SUM_SERVICE = SUM_LOADED_US + GV_TIER_COUNT, /* by enum gv_service_sum */
+    SUM_COUNT = SUM_SERVICE + GV_SERVICE_SUM_COUNT
+};
+
 struct cell {
     _Atomic uint64_t heard_tokens;
     _Atomic double slowness;        /* 0: as usual */
@@ -52,19 +64,15 @@ struct cell {
     _Atomic uint32_t reporting; /* one bit per kind of request */
     _Atomic double tier_costs[GV_TIER_COUNT];
     /* Sums over completed requests. */
-    _Atomic uint64_t prompt_bytes;
-    _Atomic uint64_t prompt_tokens;
-    _Atomic double peak_prefill;  /* bytes per ms, by this node's samples; 0: there are none */
-    _Atomic double model_prefill; /* the same of all nodes and all workers of its model */
-    _Atomic uint64_t empty_at_ms; /* when no prompt was last seen queued */
-    _Atomic uint64_t loaded_bytes[GV_TIER_COUNT];
-    _Atomic uint64_t loaded_us[GV_TIER_COUNT];
-    _Atomic uint64_t service[GV_SERVICE_SUM_COUNT];
+    _Atomic uint64_t sums[SUM_COUNT];
+    _Atomic uint64_t answer_count; /* since they were last halved */
+    _Atomic double peak_prefill;   /* bytes per ms, by this node's samples; 0: there are none */
+    _Atomic double model_prefill;  /* the same of all nodes and all workers of its model */
+    _Atomic uint64_t empty_at_ms;  /* when no prompt was last seen queued */
     _Atomic uint64_t reuse[GV_REUSE_SUM_COUNT];
     _Atomic uint64_t cache_accuracy_count;
     _Atomic uint64_t cache_accuracy_predicted;
     _Atomic uint64_t cache_accuracy_reported;
-    struct gv_watch watch;
     struct gv_engine_cache cache;
 };
 

@@ -59,9 +59,9 @@ static void bytes_per_token_follow_from_counted_prompts(void)
 {
     static const struct {
         uint64_t bytes, tokens, blocks;
-    } rows[] = {{3998, 1999, 1000}, {4000, 2000, 500},   {16000, 2000, 2000}, {8249, 2000, 1031},
-                {8251, 2000, 1031}, {8400, 2000, 1062},  {900, 2000, 125},    {2000, 4000, 125},
-                {2400, 4000, 156},  {64000, 4000, 4000}, {63400, 4000, 3968}, {640000, 4000, 4000}};
+    } rows[] = {{3998, 1999, 1000}, {4000, 2000, 500},   {16000, 2000, 2000}, {8249, 2000, 1000},
+                {8251, 2000, 1062}, {8400, 2000, 1062},  {900, 2000, 125},    {2000, 4000, 125},
+                {2400, 4000, 148},  {64000, 4000, 4000}, {62900, 4000, 3875}, {640000, 4000, 4000}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         begin();
         uint32_t index = put(WORKER, "m", 16000);
@@ -151,8 +151,8 @@ static void check_second_chance(void (*chance)(void), uint32_t slow_count)
     CU_ASSERT_EQUAL(token_ms(slow), token_ms(usual));
     CU_ASSERT_EQUAL(gv_load_belief(mesh.options.load, slow).slowness, 1);
     CU_ASSERT_EQUAL(gv_load_own_prompts(mesh.options.load, usual).service.of[GV_SERVICE_ANSWERS],
-                    4000);
-    answer(slow, GV_SERVICE_ANSWERS_MIN - 1, 50000); /* it is still slow */
+                    4000 / 2);                  /* they have faded once, and were not dropped */
+    answer(slow, GV_ENOUGH_ANSWERS - 1, 50000); /* it is still slow */
     CU_ASSERT_EQUAL(token_ms(slow), token_ms(usual));
     answer(slow, 1, 50000);
     CU_ASSERT(token_ms(slow) > 3 * token_ms(usual));
@@ -162,7 +162,7 @@ static void check_second_chance(void (*chance)(void), uint32_t slow_count)
 /* With little load it gets no request, so nothing else would show that it was repaired. */
 static void a_worker_that_was_slow_is_tried_again(void)
 {
-    for (uint32_t count = GV_SERVICE_ANSWERS_MIN; count <= 512; count *= 4) {
+    for (uint32_t count = GV_ENOUGH_ANSWERS; count <= 512; count *= 4) {
         check_second_chance(let_samples_fade, count);
         check_second_chance(restart, count);
         check_second_chance(restart_quickly, count);

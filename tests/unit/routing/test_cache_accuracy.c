@@ -1,5 +1,4 @@
 /* test_cache_accuracy.c - predicted against reported cached tokens, and the conclusions. */
-#include "grapevine/routing/cache_accuracy.h"
 #include "grapevine/routing/load.h"
 #include "support/suite.h"
 
@@ -8,34 +7,33 @@
 #define CAPACITY 1000u
 #define NOW      5000u
 
-static struct gv_watch watch;
 static struct gv_engine_cache cache;
-static struct gv_watch_seen seen;
+static struct gv_cache_sample seen;
 
 static void hit(uint64_t depth, uint32_t given_at)
 {
-    seen.depth = depth;
+    seen.distance = depth;
     seen.given_at = given_at;
-    seen.given_by = given_at + 1;
-    gv_engine_cache_note_hit(&cache, depth);
-    gv_watch_hit(&watch, &cache, &seen);
+    gv_engine_cache_note_hit(&cache, &seen);
+}
+
+static uint32_t miss_given_at(uint64_t depth, uint32_t given_at)
+{
+    seen.distance = depth;
+    seen.given_at = given_at;
+    return gv_engine_cache_note_miss(&cache, &seen);
 }
 
 static uint32_t miss(uint64_t depth)
 {
-    seen.prompt += 1;
-    seen.depth = depth;
-    seen.given_at = NOW - 100;
-    return gv_watch_miss(&watch, &cache, &seen);
+    return miss_given_at(depth, NOW - 100);
 }
 
 /* The engine has had 20 prompts of `proven` blocks' depth, a moment ago. */
 static void begin(uint64_t proven)
 {
-    memset((void *)&watch, 0, sizeof watch);
     memset((void *)&cache, 0, sizeof cache);
-    seen = (struct gv_watch_seen){
-        .capacity = CAPACITY, .sent_at = NOW - 10, .is_reported = true, .is_expected = true};
+    seen = (struct gv_cache_sample){.capacity = CAPACITY, .sent_at = NOW - 10, .is_reported = true};
     for (int i = 0; i < 20 && proven > 0; i++) {
         hit(proven, NOW - 50);
     }
@@ -55,7 +53,7 @@ static uint32_t emptied_after(uint64_t depth)
 static uint32_t counted_misses(void)
 {
     uint32_t count = 0;
-    for (int i = 0; i < GV_CACHE_CLASSES; i++) {
+    for (uint32_t i = 0; i < GV_CACHE_CLASSES; i++) {
         count += cache.misses[i];
     }
     return count;
@@ -67,8 +65,8 @@ static void misses_mean_a_flush_only_where_eviction_does_not_explain_them(void)
         uint64_t proven, depth;
         bool is_reported;
         uint32_t count;
-    } rows[] = {{10, 400, true, 3},  {10, 401, true, 0},  {900, 500, true, 3},
-                {900, 501, true, 5}, {900, 800, true, 5}, {900, 801, true, 0},
+    } rows[] = {{10, 125, true, 3},  {10, 126, true, 0},  {600, 600, true, 3},
+                {600, 601, true, 0}, {900, 666, true, 3}, {900, 667, true, 0},
                 {0, 100, true, 0},   {10, 100, false, 0}, {100, 100, false, 3}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         begin(rows[i].proven);
@@ -78,59 +76,60 @@ static void misses_mean_a_flush_only_where_eviction_does_not_explain_them(void)
     }
 }
 
-static void the_same_prompt_again_proves_nothing_new(void)
+static void requests_in_flight_may_have_evicted_a_prompt(void)
 {
     begin(900);
-    for (int i = 0; i < 10; i++) {
-        seen.prompt = 0;
-        CU_ASSERT_EQUAL(miss(100), 0);
-    }
+    seen.in_flight = 567;
+    CU_ASSERT_EQUAL(emptied_after(100), 0);
+    begin(900);
+    seen.in_flight = 566;
+    CU_ASSERT_EQUAL(emptied_after(100), 3);
 }
 
 static void only_a_hit_from_before_the_flush_refutes_it(void)
 {
     begin(900);
     CU_ASSERT_EQUAL(miss(100) + miss(100), 0);
-    seen.sent_at += 1;
-    hit(10, NOW - 10); /* given when the cache was last known to be intact, or just after */
+    hit(10, NOW - 100); /* it may have been given just after the flush */
     CU_ASSERT_EQUAL(miss(100), 3);
     begin(900);
     CU_ASSERT_EQUAL(miss(100) + miss(100), 0);
-    seen.sent_at += 1;
-    hit(10, NOW - 11);
+    seen.sent_at = NOW - 1;
+    hit(10, NOW - 101); /* it may have been answered before the flush */
+    CU_ASSERT_EQUAL(counted_misses(), 0);
+    seen.sent_at = NOW;
+    hit(10, NOW - 101);
     CU_ASSERT_EQUAL(counted_misses(), 2);
     CU_ASSERT_EQUAL(miss(100), 0);
 }
 
-static void any_hit_ends_a_row_deeper_than_all_hits(void)
+static void misses_that_no_single_flush_explains_are_strays(void)
 {
-    begin(10);
-    for (int i = 0; i < 10; i++) {
-        CU_ASSERT_EQUAL(miss(300) + miss(300), 0);
-        hit(10, NOW);
+    begin(900);
+    for (uint32_t i = 0; i < 10; i++) {
+        seen.sent_at += 2;
+        CU_ASSERT_EQUAL(miss_given_at(100, seen.sent_at - 1), 0);
+        CU_ASSERT_EQUAL(counted_misses(), i);
     }
-    CU_ASSERT_EQUAL(counted_misses(), 20);
+    begin(900);
+    CU_ASSERT_EQUAL(miss(100) + miss(100), 0);
+    hit(10, NOW - 50);
+    CU_ASSERT_EQUAL(miss_given_at(100, NOW - 49), 0);
 }
 
 /* The cache may be smaller than reported, which must not look like a flush again and again. */
-static void the_report_alone_leads_to_one_flush_until_a_hit_confirms_it(void)
-{
-    begin(10);
-    CU_ASSERT_EQUAL(emptied_after(300), 3);
-    CU_ASSERT_EQUAL(miss(300) + miss(300) + miss(300), 0);
-    CU_ASSERT_EQUAL(counted_misses(), 3);
-    hit(300, NOW - 1);
-    CU_ASSERT_EQUAL(emptied_after(300), 3);
-}
-
-static void an_earlier_hit_leads_to_no_second_flush_before_the_first_is_confirmed(void)
+static void after_a_flush_only_new_hits_prove_a_depth(void)
 {
     begin(900);
-    CU_ASSERT_EQUAL(emptied_after(300), 3);
-    for (uint64_t depth = 150; depth <= 300; depth += 10) {
-        CU_ASSERT_EQUAL(miss(depth), 0);
+    CU_ASSERT_EQUAL(emptied_after(100), 3);
+    seen.emptied_at = NOW - 200;
+    hit(10, NOW - 1);
+    CU_ASSERT_EQUAL(miss(100) + miss(100) + miss(100), 0);
+    CU_ASSERT_EQUAL(counted_misses(), 3);
+    for (int i = 0; i < 200; i++) {
+        hit(300, NOW - 1);
     }
-    CU_ASSERT_EQUAL(counted_misses(), 16);
+    CU_ASSERT_EQUAL(emptied_after(100), 3);
 }
 
 static void misses_are_dropped_when_somebody_else_finds_the_cache_emptied(void)
@@ -143,19 +142,26 @@ static void misses_are_dropped_when_somebody_else_finds_the_cache_emptied(void)
     CU_ASSERT_EQUAL(counted_misses(), 0);
 }
 
+static void begin_with_strays(uint32_t count)
+{
+    begin(600);
+    seen.has_events = true; /* so that the misses are not held back */
+    for (uint32_t i = 0; i < count; i++) {
+        CU_ASSERT_EQUAL(miss(10), 0);
+    }
+    seen.has_events = false;
+}
+
 static void an_engine_that_often_misses_needs_a_longer_row(void)
 {
-    begin(900);
-    seen.stray_share = 1;
+    begin_with_strays(5);
     CU_ASSERT_EQUAL(emptied_after(100), 8);
-    begin(0);
-    hit(900, NOW - 50);
-    seen.stray_share = 1;
-    for (uint32_t i = 0; i < GV_WATCH_ROW_MAX; i++) {
-        CU_ASSERT_EQUAL(counted_misses(), 0);
+    begin_with_strays(20);
+    for (uint32_t i = 0; i <= GV_CACHE_RUN_MAX; i++) {
+        CU_ASSERT_EQUAL(counted_misses(), 20);
         CU_ASSERT_EQUAL(miss(100), 0);
     }
-    CU_ASSERT_EQUAL(counted_misses(), GV_WATCH_ROW_MAX);
+    CU_ASSERT_EQUAL(counted_misses(), 20 + GV_CACHE_RUN_MAX);
 }
 
 /* ---- prefill ---- */
@@ -216,11 +222,10 @@ static void conclusions_have_defaults_and_reports_are_known_by_kind(void)
 
 GV_SUITE("routing/cache_accuracy",
          GV_CASE(misses_mean_a_flush_only_where_eviction_does_not_explain_them),
-         GV_CASE(the_same_prompt_again_proves_nothing_new),
+         GV_CASE(requests_in_flight_may_have_evicted_a_prompt),
          GV_CASE(only_a_hit_from_before_the_flush_refutes_it),
-         GV_CASE(any_hit_ends_a_row_deeper_than_all_hits),
-         GV_CASE(the_report_alone_leads_to_one_flush_until_a_hit_confirms_it),
-         GV_CASE(an_earlier_hit_leads_to_no_second_flush_before_the_first_is_confirmed),
+         GV_CASE(misses_that_no_single_flush_explains_are_strays),
+         GV_CASE(after_a_flush_only_new_hits_prove_a_depth),
          GV_CASE(misses_are_dropped_when_somebody_else_finds_the_cache_emptied),
          GV_CASE(an_engine_that_often_misses_needs_a_longer_row),
          GV_CASE(prefill_speed_is_limited_and_rounded), GV_CASE(recorded_predictions_are_summed),

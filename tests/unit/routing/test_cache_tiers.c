@@ -98,14 +98,14 @@ static double host_cost(struct gv_load_table *load)
     return gv_tier_cost(GV_TIER_HOST, &sums.tiers[GV_TIER_HOST], GV_PREFILL_USUAL);
 }
 
-/* At 32 bytes per ms, the loaded part would be computed in 1,024 ms, and the rest is in 200 ms. */
+/* At 32 bytes per ms, the loaded part would be computed in 128 ms, and the rest is in 100 ms. */
 static void the_time_to_load_is_learnt_from_first_tokens(void)
 {
     struct fixture fixture = fixture_of("prefix_cost", 1);
     struct gv_load_served served = {.is_stream = true,
-                                    .missing_bytes = 6400,
-                                    .first_us = (512 + 200 + 20) * 1000,
-                                    .tier_bytes = {[GV_TIER_HOST] = GV_TIER_TRUSTED_BYTES / 2}};
+                                    .missing_bytes = 3200,
+                                    .first_us = (64 + 100 + 20) * 1000,
+                                    .tier_bytes = {[GV_TIER_HOST] = 4096}};
     gv_load_note_served(fixture.load, 0, &served);
     CU_ASSERT_EQUAL(host_cost(fixture.load), 0.125);
     gv_load_note_served(fixture.load, 0, &served);

@@ -16,8 +16,13 @@ static void begin(void)
 
 static void note(uint32_t count, uint64_t depth, bool is_hit)
 {
+    const struct gv_cache_sample sample = {.distance = depth, .has_events = true};
     for (uint32_t i = 0; i < count; i++) {
-        (is_hit ? gv_engine_cache_note_hit : gv_engine_cache_note_miss)(&cache, depth);
+        if (is_hit) {
+            gv_engine_cache_note_hit(&cache, &sample);
+        } else {
+            CU_ASSERT_EQUAL(gv_engine_cache_note_miss(&cache, &sample), 0);
+        }
     }
 }
 
@@ -144,17 +149,23 @@ static void the_estimate_follows_an_engine_that_changes(void)
     CU_ASSERT_TRUE(is_near(estimate(), TOLD));
 }
 
+static void note_uncached(uint64_t depth)
+{
+    const struct gv_cache_sample sample = {
+        .distance = depth, .capacity = TOLD, .is_reported = true, .is_uncached = true};
+    CU_ASSERT_EQUAL(gv_engine_cache_note_miss(&cache, &sample), 0);
+}
+
 static void an_engine_that_never_has_anything_caches_nothing(void)
 {
     begin();
-    for (uint32_t i = 0; i < GV_CACHE_OFF_ANSWERS; i++) {
+    for (uint32_t i = 0; i < GV_ENOUGH_ANSWERS; i++) {
         CU_ASSERT_FALSE(gv_cache_size_is_off(size_now()));
-        note(1, TOLD / 4, false);
-        gv_engine_cache_note_caching(&cache, false);
+        note_uncached(TOLD / 8);
         CU_ASSERT_EQUAL(estimate(), TOLD); /* it keeps its share, for when caching is enabled */
     }
     CU_ASSERT_TRUE(gv_cache_size_is_off(size_now()));
-    gv_engine_cache_note_caching(&cache, true);
+    gv_engine_cache_note_caching(&cache);
     CU_ASSERT_FALSE(gv_cache_size_is_off(size_now()));
     CU_ASSERT_EQUAL(estimate(), TOLD);
 }
@@ -163,9 +174,22 @@ static void an_engine_that_never_has_anything_caches_nothing(void)
 static void a_cache_that_is_too_small_is_not_disabled(void)
 {
     begin();
-    note(100, TOLD + 100, false);
+    for (int i = 0; i < 100; i++) {
+        note_uncached(TOLD + 100);
+    }
     CU_ASSERT_FALSE(gv_cache_size_is_off(size_now()));
     CU_ASSERT_EQUAL(estimate(), TOLD);
+}
+
+/* It thrashes, so there is no hit. */
+static void misses_alone_bound_the_size_of_an_engine_that_reports_too_much(void)
+{
+    begin();
+    for (int i = 0; i < 100; i++) {
+        note_uncached(TOLD / 8 + 1);
+    }
+    CU_ASSERT_FALSE(gv_cache_size_is_off(size_now()));
+    CU_ASSERT_TRUE(is_near(estimate(), TOLD / 8));
 }
 
 static void events_outweigh_the_estimates_of_all_nodes(void)
@@ -237,6 +261,7 @@ GV_SUITE("routing/engine_cache", GV_CASE(an_engine_that_holds_what_it_reports_ke
          GV_CASE(the_estimate_follows_an_engine_that_changes),
          GV_CASE(an_engine_that_never_has_anything_caches_nothing),
          GV_CASE(a_cache_that_is_too_small_is_not_disabled),
+         GV_CASE(misses_alone_bound_the_size_of_an_engine_that_reports_too_much),
          GV_CASE(events_outweigh_the_estimates_of_all_nodes),
          GV_CASE(ports_are_read_from_text_and_labels),
          GV_CASE(events_give_the_size_of_all_tiers_once_blocks_are_dropped))

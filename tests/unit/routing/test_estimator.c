@@ -59,7 +59,7 @@ static void the_estimate_of_other_nodes_counts_within_bounds(void)
                 {TOLD * 5 / 6, TOLD, 1000, 0},
                 {TOLD * 13 / 10, 1328, 1297, 0},
                 {TOLD / 32, TOLD / 32, 31, 0},
-                {TOLD / 64, TOLD / 50 + 1, 21, 0},
+                {TOLD / 128, TOLD / 64 + 1, 17, 0},
                 {TOLD * 64, TOLD * 64, 64000, TOLD},
                 {TOLD * 128, TOLD * 64, 64000, TOLD}};
     begin();
@@ -109,8 +109,9 @@ static void tokens_that_are_no_prompt_lower_the_capacity_but_not_the_trust(void)
 static void answers_say_nothing_while_another_node_hears_decisive_events(void)
 {
     begin();
-    for (uint32_t i = 0; i < GV_CACHE_OFF_ANSWERS; i++) {
-        gv_engine_cache_note_caching(gv_load_cache(estimator.options.load, 0), false);
+    for (uint32_t i = 0; i < GV_ENOUGH_ANSWERS; i++) {
+        (void)gv_engine_cache_note_miss(gv_load_cache(estimator.options.load, 0),
+                                        &(struct gv_cache_sample){.is_uncached = true});
     }
     remote.listeners[GV_EVENTS_DECISIVE] = 1;
     (void)capacity_after(0);

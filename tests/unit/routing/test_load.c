@@ -54,13 +54,15 @@ static void sums_over_prompts_are_halved_beyond_their_limit(void)
     struct gv_load_prompts prompts = gv_load_own_prompts(table, 1);
     CU_ASSERT_EQUAL(prompts.bytes, 400);
     CU_ASSERT_EQUAL(prompts.tokens, 100);
-    gv_load_note_prompt(table, 1, 15999600, 3999900);
-    prompts = gv_load_own_prompts(table, 1); /* 4,000,000 tokens are at the limit */
-    CU_ASSERT_EQUAL(prompts.tokens, 4000000);
-    gv_load_note_prompt(table, 1, 4, 1);
+    const struct gv_load_served served = {.tokens = 0};
+    for (uint32_t i = 1; i < GV_HALF_LIFE_ANSWERS; i++) {
+        gv_load_note_served(table, 1, &served);
+    }
+    CU_ASSERT_EQUAL(gv_load_own_prompts(table, 1).tokens, 100);
+    gv_load_note_served(table, 1, &served);
     prompts = gv_load_own_prompts(table, 1);
-    CU_ASSERT_EQUAL(prompts.tokens, 2000001);
-    CU_ASSERT_EQUAL(prompts.bytes, 8000002);
+    CU_ASSERT_EQUAL(prompts.tokens, 50);
+    CU_ASSERT_EQUAL(prompts.bytes, 200);
     gv_load_free(table);
 }
 
@@ -107,7 +109,7 @@ static void only_requests_that_found_no_queue_lower_the_prefill_speed(void)
         CU_ASSERT_EQUAL(prefill_after(table, served), 64);
     }
     CU_ASSERT(prefill_after(table, served) > 60);
-    for (int i = 0; i < 100; i++) {
+    for (int i = 0; i < 2 * (int)GV_HALF_LIFE_ANSWERS; i++) {
         gv_load_note_served(table, 1, &served);
     }
     CU_ASSERT_EQUAL(prefill_after(table, served), 16);

@@ -1,5 +1,6 @@
 /* test_service_time.c - the model of an engine's speed. */
 #include "grapevine/base/prng.h"
+#include "grapevine/routing/sampling.h"
 #include "grapevine/routing/service_time.h"
 #include "support/suite.h"
 
@@ -19,7 +20,7 @@ static void without_samples_an_engine_has_default_speed(void)
     CU_ASSERT_EQUAL(time.token_ms, GV_SERVICE_USUAL_TOKEN_MS);
     CU_ASSERT_EQUAL(time.answer_tokens, GV_SERVICE_USUAL_ANSWER_TOKENS);
     CU_ASSERT_TRUE(time.crowd_ms > 0);
-    for (uint32_t i = 0; i + 1 < GV_SERVICE_ANSWERS_MIN; i++) {
+    for (uint32_t i = 0; i + 1 < GV_ENOUGH_ANSWERS; i++) {
         note(&sums, 100, i, 5, 1);
     }
     CU_ASSERT_EQUAL(gv_service_time_of(&sums, 32).token_ms, GV_SERVICE_USUAL_TOKEN_MS);
@@ -106,7 +107,7 @@ static void a_worker_has_its_own_speed_only_if_it_clearly_differs(void)
         CU_ASSERT_EQUAL(one.prefill_bytes_per_ms, 32);
     }
     struct gv_service_sums slow = {.of = {0}};
-    for (uint32_t i = 0; i < GV_SERVICE_ANSWERS_MIN; i++) {
+    for (uint32_t i = 0; i < GV_ENOUGH_ANSWERS; i++) {
         CU_ASSERT_EQUAL(gv_service_time_own(&time, &slow).token_ms, time.token_ms);
         note(&slow, 200, i, 16, 1);
     }
