@@ -218,7 +218,7 @@ static void a_fallback_relieves_a_queue_that_is_older_than_its_wait(void)
     init(0);
     struct gv_fake *first = add_model("m");
     struct gv_fake *second = add_model(LONG);
-    set_fallback(10 * GV_QUEUE_AGEING_MS + 300); /* a little more than close_queue() has */
+    set_fallback(10 * GV_QUEUE_PERIOD_MS + 300); /* a little more than close_queue() has */
     start();
     close_queue();
     CU_ASSERT(is_answered(POST(.user = 1)) && last_engine[1] == second);

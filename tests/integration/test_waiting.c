@@ -57,7 +57,7 @@ static void explain_says_whether_a_request_would_wait_and_behind_how_many(void)
     int fds[] = {ENQUEUE(.user = 1), ENQUEUE(.user = 2, .headers = "x-smg-priority: bulk\r\n")};
     struct gv_explain_wait wait = explain_wait((struct ask){.user = 9}, "");
     CU_ASSERT(wait.reason != NULL && strcmp(wait.reason, "turn") == 0);
-    CU_ASSERT(wait.ahead_count == 2 && wait.longest_ms >= GV_QUEUE_AGEING_MS);
+    CU_ASSERT(wait.ahead_count == 2 && wait.longest_ms >= GV_QUEUE_PERIOD_MS);
     CU_ASSERT(wait.expected_ms == wait.longest_ms); /* no request was released yet */
     CU_ASSERT_EQUAL(explain_wait((struct ask){.user = 9}, "interactive").ahead_count, 1);
     CU_ASSERT_EQUAL(explain_wait((struct ask){.user = 9}, "bulk").ahead_count, 3);

@@ -221,7 +221,7 @@ static inline void stop(void)
 static inline void close_queue(void)
 {
     static struct gv_queue_notice notice;
-    uint64_t since_ms = gv_clock_wall_ms() - 10 * GV_QUEUE_AGEING_MS;
+    uint64_t since_ms = gv_clock_wall_ms() - 10 * GV_QUEUE_PERIOD_MS;
     notice = (struct gv_queue_notice){.waiting = {[GV_PRIORITY_SYSTEM] = 1},
                                       .first_flow = GV_PRIORITY_SYSTEM,
                                       .first_since_ms = since_ms,

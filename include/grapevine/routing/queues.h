@@ -6,7 +6,7 @@
  * arrival. The next flow is that of the highest class, and within a class the one that has had the
  * least service for its weight (the virtual token counter of Sheng et al., 2024). Service fades,
  * and counts only while the key has a queue, so nobody can save up. A flow that is passed over
- * rises by one class every GV_QUEUE_AGEING_MS, without limit, so none starves.
+ * rises by one class every GV_QUEUE_PERIOD_MS, without limit, so none starves.
  *
  * Requests stay at their node. Each node tells the others of its first request and of the service
  * that it has given (struct gv_queue_notice), and lets a request go only if no notice names a
@@ -55,12 +55,12 @@
 /* Limit of waiting: Flows of a queue of which a node tells the others. Beyond: It tells of those
  * with the most service. */
 #define GV_NOTICE_FLOWS_MAX    64u
-#define GV_QUEUE_OUTPUT_WEIGHT 2u     /* a token of an answer counts as so many of a prompt */
-#define GV_QUEUE_FADE_MS       60000u /* service falls to 1/e in this time */
-#define GV_QUEUE_AGEING_MS     60000u
-#define GV_QUEUE_LINGER_MS     60000u /* a queue is kept so long after the last has left it */
-#define GV_NOTICE_RENEW_MS     250u   /* while anybody waits */
-#define GV_NOTICE_STALE_MS     2000u
+#define GV_QUEUE_OUTPUT_WEIGHT 2u /* a token of an answer counts as so many of a prompt */
+/* How long a queue remembers. In this time service and the rate of releases fall to 1/e, a flow
+ * that is passed over rises by a class, and an empty queue is dropped. */
+#define GV_QUEUE_PERIOD_MS 60000u
+#define GV_NOTICE_RENEW_MS 250u /* while anybody waits */
+#define GV_NOTICE_STALE_MS 2000u
 
 /* The share of the engines' time that requests get for which there is no room: the most, and the
  * longest wait at which that is reached. The classes above the default have another one. */

@@ -4,17 +4,8 @@
 #include <math.h>
 #include <string.h>
 
-#define SERVICE_NEWS_MS  50u /* a notice that has only new service waits so long */
 #define HOUR_MS          3600000.0
 #define DUE_AHEAD_MAX_MS 600000u /* what another node says beyond this is not believed */
-
-/*
- * Each change of the first node costs a trip over the mesh. So a node gives way only to a request
- * that is clearly ahead, and where requests follow each other closely, several nodes release at
- * once. Two may then take the same room, which costs one eviction too many.
- */
-#define SAME_ARRIVAL_MS 50u
-#define SAME_SERVICE    0.01
 
 struct heard {
     struct gv_list link;
@@ -48,7 +39,7 @@ static struct rank rank_of(const struct gv_queue_flow *flow, uint64_t id, uint64
 {
     return (struct rank){
         .flow = id,
-        .level = (int64_t)(id & CLASS_MASK) - (int64_t)(passed_for_ms / GV_QUEUE_AGEING_MS),
+        .level = (int64_t)(id & CLASS_MASK) - (int64_t)(passed_for_ms / GV_QUEUE_PERIOD_MS),
         .service = flow != NULL ? flow->service + (double)flow->remote_service : (double)INFINITY,
         .since_ms = since_ms};
 }
@@ -66,8 +57,8 @@ static bool is_clearly_before(const struct rank *a, const struct rank *b)
     if (a->level != b->level) {
         return a->level < b->level;
     }
-    return a->flow == b->flow ? since(a->since_ms, b->since_ms) > SAME_ARRIVAL_MS
-                              : a->service < b->service * (1 - SAME_SERVICE);
+    return a->flow == b->flow ? since(a->since_ms, b->since_ms) > GRAIN_MS
+                              : a->service < b->service;
 }
 
 /* The notice with the best request, if that is clearly before `own`, which may be NULL. */
@@ -112,7 +103,7 @@ static void find_first(struct gv_fair_queue *queue, uint64_t wall_ms)
         }
     }
     /* After a step back of the clock its age is not known, and every notice would seem older. */
-    best.since_ms = best.since_ms > wall_ms + SAME_ARRIVAL_MS ? 0 : best.since_ms;
+    best.since_ms = best.since_ms > wall_ms + GRAIN_MS ? 0 : best.since_ms;
     bool was_behind = queue->is_behind;
     bool is_new = first != queue->first;
     queue->first = first;
@@ -251,7 +242,7 @@ uint64_t gv_fair_queue_expected_wait(const struct gv_fair_queue *queue, enum gv_
     {
         per_hour += GV_CONTAINER(at, struct heard, link)->notice.releases_per_hour;
     }
-    if (per_hour < HOUR_MS / GV_QUEUE_FADE_MS) {
+    if (per_hour < HOUR_MS / GV_QUEUE_PERIOD_MS) {
         return view.longest_ms;
     }
     double newer = (double)since(since_ms, wall_ms) / (double)later(view.longest_ms, 1);
@@ -340,7 +331,7 @@ bool gv_fair_queue_tell(struct gv_fair_queue *queue, uint64_t wall_ms,
 {
     /* With one flow, its service decides nothing. */
     bool has_service = queue->has_service && queue->flows.by_id.count > 1;
-    uint64_t interval_ms = has_service ? SERVICE_NEWS_MS : GV_NOTICE_RENEW_MS;
+    uint64_t interval_ms = has_service ? GRAIN_MS : GV_NOTICE_RENEW_MS;
     if (!queue->has_news &&
         (!gv_fair_queue_is_busy(queue) || apart(queue->told_ms, wall_ms) < interval_ms)) {
         return false;
@@ -496,12 +487,12 @@ static void fade(struct gv_fair_queue *queue, uint64_t wall_ms)
     if (apart(queue->faded_ms, wall_ms) < GV_NOTICE_RENEW_MS) {
         return;
     }
-    double factor = exp(-(double)since(queue->faded_ms, wall_ms) / GV_QUEUE_FADE_MS);
+    double factor = exp(-(double)since(queue->faded_ms, wall_ms) / GV_QUEUE_PERIOD_MS);
     bool was_busy = gv_fair_queue_is_busy(queue) || queue->busy_ms > queue->faded_ms;
     queue->faded_ms = wall_ms;
     queue->release_count *= factor;
     queue->release_span_ms =
-        queue->release_span_ms * factor + was_busy * (1 - factor) * GV_QUEUE_FADE_MS;
+        queue->release_span_ms * factor + was_busy * (1 - factor) * GV_QUEUE_PERIOD_MS;
     gv_flows_fade(&queue->flows, factor);
 }
 

@@ -9,6 +9,14 @@
 
 #include "routing/admission/flows.h"
 
+/*
+ * The order is exact only up to this time, since each change of the first node costs a trip over
+ * the mesh. Requests that arrive within it have no order between nodes, news of service may wait so
+ * long, and so may a request for memory that has become free. Where requests follow each other
+ * closely, two nodes may then take the same room, which costs one eviction too many.
+ */
+#define GRAIN_MS 50u
+
 struct gv_fair_queue {
     char key[GV_KEY_MAX];
     struct gv_flows flows;

@@ -10,9 +10,8 @@
 #define PARKED_PREFIX "parked::"
 
 /* How soon the first request looks again. Slots and prefills end at any moment, and an engine would
- * lose the time until that is noticed. Memory is freed as stamps grow old, once a second. */
-#define AGAIN_MS        5u
-#define AGAIN_MEMORY_MS 50u
+ * lose the time until that is noticed. */
+#define AGAIN_MS 5u
 
 struct gv_queues {
     struct gv_mutex lock;
@@ -211,7 +210,7 @@ static uint32_t note_hold(struct gv_queued *request, enum gv_hold_reason reason)
         queue->has_news = true;
     }
     /* Behind another node it is woken when its turn has come. */
-    return reason == GV_HOLD_MEMORY || queue->ahead != NULL ? AGAIN_MEMORY_MS : AGAIN_MS;
+    return reason == GV_HOLD_MEMORY || queue->ahead != NULL ? GRAIN_MS : AGAIN_MS;
 }
 
 enum gv_err gv_queues_hold(struct gv_queues *queues, const char *key, struct gv_queued *request,
@@ -287,7 +286,7 @@ bool gv_queues_tick(struct gv_queues *queues, uint64_t wall_ms,
         if (publish != NULL && gv_fair_queue_tell(queue, wall_ms, &notice)) {
             publish(owner, &notice);
         }
-        if (wall_ms - queue->busy_ms >= GV_QUEUE_LINGER_MS) {
+        if (wall_ms - queue->busy_ms >= GV_QUEUE_PERIOD_MS) {
             gv_fair_queue_free(gv_map_take(&queues->by_key, gv_slice_text(queue->key)));
         }
     }

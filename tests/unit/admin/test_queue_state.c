@@ -92,7 +92,7 @@ static void a_queue_is_shown_while_requests_wait_and_its_series_go_with_it(void)
     CU_ASSERT(state_says("\"waiting\":0,\"waiting_here\":0,\"queues\":[]"));
     CU_ASSERT_EQUAL(series_of("gv_queue_waiting"), 2 * GV_PRIORITY_COUNT);
     CU_ASSERT_FALSE(gv_queues_tick(fixture.shared.queues,
-                                   gv_clock_wall_ms() + 2 * GV_QUEUE_LINGER_MS, NULL, NULL));
+                                   gv_clock_wall_ms() + 2 * GV_QUEUE_PERIOD_MS, NULL, NULL));
     CU_ASSERT_EQUAL(series_of("gv_queue_waiting") + series_of("gv_queue_reason"), 0);
     end();
 }

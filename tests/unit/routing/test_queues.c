@@ -64,7 +64,7 @@ static void a_flow_that_is_passed_over_rises_by_a_class_each_period(void)
         struct waiter waiters[] = {waiter_of(1, GV_PRIORITY_BULK), waiter_of(2, other)};
         begin();
         hold(&waiters[0]);
-        (void)advance((uint64_t)(GV_PRIORITY_BULK - other) * GV_QUEUE_AGEING_MS - 1);
+        (void)advance((uint64_t)(GV_PRIORITY_BULK - other) * GV_QUEUE_PERIOD_MS - 1);
         hold(&waiters[1]);
         CU_ASSERT_EQUAL(find_first(waiters, 2), 1);
         uint32_t wake_count = waiters[0].wake_count;
@@ -82,7 +82,7 @@ static void an_old_backlog_gets_one_turn_by_its_age_and_not_all(void)
     begin();
     hold(&waiters[0]);
     hold(&waiters[1]);
-    (void)advance(10 * GV_QUEUE_AGEING_MS);
+    (void)advance(10 * GV_QUEUE_PERIOD_MS);
     hold(&waiters[2]);
     CU_ASSERT_EQUAL(find_first(waiters, 3), 0);
     release(&waiters[0], 1);
@@ -137,7 +137,7 @@ static void service_fades_and_counts_only_while_there_is_a_queue(void)
     gv_queues_charge(queues, KEY, &waiter.queued.sender, 999999);
     hold(&waiter);
     gv_queues_charge(queues, KEY, &waiter.queued.sender, 10000);
-    (void)advance(GV_QUEUE_FADE_MS);
+    (void)advance(GV_QUEUE_PERIOD_MS);
     CU_ASSERT_EQUAL(gv_queues_flows(queues, KEY, wall_ms, &flow, 1), 1);
     CU_ASSERT_EQUAL(flow.served_tokens, 3678);
     end(&waiter, 1);
@@ -189,7 +189,7 @@ static void clients_without_a_tenant_wait_for_slots_once_a_tenant_does(void)
     gv_queues_charge(queues, KEY, &waiters[2].queued.sender, 100);
     (void)advance(GV_NOTICE_RENEW_MS);
     CU_ASSERT(standing_of(&waiters[0]).leaves_slot && standing_of(&waiters[1]).leaves_slot);
-    (void)advance(5 * GV_QUEUE_FADE_MS);
+    (void)advance(5 * GV_QUEUE_PERIOD_MS);
     CU_ASSERT_FALSE(standing_of(&waiters[0]).leaves_slot);
     end(waiters, 3);
 }
@@ -243,9 +243,9 @@ static void a_queue_is_freed_when_it_has_been_empty_for_its_time(void)
     begin();
     CU_ASSERT_FALSE(advance(0));
     hold(&waiter);
-    CU_ASSERT(advance(100 * GV_QUEUE_LINGER_MS));
+    CU_ASSERT(advance(100 * GV_QUEUE_PERIOD_MS));
     release(&waiter, 1000000);
-    CU_ASSERT(advance(GV_QUEUE_LINGER_MS - 1));
+    CU_ASSERT(advance(GV_QUEUE_PERIOD_MS - 1));
     CU_ASSERT_FALSE(advance(1));
     end(&waiter, 1);
 }

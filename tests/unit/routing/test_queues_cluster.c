@@ -20,7 +20,7 @@
 #define FAULTS_MS    80000u
 #define JUMP_MS      200000u /* of a clock, at most */
 /* Each of the others may need a turn of its own, for which it has to rise by four classes. */
-#define DRAIN_MS ((uint64_t)WAITERS * NODES_MAX * 5 * GV_QUEUE_AGEING_MS)
+#define DRAIN_MS ((uint64_t)WAITERS * NODES_MAX * 5 * GV_QUEUE_PERIOD_MS)
 
 struct node {
     struct gv_queues *queues;

@@ -76,10 +76,25 @@ static void service_is_added_up_over_nodes(void)
     end(&waiter, 1);
 }
 
+static void with_equal_service_no_node_gives_way(void)
+{
+    struct waiter waiter = waiter_of(1, GV_PRIORITY_DEFAULT);
+    struct gv_queue_notice other = notice_of(2, GV_PRIORITY_DEFAULT, START_MS - 5000);
+    begin();
+    hold(&waiter);
+    gv_queues_charge(queues, KEY, &waiter.queued.sender, 100);
+    for (uint64_t less = 0; less < 2; less++) {
+        other.flows[0].service = 100000 - less;
+        hear(1, other);
+        CU_ASSERT_EQUAL(is_first(&waiter), less == 0);
+    }
+    end(&waiter, 1);
+}
+
 static void a_flow_of_another_node_ages_as_that_node_says(void)
 {
     struct waiter waiter = waiter_of(1, GV_PRIORITY_DEFAULT);
-    struct gv_queue_notice bulk = notice_of(2, GV_PRIORITY_BULK, START_MS - 2 * GV_QUEUE_AGEING_MS);
+    struct gv_queue_notice bulk = notice_of(2, GV_PRIORITY_BULK, START_MS - 2 * GV_QUEUE_PERIOD_MS);
     bulk.flows[0].released_ms = START_MS;
     begin();
     hold(&waiter);
@@ -214,7 +229,7 @@ static void with_a_full_table_a_flow_without_room_is_ahead_only_by_its_class(voi
 GV_SUITE("routing/queues_notices", GV_CASE(news_are_told_at_once_and_renewed_while_anybody_waits),
          GV_CASE(a_request_gives_way_only_to_one_that_is_clearly_ahead),
          GV_CASE(a_flow_of_another_node_ages_as_that_node_says),
-         GV_CASE(service_is_added_up_over_nodes),
+         GV_CASE(with_equal_service_no_node_gives_way), GV_CASE(service_is_added_up_over_nodes),
          GV_CASE(a_stale_notice_holds_nobody_and_the_first_is_woken),
          GV_CASE(a_notice_goes_stale_when_the_clock_steps_back),
          GV_CASE(the_first_is_woken_when_the_last_node_ahead_is_forgotten),
