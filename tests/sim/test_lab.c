@@ -199,17 +199,18 @@ static void engines_get_equal_shares_of_requests(void)
     CU_ASSERT(load <= 0.06);
 }
 
+/* Admission is off, because it makes requests wait on purpose, and only if it knows the loads. */
 static void without_load_sync_waiting_times_are_longer(void)
 {
     static struct bench bench;
     bench_open(&bench, "turns", 2500, 14, 80000);
-    struct lab_result with = run(&bench, "prefix_cost");
+    struct lab_result with = run(&bench, "prefix_cost/off");
     bench.options.no_load_sync = true;
-    struct lab_result without = run(&bench, "prefix_cost");
+    struct lab_result without = run(&bench, "prefix_cost/off");
     CU_ASSERT(lab_first_ms(&without) > 1.1 * lab_first_ms(&with));
     bench.options.no_load_sync = false;
     bench.options.no_prefix_sync = true;
-    without = run(&bench, "prefix_cost");
+    without = run(&bench, "prefix_cost/off");
     CU_ASSERT(lab_hit_rate(&without) < 0.9 * lab_hit_rate(&with));
     bench_close(&bench);
 }

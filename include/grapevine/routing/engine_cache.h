@@ -67,7 +67,6 @@ struct gv_engine_cache {
 /* An answer to a prompt that the engine was given before. Distances are blocks, times stamps. */
 struct gv_cache_sample {
     uint64_t distance;   /* a hit shows that the cache is as large, a miss that it is smaller */
-    uint64_t in_flight;  /* what other requests held, which may have evicted the prompt, too */
     uint64_t capacity;   /* the estimated size */
     uint32_t given_at;   /* when the engine was last given the prompt */
     uint32_t sent_at;    /* when this request was sent */

@@ -184,8 +184,9 @@ void gv_load_note_fill(struct gv_load_table *table, uint32_t worker, struct gv_c
 /** For how long prompts have been queued at the worker without a gap, as far as earlier calls have
  * seen. `now_ms` is of the monotonic clock. */
 uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64_t now_ms);
-/** Store the measured prefill speed of the worker's model; 0: there is none. Mesh thread. */
-void gv_load_set_model_prefill(struct gv_load_table *table, uint32_t worker, double bytes_per_ms);
+/** Store the prefill speed that all nodes have measured, or 0, and look at the backlog. */
+void gv_load_note_update(struct gv_load_table *table, uint32_t worker, double prefill,
+                         uint64_t now_ms);
 /** Record the measurements of a response: they determine the engine's speed. */
 void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
                          const struct gv_load_served *served);

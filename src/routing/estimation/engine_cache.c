@@ -97,8 +97,7 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
 {
     note_flush(cache, miss->emptied_at);
     uint64_t sure = miss->is_reported ? miss->capacity / SURE_PART : 0;
-    uint64_t distance = miss->distance + miss->in_flight;
-    if (miss->is_uncached && (distance <= sure || miss->is_latest)) {
+    if (miss->is_uncached && (miss->distance <= sure || miss->is_latest)) {
         COUNT(cache->uncached_count);
     }
     /* After a flush only hits count as proof, or a small cache would seem flushed again and again.
@@ -106,7 +105,7 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
     uint64_t deepest = LOAD(cache->deepest_hit);
     double proven = fmin((double)deepest, (double)miss->capacity / GV_NOISE_FACTOR);
     proven = fmax(proven, deepest > 0 && miss->emptied_at == 0 ? (double)sure : 0);
-    if ((double)distance > proven || miss->has_events) {
+    if ((double)miss->distance > proven || miss->has_events) {
         COUNT(cache->misses[class_of((double)miss->distance)]);
         return 0;
     }

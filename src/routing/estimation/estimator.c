@@ -178,19 +178,22 @@ static bool forget_slowness(struct gv_estimator *estimator, const struct gv_work
     return is_slow;
 }
 
-/* Workers of a model are taken to be equally fast, until counted prompts of one show otherwise. */
+/* Workers of a model are taken to be equally fast, until the answers of one show otherwise. */
 static void set_service(struct gv_estimator *estimator, const struct gv_load_prompts *own,
                         const struct gv_load_prompts *model, struct gv_estimate *estimate)
 {
     struct gv_load_belief *after = &estimate->after;
     double prefill = gv_prefill_speed(model->prefill_bytes, model->prefill_us);
+    double own_prefill = gv_prefill_speed(own->prefill_bytes, own->prefill_us);
     struct gv_service_time kind =
         gv_service_time_of(&model->service, prefill > 0 ? prefill : GV_PREFILL_USUAL);
-    gv_load_set_model_prefill(estimator->options.load, estimate->worker->index, prefill);
-    (void)gv_load_backlog_ms(estimator->options.load, estimate->worker->index,
-                             estimator->updated_at_ms);
+    gv_load_note_update(estimator->options.load, estimate->worker->index, own_prefill,
+                        estimator->updated_at_ms);
     after->service = gv_service_time_own(&kind, &own->service);
     after->slowness = after->service.token_ms / kind.token_ms;
+    if (after->slowness != 1 && own_prefill > 0) {
+        after->service.prefill_bytes_per_ms = own_prefill;
+    }
     estimate->has_faded = forget_slowness(estimator, estimate->worker, &kind);
     for (enum gv_tier tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {
         after->tier_costs[tier] =

@@ -154,9 +154,9 @@ static uint32_t note_sample(const struct observation *seen, enum finding finding
      */
     struct gv_load_belief estimate = gv_load_belief(placement->load, worker);
     uint64_t others = recall->newer + recall->beside;
-    sample.in_flight = reservation->beside_kv_bytes / placement->block_bytes;
-    sample.distance = (others > sample.in_flight ? others : sample.in_flight) +
-                      (uint64_t)ceil(own * (1 - NEARLY_ALL));
+    uint64_t in_flight = reservation->beside_kv_bytes / placement->block_bytes;
+    sample.distance =
+        (others > in_flight ? others : in_flight) + (uint64_t)ceil(own * (1 - NEARLY_ALL));
     sample.capacity = seen->capacity;
     sample.is_reported = !estimate.is_unsized;
     sample.has_events = estimate.events == GV_EVENTS_DECISIVE;

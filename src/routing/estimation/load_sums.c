@@ -37,10 +37,11 @@ uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64
     return now_ms > since_ms ? now_ms - since_ms : 0;
 }
 
-void gv_load_set_model_prefill(struct gv_load_table *table, uint32_t worker, double bytes_per_ms)
+void gv_load_note_update(struct gv_load_table *table, uint32_t worker, double prefill,
+                         uint64_t now_ms)
 {
-    atomic_store_explicit(&cell_at(table, worker)->model_prefill, bytes_per_ms,
-                          memory_order_relaxed);
+    atomic_store_explicit(&cell_at(table, worker)->mean_prefill, prefill, memory_order_relaxed);
+    (void)gv_load_backlog_ms(table, worker, now_ms);
 }
 
 /* Otherwise the time to compute `bytes` is lost in that of the iterations, on a typical engine. */
@@ -60,7 +61,7 @@ static double delivery_rate(double bytes, double us, double iterations)
  * as no longer than this one, which limits the error if they were cached or have been overtaken.
  *
  * Only a request that found no queue lets the maximum decay. Any other may have waited for memory
- * or a slot, and so does not contradict what other nodes and workers have measured.
+ * or a slot, and so does not contradict what other nodes have measured.
  */
 static void record_prefill(struct cell *cell, const struct gv_load_served *served)
 {
@@ -73,13 +74,10 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
         us += (double)served->backlog_ms * 1000;
         sample = fmax(sample, delivery_rate(own + ahead, us, iterations));
     }
-    if (sample <= 0) {
-        return;
-    }
     double peak = atomic_load_explicit(&cell->peak_prefill, memory_order_relaxed);
-    peak = served->queued_bytes == 0
+    peak = served->queued_bytes == 0 && sample > 0
                ? peak * exp2(-1.0 / GV_HALF_LIFE_ANSWERS)
-               : fmax(peak, atomic_load_explicit(&cell->model_prefill, memory_order_relaxed));
+               : fmax(peak, atomic_load_explicit(&cell->mean_prefill, memory_order_relaxed));
     atomic_store_explicit(&cell->peak_prefill, fmax(peak, sample), memory_order_relaxed);
 }
 

@@ -56,8 +56,7 @@ struct gv_service_time gv_service_time_of(const struct gv_service_sums *kind,
     double beside = (double)kind->of[GV_SERVICE_BESIDE] / tokens;
     double variance = (double)kind->of[GV_SERVICE_BESIDE_SQUARED] / tokens - beside * beside;
     double covariance = (double)kind->of[GV_SERVICE_BESIDE_US] / tokens / 1000 - beside * mean_ms;
-    /* The batch is known to one request. This ridge keeps the line from being fitted to noise. */
-    double slope = (covariance + CROWD_USUAL * mean_ms) / (fmax(variance, 0) + 1);
+    double slope = variance > 0 ? covariance / variance : 0;
     /* A larger batch never makes an engine slower in total, and is never free. */
     double most = mean_ms / (beside + 1);
     slope = fmin(fmax(slope, CROWD_USUAL * most), most);

@@ -67,7 +67,7 @@ struct cell {
     _Atomic uint64_t sums[SUM_COUNT];
     _Atomic uint64_t answer_count; /* since they were last halved */
     _Atomic double peak_prefill;   /* bytes per ms, by this node's samples; 0: there are none */
-    _Atomic double model_prefill;  /* the same of all nodes and all workers of its model */
+    _Atomic double mean_prefill;   /* the same of all nodes */
     _Atomic uint64_t empty_at_ms;  /* when no prompt was last seen queued */
     _Atomic uint64_t reuse[GV_REUSE_SUM_COUNT];
     _Atomic uint64_t cache_accuracy_count;

@@ -76,16 +76,6 @@ static void misses_mean_a_flush_only_where_eviction_does_not_explain_them(void)
     }
 }
 
-static void requests_in_flight_may_have_evicted_a_prompt(void)
-{
-    begin(900);
-    seen.in_flight = 567;
-    CU_ASSERT_EQUAL(emptied_after(100), 0);
-    begin(900);
-    seen.in_flight = 566;
-    CU_ASSERT_EQUAL(emptied_after(100), 3);
-}
-
 static void only_a_hit_from_before_the_flush_refutes_it(void)
 {
     begin(900);
@@ -222,7 +212,6 @@ static void conclusions_have_defaults_and_reports_are_known_by_kind(void)
 
 GV_SUITE("routing/cache_accuracy",
          GV_CASE(misses_mean_a_flush_only_where_eviction_does_not_explain_them),
-         GV_CASE(requests_in_flight_may_have_evicted_a_prompt),
          GV_CASE(only_a_hit_from_before_the_flush_refutes_it),
          GV_CASE(misses_that_no_single_flush_explains_are_strays),
          GV_CASE(after_a_flush_only_new_hits_prove_a_depth),

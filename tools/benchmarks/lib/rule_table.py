@@ -28,6 +28,7 @@ SLOW = Lab("slow engines", f"{CHATS} --engines 8 --users 100 --seconds 900 --sit
 LARGE = Lab("24 engines", f"{UNEVEN} --engines 24 --routers 4 --users 130 --delay-us 50000 --seconds 120", TURN)
 HOST = Lab("host tier", f"{UNEVEN} --users 60 --host-tokens 400000 --seconds 200", TURN, THREE)
 BOASTS = Lab("reports 4 times", f"{UNEVEN} --users 24 --told 4 --seconds 200", ("emptied", *TURN), THREE)
+CROWDED = Lab("crowded", f"{UNEVEN} --users 60 --answer-tokens 300~1.5 --seconds 300", ("emptied", *TURN), THREE)
 STRAYS = Lab("stray misses", f"{UNEVEN} --users 16 --stray-misses 0.3 --seconds 200", ("emptied", *TURN), THREE)
 MODEST = Lab(
     "reports a quarter",
@@ -35,7 +36,7 @@ MODEST = Lab(
     ("hit_rate",),
     range(5101, 5102),
 )
-SPEEDS = Model("overload", "test_model.prefill_speed", "", "5101-5148")
+SPEEDS = Model("overload", "test_model.prefill_speed", "", "5101-5164")
 HONEST = Model("honest size", "test_model.learning", "believed", "5101-5148")
 WRONG = Model("wrong size", "test_model.learning", "half", "5101-5148")
 FLUSH = Model("flush", "test_model.learning", "emptied", "5101-5148")
@@ -51,9 +52,6 @@ SPEED = [
              "the length of an answer until there are samples"),
     constant("speed/usual-crowd", ESTIMATION + "service_time.c", "CROWD_USUAL", "0.000001", EQUAL,
              "a larger batch is never free"),
-    change("speed/ridge", ESTIMATION + "service_time.c",
-           "(covariance + CROWD_USUAL * mean_ms) / (fmax(variance, 0) + 1)",
-           "variance > 0 ? covariance / variance : 0", UNEVEN_AGENTS, "ridge"),
     change("speed/maximum", ESTIMATION + "load_sums.c", "fmax(peak, sample)",
            "peak > 0 ? (7 * peak + sample) / 8 : sample", SPEEDS, "the maximum of the samples, and not their mean"),
     change("speed/queue", ESTIMATION + "load_sums.c", "own + ahead", "own", SPEEDS,
@@ -61,7 +59,7 @@ SPEED = [
     change("speed/backlog", ESTIMATION + "load_sums.c", "us += (double)served->backlog_ms * 1000;", "", SPEEDS,
            "they count from the time at which the queue was last empty"),
     change("speed/adopt", ESTIMATION + "load_sums.c",
-           "atomic_load_explicit(&cell->model_prefill, memory_order_relaxed)", "0", SPEEDS,
+           "atomic_load_explicit(&cell->mean_prefill, memory_order_relaxed)", "0", SPEEDS,
            "a node whose requests wait takes over the speed that others have measured"),
     constant("speed/tier", ESTIMATION + "cache_tiers.c", "TIER_COST_USUAL", "1.0", HOST,
              "the cost of loading from a tier until it is measured"),
@@ -112,7 +110,7 @@ FLUSHES = [
            "a run of misses that eviction does not explain empties the worker's entries"),
     constant("flush/sure", ESTIMATION + "engine_cache.c", "SURE_PART", "1", BOASTS,
              "the part of a reported capacity that needs no proof"),
-    change("flush/in-flight", ESTIMATION + "engine_cache.c", "+ miss->in_flight", "", BOASTS,
+    change("flush/in-flight", ESTIMATION + "learning.c", "others > in_flight ? others : in_flight", "others", CROWDED,
            "requests in flight may have evicted a prompt"),
     change("flush/strays", ESTIMATION + "engine_cache.c", "misses > 0 ? fmin(", "false ? fmin(", STRAYS,
            "an engine that often misses needs a longer run"),
