@@ -15,7 +15,8 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
     [GV_RELOAD_POLICIES] =
         "policy prefill-policy decode-policy balance-token-usage-threshold "
         "overload-token-usage-threshold worker-overload-waiting-requests prefix-token-count "
-        "prefix-hash-load-factor assignment-mode manual-max-idle-secs routing-key-override",
+        "prefix-hash-load-factor assignment-mode manual-max-idle-secs routing-key-override "
+        "swap-share",
     [GV_RELOAD_ADMISSION] = "max-concurrent-requests queue-size rate-limit-tokens-per-second",
     [GV_RELOAD_QUOTA] = "tenant-rate-limit",
     [GV_RELOAD_NAMES] = "model-alias model-split model-fallback model-fallback-wait-secs",

@@ -27,6 +27,7 @@ struct gv_policy_options gv_config_policy_options(const struct gv_config *config
                                         .report_stale_ms = config->load_monitor_interval_ms *
                                                            GV_LOAD_STALE_INTERVALS,
                                         .load_bound = config->prefix_hash_load_factor,
+                                        .swap_share = config->swap_share,
                                         .block_bytes = config->block_bytes,
                                         .manual_idle_ms = config->manual_idle_ms,
                                         .manual_key_max = MANUAL_KEYS_MAX};

@@ -212,6 +212,7 @@ struct gv_published_load {
     uint32_t trust;        /* permille; 0: not sent */
     uint32_t cache_digest; /* of what is known of its cache */
     bool has_faded;        /* the measurements of its speed, since then */
+    struct gv_swap_record swap;
 };
 
 struct gv_own_loads {
@@ -608,6 +609,12 @@ static inline struct gv_now gv_mesh_now(void)
 static inline bool gv_mesh_may_log(struct gv_mesh *mesh, const char *event, const char *peer)
 {
     return gv_log_limit_allow(&mesh->log_limit, event, peer, gv_mesh_now().now_ms);
+}
+
+static inline struct gv_swapper gv_mesh_swapper(const struct gv_mesh *mesh)
+{
+    return (struct gv_swapper){mesh->options.tries, mesh->options.load,
+                               mesh->options.config->block_bytes};
 }
 
 #endif

@@ -115,6 +115,7 @@ void gv_rig_init(struct gv_rig *rig)
                                         .balance_abs_threshold = 64,
                                         .balance_rel_threshold = 1.5,
                                         .load_bound = 1.25,
+                                        .swap_share = 0.3,
                                         .block_bytes = 256};
     for (int i = 0; i < GV_POOL_COUNT; i++) {
         CU_ASSERT_EQUAL_FATAL(

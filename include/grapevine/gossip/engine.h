@@ -112,7 +112,7 @@ struct gv_gossip_report {
 
 #define GV_GOSSIP_SERVICE_COUNT 6
 #define GV_GOSSIP_TIERS_COUNT   9
-#define GV_GOSSIP_REUSE_COUNT   4
+#define GV_GOSSIP_TRAFFIC_COUNT 3
 
 /* What that node measured of the engine's speed and cache; see routing/load.h. */
 struct gv_gossip_learned {
@@ -127,7 +127,13 @@ struct gv_gossip_learned {
     uint32_t cache_digest;            /* not sent; when it changes, the record is sent at once */
     uint64_t tiers[GV_GOSSIP_TIERS_COUNT];     /* three sums for each; routing/cache_tiers.h */
     uint64_t service[GV_GOSSIP_SERVICE_COUNT]; /* sums over answers; routing/service_time.h */
-    uint64_t reuse[GV_GOSSIP_REUSE_COUNT]; /* routing/reuse.h; a change is sent within a second */
+};
+
+/* What that node tells of the admission to the worker; see routing/admission.h. */
+struct gv_gossip_admission {
+    uint64_t window;
+    int64_t correction;
+    uint64_t traffic[GV_GOSSIP_TRAFFIC_COUNT];
 };
 
 /* The load that one node has put on one worker. It vanishes with the node. */
@@ -141,6 +147,7 @@ struct gv_gossip_load {
     uint64_t prompt_bytes;  /* of recent prompts whose tokens the engine has counted, and ... */
     uint64_t prompt_tokens; /* ... these tokens */
     struct gv_gossip_learned learned;
+    struct gv_gossip_admission admission;
 };
 
 /* One node's opinion of the health of one worker. It vanishes with the node. */

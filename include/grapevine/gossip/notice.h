@@ -21,7 +21,7 @@ struct gv_gossip_notice {
     uint64_t first_flow;
     uint32_t first_age_ms, first_passed_ms, oldest_age_ms;
     uint32_t reason;
-    int32_t due_in_ms, urgent_due_in_ms;
+    int32_t due_in_ms;
     uint32_t releases_per_hour;
     uint32_t flow_count; /* in each of the next three */
     uint64_t flows[GV_GOSSIP_FLOWS_MAX];

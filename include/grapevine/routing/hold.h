@@ -7,8 +7,7 @@
 #ifndef GV_ROUTING_HOLD_H
 #define GV_ROUTING_HOLD_H
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "grapevine/routing/tries.h"
 
 /* X(NAME, "name in logs", "what it means"). The mesh protocol depends on this order. */
 #define GV_HOLD_LIST(X)                                                                            \
@@ -36,23 +35,38 @@ enum gv_position {
     GV_POSITION_FIRST
 };
 
+struct gv_queues;
+
 struct gv_standing {
+    struct gv_queues *queues; /* borrowed; may be NULL unless it is FIRST */
     enum gv_position position;
     enum gv_hold_reason first_reason; /* what the first of all waits for; NONE: nobody waits */
-    uint64_t waited_ms;
     uint64_t credit_ms; /* FIRST: it goes without room when this covers gv_hold.cost_ms */
-    bool is_lasting;    /* some request has waited for GV_QUEUE_LASTING_MS */
+    bool is_suspended;  /* it has been waiting, so it is in no working set */
+    bool is_preferred;  /* by its class or its tenant's share, others are suspended before it */
     bool yields_slots;  /* it may have to let others have an engine's next free slot */
     bool leaves_slot;   /* and leave the last one free, since urgent requests have come lately */
     bool stays;         /* it waits already, and placement would say the same again */
 };
 
-/* The verdict on a request that was not exempt. */
+/* What a request has at the worker that was given most of its prompt. */
+struct gv_residence {
+    uint32_t worker;
+    struct gv_tries_recall
+        recall;      /* zeros: nothing of the prompt is known, or it was not looked up */
+    uint32_t blocks; /* of `recall` that belong to this session alone; 0: it is a new one */
+    uint64_t
+        pressure_blocks; /* the working set, or the stack distance of the history if that is more */
+    bool is_counted;     /* the history was used within the horizon */
+    bool is_expected;    /* the engine should have it, so a miss tells that the limit is too high */
+};
+
+/* The verdict on a request. */
 struct gv_hold {
     enum gv_hold_reason reason; /* NONE: it goes */
-    /* FIRST: what it takes of the time of all workers; 0: it could not have been held. */
-    uint32_t cost_ms;
-    bool is_forced; /* it goes without room, on its credit */
+    uint32_t cost_ms; /* FIRST: the credit that it takes; 0: it could not have been held */
+    bool is_forced;   /* it goes without room, on its credit */
+    struct gv_residence history;
 };
 
 #endif

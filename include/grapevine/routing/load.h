@@ -10,8 +10,8 @@
 #ifndef GV_ROUTING_LOAD_H
 #define GV_ROUTING_LOAD_H
 
+#include "grapevine/routing/admission.h"
 #include "grapevine/routing/engine_cache.h"
-#include "grapevine/routing/reuse.h"
 #include "grapevine/routing/service_time.h"
 #include "grapevine/routing/worker.h"
 
@@ -44,7 +44,7 @@ struct gv_load_report {
     bool is_own;             /* this node did the poll */
     /* The engine's counters since its start: tokens of prompts that it has looked up, and those
      * that it has found in any tier of its cache. Both 0: it has no such counters. They are not
-     * stored, and not told to other nodes. Their difference, the misses, shrinks only with a
+     * told to other nodes. Their difference, the misses, shrinks only with a
      * restart. Each alone may fall back a little, since SGLang's newest batch counts as cached
      * until it is computed. */
     uint64_t queried_tokens, cached_tokens;
@@ -76,7 +76,6 @@ struct gv_load_prompts {
     struct gv_cache_size cache_size; /* of other nodes' estimates */
     struct gv_cache_fill cache_fill;
     struct gv_service_sums service;
-    struct gv_reuse_sums reuse;
     struct gv_tier_sums tiers[GV_TIER_COUNT];
     uint32_t listeners[GV_EVENTS_STATE_COUNT]; /* nodes by the state of the engine's events there */
 };
@@ -99,12 +98,10 @@ struct gv_load_served {
 struct gv_load_belief {
     struct gv_service_time service;
     double slowness;        /* its time per token over that of its model's workers; 1: as usual */
-    struct gv_reuse reuse;  /* of the prompts of its model */
     double bytes_per_token; /* average of the prompts of its model */
     uint64_t memory_bytes;  /* its KV memory for running requests, in bytes of prompt; 0: unknown */
     uint32_t trust_permille; /* the estimated size of its cache, by the reported capacity */
     bool is_uncached;        /* prefix caching is disabled in its engine */
-    bool is_size_open;       /* see gv_load_is_size_open() */
     bool is_sized;           /* see gv_load_is_sized() */
     bool is_unsized; /* its engine reports no capacity; the trust is a share of the default */
     enum gv_events_state events;      /* at the node that listens to its engine */
@@ -172,11 +169,6 @@ uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker);
  * prefills. */
 uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker);
 
-/** Add a request that is sent to the worker. */
-void gv_load_note_reuse(struct gv_load_table *table, uint32_t worker,
-                        const struct gv_reuse_sums *sample);
-/** Multiply this node's sums of them by a factor below 1. */
-void gv_load_fade_reuse(struct gv_load_table *table, uint32_t worker, double factor);
 /** Record that a prompt of `bytes` has `tokens`, as counted by the engine. */
 void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
                          uint64_t tokens);
@@ -206,15 +198,16 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
  * cache. Any thread. */
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker);
 
-/** The horizon of a worker (reuse.h) whose cache holds `capacity_bytes` of prompts. */
-uint32_t gv_load_horizon_ms(struct gv_load_table *table, uint32_t worker, double capacity_bytes,
-                            bool has_queue);
-
 /** Does its engine report a size of its cache, or was one learnt? Not if it caches nothing. */
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker);
 double gv_load_bytes_per_token(const struct gv_load_table *table, uint32_t worker);
-/** Have all nodes seen hits near that size, and no miss? Then the cache may well be larger. */
-bool gv_load_is_size_open(const struct gv_load_table *table, uint32_t worker);
+
+/** The prefill speed of all ranks of a worker together, in bytes per ms. */
+double gv_load_prefill_speed(struct gv_load_table *table, uint32_t worker);
+/** Have answers shown that its engine caches nothing? */
+bool gv_load_is_uncached(const struct gv_load_table *table, uint32_t worker);
+/** The state of the admission to the worker. Any thread. */
+struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t worker);
 
 /** What is known of the worker's KV cache. Any thread. */
 struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t worker);
@@ -228,6 +221,9 @@ bool gv_load_is_cache_off(struct gv_load_table *table, uint32_t worker);
  * records that it just did; from then on a response without a report means 0. Any thread. */
 bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind,
                      bool has_reported);
+
+/** Has any answer of the worker had cached tokens? */
+bool gv_load_has_reported(struct gv_load_table *table, uint32_t worker);
 
 /** A connection to the worker failed, so its health should be checked soon. */
 void gv_load_suspect(struct gv_load_table *table, uint32_t worker);

@@ -56,6 +56,11 @@ struct gv_placement {
     void *owner;
 };
 
+static inline struct gv_swapper gv_placement_swapper(const struct gv_placement *placement)
+{
+    return (struct gv_swapper){placement->tries, placement->load, placement->block_bytes};
+}
+
 /* One leg of one attempt asks for a worker. */
 struct gv_placement_query {
     const struct gv_plan *plan;
@@ -104,11 +109,12 @@ struct gv_reservation {
     uint64_t beside_kv_bytes; /* that the other requests at the worker held at the pick */
     uint64_t backlog_ms;      /* gv_load_backlog_ms() then */
     uint64_t wall_ms;         /* of the pick */
-    uint64_t waited_ms;       /* before it, in the queue of its key */
+    uint32_t sent_stamp;      /* under which kv_bytes are excluded from the working set */
     uint32_t leg;
     uint32_t epoch;     /* of the breaker */
     bool is_admitted;   /* the breaker waits for a report */
     bool has_load;      /* it is counted in the load table */
+    bool has_queue;     /* requests waited for its key at the pick */
     bool panics;        /* the worker is unhealthy */
     bool is_unrecorded; /* it is recorded once the worker has accepted the request */
     bool is_checkable;  /* no prefill was queued at the worker, so the predicted number of cached

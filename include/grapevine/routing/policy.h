@@ -39,6 +39,7 @@ struct gv_policy_options {
     uint64_t report_stale_ms; /* older reports of engines are ignored; 0: all are */
     double load_bound;    /* for hashing: a worker's load stays within this times the mean, plus 1;
                              e.g. 1.25 */
+    double swap_share;    /* of the engines' time, for sessions that go without room; above 0 */
     uint32_t block_bytes; /* prompt bytes per fingerprint */
     uint32_t hash_blocks; /* prefix_hash: how many leading blocks are hashed; 0 counts as 1 */
     enum gv_assignment assignment; /* manual */
@@ -54,6 +55,7 @@ struct gv_policy_request {
     const uint64_t *asked; /* fingerprints up to the last assistant message; NULL: none */
     uint32_t asked_count;
     uint64_t answered_bytes; /* prompt bytes up to the end of that message */
+    uint64_t opening_bytes;  /* prompt bytes before the first assistant message */
     uint64_t prompt_bytes;
     const uint32_t *held; /* leading blocks that each eligible worker holds, for a simulation that
                              knows them; NULL: as the tries say */

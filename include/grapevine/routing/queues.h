@@ -62,16 +62,6 @@
 #define GV_NOTICE_RENEW_MS 250u /* while anybody waits */
 #define GV_NOTICE_STALE_MS 2000u
 
-/* The share of the engines' time that requests get for which there is no room: the most, and the
- * longest wait at which that is reached. The classes above the default have another one. */
-#define GV_QUEUE_SHARE_MAX    0.5
-#define GV_QUEUE_SHARE_MAX_MS 500000u
-#define GV_QUEUE_URGENT_SHARE 0.25
-
-/* A queue in which no request has waited so long may come from a burst. It does not show yet that
- * the engines cannot cope. */
-#define GV_QUEUE_LASTING_MS 1000u
-
 /* X(NAME, "name"), the most urgent first. The mesh protocol depends on this order. */
 #define GV_PRIORITY_LIST(X)                                                                        \
     X(SYSTEM, "system")                                                                            \
@@ -160,6 +150,10 @@ void gv_queues_leave(struct gv_queues *queues, struct gv_queued *request, uint64
 void gv_queues_charge(struct gv_queues *queues, const char *key, const struct gv_sender *sender,
                       uint64_t tokens);
 
+/** The requests that wait for `key` at all nodes, as a share of those that wait for any model of
+ * `worker`. Above 0. */
+double gv_queues_share(struct gv_queues *queues, const char *key, const struct gv_worker *worker);
+
 /** Requests of `key` that wait while no worker is eligible are held under another key. There they
  * hold up nobody, and all nodes can count them. gv_queues_views() leaves such keys out. */
 void gv_queues_parked_key(const char *key, char parked[GV_KEY_MAX]);
@@ -187,9 +181,7 @@ struct gv_queue_notice {
     uint64_t first_passed_ms; /* and since when no node has let a request of the flow go */
     uint64_t oldest_since_ms;
     enum gv_hold_reason reason; /* what its first request last waited for */
-    /* Until when the engines' share for requests without room is used up; the second is the share
-     * of the classes above the default. */
-    uint64_t due_ms, urgent_due_ms;
+    uint64_t due_ms;            /* credit (admission.h) is earned from this time on */
     uint32_t releases_per_hour; /* of the node, lately, while requests waited at any node */
     uint32_t flow_count;
     struct gv_notice_flow flows[GV_NOTICE_FLOWS_MAX];

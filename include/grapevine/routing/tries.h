@@ -238,6 +238,12 @@ uint64_t gv_tries_worker_blocks(struct gv_tries *tries, const char *key, uint32_
 /** The blocks, also ghosts, that it was last given within `span_ms`, rounded up to whole stamps. */
 uint64_t gv_tries_blocks_within(struct gv_tries *tries, const char *key, uint32_t worker,
                                 uint32_t span_ms, uint64_t wall_ms);
+/** The blocks, also ghosts, that it was last given at `stamp` or later; with `key` NULL, under all
+ * keys. */
+uint64_t gv_tries_blocks_since(struct gv_tries *tries, const char *key, uint32_t worker,
+                               uint32_t stamp);
+/** Would gv_tries_record() touch a path that has this stamp? */
+bool gv_tries_is_stale(struct gv_tries *tries, uint32_t stamp, uint64_t wall_ms);
 /** The stamp that a prompt would get now. The clock that is furthest ahead of all nodes sets it. */
 uint32_t gv_tries_now(struct gv_tries *tries, uint64_t wall_ms);
 /** The number of live blocks with ghosts. */

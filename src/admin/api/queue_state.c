@@ -71,7 +71,7 @@ static json_t *note_json(struct admission admission)
 
 struct working_set {
     uint64_t blocks;
-    double share; /* of the worker's capacity */
+    double share, limit_share; /* of the worker's capacity */
     uint32_t horizon_ms;
 };
 
@@ -83,28 +83,17 @@ static bool find_working_set(const struct gv_proxy_shared *shared, uint32_t work
     if (!gv_load_is_sized(shared->load, worker) || capacity == 0) {
         return false;
     }
-    double bytes = (double)capacity * shared->config->block_bytes;
-    uint32_t usual_ms = gv_load_horizon_ms(shared->load, worker, bytes, false);
-    uint32_t queued_ms = gv_load_horizon_ms(shared->load, worker, bytes, true);
-    *set = (struct working_set){.horizon_ms = usual_ms};
-    uint64_t wall_ms = gv_clock_wall_ms();
-    char key[GV_KEY_MAX];
-    for (uint32_t i = 0; queued_ms > 0 && gv_tries_key(shared->tries, i, key); i++) {
-        struct gv_queue_view view;
-        bool has_queue = queued_ms > usual_ms && shared->queues != NULL &&
-                         gv_queues_view(shared->queues, key, wall_ms, &view) &&
-                         view.reason != GV_HOLD_NONE;
-        uint32_t horizon_ms = has_queue ? queued_ms : usual_ms;
-        uint64_t blocks =
-            horizon_ms > 0 ? gv_tries_blocks_within(shared->tries, key, worker, horizon_ms, wall_ms)
-                           : 0;
-        set->blocks += blocks;
-        set->horizon_ms = has_queue && blocks > 0 ? queued_ms : set->horizon_ms;
+    const struct gv_swapper swapper = {shared->tries, shared->load, shared->config->block_bytes};
+    struct gv_working_set found = gv_working_set_of(&swapper, NULL, worker, gv_clock_wall_ms());
+    if (!gv_swap_has_reuse(shared->load, worker)) { /* only the requests that run count */
+        struct gv_load load = gv_load_get(shared->load, worker);
+        found.blocks = (load.own_kv_bytes + load.remote_kv_bytes) / shared->config->block_bytes;
+        found.horizon_s = 0;
     }
-    struct gv_load load = gv_load_get(shared->load, worker);
-    uint64_t held = (load.own_kv_bytes + load.remote_kv_bytes) / shared->config->block_bytes;
-    set->blocks = held > set->blocks ? held : set->blocks; /* requests may outlast the horizon */
-    set->share = (double)set->blocks / (double)capacity;
+    *set = (struct working_set){.blocks = found.blocks,
+                                .share = (double)found.blocks / (double)capacity,
+                                .limit_share = (double)found.limit / (double)capacity,
+                                .horizon_ms = found.horizon_s * 1000};
     return true;
 }
 
@@ -115,6 +104,7 @@ void gv_queue_state_add_worker(json_t *json, const struct gv_proxy_shared *share
     if (find_working_set(shared, worker->index, &set)) {
         json_object_set_new(json, "working_set_blocks", json_integer((json_int_t)set.blocks));
         json_object_set_new(json, "working_set_share", json_real(set.share));
+        json_object_set_new(json, "working_set_limit_share", json_real(set.limit_share));
         json_object_set_new(json, "horizon_ms", json_integer(set.horizon_ms));
     }
 }
@@ -253,11 +243,16 @@ static const struct gv_metric_family reason_family = {
     .help = "1 for what the first request of the whole cluster waits for.",
     .type = GV_METRIC_GAUGE,
     .labels = {"key", "reason"}};
-/* Metric gv_worker_working_set_ratio: If its running requests hold more, that counts. It is absent
+/* Metric gv_worker_working_set_ratio: Suspended sessions do not count. It is absent
  * while the size of the cache is unknown. */
 static const struct gv_metric_family working_set_family = {
     .name = "gv_worker_working_set_ratio",
-    .help = "What a worker was given within its horizon, as a share of its cache.",
+    .help = "What runs at a worker or has ended within its horizon, as a share of its cache.",
+    .type = GV_METRIC_GAUGE,
+    .labels = {"worker"}};
+static const struct gv_metric_family limit_family = {
+    .name = "gv_worker_working_set_limit_ratio",
+    .help = "The share of its cache above which a worker's sessions are suspended.",
     .type = GV_METRIC_GAUGE,
     .labels = {"worker"}};
 static const struct gv_metric_family horizon_family = {
@@ -268,9 +263,9 @@ static const struct gv_metric_family horizon_family = {
 
 enum gv_err gv_queue_state_register_metrics(void)
 {
-    static const struct gv_metric_family *const families[] = {&state_family,       &waiting_family,
-                                                              &longest_family,     &reason_family,
-                                                              &working_set_family, &horizon_family};
+    static const struct gv_metric_family *const families[] = {
+        &state_family,       &waiting_family, &longest_family, &reason_family,
+        &working_set_family, &limit_family,   &horizon_family};
     enum gv_err err = GV_OK;
     for (size_t i = 0; err == GV_OK && i < sizeof families / sizeof families[0]; i++) {
         err = gv_metric_register(families[i]);
@@ -328,11 +323,13 @@ static void copy_working_sets(const struct gv_proxy_shared *shared)
 {
     const struct gv_registry_view *view = gv_registry_acquire(shared->registry);
     gv_metric_retain(&working_set_family, is_sized, &(struct sizes){view, shared->load});
+    gv_metric_retain(&limit_family, is_sized, &(struct sizes){view, shared->load});
     gv_metric_retain(&horizon_family, is_sized, &(struct sizes){view, shared->load});
     for (uint32_t i = 0; i < view->count; i++) {
         struct working_set set;
         if (find_working_set(shared, view->workers[i].index, &set)) {
             SET(working_set_family, set.share, view->workers[i].url);
+            SET(limit_family, set.limit_share, view->workers[i].url);
             SET(horizon_family, (double)set.horizon_ms / 1000, view->workers[i].url);
         }
     }

@@ -162,7 +162,7 @@ static void add_worker(struct model *model, const struct gv_proxy_shared *shared
     model->pace.own_count += load.own_count;
     model->pace.expected_ms +=
         (double)waiting * expected_wait_ms(&belief.service, &load, held - waiting, waiting);
-    if (waiting + sum->queued > 0 && belief.reuse.odds >= GV_SATURATION_REUSE_ODDS) {
+    if (waiting + sum->queued > 0 && gv_swap_has_reuse(shared->load, worker->index)) {
         sum->missing_count += is_cache_short(shared, worker, &belief);
     }
     sum->slowness_sum += belief.slowness;

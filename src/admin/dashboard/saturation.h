@@ -22,7 +22,6 @@
 #define GV_SATURATION_KV_FULL       0.9
 #define GV_SATURATION_SLOWNESS      1.5 /* time per token, over that of the other workers */
 #define GV_SATURATION_BACKLOG       4   /* requests at a worker, over those at each other one */
-#define GV_SATURATION_REUSE_ODDS    0.5 /* see reuse.h; from here on a cache would matter */
 #define GV_SATURATION_OVERFLOW      1.2 /* a working set, over its cache */
 #define GV_SATURATION_TRUST         0.5 /* see routing/estimator.h */
 

@@ -153,17 +153,11 @@ static struct gv_gossip_report decode_report(const Mesh__EngineReport *from, uin
     return report;
 }
 
-bool gv_node_state_has_reuse(const struct gv_gossip_learned *learned)
-{
-    static const uint64_t none[GV_GOSSIP_REUSE_COUNT];
-    return memcmp(learned->reuse, none, sizeof none) != 0;
-}
-
 static bool has_learned(const struct gv_gossip_learned *learned)
 {
     return learned->prefill_bytes > 0 || learned->forecasts > 0 || learned->trust > 0 ||
            learned->cache_weight > 0 || learned->events > 0 || learned->service[0] > 0 ||
-           learned->fill_tokens > 0 || gv_node_state_has_reuse(learned);
+           learned->fill_tokens > 0;
 }
 
 /* NULL: nothing was learned, or no memory for it. */
@@ -194,8 +188,6 @@ static Mesh__Learned *encode_learned(struct gv_arena *arena, struct gv_gossip_le
         learned->service = from->service;
         learned->n_service = GV_GOSSIP_SERVICE_COUNT;
     }
-    learned->reuse = from->reuse;
-    learned->n_reuse = gv_node_state_has_reuse(from) ? GV_GOSSIP_REUSE_COUNT : 0;
     return learned;
 }
 
@@ -238,6 +230,10 @@ static Mesh__Load *encode_load(struct gv_arena *arena, struct gv_node_state_row 
         load->bytes = row->bytes;
         load->watched_bytes = row->watched_bytes;
         load->kv_bytes = row->kv_bytes;
+        load->window = row->admission.window;
+        load->correction_blocks = row->admission.correction;
+        load->traffic = row->admission.traffic;
+        load->n_traffic = row->admission.traffic[0] > 0 ? GV_GOSSIP_TRAFFIC_COUNT : 0;
         load->prompt_bytes = row->prompt_bytes;
         load->prompt_tokens = row->prompt_tokens;
         load->report = encode_report(arena, &row->report, now_ms);
@@ -249,7 +245,13 @@ static Mesh__Load *encode_load(struct gv_arena *arena, struct gv_node_state_row 
 bool gv_node_state_decode_load(const Mesh__Load *load, uint64_t now_ms,
                                struct gv_node_state_row *row)
 {
-    bool is_same = row->has_load && row->count == load->count && row->bytes == load->bytes &&
+    struct gv_gossip_admission admission = {.window = load->window,
+                                            .correction = load->correction_blocks};
+    if (load->n_traffic >= GV_GOSSIP_TRAFFIC_COUNT) {
+        memcpy(admission.traffic, load->traffic, sizeof admission.traffic);
+    }
+    bool is_same = row->has_load && memcmp(&row->admission, &admission, sizeof admission) == 0 &&
+                   row->count == load->count && row->bytes == load->bytes &&
                    row->watched_bytes == load->watched_bytes && row->kv_bytes == load->kv_bytes &&
                    row->prompt_bytes == load->prompt_bytes &&
                    row->prompt_tokens == load->prompt_tokens && load->report == NULL &&
@@ -259,14 +261,11 @@ bool gv_node_state_decode_load(const Mesh__Load *load, uint64_t now_ms,
     row->bytes = load->bytes;
     row->watched_bytes = load->watched_bytes;
     row->kv_bytes = load->kv_bytes;
+    row->admission = admission;
     row->prompt_bytes = load->prompt_bytes;
     row->prompt_tokens = load->prompt_tokens;
     row->report = decode_report(load->report, now_ms);
-    struct gv_gossip_learned learned = decode_learned(load->learned);
-    bool has_reuse = load->learned != NULL && load->learned->n_reuse >= GV_GOSSIP_REUSE_COUNT;
-    memcpy(learned.reuse, has_reuse ? load->learned->reuse : row->learned.reuse,
-           sizeof learned.reuse);
-    row->learned = learned;
+    row->learned = decode_learned(load->learned);
     return !is_same;
 }
 
@@ -306,17 +305,8 @@ bool gv_node_state_add_load(struct gv_arena *arena, Mesh__NodeState *message,
         return false;
     }
     message->loads[message->n_loads++] = load;
-    *bytes += strlen(row->url) + (load->learned != NULL ? 208 : 96);
+    *bytes += strlen(row->url) + (load->learned != NULL ? 224 : 144);
     return true;
-}
-
-void gv_node_state_omit_reuse(Mesh__NodeState *message)
-{
-    GV_ASSERT(message->n_loads > 0);
-    Mesh__Learned *learned = message->loads[message->n_loads - 1]->learned;
-    if (learned != NULL) {
-        learned->n_reuse = 0;
-    }
 }
 
 bool gv_node_state_add_health(struct gv_arena *arena, Mesh__NodeState *message,

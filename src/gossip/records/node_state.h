@@ -21,6 +21,7 @@ struct gv_node_state_row {
     uint64_t prompt_bytes, prompt_tokens;
     struct gv_gossip_report report;
     struct gv_gossip_learned learned;
+    struct gv_gossip_admission admission;
 
     bool has_health;
     uint64_t health_sequence; /* of the message that brought the opinion */
@@ -30,10 +31,11 @@ struct gv_node_state_row {
 
     /* This node's own rows only: */
     bool is_load_pending, is_health_pending; /* changed enough to be sent */
-    bool is_reuse_pending;                   /* learned.reuse has changed since the last refresh */
     uint32_t sent_count;                     /* these as they were last sent */
     uint64_t sent_bytes, sent_watched_bytes, sent_kv_bytes;
     uint64_t sent_report_ms; /* report.at_ms */
+    uint64_t sent_window;
+    int64_t sent_correction;
     uint32_t sent_trust;
     uint32_t sent_cache_digest;
     uint64_t sent_answers; /* the first of the service sums */
@@ -79,10 +81,6 @@ bool gv_node_state_add_load(struct gv_arena *arena, Mesh__NodeState *message,
                             struct gv_node_state_row *row, uint64_t now_ms, size_t *bytes);
 bool gv_node_state_add_health(struct gv_arena *arena, Mesh__NodeState *message,
                               struct gv_node_state_row *row, size_t *bytes);
-
-/** Leave the sums of reuse out of the load that was added last. The receiver keeps those it has. */
-void gv_node_state_omit_reuse(Mesh__NodeState *message);
-bool gv_node_state_has_reuse(const struct gv_gossip_learned *learned);
 
 /** Add the rows from *next on until the message is full. false: out of memory. */
 bool gv_node_state_add_rows(struct gv_arena *arena, Mesh__NodeState *message,

@@ -41,7 +41,6 @@ void gv_gossip_send_notice(struct gv_gossip *gossip, const struct gv_gossip_noti
     message.oldest_age_ms = copy.oldest_age_ms;
     message.reason = copy.reason;
     message.due_in_ms = copy.due_in_ms;
-    message.urgent_due_in_ms = copy.urgent_due_in_ms;
     message.releases_per_hour = copy.releases_per_hour;
     message.flows = copy.flows;
     message.services = copy.services;
@@ -89,7 +88,6 @@ static void decode(const Mesh__QueueNotice *message, struct gv_gossip_notice *no
                                         .oldest_age_ms = message->oldest_age_ms,
                                         .reason = message->reason,
                                         .due_in_ms = message->due_in_ms,
-                                        .urgent_due_in_ms = message->urgent_due_in_ms,
                                         .releases_per_hour = message->releases_per_hour,
                                         .flow_count = (uint32_t)message->n_flows,
                                         .place_count = (uint32_t)message->n_places};

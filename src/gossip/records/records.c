@@ -86,18 +86,13 @@ static bool bytes_differ(uint64_t bytes, uint64_t sent_bytes)
     return (bytes < sent_bytes ? sent_bytes - bytes : bytes - sent_bytes) > sent_bytes / 20;
 }
 
-/* The sums of reuse change with every request, and matter over minutes. So they are sent only with
- * the refresh, and add nothing to the messages that each request causes. */
-static bool needs_refresh(const struct gv_node_state_row *row)
-{
-    return is_busy(row) || row->is_reuse_pending;
-}
-
 /* Has the load changed by more than 5 % since it was sent, or anything else at all? Sums of
  * measurements grow with requests, which change the load; only their fading needs a message. */
 static bool differs_enough(const struct gv_node_state_row *row)
 {
     if (row->count != row->sent_count || row->report.at_ms != row->sent_report_ms ||
+        row->admission.window != row->sent_window ||
+        row->admission.correction != row->sent_correction ||
         row->learned.trust != row->sent_trust ||
         row->learned.cache_digest != row->sent_cache_digest ||
         row->learned.service[0] < row->sent_answers) {
@@ -116,6 +111,8 @@ static void note_load_sent(struct gv_node_state_row *row)
     row->sent_watched_bytes = row->watched_bytes;
     row->sent_kv_bytes = row->kv_bytes;
     row->sent_report_ms = row->report.at_ms;
+    row->sent_window = row->admission.window;
+    row->sent_correction = row->admission.correction;
     row->sent_trust = row->learned.trust;
     row->sent_cache_digest = row->learned.cache_digest;
     row->sent_answers = row->learned.service[0];
@@ -133,17 +130,13 @@ static bool add_own_rows(struct gv_gossip *gossip, uint32_t *next, bool is_new_s
     for (; *next < own->count && gv_node_state_has_room(message, bytes); (*next)++) {
         struct gv_node_state_row *row = own->rows[*next];
         if (row->has_load &&
-            (row->is_load_pending || is_new_session || (is_refresh && needs_refresh(row)))) {
+            (row->is_load_pending || is_new_session || (is_refresh && is_busy(row)))) {
             if (!gv_node_state_add_load(&gossip->scratch, message, row, gossip->now.now_ms,
                                         &bytes)) {
                 return false;
             }
             if (!is_new_session) {
                 note_load_sent(row);
-                if (!is_refresh || !row->is_reuse_pending) {
-                    gv_node_state_omit_reuse(message);
-                }
-                row->is_reuse_pending = row->is_reuse_pending && !is_refresh;
             }
         }
         if (row->has_health && (row->is_health_pending || is_new_session)) {
@@ -228,7 +221,6 @@ void gv_records_resend_own(struct gv_gossip *gossip)
     for (uint32_t i = 0; i < gossip->records.own.count; i++) {
         struct gv_node_state_row *row = gossip->records.own.rows[i];
         row->is_load_pending = row->is_load_pending || row->has_load;
-        row->is_reuse_pending = gv_node_state_has_reuse(&row->learned);
         row->is_health_pending = row->is_health_pending || row->has_health;
     }
 }
@@ -257,7 +249,7 @@ static bool has_pending(const struct gv_gossip *gossip, bool *has_busy)
     for (uint32_t i = 0; i < gossip->records.own.count; i++) {
         const struct gv_node_state_row *row = gossip->records.own.rows[i];
         has_pending_row = has_pending_row || row->is_load_pending || row->is_health_pending;
-        *has_busy = *has_busy || needs_refresh(row);
+        *has_busy = *has_busy || is_busy(row);
     }
     return has_pending_row;
 }
@@ -319,9 +311,8 @@ void gv_gossip_set_load(struct gv_gossip *gossip, const struct gv_gossip_load *l
     row->report = load->report;
     row->prompt_bytes = load->prompt_bytes;
     row->prompt_tokens = load->prompt_tokens;
-    row->is_reuse_pending |=
-        memcmp(row->learned.reuse, load->learned.reuse, sizeof row->learned.reuse) != 0;
     row->learned = load->learned;
+    row->admission = load->admission;
     row->is_load_pending = differs_enough(row);
     gossip->holds_something = gossip->holds_something || row->is_load_pending;
     if (row->is_load_pending && !gossip->is_holding &&
@@ -368,7 +359,8 @@ static void notify_load(struct gv_gossip *gossip, const struct gv_peer *peer,
                                   .report = row->report,
                                   .prompt_bytes = row->prompt_bytes,
                                   .prompt_tokens = row->prompt_tokens,
-                                  .learned = row->learned};
+                                  .learned = row->learned,
+                                  .admission = row->admission};
     if (gossip->store.load_changed != NULL) {
         gossip->store.load_changed(gossip->store.owner, peer->member.name, &load);
     }
@@ -397,6 +389,7 @@ static void withdraw_load(struct gv_gossip *gossip, const struct gv_peer *peer,
     row->prompt_bytes = 0;
     row->prompt_tokens = 0;
     row->learned = (struct gv_gossip_learned){.trust = 0};
+    row->admission = (struct gv_gossip_admission){.window = 0};
     if (row->has_load) {
         notify_load(gossip, peer, row);
     }

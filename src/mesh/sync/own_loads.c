@@ -37,7 +37,7 @@ static uint32_t trust_to_publish(const struct gv_mesh *mesh, uint32_t index)
 }
 
 _Static_assert(GV_GOSSIP_SERVICE_COUNT == GV_SERVICE_SUM_COUNT, "the same sums, in order");
-_Static_assert(GV_GOSSIP_REUSE_COUNT == GV_REUSE_SUM_COUNT, "the same sums, in order");
+_Static_assert(GV_GOSSIP_TRAFFIC_COUNT == GV_TRAFFIC_COUNT, "the same sums, in order");
 _Static_assert(GV_GOSSIP_TIERS_COUNT == 3 * GV_TIER_COUNT, "three sums for each tier");
 
 /* Publish one worker's load when it has changed. true: this node has requests in flight there. */
@@ -51,7 +51,10 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     uint64_t cache_level = size.weight > 0 ? size.level / size.weight : 0;
     uint32_t cache_digest = mesh->estimator.digests[index];
     char url[GV_WORKER_URL_MAX];
-    bool is_same = load.own_count == published->count && load.own_bytes == published->bytes &&
+    const struct gv_swapper swapper = gv_mesh_swapper(mesh);
+    struct gv_swap_record swap = published->swap;
+    bool is_same = !gv_swap_review(&swapper, index, now.wall_ms, &swap) &&
+                   load.own_count == published->count && load.own_bytes == published->bytes &&
                    load.own_watched_bytes == published->watched_bytes &&
                    load.own_kv_bytes == published->kv_bytes &&
                    report.at_ms == published->report_ms && trust == published->trust &&
@@ -59,9 +62,10 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
     if (is_same || !gv_registry_url(mesh->options.registry, index, url)) {
         return load.own_count > 0;
     }
-    *published = (struct gv_published_load){
-        load.own_count, load.own_bytes, load.own_watched_bytes, load.own_kv_bytes,
-        report.at_ms,   trust,          cache_digest,           false};
+    *published =
+        (struct gv_published_load){load.own_count,    load.own_bytes, load.own_watched_bytes,
+                                   load.own_kv_bytes, report.at_ms,   trust,
+                                   cache_digest,      false,          swap};
     struct gv_load_prompts prompts = gv_load_own_prompts(mesh->options.load, index);
     struct gv_gossip_load record = {
         .worker = gv_slice_text(url),
@@ -70,6 +74,7 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
         .watched_bytes = load.own_watched_bytes,
         .kv_bytes = load.own_kv_bytes,
         .report = report,
+        .admission = {.window = swap.window, .correction = swap.correction},
         .prompt_bytes = prompts.bytes,
         .prompt_tokens = prompts.tokens,
         .learned = {.prefill_bytes = prompts.prefill_bytes,
@@ -91,7 +96,7 @@ static bool publish_load(struct gv_mesh *mesh, uint32_t index, struct gv_now now
         record.learned.tiers[3 * i + 2] = prompts.tiers[i].held_tokens;
     }
     memcpy(record.learned.service, prompts.service.of, sizeof record.learned.service);
-    memcpy(record.learned.reuse, prompts.reuse.of, sizeof record.learned.reuse);
+    memcpy(record.admission.traffic, swap.traffic, sizeof swap.traffic);
     gv_gossip_set_load(mesh->gossip, &record, now);
     return load.own_count > 0;
 }

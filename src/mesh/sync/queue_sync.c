@@ -56,7 +56,6 @@ static void send_notice(void *owner, const struct gv_queue_notice *from)
                                       .oldest_age_ms = age_of(from->oldest_since_ms, wall_ms),
                                       .reason = from->reason,
                                       .due_in_ms = offset_of(from->due_ms, wall_ms),
-                                      .urgent_due_in_ms = offset_of(from->urgent_due_ms, wall_ms),
                                       .releases_per_hour = from->releases_per_hour,
                                       .flow_count = from->flow_count,
                                       .place_count = from->place_count};
@@ -99,7 +98,6 @@ void gv_queue_sync_receive(struct gv_queues *queues, const char *node,
         /* A later version may know more reasons. */
         .reason = from->reason < GV_HOLD_COUNT ? (enum gv_hold_reason)from->reason : GV_HOLD_TURN,
         .due_ms = time_at(from->due_in_ms, wall_ms),
-        .urgent_due_ms = time_at(from->urgent_due_in_ms, wall_ms),
         .releases_per_hour = from->releases_per_hour,
         .flow_count = from->flow_count,
         .place_count = from->place_count};

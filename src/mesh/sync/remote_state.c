@@ -27,6 +27,7 @@ struct remote_load {
     uint32_t index;
     struct in_flight in_flight;
     struct gv_load_prompts prompts;
+    struct gv_swap_record swap;
 };
 
 static struct gv_slice pair(char text[PAIR_BYTES], const char *node, struct gv_slice url)
@@ -52,9 +53,6 @@ static void add_prompts(struct gv_load_prompts *sum, const struct gv_load_prompt
     sum->prefill_us += now->prefill_us - before->prefill_us;
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         sum->service.of[i] += now->service.of[i] - before->service.of[i];
-    }
-    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
-        sum->reuse.of[i] += now->reuse.of[i] - before->reuse.of[i];
     }
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         sum->tiers[i].loaded_bytes += now->tiers[i].loaded_bytes - before->tiers[i].loaded_bytes;
@@ -94,9 +92,19 @@ static void add_load(struct gv_mesh *mesh, struct remote_load *load, struct in_f
     load->prompts = prompts;
 }
 
+static void hear_admission(struct gv_mesh *mesh, struct remote_load *load,
+                           const struct gv_gossip_admission *from)
+{
+    const struct gv_swapper swapper = gv_mesh_swapper(mesh);
+    struct gv_swap_record record = {.window = from->window, .correction = from->correction};
+    memcpy(record.traffic, from->traffic, sizeof record.traffic);
+    gv_swap_hear(&swapper, load->index, &record, &load->swap, gv_mesh_now().wall_ms);
+}
+
 static void drop_load(struct gv_mesh *mesh, struct gv_slice key, struct remote_load *load)
 {
     add_load(mesh, load, (struct in_flight){.count = 0}, (struct gv_load_prompts){.bytes = 0});
+    hear_admission(mesh, load, &(struct gv_gossip_admission){.window = 0});
     gv_mem_free(GV_MEM_GOSSIP, gv_map_take(&mesh->remote_state.loads, key));
 }
 
@@ -165,7 +173,8 @@ void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_
                     from->report.at_ms == 0 && learned->prefill_bytes == 0 &&
                     learned->forecasts == 0 && learned->trust == 0 && learned->cache_weight == 0 &&
                     learned->events == 0 && learned->service[0] == 0 &&
-                    learned->reuse[GV_REUSE_FRESH] == 0 && learned->reuse[GV_REUSE_AGAIN] == 0;
+                    from->admission.window == 0 && from->admission.correction == 0 &&
+                    from->admission.traffic[GV_TRAFFIC_SENT] == 0;
     if (is_empty) {
         struct remote_load *known = gv_map_find(&mesh->remote_state.loads, key);
         if (known != NULL) {
@@ -188,9 +197,6 @@ void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         prompts.service.of[i] = limit_sum(learned->service[i]);
     }
-    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
-        prompts.reuse.of[i] = limit_sum(learned->reuse[i]);
-    }
     for (size_t i = 0; i < GV_TIER_COUNT; i++) {
         prompts.tiers[i] =
             (struct gv_tier_sums){.loaded_bytes = limit_sum(learned->tiers[3 * i]),
@@ -205,6 +211,7 @@ void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_
              (struct in_flight){count, limit_sum(from->bytes), limit_sum(from->watched_bytes),
                                 limit_sum(from->kv_bytes)},
              prompts);
+    hear_admission(mesh, load, &from->admission);
     forward_report(mesh, load->index, &from->report);
 }
 

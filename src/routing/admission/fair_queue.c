@@ -5,6 +5,7 @@
 #include <string.h>
 
 #define HOUR_MS          3600000.0
+#define DEBT_SHARE       0.25    /* of the longest wait: the most credit that is spent in advance */
 #define DUE_AHEAD_MAX_MS 600000u /* what another node says beyond this is not believed */
 
 struct heard {
@@ -113,6 +114,28 @@ static void find_first(struct gv_fair_queue *queue, uint64_t wall_ms)
     if (first != NULL && (is_new || (was_behind && queue->ahead == NULL))) {
         first->on_first(first);
     }
+}
+
+bool gv_fair_queue_is_outranked(const struct gv_fair_queue *queue, const struct gv_sender *sender)
+{
+    uint64_t id = (sender->tenant & ~CLASS_MASK) | sender->priority;
+    uint64_t first = queue->ahead != NULL   ? queue->ahead->first_flow
+                     : queue->first != NULL ? queue->first->flow->id
+                                            : id;
+    struct rank own = rank_of(gv_flows_find(&queue->flows, id), id, 0, 0);
+    struct rank other = rank_of(gv_flows_find(&queue->flows, first), first, 0, 0);
+    return is_clearly_before(&own, &other);
+}
+
+double gv_fair_queue_length(const struct gv_fair_queue *queue)
+{
+    struct gv_queue_view view;
+    double length = 0;
+    gv_fair_queue_view(queue, 0, &view);
+    for (int i = 0; i < GV_PRIORITY_COUNT; i++) {
+        length += view.all[i];
+    }
+    return length;
 }
 
 enum gv_hold_reason gv_fair_queue_reason(const struct gv_fair_queue *queue)
@@ -253,37 +276,27 @@ uint64_t gv_fair_queue_expected_wait(const struct gv_fair_queue *queue, enum gv_
     return (uint64_t)((ahead + 1) * HOUR_MS / per_hour);
 }
 
-/*
- * Requests that wait get a share of the engines' time even if there is never room. To let all go
- * after a fixed wait would bring thrashing back, so the share grows with the longest wait, up to a
- * limit. The credit starts anew with every cold request that leaves, so nothing is forced while the
- * queue moves by itself. Urgent requests have a share of their own, and pay for it afterwards.
- */
-uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms)
+static uint64_t debt_limit_ms(const struct gv_fair_queue *queue, uint64_t wall_ms)
 {
-    if (is_urgent(queue->first) && queue->urgent_due_ms <= wall_ms) {
-        return UINT64_MAX;
-    }
-    uint64_t earning_ms = since(queue->due_ms, wall_ms);
-    uint64_t longest_ms =
-        later(gv_fair_queue_longest_wait(queue, wall_ms), earning_ms); /* clocks may step */
-    double share = GV_QUEUE_SHARE_MAX * fmin((double)longest_ms / GV_QUEUE_SHARE_MAX_MS, 1);
-    return (uint64_t)((double)earning_ms * share);
+    return earlier((uint64_t)(DEBT_SHARE * (double)gv_fair_queue_longest_wait(queue, wall_ms)),
+                   DUE_AHEAD_MAX_MS);
 }
 
-static void pay(struct gv_fair_queue *queue, const struct gv_queued *request,
-                const struct gv_hold *hold, uint64_t wall_ms)
+/* Urgent requests do not wait for credit while the queue may run up debt. */
+uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms)
 {
-    if (hold->cost_ms == 0) {
-        return;
-    }
-    if (is_urgent(request) && hold->is_forced && queue->urgent_due_ms <= wall_ms) {
-        uint64_t paid_ms = (uint64_t)(hold->cost_ms / GV_QUEUE_URGENT_SHARE);
-        queue->urgent_due_ms = wall_ms + earlier(paid_ms, DUE_AHEAD_MAX_MS);
-        queue->own_urgent_due_ms = queue->urgent_due_ms;
-        return;
-    }
-    queue->due_ms = later(queue->due_ms, wall_ms);
+    bool may_borrow =
+        is_urgent(queue->first) && queue->due_ms <= wall_ms + debt_limit_ms(queue, wall_ms);
+    return may_borrow ? UINT64_MAX : since(queue->due_ms, wall_ms);
+}
+
+/* A request that has found room pays too. So nothing is swapped in while the queue moves fast
+ * enough by itself, also if room comes in bursts. */
+static void pay(struct gv_fair_queue *queue, const struct gv_hold *hold, uint64_t wall_ms)
+{
+    uint64_t latest_ms =
+        wall_ms + (hold->is_forced ? DUE_AHEAD_MAX_MS : debt_limit_ms(queue, wall_ms));
+    queue->due_ms = later(queue->due_ms, earlier(queue->due_ms + hold->cost_ms, latest_ms));
     queue->own_due_ms = queue->due_ms;
 }
 
@@ -302,7 +315,7 @@ void gv_fair_queue_remove(struct gv_queued *request, const struct gv_hold *hold,
     if (hold != NULL) {
         flow->released_ms = wall_ms;
         queue->release_count += 1;
-        pay(queue, request, hold, wall_ms);
+        pay(queue, hold, wall_ms);
     }
     if (request == queue->first) {
         find_first(queue, wall_ms);
@@ -340,7 +353,6 @@ bool gv_fair_queue_tell(struct gv_fair_queue *queue, uint64_t wall_ms,
     queue->has_service = false;
     queue->told_ms = wall_ms;
     *notice = (struct gv_queue_notice){.due_ms = queue->own_due_ms,
-                                       .urgent_due_ms = queue->own_urgent_due_ms,
                                        .releases_per_hour = releases_per_hour(queue)};
     memcpy(notice->key, queue->key, sizeof notice->key);
     memcpy(notice->waiting, queue->waiting, sizeof notice->waiting);
@@ -438,9 +450,6 @@ void gv_fair_queue_hear(struct gv_fair_queue *queue, uint64_t node,
     if (notice->due_ms <= wall_ms + DUE_AHEAD_MAX_MS) {
         queue->due_ms = later(queue->due_ms, notice->due_ms);
     }
-    if (notice->urgent_due_ms <= wall_ms + DUE_AHEAD_MAX_MS) {
-        queue->urgent_due_ms = later(queue->urgent_due_ms, notice->urgent_due_ms);
-    }
     find_first(queue, wall_ms);
 }
 
@@ -507,9 +516,7 @@ void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms)
     }
     if (queue->due_ms > wall_ms + DUE_AHEAD_MAX_MS) { /* the clock has stepped back */
         queue->due_ms = wall_ms;
-        queue->urgent_due_ms = wall_ms;
         queue->own_due_ms = wall_ms;
-        queue->own_urgent_due_ms = wall_ms;
     }
     fade(queue, wall_ms);
     find_first(queue, wall_ms);

@@ -28,11 +28,11 @@ struct gv_fair_queue {
     const struct gv_queue_notice *ahead; /* borrowed: the best of those ahead of it; NULL: none */
     bool is_behind; /* `ahead` was set when the first was last found; it may be dropped since */
     uint32_t waiting[GV_PRIORITY_COUNT];
-    enum gv_hold_reason reason;     /* what the first at this node last waited for */
-    uint64_t due_ms, urgent_due_ms; /* as in a notice: the latest that any node has set */
-    /* As this node has last set them. Only these are told: a time that went back and forth between
+    enum gv_hold_reason reason; /* what the first at this node last waited for */
+    uint64_t due_ms;            /* as in a notice: the latest that any node has set */
+    /* As this node has last set it. Only this is told: a time that went back and forth between
      * nodes would grow by each trip. */
-    uint64_t own_due_ms, own_urgent_due_ms;
+    uint64_t own_due_ms;
     uint64_t busy_ms; /* when a request last waited at any node */
     /* Requests that this node has let go, and the time in which any waited; both fade. */
     double release_count, release_span_ms;
@@ -51,6 +51,12 @@ static inline bool gv_fair_queue_is_busy(const struct gv_fair_queue *queue)
 {
     return queue->first != NULL || queue->remote_waiting > 0;
 }
+
+/** Is the sender of a higher class than the first of all nodes, or has it had less service? */
+bool gv_fair_queue_is_outranked(const struct gv_fair_queue *queue, const struct gv_sender *sender);
+
+/** The requests that wait at all nodes. */
+double gv_fair_queue_length(const struct gv_fair_queue *queue);
 
 /** What the first of all nodes waits for; NONE: nobody waits. */
 enum gv_hold_reason gv_fair_queue_reason(const struct gv_fair_queue *queue);

@@ -4,6 +4,7 @@
 #include "grapevine/base/lock.h"
 #include "routing/admission/fair_queue.h"
 #include "routing/admission/places.h"
+#include <math.h>
 #include <stdatomic.h>
 #include <stdio.h>
 
@@ -164,6 +165,7 @@ struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
         return (struct gv_standing){.position = GV_POSITION_EXEMPT};
     }
     struct gv_standing standing = {.position = GV_POSITION_ALONE,
+                                   .is_preferred = request->sender.priority < GV_PRIORITY_DEFAULT,
                                    .yields_slots = yields_slots(&request->sender)};
     if (!has_any(queues)) {
         return standing;
@@ -175,9 +177,9 @@ struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
         bool is_first = queue->first == request && queue->ahead == NULL;
         standing.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;
         standing.first_reason = gv_fair_queue_reason(queue);
-        standing.waited_ms =
-            is_waiting && wall_ms > request->since_ms ? wall_ms - request->since_ms : 0;
-        standing.is_lasting = gv_fair_queue_longest_wait(queue, wall_ms) >= GV_QUEUE_LASTING_MS;
+        standing.queues = queues;
+        standing.is_preferred = gv_fair_queue_is_outranked(queue, &request->sender);
+        standing.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
         standing.credit_ms = is_first ? gv_fair_queue_credit(queue, wall_ms) : 0;
         /* One that needs only a slot may pass those that wait for something else. */
         bool may_pass = request->reason == GV_HOLD_SLOTS && standing.first_reason != GV_HOLD_SLOTS;
@@ -268,6 +270,26 @@ void gv_queues_charge(struct gv_queues *queues, const char *key, const struct gv
         gv_fair_queue_charge(queue, sender, tokens);
     }
     gv_mutex_unlock(&queues->lock);
+}
+
+double gv_queues_share(struct gv_queues *queues, const char *key, const struct gv_worker *worker)
+{
+    double own = 1;
+    double others = 0;
+    size_t cursor = 0;
+    gv_mutex_lock(&queues->lock);
+    for (const struct gv_fair_queue *queue; (queue = next_queue(queues, &cursor)) != NULL;) {
+        enum gv_pool pool = GV_POOL_REGULAR;
+        struct gv_slice model;
+        if (strcmp(queue->key, key) == 0) {
+            own = fmax(gv_fair_queue_length(queue), 1);
+        } else if (gv_key_split(gv_slice_text(queue->key), &pool, &model) == GV_OK &&
+                   pool == worker->pool && gv_worker_serves(worker, model)) {
+            others += gv_fair_queue_length(queue);
+        }
+    }
+    gv_mutex_unlock(&queues->lock);
+    return own / (own + others);
 }
 
 /* ---- the other nodes ---- */

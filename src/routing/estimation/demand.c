@@ -188,8 +188,11 @@ static struct reading read_worker(const struct gv_demand_sources *sources,
     if (gv_load_is_sized(sources->load, worker->index)) {
         reading.cache_bytes =
             (double)gv_tries_worker_capacity(sources->tries, worker->index) * options->block_bytes;
+        const struct gv_swapper swapper = {sources->tries, sources->load, options->block_bytes};
+        bool has_reuse = gv_swap_has_reuse(sources->load, worker->index);
         reading.horizon_ms =
-            gv_load_horizon_ms(sources->load, worker->index, reading.cache_bytes, false);
+            has_reuse ? 1000 * gv_window_of(&swapper, worker->index, sources->wall_ms).horizon_s
+                      : 0;
     }
     return reading;
 }

@@ -12,8 +12,6 @@
 /* A slow worker may get no request, so its samples are dropped this often. */
 #define SLOWNESS_MEMORY_MS 300000u
 
-#define REUSE_FADE 0.875 /* in one update */
-
 struct model {
     const char *name; /* borrowed from the view */
     struct gv_load_prompts prompts;
@@ -35,7 +33,6 @@ void gv_estimator_add(struct gv_load_prompts *sum, const struct gv_load_prompts 
     sum->cache_fill.bytes += more->cache_fill.bytes;
     sum->cache_fill.tokens += more->cache_fill.tokens;
     gv_service_add(&sum->service, &more->service);
-    gv_reuse_add(&sum->reuse, &more->reuse);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         sum->tiers[i].loaded_bytes += more->tiers[i].loaded_bytes;
         sum->tiers[i].loaded_us += more->tiers[i].loaded_us;
@@ -145,16 +142,6 @@ static enum gv_events_state events_state(const struct gv_load_prompts *sums)
     return state;
 }
 
-/* The nodes whose sums these are. Each is in one state, also if it does not listen. */
-static uint32_t node_count(const struct gv_load_prompts *sums)
-{
-    uint32_t count = 0;
-    for (int i = 0; i < GV_EVENTS_STATE_COUNT; i++) {
-        count += sums->listeners[i];
-    }
-    return count;
-}
-
 /* ---- all workers ---- */
 
 /* A slow worker may have been repaired after a restart or a drain, or just after some time. Each
@@ -253,7 +240,6 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     /* A smaller cache does not show a smaller memory: running requests may evict anything. */
     after->memory_bytes = (uint64_t)((double)device_tokens * after->bytes_per_token *
                                      fmax((double)after->trust_permille / GV_TRUST_FULL, 1));
-    after->is_size_open = sum.open_count >= node_count(sums);
     after->is_sized = !is_default && !after->is_uncached;
     uint32_t listeners = sums->listeners[GV_EVENTS_DECISIVE];
     gv_tries_set_capacity(options->tries, index, is_default ? 0 : capacity);
@@ -261,20 +247,6 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     gv_tries_set_tiers(options->tries, index,
                        listeners > 0 ? gv_tier_ends_heard(sums->tiers, blocks_per_token / listeners)
                                      : gv_tier_ends_told(device, host, capacity, engine.farthest));
-}
-
-/* The sums of other nodes arrive late, so a node fades its own only a little at a time. */
-static void fade_reuse(struct gv_estimator *estimator, const struct gv_reuse_sums *sums,
-                       struct gv_estimate *estimate)
-{
-    uint32_t index = estimate->worker->index;
-    double blocks = (double)sums->of[GV_REUSE_FRESH] + (double)sums->of[GV_REUSE_AGAIN];
-    double memory =
-        (double)gv_tries_worker_capacity(estimator->options.tries, index) * GV_REUSE_MEMORY;
-    if (blocks > memory) {
-        gv_load_fade_reuse(estimator->options.load, index, REUSE_FADE);
-        estimate->has_faded = true;
-    }
 }
 
 static void set_worker(struct gv_estimator *estimator, const struct gv_worker *worker,
@@ -286,11 +258,9 @@ static void set_worker(struct gv_estimator *estimator, const struct gv_worker *w
         .worker = worker,
         .before = gv_load_belief(options->load, worker->index),
         .after = {.bytes_per_token = bytes_per_token((double)model->bytes, (double)model->tokens),
-                  .reuse = gv_reuse_of(&model->reuse),
                   .events = events_state(&own)}};
     set_service(estimator, &own, model, &estimate);
     set_cache(estimator, &own, model, &estimate);
-    fade_reuse(estimator, &own.reuse, &estimate);
     gv_load_believe(options->load, worker->index, estimate.after);
     if (options->on_estimate != NULL) {
         options->on_estimate(options->owner, &estimate);

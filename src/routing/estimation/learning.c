@@ -7,6 +7,8 @@
  */
 #include "grapevine/routing/placement.h"
 
+#include "routing/admission/swapping.h"
+
 #define NEARLY_ALL 0.75
 /* A page of an engine that reports none, and the least step between recurrent states. Positions in
  * a prompt are not known better than this. */
@@ -293,5 +295,8 @@ uint32_t gv_placement_learn(const struct gv_placement *placement, const struct g
     uint32_t lost_count =
         reservation->leg == 0 ? learn_cache(placement, plan, reservation, answer) : 0;
     learn_speed(placement, plan, reservation, answer);
+    if (reservation->leg == 0) {
+        gv_swapping_answered(placement, plan, reservation, answer);
+    }
     return lost_count;
 }

@@ -59,6 +59,8 @@ static double delivery_rate(double bytes, double us, double iterations)
  * Each sample is a lower bound of the prefill speed, so the estimate is their maximum. The prompts
  * that were queued ahead were computed, too, and not before the queue was last empty. They count
  * as no longer than this one, which limits the error if they were cached or have been overtaken.
+ * A maximum keeps such an error for long, so they count only in the first samples, and only
+ * until a stream has found no queue.
  *
  * Only a request that found no queue lets the maximum decay. Any other may have waited for memory
  * or a slot, and so does not contradict what other nodes have measured.
@@ -70,7 +72,10 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
     double us = (double)(served->is_stream ? served->first_us : served->total_us);
     double iterations = served->is_stream ? 1 : (double)served->tokens;
     double sample = delivery_rate(own, us, iterations);
-    if (atomic_load_explicit(&cell->cache.rank_count, memory_order_relaxed) <= 1) {
+    bool is_lone = served->is_stream && served->queued_bytes == 0;
+    add(&cell->prefill_count, sample <= 0 ? 0 : is_lone ? GV_ENOUGH_ANSWERS : 1);
+    if (load_of(&cell->prefill_count) < GV_ENOUGH_ANSWERS &&
+        atomic_load_explicit(&cell->cache.rank_count, memory_order_relaxed) <= 1) {
         us += (double)served->backlog_ms * 1000;
         sample = fmax(sample, delivery_rate(own + ahead, us, iterations));
     }
@@ -148,25 +153,6 @@ void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint6
     add(&cell->cache_accuracy_count, 1);
 }
 
-void gv_load_note_reuse(struct gv_load_table *table, uint32_t worker,
-                        const struct gv_reuse_sums *sample)
-{
-    /* Loops that meet here may lose a sample. That is cheaper than four locked additions. */
-    _Atomic uint64_t *sums = cell_at(table, worker)->reuse;
-    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
-        atomic_store_explicit(&sums[i], load_of(&sums[i]) + sample->of[i], memory_order_relaxed);
-    }
-}
-
-void gv_load_fade_reuse(struct gv_load_table *table, uint32_t worker, double factor)
-{
-    _Atomic uint64_t *sums = cell_at(table, worker)->reuse;
-    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
-        atomic_store_explicit(&sums[i], (uint64_t)((double)load_of(&sums[i]) * factor),
-                              memory_order_relaxed);
-    }
-}
-
 /* Subtract what was read, so that a sample that a loop adds meanwhile stays. */
 static void reduce(struct cell *cell, int first, uint64_t divisor)
 {
@@ -210,9 +196,6 @@ struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t
     }
     for (int i = 0; i < GV_SERVICE_SUM_COUNT; i++) {
         prompts.service.of[i] = load_of(&sums[SUM_SERVICE + i]);
-    }
-    for (int i = 0; i < GV_REUSE_SUM_COUNT; i++) {
-        prompts.reuse.of[i] = load_of(&cell->reuse[i]);
     }
     return prompts;
 }

@@ -2,6 +2,7 @@
 #include "grapevine/routing/placement.h"
 
 #include "grapevine/base/assert.h"
+#include "routing/admission/swapping.h"
 #include "routing/placement/eligibility.h"
 #include "routing/placement/recording.h"
 
@@ -66,6 +67,7 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .asked = leg->asked,
         .asked_count = leg->asked_count,
         .answered_bytes = query->plan->answered_bytes,
+        .opening_bytes = query->plan->opening_bytes,
         .prompt_bytes = query->plan->text_bytes,
         .held = query->find_held != NULL
                     ? query->find_held(query->owner, placement->eligible, count)
@@ -126,6 +128,7 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
     reservation->uncached_bytes =
         gv_placement_uncached_bytes(query->plan, query->leg, &reservation->decision);
     reservation->has_load = true;
+    gv_swapping_decided(placement, &query->standing, &reservation->decision);
     gv_load_take(placement->load, worker, reservation->uncached_bytes);
     if (query->plan->stream && query->plan->leg_count == 1 && reservation->uncached_bytes > 0) {
         reservation->watched_bytes = reservation->uncached_bytes;
@@ -150,12 +153,15 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
                                                  .candidates = decision->candidates,
                                                  .candidate_room = decision->candidate_room},
                                     .wall_ms = query->wall_ms,
-                                    .waited_ms = query->standing.waited_ms,
+                                    .has_queue = query->standing.position > GV_POSITION_ALONE,
                                     .leg = query->leg};
         pick.result = decide(&healthy, decision);
         if (pick.result == GV_PICK_NO_WORKER && may_panic(&unhealthy, &pick.begins_panic)) {
             reservation->panics = true;
             pick.result = decide(&unhealthy, decision);
+        }
+        if (!query->dry && pick.result == GV_PICK_HELD) {
+            gv_swapping_decided(placement, &query->standing, decision);
         }
         if (pick.result != GV_PICK_PLACED) {
             return pick;
@@ -191,33 +197,11 @@ static void record(const struct gv_placement *placement, const struct gv_plan *p
     if (plan->records && leg->count > 0 && gv_policy_uses_trie(placement->policies[leg->pool]) &&
         !gv_load_is_cache_off(placement->load, reservation->decision.worker)) {
         gv_recording_begin(placement, leg, reservation);
+        if (routing_key.len > 0 && reservation->has_queue) {
+            entry = gv_swap_name_entry(hash_of(placement, routing_key));
+            (void)gv_recording_add(placement, reservation, leg->key, &entry, 1);
+        }
     }
-}
-
-/*
- * Count what the request uses again and what it adds. A prefix that was used more recently than the
- * rest is shared with other sessions, and says nothing about this one. An answer in the prompt
- * shows a history even if the worker has lost it; without that, thrashing would look like traffic
- * in which nothing returns.
- */
-static void note_reuse(const struct gv_placement *placement, const struct gv_plan *plan,
-                       const struct gv_reservation *reservation)
-{
-    const struct gv_tries_recall *recall = &reservation->recall;
-    uint32_t worker = reservation->decision.worker;
-    uint32_t count = plan->legs[reservation->leg].count;
-    uint64_t answered = plan->answered_bytes / placement->block_bytes;
-    uint32_t known =
-        answered > recall->upto ? (uint32_t)(answered < count ? answered : count) : recall->upto;
-    bool is_found = recall->upto > 0 && 2 * (uint64_t)recall->upto >= known;
-    uint32_t arrived = gv_tries_now(placement->tries, reservation->wall_ms) -
-                       (uint32_t)(reservation->waited_ms / 1000);
-    uint64_t age_ms = arrived > recall->stamp ? (arrived - recall->stamp) * UINT64_C(1000) : 500;
-    bool is_shared = answered == 0 && recall->newer == 0; /* the worker's latest prompt had it */
-    uint32_t again = known - (is_found && !is_shared ? recall->from : recall->upto);
-    struct gv_reuse_sums sample =
-        gv_reuse_sample(count - known, again, is_found ? again : 0, age_ms);
-    gv_load_note_reuse(placement->load, worker, &sample);
 }
 
 /* The KV memory that the request will hold: its prompt and the answer to come, less the prefix that
@@ -237,14 +221,17 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
 {
     GV_ASSERT(reservation->has_load && worker->index == reservation->decision.worker);
     const struct gv_plan_leg *leg = &plan->legs[reservation->leg];
-    if (plan->records && leg->count > 0) {
+    const struct gv_residence *history = &reservation->decision.hold.history;
+    if (plan->records && history->recall.upto > 0 && history->worker == worker->index) {
+        reservation->recall = history->recall;
+    } else if (plan->records && leg->count > 0) {
         (void)gv_tries_recall(placement->tries, leg->key, leg->chain, leg->count, worker->index,
                               &reservation->recall);
-        note_reuse(placement, plan, reservation);
     }
     if (reservation->kv_bytes == 0) { /* the decode leg of a pair may be recorded twice */
         reservation->kv_bytes = kv_bytes_of(placement, plan, reservation);
         gv_load_add_kv_bytes(placement->load, worker->index, (int64_t)reservation->kv_bytes);
+        gv_swapping_sent(placement, plan, reservation);
     }
     reservation->is_unrecorded =
         worker->model_count == 0 && !gv_tries_has_key(placement->tries, leg->key);
@@ -311,6 +298,7 @@ struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
         reservation->has_load = false;
         gv_load_add_kv_bytes(placement->load, reservation->decision.worker,
                              -(int64_t)reservation->kv_bytes);
+        gv_swapping_ended(placement, reservation);
         gv_load_give(placement->load, reservation->decision.worker, reservation->uncached_bytes);
     }
     return gv_placement_report(placement, reservation, outcome, now_ms);

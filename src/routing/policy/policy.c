@@ -6,7 +6,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
-#include "routing/admission/working_set.h"
+#include "routing/admission/judge.h"
 #include "routing/policy/facts.h"
 
 #define POLICY_ROW(name) &gv_policy_##name,
@@ -193,21 +193,13 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
     return place;
 }
 
-/* Choose, and let admission judge the choice. A policy that does not seek cache hits has other
- * reasons for its worker, so the request waits for that one. */
+/* Choose, and let admission judge the choice. */
 static uint32_t choose_admitted(struct gv_policy *policy, const struct gv_policy_request *request,
                                 struct gv_facts_memory *memory, enum gv_rule *rule,
                                 struct gv_hold *hold)
 {
     uint32_t place = choose(policy, request, memory, rule);
-    if (place == GV_POLICY_NONE || request->standing.position == GV_POSITION_EXEMPT) {
-        return place;
-    }
-    if (gv_working_set_discount(policy, request, &memory->all, place) && policy->row->seeks_cache) {
-        place = choose(policy, request, memory, rule);
-    }
-    if (gv_working_set_judge(policy, request, &memory->all, place, policy->row->seeks_cache,
-                             hold)) {
+    if (place != GV_POLICY_NONE && gv_swap_judge(policy, request, &memory->all, place, hold)) {
         place = choose(policy, request, memory, rule);
     }
     return place;

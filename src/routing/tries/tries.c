@@ -158,21 +158,43 @@ uint32_t gv_tries_now(struct gv_tries *tries, uint64_t wall_ms)
     return hybrid_now(tries, wall_ms);
 }
 
-uint64_t gv_tries_blocks_within(struct gv_tries *tries, const char *key, uint32_t worker,
-                                uint32_t span_ms, uint64_t wall_ms)
+bool gv_tries_is_stale(struct gv_tries *tries, uint32_t stamp, uint64_t wall_ms)
 {
-    struct gv_keyed_trie *keyed = gv_tries_find(tries, key);
-    uint32_t now = hybrid_now(tries, wall_ms);
-    uint32_t span_s = (span_ms + 500) / 1000 + 1; /* with the present second, half gone */
+    return hybrid_now(tries, wall_ms) > stamp + tries->limits.touch_interval_s;
+}
+
+static uint64_t blocks_since(struct gv_keyed_trie *keyed, uint32_t worker, uint32_t stamp)
+{
     if (keyed == NULL) {
         return 0;
     }
     gv_rwlock_read(&keyed->lock);
     const struct gv_watermark *row =
         gv_watermarks_find(gv_trie_watermarks(gv_keyed_trie_get(keyed)), worker);
-    uint64_t blocks = row != NULL ? gv_watermark_newer(row, now > span_s ? now - span_s : 0) : 0;
+    uint64_t blocks = row != NULL ? gv_watermark_newer(row, stamp > 0 ? stamp - 1 : 0) : 0;
     gv_rwlock_unlock(&keyed->lock);
     return blocks;
+}
+
+uint64_t gv_tries_blocks_since(struct gv_tries *tries, const char *key, uint32_t worker,
+                               uint32_t stamp)
+{
+    if (key != NULL) {
+        return blocks_since(gv_tries_find(tries, key), worker, stamp);
+    }
+    uint64_t blocks = 0;
+    for (uint32_t i = 0; i < gv_tries_trie_count(tries); i++) {
+        blocks += blocks_since(gv_tries_at(tries, i), worker, stamp);
+    }
+    return blocks;
+}
+
+uint64_t gv_tries_blocks_within(struct gv_tries *tries, const char *key, uint32_t worker,
+                                uint32_t span_ms, uint64_t wall_ms)
+{
+    uint32_t now = hybrid_now(tries, wall_ms);
+    uint32_t span_s = (span_ms + 500) / 1000;
+    return gv_tries_blocks_since(tries, key, worker, now > span_s ? now - span_s : 0);
 }
 
 bool gv_tries_recall(struct gv_tries *tries, const char *key, const uint64_t *chain,

@@ -151,6 +151,9 @@ void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_
     atomic_store_explicit(&cell->heard_tokens, report->used_tokens, memory_order_relaxed);
     atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
     update_slots(line, cell, report);
+    atomic_store_explicit(&cell->swap.cached_tokens, report->cached_tokens, memory_order_relaxed);
+    atomic_store_explicit(&cell->swap.queried_tokens, report->queried_tokens, memory_order_relaxed);
+    atomic_store_explicit(&cell->swap.reviewed_at, 0, memory_order_relaxed);
 }
 
 uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker)
@@ -212,10 +215,7 @@ void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_loa
                           memory_order_relaxed);
     atomic_store_explicit(&cell->is_uncached, belief.is_uncached, memory_order_relaxed);
     atomic_store_explicit(&cell->is_unsized, belief.is_unsized, memory_order_relaxed);
-    atomic_store_explicit(&cell->is_size_open, belief.is_size_open, memory_order_relaxed);
     atomic_store_explicit(&cell->is_sized, belief.is_sized, memory_order_relaxed);
-    atomic_store_explicit(&cell->period_ms, belief.reuse.period_ms, memory_order_relaxed);
-    atomic_store_explicit(&cell->odds, belief.reuse.odds, memory_order_relaxed);
     atomic_store_explicit(&cell->events, (uint8_t)belief.events, memory_order_relaxed);
     for (int i = 0; i < GV_TIER_COUNT; i++) {
         atomic_store_explicit(&cell->tier_costs[i], belief.tier_costs[i], memory_order_relaxed);
@@ -240,28 +240,24 @@ static struct gv_service_time service_of(const struct gv_load_table *table, uint
     };
 }
 
-static struct gv_reuse reuse_of(const struct gv_load_table *table, uint32_t worker)
+double gv_load_prefill_speed(struct gv_load_table *table, uint32_t worker)
 {
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    const struct cell *cell = &table->cells[worker];
-    return (struct gv_reuse){atomic_load_explicit(&cell->period_ms, memory_order_relaxed),
-                             atomic_load_explicit(&cell->odds, memory_order_relaxed)};
-}
-
-uint32_t gv_load_horizon_ms(struct gv_load_table *table, uint32_t worker, double capacity_bytes,
-                            bool has_queue)
-{
-    struct gv_reuse reuse = reuse_of(table, worker);
-    double speed = service_of(table, worker).prefill_bytes_per_ms;
-    if (reuse.period_ms == 0 || speed <= 0 || capacity_bytes <= 0) {
-        return 0;
-    }
+    double speed =
+        atomic_load_explicit(&line_at(table, worker)->prefill_speed, memory_order_relaxed);
     uint32_t ranks =
         atomic_load_explicit(&cell_at(table, worker)->cache.rank_count, memory_order_relaxed);
-    struct gv_load load = gv_load_get(table, worker);
-    return gv_reuse_horizon_ms(reuse, capacity_bytes / speed / (ranks > 1 ? ranks : 1),
-                               (double)(load.own_kv_bytes + load.remote_kv_bytes) / capacity_bytes,
-                               has_queue);
+    return (speed > 0 ? speed : GV_PREFILL_USUAL) * (ranks > 1 ? ranks : 1);
+}
+
+bool gv_load_is_uncached(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    return atomic_load_explicit(&table->cells[worker].is_uncached, memory_order_relaxed);
+}
+
+struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t worker)
+{
+    return &cell_at(table, worker)->swap;
 }
 
 bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker)
@@ -278,12 +274,6 @@ double gv_load_bytes_per_token(const struct gv_load_table *table, uint32_t worke
     return bytes > 0 ? bytes : GV_LOAD_BYTES_PER_TOKEN;
 }
 
-bool gv_load_is_size_open(const struct gv_load_table *table, uint32_t worker)
-{
-    GV_ASSERT(worker < GV_WORKERS_MAX);
-    return atomic_load_explicit(&table->cells[worker].is_size_open, memory_order_relaxed);
-}
-
 struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker)
 {
     GV_ASSERT(worker < GV_WORKERS_MAX);
@@ -293,8 +283,6 @@ struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t
     struct gv_load_belief belief = {
         .service = service.prefill_bytes_per_ms > 0 ? service : usual_service(),
         .slowness = slowness > 0 ? slowness : 1,
-        .reuse = reuse_of(table, worker),
-        .is_size_open = gv_load_is_size_open(table, worker),
         .is_sized = gv_load_is_sized(table, worker),
         .memory_bytes = load_of(&table->margins[worker].memory_bytes),
         .bytes_per_token = gv_load_bytes_per_token(table, worker),
@@ -406,6 +394,11 @@ bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind
         known = atomic_fetch_or_explicit(&cell->reporting, bit, memory_order_relaxed) | bit;
     }
     return (known & bit) != 0;
+}
+
+bool gv_load_has_reported(struct gv_load_table *table, uint32_t worker)
+{
+    return atomic_load_explicit(&cell_at(table, worker)->reporting, memory_order_relaxed) != 0;
 }
 
 void gv_load_suspect(struct gv_load_table *table, uint32_t worker)

@@ -56,23 +56,22 @@ struct cell {
     _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
     _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
     _Atomic uint32_t slots; /* 0: unknown */
-    _Atomic uint32_t period_ms;
-    _Atomic float odds;
-    _Atomic bool is_uncached, is_unsized, is_sized, is_size_open;
+    _Atomic bool is_uncached, is_unsized, is_sized;
     _Atomic uint8_t events; /* enum gv_events_state */
     _Atomic bool is_suspect;
     _Atomic uint32_t reporting; /* one bit per kind of request */
     _Atomic double tier_costs[GV_TIER_COUNT];
     /* Sums over completed requests. */
     _Atomic uint64_t sums[SUM_COUNT];
-    _Atomic uint64_t answer_count; /* since they were last halved */
-    _Atomic double peak_prefill;   /* bytes per ms, by this node's samples; 0: there are none */
-    _Atomic double mean_prefill;   /* the same of all nodes */
-    _Atomic uint64_t empty_at_ms;  /* when no prompt was last seen queued */
-    _Atomic uint64_t reuse[GV_REUSE_SUM_COUNT];
+    _Atomic uint64_t answer_count;  /* since they were last halved */
+    _Atomic double peak_prefill;    /* bytes per ms, by this node's samples; 0: there are none */
+    _Atomic double mean_prefill;    /* the same of all nodes */
+    _Atomic uint64_t prefill_count; /* of this node's samples; see record_prefill() */
+    _Atomic uint64_t empty_at_ms;   /* when no prompt was last seen queued */
     _Atomic uint64_t cache_accuracy_count;
     _Atomic uint64_t cache_accuracy_predicted;
     _Atomic uint64_t cache_accuracy_reported;
+    struct gv_swap_state swap;
     struct gv_engine_cache cache;
 };
 

@@ -88,11 +88,12 @@ WORKER: Members = {
 WORKING_SET: Members = {
     "working_set_blocks": Maybe(
         integer(
-            """What the worker was given within the horizon or, if that is more, what its requests hold. This and the
+            """What runs at the worker or has ended within the horizon, without suspended sessions. This and the
             next two are absent while the size of its cache is unknown."""
         )
     ),
     "working_set_share": Maybe(number("The working set as a share of the cache.")),
+    "working_set_limit_share": Maybe(number("The share of the cache above which sessions are suspended.")),
     "horizon_ms": Maybe(integer("For how long a prefix is worth keeping; 0 if most prompts never return.")),
 }
 

@@ -22,6 +22,12 @@ void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker
     received->bytes[about] = load->bytes;
     received->watched_bytes[about] = load->watched_bytes;
     received->kv_bytes[about] = load->kv_bytes;
+    const struct gv_swapper swapper = gv_placement_swapper(&router->placement);
+    struct gv_swap_record record = {.window = load->admission.window,
+                                    .correction = load->admission.correction};
+    memcpy(record.traffic, load->admission.traffic, sizeof record.traffic);
+    gv_swap_hear(&swapper, worker, &record, &received->admissions[about],
+                 world_now(grapevine->world, node).wall_ms);
     uint32_t count = 0;
     uint64_t bytes = 0, watched_bytes = 0, kv_bytes = 0;
     for (uint32_t i = 0; i < LAB_ROUTERS_MAX; i++) {
@@ -84,25 +90,32 @@ static void publish_loads(struct grapevine *grapevine, uint32_t number)
     struct world_node *node = &grapevine->world->nodes[number];
     bool is_heard =
         grapevine->context.contender->routers > 1 && !grapevine->context.options->no_load_sync;
-    bool has_news = router->any_changed && is_heard;
+    const struct gv_swapper swapper = gv_placement_swapper(&router->placement);
+    bool has_news = false;
     router->any_changed = false;
-    if (!has_news) {
-        return;
-    }
+    uint64_t wall_ms = world_now(grapevine->world, number).wall_ms;
     for (uint32_t i = 0; i < grapevine->context.engine_count; i++) {
-        if (!router->changed[i]) {
+        struct gv_swap_record *swap = &router->swaps[i];
+        bool has_changed = gv_swap_review(&swapper, i, wall_ms, swap) || router->changed[i];
+        if (!has_changed || !is_heard) {
             continue;
         }
+        has_news = true;
         router->changed[i] = false;
         struct gv_load load = gv_load_get(router->placement.load, i);
-        struct gv_gossip_load record = {.worker = gv_slice_text(world_worker_url(i)),
-                                        .count = load.own_count,
-                                        .bytes = load.own_bytes,
-                                        .watched_bytes = load.own_watched_bytes,
-                                        .kv_bytes = load.own_kv_bytes};
+        struct gv_gossip_load record = {
+            .worker = gv_slice_text(world_worker_url(i)),
+            .count = load.own_count,
+            .bytes = load.own_bytes,
+            .watched_bytes = load.own_watched_bytes,
+            .kv_bytes = load.own_kv_bytes,
+            .admission = {.window = swap->window, .correction = swap->correction}};
+        memcpy(record.admission.traffic, swap->traffic, sizeof swap->traffic);
         gv_gossip_set_load(node->engine, &record, world_now(grapevine->world, number));
     }
-    world_settle(grapevine->world, number);
+    if (has_news) {
+        world_settle(grapevine->world, number);
+    }
 }
 
 /* A node that finds many dead entries goes on until it has freed them all. That changes nothing but

@@ -31,6 +31,7 @@
 struct received {
     uint32_t count[LAB_ROUTERS_MAX];
     uint64_t bytes[LAB_ROUTERS_MAX], watched_bytes[LAB_ROUTERS_MAX], kv_bytes[LAB_ROUTERS_MAX];
+    struct gv_swap_record admissions[LAB_ROUTERS_MAX];
 };
 
 /* What a router keeps of a request. */
@@ -59,7 +60,8 @@ struct router_node {
     struct received received[LAB_ENGINES_MAX];
     bool changed[LAB_ENGINES_MAX]; /* own load since the last publish_loads() */
     bool any_changed;
-    uint64_t sweep_at_ms; /* of its wall clock */
+    struct gv_swap_record swaps[LAB_ENGINES_MAX]; /* of the last publish_loads() */
+    uint64_t sweep_at_ms;                         /* of its wall clock */
 };
 
 struct grapevine {

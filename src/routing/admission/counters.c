@@ -1,0 +1,67 @@
+/*
+ * counters.c - misses by an engine's counters, for engines whose answers tell no cached tokens.
+ *
+ * Between two polls, the engine should have computed what the nodes expected it to, and what was
+ * still queued at the first poll. If it has computed clearly more, it has missed histories.
+ */
+#include "routing/admission/window.h"
+
+#include <math.h>
+#include <string.h>
+
+/* The nodes count bytes and the engine tokens, so it may compute so many times what they expect. */
+#define TOLERANCE 1.25
+
+/* Beyond that, it has missed if it has computed this share of the histories. */
+#define LOST_SHARE 0.05
+
+static void judge_interval(const struct gv_swapper *swapper, uint32_t worker,
+                           const struct gv_swap_poll *from, const struct gv_swap_poll *to)
+{
+    double blocks_per_token = gv_load_bytes_per_token(swapper->load, worker) / swapper->block_bytes;
+    double queried = ((double)to->queried_tokens - (double)from->queried_tokens) * blocks_per_token;
+    double cached = ((double)to->cached_tokens - (double)from->cached_tokens) * blocks_per_token;
+    double sent = (double)(to->traffic[GV_TRAFFIC_SENT] - from->traffic[GV_TRAFFIC_SENT]);
+    double reused = (double)(to->traffic[GV_TRAFFIC_REUSED] - from->traffic[GV_TRAFFIC_REUSED]);
+    double expected = (double)(to->traffic[GV_TRAFFIC_COMPUTED] -
+                               from->traffic[GV_TRAFFIC_COMPUTED] + from->queued_blocks);
+    /* The engine may have other clients, of whose prompts nothing is expected. */
+    double foreign = fmax(queried - sent, 0);
+    double excess = queried - cached - foreign - TOLERANCE * expected;
+    struct gv_working_set set = gv_working_set_of(swapper, NULL, worker, to->wall_ms);
+    struct gv_window_sample sample = {.worker = worker,
+                                      .pressure_blocks =
+                                          set.blocks < set.limit ? set.blocks : set.limit,
+                                      .since_stamp = gv_stamp_from_wall_ms(from->wall_ms),
+                                      .is_hit = excess <= LOST_SHARE * reused};
+    /* An engine that has never had a hit may cache nothing, and no limit would change that. */
+    if (reused > 0 && to->cached_tokens > 0) {
+        gv_window_note(swapper, &sample, to->wall_ms);
+    }
+}
+
+void gv_window_read_counters(const struct gv_swapper *swapper, uint32_t worker,
+                             const uint64_t traffic[GV_TRAFFIC_COUNT], uint64_t wall_ms)
+{
+    struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    struct gv_swap_poll poll = {
+        .queried_tokens = atomic_load_explicit(&state->queried_tokens, memory_order_relaxed),
+        .cached_tokens = atomic_load_explicit(&state->cached_tokens, memory_order_relaxed),
+        .wall_ms = wall_ms};
+    const struct gv_swap_poll *last = &state->poll;
+    if (poll.queried_tokens == last->queried_tokens) {
+        return;
+    }
+    struct gv_load load = gv_load_get(swapper->load, worker);
+    poll.queued_blocks = (load.own_bytes + load.remote_bytes) / swapper->block_bytes;
+    memcpy(poll.traffic, traffic, sizeof poll.traffic);
+    /* The misses fall when the engine restarts, and the counters are 0 while another node polls it.
+     */
+    if (last->queried_tokens > 0 && poll.queried_tokens > 0 &&
+        poll.queried_tokens - poll.cached_tokens >= last->queried_tokens - last->cached_tokens &&
+        !gv_load_has_reported(swapper->load, worker) &&
+        gv_engine_cache_told(gv_load_cache(swapper->load, worker)).rank_count <= 1) {
+        judge_interval(swapper, worker, last, &poll);
+    }
+    state->poll = poll;
+}

@@ -1,0 +1,136 @@
+/* swapping.c - see swapping.h. */
+#include "routing/admission/swapping.h"
+
+/* An engine has hit a history if it had this share of it. */
+#define HIT_SHARE 0.5
+
+static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
+{
+    if (blocks > 0) {
+        atomic_fetch_add_explicit(&state->own_traffic[kind], blocks, memory_order_relaxed);
+    }
+}
+
+void gv_swapping_decided(const struct gv_placement *placement, const struct gv_standing *standing,
+                         const struct gv_decision *decision)
+{
+    const struct gv_swapper swapper = gv_placement_swapper(placement);
+    const struct gv_hold *hold = &decision->hold;
+    const struct gv_residence *history = &hold->history;
+    bool is_out = hold->reason == GV_HOLD_NONE ? decision->worker != history->worker
+                                               : hold->reason != GV_HOLD_SLOTS;
+    if (history->is_counted && is_out != standing->is_suspended) {
+        int64_t blocks = history->blocks;
+        gv_working_set_exclude(&swapper, history->worker, history->recall.stamp,
+                               is_out ? blocks : -blocks);
+        /* Otherwise the suspensions that end a thrashing would look like traffic that never
+         * returns. */
+        add_traffic(gv_load_swap_state(placement->load, history->worker), GV_TRAFFIC_REUSED,
+                    hold->reason != GV_HOLD_NONE ? history->blocks : 0);
+    }
+}
+
+static bool expects_history(const struct gv_decision *decision)
+{
+    return decision->hold.history.is_expected && decision->hold.history.worker == decision->worker;
+}
+
+/* What the engine's counters are held against. */
+static uint64_t surely_cached_blocks(const struct gv_plan *plan, const struct gv_decision *decision,
+                                     uint32_t block_bytes)
+{
+    const struct gv_residence *history = &decision->hold.history;
+    if (plan->skips_cache || plan->ends_round) {
+        return 0;
+    }
+    if (history->blocks == 0 || history->worker != decision->worker) {
+        return decision->held_bytes / block_bytes;
+    }
+    return history->is_expected && history->is_counted ? history->recall.upto
+                                                       : history->recall.from;
+}
+
+void gv_swapping_sent(const struct gv_placement *placement, const struct gv_plan *plan,
+                      struct gv_reservation *reservation)
+{
+    const struct gv_swapper swapper = gv_placement_swapper(placement);
+    const struct gv_decision *decision = &reservation->decision;
+    const struct gv_residence *history = &decision->hold.history;
+    struct gv_swap_state *state = gv_load_swap_state(placement->load, decision->worker);
+    uint64_t blocks = plan->text_bytes / placement->block_bytes;
+    uint64_t cached = surely_cached_blocks(plan, decision, placement->block_bytes);
+    add_traffic(state, GV_TRAFFIC_SENT, blocks);
+    add_traffic(state, GV_TRAFFIC_COMPUTED, blocks > cached ? blocks - cached : 0);
+    add_traffic(state, GV_TRAFFIC_REUSED, expects_history(decision) ? history->blocks : 0);
+    reservation->sent_stamp = gv_tries_now(placement->tries, reservation->wall_ms);
+    gv_working_set_exclude(&swapper, decision->worker, reservation->sent_stamp,
+                           (int64_t)(reservation->kv_bytes / placement->block_bytes));
+}
+
+void gv_swapping_ended(const struct gv_placement *placement,
+                       const struct gv_reservation *reservation)
+{
+    const struct gv_swapper swapper = gv_placement_swapper(placement);
+    gv_working_set_exclude(&swapper, reservation->decision.worker, reservation->sent_stamp,
+                           -(int64_t)(reservation->kv_bytes / placement->block_bytes));
+}
+
+/*
+ * Would the engine have had the history, had it evicted nothing? Not if the request asks it to
+ * compute everything, a template may render the history anew, or another rank may have got it. Only
+ * full attention resumes in the middle of an earlier prompt, and no engine within a page.
+ */
+static bool could_hit(const struct gv_placement *placement, const struct gv_plan *plan,
+                      const struct gv_reservation *reservation, double tokens_per_block)
+{
+    const struct gv_residence *history = &reservation->decision.hold.history;
+    struct gv_cache_told told =
+        gv_engine_cache_told(gv_load_cache(placement->load, history->worker));
+    const struct gv_plan_leg *leg = &plan->legs[0];
+    bool is_whole =
+        history->recall.upto + 1 >= (leg->asked_count > 0 ? leg->asked_count : leg->count);
+    return !plan->skips_cache && !plan->ends_round && told.rank_count <= 1 &&
+           (is_whole || told.has_full_attention) &&
+           (1 - HIT_SHARE) * history->blocks * tokens_per_block >
+               told.block_tokens + tokens_per_block;
+}
+
+void gv_swapping_answered(const struct gv_placement *placement, const struct gv_plan *plan,
+                          const struct gv_reservation *reservation,
+                          const struct gv_placement_answer *answer)
+{
+    const struct gv_swapper swapper = gv_placement_swapper(placement);
+    const struct gv_residence *history = &reservation->decision.hold.history;
+    const struct gv_plan_leg *leg = &plan->legs[0];
+    uint32_t worker = reservation->decision.worker;
+    uint64_t wall_ms = reservation->wall_ms + (answer->is_timed ? answer->total_us / 1000 : 0);
+    uint32_t emptied_at = gv_tries_emptied_at(placement->tries, worker);
+    if (!reservation->recorded.is_in_trie || reservation->recorded.emptied_at != emptied_at) {
+        return;
+    }
+    struct gv_operation operation;
+    if (plan->leg_count == 1 &&
+        gv_tries_is_stale(placement->tries, reservation->sent_stamp, wall_ms) &&
+        gv_tries_record(placement->tries, leg->key, leg->chain, leg->count, worker, wall_ms,
+                        &operation)) {
+        placement->publish(placement->owner, &operation);
+    }
+    if (!expects_history(&reservation->decision) || answer->prompt_tokens == 0 ||
+        !gv_load_reports(placement->load, worker, plan->kind, answer->has_cached)) {
+        return;
+    }
+    double tokens_per_block =
+        (double)answer->prompt_tokens * placement->block_bytes / (double)plan->text_bytes;
+    double least = (history->recall.from + HIT_SHARE * history->blocks) * tokens_per_block;
+    struct gv_window_sample sample = {.worker = worker,
+                                      .pressure_blocks = history->pressure_blocks,
+                                      .since_stamp = history->recall.stamp,
+                                      .is_hit = (double)answer->cached_tokens >= least};
+    /* A history that lay beyond the limit was only worth a try. */
+    bool was_a_try = !history->is_counted &&
+                     history->pressure_blocks > gv_window_of(&swapper, worker, wall_ms).limit;
+    if (sample.is_hit ||
+        (!was_a_try && could_hit(placement, plan, reservation, tokens_per_block))) {
+        gv_window_note(&swapper, &sample, wall_ms);
+    }
+}

@@ -1,0 +1,145 @@
+/*
+ * window.c - the limit of a working set; see admission.h.
+ *
+ * A sample sets the limit relative to the pressure under which its request was sent, and not to the
+ * present limit. So the requests that were under way together have the effect of one, at whichever
+ * nodes they end, and a limit that is never reached does not rise.
+ *
+ * The stamp of the last fall and the limit are one number, of which the highest holds. That makes
+ * the window a CRDT: a later fall replaces everything before it, and between falls it only rises.
+ */
+#include "routing/admission/window.h"
+
+#include <math.h>
+
+/* The window falls to this share below the pressure of a miss, and rises at most this share above
+ * that of a hit. It starts as if the size of the cache had caused a miss. */
+#define STEP 0.03
+/* A miss costs as much as several turns, so after a fall the rise starts at nothing. It grows by
+ * this share with each horizon that passes without another one. */
+#define RISE_PER_HORIZON 0.001
+/* Engines also miss for reasons that no limit would mend. So a single miss counts only under a
+ * pressure of at least this share of the cache. Where answers have shown the size of the cache, the
+ * window never falls below that share. */
+#define PLAUSIBLE_SHARE 0.75
+/* So many misses in a row are thrashing. They show that the cache is no larger than their pressure,
+ * until a hit shows more, and the window falls by a larger step. */
+#define MISSES_IN_A_ROW 3u
+#define THRASHING_STEP  0.15
+/* Of the time in which the engine computes as much as the limit. */
+#define HORIZON_SHARE 0.5
+
+#define HORIZON_MAX_S 86400.0
+#define AHEAD_MAX_S   60u /* a fall that lies further in the future comes from a wrong clock */
+
+static uint32_t fell_at(uint64_t window)
+{
+    return (uint32_t)(window >> 32);
+}
+
+static uint64_t window_of(uint32_t stamp, double limit)
+{
+    return (uint64_t)stamp << 32 | (uint64_t)fmin(fmax(limit, 1), UINT32_MAX);
+}
+
+/* What was learnt before the engine last lost its cache is void: the loss caused those misses, and
+ * the engine may have come back with another size. */
+static uint64_t current_window(const struct gv_swapper *swapper, uint32_t worker)
+{
+    uint64_t window = atomic_load_explicit(&gv_load_swap_state(swapper->load, worker)->window,
+                                           memory_order_relaxed);
+    uint64_t start =
+        window_of(gv_tries_emptied_at(swapper->tries, worker),
+                  (1 - STEP) * (double)gv_tries_worker_capacity(swapper->tries, worker));
+    return window > start ? window : start;
+}
+
+struct gv_working_set gv_window_of(const struct gv_swapper *swapper, uint32_t worker,
+                                   uint64_t wall_ms)
+{
+    struct gv_working_set set = {.limit = current_window(swapper, worker) & UINT32_MAX};
+    double fill_ms =
+        (double)set.limit * swapper->block_bytes / gv_load_prefill_speed(swapper->load, worker);
+    uint32_t now = gv_tries_now(swapper->tries, wall_ms);
+    set.horizon_s = (uint32_t)fmin(HORIZON_SHARE * fill_ms / 1000 + 0.5, HORIZON_MAX_S);
+    set.oldest_stamp = now > set.horizon_s ? now - set.horizon_s : 0;
+    return set;
+}
+
+void gv_window_merge(const struct gv_swapper *swapper, uint32_t worker, uint64_t window,
+                     uint64_t wall_ms)
+{
+    struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
+    uint32_t latest = gv_tries_now(swapper->tries, wall_ms) + AHEAD_MAX_S;
+    uint64_t known = atomic_load_explicit(&state->window, memory_order_relaxed);
+    bool is_sane = fell_at(window) <= latest && (window & UINT32_MAX) > 0;
+    while (is_sane && (window > known || fell_at(known) > latest)) {
+        if (atomic_compare_exchange_weak_explicit(&state->window, &known, window,
+                                                  memory_order_relaxed, memory_order_relaxed)) {
+            atomic_store_explicit(&state->reviewed_at, 0, memory_order_relaxed);
+            return;
+        }
+    }
+}
+
+/* Before the first fall the window rises by whole steps, as in TCP's slow start. */
+static void note_hit(const struct gv_swapper *swapper, const struct gv_window_sample *sample,
+                     uint64_t wall_ms)
+{
+    struct gv_swap_state *state = gv_load_swap_state(swapper->load, sample->worker);
+    uint64_t window = current_window(swapper, sample->worker);
+    uint64_t limit = window & UINT32_MAX;
+    uint64_t overrun = atomic_load_explicit(&state->overrun_blocks, memory_order_relaxed);
+    atomic_store_explicit(&state->miss_count, 0, memory_order_relaxed);
+    if (overrun > 0 && overrun < sample->pressure_blocks) {
+        atomic_store_explicit(&state->overrun_blocks, sample->pressure_blocks,
+                              memory_order_relaxed);
+    }
+    double pressure = fmin((double)sample->pressure_blocks, (double)limit);
+    if (sample->since_stamp <= fell_at(window) || pressure * (1 + STEP) <= (double)limit) {
+        return;
+    }
+    double rise = STEP;
+    if (fell_at(window) > gv_tries_emptied_at(swapper->tries, sample->worker)) {
+        double horizon_s = fmax(gv_window_of(swapper, sample->worker, wall_ms).horizon_s, 1);
+        rise = fmin(RISE_PER_HORIZON * (sample->since_stamp - fell_at(window)) / horizon_s, STEP);
+    }
+    uint64_t wider = window_of(fell_at(window), pressure * (1 + rise));
+    if (wider > window) {
+        gv_window_merge(swapper, sample->worker, wider, wall_ms);
+    }
+}
+
+static void note_miss(const struct gv_swapper *swapper, const struct gv_window_sample *sample,
+                      uint64_t wall_ms)
+{
+    struct gv_swap_state *state = gv_load_swap_state(swapper->load, sample->worker);
+    uint64_t window = current_window(swapper, sample->worker);
+    uint64_t capacity = gv_tries_worker_capacity(swapper->tries, sample->worker);
+    uint32_t count = atomic_fetch_add_explicit(&state->miss_count, 1, memory_order_relaxed) + 1;
+    bool thrashes = count >= MISSES_IN_A_ROW;
+    if (thrashes) {
+        atomic_store_explicit(&state->overrun_blocks, sample->pressure_blocks,
+                              memory_order_relaxed);
+    }
+    uint64_t overrun = atomic_load_explicit(&state->overrun_blocks, memory_order_relaxed);
+    double size = (double)(overrun > 0 && overrun < capacity ? overrun : capacity);
+    double pressure = (double)sample->pressure_blocks;
+    double lower = pressure * (1 - (thrashes ? THRASHING_STEP : STEP));
+    /* The estimate of the size tells eviction from other causes by the stack distances of many
+     * answers. Without this floor, an engine that often misses would be left with one session. */
+    if (gv_load_has_reported(swapper->load, sample->worker)) {
+        lower = fmax(lower, PLAUSIBLE_SHARE * (double)capacity);
+    }
+    if (pressure >= PLAUSIBLE_SHARE * size && window_of(fell_at(window), lower) < window) {
+        uint32_t now = gv_tries_now(swapper->tries, wall_ms);
+        now = now > fell_at(window) ? now : fell_at(window) + 1;
+        gv_window_merge(swapper, sample->worker, window_of(now, lower), wall_ms);
+    }
+}
+
+void gv_window_note(const struct gv_swapper *swapper, const struct gv_window_sample *sample,
+                    uint64_t wall_ms)
+{
+    (sample->is_hit ? note_hit : note_miss)(swapper, sample, wall_ms);
+}
