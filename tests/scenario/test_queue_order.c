@@ -217,11 +217,9 @@ static void credit_grows_with_time_while_several_nodes_wait(void)
 {
     begin_behind_node_0();
     run(20000);
-    double waited_ms = (double)standing(0).waited_ms;
-    double share = GV_QUEUE_SHARE_MAX * waited_ms / GV_QUEUE_SHARE_MAX_MS;
+    double waited_ms = (double)(wall_ms(0) - requests[0].since_ms);
     CU_ASSERT(waited_ms >= 20000);
-    CU_ASSERT_DOUBLE_EQUAL((double)standing(0).credit_ms, waited_ms * share,
-                           waited_ms * share / 50);
+    CU_ASSERT_DOUBLE_EQUAL((double)standing(0).credit_ms, waited_ms, waited_ms / 50);
     end();
 }
 

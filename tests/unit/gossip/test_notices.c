@@ -69,7 +69,6 @@ static void a_notice_arrives_as_it_was_sent(void)
                                       .reason = 3,
                                       .releases_per_hour = 9,
                                       .due_in_ms = -8,
-                                      .urgent_due_in_ms = INT32_MAX,
                                       .flow_count = GV_GOSSIP_FLOWS_MAX,
                                       .place_count = GV_GOSSIP_PLACES_MAX};
     for (uint32_t i = 0; i < GV_GOSSIP_PLACES_MAX; i++) {
@@ -90,7 +89,7 @@ static void a_notice_arrives_as_it_was_sent(void)
     CU_ASSERT_EQUAL(heard_count, 1);
     CU_ASSERT_STRING_EQUAL(last_key, "prefill::m");
     CU_ASSERT(last.first_flow == UINT64_MAX && last.first_age_ms == 6 && last.oldest_age_ms == 7);
-    CU_ASSERT(last.reason == 3 && last.due_in_ms == -8 && last.urgent_due_in_ms == INT32_MAX);
+    CU_ASSERT(last.reason == 3 && last.due_in_ms == -8);
     CU_ASSERT(last.first_passed_ms == 5 && last.releases_per_hour == 9);
     CU_ASSERT_EQUAL(last.flow_count, GV_GOSSIP_FLOWS_MAX);
     CU_ASSERT_EQUAL(last.place_count, GV_GOSSIP_PLACES_MAX);

@@ -92,53 +92,53 @@ static void measurements_are_sent_with_the_next_load_or_when_they_fade(void)
     end();
 }
 
-/* The first sum of reuse in what is sent to the peer now; 0: none is sent. */
-static uint64_t sent_reuse(void)
+/* Is a load sent to the peer now? Then `row` is what the peer reads in it. */
+static bool read_sent(struct gv_node_state_row *row)
 {
-    uint64_t sum = 0;
-    for (Mesh__Message *sent; (sent = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE)) != NULL;) {
-        const Mesh__Learned *learned = sent->node_state->loads[0]->learned;
-        sum = learned != NULL && learned->n_reuse > 0 ? learned->reuse[0] : sum;
-        mesh__message__free_unpacked(sent, NULL);
+    Mesh__Message *message = next_sent(1, MESH__MESSAGE__BODY_NODE_STATE);
+    if (message == NULL) {
+        return false;
     }
-    return sum;
+    bool is_news = message->node_state->n_loads == 1 &&
+                   gv_node_state_decode_load(message->node_state->loads[0], now.now_ms, row);
+    mesh__message__free_unpacked(message, NULL);
+    return is_news;
 }
 
-/* The last change is sent too, although the load is 0 by then. */
-static void sums_of_reuse_are_sent_once_a_second_while_they_change(void)
+static void a_window_or_a_correction_is_sent_at_once_and_traffic_goes_with_it(void)
 {
-    struct gv_gossip_load load = {.worker = gv_slice_text("http://w")};
+    struct gv_gossip_load load = {.worker = gv_slice_text("http://w"), .count = 1, .bytes = 1000};
+    struct gv_node_state_row row = {.has_load = false};
     begin_with_a_load(1000);
-    for (uint32_t i = 1; i <= 19; i++) {
-        load.count = 19 - i;
-        load.learned.reuse[0] = i;
+    for (uint64_t i = 0; i < 2; i++) {
+        for (uint64_t kind = 0; kind < GV_GOSSIP_TRAFFIC_COUNT; kind++) {
+            load.admission.traffic[kind] = 10 * i + kind + 1;
+        }
         gv_gossip_set_load(here, &load, now);
         advance(50);
-        CU_ASSERT_EQUAL(sent_reuse(), 0);
+        CU_ASSERT_FALSE(read_sent(&row));
+        load.admission.window = UINT64_MAX;
+        load.admission.correction = -(int64_t)i;
+        gv_gossip_set_load(here, &load, now);
+        advance(50);
+        CU_ASSERT(read_sent(&row));
+        CU_ASSERT(memcmp(&row.admission, &load.admission, sizeof row.admission) == 0);
     }
-    advance(50);
-    CU_ASSERT_EQUAL(sent_reuse(), 19);
-    advance(1000);
-    CU_ASSERT_EQUAL(sent_bytes(), UINT64_MAX);
     end();
 }
 
-static void a_load_without_sums_of_reuse_leaves_them_as_they_were(void)
+static void too_few_sums_of_traffic_are_ignored_and_so_are_further_ones(void)
 {
-    uint64_t sums[GV_GOSSIP_REUSE_COUNT] = {1, 2, 3, 4};
-    struct gv_node_state_row row = {.has_load = false};
-    Mesh__Learned learned = MESH__LEARNED__INIT;
+    uint64_t sums[GV_GOSSIP_TRAFFIC_COUNT + 1] = {1, 2, 3, 4};
     Mesh__Load load = MESH__LOAD__INIT;
-    load.learned = &learned;
-    learned.reuse = sums;
-    learned.n_reuse = GV_GOSSIP_REUSE_COUNT;
-    CU_ASSERT(gv_node_state_decode_load(&load, 1, &row));
-    sums[0] = 9;
-    learned.n_reuse -= 1;
-    CU_ASSERT(gv_node_state_decode_load(&load, 2, &row));
-    load.learned = NULL;
-    CU_ASSERT(gv_node_state_decode_load(&load, 3, &row));
-    CU_ASSERT(row.learned.reuse[0] == 1 && row.learned.reuse[3] == 4);
+    load.traffic = sums;
+    for (load.n_traffic = 0; load.n_traffic <= GV_GOSSIP_TRAFFIC_COUNT + 1; load.n_traffic++) {
+        struct gv_node_state_row row = {.has_load = false};
+        bool is_whole = load.n_traffic >= GV_GOSSIP_TRAFFIC_COUNT;
+        CU_ASSERT(gv_node_state_decode_load(&load, 1, &row));
+        CU_ASSERT_EQUAL(row.admission.traffic[0], is_whole ? 1 : 0);
+        CU_ASSERT_EQUAL(row.admission.traffic[2], is_whole ? 3 : 0);
+    }
 }
 
 /* Both sides of the second; and it stops when there is none. */
@@ -473,6 +473,6 @@ GV_SUITE("gossip/records", GV_CASE(the_loads_of_a_forgotten_worker_leave_no_memo
          GV_CASE(of_two_settings_with_one_version_the_greater_origin_wins),
          GV_CASE(a_record_dated_over_a_day_ahead_is_refused_and_counted),
          GV_CASE(watched_bytes_and_kv_bytes_are_sent_when_they_change_alone),
-         GV_CASE(sums_of_reuse_are_sent_once_a_second_while_they_change),
-         GV_CASE(a_load_without_sums_of_reuse_leaves_them_as_they_were),
+         GV_CASE(a_window_or_a_correction_is_sent_at_once_and_traffic_goes_with_it),
+         GV_CASE(too_few_sums_of_traffic_are_ignored_and_so_are_further_ones),
          GV_CASE(measurements_are_sent_with_the_next_load_or_when_they_fade))

@@ -76,26 +76,69 @@ static void false_loads_cannot_hide_the_loads_of_other_nodes(void)
     close_records();
 }
 
-static void say_reuse(const char *node, uint64_t blocks)
+static void say_admission(const char *node, uint64_t window, int64_t correction, uint64_t blocks)
 {
     struct gv_gossip_load load = {.worker = gv_slice_text(WORKER),
-                                  .learned.reuse = {blocks, blocks, blocks, blocks}};
+                                  .admission = {window, correction, {blocks, blocks, blocks}}};
     store.load_changed(&mesh, node, &load);
 }
 
-static void sums_of_reuse_are_added_over_nodes_without_wrapping(void)
+static struct gv_working_set working_set(void)
+{
+    const struct gv_swapper swapper = gv_mesh_swapper(&mesh);
+    return gv_working_set_of(&swapper, NULL, index_of(WORKER), gv_mesh_now().wall_ms);
+}
+
+static void corrections_are_added_over_nodes_and_leave_with_them(void)
 {
     begin();
-    say_reuse("a", 5);
-    say_reuse("b", 9);
-    say_reuse("b", 7);
-    const uint64_t *sums = mesh.remote_state.prompts[index_of(WORKER)].reuse.of;
-    CU_ASSERT(sums[GV_REUSE_FRESH] == 12 && sums[GV_REUSE_LOG_AGE] == 12);
-    say_reuse("liar", UINT64_MAX);
-    CU_ASSERT(sums[GV_REUSE_AGAIN] > 12 && sums[GV_REUSE_AGAIN] < UINT64_MAX / MEMBERS_MAX);
+    say_admission("a", 0, 50, 0);
+    say_admission("b", 0, 90, 0);
+    say_admission("b", 0, 70, 0);
+    say_admission("c", 0, -20, 0);
+    CU_ASSERT_EQUAL(working_set().blocks, 100);
+    say_admission("liar", 0, INT64_MAX, 0);
+    CU_ASSERT_EQUAL(working_set().blocks, 100);
+    say_admission("liar", 0, INT64_MIN, 0);
+    CU_ASSERT_EQUAL(working_set().blocks, 100);
     gv_remote_state_remove_node(&mesh, "liar");
     gv_remote_state_remove_node(&mesh, "a");
-    CU_ASSERT(sums[GV_REUSE_AGAIN] == 7 && sums[GV_REUSE_TIMED] == 7);
+    CU_ASSERT_EQUAL(working_set().blocks, 50);
+    say_admission("b", 0, 0, 0);
+    CU_ASSERT_EQUAL(working_set().blocks, 0);
+    close_records();
+}
+
+static void traffic_counts_from_the_first_record_of_each_node_on(void)
+{
+    begin();
+    say_admission("a", 0, 0, 1000);
+    say_admission("b", 0, 0, 2000);
+    const uint64_t *sums = gv_load_swap_state(mesh.options.load, index_of(WORKER))->remote_traffic;
+    CU_ASSERT_EQUAL(sums[GV_TRAFFIC_SENT], 0);
+    say_admission("a", 0, 0, 1005);
+    say_admission("b", 0, 0, 2007);
+    CU_ASSERT(sums[GV_TRAFFIC_SENT] == 12 && sums[GV_TRAFFIC_REUSED] == 12);
+    say_admission("a", 0, 0, 1); /* it has restarted */
+    say_admission("b", 0, 0, UINT64_MAX);
+    gv_remote_state_remove_node(&mesh, "a");
+    CU_ASSERT(sums[GV_TRAFFIC_SENT] == 12 && sums[GV_TRAFFIC_COMPUTED] == 12);
+    close_records();
+}
+
+static void the_window_that_fell_last_holds_and_outlasts_its_node(void)
+{
+    uint64_t stamp = gv_stamp_from_wall_ms(gv_mesh_now().wall_ms);
+    begin();
+    say_admission("a", (stamp - 1) << 32 | 800, 0, 0);
+    CU_ASSERT_EQUAL(working_set().limit, 800);
+    say_admission("b", stamp << 32 | 600, 0, 0);
+    say_admission("a", (stamp - 1) << 32 | 900, 0, 0);
+    CU_ASSERT_EQUAL(working_set().limit, 600);
+    say_admission("liar", UINT64_MAX, 0, 0);
+    say_admission("liar", (stamp + 1) << 32, 0, 0);
+    gv_remote_state_remove_node(&mesh, "b");
+    CU_ASSERT_EQUAL(working_set().limit, 600);
     close_records();
 }
 
@@ -122,9 +165,10 @@ static void write_record(const char *url, bool deleted)
                                       .origin = gv_slice_text("x"),
                                       .runtime = gv_slice_text(""),
                                       .labels = gv_slice_text("")};
+    const struct gv_config *usual = mesh.options.config;
     mesh.options.config = &config;
     store.worker_changed(&mesh, &record);
-    mesh.options.config = NULL;
+    mesh.options.config = usual;
 }
 
 /* The engine withdraws the opinions of an earlier boot when a node restarts. */
@@ -225,7 +269,9 @@ static void tenant_demands_are_limited_per_node_and_removed_with_it(void)
 }
 
 GV_SUITE("mesh/remote_state", GV_CASE(tenant_demands_are_limited_per_node_and_removed_with_it),
-         GV_CASE(sums_of_reuse_are_added_over_nodes_without_wrapping),
+         GV_CASE(corrections_are_added_over_nodes_and_leave_with_them),
+         GV_CASE(traffic_counts_from_the_first_record_of_each_node_on),
+         GV_CASE(the_window_that_fell_last_holds_and_outlasts_its_node),
          GV_CASE(a_node_withdraws_its_opinion_of_a_removed_worker),
          GV_CASE(false_loads_cannot_hide_the_loads_of_other_nodes),
          GV_CASE(a_withdrawn_opinion_is_removed), GV_CASE(opinions_of_a_worker_are_removed_with_it))

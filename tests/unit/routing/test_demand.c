@@ -166,10 +166,10 @@ static void the_working_set_counts_until_its_horizon_has_passed(void)
     begin();
     uint32_t worker = add(GV_POOL_REGULAR, 0, -1, 1);
     gv_tries_set_capacity(sources.tries, worker, 1000);
-    gv_load_believe(sources.load, worker,
-                    (struct gv_load_belief){.service = {.prefill_bytes_per_ms = 0.1},
-                                            .reuse = {.period_ms = 5000, .odds = 20},
-                                            .is_sized = true});
+    /* At this speed the horizon is one and a half windows. */
+    gv_load_believe(
+        sources.load, worker,
+        (struct gv_load_belief){.service = {.prefill_bytes_per_ms = 2}, .is_sized = true});
     give("regular::m", worker, 1, 800);
     pass(WINDOW_MS);
     struct gv_need need = need_of(GV_POOL_REGULAR, "m");

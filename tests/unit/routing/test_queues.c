@@ -42,20 +42,29 @@ static void requests_go_by_class_then_service_then_arrival(void)
     end(waiters, 6);
 }
 
-static void a_queue_lasts_while_its_oldest_request_has_waited_long(void)
+static bool is_preferred(uint64_t tenant, enum gv_priority priority)
 {
-    struct waiter waiters[] = {waiter_of(1, GV_PRIORITY_DEFAULT),
-                               waiter_of(2, GV_PRIORITY_INTERACTIVE)};
+    struct waiter arrival = waiter_of(tenant, priority);
+    return standing_of(&arrival).is_preferred;
+}
+
+static void a_sender_is_preferred_to_the_first_by_its_class_or_by_less_service(void)
+{
+    struct waiter waiter = waiter_of(1, GV_PRIORITY_DEFAULT);
     begin();
-    hold(&waiters[0]);
-    (void)advance(GV_QUEUE_LASTING_MS - 1);
-    CU_ASSERT_FALSE(standing_of(&waiters[0]).is_lasting);
-    (void)advance(1);
-    hold(&waiters[1]);
-    CU_ASSERT(standing_of(&waiters[0]).is_lasting && standing_of(&waiters[1]).is_lasting);
-    release(&waiters[0], 100);
-    CU_ASSERT_FALSE(standing_of(&waiters[1]).is_lasting);
-    end(waiters, 2);
+    CU_ASSERT(is_preferred(1, GV_PRIORITY_INTERACTIVE) && !is_preferred(1, GV_PRIORITY_DEFAULT));
+    hold(&waiter);
+    for (uint64_t tenant = 1; tenant <= 3; tenant++) {
+        struct gv_sender sender = sender_of(tenant, GV_PRIORITY_DEFAULT);
+        gv_queues_charge(queues, KEY, &sender, tenant == 2 ? 10 : 100 * tenant);
+    }
+    CU_ASSERT(is_preferred(2, GV_PRIORITY_DEFAULT) && is_preferred(3, GV_PRIORITY_INTERACTIVE));
+    CU_ASSERT(!is_preferred(1, GV_PRIORITY_DEFAULT) && !is_preferred(3, GV_PRIORITY_DEFAULT));
+    CU_ASSERT_FALSE(is_preferred(2, GV_PRIORITY_BULK));
+    struct gv_queue_notice notice = notice_of(4, GV_PRIORITY_SYSTEM, START_MS);
+    gv_queues_hear(queues, 1, &notice, wall_ms);
+    CU_ASSERT_FALSE(is_preferred(3, GV_PRIORITY_INTERACTIVE));
+    end(&waiter, 1);
 }
 
 static void a_flow_that_is_passed_over_rises_by_a_class_each_period(void)
@@ -204,19 +213,38 @@ static void credit_is_earned_by_waiting_and_spent_by_a_release(void)
     begin();
     hold(&waiters[0]);
     hold(&waiters[1]);
-    (void)advance(GV_QUEUE_SHARE_MAX_MS / 4);
-    CU_ASSERT_EQUAL(standing_of(&waiters[0]).credit_ms, GV_QUEUE_SHARE_MAX_MS / 4 / 8);
-    (void)advance(GV_QUEUE_SHARE_MAX_MS / 4 * 7); /* the share grows no further */
-    CU_ASSERT_EQUAL(standing_of(&waiters[0]).credit_ms, GV_QUEUE_SHARE_MAX_MS);
+    (void)advance(5000);
+    CU_ASSERT_EQUAL(standing_of(&waiters[0]).credit_ms, 5000);
     CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 0);
     gv_queues_release(queues, &waiters[0].queued, &forced, wall_ms);
     (void)advance(10);
-    CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 5);
+    CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 5000 - 3000 + 10);
     gv_queues_leave(queues, &waiters[1].queued, wall_ms);
     (void)advance(30000);
     hold(&waiters[0]);
     CU_ASSERT_EQUAL(standing_of(&waiters[0]).credit_ms, 0);
     end(waiters, 2);
+}
+
+static void releases_with_room_run_up_debt_to_a_quarter_of_the_longest_wait(void)
+{
+    static const uint32_t costs_ms[] = {9000, 10000, 1000000};
+    static const uint32_t debts_ms[] = {1000, 2000, 2000};
+    for (size_t i = 0; i < 3; i++) {
+        struct waiter waiters[] = {waiter_of(0, GV_PRIORITY_DEFAULT),
+                                   waiter_of(0, GV_PRIORITY_DEFAULT)};
+        begin();
+        hold(&waiters[0]);
+        hold(&waiters[1]);
+        (void)advance(8000);
+        gv_queues_release(queues, &waiters[0].queued, &(struct gv_hold){.cost_ms = costs_ms[i]},
+                          wall_ms);
+        (void)advance(debts_ms[i]);
+        CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 0);
+        (void)advance(1);
+        CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 1);
+        end(waiters, 2);
+    }
 }
 
 static void urgent_requests_go_at_once_and_pay_afterwards(void)
@@ -228,10 +256,30 @@ static void urgent_requests_go_at_once_and_pay_afterwards(void)
     CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, UINT64_MAX);
     gv_queues_release(queues, &waiter.queued, &forced, wall_ms);
     hold(&waiter);
-    (void)advance(4 * 3000 - 1);
+    (void)advance(2400 - 1); /* then the debt is a quarter of its wait */
     CU_ASSERT(standing_of(&waiter).credit_ms < forced.cost_ms);
     (void)advance(1);
     CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, UINT64_MAX);
+    end(&waiter, 1);
+}
+
+static void the_models_of_a_worker_share_it_by_the_lengths_of_their_queues(void)
+{
+    static const char *const models[] = {"m", "adapter"};
+    static const char *const keys[] = {"regular::adapter", "regular::other", "prefill::adapter"};
+    const struct gv_worker worker = {.pool = GV_POOL_REGULAR, .models = models, .model_count = 2};
+    struct waiter waiter = waiter_of(0, GV_PRIORITY_DEFAULT);
+    begin();
+    CU_ASSERT_DOUBLE_EQUAL(gv_queues_share(queues, KEY, &worker), 1, 1e-9);
+    hold(&waiter);
+    for (size_t i = 0; i < 3; i++) {
+        struct gv_queue_notice notice = notice_of(0, GV_PRIORITY_DEFAULT, START_MS);
+        (void)snprintf(notice.key, sizeof notice.key, "%s", keys[i]);
+        notice.waiting[GV_PRIORITY_BULK] = 2;
+        gv_queues_hear(queues, 1, &notice, wall_ms);
+    }
+    CU_ASSERT_DOUBLE_EQUAL(gv_queues_share(queues, KEY, &worker), 0.25, 1e-9);
+    CU_ASSERT_DOUBLE_EQUAL(gv_queues_share(queues, keys[0], &worker), 0.75, 1e-9);
     end(&waiter, 1);
 }
 
@@ -372,7 +420,7 @@ static void the_expected_wait_is_what_is_ahead_over_the_rate_of_releases(void)
 
 GV_SUITE("routing/queues", GV_CASE(the_expected_wait_is_what_is_ahead_over_the_rate_of_releases),
          GV_CASE(requests_go_by_class_then_service_then_arrival),
-         GV_CASE(a_queue_lasts_while_its_oldest_request_has_waited_long),
+         GV_CASE(a_sender_is_preferred_to_the_first_by_its_class_or_by_less_service),
          GV_CASE(a_flow_that_is_passed_over_rises_by_a_class_each_period),
          GV_CASE(an_old_backlog_gets_one_turn_by_its_age_and_not_all),
          GV_CASE(tenants_that_flood_get_tokens_by_their_weights),
@@ -382,7 +430,9 @@ GV_SUITE("routing/queues", GV_CASE(the_expected_wait_is_what_is_ahead_over_the_r
          GV_CASE(while_the_queues_are_suspended_every_request_is_exempt),
          GV_CASE(clients_without_a_tenant_wait_for_slots_once_a_tenant_does),
          GV_CASE(credit_is_earned_by_waiting_and_spent_by_a_release),
+         GV_CASE(releases_with_room_run_up_debt_to_a_quarter_of_the_longest_wait),
          GV_CASE(urgent_requests_go_at_once_and_pay_afterwards),
+         GV_CASE(the_models_of_a_worker_share_it_by_the_lengths_of_their_queues),
          GV_CASE(a_queue_is_freed_when_it_has_been_empty_for_its_time),
          GV_CASE(keys_beyond_the_limit_get_no_queue),
          GV_CASE(tenants_beyond_the_limit_share_one_flow),

@@ -118,7 +118,6 @@ static void hear_nonsense(struct node *node)
     notice.oldest_since_ms = any_number();
     notice.releases_per_hour = (uint32_t)any_number();
     notice.due_ms = any_number();
-    notice.urgent_due_ms = any_number();
     notice.flow_count = (uint32_t)below(GV_NOTICE_FLOWS_MAX + 1);
     for (uint32_t i = 0; i < notice.flow_count; i++) {
         notice.flows[i].id = any_number();

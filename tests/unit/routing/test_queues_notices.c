@@ -137,9 +137,9 @@ static void a_notice_goes_stale_when_the_clock_steps_back(void)
     begin_behind(&waiter);
     wall_ms -= 3600000;
     (void)advance(0);
-    CU_ASSERT(is_first(&waiter) && standing_of(&waiter).waited_ms == 0);
+    CU_ASSERT(is_first(&waiter) && standing_of(&waiter).credit_ms == 0);
     (void)advance(100000);
-    CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, 10000);
+    CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, 100000);
     hear(1, notice_of(0, GV_PRIORITY_DEFAULT, wall_ms)); /* its clock has stepped back too */
     CU_ASSERT(is_first(&waiter));
     end(&waiter, 1);
@@ -166,8 +166,7 @@ static void a_share_that_another_node_has_used_counts_but_is_not_told_again(void
     hear(2, (struct gv_queue_notice){.key = KEY, .due_ms = UINT64_MAX});
     CU_ASSERT(tells_after(1000));
     CU_ASSERT_EQUAL(told.due_ms, START_MS);
-    (void)advance(GV_QUEUE_SHARE_MAX_MS - 1000);
-    CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, (GV_QUEUE_SHARE_MAX_MS - 700) / 2);
+    CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, 1000 - 700);
     end(&waiter, 1);
 }
 
