@@ -30,7 +30,9 @@ struct gv_engine_run {
     double prompt_tokens; /* processed in this run; meaningful when has_prompt_tokens */
 };
 
-#define GV_ENGINE_NAMESPACES_MAX 8 /* of one frontend; with more, none is told from another */
+/* Limit of workers: Namespaces that serve the model of one Dynamo frontend. Beyond: The ranks of
+ * all namespaces count towards the size of its cache. */
+#define GV_ENGINE_NAMESPACES_MAX 8
 
 enum gv_engine_sleep {
     GV_ENGINE_AWAKE = 0,
