@@ -30,12 +30,6 @@ static double sum_of(const _Atomic uint32_t *counts, uint32_t from, uint32_t end
     return sum;
 }
 
-/* The weight of a miss within a cache, where it has some other cause than eviction. */
-static double stray_weight(double hits, double misses)
-{
-    return misses > 0 ? fmin(log((hits + misses) / misses), SAMPLE_WEIGHT_MAX) : SAMPLE_WEIGHT_MAX;
-}
-
 /* ---- samples ---- */
 
 /* No flush explains the run, so its misses count for the size. */
@@ -100,8 +94,7 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
     if (miss->is_uncached && (miss->distance <= sure || miss->is_latest)) {
         COUNT(cache->uncached_count);
     }
-    /* After a flush only hits count as proof, or a small cache would seem flushed again and again.
-     */
+    /* After a flush only hits are proof, or a small cache would seem flushed again and again. */
     uint64_t deepest = LOAD(cache->deepest_hit);
     double proven = fmin((double)deepest, (double)miss->capacity / GV_NOISE_FACTOR);
     proven = fmax(proven, deepest > 0 && miss->emptied_at == 0 ? (double)sure : 0);
@@ -110,9 +103,10 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
         return 0;
     }
     uint32_t count = add_to_run(cache, miss);
-    uint32_t end = class_of(proven) + 1;
-    if (count * stray_weight(sum_of(cache->hits, 0, end), sum_of(cache->misses, 0, end)) <
-        CONCLUSIVE_WEIGHT) {
+    double strays = sum_of(cache->misses, 0, class_of(proven) + 1);
+    double all = strays + sum_of(cache->hits, 0, class_of(proven) + 1);
+    double weight = strays > 0 ? fmin(log(all / strays), SAMPLE_WEIGHT_MAX) : SAMPLE_WEIGHT_MAX;
+    if (count * weight < CONCLUSIVE_WEIGHT) {
         return 0;
     }
     note_flush(cache, UINT32_MAX); /* the next sample has its stamp */
@@ -193,9 +187,8 @@ struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_
     uint32_t from = class_of(blocks / GV_NOISE_FACTOR);
     uint32_t upto = class_of(blocks * GV_NOISE_FACTOR) + 1;
     double near_misses = sum_of(cache->misses, from, upto);
-    double weight = is_prior
-                        ? sum_of(cache->hits, from, end + 1) + near_misses
-                        : sum_of(cache->hits, 0, UINT32_MAX) + sum_of(cache->misses, 0, UINT32_MAX);
+    double all = sum_of(cache->hits, 0, UINT32_MAX) + sum_of(cache->misses, 0, UINT32_MAX);
+    double weight = is_prior ? sum_of(cache->hits, from, end + 1) + near_misses : all;
     bool is_default = is_prior && !is_reported;
     struct gv_cache_size size =
         gv_cache_size_of((uint64_t)blocks, is_default ? 0 : (uint64_t)weight);
@@ -211,10 +204,8 @@ struct gv_cache_size gv_engine_cache_size_heard(struct gv_engine_cache *cache,
                                                 double blocks_per_token, uint64_t prior,
                                                 uint64_t live)
 {
-    double tokens = 0;
-    for (int i = 0; i < GV_TIER_COUNT; i++) {
-        tokens += (double)events->tokens[i];
-    }
+    double tokens = (double)events->tokens[GV_TIER_DEVICE] + (double)events->tokens[GV_TIER_HOST] +
+                    (double)events->tokens[GV_TIER_DISK];
     uint64_t held = (uint64_t)(tokens * blocks_per_token);
     /* Also when it is not used, this lets old answers fade: events may end at any time. */
     struct gv_cache_size by_answers = gv_engine_cache_size(cache, held, true);

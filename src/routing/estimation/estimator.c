@@ -208,8 +208,7 @@ static uint64_t capacity_of(struct gv_cache_size sum, uint64_t prior,
     return capacity < least ? least : capacity > prior * MOST_SHARE ? prior * MOST_SHARE : capacity;
 }
 
-/* Set the capacity and the tiers of a worker in the tries, and add the conclusions to `estimate`.
- */
+/* Set the capacity and the tiers of a worker in the tries, and add them to `estimate`. */
 static void set_cache(struct gv_estimator *estimator, const struct gv_load_prompts *sums,
                       const struct gv_load_prompts *model, struct gv_estimate *estimate)
 {

@@ -67,15 +67,14 @@ static enum finding find(const struct observation *seen)
         return FOUND_UNCLEAR;
     }
     double share = (seen->cached - begin) / (end - begin);
+    if (share < NEARLY_ALL) {
+        return share <= 1 - NEARLY_ALL ? FOUND_MISS : FOUND_UNCLEAR;
+    }
     /* Bytes that a template drops make all positions seem nearer, so that a shared system prompt
      * alone could pass for the part behind it. */
-    double shared = (seen->reservation->recall.from + 1.0) * seen->placement->block_bytes /
-                    GV_LOAD_BYTES_PER_TOKEN;
-    bool is_beyond = seen->plan->answered_bytes == 0 || seen->cached >= shared + PAGE_TOKENS_USUAL;
-    if (share <= 1 - NEARLY_ALL) {
-        return FOUND_MISS;
-    }
-    return share >= NEARLY_ALL && is_beyond ? FOUND_HIT : FOUND_UNCLEAR;
+    double shared = (seen->reservation->recall.from + 1.0) * seen->placement->block_bytes;
+    bool is_beyond = seen->cached >= shared / GV_LOAD_BYTES_PER_TOKEN + PAGE_TOKENS_USUAL;
+    return seen->plan->answered_bytes == 0 || is_beyond ? FOUND_HIT : FOUND_UNCLEAR;
 }
 
 /*
@@ -119,7 +118,7 @@ static void note_fill(const struct observation *seen, enum finding finding, uint
     double page = fmax(seen->engine.block_tokens, 1);
     double known = floor((is_turn || is_beginning ? seen->cached : seen->upto) / page) * page;
     double stored = floor((seen->prompt + (double)output_tokens) / page) * page;
-    double passed = fmin((double)recall->newer / (double)seen->capacity, 1);
+    double passed = fmin((double)recall->newer / (double)(seen->capacity + 1), 1);
     double blocks = seen->leg->count - recall->upto + passed * (recall->upto - recall->from);
     double tokens = stored - known + passed * fmax(known - seen->from, 0);
     gv_load_note_fill(
@@ -152,8 +151,7 @@ static uint32_t note_sample(const struct observation *seen, enum finding finding
     if (recall->stamp <= sample.emptied_at || !is_expected(seen)) {
         return 0;
     }
-    /* A miss counts at the greatest distance. Requests that ran there may be older by their stamps.
-     */
+    /* A miss counts at the greatest distance. Running requests may be older by their stamps. */
     struct gv_load_belief estimate = gv_load_belief(placement->load, worker);
     uint64_t others = recall->newer + recall->beside;
     uint64_t in_flight = reservation->beside_kv_bytes / placement->block_bytes;
@@ -172,7 +170,6 @@ static struct observation observe(const struct gv_placement *placement, const st
                                   const struct gv_placement_answer *answer)
 {
     uint32_t worker = reservation->decision.worker;
-    uint64_t capacity = gv_tries_worker_capacity(placement->tries, worker);
     double prompt = (double)answer->prompt_tokens;
     double block = placement->block_bytes * prompt / (double)plan->text_bytes;
     return (struct observation){
@@ -181,7 +178,7 @@ static struct observation observe(const struct gv_placement *placement, const st
         .reservation = reservation,
         .leg = &plan->legs[reservation->leg],
         .engine = gv_engine_cache_told(gv_load_cache(placement->load, worker)),
-        .capacity = capacity > 0 ? capacity : 1,
+        .capacity = gv_tries_worker_capacity(placement->tries, worker),
         .queued = reservation->decision.queued_bytes / placement->block_bytes,
         .prompt = prompt,
         .cached = (double)answer->cached_tokens,
@@ -278,9 +275,9 @@ static void learn_speed(const struct gv_placement *placement, const struct gv_pl
         .total_us = answer->total_us,
         .tokens = generates ? answer->output_tokens : 0,
     };
+    uint64_t given_bytes = (uint64_t)reservation->recall.upto * placement->block_bytes;
     if (computes) {
-        divide_prompt(&served, plan, decision,
-                      (uint64_t)reservation->recall.upto * placement->block_bytes, answer);
+        divide_prompt(&served, plan, decision, given_bytes, answer);
     }
     gv_load_note_served(placement->load, decision->worker, &served);
 }

@@ -50,11 +50,6 @@ static bool is_mostly_prefill(double bytes, double iterations)
     return bytes / GV_PREFILL_USUAL >= (iterations + 1) * GV_SERVICE_USUAL_TOKEN_MS;
 }
 
-static double delivery_rate(double bytes, double us, double iterations)
-{
-    return is_mostly_prefill(bytes, iterations) ? fmin(bytes * 1000 / us, GV_PREFILL_MOST) : 0;
-}
-
 /*
  * Each sample is a lower bound of the prefill speed, so the estimate is their maximum. The prompts
  * that were queued ahead were computed, too, and not before the queue was last empty. They count
@@ -71,14 +66,15 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
     double ahead = fmin((double)served->queued_bytes, own * served->load);
     double us = (double)(served->is_stream ? served->first_us : served->total_us);
     double iterations = served->is_stream ? 1 : (double)served->tokens;
-    double sample = delivery_rate(own, us, iterations);
+    double sample = is_mostly_prefill(own, iterations) ? own * 1000 / us : 0;
     bool is_lone = served->is_stream && served->queued_bytes == 0;
     add(&cell->prefill_count, sample <= 0 ? 0 : is_lone ? GV_ENOUGH_ANSWERS : 1);
     if (load_of(&cell->prefill_count) < GV_ENOUGH_ANSWERS &&
-        atomic_load_explicit(&cell->cache.rank_count, memory_order_relaxed) <= 1) {
-        us += (double)served->backlog_ms * 1000;
-        sample = fmax(sample, delivery_rate(own + ahead, us, iterations));
+        atomic_load_explicit(&cell->cache.rank_count, memory_order_relaxed) <= 1 &&
+        is_mostly_prefill(own + ahead, iterations)) {
+        sample = fmax(sample, (own + ahead) / (us / 1000 + (double)served->backlog_ms));
     }
+    sample = fmin(sample, GV_PREFILL_MOST);
     double peak = atomic_load_explicit(&cell->peak_prefill, memory_order_relaxed);
     peak = served->queued_bytes == 0 && sample > 0
                ? peak * exp2(-1.0 / GV_HALF_LIFE_ANSWERS)
@@ -115,8 +111,7 @@ void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
     bool is_timed = served->is_stream ? served->first_us > 0 : served->tokens > 0;
     if (served->tier_bytes[GV_TIER_HOST] + served->tier_bytes[GV_TIER_DISK] == 0 && is_timed) {
         record_prefill(cell, served);
-    } else if (is_timed && served->is_stream && served->load < slots &&
-               served->first_us <= GV_SERVICE_US_MAX) {
+    } else if (is_timed && served->is_stream && served->load < slots) {
         record_loading(cell, served, gv_load_belief(table, worker));
     }
     uint64_t prefill_us = served->first_us;
