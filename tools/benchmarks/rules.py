@@ -1,5 +1,5 @@
 """tools/bench rules [--traces DIR] [--list] [NAME...]
-    what each rule and tuned constant between a request and its worker gains; in virtual time, about half an hour
+    what each rule and tuned constant between a request and its worker gains; in virtual time, about five minutes
 
 Each rule of lib/rule_table.py is switched off in a copy of its file. The sources of src/routing that this concerns are
 compiled again, and linked before the libraries of the dev build. The tree itself is never changed.
@@ -83,13 +83,13 @@ def measure_lab(lab: Lab, program: Path, traces: Path) -> str:
 
 
 def measure_model(model: Model, program: Path) -> str:
-    """The test prints a verdict for each seed, and fails if any is bad."""
+    """A test with seeds prints a verdict for each. Of any other, the cases count."""
     environment = os.environ | {"GV_SEEDS": model.seeds, "GV_QUICK": "1"}
     done = subprocess.run([program, model.case], env=environment, capture_output=True, text=True, check=False)
-    verdicts = re.findall(r"(good|BAD) seed=", done.stdout)
+    verdicts = re.findall(r"(good|BAD) seed=" if model.seeds else r"(passed|FAILED)\n", done.stdout)
     if not verdicts or done.returncode < 0:
         raise BenchmarkError(f"{program.name} {model.case}: {done.stderr or done.stdout}")
-    return f"{verdicts.count('good')} of {len(verdicts)}"
+    return f"{verdicts.count('good') + verdicts.count('passed')} of {len(verdicts)}"
 
 
 def measure(yardstick: Yardstick, program: Path, traces: Path) -> str:

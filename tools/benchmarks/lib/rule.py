@@ -21,7 +21,7 @@ class Lab:
 
 @dataclass(frozen=True)
 class Model:
-    """The cases of a test in tests/model whose names contain `case`. The figure is the number of good runs."""
+    """The cases of a test whose names contain `case`. The figure is the number of good runs."""
 
     name: str
     program: str
@@ -29,7 +29,8 @@ class Model:
     seeds: str
 
     def describe(self) -> str:
-        return f"good runs | `{f'GV_QUICK=1 GV_SEEDS={self.seeds} {self.program} {self.case}'.strip()}`"
+        seeds = f"GV_QUICK=1 GV_SEEDS={self.seeds}" if self.seeds else ""
+        return f"good runs | `{f'{seeds} {self.program} {self.case}'.strip()}`"
 
 
 Yardstick = Lab | Model

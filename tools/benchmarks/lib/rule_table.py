@@ -21,24 +21,28 @@ TURN = ("turn_s_mean",)
 THREE = range(5101, 5104)
 
 FRESH = Lab("fresh", f"{UNEVEN} --users 20 --chats 4 --seconds 60 --warm-up-s 0", TURN, THREE)
-UNEVEN_AGENTS = Lab("agents", f"{UNEVEN} --users 20 --seconds 200", TURN, THREE)
+AGENTS = Lab("agents", f"{UNEVEN} --users 20 --seconds 200", TURN, THREE)
 CHATS = f"--agents coding --first-tokens 1000~1 --answer-tokens 400~0.7 --pause-s 10~1 --turns 1-4 {PLAIN}"
-EQUAL = Lab("equal engines", f"{CHATS} --engines 8 --users 300 --seconds 200", TURN, THREE)
 SLOW = Lab("slow engines", f"{CHATS} --engines 8 --users 100 --seconds 900 --situation slow", TURN)
-LARGE = Lab("24 engines", f"{UNEVEN} --engines 24 --routers 4 --users 130 --delay-us 50000 --seconds 120", TURN)
-HOST = Lab("host tier", f"{UNEVEN} --users 60 --host-tokens 400000 --seconds 200", TURN, THREE)
+LATE = Lab(
+    "late loads",
+    f"--trace published --engines 64 --seconds 20 --load-age-ms 500 {PLAIN}",
+    ("first_token_ms_p99",),
+    range(5101, 5102),
+)
+HOST = Lab("host tier", f"{UNEVEN} --users 100 --host-tokens 400000 --seconds 200", TURN, THREE)
+DRAWN = Lab("drawn", f"--agents drawn {PLAIN}", TURN, range(5101, 5109))
 BOASTS = Lab("reports 4 times", f"{UNEVEN} --users 24 --told 4 --seconds 200", ("emptied", *TURN), THREE)
 CROWDED = Lab("crowded", f"{UNEVEN} --users 60 --answer-tokens 300~1.5 --seconds 300", ("emptied", *TURN), THREE)
 STRAYS = Lab("stray misses", f"{UNEVEN} --users 16 --stray-misses 0.3 --seconds 200", ("emptied", *TURN), THREE)
-MODEST = Lab(
-    "reports a quarter",
-    f"--trace DIR/conversation/trace.jsonl --requests 4000 --engines 8 --prefill 6000 --told 0.25 {PLAIN}@3",
-    ("hit_rate",),
-    range(5101, 5102),
-)
+CONVERSATIONS = f"--trace DIR/conversation/trace.jsonl --requests 4000 --engines 8 --prefill 6000 {PLAIN}@3"
+CHAT_TRACE = Lab("chat trace", CONVERSATIONS, ("hit_rate", "first_token_ms_mean"), range(5101, 5102))
+MODEST = Lab("reports a quarter", f"{CONVERSATIONS} --told 0.25", ("hit_rate",), range(5101, 5102))
 SPEEDS = Model("overload", "test_model.prefill_speed", "", "5101-5164")
 HONEST = Model("honest size", "test_model.learning", "believed", "5101-5148")
 WRONG = Model("wrong size", "test_model.learning", "half", "5101-5148")
+TEMPLATES = Model("long system prompt", "test_model.learning", "", "6")
+POLICY = Model("pairs", "test_unit.routing.policy_cost", "", "")  # the laboratory has none
 FLUSH = Model("flush", "test_model.learning", "emptied", "5101-5148")
 
 # Each row has a name, a file, what is there, what replaces it, the yardstick, and the purpose.
@@ -50,13 +54,13 @@ SPEED = [
              "the same for the time between two tokens"),
     constant("speed/usual-answer", HEADERS + "service_time.h", "GV_SERVICE_USUAL_ANSWER_TOKENS", "25600.0", FRESH,
              "the length of an answer until there are samples"),
-    constant("speed/usual-crowd", ESTIMATION + "service_time.c", "CROWD_USUAL", "0.000001", EQUAL,
+    constant("speed/usual-crowd", ESTIMATION + "service_time.c", "CROWD_USUAL", "0.000001", LATE,
              "a larger batch is never free"),
     change("speed/maximum", ESTIMATION + "load_sums.c", "fmax(peak, sample)",
            "peak > 0 ? (7 * peak + sample) / 8 : sample", SPEEDS, "the maximum of the samples, and not their mean"),
-    change("speed/queue", ESTIMATION + "load_sums.c", "own + ahead", "own", SPEEDS,
+    change("speed/queue", ESTIMATION + "load_sums.c", "own * served->load", "0", SPEEDS,
            "the prompts that were queued ahead count"),
-    change("speed/backlog", ESTIMATION + "load_sums.c", "us += (double)served->backlog_ms * 1000;", "", SPEEDS,
+    change("speed/backlog", ESTIMATION + "load_sums.c", "+ (double)served->backlog_ms", "", SPEEDS,
            "they count from the time at which the queue was last empty"),
     change("speed/adopt", ESTIMATION + "load_sums.c",
            "atomic_load_explicit(&cell->mean_prefill, memory_order_relaxed)", "0", SPEEDS,
@@ -68,7 +72,7 @@ SPEED = [
 ]
 
 SAMPLING = [
-    constant("sampling/interval", HEADERS + "estimator.h", "GV_ESTIMATOR_INTERVAL_MS", "100000", BOASTS,
+    constant("sampling/interval", HEADERS + "estimator.h", "GV_ESTIMATOR_INTERVAL_MS", "100000", MODEST,
              "between two estimates"),
     constant("sampling/answers", HEADERS + "sampling.h", "GV_ENOUGH_ANSWERS", "2u", WRONG,
              "answers that make an estimate, and that a class of distances keeps"),
@@ -76,7 +80,7 @@ SAMPLING = [
              "tokens that make a ratio"),
     constant("sampling/half-life", HEADERS + "sampling.h", "GV_HALF_LIFE_ANSWERS", "8u", HONEST,
              "answers after which all sums are halved"),
-    constant("sampling/noise", HEADERS + "sampling.h", "GV_NOISE_FACTOR", "1.0", EQUAL,
+    constant("sampling/noise", HEADERS + "sampling.h", "GV_NOISE_FACTOR", "1.0", LATE,
              "speeds and sizes within this factor count as equal"),
     constant("sampling/usual-bytes", HEADERS + "sampling.h", "GV_LOAD_BYTES_PER_TOKEN", "1.0", WRONG,
              "the bytes of a token until an engine has counted some"),
@@ -89,18 +93,19 @@ SIZE = [
              "no single sample decides"),
     constant("size/conclusive", ESTIMATION + "engine_cache.c", "CONCLUSIVE_WEIGHT", "4.0", HONEST,
              "the threshold of both likelihood-ratio tests"),
-    constant("size/nearly-all", ESTIMATION + "learning.c", "NEARLY_ALL", "0.5", HONEST,
+    constant("size/nearly-all", ESTIMATION + "learning.c", "NEARLY_ALL", "0.5", FLUSH,
              "a partial hit is no sample"),
-    constant("size/page", ESTIMATION + "learning.c", "PAGE_TOKENS_USUAL", "1.0", HONEST,
+    constant("size/page", ESTIMATION + "learning.c", "PAGE_TOKENS_USUAL", "1.0", FLUSH,
              "a part of a prompt that is shorter than a page is no sample"),
     change("size/expected", ESTIMATION + "learning.c", "|| !is_expected(seen)", "", HONEST,
            "a miss that a window, a recurrent state or a template explains is no sample"),
-    change("size/system-prompt", ESTIMATION + "learning.c", "&& is_beyond", "", HONEST,
+    change("size/system-prompt", ESTIMATION + "learning.c", "|| is_beyond", "|| true", TEMPLATES,
            "a shared system prompt alone is no hit"),
     change("size/fill", ESTIMATION + "estimator.c", "is_same_size(ratio, of_prompts) ? of_prompts : ratio",
            "of_prompts", HONEST, "tokens become blocks by what requests add to the cache, reasoning included"),
-    change("size/fill-again", ESTIMATION + "learning.c", "fmin((double)recall->newer / (double)seen->capacity, 1)", "0",
-           HONEST, "a prefix that is used again fills the cache for longer"),
+    change("size/fill-again", ESTIMATION + "learning.c",
+           "fmin((double)recall->newer / (double)(seen->capacity + 1), 1)", "0", HONEST,
+           "a prefix that is used again fills the cache for longer"),
     change("size/ghosts", ESTIMATION + "estimator.c", "sum.open_count > 0", "false", MODEST,
            "the tries remember more while no miss shows where the cache ends"),
 ]
@@ -112,23 +117,23 @@ FLUSHES = [
              "the part of a reported capacity that needs no proof"),
     change("flush/in-flight", ESTIMATION + "learning.c", "others > in_flight ? others : in_flight", "others", CROWDED,
            "requests in flight may have evicted a prompt"),
-    change("flush/strays", ESTIMATION + "engine_cache.c", "misses > 0 ? fmin(", "false ? fmin(", STRAYS,
+    change("flush/strays", ESTIMATION + "engine_cache.c", "strays > 0", "false", STRAYS,
            "an engine that often misses needs a longer run"),
 ]
 
 PREFIX_COST = "src/routing/policy/prefix_cost.c"
 PLACEMENT = [
-    constant("placement/recompute", PREFIX_COST, "RECOMPUTE_WEIGHT", "0.0", UNEVEN_AGENTS,
+    constant("placement/recompute", PREFIX_COST, "RECOMPUTE_WEIGHT", "0.0", CHAT_TRACE,
              "a history stays at its worker"),
-    constant("placement/eviction", PREFIX_COST, "EVICTION_WEIGHT", "0.0", UNEVEN_AGENTS,
+    constant("placement/eviction", PREFIX_COST, "EVICTION_WEIGHT", "0.0", AGENTS,
              "a new prompt goes where it evicts the oldest entries"),
-    constant("placement/queue", PREFIX_COST, "QUEUE_WEIGHT", "1.0", UNEVEN_AGENTS,
+    constant("placement/queue", PREFIX_COST, "QUEUE_WEIGHT", "1.0", DRAWN,
              "a wait for the first token counts more than a slower stream"),
     constant("placement/ghost", PREFIX_COST, "GHOST_WEIGHT", "0.0", MODEST,
              "a prompt beyond the estimated size still attracts its session"),
-    constant("placement/sample", PREFIX_COST, "SAMPLE_WORKERS", "100000u", LARGE,
+    constant("placement/sample", PREFIX_COST, "SAMPLE_WORKERS", "100000u", LATE,
              "nodes with late loads do not all choose the same worker"),
-    constant("placement/decode", PREFIX_COST, "NEAR_REQUESTS_DECODE", "1.0", UNEVEN_AGENTS,
+    constant("placement/decode", PREFIX_COST, "NEAR_REQUESTS_DECODE", "1.0", POLICY,
              "a conversation keeps its decode worker"),
 ]
 # fmt: on
