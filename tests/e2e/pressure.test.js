@@ -16,7 +16,7 @@ const startBlockedNode = async (t, limit) => {
   const engine = await startEngine('--kind', 'vllm', '--max-running', '1', '--prefill-tps', '0', '--decode-ms', '2',
     '--output-tokens-max', '120000');
   const node = await startRouter('--worker-urls', engine.url, '--threads', '3', '--load-monitor-interval', '0.1',
-    '--trust-tenant-header',
+    '--swap-share', '0.01', '--trust-tenant-header',
     '--tenant-header-name', 'x-tenant', '--tenant-max-class', 'evals=bulk', 'chat=interactive', ...limit);
   const calls = [];
   t.after(() => {
@@ -46,7 +46,7 @@ const startBlockedNode = async (t, limit) => {
     const response = await fetch(`${node.metrics}/grapevine/v1/explain?tenant=evals`, { method: 'POST', body: chat(10) });
     return (await response.json()).queue?.reason === 'slots';
   });
-  return { send, settle, inFlight, unblock: () => blockers.forEach((call) => call.cancel()) };
+  return { node, send, settle, inFlight, unblock: () => blockers.forEach((call) => call.cancel()) };
 };
 
 // A body may hold twice its size, so only the `kept` oldest prompts are sure to fit. They are sent one by one, and the
@@ -79,3 +79,11 @@ for (const { limit, count, bytes, kept } of loads) {
     assert.ok(served < count || count * bytes < limit[1] && limit[0] === '--max-buffer-memory', 'the limit holds');
   });
 }
+
+test('a bulk request with a short prompt waits for a slot by the length of its answer', async (t) => {
+  const { node, send, inFlight } = await startBlockedNode(t, []);
+  send('evals', chat(10, { max_tokens: 1000 }));
+  await until('it has waited for far longer than its prefill is worth', async () =>
+    (await read(node, 'queues')).queues[0]?.longest_wait_ms > 1000);
+  assert.equal(await inFlight(), BLOCKERS);
+});

@@ -251,19 +251,20 @@ static bool lacks_slot(const struct applicant *applicant)
 
 /* ---- the verdict ---- */
 
-/* The time in which the queue earns what the request takes of all workers: its slot if it waits
- * only for that, or else its prefill. A suspended history counts even while it is still cached,
- * because another one is evicted in its place. */
+/* The time in which the queue earns what the request takes of all workers: its slot or its prefill,
+ * whichever is more of those that it can wait for. A suspended history counts even while it is
+ * still cached, because another one is evicted in its place. */
 static uint32_t cost_ms(const struct applicant *applicant, uint32_t place)
 {
     const struct gv_policy_request *request = applicant->request;
     const struct gv_policy_facts *facts = applicant->facts;
     const struct gv_service_time *service = facts->service[place];
+    double slot_ms =
+        gv_policy_answer_tokens(request, service) * service->token_ms / facts->slots[place];
+    double prefill_ms = needed_blocks(applicant, place) * applicant->swapper.block_bytes /
+                        gv_load_prefill_speed(applicant->swapper.load, facts->index[place]);
     double ms =
-        applicant->is_member
-            ? gv_policy_answer_tokens(request, service) * service->token_ms / facts->slots[place]
-            : needed_blocks(applicant, place) * applicant->swapper.block_bytes /
-                  gv_load_prefill_speed(applicant->swapper.load, facts->index[place]);
+        fmax(request->standing.yields_slots ? slot_ms : 0, applicant->is_member ? 0 : prefill_ms);
     double share = applicant->policy->options.swap_share * request->eligible_count;
     /* Adapters have a queue each, and divide the share of their engines by its length. */
     if (key_at(applicant, place) == NULL && request->standing.queues != NULL) {
