@@ -13,7 +13,8 @@ export const longChat = () => JSON.stringify({ model: 'mock-model', stream: true
 
 export const startStuckCluster = async (t, count) => {
   const engine = await startEngine('--prefill-tps', '1', '--batch-tokens', '16', '--capacity-tokens', '2000000');
-  const flags = ['--worker-urls', engine.url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant'];
+  const flags = ['--worker-urls', engine.url, '--trust-tenant-header', '--tenant-header-name', 'x-tenant',
+    '--swap-share', '0.01'];
   const first = await startNode('a', null, ...flags);
   const nodes = [first, ...await Promise.all(['b', 'c'].slice(0, count - 1).map((name) => startNode(name, first, ...flags)))];
   const sent = [];

@@ -77,7 +77,7 @@ describe('why it is slow', { concurrency: true }, () => {
   });
 
   test('caches that are far smaller than they say', async (t) => {
-    const node = await startFleet(t, ['--count 2 --max-running 2 --prefill-tps 20000 --kv-tokens 500000 --capacity-tokens 2000 --told-tokens 500000']);
+    const node = await startFleet(t, ['--count 2 --max-running 2 --prefill-tps 5000 --kv-tokens 500000 --capacity-tokens 2000 --told-tokens 500000']);
     load(node, 60, (client, turn) => ({ content: `${`${client} vine `.repeat(600)}${turn}` }));
     assert.match((await saturationFor(node, 'cache_misses')).remedy, /prefix caching/);
   });

@@ -48,7 +48,7 @@ test('scaling', { concurrency: true }, (all) => Promise.all([
 
   all.test('three nodes agree on a steady demand, and on 0 after it', async (t) => {
     const nodes = await startNodes(t, 3, '--scaling-engine-requests', '4', '--scaling-target-utilization', '0.5');
-    await addEngine(t, nodes[0], ['--decode-ms', '200', '--capacity-tokens', '10000000']);
+    await addEngine(t, nodes[0], ['--decode-ms', '200', '--capacity-tokens', '100000']); // its horizon is 6 s
     await everywhere(nodes, `gv_model_engines_ready{pool="regular",model="${MODEL}"}`, 1);
     const clients = new AbortController();
     const streams = await Promise.all([0, 0, 0, 0, 0, 0, 1, 1, 2].map((at, i) => stream(nodes[at], clients.signal, `${i}`)));

@@ -441,13 +441,12 @@ static void init_pair(char *protocol)
     (void)add_engine(GV_POOL_DECODE);
 }
 
-static void forget_size(const struct gv_fake *fake)
+/* Beside such a cache, every prompt of these tests is short. */
+static void enlarge_cache(const struct gv_fake *fake)
 {
     uint32_t index = 0;
     CU_ASSERT_EQUAL(gv_registry_index(rig.registry, gv_slice_text(fake->url), &index), GV_OK);
-    struct gv_load_belief belief = gv_load_belief(rig.load, index);
-    belief.is_sized = false;
-    gv_load_believe(rig.load, index, belief);
+    gv_tries_set_capacity(rig.tries, index, 128 * COLD_BYTES / rig.config.block_bytes);
 }
 
 static void pair_waits_for_prefill_and_reserves_neither_leg(void)
@@ -473,7 +472,7 @@ static void pair_does_not_wait_for_what_decode_lacks(void)
     static char protocols[][8] = {"sglang", "vllm"};
     for (int i = 0; i < 2; i++) {
         init_pair(protocols[i]);
-        forget_size(&rig.fakes[0]);
+        enlarge_cache(&rig.fakes[0]);
         start();
         close_queue();
         long released = exits("room");
