@@ -89,7 +89,7 @@ WORKING_SET: Members = {
     "working_set_blocks": Maybe(
         integer(
             """What runs at the worker or has ended within the horizon, without suspended sessions. This and the
-            next two are absent while the size of its cache is unknown."""
+            next three are absent while the size of its cache is unknown."""
         )
     ),
     "working_set_share": Maybe(number("The working set as a share of the cache.")),
