@@ -260,6 +260,107 @@ static void every_engine_gets_its_share_with_40_kb_of_shared_prompt(void)
     CU_ASSERT(result.least_requests >= 0.5 && result.most_requests <= 1.5);
 }
 
+/* ---- engines of real size ---- */
+
+/* Sessions of some 130,000 tokens on one engine, of which about 17 fit. */
+static void use_h100(uint32_t users, uint64_t seed)
+{
+    use_coding(users);
+    CU_ASSERT_TRUE_FATAL(lab_engine_named("h100", &options));
+    struct session_shape *shape = &options.agents.source.shape;
+    shape->first_tokens = (struct spread){90000, 90000, 0.3};
+    shape->growth_tokens = (struct spread){1500, 1500, 0.8};
+    shape->answer_tokens = (struct spread){400, 400, 0.8};
+    shape->pause_s = (struct spread){2, 10, 0};
+    shape->turns = (struct spread){20, 60, 0};
+    options.trace.seed = seed;
+    options.engines = 1;
+    options.routers = 1;
+    options.look_ms = LAB_LOOK_QUICK_MS;
+    options.agents.ramp_s = 300;
+    options.agents.warm_up_s = 1200;
+    options.end_s = 3600;
+}
+
+static void the_rate_holds_up_to_seven_times_what_fits_and_waits_stay_bounded(void)
+{
+    use_h100(15, 1);
+    struct lab_result best = run("prefix_cost");
+    for (uint32_t users = 34; users <= 120; users += 43) {
+        use_h100(users, users);
+        struct lab_result with = run("prefix_cost");
+        struct lab_result without = run("prefix_cost/off");
+        CU_ASSERT(lab_turns_per_minute(&with) >= 0.7 * lab_turns_per_minute(&best));
+        CU_ASSERT(longest_s(&with) <= 5 * longest_s(&without));
+    }
+}
+
+static void whatever_an_engine_tells_and_clients_ask_the_rate_is_nearly_the_same(void)
+{
+    enum {
+        TOO_LARGE,
+        TOO_SMALL,
+        NO_SIZE,
+        COUNTERS,
+        UNSTREAMED,
+        ADAPTERS,
+        FRESH,
+        HOST,
+        COUNT
+    };
+    use_h100(48, 1);
+    struct lab_result plain = run("prefix_cost");
+    for (int kind = 0; kind < COUNT; kind++) {
+        static const double told[COUNT] = {4, 0.5, 0, 1, 1, 1, 1, 1};
+        use_h100(48, 1);
+        options.told = told[kind];
+        options.knowledge = kind == COUNTERS ? LAB_COUNTERS : LAB_ANSWERS;
+        options.agents.unstreamed = kind == UNSTREAMED;
+        options.agents.adapters = kind == ADAPTERS ? 3 : 0;
+        options.situation = kind == FRESH ? LAB_FRESH_ROUTERS : LAB_CALM;
+        options.host_tokens = kind == HOST ? 2 * options.engine.memory_tokens : 0;
+        struct lab_result result = run("prefix_cost");
+        CU_ASSERT(lab_turns_per_minute(&result) >= 0.8 * lab_turns_per_minute(&plain));
+        CU_ASSERT_EQUAL(result.emptied, 0);
+    }
+}
+
+static void a_larger_swap_share_trades_turns_for_a_shorter_wait(void)
+{
+    struct lab_result results[2];
+    for (int i = 0; i < 2; i++) {
+        use_h100(48, 1);
+        options.policy.swap_share = i == 0 ? 0.2 : 0.5;
+        results[i] = run("prefix_cost");
+    }
+    CU_ASSERT(longest_s(&results[1]) < 0.7 * longest_s(&results[0]));
+    CU_ASSERT(lab_turns_per_minute(&results[1]) < 0.9 * lab_turns_per_minute(&results[0]));
+}
+
+/* The engine computes 200 tokens a second and holds five sessions, as a real one on a CPU does. */
+static void a_fresh_node_learns_a_slow_engine_while_it_thrashes(void)
+{
+    for (int is_unstreamed = 0; is_unstreamed <= 1; is_unstreamed++) {
+        use_coding(15);
+        struct session_shape *shape = &options.agents.source.shape;
+        shape->shared_tokens = 30;
+        shape->first_tokens = (struct spread){900, 1000, 0};
+        shape->growth_tokens = (struct spread){15, 15, 0};
+        shape->answer_tokens = (struct spread){8, 8, 0};
+        options.agents.unstreamed = is_unstreamed;
+        options.engine.memory_tokens = options.engine.cache_tokens = 5632;
+        options.engine.prefill_us_per_token = 5000;
+        options.engine.step_us = 100000;
+        options.engines = 1;
+        options.end_s = 360;
+        struct lab_result with = run("prefix_cost");
+        struct lab_result without = run("prefix_cost/off");
+        CU_ASSERT(lab_turns_per_minute(&with) >= 2.3 * lab_turns_per_minute(&without));
+    }
+}
+
+/* ---- drawn loads ---- */
+
 static double regret(void)
 {
     static const char *const simple[] = {"least_load@1", "cache_aware@1", "manual:min_load@1"};
@@ -306,4 +407,8 @@ GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_
          GV_CASE(long_pauses_are_not_worth_a_wait_at_any_overload),
          GV_CASE(with_a_host_tier_the_room_is_that_of_the_tier),
          GV_CASE(every_engine_gets_its_share_with_40_kb_of_shared_prompt),
+         GV_STATISTICAL_CASE(the_rate_holds_up_to_seven_times_what_fits_and_waits_stay_bounded),
+         GV_STATISTICAL_CASE(whatever_an_engine_tells_and_clients_ask_the_rate_is_nearly_the_same),
+         GV_CASE(a_larger_swap_share_trades_turns_for_a_shorter_wait),
+         GV_CASE(a_fresh_node_learns_a_slow_engine_while_it_thrashes),
          GV_CASE(the_default_is_near_the_best_simple_policy_on_drawn_loads))
