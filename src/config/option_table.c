@@ -342,7 +342,8 @@ static const struct gv_option table[] = {
          "while the engines are full; with 'off', every request goes to a worker at once."),
     ROW("swap-share", REAL, WAITING, swap_share, "0.3", 0.01, 1,
         "Share of the engines' time that is spent on swapping waiting sessions in while the caches "
-        "are full. Twice as much halves the longest wait, and costs throughput."),
+        "are full; half of it while waits are short. Twice as much halves the longest wait, and "
+        "costs throughput."),
     ROW("max-wait-secs", SECONDS, WAITING, max_wait_ms, "0", 0, WEEK_S,
         "Longest wait of a request for room at a worker, after which it gets 429; 0 means no "
         "limit."),

@@ -26,7 +26,8 @@
  * Rotation (judge.c, fair_queue.c). Sessions that never end never leave room. So the queue earns
  * credit as time passes, and its first request goes without room when its prefill is a certain
  * share (--swap-share) of the engines' time since the last one went. The next session that returns
- * is then suspended in its place. The share is the one trade that an operator can make:
+ * is then suspended in its place. The share is the one trade that an operator can make. It starts
+ * at half, and is whole once waits are minutes long:
  *
  *      wait = prefill time of all sessions in the queue / share
  *
@@ -71,6 +72,7 @@ struct gv_swap_state {
     _Atomic uint64_t window;         /* the stamp of its last fall << 32 | the limit in blocks */
     _Atomic uint32_t miss_count;     /* in a row, at this node */
     _Atomic uint64_t overrun_blocks; /* the pressure at the last row of misses; 0: there was none */
+    _Atomic uint64_t proven_blocks;  /* the highest pressure of a hit */
     _Atomic uint32_t reviewed_at;    /* a stamp; 0: something has changed since */
     _Atomic uint64_t
         excluded[GV_SWAP_SLOTS]; /* a stamp << 32 | blocks; see gv_working_set_exclude() */

@@ -41,6 +41,7 @@ struct gv_standing {
     struct gv_queues *queues; /* borrowed; may be NULL unless it is FIRST */
     enum gv_position position;
     enum gv_hold_reason first_reason; /* what the first of all waits for; NONE: nobody waits */
+    uint64_t longest_wait_ms;         /* FIRST: of all requests for its key */
     uint64_t credit_ms; /* FIRST: it goes without room when this covers gv_hold.cost_ms */
     bool is_suspended;  /* it has been waiting, so it is in no working set */
     bool is_preferred;  /* by its class or its tenant's share, others are suspended before it */

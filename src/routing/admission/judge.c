@@ -13,6 +13,9 @@
 /* A request is short if it needs at most this share of the limit, and this time to compute. */
 #define SHORT_MS    500.0
 #define SHORT_SHARE (1.0 / 64)
+/* While waits are short, turns count for more. So the swap share starts at half, and is whole when
+ * the longest wait has reached this time, soon after which clients begin to give up. */
+#define FULL_SHARE_MS 200000.0
 /* A queue forms when every worker has so much prefill ahead. */
 #define BACKLOG_MS 2000.0
 /* An engine's own queue is kept this long, so that it never lacks work and shows its limit. */
@@ -266,6 +269,7 @@ static uint32_t cost_ms(const struct applicant *applicant, uint32_t place)
     double ms =
         fmax(request->standing.yields_slots ? slot_ms : 0, applicant->is_member ? 0 : prefill_ms);
     double share = applicant->policy->options.swap_share * request->eligible_count;
+    share *= (1 + fmin((double)request->standing.longest_wait_ms / FULL_SHARE_MS, 1)) / 2;
     /* Adapters have a queue each, and divide the share of their engines by its length. */
     if (key_at(applicant, place) == NULL && request->standing.queues != NULL) {
         share *= gv_queues_share(request->standing.queues, request->key, request->eligible[place]);

@@ -180,6 +180,7 @@ struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
         standing.queues = queues;
         standing.is_preferred = gv_fair_queue_is_outranked(queue, &request->sender);
         standing.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
+        standing.longest_wait_ms = is_first ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;
         standing.credit_ms = is_first ? gv_fair_queue_credit(queue, wall_ms) : 0;
         /* One that needs only a slot may pass those that wait for something else. */
         bool may_pass = request->reason == GV_HOLD_SLOTS && standing.first_reason != GV_HOLD_SLOTS;

@@ -19,8 +19,7 @@
  * this share with each horizon that passes without another one. */
 #define RISE_PER_HORIZON 0.001
 /* Engines also miss for reasons that no limit would mend. So a single miss counts only under a
- * pressure of at least this share of the cache. Where answers have shown the size of the cache, the
- * window never falls below that share. */
+ * pressure of at least this share of the cache. See also floor_of(). */
 #define PLAUSIBLE_SHARE 0.75
 /* So many misses in a row are thrashing. They show that the cache is no larger than their pressure,
  * until a hit shows more, and the window falls by a larger step. */
@@ -82,7 +81,19 @@ void gv_window_merge(const struct gv_swapper *swapper, uint32_t worker, uint64_t
     }
 }
 
-/* Before the first fall the window rises by whole steps, as in TCP's slow start. */
+/*
+ * Where answers tell cached tokens, the estimate of the size separates eviction from other causes
+ * of misses. Without this floor, an engine that often misses would be left with one session. It
+ * holds only as far as hits have reached, since a reported size is slow to be corrected by misses.
+ */
+static double floor_of(const struct gv_swapper *swapper, uint32_t worker)
+{
+    uint64_t capacity = gv_tries_worker_capacity(swapper->tries, worker);
+    return gv_load_has_reported(swapper->load, worker) ? PLAUSIBLE_SHARE * (double)capacity : 0;
+}
+
+/* Before the first fall, and below the floor, the window rises by whole steps, as in TCP's slow
+ * start. */
 static void note_hit(const struct gv_swapper *swapper, const struct gv_window_sample *sample,
                      uint64_t wall_ms)
 {
@@ -95,12 +106,17 @@ static void note_hit(const struct gv_swapper *swapper, const struct gv_window_sa
         atomic_store_explicit(&state->overrun_blocks, sample->pressure_blocks,
                               memory_order_relaxed);
     }
+    if (sample->pressure_blocks >
+        atomic_load_explicit(&state->proven_blocks, memory_order_relaxed)) {
+        atomic_store_explicit(&state->proven_blocks, sample->pressure_blocks, memory_order_relaxed);
+    }
     double pressure = fmin((double)sample->pressure_blocks, (double)limit);
     if (sample->since_stamp <= fell_at(window) || pressure * (1 + STEP) <= (double)limit) {
         return;
     }
     double rise = STEP;
-    if (fell_at(window) > gv_tries_emptied_at(swapper->tries, sample->worker)) {
+    if (fell_at(window) > gv_tries_emptied_at(swapper->tries, sample->worker) &&
+        (double)limit >= floor_of(swapper, sample->worker)) {
         double horizon_s = fmax(gv_window_of(swapper, sample->worker, wall_ms).horizon_s, 1);
         rise = fmin(RISE_PER_HORIZON * (sample->since_stamp - fell_at(window)) / horizon_s, STEP);
     }
@@ -126,11 +142,9 @@ static void note_miss(const struct gv_swapper *swapper, const struct gv_window_s
     double size = (double)(overrun > 0 && overrun < capacity ? overrun : capacity);
     double pressure = (double)sample->pressure_blocks;
     double lower = pressure * (1 - (thrashes ? THRASHING_STEP : STEP));
-    /* The estimate of the size tells eviction from other causes by the stack distances of many
-     * answers. Without this floor, an engine that often misses would be left with one session. */
-    if (gv_load_has_reported(swapper->load, sample->worker)) {
-        lower = fmax(lower, PLAUSIBLE_SHARE * (double)capacity);
-    }
+    lower = fmax(lower,
+                 fmin(floor_of(swapper, sample->worker),
+                      (double)atomic_load_explicit(&state->proven_blocks, memory_order_relaxed)));
     if (pressure >= PLAUSIBLE_SHARE * size && window_of(fell_at(window), lower) < window) {
         uint32_t now = gv_tries_now(swapper->tries, wall_ms);
         now = now > fell_at(window) ? now : fell_at(window) + 1;

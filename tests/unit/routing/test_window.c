@@ -54,15 +54,23 @@ static void a_miss_in_a_cache_with_room_counts_only_as_the_third_in_a_row(void)
     close_node(&node);
 }
 
-static void where_answers_show_the_size_no_misses_lower_it_below_three_quarters(void)
+static void where_answers_show_the_size_hits_set_a_floor_of_up_to_three_quarters(void)
 {
-    begin_with("prefix_cost", 1, "m");
-    (void)gv_load_reports(node.placement.load, 0, 0, true);
-    for (int i = 0; i < 50; i++) {
-        note(false, limit());
+    for (uint32_t proven = 300; proven <= 900; proven += 600) {
+        begin_with("prefix_cost", 1, "m");
+        (void)gv_load_reports(node.placement.load, 0, 0, true);
+        note(true, proven);
+        for (int i = 0; i < 50; i++) {
+            note(false, limit());
+        }
+        double least = fmin(proven, 0.75 * CAPACITY);
+        CU_ASSERT_DOUBLE_EQUAL(limit(), least, 0);
+        note(true, least);
+        /* Below the floor it rises by whole steps. */
+        CU_ASSERT(proven < 0.75 * CAPACITY ? limit() >= floor(least * 1.03)
+                                           : limit() < least * 1.01);
+        close_node(&node);
     }
-    CU_ASSERT_DOUBLE_EQUAL(limit(), 0.75 * CAPACITY, 0);
-    close_node(&node);
 }
 
 static void hits_raise_only_a_limit_that_is_reached_and_slowly_after_a_fall(void)
@@ -242,7 +250,7 @@ static void nonsense_from_another_node_changes_nothing(void)
 
 GV_SUITE("routing/window", GV_CASE(misses_under_one_pressure_lower_the_limit_once),
          GV_CASE(a_miss_in_a_cache_with_room_counts_only_as_the_third_in_a_row),
-         GV_CASE(where_answers_show_the_size_no_misses_lower_it_below_three_quarters),
+         GV_CASE(where_answers_show_the_size_hits_set_a_floor_of_up_to_three_quarters),
          GV_CASE(hits_raise_only_a_limit_that_is_reached_and_slowly_after_a_fall),
          GV_CASE(an_emptied_cache_starts_anew),
          GV_CASE(an_answer_is_a_miss_only_if_nothing_but_eviction_explains_it),
