@@ -288,6 +288,8 @@ static void tenants_wait_for_slots_and_leave_one_to_urgent_requests(void)
     }
     /* Urgent requests may keep all slots taken for ever. */
     tenant.position = GV_POSITION_FIRST;
+    set_speed(0, 1); /* so the slot costs more than the prefill */
+    set_speed(1, 1);
     CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], NEW_SESSION, 1, 0), tenant, true), GV_HOLD_SLOTS);
     tenant.credit_ms = turns[0].reservation.decision.hold.cost_ms;
     CU_ASSERT_DOUBLE_EQUAL(tenant.credit_ms, 10.0 / slots / 2 / 0.15, 1);

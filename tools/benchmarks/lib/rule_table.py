@@ -136,6 +136,80 @@ PLACEMENT = [
     constant("placement/decode", PREFIX_COST, "NEAR_REQUESTS_DECODE", "1.0", POLICY,
              "a conversation keeps its decode worker"),
 ]
+
+ADMISSION = "src/routing/admission/"
+JUDGE, WINDOW = ADMISSION + "judge.c", ADMISSION + "window.c"
+TRADE = ("turns_per_minute", "longest_wait_s")
+ON = "--routers 1 --contenders prefix_cost"
+TRACE = f"--agents DIR/agentic/trace.jsonl --half test --engine h100 --engines 1 --seconds 3600 {ON}"
+H100 = f"{TRACE} --pause-max-s 10 --users 40"
+SMALL = f"--agents coding --users 60 {ON}"
+TWO = range(5101, 5103)
+
+OVERLOAD = Lab("H100", H100, TRADE, TWO)
+PAUSING = Lab("long pauses", f"{TRACE} --pause-max-s 600 --users 30", TRADE, TWO)
+ADAPTERS = Lab("adapters", f"{H100} --adapters 3", TRADE, TWO)
+SMALL_AGENTS = Lab("small engines", SMALL, TRADE, THREE)
+TOO_SMALL = Lab("reports half", f"{SMALL} --told 0.5 --knowledge counters", TRADE, THREE)
+TOO_LARGE = Lab("reports too much", f"{SMALL} --told 4", TRADE, THREE)
+COUNTERS = Lab("counters", f"{H100} --knowledge counters --told 4", TRADE, TWO)
+MISSING = Lab("often misses", f"{SMALL} --users 20 --stray-misses 0.3", TRADE, THREE)
+STRAY_COUNTS = Lab("counts strays", f"{SMALL} --users 20 --stray-misses 0.03 --knowledge counters", TRADE, THREE)
+SLEEPY = Lab("pauses beyond the horizon", f"{SMALL} --users 32 --pause-s 8-12 --told 0.5 --seconds 600", TRADE, THREE)
+DOCUMENTS = Lab("documents", f"{SMALL} --users 80 --answer-tokens 1500 --turns 1 --seconds 600", TRADE, THREE)
+QUICK = Lab("quick engines", f"{SMALL} --users 240 --prefill 40000", TRADE, TWO)
+MANY = Lab("many sessions", f"{SMALL} --engines 1 --cache-tokens 1500000 --users 200 --seconds 1200", TRADE, TWO)
+WITH_CHATS = Lab("chats", f"{SMALL} --chats 1", ("chat_first_token_s_p50",), THREE)
+URGENT = Lab("urgent documents", f"{SMALL} --users 40 --turns 1 --cache-tokens 2000000 --chats 0.2 --interactive",
+             ("chat_first_token_s_p50",), THREE)
+TENANTS = Lab("tenants", f"{SMALL} --tenants 1x1,1x7", ("held", *TRADE), THREE)
+
+SWAPPING = [
+    change("swap/suspend", JUDGE, "(double)set->blocks * share <= (double)set->limit", "set != NULL && share > 0",
+           OVERLOAD, "a session that returns to a set above its limit is suspended"),
+    constant("swap/filled", JUDGE, "FILLED_SHARE", "1.0", OVERLOAD, "new sessions leave room for growth"),
+    change("swap/running", ADMISSION + "working_set.c", "own_correction(swapper, worker, set.oldest_stamp) +", "",
+           OVERLOAD, "long requests count, and suspended sessions do not"),
+    change("swap/answer-end", ADMISSION + "swapping.c", "plan->leg_count == 1", "false", OVERLOAD,
+           "a pause counts from the end of the answer"),
+    constant("swap/horizon", WINDOW, "HORIZON_SHARE", "2.0", PAUSING, "a session that pauses for long is not kept"),
+    constant("swap/reach", JUDGE, "REACH", "0.0", SLEEPY, "a history from before the horizon may still be cached"),
+    change("swap/discount", JUDGE, "discount_history(&applicant, facts);", "", COUNTERS,
+           "a suspended history beyond the limit counts as prefill"),
+    change("swap/preferred", JUDGE, "? FILLED_SHARE : 1", "? 1 : 1", TENANTS,
+           "a tenant below its share is suspended last"),
+    constant("swap/short", JUDGE, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
+    change("swap/short-time", JUDGE, "SHORT_MS * speed", "1e9 * speed", MANY, "a session is not short in a large cache"),
+    constant("swap/short-size", JUDGE, "SHORT_SHARE", "1.0", QUICK, "nor is it at a quick engine"),
+    change("swap/pace", JUDGE, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", SMALL_AGENTS,
+           "an engine gets one long prompt at a time"),
+    constant("swap/backlog", JUDGE, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
+    constant("swap/no-reuse", ADMISSION + "working_set.c", "COMPUTED_SHARE_MAX", "2.0", DOCUMENTS,
+             "nothing waits for memory where prompts do not return"),
+    constant("swap/recent", ADMISSION + "working_set.c", "RECENT_LIMITS", "0.1", OVERLOAD,
+             "the traffic by which that is judged"),
+    change("rotation/share", JUDGE, "standing->credit_ms >= hold->cost_ms", "false", OVERLOAD,
+           "the first request goes without room on its credit"),
+    constant("rotation/ramp", JUDGE, "FULL_SHARE_MS", "1.0", SMALL_AGENTS, "half the share while waits are short"),
+    constant("rotation/debt", ADMISSION + "fair_queue.c", "DEBT_SHARE", "0.0", SMALL_AGENTS,
+             "a burst of room delays the next swap"),
+    change("rotation/adapters", JUDGE, "request->standing.queues != NULL", "false", ADAPTERS,
+           "adapters divide the share of their engine"),
+    change("window/fall", WINDOW, "pressure >= PLAUSIBLE_SHARE * size", "size < 0", TOO_LARGE, "misses lower the limit"),
+    change("window/rise", WINDOW, "wider > window", "false", TOO_SMALL, "hits raise it"),
+    constant("window/step", WINDOW, "STEP", "0.15", SMALL_AGENTS, "of both"),
+    constant("window/slow-rise", WINDOW, "RISE_PER_HORIZON", "1.0", SMALL_AGENTS, "it rises slowly after a fall"),
+    constant("window/thrashing", WINDOW, "THRASHING_STEP", "0.03", TOO_LARGE, "a larger step for misses in a row"),
+    constant("window/row", WINDOW, "MISSES_IN_A_ROW", "1u", STRAY_COUNTS, "a single miss is no thrashing"),
+    constant("window/plausible", WINDOW, "PLAUSIBLE_SHARE", "0.0", MISSING,
+             "misses in a cache with room do not empty the window"),
+    constant("window/hit", ADMISSION + "swapping.c", "HIT_SHARE", "0.0", TOO_LARGE, "of a history, for a hit"),
+    change("window/counters", ADMISSION + "counters.c", "reused > 0 && to->cached_tokens > 0", "false", COUNTERS,
+           "the engine's counters tell of misses"),
+    constant("window/tolerance", ADMISSION + "counters.c", "TOLERANCE", "0.8", STRAY_COUNTS,
+             "tokens and bytes need not agree"),
+    constant("window/lost", ADMISSION + "counters.c", "LOST_SHARE", "0.9", COUNTERS, "of the histories, for a miss"),
+]
 # fmt: on
 
-RULES = [*SPEED, *SAMPLING, *SIZE, *FLUSHES, *PLACEMENT]
+RULES = [*SWAPPING, *SPEED, *SAMPLING, *SIZE, *FLUSHES, *PLACEMENT]
