@@ -78,6 +78,46 @@ static void an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes(vo
     gv_world_end(&world);
 }
 
+static double limit_share(int node)
+{
+    static const char name[] = "\"working_set_limit_share\":";
+    struct gv_reply reply;
+    gv_talk_ask(world.nodes[node].port, "GET", "/grapevine/v1/workers", NULL, NULL, &reply);
+    const char *at = strstr(reply.body, name);
+    double share = at != NULL ? strtod(at + strlen(name), NULL) : -1;
+    gv_reply_deinit(&reply);
+    return share;
+}
+
+/* Until that is so, send the next of more prompts than the engine keeps. */
+static bool has_limit_fallen_over_time(void)
+{
+    static int round;
+    bool has_fallen = true;
+    for (int i = 0; i < 2; i++) {
+        double share = limit_share(i);
+        has_fallen = has_fallen && share >= 0 && share < 0.5;
+    }
+    if (!has_fallen) {
+        CU_ASSERT_EQUAL(gv_world_chat_seed(&world.nodes[0], round++ % 6, NULL), 200);
+    }
+    return has_fallen;
+}
+
+static void the_limit_falls_on_all_nodes_by_the_counters_of_an_engine_that_tells_no_hits(void)
+{
+    static const char *const flags[] = {"--capacity-tokens",    "768", "--told-tokens", "2000000",
+                                        "--hide-cached-tokens", NULL};
+    gv_world_init(&world, 1, flags);
+    gv_world_add_cluster(&world, 2, (const char *const[]){"--load-monitor-interval", "0.1", NULL});
+    GV_AWAIT(limit_share(0) > 0.9 && limit_share(1) > 0.9);
+    chat(0, 0);
+    chat(0, 0); /* this hit shows that the engine has a cache */
+    GV_AWAIT(has_limit_fallen_over_time());
+    CU_ASSERT_TRUE(all_nodes_report(0, "\"trust\":1.0")); /* no answer has told of a miss */
+    gv_world_end(&world);
+}
+
 /* It says that it has room for 6 prompts, but has room for all. It has the first 8 of 23 after
  * 15 others. */
 static void an_engine_that_caches_more_than_reported_gets_a_larger_share(void)
@@ -294,6 +334,7 @@ static void every_answer_has_its_decision_and_metrics_count_latency(void)
 
 GV_SUITE("integration/cache_accuracy",
          GV_CASE(an_engine_that_caches_less_than_reported_loses_trust_on_all_nodes),
+         GV_CASE(the_limit_falls_on_all_nodes_by_the_counters_of_an_engine_that_tells_no_hits),
          GV_CASE(an_engine_that_caches_more_than_reported_gets_a_larger_share),
          GV_CASE(a_flushed_cache_is_noticed_after_three_prompts),
          GV_CASE(a_cache_that_is_too_small_does_not_count_as_disabled),
