@@ -42,6 +42,7 @@ struct gv_standing {
     enum gv_position position;
     enum gv_hold_reason first_reason; /* what the first of all waits for; NONE: nobody waits */
     uint64_t longest_wait_ms;         /* FIRST: of all requests for its key */
+    uint64_t since_ms;                /* when its wait began, by the wall clock; 0: it has not */
     uint64_t credit_ms; /* FIRST: it goes without room when this covers gv_hold.cost_ms */
     bool is_suspended;  /* it has been waiting, so it is in no working set */
     bool is_preferred;  /* by its class or its tenant's share, others are suspended before it */

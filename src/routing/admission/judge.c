@@ -95,8 +95,12 @@ static void find_history(struct applicant *applicant)
             : gv_tries_blocks_since(applicant->swapper.tries, key_at(applicant, applicant->home),
                                     history->worker, history->recall.stamp);
     history->pressure_blocks = distance > set->blocks ? distance : set->blocks;
+    /* A session may send several requests at a time, and another one may have brought it back. */
+    const struct gv_standing *standing = &request->standing;
+    bool is_back =
+        standing->since_ms > 0 && history->recall.stamp > gv_stamp_from_wall_ms(standing->since_ms);
     history->is_expected =
-        (double)distance <= (double)set->limit * REACH && !request->standing.is_suspended;
+        (double)distance <= (double)set->limit * REACH && (!standing->is_suspended || is_back);
 }
 
 /* The tries may take a cache for larger than the window has found it. A suspended history beyond
@@ -229,6 +233,21 @@ static bool keep_open_workers(const struct applicant *applicant, struct gv_polic
     return any;
 }
 
+/* When any worker has room for a suspended session, it goes back to its history if that is still
+ * cached. Another session is then suspended there, and may take the room. */
+static bool may_return(const struct applicant *applicant, uint32_t place)
+{
+    const struct gv_residence *history = &applicant->history;
+    bool is_cached = place == applicant->home && history->blocks > 0 &&
+                     applicant->facts->held_bytes[place] >
+                         (uint64_t)history->recall.from * applicant->swapper.block_bytes;
+    bool may = false;
+    for (uint32_t i = 0; is_cached && !may && i < applicant->request->eligible_count; i++) {
+        may = reason_at(applicant, i) == GV_HOLD_NONE;
+    }
+    return may;
+}
+
 /* Has every engine more requests than it runs at a time, or else is the last free slot meant for an
  * urgent request? An engine's queue is in the order of arrival, so that must not get into one. */
 static bool lacks_slot(const struct applicant *applicant)
@@ -306,9 +325,11 @@ bool gv_swap_judge(const struct gv_policy *policy, const struct gv_policy_reques
     }
     hold->reason = standing->yields_slots && lacks_slot(&applicant) ? GV_HOLD_SLOTS
                                                                     : reason_at(&applicant, place);
-    bool must_move = hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS &&
-                     policy->row->seeks_cache && keep_open_workers(&applicant, facts);
-    hold->reason = must_move ? GV_HOLD_NONE : hold->reason;
+    bool lacks_room = hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS;
+    bool returns = lacks_room && standing->is_suspended && may_return(&applicant, place);
+    bool must_move =
+        lacks_room && !returns && policy->row->seeks_cache && keep_open_workers(&applicant, facts);
+    hold->reason = returns || must_move ? GV_HOLD_NONE : hold->reason;
     if (standing->position == GV_POSITION_FIRST &&
         (standing->yields_slots || !applicant.is_member)) {
         hold->cost_ms = cost_ms(&applicant, place);

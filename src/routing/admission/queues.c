@@ -179,6 +179,7 @@ struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
         standing.first_reason = gv_fair_queue_reason(queue);
         standing.queues = queues;
         standing.is_preferred = gv_fair_queue_is_outranked(queue, &request->sender);
+        standing.since_ms = request->since_ms;
         standing.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
         standing.longest_wait_ms = is_first ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;
         standing.credit_ms = is_first ? gv_fair_queue_credit(queue, wall_ms) : 0;

@@ -64,8 +64,9 @@ static inline void set_up(struct fixture *fixture, char *const *flags)
         gv_breakers_new(gv_config_breaker_limits(&fixture->config), &shared->breakers), GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_tries_new(gv_usual_tries(1 << 24, 16, 1000), &shared->tries), GV_OK);
     for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
-        CU_ASSERT_EQUAL_FATAL(gv_policy_new("cache_aware", gv_usual_policy(0), shared->tries,
-                                            shared->load, &shared->policies[pool]),
+        CU_ASSERT_EQUAL_FATAL(gv_policy_new("cache_aware",
+                                            gv_usual_policy(fixture->config.block_bytes),
+                                            shared->tries, shared->load, &shared->policies[pool]),
                               GV_OK);
     }
     if (fixture->config.api_keys.count + fixture->config.tenant_api_keys.count > 0) {

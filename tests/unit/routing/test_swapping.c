@@ -126,6 +126,31 @@ static void a_session_that_moves_leaves_the_set_of_its_old_worker(void)
     close_node(&node);
 }
 
+static void a_waiting_request_is_a_member_once_another_has_brought_its_session_back(void)
+{
+    for (uint64_t waited_ms = 0; waited_ms <= 2000; waited_ms += 1000) {
+        struct gv_standing standing = first;
+        begin_filled(1, LIMIT);
+        standing.since_ms = wall_ms() - waited_ms;
+        CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, standing),
+                        waited_ms > 1000 ? GV_HOLD_NONE : GV_HOLD_MEMORY);
+        close_node(&node);
+    }
+}
+
+static void room_anywhere_lets_a_suspended_session_return_to_its_cached_history(void)
+{
+    begin_with("prefix_cost", 2, "m");
+    give(0, 1, SESSION);
+    give(0, 11, LIMIT - SESSION);
+    CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], 1, SESSION + 1, SESSION), first, true),
+                    GV_HOLD_NONE);
+    CU_ASSERT_EQUAL(turns[0].reservation.decision.worker, 0);
+    give(1, 12, LIMIT);
+    CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, first), GV_HOLD_MEMORY);
+    close_node(&node);
+}
+
 static void a_preferred_session_is_suspended_last(void)
 {
     struct gv_standing preferred = behind;
@@ -305,6 +330,8 @@ GV_SUITE("routing/swapping", GV_CASE(a_new_session_needs_room_for_all_of_itself)
          GV_CASE(a_session_is_suspended_only_while_the_set_exceeds_its_limit),
          GV_CASE(a_suspended_session_counts_no_more_until_it_comes_back),
          GV_CASE(a_session_that_moves_leaves_the_set_of_its_old_worker),
+         GV_CASE(a_waiting_request_is_a_member_once_another_has_brought_its_session_back),
+         GV_CASE(room_anywhere_lets_a_suspended_session_return_to_its_cached_history),
          GV_CASE(a_preferred_session_is_suspended_last),
          GV_CASE(a_request_counts_once_while_it_runs_and_for_a_horizon_after_its_end),
          GV_CASE(a_history_behind_the_horizon_goes_while_the_cache_may_have_it),
