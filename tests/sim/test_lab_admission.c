@@ -325,6 +325,19 @@ static void whatever_an_engine_tells_and_clients_ask_the_rate_is_nearly_the_same
     }
 }
 
+/* No answer corrects the size here, and the engine's queue is minutes long at first. */
+static void counters_alone_end_a_thrashing_that_a_wrong_size_has_caused(void)
+{
+    for (uint32_t users = 34; users <= 72; users += 38) {
+        use_h100(users, users);
+        options.told = 4;
+        options.knowledge = LAB_COUNTERS;
+        struct lab_result with = run("prefix_cost");
+        struct lab_result without = run("prefix_cost/off");
+        CU_ASSERT(lab_turns_per_minute(&with) >= 2 * lab_turns_per_minute(&without));
+    }
+}
+
 static void a_larger_swap_share_trades_turns_for_a_shorter_wait(void)
 {
     struct lab_result results[2];
@@ -409,6 +422,7 @@ GV_SUITE("sim/lab_admission", GV_CASE(admission_triples_the_turns_at_twice_what_
          GV_CASE(every_engine_gets_its_share_with_40_kb_of_shared_prompt),
          GV_STATISTICAL_CASE(the_rate_holds_up_to_seven_times_what_fits_and_waits_stay_bounded),
          GV_STATISTICAL_CASE(whatever_an_engine_tells_and_clients_ask_the_rate_is_nearly_the_same),
+         GV_STATISTICAL_CASE(counters_alone_end_a_thrashing_that_a_wrong_size_has_caused),
          GV_CASE(a_larger_swap_share_trades_turns_for_a_shorter_wait),
          GV_CASE(a_fresh_node_learns_a_slow_engine_while_it_thrashes),
          GV_CASE(the_default_is_near_the_best_simple_policy_on_drawn_loads))

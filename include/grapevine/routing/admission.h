@@ -83,7 +83,8 @@ struct gv_swap_state {
     /* Only the thread of gv_swap_review() uses the rest. */
     uint64_t remote_traffic[GV_TRAFFIC_COUNT], reviewed_traffic[GV_TRAFFIC_COUNT];
     double recent_computed, recent_reused;
-    struct gv_swap_poll poll;
+    struct gv_swap_poll poll; /* at the start of the interval that is being judged */
+    uint64_t seen_tokens;     /* `queried_tokens` at the last review */
 };
 
 /* Where that state and the histories are. The pointers are borrowed. */
@@ -126,6 +127,8 @@ bool gv_swap_has_reuse(struct gv_load_table *load, uint32_t worker);
 /** The limit and the horizon of a worker. The blocks of the result are 0. */
 struct gv_working_set gv_window_of(const struct gv_swapper *swapper, uint32_t worker,
                                    uint64_t wall_ms);
+
+#define GV_HIT_SHARE 0.5 /* an engine has hit a history if it had this share of it */
 
 /* An engine has shown whether it had a history that it should have had. */
 struct gv_window_sample {

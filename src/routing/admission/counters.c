@@ -2,7 +2,9 @@
  * counters.c - misses by an engine's counters, for engines whose answers tell no cached tokens.
  *
  * Between two polls, the engine should have computed what the nodes expected it to, and what was
- * still queued at the first poll. If it has computed clearly more, it has missed histories.
+ * still queued at the first poll. If it has computed clearly more, it has missed histories. An
+ * engine with a long queue counts a prompt long after it was sent, so an interval is extended over
+ * further polls until it shows either a miss or the hits.
  */
 #include "routing/admission/window.h"
 
@@ -15,7 +17,8 @@
 /* Beyond that, it has missed if it has computed this share of the histories. */
 #define LOST_SHARE 0.05
 
-static void judge_interval(const struct gv_swapper *swapper, uint32_t worker,
+/* Returns whether the interval is over. */
+static bool judge_interval(const struct gv_swapper *swapper, uint32_t worker,
                            const struct gv_swap_poll *from, const struct gv_swap_poll *to)
 {
     double blocks_per_token = gv_load_bytes_per_token(swapper->load, worker) / swapper->block_bytes;
@@ -34,10 +37,14 @@ static void judge_interval(const struct gv_swapper *swapper, uint32_t worker,
                                           set.blocks < set.limit ? set.blocks : set.limit,
                                       .since_stamp = gv_stamp_from_wall_ms(from->wall_ms),
                                       .is_hit = excess <= LOST_SHARE * reused};
+    if (sample.is_hit && cached < GV_HIT_SHARE * reused) {
+        return queried > (double)set.limit;
+    }
     /* An engine that has never had a hit may cache nothing, and no limit would change that. */
     if (reused > 0 && to->cached_tokens > 0) {
         gv_window_note(swapper, &sample, to->wall_ms);
     }
+    return true;
 }
 
 void gv_window_read_counters(const struct gv_swapper *swapper, uint32_t worker,
@@ -49,19 +56,21 @@ void gv_window_read_counters(const struct gv_swapper *swapper, uint32_t worker,
         .cached_tokens = atomic_load_explicit(&state->cached_tokens, memory_order_relaxed),
         .wall_ms = wall_ms};
     const struct gv_swap_poll *last = &state->poll;
-    if (poll.queried_tokens == last->queried_tokens) {
+    if (poll.queried_tokens == state->seen_tokens) {
         return;
     }
+    state->seen_tokens = poll.queried_tokens;
     struct gv_load load = gv_load_get(swapper->load, worker);
     poll.queued_blocks = (load.own_bytes + load.remote_bytes) / swapper->block_bytes;
     memcpy(poll.traffic, traffic, sizeof poll.traffic);
     /* The misses fall when the engine restarts, and the counters are 0 while another node polls it.
      */
-    if (last->queried_tokens > 0 && poll.queried_tokens > 0 &&
+    bool is_telling =
+        last->queried_tokens > 0 && poll.queried_tokens > 0 &&
         poll.queried_tokens - poll.cached_tokens >= last->queried_tokens - last->cached_tokens &&
         !gv_load_has_reported(swapper->load, worker) &&
-        gv_engine_cache_told(gv_load_cache(swapper->load, worker)).rank_count <= 1) {
-        judge_interval(swapper, worker, last, &poll);
+        gv_engine_cache_told(gv_load_cache(swapper->load, worker)).rank_count <= 1;
+    if (!is_telling || judge_interval(swapper, worker, last, &poll)) {
+        state->poll = poll;
     }
-    state->poll = poll;
 }

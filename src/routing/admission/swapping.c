@@ -1,9 +1,6 @@
 /* swapping.c - see swapping.h. */
 #include "routing/admission/swapping.h"
 
-/* An engine has hit a history if it had this share of it. */
-#define HIT_SHARE 0.5
-
 static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
 {
     if (blocks > 0) {
@@ -91,7 +88,7 @@ static bool could_hit(const struct gv_placement *placement, const struct gv_plan
         history->recall.upto + 1 >= (leg->asked_count > 0 ? leg->asked_count : leg->count);
     return !plan->skips_cache && !plan->ends_round && told.rank_count <= 1 &&
            (is_whole || told.has_full_attention) &&
-           (1 - HIT_SHARE) * history->blocks * tokens_per_block >
+           (1 - GV_HIT_SHARE) * history->blocks * tokens_per_block >
                told.block_tokens + tokens_per_block;
 }
 
@@ -121,7 +118,7 @@ void gv_swapping_answered(const struct gv_placement *placement, const struct gv_
     }
     double tokens_per_block =
         (double)answer->prompt_tokens * placement->block_bytes / (double)plan->text_bytes;
-    double least = (history->recall.from + HIT_SHARE * history->blocks) * tokens_per_block;
+    double least = (history->recall.from + GV_HIT_SHARE * history->blocks) * tokens_per_block;
     struct gv_window_sample sample = {.worker = worker,
                                       .pressure_blocks = history->pressure_blocks,
                                       .since_stamp = history->recall.stamp,

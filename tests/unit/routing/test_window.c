@@ -172,6 +172,27 @@ static void counters_show_a_miss_unless_others_or_a_restart_explain_them(void)
     }
 }
 
+/* The engine counts the history only after the prompts that were queued ahead of it. */
+static void counters_show_a_miss_however_many_polls_later_it_is_counted(void)
+{
+    for (uint32_t polls = 0; polls <= 4; polls++) {
+        struct gv_load_report report = {.is_own = true};
+        begin_with("prefix_cost", 1, "m");
+        give(0, 1, SESSION);
+        give(0, 2, 799);
+        poll(&report, 5000, 1000);
+        CU_ASSERT_EQUAL(arrive(prepare(&turn, 1, SESSION + 1, SESSION), alone), GV_HOLD_NONE);
+        answer(&turn, 0, false);
+        for (uint32_t i = 0; i < polls; i++) {
+            poll(&report, 1, 0);
+        }
+        CU_ASSERT_DOUBLE_EQUAL(limit(), LIMIT, 1);
+        poll(&report, SESSION + 1, 0);
+        CU_ASSERT_DOUBLE_EQUAL(limit(), 900 * 0.97, 1);
+        close_node(&node);
+    }
+}
+
 /* ---- several nodes ---- */
 
 static void nodes_agree_on_the_limit_in_any_order_of_records(void)
@@ -255,6 +276,7 @@ GV_SUITE("routing/window", GV_CASE(misses_under_one_pressure_lower_the_limit_onc
          GV_CASE(an_emptied_cache_starts_anew),
          GV_CASE(an_answer_is_a_miss_only_if_nothing_but_eviction_explains_it),
          GV_CASE(counters_show_a_miss_unless_others_or_a_restart_explain_them),
+         GV_CASE(counters_show_a_miss_however_many_polls_later_it_is_counted),
          GV_CASE(nodes_agree_on_the_limit_in_any_order_of_records),
          GV_CASE(another_node_sees_a_suspension_until_it_expires_or_its_node_is_gone),
          GV_CASE(nonsense_from_another_node_changes_nothing))
