@@ -68,6 +68,7 @@ struct gv_engine_cache {
 struct gv_cache_sample {
     uint64_t distance;   /* a hit shows that the cache is as large, a miss that it is smaller */
     uint64_t capacity;   /* the estimated size */
+    uint64_t doubt;      /* the distance of a miss may be larger by so many blocks */
     uint32_t given_at;   /* when the engine was last given the prompt */
     uint32_t sent_at;    /* when this request was sent */
     uint32_t emptied_at; /* gv_tries_emptied_at() */

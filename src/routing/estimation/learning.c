@@ -151,12 +151,14 @@ static uint32_t note_sample(const struct observation *seen, enum finding finding
     if (recall->stamp <= sample.emptied_at || !is_expected(seen)) {
         return 0;
     }
-    /* A miss counts at the greatest distance. Running requests may be older by their stamps. */
+    /* Running requests may be older by their stamps. How many of them are among the newer prompts
+     * is not known: for the size all are, and for a flush none. */
     struct gv_load_belief estimate = gv_load_belief(placement->load, worker);
     uint64_t others = recall->newer + recall->beside;
     uint64_t in_flight = reservation->beside_kv_bytes / placement->block_bytes;
     sample.distance =
         (others > in_flight ? others : in_flight) + (uint64_t)ceil(own * (1 - NEARLY_ALL));
+    sample.doubt = others < in_flight ? others : in_flight;
     sample.capacity = seen->capacity;
     sample.is_reported = !estimate.is_unsized;
     sample.has_events = estimate.events == GV_EVENTS_DECISIVE;

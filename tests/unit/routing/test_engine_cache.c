@@ -149,6 +149,21 @@ static void the_estimate_follows_an_engine_that_changes(void)
     CU_ASSERT_TRUE(is_near(estimate(), TOLD));
 }
 
+static void misses_that_running_requests_may_have_caused_show_no_flush(void)
+{
+    for (uint64_t doubt = 0; doubt <= TOLD / 2; doubt += TOLD / 2) {
+        const struct gv_cache_sample miss = {
+            .distance = TOLD / 2, .doubt = doubt, .capacity = TOLD, .is_reported = true};
+        uint32_t shown = 0;
+        begin();
+        note(1, TOLD, true);
+        for (int i = 0; i < 3; i++) {
+            shown += gv_engine_cache_note_miss(&cache, &miss);
+        }
+        CU_ASSERT_EQUAL(shown, doubt > 0 ? 0 : 3);
+    }
+}
+
 static void note_uncached(uint64_t depth)
 {
     const struct gv_cache_sample sample = {
@@ -259,6 +274,7 @@ GV_SUITE("routing/engine_cache", GV_CASE(an_engine_that_holds_what_it_reports_ke
          GV_CASE(cache_is_open_ended_until_a_miss_shows_where_it_ends),
          GV_CASE(without_a_report_only_a_found_end_is_an_estimate),
          GV_CASE(the_estimate_follows_an_engine_that_changes),
+         GV_CASE(misses_that_running_requests_may_have_caused_show_no_flush),
          GV_CASE(an_engine_that_never_has_anything_caches_nothing),
          GV_CASE(a_cache_that_is_too_small_is_not_disabled),
          GV_CASE(misses_alone_bound_the_size_of_an_engine_that_reports_too_much),
