@@ -116,6 +116,13 @@ double gv_queue_state_working_share(const struct gv_proxy_shared *shared,
     return find_working_set(shared, worker->index, &set) ? set.share : 0;
 }
 
+double gv_queue_state_limit_share(const struct gv_proxy_shared *shared,
+                                  const struct gv_worker *worker)
+{
+    struct working_set set;
+    return find_working_set(shared, worker->index, &set) ? set.limit_share : 1;
+}
+
 /* ---- queues ---- */
 
 static uint64_t total_of(const uint32_t counts[GV_PRIORITY_COUNT])

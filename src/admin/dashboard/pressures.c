@@ -127,9 +127,16 @@ static double expected_wait_ms(const struct gv_service_time *service, const stru
            (double)(load->own_bytes + load->remote_bytes) / service->prefill_bytes_per_ms;
 }
 
+/* Only prompts that return lower the limit. Once it is low, few of them return within it. */
 static bool is_cache_short(const struct gv_proxy_shared *shared, const struct gv_worker *worker,
                            const struct gv_load_belief *belief)
 {
+    if (gv_queue_state_limit_share(shared, worker) <= GV_SATURATION_TRUST) {
+        return true;
+    }
+    if (!gv_swap_has_reuse(shared->load, worker->index)) {
+        return false;
+    }
     return belief->is_uncached || gv_load_is_cache_off(shared->load, worker->index) ||
            (!belief->is_unsized && belief->trust_permille <= GV_TRUST_FULL * GV_SATURATION_TRUST) ||
            gv_queue_state_working_share(shared, worker) >= GV_SATURATION_OVERFLOW;
@@ -162,7 +169,7 @@ static void add_worker(struct model *model, const struct gv_proxy_shared *shared
     model->pace.own_count += load.own_count;
     model->pace.expected_ms +=
         (double)waiting * expected_wait_ms(&belief.service, &load, held - waiting, waiting);
-    if (waiting + sum->queued > 0 && gv_swap_has_reuse(shared->load, worker->index)) {
+    if (waiting + sum->queued > 0) {
         sum->missing_count += is_cache_short(shared, worker, &belief);
     }
     sum->slowness_sum += belief.slowness;
