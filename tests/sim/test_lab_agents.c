@@ -262,7 +262,7 @@ static void a_host_tier_keeps_what_the_device_has_evicted(void)
 static void one_seed_gives_one_run_of_agents_that_wait(void)
 {
     static struct lab_result first, second;
-    use_coding(60, 45);
+    use_coding(60, 90);
     options.situation = LAB_ROUTER_CHURN;
     options.loss = 0.02;
     first = run("prefix_cost@3");
