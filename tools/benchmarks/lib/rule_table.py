@@ -115,7 +115,7 @@ FLUSHES = [
            "a run of misses that eviction does not explain empties the worker's entries"),
     constant("flush/sure", ESTIMATION + "engine_cache.c", "SURE_PART", "1", BOASTS,
              "the part of a reported capacity that needs no proof"),
-    change("flush/in-flight", ESTIMATION + "learning.c", "others > in_flight ? others : in_flight", "others", CROWDED,
+    change("flush/in-flight", ESTIMATION + "learning.c", "reservation->beside_kv_bytes /", "0 /", CROWDED,
            "requests in flight may have evicted a prompt"),
     change("flush/strays", ESTIMATION + "engine_cache.c", "strays > 0", "false", STRAYS,
            "an engine that often misses needs a longer run"),
@@ -149,19 +149,21 @@ TWO = range(5101, 5103)
 OVERLOAD = Lab("H100", H100, TRADE, TWO)
 PAUSING = Lab("long pauses", f"{TRACE} --pause-max-s 600 --users 30", TRADE, TWO)
 ADAPTERS = Lab("adapters", f"{H100} --adapters 3", TRADE, TWO)
-SMALL_AGENTS = Lab("small engines", SMALL, TRADE, THREE)
-TOO_SMALL = Lab("reports half", f"{SMALL} --told 0.5 --knowledge counters", TRADE, THREE)
+BOASTING = Lab("small engines, counters", f"{SMALL} --told 4 --knowledge counters", TRADE, THREE)
 TOO_LARGE = Lab("reports too much", f"{SMALL} --told 4", TRADE, THREE)
 COUNTERS = Lab("counters", f"{H100} --knowledge counters --told 4", TRADE, TWO)
 MISSING = Lab("often misses", f"{SMALL} --users 20 --stray-misses 0.3", TRADE, THREE)
 STRAY_COUNTS = Lab("counts strays", f"{SMALL} --users 20 --stray-misses 0.03 --knowledge counters", TRADE, THREE)
-SLEEPY = Lab("pauses beyond the horizon", f"{SMALL} --users 32 --pause-s 8-12 --told 0.5 --seconds 600", TRADE, THREE)
 DOCUMENTS = Lab("documents", f"{SMALL} --users 80 --answer-tokens 1500 --turns 1 --seconds 600", TRADE, THREE)
 QUICK = Lab("quick engines", f"{SMALL} --users 240 --prefill 40000", TRADE, TWO)
 MANY = Lab("many sessions", f"{SMALL} --engines 1 --cache-tokens 1500000 --users 200 --seconds 1200", TRADE, TWO)
 WITH_CHATS = Lab("chats", f"{SMALL} --chats 1", ("chat_first_token_s_p50",), THREE)
 URGENT = Lab("urgent documents", f"{SMALL} --users 40 --turns 1 --cache-tokens 2000000 --chats 0.2 --interactive",
              ("chat_first_token_s_p50",), THREE)
+DRAWN_ONE = Lab("one drawn load", f"--agents drawn {ON}", TRADE, range(2023, 2024))
+CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRADE, THREE)
+REPLAYED = Lab("replayed agents", "--trace agents --requests 3000 --rate 30 --engines 8 --cache-tokens 131072 "
+               "--contenders prefix_cost@1", ("hit_rate",), TWO)
 TENANTS = Lab("tenants", f"{SMALL} --tenants 1x1,1x7", ("held", *TRADE), THREE)
 
 SWAPPING = [
@@ -173,15 +175,19 @@ SWAPPING = [
     change("swap/answer-end", ADMISSION + "swapping.c", "plan->leg_count == 1", "false", OVERLOAD,
            "a pause counts from the end of the answer"),
     constant("swap/horizon", WINDOW, "HORIZON_SHARE", "2.0", PAUSING, "a session that pauses for long is not kept"),
-    constant("swap/reach", JUDGE, "REACH", "0.0", SLEEPY, "a history from before the horizon may still be cached"),
+    constant("swap/reach", JUDGE, "REACH", "0.0", DRAWN_ONE, "a history from before the horizon may still be cached"),
     change("swap/discount", JUDGE, "discount_history(&applicant, facts);", "", COUNTERS,
            "a suspended history beyond the limit counts as prefill"),
+    change("swap/back", JUDGE, "|| is_back", "|| (is_back && false)", REPLAYED,
+           "one request of a session brings back its others"),
+    change("swap/return", JUDGE, "may_return(&applicant, place);", "may_return(&applicant, place) && false;", REPLAYED,
+           "room anywhere lets a session return to its cached history"),
     change("swap/preferred", JUDGE, "? FILLED_SHARE : 1", "? 1 : 1", TENANTS,
            "a tenant below its share is suspended last"),
     constant("swap/short", JUDGE, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
     change("swap/short-time", JUDGE, "SHORT_MS * speed", "1e9 * speed", MANY, "no session is short in a large cache"),
     constant("swap/short-size", JUDGE, "SHORT_SHARE", "1.0", QUICK, "nor is it at a quick engine"),
-    change("swap/pace", JUDGE, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", SMALL_AGENTS,
+    change("swap/pace", JUDGE, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", DOCUMENTS,
            "an engine gets one long prompt at a time"),
     constant("swap/backlog", JUDGE, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
     constant("swap/no-reuse", ADMISSION + "working_set.c", "COMPUTED_SHARE_MAX", "2.0", DOCUMENTS,
@@ -190,23 +196,26 @@ SWAPPING = [
              "the traffic by which that is judged"),
     change("rotation/share", JUDGE, "standing->credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),
-    constant("rotation/ramp", JUDGE, "FULL_SHARE_MS", "1.0", SMALL_AGENTS, "half the share while waits are short"),
-    constant("rotation/debt", ADMISSION + "fair_queue.c", "DEBT_SHARE", "0.0", SMALL_AGENTS,
+    constant("rotation/ramp", JUDGE, "FULL_SHARE_MS", "1.0", CROWD, "half the share while waits are short"),
+    constant("rotation/debt", ADMISSION + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
              "a burst of room delays the next swap"),
     change("rotation/adapters", JUDGE, "request->standing.queues != NULL", "false", ADAPTERS,
            "adapters divide the share of their engine"),
     change("window/fall", WINDOW, "pressure >= PLAUSIBLE_SHARE * size", "size < 0", TOO_LARGE,
            "misses lower the limit"),
-    change("window/rise", WINDOW, "wider > window", "false", TOO_SMALL, "hits raise it"),
-    constant("window/step", WINDOW, "STEP", "0.15", SMALL_AGENTS, "of both"),
-    constant("window/slow-rise", WINDOW, "RISE_PER_HORIZON", "1.0", SMALL_AGENTS, "it rises slowly after a fall"),
-    constant("window/thrashing", WINDOW, "THRASHING_STEP", "0.03", TOO_LARGE, "a larger step for misses in a row"),
+    change("window/rise", WINDOW, "wider > window", "false", COUNTERS, "hits raise it"),
+    constant("window/step", WINDOW, "STEP", "0.15", OVERLOAD, "of both"),
+    constant("window/slow-rise", WINDOW, "RISE_PER_HORIZON", "1.0", COUNTERS, "it rises slowly after a fall"),
+    constant("window/thrashing", WINDOW, "THRASHING_STEP", "0.03", BOASTING, "a larger step for misses in a row"),
     constant("window/row", WINDOW, "MISSES_IN_A_ROW", "1u", STRAY_COUNTS, "a single miss is no thrashing"),
     constant("window/plausible", WINDOW, "PLAUSIBLE_SHARE", "0.0", MISSING,
              "misses in a cache with room do not empty the window"),
-    constant("window/hit", ADMISSION + "swapping.c", "HIT_SHARE", "0.0", TOO_LARGE, "of a history, for a hit"),
+    constant("window/hit", HEADERS + "admission.h", "GV_HIT_SHARE", "0.0", TOO_LARGE,
+             "of a history, for a hit"),
     change("window/counters", ADMISSION + "counters.c", "reused > 0 && to->cached_tokens > 0", "false", COUNTERS,
            "the engine's counters tell of misses"),
+    change("window/extend", ADMISSION + "counters.c", "sample.is_hit && cached", "false && cached", COUNTERS,
+           "an interval without a miss lasts until it shows the hits"),
     constant("window/tolerance", ADMISSION + "counters.c", "TOLERANCE", "0.8", STRAY_COUNTS,
              "tokens and bytes need not agree"),
     constant("window/lost", ADMISSION + "counters.c", "LOST_SHARE", "0.9", COUNTERS, "of the histories, for a miss"),
