@@ -129,6 +129,30 @@ describe('requests that wait', { concurrency: true }, () => {
     });
   }
 
+  test('are in one order with those at a node of 0.3.0', { skip: !process.env.GV_RELEASES }, async (t) => {
+    const { engine, nodes: [a], send, blocker, awaitWaiting } = await startStuckCluster(t, 1);
+    const old = await startRouterOf(`${process.env.GV_RELEASES}/0.3.0/bin`, '--node-name', 'old', '--enable-mesh',
+      '--mesh-host', '127.0.0.1', '--mesh-port', '0', '--seeds', a.mesh, '--worker-urls', engine.url);
+    t.after(() => stop(old, 'SIGKILL'));
+    await until('the old node knows the busy engine', async () =>
+      (await read(old, 'workers')).workers.some(({ in_flight, horizon_ms }) => in_flight === 1 && horizon_ms >= 0));
+    const requests = [blocker];
+    for (const node of [a, old, a]) {
+      requests.push(send(node));
+      await awaitWaiting(requests.length - 1);
+      await until('the old node counts it', async () => (await read(old, 'queues')).waiting === requests.length - 1);
+      await setTimeout(300); // requests that arrive together have no order
+    }
+    // Two nodes may take the same room, but no request may pass an earlier one.
+    for (let left = 3; left > 0;) {
+      requests.slice(0, requests.length - left).forEach((one) => one.destroy());
+      const waiting = await whenFewerWait([a, old], left);
+      left = sum(waiting);
+      assert.deepEqual(waiting, [[0, 0], [1, 0], [1, 1]][left]);
+    }
+    for (const node of [a, old]) assert.doesNotMatch(await metricsOf(node), /malformed\S* [1-9]/);
+  });
+
   test('go at once while a node of 0.2.0 is a member', { skip: !process.env.GV_RELEASES }, async (t) => {
     const { engine, nodes: [a, b], send, awaitWaiting } = await startStuckCluster(t, 2);
     const awaitState = (wanted) => until(`admission is ${wanted}`, async () =>

@@ -14,6 +14,7 @@ import * as offered from './releases.js';
 const RELEASES = [
   { version: '0.1.0', own: [], asIt: ['--error-codes', '0.1'] },
   { version: '0.2.0', own: ['--forward-paths', 'known'], asIt: [] },
+  { version: '0.3.0', own: ['--forward-paths', 'known'], asIt: [] },
 ];
 const today = process.env.GV_BIN;
 

@@ -240,6 +240,7 @@ const RELEASES = [
   // may be sending on one just then, so these clients keep none open to such a node.
   { version: '0.1.0', savesWorkers: false, wanted: 12000, oldHeaders: { connection: 'close' } },
   { version: '0.2.0', savesWorkers: true, wanted: 3000 },
+  { version: '0.3.0', savesWorkers: true, wanted: 3000 },
 ];
 
 test('upgrades', { concurrency: true, skip: !process.env.GV_RELEASES && 'needs GV_RELEASES' }, (all) =>
