@@ -96,9 +96,11 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
     }
     /* After a flush only hits are proof, or a small cache would seem flushed again and again. */
     uint64_t deepest = LOAD(cache->deepest_hit);
-    double proven = fmin((double)deepest, (double)miss->capacity / GV_NOISE_FACTOR);
+    double roomy = (double)miss->capacity / GV_NOISE_FACTOR;
+    double proven = fmin((double)deepest, roomy);
     proven = fmax(proven, deepest > 0 && miss->emptied_at == 0 ? (double)sure : 0);
-    if ((double)(miss->distance + miss->doubt) > proven || miss->has_events) {
+    if ((double)miss->distance > proven || (double)(miss->distance + miss->doubt) > roomy ||
+        miss->has_events) {
         COUNT(cache->misses[class_of((double)miss->distance)]);
         return 0;
     }
