@@ -89,6 +89,22 @@ static double limit_share(int node)
     return share;
 }
 
+/* The answer in it shows that the prompt is a session's history, however quickly it returns. */
+static void send_turn(int session)
+{
+    char prompt[PROMPT_BYTES];
+    char body[2 * PROMPT_BYTES];
+    gv_world_prompt(prompt, sizeof prompt, session);
+    snprintf(body, sizeof body,
+             "{\"messages\":[{\"role\":\"user\",\"content\":\"%d\"},"
+             "{\"role\":\"assistant\",\"content\":\"Go on.\"},"
+             "{\"role\":\"user\",\"content\":\"%s\"}],\"max_tokens\":1}",
+             session, prompt);
+    CU_ASSERT_EQUAL(gv_talk_status(world.nodes[0].port, "POST", "/v1/chat/completions",
+                                   "Content-Type: application/json\r\n", body),
+                    200);
+}
+
 /* Until that is so, send the next of more prompts than the engine keeps. */
 static bool has_limit_fallen_over_time(void)
 {
@@ -99,7 +115,7 @@ static bool has_limit_fallen_over_time(void)
         has_fallen = has_fallen && share >= 0 && share < 0.5;
     }
     if (!has_fallen) {
-        CU_ASSERT_EQUAL(gv_world_chat_seed(&world.nodes[0], round++ % 6, NULL), 200);
+        send_turn(round++ % 6);
     }
     return has_fallen;
 }
