@@ -21,16 +21,16 @@ struct gv_footprint {
     uint64_t connections;
 };
 
-/* The caller sets the first three members and zeroes the others, and keeps the memory in place
+/* The caller sets `priority`, `holds` and `on_shed`, zeroes the rest, and keeps the memory in place
  * until the request has left. */
 struct gv_waiters_entry {
     enum gv_priority priority;
+    bool is_shed;
     struct gv_footprint holds;
     /** It was shed. Called on any thread, under the lock: it may only post a message. */
     void (*on_shed)(struct gv_waiters_entry *waiter);
     struct gv_list link;
     uint64_t since_ms; /* 0: it has not joined */
-    bool is_shed;
 };
 
 struct gv_waiters;
