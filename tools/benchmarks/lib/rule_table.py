@@ -166,6 +166,10 @@ REPLAYED = Lab("replayed agents", "--trace agents --requests 3000 --rate 30 --en
                "--contenders prefix_cost@1", ("hit_rate",), TWO)
 TENANTS = Lab("tenants", f"{SMALL} --tenants 1x1,1x7", ("held", *TRADE), THREE)
 
+QUESTIONS = "--agents coding --shared-tokens 0 --first-tokens 100 --answer-tokens 20 --turns 1 --pause-s 0 --slots 4"
+SLOTS = Lab("full slots", f"{QUESTIONS} --users 100 --tenants 1x1,3x1 --seconds 60 --warm-up-s 20 --routers 3 "
+            "--contenders prefix_cost", TRADE, TWO)
+
 SWAPPING = [
     change("swap/suspend", JUDGE, "(double)set->blocks * share <= (double)set->limit", "set != NULL && share > 0",
            OVERLOAD, "a session that returns to a set above its limit is suspended"),
@@ -220,6 +224,13 @@ SWAPPING = [
              "tokens and bytes need not agree"),
     constant("window/lost", ADMISSION + "counters.c", "LOST_SHARE", "0.9", COUNTERS, "of the histories, for a miss"),
 ]
+
+QUEUE = [
+    constant("queue/again", ADMISSION + "queues.c", "AGAIN_MS", "50u", SLOTS, "the first request looks again so soon"),
+    constant("queue/grain", ADMISSION + "fair_queue.h", "GRAIN_MS", "0u", SLOTS,
+             "the order between nodes is exact only up to this time"),
+    constant("queue/spare", JUDGE, "SPARE_SLOTS", "0u", SLOTS, "an engine never lacks work"),
+]
 # fmt: on
 
-RULES = [*SWAPPING, *SPEED, *SAMPLING, *SIZE, *FLUSHES, *PLACEMENT]
+RULES = [*SWAPPING, *QUEUE, *SPEED, *SAMPLING, *SIZE, *FLUSHES, *PLACEMENT]
