@@ -127,7 +127,8 @@ static double expected_wait_ms(const struct gv_service_time *service, const stru
            (double)(load->own_bytes + load->remote_bytes) / service->prefill_bytes_per_ms;
 }
 
-/* Only prompts that return lower the limit. Once it is low, few of them return within it. */
+/* The limit falls only when histories miss, so a low one shows by itself that the cache is short.
+ * Reuse cannot confirm that, because a low limit also shortens the horizon in which it counts. */
 static bool is_cache_short(const struct gv_proxy_shared *shared, const struct gv_worker *worker,
                            const struct gv_load_belief *belief)
 {

@@ -96,11 +96,11 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
     }
     /* After a flush only hits are proof, or a small cache would seem flushed again and again. */
     uint64_t deepest = LOAD(cache->deepest_hit);
-    double roomy = (double)miss->capacity / GV_NOISE_FACTOR;
-    double proven = fmin((double)deepest, roomy);
+    double least_capacity = (double)miss->capacity / GV_NOISE_FACTOR;
+    double proven = fmin((double)deepest, least_capacity);
     proven = fmax(proven, deepest > 0 && miss->emptied_at == 0 ? (double)sure : 0);
-    if ((double)miss->distance > proven || (double)(miss->distance + miss->doubt) > roomy ||
-        miss->has_events) {
+    bool may_be_full = (double)(miss->distance + miss->doubt) > least_capacity;
+    if ((double)miss->distance > proven || may_be_full || miss->has_events) {
         COUNT(cache->misses[class_of((double)miss->distance)]);
         return 0;
     }
