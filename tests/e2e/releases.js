@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { startRouterOf, until } from './programs.js';
+import { startEngine, startRouterOf, stop, until } from './programs.js';
 
 export const KEY = 'key-of-the-test';
 const NO_ID = '00000000-0000-4000-8000-000000000000';
@@ -129,22 +129,44 @@ export const readFields = async (node, routes) => {
   return new Set(fields);
 };
 
+const addWorker = async (node, engine) => {
+  const answer = await ask(node.url, 'POST', '/workers', JSON.stringify({ url: engine.url }));
+  const path = `/workers/${JSON.parse(answer.text).worker_id}`;
+  await until('the worker is ready', async () => JSON.parse((await ask(node.url, 'GET', path)).text).is_healthy);
+  return { answer, path };
+};
+
+const awaitGone = (node, worker) =>
+  until('the worker is gone', async () => (await ask(node.url, 'GET', worker.path)).status === 404);
+
 // Of the answers to changes. The worker is gone again afterwards; the setting stays, so that lists have one.
 export const changeFields = async (node, engine) => {
-  const added = await ask(node.url, 'POST', '/workers', JSON.stringify({ url: engine.url }));
-  const worker = `/workers/${JSON.parse(added.text).worker_id}`;
-  await until('the worker is ready', async () => JSON.parse((await ask(node.url, 'GET', worker)).text).is_healthy);
+  const worker = await addWorker(node, engine);
   const answers = {
-    added,
-    changed: await ask(node.url, 'PATCH', worker, '{"labels": {"a": "b"}}'),
-    removed: await ask(node.url, 'DELETE', worker),
+    added: worker.answer,
+    changed: await ask(node.url, 'PATCH', worker.path, '{"labels": {"a": "b"}}'),
+    removed: await ask(node.url, 'DELETE', worker.path),
     set: await ask(node.url, 'PUT', '/grapevine/v1/settings/cache-threshold', '{"value": "0.5"}'),
     flushed: await ask(node.url, 'POST', '/flush_cache'),
   };
-  await until('the worker is gone', async () => (await ask(node.url, 'GET', worker)).status === 404);
+  await awaitGone(node, worker);
   await ask(node.url, 'POST', '/v1/chat/completions', CHAT); // the tries are empty after the flush
   return new Set(Object.entries(answers).flatMap(([name, answer]) =>
     [`${name}: status ${answer.status}`, ...fieldsOfText(answer.text, name)]));
+};
+
+// A worker fails and is removed, so that the overview has an event. Otherwise it has one only by chance, when the
+// node has looked at a worker just as it drained. The first releases have no list of events.
+export const causeEvent = async (node) => {
+  const engine = await startEngine();
+  const worker = await addWorker(node, engine);
+  await stop(engine, 'SIGKILL');
+  await until('the overview has an event', async () => {
+    const answer = await ask(node.metrics, 'GET', '/grapevine/v1/overview');
+    return answer.status === 404 || JSON.parse(answer.text).events?.length !== 0;
+  });
+  await ask(node.url, 'DELETE', worker.path);
+  await awaitGone(node, worker);
 };
 
 // Of `vinectl -o json` with those of the commands that only read.

@@ -67,6 +67,7 @@ const compare = async (t, { version, own, asIt }, [engine, spare], keyFile) => {
   });
 
   await t.test(`the JSON fields of ${version} are kept`, async () => {
+    await Promise.all([old, node].map(offered.causeEvent));
     await assertKept(await offered.changeFields(old, spare), 20, () => offered.changeFields(node, spare));
     await assertKept(await offered.readFields(old, routes), 400, () => offered.readFields(node, routes), 60);
     await assertKept(await offered.vinectlFields(release, old, keyFile, commands), 200,
