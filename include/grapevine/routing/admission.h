@@ -19,9 +19,8 @@
  *
  * Swapping (judge.c). A request whose history is in the working set goes at once, unless the set
  * exceeds its limit. Then it is suspended: its history no longer counts, and it joins the queue. So
- * the cluster chooses the victim, and the engine's LRU order follows by itself. Urgent classes and
- * tenants below their share are suspended last. Any other request needs room for all of itself,
- * well below the limit so that sessions can grow, unless it is short.
+ * the cluster chooses the victim, and the engine's LRU order follows by itself. Any other request
+ * needs room for all of itself, well below the limit so that sessions can grow, unless it is short.
  *
  * Rotation (judge.c, fair_queue.c). Sessions that never end never leave room. So the queue earns
  * credit as time passes, and its first request goes without room when its prefill is a certain

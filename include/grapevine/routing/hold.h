@@ -45,7 +45,6 @@ struct gv_standing {
     uint64_t since_ms;                /* when its wait began, by the wall clock; 0: it has not */
     uint64_t credit_ms; /* FIRST: it goes without room when this covers gv_hold.cost_ms */
     bool is_suspended;  /* it has been waiting, so it is in no working set */
-    bool is_preferred;  /* by its class or its tenant's share, others are suspended before it */
     bool yields_slots;  /* it may have to let others have an engine's next free slot */
     bool leaves_slot;   /* and leave the last one free, since urgent requests have come lately */
     bool stays;         /* it waits already, and placement would say the same again */

@@ -116,17 +116,6 @@ static void find_first(struct gv_fair_queue *queue, uint64_t wall_ms)
     }
 }
 
-bool gv_fair_queue_is_outranked(const struct gv_fair_queue *queue, const struct gv_sender *sender)
-{
-    uint64_t id = (sender->tenant & ~CLASS_MASK) | sender->priority;
-    uint64_t first = queue->ahead != NULL   ? queue->ahead->first_flow
-                     : queue->first != NULL ? queue->first->flow->id
-                                            : id;
-    struct rank own = rank_of(gv_flows_find(&queue->flows, id), id, 0, 0);
-    struct rank other = rank_of(gv_flows_find(&queue->flows, first), first, 0, 0);
-    return is_clearly_before(&own, &other);
-}
-
 double gv_fair_queue_length(const struct gv_fair_queue *queue)
 {
     struct gv_queue_view view;

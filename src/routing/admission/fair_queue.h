@@ -52,9 +52,6 @@ static inline bool gv_fair_queue_is_busy(const struct gv_fair_queue *queue)
     return queue->first != NULL || queue->remote_waiting > 0;
 }
 
-/** Is the sender of a higher class than the first of all nodes, or has it had less service? */
-bool gv_fair_queue_is_outranked(const struct gv_fair_queue *queue, const struct gv_sender *sender);
-
 /** The requests that wait at all nodes. */
 double gv_fair_queue_length(const struct gv_fair_queue *queue);
 

@@ -144,11 +144,9 @@ static bool is_worth_keeping(const struct applicant *applicant, uint32_t place)
            !gv_load_is_uncached(applicant->swapper.load, worker);
 }
 
-/* A preferred session is suspended only if the others have failed to bring the set down. */
-static bool may_stay(const struct applicant *applicant, const struct gv_working_set *set)
+static bool is_within_limit(struct gv_working_set set)
 {
-    double share = applicant->request->standing.is_preferred ? FILLED_SHARE : 1;
-    return (double)set->blocks * share <= (double)set->limit;
+    return set.blocks <= set.limit;
 }
 
 /* ---- room ---- */
@@ -194,11 +192,9 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
     if (needed <= short_blocks) {
         return GV_HOLD_NONE;
     }
-    if (applicant->history.blocks == 0 && has_running_name(applicant, place)) {
-        struct gv_working_set set = working_set_at(applicant, place);
-        if (may_stay(applicant, &set)) {
-            return GV_HOLD_NONE;
-        }
+    if (applicant->history.blocks == 0 && has_running_name(applicant, place) &&
+        is_within_limit(working_set_at(applicant, place))) {
+        return GV_HOLD_NONE;
     }
     if (applicant->request->standing.position == GV_POSITION_BEHIND) {
         return GV_HOLD_TURN;
@@ -316,8 +312,8 @@ bool gv_swap_judge(const struct gv_policy *policy, const struct gv_policy_reques
             discount_history(&applicant, facts);
         }
         applicant.is_member =
-            applicant.history.is_expected && (may_stay(&applicant, &applicant.home_set) ||
-                                              !is_worth_keeping(&applicant, applicant.home));
+            applicant.history.is_expected &&
+            (is_within_limit(applicant.home_set) || !is_worth_keeping(&applicant, applicant.home));
     }
     *hold = (struct gv_hold){.history = applicant.history};
     if (standing->position == GV_POSITION_EXEMPT) {

@@ -165,7 +165,6 @@ struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
         return (struct gv_standing){.position = GV_POSITION_EXEMPT};
     }
     struct gv_standing standing = {.position = GV_POSITION_ALONE,
-                                   .is_preferred = request->sender.priority < GV_PRIORITY_DEFAULT,
                                    .yields_slots = yields_slots(&request->sender)};
     if (!has_any(queues)) {
         return standing;
@@ -178,7 +177,6 @@ struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
         standing.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;
         standing.first_reason = gv_fair_queue_reason(queue);
         standing.queues = queues;
-        standing.is_preferred = gv_fair_queue_is_outranked(queue, &request->sender);
         standing.since_ms = request->since_ms;
         standing.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
         standing.longest_wait_ms = is_first ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;

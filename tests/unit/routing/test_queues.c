@@ -42,31 +42,6 @@ static void requests_go_by_class_then_service_then_arrival(void)
     end(waiters, 6);
 }
 
-static bool is_preferred(uint64_t tenant, enum gv_priority priority)
-{
-    struct waiter arrival = waiter_of(tenant, priority);
-    return standing_of(&arrival).is_preferred;
-}
-
-static void a_sender_is_preferred_to_the_first_by_its_class_or_by_less_service(void)
-{
-    struct waiter waiter = waiter_of(1, GV_PRIORITY_DEFAULT);
-    begin();
-    CU_ASSERT(is_preferred(1, GV_PRIORITY_INTERACTIVE) && !is_preferred(1, GV_PRIORITY_DEFAULT));
-    hold(&waiter);
-    for (uint64_t tenant = 1; tenant <= 3; tenant++) {
-        struct gv_sender sender = sender_of(tenant, GV_PRIORITY_DEFAULT);
-        gv_queues_charge(queues, KEY, &sender, tenant == 2 ? 10 : 100 * tenant);
-    }
-    CU_ASSERT(is_preferred(2, GV_PRIORITY_DEFAULT) && is_preferred(3, GV_PRIORITY_INTERACTIVE));
-    CU_ASSERT(!is_preferred(1, GV_PRIORITY_DEFAULT) && !is_preferred(3, GV_PRIORITY_DEFAULT));
-    CU_ASSERT_FALSE(is_preferred(2, GV_PRIORITY_BULK));
-    struct gv_queue_notice notice = notice_of(4, GV_PRIORITY_SYSTEM, START_MS);
-    gv_queues_hear(queues, 1, &notice, wall_ms);
-    CU_ASSERT_FALSE(is_preferred(3, GV_PRIORITY_INTERACTIVE));
-    end(&waiter, 1);
-}
-
 static void a_flow_that_is_passed_over_rises_by_a_class_each_period(void)
 {
     for (enum gv_priority other = GV_PRIORITY_SYSTEM; other < GV_PRIORITY_BULK; other++) {
@@ -420,7 +395,6 @@ static void the_expected_wait_is_what_is_ahead_over_the_rate_of_releases(void)
 
 GV_SUITE("routing/queues", GV_CASE(the_expected_wait_is_what_is_ahead_over_the_rate_of_releases),
          GV_CASE(requests_go_by_class_then_service_then_arrival),
-         GV_CASE(a_sender_is_preferred_to_the_first_by_its_class_or_by_less_service),
          GV_CASE(a_flow_that_is_passed_over_rises_by_a_class_each_period),
          GV_CASE(an_old_backlog_gets_one_turn_by_its_age_and_not_all),
          GV_CASE(tenants_that_flood_get_tokens_by_their_weights),

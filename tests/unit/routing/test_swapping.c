@@ -151,19 +151,6 @@ static void room_anywhere_lets_a_suspended_session_return_to_its_cached_history(
     close_node(&node);
 }
 
-static void a_preferred_session_is_suspended_last(void)
-{
-    struct gv_standing preferred = behind;
-    preferred.is_preferred = true;
-    for (uint32_t excess = 0; excess <= 1; excess++) {
-        begin_filled(1, LIMIT * 10 / 9 + excess);
-        CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, behind), GV_HOLD_TURN);
-        CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, preferred),
-                        excess ? GV_HOLD_TURN : GV_HOLD_NONE);
-        close_node(&node);
-    }
-}
-
 static void a_request_counts_once_while_it_runs_and_for_a_horizon_after_its_end(void)
 {
     for (uint32_t run_s = 6; run_s <= 3 * HORIZON_S; run_s += 4) {
@@ -332,7 +319,6 @@ GV_SUITE("routing/swapping", GV_CASE(a_new_session_needs_room_for_all_of_itself)
          GV_CASE(a_session_that_moves_leaves_the_set_of_its_old_worker),
          GV_CASE(a_waiting_request_is_a_member_once_another_has_brought_its_session_back),
          GV_CASE(room_anywhere_lets_a_suspended_session_return_to_its_cached_history),
-         GV_CASE(a_preferred_session_is_suspended_last),
          GV_CASE(a_request_counts_once_while_it_runs_and_for_a_horizon_after_its_end),
          GV_CASE(a_history_behind_the_horizon_goes_while_the_cache_may_have_it),
          GV_CASE(a_session_that_has_edited_its_history_is_no_newcomer),

@@ -31,7 +31,6 @@ LATE = Lab(
     range(5101, 5102),
 )
 HOST = Lab("host tier", f"{UNEVEN} --users 100 --host-tokens 400000 --seconds 200", TURN, THREE)
-DRAWN = Lab("drawn", f"--agents drawn {PLAIN}", TURN, range(5101, 5109))
 BOASTS = Lab("reports 4 times", f"{UNEVEN} --users 24 --told 4 --seconds 200", ("emptied", *TURN), THREE)
 CROWDED = Lab("crowded", f"{UNEVEN} --users 60 --answer-tokens 300~1.5 --seconds 300", ("emptied", *TURN), THREE)
 STRAYS = Lab("stray misses", f"{UNEVEN} --users 16 --stray-misses 0.3 --seconds 200", ("emptied", *TURN), THREE)
@@ -43,6 +42,7 @@ HONEST = Model("honest size", "test_model.learning", "believed", "5101-5148")
 WRONG = Model("wrong size", "test_model.learning", "half", "5101-5148")
 TEMPLATES = Model("long system prompt", "test_model.learning", "", "6")
 POLICY = Model("pairs", "test_unit.routing.policy_cost", "", "")  # the laboratory has none
+PARTIAL = Model("partial hits", "test_unit.routing.placement", "", "")
 FLUSH = Model("flush", "test_model.learning", "emptied", "5101-5148")
 
 # Each row has a name, a file, what is there, what replaces it, the yardstick, and the purpose.
@@ -93,7 +93,7 @@ SIZE = [
              "no single sample decides"),
     constant("size/conclusive", ESTIMATION + "engine_cache.c", "CONCLUSIVE_WEIGHT", "4.0", HONEST,
              "the threshold of both likelihood-ratio tests"),
-    constant("size/nearly-all", ESTIMATION + "learning.c", "NEARLY_ALL", "0.5", FLUSH,
+    constant("size/nearly-all", ESTIMATION + "learning.c", "NEARLY_ALL", "0.5", PARTIAL,
              "a partial hit is no sample"),
     constant("size/page", ESTIMATION + "learning.c", "PAGE_TOKENS_USUAL", "1.0", FLUSH,
              "a part of a prompt that is shorter than a page is no sample"),
@@ -127,7 +127,7 @@ PLACEMENT = [
              "a history stays at its worker"),
     constant("placement/eviction", PREFIX_COST, "EVICTION_WEIGHT", "0.0", AGENTS,
              "a new prompt goes where it evicts the oldest entries"),
-    constant("placement/queue", PREFIX_COST, "QUEUE_WEIGHT", "1.0", DRAWN,
+    constant("placement/queue", PREFIX_COST, "QUEUE_WEIGHT", "1.0", LATE,
              "a wait for the first token counts more than a slower stream"),
     constant("placement/ghost", PREFIX_COST, "GHOST_WEIGHT", "0.0", MODEST,
              "a prompt beyond the estimated size still attracts its session"),
@@ -155,39 +155,40 @@ COUNTERS = Lab("counters", f"{H100} --knowledge counters --told 4", TRADE, TWO)
 MISSING = Lab("often misses", f"{SMALL} --users 20 --stray-misses 0.3", TRADE, THREE)
 STRAY_COUNTS = Lab("counts strays", f"{SMALL} --users 20 --stray-misses 0.03 --knowledge counters", TRADE, THREE)
 DOCUMENTS = Lab("documents", f"{SMALL} --users 80 --answer-tokens 1500 --turns 1 --seconds 600", TRADE, THREE)
-QUICK = Lab("quick engines", f"{SMALL} --users 240 --prefill 40000", TRADE, TWO)
+QUICK = Lab("quick engines", f"{SMALL} --users 480 --cache-tokens 400000 --prefill 24000", TRADE, TWO)
 MANY = Lab("many sessions", f"{SMALL} --engines 1 --cache-tokens 1500000 --users 200 --seconds 1200", TRADE, TWO)
 WITH_CHATS = Lab("chats", f"{SMALL} --chats 1", ("chat_first_token_s_p50",), THREE)
 URGENT = Lab("urgent documents", f"{SMALL} --users 40 --turns 1 --cache-tokens 2000000 --chats 0.2 --interactive",
              ("chat_first_token_s_p50",), THREE)
-DRAWN_ONE = Lab("one drawn load", f"--agents drawn {ON}", TRADE, range(2023, 2024))
+UNEVEN_PAUSES = Lab("uneven pauses", f"{SMALL} --users 45 --pause-s 8~1.2 --seconds 600", TRADE, THREE)
+NEARLY_FITTING = Lab("small engines", f"{SMALL} --users 40", TRADE, THREE)
+UNSTREAMED = Lab("unstreamed", f"{SMALL} --users 120 --unstreamed 1", TRADE, range(5101, 5110))
+TOO_SMALL = Lab("reports half, counters", f"{SMALL} --told 0.5 --knowledge counters", TRADE, THREE)
 CROWD = Lab("long pauses, 4 times", f"{TRACE} --pause-max-s 600 --users 71", TRADE, THREE)
 REPLAYED = Lab("replayed agents", "--trace agents --requests 3000 --rate 30 --engines 8 --cache-tokens 131072 "
                "--contenders prefix_cost@1", ("hit_rate",), TWO)
-TENANTS = Lab("tenants", f"{SMALL} --tenants 1x1,1x7", ("held", *TRADE), THREE)
 
-QUESTIONS = "--agents coding --shared-tokens 0 --first-tokens 100 --answer-tokens 20 --turns 1 --pause-s 0 --slots 4"
-SLOTS = Lab("full slots", f"{QUESTIONS} --users 100 --tenants 1x1,3x1 --seconds 60 --warm-up-s 20 --routers 3 "
+QUESTIONS = "--agents coding --shared-tokens 0 --first-tokens 100 --answer-tokens 2 --turns 1 --pause-s 0 --slots 4"
+SLOTS = Lab("full slots", f"{QUESTIONS} --users 100 --tenants 1x1,3x1 --seconds 30 --warm-up-s 5 --routers 3 "
             "--contenders prefix_cost", TRADE, TWO)
 
 SWAPPING = [
-    change("swap/suspend", JUDGE, "(double)set->blocks * share <= (double)set->limit", "set != NULL && share > 0",
-           OVERLOAD, "a session that returns to a set above its limit is suspended"),
+    change("swap/suspend", JUDGE, "set.blocks <= set.limit", "true", OVERLOAD,
+           "a session that returns to a set above its limit is suspended"),
     constant("swap/filled", JUDGE, "FILLED_SHARE", "1.0", OVERLOAD, "new sessions leave room for growth"),
     change("swap/running", ADMISSION + "working_set.c", "own_correction(swapper, worker, set.oldest_stamp) +", "",
            OVERLOAD, "long requests count, and suspended sessions do not"),
     change("swap/answer-end", ADMISSION + "swapping.c", "plan->leg_count == 1", "false", OVERLOAD,
            "a pause counts from the end of the answer"),
     constant("swap/horizon", WINDOW, "HORIZON_SHARE", "2.0", PAUSING, "a session that pauses for long is not kept"),
-    constant("swap/reach", JUDGE, "REACH", "0.0", DRAWN_ONE, "a history from before the horizon may still be cached"),
+    constant("swap/reach", JUDGE, "REACH", "1.0", UNEVEN_PAUSES,
+             "a history from before the horizon may still be cached"),
     change("swap/discount", JUDGE, "discount_history(&applicant, facts);", "", COUNTERS,
            "a suspended history beyond the limit counts as prefill"),
     change("swap/back", JUDGE, "|| is_back", "|| (is_back && false)", REPLAYED,
            "one request of a session brings back its others"),
     change("swap/return", JUDGE, "may_return(&applicant, place);", "may_return(&applicant, place) && false;", REPLAYED,
            "room anywhere lets a session return to its cached history"),
-    change("swap/preferred", JUDGE, "? FILLED_SHARE : 1", "? 1 : 1", TENANTS,
-           "a tenant below its share is suspended last"),
     constant("swap/short", JUDGE, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
     change("swap/short-time", JUDGE, "SHORT_MS * speed", "1e9 * speed", MANY, "no session is short in a large cache"),
     constant("swap/short-size", JUDGE, "SHORT_SHARE", "1.0", QUICK, "nor is it at a quick engine"),
@@ -196,18 +197,18 @@ SWAPPING = [
     constant("swap/backlog", JUDGE, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
     constant("swap/no-reuse", ADMISSION + "working_set.c", "COMPUTED_SHARE_MAX", "2.0", DOCUMENTS,
              "nothing waits for memory where prompts do not return"),
-    constant("swap/recent", ADMISSION + "working_set.c", "RECENT_LIMITS", "0.1", OVERLOAD,
+    constant("swap/recent", ADMISSION + "working_set.c", "RECENT_LIMITS", "1.0", UNSTREAMED,
              "the traffic by which that is judged"),
     change("rotation/share", JUDGE, "standing->credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),
-    constant("rotation/ramp", JUDGE, "FULL_SHARE_MS", "1.0", CROWD, "half the share while waits are short"),
+    constant("rotation/ramp", JUDGE, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "half the share while waits are short"),
     constant("rotation/debt", ADMISSION + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
              "a burst of room delays the next swap"),
     change("rotation/adapters", JUDGE, "request->standing.queues != NULL", "false", ADAPTERS,
            "adapters divide the share of their engine"),
     change("window/fall", WINDOW, "pressure >= PLAUSIBLE_SHARE * size", "size < 0", TOO_LARGE,
            "misses lower the limit"),
-    change("window/rise", WINDOW, "wider > window", "false", COUNTERS, "hits raise it"),
+    change("window/rise", WINDOW, "wider > window", "false", TOO_SMALL, "hits raise it"),
     constant("window/step", WINDOW, "STEP", "0.15", OVERLOAD, "of both"),
     constant("window/slow-rise", WINDOW, "RISE_PER_HORIZON", "1.0", COUNTERS, "it rises slowly after a fall"),
     constant("window/thrashing", WINDOW, "THRASHING_STEP", "0.03", BOASTING, "a larger step for misses in a row"),
