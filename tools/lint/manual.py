@@ -1,12 +1,12 @@
-"""The rules of the manual: its length, the README's table of pages, and links to headings."""
+"""The rules of the manual: the length of its pages, the README's table of pages, and links to headings."""
 
 import posixpath
 import re
 from collections.abc import Iterator, Mapping
 
 # Words as `wc -w` counts them, with code and tables. Generated pages and decision records are no part of the manual.
-MANUAL_WORDS_MAX = 20_000
-BENCHMARKS_WORDS_MAX = 1_300
+PAGE_WORDS_MAX = 1_500
+OTHER_WORDS_MAX = {"docs/troubleshooting.md": 2_000, "docs/benchmarks.md": 1_300}
 GENERATED = ("docs/reference/", "docs/options.md")
 DECISIONS = "docs/decisions/"
 TEMPLATES = ("tools/generators/paths.txt",)  # prose that a generator copies into its page; it counts
@@ -35,11 +35,10 @@ def links(name: str, text: str) -> Iterator[tuple[str, str]]:
 
 
 def failures(pages: Pages) -> Iterator[str]:
-    words = {name: len(pages[name].split()) for name in ["README.md", *written_pages(pages), *TEMPLATES]}
-    if sum(words.values()) > MANUAL_WORDS_MAX:
-        yield f"README.md, docs/ and the templates have {sum(words.values())} words, over {MANUAL_WORDS_MAX}"
-    if words["docs/benchmarks.md"] > BENCHMARKS_WORDS_MAX:
-        yield f"docs/benchmarks.md has {words['docs/benchmarks.md']} words, over {BENCHMARKS_WORDS_MAX}"
+    for name in ["README.md", *written_pages(pages), *TEMPLATES]:
+        words, words_max = len(pages[name].split()), OTHER_WORDS_MAX.get(name, PAGE_WORDS_MAX)
+        if words > words_max:
+            yield f"{name} has {words} words, over {words_max}; give each task a page of its own"
     listed = {path for path, _ in links("README.md", pages["README.md"])}
     yield from (f"README.md: no link to {name}" for name in written_pages(pages) if name not in listed)
     for name, text in pages.items():
