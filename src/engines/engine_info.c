@@ -168,7 +168,11 @@ void gv_engine_info_apply_models(struct gv_health_check *check,
     const struct gv_worker *worker = gv_health_check_worker(check);
     (void)text;
     gv_health_check_adopt(check, leader);
-    if (worker != NULL && check->is_described) {
+    if (worker == NULL) {
+        return;
+    }
+    gv_health_check_follow_registration(check, worker);
+    if (check->is_described) {
         report_ignored_models(check);
         update_models(check, worker);
     }
@@ -282,6 +286,7 @@ void gv_engine_info_apply(struct gv_health_check *check)
         gv_health_check_retry(check);
         return;
     }
+    gv_health_check_follow_registration(check, worker);
     check->is_contradicted = is_contradicted(check, worker, reason);
     if (check->is_contradicted) {
         gv_health_check_refuse(check, reason);
@@ -313,6 +318,7 @@ void gv_engine_info_apply_late(struct gv_health_check *check, const struct gv_he
     if (worker == NULL) {
         return;
     }
+    gv_health_check_follow_registration(check, worker);
     check->is_contradicted = is_contradicted(check, worker, reason);
     if (check->is_contradicted) {
         gv_http_call_cancel(check->call); /* a probe; the refusal ends its round */

@@ -262,8 +262,10 @@ void gv_health_check_follow_source(struct gv_health_check *check, const struct g
 /** End this round and send the next probe soon. */
 void gv_health_check_retry(struct gv_health_check *check);
 
-/** The worker was registered anew: start over. */
-void gv_health_check_restart(struct gv_health_check *check, const struct gv_worker *worker);
+/** Start over if `worker`, which is that of `check`, was undrained or registered anew, so that the
+ * registry has forgotten what its engine said. Call this before any result is written there. */
+void gv_health_check_follow_registration(struct gv_health_check *check,
+                                         const struct gv_worker *worker);
 
 /* ---- engine_info.c ---- */
 

@@ -206,8 +206,14 @@ void gv_health_check_refuse(struct gv_health_check *check, const char *reason)
     gv_health_check_retry(check);
 }
 
-void gv_health_check_restart(struct gv_health_check *check, const struct gv_worker *worker)
+/* The state alone does not show it: the worker may have been pending or not ready before. */
+void gv_health_check_follow_registration(struct gv_health_check *check,
+                                         const struct gv_worker *worker)
 {
+    bool has_lost_description = check->is_described && worker->runtime[0] == '\0';
+    if (!has_lost_description && !(worker->state == GV_WORKER_PENDING && check->was_ready)) {
+        return;
+    }
     check->was_ready = false;
     check->is_described = false;
     check->learns_models = worker->model_count == 0;

@@ -60,9 +60,7 @@ static void tick_check(struct gv_health_check *check, const struct gv_worker *wo
                        const struct gv_registry_view *view)
 {
     check->sweep = check->probe->sweep;
-    if (worker->state == GV_WORKER_PENDING && check->was_ready) {
-        gv_health_check_restart(check, worker); /* removed and registered anew between two ticks */
-    }
+    gv_health_check_follow_registration(check, worker);
     gv_health_check_follow_source(check, worker);
     gv_health_check_tick(check);
     worker = gv_health_check_worker(check);

@@ -36,6 +36,7 @@ static const char *const advices[GV_PROBLEM_COUNT] = {
     [GV_PROBLEM_NO_PAIR] = "try again later; GET /workers on the router says what is wrong",
     [GV_PROBLEM_UPSTREAM_CONNECT] = "try again",
     [GV_PROBLEM_UPSTREAM_CLOSED] = "try again",
+    [GV_PROBLEM_UPSTREAM_KEY] = "try again, or have --worker-api-key corrected",
     [GV_PROBLEM_UPSTREAM_TIMEOUT] =
         "try again, or have --request-timeout-secs or --first-byte-timeout-secs raised",
 };

@@ -6,7 +6,7 @@
 const char *gv_cause_name(enum gv_cause cause)
 {
     static const char *const names[GV_CAUSE_COUNT] = {
-        "none", "connect", "tls", "timeout", "closed", "bad", "silent", "status", "drained"};
+        "none", "connect", "tls", "timeout", "closed", "bad", "silent", "status", "drained", "key"};
     GV_ASSERT(cause < GV_CAUSE_COUNT);
     return names[cause];
 }

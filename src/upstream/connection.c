@@ -120,6 +120,8 @@ static void finish(struct gv_connection *connection, bool clean)
         endpoints->idle_count += 1;
         gv_stream_resume(connection->stream);
     } else {
+        bool has_hung_up = !connection->keep_alive || gv_stream_has_news(connection->stream);
+        connection->endpoint->hangup_count += has_hung_up ? 1 : 0;
         drop(connection);
     }
     if (user != NULL) {
@@ -214,6 +216,7 @@ static void stream_end(void *owner)
 {
     struct gv_connection *connection = owner;
     connection->got_fin = true;
+    connection->endpoint->hangup_count += 1;
     if (connection->state == CONNECTION_IDLE) {
         drop(connection);
         return;
@@ -275,6 +278,7 @@ static void stream_closed(void *owner, enum gv_err why)
     const struct gv_connection_events *events = connection->events;
     void *user = connection->user;
     enum gv_cause cause = cause_of(connection, why);
+    endpoint->hangup_count += connection->state != CONNECTION_CLOSING ? 1 : 0;
     if (why == GV_EREFUSED) {
         /* A refusal is a sign of life. An engine that shuts down refuses connections while it
          * finishes its requests; had its process ended, the host would have closed those too. */
@@ -452,6 +456,7 @@ static struct gv_connection *take_idle(struct gv_endpoint *endpoint)
             gv_list_add(&endpoint->endpoints->connections, &connection->link);
             return connection;
         }
+        endpoint->hangup_count += 1;
         drop(connection);
     }
     return NULL;

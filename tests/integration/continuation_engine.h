@@ -237,6 +237,10 @@ static inline bool engine_reply(struct gv_fake *fake, int fd)
     if (gv_fake_was_sent(fake, "POST /tokenize ")) {
         return tokenize_reply(fake, fd);
     }
+    if (gv_fake_was_sent(fake, "GET /v1/models ")) { /* whether it lives, during a stall */
+        gv_fake_say(fd, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}");
+        return true;
+    }
     int number = atomic_fetch_add(&request_count, 1);
     pthread_mutex_lock(&engines_lock);
     const struct failure copy = failures[number % FAILURES_MAX];

@@ -12,7 +12,13 @@
  *         v                                    v                     |              v
  *       whole                                whole                 whole          whole
  *
- * An engine that is merely slow or silent has not cut the answer. Pure: the caller asks.
+ * An engine that is merely slow or silent has not cut the answer.
+ *
+ * These questions show nothing if another process answers them. That happens when the end is read
+ * late, for a slow client or after a pause of the node, and the engine has been restarted. The last
+ * two functions find that out.
+ *
+ * Pure: the caller asks.
  */
 #ifndef GV_ENGINES_END_CHECK_H
 #define GV_ENGINES_END_CHECK_H
@@ -22,6 +28,7 @@
 #define GV_END_CHECK_QUICK_MS 200u   /* for the first question, which long prompts can delay */
 #define GV_END_CHECK_SLOW_MS  10000u /* for each of the others */
 #define GV_END_CHECK_DEATH_MS 3000u  /* an engine that lives this much longer is draining */
+#define GV_END_CHECK_CLOCK_MS 1000u  /* by which an engine may report its start too early */
 
 enum gv_end_check_step {
     GV_END_CHECK_TOKENIZER = 0,
@@ -51,5 +58,13 @@ struct gv_http_call_request gv_end_check_question(const struct gv_end_check *che
 enum gv_end_check_result gv_end_check_take(struct gv_end_check *check,
                                            const struct gv_http_call_response *response,
                                            uint64_t now_ms);
+
+/** The question when the engine's process has started, without its worker and its callback. */
+struct gv_http_call_request gv_end_check_start_question(void);
+
+/** Does the outcome of that question show another process than the one that was sent a request at
+ * `sent_wall_ms`? */
+bool gv_end_check_has_restarted(const struct gv_http_call_response *response,
+                                uint64_t sent_wall_ms);
 
 #endif

@@ -185,6 +185,11 @@
       "the worker's answer is not valid HTTP/1.1",                                                 \
       "The worker's answer is not valid HTTP, or exceeds [a limit](limits.md#answers).",           \
       "Check that the worker's URL has the right port and scheme.")                                \
+    X(UPSTREAM_KEY, 502, "server_error", "upstream_key_refused",                                   \
+      "the worker does not take the router's API key",                                             \
+      "In the last attempt, the engine answered 401 or 403 to a key that the client did not "      \
+      "choose.",                                                                                   \
+      "Retry. Give the node the engine's key, with --worker-api-key-file or in POST /workers.")    \
     X(PREFILL_FAILED, 502, "server_error", "prefill_failed", "the prefill worker failed",          \
       "The prefill worker of a pair has failed in the last attempt.",                              \
       "Retry. Look for `exchange.leg_failed` and `pair.blamed` in the log.")                       \

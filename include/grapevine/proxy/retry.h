@@ -45,7 +45,8 @@
  * worker is answering (gv_retry_is_answering()), and is left only as in RELAYING.
  *
  * The retry budget limits neither these attempts nor those after a worker was lost (no connection,
- * closed, silent). They add no load, and a dying engine drops hundreds of requests at once.
+ * closed, silent, another API key). They add no load, and a dying engine drops hundreds of requests
+ * at once.
  *
  * A leg is the upstream attempt of one request at one worker. A prefill/decode request has two:
  * leg 0 goes to the prefill worker, leg 1 to the decode worker, whose response is the client's.

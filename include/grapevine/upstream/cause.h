@@ -12,6 +12,7 @@ enum gv_cause {
     GV_CAUSE_SILENT,  /* the engine sends nothing to any request */
     GV_CAUSE_STATUS,  /* the response is an error that another attempt may not get */
     GV_CAUSE_DRAINED, /* the worker is being removed; no failure */
+    GV_CAUSE_KEY,     /* the engine refuses the API key that the node has chosen for it */
     GV_CAUSE_COUNT
 };
 

@@ -67,6 +67,8 @@ struct gv_endpoint {
     struct gv_list idle;     /* connections, the one that is idle longest first */
     struct gv_list waiting;  /* connections that wait for an address */
     uint32_t idle_count;
+    uint32_t hangup_count; /* connections that the worker has closed; it may wrap around */
+    uint64_t pinged_at_ms; /* its user has last asked whether it lives; 0: never */
     /* Why the connection that has just failed could not be made, or its response was bad; "":
      * nothing is known beyond the cause. */
     char trouble[GV_TLS_TROUBLE_BYTES];

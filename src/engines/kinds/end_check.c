@@ -1,7 +1,7 @@
 /*
  * end_check.c - see end_check.h.
  *
- * The usual cost is one round trip, and one line in vLLM's access log. Three cases are judged
+ * The usual cost is one round trip, and one line in vLLM's access log. Four cases are judged
  * wrongly:
  *
  * - An operator's abort leaves the tokenizer working, so the answer looks whole.
@@ -10,6 +10,7 @@
  * - A whole answer counts as cut if it ends within that time before the end of a shutdown with
  *   --shutdown-timeout, and the engine has aborted another request or keeps no statistics. The next
  *   worker only has to end it; without one the client gets an error.
+ * - So does a whole answer that is read only after its engine has been restarted.
  */
 #include "grapevine/engines/end_check.h"
 
@@ -97,4 +98,22 @@ enum gv_end_check_result gv_end_check_take(struct gv_end_check *check,
     }
     check->lives_at_ms = now_ms + GV_END_CHECK_DEATH_MS;
     return GV_END_CHECK_ASK;
+}
+
+struct gv_http_call_request gv_end_check_start_question(void)
+{
+    return gv_end_check_question(&(struct gv_end_check){.step = GV_END_CHECK_COUNT});
+}
+
+/* With several API processes, vLLM does not report its start. Then only a process that has computed
+ * nothing yet is recognised. */
+bool gv_end_check_has_restarted(const struct gv_http_call_response *response, uint64_t sent_wall_ms)
+{
+    struct gv_engine_run run = {.started_wall_ms = 0};
+    if (response->status != 200 ||
+        !gv_scrape_run(response->body, "vllm:prompt_tokens_total", &run)) {
+        return false;
+    }
+    return run.started_wall_ms > 0 ? run.started_wall_ms + GV_END_CHECK_CLOCK_MS > sent_wall_ms
+                                   : run.prompt_tokens == 0;
 }

@@ -62,8 +62,8 @@ static const struct gv_metric_family retries_family = {
 };
 /* Metric gv_upstream_errors_total: `cause` is `connect` (refused, unreachable, no address), `tls`
  * (the handshake), `timeout`, `closed` (the answer ended early, or the engine has stopped), `bad`
- * (not valid HTTP), `silent` (the engine answers nothing at all) or `status` (an error that another
- * attempt may not get). */
+ * (not valid HTTP), `silent` (the engine answers nothing at all), `status` (an error that another
+ * attempt may not get) or `key` (the engine refuses the node's API key). */
 static const struct gv_metric_family errors_family = {
     .name = "gv_upstream_errors_total",
     .help = "Failed requests to a worker, by cause.",

@@ -13,7 +13,8 @@ struct gv_abort_check {
     gv_abort_check_fn on_done;
     struct gv_end_check end;
     uint32_t leg;
-    bool is_pausing; /* the next question is asked with the next tick */
+    uint32_t hangup_count; /* of the leg's endpoint, when the check began */
+    bool is_pausing;       /* the next question is asked with the next tick */
 };
 
 static const struct gv_worker *worker_of(struct gv_request *request, uint32_t i)
@@ -30,7 +31,10 @@ static struct gv_abort_check *open_check(struct gv_request *request, uint32_t i,
     if (check == NULL) {
         return NULL;
     }
-    *check = (struct gv_abort_check){.request = request, .on_done = on_done, .leg = i};
+    *check = (struct gv_abort_check){.request = request,
+                                     .on_done = on_done,
+                                     .leg = i,
+                                     .hangup_count = leg->endpoint->hangup_count};
     leg->abort_check = check;
     gv_buffered_response_init(&check->copy);
     if (gv_buffered_response_head(&check->copy, &leg->answer) != GV_OK) {
@@ -51,7 +55,7 @@ static bool ask(struct gv_abort_check *check, struct gv_http_call_request call,
                               &check->call) == GV_OK;
 }
 
-/* ---- an abort that the engine has told ---- */
+/* ---- the conclusion ---- */
 
 static void note_stop(struct gv_leg *leg)
 {
@@ -59,13 +63,46 @@ static void note_stop(struct gv_leg *leg)
     leg->reader.lacks_error |= leg->reader.doubts_ends; /* even its body may say "completed" */
 }
 
-static void on_abort_answer(void *owner, const struct gv_http_call_response *response)
+static void conclude(struct gv_abort_check *check, bool has_stopped)
 {
-    struct gv_abort_check *check = owner;
-    if (response->status / 100 != 2) {
-        note_stop(&check->request->legs[check->leg]);
+    struct gv_leg *leg = &check->request->legs[check->leg];
+    if (leg->reader.is_in_doubt) {
+        gv_answer_reader_settle(&leg->reader, has_stopped);
+    } else if (has_stopped) {
+        note_stop(leg);
     }
     check->on_done(check->request, check->leg);
+}
+
+static void on_start_answer(void *owner, const struct gv_http_call_response *response)
+{
+    struct gv_abort_check *check = owner;
+    uint64_t age_ms = (gv_clock_us() - check->request->legs[check->leg].upstream.sent_us) / 1000;
+    conclude(check, gv_end_check_has_restarted(response, gv_clock_wall_ms() - age_ms));
+}
+
+/* The engine shows no sign of a shutdown, but a new process would not either. The connections of a
+ * process close with it, so the large question is needed only if one has closed, or if the leg's
+ * own is not being read. */
+static void conclude_unless_restarted(struct gv_abort_check *check)
+{
+    const struct gv_leg *leg = &check->request->legs[check->leg];
+    bool may_have_restarted = leg->endpoint->hangup_count != check->hangup_count ||
+                              (leg->upstream.paused && leg->upstream.phase != GV_UPSTREAM_OFF);
+    if (!may_have_restarted || !ask(check, gv_end_check_start_question(), on_start_answer)) {
+        conclude(check, false);
+    }
+}
+
+/* ---- an abort that the engine has told ---- */
+
+static void on_abort_answer(void *owner, const struct gv_http_call_response *response)
+{
+    if (response->status / 100 == 2) {
+        conclude_unless_restarted(owner);
+    } else {
+        conclude(owner, true);
+    }
 }
 
 static bool check_abort(struct gv_request *request, uint32_t i, gv_abort_check_fn on_done)
@@ -77,8 +114,7 @@ static bool check_abort(struct gv_request *request, uint32_t i, gv_abort_check_f
         return false;
     }
     const struct gv_http_call_request call = {.method = "GET",
-                                              .path =
-                                                  gv_engine_find(worker->runtime)->abort_check_path,
+                                              .path = leg->kind->abort_check_path,
                                               .body_max_bytes = ANSWER_BYTES,
                                               .timeout_ms = GV_ABORT_CHECK_MS};
     struct gv_abort_check *check = call.path == NULL ? NULL : open_check(request, i, on_done);
@@ -90,12 +126,6 @@ static bool check_abort(struct gv_request *request, uint32_t i, gv_abort_check_f
 
 /* ---- an end that may be an abort; if the engine cannot be asked, it is a real one ---- */
 
-static void conclude(struct gv_abort_check *check, bool is_cut)
-{
-    gv_answer_reader_settle(&check->request->legs[check->leg].reader, is_cut);
-    check->on_done(check->request, check->leg);
-}
-
 static void on_end_answer(void *owner, const struct gv_http_call_response *response)
 {
     struct gv_abort_check *check = owner;
@@ -103,7 +133,9 @@ static void on_end_answer(void *owner, const struct gv_http_call_response *respo
         gv_end_check_take(&check->end, response, gv_request_now_ms(check->request));
     if (result == GV_END_CHECK_ASK_LATER) {
         check->is_pausing = true;
-    } else if (result != GV_END_CHECK_ASK ||
+    } else if (result == GV_END_CHECK_WHOLE) {
+        conclude_unless_restarted(check);
+    } else if (result == GV_END_CHECK_CUT ||
                !ask(check, gv_end_check_question(&check->end), on_end_answer)) {
         conclude(check, result == GV_END_CHECK_CUT);
     }
@@ -125,8 +157,7 @@ void gv_abort_check_prepare(struct gv_request *request, uint32_t i)
 {
     struct gv_answer_reader *reader = &request->legs[i].reader;
     if (i == request->retry.answer_leg && gv_answer_may_hide_abort(reader->api)) {
-        const struct gv_worker *worker = worker_of(request, i);
-        reader->doubts_ends = worker != NULL && gv_engine_find(worker->runtime)->hides_aborts;
+        reader->doubts_ends = request->legs[i].kind->hides_aborts;
     }
 }
 

@@ -7,7 +7,10 @@
  * question that tells them apart (abort_check_path in engine.h).
  *
  * In one API vLLM does not even say that it has aborted. There every end is held, and the engine is
- * asked the questions of end_check.h. One thread.
+ * asked the questions of end_check.h.
+ *
+ * An engine that has been restarted since it got the request has shut down, whatever its new
+ * process answers. One thread.
  */
 #ifndef GV_PROXY_ABORT_CHECK_H
 #define GV_PROXY_ABORT_CHECK_H

@@ -162,6 +162,10 @@ static bool has_failed(struct gv_request *request, const struct gv_http_call_res
         failure->was_sent = response->was_connected;
         return true;
     }
+    if (gv_leg_events_is_key_refused(request, request->retry.answer_leg, status)) {
+        *failure = gv_leg_events_broke(request, request->retry.answer_leg, GV_CAUSE_KEY);
+        return true;
+    }
     if (status == 500 || !gv_retry_is_retryable(status)) { /* a template may raise that */
         return false;
     }
@@ -272,7 +276,7 @@ static void on_done(void *owner, const struct gv_http_call_response *response)
         if (gv_retry_state(&request->retry) == GV_RETRY_WAITING) { /* else it has given up */
             on_attempt_answer(request, response);
         }
-    } else if (response->cause != GV_CAUSE_NONE ||
+    } else if (response->cause != GV_CAUSE_NONE || response->status == 401 ||
                (response->status != 500 && gv_retry_is_retryable(response->status))) {
         end_trial(resumption, GV_TRIAL_NONE);
     } else {

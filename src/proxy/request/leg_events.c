@@ -49,6 +49,28 @@ struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i
     return event;
 }
 
+/* A tenant's key is never forwarded. Where all clients have the same --api-key, it is the
+ * operator's choice too, and the one that health checks show. */
+static bool has_node_chosen_key(const struct gv_request *request, const struct gv_worker *worker)
+{
+    const struct gv_config_list *keys = &request->proxy->shared->config->api_keys;
+    struct gv_slice sent = gv_head_bearer(gv_head_find(&request->client->head, "authorization"));
+    return gv_worker_key(worker)[0] != '\0' || request->client->tenant != NULL ||
+           (keys->count == 1 && gv_slice_is(sent, keys->items[0]));
+}
+
+bool gv_leg_events_is_key_refused(const struct gv_request *request, uint32_t i, uint16_t status)
+{
+    /* Other paths may want another key than the model does, such as SGLang's --admin-api-key. */
+    if ((status != 401 && status != 403) || gv_api_get(request->client->api)->is_opaque) {
+        return false;
+    }
+    const struct gv_worker *worker =
+        gv_registry_find_index(gv_proxy_view(request->proxy), request->legs[i].worker);
+    return worker != NULL && (status == 401 ? has_node_chosen_key(request, worker)
+                                            : gv_worker_key(worker)[0] != '\0');
+}
+
 /* ---- the verdict ---- */
 
 static uint64_t retry_after_ms(const struct gv_head *head)

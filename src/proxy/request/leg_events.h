@@ -15,6 +15,10 @@ struct gv_retry_event gv_leg_events_not_sent(struct gv_request *request, uint32_
 struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i,
                                           enum gv_cause cause);
 
+/** Does `status`, from the worker of leg `i`, refuse an API key that the client has not chosen?
+ * That is a failure of the worker, by GV_CAUSE_KEY. */
+bool gv_leg_events_is_key_refused(const struct gv_request *request, uint32_t i, uint16_t status);
+
 /** The response of leg `i` has its first verdict. */
 struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i);
 

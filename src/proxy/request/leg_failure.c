@@ -23,6 +23,7 @@ static uint32_t kind_of(const struct gv_leg *leg, enum gv_cause cause)
     case GV_CAUSE_TLS:
     case GV_CAUSE_SILENT:
     case GV_CAUSE_DRAINED:
+    case GV_CAUSE_KEY:
     case GV_CAUSE_COUNT:
         break;
     }
@@ -140,7 +141,8 @@ static void note_failure(struct gv_request *request, const struct gv_retry_effec
     if (effects->cause == GV_CAUSE_CONNECT || effects->cause == GV_CAUSE_TLS) {
         gv_leg_report_ranks(request, leg);
     }
-    if (effects->cause == GV_CAUSE_CONNECT || effects->cause == GV_CAUSE_CLOSED) {
+    if (effects->cause == GV_CAUSE_CONNECT || effects->cause == GV_CAUSE_CLOSED ||
+        effects->cause == GV_CAUSE_KEY) {
         gv_load_suspect(request->proxy->shared->load, leg->worker);
     }
     gv_access_upstream_error(leg->endpoint->url, effects->cause);

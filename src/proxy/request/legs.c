@@ -13,6 +13,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
+#include "grapevine/engines/engine.h"
 
 /* ---- circuit breakers ---- */
 
@@ -119,6 +120,16 @@ void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
     }
     log_turn(leg->endpoint->url, gv_placement_finish(&request->proxy->placement, &leg->reservation,
                                                      outcome, gv_request_now_ms(request)));
+}
+
+void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv_head *head)
+{
+    struct gv_leg *leg = &request->legs[i];
+    leg->answer = *head;
+    leg->head_at_ms = gv_request_now_ms(request);
+    gv_answer_reader_begin(&leg->reader, request->client->api, head,
+                           request->proxy->shared->config->held_response_bytes);
+    gv_abort_check_prepare(request, i);
 }
 
 void gv_leg_forget_answer(struct gv_leg *leg)
@@ -294,7 +305,7 @@ uint32_t gv_leg_exclusion(const struct gv_request *request, const struct gv_leg 
 {
     const struct gv_worker *worker =
         gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
-    bool is_engine = cause == GV_CAUSE_CONNECT || cause == GV_CAUSE_TLS;
+    bool is_engine = cause == GV_CAUSE_CONNECT || cause == GV_CAUSE_TLS || cause == GV_CAUSE_KEY;
     return is_engine && worker != NULL ? worker->engine : leg->worker;
 }
 
@@ -373,6 +384,7 @@ static enum gv_problem pick_leg(struct gv_request *request, const struct gv_plac
     log_turn(pick.worker->url, pick.turn);
     choice->workers[query->leg] = pick.worker;
     leg->worker = pick.worker->index;
+    leg->kind = gv_engine_find(pick.worker->runtime);
     gv_leg_forget_answer(leg);
     leg->first_byte_us = 0;
     leg->upstream.begun_us = 0;

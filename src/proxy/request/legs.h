@@ -27,6 +27,9 @@ void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg);
 /** End the leg if it still runs, and give back what it holds. Harmless when repeated. */
 void gv_leg_release(struct gv_request *request, struct gv_leg *leg);
 
+/** The response of leg `i` begins with `head`: set up its reader. */
+void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv_head *head);
+
 /** Forget the response of a leg that was released, and free what is held of it. */
 void gv_leg_forget_answer(struct gv_leg *leg);
 

@@ -448,11 +448,11 @@ static void on_head(void *owner, uint32_t i, const struct gv_head *head)
 {
     struct gv_request *request = owner;
     struct gv_leg *leg = &request->legs[i];
-    leg->answer = *head;
-    leg->head_at_ms = gv_request_now_ms(request);
-    gv_answer_reader_begin(&leg->reader, request->client->api, head,
-                           request->proxy->shared->config->held_response_bytes);
-    gv_abort_check_prepare(request, i);
+    if (gv_leg_events_is_key_refused(request, i, head->status)) {
+        fail_leg(request, i, GV_CAUSE_KEY);
+        return;
+    }
+    gv_leg_begin_answer(request, i, head);
     if (leg->reader.form == GV_ANSWER_STREAM) {
         gv_upstream_await_output(&leg->upstream);
     } else if (leg->reader.has_output) {
@@ -575,9 +575,10 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
         }
         return;
     }
+    bool awaits_ping = gv_stall_awaits_ping(request, now_ms);
     enum gv_cause cause = gv_stall_judge(request, now_ms);
     for (uint32_t i = 0; i < request->retry.leg_count; i++) {
-        if (cause != GV_CAUSE_TIMEOUT || i != request->retry.answer_leg) {
+        if (!(awaits_ping || cause == GV_CAUSE_TIMEOUT) || i != request->retry.answer_leg) {
             tick_leg(request, i, now_ms);
         }
     }

@@ -39,6 +39,7 @@ struct gv_leg {
     struct gv_upstream upstream;
     uint32_t worker;              /* index */
     struct gv_endpoint *endpoint; /* borrowed; NULL when this attempt has no such leg */
+    const struct gv_engine *kind; /* static; kept here, since the registry may forget it */
     struct gv_reservation reservation;
     uint64_t first_byte_us; /* since the request was sent; 0: none yet */
     enum gv_cause cause;    /* of its failure; NONE: it has not failed */

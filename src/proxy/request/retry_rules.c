@@ -7,7 +7,7 @@
 enum gv_problem gv_retry_problem(const struct gv_retry *retry, uint32_t leg, enum gv_cause cause)
 {
     if (retry->leg_count == 2 && leg == GV_LEG_PREFILL && cause != GV_CAUSE_TIMEOUT &&
-        cause != GV_CAUSE_SILENT) {
+        cause != GV_CAUSE_SILENT && cause != GV_CAUSE_KEY) {
         return GV_PROBLEM_PREFILL_FAILED;
     }
     switch (cause) {
@@ -19,6 +19,8 @@ enum gv_problem gv_retry_problem(const struct gv_retry *retry, uint32_t leg, enu
         return GV_PROBLEM_UPSTREAM_TIMEOUT;
     case GV_CAUSE_BAD:
         return GV_PROBLEM_UPSTREAM_BAD;
+    case GV_CAUSE_KEY:
+        return GV_PROBLEM_UPSTREAM_KEY;
     case GV_CAUSE_CLOSED:
     case GV_CAUSE_STATUS:
     case GV_CAUSE_DRAINED:
@@ -79,7 +81,7 @@ bool gv_retry_has_attempt(const struct gv_retry *retry)
 bool gv_retry_is_charged(const struct gv_retry *retry, enum gv_cause cause)
 {
     return !retry->has_begun && cause != GV_CAUSE_CONNECT && cause != GV_CAUSE_CLOSED &&
-           cause != GV_CAUSE_SILENT;
+           cause != GV_CAUSE_SILENT && cause != GV_CAUSE_KEY;
 }
 
 bool gv_retry_is_budget_spent(const struct gv_retry *retry, const struct gv_retry_event *event)

@@ -21,9 +21,43 @@ bool gv_stall_is_gone(const struct gv_request *request, const struct gv_leg *leg
         leg->upstream.sent_us == 0 || leg->upstream.sent_us / 1000 > closed_ms) {
         return gv_activity_is_silent(shared->activity, leg->endpoint->engine);
     }
-    const struct gv_worker *worker =
-        gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
-    return worker != NULL && gv_engine_find(worker->runtime)->stops_with_its_port;
+    return leg->kind->stops_with_its_port;
+}
+
+/* The answer was noted when its first byte came, and any status will do. */
+static void on_ping_answer(void *owner, const struct gv_http_call_response *response)
+{
+    (void)owner;
+    (void)response;
+}
+
+/* Health checks may be off, rare, or over because the worker is drained, so the loop asks by
+ * itself. The time for the answer runs from the question: a node that has stood still could not
+ * ask. */
+bool gv_stall_awaits_ping(struct gv_request *request, uint64_t now_ms)
+{
+    struct gv_proxy *proxy = request->proxy;
+    const struct gv_leg *leg = gv_request_answer_leg(request);
+    if (!gv_retry_is_answering(&request->retry) || !gv_stall_is_quiet(leg, now_ms)) {
+        return false;
+    }
+    struct gv_endpoint *endpoint = leg->endpoint;
+    uint64_t half_ms = leg->upstream.limits.idle_ms / 2;
+    uint64_t heard_at_ms = gv_activity_heard_at(proxy->shared->activity, endpoint->engine);
+    if (half_ms == 0 || now_ms < heard_at_ms + half_ms) {
+        return false;
+    }
+    const struct gv_http_call_request ping = {
+        .worker = gv_registry_find_index(gv_proxy_view(proxy), leg->worker),
+        .method = "GET",
+        .path = "/v1/models",
+        .timeout_ms = half_ms,
+        .on_done = on_ping_answer};
+    if (endpoint->pinged_at_ms <= heard_at_ms && ping.worker != NULL &&
+        gv_http_call_start(&proxy->aborts, endpoint, &ping, NULL) == GV_OK) {
+        endpoint->pinged_at_ms = now_ms;
+    }
+    return now_ms < endpoint->pinged_at_ms + half_ms;
 }
 
 enum gv_cause gv_stall_judge(const struct gv_request *request, uint64_t now_ms)
@@ -39,7 +73,7 @@ enum gv_cause gv_stall_judge(const struct gv_request *request, uint64_t now_ms)
     }
     uint64_t idle_ms = leg->upstream.limits.idle_ms;
     uint64_t since_ms = leg->upstream.since_ms;
-    /* An engine at which requests wait is asked something within the silence timeout. */
+    /* A live engine is heard within either time: see gv_stall_awaits_ping() and silence.h. */
     uint64_t fresh_ms =
         idle_ms > shared->config->worker_silence_ms ? idle_ms : shared->config->worker_silence_ms;
     uint64_t heard_at_ms = gv_activity_heard_at(shared->activity, leg->endpoint->engine);

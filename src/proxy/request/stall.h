@@ -22,6 +22,14 @@ bool gv_stall_is_quiet(const struct gv_leg *leg, uint64_t now_ms);
 bool gv_stall_is_gone(const struct gv_request *request, const struct gv_leg *leg, uint64_t now_ms);
 
 /**
+ * Time has passed: ask the engine of a quiet answer whether it lives, if nothing has come from it
+ * for half of the idle timeout. true: it still has time to reply, so that timeout must not end the
+ * leg. Call it before gv_stall_judge(), so that a reply that another loop notes in between is not
+ * missed.
+ */
+bool gv_stall_awaits_ping(struct gv_request *request, uint64_t now_ms);
+
+/**
  * Why the answer that is being relayed or held should move now: GV_CAUSE_SILENT, GV_CAUSE_TIMEOUT,
  * or GV_CAUSE_NONE. With GV_CAUSE_TIMEOUT its engine lives, so the idle timeout must not end its
  * leg.

@@ -136,7 +136,25 @@ static void closed_port_is_a_shutdown_and_silence_or_broken_connections_are_not(
     CU_ASSERT_FALSE(outcome_of((struct engine){.trouble = GV_CAUSE_TIMEOUT}).is_cut);
 }
 
-GV_SUITE("engines/end_check", GV_CASE(engine_that_runs_gets_one_question_even_if_it_refuses_that),
+static bool has_restarted(uint16_t status, const char *metrics, uint64_t sent_wall_ms)
+{
+    struct gv_http_call_response response = {.status = status, .body = gv_slice_text(metrics)};
+    return gv_end_check_has_restarted(&response, sent_wall_ms);
+}
+
+static void process_is_new_unless_it_has_started_well_before_the_request(void)
+{
+    const char *started = "process_start_time_seconds 100.0\nvllm:prompt_tokens_total 0.0\n";
+    CU_ASSERT_TRUE(has_restarted(200, started, 100000 + GV_END_CHECK_CLOCK_MS - 1));
+    CU_ASSERT_FALSE(has_restarted(200, started, 100000 + GV_END_CHECK_CLOCK_MS));
+    CU_ASSERT_FALSE(has_restarted(500, started, 0));
+    CU_ASSERT_TRUE(has_restarted(200, "vllm:prompt_tokens_total 0.0\n", 5));
+    CU_ASSERT_FALSE(has_restarted(200, "vllm:prompt_tokens_total 7.0\n", 5));
+    CU_ASSERT_FALSE(has_restarted(200, "", 5));
+}
+
+GV_SUITE("engines/end_check", GV_CASE(process_is_new_unless_it_has_started_well_before_the_request),
+         GV_CASE(engine_that_runs_gets_one_question_even_if_it_refuses_that),
          GV_CASE(busy_tokenizer_is_waited_for_only_after_an_abort),
          GV_CASE(engine_that_stops_has_cut_the_answer_if_it_dies_within_the_limit),
          GV_CASE(slow_engine_that_stops_is_found_out),
