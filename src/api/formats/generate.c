@@ -137,6 +137,10 @@ static enum gv_err edit(struct gv_resumed_stream *resumed, const struct gv_strea
                         struct gv_edits *edits)
 {
     gv_openai_edit_usage(resumed, event, edits);
+    if (event->finish.len > 0) { /* at the token limit, it repeats the length of the answer */
+        gv_edits_set_number(edits, event->finish, "length",
+                            gv_resumed_output_tokens(resumed, event->output_tokens));
+    }
     if (event->text.data == NULL) {
         return GV_OK;
     }

@@ -121,6 +121,17 @@ static void first_event_with_two_tokens_does_not_show_that_events_repeat(void)
                     GENERATED("d", "4", 1), GENERATED("d", "4", 4)));
 }
 
+#define AT_LIMIT(text, ids, made)                                                                  \
+    "data: {\"text\":\"" text "\",\"output_ids\":[" ids "],\"meta_info\":{\"id\":\"a\","           \
+    "\"finish_reason\":{\"type\":\"length\",\"length\":" #made "},"                                \
+    "\"prompt_tokens\":9,\"completion_tokens\":" #made "}}\n\n"
+
+static void finish_reason_has_the_length_of_the_whole_answer(void)
+{
+    CU_ASSERT(gives(GV_API_GENERATE, GENERATED("a", "1", 1) GENERATED("ab", "1,2", 2),
+                    AT_LIMIT("c", "3", 1), AT_LIMIT("abc", "1,2,3", 3)));
+}
+
 GV_SUITE("unit/api/resumed_stream",
          GV_CASE(white_space_comes_once_whether_the_template_keeps_it_or_not),
          GV_CASE(reasoning_may_follow_until_the_client_has_text),
@@ -130,4 +141,5 @@ GV_SUITE("unit/api/resumed_stream",
          GV_CASE(token_that_is_asked_for_only_the_end_is_no_reasoning),
          GV_CASE(item_whose_first_events_are_damaged_is_not_closed),
          GV_CASE(generated_white_space_is_counted),
+         GV_CASE(finish_reason_has_the_length_of_the_whole_answer),
          GV_CASE(first_event_with_two_tokens_does_not_show_that_events_repeat))
