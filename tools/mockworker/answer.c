@@ -3,6 +3,7 @@
  * OpenAI-style engines write.
  */
 #include "turns/turns.h"
+#include <stdio.h>
 #include <stdlib.h>
 
 #define EMBEDDING_COUNT 8 /* dimensions of an embedding */
@@ -28,6 +29,49 @@ void answer_put_text(struct gv_buf *out, uint32_t from, uint32_t to)
     }
 }
 
+/* With --count-on a token is a space and three digits, which is one token of a prompt as well. */
+#define NUMBER_DIGITS 3
+#define NUMBER_COUNT  1000u
+
+struct token {
+    char text[16];
+};
+
+static bool counts_on(const struct job *job)
+{
+    return job->worker->mock->options.counts_on &&
+           (job->endpoint == GV_API_COMPLETIONS || job->endpoint == GV_API_GENERATE);
+}
+
+void answer_find_first_number(struct job *job, struct gv_slice prompt)
+{
+    uint64_t last;
+    if (counts_on(job) && prompt.len >= NUMBER_DIGITS &&
+        gv_slice_to_u64(gv_slice_of(prompt.data + prompt.len - NUMBER_DIGITS, NUMBER_DIGITS),
+                        &last)) {
+        job->first_number = (uint32_t)last + 1;
+    }
+}
+
+static struct token token_of(const struct job *job, uint32_t index)
+{
+    struct token token;
+    if (counts_on(job)) {
+        (void)snprintf(token.text, sizeof token.text, " %03u",
+                       (job->first_number + index) % NUMBER_COUNT);
+    } else {
+        (void)snprintf(token.text, sizeof token.text, "%s", token_text(index));
+    }
+    return token;
+}
+
+static void put_tokens(struct gv_buf *out, const struct job *job, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        PUT(out, "%s", token_of(job, i).text);
+    }
+}
+
 enum gv_err answer_as_history(const struct job *job, uint32_t tokens, struct gv_buf *out)
 {
     enum gv_err err = GV_OK;
@@ -35,7 +79,7 @@ enum gv_err answer_as_history(const struct job *job, uint32_t tokens, struct gv_
         err = gv_buf_append(out, gv_buf_slice(&job->worker->mock->history_prefix));
     }
     for (uint32_t i = 0; i < tokens && err == GV_OK; i++) {
-        err = gv_buf_append_text(out, token_text(i));
+        err = gv_buf_append_text(out, token_of(job, i).text);
     }
     return err;
 }
@@ -94,10 +138,11 @@ static void put_logprobs(struct gv_buf *out, const struct job *job, uint32_t mad
 static void put_generated(struct gv_buf *out, const struct job *job, uint32_t item, uint32_t made)
 {
     PUT(out, "{\"text\":\"");
-    answer_put_text(out, 0, made);
+    put_tokens(out, job, made);
     PUT(out, "\",\"output_ids\":[");
     for (uint32_t i = 0; i < made; i++) {
-        PUT(out, "%s%u", i == 0 ? "" : ",", 300 + i);
+        uint32_t number = counts_on(job) ? (job->first_number + i) % NUMBER_COUNT : i;
+        PUT(out, "%s%u", i == 0 ? "" : ",", 300 + number);
     }
     PUT(out, "],\"meta_info\":{\"id\":\"%s%s", job->id, job->batch ? "_" : "");
     if (job->batch) {
@@ -250,7 +295,7 @@ void answer_tokens(struct job *job, uint32_t from, uint32_t to)
                 put_generated(&event, job, item, token + 1);
                 PUT(&event, "\n\n");
             } else {
-                put_chunk(&event, job, item, token_text(token),
+                put_chunk(&event, job, item, token_of(job, token).text,
                           finishes ? finish_reason(job) : NULL);
             }
             send_event(job, &event);
@@ -304,7 +349,7 @@ static void put_completion(struct gv_buf *out, const struct job *job)
     for (uint32_t item = 0; item < job->item_count; item++) {
         PUT(out, "%s{\"index\":%u,%s", item == 0 ? "" : ",", item,
             is_chat(job) ? "\"message\":{\"role\":\"assistant\",\"content\":\"" : "\"text\":\"");
-        answer_put_text(out, 0, job->work.request.output_tokens);
+        put_tokens(out, job, job->work.request.output_tokens);
         PUT(out, "%s,\"logprobs\":null,\"finish_reason\":\"%s\",\"matched_stop\":null}",
             is_chat(job) ? "\",\"tool_calls\":null}" : "\"", finish_reason(job));
     }

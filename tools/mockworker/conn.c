@@ -88,6 +88,8 @@ static void forget_request(struct conn *conn)
     gv_mem_free(GV_MEM_GENERAL, conn->head_json);
     gv_mem_free(GV_MEM_GENERAL, conn->target);
     gv_mem_free(GV_MEM_GENERAL, conn->authorization);
+    gv_mem_free(GV_MEM_GENERAL, conn->request_id);
+    conn->request_id = NULL;
     conn->head_json = NULL;
     conn->target = NULL;
     conn->authorization = NULL;
@@ -113,6 +115,10 @@ static enum gv_err on_head(void *owner, const struct gv_head *head)
     struct gv_slice authorization = gv_head_find(head, "authorization");
     if (authorization.data != NULL) {
         conn->authorization = copy(authorization);
+    }
+    struct gv_slice request_id = gv_head_find(head, "x-request-id");
+    if (request_id.data != NULL) {
+        conn->request_id = copy(request_id);
     }
     if (conn->target == NULL) {
         return GV_ENOMEM;

@@ -15,6 +15,7 @@ static void release(struct job *job)
     struct mock_worker *worker = job->worker;
     lookups_keep(job);
     engine_remove(&worker->engine, &job->work, gv_clock_us());
+    ledger_end(job);
     engine_job_deinit(&job->work);
     room_release_all(job);
     worker->used_at_us = gv_clock_us();
@@ -114,6 +115,7 @@ static enum gv_err init_work(struct job *job, const struct gv_prompt *prompt)
     struct mock *mock = job->worker->mock;
     uint32_t tokens = output_tokens_of(job, prompt);
     GV_ASSERT(prompt->canonical.len == mock->prompt.len);
+    answer_find_first_number(job, gv_buf_slice(&mock->prompt));
     enum gv_err err = add_template(job);
     size_t prompt_bytes = mock->prompt.len;
     if (err == GV_OK && prompt->batch_size == 0 && makes_tokens(job->endpoint)) {
@@ -122,6 +124,17 @@ static enum gv_err init_work(struct job *job, const struct gv_prompt *prompt)
     return err != GV_OK ? err
                         : engine_job_init(&job->worker->engine, &job->work,
                                           gv_buf_slice(&mock->prompt), prompt_bytes, tokens);
+}
+
+/* A prefill engine counts the prompt of a turn as its decode engine does, but writes no turn. */
+static enum gv_err open_reply(struct job *job, const struct gv_prompt *prompt)
+{
+    if (job->worker->mock->options.role != MOCK_PREFILL) {
+        return reply_open(job, prompt->max_tokens);
+    }
+    enum gv_err err = reply_open(job, 1);
+    reply_close(job);
+    return err;
 }
 
 /* Parse the request. Errors: GV_EINVAL if the body is not valid for the endpoint; job->error says
@@ -153,7 +166,7 @@ static enum gv_err read_request(struct job *job)
     job->batch = prompt.batch_size > 0 && job->endpoint == GV_API_GENERATE;
     job->item_count = prompt.batch_size == 0 ? 1 : prompt.batch_size;
     job->include_usage = is_true(json_object_get(job->body, "stream_options"), "include_usage");
-    err = reply_is_wanted(job) ? reply_open(job, prompt.max_tokens) : init_work(job, &prompt);
+    err = reply_is_wanted(job) ? open_reply(job, &prompt) : init_work(job, &prompt);
     if (err == GV_OK && !prompt.records) {
         job->work.block_count = 0; /* computed, but not cached */
         job->work.prompt_blocks = 0;
@@ -280,6 +293,7 @@ void job_start(struct conn *conn, enum gv_api endpoint)
         fail(job, 400);
         return;
     }
+    ledger_begin(job);
     if (job->reply != NULL) {
         reply_accept(job->reply);
     }

@@ -16,6 +16,9 @@ struct job {
     struct engine_job work;
     json_t *body;        /* owned: the request */
     struct reply *reply; /* owned: its turn (turns/turns.h); NULL: it gets the usual words */
+    json_t *request_id;  /* owned: its x-request-id; NULL: it is not in a ledger */
+    uint64_t ledger_number;
+    uint32_t first_number; /* with --count-on, that of its first token */
     enum gv_api endpoint;
     bool stream;
     bool include_usage; /* stream_options.include_usage */
@@ -49,6 +52,8 @@ struct job {
 /* answer.c: the text of answers. */
 /** The word with this number among those that answers consist of; NULL behind the last. */
 const char *answer_word(size_t number);
+/** With --count-on, note the number with which the answer to `prompt` begins. */
+void answer_find_first_number(struct job *job, struct gv_slice prompt);
 /** Write the tokens from `from` up to `to` (excluded). */
 void answer_put_text(struct gv_buf *out, uint32_t from, uint32_t to);
 /** Append the answer as a client will repeat it in the prompt of its next turn. */

@@ -113,6 +113,12 @@ static const struct flag flags[] = {
     {"--turns FILE",
      "reason and call tools: chats, messages and responses get the turns of this script (JSON)",
      .text = &given.turns_path},
+    {"--count-on",
+     "completions and /generate go on with the three-digit number that ends their prompt, so an "
+     "answer that is continued at another engine stays the same",
+     .on = &given.counts_on},
+    {"--ledger FILE", "append two lines of JSON for each request: what was asked, and computed",
+     .text = &given.ledger_path},
     {"--ignore-token-ids", "ignore a prompt of token ids beside messages, as older engines do",
      .on = &given.ignores_token_ids},
     {"--no-store", "store no responses, as vLLM and SGLang do by default",
@@ -270,6 +276,9 @@ static enum gv_err open_all(struct mock *mock)
     enum gv_err err = gv_loop_new("mockworker", &mock->loop);
     if (err == GV_OK) {
         err = read_turns(mock);
+    }
+    if (err == GV_OK) {
+        err = ledger_open(mock);
     }
     if (err == GV_OK) {
         err = open_tls(mock);

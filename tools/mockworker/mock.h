@@ -115,9 +115,11 @@ struct mock_options {
     bool has_metrics;         /* llama.cpp */
     bool hangs_on_sigterm;
     bool hides_cached_tokens;
-    bool lacks_store;       /* it stores no responses */
-    bool ignores_token_ids; /* that a request has in place of its messages */
-    const char *turns_path; /* NULL: it starts without a script */
+    bool lacks_store;        /* it stores no responses */
+    bool ignores_token_ids;  /* that a request has in place of its messages */
+    bool counts_on;          /* completions go on with the numbers of their prompt */
+    const char *ledger_path; /* NULL: it writes no ledger */
+    const char *turns_path;  /* NULL: it starts without a script */
     enum mock_role role;
     enum mock_kind kind;
     uint32_t dp_size;        /* data-parallel ranks in its metadata */
@@ -152,7 +154,9 @@ struct mock {
     struct gv_buf history_prefix; /* owned: what precedes an earlier answer in a canonical prompt */
     struct mock_worker *workers;  /* owned; options.worker_count of them */
     struct turns turns;
-    uint64_t next_id; /* of requests */
+    uint64_t next_id;      /* of requests */
+    int ledger;            /* the file of --ledger, open until the process ends; -1: none */
+    uint64_t ledger_count; /* jobs in it */
 };
 
 struct mock_stats {
@@ -228,6 +232,7 @@ struct conn {
     char *head_json;            /* owned: the current request's head, for stats */
     char *target;               /* owned */
     char *authorization;        /* owned; NULL without */
+    char *request_id;           /* owned; NULL without */
     uint64_t rank;              /* that the head names; 0 without */
     enum gv_method method;
     enum conn_state state;
@@ -356,6 +361,13 @@ uint64_t job_due_at_us(const struct mock_worker *worker, uint64_t now_us);
 void job_stop_all(struct mock_worker *worker);
 /** Abort the jobs with the request id `rid`, or all if that is NULL. */
 void job_abort_by_id(struct mock_worker *worker, const char *rid);
+
+/* ledger.c: what was computed for which request. */
+GV_MUST_USE enum gv_err ledger_open(struct mock *mock);
+/** Write that the engine has accepted a job. */
+void ledger_begin(struct job *job);
+/** Write what it has computed of a job that is being released. */
+void ledger_end(struct job *job);
 
 /* worker.c: the ports and the timer of one worker. */
 GV_MUST_USE enum gv_err worker_open(struct mock_worker *worker, uint32_t index);
