@@ -70,6 +70,18 @@ export const saidIn = (events) => {
   return said;
 };
 
+// A copy of a JSON value in which `replace` has changed each member. Those that it makes undefined are left out.
+export const copyOf = (value, replace) => {
+  if (Array.isArray(value)) return value.map((item) => copyOf(item, replace));
+  if (value === null || typeof value !== 'object') return value;
+  const copy = {};
+  for (const name in value) {
+    const member = replace(name, value[name]);
+    if (member !== undefined) copy[name] = copyOf(member, replace);
+  }
+  return copy;
+};
+
 // A stream without what differs between two right answers: its ids are numbered in the order of their first use,
 // runs of pieces are joined, and times and counts of cached tokens are left out. Sequence numbers are checked here.
 export const essenceOf = (events) => {
@@ -87,14 +99,20 @@ export const essenceOf = (events) => {
     return ['created', 'created_at', 'cached_tokens', 'sequence_number'].includes(name) ? undefined : value;
   };
   const essence = [];
-  let frameBefore;
+  let frameBefore; // the event before, without its piece
+  let runHolder; // of the pieces so far of the present run
   events.forEach((given, number) => {
     assert.equal(given.sequence_number ?? number, number);
-    const event = JSON.parse(JSON.stringify(given, plain));
+    const event = copyOf(given, plain);
     const [holder, name] = pieceOf(event);
-    const frame = name && JSON.stringify(event, (key, value) => (key === name && value === holder[name] ? '' : value));
-    if (frame && frame === frameBefore) pieceOf(essence.at(-1))[0][name] += holder[name];
-    else essence.push(event);
+    const piece = holder[name];
+    if (name) holder[name] = '';
+    const frame = name && JSON.stringify(event);
+    if (!frame || frame !== frameBefore) {
+      essence.push(event);
+      runHolder = holder;
+    }
+    if (name) runHolder[name] += piece;
     frameBefore = frame;
   });
   return essence;

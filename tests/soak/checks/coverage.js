@@ -1,0 +1,33 @@
+// A cluster that answered nothing but errors would pass most checks. So a soak goes on until each feature has been seen
+// to work.
+import { MANNERS, PROTOCOLS } from '../clients.js';
+import { APIS, CODINGS } from '../requests.js';
+
+const isExact = ({ verdict }) => verdict?.ending === 'exact';
+const exactAnd = (condition) => (exchange, line) => isExact(exchange) && condition(exchange, line);
+const each = (names, featureOf) => Object.fromEntries(names.map(featureOf));
+
+// A later engine had a part of the answer in its prompt, and made more than the one token of a node's question.
+const isContinued = ({ verdict, jobs }) => jobs.some((job) => job.prompt_tokens > verdict.usage.prompt && job.output_tokens > 1);
+
+const FEATURES = {
+  ...each(Object.keys(APIS), (api) => [api, exactAnd(({ request }) => request.api === api)]),
+  ...each(Object.keys(PROTOCOLS), (name) => [name, exactAnd(({ request }) => request.protocol === name)]),
+  ...each(Object.keys(CODINGS), (name) => [name, exactAnd(({ request }) => request.coding === name)]),
+  ...each(Object.keys(MANNERS), (name) => [name, ({ request }) => request.manner === name]),
+  ...each(['chat', 'messages', 'responses'], (api) =>
+    [`continued ${api}`, exactAnd((exchange) => exchange.request.api === api && isContinued(exchange))]),
+  'retried': exactAnd((exchange, line) => line.retries > 0 && !isContinued(exchange)),
+  'pair': exactAnd((exchange, line) => line.prefill),
+  'alias': exactAnd(({ request }) => request.name === 'alias'),
+  'split': exactAnd(({ request }, line) => request.name === 'split' && line.model === 'paired'),
+  'fallback': exactAnd(({ request }) => request.name === 'absent'),
+  'waited for room': exactAnd((exchange, line) => line.queue_reason),
+  'limited': ({ verdict }) => verdict?.ending === 'tenant_rate_limited',
+  'billed': (exchange, line) => line.prompt_tokens > 0,
+  'billed by estimate': (exchange, line) => line.estimated,
+};
+
+export const featuresOf = (exchange) => Object.keys(FEATURES).filter((name) => FEATURES[name](exchange, exchange.lines[0] ?? {}));
+
+export const unseenOf = (counts = {}) => Object.keys(FEATURES).filter((name) => !counts[name]);

@@ -1,0 +1,122 @@
+// Three nodes and their engines. Each keeps its ports and its files when it is started again.
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { freePort } from '../e2e/ports.js';
+import { ADMIN_KEY, WORKER_KEY, modelsOf, optionsOf, scriptOf } from './features.js';
+import { PATIENCE_MS, Run, eventually, follow } from './programs.js';
+
+const HOST = '127.0.0.1';
+
+class Engine {
+  static async create(cluster, name, { role, flags }) {
+    const engine = Object.assign(new Engine(), { cluster, name, role });
+    const [port, bootstrapPort] = [await freePort(), await freePort()];
+    const ledger = `${cluster.folder}/${name}.ledger`;
+    engine.url = `http://${HOST}:${port}`;
+    engine.flags = ['--port', port, '--bootstrap-port', bootstrapPort, '--ledger', ledger, ...flags].map(String);
+    engine.newLedgerLines = follow(ledger);
+    return engine;
+  }
+
+  async start() {
+    const { folder, tools } = this.cluster;
+    this.run = await Run.start(`${tools}/mockworker`, this.flags, `${folder}/${this.name}.log`);
+  }
+
+  async control(path, order) {
+    const response = await fetch(`${this.url}/_mock/${path}`,
+      { method: 'POST', headers: { connection: 'close' }, body: JSON.stringify(order) });
+    await response.arrayBuffer();
+  }
+}
+
+class Node {
+  runs = []; // all, the present one last
+
+  static async create(cluster, name) {
+    const node = Object.assign(new Node(), { cluster, name });
+    [node.port, node.adminPort, node.meshPort] = [await freePort(), await freePort(), await freePort()];
+    node.url = `http://${HOST}:${node.port}`;
+    node.adminUrl = `http://${HOST}:${node.adminPort}`;
+    node.path = `${cluster.folder}/${name}`;
+    return node;
+  }
+
+  get run() {
+    return this.runs.at(-1);
+  }
+
+  // Each run has an access log of its own, since a node that is killed may leave half a line.
+  configure(runNumber = this.runs.length) {
+    const options = {
+      ...this.cluster.options, ...this.cluster.change,
+      node_name: this.name, host: HOST, port: this.port, prometheus_host: HOST, prometheus_port: this.adminPort,
+      enable_mesh: true, mesh_host: HOST, mesh_port: this.meshPort,
+      seeds: this.cluster.nodes.map((node) => `${HOST}:${node.meshPort}`),
+      state_dir: `${this.path}.state`, log_json: true, access_log: `${this.path}.${runNumber}.access`,
+    };
+    const lines = Object.entries(options).map(([name, value]) => `${name}: ${JSON.stringify(value)}\n`);
+    writeFileSync(`${this.path}.yaml`, lines.join(''));
+    return options;
+  }
+
+  async start() {
+    const { access_log: accessLog } = this.configure(this.runs.length + 1);
+    const run = await Run.start(this.cluster.program, ['--config', `${this.path}.yaml`], `${this.path}.log`);
+    this.runs.push(Object.assign(run, { newAccessLines: follow(accessLog), bills: {} }));
+    run.ended.then((end) => run.endedBy ?? this.cluster.onDeath(new Error(`${this.name} has ended with ${end}`)));
+  }
+
+  async admin(method, path, body) {
+    const response = await fetch(this.adminUrl + path, {
+      method,
+      headers: { authorization: `Bearer ${ADMIN_KEY}`, connection: 'close' },
+      body: body && JSON.stringify(body),
+      signal: AbortSignal.timeout(PATIENCE_MS),
+    });
+    const text = await response.text();
+    assert.ok(response.ok, `${this.name}: ${method} ${path}: ${response.status} ${text}`);
+    return path === '/metrics' ? text : JSON.parse(text);
+  }
+}
+
+export class Cluster {
+  engines = [];
+  nodes = [];
+  references = {}; // for each model an engine that no node knows and no fault touches
+  change = {}; // the options that the last reload has changed
+
+  // `program` is the node's, `tools` the folder of mockworker and vinectl, and `folder` takes all files.
+  static async create({ program, tools, folder, clients }, random) {
+    const cluster = Object.assign(new Cluster(), { program, tools, folder, models: modelsOf(random) });
+    cluster.died = new Promise((resolve, reject) => { cluster.onDeath = reject; });
+    for (const [model, { kind, engines }] of Object.entries(cluster.models)) {
+      writeFileSync(`${folder}/${model}.json`, JSON.stringify(scriptOf(random)));
+      const common = ['--model', model, '--kind', kind, '--turns', `${folder}/${model}.json`, '--count-on', '--no-store'];
+      const timed = ['--decode-ms', '3', '--per-running-ms', '0.2', '--prefill-tps', '20000'];
+      for (const [number, { role, flags }] of engines.entries()) {
+        const own = { role, flags: [...common, ...timed, '--worker-api-key', WORKER_KEY, ...flags] };
+        cluster.engines.push(Object.assign(await Engine.create(cluster, `${model}-${number}`, own), { model, kind }));
+      }
+      cluster.references[model] =
+        await Engine.create(cluster, `${model}-reference`, { flags: [...common, '--speed', '0'] });
+    }
+    writeFileSync(`${folder}/admin.key`, ADMIN_KEY, { mode: 0o600 });
+    // Only a file can list regular workers beside pairs.
+    const workers = cluster.engines.map(({ url, role }) => ({ url, worker_type: role }));
+    writeFileSync(`${folder}/workers.json`, JSON.stringify({ workers }));
+    cluster.options = { ...optionsOf(cluster.models, clients), discovery_file: `${folder}/workers.json` };
+    for (const name of ['node-a', 'node-b', 'node-c']) cluster.nodes.push(await Node.create(cluster, name));
+    return cluster;
+  }
+
+  async start() {
+    await Promise.all([...this.engines, ...Object.values(this.references)].map((engine) => engine.start()));
+    await Promise.all(this.nodes.map((node) => node.start()));
+  }
+
+  // An operator's request. It is repeated at another node while the one that was asked restarts.
+  admin(random, method, path, body) {
+    return eventually(() => random.oneOf(this.nodes).admin(method, path, body));
+  }
+}

@@ -1,0 +1,96 @@
+// What goes wrong, and what operators do meanwhile. Each fault undoes itself before it returns.
+import assert from 'node:assert/strict';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CHANGES, NAMES } from './features.js';
+import { eventually } from './programs.js';
+
+const restart = async (engine, signal, random) => {
+  const { run } = engine;
+  // An SGLang that is told to stop goes on while it has requests. Its supervisor does not wait for ever.
+  const timer = setTimeout(() => run.child.kill('SIGKILL'), 2000);
+  await run.end(signal);
+  clearTimeout(timer);
+  await sleep(random.oneOf([0, 0, 200, 1000]));
+  await engine.start();
+};
+
+const whileDrained = async (cluster, engine, random, action) => {
+  const { workers } = await cluster.admin(random, 'GET', '/workers');
+  const path = `/grapevine/v1/drained/${workers.find(({ url }) => url === engine.url).id}`;
+  await cluster.admin(random, 'PUT', path);
+  await action();
+  await cluster.admin(random, 'DELETE', path);
+};
+
+const ofEngine = {
+  'engine killed': (engine, random) => restart(engine, 'SIGKILL', random),
+  'engine terminated': (engine, random) => restart(engine, 'SIGTERM', random),
+  'engine stopped': (engine, random) => engine.run.pause(random.between(200, 3500)),
+  'engine drained and restarted': (engine, random, cluster) => whileDrained(cluster, engine, random, async () => {
+    await sleep(random.between(0, 1500));
+    await restart(engine, 'SIGTERM', random);
+  }),
+  'engine drained for a moment': (engine, random, cluster) =>
+    whileDrained(cluster, engine, random, () => sleep(random.oneOf([0, 50]))),
+  async 'engine breaks streams'(engine, random) {
+    for (let count = 0; count < 4; count++) {
+      await engine.control('break', { at: 'event', events: random.between(0, 25), how: random.oneOf(['close', 'error']) });
+    }
+  },
+  'engine fails requests': (engine, random) => engine.control('fault', {
+    kind: random.oneOf(['error', 'close_before_head', 'close_mid_stream']),
+    status: random.oneOf([500, 503]),
+    after_bytes: random.between(1, 3000),
+    count: random.between(1, 3),
+  }),
+};
+
+// The first node is never restarted, so that its memory can be compared from round to round.
+const restartNode = (signal, dueEnd) => async (cluster, random) => {
+  const node = random.oneOf(cluster.nodes.slice(1));
+  assert.equal(await node.run.end(signal), dueEnd, `how ${node.name} ended after ${signal}; see ${node.path}.log`);
+  await sleep(random.between(0, 1000));
+  await node.start();
+};
+
+export const reload = async (cluster, change) => {
+  cluster.change = change;
+  for (const node of cluster.nodes) {
+    node.configure();
+    await node.admin('POST', '/grapevine/v1/reload');
+  }
+};
+
+const ofNodes = {
+  'nodes reloaded': (cluster, random) => reload(cluster, random.oneOf(CHANGES)),
+  'node paused': (cluster, random) => random.oneOf(cluster.nodes).run.pause(random.between(200, 2000)),
+  'node paused for long': (cluster, random) => random.oneOf(cluster.nodes).run.pause(random.between(2000, 5000)),
+  'node restarted': restartNode('SIGTERM', 0),
+  'node killed': restartNode('SIGKILL', 'SIGKILL'),
+};
+
+const RULES_PATH = '/grapevine/v1/models';
+const setRule = (ruleOf) => (cluster, random) =>
+  cluster.admin(random, 'POST', RULES_PATH,
+    { name: 'moving', force: true, ...ruleOf(random.shuffled(NAMES.moving.models), random) });
+
+const ofRules = {
+  'alias set': setRule(([model]) => ({ targets: [{ model }], fallbacks: [] })),
+  'split set': setRule((models, random) => ({ targets: models.map((model) => ({ model, weight: random.between(1, 9) })) })),
+  'fallback set': setRule(([model, other]) => ({ targets: [{ model }], fallbacks: [other], fallback_wait_ms: 200 })),
+  // A node refuses to unset a rule that it does not have, so it gets one first.
+  'rule unset': (cluster, random) => eventually(async () => {
+    const node = random.oneOf(cluster.nodes);
+    await node.admin('POST', RULES_PATH, { name: 'moving', force: true, targets: [{ model: 'large' }] });
+    await node.admin('POST', RULES_PATH, { name: 'moving', unset: true });
+  }),
+};
+
+// A lane is a list of faults that happen one after the other. Lanes run at the same time, so their faults overlap.
+export const lanesOf = (cluster) => {
+  const lane = (faults, apply) => Object.entries(faults).map(([name, fault]) => ({ name, happen: apply(fault) }));
+  const ofModel = (model) => lane(ofEngine, (fault) => (random) =>
+    fault(random.oneOf(cluster.engines.filter((engine) => engine.model === model)), random, cluster));
+  const ofCluster = (faults) => lane(faults, (fault) => (random) => fault(cluster, random));
+  return [...Object.keys(cluster.models).map(ofModel), ofCluster(ofNodes), ofCluster(ofRules)];
+};

@@ -1,0 +1,97 @@
+// What is switched on: the models with their engines, the names and tenants that clients use, and the nodes' options.
+import { wordsOf } from './random.js';
+
+// For each model, its kind of engine and the flags of each engine. The engines of `small` have so little memory and so
+// few slots that requests wait in the nodes.
+export const modelsOf = (random) => {
+  const pairKind = random.oneOf(['vllm', 'sglang']);
+  const inPair = (role) => ({ role, flags: ['--role', role, '--pd-protocol', pairKind, '--pd-timeout-ms', '2000'] });
+  const regular = (...flags) => ({ role: 'regular', flags });
+  const small = regular('--capacity-tokens', '4096', '--max-running', '3');
+  return {
+    large: { kind: 'vllm', engines: [regular(), regular(), regular()] },
+    small: { kind: 'sglang', engines: [small, small] },
+    native: { kind: 'sglang', engines: [regular(), regular()] },
+    paired: { kind: pairKind, engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair) },
+  };
+};
+
+// What a model says in each turn of a conversation. No two turns or models say the same, so a mix-up shows.
+export const TURN_COUNT = 8;
+export const scriptOf = (random) => ({
+  newlines: random.chance(0.5),
+  turns: Array.from({ length: TURN_COUNT }, (_, number) => {
+    const call = () => ({ name: 'f', arguments: { note: `${wordsOf(random, random.between(1, 8))} "é"` } });
+    const calls = Array.from({ length: number % 3 }, call);
+    return {
+      ...(number % 2 === 0 && { reasoning: `${wordsOf(random, random.between(3, 25))}?` }),
+      ...(number !== 4 && { text: `${wordsOf(random, random.between(3, 30))} ü.` }),
+      calls,
+    };
+  }),
+});
+
+// The names that clients ask for, and the models that may answer. Faults change the rule of `moving`.
+export const NAMES = {
+  large: { weight: 4, models: ['large'] },
+  small: { weight: 2, models: ['small', 'large'] },
+  native: { weight: 2, models: ['native'] },
+  paired: { weight: 3, models: ['paired'] },
+  alias: { weight: 2, models: ['large'] },
+  split: { weight: 2, models: ['large', 'paired'] },
+  absent: { weight: 1, models: ['large'] },
+  moving: { weight: 2, models: ['large', 'small', 'paired'] },
+};
+
+// `isLimited`: its limit is so low that it may be refused. `guest` has a key, but is no tenant.
+export const CALLERS = {
+  acme: { weight: 5, key: 'key-of-acme', tenant: 'acme' },
+  beta: { weight: 3, key: 'key-of-beta', tenant: 'beta' },
+  thrifty: { weight: 1, key: 'key-of-thrifty', tenant: 'thrifty', isLimited: true },
+  guest: { weight: 2, key: 'key-of-guest', tenant: '' },
+};
+export const ADMIN_KEY = 'key-of-the-operator';
+export const WORKER_KEY = 'key-of-the-engines';
+
+// The options that all nodes share. Times are short, so that faults of a few seconds reach them.
+export const optionsOf = (models, clientCount) => ({
+  threads: 2,
+  worker_api_key: WORKER_KEY,
+  pd_protocol: models.paired.kind,
+
+  model_alias: ['alias=large', 'moving=large'],
+  model_split: ['split=large:60', 'split=paired:40'],
+  model_fallback: ['small=large', 'absent=large'],
+  model_fallback_wait_secs: 1,
+  known_model: ['absent'],
+
+  api_key: [CALLERS.guest.key],
+  control_plane_api_keys: [`soak:soak:admin:${ADMIN_KEY}`],
+  tenant_api_keys: Object.values(CALLERS).filter(({ tenant }) => tenant).map(({ tenant, key }) => `${tenant}:${key}`),
+  tenant_token_limit: ['*=1000000000', 'thrifty=60000', 'thrifty:small=10000'],
+  tenant_rate_limit: ['thrifty=5'],
+  tenant_weight: ['acme=3'],
+
+  max_concurrent_requests: Math.ceil(clientCount / 2),
+  queue_size: Math.ceil(clientCount / 4),
+  queue_timeout_secs: 3,
+  sse_keepalive_secs: 1,
+  worker_silence_timeout_secs: 2,
+  health_check_interval_secs: 1,
+  cb_timeout_duration_secs: 1,
+  pool_idle_timeout_secs: 1,
+  drain_timeout_secs: 1,
+  drain_settle_secs: 0.2,
+  max_tree_size: '256KiB',
+});
+
+// What a reload may change.
+export const CHANGES = [
+  { policy: 'cache_aware' },
+  { policy: 'power_of_two' },
+  { max_concurrent_requests: 8 },
+  { model_split: ['split=large:10', 'split=paired:90'] },
+  { model_alias: ['alias=large', 'moving=small'] },
+  { tenant_token_limit: ['*=1000000000', 'thrifty=20000'] },
+  { stream_usage: 'all' },
+];

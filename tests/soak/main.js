@@ -1,0 +1,49 @@
+// Runs the soak of one seed, and reports. See tests/soak/run.
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { parseArgs } from 'node:util';
+import { Soak } from './soak.js';
+
+const CHECKS = ['answers', 'access', 'bills', 'recovery', 'gauges', 'digests', 'memory', 'coverage', 'programs',
+  'sanitizers'];
+const SHOWN_FINDINGS = 5; // of each check
+const SHOWN_LINES = 30; // of each finding
+
+const defaults = { seed: '1', seconds: '0', requests: '0', clients: '32', patience: '120', program: '', tools: '' };
+const { values } = parseArgs({
+  options: Object.fromEntries(Object.entries(defaults).map(([name, value]) => [name, { type: 'string', default: value }])),
+});
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
+
+const folder = mkdtempSync(`${tmpdir()}/grapevine-soak-`);
+const soak = new Soak(Number(values.seed), {
+  folder,
+  program: values.program,
+  tools: values.tools,
+  seconds: Number(values.seconds),
+  requests: Number(values.requests),
+  clients: Number(values.clients),
+  patienceMs: Number(values.patience) * 1000,
+});
+await soak.run();
+
+console.log(`seed ${soak.seed}: ${soak.requestCount} requests in ${soak.roundCount} rounds and ${Math.round(process.uptime())} s`);
+for (const [subject, counts] of Object.entries(soak.counts)) {
+  const sorted = Object.entries(counts).sort(([, a], [, b]) => b - a);
+  console.log(`  ${subject}: ${sorted.map(([name, count]) => `${count} ${name}`).join(', ')}`);
+}
+const growth = Object.entries(soak.lastMemory ?? {}).map(([kind, last]) => `${kind} ${soak.firstMemory[kind]} to ${last}`);
+console.log(`  memory after the first and the last round: ${growth.join(', ')}`);
+let failedCount = 0;
+for (const check of CHECKS) {
+  const findings = soak.findings.filter((finding) => finding.check === check);
+  if (findings.length === 0) continue;
+  console.log(`not ok ${++failedCount} - ${check}: ${findings.length} findings of seed ${soak.seed}`);
+  for (const { message } of findings.slice(0, SHOWN_FINDINGS)) {
+    console.log(message.split('\n').slice(0, SHOWN_LINES).map((line) => `    ${line.slice(0, 300)}`).join('\n'));
+  }
+}
+if (failedCount === 0) rmSync(folder, { recursive: true });
+else console.log(`The logs, and a file for each request with a finding, are in ${folder}`);
+console.log(`soak: ${CHECKS.length - failedCount} passed, ${failedCount} failed`);
+process.exit(failedCount === 0 ? 0 : 1);

@@ -1,0 +1,126 @@
+// What clients ask.
+import { deflateSync, gzipSync } from 'node:zlib';
+import { PATHS, question, saidIn } from '../e2e/turns.js';
+import { MANNERS, PROTOCOLS } from './clients.js';
+import { CALLERS, NAMES, TURN_COUNT } from './features.js';
+import { randomOf, wordsOf } from './random.js';
+
+const CONVERSATION_COUNT = 200; // few enough that they return, and find their histories cached
+const LARGE_BODY_BYTES = 600_000; // a node reads such a body on another thread
+
+const historyOf = (seed, conversation, turn) => {
+  const random = randomOf(seed, 'conversation', conversation);
+  return Array.from({ length: 2 * turn + 1 }, (_, number) => ({
+    role: number % 2 === 0 ? 'user' : 'assistant',
+    content: wordsOf(random, number === 0 ? random.between(100, 600) : random.between(5, 40)),
+  }));
+};
+
+const turnOf = (api) => (random, seed) => {
+  const history = historyOf(seed, random.between(1, CONVERSATION_COUNT), random.between(0, TURN_COUNT - 1));
+  const limit = random.chance(0.1) ? random.between(2, 40) : 200;
+  const own = {
+    chat: { messages: history, max_tokens: limit },
+    messages: { messages: history, max_tokens: limit },
+    responses: { input: history, max_output_tokens: limit },
+  };
+  const body = question(api, { ...own[api], stream: random.chance(0.75), ...(random.chance(0.3) && { temperature: 0 }) });
+  if (!body.stream || random.chance(0.5)) delete body.stream_options;
+  return body;
+};
+
+// The engines count on from the number at its end.
+const promptOf = (random) => `${wordsOf(random, random.between(100, 400))} ${random.between(100, 999)}`;
+
+// `bodyOf` draws a body. `saidIn` joins the pieces of a stream by their kind. `isFor` says which kinds of engine have
+// the path, and whether pairs do.
+export const APIS = {
+  chat: { weight: 6, path: PATHS.chat, bodyOf: turnOf('chat'), saidIn },
+  messages: { weight: 5, path: PATHS.messages, bodyOf: turnOf('messages'), saidIn },
+  responses: { weight: 5, path: PATHS.responses, bodyOf: turnOf('responses'), saidIn },
+  completions: {
+    weight: 2,
+    path: '/v1/completions',
+    bodyOf: (random) => ({ prompt: promptOf(random), max_tokens: random.between(2, 60), stream: random.chance(0.7) }),
+    saidIn: (events) => ({ text: events.map((event) => event.choices?.[0]?.text ?? '').join('') }),
+  },
+  // Each event repeats the text so far, so a long stream fills the buffers of a slow client.
+  generate: {
+    weight: 1,
+    path: '/generate',
+    names: ['native'],
+    bodyOf: (random) => ({
+      text: promptOf(random),
+      sampling_params: { max_new_tokens: random.chance(0.05) ? 400 : random.between(2, 60) },
+      stream: random.chance(0.7),
+    }),
+    saidIn: (events) => ({ text: events.findLast((event) => event.text)?.text ?? '' }),
+  },
+  embeddings: {
+    weight: 1,
+    path: '/v1/embeddings',
+    names: ['large', 'small', 'alias'],
+    bodyOf: (random) => ({ input: Array.from({ length: random.between(1, 3) }, () => promptOf(random)) }),
+  },
+};
+
+// A frame of Zstandard whose blocks are stored as they are (RFC 8878), since Node 20 cannot compress so.
+const zstdOf = (bytes) => {
+  const blockBytes = 128 * 1024;
+  const parts = [Buffer.from([0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x38])];
+  for (let at = 0; at < bytes.length; at += blockBytes) {
+    const [head, block] = [Buffer.alloc(3), bytes.subarray(at, at + blockBytes)];
+    head.writeUIntLE((block.length << 3) | (at + blockBytes >= bytes.length ? 1 : 0), 0, 3);
+    parts.push(head, block);
+  }
+  return Buffer.concat(parts);
+};
+
+export const CODINGS = {
+  identity: { weight: 9, pack: (bytes) => bytes },
+  gzip: { weight: 1, pack: gzipSync },
+  deflate: { weight: 1, pack: deflateSync },
+  zstd: { weight: 1, pack: zstdOf },
+};
+
+// What is wrong with a request, and the `code` that it must get.
+const MISTAKES = {
+  none: { weight: 100, make() {} },
+  key: { weight: 1, code: 'invalid_api_key', make(request) { request.headers.authorization = 'Bearer unknown'; } },
+  model: { weight: 1, code: 'model_not_found', make(request) { request.text = JSON.stringify({ ...request.body, model: 'x' }); } },
+  json: { weight: 1, code: 'invalid_json', make(request) { request.text = request.text.slice(0, -1); } },
+};
+
+// The request with this number. `fixed` replaces what would be drawn.
+export const requestOf = (seed, number, fixed = {}) => {
+  const random = randomOf(seed, 'request', number);
+  const request = {
+    id: `s${seed}n${number}`,
+    random,
+    api: random.nameIn(APIS),
+    caller: random.nameIn(CALLERS),
+    protocol: random.nameIn(PROTOCOLS),
+    manner: random.nameIn(MANNERS),
+    coding: random.nameIn(CODINGS),
+    mistake: random.nameIn(MISTAKES),
+    mayWaitBriefly: random.chance(0.05),
+    ...fixed,
+  };
+  const { path, names, bodyOf } = APIS[request.api];
+  request.name ??= names ? random.oneOf(names) : random.nameIn(NAMES);
+  request.path = path;
+  request.body = { ...bodyOf(random, seed), model: request.name };
+  request.text = (random.chance(0.005) ? ' '.repeat(LARGE_BODY_BYTES) : '') + JSON.stringify(request.body);
+  request.headers = {
+    'authorization': `Bearer ${CALLERS[request.caller].key}`,
+    'content-type': 'application/json',
+    'x-request-id': request.id,
+    'x-smg-priority': random.oneOf(['interactive', 'default', 'default', 'bulk']),
+    ...(request.mayWaitBriefly && { 'x-llm-d-inference-ttl': '200ms' }),
+    ...(request.coding !== 'identity' && { 'content-encoding': request.coding }),
+  };
+  request.dueCode = MISTAKES[request.mistake].code;
+  MISTAKES[request.mistake].make(request);
+  request.bytes = CODINGS[request.coding].pack(Buffer.from(request.text));
+  return request;
+};

@@ -1,0 +1,189 @@
+// The soak of one seed. In each round, clients send while every fault happens; then the cluster rests, and is checked.
+import assert from 'node:assert/strict';
+import { appendFileSync, writeFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { checkLine, needsLine } from './checks/access.js';
+import { judgeAnswer } from './checks/answers.js';
+import { addToBills, checkBill, checkTallies } from './checks/bills.js';
+import { featuresOf, unseenOf } from './checks/coverage.js';
+import { checkAgreement, checkGauges, checkMemory, checkSanitizers, checkWorkers, memoryOf } from './checks/rest.js';
+import { Connections, send } from './clients.js';
+import { Cluster } from './cluster.js';
+import { lanesOf, reload } from './faults.js';
+import { NAMES } from './features.js';
+import { eventually, killAll } from './programs.js';
+import { randomOf } from './random.js';
+import { APIS, requestOf } from './requests.js';
+
+const EXTRA_ROUNDS_MAX = 10; // for features that have not shown in the planned ones
+
+export class Soak {
+  findings = []; // { check, message }
+  counts = {}; // of what has happened, by subject and name
+  requestCount = 0;
+  roundCount = 0;
+  connections = new Connections();
+  exchanges = new Map(); // of this round, by the id of the request
+
+  constructor(seed, options) {
+    Object.assign(this, { seed, options });
+  }
+
+  count(subject, name) {
+    this.counts[subject] ??= {};
+    this.counts[subject][name] = (this.counts[subject][name] ?? 0) + 1;
+  }
+
+  // What `action` throws becomes a finding of the check `name`.
+  async check(name, action, exchange) {
+    try {
+      return await action();
+    } catch (error) {
+      if (exchange) exchange.isFaulty = true;
+      this.findings.push({ check: name, message: `${exchange ? `${exchange.request.id}: ` : ''}${error.message}` });
+      return undefined;
+    }
+  }
+
+  // A check of what nodes reach only after a while, such as agreement.
+  checkSoon(name, action) {
+    return this.check(name, () => eventually(action, this.options.patienceMs));
+  }
+
+  // Sends a request to a node that runs, as a load balancer would, and judges the answer.
+  async exchange(fixed, node) {
+    const request = requestOf(this.seed, ++this.requestCount, fixed);
+    node ??= request.random.shuffled(this.cluster.nodes).find(({ run }) => !run.endedBy);
+    const exchange = { request, node: node.name, run: node.run, sentAt: new Date(), lines: [], jobs: [] };
+    this.exchanges.set(request.id, exchange);
+    exchange.result = await send(this.connections, node.url, request);
+    exchange.verdict = await this.check('answers', () => judgeAnswer(this, request, exchange.result, exchange.run), exchange);
+    this.count('endings', exchange.verdict?.ending ?? 'WRONG');
+    return exchange;
+  }
+
+  // Clients send until each lane has played all its faults. A lane that is through early begins again.
+  async storm() {
+    const lanes = lanesOf(this.cluster);
+    const unplayed = new Set(lanes);
+    const play = async (lane, number) => {
+      const random = randomOf(this.seed, 'faults', this.roundCount, number);
+      for (let faults = []; unplayed.size > 0;) {
+        if (faults.length === 0) faults = random.shuffled(lane);
+        const { name, happen } = faults.pop();
+        await sleep(random.between(100, 1500));
+        appendFileSync(`${this.options.folder}/faults.log`, `${new Date().toISOString()} lane ${number}: ${name}\n`);
+        await happen(random);
+        this.count('faults', name);
+        if (faults.length === 0) unplayed.delete(lane);
+      }
+    };
+    const ask = async () => {
+      while (unplayed.size > 0) {
+        const { verdict } = await this.exchange();
+        if (verdict?.ending !== 'exact') await sleep(100);
+      }
+    };
+    await Promise.all([...lanes.map(play), ...Array.from({ length: this.options.clients }, ask)]);
+  }
+
+  // Errors are right only while something is wrong. So afterwards each node must answer every API and name exactly.
+  async checkRecovery() {
+    const plain = { caller: 'acme', manner: 'patient', mistake: 'none', mayWaitBriefly: false };
+    const kinds = [...Object.keys(APIS).map((api) => ({ api })),
+      ...Object.keys(NAMES).map((name) => ({ api: 'chat', name }))];
+    await Promise.all(this.cluster.nodes.map((node) => this.checkSoon('recovery', async () => {
+      await checkWorkers(node);
+      for (const kind of kinds) {
+        const { verdict } = await this.exchange({ ...plain, ...kind }, node);
+        assert.equal(verdict?.ending, 'exact', `${node.name} answers ${JSON.stringify(kind)} with ${verdict?.ending}`);
+      }
+    })));
+  }
+
+  // Hands the new access lines and the engines' jobs to their requests.
+  readLogs() {
+    for (const run of this.cluster.nodes.flatMap((node) => node.runs)) {
+      for (const line of run.newAccessLines()) {
+        addToBills(run.bills, line);
+        const exchange = this.exchanges.get(line.request_id);
+        if (exchange) exchange.lines.push(line);
+        else if (line.prompt_tokens > 0 || /^s\d+n\d+$/.test(line.request_id)) this.findings.push({ check: 'access', message: `a line has no request: ${JSON.stringify(line)}` });
+      }
+    }
+    for (const { name: engine, role, newLedgerLines } of this.cluster.engines) {
+      for (const line of newLedgerLines()) {
+        // A node adds a dash and the number of its attempt to the id.
+        const jobs = this.exchanges.get(line.request_id.split('-')[0])?.jobs;
+        const begun = jobs?.findLast((job) => job.engine === engine && job.job === line.job);
+        if (line.event === 'begin') jobs?.push({ ...line, engine, role });
+        else if (begun) Object.assign(begun, line);
+      }
+    }
+  }
+
+  async checkLogs() {
+    const exchanges = [...this.exchanges.values()];
+    await eventually(() => {
+      this.readLogs();
+      assert.ok(exchanges.every((exchange) => exchange.lines.length > 0 || !needsLine(exchange)));
+    }, this.options.patienceMs).catch(() => {}); // checkLine() names the requests
+    for (const exchange of exchanges) {
+      await this.check('access', () => checkLine(exchange), exchange);
+      await this.check('bills', () => checkBill(this, exchange), exchange);
+      featuresOf(exchange).forEach((name) => this.count('features', name));
+      if (exchange.isFaulty) this.keep(exchange);
+    }
+    for (const node of this.cluster.nodes) {
+      await this.checkSoon('bills', () => { this.readLogs(); return checkTallies(node); });
+    }
+    this.exchanges.clear();
+  }
+
+  // Writes down all that is known of a request with a finding.
+  keep({ request: { random, bytes, text, ...request }, run, ...rest }) {
+    const known = { request, nodeEndedBy: run.endedBy, ...rest };
+    writeFileSync(`${this.options.folder}/${request.id}.json`, JSON.stringify(known, null, 2));
+  }
+
+  async rest() {
+    const { cluster } = this;
+    await reload(cluster, {});
+    await this.checkRecovery();
+    this.connections.close();
+    for (const node of cluster.nodes) await this.checkSoon('gauges', () => checkGauges(node));
+    await this.checkLogs();
+    await this.checkSoon('digests', () => checkAgreement(cluster));
+    this.firstMemory ??= await memoryOf(cluster.nodes[0]);
+    this.lastMemory = await this.checkSoon('memory', () => checkMemory(cluster.nodes[0], this.firstMemory));
+  }
+
+  async rounds() {
+    const { seconds, requests } = this.options;
+    const endAt = Date.now() + seconds * 1000;
+    await this.cluster.start();
+    for (const node of this.cluster.nodes) await eventually(() => checkWorkers(node));
+    const playWhile = async (wantsMore) => {
+      while ((this.findings.length === 0 || process.env.GO_ON) && wantsMore()) {
+        this.roundCount += 1;
+        await this.storm();
+        await this.rest();
+      }
+    };
+    await playWhile(() => this.roundCount < 2 || Date.now() < endAt || this.requestCount < requests);
+    const lastRound = this.roundCount + EXTRA_ROUNDS_MAX;
+    await playWhile(() => unseenOf(this.counts.features).length > 0 && this.roundCount < lastRound);
+    if (this.findings.length === 0) await this.check('coverage', () => assert.deepEqual(unseenOf(this.counts.features), []));
+    // A node looks for leaks when it ends in order.
+    await Promise.all(this.cluster.nodes.map(async (node) =>
+      assert.equal(await node.run.end('SIGTERM'), 0, `the exit code of ${node.name}`)));
+  }
+
+  async run() {
+    this.cluster = await Cluster.create(this.options, randomOf(this.seed, 'cluster'));
+    await this.check('programs', () => Promise.race([this.rounds(), this.cluster.died]));
+    killAll();
+    this.connections.close();
+    for (const node of this.cluster.nodes) await this.check('sanitizers', () => checkSanitizers(node));
+  }
+}
