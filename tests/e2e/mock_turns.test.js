@@ -6,7 +6,7 @@ import { APIS, PATHS, control, eventsOf, isError, logOf, post, question, saidIn,
 
 const flags = ['--kind', 'vllm', '--speed', '0'];
 const [engine, older] = await Promise.all([
-  startEngine(...flags, '--count', '2'), startEngine(...flags, '--ignore-token-ids', '--no-store')]);
+  startEngine(...flags, '--enable-prompt-token-ids', '--count', '2'), startEngine(...flags, '--no-store')]);
 const first = {
   reasoning: 'Think of the vine.',
   text: 'Here it comes.',

@@ -152,9 +152,9 @@ static const char *check(const struct api *api, const char *extra, const char *w
     return id;
 }
 
-static void stock_vllm_goes_on_by_tokens_in_every_api(void)
+static void vllm_that_takes_ids_goes_on_by_tokens_in_every_api(void)
 {
-    BEGIN("--no-store", NULL);
+    BEGIN("--no-store", "--enable-prompt-token-ids", NULL);
     for (const struct api *api = apis; api < apis + API_COUNT; api++) {
         (void)check(api, "", IN_REASONING, "tokens", NULL);
         (void)check(api, "", "{\"at\":\"text\"}", "tokens", NULL);
@@ -165,7 +165,7 @@ static void stock_vllm_goes_on_by_tokens_in_every_api(void)
 
 static void engine_that_ignores_ids_replays_or_the_answer_is_cut(void)
 {
-    BEGIN("--no-store", "--ignore-token-ids", NULL);
+    BEGIN("--no-store", NULL);
     for (const struct api *api = apis; api < apis + API_COUNT; api++) {
         (void)check(api, "", IN_REASONING, NULL, "(reason: reasoning)");
         (void)check(api, "", BEHIND_CALL, NULL, "(reason: tools)");
@@ -180,7 +180,7 @@ static void engine_that_ignores_ids_replays_or_the_answer_is_cut(void)
 static void stored_response_is_replayed_whole_and_found_at_its_new_worker(void)
 {
     char path[200];
-    BEGIN(NULL);
+    BEGIN("--enable-prompt-token-ids", NULL);
     snprintf(path, sizeof path, "/v1/responses/%s",
              check(responses, GREEDY, IN_REASONING, "replay", NULL));
     CU_ASSERT_TRUE(gv_talk_says_both(second->port, path, "Two files", "both of them"));
@@ -204,7 +204,7 @@ static int drain_in_reasoning(void)
 static void drained_worker_is_left_for_one_that_has_passed_a_trial(void)
 {
     struct gv_reply reply;
-    BEGIN("--no-store", NULL);
+    BEGIN("--no-store", "--enable-prompt-token-ids", NULL);
     int fd = drain_in_reasoning();
     gv_talk_read(fd, &reply);
     CU_ASSERT_TRUE(reply.whole);
@@ -214,7 +214,7 @@ static void drained_worker_is_left_for_one_that_has_passed_a_trial(void)
     end();
 }
 
-GV_SUITE("continuation/ways", GV_CASE(stock_vllm_goes_on_by_tokens_in_every_api),
+GV_SUITE("continuation/ways", GV_CASE(vllm_that_takes_ids_goes_on_by_tokens_in_every_api),
          GV_CASE(engine_that_ignores_ids_replays_or_the_answer_is_cut),
          GV_CASE(stored_response_is_replayed_whole_and_found_at_its_new_worker),
          GV_CASE(drained_worker_is_left_for_one_that_has_passed_a_trial))

@@ -92,7 +92,8 @@ export class Cluster {
     cluster.died = new Promise((resolve, reject) => { cluster.onDeath = reject; });
     for (const [model, { kind, engines }] of Object.entries(cluster.models)) {
       writeFileSync(`${folder}/${model}.json`, JSON.stringify(scriptOf(random)));
-      const common = ['--model', model, '--kind', kind, '--turns', `${folder}/${model}.json`, '--count-on', '--no-store'];
+      const common = ['--model', model, '--kind', kind, '--turns', `${folder}/${model}.json`, '--count-on', '--no-store',
+        '--enable-prompt-token-ids'];
       const timed = ['--decode-ms', '3', '--per-running-ms', '0.2', '--prefill-tps', '20000'];
       for (const [number, { role, flags }] of engines.entries()) {
         const own = { role, flags: [...common, ...timed, '--worker-api-key', WORKER_KEY, ...flags] };

@@ -230,6 +230,13 @@ static enum gv_err write_cache_config(const struct mock_options *options, uint32
 {
     uint64_t tokens = reported_tokens(options);
     uint64_t block_count = tokens / options->engine.block_tokens * options->dp_size;
+    if (options->engine.host_tokens > 0 &&
+        gv_buf_append_format(
+            out,
+            "vllm:kv_offload_config_info{cpu_kv_cache_size_tokens=\"%llu\",engine=\"%u\"} 1.0\n",
+            (unsigned long long)options->engine.host_tokens, (unsigned)rank) != GV_OK) {
+        return GV_ENOMEM;
+    }
     return gv_buf_append_format(out,
                                 "vllm:cache_config_info{block_size=\"%u\",engine=\"%u\","
                                 "kv_cache_size_tokens=\"%llu\",num_gpu_blocks=\"%llu\"} 1.0\n",

@@ -116,6 +116,7 @@ struct mock_options {
     bool hangs_on_sigterm;
     bool hides_cached_tokens;
     bool lacks_store;        /* it stores no responses */
+    bool takes_token_ids;    /* vLLM does so only with its option */
     bool ignores_token_ids;  /* that a request has in place of its messages */
     bool counts_on;          /* completions go on with the numbers of their prompt */
     const char *ledger_path; /* NULL: it writes no ledger */

@@ -55,6 +55,8 @@ struct gv_inquiry {
     struct gv_way way;         /* with SEND */
     enum gv_cut_reason reason; /* with NONE; GV_CUT_NONE: see gv_ways_obstacle() */
     unsigned ways;             /* those that have not failed, as GV_WAY_BIT() */
+    bool
+        has_ignored_ids; /* the last answer was for the client's prompt, and not for the ids sent */
 
     const struct gv_continued_body *continued; /* borrowed */
     struct gv_transcript *transcript;          /* borrowed; its tokens are counted anew */

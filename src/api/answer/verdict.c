@@ -29,7 +29,9 @@ static const struct phrase {
     {"model's context length", {GV_VERDICT_TOO_LONG, 400}}, /* SGLang before 1.0 */
     {"available context size", {GV_VERDICT_TOO_LONG, 400}}, /* llama.cpp */
     {"has never been loaded", {GV_VERDICT_NOT_FOUND, 400}}, /* SGLang, of an adapter */
-    {"EngineCore encountered", {GV_VERDICT_STOPPED, 500}},  /* vLLM */
+    {"EngineCore encountered", {GV_VERDICT_STOPPED, 500}},  /* vLLM 0.32 */
+    /* vLLM 0.36. The quote ends the message: hosted APIs go on, and say this of any error. */
+    {"error while processing your request.\"", {GV_VERDICT_STOPPED, 500}},
 };
 
 /* The first row of a status is the type that the router gives to it. */

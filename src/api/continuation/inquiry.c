@@ -430,6 +430,8 @@ static bool hear_proof(struct gv_inquiry *inquiry, struct gv_slice answer)
     struct gv_way *way = &inquiry->way;
     struct gv_token_probe probe = read_events(inquiry->continued->format->probing, answer);
     if (probe.prompt_tokens != way->prompt_tokens + way->answer_tokens) {
+        inquiry->has_ignored_ids =
+            !inquiry->by_message && probe.prompt_tokens == way->prompt_tokens;
         return fall_to_message(inquiry);
     }
     if (!transcript->has_finish && (inquiry->raw.is_open ? probe.has_text : probe.has_reasoning)) {
@@ -574,6 +576,7 @@ enum gv_inquiry_result gv_inquiry_next(struct gv_inquiry *inquiry, struct gv_que
 bool gv_inquiry_hear(struct gv_inquiry *inquiry, uint16_t status, struct gv_slice answer)
 {
     GV_ASSERT(inquiry->step < STEP_SEND);
+    inquiry->has_ignored_ids = false;
     if (inquiry->step == STEP_STORE) {
         hear_store(inquiry, status, answer);
     } else if (!steps[inquiry->step].hear(inquiry, status == 200 ? answer : gv_slice_text(""))) {

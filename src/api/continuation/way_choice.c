@@ -1,14 +1,15 @@
 /*
  * way_choice.c - see way_choice.h.
  *
- * vLLM gets the way of tokens as ids in kv_transfer_params.prompt_token_ids, which needs no flag or
- * connector. SGLang gets a last message with the model's own marks. The inquiry's questions for one
- * token wait in the engine's queue, but with prefix caching the prompt is computed only once.
+ * vLLM gets the way of tokens as ids in kv_transfer_params.prompt_token_ids; newer versions need
+ * --enable-prompt-token-ids for that. SGLang gets a last message with the model's own marks. The
+ * inquiry's questions for one token wait in the engine's queue, but with prefix caching the prompt
+ * is computed only once.
  *
  * The inquiry is known to fail for the way of tokens:
  *
- * - where vLLM ignores the ids, as for a prompt with images. Chats and responses then try a last
- *   message, with the same proof;
+ * - where vLLM ignores the ids, without that flag or for a prompt with images. Chats and responses
+ * then try a last message, with the same proof;
  * - for reasoning that the template neither shows in a last message nor opens in the prompt;
  * - behind a call, if one mark encloses all calls of an answer, as with DeepSeek and Kimi;
  * - for the channels of gpt-oss.

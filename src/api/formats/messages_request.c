@@ -15,9 +15,9 @@
 
 static enum gv_err take_options(struct gv_buf *body, struct gv_buf *options)
 {
-    static const char *const names[] = {"max_tokens",        "stream",      "thinking",
-                                        "output_config",     "tool_choice", "output_format",
-                                        "kv_transfer_params"};
+    static const char *const names[] = {
+        "max_tokens",  "stream",        "thinking",   "output_config",
+        "tool_choice", "output_format", "min_tokens", "kv_transfer_params"};
     return gv_splice_take(body, names, sizeof names / sizeof names[0], options);
 }
 
@@ -26,9 +26,11 @@ static bool has_type(struct gv_slice object, const char *type)
     return gv_slice_is(gv_inside_of(gv_member_of(object, "type")), type);
 }
 
+/* vLLM cannot make a model think only between tool calls, so it turns thinking off for that. */
 static bool is_thinking_disabled(const struct gv_continued_body *continued)
 {
-    return has_type(gv_member_of(gv_buf_slice(&continued->options), "thinking"), "disabled");
+    struct gv_slice thinking = gv_member_of(gv_buf_slice(&continued->options), "thinking");
+    return has_type(thinking, "disabled") || has_type(thinking, "between_tools");
 }
 
 static enum gv_cut_reason judge(struct gv_continued_body *continued)
@@ -320,7 +322,10 @@ static const struct gv_probing probing = {
 };
 
 const struct gv_request_format gv_messages_request = {
-    .limits = {.most = {"max_tokens"}, .usual = "max_tokens", .budget = "thinking"},
+    .limits = {.most = {"max_tokens"},
+               .usual = "max_tokens",
+               .least = "min_tokens",
+               .budget = "thinking"},
     .take_options = take_options,
     .judge = judge,
     .probing = &probing,

@@ -10,6 +10,7 @@ static enum gv_err take_options(struct gv_buf *body, struct gv_buf *options)
 {
     static const char *const names[] = {
         "max_output_tokens",
+        "min_tokens",
         "stream",
         "store",
         "background",
@@ -112,7 +113,7 @@ static const struct gv_probing probing = {
 };
 
 const struct gv_request_format gv_responses_request = {
-    .limits = {.most = {"max_output_tokens"}, .usual = "max_output_tokens"},
+    .limits = {.most = {"max_output_tokens"}, .usual = "max_output_tokens", .least = "min_tokens"},
     .take_options = take_options,
     .judge = judge,
     .probing = &probing,

@@ -9,6 +9,7 @@
 #include "engines/kinds/scrape.h"
 #include "grapevine/engines/engine.h"
 
+#include <math.h>
 #include <stdio.h>
 
 bool gv_vllm_read_version(struct gv_engine_info *info, struct gv_slice body)
@@ -89,15 +90,41 @@ static uint64_t read_capacity(struct gv_slice text, struct ranks *ranks)
     return tokens <= GV_ENGINE_TOKENS_MAX ? (uint64_t)tokens : 0;
 }
 
-/* sliding_window is only set if all layers have one. Mixed layers show in that the capacity is less
- * than the blocks have room for, since a token takes a place in each group of layers. */
+/*
+ * vLLM divides its blocks by those that a request of the longest context takes. That is
+ * kv_cache_max_concurrency, and the capacity is that many contexts. With mixed layers a request
+ * takes blocks in each group of layers, which may be only a few more if the window is small.
+ *
+ * A line has the capacity of the first rank and the blocks of all, and ranks differ a little. For
+ * them the sign is that the concurrency is no whole number of blocks.
+ */
+static bool has_mixed_layers(const struct gv_engine_info *info,
+                             const struct gv_scrape_sample *sample)
+{
+    const double rank_spread = 0.05;
+    const double float_error = 1e-6;
+    double blocks = 0;
+    double concurrency = 0;
+    if (info->block_tokens == 0 || !gv_scrape_label(sample, "num_gpu_blocks", &blocks)) {
+        return false;
+    }
+    double context = info->context_tokens > 0 ? info->context_tokens : info->block_tokens;
+    double request_blocks = ceil(context / info->block_tokens);
+    double full_tokens = blocks / request_blocks * context;
+    double least_tokens = info->dp_size > 1 ? full_tokens * (1 - rank_spread) : full_tokens - 2;
+    if (info->context_tokens > 0) {
+        (void)gv_scrape_label(sample, "kv_cache_max_concurrency", &concurrency);
+    }
+    return (double)info->capacity_tokens < least_tokens ||
+           fabs(remainder(concurrency * request_blocks, 1)) > float_error;
+}
+
+/* sliding_window is only set if all layers have one. */
 static void read_attention(struct gv_engine_info *info, const struct gv_scrape_sample *sample)
 {
-    const double rounding = 0.95;
     double number = 0;
-    bool is_mixed = gv_scrape_label(sample, "num_gpu_blocks", &number) &&
-                    (double)info->capacity_tokens < rounding * number * info->block_tokens;
-    info->has_full_attention = !is_mixed && !gv_scrape_label(sample, "sliding_window", &number) &&
+    info->has_full_attention = !has_mixed_layers(info, sample) &&
+                               !gv_scrape_label(sample, "sliding_window", &number) &&
                                !gv_scrape_label(sample, "mamba_block_size", &number);
     if (gv_scrape_label(sample, "cache_hit_alignment_tokens", &number) && number <= UINT16_MAX) {
         info->block_tokens = (uint16_t)number;
@@ -128,10 +155,12 @@ static void read_cache_config(struct gv_engine_info *info, const struct gv_scrap
     info->host_tokens = tokens <= GV_ENGINE_TOKENS_MAX ? (uint64_t)tokens : 0;
 }
 
-/* A connector that is set up by --kv-transfer-config shows only in its hits. */
+/* From 0.33 on, each rank reports the size of its host tier after its first step. Other connectors
+ * that are set up by --kv-transfer-config show only in their hits. */
 static void read_tiers(struct gv_engine_info *info, struct gv_slice text)
 {
     struct gv_scrape_sample sample;
+    double host_tokens = 0;
     info->has_connector_hits = false;
     while (gv_scrape_next(&text, &sample)) {
         if (gv_slice_is(sample.name, "vllm:cache_config_info")) {
@@ -140,7 +169,13 @@ static void read_tiers(struct gv_engine_info *info, struct gv_slice text)
         } else if (gv_slice_is(sample.name, "vllm:external_prefix_cache_hits_total") &&
                    sample.value > 0) {
             info->has_connector_hits = true;
+        } else if (gv_slice_is(sample.name, "vllm:kv_offload_config_info")) {
+            (void)gv_scrape_label(&sample, "cpu_kv_cache_size_tokens", &host_tokens);
         }
+    }
+    if (host_tokens >= 1 && host_tokens <= GV_ENGINE_TOKENS_MAX) {
+        info->farthest = GV_TIER_HOST;
+        info->host_tokens = (uint64_t)host_tokens;
     }
 }
 

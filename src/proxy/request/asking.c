@@ -66,6 +66,16 @@ static void hear(struct gv_request *request, uint16_t status, struct gv_slice an
                GV_STR("way", gv_way_name(kind)), GV_STR("step", step), GV_UINT("status", status),
                GV_STR("request_id", request->client->request_id));
     }
+    if (inquiry->has_ignored_ids) {
+        /* Event: The engine has ignored the token ids with which a broken stream was to be
+         * continued. Messages are then cut unless they can be replayed, and so are some chats and
+         * responses. vLLM always ignores the ids of a prompt with images. */
+        gv_log(GV_LOG_WARN, "stream.token_ids_ignored",
+               GV_STR("worker", worker != NULL ? worker->url : ""),
+               GV_STR("advice", "start vLLM with --enable-prompt-token-ids, unless it is older or "
+                                "the prompt has images; see docs/engines.md"),
+               GV_STR("request_id", request->client->request_id));
+    }
 }
 
 /* Go on until a question is under way, or the inquiry has ended. ASK with `*err`: it was not sent.

@@ -89,7 +89,7 @@ def running_cluster(programs: Path, logs: Path, router_flags: list[str]) -> Iter
     logs.mkdir(parents=True)
     with contextlib.ExitStack() as stack:
         mock = [str(programs / "mockworker"), "--model", MODEL, "--worker-api-key", KEY]
-        mock += "--kind vllm --no-store --port 0 --count 3 --speed 0".split()
+        mock += "--kind vllm --enable-prompt-token-ids --no-store --port 0 --count 3 --speed 0".split()
         engines = re.findall(r"127\.0\.0\.1:(\d+)", start(stack, mock, logs / "engines.log", "ready on"))
         router = [
             str(programs / "grapevine"),

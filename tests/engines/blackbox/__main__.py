@@ -33,7 +33,7 @@ COMMON = [
     *("--template-tokens", TEMPLATE_TOKENS, "--decode-ms", 15, "--per-running-ms", 0, "--prefill-tps", 0),
 ]
 OPTIONS: dict[str, list[object]] = {
-    "vllm": ["--max-queued", QUEUE, "--keep-alive-ms", 100],
+    "vllm": ["--max-queued", QUEUE, "--keep-alive-ms", 100, "--enable-prompt-token-ids"],
     "sglang": ["--max-queued", QUEUE, "--admin-api-key", ADMIN_KEY],
     "llamacpp": ["--metrics", "--sleep-idle-ms", 300],
     "ollama": [],

@@ -115,6 +115,8 @@ static void error_means_the_same_as_a_status_and_as_an_event(void)
         {503, GV_VERDICT_FAILED, "Loading model"},
         {500, GV_VERDICT_FAILED, "CUDA device is busy or unavailable"},
         {500, GV_VERDICT_STOPPED, "EngineCore encountered an issue."},
+        {500, GV_VERDICT_STOPPED, "The server had an error while processing your request."},
+        {500, GV_VERDICT_FAILED, "The server had an error while processing your request. Sorry!"},
         {404, GV_VERDICT_NOT_FOUND, "The model `x` does not exist."},
         {400, GV_VERDICT_NOT_FOUND, "Got LoRA adapter that has never been loaded: x"},
         {400, GV_VERDICT_TOO_LONG, "This model's maximum context length is 8192 tokens."},

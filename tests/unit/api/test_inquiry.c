@@ -241,6 +241,25 @@ static void translation_counts_only_with_the_number_of_tokens_of_the_first_worke
     WAY(COUNT, GV_API_MESSAGES, CHAT(""), .answers = {ANSWER, "{'tokens':[2,3,4]}", "404"});
 }
 
+static void message_that_thinks_between_tools_is_rendered_without_thinking(void)
+{
+    WAY(TOKENS, GV_API_MESSAGES, CHAT("'thinking':{'type':'between_tools'},"),
+        .answers = {ANSWER, "{'tokens':[1,2,3,4]}", MESSAGES_PROOF("")});
+    HAS(bodies[6], "'reasoning_effort':'none','enable_thinking':false");
+}
+
+static void least_tokens_of_messages_and_responses_are_reduced(void)
+{
+    WAY(TOKENS, GV_API_MESSAGES, CHAT("'max_tokens':10,'min_tokens':5,"),
+        .answers = {ANSWER, "{'tokens':[1,2,3,4]}", MESSAGES_PROOF("")});
+    HAS(bodies[7], "'max_tokens':1,'min_tokens':0");
+    HAS(last, "'max_tokens':8,'min_tokens':3");
+    WAY(TOKENS, GV_API_RESPONSES, RESPONSES("'store':false,'min_tokens':5,"),
+        .answers = {ANSWER, RESPONSES_PROMPT, RESPONSES_PROOF(6)});
+    HAS(bodies[7], "'min_tokens':0");
+    HAS(last, "'min_tokens':3");
+}
+
 static void budget_for_thinking_stays_while_it_is_below_the_limit(void)
 {
     WAY(TOKENS, GV_API_MESSAGES, CHAT("'max_tokens':1027,'thinking':{'budget_tokens':1024},"),
@@ -350,6 +369,8 @@ GV_SUITE("api/inquiry", GV_CASE(chat_goes_on_by_ids_after_a_proof_with_one_token
          GV_CASE(prompt_that_ends_otherwise_than_the_sample_gets_no_marks_of_it),
          GV_CASE(any_bad_answer_leads_to_the_next_way), GV_CASE(message_is_translated_as_vllm_does),
          GV_CASE(translation_counts_only_with_the_number_of_tokens_of_the_first_worker),
+         GV_CASE(message_that_thinks_between_tools_is_rendered_without_thinking),
+         GV_CASE(least_tokens_of_messages_and_responses_are_reduced),
          GV_CASE(budget_for_thinking_stays_while_it_is_below_the_limit),
          GV_CASE(engine_that_does_not_store_continues_a_response),
          GV_CASE(engine_that_may_store_only_replays_under_the_same_id),

@@ -374,6 +374,50 @@ static void vllm_tells_that_it_offloads_and_sometimes_how_much(void)
     CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, connector).block_tokens, 32);
 }
 
+static void vllm_tells_the_tokens_of_its_host_tier_for_each_rank(void)
+{
+    const char *text =
+        "vllm:kv_offload_config_info{cpu_kv_cache_size_tokens=\"7000\",engine=\"0\"} 1.0\n"
+        "vllm:kv_offload_config_info{cpu_kv_cache_size_tokens=\"\",tier=\"1:fs\"} 1.0\n"
+        "vllm:cache_config_info{engine=\"0\",kv_cache_size_tokens=\"1000\"} 1.0\n"
+        "vllm:cache_config_info{engine=\"1\",kv_cache_size_tokens=\"1000\"} 1.0\n";
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", 1, text).host_tokens, 7000);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, text).host_tokens, 14000);
+    CU_ASSERT_EQUAL(told_by("vllm", "/metrics", -1, text).farthest, GV_TIER_HOST);
+}
+
+/* As vLLM computes it. A request takes `window_blocks` in a second group of layers. Each further
+ * rank has 1 % more blocks than the first. */
+static bool is_taken_for_full(uint32_t context, uint32_t window_blocks, unsigned ranks)
+{
+    const unsigned blocks = 20011;
+    uint32_t request_blocks = (context + 15) / 16 + window_blocks;
+    double concurrency = (double)blocks / request_blocks;
+    char text[1024];
+    size_t len = 0;
+    for (unsigned rank = 0; rank < ranks; rank++) {
+        len += (size_t)snprintf(text + len, sizeof text - len,
+                                "vllm:cache_config_info{block_size=\"16\",engine=\"%u\","
+                                "kv_cache_max_concurrency=\"%.17g\",kv_cache_size_tokens=\"%u\","
+                                "num_gpu_blocks=\"%u\"} 1.0\n",
+                                rank, concurrency, (unsigned)(concurrency * context),
+                                blocks * ranks + blocks / 100 * (ranks - 1));
+    }
+    struct gv_engine_info info = {.context_tokens = context};
+    CU_ASSERT(read_as("vllm", "/metrics", &info, text));
+    return info.has_full_attention;
+}
+
+static void small_window_beside_a_long_context_is_no_full_attention(void)
+{
+    for (unsigned ranks = 1; ranks <= 3; ranks++) {
+        CU_ASSERT_TRUE(is_taken_for_full(131072, 0, ranks));
+        CU_ASSERT_TRUE(is_taken_for_full(200, 0, ranks));
+        CU_ASSERT_FALSE(is_taken_for_full(131072, 265, ranks)); /* gpt-oss, batches of 2,048 */
+        CU_ASSERT_FALSE(is_taken_for_full(1048576, 1, ranks));
+    }
+}
+
 static void engines_tell_whether_all_layers_have_full_attention(void)
 {
     static const struct {
@@ -382,8 +426,8 @@ static void engines_tell_whether_all_layers_have_full_attention(void)
         uint32_t block_tokens;
     } rows[] = {{"kv_cache_size_tokens=\"1600\",sliding_window=\"None\",mamba_block_size=\"None\"",
                  true, 16},
-                {"kv_cache_size_tokens=\"1520\"", true, 16},
-                {"kv_cache_size_tokens=\"1519\",sliding_window=\"None\"", false, 16},
+                {"kv_cache_size_tokens=\"1598\"", true, 16},
+                {"kv_cache_size_tokens=\"1597\",sliding_window=\"None\"", false, 16},
                 {"kv_cache_size_tokens=\"1600\",sliding_window=\"4096\"", false, 16},
                 {"mamba_block_size=\"528\",cache_hit_alignment_tokens=\"528\"", false, 528}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -533,4 +577,6 @@ GV_SUITE("engines/engine_info", GV_CASE(sglang_server_info_gives_capacity_role_a
          GV_CASE(dynamo_counts_only_the_ranks_in_the_namespaces_of_its_model),
          GV_CASE(a_path_names_the_only_model_if_it_fits),
          GV_CASE(engines_tell_the_ports_of_the_events_of_each_rank),
+         GV_CASE(vllm_tells_the_tokens_of_its_host_tier_for_each_rank),
+         GV_CASE(small_window_beside_a_long_context_is_no_full_attention),
          GV_CASE(engines_tell_whether_all_layers_have_full_attention))

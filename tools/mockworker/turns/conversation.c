@@ -233,7 +233,8 @@ static bool thinks(const json_t *body)
     return !json_is_false(json_object_get(variables, "enable_thinking")) &&
            !says(body, "reasoning_effort", "none") &&
            !says(json_object_get(body, "reasoning"), "effort", "none") &&
-           !says(json_object_get(body, "thinking"), "type", "disabled");
+           !says(json_object_get(body, "thinking"), "type", "disabled") &&
+           !says(json_object_get(body, "thinking"), "type", "between_tools");
 }
 
 void conversation_read(struct conversation *conversation, struct mock_worker *worker,

@@ -29,7 +29,8 @@ static json_t *find_ids(const struct reply *reply)
 {
     const struct job *job = reply->job;
     json_t *ids = NULL;
-    if (worker_is(job->worker, MOCK_VLLM) && !reply->conversation.has_images) {
+    if (worker_is(job->worker, MOCK_VLLM) && job->worker->mock->options.takes_token_ids &&
+        !reply->conversation.has_images) {
         ids = json_object_get(json_object_get(job->body, "kv_transfer_params"), "prompt_token_ids");
     } else if (reply_is_sglang(reply) && job->endpoint == GV_API_CHAT) {
         ids = json_object_get(job->body, "input_ids");
