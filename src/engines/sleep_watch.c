@@ -2,10 +2,10 @@
  * sleep_watch.c - notices between two health checks that an engine has fallen asleep. See
  * health_check.h.
  *
- * A sleeping engine accepts requests and answers all questions, so nothing fails. It is asked with
- * each poll of its load, and when requests have waited there for QUIET_MS without any output. The
- * answer only causes a health check, which decides. The other nodes check the worker when they hear
- * the result (mesh/sync/remote_state.c).
+ * A sleeping engine answers all questions, and accepts requests or refuses them as a full one does,
+ * so nothing fails. It is asked with each poll of its load, after a refusal, and when requests have
+ * waited there for QUIET_MS without any output. The answer only causes a health check, which
+ * decides. The other nodes check the worker when they hear the result (mesh/sync/remote_state.c).
  */
 #include "engines/health_check.h"
 
@@ -44,10 +44,14 @@ void gv_sleep_watch_tick(struct gv_health_check *check, const struct gv_worker *
     const struct gv_activity *activity = check->probe->shared->activity;
     uint64_t now_ms = gv_health_check_now_ms(check);
     uint64_t since_ms = 0;
-    if (check->info.has_sleep_path && worker->state == GV_WORKER_READY &&
-        gv_activity_is_awaited(activity, worker->engine, now_ms, &since_ms) &&
-        now_ms >= since_ms + QUIET_MS && now_ms >= check->sleep_watch.asked_at_ms + QUIET_MS &&
-        now_ms >= gv_activity_served_at(activity, worker->engine) + QUIET_MS &&
+    if (!check->info.has_sleep_path || worker->state != GV_WORKER_READY) {
+        return;
+    }
+    bool is_quiet = gv_activity_is_awaited(activity, worker->engine, now_ms, &since_ms) &&
+                    now_ms >= since_ms + QUIET_MS &&
+                    now_ms >= gv_activity_served_at(activity, worker->engine) + QUIET_MS;
+    if ((is_quiet || gv_activity_is_full(activity, worker->index, now_ms)) &&
+        now_ms >= check->sleep_watch.asked_at_ms + QUIET_MS &&
         check->probe->calls.count < GV_HEALTH_CHECK_ACTIVE_MAX && gv_ranks_leader(check) == check) {
         gv_sleep_watch_ask(check, worker);
     }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { freePort, startEngine, startLogged, startRouter, until } from './programs.js';
-import { APIS, control, essenceOf, isError, stream } from './turns.js';
+import { APIS, control, essenceOf, isError, post, stream } from './turns.js';
 
 const script = { turns: [{ reasoning: 'Is it so or not?', text: 'It is, and so on.', calls: [{ name: 'f' }] }], newlines: true };
 const workersAt = (url) => fetch(`${url}/grapevine/v1/workers`).then((response) => response.json()).then(({ workers }) => workers, () => []);
@@ -39,6 +39,23 @@ describe('vLLM', { concurrency: true }, () => {
       assert.deepEqual(essenceOf(events), essenceOf(undisturbed));
       await node.logged(/stream\.continued .*way=tokens/);
       assert.doesNotMatch(node.log, /token_ids_ignored/);
+    });
+  }
+
+  for (const api of APIS) {
+    test(`that refuses requests during a pause has not failed, and is soon left out: ${api}`, async () => {
+      const engine = await startEngine('--kind', 'vllm', '--speed', '0', '--count', '2');
+      const router = await startRouter('--worker-urls', ...engine.urls, '--policy', 'round_robin',
+        '--health-check-interval-secs', '3600', '--load-monitor-interval', '3600', '--cb-failure-threshold', '1');
+      const ready = async () => (await workersAt(router.url)).filter((worker) => worker.is_healthy).length;
+      await until('two engines', async () => await ready() === 2);
+      await post(`${engine.url}/pause`, {});
+      await until('a refusal', async () => {
+        assert.deepEqual((await stream(router.url, api)).events.filter(isError), []);
+        return /^gv_upstream_errors_total/m.test(await (await fetch(`${router.metrics}/metrics`)).text());
+      });
+      await until('the pause', async () => await ready() === 1, 20);
+      assert.deepEqual((await workersAt(router.url)).map((worker) => worker.breaker), ['closed', 'closed']);
     });
   }
 

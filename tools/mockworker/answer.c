@@ -322,12 +322,12 @@ void answer_close_stream(struct job *job)
     conn_stream_end(job->conn);
 }
 
-/* A stream that vLLM aborts before its first token has no finish reason at all. */
+/* A stream that an older vLLM aborts before its first token has no finish reason at all. */
 static void end_stream(struct job *job, struct gv_buf *event)
 {
     uint32_t made = job->work.request.output_tokens;
     bool says_why =
-        !finishes_with_last_token(job) && (made > 0 || !worker_is(job->worker, MOCK_VLLM));
+        !finishes_with_last_token(job) && (made > 0 || !worker_is_older_vllm(job->worker));
     for (uint32_t item = 0; says_why && item < job->item_count; item++) {
         if (job->endpoint == GV_API_GENERATE) {
             PUT(event, "data: ");

@@ -48,3 +48,13 @@ bool worker_is(const struct mock_worker *worker, enum mock_kind kind)
 {
     return worker->mock->options.kind == kind;
 }
+
+bool worker_is_older_vllm(const struct mock_worker *worker)
+{
+    return worker_is(worker, MOCK_VLLM) && worker->mock->options.is_older_vllm;
+}
+
+bool worker_is_newest_vllm(const struct mock_worker *worker)
+{
+    return worker_is(worker, MOCK_VLLM) && !worker->mock->options.is_older_vllm;
+}

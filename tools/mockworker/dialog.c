@@ -106,11 +106,12 @@ static void put_message_usage(struct gv_buf *out, const struct job *job, uint32_
     PUT(out, "}");
 }
 
-/* The reason as JSON. Only vLLM shows an abort, and in a stream only after a token. */
+/* The reason as JSON. Only vLLM shows an abort, and an older one in a stream only after a token. */
 static const char *stop_reason(const struct job *job)
 {
     if (job->is_aborted && worker_is(job->worker, MOCK_VLLM) &&
-        (!job->stream || job->work.request.output_tokens > 0)) {
+        (!job->stream || job->work.request.output_tokens > 0 ||
+         !worker_is_older_vllm(job->worker))) {
         return "null";
     }
     return job->is_truncated && !job->is_aborted ? "\"max_tokens\"" : "\"end_turn\"";
@@ -229,8 +230,8 @@ static void end_response(struct job *job, struct gv_buf *event)
     }
     char type[32];
     (void)snprintf(type, sizeof type, "response.%s",
-                   job->failed || worker_is(job->worker, MOCK_SGLANG) ? final_status(job)
-                                                                      : "completed");
+                   job->failed || !worker_is_older_vllm(job->worker) ? final_status(job)
+                                                                     : "completed");
     begin_event(event, type);
     PUT(event, ",\"sequence_number\":%u,\"response\":",
         made > 0 ? EVENTS_BEFORE_TEXT + made + 3 : EVENTS_BEFORE_ITEM);

@@ -121,6 +121,8 @@ static const struct flag flags[] = {
      .text = &given.ledger_path},
     {"--enable-prompt-token-ids", "vllm: take a prompt of token ids beside messages",
      .on = &given.takes_token_ids},
+    {"--older-vllm", "vllm: behave as 0.32 where that differs from 0.36",
+     .on = &given.is_older_vllm},
     {"--ignore-token-ids", "sglang, too: ignore such a prompt, as older engines do",
      .on = &given.ignores_token_ids},
     {"--no-store", "store no responses, as vLLM and SGLang do by default",

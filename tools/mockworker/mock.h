@@ -116,6 +116,7 @@ struct mock_options {
     bool hangs_on_sigterm;
     bool hides_cached_tokens;
     bool lacks_store;        /* it stores no responses */
+    bool is_older_vllm;      /* 0.32 */
     bool takes_token_ids;    /* vLLM does so only with its option */
     bool ignores_token_ids;  /* that a request has in place of its messages */
     bool counts_on;          /* completions go on with the numbers of their prompt */
@@ -283,6 +284,8 @@ void conn_close_stopped(struct mock_worker *worker);
 const struct dialect *dialect_of(const struct mock_worker *worker);
 /** Do its answers to chats, completions and messages leave out the cached tokens? */
 bool worker_hides_cached_tokens(const struct mock_worker *worker);
+bool worker_is_older_vllm(const struct mock_worker *worker);
+bool worker_is_newest_vllm(const struct mock_worker *worker);
 bool worker_is(const struct mock_worker *worker, enum mock_kind kind);
 
 /* operator.c: aborts, pauses and SIGTERM. */

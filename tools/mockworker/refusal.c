@@ -41,8 +41,16 @@ static const char *anthropic_type(uint16_t status)
                            : "api_error";
 }
 
-static const char *vllm_type(uint16_t status)
+static bool is_refused_for_pause(const struct job *job)
 {
+    return worker_is_newest_vllm(job->worker) && job->worker->is_paused && !job->worker->is_asleep;
+}
+
+static const char *vllm_type(const struct job *job, uint16_t status)
+{
+    if (status == 503 && is_refused_for_pause(job)) {
+        return "ServiceUnavailableError";
+    }
     return status == 400   ? "BadRequestError"
            : status == 404 ? "NotFoundError"
            : status == 503 ? "Service Unavailable"
@@ -73,12 +81,12 @@ static json_t *make_sglang_body(const struct job *job, uint16_t *status)
     }
     if (job->endpoint == GV_API_MESSAGES) {
         return is_failure ? typed(anthropic_type(*status), "Internal server error")
-                          : typed(vllm_type(*status), job->error);
+                          : typed(vllm_type(job, *status), job->error);
     }
     if (job->endpoint == GV_API_GENERATE && !is_failure) {
         return nested(json_pack("{s:s}", "message", job->error));
     }
-    return flat(job, is_failure ? number : vllm_type(*status), *status);
+    return flat(job, is_failure ? number : vllm_type(job, *status), *status);
 }
 
 static json_t *make_body(const struct job *job, uint16_t *status)
@@ -88,8 +96,10 @@ static json_t *make_body(const struct job *job, uint16_t *status)
     case MOCK_SGLANG:
         return make_sglang_body(job, status);
     case MOCK_VLLM:
-        return is_message ? typed(vllm_type(*status), job->error)
-                          : nested(make_error(job, vllm_type(*status), *status));
+        return is_message ? typed(worker_is_older_vllm(job->worker) ? vllm_type(job, *status)
+                                                                    : anthropic_type(*status),
+                                  job->error)
+                          : nested(make_error(job, vllm_type(job, *status), *status));
     case MOCK_LLAMACPP:
         return nested(make_error(
             job, job->is_too_long ? "exceed_context_size_error" : anthropic_type(*status),
@@ -160,17 +170,19 @@ static void fail_stream(struct job *job, uint16_t status)
         const char *type = status == 503 ? "SERVICE_UNAVAILABLE" : "INTERNAL_SERVER_ERROR";
         send_event(job, NULL, nested(flat(job, type, status)), 0);
     } else {
-        send_event(job, NULL, nested(make_error(job, vllm_type(status), status)), 0);
+        send_event(job, NULL, nested(make_error(job, vllm_type(job, status), status)), 0);
     }
     answer_close_stream(job);
 }
 
-/* SGLang's scheduler finds failures, by which time every stream has its status. The length of the
- * prompt is checked after an early head, too. */
+/* SGLang's scheduler finds failures, and vLLM's core a pause, by which time every stream has its
+ * status. The length of the prompt is checked after an early head, too. */
 static bool is_told_in_stream(const struct job *job, uint16_t status)
 {
     bool is_late = status >= 500 || (job->is_too_long && answer_begins_early(job));
-    return job->has_begun || (job->stream && is_late && worker_is(job->worker, MOCK_SGLANG));
+    bool tells_late =
+        worker_is(job->worker, MOCK_SGLANG) || (status == 503 && is_refused_for_pause(job));
+    return job->has_begun || (job->stream && is_late && tells_late);
 }
 
 void refusal_send(struct job *job, uint16_t status)
@@ -284,6 +296,10 @@ uint16_t refusal_find(struct job *job)
     job->is_too_long = is_too_long(job);
     if (job->is_too_long) {
         return 400;
+    }
+    if (is_refused_for_pause(job)) {
+        SAY(job, "Generation is paused. Please retry after it resumes.");
+        return 503;
     }
     return is_queue_full(job) ? 503 : 0;
 }

@@ -19,6 +19,7 @@ static const struct phrase {
     {"server busy", {GV_VERDICT_REFUSED, 503}},             /* Ollama */
     {"workers are busy", {GV_VERDICT_REFUSED, 503}},        /* Dynamo */
     {"backlog limit", {GV_VERDICT_REFUSED, 503}},           /* vLLM */
+    {"Generation is paused", {GV_VERDICT_REFUSED, 503}},    /* vLLM 0.36 */
     {"queue is full", {GV_VERDICT_REFUSED, 503}},           /* SGLang */
     {"higher priority request", {GV_VERDICT_REFUSED, 503}}, /* SGLang */
     {"waiting timeout", {GV_VERDICT_REFUSED, 503}},         /* SGLang */

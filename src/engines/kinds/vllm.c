@@ -3,8 +3,9 @@
  *
  * The header X-Data-Parallel-Rank chooses the rank of a request. Closing the connection aborts it.
  *
- * After /sleep and /pause it answers /health and accepts requests, which then wait. /is_sleeping
- * tells of both. A gauge tells of /sleep only, and counts where that path does not answer.
+ * After /sleep and /pause it answers /health and accepts requests, which then wait; 0.36 refuses
+ * them after /pause. /is_sleeping tells of both. A gauge tells of /sleep only, and counts where
+ * that path does not answer.
  */
 #include "engines/kinds/scrape.h"
 #include "grapevine/engines/engine.h"

@@ -32,6 +32,7 @@ COMMON = [
     *("--port", 0, "--model", MODEL, "--max-running", SLOTS, "--context-tokens", CONTEXT_TOKENS),
     *("--template-tokens", TEMPLATE_TOKENS, "--decode-ms", 15, "--per-running-ms", 0, "--prefill-tps", 0),
 ]
+OLDER_VLLM = "--older-vllm"
 OPTIONS: dict[str, list[object]] = {
     "vllm": ["--max-queued", QUEUE, "--keep-alive-ms", 100, "--enable-prompt-token-ids"],
     "sglang": ["--max-queued", QUEUE, "--admin-api-key", ADMIN_KEY],
@@ -58,6 +59,8 @@ def differences_in(mockworker: str, run: Run) -> dict[str, list[str]]:
             assert process.stdout is not None
             port = int(process.stdout.readline().rpartition(":")[2])
             subject = Subject(run.kind, port, process.terminate, lambda: process.poll() is None, PATIENCE_S, QUIET_S)
+            if OLDER_VLLM in run.options:
+                subject.expect_older_vllm()
             subject.demand_outcome(run.outcome)
             name = " ".join([run.kind, "{}", *run.options[:1]])
             found = {name.format(check.__name__): subject.run(check) for check in run.checks}
@@ -80,6 +83,7 @@ def main() -> int:
     runs += [Run(kind, [sigterm], ("--hang-on-sigterm",), 1) for kind in ("vllm", "llamacpp")]
     script = ("--turns", str(Path(__file__).parent / "turns.json"), "--speed", "0")
     runs += [Run(kind, TURN_CHECKS, script) for kind in TURN_KINDS]
+    runs += [Run("vllm", checks_of("vllm"), (OLDER_VLLM,)), Run("vllm", TURN_CHECKS, (OLDER_VLLM, *script))]
     runs = [run for run in runs if given.kind in (None, run.kind)]
     with ThreadPoolExecutor(len(runs)) as pool:
         results = list(pool.map(lambda run: differences_in(given.mockworker, run), runs))

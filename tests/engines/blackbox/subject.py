@@ -59,6 +59,9 @@ class Subject:
         apis = [api for api in PATHS if api != "generate" or self.kind == "sglang"]
         self.forms = [Form(api, is_stream) for api in apis for is_stream in (True, False)]
 
+    def expect_older_vllm(self) -> None:
+        self.table |= read_table("vllm-0.32")
+
     def demand_outcome(self, number: int) -> None:
         """A mock has no races, so it must show one outcome of each in all rows."""
         self.table = {row: [lines[min(number, len(lines) - 1)]] for row, lines in self.table.items()}

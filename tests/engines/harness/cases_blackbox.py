@@ -62,6 +62,8 @@ def ollama(setup: Setup) -> Engine:
 def run(kind: str, check: Callable[[Subject], None], fleet: Fleet) -> str:
     engine = fleet.engines[0]
     subject = Subject(kind, engine.port, engine.terminate, engine.is_running, PATIENCE_S, QUIET_S)
+    if kind == "vllm" and subject.call("/version").wait().json()["version"].startswith("0.32."):
+        subject.expect_older_vllm()
     differences = subject.run(check)
     (fleet.setup.logs / f"{kind}-{check.__name__}.txt").write_text("\n".join(subject.transcript), encoding="utf-8")
     expect(not differences, "\n".join([f"differs from blackbox/expected/{kind}.txt:", *differences]))

@@ -114,6 +114,7 @@ static void error_means_the_same_as_a_status_and_as_an_event(void)
         {429, GV_VERDICT_REFUSED, "slow down"},
         {503, GV_VERDICT_FAILED, "Loading model"},
         {500, GV_VERDICT_FAILED, "CUDA device is busy or unavailable"},
+        {503, GV_VERDICT_REFUSED, "Generation is paused. Please retry after it resumes."},
         {500, GV_VERDICT_STOPPED, "EngineCore encountered an issue."},
         {500, GV_VERDICT_STOPPED, "The server had an error while processing your request."},
         {500, GV_VERDICT_FAILED, "The server had an error while processing your request. Sorry!"},

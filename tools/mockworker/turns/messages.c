@@ -117,9 +117,10 @@ static void end_stream(struct reply *reply)
 
 static void fail_stream(struct reply *reply, const char *message)
 {
-    reply_send(reply, json_pack("{s:s,s:{s:s,s:s}}", "type", "error", "error", "type",
-                                reply_is_sglang(reply) ? "api_error" : "internal_error", "message",
-                                message));
+    reply_send(reply,
+               json_pack("{s:s,s:{s:s,s:s}}", "type", "error", "error", "type",
+                         worker_is_older_vllm(reply->job->worker) ? "internal_error" : "api_error",
+                         "message", message));
 }
 
 static json_t *make_whole(struct reply *reply)

@@ -29,8 +29,9 @@ static json_t *find_ids(const struct reply *reply)
 {
     const struct job *job = reply->job;
     json_t *ids = NULL;
-    if (worker_is(job->worker, MOCK_VLLM) && job->worker->mock->options.takes_token_ids &&
-        !reply->conversation.has_images) {
+    bool takes_ids =
+        job->worker->mock->options.takes_token_ids || worker_is_older_vllm(job->worker);
+    if (worker_is(job->worker, MOCK_VLLM) && takes_ids && !reply->conversation.has_images) {
         ids = json_object_get(json_object_get(job->body, "kv_transfer_params"), "prompt_token_ids");
     } else if (reply_is_sglang(reply) && job->endpoint == GV_API_CHAT) {
         ids = json_object_get(job->body, "input_ids");
@@ -308,7 +309,9 @@ void reply_end(struct reply *reply)
     reply->writer->end(reply);
     if (reply->is_broken && says(reply->order, "how", "error")) {
         reply->is_broken = false;
-        reply->writer->fail(reply, "EngineCore encountered an issue.");
+        reply->writer->fail(reply, worker_is_newest_vllm(job->worker)
+                                       ? "The server had an error while processing your request."
+                                       : "EngineCore encountered an issue.");
     }
     conn_stream_end(job->conn);
 }

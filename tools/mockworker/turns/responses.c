@@ -348,11 +348,11 @@ static void close_part(struct reply *reply, const struct part *part)
     send_item(reply, part, true);
 }
 
-/* Only SGLang names the last event after the status. */
+/* An older vLLM does not name the last event after the status. */
 static void end_stream(struct reply *reply)
 {
-    send_event(reply, reply_is_sglang(reply) ? final_status(reply) : "completed", "",
-               json_pack("{s:o}", "response", make_whole(reply)));
+    send_event(reply, worker_is_older_vllm(reply->job->worker) ? "completed" : final_status(reply),
+               "", json_pack("{s:o}", "response", make_whole(reply)));
 }
 
 /* vLLM has no event for a failure here: the connection ends. */
