@@ -1,4 +1,4 @@
-/* api.c - see api.h. */
+/* api.c - see api.h and route.h. */
 #include "api/formats/format.h"
 #include "grapevine/api/path.h"
 
@@ -60,11 +60,16 @@ bool gv_api_is_harmless(const struct gv_head *head)
            (head->query.len == 0 || (row->harmless & NO_QUERY) == 0);
 }
 
-bool gv_api_computes_nothing(struct gv_slice path)
+const struct gv_api_path *gv_route_of(enum gv_method method, struct gv_slice path)
 {
+    static const struct gv_api_path unknown = {"", NONE, UNKNOWN_WORK};
+    static const struct gv_api_path light = {"", NONE, NOTHING};
     enum gv_api api;
+    if (method != GV_METHOD_POST) {
+        return &light;
+    }
     const struct gv_api_path *row = find_row(path, &api);
-    return row != NULL && (row->harmless & NO_COMPUTE) != 0;
+    return row != NULL ? row : &unknown;
 }
 
 const char *gv_api_default_path(void)

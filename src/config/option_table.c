@@ -378,6 +378,10 @@ static const struct gv_option table[] = {
     ROW("tenant-max-wait-secs", LIST, WAITING, tenant_max_waits, "", 0, 256,
         "Longest wait of a tenant's request for room at a worker, written NAME=SECONDS, after "
         "which it gets 429."),
+    ROW("tenant-cache-salt", SWITCH, WAITING, tenant_cache_salt, "false", 0, 1,
+        "Give each tenant a `cache_salt` of its own, so that vLLM and SGLang share no cached "
+        "prefixes between tenants. Without it, cached tokens and response times can tell a tenant "
+        "that another one has sent the same prompt."),
     ROW("trust-tenant-header", SWITCH, WAITING, trust_tenant_header, "false", 0, 1,
         "Take the tenant from --tenant-header-name if a request has no tenant's key. Use this only "
         "behind a gateway that sets or removes that header in every request."),

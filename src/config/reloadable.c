@@ -38,6 +38,7 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
     "worker-admin-api-key worker-admin-api-key-file "
     /* waiting for room */
     "admission max-wait-secs sse-keepalive-secs max-class objective-class tenant-weight "
+    "tenant-cache-salt "
     "tenant-max-class tenant-max-wait-secs trust-tenant-header tenant-header-name "
     "worker-wait-secs known-model scaling-target-utilization scaling-window-secs "
     "scaling-engine-requests "

@@ -11,6 +11,7 @@
 #include "proxy/proxy_internal.h"
 #include "proxy/queue/holding.h"
 #include "proxy/request/abort.h"
+#include "proxy/request/background.h"
 #include "proxy/request/gate.h"
 #include "proxy/request/lifetime.h"
 #include "proxy/request/waiting.h"
@@ -167,6 +168,7 @@ static void begin_close(struct gv_proxy *proxy, const struct command *command)
             GV_CONTAINER(at, struct gv_client_connection, link);
         connection->protocol->shut(connection);
     }
+    gv_backgrounds_end(proxy);
     gv_aborts_end(proxy);
     gv_exporter_close(proxy->exporter);
     proxy->exporter = NULL;
@@ -306,6 +308,7 @@ static void on_tick(void *owner)
         gv_admission_tick(proxy->shared->admission, gv_clock_us());
     }
     gv_aborts_tick(proxy, now_ms);
+    gv_backgrounds_tick(proxy, now_ms);
     gv_exporter_tick(proxy->exporter);
     sweep_endpoints(proxy);
     if (proxy->active_count == 0 && proxy->aborts.count == 0 && proxy->mooncake == NULL) {
@@ -419,6 +422,7 @@ static void init(struct gv_proxy *proxy, struct gv_loop *loop, const struct gv_p
     gv_list_init(&proxy->ended);
     gv_wakeups_init(&proxy->wakeups);
     gv_http_calls_init(&proxy->aborts);
+    gv_list_init(&proxy->backgrounds);
     gv_series_cache_init(&proxy->series, config->metrics_max_pairs);
     gv_buf_init(&proxy->prompt_text, GV_MEM_REQUEST, config->max_payload_bytes * 2);
     gv_buf_init(&proxy->scratch, GV_MEM_REQUEST, GV_PROXY_SCRATCH_BYTES);

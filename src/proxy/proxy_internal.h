@@ -115,13 +115,15 @@ struct gv_proxy {
     struct gv_proxy_message first_message;    /* posted by `wakeups` */
     struct gv_queue_metrics queue_metrics;
     struct gv_http_calls aborts; /* owned, see abort.h; and questions of stored_response.h */
-    uint32_t client_count;       /* connections */
-    uint32_t http2_count;        /* of them, those that speak HTTP/2 */
-    uint32_t active_count;       /* requests and pending calls */
-    uint32_t call_count;         /* pending calls */
-    uint32_t ticket_count;       /* places in the queue of admission, see gate.h */
-    uint32_t return_count;       /* of them, those of requests that have had a permit before */
-    uint32_t planning_count;     /* bodies that are read on another thread, see planning.h */
+    struct gv_list backgrounds;  /* owned, see background.h */
+    uint32_t background_count;
+    uint32_t client_count;   /* connections */
+    uint32_t http2_count;    /* of them, those that speak HTTP/2 */
+    uint32_t active_count;   /* requests and pending calls */
+    uint32_t call_count;     /* pending calls */
+    uint32_t ticket_count;   /* places in the queue of admission, see gate.h */
+    uint32_t return_count;   /* of them, those of requests that have had a permit before */
+    uint32_t planning_count; /* bodies that are read on another thread, see planning.h */
     uint64_t request_count;
     uint64_t serial; /* of the last request */
     struct gv_prng prng;

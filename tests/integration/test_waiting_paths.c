@@ -8,8 +8,8 @@
 /* The names by which engines call what needs no model. A new path with one has to be marked. */
 static bool is_named_as_light(const char *path)
 {
-    static const char *const words[] = {"_tokens", "tokenize", "template",          "render",
-                                        "parse_",  "/show",    "separate_reasoning"};
+    static const char *const words[] = {"_tokens", "tokenize", "template",           "render",
+                                        "parse_",  "/show",    "separate_reasoning", "/ping"};
     for (size_t i = 0; i < sizeof words / sizeof words[0]; i++) {
         if (strstr(path, words[i]) != NULL) {
             return true;
@@ -44,7 +44,7 @@ static void close_slots(void)
 static void check_path(enum gv_api api, const char *path)
 {
     static const char headers[] = "x-smg-priority: bulk\r\nx-llm-d-inference-ttl: 1ms\r\n";
-    bool is_light = gv_api_computes_nothing(gv_slice_text(path));
+    bool is_light = !gv_route_needs_slot(gv_route_of(GV_METHOD_POST, gv_slice_text(path)));
     const char *body = body_of((struct ask){.user = 1});
     CU_ASSERT_EQUAL(is_light, is_named_as_light(path));
     if (api == GV_API_OTHER || api == GV_API_CHAT) { /* the others have their prompts elsewhere */

@@ -33,14 +33,14 @@ def initialiser(source: str, name: str) -> str:
     return found[1]
 
 
-def known_paths(tree: Tree) -> Iterator[tuple[str, str, str]]:
-    """Each path with the name of its API, and the methods with which a tenant reaches it."""
+def known_paths(tree: Tree) -> Iterator[tuple[str, str, str, str]]:
+    """Each path with the name of its API, the methods with which a tenant reaches it, and what it computes."""
     for _constant, api in x_rows(tree, "GV_API_LIST"):
         source = tree.read(f"src/api/formats/{api}.c")
         name = re.findall(r'\.name = "(\w+)"', source.partition(f"gv_api_spec gv_api_{api} =")[2])[0]
-        for path, methods in re.findall(r'\{"(/[^"]*)", ([A-Z_| ]+)\}', initialiser(source, "paths")):
+        for path, methods, work in re.findall(r'\{"(/[^"]*)", ([A-Z_| ]+), ([A-Z_]+)', initialiser(source, "paths")):
             shown = methods.replace(" | NO_QUERY", " without a query").replace(" |", ",").replace("NONE", "none")
-            yield path, name, shown.replace(", NO_COMPUTE", "; it never waits for room or a slot")
+            yield path, name, shown, work.removesuffix("_WORK").lower()
 
 
 def patterns(tree: Tree, reach: str) -> str:
@@ -61,11 +61,11 @@ def patterns(tree: Tree, reach: str) -> str:
 def pages(tree: Tree) -> dict[str, str]:
     engines = engines_by_path(tree)
     rows = [
-        (f"`{path}`", api, methods, ", ".join(name for name in ENGINES if name in engines[path]))
-        for path, api, methods in known_paths(tree)
+        (f"`{path}`", api, methods, work, ", ".join(name for name in ENGINES if name in engines[path]))
+        for path, api, methods, work in known_paths(tree)
     ]
     tables = {
-        "KNOWN": table(("path", "API", "methods for tenants", "engines"), rows),
+        "KNOWN": table(("path", "API", "methods for tenants", "computes", "engines"), rows),
         "ALL": patterns(tree, "ALL"),
         "CLOSED": patterns(tree, "CLOSED"),
     }

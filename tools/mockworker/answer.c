@@ -134,6 +134,12 @@ static void put_logprobs(struct gv_buf *out, const struct job *job, uint32_t mad
     PUT(out, "]");
 }
 
+/* Where each prompt of a batch has counts of its own, they are equal parts of the sum. */
+static uint64_t part_of(uint64_t sum, size_t item, size_t count)
+{
+    return sum / count + (item < sum % count ? 1 : 0);
+}
+
 /* The object that /generate returns, with the text so far. */
 static void put_generated(struct gv_buf *out, const struct job *job, uint32_t item, uint32_t made)
 {
@@ -162,7 +168,8 @@ static void put_generated(struct gv_buf *out, const struct job *job, uint32_t it
     PUT(out,
         ",\"prompt_tokens\":%llu,\"completion_tokens\":%u,\"cached_tokens\":%llu,"
         "\"weight_version\":\"default\"",
-        ULL(job->work.request.prompt_tokens), made, ULL(job->work.request.cached_tokens));
+        ULL(part_of(job->work.request.prompt_tokens, item, job->item_count)), made,
+        ULL(part_of(job->work.request.cached_tokens, item, job->item_count)));
     if (job->logprobs) {
         put_logprobs(out, job, made);
     }
@@ -402,7 +409,7 @@ static void put_rerank(struct gv_buf *out, const struct job *job)
             "%s{\"score\":%.6f,\"document\":%s,\"index\":%zu,\"meta_info\":{\"id\":\"%s\","
             "\"finish_reason\":null,\"prompt_tokens\":%llu}}",
             i == count ? "" : ",", (double)i / (double)count, text == NULL ? "null" : text, i - 1,
-            job->id, ULL(job->work.request.prompt_tokens));
+            job->id, ULL(part_of(job->work.request.prompt_tokens, i - 1, count)));
         free(text);
     }
     PUT(out, "]");

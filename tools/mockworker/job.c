@@ -50,7 +50,9 @@ static void set_names(struct job *job, struct mock *mock)
         job->model_json = json_dumps(served, JSON_ENCODE_ANY);
         json_decref(served);
     }
-    const char *rid = json_string_value(json_object_get(job->body, "rid"));
+    const char *rid = job->endpoint == GV_API_RESPONSES
+                          ? store_chosen_id(job->worker, job->body)
+                          : json_string_value(json_object_get(job->body, "rid"));
     size_t plain = rid == NULL ? 0
                                : strspn(rid, "0123456789abcdefghijklmnopqrstuvwxyz"
                                              "ABCDEFGHIJKLMNOPQRSTUVWXYZ._-");
@@ -108,6 +110,18 @@ static enum gv_err add_template(const struct job *job)
     return err;
 }
 
+/* The canonical prompt has only one prompt of a batch, and no documents. The others are computed
+ * and counted too, but not cached. */
+static uint64_t tokens_of_others(const struct job *job, const struct gv_prompt *prompt)
+{
+    uint32_t token_bytes = job->worker->mock->options.engine.bytes_per_token;
+    token_bytes = token_bytes == 0 ? ENGINE_BYTES_PER_TOKEN : token_bytes;
+    uint64_t all = prompt->size.input.tokens + prompt->size.input.text_bytes / token_bytes;
+    uint64_t one = prompt->canonical.len / token_bytes;
+    bool has_others = prompt->batch_size > 0 || !makes_tokens(job->endpoint);
+    return has_others && all > one ? all - one : 0;
+}
+
 /* mock->prompt has the canonical prompt. The answer is appended as the next turn will repeat it, so
  * that the engine has both cached then. */
 static enum gv_err init_work(struct job *job, const struct gv_prompt *prompt)
@@ -121,9 +135,11 @@ static enum gv_err init_work(struct job *job, const struct gv_prompt *prompt)
     if (err == GV_OK && prompt->batch_size == 0 && makes_tokens(job->endpoint)) {
         err = answer_as_history(job, tokens, &mock->prompt);
     }
-    return err != GV_OK ? err
-                        : engine_job_init(&job->worker->engine, &job->work,
-                                          gv_buf_slice(&mock->prompt), prompt_bytes, tokens);
+    err = err != GV_OK ? err
+                       : engine_job_init(&job->worker->engine, &job->work,
+                                         gv_buf_slice(&mock->prompt), prompt_bytes, tokens);
+    job->work.request.prompt_tokens += tokens_of_others(job, prompt);
+    return err;
 }
 
 /* A prefill engine counts the prompt of a turn as its decode engine does, but writes no turn. */

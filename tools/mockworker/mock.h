@@ -333,6 +333,8 @@ void store_handle(struct conn *conn, struct gv_slice path);
 /** Answer a new request to /v1/responses that runs in the background, or continues a response that
  * is not here. false: it is an ordinary one. */
 bool store_takes(struct conn *conn);
+/** What follows "resp_" in the id that a request chooses for its response; NULL: it has none. */
+const char *store_chosen_id(const struct mock_worker *worker, const json_t *body);
 
 /* services.c: paths that generate no text. */
 /** The member in which /detokenize has the text. */

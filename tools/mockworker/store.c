@@ -64,7 +64,9 @@ static json_t *show(const json_t *stored)
     const char *status = json_string_value(json_object_get(json, "status"));
     if (strcmp(status, "queued") == 0 && (json_int_t)gv_clock_wall_ms() >= ready_at_ms) {
         json_object_set_new(json, "status", json_string("completed"));
+        json_object_set(json, "usage", json_object_get(json, "final_usage"));
     }
+    json_object_del(json, "final_usage");
     json_object_del(json, "ready_at_ms");
     json_object_del(json, "messages");
     return json;
@@ -127,6 +129,38 @@ static void refuse_without_store(struct conn *conn, bool has_previous)
                               "code", 400));
 }
 
+const char *store_chosen_id(const struct mock_worker *worker, const json_t *body)
+{
+    const char *id = json_string_value(json_object_get(body, "request_id"));
+    bool takes_it = worker_is(worker, MOCK_VLLM) || worker_is(worker, MOCK_SGLANG);
+    return takes_it && id != NULL && strncmp(id, "resp_", 5) == 0 ? id + 5 : NULL;
+}
+
+/* Its counts are shown only once it is completed. Four bytes of the body are a token. */
+static void start_background(struct conn *conn, const json_t *body)
+{
+    char id[64];
+    struct mock_worker *worker = conn->worker;
+    const char *chosen = store_chosen_id(worker, body);
+    if (chosen != NULL) {
+        (void)snprintf(id, sizeof id, "resp_%s", chosen);
+    } else {
+        (void)snprintf(id, sizeof id, "resp_%08x%016llx", (unsigned)worker->port,
+                       (unsigned long long)++worker->mock->next_id);
+    }
+    json_int_t wanted = json_integer_value(json_object_get(body, "max_output_tokens"));
+    json_int_t tokens = wanted > 0 ? wanted : TOKENS_DEFAULT;
+    json_t *response =
+        json_pack("{s:s,s:s,s:s,s:b,s:[],s:n,s:{s:I,s:I}}", "id", id, "object", "response",
+                  "status", "queued", "background", 1, "output", "usage", "final_usage",
+                  "input_tokens", (json_int_t)(conn->body.len / 4), "output_tokens", tokens);
+    char *text = json_dumps(response, JSON_COMPACT);
+    store_put(worker, id, gv_slice_text(text), gv_clock_wall_ms() + (uint64_t)tokens * TOKEN_MS);
+    free(text);
+    json_object_del(response, "final_usage");
+    conn_reply_json(conn, 200, response);
+}
+
 bool store_takes(struct conn *conn)
 {
     struct gv_slice body = gv_buf_slice(&conn->body);
@@ -140,18 +174,7 @@ bool store_takes(struct conn *conn)
     } else if (is_missing) {
         store_reply_missing(conn, previous);
     } else if (is_background) {
-        char id[64];
-        struct mock_worker *worker = conn->worker;
-        (void)snprintf(id, sizeof id, "resp_%08x%016llx", (unsigned)worker->port,
-                       (unsigned long long)++worker->mock->next_id);
-        json_t *response = json_pack("{s:s,s:s,s:s,s:b,s:[]}", "id", id, "object", "response",
-                                     "status", "queued", "background", 1, "output");
-        char *text = json_dumps(response, JSON_COMPACT);
-        json_int_t wanted = json_integer_value(json_object_get(json, "max_output_tokens"));
-        uint64_t tokens = wanted > 0 ? (uint64_t)wanted : TOKENS_DEFAULT;
-        store_put(worker, id, gv_slice_text(text), gv_clock_wall_ms() + tokens * TOKEN_MS);
-        free(text);
-        conn_reply_json(conn, 200, response);
+        start_background(conn, json);
     }
     json_decref(json);
     return is_missing || is_background;

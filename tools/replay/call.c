@@ -60,7 +60,7 @@ static void on_body(void *owner, struct gv_slice bytes)
     if (!call->is_events && call->done.first_at_us == 0) {
         call->done.first_at_us = gv_clock_us();
     }
-    gv_usage_feed(&call->usage, call->api, bytes);
+    gv_usage_feed(&call->usage, gv_usage_format_of(call->api), bytes);
     call->is_too_large =
         call->is_too_large || (call->is_events ? gv_sse_feed(&call->sse, bytes, on_event, call)
                                                : gv_buf_append(&call->body, bytes)) != GV_OK;

@@ -57,7 +57,7 @@ struct gv_api_spec {
     bool is_prefix_added;  /* vLLM puts it in front of any id, also of one that has it */
 
     /* The request */
-    const struct gv_api_path *paths;   /* see format.h */
+    const struct gv_api_path *paths;   /* see route.h */
     const struct gv_api_field *fields; /* where its prompt and its options are; see format.h */
     bool is_opaque; /* any method and body are forwarded, and nothing is added. Otherwise it is a
                        POST of a JSON object that is for a model, and may be repeated */
@@ -70,7 +70,7 @@ struct gv_api_spec {
     const char *odd_path;
 
     /* The answer */
-    const struct gv_scan_names *usage; /* its token counts, by enum gv_usage_name */
+    const struct gv_scan_names *usage; /* the names of the counts that a pair corrects */
     bool requires_cached;              /* an engine that does not tell of its cache must write 0 */
     const struct gv_answer_format *answer;   /* NULL: only the status of an answer is judged */
     const struct gv_stream_format *stream;   /* NULL: streams are relayed, and never continued */
@@ -95,9 +95,6 @@ enum gv_api gv_api_of_method(enum gv_api api, enum gv_method method);
 
 /** Is it known that this request neither changes an engine for other clients nor tells of them? */
 bool gv_api_is_harmless(const struct gv_head *head);
-
-/** Does an engine answer `path` without running its model, as when it counts tokens? */
-bool gv_api_computes_nothing(struct gv_slice path);
 
 /** The path of the first API, for those who name none. */
 const char *gv_api_default_path(void);

@@ -14,6 +14,7 @@
 #define GV_API_PROMPT_H
 
 #include "grapevine/api/api.h"
+#include "grapevine/api/request_size.h"
 #include "grapevine/http/problem.h"
 
 /* What a request asks for beside its answer, as far as that matters to a pair (pair.h). */
@@ -47,6 +48,8 @@ struct gv_prompt {
     bool has_router_fields; /* the client has set a field that routers add for an engine: "rid", a
                                data-parallel rank or a bootstrap field */
     bool may_steer;         /* gv_steering_remove() may find something in the body, or refuse it */
+    bool is_background;     /* the engine is to go on without the client, and store the answer */
+    struct gv_request_size size;
     enum gv_usage_wish usage_wish;
     struct gv_prompt_extras extras;
     uint32_t max_tokens;       /* limit on the generated tokens; 0: not given */

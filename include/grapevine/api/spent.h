@@ -23,12 +23,13 @@ struct gv_spent {
 /* What is known of a request besides the counts in its answer. */
 struct gv_spending {
     enum gv_api api;
+    enum gv_work work;
+    uint32_t answer_count;    /* see struct gv_request_size */
     uint64_t prompt_estimate; /* tokens */
     uint64_t unseen_tokens;   /* estimated output of an answer that is not streamed */
     bool is_whole;            /* the answer came to its end */
-    bool is_stream;
-    bool is_continued; /* at another worker */
-    bool knows_prompt; /* of that answer: an engine has counted the client's prompt alone */
+    bool is_continued;        /* at another worker */
+    bool knows_prompt;        /* of that answer: an engine has counted the client's prompt alone */
 };
 
 /** What a request has spent that an engine worked on. `usage` is of the client's answer. */

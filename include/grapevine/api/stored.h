@@ -34,4 +34,7 @@ bool gv_stored_read_id(struct gv_new_id *new_id, struct gv_slice bytes, struct g
 const char *gv_stored_find(enum gv_api api, struct gv_slice path, struct gv_slice previous,
                            struct gv_slice *id);
 
+/** Does the engine still work on the stored item that `json` is? */
+bool gv_stored_is_running(struct gv_slice json);
+
 #endif

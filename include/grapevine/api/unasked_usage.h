@@ -17,9 +17,6 @@
 #include "grapevine/api/api.h"
 #include "grapevine/api/sse.h"
 
-/** Do the streams of `api` have counts only if the request asks for them? */
-bool gv_usage_needs_asking(enum gv_api api);
-
 /* ---- the request ---- */
 
 /** Take "stream_options" out of the object `body`, and append its raw value to `options` unless

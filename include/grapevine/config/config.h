@@ -102,6 +102,7 @@ struct gv_config {
     uint64_t sse_keepalive_ms;            /* 15 s; 0: off */
     char *max_class;                      /* "auto", or the name of a class; see terms.h */
     struct gv_config_list objectives;     /* "NAME=CLASS" */
+    uint32_t tenant_cache_salt;           /* tenants share no cached prefixes */
     uint32_t trust_tenant_header;         /* a header may name the tenant of a request */
     struct gv_config_list tenant_headers; /* empty: those of SMG and llm-d */
     struct gv_config_list tenant_weights, tenant_max_classes, tenant_max_waits; /* "NAME=VALUE" */

@@ -89,6 +89,7 @@ struct gv_engine {
     bool tells_of_store;   /* an error shows whether it does, see inquiry.h */
     bool has_no_default_limit; /* a completion without "max_tokens" goes on beyond 16 tokens */
     bool takes_stream_options; /* and then sends its token counts in an event of their own */
+    bool takes_response_id;    /* it stores a response under the "request_id" of its request */
     bool ties_usage_options;   /* it has counts in every chunk only together with that event */
     bool may_hide_cached;  /* without an option, it says 0 where an API requires cached tokens */
     bool takes_rank_field; /* the rank is named in the body; the header goes to every kind */

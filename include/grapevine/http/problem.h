@@ -87,6 +87,10 @@
     X(NO_MODEL, 404, "invalid_request_error", "model_not_found", "no worker serves this model",    \
       "No worker lists the model, and no rule has that name.",                                     \
       "Use a name from `GET /v1/models`, or add a worker or an alias for it.")                     \
+    X(NOT_STORED, 404, "invalid_request_error", "not_stored",                                      \
+      "nothing is stored under this id for this tenant",                                           \
+      "A tenant names a stored response that another tenant has made.",                            \
+      "Use a key of the tenant that made it.")                                                     \
     X(NO_WORKER_ID, 404, "invalid_request_error", "WORKER_NOT_FOUND", "no worker has this id",     \
       "No worker has the id in the path. It is sent in the form of [the last "                     \
       "table](#codes-of-single-routes).",                                                          \

@@ -36,6 +36,14 @@ GV_MUST_USE enum gv_err gv_splice_front(struct gv_slice body, struct gv_buf *fie
                                         struct gv_slice *rest);
 
 /**
+ * Add a member at the end of `object` without reading it. Of two members with one name, engines
+ * take the last. The limit of the buffer grows with it, because that is meant for what a client
+ * sends. Errors: GV_EINVAL `object` does not end like one; GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_splice_add_last(struct gv_buf *object, const char *name,
+                                           struct gv_slice value);
+
+/**
  * Take the members with `names` out of the object `body`, and append an object of them to `taken`.
  * They are overwritten with blanks, so that the other members stay where they are.
  * Errors: GV_EINVAL `body` is not one valid JSON object; those of gv_buf_append(). `body` is

@@ -39,6 +39,7 @@ struct gv_tally_request {
     struct gv_slice tenant, model, key; /* each may be empty */
     struct gv_spent spent;
     bool is_limited;
+    bool is_late_bill; /* the request was counted before, without its tokens */
 };
 
 struct gv_tally_row {

@@ -7,6 +7,10 @@
  *
  *   - Reports are late. So within GV_ALLOWANCE_PATIENCE_MS a node spends only its equal share of
  *     what is left, and one request more.
+ *   - An answer is expected to be as long as the tenant's recent ones, but it may turn out much
+ *     longer. What it could take beyond the expectation is its risk. The risks of the answers under
+ *     way must fit into 1.4 times the limit, together with what is spent and held.
+ *   - A request that costs no tokens is never refused for tokens.
  *   - A request that is larger than the limit is admitted when nothing is spent.
  *   - What was spent above the limit is a debt: it enters the window again instead of expiring.
  *   - A refused request claims its size, and much smaller ones must leave room for it. Refusals
@@ -34,6 +38,10 @@
  * this time, because SDKs ignore a minute or more. */
 #define GV_ALLOWANCE_WAIT_MAX_MS 59000
 
+/* Limit of tenants: The tokens that one answer is taken to generate in a minute at most, which is
+ * 136 a second. Beyond: Faster answers can take a tenant further above its limit. */
+#define GV_ALLOWANCE_ANSWER_MAX 8192
+
 struct gv_allowance;
 struct gv_account;
 
@@ -50,13 +58,16 @@ struct gv_allowance_part {
     uint64_t reset_ms;               /* until all that is spent now has left the window */
     struct gv_account *account;      /* private */
     double held;                     /* private */
+    double risk;                     /* private */
 };
 
 /* What one request takes from its limits. */
 struct gv_charge {
     struct gv_allowance_part parts[GV_ALLOWANCE_LIMITS_MAX];
     uint32_t count;
-    uint32_t max_tokens;    /* of the answer; 0: not given */
+    uint32_t max_tokens;   /* of each answer; 0: not given */
+    uint32_t answer_count; /* 0: the request generates nothing */
+    bool has_history;      /* the engine puts a stored dialog of unknown length before its prompt */
     uint64_t prompt_tokens; /* an estimate */
     uint64_t at_ms;         /* when it was admitted */
     uint64_t wait_ms;       /* after a refusal: when a retry makes sense; otherwise 0 */
@@ -68,6 +79,7 @@ struct gv_allowance_report {
     uint64_t id;
     uint64_t spent; /* with what is held */
     uint32_t claim;
+    uint64_t risk; /* of the answers under way; nodes up to 0.3.0 tell none */
 };
 
 typedef void (*gv_allowance_tell_fn)(void *owner, const struct gv_allowance_report *report);

@@ -1,6 +1,8 @@
 /* spent.c - see spent.h. */
 #include "grapevine/api/spent.h"
 
+#include "grapevine/api/request_size.h"
+
 /* The end of the event that has the last count, and the event that closes the stream. */
 #define CLOSING_EVENTS 2u
 
@@ -10,45 +12,72 @@ static uint64_t framing_events(enum gv_api api)
     return api == GV_API_CHAT ? 2 : api == GV_API_MESSAGES ? 5 : api == GV_API_RESPONSES ? 8 : 1;
 }
 
+/* An engine makes an event for each token, besides those that open and close an answer. */
+static uint64_t tokens_in(uint64_t events, const struct gv_spending *spending)
+{
+    uint64_t answers = spending->answer_count > 1 ? spending->answer_count : 1;
+    uint64_t framing = framing_events(spending->api) / (spending->is_whole ? 1 : 2) * answers;
+    return events > framing ? events - framing : 0;
+}
+
+/* The counts in an unfinished batch may be those of only one of its prompts. */
+static bool may_be_partial(const struct gv_spending *spending)
+{
+    return spending->answer_count > 1 && !spending->is_whole;
+}
+
+static void count_prompt(struct gv_spent *spent, const struct gv_usage *usage,
+                         const struct gv_spending *spending)
+{
+    uint64_t reported = usage->tokens[GV_USAGE_PROMPT];
+    uint64_t estimate =
+        usage->sound_s > 0 ? usage->sound_s * GV_SOUND_TOKENS_PER_S : spending->prompt_estimate;
+    bool is_reported =
+        usage->found[GV_USAGE_PROMPT] && (!may_be_partial(spending) || reported >= estimate);
+    spent->prompt_tokens = is_reported ? reported : estimate;
+    /* A later worker counts the answer so far into the prompt, and may split it differently. */
+    spent->is_prompt_estimated = !is_reported || may_be_partial(spending) ||
+                                 (spending->is_continued && !spending->knows_prompt);
+    /* The cache of a later worker was filled by the router's own questions. */
+    spent->has_cached = usage->found[GV_USAGE_CACHED] && !spending->is_continued;
+    if (spent->has_cached) {
+        uint64_t cached = usage->tokens[GV_USAGE_CACHED];
+        spent->cached_tokens = cached < spent->prompt_tokens ? cached : spent->prompt_tokens;
+    }
+}
+
 static void count_output(struct gv_spent *spent, const struct gv_usage *usage,
                          const struct gv_spending *spending)
 {
     bool is_reported = usage->found[GV_USAGE_OUTPUT];
-    uint64_t events = spending->is_stream ? usage->event_count : 0;
-    if (is_reported && (spending->is_whole || events <= CLOSING_EVENTS)) {
-        spent->output_tokens = usage->tokens[GV_USAGE_OUTPUT];
+    uint64_t reported = is_reported ? usage->tokens[GV_USAGE_OUTPUT] : 0;
+    uint64_t later_events = usage->is_stream ? usage->event_count - usage->counted_events : 0;
+    /* An engine that reports a prompt alone in a whole body has generated nothing. */
+    bool has_no_output = spending->work == GV_WORK_PROMPT ||
+                         (!usage->is_stream && spending->is_whole && usage->found[GV_USAGE_PROMPT]);
+    spent->output_tokens = reported;
+    if (usage->is_stream && may_be_partial(spending)) {
+        uint64_t seen = tokens_in(usage->event_count, spending);
+        spent->output_tokens = seen > reported ? seen : reported;
+    } else if (is_reported ? spending->is_whole || later_events <= CLOSING_EVENTS : has_no_output) {
         return;
+    } else {
+        spent->output_tokens +=
+            usage->is_stream ? tokens_in(later_events, spending) : spending->unseen_tokens;
     }
-    if (!spending->is_stream) {
-        /* An engine that reports a prompt alone, as for embeddings, has generated nothing. */
-        spent->is_output_estimated = !spending->is_whole || !usage->found[GV_USAGE_PROMPT];
-        spent->output_tokens = spent->is_output_estimated ? spending->unseen_tokens : 0;
-        return;
-    }
-    uint64_t framing = framing_events(spending->api) / (spending->is_whole ? 1 : 2);
-    spent->output_tokens = (is_reported ? usage->tokens[GV_USAGE_OUTPUT] : 0) +
-                           (events > framing ? events - framing : 0);
     spent->is_output_estimated = true;
 }
 
 struct gv_spent gv_spent_of(const struct gv_usage *usage, const struct gv_spending *spending)
 {
     struct gv_spent spent = {.prompt_tokens = 0};
-    bool has_prompt = usage->found[GV_USAGE_PROMPT];
-    /* Of an opaque request, only the engine can say that it ran a model. */
-    if (gv_api_get(spending->api)->is_opaque && !has_prompt) {
-        return spent;
+    /* At an unknown path, only a prompt in the request or the answer shows that a model has run. */
+    bool is_idle = spending->work == GV_WORK_UNKNOWN && spending->prompt_estimate == 0 &&
+                   !usage->found[GV_USAGE_PROMPT];
+    if (spending->work != GV_WORK_NONE && !is_idle) {
+        count_prompt(&spent, usage, spending);
+        count_output(&spent, usage, spending);
     }
-    spent.prompt_tokens = has_prompt ? usage->tokens[GV_USAGE_PROMPT] : spending->prompt_estimate;
-    /* A later worker counts the answer so far into the prompt, and may split it differently. */
-    spent.is_prompt_estimated = !has_prompt || (spending->is_continued && !spending->knows_prompt);
-    /* The cache of a later worker was filled by the router's own questions. */
-    spent.has_cached = usage->found[GV_USAGE_CACHED] && !spending->is_continued;
-    if (spent.has_cached) {
-        uint64_t cached = usage->tokens[GV_USAGE_CACHED];
-        spent.cached_tokens = cached < spent.prompt_tokens ? cached : spent.prompt_tokens;
-    }
-    count_output(&spent, usage, spending);
     return spent;
 }
 

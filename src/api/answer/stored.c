@@ -2,6 +2,7 @@
 #include "grapevine/api/stored.h"
 
 #include "grapevine/api/path.h"
+#include "grapevine/http/splice.h"
 
 bool gv_stored_is_made(enum gv_api api, const struct gv_head *head)
 {
@@ -46,11 +47,18 @@ static struct gv_slice segment_below(const char *collection, struct gv_slice pat
 const char *gv_stored_find(enum gv_api api, struct gv_slice path, struct gv_slice previous,
                            struct gv_slice *id)
 {
-    const char *collection = gv_api_get(api)->collection;
+    const char *collection = gv_api_get(GV_API_RESPONSES)->collection;
     *id = previous;
     for (int i = 0; gv_api_get(api)->is_opaque && i < GV_API_COUNT && id->len == 0; i++) {
         collection = gv_api_specs[i]->collection;
         *id = segment_below(collection, path);
     }
     return id->len <= GV_STORED_ID_BYTES_MAX && gv_path_is_id(*id) ? collection : NULL;
+}
+
+bool gv_stored_is_running(struct gv_slice json)
+{
+    struct gv_slice status;
+    return gv_splice_find(json, "status", &status) &&
+           (gv_slice_is(status, "\"queued\"") || gv_slice_is(status, "\"in_progress\""));
 }

@@ -6,42 +6,9 @@
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
-bool gv_usage_needs_asking(enum gv_api api)
-{
-    return api == GV_API_CHAT || api == GV_API_COMPLETIONS;
-}
-
 /* ---- the request ---- */
 
 static const char *const options_name = "stream_options";
-
-/* The new member is the last one, which is the one that counts for an engine that finds two. The
- * limit of a body is for what the client sends, or a body of just that size could not be asked. */
-static enum gv_err add_member(struct gv_buf *object, const char *name, struct gv_slice value)
-{
-    struct gv_slice text = gv_buf_slice(object);
-    size_t end = text.len;
-    while (end > 0 && text.data[end - 1] != '}') {
-        end--;
-    }
-    size_t last = end > 0 ? end - 1 : 0;
-    while (last > 0 && text.data[last - 1] <= ' ') {
-        last--;
-    }
-    if (last == 0) {
-        return GV_EINVAL;
-    }
-    struct gv_slice pieces[] = {gv_slice_text(text.data[last - 1] == '{' ? "\"" : ",\""),
-                                gv_slice_text(name), GV_SLICE("\":"), value, GV_SLICE("}")};
-    size_t bytes = strlen(name) + value.len + strlen(",\"\":}");
-    object->max_bytes += bytes;
-    enum gv_err err = gv_buf_fit(object, bytes);
-    if (err != GV_OK) {
-        return err;
-    }
-    object->len = end - 1;
-    return gv_splice_append(pieces, COUNT_OF(pieces), object);
-}
 
 enum gv_err gv_stream_options_take(struct gv_buf *body, struct gv_buf *options)
 {
@@ -59,7 +26,7 @@ enum gv_err gv_stream_options_take(struct gv_buf *body, struct gv_buf *options)
 
 enum gv_err gv_stream_options_put(struct gv_buf *body, struct gv_slice options)
 {
-    return options.len > 0 ? add_member(body, options_name, options) : GV_OK;
+    return options.len > 0 ? gv_splice_add_last(body, options_name, options) : GV_OK;
 }
 
 enum gv_err gv_stream_options_put_asking(struct gv_buf *body, struct gv_slice options,
@@ -67,7 +34,7 @@ enum gv_err gv_stream_options_put_asking(struct gv_buf *body, struct gv_slice op
 {
     static const char *const replaced[] = {"include_usage", "continuous_usage_stats"};
     if (options.len == 0 || options.data[0] != '{') {
-        return add_member(body, options_name, gv_slice_text("{\"include_usage\":true}"));
+        return gv_splice_add_last(body, options_name, gv_slice_text("{\"include_usage\":true}"));
     }
     struct gv_buf asking;
     struct gv_buf taken;
@@ -75,8 +42,8 @@ enum gv_err gv_stream_options_put_asking(struct gv_buf *body, struct gv_slice op
     gv_buf_init(&taken, GV_MEM_BUFFER, SIZE_MAX / 2);
     enum gv_err err = gv_buf_append(&asking, options);
     err = err == GV_OK ? gv_splice_take(&asking, replaced, only_at_end ? 2 : 1, &taken) : err;
-    err = err == GV_OK ? add_member(&asking, replaced[0], gv_slice_text("true")) : err;
-    err = err == GV_OK ? add_member(body, options_name, gv_buf_slice(&asking)) : err;
+    err = err == GV_OK ? gv_splice_add_last(&asking, replaced[0], gv_slice_text("true")) : err;
+    err = err == GV_OK ? gv_splice_add_last(body, options_name, gv_buf_slice(&asking)) : err;
     gv_buf_deinit(&asking);
     gv_buf_deinit(&taken);
     return err;
@@ -86,8 +53,12 @@ enum gv_err gv_stream_options_put_asking(struct gv_buf *body, struct gv_slice op
 
 void gv_unasked_usage_init(struct gv_unasked_usage *unasked, enum gv_api api, bool only_at_end)
 {
-    *unasked =
-        (struct gv_unasked_usage){.format = gv_api_get(api)->stream, .only_at_end = only_at_end};
+    /* The other paths that have to be asked send the chunks of a chat or a completion. Both have
+     * their counts and their finish reason in the same members. */
+    const struct gv_stream_format *format = gv_api_get(api)->stream;
+    *unasked = (struct gv_unasked_usage){.format = format != NULL ? format
+                                                                  : gv_api_get(GV_API_CHAT)->stream,
+                                         .only_at_end = only_at_end};
     gv_sse_init(&unasked->sse, GV_API_REWRITTEN_BYTES_MAX);
     gv_buf_init(&unasked->held, GV_MEM_BUFFER, GV_API_REWRITTEN_BYTES_MAX);
     gv_buf_init(&unasked->out, GV_MEM_BUFFER, GV_API_REWRITTEN_BYTES_MAX);

@@ -1,84 +1,146 @@
 /* usage.c - see usage.h. */
 #include "grapevine/api/usage.h"
 
+/* ---- counts ---- */
+
 /* Such a stream begins with counts of 0 for what the engine does not know yet. They must not pass
  * for a report when the stream ends early. */
-static void take_part(struct gv_usage *usage, uint32_t name)
+static void take_part(struct gv_usage *usage, uint32_t name, uint64_t number)
 {
     if (name == GV_USAGE_WRITTEN) {
-        usage->written = usage->number;
+        usage->written = number;
     } else if (name == GV_USAGE_PROMPT) {
-        usage->rest = usage->number;
+        usage->rest = number;
     } else {
-        usage->tokens[name] = usage->number;
-        usage->found[name] = name == GV_USAGE_CACHED || usage->number > 0;
+        usage->tokens[name] = number;
+        usage->found[name] = name == GV_USAGE_CACHED || number > 0;
     }
     usage->tokens[GV_USAGE_PROMPT] = usage->tokens[GV_USAGE_CACHED] + usage->written + usage->rest;
     usage->found[GV_USAGE_PROMPT] = usage->tokens[GV_USAGE_PROMPT] > 0;
 }
 
-/* An empty line ends an event. Reads are no measure: under load, one has many events. */
-static void count_events(struct gv_usage *usage, struct gv_slice bytes)
-{
-    while (bytes.len > 0) {
-        const uint8_t *end = memchr(bytes.data, '\n', bytes.len);
-        size_t len = end != NULL ? (size_t)(end - bytes.data) : bytes.len;
-        usage->is_line_empty &= len == 0 || (len == 1 && bytes.data[0] == '\r');
-        if (end == NULL) {
-            return;
-        }
-        usage->event_count += usage->is_line_empty;
-        usage->is_line_empty = true;
-        bytes = gv_slice_of(end + 1, bytes.len - len - 1);
-    }
-}
-
 /* Ollama has counts of 0 in each chunk of a completion. false: this is one of them. */
-static bool take_count(struct gv_usage *usage, uint32_t name)
+static bool take_count(struct gv_usage *usage, uint32_t name, uint64_t number)
 {
     if (name == GV_USAGE_PROMPT) {
-        usage->is_blank = usage->number == 0;
+        usage->is_blank = number == 0;
     }
-    if (usage->is_blank && usage->number == 0) {
+    if (usage->is_blank && number == 0) {
         return false;
     }
     usage->found[name] = true;
-    usage->tokens[name] = usage->number;
+    usage->tokens[name] = usage->ended[name] + number;
     return true;
 }
 
-bool gv_usage_scan(struct gv_usage *usage, enum gv_api api, struct gv_slice bytes)
+/* true: the number is a count of the output. */
+static bool take_number(struct gv_usage *usage, const struct gv_usage_format *format,
+                        uint32_t meaning, uint64_t number)
 {
-    struct gv_scan_part part;
-    struct gv_slice behind = {NULL, 0}; /* the last count of the output */
-    usage->piece_count += 1;
-    while (gv_scan_next(&usage->scan, gv_api_get(api)->usage, &bytes, &part)) {
-        for (size_t i = 0; i < part.bytes.len && usage->number < UINT32_MAX; i++) {
-            usage->number = usage->number * 10 + (uint64_t)(part.bytes.data[i] - '0');
-        }
-        if (!part.is_last) {
-            continue;
-        }
-        bool is_count = true;
-        if (gv_usage_is_in_parts(api)) {
-            take_part(usage, part.name);
-        } else {
-            is_count = take_count(usage, part.name);
-        }
-        if (is_count && part.name == GV_USAGE_OUTPUT) {
-            usage->event_count = 0;
-            usage->is_line_empty = false;
-            behind = bytes;
-        }
-        usage->number = 0;
+    if (meaning == GV_USAGE_SECONDS) {
+        usage->sound_s = number;
+    } else if (meaning == GV_USAGE_ITEM_INDEX) {
+        usage->has_item_index = true;
+    } else if (format->is_in_parts) {
+        take_part(usage, meaning, number);
+    } else if (meaning >= GV_USAGE_COUNT || !take_count(usage, meaning, number)) {
+        return false;
     }
-    count_events(usage, behind);
-    return behind.data != NULL;
+    return meaning == GV_USAGE_OUTPUT;
 }
 
-void gv_usage_feed(struct gv_usage *usage, enum gv_api api, struct gv_slice bytes)
+/* The counts that follow are those of another prompt of the batch. */
+static void end_item(struct gv_usage *usage)
 {
-    if (!gv_usage_scan(usage, api, bytes)) {
-        count_events(usage, bytes);
+    memcpy(usage->ended, usage->tokens, sizeof usage->ended);
+}
+
+static void end_text(struct gv_usage *usage)
+{
+    if (usage->has_item_index && usage->has_item_end) {
+        end_item(usage);
     }
+    usage->has_item_index = false;
+    usage->has_item_end = false;
+}
+
+/* ---- events ---- */
+
+/* An empty line ends an event. Reads are no measure: under load, one has many events. */
+static uint64_t count_events(struct gv_slice bytes, bool is_lines, bool *is_line_empty)
+{
+    uint64_t count = 0;
+    while (bytes.len > 0) {
+        const uint8_t *end = memchr(bytes.data, '\n', bytes.len);
+        size_t len = end != NULL ? (size_t)(end - bytes.data) : bytes.len;
+        *is_line_empty &= len == 0 || (len == 1 && bytes.data[0] == '\r');
+        if (end == NULL) {
+            break;
+        }
+        count += is_lines || *is_line_empty ? 1 : 0;
+        *is_line_empty = true;
+        bytes = gv_slice_of(end + 1, bytes.len - len - 1);
+    }
+    return count;
+}
+
+/* The first byte of a mark is rare in events, so this is quicker than memmem(). */
+static bool has_mark(struct gv_slice bytes, struct gv_slice mark)
+{
+    const uint8_t *end = bytes.data + bytes.len;
+    for (const uint8_t *at = bytes.data;
+         (at = memchr(at, mark.data[0], (size_t)(end - at))) != NULL; at++) {
+        if ((size_t)(end - at) >= mark.len && at[mark.len - 1] == mark.data[mark.len - 1] &&
+            memcmp(at, mark.data, mark.len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Nearly every read of a stream is whole events without a count, which need not be walked. */
+static bool is_without_counts(const struct gv_usage *usage, const struct gv_usage_format *format,
+                              struct gv_slice bytes)
+{
+    return format->mark.len > 0 && gv_member_walk_is_outside(&usage->walk) && bytes.len >= 2 &&
+           memcmp(bytes.data + bytes.len - 2, "\n\n", 2) == 0 && !has_mark(bytes, format->mark);
+}
+
+void gv_usage_scan(struct gv_usage *usage, const struct gv_usage_format *format,
+                   struct gv_slice bytes)
+{
+    struct gv_walk_find find;
+    struct gv_slice behind = {NULL, 0}; /* the last count of the output */
+    usage->piece_count += 1;
+    if (is_without_counts(usage, format, bytes)) {
+        return;
+    }
+    while (gv_member_walk_next(&usage->walk, format->places, &bytes, &find)) {
+        switch (find.kind) {
+        case GV_WALK_NUMBER:
+            behind = take_number(usage, format, find.meaning, find.number) ? bytes : behind;
+            break;
+        case GV_WALK_SET:
+            usage->has_item_end |= find.meaning == GV_USAGE_ITEM_END;
+            break;
+        case GV_WALK_ITEM_END:
+            end_item(usage);
+            break;
+        case GV_WALK_TEXT_END:
+            end_text(usage);
+            break;
+        }
+    }
+    if (behind.data != NULL) {
+        bool is_line_empty = false;
+        uint64_t later = count_events(behind, usage->is_lines, &is_line_empty);
+        usage->counted_events = usage->event_count > later ? usage->event_count - later : 0;
+    }
+}
+
+void gv_usage_feed(struct gv_usage *usage, const struct gv_usage_format *format,
+                   struct gv_slice bytes)
+{
+    usage->event_count += count_events(bytes, usage->is_lines, &usage->is_line_empty);
+    gv_usage_scan(usage, format, bytes);
 }

@@ -1,9 +1,9 @@
 /* chat.c - OpenAI's chat completions. */
 #include "api/formats/openai.h"
 
-static const struct gv_api_path paths[] = {{"/v1/chat/completions", POST},
-                                           {"/v1/chat/completions/batch", POST},
-                                           {"/chat/completions", POST},
+static const struct gv_api_path paths[] = {{"/v1/chat/completions", POST, TEXT(openai)},
+                                           {"/v1/chat/completions/batch", POST, TEXT(openai)},
+                                           {"/chat/completions", POST, TEXT(openai)},
                                            {0}};
 
 static const struct gv_api_field fields[] = {

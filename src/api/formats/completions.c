@@ -2,8 +2,10 @@
  */
 #include "api/formats/openai.h"
 
-static const struct gv_api_path paths[] = {
-    {"/v1/completions", POST}, {"/completion", POST}, {"/completions", POST}, {0}};
+static const struct gv_api_path paths[] = {{"/v1/completions", POST, TEXT(openai)},
+                                           {"/completion", POST, TEXT(llamacpp)},
+                                           {"/completions", POST, TEXT(llamacpp)},
+                                           {0}};
 
 static const struct gv_api_field fields[] = {
     {GV_SLICE("prompt"), GV_FIELD_PROMPT},

@@ -1,9 +1,10 @@
 /* embeddings.c - OpenAI's embeddings. */
 #include "api/formats/openai.h"
 
-static const struct gv_api_path paths[] = {{"/v1/embeddings", POST}, {0}};
+static const struct gv_api_path paths[] = {{"/v1/embeddings", POST, PROMPT(openai)}, {0}};
 
 static const struct gv_api_field fields[] = {{GV_SLICE("input"), GV_FIELD_PROMPT},
+                                             {GV_SLICE("messages"), GV_FIELD_MORE},
                                              {.field = GV_FIELD_NONE}};
 
 const struct gv_api_spec gv_api_embeddings = {

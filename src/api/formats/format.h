@@ -5,22 +5,26 @@
 #ifndef GV_API_FORMAT_H
 #define GV_API_FORMAT_H
 
-#include "grapevine/api/api.h"
+#include "grapevine/api/route.h"
 
 /* Sets of methods. With NO_QUERY, they count only for a request without a query. */
-#define NONE       0u
-#define GET        (1u << GV_METHOD_GET | 1u << GV_METHOD_HEAD)
-#define POST       (1u << GV_METHOD_POST)
-#define DELETE     (1u << GV_METHOD_DELETE)
-#define NO_QUERY   (1u << GV_METHOD_COUNT)
-#define NO_COMPUTE (2u << GV_METHOD_COUNT) /* an engine answers it without running its model */
+#define NONE     0u
+#define GET      (1u << GV_METHOD_GET | 1u << GV_METHOD_HEAD)
+#define POST     (1u << GV_METHOD_POST)
+#define DELETE   (1u << GV_METHOD_DELETE)
+#define NO_QUERY (1u << GV_METHOD_COUNT)
 
-/* In a path, "{id}" stands for the id of something that an engine has stored, and a final '*' for
- * any rest. Such a folder is never harmless: nobody knows what later versions will put into it. */
-struct gv_api_path {
-    const char *path;
-    unsigned harmless; /* the methods with which a tenant reaches it, and the marks above */
-};
+/* The formats of token counts, which usage_formats.c defines. */
+extern const struct gv_usage_format gv_usage_openai, gv_usage_responses, gv_usage_messages,
+    gv_usage_sglang, gv_usage_vertex, gv_usage_llamacpp, gv_usage_ollama, gv_usage_cohere_chat,
+    gv_usage_cohere_embed, gv_usage_any;
+
+/* The last two members of a struct gv_api_path: what is computed, and where its counts stand. */
+#define TEXT(usage)   GV_WORK_TEXT, &gv_usage_##usage
+#define PROMPT(usage) GV_WORK_PROMPT, &gv_usage_##usage
+#define MEDIA         GV_WORK_MEDIA, &gv_usage_any
+#define NOTHING       GV_WORK_NONE, NULL
+#define UNKNOWN_WORK  GV_WORK_UNKNOWN, &gv_usage_any
 
 /* What a top-level member of a request means to routing. */
 enum gv_field_use {
@@ -36,6 +40,9 @@ enum gv_field_use {
     GV_FIELD_THREAD,    /* may stand for earlier messages, which no engine has kept */
     GV_FIELD_PROMPT,    /* a text or token ids, or a batch of them */
     GV_FIELD_SUFFIX,    /* a text behind the prompt */
+    GV_FIELD_MORE,      /* further input, which costs tokens but has no part in routing */
+    GV_FIELD_PAIRED,    /* the same for items, each of which is computed behind the whole prompt */
+    GV_FIELD_BACKGROUND,
     GV_FIELD_N,
     GV_FIELD_MAX_TOKENS,
     GV_FIELD_SAMPLING, /* an object with "n" and the limit of tokens */

@@ -7,7 +7,7 @@
  */
 #include "api/formats/openai.h"
 
-static const struct gv_api_path paths[] = {{"/generate", POST}, {0}};
+static const struct gv_api_path paths[] = {{"/generate", POST, TEXT(sglang)}, {0}};
 
 static const struct gv_api_field fields[] = {
     {GV_SLICE("text"), GV_FIELD_PROMPT},

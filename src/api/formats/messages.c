@@ -2,7 +2,7 @@
 #include "api/formats/openai.h"
 #include "grapevine/api/usage.h"
 
-static const struct gv_api_path paths[] = {{"/v1/messages", POST}, {0}};
+static const struct gv_api_path paths[] = {{"/v1/messages", POST, TEXT(messages)}, {0}};
 
 static const struct gv_api_field fields[] = {
     {GV_SLICE("messages"), GV_FIELD_MESSAGES},

@@ -12,11 +12,14 @@
 #define UNKNOWN "\"unknown\""
 
 static const struct gv_api_path paths[] = {
-    {"/rerank", POST},    {"/v1/rerank", POST},    {"/v2/rerank", POST},
-    {"/reranking", POST}, {"/v1/reranking", POST}, {0},
+    {"/rerank", POST, PROMPT(sglang)},       {"/v1/rerank", POST, PROMPT(sglang)},
+    {"/v2/rerank", POST, PROMPT(sglang)},    {"/reranking", POST, PROMPT(sglang)},
+    {"/v1/reranking", POST, PROMPT(sglang)}, {0},
 };
 
 static const struct gv_api_field fields[] = {{GV_SLICE("query"), GV_FIELD_PROMPT},
+                                             {GV_SLICE("documents"), GV_FIELD_PAIRED},
+                                             {GV_SLICE("texts"), GV_FIELD_PAIRED},
                                              {.field = GV_FIELD_NONE}};
 
 struct options {

@@ -2,13 +2,15 @@
 #include "api/formats/openai.h"
 #include "grapevine/api/usage.h"
 
-static const struct gv_api_path paths[] = {{"/v1/responses", POST}, {"/responses", POST}, {0}};
+static const struct gv_api_path paths[] = {
+    {"/v1/responses", POST, TEXT(responses)}, {"/responses", POST, TEXT(responses)}, {0}};
 
 static const struct gv_api_field fields[] = {
     {GV_SLICE("input"), GV_FIELD_INPUT},
     {GV_SLICE("stream"), GV_FIELD_STREAM},
     {GV_SLICE("instructions"), GV_FIELD_SYSTEM},
     {GV_SLICE("previous_response_id"), GV_FIELD_PREVIOUS},
+    {GV_SLICE("background"), GV_FIELD_BACKGROUND},
     {GV_SLICE("max_output_tokens"), GV_FIELD_MAX_TOKENS},
     {GV_SLICE("extra_key"), GV_FIELD_EXTRA_KEY},
     {GV_SLICE("reasoning"), GV_FIELD_REASONING},

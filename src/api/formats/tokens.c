@@ -1,12 +1,13 @@
 /* tokens.c - vLLM's generation from token ids, which reinforcement learning uses. */
 #include "api/formats/openai.h"
 
-static const struct gv_api_path paths[] = {{"/inference/v1/generate", POST}, {0}};
+static const struct gv_api_path paths[] = {{"/inference/v1/generate", POST, TEXT(openai)}, {0}};
 
 static const struct gv_api_field fields[] = {
     {GV_SLICE("token_ids"), GV_FIELD_PROMPT},
     {GV_SLICE("sampling_params"), GV_FIELD_SAMPLING},
     {GV_SLICE("stream"), GV_FIELD_STREAM},
+    {GV_SLICE("stream_options"), GV_FIELD_STREAM_OPTIONS},
     {GV_SLICE("features"), GV_FIELD_IMAGES},
     {GV_SLICE("content_parts"), GV_FIELD_VIDEO}, /* any media; a request has one of the two */
     {.field = GV_FIELD_NONE},

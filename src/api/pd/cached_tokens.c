@@ -9,7 +9,7 @@ void gv_cached_tokens_begin(struct gv_cached_tokens *tokens, enum gv_api api,
                             struct gv_slice prefill)
 {
     struct gv_usage usage = {0};
-    gv_usage_feed(&usage, api, prefill);
+    gv_usage_feed(&usage, gv_usage_format_of(api), prefill);
     *tokens = (struct gv_cached_tokens){.api = api,
                                         .prompt = usage.tokens[GV_USAGE_PROMPT],
                                         .cached = usage.tokens[GV_USAGE_CACHED]};

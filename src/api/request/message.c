@@ -11,6 +11,7 @@
 
 /* A chat message. The slices are borrowed from the body, and empty when the member is absent. */
 struct message {
+    struct gv_messages *messages;
     struct gv_buf *text;
     size_t from; /* where the message starts in the canonical prompt */
     struct gv_slice role;
@@ -39,11 +40,28 @@ static enum gv_err append_value(struct gv_buf *text, enum gv_tag tag, struct gv_
     return err == GV_OK ? gv_canonical_append(text, tag, raw) : err;
 }
 
-static enum gv_err append_media(struct gv_buf *text, enum gv_tag tag, struct gv_json_value *value)
+/* The address of a picture is short, but the picture costs as much as one that is in the body. */
+static enum gv_err append_media(struct gv_messages *messages, enum gv_tag tag,
+                                struct gv_json_value *value)
 {
     struct gv_slice raw;
     enum gv_err err = gv_message_value(value, &raw);
-    return err == GV_OK ? gv_canonical_append_media(text, tag, raw) : err;
+    if (err == GV_OK && raw.len > 0 && raw.len < GV_CANONICAL_MEDIA_BYTES) {
+        messages->unwritten.text_bytes += GV_CANONICAL_MEDIA_BYTES - raw.len;
+    }
+    return err == GV_OK ? gv_canonical_append_media(messages->text, tag, raw) : err;
+}
+
+/* Count a value that is no part of the canonical prompt. */
+static enum gv_err count_unwritten(struct gv_messages *messages, struct gv_slice name,
+                                   struct gv_json_value *value)
+{
+    struct gv_slice raw;
+    enum gv_err err = gv_json_raw(value, &raw);
+    if (err == GV_OK) {
+        (void)gv_input_size_add(&messages->unwritten, name, raw);
+    }
+    return err;
 }
 
 /* "image_url": {"url": "..."} */
@@ -84,36 +102,38 @@ static enum gv_err on_part(void *owner, struct gv_json_value *value);
 /* A member of a content part such as {"type": "text", "text": "..."}. The key tells its type. */
 static enum gv_err on_part_member(void *owner, struct gv_slice name, struct gv_json_value *value)
 {
-    struct gv_buf *text = owner;
+    struct gv_messages *messages = owner;
+    struct gv_buf *text = messages->text;
     if (is_left_out(name) || gv_json_kind(value) == GV_JSON_NULL) {
         return GV_OK;
     }
     if (gv_slice_is(name, "image_url") && gv_json_kind(value) == GV_JSON_OBJECT) {
-        return gv_json_members(value, on_image_member, text);
+        return gv_json_members(value, on_image_member, messages);
     }
     if (gv_slice_is(name, "text")) {
         return append_value(text, GV_TAG_TEXT, value);
     }
     if (gv_slice_is(name, "image_url")) {
-        return append_media(text, GV_TAG_IMAGE, value);
+        return append_media(messages, GV_TAG_IMAGE, value);
     }
     if (gv_slice_is(name, "input_audio")) {
-        return append_media(text, GV_TAG_AUDIO, value);
+        return append_media(messages, GV_TAG_AUDIO, value);
     }
     enum gv_err err = gv_canonical_append(text, GV_TAG_PART, name);
     if (err == GV_OK && is_media(name)) {
-        return append_media(text, GV_TAG_VALUE, value);
+        return append_media(messages, GV_TAG_VALUE, value);
     }
     if (err == GV_OK && gv_json_kind(value) == GV_JSON_ARRAY && gv_slice_is(name, "content")) {
-        return gv_json_items(value, on_part, text); /* what a tool has returned */
+        return gv_json_items(value, on_part, messages); /* what a tool has returned */
     }
     return err == GV_OK ? append_value(text, GV_TAG_VALUE, value) : err;
 }
 
 static enum gv_err on_part(void *owner, struct gv_json_value *value)
 {
-    return gv_json_kind(value) == GV_JSON_OBJECT ? gv_json_members(value, on_part_member, owner)
-                                                 : append_value(owner, GV_TAG_TEXT, value);
+    struct gv_messages *messages = owner;
+    return gv_json_kind(value) == GV_JSON_OBJECT ? gv_json_members(value, on_part_member, messages)
+                                                 : append_value(messages->text, GV_TAG_TEXT, value);
 }
 
 /* Insert the role at the start of the message, wherever it is in the body. */
@@ -127,7 +147,7 @@ static enum gv_err on_own_part(void *owner, struct gv_json_value *value)
 {
     struct message *message = owner;
     size_t from = message->text->len;
-    enum gv_err err = on_part(message->text, value);
+    enum gv_err err = on_part(message->messages, value);
     if (message->text->len > from && gv_buf_slice(message->text).data[from] == GV_TAG_TEXT) {
         message->has_text = true;
     }
@@ -175,7 +195,8 @@ static enum gv_err on_message_member(void *owner, struct gv_slice name, struct g
         gv_slice_is(name, "arguments")) {
         return gv_message_value(value, &message->calls);
     }
-    return GV_OK;
+    bool has_images = gv_slice_is(name, "images"); /* Ollama has them beside the content */
+    return has_images ? count_unwritten(message->messages, name, value) : GV_OK;
 }
 
 /* Chat templates place the reasoning of a past answer before its content. */
@@ -205,7 +226,8 @@ static enum gv_err on_message(void *owner, struct gv_json_value *value);
 static enum gv_err on_conversation(struct gv_messages *messages, struct gv_json_value *value)
 {
     messages->batch_size += 1;
-    return messages->batch_size == 1 ? gv_json_items(value, on_message, messages) : GV_OK;
+    return messages->batch_size == 1 ? gv_json_items(value, on_message, messages)
+                                     : count_unwritten(messages, gv_slice_text("messages"), value);
 }
 
 static enum gv_err on_message(void *owner, struct gv_json_value *value)
@@ -218,7 +240,7 @@ static enum gv_err on_message(void *owner, struct gv_json_value *value)
     if (gv_json_kind(value) != GV_JSON_OBJECT) {
         return append_value(text, GV_TAG_TEXT, value);
     }
-    struct message message = {.text = text, .from = text->len};
+    struct message message = {.messages = messages, .text = text, .from = text->len};
     enum gv_err err = gv_json_members(value, on_message_member, &message);
     if (err == GV_OK && !message.role_written) {
         err = write_role(&message);
@@ -285,9 +307,10 @@ static enum gv_err on_system_part(void *owner, struct gv_json_value *value)
 {
     static const char billing[] = "\x0ex-anthropic-billing-header";
     _Static_assert(GV_TAG_TEXT == 0x0e, "the tag in front of the text");
-    struct gv_buf *text = owner;
+    struct gv_messages *messages = owner;
+    struct gv_buf *text = messages->text;
     size_t from = text->len;
-    enum gv_err err = on_part(text, value);
+    enum gv_err err = on_part(messages, value);
     struct gv_slice part = gv_slice_of(gv_buf_slice(text).data + from, text->len - from);
     if (err == GV_OK && gv_slice_starts_with(part, billing)) {
         text->len = from;
@@ -336,7 +359,7 @@ enum gv_err gv_messages_read_system(struct gv_messages *messages, struct gv_json
     enum gv_err err = gv_canonical_append(text, GV_TAG_ROLE, gv_slice_text("system"));
     size_t content_from = text->len;
     if (err == GV_OK) {
-        err = gv_json_kind(value) == GV_JSON_ARRAY ? gv_json_items(value, on_system_part, text)
+        err = gv_json_kind(value) == GV_JSON_ARRAY ? gv_json_items(value, on_system_part, messages)
                                                    : append_value(text, GV_TAG_TEXT, value);
     }
     if (text->len <= content_from + 1) { /* null, "", or no part that counts: there is no message */

@@ -10,6 +10,7 @@
 #define GV_API_MESSAGE_H
 
 #include "api/request/json.h"
+#include "grapevine/api/request_size.h"
 #include "grapevine/base/buf.h"
 
 /* The messages that were written. */
@@ -23,6 +24,7 @@ struct gv_messages {
     bool ends_round;        /* as in struct gv_prompt */
     uint32_t batch_size;    /* conversations, of which only the first is written; 0: the
                                value is one conversation */
+    struct gv_input_size unwritten; /* the other conversations, and media beyond their bytes */
 };
 
 /**

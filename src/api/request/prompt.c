@@ -9,9 +9,11 @@
 #include "api/formats/format.h"
 #include "api/request/canonical.h"
 #include "api/request/json.h"
+#include "api/request/loose_value.h"
 #include "api/request/media.h"
 #include "api/request/message.h"
 #include "api/request/refusal.h"
+#include "api/request/sizing.h"
 #include "grapevine/api/steering.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/escape.h"
@@ -49,6 +51,10 @@ struct reading {
     uint32_t prompt_index;       /* in the batch */
     enum gv_tag prompt_tag;
     size_t leading_bytes; /* of the canonical prompt, before the messages */
+    size_t written_bytes; /* of the canonical prompt: `prompt` with its media */
+    bool is_background;
+    bool is_nested; /* "sampling_params" was found inside "parameters" */
+    struct gv_sizing sizing;
 };
 
 /* Refuse a value by which the router cannot route. `what` is the place of the value. */
@@ -58,45 +64,6 @@ static enum gv_err refuse(struct reading *reading, const char *what, enum gv_jso
     gv_refusal_value(reading->reader->detail, what, kind, raw, wanted);
     reading->problem = GV_PROBLEM_BAD_FIELD;
     return GV_EINVAL;
-}
-
-/* Engines take a number or a word for a boolean, too. Other values are theirs to refuse. */
-static enum gv_err read_flag(struct gv_json_value *value, bool *flag)
-{
-    static const char *const yes[] = {"true", "1", "1.0", "t", "yes", "y", "on"};
-    if (gv_json_kind(value) == GV_JSON_BOOL) {
-        return gv_json_bool(value, flag);
-    }
-    struct gv_slice raw;
-    enum gv_err err = gv_message_value(value, &raw);
-    *flag = false;
-    for (size_t i = 0; i < sizeof yes / sizeof yes[0] && err == GV_OK; i++) {
-        *flag = *flag || gv_slice_equal_nocase(raw, gv_slice_text(yes[i]));
-    }
-    return err;
-}
-
-/* Read a count. Engines also take 3.0 and "3". Other values give 0; the engine reports the error.
- */
-static enum gv_err read_count(struct gv_json_value *value, uint32_t *count)
-{
-    struct gv_slice raw;
-    uint64_t number = 0;
-    enum gv_err err = gv_message_value(value, &raw);
-    *count = 0;
-    if (err != GV_OK || raw.len == 0) {
-        return err;
-    }
-    const uint8_t *point = memchr(raw.data, '.', raw.len);
-    size_t len = point == NULL ? raw.len : (size_t)(point - raw.data);
-    size_t zeros = len < raw.len ? len + 1 : len;
-    while (zeros < raw.len && raw.data[zeros] == '0') {
-        zeros += 1;
-    }
-    if (zeros == raw.len && gv_slice_to_u64(gv_slice_of(raw.data, len), &number)) {
-        *count = number > UINT32_MAX ? UINT32_MAX : (uint32_t)number;
-    }
-    return GV_OK;
 }
 
 static enum gv_tag tag_of(enum gv_json_kind kind)
@@ -117,6 +84,7 @@ static enum gv_err on_prompt(void *owner, struct gv_json_value *value)
     }
     uint32_t index = reading->item_count++;
     size_t bytes = gv_canonical_bytes(tag_of(kind), raw);
+    gv_sizing_add_prompt(&reading->sizing, kind, raw, bytes);
     if (reading->prompt.data == NULL || bytes > reading->prompt_bytes) {
         reading->prompt = raw;
         reading->prompt_bytes = bytes;
@@ -133,6 +101,9 @@ static enum gv_err read_prompt(struct reading *reading, struct gv_json_value *va
     enum gv_json_kind kind = gv_json_kind(value);
     if (kind == GV_JSON_NULL) {
         return GV_OK; /* clients send "text": null together with "input_ids" */
+    }
+    if (reading->item_count == 0 && reading->prompt.len > 0) { /* the engine may take either */
+        reading->sizing.prompts.text_bytes += reading->prompt.len;
     }
     reading->prompt = gv_slice_of(NULL, 0);
     reading->item_count = 0;
@@ -154,39 +125,39 @@ static enum gv_err read_logprobs(struct reading *reading, struct gv_json_value *
     return err;
 }
 
-static enum gv_err on_any_flag(void *owner, struct gv_json_value *value)
+static enum gv_err read_max_tokens(struct reading *reading, struct gv_json_value *value)
 {
-    bool flag = false;
-    enum gv_err err = read_flag(value, &flag);
-    *(bool *)owner |= flag;
+    enum gv_err err = gv_loose_count(value, &reading->max_tokens);
+    gv_sizing_note(&reading->sizing.max_tokens, reading->max_tokens);
     return err;
 }
 
-/* A flag, or one for each prompt of a batch. */
-static enum gv_err read_flags(struct gv_json_value *value, bool *is_any)
+static enum gv_err read_samples(struct reading *reading, struct gv_json_value *value, uint32_t *n)
 {
-    *is_any = false;
-    return gv_json_kind(value) == GV_JSON_ARRAY ? gv_json_items(value, on_any_flag, is_any)
-                                                : read_flag(value, is_any);
+    enum gv_err err = gv_loose_count(value, n);
+    reading->several_answers |= *n > 1;
+    gv_sizing_note(&reading->sizing.sample_count, *n);
+    return err;
 }
 
 static enum gv_err on_sampling_member(void *owner, struct gv_slice name,
                                       struct gv_json_value *value)
 {
     struct reading *reading = owner;
-    if (gv_slice_is(name, "max_new_tokens") || gv_slice_is(name, "max_tokens")) {
-        return read_count(value, &reading->max_tokens);
+    uint32_t n;
+    if (gv_slice_is(name, "max_new_tokens") || gv_slice_is(name, "max_tokens") ||
+        gv_slice_is(name, "num_predict")) {
+        return read_max_tokens(reading, value);
+    }
+    if (gv_slice_is(name, "sampling_params") && reading->spec->is_opaque && !reading->is_nested &&
+        gv_json_kind(value) == GV_JSON_OBJECT) {
+        reading->is_nested = true; /* only once, or a body could choose the depth of the stack */
+        return gv_json_members(value, on_sampling_member, reading);
     }
     if (gv_slice_is(name, "prompt_logprobs")) {
         reading->extras.prompt_logprobs = gv_json_kind(value) != GV_JSON_NULL;
     }
-    if (gv_slice_is(name, "n")) {
-        uint32_t n;
-        enum gv_err err = read_count(value, &n);
-        reading->several_answers |= n > 1;
-        return err;
-    }
-    return GV_OK;
+    return gv_slice_is(name, "n") ? read_samples(reading, value, &n) : GV_OK;
 }
 
 /* "sampling_params" is an object, or a list with one for each prompt of a batch. */
@@ -218,7 +189,7 @@ static enum gv_err on_stream_option(void *owner, struct gv_slice name, struct gv
         return GV_OK;
     }
     bool is_bool = gv_json_kind(value) == GV_JSON_BOOL;
-    enum gv_err err = read_flag(value, &is_asked);
+    enum gv_err err = gv_loose_flag(value, &is_asked);
     *wish = !is_asked ? GV_WISH_OTHER : is_bool ? GV_WISH_USAGE : GV_WISH_LOOSE_USAGE;
     return err;
 }
@@ -301,14 +272,13 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
     enum gv_field_use field = field_of(reading->spec->fields, name);
     field = field == GV_FIELD_NONE ? field_of(common_fields, name) : field;
     reading->may_steer = reading->may_steer || gv_steering_concerns(name);
-    enum gv_err err;
     switch ((int)field) {
     case GV_FIELD_NONE:
         return GV_OK;
     case GV_FIELD_MODEL:
         return read_model(reading, value);
     case GV_FIELD_STREAM:
-        return read_flag(value, &reading->stream);
+        return gv_loose_flag(value, &reading->stream);
     case GV_FIELD_STREAM_OPTIONS:
         return read_stream_options(value, &reading->usage_wish);
     case GV_FIELD_MESSAGES:
@@ -331,27 +301,30 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
         return gv_json_kind(value) == GV_JSON_ARRAY ? gv_json_items(value, on_sampling, reading)
                                                     : on_sampling(reading, value);
     case GV_FIELD_N:
-        err = read_count(value, &reading->n);
-        reading->several_answers |= reading->n > 1;
-        return err;
+        return read_samples(reading, value, &reading->n);
+    case GV_FIELD_MORE:
+    case GV_FIELD_PAIRED:
+        return gv_sizing_read(&reading->sizing, name, value, field == GV_FIELD_PAIRED);
+    case GV_FIELD_BACKGROUND:
+        return gv_loose_flag(value, &reading->is_background);
     case GV_FIELD_ROUTER:
         reading->has_router_fields = true;
         return GV_OK;
     case GV_FIELD_ECHO:
-        return read_flag(value, &reading->extras.echo);
+        return gv_loose_flag(value, &reading->extras.echo);
     case GV_FIELD_PROMPT_LOGPROBS:
         reading->extras.prompt_logprobs = gv_json_kind(value) != GV_JSON_NULL;
         return GV_OK;
     case GV_FIELD_BEAMS:
-        return read_flag(value, &reading->extras.beams);
+        return gv_loose_flag(value, &reading->extras.beams);
     case GV_FIELD_ROUTED_EXPERTS:
-        return read_flag(value, &reading->extras.routed_experts);
+        return gv_loose_flag(value, &reading->extras.routed_experts);
     case GV_FIELD_INDEXER_TOPK:
-        return read_flag(value, &reading->extras.indexer_topk);
+        return gv_loose_flag(value, &reading->extras.indexer_topk);
     case GV_FIELD_HIDDEN_STATES:
-        return read_flags(value, &reading->extras.hidden_states);
+        return gv_loose_flags(value, &reading->extras.hidden_states);
     case GV_FIELD_MAX_TOKENS:
-        return read_count(value, &reading->max_tokens);
+        return read_max_tokens(reading, value);
     default:
         return gv_message_value(value, &reading->raw[field]);
     }
@@ -405,10 +378,21 @@ static enum gv_err write_prompt(struct reading *reading)
         struct gv_slice all = reading->raw[GV_FIELD_IMAGES + kind];
         media[kind] =
             reading->item_count > 0 ? gv_media_of_prompt(all, reading->prompt_index) : all;
+        gv_sizing_add_media(&reading->sizing, all);
     }
     struct gv_buf *text = reading->messages.text;
     struct gv_slice suffix = reading->raw[GV_FIELD_SUFFIX];
+    size_t from = text->len;
     enum gv_err err = gv_media_append_prompt(text, reading->prompt_tag, reading->prompt, media);
+    reading->written_bytes = text->len - from;
+    if (reading->item_count == 0 && reading->prompt.len > 0) {
+        /* What was written saves a second pass over the text, unless it includes media. */
+        size_t bytes = reading->written_bytes <= reading->prompt.len ? reading->written_bytes
+                                                                     : reading->prompt.len + 1;
+        gv_sizing_add_prompt(&reading->sizing,
+                             reading->prompt_tag == GV_TAG_PROMPT ? GV_JSON_STRING : GV_JSON_ARRAY,
+                             reading->prompt, bytes);
+    }
     return err == GV_OK && suffix.len > 0 ? gv_canonical_append(text, GV_TAG_TEXT, suffix) : err;
 }
 
@@ -521,6 +505,8 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .several_answers = reading->several_answers,
         .has_router_fields = reading->has_router_fields,
         .may_steer = reading->may_steer,
+        .is_background = reading->is_background,
+        .size = gv_sizing_total(&reading->sizing, &reading->messages, reading->written_bytes),
         .usage_wish = reading->usage_wish,
         .extras = reading->extras,
         .batch_size = batch_size_of(reading),

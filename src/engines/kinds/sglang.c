@@ -305,6 +305,7 @@ const struct gv_engine gv_engine_sglang = {
     .name = "sglang",
     /* Its --stream-response-default-include-usage cannot be told from an answer. */
     .takes_stream_options = true,
+    .takes_response_id = true,
     .owned_by = {"sglang"}, /* NVIDIA's builds say "nvidia", and /server_info identifies them */
     .metric_prefix = "sglang:",
     .read_metrics = read_metrics,

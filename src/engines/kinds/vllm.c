@@ -276,6 +276,7 @@ static const struct gv_engine_question questions[] = {
 const struct gv_engine gv_engine_vllm = {
     .name = "vllm",
     .takes_stream_options = true,
+    .takes_response_id = true,
     .ties_usage_options = true,
     .owned_by = {"vllm"},
     .metric_prefix = "vllm:",

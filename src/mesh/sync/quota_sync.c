@@ -6,8 +6,9 @@
  * often as loads are, is forgotten with its node, and costs nothing where no tenant has a limit.
  *
  * The report of an account (allowance.h) has the subject "tenant:#ID", with the id in hexadecimal.
- * The bytes are what was spent, and the count is the claim. Nodes up to 0.2.0 take it for the
- * demand of a tenant without a limit, since no name has a '#'.
+ * The bytes are what was spent, the count is the claim, and the bytes of KV memory are the risk,
+ * which 0.3.0 ignores. Nodes up to 0.2.0 take it for the demand of a tenant without a limit, since
+ * no name has a '#'.
  */
 #include "grapevine/base/metric.h"
 #include "grapevine/routing/allowance.h"
@@ -57,7 +58,8 @@ static void hear_report(struct gv_mesh *mesh, const char *node, const char *id,
                         const struct gv_gossip_load *load)
 {
     struct gv_allowance *allowance = mesh->options.allowance;
-    struct gv_allowance_report report = {strtoull(id, NULL, 16), load->bytes, load->count};
+    struct gv_allowance_report report = {strtoull(id, NULL, 16), load->bytes, load->count,
+                                         load->kv_bytes};
     uint64_t number = gv_siphash(mesh->quota_sync.demands.secret, gv_slice_text(node));
     if (allowance != NULL &&
         gv_allowance_hear(allowance, number, &report, gv_clock_us() / 1000) != GV_OK) {
@@ -70,8 +72,10 @@ static void tell_report(void *owner, const struct gv_allowance_report *report)
     struct gv_mesh *mesh = owner;
     char subject[SUBJECT_ROOM];
     (void)snprintf(subject, sizeof subject, SUBJECT "#%" PRIx64, report->id);
-    struct gv_gossip_load record = {
-        .worker = gv_slice_text(subject), .bytes = report->spent, .count = report->claim};
+    struct gv_gossip_load record = {.worker = gv_slice_text(subject),
+                                    .bytes = report->spent,
+                                    .count = report->claim,
+                                    .kv_bytes = report->risk};
     gv_gossip_set_load(mesh->gossip, &record, gv_mesh_now());
 }
 

@@ -346,7 +346,9 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
     const struct gv_access_delays *delays = &record->delays;
     enum gv_log_level level = record->is_routine ? GV_LOG_DEBUG : GV_LOG_INFO;
     char client[GV_ADDR_TEXT_BYTES] = "";
-    count(access, record);
+    if (!record->is_late_bill) {
+        count(access, record);
+    }
     observe_delays(access, delays);
     bool has_failed =
         record->status >= 400 || record->retry_count > 0 || record->outcome != GV_OUTCOME_OK;
@@ -402,7 +404,8 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
         {.key = NULL},
     };
     /* Event access (debug or info): A request has ended. Successful readiness probes have the level
-     * debug. --access-log and --access-log-sample say where the lines go, and how many. */
+     * debug. A tenant's response in the background has a second line, with its tokens, when it
+     * ends. --access-log and --access-log-sample say where the lines go, and how many. */
     gv_access_output_write(level, fields);
 }
 

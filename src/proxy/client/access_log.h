@@ -107,7 +107,8 @@ struct gv_access_record {
     const char *api_key; /* its name or digest; "" or NULL none */
     struct gv_addr client;
     enum gv_access_protocol protocol;
-    bool is_routine; /* a successful readiness probe: logged at debug level only */
+    bool is_late_bill; /* no request, but the tokens of an earlier one; see background.h */
+    bool is_routine;   /* a successful readiness probe: logged at debug level only */
 };
 
 /** The outcome of a request whose client has got a whole response with this verdict. */

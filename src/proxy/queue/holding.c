@@ -35,7 +35,7 @@ static void identify(struct gv_request *request)
                                              : gv_sender_named_tenant(config, &client->head);
     holding->queued.sender =
         gv_sender_of(config, holding->tenant, gv_sender_asked_class(config, &client->head));
-    holding->computes_nothing = gv_api_computes_nothing(client->head.path);
+    holding->computes_nothing = !gv_route_needs_slot(request->route);
     holding->queued.on_first = on_first;
     /* Counting the tokens of a prompt must not use up the place of that prompt. */
     holding->queued.fingerprint =

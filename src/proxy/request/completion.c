@@ -6,10 +6,11 @@
 #include "grapevine/proxy/recent.h"
 #include "grapevine/proxy/sender.h"
 #include "grapevine/proxy/tally.h"
+#include "proxy/request/background.h"
+#include "proxy/request/billing.h"
 #include "proxy/request/gate.h"
 #include "proxy/request/metering.h"
 #include "proxy/request/naming.h"
-#include "proxy/request/prompt_estimate.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
 
@@ -68,61 +69,6 @@ static void learn(struct gv_request *request, const struct gv_leg *leg,
                GV_STR("advice", "its cache was emptied, or it restarted unseen; what it held is "
                                 "forgotten"));
     }
-}
-
-/* ---- the bill ---- */
-
-/* An answer that is not streamed shows nothing before its end, so only the time tells of it. */
-static uint64_t unseen_tokens(const struct gv_request *request, const struct gv_leg *leg)
-{
-    if (request->plan.stream || gv_api_get(request->client->api)->stream == NULL ||
-        leg->endpoint == NULL || leg->upstream.sent_us == 0) {
-        return 0;
-    }
-    struct gv_service_time speed =
-        gv_load_belief(request->proxy->shared->load, leg->worker).service;
-    double ms = (double)(gv_clock_us() - leg->upstream.sent_us) / 1e3 -
-                (double)request->plan.text_bytes / speed.prefill_bytes_per_ms;
-    uint64_t tokens = ms > 0 && speed.token_ms > 0 ? (uint64_t)(ms / speed.token_ms) : 0;
-    uint32_t most = request->plan.max_tokens;
-    return most > 0 && tokens > most ? most : tokens;
-}
-
-/* A status of 200 alone proves nothing: a keep-alive sends it, and an error may follow it. */
-static bool is_served(const struct gv_request *request, const struct gv_leg *leg,
-                      enum gv_outcome outcome)
-{
-    const struct gv_leg *first = &request->legs[0];
-    if (request->client->head.method != GV_METHOD_POST) {
-        return false; /* a stored response repeats its counts */
-    }
-    if (request->relay.started && request->relay.status != 200) {
-        return false;
-    }
-    bool is_at_work =
-        first->endpoint != NULL && first->upstream.sent_us > 0 && first->cause == GV_CAUSE_NONE;
-    bool has_output = leg->reader.has_output || request->continuation.resumption != NULL;
-    return outcome == GV_OUTCOME_OK || (request->relay.started && has_output) ||
-           (outcome == GV_OUTCOME_CLIENT_GONE && is_at_work);
-}
-
-static struct gv_spent spent_of(const struct gv_request *request, const struct gv_leg *leg,
-                                enum gv_outcome outcome)
-{
-    if (!is_served(request, leg, outcome)) {
-        return (struct gv_spent){.prompt_tokens = 0};
-    }
-    const struct gv_usage *usage = &request->usage;
-    struct gv_spending spending = {
-        .api = request->client->api,
-        .prompt_estimate = usage->found[GV_USAGE_PROMPT] ? 0 : gv_prompt_estimate(request),
-        .unseen_tokens = usage->found[GV_USAGE_OUTPUT] ? 0 : unseen_tokens(request, leg),
-        .is_whole = outcome == GV_OUTCOME_OK,
-        .is_stream = request->plan.stream,
-        .is_continued = request->continuation.count > 0,
-        .knows_prompt = request->continuation.knows_prompt,
-    };
-    return gv_spent_of(usage, &spending);
 }
 
 /* ---- the access log ---- */
@@ -236,7 +182,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
             prompt_leg->endpoint != NULL ? gv_completion_predicted(request, prompt_leg) : 0,
         .has_cached = usage->found[GV_USAGE_CACHED],
         .cached_tokens = usage->tokens[GV_USAGE_CACHED],
-        .spent = spent_of(request, leg, outcome),
+        .spent = gv_billing_close(request, leg, outcome),
         .model = request->reading.problem == GV_PROBLEM_NONE ? gv_metering_model(request)
                                                              : gv_slice_of(NULL, 0),
         .delays = delays_of(request),
@@ -255,6 +201,9 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .protocol = gv_client_protocol(client),
     };
     add_names(&record, request->naming);
+    if (gv_background_follow(request, leg, &record)) {
+        record.spent = (struct gv_spent){.prompt_tokens = 0};
+    }
     gv_access_write(&request->proxy->access, &record);
     gv_leg_metrics_count_times(request, leg, &record);
     tally(request, &record);

@@ -65,7 +65,7 @@ static enum gv_err append_forwarded(const struct gv_request *request,
     bool has_own_key = gv_worker_key(worker)[0] != '\0';
     bool hides_key = gv_request_head_hides_key(request->client);
     /* The router has to read the answer, or may have begun it. */
-    bool needs_plain_answer = request->usage_asking.has_begun ||
+    bool needs_plain_answer = request->usage_asking.has_begun || request->holding.tenant.len > 0 ||
                               request->client->asks_description || gv_keep_alive_is_on(request) ||
                               request->continuation.resumption != NULL;
     bool is_unpacked = request->client->coding != GV_CODING_IDENTITY;

@@ -55,6 +55,7 @@ struct gv_request *gv_request_new(struct gv_client *client, gv_request_fn on_wak
     gv_list_init(&request->link);
     request->client = client;
     request->proxy = proxy;
+    request->route = gv_route_of(client->head.method, client->head.path);
     request->wait.on_wake = on_wake;
     request->body = client->body; /* moved */
     gv_buf_init(&client->body, GV_MEM_BUFFER, request->body.max_bytes);
@@ -117,6 +118,7 @@ static void keep_or_free(struct gv_proxy *proxy, struct gv_request *request)
 {
     gv_mem_free(GV_MEM_REQUEST, request->failures.excluded);
     gv_mem_free(GV_MEM_REQUEST, request->detail);
+    gv_mem_free(GV_MEM_REQUEST, request->background_id);
     size_t room = 0;
     for (uint32_t i = 0; i < request->leg_room; i++) {
         room += request->legs[i].head.room;

@@ -9,12 +9,12 @@
 #include <inttypes.h>
 #include <string.h>
 
-/* Where no prompt is known, the size of the body stands for it. */
-static uint64_t estimate_prompt(const struct gv_request *request)
+struct gv_slice gv_metering_tenant(const struct gv_request *request)
 {
-    return request->plan.text_bytes > 0
-               ? gv_prompt_estimate(request)
-               : (uint64_t)((double)request->body.len / GV_LOAD_BYTES_PER_TOKEN);
+    const struct gv_client *client = request->client;
+    return client->tenant != NULL
+               ? gv_slice_text(client->tenant->name)
+               : gv_sender_named_tenant(request->proxy->shared->config, &client->head);
 }
 
 /* A request that any worker may serve has the model of its key, "pool::model". */
@@ -42,10 +42,10 @@ static void explain(struct gv_request *request)
     bool is_tokens = part->limit.counts_tokens;
     request->client->retry_after_s = (uint32_t)((charge->wait_ms + 999) / 1000);
     double needed = is_tokens ? (double)charge->prompt_tokens + part->held : 1;
-    /* allowance.h has the two rules that refuse a request which would fit. */
+    /* allowance.h has the rules that refuse a request which would fit. */
     const char *kept = needed <= part->left
-                           ? "; what is left is kept for a larger request that was refused, or for "
-                             "other nodes"
+                           ? "; what is left is kept for a larger request that was refused, for "
+                             "other nodes, or for answers under way that may still grow"
                            : "";
     gv_request_set_detail(
         request,
@@ -62,10 +62,12 @@ enum gv_problem gv_metering_ask(struct gv_request *request)
     }
     const struct gv_tenant *tenant = request->client->tenant;
     bool has_quota = tenant != NULL && tenant->quota != GV_QUOTA_NONE;
-    struct gv_slice name = tenant != NULL
-                               ? gv_slice_text(tenant->name)
-                               : gv_sender_named_tenant(shared->config, &request->client->head);
-    struct gv_charge charge = {.max_tokens = request->prompt.max_tokens};
+    struct gv_slice name = gv_metering_tenant(request);
+    const struct gv_request_size *size = &request->prompt.size;
+    struct gv_charge charge = {
+        .max_tokens = size->max_tokens,
+        .answer_count = gv_route_generates(request->route) ? size->answer_count : 0,
+        .has_history = request->prompt.previous.len > 0 && gv_route_needs_slot(request->route)};
     gv_limit_rules_find(shared->config, name, gv_metering_model(request), has_quota, &charge);
     if (request->charge != NULL && has_same_accounts(request->charge, &charge)) {
         return GV_PROBLEM_NONE;
@@ -78,7 +80,7 @@ enum gv_problem gv_metering_ask(struct gv_request *request)
     if (charge.count == 0) {
         return GV_PROBLEM_NONE;
     }
-    charge.prompt_tokens = estimate_prompt(request);
+    charge.prompt_tokens = gv_prompt_estimate(request);
     request->charge = gv_mem_new(GV_MEM_REQUEST, sizeof charge);
     if (request->charge == NULL) {
         return GV_PROBLEM_OVERLOADED;

@@ -12,6 +12,9 @@
  * changed. */
 enum gv_problem gv_metering_ask(struct gv_request *request);
 
+/** The tenant of the request's key, or else of a trusted header; empty: none. Borrowed. */
+struct gv_slice gv_metering_tenant(const struct gv_request *request);
+
 /** The model that a request is charged to, in limits and in the log. Borrowed from its plan. */
 struct gv_slice gv_metering_model(const struct gv_request *request);
 

@@ -3,6 +3,7 @@
 
 #include "grapevine/api/billing_line.h"
 #include "grapevine/api/effort.h"
+#include "grapevine/api/isolation.h"
 #include "grapevine/api/pair.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/charset.h"
@@ -12,6 +13,7 @@
 #include "proxy/pd/handover.h"
 #include "proxy/request/gate.h"
 #include "proxy/request/legs.h"
+#include "proxy/request/metering.h"
 #include "proxy/request/naming.h"
 #include "proxy/request/request_body.h"
 #include "proxy/request/unpacking.h"
@@ -26,6 +28,7 @@ struct reading {
     enum gv_api api;
     enum gv_steering steering;
     bool removes_billing_line;
+    uint64_t salt_owner; /* see salt_owner_of() */
     struct gv_buf *body;
     struct gv_buf *pair_members; /* see struct gv_handover; NULL: leave them in the body */
     struct gv_prompt *prompt;
@@ -63,6 +66,9 @@ static enum gv_problem read_body(const struct reading *reading)
     enum gv_problem problem = GV_PROBLEM_OVERLOADED;
     reading->detail[0] = '\0';
     enum gv_err err = gv_charset_to_utf8(reading->body);
+    if (err == GV_OK && reading->salt_owner != 0) {
+        err = gv_isolation_add_salt(reading->body, reading->salt_owner);
+    }
     if (err != GV_OK) {
         return problem_of(err, problem);
     }
@@ -111,6 +117,15 @@ static uint64_t session_of(const struct gv_request *request, const struct gv_reg
     return view->names != NULL ? gv_naming_session(gv_legs_routing_key(request)) : 0;
 }
 
+/* The tenant whose cache salt the request gets; 0: none. The salt is added before the prompt is
+ * read, so that the tries keep tenants apart as the engines do. */
+static uint64_t salt_owner_of(const struct gv_request *request)
+{
+    bool is_salted =
+        request->proxy->shared->config->tenant_cache_salt && gv_route_needs_slot(request->route);
+    return is_salted ? gv_isolation_owner(gv_metering_tenant(request)) : 0;
+}
+
 /* ---- the end; on the loop ---- */
 
 /* The plan is made, or `problem` and `detail` say why not. */
@@ -146,6 +161,7 @@ struct gv_planning {
     enum gv_api api;
     enum gv_steering steering;
     bool removes_billing_line;
+    uint64_t salt_owner; /* see salt_owner_of() */
     enum gv_problem problem;
     struct gv_prompt prompt;
     struct gv_plan plan;
@@ -173,6 +189,7 @@ static void run(void *owner)
                               .api = planning->api,
                               .steering = planning->steering,
                               .removes_billing_line = planning->removes_billing_line,
+                              .salt_owner = planning->salt_owner,
                               .body = &planning->body,
                               .pair_members = planning->is_early ? NULL : &planning->pair_members,
                               .prompt = &planning->prompt,
@@ -231,6 +248,7 @@ static bool start_elsewhere(struct gv_request *request, gv_request_fn on_read)
     planning->api = request->client->api;
     planning->steering = request->client->steering;
     planning->removes_billing_line = gv_billing_line_concerns(request->client->head.path);
+    planning->salt_owner = salt_owner_of(request);
     planning->body = request->body;
     gv_buf_init(&planning->pair_members, GV_MEM_BUFFER, SIZE_MAX / 2);
     planning->view = gv_registry_acquire(proxy->shared->registry);
@@ -318,6 +336,7 @@ static void read_here(struct gv_request *request)
         .api = request->client->api,
         .steering = request->client->steering,
         .removes_billing_line = gv_billing_line_concerns(request->client->head.path),
+        .salt_owner = salt_owner_of(request),
         .body = &request->body,
         .pair_members = request->reading.early_shared == NULL ? &members : NULL,
         .prompt = &request->prompt,

@@ -22,7 +22,24 @@ static double bytes_per_token(const struct gv_request *request)
     return GV_LOAD_BYTES_PER_TOKEN;
 }
 
+/* A file is sent on while it arrives, so the node may hold only a part of it. */
+static uint64_t upload_tokens(const struct gv_request *request)
+{
+    const struct gv_upload *upload = &request->upload;
+    uint64_t bytes =
+        upload->body_bytes > upload->arrived_bytes ? upload->body_bytes : upload->arrived_bytes;
+    return (bytes + GV_UPLOAD_BYTES_PER_TOKEN - 1) / GV_UPLOAD_BYTES_PER_TOKEN;
+}
+
 uint64_t gv_prompt_estimate(const struct gv_request *request)
 {
-    return (uint64_t)ceil((double)request->plan.text_bytes / bytes_per_token(request));
+    const struct gv_request_size *size = &request->prompt.size;
+    if (request->route->work == GV_WORK_NONE) {
+        return 0;
+    }
+    if (size->answer_count == 0) {
+        return request->route->work == GV_WORK_UNKNOWN ? 0 : upload_tokens(request);
+    }
+    return size->input.tokens +
+           (uint64_t)ceil((double)size->input.text_bytes / bytes_per_token(request));
 }

@@ -7,7 +7,7 @@
 
 #include "proxy/request/request_internal.h"
 
-/** From the bytes of the client's prompt. Valid once there is a plan, also before placement. */
+/** From the size of all its prompts. Valid once there is a plan, also before placement. */
 uint64_t gv_prompt_estimate(const struct gv_request *request);
 
 #endif

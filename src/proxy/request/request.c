@@ -84,6 +84,9 @@ static void on_read(struct gv_request *request)
         return;
     }
     enum gv_problem problem = request->reading.problem;
+    if (problem == GV_PROBLEM_NONE && gv_stored_response_is_foreign(request)) {
+        problem = GV_PROBLEM_NOT_STORED;
+    }
     problem = problem == GV_PROBLEM_NONE ? gv_metering_ask(request) : problem;
     if (problem != GV_PROBLEM_NONE) {
         refuse(request, problem);

@@ -57,10 +57,11 @@ struct gv_leg {
 
 /* A body that is sent while it arrives, see upload.h. All zero: it arrived before. */
 struct gv_upload {
-    bool is_open;        /* more of it will arrive */
-    bool is_chunked;     /* its length is unknown */
-    bool is_partial;     /* its beginning was sent and dropped: it cannot be sent again */
-    uint64_t body_bytes; /* announced, unless chunked */
+    bool is_open;           /* more of it will arrive */
+    bool is_chunked;        /* its length is unknown */
+    bool is_partial;        /* its beginning was sent and dropped: it cannot be sent again */
+    uint64_t body_bytes;    /* announced, unless chunked */
+    uint64_t arrived_bytes; /* so far; this alone is also set for a body that arrived before */
 };
 
 typedef void (*gv_request_fn)(struct gv_request *request);
@@ -105,6 +106,7 @@ struct gv_failures {
 struct gv_attempt_ids {
     char attempt[GV_REQUEST_ID_BYTES + 24]; /* x-request-id */
     char rid[48];                           /* raw JSON: the field "rid"; "": none was made */
+    bool has_response_id; /* the body has one for all attempts; see stored_response.h */
 };
 
 /* See usage_asking.h. */
@@ -126,6 +128,7 @@ struct gv_request {
     struct gv_proxy *proxy;   /* borrowed */
     struct gv_list link;      /* in proxy->waiting, or in proxy->ended at the end */
     /* read */
+    const struct gv_api_path *route; /* static: what an engine computes for it */
     struct gv_buf body; /* owned: as the client sent it, or as another worker gets it to continue
                            the answer; empty when no attempt can follow */
     struct gv_upload upload;
@@ -151,6 +154,7 @@ struct gv_request {
     /* finish */
     struct gv_usage usage; /* token counts that the engine reported */
     struct gv_usage_asking usage_asking;
+    char *background_id; /* owned: of a response that goes on without it; NULL: there is none */
     struct gv_request_times times;
     struct gv_trace *trace;  /* owned; NULL: the request is not traced */
     enum gv_problem problem; /* the error that the client got; NONE: none */

@@ -1,18 +1,30 @@
 /* stored_response.c - see stored_response.h. */
 #include "proxy/request/stored_response.h"
 
+#include "grapevine/api/isolation.h"
 #include "grapevine/api/stored.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/engines/engine.h"
+#include "grapevine/http/escape.h"
 #include "proxy/request/abort.h"
+#include "proxy/request/metering.h"
+#include "proxy/request/request_body.h"
 #include <stdio.h>
 
-/* The key of the fingerprint is none of a trie, so no prompt has the same one. */
-static uint64_t fingerprint_of(const struct gv_proxy_shared *shared, struct gv_slice id)
+/* The key of the fingerprints is none of a trie, so no prompt has the same ones. */
+static struct gv_stored_chain chain_of(const struct gv_proxy_shared *shared, struct gv_slice id,
+                                       struct gv_slice tenant)
 {
-    uint64_t fingerprint = 0;
-    (void)gv_fingerprint_chain(shared->secret, "stored response", id, GV_STORED_ID_BYTES_MAX,
-                               &fingerprint, 1);
-    return fingerprint;
+    static const char key[] = "stored response";
+    struct gv_stored_chain chain = {.count = 1};
+    uint64_t *blocks = chain.fingerprints;
+    (void)gv_fingerprint_chain(shared->secret, key, id, GV_STORED_ID_BYTES_MAX, blocks, 1);
+    if (tenant.len > 0 && !gv_isolation_is_own_id(id)) {
+        blocks[1] = gv_fingerprint_extend(shared->secret, key, blocks[0], gv_slice_text("owned"));
+        blocks[2] = gv_fingerprint_extend(shared->secret, key, blocks[1], tenant);
+        chain.count = 3;
+    }
+    return chain;
 }
 
 /* ---- in the tries ---- */
@@ -25,14 +37,15 @@ static bool key_of(const struct gv_worker *worker, char key[GV_KEY_MAX])
 }
 
 /* Returns the stamp of the operation; 0: there is none. */
-static uint32_t record(struct gv_proxy *proxy, const struct gv_worker *worker, struct gv_slice id)
+static uint32_t record(struct gv_proxy *proxy, const struct gv_worker *worker,
+                       const struct gv_stored_chain *chain)
 {
     const struct gv_proxy_shared *shared = proxy->shared;
-    uint64_t fingerprint = fingerprint_of(shared, id);
     char key[GV_KEY_MAX];
     struct gv_operation operation;
-    if (key_of(worker, key) && gv_tries_record(shared->tries, key, &fingerprint, 1, worker->index,
-                                               gv_clock_wall_ms(), &operation)) {
+    if (key_of(worker, key) &&
+        gv_tries_record(shared->tries, key, chain->fingerprints, chain->count, worker->index,
+                        gv_clock_wall_ms(), &operation)) {
         shared->events->publish(shared->owner, &operation);
         return operation.stamp;
     }
@@ -44,12 +57,12 @@ static void withdraw(struct gv_proxy *proxy, const struct gv_stored_record *stor
     const struct gv_proxy_shared *shared = proxy->shared;
     const struct gv_worker *worker = gv_registry_find_index(gv_proxy_view(proxy), stored->worker);
     const struct gv_tries_given given = {
-        .worker = stored->worker, .upto = 1, .stamp = stored->stamp};
+        .worker = stored->worker, .upto = stored->chain.count, .stamp = stored->stamp};
     char key[GV_KEY_MAX];
     struct gv_operation operation;
     if (worker != NULL && key_of(worker, key) &&
-        gv_tries_withdraw(shared->tries, key, &stored->fingerprint, &given, gv_clock_wall_ms(),
-                          &operation)) {
+        gv_tries_withdraw(shared->tries, key, stored->chain.fingerprints, &given,
+                          gv_clock_wall_ms(), &operation)) {
         shared->events->publish(shared->owner, &operation);
     }
 }
@@ -61,13 +74,20 @@ static bool has_same_trie(const struct gv_worker *a, const struct gv_worker *b)
     return a->pool == b->pool && strcmp(first, second) == 0;
 }
 
+/* What the tries have of a chain. */
+struct finding {
+    const struct gv_worker *holder; /* NULL: none, or several */
+    uint32_t depth;                 /* the most blocks that any worker has */
+};
+
 /* Search the trie of view->workers[from] for all workers that have the same. `indexes` and `depths`
  * have room for all of the view. */
-static const struct gv_worker *search_trie(const struct gv_proxy_shared *shared,
-                                           const struct gv_registry_view *view, uint32_t from,
-                                           uint64_t fingerprint, uint32_t *indexes,
-                                           uint32_t *depths)
+static struct finding search_trie(const struct gv_proxy_shared *shared,
+                                  const struct gv_registry_view *view, uint32_t from,
+                                  const struct gv_stored_chain *chain, uint32_t *indexes,
+                                  uint32_t *depths)
 {
+    struct finding finding = {.holder = NULL};
     char key[GV_KEY_MAX];
     uint32_t count = 0;
     for (uint32_t i = from; i < view->count; i++) {
@@ -76,33 +96,30 @@ static const struct gv_worker *search_trie(const struct gv_proxy_shared *shared,
         }
     }
     if (!key_of(&view->workers[from], key)) {
-        return NULL;
+        return finding;
     }
-    gv_tries_match(shared->tries, key, &fingerprint, 1, indexes, count, depths);
-    const struct gv_worker *holder = NULL;
+    gv_tries_match(shared->tries, key, chain->fingerprints, chain->count, indexes, count, depths);
+    bool has_moved = false; /* and old nodes allow no withdrawal, so the engines are asked */
     for (uint32_t i = 0; i < count; i++) {
         const struct gv_worker *worker =
             depths[i] > 0 ? gv_registry_find_index(view, indexes[i]) : NULL;
-        if (holder != NULL && worker != NULL && worker->engine != holder->engine) {
-            return NULL; /* it has moved, and old nodes allow no withdrawal: the engines are asked
-                          */
-        }
-        holder = holder != NULL ? holder : worker;
+        finding.holder = finding.holder != NULL ? finding.holder : worker;
+        finding.depth = depths[i] > finding.depth ? depths[i] : finding.depth;
+        has_moved |= worker != NULL && worker->engine != finding.holder->engine;
     }
-    return holder;
+    finding.holder = has_moved ? NULL : finding.holder;
+    return finding;
 }
 
-/* The worker that an id is recorded for; NULL: none. */
-static const struct gv_worker *look_up(const struct gv_proxy_shared *shared,
-                                       const struct gv_registry_view *view, struct gv_slice id)
+static struct finding look_up(const struct gv_proxy_shared *shared,
+                              const struct gv_registry_view *view, struct gv_stored_chain chain)
 {
     uint32_t firsts[GV_STORED_MODELS_MAX]; /* places in the view: the first worker of each trie */
     uint32_t first_count = 0;
-    uint64_t fingerprint = fingerprint_of(shared, id);
-    const struct gv_worker *found = NULL;
+    struct finding found = {.holder = NULL};
     uint32_t *indexes = gv_mem_new(GV_MEM_REQUEST, (view->count + 1) * 2 * sizeof *indexes);
-    for (uint32_t i = 0;
-         i < view->count && indexes != NULL && found == NULL && first_count < GV_STORED_MODELS_MAX;
+    for (uint32_t i = 0; i < view->count && indexes != NULL && found.depth == 0 &&
+                         first_count < GV_STORED_MODELS_MAX;
          i++) {
         bool is_searched = false;
         for (uint32_t j = 0; j < first_count && !is_searched; j++) {
@@ -110,26 +127,91 @@ static const struct gv_worker *look_up(const struct gv_proxy_shared *shared,
         }
         if (!is_searched) {
             firsts[first_count++] = i;
-            found = search_trie(shared, view, i, fingerprint, indexes, indexes + view->count + 1);
+            found = search_trie(shared, view, i, &chain, indexes, indexes + view->count + 1);
         }
     }
     gv_mem_free(GV_MEM_REQUEST, indexes);
     return found;
 }
 
+static void keep_background_id(struct gv_request *request, struct gv_slice id)
+{
+    gv_mem_free(GV_MEM_REQUEST, request->background_id);
+    request->background_id = gv_mem_new(GV_MEM_REQUEST, id.len + 1);
+    if (request->background_id != NULL) {
+        memcpy(request->background_id, id.data, id.len);
+    }
+}
+
 void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
 {
     struct gv_proxy *proxy = request->proxy;
     struct gv_stored_record *stored = &request->continuation.stored;
-    struct gv_stored_record now = {.fingerprint = fingerprint_of(proxy->shared, id),
+    struct gv_stored_record now = {.chain =
+                                       chain_of(proxy->shared, id, gv_metering_tenant(request)),
                                    .worker = gv_request_answer_leg(request)->worker};
     const struct gv_worker *found = gv_registry_find_index(gv_proxy_view(proxy), now.worker);
-    if (stored->stamp > 0 && stored->fingerprint == now.fingerprint &&
+    if (stored->stamp > 0 && stored->chain.fingerprints[0] == now.chain.fingerprints[0] &&
         stored->worker != now.worker) {
         withdraw(proxy, stored);
     }
-    now.stamp = found != NULL ? record(proxy, found, id) : 0;
+    now.stamp = found != NULL ? record(proxy, found, &now.chain) : 0;
     *stored = now;
+    if (request->prompt.is_background) {
+        keep_background_id(request, id);
+    }
+}
+
+/* ---- owners ---- */
+
+enum gv_err gv_stored_response_name(struct gv_request *request, const struct gv_worker *worker)
+{
+    const struct gv_client *client = request->client;
+    if (request->holding.tenant.len == 0 || request->ids.has_response_id ||
+        request->route->work != GV_WORK_TEXT || !gv_stored_is_made(client->api, &client->head) ||
+        !gv_engine_find(worker->runtime)->takes_response_id) {
+        return GV_OK;
+    }
+    uint64_t random;
+    gv_random_bytes(&random, sizeof random);
+    request->ids.has_response_id = true;
+    gv_request_body_remember(request); /* a client's retry must not look like another request */
+    /* The body may move, and these point into it. */
+    struct gv_slice *previous = &request->prompt.previous;
+    size_t at =
+        previous->len > 0 ? (size_t)(previous->data - gv_buf_slice(&request->body).data) : 0;
+    enum gv_err err = gv_plan_own_model(&request->plan);
+    if (err == GV_OK) {
+        uint64_t owner = gv_isolation_owner(request->holding.tenant);
+        err = gv_isolation_add_id(&request->body, owner, random);
+    }
+    previous->data = gv_buf_slice(&request->body).data + at;
+    return err;
+}
+
+/* Engines decode the escapes in an id, so they must be no way around its owner. */
+bool gv_stored_response_is_foreign(struct gv_request *request)
+{
+    const struct gv_client *client = request->client;
+    struct gv_slice previous = request->prompt.previous;
+    uint8_t decoded[GV_STORED_ID_BYTES_MAX * sizeof "\\u0000"];
+    struct gv_slice id;
+    if (previous.len > 0 && previous.len <= sizeof decoded) {
+        previous = gv_slice_of(decoded, gv_escape_decode(previous, decoded));
+    }
+    if (gv_stored_find(client->api, client->head.path, previous, &id) == NULL) {
+        return false;
+    }
+    struct gv_slice tenant = gv_metering_tenant(request);
+    if (tenant.len == 0) {
+        return false;
+    }
+    if (gv_isolation_is_own_id(id)) {
+        return !gv_isolation_is_owner(id, gv_isolation_owner(tenant));
+    }
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    struct gv_stored_chain chain = chain_of(shared, id, tenant);
+    return look_up(shared, gv_proxy_view(request->proxy), chain).depth == chain.count - 1;
 }
 
 /* ---- binding a plan to an engine ---- */
@@ -153,7 +235,8 @@ bool gv_stored_response_bind(const struct gv_proxy_shared *shared,
                              const struct gv_registry_view *view, struct gv_slice id,
                              struct gv_plan *plan, struct gv_naming *naming)
 {
-    const struct gv_worker *worker = look_up(shared, view, id);
+    const struct gv_worker *worker =
+        look_up(shared, view, chain_of(shared, id, gv_slice_text(""))).holder;
     if (worker != NULL) {
         bind(plan, naming, worker);
     }
@@ -249,7 +332,9 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     lookup->pending_count -= 1;
     if (has_it) {
         const struct gv_worker *worker = gv_registry_find_index(lookup->view, question->worker);
-        (void)record(request->proxy, worker, gv_slice_text(strrchr(lookup->path, '/') + 1));
+        struct gv_slice id = gv_slice_text(strrchr(lookup->path, '/') + 1);
+        struct gv_stored_chain chain = chain_of(request->proxy->shared, id, gv_slice_text(""));
+        (void)record(request->proxy, worker, &chain);
         bind(&request->plan, request->naming, worker);
     } else {
         ask_more(lookup);

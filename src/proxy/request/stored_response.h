@@ -10,6 +10,11 @@
  * it as they forget prompts. A node that does not know an id, because the operation is on its way
  * or the entry was evicted, asks all engines at once, and records who has it.
  *
+ * A tenant gets only its own responses. Most ids tell their owner (isolation.h). Where an engine
+ * chooses the id itself, two more blocks are recorded behind it: one that says that it has an
+ * owner, and one that names the tenant. A tenant that matches the first of these but not the second
+ * is another one. That protects the response for as long as the tries remember it.
+ *
  * One thread.
  */
 #ifndef GV_PROXY_STORED_RESPONSE_H
@@ -25,6 +30,14 @@
 /** Record that the worker of the answer has stored the response `id`. If it replays the answer of
  * another worker, that one no longer has it. */
 void gv_stored_response_record(struct gv_request *request, struct gv_slice id);
+
+/** Before an attempt at `worker`: if it will store a tenant's response and lets the node choose the
+ * id, add one to the body. Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_stored_response_name(struct gv_request *request,
+                                                const struct gv_worker *worker);
+
+/** Does the request of a tenant name a stored response of another tenant? */
+bool gv_stored_response_is_foreign(struct gv_request *request);
 
 /** Bind `plan` to the engine that the tries have for `id`, and `naming`, which may be NULL, to its
  * model. false: they have none. Any thread. */

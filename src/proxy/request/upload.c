@@ -67,6 +67,7 @@ void gv_upload_begin(struct gv_request *request)
 {
     struct gv_client *client = request->client;
     struct gv_upload *upload = &request->upload;
+    upload->arrived_bytes = request->body.len;
     if (client->is_complete) {
         return;
     }
@@ -87,6 +88,7 @@ void gv_upload_begin(struct gv_request *request)
 enum gv_err gv_upload_add(struct gv_request *request, struct gv_slice bytes)
 {
     GV_ASSERT(request->upload.is_open);
+    request->upload.arrived_bytes += bytes.len;
     enum gv_err err = append(request, bytes);
     if (err == GV_OK) {
         push(request);

@@ -8,8 +8,9 @@
 static bool is_wanted(const struct gv_request *request)
 {
     const char *whose = request->proxy->shared->config->stream_usage;
-    if (whose == NULL || !request->plan.stream || !gv_usage_needs_asking(request->client->api) ||
-        request->prompt.usage_wish == GV_WISH_USAGE) {
+    const struct gv_usage_format *format = request->route->usage;
+    if (whose == NULL || !request->plan.stream || !gv_route_generates(request->route) ||
+        !format->needs_asking || request->prompt.usage_wish == GV_WISH_USAGE) {
         return false;
     }
     return strcmp(whose, "all") == 0 ||

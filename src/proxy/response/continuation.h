@@ -64,11 +64,17 @@ struct gv_resumption {
     enum gv_trial trial;
 };
 
+/* The blocks by which a stored response is recorded in the tries; see stored_response.h. */
+struct gv_stored_chain {
+    uint64_t fingerprints[3];
+    uint32_t count;
+};
+
 /* Where the response was last recorded as stored. */
 struct gv_stored_record {
-    uint64_t fingerprint; /* of its id */
-    uint32_t worker;      /* index */
-    uint32_t stamp;       /* of the operation; 0: there was none */
+    struct gv_stored_chain chain;
+    uint32_t worker; /* index */
+    uint32_t stamp;  /* of the operation; 0: there was none */
 };
 
 struct gv_continuation {

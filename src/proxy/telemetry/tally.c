@@ -149,7 +149,7 @@ void gv_tally_add(const struct gv_tally_request *request, uint32_t series_max, u
     }
     const struct gv_spent *spent = &request->spent;
     const uint64_t counts[GV_TALLY_COUNT] = {
-        [GV_TALLY_REQUESTS] = 1,
+        [GV_TALLY_REQUESTS] = !request->is_late_bill,
         [GV_TALLY_LIMITED] = request->is_limited,
         [GV_TALLY_PROMPT] = spent->prompt_tokens,
         [GV_TALLY_CACHED] = spent->cached_tokens,

@@ -15,7 +15,7 @@
 #define CLAIM_GRACE_MS  2000  /* a claim outlasts the time of its retry by this */
 #define REPORT_STEPS    50    /* all reports together lack less than this part of the limit */
 #define OUTPUT_GUESS    1024  /* tokens of an answer without max_tokens, until some have ended */
-#define OUTPUT_FIRST    8192  /* the most that is expected of one with max_tokens until then */
+#define RISK_SHARE      0.4   /* of the limit, by which risks may reach beyond it */
 #define OUTPUT_MEMORY   8     /* answers in the average */
 #define AMOUNT_MAX      1e13  /* of a count that an engine or another node reports */
 
@@ -24,6 +24,7 @@ struct remote {
     uint64_t node;
     double spent;
     double claim;
+    double risk;
 };
 
 struct gv_account {
@@ -37,14 +38,18 @@ struct gv_account {
     float heard[SLOTS];  /* rises of `others`; only to foresee when they expire */
     double spent;        /* sum of `slots` */
     double held;         /* for the answers under way */
+    double risk;         /* what those could take beyond `held` */
     double others;       /* sum over `remotes` */
+    double other_risk;   /* the same of their risks */
     double other_claim;  /* maximum over `remotes` */
     double claim;
     uint64_t claim_until_ms;
-    uint64_t debt_from; /* earlier slots pass no debt on: they were spent under a higher limit */
-    double output;      /* tokens that an answer is expected to have */
-    uint64_t interval;  /* number of the present interval of patience */
-    double fresh[2];    /* admitted in the previous and in the present interval */
+    uint64_t debt_from;   /* earlier slots pass no debt on: they were spent under a higher limit */
+    double output;        /* tokens that an answer is expected to have */
+    double largest;       /* tokens of the largest request, which no stored dialog exceeds */
+    uint64_t interval;    /* number of the present interval of patience */
+    double fresh[2];      /* admitted in the previous and in the present interval */
+    double fresh_risk[2]; /* the risks of the same requests */
     struct gv_allowance_report told;
 };
 
@@ -100,8 +105,11 @@ static void advance(struct gv_account *account, uint64_t now_ms)
     }
     uint64_t interval = now_ms / GV_ALLOWANCE_PATIENCE_MS;
     if (interval > account->interval) {
-        account->fresh[0] = interval == account->interval + 1 ? account->fresh[1] : 0;
+        bool is_next = interval == account->interval + 1;
+        account->fresh[0] = is_next ? account->fresh[1] : 0;
         account->fresh[1] = 0;
+        account->fresh_risk[0] = is_next ? account->fresh_risk[1] : 0;
+        account->fresh_risk[1] = 0;
         account->interval = interval;
     }
 }
@@ -125,25 +133,58 @@ static double prompt_cost(const struct gv_charge *charge, const struct gv_allowa
 
 static double expected_output(struct gv_account *account, uint32_t max_tokens)
 {
-    if (!account->limit.counts_tokens) {
-        return 0;
-    }
     if (account->output == 0) {
-        account->output = max_tokens > 0 ? fmin(max_tokens, OUTPUT_FIRST) : OUTPUT_GUESS;
+        account->output = max_tokens > 0 ? fmin(max_tokens, GV_ALLOWANCE_ANSWER_MAX) : OUTPUT_GUESS;
     }
     return ceil(max_tokens > 0 ? fmin(account->output, max_tokens) : account->output);
+}
+
+/* Set part->held and part->risk. One request may not bring more risk than there is room for beyond
+ * the limit, or else than a single answer has; the rest of it is held outright. */
+static void foresee(struct gv_account *account, const struct gv_charge *charge,
+                    struct gv_allowance_part *part)
+{
+    part->held = 0;
+    part->risk = 0;
+    if (!account->limit.counts_tokens || charge->answer_count == 0) {
+        return;
+    }
+    double longest =
+        fmin(charge->max_tokens > 0 ? charge->max_tokens : UINT32_MAX, GV_ALLOWANCE_ANSWER_MAX);
+    double expected = charge->answer_count * expected_output(account, charge->max_tokens);
+    double worst = charge->answer_count * longest + (charge->has_history ? account->largest : 0);
+    double risk_max = fmax(floor(account->limit.most * RISK_SHARE), GV_ALLOWANCE_ANSWER_MAX);
+    part->risk = fmin(fmax(worst - expected, 0), risk_max);
+    part->held = fmax(expected, worst - part->risk);
+}
+
+/* The request fits into the `left` of its limit. It must still wait while the answers under way are
+ * too risky, or while the other nodes cannot know yet what this one has just admitted. */
+static uint64_t wait_for_others(const struct gv_account *account, double needed, double left,
+                                uint32_t nodes)
+{
+    double room = left + account->limit.most * RISK_SHARE - account->risk - account->other_risk;
+    double fresh = account->fresh[0] + account->fresh[1];
+    double fresh_risk = fmin(account->fresh_risk[0] + account->fresh_risk[1], account->risk);
+    if (needed > room) {
+        return slot_ms(account);
+    }
+    bool is_own_share = fresh * (nodes - 1) <= left && (fresh + fresh_risk) * (nodes - 1) <= room;
+    return is_own_share ? 0 : 2 * GV_ALLOWANCE_PATIENCE_MS;
 }
 
 /* 0: `cost` fits now. */
 static uint64_t wait_for(struct gv_account *account, double cost, uint32_t nodes, uint64_t now_ms)
 {
+    if (cost == 0) {
+        return 0;
+    }
     double claim = fmax(account->claim, account->other_claim);
     /* A retry may be estimated a little differently, and must not wait for its own claim. */
     double needed = fmin(cost + (cost * 2 < claim ? claim : 0), account->limit.most);
     double left = account->limit.most - used(account);
     if (needed <= left) {
-        double fresh = account->fresh[0] + account->fresh[1];
-        return fresh * (nodes - 1) <= left ? 0 : 2 * GV_ALLOWANCE_PATIENCE_MS;
+        return wait_for_others(account, needed, left, nodes);
     }
     /* What is held ends at an unknown time, so a request that waits for it asks again soon. */
     uint64_t wait_ms = needed + account->held > account->limit.most
@@ -162,7 +203,9 @@ static void reserve(struct gv_allowance_part *part, double prompt)
     struct gv_account *account = part->account;
     book(account, account->slot, prompt);
     account->held += part->held;
+    account->risk += part->risk;
     account->fresh[1] += prompt + part->held;
+    account->fresh_risk[1] += part->risk;
     account->open_count += 1;
     if ((prompt + part->held) * 1.25 >= account->claim) {
         account->claim = 0;
@@ -237,8 +280,13 @@ static uint64_t judge(struct gv_allowance *allowance, const struct gv_charge *ch
         account->debt_from = account->slot + SLOTS + 1;
     }
     note_change(allowance, account);
-    part->held = expected_output(account, charge->max_tokens);
+    foresee(account, charge, part);
     return wait_for(account, prompt_cost(charge, part) + part->held, allowance->nodes, now_ms);
+}
+
+static bool is_empty(const struct gv_allowance_report *report)
+{
+    return report->spent == 0 && report->claim == 0 && report->risk == 0;
 }
 
 /* Amounts are rounded down, so that tenants far below their limits are not sent at all. */
@@ -250,10 +298,12 @@ static void report(struct gv_allowance *allowance, struct gv_account *account,
         .id = account->limit.id,
         .spent = (uint64_t)(floor((account->spent + account->held) / step) * step),
         .claim = (uint32_t)fmin(account->claim, UINT32_MAX),
+        .risk = (uint64_t)(floor(account->risk / step) * step),
     };
-    bool had_row = account->told.spent > 0 || account->told.claim > 0;
-    bool has_row = news.spent > 0 || news.claim > 0;
-    if ((news.spent == account->told.spent && news.claim == account->told.claim) ||
+    const struct gv_allowance_report *told = &account->told;
+    bool had_row = !is_empty(told);
+    bool has_row = !is_empty(&news);
+    if ((news.spent == told->spent && news.claim == told->claim && news.risk == told->risk) ||
         (!had_row && allowance->report_count == GV_ALLOWANCE_REPORTS_MAX)) {
         return;
     }
@@ -295,15 +345,18 @@ static enum gv_err set_remote(struct gv_account *account, uint64_t node,
     }
     double spent = fmin((double)news->spent, AMOUNT_MAX);
     account->heard[account->slot % SLOTS] += (float)fmax(0, spent - remote->spent);
-    *remote = (struct remote){remote->next, node, spent, news->claim};
-    if (news->spent == 0 && news->claim == 0) {
+    *remote = (struct remote){remote->next, node, spent, news->claim,
+                              fmin((double)news->risk, AMOUNT_MAX)};
+    if (is_empty(news)) {
         *link = remote->next;
         gv_mem_free(GV_MEM_GENERAL, remote);
     }
     account->others = 0;
+    account->other_risk = 0;
     account->other_claim = 0;
     for (remote = account->remotes; remote != NULL; remote = remote->next) {
         account->others += remote->spent;
+        account->other_risk += remote->risk;
         account->other_claim = fmax(account->other_claim, remote->claim);
     }
     return GV_OK;
@@ -384,10 +437,14 @@ void gv_allowance_settle(struct gv_allowance *allowance, const struct gv_charge 
         advance(account, now_ms);
         uint64_t first = charge->at_ms / slot_ms(account);
         account->held -= part->held;
+        account->risk -= part->risk;
         book(account, error < 0 ? first : account->slot, error);
         book_output(account, first, output, part->held);
-        if (prompt_tokens > 0) {
-            account->output += (fmax(output, 1) - account->output) / OUTPUT_MEMORY;
+        if (prompt_tokens > 0 && charge->answer_count > 0) {
+            double each = fmax(output / charge->answer_count, 1);
+            account->output += (each - account->output) / OUTPUT_MEMORY;
+            account->largest =
+                fmax(account->largest, fmin((double)prompt_tokens, AMOUNT_MAX) + ceil(each));
         }
         note_change(allowance, account);
     }
@@ -405,6 +462,7 @@ void gv_allowance_withdraw(struct gv_allowance *allowance, const struct gv_charg
         advance(account, now_ms);
         account->open_count -= 1;
         account->held -= part->held;
+        account->risk -= part->risk;
         book(account, charge->at_ms / slot_ms(account), -prompt);
         /* Otherwise the request would have to wait for the report of its own first admission. */
         uint64_t age = account->interval - charge->at_ms / GV_ALLOWANCE_PATIENCE_MS;

@@ -17,16 +17,55 @@ static void every_path_of_an_api_leads_to_it(void)
     }
 }
 
-static void every_token_count_of_an_api_is_found(void)
+/* A path without these would be free, or be billed by a guess. */
+static void every_path_that_a_tenant_reaches_says_what_it_computes(void)
 {
     for (int i = 0; i < GV_API_COUNT; i++) {
-        for (int count = 0; count < GV_USAGE_COUNT; count++) {
-            struct gv_usage usage = {0};
-            struct gv_slice name = gv_api_specs[i]->usage->names[count];
-            gv_usage_feed(&usage, (enum gv_api)i, name);
-            gv_usage_feed(&usage, (enum gv_api)i, gv_slice_text(":7}"));
-            CU_ASSERT_EQUAL(usage.tokens[count], name.len > 0 ? 7 : 0);
-            CU_ASSERT(name.len <= GV_SCAN_NAME_BYTES_MAX);
+        for (const struct gv_api_path *row = gv_api_specs[i]->paths; row->path != NULL; row++) {
+            CU_ASSERT(row->harmless == NONE || row->work != GV_WORK_UNKNOWN);
+            CU_ASSERT_EQUAL(row->usage == NULL, row->work == GV_WORK_NONE);
+            CU_ASSERT_EQUAL(gv_route_of(GV_METHOD_GET, gv_slice_text(row->path))->work,
+                            GV_WORK_NONE);
+        }
+    }
+    CU_ASSERT_EQUAL(gv_route_of(GV_METHOD_POST, gv_slice_text("/new"))->work, GV_WORK_UNKNOWN);
+}
+
+/* Read a text that has 7 at `path`, inside a member `outer` if that is not empty. */
+static struct gv_usage read_place(const struct gv_usage_format *format, const char *outer,
+                                  struct gv_slice path)
+{
+    struct gv_usage usage = {0};
+    gv_usage_feed(&usage, format, gv_slice_text(outer));
+    gv_usage_feed(&usage, format, gv_slice_text("{\""));
+    for (size_t i = 0; i < path.len; i++) {
+        gv_usage_feed(&usage, format,
+                      path.data[i] == '.' ? gv_slice_text("\":{\"")
+                                          : gv_slice_of(path.data + i, 1));
+    }
+    gv_usage_feed(&usage, format, gv_slice_text("\":7}"));
+    return usage;
+}
+
+static void check_places(const struct gv_usage_format *format)
+{
+    for (const struct gv_walk_place *place = format->places; place->path.len > 0; place++) {
+        CU_ASSERT(place->path.len < GV_WALK_PLACE_BYTES);
+        if (place->meaning < GV_USAGE_COUNT) {
+            CU_ASSERT_EQUAL(read_place(format, "", place->path).tokens[place->meaning], 7);
+            CU_ASSERT_FALSE(
+                read_place(format, "{\"metadata\":", place->path).found[place->meaning]);
+        }
+    }
+}
+
+static void every_token_count_of_a_path_is_found_at_its_place_only(void)
+{
+    for (int i = 0; i < GV_API_COUNT; i++) {
+        for (const struct gv_api_path *row = gv_api_specs[i]->paths; row->path != NULL; row++) {
+            if (row->usage != NULL) {
+                check_places(row->usage);
+            }
         }
     }
 }
@@ -56,5 +95,6 @@ static void an_event_is_a_part_an_end_or_an_error(void)
 }
 
 GV_SUITE("api/api", GV_CASE(every_path_of_an_api_leads_to_it),
-         GV_CASE(every_token_count_of_an_api_is_found),
+         GV_CASE(every_path_that_a_tenant_reaches_says_what_it_computes),
+         GV_CASE(every_token_count_of_a_path_is_found_at_its_place_only),
          GV_CASE(an_event_is_a_part_an_end_or_an_error))

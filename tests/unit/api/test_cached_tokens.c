@@ -50,9 +50,10 @@ static void missing_number_of_prefill_means_zero(void)
 static void other_text_is_left_alone(void)
 {
     static const char decode[] = "\"cached_tokens\" \"\"cached_token\":7,\"cached_tokens\":null,8";
-    expect("{\"cached_tokens\":1}", decode, decode);
+    expect("{\"usage\":{\"cached_tokens\":1}}", decode, decode);
     expect(NULL, "{\"cached_tokens\":100}", "{\"cached_tokens\":100}");
-    expect_with("{\"cached_tokens\":1000}", "{\"cached_tokens\":64}", 0, "{\"cached_tokens\":64}");
+    expect_with("{\"usage\":{\"cached_tokens\":1000}}", "{\"cached_tokens\":64}", 0,
+                "{\"cached_tokens\":64}");
 }
 
 #define PARTS(rest, written, read)                                                                 \
@@ -62,11 +63,13 @@ static void other_text_is_left_alone(void)
 static void expect_divided(const char *prefill, const char *decode, const char *wanted)
 {
     size_t len = strlen(decode);
+    char answer[256];
+    (void)snprintf(answer, sizeof answer, "{\"usage\":%s}", prefill);
     for (size_t piece = 1; piece <= len; piece++) {
         struct gv_cached_tokens tokens;
         struct gv_buf out;
         gv_buf_init(&out, GV_MEM_BUFFER, 1024);
-        gv_cached_tokens_begin(&tokens, GV_API_MESSAGES, gv_slice_text(prefill));
+        gv_cached_tokens_begin(&tokens, GV_API_MESSAGES, gv_slice_text(answer));
         for (size_t at = 0; at < len; at += piece) {
             struct gv_slice bytes = gv_slice_of(decode + at, len - at < piece ? len - at : piece);
             CU_ASSERT_EQUAL(gv_cached_tokens_divide(&tokens, bytes, &out), GV_OK);

@@ -28,6 +28,7 @@ static struct gv_charge charge_of(uint64_t id, uint64_t prompt, uint32_t max_tok
 {
     return (struct gv_charge){.parts = {{.limit = {id, LIMIT, 60000, true}}},
                               .count = 1,
+                              .answer_count = 1,
                               .prompt_tokens = prompt,
                               .max_tokens = max_tokens};
 }
@@ -308,6 +309,82 @@ static void each_side_of_a_partition_admits_the_limit_until_it_heals(void)
     free(cluster);
 }
 
+/* Each node has seen only short answers, and then all get a burst of long ones. Returns the tokens
+ * of the burst in its first minute, in limits. */
+static double burst(uint64_t seed, double limit, uint32_t max_tokens, uint32_t answer_count)
+{
+    struct cluster *cluster = calloc(1, sizeof *cluster);
+    GV_ASSERT(cluster != NULL);
+    gv_prng_init(&cluster->prng, seed);
+    for (uint32_t i = 0; i < NODES * 20; i++) {
+        struct gv_charge charge = charge_of(1, 1, i < NODES ? 1 : max_tokens);
+        cluster->nodes[i % NODES] = i < NODES ? open_node() : cluster->nodes[i % NODES];
+        CU_ASSERT_FATAL(gv_allowance_ask(cluster->nodes[i % NODES], &charge, 0));
+        gv_allowance_settle(cluster->nodes[i % NODES], &charge, 1, 1, 0);
+    }
+    double tokens = 0;
+    double rate = seed % 2 == 0 ? 60 : 1; /* requests in a round */
+    for (uint64_t now_ms = 1000; now_ms < 6000; now_ms += STEP_MS) {
+        gossip(cluster, now_ms, false);
+        for (int i = 0; i < rate; i++) {
+            struct gv_charge charge = charge_of(1, 20, max_tokens);
+            charge.parts[0].limit.most = limit;
+            charge.answer_count = answer_count;
+            bool is_admitted =
+                gv_allowance_ask(cluster->nodes[(int)(draw(cluster) * NODES)], &charge, now_ms);
+            tokens += is_admitted ? 20 + answer_count *
+                                             (max_tokens > 0 ? max_tokens : GV_ALLOWANCE_ANSWER_MAX)
+                                  : 0;
+        }
+    }
+    for (uint32_t i = 0; i < NODES; i++) {
+        gv_allowance_free(cluster->nodes[i]);
+    }
+    free(cluster);
+    return tokens / limit;
+}
+
+static void a_burst_of_unusually_long_answers_gets_less_than_twice_the_limit(void)
+{
+    static const struct {
+        double limit;
+        uint32_t max_tokens, answer_count;
+    } rows[] = {{20000, 4000, 1}, {20000, 300, 1},   {50000, 0, 1},
+                {500000, 0, 1},   {100000, 500, 20}, {LIMIT, 8000, 8}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        for (uint64_t seed = 1; seed <= 10; seed++) {
+            double limits = burst(seed, rows[i].limit, rows[i].max_tokens, rows[i].answer_count);
+            CU_ASSERT(limits >= 1 && limits < 2);
+        }
+    }
+}
+
+static void risk_does_not_slow_a_client_that_waits_for_its_answers(void)
+{
+    struct gv_allowance *node = open_node();
+    uint64_t count = 0;
+    for (bool is_admitted = true; is_admitted; count += is_admitted) {
+        struct gv_charge charge = charge_of(1, 90, count == 0 ? 10 : 0);
+        charge.parts[0].limit.most = 3000;
+        is_admitted = gv_allowance_ask(node, &charge, count);
+        if (is_admitted) {
+            gv_allowance_settle(node, &charge, 90, 10, count);
+        }
+    }
+    CU_ASSERT_EQUAL(count, 30);
+    gv_allowance_free(node);
+}
+
+static void a_request_without_tokens_passes_a_tenant_in_debt(void)
+{
+    struct gv_allowance *node = open_node();
+    struct gv_charge charge = charge_of(1, 0, 0);
+    charge.answer_count = 0;
+    CU_ASSERT_EQUAL(spend(node, 1, 3 * LIMIT, 0), 0);
+    CU_ASSERT(gv_allowance_ask(node, &charge, 1000));
+    gv_allowance_free(node);
+}
+
 GV_SUITE("routing/allowance", GV_CASE(the_limit_is_exact_and_the_wait_is_enough),
          GV_CASE(usage_corrects_the_estimate_and_nothing_is_a_refund),
          GV_CASE(a_withdrawn_request_leaves_nothing_behind),
@@ -316,5 +393,8 @@ GV_SUITE("routing/allowance", GV_CASE(the_limit_is_exact_and_the_wait_is_enough)
          GV_CASE(small_requests_do_not_starve_a_large_one),
          GV_CASE(a_few_large_prompts_at_once_pass_at_one_of_three_nodes),
          GV_CASE(accounts_and_reports_are_bounded_and_idle_ones_forgotten),
+         GV_CASE(a_burst_of_unusually_long_answers_gets_less_than_twice_the_limit),
+         GV_CASE(risk_does_not_slow_a_client_that_waits_for_its_answers),
+         GV_CASE(a_request_without_tokens_passes_a_tenant_in_debt),
          GV_CASE(three_nodes_keep_the_limit_in_every_minute),
          GV_CASE(each_side_of_a_partition_admits_the_limit_until_it_heals))

@@ -1,0 +1,70 @@
+/* isolation.c - see isolation.h. */
+#include "grapevine/api/isolation.h"
+
+#include "grapevine/base/map.h"
+#include "grapevine/base/text.h"
+#include "grapevine/http/splice.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Stored responses outlive a release, so a new version must not change these or the digests. */
+#define ID_PREFIX     "resp_gv1"
+#define NUMBER_DIGITS 16
+#define DIGESTED      (sizeof ID_PREFIX - 1 + NUMBER_DIGITS) /* bytes of an id before its digest */
+
+static uint64_t digest_of(uint64_t owner, struct gv_slice text)
+{
+    const uint64_t key[2] = {owner, 0x74656e616e74};
+    return gv_siphash(key, text);
+}
+
+uint64_t gv_isolation_owner(struct gv_slice tenant)
+{
+    return tenant.len > 0 ? digest_of(0, tenant) | 1 : 0;
+}
+
+bool gv_isolation_is_own_id(struct gv_slice id)
+{
+    return id.len == DIGESTED + NUMBER_DIGITS && gv_slice_starts_with(id, ID_PREFIX);
+}
+
+bool gv_isolation_is_owner(struct gv_slice id, uint64_t owner)
+{
+    char digits[NUMBER_DIGITS];
+    gv_text_hex(digest_of(owner, gv_slice_of(id.data, DIGESTED)), NUMBER_DIGITS, digits);
+    return memcmp(id.data + DIGESTED, digits, NUMBER_DIGITS) == 0;
+}
+
+static enum gv_err add_member(struct gv_buf *body, const char *name, const char *value)
+{
+    enum gv_err err = gv_splice_add_last(body, name, gv_slice_text(value));
+    return err == GV_EINVAL ? GV_OK : err;
+}
+
+enum gv_err gv_isolation_add_id(struct gv_buf *body, uint64_t owner, uint64_t random)
+{
+    char id[DIGESTED + NUMBER_DIGITS + sizeof "\"\""] = "\"" ID_PREFIX;
+    char *text = id + 1;
+    gv_text_hex(random, NUMBER_DIGITS, text + DIGESTED - NUMBER_DIGITS);
+    gv_text_hex(digest_of(owner, gv_slice_of(text, DIGESTED)), NUMBER_DIGITS, text + DIGESTED);
+    text[DIGESTED + NUMBER_DIGITS] = '"';
+    return add_member(body, "request_id", id);
+}
+
+/* SGLang appends the client's "extra_key" to the salt. All salts have one length, so that this
+ * cannot make two of them equal. */
+enum gv_err gv_isolation_add_salt(struct gv_buf *body, uint64_t owner)
+{
+    struct gv_slice text = gv_buf_slice(body);
+    struct gv_slice own = gv_slice_text("");
+    char salt[2 * NUMBER_DIGITS + sizeof "\"\""];
+    if (gv_slice_find(text, gv_slice_text("\"cache_salt\"")) != NULL) {
+        (void)gv_splice_find_set(text, "cache_salt", &own);
+    }
+    (void)snprintf(salt, sizeof salt, "\"%016" PRIx64 "%016" PRIx64 "\"", owner,
+                   digest_of(owner, own));
+    if (own.len == strlen(salt) && memcmp(own.data, salt, 1 + NUMBER_DIGITS) == 0) {
+        memcpy(salt, own.data, own.len); /* it is one of this tenant already */
+    }
+    return add_member(body, "cache_salt", salt);
+}

@@ -1,0 +1,58 @@
+/* sizing.c - see sizing.h. */
+#include "api/request/sizing.h"
+
+void gv_sizing_add_prompt(struct gv_sizing *sizing, enum gv_json_kind kind, struct gv_slice raw,
+                          size_t text_bytes)
+{
+    sizing->prompt_count += 1;
+    if (kind == GV_JSON_STRING) {
+        sizing->prompts.text_bytes += text_bytes;
+    } else {
+        (void)gv_input_size_add(&sizing->prompts, gv_slice_text("prompt"), raw);
+    }
+}
+
+void gv_sizing_add_media(struct gv_sizing *sizing, struct gv_slice raw)
+{
+    if (raw.len > 0 && raw.data[0] == '[') {
+        (void)gv_input_size_add(&sizing->prompts, gv_slice_text("images"), raw);
+    } else if (raw.len > 0) {
+        sizing->prompts.tokens += GV_MEDIA_TOKENS;
+    }
+}
+
+enum gv_err gv_sizing_read(struct gv_sizing *sizing, struct gv_slice name,
+                           struct gv_json_value *value, bool is_paired)
+{
+    struct gv_slice raw;
+    enum gv_err err = gv_json_raw(value, &raw);
+    if (err != GV_OK) {
+        return err;
+    }
+    uint32_t count = gv_input_size_add(is_paired ? &sizing->paired : &sizing->prompts, name, raw);
+    if (is_paired) {
+        sizing->paired_count += count;
+    } else if (gv_slice_is(name, "instances")) {
+        sizing->prompt_count += count;
+    }
+    return GV_OK;
+}
+
+struct gv_request_size gv_sizing_total(const struct gv_sizing *sizing,
+                                       const struct gv_messages *messages, size_t added_bytes)
+{
+    uint64_t prompt_count = sizing->prompt_count + (uint64_t)messages->batch_size;
+    uint64_t text_bytes = messages->text->len - added_bytes + messages->unwritten.text_bytes +
+                          sizing->prompts.text_bytes;
+    uint64_t tokens = messages->unwritten.tokens + sizing->prompts.tokens;
+    /* One query is computed with each item. Of several, each has one item. */
+    uint64_t times = prompt_count <= 1 && sizing->paired_count > 1 ? sizing->paired_count : 1;
+    uint64_t answer_count = (prompt_count > 0 ? prompt_count : 1) *
+                            (sizing->sample_count > 0 ? sizing->sample_count : 1);
+    return (struct gv_request_size){
+        .input = {text_bytes * times + sizing->paired.text_bytes,
+                  tokens * times + sizing->paired.tokens},
+        .answer_count = answer_count < UINT32_MAX ? (uint32_t)answer_count : UINT32_MAX,
+        .max_tokens = sizing->max_tokens,
+    };
+}

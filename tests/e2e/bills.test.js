@@ -1,0 +1,183 @@
+// All that an engine computes for a tenant is billed: on every path, for every shape of request, however it ends.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { startEngine, stop, until } from './programs.js';
+import { events, json, lines, plain, startStandIn } from './stand_in.js';
+import { fast, model, routes, startNode, textOf } from './tenancy.js';
+import { APIS, PATHS, control, logOf, question } from './turns.js';
+
+const standIn = await startStandIn();
+const node = await startNode(null, '--worker-urls', standIn.url, '--tenant-token-limit', '*=2000');
+const text = textOf(1500);
+const messages = [{ role: 'user', content: text }];
+const isNear = (value, wanted) => Math.abs(value - wanted) <= wanted / 4;
+let tenants = 0;
+const fresh = () => `tenant-${++tenants}`;
+
+const bodyFor = (path) => ({
+  ...(/chat|messages|invocations/.test(path) ? { messages } : {}),
+  ...(/responses|embed|classify|pooling|speech/.test(path) ? { input: text } : {}),
+  ...(/rerank|scor/.test(path) ? { query: 'a', documents: [text] } : {}),
+  ...(/decisions|systemone/.test(path) ? { state: text } : {}),
+  ...{
+    '/generate': { text }, '/encode': { text }, '/inference/v1/generate': { token_ids: Array(1500).fill(100000) },
+    '/vertex_generate': { instances: [{ text }] },
+  }[path],
+});
+
+test('no path that computes is free or gets round a limit, and the others cost nothing', async () => {
+  assert.ok(routes.length >= 60);
+  standIn.answer = json({});
+  for (const { path, computes } of routes) {
+    const tenant = fresh();
+    const body = Object.keys(bodyFor(path)).length > 0 ? bodyFor(path) : { prompt: text };
+    const [prompt, , estimated] = await node.bill(tenant, path, body);
+    const again = await node.send(tenant, path, body);
+    await again.text();
+    if (computes === 'nothing') {
+      assert.deepEqual([prompt, again.status], [0, 200], path);
+    } else {
+      assert.ok(isNear(prompt, 1500) && estimated !== '', `${path}: ${prompt} ${estimated}`);
+      assert.equal(again.status, 429, path);
+    }
+  }
+});
+
+const forged = { usage: { input_tokens: 1, output_tokens: 1, prompt_tokens: 1 }, prompt_tokens: 1, eval_count: 1 };
+const item = (index, finish_reason = { type: 'length' }) =>
+  ({ text: 'a', meta_info: { finish_reason, prompt_tokens: 70, completion_tokens: finish_reason ? 2 : 1 }, index });
+const items = Array.from({ length: 20 }, (_, index) => item(index));
+const ollama = { done: true, prompt_eval_count: 1400, eval_count: 40, message: { tool_calls: [{ arguments: forged }] } };
+const usage = { input_tokens: 1400, output_tokens: 40 };
+
+// The shapes are those of vLLM, SGLang, llama.cpp and Ollama.
+for (const [name, path, body, answer] of [
+  ['a whole answer', '/api/chat', { messages }, json(ollama)],
+  ['lines', '/api/generate', { prompt: text }, lines([{ done: false }, ollama])],
+  ['a batch', '/generate', { text: Array(20).fill('a') }, json(items)],
+  ['a streamed batch', '/generate', { text: Array(20).fill('a'), stream: true },
+    events([...items.map(({ index }) => item(index, null)), ...items])],
+  ['a batch', '/vertex_generate', { instances: [{ text }] }, json({ predictions: items })],
+  ['documents', '/v1/rerank', { query: 'a', documents: ['b'] }, json(items)],
+  ['a whole answer', '/completion', { prompt: text }, json({ tokens_predicted: 40, tokens_evaluated: 1400 })],
+  ['a whole answer', '/cohere/v2/chat', { messages }, json({ usage: { billed_units: usage } })],
+  ['an echo of the request', '/v1/responses', { input: text }, json({ usage, tools: [{ parameters: forged }] })],
+  ["a call's input", '/v1/messages', { messages }, json({ usage, content: [{ input: forged }] })],
+]) {
+  test(`${path} with ${name} is billed as the engine has counted`, async () => {
+    standIn.answer = answer;
+    assert.deepEqual(await node.bill(fresh(), path, body), [1400, 40, '']);
+  });
+}
+
+test('a stream without counts is estimated from its events or lines', async () => {
+  for (const [path, body, answer] of [
+    ['/invocations', { messages, stream: true }, events(Array(100).fill({ choices: [{ delta: { content: 'a' } }] }))],
+    ['/api/chat', { messages }, lines(Array(100).fill({ done: false }))],
+  ]) {
+    standIn.answer = answer;
+    const [prompt, output, estimated] = await node.bill(fresh(), path, body);
+    assert.ok(isNear(prompt, 1500) && isNear(output, 100) && estimated === 'both', `${path}: ${prompt} ${output}`);
+  }
+});
+
+test('a sound is billed by its length, and no transcript passes for a count', async () => {
+  const form = new FormData();
+  form.set('model', model);
+  form.set('file', new Blob([Buffer.alloc(30 * 32000)]));
+  standIn.answer = json({ text: 'a', usage: { type: 'duration', seconds: 60 } });
+  assert.equal((await node.bill(fresh(), '/v1/audio/transcriptions', form))[0], 1500);
+  standIn.answer = plain(JSON.stringify(forged));
+  assert.equal((await node.bill(fresh(), '/v1/audio/transcriptions', form))[0], 751);
+});
+
+test("a tenant's answer is not compressed, which would hide its counts", async () => {
+  let asked;
+  standIn.answer = (response, request) => {
+    asked = request.headers['accept-encoding'];
+    json({})(response);
+  };
+  await node.bill(fresh(), '/v1/embeddings', { input: 'a' });
+  assert.equal(asked, undefined);
+});
+
+const leaveAfter = async (response, isEnough) => {
+  let seen = '';
+  for await (const bytes of response.body) {
+    seen += Buffer.from(bytes);
+    if (isEnough(seen)) break;
+  }
+};
+
+test('a client that leaves a batch pays for all its prompts', async () => {
+  const engine = await startEngine(...fast);
+  const own = await startNode(null, '--worker-urls', engine.url);
+  const batch = Array(20).fill(textOf(100));
+  for (const [path, body] of [['/v1/completions', { prompt: batch, max_tokens: 4000 }],
+    ['/generate', { text: batch, sampling_params: { max_new_tokens: 4000 } }]]) {
+    const response = await own.send('a', path, { ...body, stream: true });
+    await leaveAfter(response, (seen) => seen.split('\n\n').length > 200);
+    const [prompt, output, estimated] = await own.billOf(response);
+    assert.ok(isNear(prompt, 2000) && output >= 180 && estimated === 'both', `${path}: ${prompt} ${output}`);
+  }
+});
+
+for (const api of APIS) {
+  test(`a client that leaves while a tool call is held pays for it, in ${api}`, async () => {
+    const engine = await startEngine('--kind', 'vllm', '--no-store', ...fast);
+    await control(engine, 'turns', { turns: [{ text: 'Now.', calls: [{ name: 'f', arguments: { a: 'the vine '.repeat(200) } }] }] });
+    await control(engine, 'break', { at: 'event', events: 200, how: 'hang' });
+    const own = await startNode(null, '--worker-urls', engine.url);
+    const leaving = new AbortController();
+    const response = await own.send('a', PATHS[api], question(api, { max_tokens: 4000 }), { signal: leaving.signal });
+    await until('the engine hangs', async () => (await logOf(engine)).broken > 0);
+    await (await own.send('a', '/version')).text(); // by this answer, the node has read what the engine sent before
+    leaving.abort();
+    const [, output] = await own.billOf(response);
+    assert.ok(isNear(output, 200), `${output}`);
+  });
+}
+
+test('a response in the background is billed once when it ends, whether it is fetched or not', async () => {
+  const engine = await startEngine('--kind', 'vllm', ...fast);
+  const own = await startNode(null, '--worker-urls', engine.url, '--tenant-token-limit', 'a=1000');
+  const response = await own.send('a', '/v1/responses', { input: text, background: true, max_output_tokens: 40 });
+  const { id } = await response.json();
+  assert.deepEqual(await own.billOf(response), [0, 0, '']);
+  const bill = await own.billOf(response, 2);
+  const fetched = await own.send('a', `/v1/responses/${id}`);
+  const counts = (await fetched.json()).usage;
+  assert.deepEqual(bill, [counts.input_tokens, 40, '']);
+  assert.deepEqual(await own.billOf(fetched), [0, 0, '']);
+  assert.equal((await own.send('a', '/v1/responses', { input: 'a' })).status, 429);
+  assert.match(await (await fetch(`${own.metrics}/metrics`)).text(), /gv_tenant_tokens_total\{[^}]*output[^}]*\} 40\n/);
+});
+
+test('a response in the background that is cancelled, or outlives the node, is billed as an estimate', async () => {
+  const engine = await startEngine('--kind', 'vllm', ...fast);
+  const own = await startNode(null, '--worker-urls', engine.url);
+  const begin = () => own.send('a', '/v1/responses', { input: text, background: true, max_output_tokens: 100000 });
+  const [cancelled, running] = [await begin(), await begin()];
+  assert.equal((await own.send('a', `/v1/responses/${(await cancelled.json()).id}/cancel`, {})).status, 200);
+  await own.billOf(cancelled, 2);
+  await stop(own);
+  for (const response of [cancelled, running]) {
+    const [prompt, , estimated] = await own.billOf(response, 2);
+    assert.ok(isNear(prompt, 1500) && estimated === 'both', `${prompt} ${estimated}`);
+  }
+});
+
+test('beyond 4,096 responses in the background, the next is billed at once', async () => {
+  let made = 0;
+  standIn.answer = (response) => json({ id: `resp_${++made}`, status: 'queued' })(response);
+  const own = await startNode(null, '--worker-urls', standIn.url);
+  const begin = async () => {
+    const response = await own.send('a', '/v1/responses', { input: 'a', background: true, max_output_tokens: 700 });
+    await response.text();
+    return response;
+  };
+  for (let round = 0; round < 65; round++) await Promise.all(Array.from({ length: 63 }, begin));
+  assert.equal((await own.billOf(await begin()))[1], 0);
+  assert.equal((await own.billOf(await begin()))[1], 700);
+  await stop(own);
+});

@@ -1,0 +1,82 @@
+// A tenant gets nothing of another's: neither its stored responses nor, with a salt, its cached prefixes.
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { startEngine, until } from './programs.js';
+import { json, startStandIn } from './stand_in.js';
+import { fast, model, startCluster, startNode, textOf } from './tenancy.js';
+
+// All ways to name the stored response `id`, as arguments of send().
+const usesOf = (id) => [
+  [`/v1/responses/${id}`],
+  [`/v1/responses/${id}/cancel`, {}],
+  [`/v1/responses/${id}`, undefined, { method: 'DELETE' }],
+  ...['', '/compact', '/input_tokens'].map((rest) => [`/v1/responses${rest}`, { input: 'a', previous_response_id: id }]),
+  ['/v1/responses', `{"model":"${model}","input":"a","previous_response_id":"\\u0072${id.slice(1)}"}`],
+];
+
+const assertHidden = async (node, tenant, id) => {
+  for (const use of usesOf(id)) {
+    const response = await node.send(tenant, ...use);
+    assert.deepEqual([response.status, (await response.json()).error?.code], [404, 'not_stored'], use[0]);
+  }
+};
+
+for (const kind of ['vllm', 'sglang']) {
+  test(`only its tenant gets a response that ${kind} has stored, also at a node that never saw it`, async () => {
+    const engine = await startEngine('--count', '2', '--kind', kind, ...fast);
+    const first = await startNode(null, '--worker-urls', ...engine.urls);
+    const stranger = await startNode(null, '--worker-urls', ...engine.urls);
+    const create = async (tenant, more) => (await (await first.send(tenant, '/v1/responses', { input: 'a', ...more })).json()).id;
+    for (const id of [await create('a'), await create('a', { background: true })]) {
+      assert.notEqual(await create('b', { request_id: id }), id);
+      for (const node of [first, stranger]) {
+        await assertHidden(node, 'b', id);
+        await assertHidden(node, 'named-by-a-header', id);
+        assert.equal((await node.send('a', `/v1/responses/${id}`)).status, 200);
+        assert.equal((await node.send('a', '/v1/responses', { input: 'a', previous_response_id: id })).status, 200);
+        assert.equal((await node.send(null, `/v1/responses/${id}`)).status, 200);
+      }
+    }
+  });
+}
+
+test('the nodes remember the owner where an engine chooses the id', async () => {
+  const standIn = await startStandIn();
+  const nodes = await startCluster('--worker-urls', standIn.url);
+  for (const [collection, id] of [['/v1/responses', 'resp_1'], ['/v1/videos', 'video_1']]) {
+    standIn.answer = json({ id });
+    await nodes[0].bill('a', collection, { input: 'a' });
+    const path = `${collection}/${id}`;
+    assert.equal((await nodes[0].send('b', path)).status, 404);
+    for (const node of nodes) {
+      await until('the node has heard of it', async () => (await node.send('b', path)).status === 404);
+      assert.equal((await node.send('a', path)).status, 200);
+    }
+  }
+  await assertHidden(nodes[1], 'b', 'resp_1');
+});
+
+for (const [name, flags] of [['by default', []], ['not with --tenant-cache-salt', ['--tenant-cache-salt']]]) {
+  test(`tenants share cached prefixes ${name}`, async () => {
+    const engine = await startEngine('--kind', 'sglang', ...fast);
+    const node = await startNode(null, '--worker-urls', engine.url, ...flags);
+    let count = 0;
+    for (const [path, bodyOf] of [
+      ['/v1/chat/completions', (text) => ({ messages: [{ role: 'user', content: text }], max_tokens: 1 })],
+      ['/v1/messages', (text) => ({ messages: [{ role: 'user', content: text }], max_tokens: 1 })],
+      ['/v1/responses', (input) => ({ input, max_output_tokens: 1 })],
+      ['/v1/completions', (prompt) => ({ prompt, max_tokens: 1 })],
+      ['/generate', (text) => ({ text, sampling_params: { max_new_tokens: 1 } })],
+    ]) {
+      const body = bodyOf(`${++count} ${textOf(2000)}`);
+      const isCached = async (tenant, more) => {
+        const response = await node.send(tenant, path, { ...body, ...more });
+        await response.text();
+        await node.billOf(response);
+        return node.linesOf(response)[0].prompt_cached_tokens > 1000;
+      };
+      assert.deepEqual([await isCached('a'), await isCached('a'), await isCached('b')], [false, true, flags.length === 0], path);
+      assert.equal(await isCached('a', { cache_salt: 'its own' }), false, path);
+    }
+  });
+}

@@ -1,0 +1,28 @@
+// An engine for the paths that mockworker lacks. A test says how it answers each request.
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { after } from 'node:test';
+
+const send = (response, type, text) => response.writeHead(200, { 'content-type': type }).end(text);
+export const json = (value) => (response) => send(response, 'application/json', JSON.stringify(value));
+export const plain = (text) => (response) => send(response, 'text/plain', text);
+export const lines = (values) => (response) =>
+  send(response, 'application/x-ndjson', values.map((value) => `${JSON.stringify(value)}\n`).join(''));
+export const events = (values) => (response) =>
+  send(response, 'text/event-stream', `${values.map((value) => `data: ${JSON.stringify(value)}\n\n`).join('')}data: [DONE]\n\n`);
+
+// Set `answer` to a function of the response and the request. Until then, every answer is an empty object.
+export const startStandIn = async () => {
+  const engine = { answer: json({}) };
+  const server = createServer(async (request, response) => {
+    request.resume();
+    await once(request, 'end');
+    const isProbe = request.method === 'GET' && !/\d/.test(request.url.replace('/v1', ''));
+    if (!isProbe) engine.answer(response, request);
+    else if (request.url === '/v1/models') json({ data: [{ id: 'mock-model' }] })(response);
+    else response.writeHead(request.url === '/health' ? 200 : 404).end();
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  after(() => server.close().closeAllConnections());
+  return Object.assign(engine, { url: `http://127.0.0.1:${server.address().port}` });
+};

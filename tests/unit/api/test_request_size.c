@@ -1,0 +1,84 @@
+/* test_request_size.c - what a body asks an engine to compute, for each shape that engines take. */
+#include "grapevine/api/prompt.h"
+#include "support/suite.h"
+
+#define TEN   "0123456789"
+#define WORDS TEN TEN TEN TEN TEN TEN TEN TEN TEN TEN
+#define TEXT  "\"" WORDS "\"" /* 100 bytes */
+#define CHAT  "[{\"role\":\"user\",\"content\":" TEXT "}]"
+#define IMAGE                                                                                      \
+    "{\"type\":\"image_url\",\"image_url\":{\"url\":\"data:image/png;base64," WORDS WORDS WORDS    \
+    "\"}}"
+
+static struct gv_request_size size_of(const char *path, const char *body)
+{
+    struct gv_prompt_reader *reader;
+    struct gv_prompt prompt;
+    struct gv_buf text;
+    enum gv_problem problem;
+    enum gv_api api;
+    CU_ASSERT_FATAL(gv_api_find(gv_slice_text(path), &api));
+    CU_ASSERT_EQUAL_FATAL(gv_prompt_reader_new(&reader), GV_OK);
+    gv_buf_init(&text, GV_MEM_GENERAL, 1u << 20);
+    CU_ASSERT_EQUAL_FATAL(
+        gv_prompt_read(reader, api, gv_slice_text(body), &text, &prompt, &problem), GV_OK);
+    gv_buf_deinit(&text);
+    gv_prompt_reader_free(reader);
+    return prompt.size;
+}
+
+static void all_prompts_of_a_body_count_and_media_by_their_cost(void)
+{
+    static const struct {
+        const char *path, *body;
+        uint64_t text_bytes, tokens; /* names and roles may add 30 bytes */
+        uint32_t answer_count;
+    } rows[] = {
+        {"/v1/completions", "{\"prompt\":" TEXT "}", 100, 0, 1},
+        {"/v1/completions", "{\"prompt\":[" TEXT "," TEXT "," TEXT "],\"n\":2}", 300, 0, 6},
+        {"/v1/completions", "{\"prompt\":[100000, 100001 ,3]}", 0, 3, 1},
+        {"/v1/completions", "{\"prompt\":[[1,2],[ 3,4,5]]}", 0, 5, 2},
+        {"/generate", "{\"text\":[" TEXT "," TEXT "],\"sampling_params\":{\"n\":4}}", 200, 0, 8},
+        {"/generate", "{\"text\":" TEXT ",\"image_data\":[\"a\",\"b\"]}", 100, 2048, 1},
+        {"/v1/chat/completions/batch", "{\"messages\":[" CHAT "," CHAT "," CHAT "]}", 300, 0, 3},
+        {"/v1/chat/completions", "{\"messages\":[{\"content\":[" IMAGE "]}]}", 4096, 0, 1},
+        {"/v1/embeddings", "{\"input\":[" TEXT "," TEXT "]}", 200, 0, 2},
+        {"/v1/embeddings", "{\"input\":\"data:" WORDS "\"}", 100, 0, 1},
+        {"/v1/embeddings", "{\"input\":[{\"image\":" TEXT ",\"text\":" TEXT "}]}", 100, 1024, 1},
+        {"/v1/embeddings", "{\"messages\":[{\"role\":\"user\",\"content\":[" IMAGE "]}]}", 0, 1024,
+         1},
+        {"/v1/rerank", "{\"documents\":[" TEXT "," TEXT "," TEXT "],\"query\":" TEXT "}", 600, 0,
+         1},
+        {"/score", "{\"text_1\":[" TEXT "," TEXT "],\"text_2\":[" TEXT "," TEXT "]}", 400, 0, 2},
+        {"/score", "{\"data_1\":" TEXT ",\"data_2\":{\"content\":[" IMAGE "]}}", 100, 1024, 1},
+        {"/v2/embed", "{\"images\":[" TEXT "," TEXT "]}", 0, 2048, 1},
+        {"/api/chat", "{\"messages\":[{\"content\":" TEXT ",\"images\":[" TEXT "]}]}", 100, 1024,
+         1},
+        {"/api/generate", "{\"prompt\":" TEXT ",\"text\":\"\",\"context\":[1,2,3]}", 100, 3, 1},
+        {"/vertex_generate", "{\"instances\":[{\"text\":" TEXT "},{\"text\":" TEXT "}]}", 200, 0,
+         2},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct gv_request_size size = size_of(rows[i].path, rows[i].body);
+        CU_ASSERT(size.input.text_bytes >= rows[i].text_bytes);
+        CU_ASSERT(size.input.text_bytes <= rows[i].text_bytes + 30);
+        CU_ASSERT_EQUAL(size.input.tokens, rows[i].tokens);
+        CU_ASSERT_EQUAL(size.answer_count, rows[i].answer_count);
+    }
+}
+
+static void the_largest_limit_of_an_answer_counts(void)
+{
+    CU_ASSERT_EQUAL(
+        size_of("/v1/chat/completions", "{\"max_completion_tokens\":900,\"max_tokens\":1}")
+            .max_tokens,
+        900);
+    CU_ASSERT_EQUAL(size_of("/api/chat", "{\"options\":{\"num_predict\":7}}").max_tokens, 7);
+    CU_ASSERT_EQUAL(
+        size_of("/vertex_generate", "{\"parameters\":{\"sampling_params\":{\"max_new_tokens\":8}}}")
+            .max_tokens,
+        8);
+}
+
+GV_SUITE("api/request_size", GV_CASE(all_prompts_of_a_body_count_and_media_by_their_cost),
+         GV_CASE(the_largest_limit_of_an_answer_counts))
