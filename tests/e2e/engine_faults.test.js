@@ -84,6 +84,32 @@ describe('engines that have got another key', { concurrency: true }, () => {
   });
 });
 
+describe('a failure that SGLang wraps in the status 400 at /v1/responses', { concurrency: true }, () => {
+  const failing = (t, message) => serve(t, (request, response) => request.url === PATHS.responses &&
+    response.writeHead(400).end(JSON.stringify({ error: { message, type: 'invalid_request_error', code: 400 } })), 'sglang');
+  const statusesAt = async (urls, ...flags) => {
+    const router = await startRouter('--worker-urls', ...urls, '--policy', 'round_robin', '--retry-max-backoff-ms', '1',
+      '--retry-initial-backoff-ms', '1', ...flags);
+    await untilReady(router, urls.length);
+    const ask = async () => (await post(router.url + PATHS.responses, question('responses', { stream: false }))).status;
+    return [await ask(), await ask()];
+  };
+  for (const message of ['500: KV transfer has failed.', '503: The request queue is full.', '503: Another reason.']) {
+    test(`is retried, or else has its true status: ${message}`, async (t) => {
+      const [url, status] = [await failing(t, message), parseInt(message, 10)];
+      assert.deepEqual(await statusesAt([url, (await startEngine('--speed', '0')).url]), [200, 200]);
+      assert.deepEqual(await statusesAt([url]), [status, status]);
+      assert.deepEqual(await statusesAt([url], '--disable-retries'), [status, status]);
+    });
+  }
+
+  test('is told from a fault of the request that begins with a number', async (t) => {
+    for (const message of ['5000: too many', '500 tokens are too many', '5']) {
+      assert.deepEqual(await statusesAt([await failing(t, message)]), [400, 400]);
+    }
+  });
+});
+
 // A tick of the health checks may see the drain, which hides the fault. So there are several rounds.
 test('a worker that is drained and undrained during its health check keeps its kind', async (t) => {
   let held;

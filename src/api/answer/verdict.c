@@ -45,13 +45,27 @@ static const struct error_type {
     {"request_too_large", 413},     {"rate_limit_error", 429}, {"overloaded_error", 503},
 };
 
+/* SGLang's /v1/responses sends failures and refusals with status 400, and begins its message with
+ * the true status. */
+static uint16_t unwrap(uint16_t status, struct gv_slice text)
+{
+    static const struct gv_slice mark = GV_SLICE("\"message\":\"5");
+    const uint8_t *found = status == 0 || status == 400 ? gv_slice_find(text, mark) : NULL;
+    if (found == NULL || (size_t)(text.data + text.len - found) < mark.len + sizeof "00:") {
+        return status;
+    }
+    const uint8_t *rest = found + mark.len;
+    bool is_status =
+        rest[0] == '0' && rest[1] >= '0' && rest[1] <= '4' && memcmp(rest + 2, ": ", 2) == 0;
+    return is_status ? (uint16_t)(500 + rest[1] - '0') : status;
+}
+
 struct gv_verdict gv_verdict_of_error(uint16_t status, struct gv_slice text)
 {
     text.len = text.len < GV_VERDICT_TEXT_BYTES ? text.len : GV_VERDICT_TEXT_BYTES;
-    /* SGLang's /v1/responses sends a refusal with status 400, and the true one in its message. */
-    bool is_wrapped = gv_slice_find(text, gv_slice_text("\"message\":\"503: ")) != NULL;
+    status = unwrap(status, text);
     for (size_t i = 0; i < COUNT(phrases); i++) {
-        if ((status == 0 || (is_wrapped ? 503 : status) == phrases[i].verdict.status) &&
+        if ((status == 0 || status == phrases[i].verdict.status) &&
             gv_slice_find(text, gv_slice_text(phrases[i].words)) != NULL) {
             return phrases[i].verdict;
         }

@@ -135,6 +135,9 @@ struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i)
         .leg = i,
         .status = leg->reader.has_output ? leg->answer.status : leg->reader.verdict.status,
     };
+    if (leg->answer.status == 400 && event.status >= 500) {
+        leg->answer.status = event.status; /* SDKs would blame the request, and not retry it */
+    }
     if (leg->reader.has_output) {
         gv_leg_failure_revise(request, i);
     }
