@@ -10,9 +10,8 @@ const SHOWN_FINDINGS = 5; // of each check
 const SHOWN_LINES = 30; // of each finding
 
 const defaults = { seed: '1', seconds: '0', requests: '0', clients: '32', patience: '120', program: '', tools: '' };
-const { values } = parseArgs({
-  options: Object.fromEntries(Object.entries(defaults).map(([name, value]) => [name, { type: 'string', default: value }])),
-});
+const withValue = Object.entries(defaults).map(([name, value]) => [name, { type: 'string', default: value }]);
+const { values } = parseArgs({ options: { ...Object.fromEntries(withValue), 'keep-going': { type: 'boolean' } } });
 for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
 
 const folder = mkdtempSync(`${tmpdir()}/grapevine-soak-`);
@@ -23,6 +22,7 @@ const soak = new Soak(Number(values.seed), {
   seconds: Number(values.seconds),
   requests: Number(values.requests),
   clients: Number(values.clients),
+  keepsGoing: values['keep-going'],
   patienceMs: Number(values.patience) * 1000,
 });
 await soak.run();

@@ -164,7 +164,7 @@ export class Soak {
     await this.cluster.start();
     for (const node of this.cluster.nodes) await eventually(() => checkWorkers(node));
     const playWhile = async (wantsMore) => {
-      while ((this.findings.length === 0 || process.env.GO_ON) && wantsMore()) {
+      while ((this.findings.length === 0 || this.options.keepsGoing) && wantsMore()) {
         this.roundCount += 1;
         await this.storm();
         await this.rest();
