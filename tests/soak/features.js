@@ -7,19 +7,24 @@ export const modelsOf = (random) => {
   const pairKind = random.oneOf(['vllm', 'sglang']);
   const inPair = (role) => ({ role, flags: ['--role', role, '--pd-protocol', pairKind, '--pd-timeout-ms', '2000'] });
   const regular = (...flags) => ({ role: 'regular', flags });
-  const small = regular('--capacity-tokens', '4096', '--max-running', '3');
+  const small = regular('--capacity-tokens', '4096', '--max-running', '1', '--decode-ms', '8');
   return {
     large: { kind: 'vllm', engines: [regular(), regular(), regular()] },
     small: { kind: 'sglang', engines: [small, small] },
     native: { kind: 'sglang', engines: [regular(), regular()] },
-    paired: { kind: pairKind, engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair) },
+    paired: {
+      kind: pairKind,
+      engines: ['prefill', 'prefill', 'decode', 'decode'].map(inPair),
+      // A pair continues a chat by its text, and SGLang then drops the empty reasoning that these newlines make.
+      ...(pairKind === 'sglang' && { hasNewlines: false }),
+    },
   };
 };
 
 // What a model says in each turn of a conversation. No two turns or models say the same, so a mix-up shows.
 export const TURN_COUNT = 8;
-export const scriptOf = (random) => ({
-  newlines: random.chance(0.5),
+export const scriptOf = (random, hasNewlines = random.chance(0.5)) => ({
+  newlines: hasNewlines,
   turns: Array.from({ length: TURN_COUNT }, (_, number) => {
     const call = () => ({ name: 'f', arguments: { note: `${wordsOf(random, random.between(1, 8))} "é"` } });
     const calls = Array.from({ length: number % 3 }, call);

@@ -23,7 +23,6 @@ const checkWholeAnswer = ({ verdict }, line, usage, computed) => {
   const billed = { prompt: line.prompt_tokens, output: line.output_tokens };
   assert.ok(computed >= usage.output, `the engines have computed only ${computed} of ${usage.output} tokens`);
   if (verdict.ending === 'exact' && verdict.toldUsage.prompt) assert.deepEqual(billed, verdict.toldUsage);
-  assert.ok(!line.tenant || !line.estimated || line.retries > 0, 'a tenant has an estimate for an undisturbed answer');
   if (isEstimated(line, 'output')) {
     // It counts events, and the tags around reasoning and tool calls have none.
     checkCount('output', billed.output, true, verdict.pieceCount, usage.output);

@@ -25,6 +25,8 @@ const FEATURES = {
   'waited for room': exactAnd((exchange, line) => line.queue_reason),
   'limited': ({ verdict }) => verdict?.ending === 'tenant_rate_limited',
   'billed': (exchange, line) => line.prompt_tokens > 0,
+  'billed exactly, though the client asked for no counts':
+    exactAnd(({ verdict }, line) => !verdict.toldUsage.prompt && line.tenant && !line.estimated),
   'billed by estimate': (exchange, line) => line.estimated,
 };
 
