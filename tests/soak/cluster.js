@@ -7,6 +7,14 @@ import { PATIENCE_MS, Run, eventually, follow } from './programs.js';
 
 const HOST = '127.0.0.1';
 
+// A request of the soak itself. It is repeated if its connection fails, as when the program is just restarting.
+const ask = (url, { headers, ...rest }) => eventually(async () => {
+  const signal = AbortSignal.timeout(PATIENCE_MS);
+  const response = await fetch(url, { ...rest, headers: { ...headers, connection: 'close' }, signal })
+    .catch((error) => assert.fail(`${url}: ${error.cause ?? error}`));
+  return { response, text: await response.text() };
+});
+
 class Engine {
   static async create(cluster, name, { role, flags }) {
     const engine = Object.assign(new Engine(), { cluster, name, role });
@@ -24,9 +32,7 @@ class Engine {
   }
 
   async control(path, order) {
-    const response = await fetch(`${this.url}/_mock/${path}`,
-      { method: 'POST', headers: { connection: 'close' }, body: JSON.stringify(order) });
-    await response.arrayBuffer();
+    await ask(`${this.url}/_mock/${path}`, { method: 'POST', body: JSON.stringify(order) });
   }
 }
 
@@ -68,13 +74,8 @@ class Node {
   }
 
   async admin(method, path, body) {
-    const response = await fetch(this.adminUrl + path, {
-      method,
-      headers: { authorization: `Bearer ${ADMIN_KEY}`, connection: 'close' },
-      body: body && JSON.stringify(body),
-      signal: AbortSignal.timeout(PATIENCE_MS),
-    });
-    const text = await response.text();
+    const headers = { authorization: `Bearer ${ADMIN_KEY}` };
+    const { response, text } = await ask(this.adminUrl + path, { method, headers, body: body && JSON.stringify(body) });
     assert.ok(response.ok, `${this.name}: ${method} ${path}: ${response.status} ${text}`);
     return path === '/metrics' ? text : JSON.parse(text);
   }
@@ -85,6 +86,7 @@ export class Cluster {
   nodes = [];
   references = {}; // for each model an engine that no node knows and no fault touches
   change = {}; // the options that the last reload has changed
+  reloadCount = 0;
 
   // `program` is the node's, `tools` the folder of mockworker and vinectl, and `folder` takes all files.
   static async create({ program, tools, folder, clients }, random) {
@@ -116,7 +118,7 @@ export class Cluster {
     await Promise.all(this.nodes.map((node) => node.start()));
   }
 
-  // An operator's request. It is repeated at another node while the one that was asked restarts.
+  // An operator's request. It is repeated at another node if the one that was asked is about to end.
   admin(random, method, path, body) {
     return eventually(() => random.oneOf(this.nodes).admin(method, path, body));
   }

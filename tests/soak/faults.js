@@ -55,6 +55,7 @@ const restartNode = (signal, dueEnd) => async (cluster, random) => {
 
 export const reload = async (cluster, change) => {
   cluster.change = change;
+  cluster.reloadCount += 1;
   for (const node of cluster.nodes) {
     node.configure();
     await node.admin('POST', '/grapevine/v1/reload');

@@ -41,7 +41,7 @@ export const memoryOf = async (node) => Object.fromEntries((await samplesOf(node
 // longer soak finds a smaller leak.
 const KIB = 1024;
 const MARGINS = {
-  general: 512 * KIB, // metrics with labels that no request had before, and the dashboard's hour
+  general: 512 * KIB, // metrics with labels that no request had before
   buffer: 64 * KIB,
   exchange: 1024 * KIB, // each loop keeps its scratch buffers at the largest size that it needed
   trie: 1024 * KIB, // the trees fill up to --max-tree-size
@@ -51,9 +51,13 @@ const MARGINS = {
   files: 8, // connections to engines and to other nodes
 };
 
+// A node keeps the options of before each reload until it ends.
+const RELOAD_BYTES = 16 * KIB;
+
 export const checkMemory = async (node, before) => {
+  const margins = { ...MARGINS, general: MARGINS.general + node.cluster.reloadCount * RELOAD_BYTES };
   const now = await memoryOf(node);
-  const grown = Object.keys(now).filter((kind) => !(now[kind] <= before[kind] + MARGINS[kind]));
+  const grown = Object.keys(now).filter((kind) => !(now[kind] <= before[kind] + margins[kind]));
   assert.deepEqual(grown.map((kind) => `${kind}: from ${before[kind]} to ${now[kind]}`), [], `memory of ${node.name}`);
   return now;
 };
