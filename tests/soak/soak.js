@@ -168,6 +168,7 @@ export class Soak {
         this.roundCount += 1;
         await this.storm();
         await this.rest();
+        console.log(`round ${this.roundCount}: ${this.requestCount} requests and ${this.findings.length} findings so far`);
       }
     };
     await playWhile(() => this.roundCount < 2 || Date.now() < endAt || this.requestCount < requests);
