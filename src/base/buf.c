@@ -1,5 +1,5 @@
 /*
- * buf.c - growing of buffers: moves the content to the front first, then doubles the memory.
+ * buf.c - growing of buffers: moves the content to the front first, then enlarges the memory.
  */
 #include "grapevine/base/buf.h"
 #include "grapevine/base/assert.h"
@@ -8,6 +8,10 @@
 #include <stdio.h>
 
 #define FIRST_BYTES 256 /* the first allocation, unless the limit is lower */
+/* Room that is never used counts against the limit of the process, and the kernel moves a large
+ * block without copying it. So from this size on a buffer grows by an eighth instead of doubling.
+ */
+#define DOUBLED_BYTES_MAX ((size_t)8 * 1024 * 1024)
 
 static void check(const struct gv_buf *buf)
 {
@@ -31,7 +35,8 @@ static size_t grown(const struct gv_buf *buf, size_t needed)
 {
     size_t room = buf->room < FIRST_BYTES ? FIRST_BYTES : buf->room;
     while (room < needed) {
-        room = room > SIZE_MAX / 2 ? needed : room * 2;
+        size_t step = room < DOUBLED_BYTES_MAX ? room : room / 8;
+        room = room > SIZE_MAX / 2 ? needed : room + step;
     }
     return room > buf->max_bytes ? buf->max_bytes : room;
 }

@@ -6,6 +6,7 @@
  */
 #include "grapevine/base/mem.h"
 #include "grapevine/base/assert.h"
+#include "grapevine/base/mem_limit.h"
 #include <malloc.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -29,14 +30,34 @@ static bool must_fail(void)
     return calls_until_failure == 0;
 }
 
+/* The other kinds are mostly tables of which few pages are ever touched. They count by what is
+ * resident, and are never refused, so that the node stays a member of its cluster. */
+static bool is_limited(enum gv_mem_kind kind)
+{
+    return kind == GV_MEM_BUFFER || kind == GV_MEM_REQUEST || kind == GV_MEM_NET ||
+           kind == GV_MEM_TRIE;
+}
+
+static bool grant(enum gv_mem_kind kind, size_t block_bytes, size_t added_bytes, size_t *reserved)
+{
+    *reserved = 0;
+    return !is_limited(kind) || gv_mem_limit_grant(block_bytes, added_bytes, reserved);
+}
+
 static void add_used(enum gv_mem_kind kind, size_t bytes)
 {
     atomic_fetch_add_explicit(&used_bytes[kind], bytes, memory_order_relaxed);
+    if (is_limited(kind)) {
+        gv_mem_limit_count(bytes);
+    }
 }
 
 static void subtract_used(enum gv_mem_kind kind, size_t bytes)
 {
     atomic_fetch_sub_explicit(&used_bytes[kind], bytes, memory_order_relaxed);
+    if (is_limited(kind)) {
+        gv_mem_limit_release(bytes);
+    }
 }
 
 void *gv_mem_new(enum gv_mem_kind kind, size_t bytes)
@@ -45,13 +66,15 @@ void *gv_mem_new(enum gv_mem_kind kind, size_t bytes)
     if (bytes == 0) {
         bytes = 1;
     }
-    if (must_fail() || bytes > PTRDIFF_MAX) {
+    size_t reserved;
+    if (must_fail() || bytes > PTRDIFF_MAX || !grant(kind, bytes, bytes, &reserved)) {
         return NULL;
     }
     void *memory = calloc(1, bytes);
     if (memory != NULL) {
         add_used(kind, malloc_usable_size(memory));
     }
+    gv_mem_limit_release(reserved);
     return memory;
 }
 
@@ -76,7 +99,8 @@ static uint8_t *pages(size_t bytes)
 void *gv_mem_new_pages(enum gv_mem_kind kind, size_t alignment, size_t bytes)
 {
     GV_ASSERT((unsigned)kind < GV_MEM_KIND_COUNT && bytes > 0 && bytes % alignment == 0);
-    if (must_fail() || bytes > PTRDIFF_MAX - alignment) {
+    size_t reserved;
+    if (must_fail() || bytes > PTRDIFF_MAX - alignment || !grant(kind, bytes, bytes, &reserved)) {
         return NULL;
     }
     uint8_t *got = pages(bytes);
@@ -96,6 +120,7 @@ void *gv_mem_new_pages(enum gv_mem_kind kind, size_t alignment, size_t bytes)
     if (got != NULL) {
         add_used(kind, bytes);
     }
+    gv_mem_limit_release(reserved);
     return got;
 }
 
@@ -145,15 +170,18 @@ void *gv_mem_resize(enum gv_mem_kind kind, void *old, size_t bytes)
     if (bytes == 0) {
         bytes = 1;
     }
-    if (must_fail() || bytes > PTRDIFF_MAX) {
+    size_t old_bytes = old == NULL ? 0 : malloc_usable_size(old);
+    size_t reserved;
+    if (must_fail() || bytes > PTRDIFF_MAX ||
+        !grant(kind, bytes, bytes > old_bytes ? bytes - old_bytes : 0, &reserved)) {
         return NULL;
     }
-    size_t old_bytes = old == NULL ? 0 : malloc_usable_size(old);
     void *memory = realloc(old, bytes);
     if (memory != NULL) {
         /* The unsigned difference wraps when the block shrank, and so does the sum. */
         add_used(kind, malloc_usable_size(memory) - old_bytes);
     }
+    gv_mem_limit_release(reserved);
     return memory;
 }
 
