@@ -1,10 +1,11 @@
 /*
- * system.c - clocks, random bytes, the number of cores and the limit on open files. Any thread.
+ * system.c - clocks, random bytes, and the limits on cores, memory and open files. Any thread.
  */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* sched_getaffinity() */
 #endif
 #include "grapevine/base/assert.h"
+#include "grapevine/net/cgroup.h"
 #include "grapevine/net/loop.h"
 #include <errno.h>
 #include <sched.h>
@@ -50,7 +51,9 @@ uint32_t gv_loop_core_count(void)
     if (sched_getaffinity(0, sizeof cores, &cores) != 0) {
         return 1;
     }
-    int count = CPU_COUNT(&cores);
+    uint64_t count = (uint64_t)CPU_COUNT(&cores);
+    uint64_t quota = gv_cgroup_core_count("");
+    count = quota < count ? quota : count;
     return count > 0 ? (uint32_t)count : 1;
 }
 
@@ -70,6 +73,6 @@ uint64_t gv_raise_file_limit(void)
 uint64_t gv_memory_limit(void)
 {
     uint64_t all = uv_get_total_memory();
-    uint64_t allowed = uv_get_constrained_memory(); /* 0: not known */
-    return allowed > 0 && allowed < all ? allowed : all;
+    uint64_t allowed = gv_cgroup_memory_bytes("");
+    return all == 0 || allowed < all ? allowed : all; /* 0: not known */
 }

@@ -1,5 +1,9 @@
 /*
- * work_queue.c - work for libuv's pool of threads.
+ * work_queue.c - the pool of threads that all loops share.
+ *
+ * libuv has such a pool, but it aborts the process when it cannot start a thread, as under a limit
+ * on memory or tasks. This one starts a thread when work finds none idle, and does without it if
+ * that fails. Its threads last until the process ends.
  */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE /* SCHED_BATCH */
@@ -7,17 +11,33 @@
 #include "grapevine/net/work_queue.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
 #include "net/net_internal.h"
 #include <sched.h>
+#include <stdlib.h>
+
+#define THREADS_USUAL 4
+#define THREADS_MAX   1024
 
 struct work {
     struct gv_resource resource;
-    uv_work_t request;
+    uv_async_t done;
+    struct gv_list link; /* in pool.waiting */
     gv_work_fn run;
     gv_work_fn on_done;
     void *owner; /* borrowed */
 };
+
+static struct {
+    struct gv_mutex lock;
+    pthread_cond_t has_work;
+    struct gv_list waiting;  /* struct work, the oldest first */
+    size_t unfinished_count; /* of work that waits or runs */
+    size_t thread_count;
+} pool = {.lock = {PTHREAD_MUTEX_INITIALIZER},
+          .has_work = PTHREAD_COND_INITIALIZER,
+          .waiting = {&pool.waiting, &pool.waiting}};
 
 /* gv_loop_free() calls this until the work is done. */
 static void wait_for_work(struct gv_resource *resource)
@@ -27,31 +47,63 @@ static void wait_for_work(struct gv_resource *resource)
 
 /* A thread that is woken would often take the core from the loop that wakes it. A batch thread has
  * the same share of the CPU, but waits for its turn. */
-static void become_batch_thread(void)
+static void *run_thread(void *unused)
 {
-    static _Thread_local bool has_tried;
-    if (!has_tried) {
-        has_tried = true;
-        (void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){0}); /* this thread */
+    (void)sched_setscheduler(0, SCHED_BATCH, &(struct sched_param){0}); /* this thread */
+    (void)pthread_setname_np(pthread_self(), "gv-work");
+    for (;;) {
+        gv_mutex_lock(&pool.lock);
+        while (gv_list_is_empty(&pool.waiting)) {
+            (void)pthread_cond_wait(&pool.has_work, &pool.lock.inner);
+        }
+        struct work *work = GV_CONTAINER(gv_list_first(&pool.waiting), struct work, link);
+        gv_list_remove(&work->link);
+        gv_mutex_unlock(&pool.lock);
+        work->run(work->owner);
+        gv_mutex_lock(&pool.lock);
+        pool.unfinished_count -= 1;
+        gv_mutex_unlock(&pool.lock);
+        (void)uv_async_send(&work->done); /* libuv closes the handle only after this call */
     }
+    return unused;
 }
 
-static void run_work(uv_work_t *request)
+static size_t most_threads(void)
 {
-    become_batch_thread();
-    struct work *work = request->data;
-    work->run(work->owner);
+    const char *given = getenv("UV_THREADPOOL_SIZE");
+    long count = given != NULL ? strtol(given, NULL, 10) : THREADS_USUAL;
+    return count < 1 ? 1 : count > THREADS_MAX ? THREADS_MAX : (size_t)count;
 }
 
-static void end_work(uv_work_t *request, int status)
+/* false: the pool has no thread, and cannot start one. */
+static bool hand_over(struct work *work)
 {
-    struct work *work = request->data;
-    GV_ASSERT(status == 0); /* it is never cancelled */
+    pthread_t thread;
+    gv_mutex_lock(&pool.lock);
+    if (pool.unfinished_count >= pool.thread_count && pool.thread_count < most_threads() &&
+        pthread_create(&thread, NULL, run_thread, NULL) == 0) {
+        (void)pthread_detach(thread);
+        pool.thread_count += 1;
+    }
+    bool has_thread = pool.thread_count > 0;
+    if (has_thread) {
+        pool.unfinished_count += 1;
+        gv_list_add(&pool.waiting, &work->link);
+        (void)pthread_cond_signal(&pool.has_work);
+    }
+    gv_mutex_unlock(&pool.lock);
+    return has_thread;
+}
+
+static void end_work(uv_async_t *handle)
+{
+    struct work *work = handle->data;
     gv_loop_begin_turn(work->resource.loop);
-    gv_work_fn on_done = work->on_done;
-    void *owner = work->owner;
-    gv_resource_discard(&work->resource);
-    on_done(owner);
+    gv_mutex_lock(&pool.lock); /* what the other thread has written becomes visible */
+    gv_mutex_unlock(&pool.lock);
+    work->resource.closed = true;
+    gv_resource_close_handle(&work->resource, &work->done);
+    work->on_done(work->owner);
 }
 
 enum gv_err gv_work_start(struct gv_loop *loop, gv_work_fn run, gv_work_fn on_done, void *owner)
@@ -61,12 +113,17 @@ enum gv_err gv_work_start(struct gv_loop *loop, gv_work_fn run, gv_work_fn on_do
         return GV_ENOMEM;
     }
     gv_resource_init(&work->resource, loop, wait_for_work, NULL);
+    gv_list_init(&work->link);
     work->run = run;
     work->on_done = on_done;
     work->owner = owner;
-    work->request.data = work;
-    int failed = uv_queue_work(&loop->uv, &work->request, run_work, end_work);
-    GV_ASSERT(failed == 0); /* fails only without a function to run */
+    int failed = uv_async_init(&loop->uv, &work->done, end_work);
+    GV_ASSERT(failed == 0); /* only the first one of a loop can fail, which is loop->stop */
+    gv_resource_add_handle(&work->resource, &work->done);
+    if (!hand_over(work)) {
+        run(owner);
+        (void)uv_async_send(&work->done);
+    }
     return GV_OK;
 }
 

@@ -1,7 +1,8 @@
 /*
  * work_queue.h - runs one long function on another thread, while the loop serves its other clients.
  *
- * The process has a few such threads, which all loops share. Work waits for a free one.
+ * The process has a few such threads, which all loops share. Work waits for a free one. If the
+ * system grants no thread at all, the loop does the work itself, inside gv_work_start().
  */
 #ifndef GV_NET_WORK_QUEUE_H
 #define GV_NET_WORK_QUEUE_H
