@@ -79,6 +79,10 @@ GV_MUST_USE enum gv_err gv_policy_new(const char *name, struct gv_policy_options
                                       struct gv_policy **policy);
 void gv_policy_free(struct gv_policy *policy);
 
+/** Let `policy`, which is new, use the routing keys of `earlier`, which may be in use. false: not
+ * both are `manual`. Policies that share keys are made and freed by one thread, in any order. */
+bool gv_policy_share_keys(struct gv_policy *policy, struct gv_policy *earlier);
+
 /** Change the three thresholds of the options. Any thread, also while decisions are made. */
 void gv_policy_tune(struct gv_policy *policy, double cache_threshold,
                     uint32_t balance_abs_threshold, double balance_rel_threshold);

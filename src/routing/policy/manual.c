@@ -55,7 +55,10 @@ struct state {
     uint32_t bucket_count;
     uint32_t worker_count; /* elements of key_counts; above all indexes in entries */
     uint32_t first_free;
-    uint32_t oldest; /* the ends of the LRU list */
+    uint32_t
+        used_count; /* the entries behind these were never used, so their pages are not resident */
+    uint32_t policy_count; /* that share this state */
+    uint32_t oldest;       /* the ends of the LRU list */
     uint32_t newest;
     uint64_t secret[2]; /* seeds the hash table, so that clients can not aim at one bucket */
     bool has_secret;    /* it is taken from the random bits of the first request */
@@ -136,7 +139,10 @@ static struct entry *find(struct state *state, uint64_t key)
 /* Add an entry for a key that has none. If the table is full the oldest entry is evicted. */
 static struct entry *add(struct state *state, uint64_t key)
 {
-    if (state->first_free == NONE) {
+    if (state->first_free == NONE && state->used_count < state->entry_count) {
+        state->first_free = state->used_count++;
+        state->entries[state->first_free].next = NONE;
+    } else if (state->first_free == NONE) {
         evict_oldest(state);
     }
     uint32_t at = state->first_free;
@@ -404,6 +410,10 @@ static uint32_t choose(struct gv_policy *policy, const struct gv_policy_request 
 static void deinit(struct gv_policy *policy)
 {
     struct state *state = policy->state;
+    state->policy_count -= 1;
+    if (state->policy_count > 0) {
+        return;
+    }
     gv_mutex_deinit(&state->lock);
     gv_mem_free(GV_MEM_GENERAL, state->key_counts);
     gv_mem_free(GV_MEM_GENERAL, state->buckets);
@@ -423,6 +433,7 @@ static enum gv_err init(struct gv_policy *policy)
     while (state->bucket_count < state->entry_count && state->bucket_count < UINT32_MAX / 2) {
         state->bucket_count *= 2;
     }
+    state->policy_count = 1;
     policy->state = state;
     state->entries = gv_mem_new(GV_MEM_GENERAL, state->entry_count * sizeof *state->entries);
     state->buckets = gv_mem_new(GV_MEM_GENERAL, state->bucket_count * sizeof *state->buckets);
@@ -433,12 +444,22 @@ static enum gv_err init(struct gv_policy *policy)
     for (uint32_t i = 0; i < state->bucket_count; i++) {
         state->buckets[i] = NONE;
     }
-    for (uint32_t i = 0; i < state->entry_count; i++) {
-        state->entries[i].next = i + 1 < state->entry_count ? i + 1 : NONE;
-    }
+    state->first_free = NONE;
     state->oldest = NONE;
     state->newest = NONE;
     return GV_OK;
+}
+
+bool gv_policy_share_keys(struct gv_policy *policy, struct gv_policy *earlier)
+{
+    if (policy->row != &gv_policy_manual || earlier->row != &gv_policy_manual) {
+        return false;
+    }
+    deinit(policy);
+    struct state *state = earlier->state;
+    state->policy_count += 1;
+    policy->state = state;
+    return true;
 }
 
 const struct gv_policy_row gv_policy_manual = {
