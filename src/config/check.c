@@ -4,11 +4,12 @@
  * Every error message says how to fix the problem. Notices are for configurations that may be
  * intended, for example one without workers.
  */
-#include "config/config_internal.h"
+#include "config/lenient.h"
 #include "grapevine/api/path.h"
 #include "grapevine/base/addr.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/base/network.h"
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/config/tenant.h"
 #include "grapevine/http/problem.h"
@@ -99,8 +100,11 @@ static void note_missing_workers(struct gv_loading *loading)
         gv_config_notice(loading, "no workers were given; this node learns them from the other "
                                   "nodes of its mesh");
     } else {
-        gv_config_notice(loading, "WARNING: no workers were given; every request gets 503 until "
-                                  "one is added by POST /workers (or given by --worker-urls)");
+        gv_config_notice(loading,
+                         "WARNING: no workers were given; every request gets 503 until "
+                         "%s added by POST /workers (or given by %s)",
+                         config->pd_disaggregation ? "a pair is" : "one is",
+                         config->pd_disaggregation ? "--prefill and --decode" : "--worker-urls");
     }
 }
 
@@ -121,13 +125,13 @@ static void check_workers(struct gv_loading *loading)
         gv_config_error(loading, "--worker-urls means nothing with --pd-disaggregation; say "
                                  "--prefill URL or --decode URL");
     } else if (config->pd_disaggregation != 0 && !discovers_workers(config) &&
-               config->worker_wait_ms == 0 &&
+               config->worker_wait_ms == 0 && has_pairs &&
                (config->prefill_count == 0 || config->decode_urls.count == 0)) {
         gv_config_error(loading,
                         "--pd-disaggregation needs at least one --prefill URL and one "
                         "--decode URL; %s is missing",
                         config->prefill_count == 0 ? "--prefill" : "--decode");
-    } else if (config->pd_disaggregation == 0 && config->worker_urls.count == 0) {
+    } else if (!has_pairs && config->worker_urls.count == 0) {
         note_missing_workers(loading);
     }
 }
@@ -525,6 +529,20 @@ static void check_metrics(struct gv_loading *loading)
     }
 }
 
+static void check_proxies(struct gv_loading *loading)
+{
+    const struct gv_config_list *proxies = &loading->config->trusted_proxies;
+    struct gv_network network;
+    for (size_t i = 0; i < proxies->count; i++) {
+        if (!gv_network_parse(gv_slice_text(proxies->items[i]), &network)) {
+            gv_config_error(
+                loading,
+                "--trusted-proxies: '%s' is no IP address, and no network such as 10.0.0.0/8",
+                proxies->items[i]);
+        }
+    }
+}
+
 void gv_config_check(struct gv_loading *loading)
 {
     gv_config_sort_tenant_keys(loading);
@@ -547,4 +565,6 @@ void gv_config_check(struct gv_loading *loading)
     gv_config_check_limit_rules(loading);
     gv_config_check_model_options(loading);
     check_tls(loading);
+    check_proxies(loading);
+    gv_lenient_warn_of_joined_items(loading);
 }

@@ -39,6 +39,8 @@ struct gv_loading {
     bool is_bad;                       /* there was an error */
     bool compat_warns;                 /* --compat=warn was given */
     bool has_full_list;                /* there was an error about too many values */
+    bool is_lenient;                   /* slips are read as they were meant, see lenient.h */
+    uint32_t limit_warning_count;      /* of doubtful limits of tenants */
 };
 
 /** The place of the option in the table, and in the arrays above. */

@@ -3,16 +3,22 @@
 
 #include "grapevine/base/map.h"
 #include "grapevine/config/text_file.h"
+#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <yaml.h>
 
-#define BRACKETS_MAX 64
+#define BRACKETS_MAX  64
+#define WARNINGS_MAX  10
+#define WARNING_BYTES 1024
+#define DIGITS        "0123456789"
 
 struct reading {
     struct gv_loading *loading;
     struct gv_buf *rules;
     yaml_document_t document;
+    bool has_default; /* an earlier document had the default_policy */
 };
 
 bool gv_limit_rules_add(struct gv_loading *loading, struct gv_buf *rules,
@@ -26,10 +32,57 @@ bool gv_limit_rules_add(struct gv_loading *loading, struct gv_buf *rules,
     return err == GV_OK;
 }
 
+void gv_limit_rules_warn(struct gv_loading *loading, const char *format, ...)
+{
+    char text[WARNING_BYTES];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    loading->limit_warning_count += 1;
+    if (loading->limit_warning_count <= WARNINGS_MAX) {
+        gv_config_notice(loading, "WARNING: %s", text);
+    } else if (loading->limit_warning_count == WARNINGS_MAX + 1) {
+        gv_config_notice(loading, "WARNING: further warnings about limits are left out");
+    }
+}
+
+/* In many languages "50.000" is fifty thousand. */
+static bool looks_like_thousands(const char *number)
+{
+    size_t len = strspn(number, DIGITS);
+    return number[0] != '0' && len <= 3 && number[len] == '.' &&
+           strspn(number + len + 1, DIGITS) == 3 && number[len + 4] == '\0';
+}
+
+void gv_limit_rules_review(struct gv_loading *loading, const char *where,
+                           const struct gv_limit_rule *rule, const char *number)
+{
+    if (looks_like_thousands(number)) {
+        gv_limit_rules_warn(loading, "%s: '%s' is a limit of %g; write thousands without a point",
+                            where, number, rule->most);
+    }
+    if (rule->unit == GV_LIMIT_TOKENS && strchr(rule->model, '*') != NULL) {
+        gv_limit_rules_warn(
+            loading,
+            "%s: the '*' in '%s' matches only itself; give a model's whole name, or "
+            "a prefix",
+            where, rule->model);
+    }
+}
+
+static const char *place_of(const struct reading *reading, yaml_mark_t mark,
+                            char text[WARNING_BYTES])
+{
+    (void)snprintf(text, WARNING_BYTES, "--tenant-rate-limit-config: %.500s:%zu",
+                   reading->loading->config->limit_file, mark.line + 1);
+    return text;
+}
+
 static bool fail(struct reading *reading, yaml_mark_t where, const char *what, const char *more)
 {
-    gv_config_error(reading->loading, "--tenant-rate-limit-config: %s:%zu: %s%s",
-                    reading->loading->config->limit_file, where.line + 1, what, more);
+    char place[WARNING_BYTES];
+    gv_config_error(reading->loading, "%s: %s%s", place_of(reading, where, place), what, more);
     return false;
 }
 
@@ -70,6 +123,9 @@ static bool add_both(struct reading *reading, const yaml_node_t *node,
             return fail(reading, node->start_mark, "a number above 0 is needed as ",
                         rule.unit == GV_LIMIT_TOKENS ? "tokens_per_minute" : "requests_per_minute");
         }
+        char place[WARNING_BYTES];
+        gv_limit_rules_review(reading->loading, place_of(reading, node->start_mark, place), &rule,
+                              text_of(values[rule.unit]));
         if (!gv_limit_rules_add(reading->loading, reading->rules, &rule)) {
             return false;
         }
@@ -116,6 +172,10 @@ static bool read_model_rule(struct reading *reading, const yaml_node_t *node,
         return fail(reading, node->start_mark,
                     "a rule needs a matcher with the type exact or prefix, and a value", "");
     }
+    char *last = rule.model + strlen(rule.model) - 1;
+    if (reading->loading->is_lenient && rule.is_prefix && *last == '*') {
+        *last = '\0'; /* as a prefix is written in --tenant-token-limit */
+    }
     return add_both(reading, node, values, rule);
 }
 
@@ -126,6 +186,44 @@ static bool read_tenant_key(const char *key, char name[GV_TENANT_NAME_MAX])
     return (gv_slice_starts_with(text, "auth:") || gv_slice_starts_with(text, "header:")) &&
            gv_slice_copy_text(gv_slice_text(strchr(key, ':') + 1), name, GV_TENANT_NAME_MAX) &&
            name[0] != '\0' && strcmp(name, GV_LIMIT_DEFAULT) != 0;
+}
+
+/* The key of a tenant whose name differs from `name` only in case; NULL: there is none. */
+static const char *find_similar_tenant(const struct gv_config *config, const char *name)
+{
+    for (size_t i = 0; i < config->tenant_api_keys.count; i++) {
+        const char *item = config->tenant_api_keys.items[i];
+        if (strcspn(item, "@:") == strlen(name) && strncasecmp(item, name, strlen(name)) == 0) {
+            return item;
+        }
+    }
+    return NULL;
+}
+
+/* It is no error, since a file may list tenants whose keys come later. */
+static void warn_of_unknown_tenant(struct reading *reading, const yaml_node_t *key,
+                                   const char *name)
+{
+    struct gv_loading *loading = reading->loading;
+    const struct gv_config *config = loading->config;
+    bool is_by_header = config->trust_tenant_header && strncmp(text_of(key), "header:", 7) == 0;
+    if (is_by_header || loading->limit_warning_count > WARNINGS_MAX ||
+        gv_tenant_has_key(config, name)) {
+        return;
+    }
+    char place[WARNING_BYTES];
+    const char *similar = find_similar_tenant(config, name);
+    place_of(reading, key->start_mark, place);
+    if (similar != NULL) {
+        gv_limit_rules_warn(loading, "%s: no key is of tenant '%s'; did you mean '%.*s'?", place,
+                            name, (int)strlen(name), similar);
+    } else {
+        gv_limit_rules_warn(loading,
+                            "%s: no key is of tenant '%s', so this limits no caller with a key; "
+                            "add --tenant-api-keys %s:KEY, "
+                            "or write header:%s with --trust-tenant-header",
+                            place, name, name, name);
+    }
 }
 
 /* rule.tenant is set for the default policy, and empty for an item of "tenants". */
@@ -146,6 +244,9 @@ static bool read_policy(struct reading *reading, const yaml_node_t *node, struct
                     "only tenants have limits; it is ",
                     values[3] != NULL ? text_of(values[3]) : "missing");
     }
+    if (values[3] != NULL) {
+        warn_of_unknown_tenant(reading, values[3], rule.tenant);
+    }
     return add_both(reading, node, values, rule) &&
            read_list(reading, values[2], read_model_rule, rule);
 }
@@ -155,15 +256,33 @@ static bool read_root(struct reading *reading)
     static const char *const names[] = {"default_policy", "tenants", NULL};
     const yaml_node_t *values[3] = {0};
     const yaml_node_t *root = yaml_document_get_root_node(&reading->document);
-    if (root != NULL && !read_members(reading, root, names, values)) {
+    bool is_blank = root == NULL || (root->type == YAML_SCALAR_NODE && text_of(root)[0] == '\0');
+    if (!is_blank && !read_members(reading, root, names, values)) {
         return false;
     }
-    if (values[0] == NULL) {
-        return fail(reading, (yaml_mark_t){0}, "default_policy is missing", "");
-    }
-    return read_policy(reading, values[0],
-                       (struct gv_limit_rule){.tenant = GV_LIMIT_DEFAULT, .is_prefix = true}) &&
+    struct gv_limit_rule of_all = {.tenant = GV_LIMIT_DEFAULT, .is_prefix = true};
+    reading->has_default = reading->has_default || values[0] != NULL;
+    return (values[0] == NULL || read_policy(reading, values[0], of_all)) &&
            read_list(reading, values[1], read_policy, (struct gv_limit_rule){.is_prefix = true});
+}
+
+/* A line "---" begins another document. Leniently, all of them count as one. */
+static bool read_documents(struct reading *reading, yaml_parser_t *parser)
+{
+    for (bool has_more = true; has_more;) {
+        if (!yaml_parser_load(parser, &reading->document)) {
+            return fail(reading, parser->problem_mark, "not valid YAML: ",
+                        parser->problem != NULL ? parser->problem : "no memory");
+        }
+        has_more =
+            reading->loading->is_lenient && yaml_document_get_root_node(&reading->document) != NULL;
+        bool is_read = read_root(reading);
+        yaml_document_delete(&reading->document);
+        if (!is_read) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* libyaml's time grows with the square of the depth. */
@@ -191,27 +310,21 @@ void gv_limit_file_parse(struct gv_loading *loading, struct gv_slice text, struc
     }
     yaml_parser_set_input_string(
         &parser, (const unsigned char *)(text.len > 0 ? (const char *)text.data : ""), text.len);
-    if (yaml_parser_load(&parser, &reading.document)) {
-        (void)read_root(&reading);
-        yaml_document_delete(&reading.document);
-    } else {
-        (void)fail(&reading, parser.problem_mark,
-                   "not valid YAML: ", parser.problem != NULL ? parser.problem : "no memory");
+    if (read_documents(&reading, &parser) && !reading.has_default) {
+        (void)fail(&reading, (yaml_mark_t){0}, "default_policy is missing", "");
     }
     yaml_parser_delete(&parser);
 }
 
-void gv_limit_file_read(struct gv_loading *loading, struct gv_buf *rules)
+bool gv_limit_file_read(struct gv_loading *loading, struct gv_buf *text)
 {
     static const uint64_t hash_key[2] = {0, 0};
     struct gv_config *config = loading->config;
-    struct gv_buf text;
     char why[GV_CONFIG_WHY_BYTES];
-    if (!gv_config_read_text(config->limit_file, GV_LIMIT_FILE_BYTES_MAX, &text, why)) {
+    if (!gv_config_read_text(config->limit_file, GV_LIMIT_FILE_BYTES_MAX, text, why)) {
         gv_config_error(loading, "--tenant-rate-limit-config: %s: %s", config->limit_file, why);
-        return;
+        return false;
     }
-    config->limit_file_hash = gv_siphash(hash_key, gv_buf_slice(&text));
-    gv_limit_file_parse(loading, gv_buf_slice(&text), rules);
-    gv_config_wipe_text(&text);
+    config->limit_file_hash = gv_siphash(hash_key, gv_buf_slice(text));
+    return true;
 }

@@ -1,6 +1,7 @@
 /* limit_rules.c - see limit_rules.h; and the checks of the options that it reads. */
 #include "grapevine/config/limit_rules.h"
 
+#include "config/lenient.h"
 #include "config/limit_file.h"
 #include "grapevine/base/map.h"
 #include <math.h>
@@ -149,7 +150,9 @@ static void read_options(struct gv_loading *loading, struct gv_buf *rules)
                             "--tenant-token-limit: no request can be of tenant '%s'; add "
                             "--tenant-api-keys %s:KEY, or --trust-tenant-header",
                             rule.tenant, rule.tenant);
-        } else if (!gv_limit_rules_add(loading, rules, &rule)) {
+        } else if (gv_limit_rules_add(loading, rules, &rule)) {
+            gv_limit_rules_review(loading, "--tenant-token-limit", &rule, strrchr(item, '=') + 1);
+        } else {
             return;
         }
     }
@@ -195,17 +198,56 @@ static void keep(struct gv_loading *loading, struct gv_slice bytes)
     loading->config->limit_rule_count = count;
 }
 
-void gv_config_check_limit_rules(struct gv_loading *loading)
+/* `owner` is the text of the file of limits, or NULL. */
+static void make_rules(struct gv_loading *loading, void *owner)
 {
+    struct gv_config *config = loading->config;
+    gv_mem_free(GV_MEM_GENERAL, config->limit_rules);
+    config->limit_rules = NULL;
+    config->limit_rule_count = 0;
     struct gv_buf rules;
     gv_buf_init(&rules, GV_MEM_GENERAL, GV_LIMIT_RULES_MAX * sizeof(struct gv_limit_rule));
     read_options(loading, &rules);
-    if (loading->config->limit_file[0] != '\0') {
-        gv_limit_file_read(loading, &rules);
+    if (owner != NULL) {
+        gv_limit_file_parse(loading, gv_buf_slice(owner), &rules);
     }
     struct gv_slice bytes = gv_buf_slice(&rules);
     if (bytes.len > 0 && bytes.data != NULL) {
         keep(loading, bytes);
     }
     gv_buf_deinit(&rules);
+}
+
+/* SMG applies its default_policy to every caller. Here a plain key is also that of the admin API,
+ * and all who have no tenant share one place in the queues, so they have no limits. */
+static void warn_of_callers_without_limit(struct gv_loading *loading)
+{
+    const struct gv_config *config = loading->config;
+    if (config->limit_rule_count == 0 || loading->is_bad) {
+        return;
+    }
+    if (config->tenant_api_keys.count == 0 && !config->trust_tenant_header) {
+        gv_config_notice(
+            loading, "WARNING: the limits of tenants limit nobody, since no caller is a tenant; "
+                     "unlike in SMG, neither default_policy nor '*' applies to an --api-key or to "
+                     "callers without a key. Give each caller a key by --tenant-api-keys NAME:KEY");
+    } else if (config->limit_file[0] != '\0' &&
+               (config->api_keys.count > 0 || config->tenant_api_keys.count == 0)) {
+        gv_config_notice(loading, "default_policy applies to tenants only; unlike in SMG, other "
+                                  "callers, such as those with an --api-key, have no limit");
+    }
+}
+
+void gv_config_check_limit_rules(struct gv_loading *loading)
+{
+    struct gv_config *config = loading->config;
+    const struct gv_lenient_list lists[GV_LENIENT_LISTS_MAX] = {
+        {&config->tenant_token_limits, "=:"}};
+    struct gv_buf text;
+    bool has_file = config->limit_file[0] != '\0' && gv_limit_file_read(loading, &text);
+    gv_lenient_check(loading, lists, make_rules, has_file ? &text : NULL);
+    if (has_file) {
+        gv_config_wipe_text(&text);
+    }
+    warn_of_callers_without_limit(loading);
 }

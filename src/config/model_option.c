@@ -3,7 +3,7 @@
  */
 #include "grapevine/config/model_option.h"
 
-#include "config/config_internal.h"
+#include "config/lenient.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/base/text.h"
 
@@ -161,8 +161,9 @@ bool gv_model_option_table(const struct gv_config *config, struct gv_names **nam
     return is_good;
 }
 
-void gv_config_check_model_options(struct gv_loading *loading)
+static void check_table(struct gv_loading *loading, void *unused)
 {
+    (void)unused;
     struct gv_names *names;
     char why[GV_NAMES_WHY_BYTES];
     bool is_good = gv_model_option_table(loading->config, &names, why);
@@ -173,4 +174,13 @@ void gv_config_check_model_options(struct gv_loading *loading)
         gv_config_error(loading, "model names: %s", why);
     }
     gv_names_free(names);
+}
+
+void gv_config_check_model_options(struct gv_loading *loading)
+{
+    struct gv_config *config = loading->config;
+    const struct gv_lenient_list lists[GV_LENIENT_LISTS_MAX] = {{&config->model_aliases, "="},
+                                                                {&config->model_splits, "=:"},
+                                                                {&config->model_fallbacks, "="}};
+    gv_lenient_check(loading, lists, check_table, NULL);
 }

@@ -51,7 +51,8 @@ static const struct gv_option table[] = {
         "Share --port with another process that sets this too, so that a new process can take over "
         "from an old one. Without it, a port that is in use is an error."),
     ROW("threads", COUNT, SERVING, threads, "0", 0, 1024,
-        "Number of threads that serve requests, of which at most 256 run; 0: one for each core."),
+        "Number of threads that serve requests, of which at most 256 run; 0: one for each core, "
+        "within the CPU quota of the container."),
     ROW("spin-us", COUNT, SERVING, spin_us, "0", 0, 1000000,
         "Microseconds for which a thread polls for more input before it sleeps. This lowers the "
         "latency on a dedicated core; 0 means no polling."),
@@ -132,13 +133,14 @@ static const struct gv_option table[] = {
          "The version whose error codes clients get: '0.2', or '0.1', in which six of them had "
          "other names."),
     ROW("max-payload-size", SIZE, LIMITS, max_payload_bytes, "536870912", 1024, 64 * GIB,
-        "Largest request body in bytes; larger ones get 413."),
+        "Largest request body in bytes; larger ones get 413. A body that is held whole may also "
+        "take at most a third of the memory of the machine or container."),
     ROW("max-unpacked-size", SIZE, LIMITS, max_unpacked_bytes, "67108864", 1024, 64 * GIB,
         "Largest size in bytes to which a compressed request body may unpack, within "
         "--max-payload-size; larger ones get 413."),
     ROW("max-buffer-memory", SIZE, LIMITS, max_buffer_bytes, "0", 0, 1024 * GIB,
         "Memory for the bodies and answers of all requests together. When it is used up, further "
-        "requests get 503, but a single request is always served. With 0 it is half the memory of "
+        "requests get 503, but a single request may exceed it. With 0 it is half the memory of "
         "the machine or container."),
     ROW("request-timeout-secs", SECONDS, TIMEOUTS, request_timeout_ms, "1800", 1, WEEK_S,
         "Longest total time of one request; then 504, or its stream is cut."),
@@ -331,7 +333,7 @@ static const struct gv_option table[] = {
         "Bytes of prompts that are remembered for each worker; the oldest are forgotten."),
     ROW("trie-memory-bytes", SIZE, ROUTING, trie_memory_bytes, "1GiB", 1048576, 1024 * GIB,
         "Memory limit of this node's tries, which record cached prefixes; the oldest are "
-        "forgotten."),
+        "forgotten. The default is at most a third of the memory of the machine or container."),
     ROW("block-bytes", COUNT, ROUTING, block_bytes, "256", 16, 65536,
         "Size of the blocks in which prompts are compared. It must be the same on all nodes."),
     ROW("decision-headers", SWITCH, ROUTING, decision_headers, "false", 0, 1,
@@ -514,7 +516,7 @@ static const struct gv_option table[] = {
         "How long streamed answers go on at a worker that is being removed; then another worker "
         "continues them."),
     ROW("drain-settle-secs", SECONDS, ENDING, drain_settle_ms, "5", 0, 3600,
-        "How long a worker or node is announced as draining before it refuses requests."),
+        "How long a node is announced as draining before it refuses requests."),
 
     ROW("enable-mesh", SWITCH, MESH, enable_mesh, "false", 0, 1,
         "Join the other nodes in a cluster. --seeds and --mesh-keyring imply this."),
@@ -604,6 +606,9 @@ static const struct gv_option table[] = {
     ROW("access-log", TEXT, MONITORING, access_log, "stderr", 1, 4095,
         "Where the access log goes: stderr (with the other log lines, at level info), stdout, off, "
         "or a file, which is reopened on SIGHUP."),
+    ROW("trusted-proxies", LIST, MONITORING, trusted_proxies, "", 0, 256,
+        "Addresses or networks of the proxies in front of the node, such as 10.0.0.0/8. For their "
+        "requests, the log takes the client's address from X-Forwarded-For."),
     ROW("access-log-sample", REAL, MONITORING, access_log_sample, "1", 0, 1,
         "Share of the successful requests that get a line in the access log; those that failed or "
         "were tried again always do."),

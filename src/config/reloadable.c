@@ -53,7 +53,7 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
     /* dashboard */
     "dashboard-window-secs dashboard-timeout-secs dashboard-max-peers "
     /* log */
-    "log-level log-json",
+    "log-level log-json trusted-proxies",
 };
 
 enum gv_reload_part gv_option_reload_part(const struct gv_option *option)

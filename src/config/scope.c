@@ -25,7 +25,7 @@ static const char *const names[GV_SCOPE_COUNT] = {
     "threads spin-us max-connections max-buffer-memory trie-memory-bytes "
     "stream-continuation-memory "
     /* the log */
-    "log-level log-json access-log access-log-sample",
+    "log-level log-json access-log access-log-sample trusted-proxies",
 };
 
 static bool is_among(const char *name, const char *words)

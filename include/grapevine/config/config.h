@@ -224,12 +224,13 @@ struct gv_config {
     uint16_t prometheus_port;   /* 29000; 0: the kernel chooses */
     enum gv_log_level log_level;
     uint32_t log_json;
-    char *access_log;                /* "stderr", "stdout", "off", or a path */
-    double access_log_sample;        /* share of the successful requests, 0 to 1 */
-    uint32_t reuse_port;             /* another process may listen on `port`, too */
-    uint32_t tenant_metrics_max;     /* pairs of tenant and model with series of their own */
-    uint32_t prometheus_require_key; /* for GET /metrics on the admin port */
-    uint32_t routing_key_override;   /* routing keys are sticky under every policy */
+    char *access_log;                      /* "stderr", "stdout", "off", or a path */
+    double access_log_sample;              /* share of the successful requests, 0 to 1 */
+    struct gv_config_list trusted_proxies; /* addresses and networks, see base/network.h */
+    uint32_t reuse_port;                   /* another process may listen on `port`, too */
+    uint32_t tenant_metrics_max;           /* pairs of tenant and model with series of their own */
+    uint32_t prometheus_require_key;       /* for GET /metrics on the admin port */
+    uint32_t routing_key_override;         /* routing keys are sticky under every policy */
     uint32_t decision_headers; /* report the chosen worker and the reason in response headers */
     char *config_file;         /* "": none */
     /* the dashboard */
