@@ -8,6 +8,7 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/gossip/engine.h"
 #include "grapevine/net/loop.h"
+#include "grapevine/net/resident.h"
 
 #include <fcntl.h>
 #include <signal.h>
@@ -59,6 +60,7 @@ int main(int argc, char **argv)
     given.argv = argv;
     gv_mem_stay_warm();
     hold_standard_files();
+    gv_resident_open();
     (void)signal(SIGPIPE, SIG_IGN); /* the reader of the log may close its end at any time */
     enum gv_config_outcome outcome = gv_config_load(argc, argv, environ, &config);
     switch (outcome) {
@@ -94,9 +96,11 @@ int main(int argc, char **argv)
     }
     uint64_t files = gv_raise_file_limit();
     /* Event: The process has started. `file_limit` is its limit of file descriptors; a stream takes
-     * two. */
+     * two. `memory_limit` (bytes) and `cores` are those of its container, or else of the machine.
+     */
     gv_log(GV_LOG_INFO, "node.starting", GV_STR("version", GV_VERSION),
-           GV_UINT("file_limit", files));
+           GV_UINT("file_limit", files), GV_UINT("memory_limit", gv_memory_limit()),
+           GV_UINT("cores", gv_loop_core_count()));
     int code = gv_node_run(&config, load_config);
     gv_access_output_close();
     /* Event: The process ends with this exit code: 0 after a drain, 1 after a failure. */

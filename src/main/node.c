@@ -7,7 +7,9 @@
 #include "main/node.h"
 
 #include "grapevine/base/log.h"
+#include "grapevine/base/mem_limit.h"
 #include "grapevine/config/port.h"
+#include "grapevine/net/resident.h"
 #include "main/node_internal.h"
 
 #include <stdio.h>
@@ -235,6 +237,8 @@ int gv_node_run(const struct gv_config *config, gv_node_load_fn load_config)
     if (err == GV_OK) {
         err = open_parts(node);
         bool opened = err == GV_OK;
+        gv_mem_limit_set(gv_memory_limit(), gv_resident_bytes);
+        gv_mem_limit_favour_thread();
         enum gv_err started = start_threads(node, opened);
         if (opened && started == GV_OK) {
             gv_lifecycle_begin(node);

@@ -13,7 +13,9 @@
 #include "grapevine/base/access_output.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
+#include "grapevine/base/mem_limit.h"
 #include "grapevine/mesh/model_rules.h"
+#include "grapevine/net/resident.h"
 #include "main/node_internal.h"
 #include "main/notify.h"
 
@@ -105,20 +107,33 @@ GV_PRINTF(2, 3) static void refuse(struct reload *reload, const char *format, ..
 
 /* ---- load and compare ---- */
 
+/* Errors refuse the reload. Warnings go to the log, where a start would have put them too. */
+static void take_message(struct reload *reload, struct gv_slice line)
+{
+    static const char error[] = "grapevine: error: ";
+    static const char warning[] = "grapevine: note: WARNING: ";
+    if (gv_slice_starts_with(line, error)) {
+        refuse(reload, "%.*s", (int)(line.len - strlen(error)),
+               (const char *)line.data + strlen(error));
+    } else if (gv_slice_starts_with(line, warning)) {
+        struct gv_slice why = gv_slice_of(line.data + strlen(warning), line.len - strlen(warning));
+        /* Event: The configuration that a reload has read is valid, but may not be what was meant.
+         */
+        gv_log(GV_LOG_WARN, "reload.warning", GV_BYTES("why", why));
+    }
+}
+
 static void load(struct reload *reload)
 {
-    static const char prefix[] = "grapevine: error: ";
     struct gv_buf messages;
     gv_buf_init(&messages, GV_MEM_GENERAL, REPORT_BYTES_MAX);
     bool is_good = reload->node->load_config(&reload->next->config, &messages) == GV_CONFIG_RUN;
     struct gv_slice text = gv_buf_slice(&messages);
     for (size_t start = 0, end = 0; end < text.len; end++) {
-        struct gv_slice line = gv_slice_of(text.data + start, end - start);
-        if (text.data[end] == '\n' && gv_slice_starts_with(line, prefix)) {
-            refuse(reload, "%.*s", (int)(line.len - strlen(prefix)),
-                   (const char *)line.data + strlen(prefix));
+        if (text.data[end] == '\n') {
+            take_message(reload, gv_slice_of(text.data + start, end - start));
+            start = end + 1;
         }
-        start = text.data[end] == '\n' ? end + 1 : start;
     }
     gv_buf_deinit(&messages);
     if (!is_good) {
@@ -174,6 +189,22 @@ static void compare(struct reload *reload)
 
 /* ---- prepare ---- */
 
+/* A pool has one table of routing keys for the life of the node, also if its policy was another one
+ * in between. So sessions stay where they are, and no generation keeps a table of its own. */
+static void share_routing_keys(const struct reload *reload, unsigned pool)
+{
+    const struct gv_proxy_shared *next = &reload->next->shared;
+    struct gv_policy *policy = next->keyed[pool] != NULL ? next->keyed[pool] : next->policies[pool];
+    for (const struct gv_generation *at = reload->next->previous;; at = at->previous) {
+        const struct gv_proxy_shared *old = at != NULL ? &at->shared : &reload->node->first_shared;
+        struct gv_policy *earlier =
+            old->keyed[pool] != NULL ? old->keyed[pool] : old->policies[pool];
+        if (gv_policy_share_keys(policy, earlier) || at == NULL) {
+            return;
+        }
+    }
+}
+
 static enum gv_err make_parts(struct reload *reload)
 {
     const struct gv_config *config = &reload->next->config;
@@ -182,6 +213,9 @@ static enum gv_err make_parts(struct reload *reload)
     if (reload->changes[GV_RELOAD_POLICIES]) {
         memset(shared->keyed, 0, sizeof shared->keyed);
         err = gv_node_make_policies(reload->node, config, shared->policies, shared->keyed);
+        for (unsigned pool = 0; err == GV_OK && pool < GV_POOL_COUNT; pool++) {
+            share_routing_keys(reload, pool);
+        }
     }
     if (err == GV_OK && shared->admission == NULL) {
         err = gv_node_make_admission(config, &shared->admission);
@@ -340,6 +374,7 @@ bool gv_reload(void *owner, struct gv_reload_report *report)
         return false;
     }
     gv_notify_reloading();
+    gv_mem_limit_set(gv_memory_limit(), gv_resident_bytes); /* a container can be resized */
     gv_reload_reclaim(reload.node);
     reload.next = gv_mem_new(GV_MEM_GENERAL, sizeof *reload.next);
     if (reload.next == NULL) {

@@ -4,12 +4,17 @@
  */
 #include "grapevine/config/routing.h"
 #include "grapevine/base/log.h"
+#include "grapevine/config/reload.h"
 #include "grapevine/proxy/recent.h"
 #include "grapevine/proxy/waiters.h"
 #include "grapevine/routing/queues.h"
 #include "main/node_internal.h"
 
 #include <string.h>
+
+/* Limit of routing: Without `--trie-memory-bytes`, the tries take at most one part in so many of
+ * the memory of the machine or container. Beyond: The oldest prefixes are forgotten. */
+#define TRIE_MEMORY_PARTS 3u
 
 static enum gv_err make_policy(const struct gv_node *node, const char *name,
                                struct gv_policy_options options, enum gv_pool pool,
@@ -86,12 +91,23 @@ static enum gv_err open_tenants(struct gv_node *node)
     return err;
 }
 
+static struct gv_tries_limits tries_limits(const struct gv_config *config)
+{
+    struct gv_tries_limits limits = gv_config_tries_limits(config);
+    const struct gv_option *option = gv_option_find(gv_slice_text("trie-memory-bytes"));
+    uint64_t share = gv_memory_limit() / TRIE_MEMORY_PARTS;
+    if (strcmp(gv_option_source(option, config), "default") == 0 && share < limits.max_bytes) {
+        limits.max_bytes = share;
+    }
+    return limits;
+}
+
 enum gv_err gv_node_open_routing(struct gv_node *node)
 {
     const struct gv_config *config = node->config;
     enum gv_err err = gv_registry_new(&node->registry);
     if (err == GV_OK) {
-        err = gv_tries_new(gv_config_tries_limits(config), &node->tries);
+        err = gv_tries_new(tries_limits(config), &node->tries);
     }
     if (err == GV_OK) {
         err = gv_load_new(&node->load);

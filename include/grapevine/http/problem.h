@@ -119,9 +119,10 @@
       "key is in use, or the ring is full.",                                                       \
       "`vinectl keys list` shows which node lacks which step.")                                    \
     X(BODY_TOO_BIG, 413, "invalid_request_error", "payload_too_large",                             \
-      "the body is larger than --max-payload-size",                                                \
-      "The body exceeds --max-payload-size, or 8 MiB on a route that the node answers itself.",    \
-      "Send less, or raise that option.")                                                          \
+      "the body is larger than --max-payload-size or the router's memory allows",                  \
+      "The body exceeds --max-payload-size, what the node's memory can hold and read, or 8 MiB "   \
+      "on a route that the node answers itself.",                                                  \
+      "Send less, or raise that option or the memory.")                                            \
     X(UNPACKED_TOO_BIG, 413, "invalid_request_error", "unpacked_too_large",                        \
       "the body unpacks to more than --max-unpacked-size or --max-payload-size",                   \
       "A compressed body unpacks to more than --max-unpacked-size or --max-payload-size.",         \

@@ -23,6 +23,7 @@
 #include "api/request/json.h"
 extern "C" {
 #include "grapevine/base/mem.h"
+#include "grapevine/base/mem_limit.h"
 }
 #include <simdjson.h>
 #pragma GCC diagnostic pop
@@ -39,6 +40,8 @@ namespace
 /* A reader that needed more than this for one large text frees its memory afterwards. */
 constexpr size_t keep_bytes = size_t(8) << 20;
 constexpr size_t smallest_bytes = size_t(64) << 10;
+/* The parser's memory for a longer text is reserved with the limit of the process. */
+constexpr size_t unreserved_bytes = size_t(1) << 20;
 
 bool is_blank(uint8_t c)
 {
@@ -51,6 +54,38 @@ gv_slice slice_of(std::string_view text)
         text.remove_suffix(1);
     }
     return gv_slice_of(text.data(), text.size());
+}
+
+/* The next quote from `at` on that no backslash escapes, or the end of the text. */
+size_t find_quote(std::string_view text, size_t at)
+{
+    for (; (at = text.find('"', at)) != std::string_view::npos; at++) {
+        size_t backslashes = 0;
+        while (backslashes < at && text[at - 1 - backslashes] == '\\') {
+            backslashes += 1;
+        }
+        if (backslashes % 2 == 0) {
+            return at;
+        }
+    }
+    return text.size();
+}
+
+/* simdjson allocates for the worst text of a length, which is almost six times as much, but only
+ * what it writes becomes resident: four bytes for each token, and the names of members. Outside of
+ * strings, every byte may be a token. */
+size_t most_bytes_written(std::string_view text)
+{
+    size_t bytes = 0;
+    for (size_t at = 0; at < text.size();) {
+        size_t open = find_quote(text, at);
+        size_t close = find_quote(text, open + 1);
+        size_t behind = text.find_first_not_of(" \n\t\r", close + 1);
+        bool is_name = behind != std::string_view::npos && text[behind] == ':';
+        bytes += (open - at + 1) * sizeof(uint32_t) + (is_name ? close - open : 0);
+        at = close + 1;
+    }
+    return bytes;
 }
 
 ondemand::value &value_of(gv_json_value *value)
@@ -130,6 +165,7 @@ struct gv_json {
     const uint8_t *base = nullptr; /* the text being parsed: `text`, or memory of the caller */
     const char *trouble = "";      /* see gv_json_trouble() */
     size_t room = 0; /* length for which the parser, and `text` without padding, have memory */
+    size_t reserved_bytes = 0; /* for the parser, see mem_limit.h */
 };
 
 static void shrink(gv_json *json)
@@ -138,6 +174,26 @@ static void shrink(gv_json *json)
     json->text = nullptr;
     json->room = 0;
     json->parser = ondemand::parser();
+    gv_mem_limit_release(json->reserved_bytes);
+    json->reserved_bytes = 0;
+}
+
+/* Errors: GV_ENOMEM; GV_ETOOBIG if the text and the parser's memory would never fit together. */
+static gv_err reserve(gv_json *json, gv_slice text)
+{
+    if (text.len <= unreserved_bytes) {
+        return GV_OK;
+    }
+    size_t bytes = most_bytes_written({reinterpret_cast<const char *>(text.data), text.len});
+    if (bytes <= json->reserved_bytes) {
+        return GV_OK;
+    }
+    if (text.len + bytes > gv_mem_limit() / 8 * GV_MEM_LIMIT_NEW_EIGHTHS) {
+        return GV_ETOOBIG;
+    }
+    gv_err err = gv_mem_limit_reserve(bytes - json->reserved_bytes);
+    json->reserved_bytes = err == GV_OK ? bytes : json->reserved_bytes;
+    return err;
 }
 
 /* Allocate memory to parse a text of `len` bytes, and with `copies` also for a copy of it. */
@@ -149,7 +205,7 @@ static gv_err make_room(gv_json *json, size_t len, bool copies)
     if (len > json->room) {
         size_t room = json->room < smallest_bytes ? smallest_bytes : json->room;
         while (room < len) {
-            room *= 2;
+            room = len > keep_bytes ? len : room * 2;
         }
         shrink(json);
         if (json->parser.allocate(room) != simdjson::SUCCESS) {
@@ -170,6 +226,7 @@ static gv_err pad(gv_json *json, gv_slice text, size_t spare)
 {
     bool copies = spare < simdjson::SIMDJSON_PADDING;
     gv_err err = make_room(json, text.len, copies);
+    err = err == GV_OK ? reserve(json, text) : err;
     if (err != GV_OK) {
         return err;
     }

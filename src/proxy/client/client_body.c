@@ -5,9 +5,24 @@
  * or not at all when one read brings the whole body. All requests of the node share one budget.
  */
 #include "grapevine/base/mem.h"
+#include "grapevine/base/mem_limit.h"
 #include "grapevine/http/form.h"
 #include "proxy/queue/shedding.h"
 #include "proxy/request/upload.h"
+
+/* Limit of requests: A body that is held whole may take one part in so many of the memory of the
+ * machine or container, since reading it takes as much again. Beyond: 413, also below
+ * `--max-payload-size`. */
+#define BODY_MEMORY_PARTS 3u
+
+static enum gv_err reserve_bytes(struct gv_client *client, size_t bytes)
+{
+    if (client->route == GV_ROUTE_WORKER &&
+        gv_buf_fit(&client->body, bytes + GV_PROMPT_SPARE_BYTES) == GV_OK) {
+        return GV_OK;
+    }
+    return gv_buf_fit(&client->body, bytes);
+}
 
 /* Allocate memory for the whole body at once, so that it is not copied as it grows. A
  * Content-Length alone reserves nothing: a part of the body must have arrived. `arrived` are the
@@ -16,12 +31,17 @@ static enum gv_err reserve_body(struct gv_client *client, size_t arrived)
 {
     uint64_t announced = client->head.has_content_length ? client->head.content_length : 0;
     bool has_enough = announced > arrived && announced / GV_CLIENT_BODY_GROWTH <= arrived;
-    size_t bytes = has_enough ? (size_t)announced : arrived;
-    if (client->route == GV_ROUTE_WORKER &&
-        gv_buf_fit(&client->body, bytes + GV_PROMPT_SPARE_BYTES) == GV_OK) {
-        return GV_OK;
-    }
-    return gv_buf_fit(&client->body, bytes);
+    return reserve_bytes(client, has_enough ? (size_t)announced : arrived);
+}
+
+/* The last step by which a body grows ends at its announced length, not beyond. */
+static enum gv_err reserve_rest(struct gv_client *client, size_t arrived)
+{
+    struct gv_buf *body = &client->body;
+    uint64_t announced = client->head.has_content_length ? client->head.content_length : 0;
+    bool is_last_step = body->len + arrived > body->room && announced > body->len &&
+                        announced - body->len <= body->len / 4;
+    return is_last_step ? reserve_bytes(client, (size_t)announced - body->len) : GV_OK;
 }
 
 /* Do `bytes` hold the whole body, and does the read end with them? Then their memory can be taken
@@ -32,15 +52,45 @@ static bool is_whole_body(const struct gv_client *client, struct gv_slice bytes)
            client->head.content_length == bytes.len && client->data_end == bytes.data + bytes.len;
 }
 
-/* The memory that all loops have for bodies and answers is used up by others, and none of
- * them has to give way. A body that is alone may always grow to --max-payload-size. */
-static bool is_memory_full(const struct gv_client *client)
+/* Can `bytes` be freed, by waiting requests that have to give way to this one? */
+static bool make_room(const struct gv_client *client, uint64_t bytes)
+{
+    return bytes == 0 || gv_shedding_make_room(client, (struct gv_footprint){.bytes = bytes});
+}
+
+/* Others have used up --max-buffer-memory. A body that is alone may grow beyond it. */
+static bool is_budget_spent(const struct gv_client *client)
 {
     size_t used = gv_mem_used(GV_MEM_BUFFER);
     uint64_t others = used > client->body.room ? used - client->body.room : 0;
     uint64_t budget = client->proxy->buffer_budget_bytes;
-    return others >= budget &&
-           !gv_shedding_make_room(client, (struct gv_footprint){.bytes = others - budget + 1});
+    return others >= budget && !make_room(client, others - budget + 1);
+}
+
+/* Of a body that is passed on while it arrives, only a part is ever held. */
+static bool exceeds_its_share(const struct gv_client *client, size_t arrived)
+{
+    bool is_held_whole = !gv_api_get(client->api)->is_opaque && client->head.has_content_length;
+    uint64_t bytes = is_held_whole ? client->head.content_length : client->body.len + arrived;
+    return bytes > gv_mem_limit() / BODY_MEMORY_PARTS;
+}
+
+/* false: the node has no memory for `arrived` more bytes, and the request has its problem. */
+static bool has_memory(struct gv_client *client, size_t arrived)
+{
+    if (client->route == GV_ROUTE_WORKER && exceeds_its_share(client, arrived)) {
+        client->request_problem = GV_PROBLEM_BODY_TOO_BIG;
+        client->problem_detail = "a body may take a third of the router's memory";
+    } else if (is_budget_spent(client)) {
+        client->request_problem = GV_PROBLEM_OVERLOADED;
+        client->problem_detail = "the requests under way use all of --max-buffer-memory";
+    } else if (!make_room(client, gv_mem_limit_shortfall(arrived))) {
+        client->request_problem = GV_PROBLEM_OVERLOADED;
+        client->problem_detail = "the memory of its machine or container is nearly used up";
+    } else {
+        return true;
+    }
+    return false;
 }
 
 bool gv_client_can_start(const struct gv_client *client)
@@ -71,9 +121,7 @@ enum gv_err gv_client_store_body(struct gv_client *client, struct gv_slice bytes
         client->request_problem = GV_PROBLEM_BODY_TOO_BIG;
         return GV_EREFUSED;
     }
-    if (is_memory_full(client)) {
-        client->request_problem = GV_PROBLEM_OVERLOADED;
-        client->problem_detail = "the requests under way use all of --max-buffer-memory";
+    if (!has_memory(client, bytes.len)) {
         return GV_EREFUSED;
     }
     if (gv_client_has_guarded_form(client) &&
@@ -89,7 +137,8 @@ enum gv_err gv_client_store_body(struct gv_client *client, struct gv_slice bytes
     if (is_whole_body(client, bytes) && gv_stream_keep(client->stream, bytes, &client->body)) {
         return GV_OK;
     }
-    enum gv_err err = client->body.len == 0 ? reserve_body(client, bytes.len) : GV_OK;
+    enum gv_err err =
+        client->body.len == 0 ? reserve_body(client, bytes.len) : reserve_rest(client, bytes.len);
     if (err == GV_OK) {
         err = gv_buf_append(&client->body, bytes);
     }

@@ -5,6 +5,7 @@
 #include "grapevine/api/effort.h"
 #include "grapevine/api/isolation.h"
 #include "grapevine/api/pair.h"
+#include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/charset.h"
 #include "grapevine/http/form.h"
@@ -171,9 +172,8 @@ struct gv_planning {
     char detail[GV_PROMPT_DETAIL_BYTES];
 };
 
-static void run(void *owner)
+static void read_once(struct gv_planning *planning)
 {
-    struct gv_planning *planning = owner;
     const struct gv_proxy_shared *shared = planning->shared;
     struct gv_prompt_reader *reader;
     struct gv_buf text;
@@ -202,6 +202,29 @@ static void run(void *owner)
         gv_request_body_fingerprint(shared->secret, gv_buf_slice(&planning->body));
     gv_buf_deinit(&text);
     gv_prompt_reader_free(reader);
+}
+
+/* Large bodies that arrive together may each lack the memory that the others hold. So those that
+ * fail try again one at a time, and one that fails again frees its body before the next has its
+ * turn. An early reading must keep its body, and one that has taken members out cannot be repeated.
+ */
+static void run(void *owner)
+{
+    static struct gv_mutex turn = {PTHREAD_MUTEX_INITIALIZER};
+    struct gv_planning *planning = owner;
+    read_once(planning);
+    if (planning->problem != GV_PROBLEM_OVERLOADED || planning->is_early ||
+        planning->pair_members.len > 0) {
+        return;
+    }
+    gv_naming_free(planning->naming);
+    planning->naming = NULL;
+    gv_mutex_lock(&turn);
+    read_once(planning);
+    if (planning->problem == GV_PROBLEM_OVERLOADED) {
+        gv_buf_reset(&planning->body);
+    }
+    gv_mutex_unlock(&turn);
 }
 
 static void on_done(void *owner)

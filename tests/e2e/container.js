@@ -1,0 +1,58 @@
+// A node that believes it is in a container, and an engine that takes bodies of any size. The files of the control
+// group lie in a mount namespace of the node's own, so no kernel enforces them: the tests read the peak of its memory.
+import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { startLogged, until } from './programs.js';
+
+export const MiB = 1024 * 1024;
+
+const UNSHARE = ['--map-root-user', '--mount'];
+const MOUNT = 'mount -t tmpfs none /sys/fs/cgroup';
+// For the option `skip` of a test.
+export const noNamespace = spawnSync('unshare', [...UNSHARE, 'sh', '-c', MOUNT]).status !== 0
+  && 'this system allows no mount namespace';
+
+export const memoryFiles = (version, bytes) =>
+  (version === 1 ? { 'memory/memory.limit_in_bytes': bytes } : { 'memory.max': bytes });
+
+// `command` runs the node; the node is ready when this returns.
+export const startBy = async (t, command, flags) => {
+  const node = startLogged(t, command[0], [...command.slice(1), `${process.env.GV_BIN}/grapevine`, '--host', '127.0.0.1',
+    '--port', '0', '--prometheus-host', '127.0.0.1', '--prometheus-port', '0', '--access-log', 'off', ...flags],
+  { PATH: process.env.PATH });
+  await node.logged(/node.listening.*\n/);
+  const url = (name) => `http://${new RegExp(`node.listening.* ${name}=(\\S+)`).exec(node.log)[1]}`;
+  Object.assign(node, { url: url('http'), metrics: url('metrics') });
+  await until('the node is ready', async () => (await fetch(`${node.url}/readiness`)).ok);
+  return node;
+};
+
+export const startInContainer = (t, files, flags) => {
+  const writes = Object.entries(files).map(([name, text]) => `echo '${text}' >/sys/fs/cgroup/${name}`);
+  const script = [MOUNT, 'mkdir /sys/fs/cgroup/memory /sys/fs/cgroup/cpu', ...writes, 'exec "$@"'].join(' && ');
+  return startBy(t, ['unshare', ...UNSHARE, 'sh', '-c', script, 'sh'], flags);
+};
+
+// A size from /proc/PID/status: VmHWM is the peak of the resident memory, and VmRSS what is resident now.
+export const bytesOf = (node, field) =>
+  1024 * Number(new RegExp(`${field}:\\s*(\\d+)`).exec(readFileSync(`/proc/${node.child.pid}/status`, 'utf8'))[1]);
+
+// `count` engines. They read each POST to its end, and pass its response to `sink.answer`, which a test may replace.
+export const startSink = async (t, count = 1) => {
+  const finish = (response) => response.setHeader('content-type', 'application/json').end('{"choices":[]}');
+  const sink = { urls: [], finish, answer: finish };
+  const serve = (request, response) => {
+    if (request.method === 'POST') request.on('end', () => sink.answer(response)).on('error', () => {}).resume();
+    else if (request.url === '/v1/models') response.end('{"data":[{"id":"m"}]}');
+    else response.writeHead(request.url === '/health' ? 200 : 404).end();
+  };
+  while (sink.urls.length < count) {
+    const server = createServer({ keepAliveTimeout: 0 }, serve).listen({ port: 0, host: '127.0.0.1', backlog: 4096 });
+    await once(server, 'listening');
+    t.after(() => server.close().closeAllConnections());
+    sink.urls.push(`http://127.0.0.1:${server.address().port}`);
+  }
+  return sink;
+};
