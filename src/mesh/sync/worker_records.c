@@ -194,12 +194,13 @@ static void begin_leave(struct gv_mesh *mesh, struct gv_slice url, struct record
     bool was_in_use =
         worker != NULL && (worker->state == GV_WORKER_READY ||
                            worker->state == GV_WORKER_DRAINING || has_requests(mesh, url));
+    uint64_t settle_ms = was_in_use ? worker->health.drain_settle_ms : 0;
     gv_registry_release(registry, view);
     enum gv_err err = was_in_use ? gv_registry_set_state(registry, url, GV_WORKER_DRAINING,
                                                          GV_MESH_REASON_REMOVED, now.wall_ms)
                                  : gv_registry_remove(registry, url);
     if (was_in_use || err == GV_ENOMEM) {
-        record->leaves_at_ms = now.now_ms + LEAVE_MIN_MS;
+        record->leaves_at_ms = now.now_ms + (settle_ms > LEAVE_MIN_MS ? settle_ms : LEAVE_MIN_MS);
         mesh->worker_records.is_unsettled = true;
     }
 }
