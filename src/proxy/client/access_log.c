@@ -287,7 +287,8 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
                                                  : names[record->outcome];
 }
 
-/* Field client: The client's address and port.
+/* Field client: The client's address and port. Behind --trusted-proxies they are from
+ * `X-Forwarded-For`, and the port is 0 unless that has one.
  * Field method: The request's method.
  * Field path: Its path, without the query.
  * Field status: The status that the client got; 499 if it disconnected before.

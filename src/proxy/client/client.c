@@ -5,11 +5,13 @@
 #include "grapevine/http/writer.h"
 #include "grapevine/net/work_queue.h"
 #include "grapevine/proxy/tally.h"
+#include "proxy/client/client_address.h"
 #include "proxy/proxy_internal.h"
 #include "proxy/queue/shedding.h"
 #include "proxy/request/metering.h"
 
-#define BODY_BYTES_MAX (64u * 1024) /* of an error response */
+#define BODY_BYTES_MAX     (64u * 1024) /* of an error response */
+#define STATUS_CLIENT_GONE 499          /* for the log only, as in nginx */
 
 void gv_client_move(struct gv_client *client, enum gv_client_state state)
 {
@@ -112,12 +114,14 @@ static void write_access_log(struct gv_client *client, uint16_t status, enum gv_
     const struct gv_head *head = client->has_head ? &client->head : &none;
     bool to_worker = client->has_head && client->route == GV_ROUTE_WORKER;
     uint64_t now_us = gv_clock_us();
+    enum gv_outcome outcome = problem == GV_PROBLEM_NONE ? GV_OUTCOME_OK : GV_OUTCOME_PROBLEM;
+    client->owes_access_line = false;
     struct gv_access_record record = {
         .api = to_worker ? (uint32_t)client->api : (uint32_t)GV_ACCESS_LOCAL,
         .method = head->method_text,
         .path = head->path,
         .status = status,
-        .outcome = problem == GV_PROBLEM_NONE ? GV_OUTCOME_OK : GV_OUTCOME_PROBLEM,
+        .outcome = status == STATUS_CLIENT_GONE ? GV_OUTCOME_CLIENT_GONE : outcome,
         .problem = problem,
         .worker = "",
         .prefill = "",
@@ -126,7 +130,7 @@ static void write_access_log(struct gv_client *client, uint16_t status, enum gv_
         .request_id = client->request_id,
         .tenant = gv_request_head_tenant(client),
         .api_key = gv_request_head_key_name(client),
-        .client = gv_stream_peer(client->stream),
+        .client = gv_client_address(client),
         .is_routine =
             client->has_head && status == 200 &&
             (client->route == GV_ROUTE_PROBE || gv_slice_is(head->path, GV_LOCAL_REPORT_PATH)),
@@ -138,6 +142,13 @@ static void write_access_log(struct gv_client *client, uint16_t status, enum gv_
                                                .key = gv_slice_text(record.api_key)};
         gv_tally_add(&ended, client->proxy->shared->config->tenant_metrics_max,
                      gv_loop_now_ms(client->proxy->loop));
+    }
+}
+
+void gv_client_log_departure(struct gv_client *client)
+{
+    if (client->owes_access_line) {
+        write_access_log(client, STATUS_CLIENT_GONE, GV_PROBLEM_NONE, 0);
     }
 }
 

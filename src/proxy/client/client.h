@@ -139,9 +139,10 @@ struct gv_client {
     char request_id[GV_REQUEST_ID_BYTES];
     bool asks_description; /* of an engine; the answer is filtered, see description.h */
     bool has_head;
-    bool keeps_body;  /* a handler will read the body; else it is dropped as it arrives */
-    bool is_complete; /* the whole request has arrived */
-    bool is_paused;   /* nothing more is received: too many bytes wait to be parsed or sent on */
+    bool owes_access_line; /* its head has arrived, and no struct gv_request will write the line */
+    bool keeps_body;       /* a handler will read the body; else it is dropped as it arrives */
+    bool is_complete;      /* the whole request has arrived */
+    bool is_paused; /* nothing more is received: too many bytes wait to be parsed or sent on */
 };
 
 /* ---- for http1.c and http2.c: a request arrives ---- */
@@ -178,6 +179,10 @@ void gv_client_refuse(struct gv_client *client, enum gv_problem problem, const c
 
 /** The client has disconnected: end what it waits for. */
 void gv_client_cancel(struct gv_client *client);
+
+/** Write the access line of a request that got no answer and has no struct gv_request: its body was
+ * still arriving, or the admin API had it. */
+void gv_client_log_departure(struct gv_client *client);
 
 /** Count a new connection. false: the node has --max-connections already, and it must be refused.
  */

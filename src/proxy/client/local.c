@@ -10,6 +10,7 @@
 #include "grapevine/http/charset.h"
 #include "grapevine/http/coding.h"
 #include "grapevine/http/writer.h"
+#include "proxy/client/client_address.h"
 #include "proxy/proxy_internal.h"
 
 struct gv_pending_call {
@@ -74,7 +75,7 @@ static struct gv_pending_call *new_pending(struct gv_client *client)
     call->request_id = copy(gv_slice_text(client->request_id));
     call->body = gv_slice_of(copy(gv_buf_slice(&client->body)), client->body.len);
     call->accepts_gzip = gv_coding_accepts_gzip(gv_head_find(head, "accept-encoding"));
-    call->peer = gv_stream_peer(client->stream);
+    call->peer = gv_client_address(client);
     if (call->path == NULL || call->query == NULL || call->authorization == NULL ||
         call->content_type == NULL || call->origin == NULL || call->host == NULL ||
         call->request_id == NULL || call->body.data == NULL) {

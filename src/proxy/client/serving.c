@@ -11,6 +11,7 @@ enum gv_err gv_client_take_head(struct gv_client *client, const struct gv_head *
     gv_proxy_follow_reload(client->proxy);
     client->head = *head;
     client->has_head = true;
+    client->owes_access_line = true;
     client->since_ms = gv_loop_now_ms(client->proxy->loop);
     gv_minimum_rate_begin(&client->body_rate, client->since_ms);
     client->request_problem = gv_request_head_judge(client, head);
@@ -92,6 +93,7 @@ void gv_client_serve(struct gv_client *client)
     }
     switch (client->route) {
     case GV_ROUTE_WORKER:
+        client->owes_access_line = false;
         gv_request_start(client);
         return;
     case GV_ROUTE_PROBE:
@@ -110,6 +112,7 @@ void gv_client_serve(struct gv_client *client)
 
 void gv_client_cancel(struct gv_client *client)
 {
+    gv_client_log_departure(client);
     if (client->request != NULL) {
         gv_request_client_gone(client->request);
     }

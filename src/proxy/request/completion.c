@@ -6,6 +6,7 @@
 #include "grapevine/proxy/recent.h"
 #include "grapevine/proxy/sender.h"
 #include "grapevine/proxy/tally.h"
+#include "proxy/client/client_address.h"
 #include "proxy/request/background.h"
 #include "proxy/request/billing.h"
 #include "proxy/request/gate.h"
@@ -92,7 +93,8 @@ static struct gv_access_delays delays_of(const struct gv_request *request)
     const struct gv_leg *first = &request->legs[0];
     bool sent = first->endpoint != NULL && first->upstream.sent_us > 0;
     return (struct gv_access_delays){
-        .wait_us = between(received_us, request->times.admitted_us),
+        .wait_us = between(received_us,
+                           gv_gate_is_open(request) ? request->times.admitted_us : gv_clock_us()),
         .decide_us = between(request->times.admitted_us, request->times.decided_us),
         .connect_us = sent ? between(first->upstream.begun_us, first->upstream.sent_us) : 0,
         .total_us = sent ? between(received_us, first->upstream.sent_us) : 0,
@@ -152,9 +154,6 @@ static void add_names(struct gv_access_record *record, const struct gv_naming *n
 
 void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
 {
-    if (!gv_gate_is_open(request) && outcome == GV_OUTCOME_CLIENT_GONE) {
-        return;
-    }
     struct gv_client *client = request->client;
     const struct gv_usage *usage = &request->usage;
     bool is_pair = request->plan.leg_count == 2;
@@ -197,7 +196,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .request_id = client->request_id,
         .tenant = tenant_of(request, named),
         .api_key = gv_request_head_key_name(client),
-        .client = gv_stream_peer(client->stream),
+        .client = gv_client_address(client),
         .protocol = gv_client_protocol(client),
     };
     add_names(&record, request->naming);

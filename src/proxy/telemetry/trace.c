@@ -15,6 +15,7 @@ struct gv_trace {
     uint64_t parent_id;                 /* the client's span; 0: the trace begins here */
     uint64_t leg_ids[GV_PLAN_LEGS_MAX]; /* spans of the current attempt */
     uint64_t wall_offset_us;            /* from the monotonic clock to the wall clock */
+    char leg_urls[GV_PLAN_LEGS_MAX][GV_OTLP_TEXT_BYTES]; /* of the current attempt, without query */
 };
 
 static uint64_t new_id(struct gv_request *request)
@@ -60,8 +61,23 @@ bool gv_trace_replaces_header(const struct gv_trace *trace, struct gv_slice name
            (trace->parent_id == 0 && gv_slice_equal_nocase(name, gv_slice_text("tracestate")));
 }
 
+/* The head of the leg begins with "METHOD TARGET HTTP/1.1", and is freed before its span ends. */
+static void keep_url(const struct gv_leg *leg, char url[GV_OTLP_TEXT_BYTES])
+{
+    struct gv_slice head = gv_buf_slice(&leg->head);
+    const uint8_t *path = gv_slice_find(head, gv_slice_text("/"));
+    GV_ASSERT(path != NULL);
+    const uint8_t *end = path;
+    while (end < head.data + head.len && *end != '?' && *end != ' ') {
+        end += 1;
+    }
+    (void)snprintf(url, GV_OTLP_TEXT_BYTES, "%s://%s%.*s", leg->endpoint->uri.scheme,
+                   leg->endpoint->uri.authority, (int)(end - path), (const char *)path);
+}
+
 enum gv_err gv_trace_append_header(struct gv_request *request, struct gv_leg *leg)
 {
+    keep_url(leg, request->trace->leg_urls[leg - request->legs]);
     char value[GV_TRACEPARENT_BYTES];
     struct gv_traceparent context = request->trace->context;
     context.span_id = new_id(request);
@@ -139,6 +155,8 @@ void gv_trace_end_leg(struct gv_request *request, const struct gv_leg *leg)
     if (outcome == GV_ATTEMPT_ERROR || outcome == GV_ATTEMPT_REJECTED) {
         span.error = gv_cause_name(leg->cause != GV_CAUSE_NONE ? leg->cause : GV_CAUSE_STATUS);
     }
+    gv_otlp_add_bytes(&attributes, "http.request.method", request->client->head.method_text);
+    gv_otlp_add_text(&attributes, "url.full", request->trace->leg_urls[i]);
     describe_leg(leg, &attributes);
     gv_otlp_add_text(&attributes, "grapevine.outcome", gv_attempt_outcome_name(outcome));
     gv_otlp_add_text(&attributes, "error.type", span.error);
@@ -201,6 +219,8 @@ void gv_trace_end(struct gv_request *request, const struct gv_access_record *rec
         .attributes = &attributes,
     };
     gv_otlp_add_bytes(&attributes, "http.request.method", record->method);
+    gv_otlp_add_text(&attributes, "url.scheme",
+                     request->proxy->shared->client_tls != NULL ? "https" : "http");
     gv_otlp_add_bytes(&attributes, "url.path", record->path);
     gv_otlp_add_number(&attributes, "http.response.status_code", record->status);
     gv_otlp_add_text(&attributes, "error.type", span.error);
