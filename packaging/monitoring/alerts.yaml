@@ -11,7 +11,10 @@ groups:
           description: "Read its log, and ask another node with `vinectl status`."
 
       - alert: GrapevineNoWorkers
-        expr: sum without (pool, state) (gv_workers{state="ready"}) == 0
+        # With --worker-wait-secs, engines may be scaled to zero.
+        expr: |
+          sum without (pool, state) (gv_workers{state="ready"}) == 0
+          unless on (job, instance) gv_worker_wait_limit_seconds > 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -19,7 +22,13 @@ groups:
           description: "`vinectl workers` shows each worker's state and the reason."
 
       - alert: GrapevineModelUnavailable
-        expr: max by (namespace, job, pool, model) (gv_model_workers_ready) == 0
+        # Where engines may be scaled to zero, a model needs a worker only ten minutes after it was asked for.
+        expr: |
+          max by (namespace, job, pool, model) (gv_model_workers_ready) == 0
+          unless on (namespace, job) gv_worker_wait_limit_seconds > 0
+          or
+          max by (namespace, job, pool, model) (max_over_time(gv_model_engines_ready[15m])) == 0
+          and on (namespace, job, pool, model) max_over_time(gv_model_engines_needed[5m] offset 10m) > 0
         for: 2m
         labels: {severity: critical}
         annotations:

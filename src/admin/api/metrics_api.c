@@ -28,6 +28,11 @@ static const struct gv_metric_family info = {.name = "gv_info",
                                              .help = "Always 1; its labels tell the version.",
                                              .type = GV_METRIC_GAUGE,
                                              .labels = {"version", "node", "cluster"}};
+/* Metric gv_worker_wait_limit_seconds: Above 0, models may idle without a worker, and the alerts
+ * allow for that. */
+static const struct gv_metric_family worker_wait = {.name = "gv_worker_wait_limit_seconds",
+                                                    .help = "The value of --worker-wait-secs.",
+                                                    .type = GV_METRIC_GAUGE};
 static const struct gv_metric_family memory = {.name = "gv_memory_bytes",
                                                .help = "Allocated memory by kind.",
                                                .type = GV_METRIC_GAUGE,
@@ -157,31 +162,19 @@ static const struct gv_metric_family never = {
     .help = "Conditions that only a mistake of ours can make true; please report.",
     .type = GV_METRIC_COUNTER};
 
-static const struct gv_metric_family *const families[] = {&info,
-                                                          &worker_ready,
-                                                          &worker_queued,
-                                                          &model_workers,
-                                                          &memory,
-                                                          &worker_state,
-                                                          &worker_requests,
-                                                          &worker_breaker,
-                                                          &engine_requests,
-                                                          &engine_usage,
-                                                          &engine_age,
-                                                          &tree_blocks,
-                                                          &tree_entries,
-                                                          &tries_bytes,
-                                                          &tries_evictions,
-                                                          &tries_refused,
-                                                          &proxy_now,
-                                                          &worker_trust,
-                                                          &worker_caching,
-                                                          &worker_prefill,
-                                                          &worker_slowness,
-                                                          &panic_on,
-                                                          &panic_requests,
-                                                          &lines_lost,
-                                                          &never};
+static const struct gv_metric_family *const families[] = {&info,           &worker_ready,
+                                                          &worker_queued,  &model_workers,
+                                                          &memory,         &worker_wait,
+                                                          &worker_state,   &worker_requests,
+                                                          &worker_breaker, &engine_requests,
+                                                          &engine_usage,   &engine_age,
+                                                          &tree_blocks,    &tree_entries,
+                                                          &tries_bytes,    &tries_evictions,
+                                                          &tries_refused,  &proxy_now,
+                                                          &worker_trust,   &worker_caching,
+                                                          &worker_prefill, &worker_slowness,
+                                                          &panic_on,       &panic_requests,
+                                                          &lines_lost,     &never};
 
 enum gv_err gv_admin_metrics_register(void)
 {
@@ -393,6 +386,7 @@ void gv_metrics_api_get(const struct gv_admin_parts *parts, const struct gv_admi
     const char *const labels[] = {GV_VERSION, parts->shared->node_name,
                                   parts->shared->config->cluster_id};
     gv_metric_set(gv_metric_get(&info, labels), 1);
+    set(&worker_wait, NULL, NULL, (double)parts->shared->config->worker_wait_ms / 1000);
     gv_process_metrics_update(parts->started_wall_ms);
     set(&lines_lost, "main", NULL, (double)gv_log_lost_count());
     set(&lines_lost, "access", NULL, (double)gv_access_output_lost_count());
