@@ -76,6 +76,8 @@ for (const [name, flags] of [['by default', []], ['not with --tenant-cache-salt'
         return node.linesOf(response)[0].prompt_cached_tokens > 1000;
       };
       assert.deepEqual([await isCached('a'), await isCached('a'), await isCached('b')], [false, true, flags.length === 0], path);
+      const explained = await node.send(null, `/grapevine/v1/explain?tenant=a&endpoint=${path}`, body);
+      assert.ok((await explained.json()).legs[0].depth > 1, path);
       assert.equal(await isCached('a', { cache_salt: 'its own' }), false, path);
     }
   });

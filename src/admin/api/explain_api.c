@@ -8,6 +8,7 @@
  */
 #include "admin/admin_internal.h"
 #include "grapevine/api/billing_line.h"
+#include "grapevine/api/isolation.h"
 #include "grapevine/proxy/explain.h"
 
 #include <stdio.h>
@@ -139,6 +140,9 @@ void gv_explain_api_run(const struct gv_admin_parts *parts, const struct gv_admi
     enum gv_err err = gv_buf_append(&body, request->body);
     if (gv_billing_line_concerns(gv_slice_text(path))) {
         gv_billing_line_remove(&body);
+    }
+    if (err == GV_OK && parts->shared->config->tenant_cache_salt && headers.tenant.len > 0) {
+        err = gv_isolation_add_salt(&body, gv_isolation_owner(headers.tenant));
     }
     if (err == GV_OK) {
         err = gv_explain_init(&explain, parts->shared, endpoint, gv_buf_slice(&body), headers);
