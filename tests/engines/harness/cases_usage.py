@@ -45,8 +45,15 @@ class Billing:
         self.count += 1
         return answer
 
+    def logged(self) -> list[dict[str, Any]]:
+        """The lines of tenants."""
+        return [line for line in map(json.loads, self.log.read_text().split("\n")[:-1]) if line.get("tenant")]
+
     def written(self) -> list[dict[str, Any]]:
-        return [line for line in map(json.loads, self.log.read_text().split("\n")[:-1]) if line["method"] == "POST"]
+        return [line for line in self.logged() if line["method"] == "POST"]
+
+    def has_written(self, count: int) -> bool:
+        return len(self.written()) >= count
 
     def lines(self) -> list[dict[str, Any]]:
         """Those of all requests so far, none of which may have an estimate."""
