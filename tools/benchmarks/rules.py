@@ -1,5 +1,5 @@
 """tools/bench rules [--traces DIR] [--list] [NAME...]
-    what each rule and tuned constant between a request and its worker gains; in virtual time, about half an hour
+    what each rule and tuned constant between a request and its worker gains; in virtual time
 
 Each rule of lib/rule_table.py is switched off in a copy of its file. The sources of src/routing that this concerns are
 compiled again, and linked before the libraries of the dev build. The tree itself is never changed.
