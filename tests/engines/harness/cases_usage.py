@@ -114,7 +114,9 @@ def the_log_sums_up_to_the_counters(kind: str, fleet: Fleet) -> str:
 
 def comparable(value: Any) -> Any:
     if isinstance(value, dict):
-        return [(name, None if name in VARYING else comparable(one)) for name, one in value.items()]
+        # A node puts the fingerprint back at the end of its chunk, where vLLM 0.36 has another member behind it.
+        members = sorted(value.items(), key=lambda member: member[0] == "system_fingerprint")
+        return [(name, None if name in VARYING else comparable(one)) for name, one in members]
     return [comparable(one) for one in value] if isinstance(value, list) else value
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes.util
 import json
+import os
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
@@ -25,8 +26,10 @@ PYTHON = {
     "PYTHONDONTWRITEBYTECODE": "",  # without bytecode, imports take more than twice as long
     "TORCHDYNAMO_DISABLE": "1",  # even an eager engine compiles some functions, which stalls it for 20 s
 }
+VLLM_FOLDER = os.environ.get("GV_VLLM", "vllm")  # in the cache; `run --newest-vllm` sets it
+IS_NEWEST_VLLM = VLLM_FOLDER == "vllm-newest"
 VLLM = PYTHON | {
-    "PYTHONPATH": "",
+    "PYTHONPATH": str(Path(__file__).resolve().parents[1] / "vllm_on_cpu") if IS_NEWEST_VLLM else "",
     "VLLM_TARGET_DEVICE": "cpu",
     "VLLM_CPU_KVCACHE_SPACE": "1",
     "VLLM_CPU_OMP_THREADS_BIND": "nobind",
@@ -101,8 +104,8 @@ class Engine(Program):
 def python_engine(setup: Setup, kind: str, name: str, arguments: list[str], more: Environment | None) -> Engine:
     """`python -m` with `arguments`, forked from the server of its kind."""
     if kind == "vllm":
-        python, imports = setup.cache / "vllm/bin/python", VLLM_IMPORTS
-        environment = VLLM | {"VLLM_CACHE_ROOT": str(setup.cache / "vllm/cache")}
+        python, imports = setup.cache / VLLM_FOLDER / "bin/python", VLLM_IMPORTS
+        environment = VLLM | {"VLLM_CACHE_ROOT": str(setup.cache / VLLM_FOLDER / "cache")}
     else:
         python, imports = setup.cache / "sglang/venv/bin/python", SGLANG_IMPORTS
         environment = SGLANG | {"PYTHONPYCACHEPREFIX": str(setup.cache / "sglang/bytecode")}  # none in this tree
@@ -128,6 +131,7 @@ def vllm(
         *("vllm.entrypoints.openai.api_server", "--model", str(model or setup.models / "llama")),
         *("--served-model-name", served, "--dtype", "float32", "--enforce-eager", "--max-model-len", "8192"),
         *("--max-num-seqs", "16", "--block-size", "32", "--enable-prompt-tokens-details", *options),
+        *(["--enable-prompt-token-ids"] if IS_NEWEST_VLLM else []),
     ]
     return python_engine(setup, "vllm", name, arguments, environment)
 
@@ -176,7 +180,7 @@ def vllm_seeing(setup: Setup, name: str) -> Engine:
     for folder in setup.cache.glob("sglang/venv/lib/*/site-packages/torchvision*"):
         (borrowed / folder.name).symlink_to(folder)
     engine = vllm_reciter(setup, name, "--model", str(setup.models / "reciter/seeing"))
-    engine.environment["PYTHONPATH"] = str(borrowed)
+    engine.environment["PYTHONPATH"] = os.pathsep.join(filter(None, [VLLM["PYTHONPATH"], str(borrowed)]))
     engine.fork_server = None  # its imports have found no torchvision
     return engine
 
@@ -279,7 +283,7 @@ def ollama(setup: Setup, name: str, environment: Environment | None = None) -> E
 def version(setup: Setup, kind: str) -> str:
     """The name and version of an installed engine. conda-forge's llama.cpp does not know its own: so ask packages."""
     name, *packages = {
-        "vllm": ("vLLM ", "vllm/lib/*/site-packages/vllm_cpu-*.dist-info"),
+        "vllm": ("vLLM ", f"{VLLM_FOLDER}/lib/*/site-packages/vllm*.dist-info"),
         "sglang": ("SGLang ", "sglang/venv/lib/*/site-packages/sglang-*.dist-info"),
         "llama": ("llama.cpp b", "llama.cpp/conda-meta/llama.cpp-*", "llama/lib/*/site-packages/llama_cpp_bin-*-info"),
         "ollama": ("Ollama ", "ollama/conda-meta/ollama-*"),

@@ -1,0 +1,1 @@
+"""A package only so that mypy tells its sitecustomize from that of SGLang."""
