@@ -12,7 +12,9 @@ const SHOWN_LINES = 30; // of each finding
 const defaults = { seed: '1', seconds: '0', requests: '0', clients: '32', patience: '120', program: '', tools: '' };
 const withValue = Object.entries(defaults).map(([name, value]) => [name, { type: 'string', default: value }]);
 const { values } = parseArgs({ options: { ...Object.fromEntries(withValue), 'keep-going': { type: 'boolean' } } });
-for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
+const interrupted = new Promise((resolve, reject) => {
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => reject(new Error(`the soak got ${signal}`)));
+});
 
 const folder = mkdtempSync(`${tmpdir()}/grapevine-soak-`);
 const soak = new Soak(Number(values.seed), {
@@ -25,7 +27,7 @@ const soak = new Soak(Number(values.seed), {
   keepsGoing: values['keep-going'],
   patienceMs: Number(values.patience) * 1000,
 });
-await soak.run();
+await soak.run(interrupted);
 
 console.log(`seed ${soak.seed}: ${soak.requestCount} requests in ${soak.roundCount} rounds and ${Math.round(process.uptime())} s`);
 for (const [subject, counts] of Object.entries(soak.counts)) {

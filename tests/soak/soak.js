@@ -172,17 +172,19 @@ export class Soak {
       }
     };
     await playWhile(() => this.roundCount < 2 || Date.now() < endAt || this.requestCount < requests);
+    const unseen = () => unseenOf(this.counts.features);
     const lastRound = this.roundCount + EXTRA_ROUNDS_MAX;
-    await playWhile(() => unseenOf(this.counts.features).length > 0 && this.roundCount < lastRound);
-    if (this.findings.length === 0) await this.check('coverage', () => assert.deepEqual(unseenOf(this.counts.features), []));
+    await playWhile(() => this.findings.length === 0 && unseen().length > 0 && this.roundCount < lastRound);
+    if (this.findings.length === 0) await this.check('coverage', () => assert.deepEqual(unseen(), [], `never seen: ${unseen()}`));
     // A node looks for leaks when it ends in order.
     await Promise.all(this.cluster.nodes.map(async (node) =>
       assert.equal(await node.run.end('SIGTERM'), 0, `the exit code of ${node.name}`)));
   }
 
-  async run() {
+  // It ends early if the promise `interrupted` is rejected.
+  async run(interrupted) {
     this.cluster = await Cluster.create(this.options, randomOf(this.seed, 'cluster'));
-    await this.check('programs', () => Promise.race([this.rounds(), this.cluster.died]));
+    await this.check('programs', () => Promise.race([this.rounds(), this.cluster.died, interrupted]));
     killAll();
     this.connections.close();
     for (const node of this.cluster.nodes) await this.check('sanitizers', () => checkSanitizers(node));

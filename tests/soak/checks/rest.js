@@ -1,7 +1,7 @@
 // What must hold while no request is under way: gauges are zero, nodes agree, memory has not grown.
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 
 const IDLE_GAUGES = ['gv_client_connections', 'gv_client_queued_bytes', 'gv_exchanges', 'gv_http2_connections',
   'gv_worker_requests_active', 'gv_worker_queued_prompt_bytes', 'gv_admission_running', 'gv_admission_waiting',
@@ -63,6 +63,7 @@ export const checkMemory = async (node, before) => {
 };
 
 export const checkSanitizers = (node) => {
+  if (!existsSync(`${node.path}.log`)) return; // it was never started
   const [report] = /^.*(Sanitizer|runtime error|assertion).*$/m.exec(readFileSync(`${node.path}.log`, 'utf8')) ?? [];
   assert.ok(!report, `${node.path}.log says: ${report}`);
 };
