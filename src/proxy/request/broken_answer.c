@@ -22,6 +22,8 @@ bool gv_broken_answer_judge(struct gv_request *request, uint32_t i, struct gv_re
         return false;
     }
     gv_relay_body(request, end);
+    /* The client does not get the worker's error, so its request has not failed. */
+    request->legs[i].reader.verdict.kind = GV_VERDICT_OUTPUT;
     return true;
 }
 
