@@ -15,7 +15,9 @@ export const checkLine = (exchange) => {
   if (request.mistake !== 'key') assert.equal(line.tenant ?? '', CALLERS[request.caller].tenant);
   if (result.status) assert.equal(line.status, result.status);
   if (verdict?.model) assert.equal(line.model, verdict.model);
-  assert.ok(!verdict?.hasMoved || line.retries > 0, 'the answer has other counts or another fingerprint, but has not moved');
+  // vLLM's fingerprint comes with the counts, so an engine that breaks off just before them leaves an estimate.
+  assert.ok(!verdict?.showsBreak || line.retries > 0 || line.estimated === 'both',
+    'the answer has other counts or lacks its fingerprint, though no engine broke off');
   // A client that leaves cannot know how far the node had come.
   if (verdict && !result.hasLeft && !result.failure) {
     assert.equal(line.outcome === 'ok', verdict.ending === 'exact', `${verdict.ending} is logged as ${line.outcome}`);

@@ -106,7 +106,7 @@ const judgeErrorEvents = (request, events) => {
 // ends and the answer begins, though their sum is right. And an engine that only ends an answer loses its fingerprint.
 const MOVABLE = /^((prompt|completion|input|output|reasoning)_tokens|system_fingerprint)$/;
 
-// Tells whether the answer differs in those, which is right only if the access log shows that it has moved.
+// Tells whether the answer differs in those, which is right only if the access log shows a break.
 const checkWhole = (events, reference) => {
   if (isDeepStrictEqual(essenceOf(events), essenceOf(reference.events))) return false;
   const essence = (all) => essenceOf(copyOf(all, (name, value) => (MOVABLE.test(name) ? undefined : value)));
@@ -139,7 +139,7 @@ const judgeFailure = (result, run) => {
 //   usage        the reference's count of the prompt, and of the whole answer
 //   toldUsage    the counts that the client was told; the prompt is NaN if it was told none
 //   pieceCount   how many pieces of a streamed answer the client has
-//   hasMoved     it differs from the reference as only an answer of several engines may
+//   showsBreak   it differs from the reference as only an answer may whose engine broke off
 export const judgeAnswer = async (soak, request, result, run) => {
   assert.ok(!result.isStuck, 'the answer never ended');
   const failure = result.failure && judgeFailure(result, run);
@@ -158,9 +158,9 @@ export const judgeAnswer = async (soak, request, result, run) => {
   assert.ok(models.includes(model), `${request.name} was answered by ${model}`);
   const reference = await referenceOf(soak, request, model);
   if (ending !== 'exact') checkBeginning(request, events, reference.events);
-  const hasMoved = ending === 'exact' && checkWhole(events, reference);
+  const showsBreak = ending === 'exact' && checkWhole(events, reference);
   const pieceCount = request.body.stream ? countPieces(request, events) : 0;
-  return { ending, model, usage: reference.usage, toldUsage: usageIn(events), pieceCount, hasMoved };
+  return { ending, model, usage: reference.usage, toldUsage: usageIn(events), pieceCount, showsBreak };
 };
 
 // The counts of a request whose client has seen nothing of the answer that `model` was writing.
