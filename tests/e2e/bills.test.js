@@ -138,6 +138,19 @@ for (const api of APIS) {
   });
 }
 
+test('a pair that continues behind the reasoning bills the prompt as its prefill has counted it', async () => {
+  const own = ['--kind', 'sglang', '--pd-protocol', 'sglang', '--bootstrap-port', '0', ...fast];
+  const [prefill, decode] = [await startEngine(...own, '--role', 'prefill'), await startEngine(...own, '--role', 'decode', '--count', '2')];
+  const turns = [{ reasoning: 'the vine '.repeat(20), text: 'it grows '.repeat(20) }];
+  for (const engine of [prefill, decode]) await control(engine, 'turns', { turns });
+  const pair = await startNode(null, '--pd-disaggregation', '--prefill', prefill.url, ...decode.urls.flatMap((url) => ['--decode', url]));
+  const [prompt, output] = await pair.bill('a', PATHS.chat, question('chat'));
+  await control(decode, 'break', { at: 'text' });
+  const broken = await pair.bill('a', PATHS.chat, question('chat'));
+  assert.deepEqual([broken[0], broken[2]], [prompt, 'output']);
+  assert.ok(Math.abs(broken[1] - output) <= 2, `${broken[1]} of ${output}`);
+});
+
 test('a response in the background is billed once when it ends, whether it is fetched or not', async () => {
   const engine = await startEngine('--kind', 'vllm', ...fast);
   const own = await startNode(null, '--worker-urls', engine.url, '--tenant-token-limit', 'a=1000');

@@ -39,11 +39,18 @@ void gv_handover_reset(struct gv_request *request)
         handover->keeps_answer = handover->is_sequential || request->prompt.logprobs;
         handover->is_complete = false;
         handover->has_cache = false;
+        handover->format = request->retry.has_begun ? NULL : request->route->usage;
+        if (handover->format != NULL) {
+            handover->usage = (struct gv_usage){.piece_count = 0};
+        }
     }
 }
 
 void gv_handover_add(struct gv_handover *handover, struct gv_slice bytes)
 {
+    if (handover->format != NULL) {
+        gv_usage_feed(&handover->usage, handover->format, bytes);
+    }
     if (handover->keeps_answer && gv_buf_append(&handover->answer, bytes) != GV_OK) {
         handover->keeps_answer = false;
         gv_buf_reset(&handover->answer);

@@ -28,10 +28,12 @@ struct gv_handover {
     struct gv_buf answer;  /* owned: the body of prefill's response, where it is needed */
     struct gv_mooncake_query *query; /* borrowed; NULL: none is under way */
     struct gv_blame blame;
-    bool is_sequential; /* decode is asked after prefill has answered */
-    bool keeps_answer;  /* it is needed, and has not been too large */
-    bool is_complete;   /* prefill has answered */
-    bool has_cache;     /* vLLM: decode gets a KV cache that prefill has computed */
+    const struct gv_usage_format *format; /* static; NULL: this attempt continues an answer */
+    struct gv_usage usage;                /* of prefill's last answer to the client's own prompt */
+    bool is_sequential;                   /* decode is asked after prefill has answered */
+    bool keeps_answer;                    /* it is needed, and has not been too large */
+    bool is_complete;                     /* prefill has answered */
+    bool has_cache; /* vLLM: decode gets a KV cache that prefill has computed */
 };
 
 /** Set request->handover for a plan with two legs; `members` are moved. Errors: GV_ENOMEM. */

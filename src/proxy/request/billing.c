@@ -1,6 +1,7 @@
 /* billing.c - see billing.h. */
 #include "proxy/request/billing.h"
 
+#include "proxy/pd/handover.h"
 #include "proxy/request/prompt_estimate.h"
 
 uint64_t gv_billing_tokens_in(const struct gv_load_table *load, uint32_t worker,
@@ -12,6 +13,21 @@ uint64_t gv_billing_tokens_in(const struct gv_load_table *load, uint32_t worker,
         decode_ms > 0 && speed.token_ms > 0 ? (uint64_t)(decode_ms / speed.token_ms) : 0;
     return (size->max_tokens > 0 && tokens > size->max_tokens ? size->max_tokens : tokens) *
            size->answer_count;
+}
+
+/* The client's prompt is usually the next worker's, less the answer so far. That fails for
+ * reasoning, which a chat template may drop or put marks around. A single worker is asked to
+ * measure the difference, which a pair cannot be; but its first prefill has counted the prompt. */
+void gv_billing_note_way(struct gv_request *request, struct gv_way *way)
+{
+    if (way->kind != GV_WAY_TEXT || way->prompt_tokens > 0 ||
+        request->continuation.transcript.reasoning.len == 0) {
+        return;
+    }
+    request->continuation.guesses_output = true;
+    if (request->handover != NULL) {
+        way->prompt_tokens = request->handover->usage.tokens[GV_USAGE_PROMPT];
+    }
 }
 
 /* An answer that is not streamed shows nothing before its end, so only the time tells of it. */
@@ -74,5 +90,7 @@ struct gv_spent gv_billing_close(struct gv_request *request, const struct gv_leg
         .is_continued = request->continuation.count > 0,
         .knows_prompt = request->continuation.knows_prompt,
     };
-    return gv_spent_of(usage, &spending);
+    struct gv_spent spent = gv_spent_of(usage, &spending);
+    spent.is_output_estimated |= request->continuation.guesses_output;
+    return spent;
 }

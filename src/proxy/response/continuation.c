@@ -16,6 +16,7 @@
 #include "grapevine/engines/engine.h"
 #include "grapevine/net/work_queue.h"
 #include "proxy/pd/handover.h"
+#include "proxy/request/billing.h"
 #include "proxy/request/request_body.h"
 
 #define STAY_MS 1000u /* between two tries to leave a worker that still has the answer */
@@ -330,6 +331,7 @@ bool gv_continuation_take_way(struct gv_request *request)
     struct gv_resumption *resumption = continuation->resumption;
     const struct gv_way *way = &resumption->way;
     resumption->way = resumption->inquiry.way;
+    gv_billing_note_way(request, &resumption->way);
     resumption->other_ways = resumption->inquiry.ways & ~GV_WAY_BIT(way->kind);
     struct gv_buf former = request->body;
     request->body = resumption->body;

@@ -84,6 +84,7 @@ struct gv_continuation {
     struct gv_transcript transcript;
     struct gv_resumption *resumption; /* owned; NULL until the answer breaks */
     bool has_no_default_limit;        /* of its first worker, see struct gv_engine */
+    bool guesses_output;    /* no engine has counted the reasoning that a worker got as text */
     bool knows_prompt;      /* the last worker's count of it is not corrected by an estimate */
     enum gv_cut_reason cut; /* that was logged and counted; NONE: it is not cut */
     uint32_t count;         /* times that the answer has moved */

@@ -106,13 +106,16 @@ const judgeErrorEvents = (request, events) => {
 // ends and the answer begins, though their sum is right. And an engine that only ends an answer loses its fingerprint.
 const MOVABLE = /^((prompt|completion|input|output|reasoning)_tokens|system_fingerprint)$/;
 
+// A pair cannot be asked how many tokens the two marks around a reasoning are. The bill must then say "estimated".
+const REASONING_MARKS = 2;
+
 // Tells whether the answer differs in those, which is right only if the access log shows a break.
-const checkWhole = (events, reference) => {
+const checkWhole = (events, reference, uncountedMax) => {
   if (isDeepStrictEqual(essenceOf(events), essenceOf(reference.events))) return false;
   const essence = (all) => essenceOf(copyOf(all, (name, value) => (MOVABLE.test(name) ? undefined : value)));
   assert.deepEqual(essence(events), essence(reference.events));
   const [told, due] = [events, reference.events].map(usageIn).map(({ prompt, output }) => prompt + output);
-  assert.equal(told, due, `the answer tells ${told} tokens in all, and the reference ${due}`);
+  assert.ok(told <= due && told >= due - uncountedMax, `the answer tells ${told} tokens in all, and the reference ${due}`);
   return true;
 };
 
@@ -158,7 +161,8 @@ export const judgeAnswer = async (soak, request, result, run) => {
   assert.ok(models.includes(model), `${request.name} was answered by ${model}`);
   const reference = await referenceOf(soak, request, model);
   if (ending !== 'exact') checkBeginning(request, events, reference.events);
-  const showsBreak = ending === 'exact' && checkWhole(events, reference);
+  const hasMarks = model === 'paired' && APIS[request.api].saidIn(reference.events).reasoning;
+  const showsBreak = ending === 'exact' && checkWhole(events, reference, hasMarks ? REASONING_MARKS : 0);
   const pieceCount = request.body.stream ? countPieces(request, events) : 0;
   return { ending, model, usage: reference.usage, toldUsage: usageIn(events), pieceCount, showsBreak };
 };
