@@ -429,8 +429,8 @@ static const struct gv_option table[] = {
     ROW("max-held-tool-call-size", SIZE, RETRYING, held_call_bytes, "16MiB", 1024, 64 * GIB,
         "Bytes of events that are held for one tool call; a longer call is passed on as it "
         "arrives, and is cut when its worker fails."),
-    ROW("max-held-tool-call-secs", SECONDS, RETRYING, held_call_ms, "180", 0, WEEK_S,
-        "Longest time for which a tool call is held, since some clients give up after four minutes "
+    ROW("max-held-tool-call-secs", SECONDS, RETRYING, held_call_ms, "90", 0, WEEK_S,
+        "Longest time for which a tool call is held, since some clients give up after two minutes "
         "without output; 0 means no limit."),
     ROW("max-held-response-size", SIZE, RETRYING, held_response_bytes, "1MiB", 0, 32 * 1048576,
         "An answer that is not streamed is held until it is whole, up to this size, so that it can "

@@ -10,7 +10,7 @@
 #define MAX_AGE_S      "3600"
 
 #define EXPOSED                                                                                    \
-    "x-request-id, retry-after, retry-after-ms, x-ratelimit-limit-tokens, "                        \
+    "x-request-id, request-id, retry-after, retry-after-ms, x-ratelimit-limit-tokens, "            \
     "x-ratelimit-remaining-tokens, x-ratelimit-reset-tokens, x-ratelimit-limit-requests, "         \
     "x-ratelimit-remaining-requests, x-ratelimit-reset-requests"
 

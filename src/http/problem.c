@@ -116,8 +116,7 @@ enum gv_err gv_problem_body(enum gv_problem problem, enum gv_problem_codes codes
         TRY(gv_buf_append_format(out, ",\"details\":{\"error_code\":\"%s\"}", row->code));
     }
     /* With this member the body has the form of Anthropic's errors, too. */
-    return gv_buf_append_text(out,
-                              problem == GV_PROBLEM_TENANT_LIMIT ? "},\"type\":\"error\"}" : "}}");
+    return gv_buf_append_text(out, "},\"type\":\"error\"}");
 }
 
 enum gv_err gv_problem_lines(enum gv_problem problem, enum gv_problem_codes codes,

@@ -50,8 +50,9 @@ static void thread_is_refused_unless_the_body_has_the_whole_conversation(void)
     for (size_t i = 0; i < sizeof partial / sizeof partial[0]; i++) {
         struct gv_reply reply;
         gv_talk_ask(rig.port, "POST", MESSAGES "?beta=true", NULL, partial[i], &reply);
-        GV_CONSUME_REPLY(&reply, 400,
-                         ",\"details\":{\"error_code\":\"thread_unsupported_request\"}}}");
+        GV_CONSUME_REPLY(
+            &reply, 400,
+            ",\"details\":{\"error_code\":\"thread_unsupported_request\"}},\"type\":\"error\"}");
     }
     CU_ASSERT_EQUAL(atomic_load(&fake->request_count), 0);
     CU_ASSERT_EQUAL(post(MESSAGES, "{\"thread\":{\"type\":\"create\"}," QUESTION "}"), 200);

@@ -233,7 +233,7 @@ static void shortest_time_limit_gives_429_and_only_to_requests_that_wait(void)
     int by_operator =
         POST(.user = 3, .is_stream = true, .headers = "x-llm-d-inference-ttl: 1h\r\n");
     gv_talk_read(by_client, &reply);
-    GV_ASSERT_HEADER(&reply, "retry-after", "60"); /* the oldest request has waited for longer */
+    GV_ASSERT_HEADER(&reply, "retry-after", "59"); /* the oldest request has waited for longer */
     GV_ASSERT_HEADER(&reply, "x-smg-error-code", "max_wait_exceeded");
     GV_CONSUME_REPLY(&reply, 429, "0.02 s by x-llm-d-inference-ttl, waiting for 'memory'");
     gv_talk_read(by_operator, &reply);

@@ -119,8 +119,8 @@ static void refusal_names_the_expected_wait_and_asks_back_within_a_minute(void)
     init(1);
     start();
     expect_refusal(2, "30", "expect to wait 30 s more; try again in 30 s");
-    expect_refusal(5, "60", "expect to wait 60 s more; try again in 60 s");
-    expect_refusal(89, "60", "expect to wait 900 s more; try again in 60 s");
+    expect_refusal(5, "59", "expect to wait 60 s more; try again in 59 s");
+    expect_refusal(89, "59", "expect to wait 900 s more; try again in 59 s");
     stop();
 }
 

@@ -121,7 +121,7 @@ static void refusal_after_the_head_is_an_error_event_and_the_connection_goes_on(
                         .headers = HEADERS "x-llm-d-inference-ttl: 250ms\r\n");
     }
     for (int api = 0; api < GV_ANSWERS_APIS; api++) {
-        expect_error(fds[api], api, "rate_limit_error", "try again in 60 s");
+        expect_error(fds[api], api, "rate_limit_error", "try again in 59 s");
         CU_ASSERT(gv_talk_send_text(fds[api], "GET /liveness HTTP/1.1\r\nHost: a\r\n\r\n"));
         CU_ASSERT(gv_talk_read_until(fds[api], "HTTP/1.1 200", text, sizeof text));
         close(fds[api]);

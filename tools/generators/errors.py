@@ -22,7 +22,7 @@ starts from the symptom instead. An error has the form of OpenAI's errors, and t
 code. The message often adds a detail, such as the worker or the limit."""
 EXAMPLE = """```json
 {"error": {"message": "the body names no model", "type": "invalid_request_error",
-           "code": "missing_model", "param": null}}
+           "code": "missing_model", "param": null}, "type": "error"}
 ```
 
 """

@@ -1,8 +1,8 @@
 /*
  * problem.h - the error responses of the router: status, error code and message of each.
  *
- * The body has the form of OpenAI's errors:
- *     {"error":{"message":"...","type":"...","code":"...","param":null}}
+ * The body has the form of OpenAI's errors, and that of Anthropic's:
+ *     {"error":{"message":"...","type":"...","code":"...","param":null},"type":"error"}
  * The header X-SMG-Error-Code repeats the code, and Retry-After is set where a retry can succeed.
  * The codes are a public interface: new ones may be added, and those of the table never change.
  * Logs have these; clients get those of an enum gv_problem_codes (docs/upgrades.md). Pure.

@@ -102,9 +102,18 @@ static void read_last_number(struct gv_stream_position *position, struct gv_slic
     }
 }
 
+static bool is_comment_line(struct gv_slice bytes)
+{
+    return bytes.len > 0 && bytes.data[0] == ':' &&
+           memchr(bytes.data, '\n', bytes.len) == bytes.data + bytes.len - 1;
+}
+
 void gv_stream_position_advance(struct gv_stream_position *position, enum gv_api api,
                                 struct gv_slice bytes)
 {
+    if (is_comment_line(bytes) && gv_stream_position_is_between_events(position)) {
+        return; /* any event may follow it */
+    }
     uint8_t *tail = position->tail;
     struct gv_slice mark = gv_api_get(api)->answer->number_mark;
     position->has_bytes |= bytes.len > 0;

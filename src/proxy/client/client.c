@@ -1,4 +1,5 @@
 /* client.c - the state of a client, and the responses that it gets; see client.h. */
+#include "grapevine/api/quirk.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/http/cors.h"
 #include "grapevine/http/forward.h"
@@ -104,7 +105,9 @@ bool gv_client_gets_header(const struct gv_client *client, const struct gv_head 
     struct gv_slice name = worker->headers[index].name;
     return !(client->request != NULL && gv_metering_replaces(client->request, name)) &&
            gv_forward_response_header(worker, index) && !gv_cors_is_ours(&client->head, name) &&
-           !gv_slice_equal_nocase(name, gv_slice_text("x-request-id"));
+           !gv_slice_equal_nocase(name, gv_slice_text("x-request-id")) &&
+           !(gv_slice_equal_nocase(name, gv_slice_text("request-id")) &&
+             gv_quirk_applies(GV_QUIRK_READS_REQUEST_ID, &client->head));
 }
 
 static void write_access_log(struct gv_client *client, uint16_t status, enum gv_problem problem,

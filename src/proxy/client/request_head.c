@@ -3,6 +3,7 @@
  * the header lines that every response to it carries.
  */
 #include "grapevine/api/path.h"
+#include "grapevine/api/quirk.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/config/control.h"
 #include "grapevine/crypto/token.h"
@@ -393,6 +394,11 @@ enum gv_err gv_request_head_lines(const struct gv_client *client, enum gv_proble
     struct gv_cors cors = cors_of(client);
     enum gv_err err =
         gv_writer_header(out, gv_slice_text("x-request-id"), gv_slice_text(client->request_id));
+    /* A head that the parser has refused, as for the length of its body, may be any client's. */
+    if (err == GV_OK &&
+        (!client->has_head || gv_quirk_applies(GV_QUIRK_READS_REQUEST_ID, &client->head))) {
+        err = gv_writer_header(out, gv_slice_text("request-id"), gv_slice_text(client->request_id));
+    }
     if (err != GV_OK || !client->has_head) {
         return err;
     }

@@ -27,8 +27,8 @@
 
 #define GV_HOLDING_LOOK_MS 400u /* between the looks of a request that is not the first */
 /* Limit of waiting, in seconds: The `Retry-After` of 429 `max_wait_exceeded`. Beyond: It says this
- * time, because the SDKs of OpenAI and Anthropic ignore a longer one. */
-#define GV_HOLDING_RETRY_AFTER_MAX_S 60u
+ * time, because SDKs ignore a minute or more. */
+#define GV_HOLDING_RETRY_AFTER_MAX_S 59u
 
 struct gv_metric;
 struct gv_proxy;

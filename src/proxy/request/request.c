@@ -281,6 +281,8 @@ static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_sli
     }
     if (request->filters.has_end) {
         run(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i});
+    } else if (is_relaying(request)) {
+        gv_relay_note_last_event(request);
     }
 }
 
@@ -569,6 +571,12 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
     struct gv_retry_event silence;
     if (gv_relay_is_stalled(request, now_ms)) {
         gv_client_close(request->client);
+        return;
+    }
+    if (request->relay.last_event_at_ms > 0) { /* only the end of the response may follow */
+        if (now_ms >= request->relay.last_event_at_ms + GV_RELAY_LINGER_MS) {
+            on_end(request, request->retry.answer_leg);
+        }
         return;
     }
     gv_keep_alive_tick(request, now_ms);

@@ -36,6 +36,13 @@ struct gv_ending gv_ending_send(struct gv_request *request, const struct gv_retr
         send_problem(request, effects->problem);
         return (struct gv_ending){kind, GV_OUTCOME_PROBLEM};
     }
+    /* Many clients leave at the last event, before the worker has ended its response. */
+    if (effects->finish || relay->last_event_at_ms > 0) {
+        gv_relay_end(request);
+        enum gv_verdict_kind verdict = gv_request_answer_leg(request)->reader.verdict.kind;
+        bool is_gone = !effects->finish && !effects->cut && !request->proxy->closing;
+        return (struct gv_ending){is_gone ? GV_ENDING_GONE : kind, gv_access_outcome_of(verdict)};
+    }
     /* A node that stops ends its requests as if their clients had left. */
     if (effects->cut || (request->proxy->closing && gv_relay_can_add_event(request))) {
         return send_cut(request, kind);
@@ -43,11 +50,6 @@ struct gv_ending gv_ending_send(struct gv_request *request, const struct gv_retr
     if (effects->send_buffered) {
         gv_relay_buffered(request, &request->failures.buffered);
         return (struct gv_ending){kind, gv_access_outcome_of(request->failures.buffered_kind)};
-    }
-    if (effects->finish) {
-        gv_relay_end(request);
-        enum gv_verdict_kind verdict = gv_request_answer_leg(request)->reader.verdict.kind;
-        return (struct gv_ending){kind, gv_access_outcome_of(verdict)};
     }
     bool is_refused = request->problem != GV_PROBLEM_NONE; /* by gv_client_refuse() */
     return (struct gv_ending){GV_ENDING_GONE,

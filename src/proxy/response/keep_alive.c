@@ -1,6 +1,19 @@
 /* keep_alive.c - see keep_alive.h. */
 #include "proxy/response/keep_alive.h"
 
+#include "grapevine/api/quirk.h"
+
+/* A comment needs no blank line behind it. Most clients get one all the same, because some split a
+ * stream at blank lines and would skip the next event together with the comment. */
+static struct gv_slice event_for(const struct gv_client *client)
+{
+    struct gv_slice event = gv_verdict_keep_alive(client->api);
+    if (event.data[0] == ':' && gv_quirk_applies(GV_QUIRK_FAILS_ON_EMPTY_EVENT, &client->head)) {
+        event.len -= 1;
+    }
+    return event;
+}
+
 /* Has the client got nothing for the interval? */
 static bool is_due(struct gv_request *request, uint64_t now_ms)
 {
@@ -21,7 +34,7 @@ void gv_keep_alive_tick(struct gv_request *request, uint64_t now_ms)
         return;
     }
     const struct gv_leg *leg = gv_request_answer_leg(request);
-    struct gv_slice event = gv_verdict_keep_alive(request->client->api);
+    struct gv_slice event = event_for(request->client);
     bool has_response = request->retry.legs[request->retry.answer_leg].is_active &&
                         leg->head_at_ms > 0 && !request->retry.is_buffering;
     if (relay->started ? gv_relay_can_add_event(request) : !has_response) {

@@ -1,6 +1,7 @@
 /* relay.c - see relay.h. */
 #include "proxy/response/relay.h"
 
+#include "grapevine/api/quirk.h"
 #include "grapevine/base/assert.h"
 #include "proxy/response/decision_headers.h"
 
@@ -92,6 +93,10 @@ static enum gv_err write_own_lines(const struct gv_request *request, const struc
 /* `body` is an error with `status`, for a client that has the head of a stream. */
 static void send_as_event(struct gv_request *request, uint16_t status, struct gv_slice body)
 {
+    bool is_transient = status == 408 || status == 429 || status >= 500;
+    if (is_transient && gv_quirk_applies(GV_QUIRK_RETRIES_ONLY_OVERLOAD, &request->client->head)) {
+        status = 503;
+    }
     struct gv_buf event;
     gv_buf_init(&event, GV_MEM_REQUEST, ERROR_BYTES_MAX);
     if (gv_verdict_write_error(request->client->api, status, body, &event) == GV_OK) {
@@ -241,6 +246,15 @@ void gv_relay_body(struct gv_request *request, struct gv_slice bytes)
 {
     advance(request, bytes);
     send_pieces(request, bytes);
+}
+
+void gv_relay_note_last_event(struct gv_request *request)
+{
+    const struct gv_answer_reader *reader = &gv_request_answer_leg(request)->reader;
+    if (reader->has_last_event && !reader->is_holding && request->relay.has_events &&
+        request->relay.last_event_at_ms == 0 && request->client->state == GV_CLIENT_BUSY) {
+        request->relay.last_event_at_ms = gv_request_now_ms(request);
+    }
 }
 
 void gv_relay_end(struct gv_request *request)

@@ -19,14 +19,19 @@
 #include "grapevine/http/writer.h"
 #include "proxy/response/buffered_response.h"
 
+/* Limit of answers, in ms: The wait for the end of a worker's response behind the last event of its
+ * stream. Beyond: The client gets the end, and the worker's connection is closed. */
+#define GV_RELAY_LINGER_MS 1000u
+
 struct gv_request;
 
 struct gv_relay {
-    uint64_t framing;                   /* as in gv_writer_end_head() */
-    uint64_t body_bytes;                /* sent so far, without framing */
-    uint64_t stalled_since_ms;          /* when the client stopped reading; 0: it reads */
-    uint64_t quiet_bytes;               /* body_bytes at the last tick, see keep_alive.h */
-    uint64_t quiet_since_ms;            /* the tick that has last seen them grow */
+    uint64_t framing;          /* as in gv_writer_end_head() */
+    uint64_t body_bytes;       /* sent so far, without framing */
+    uint64_t stalled_since_ms; /* when the client stopped reading; 0: it reads */
+    uint64_t quiet_bytes;      /* body_bytes at the last tick, see keep_alive.h */
+    uint64_t quiet_since_ms;   /* the tick that has last seen them grow */
+    uint64_t last_event_at_ms; /* when the last event of a stream was sent; 0: it was not */
     struct gv_stream_position position; /* if has_events */
     uint16_t status;
     bool has_events; /* the body is a stream of events of a known API, of no fixed length */
@@ -58,6 +63,9 @@ bool gv_relay_cut(struct gv_request *request, enum gv_cut_reason reason);
 void gv_relay_buffered(struct gv_request *request, struct gv_buffered_response *buffered);
 
 void gv_relay_body(struct gv_request *request, struct gv_slice bytes);
+
+/** All that the worker has sent has passed the filters: note whether that ends the stream. */
+void gv_relay_note_last_event(struct gv_request *request);
 
 /** The response is complete. */
 void gv_relay_end(struct gv_request *request);

@@ -13,7 +13,7 @@
 #define KEPT_PART   (1.0 / 50) /* f / limit in quota.h */
 #define PATIENCE_US (GV_QUOTA_PATIENCE_MS * UINT64_C(1000))
 #define MEMORY_US   (GV_QUOTA_MEMORY_MS * UINT64_C(1000))
-#define RETRY_MAX_S 60
+#define RETRY_MAX_S 59
 /* Demand is rounded to 1/200 of the limit, so that a decaying demand reaches 0 and is no longer
  * sent. */
 #define STEPS 200

@@ -55,10 +55,10 @@ static void only_configured_origins_are_allowed(void)
     struct gv_head head = page("https://b.example:8443");
     expect_lines(gv_cors_answer, &listed, &head,
                  "Vary: Origin\r\nAccess-Control-Allow-Origin: https://b.example:8443\r\n"
-                 "Access-Control-Expose-Headers: x-request-id, " LIMIT_FIELDS "\r\n");
+                 "Access-Control-Expose-Headers: x-request-id, request-id, " LIMIT_FIELDS "\r\n");
     expect_lines(gv_cors_preflight, &listed, &head,
                  "Vary: Origin\r\nAccess-Control-Allow-Origin: https://b.example:8443\r\n"
-                 "Access-Control-Expose-Headers: x-request-id, " LIMIT_FIELDS "\r\n"
+                 "Access-Control-Expose-Headers: x-request-id, request-id, " LIMIT_FIELDS "\r\n"
                  "Access-Control-Allow-Methods: GET, POST, PUT, PATCH, DELETE, OPTIONS\r\n"
                  "Access-Control-Allow-Headers: authorization, content-type\r\n"
                  "Access-Control-Max-Age: 3600\r\n");

@@ -33,7 +33,7 @@ static void the_body_has_the_format_of_openai(void)
                           "{\"error\":{\"message\":\"no worker serves this model: pool p, model m; "
                           "GET /v1/models lists those that are served\","
                           "\"type\":\"invalid_request_error\",\"code\":\"model_not_found\","
-                          "\"param\":null}}"));
+                          "\"param\":null},\"type\":\"error\"}"));
     gv_buf_deinit(&out);
 }
 

@@ -1,0 +1,42 @@
+/* quirk.c - see quirk.h. */
+#include "grapevine/api/quirk.h"
+
+/* A request shows a quirk if all that one row has is true of it. */
+static const struct sign {
+    enum gv_quirk quirk;
+    const char *path;   /* its path begins so */
+    const char *header; /* it has this header; NULL: any headers will do */
+    const char *words;  /* the value of that header has these; NULL: any value will do */
+} signs[] = {
+    /* Programs often replace the User-Agent of this SDK. */
+    {GV_QUIRK_FAILS_ON_EMPTY_EVENT, "", "x-stainless-lang", "go"},
+    {GV_QUIRK_FAILS_ON_EMPTY_EVENT, "", "user-agent", "OpenAI/Go"},
+    {GV_QUIRK_COMPARES_MODEL, "", "user-agent", "claude-cli/"},
+    {GV_QUIRK_COMPARES_MODEL, "", "x-claude-code-session-id", NULL},
+    {GV_QUIRK_READS_REQUEST_ID, "/v1/messages", NULL, NULL},
+    {GV_QUIRK_READS_REQUEST_ID, "", "anthropic-version", NULL},
+    {GV_QUIRK_RETRIES_ONLY_OVERLOAD, "/v1/messages", "user-agent", "ai-sdk"},
+};
+
+static bool shows(const struct gv_head *head, const struct sign *sign)
+{
+    if (!gv_slice_starts_with(head->path, sign->path)) {
+        return false;
+    }
+    if (sign->header == NULL) {
+        return true;
+    }
+    struct gv_slice value = gv_head_find(head, sign->header);
+    return value.len > 0 &&
+           (sign->words == NULL || gv_slice_find(value, gv_slice_text(sign->words)) != NULL);
+}
+
+bool gv_quirk_applies(enum gv_quirk quirk, const struct gv_head *head)
+{
+    for (size_t i = 0; i < sizeof signs / sizeof signs[0]; i++) {
+        if (signs[i].quirk == quirk && shows(head, &signs[i])) {
+            return true;
+        }
+    }
+    return false;
+}
