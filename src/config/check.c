@@ -304,6 +304,11 @@ static void check_headers(struct gv_loading *loading)
         gv_config_error(loading, "--unknown-model: '%s' is neither pass nor refuse",
                         config->unknown_model);
     }
+    if (strcmp(config->answer_model, "auto") != 0 && strcmp(config->answer_model, "asked") != 0 &&
+        strcmp(config->answer_model, "served") != 0) {
+        gv_config_error(loading, "--answer-model: '%s' is not auto, asked or served",
+                        config->answer_model);
+    }
     if (strcmp(config->stream_usage, "tenants") != 0 && strcmp(config->stream_usage, "all") != 0 &&
         strcmp(config->stream_usage, "off") != 0) {
         gv_config_error(loading, "--stream-usage: '%s' is not tenants, all or off",

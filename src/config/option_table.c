@@ -105,7 +105,13 @@ static const struct gv_option table[] = {
          "What happens to a request for a model that no worker lists. With 'pass' it is forwarded "
          "if all workers serve one and the same model; with 'refuse' it gets 404."),
     ROW("model-alias", LIST, WORKERS, model_aliases, "", 0, 530,
-        "Another name for a model, written ALIAS=NAME; several may be given."),
+        "Another name for a model, written ALIAS=NAME; several may be given. An ALIAS that ends in "
+        "* stands for all names that begin so."),
+    WORD(
+        "answer-model", WORKERS, answer_model, "auto", 1, 16,
+        "Which model an answer names where a rule has replaced the name: 'served' the one that has "
+        "answered, 'asked' that of the request; 'auto' is 'asked' for Claude Code and otherwise "
+        "'served'."),
     ROW("model-split", LIST, WORKERS, model_splits, "", 0, 530,
         "One target of a model name whose traffic is split by weight, written NAME=TARGET:WEIGHT, "
         "such as coder=old:90 coder=new:10."),

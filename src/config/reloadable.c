@@ -32,6 +32,7 @@ static const char *const names[GV_RELOAD_PART_COUNT] = {
     "prefill-first-byte-timeout-secs decode-first-byte-timeout-secs shutdown-grace-period-secs "
     "drain-timeout-secs drain-settle-secs "
     /* requests */
+    "answer-model "
     "unknown-model forward-paths open-engine-paths open-tenant-paths cors-allowed-origins "
     "request-id-headers header-policy routing-key-headers decision-headers "
     "prometheus-require-key error-codes model-memory-secs "

@@ -72,6 +72,7 @@ struct gv_config {
     struct gv_config_list request_id_headers;   /* empty: the four common ones */
     char *unknown_model;                        /* "pass" or "refuse" */
     struct gv_config_list model_aliases, model_splits, model_fallbacks; /* see model_option.h */
+    char *answer_model;        /* "auto", "asked" or "served" */
     uint64_t fallback_wait_ms; /* of model_fallbacks; 0: only a lack of workers counts */
     uint64_t model_memory_ms;  /* after its last worker has gone; 1 h; 0: none */
     char *forward_paths;       /* "all" or "known" */

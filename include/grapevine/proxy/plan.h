@@ -24,7 +24,7 @@ GV_MUST_USE enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy
                                      enum gv_problem *problem);
 
 /** The rule for the model `name` of a request, or for its base if it is "base:adapter" and no model
- * of its own. NULL: there is none. Borrowed from the view. */
+ * of its own, or else that of a pattern. NULL: there is none. Borrowed from the view. */
 const struct gv_name_rule *gv_plan_find_rule(const struct gv_proxy_shared *shared,
                                              const struct gv_registry_view *view,
                                              struct gv_slice name);

@@ -5,6 +5,9 @@
  * so rules nest. A target that is the rule's own name means the model of that name, which lets a
  * split shadow a model that clients already use.
  *
+ * A rule whose name ends in `*` is a pattern. It applies to a request whose name begins with the
+ * rest and has no rule of its own. Targets and fallbacks are never matched against patterns.
+ *
  * Edits at two nodes can merge into a circle that neither would have accepted. So a table may have
  * one, and resolving stays bounded: a name that is met again stands for the model of that name.
  *
@@ -76,12 +79,19 @@ uint32_t gv_names_count(const struct gv_names *names);
 const struct gv_name_rule *gv_names_get(const struct gv_names *names, uint32_t index);
 const struct gv_name_rule *gv_names_find(const struct gv_names *names, struct gv_slice name);
 
+bool gv_name_is_pattern(const char *name);
+
+/** The longest pattern that `name` matches; NULL: there is none. Borrowed from the table. */
+const struct gv_name_rule *gv_names_find_pattern(const struct gv_names *names,
+                                                 struct gv_slice name);
+
 /** Is `model` the name of a rule, or a target or fallback in one? */
 bool gv_names_mention(const struct gv_names *names, struct gv_slice model);
 
 struct gv_name_choice {
-    const char *model; /* borrowed from the table */
-    bool is_idle;      /* only a target of weight 0 leads to it */
+    const char
+        *model;   /* borrowed from the table; a pattern's own name stands for the one asked for */
+    bool is_idle; /* only a target of weight 0 leads to it */
     /* It relieves the choices from index `relieves_from` up to itself of requests that wait for
      * `wait_ms`. With a wait of 0 it only stands in for choices without a worker. */
     uint32_t relieves_from;

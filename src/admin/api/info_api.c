@@ -36,19 +36,6 @@ void gv_info_api_readiness(const struct gv_admin_parts *parts,
     }
 }
 
-static json_t *find_model(json_t *models, const char *id)
-{
-    size_t at;
-    json_t *model;
-    json_array_foreach(models, at, model)
-    {
-        if (strcmp(json_string_value(json_object_get(model, "id")), id) == 0) {
-            return model;
-        }
-    }
-    return NULL;
-}
-
 static json_t *bare_model(const char *id, const char *owner)
 {
     return json_pack("{s:s, s:s, s:i, s:s}", "id", id, "object", "model", "created", 0, "owned_by",
@@ -68,39 +55,84 @@ static json_t *make_model(const struct gv_admin_parts *parts, const struct gv_wo
                          : bare_model(id, worker->runtime[0] ? worker->runtime : "grapevine");
 }
 
-/* The context that a client can rely on, whichever model it gets: the shortest of their longest
- * ones, since a long prompt finds the worker that can take it. 0: unknown. */
-static uint32_t context_of(const struct gv_registry_view *view, const struct gv_name_rule *rule)
+/* The longest context of the workers of `model`; 0: unknown. Many rules lead to the same models, so
+ * the object `contexts` keeps the results. */
+static uint32_t longest_context(const struct gv_registry_view *view, const char *model,
+                                json_t *contexts)
 {
+    const json_t *kept = json_object_get(contexts, model);
+    uint32_t longest = (uint32_t)json_integer_value(kept);
+    if (kept != NULL) {
+        return longest;
+    }
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->context_tokens > longest && gv_worker_serves(worker, gv_slice_text(model))) {
+            longest = worker->context_tokens;
+        }
+    }
+    json_object_set_new(contexts, model, json_integer(longest));
+    return longest;
+}
+
+/* Give the entry `model` the context that a client can rely on, whichever model `rule` gives it:
+ * the shortest of their longest ones, since a long prompt finds the worker that can take it. */
+static void describe_rule(const struct gv_registry_view *view, const struct gv_name_rule *rule,
+                          json_t *model, json_t *contexts)
+{
+    const char *id = json_string_value(json_object_get(model, "id"));
     struct gv_name_choices choices;
     uint32_t shortest = 0;
     gv_names_resolve(view->names, rule, 0, &choices);
-    for (uint32_t c = 0; c < choices.count; c++) {
-        uint32_t longest = 0;
-        for (uint32_t i = 0; i < view->count; i++) {
-            const struct gv_worker *worker = &view->workers[i];
-            if (worker->context_tokens > longest &&
-                gv_worker_serves(worker, gv_slice_text(choices.list[c].model))) {
-                longest = worker->context_tokens;
-            }
-        }
+    for (uint32_t i = 0; i < choices.count && id != NULL; i++) {
+        const char *choice = choices.list[i].model;
+        uint32_t longest =
+            longest_context(view, strcmp(choice, rule->name) == 0 ? id : choice, contexts);
         shortest = longest > 0 && (shortest == 0 || longest < shortest) ? longest : shortest;
     }
-    return shortest;
+    if (shortest > 0) {
+        json_object_set_new(model, "max_model_len", json_integer(shortest));
+    }
 }
 
-/* The entry for the name of `rule`. `model` is that of a model with this name, or NULL. */
-static json_t *describe_rule(const struct gv_registry_view *view, const struct gv_name_rule *rule,
-                             json_t *model)
+static void add_bare_model(json_t *by_name, const char *id)
 {
-    if (model == NULL) {
-        model = bare_model(rule->name, "grapevine");
+    if (json_object_get(by_name, id) == NULL) {
+        json_object_set_new(by_name, id, bare_model(id, "grapevine"));
     }
-    uint32_t context_tokens = context_of(view, rule);
-    if (context_tokens > 0) {
-        json_object_set_new(model, "max_model_len", json_integer(context_tokens));
+}
+
+/* The entries of all names that clients can ask for, in an object that keeps their order. */
+static json_t *collect_models(const struct gv_admin_parts *parts,
+                              const struct gv_registry_view *view)
+{
+    json_t *by_name = json_object();
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        for (uint32_t m = 0; m < worker->model_count; m++) {
+            const char *id = worker->models[m];
+            if (json_object_get(by_name, id) == NULL) {
+                json_object_set_new(by_name, id, make_model(parts, worker, id));
+            }
+        }
     }
-    return model;
+    const struct gv_config_list *known = &parts->shared->config->known_models;
+    for (size_t i = 0; i < known->count; i++) {
+        add_bare_model(by_name, known->items[i]);
+    }
+    for (uint32_t i = 0; i < gv_names_count(view->names); i++) {
+        const char *name = gv_names_get(view->names, i)->name;
+        if (!gv_name_is_pattern(name)) {
+            add_bare_model(by_name, name);
+        }
+    }
+    return by_name;
+}
+
+static const struct gv_name_rule *find_rule(const struct gv_registry_view *view, const char *name)
+{
+    const struct gv_name_rule *rule = gv_names_find(view->names, gv_slice_text(name));
+    return rule != NULL ? rule : gv_names_find_pattern(view->names, gv_slice_text(name));
 }
 
 void gv_info_api_models(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
@@ -109,30 +141,20 @@ void gv_info_api_models(const struct gv_admin_parts *parts, const struct gv_admi
     (void)request;
     struct gv_registry *registry = parts->shared->registry;
     const struct gv_registry_view *view = gv_registry_acquire(registry);
+    json_t *by_name = collect_models(parts, view);
+    json_t *contexts = json_object();
     json_t *models = json_array();
-    for (uint32_t i = 0; i < view->count; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        for (uint32_t m = 0; m < worker->model_count; m++) {
-            if (find_model(models, worker->models[m]) == NULL) {
-                json_array_append_new(models, make_model(parts, worker, worker->models[m]));
-            }
+    for (void *at = json_object_iter(by_name); at != NULL;
+         at = json_object_iter_next(by_name, at)) {
+        const struct gv_name_rule *rule = find_rule(view, json_object_iter_key(at));
+        if (rule != NULL) {
+            describe_rule(view, rule, json_object_iter_value(at), contexts);
         }
-    }
-    const struct gv_config_list *known = &parts->shared->config->known_models;
-    for (size_t i = 0; i < known->count; i++) {
-        if (find_model(models, known->items[i]) == NULL) {
-            json_array_append_new(models, bare_model(known->items[i], "grapevine"));
-        }
-    }
-    for (uint32_t i = 0; i < gv_names_count(view->names); i++) {
-        const struct gv_name_rule *rule = gv_names_get(view->names, i);
-        json_t *listed = find_model(models, rule->name);
-        json_t *model = describe_rule(view, rule, listed);
-        if (listed == NULL) {
-            json_array_append_new(models, model);
-        }
+        json_array_append(models, json_object_iter_value(at));
     }
     gv_registry_release(registry, view);
+    json_decref(contexts);
+    json_decref(by_name);
     if (json_array_size(models) == 0) {
         json_decref(models);
         gv_response_problem(response, GV_PROBLEM_NO_MODELS, "%s", "");
@@ -141,10 +163,11 @@ void gv_info_api_models(const struct gv_admin_parts *parts, const struct gv_admi
     gv_response_json(response, 200, json_pack("{s:s, s:o}", "object", "list", "data", models));
 }
 
-/* Is the rest of a path, which may be percent-encoded, the name of `model`? */
-static bool is_name_of(const char *rest, const char *model)
+/* Copy the rest of a path, which may be percent-encoded. false: no model can have that name. */
+static bool decode_name(const char *rest, char name[GV_WORKER_MODEL_MAX])
 {
-    for (; *rest != '\0' && *model != '\0'; model++) {
+    size_t len = 0;
+    for (; *rest != '\0' && len + 1 < GV_WORKER_MODEL_MAX; len++) {
         char c = *rest++;
         int high = c == '%' ? gv_encoding_hex_digit((uint8_t)rest[0]) : -1;
         int low = high >= 0 ? gv_encoding_hex_digit((uint8_t)rest[1]) : -1;
@@ -152,46 +175,58 @@ static bool is_name_of(const char *rest, const char *model)
             c = (char)(high * 16 + low);
             rest += 2;
         }
-        if (c != *model) {
-            return false;
+        name[len] = c;
+    }
+    name[len] = '\0';
+    return *rest == '\0' && strlen(name) == len;
+}
+
+/* The entry of one name; NULL: it is unknown. */
+static json_t *find_model(const struct gv_admin_parts *parts, const struct gv_registry_view *view,
+                          const char *name)
+{
+    json_t *model = NULL;
+    for (uint32_t i = 0; i < view->count && model == NULL; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        for (uint32_t m = 0; m < worker->model_count && model == NULL; m++) {
+            if (strcmp(name, worker->models[m]) == 0) {
+                model = make_model(parts, worker, name);
+            }
         }
     }
-    return *rest == '\0' && *model == '\0';
+    const struct gv_config_list *known = &parts->shared->config->known_models;
+    for (size_t i = 0; i < known->count && model == NULL; i++) {
+        if (strcmp(name, known->items[i]) == 0) {
+            model = bare_model(name, "grapevine");
+        }
+    }
+    const struct gv_name_rule *rule = find_rule(view, name);
+    if (rule != NULL && model == NULL &&
+        (rule->target_count > 0 || !gv_name_is_pattern(rule->name))) {
+        model = bare_model(name, "grapevine");
+    }
+    if (rule != NULL) {
+        json_t *contexts = json_object();
+        describe_rule(view, rule, model, contexts);
+        json_decref(contexts);
+    }
+    return model;
 }
 
 void gv_info_api_model(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                        struct gv_response *response)
 {
     static const char stem[] = "/v1/models/";
-    const char *name = request->path + sizeof stem - 1;
+    const char *rest = request->path + sizeof stem - 1;
+    char name[GV_WORKER_MODEL_MAX];
     struct gv_registry *registry = parts->shared->registry;
     const struct gv_registry_view *view = gv_registry_acquire(registry);
-    json_t *model = NULL;
-    for (uint32_t i = 0; i < view->count && model == NULL; i++) {
-        const struct gv_worker *worker = &view->workers[i];
-        for (uint32_t m = 0; m < worker->model_count && model == NULL; m++) {
-            if (is_name_of(name, worker->models[m])) {
-                model = make_model(parts, worker, worker->models[m]);
-            }
-        }
-    }
-    const struct gv_config_list *known = &parts->shared->config->known_models;
-    for (size_t i = 0; i < known->count && model == NULL; i++) {
-        if (is_name_of(name, known->items[i])) {
-            model = bare_model(known->items[i], "grapevine");
-        }
-    }
-    for (uint32_t i = 0; i < gv_names_count(view->names); i++) {
-        const struct gv_name_rule *rule = gv_names_get(view->names, i);
-        if (is_name_of(name, rule->name)) {
-            model = describe_rule(view, rule, model);
-        }
-    }
+    json_t *model = decode_name(rest, name) ? find_model(parts, view, name) : NULL;
     gv_registry_release(registry, view);
     if (model != NULL) {
         gv_response_json(response, 200, model);
     } else {
-        gv_response_problem(response, GV_PROBLEM_NO_MODEL, "%.200s", name);
+        gv_response_problem(response, GV_PROBLEM_NO_MODEL, "%.200s", rest);
     }
 }
 

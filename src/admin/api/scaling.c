@@ -60,7 +60,9 @@ static void declare_targets(const struct gv_proxy_shared *shared)
         struct gv_name_choices choices;
         gv_names_reach(view->names, gv_names_get(view->names, i), &choices);
         for (uint32_t at = 0; at < choices.count; at++) {
-            declare(shared, choices.list[at].model);
+            if (!gv_name_is_pattern(choices.list[at].model)) {
+                declare(shared, choices.list[at].model);
+            }
         }
     }
     gv_registry_release(shared->registry, view);

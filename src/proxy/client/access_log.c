@@ -236,7 +236,10 @@ static void count(struct gv_access *access, const struct gv_access_record *recor
                       1);
     }
     if (record->asked_model != NULL) {
-        const char *values[3] = {record->asked_model, record->chosen_model,
+        /* The names that match a pattern are the clients' choice, and so no labels. */
+        bool is_asked = strcmp(record->chosen_model, record->asked_model) == 0;
+        const char *values[3] = {record->model_rule,
+                                 is_asked ? record->model_rule : record->chosen_model,
                                  record->is_fallback ? "true" : "false"};
         gv_metric_add(gv_metric_get(&names_family, values), 1);
     }

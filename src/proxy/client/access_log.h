@@ -77,14 +77,15 @@ struct gv_access_record {
     struct gv_slice path; /* without query */
     uint16_t status;      /* sent to the client; 499: it disconnected before */
     enum gv_outcome outcome;
-    enum gv_problem problem;  /* with GV_OUTCOME_PROBLEM */
-    const char *worker;       /* URL of the worker that answered; "" none */
-    const char *prefill;      /* URL; "" none */
-    const char *key;          /* "pool::model" of its worker or queue; "" or NULL none */
-    const char *asked_model;  /* the name in the request, if a rule applies to it; else NULL */
-    const char *chosen_model; /* with `asked_model`: what the rule has made of it */
-    bool is_fallback;         /* the first choice had no worker, or too long a queue */
-    const struct gv_decision *decision;         /* that chose the worker; NULL none */
+    enum gv_problem problem; /* with GV_OUTCOME_PROBLEM */
+    const char *worker;      /* URL of the worker that answered; "" none */
+    const char *prefill;     /* URL; "" none */
+    const char *key;         /* "pool::model" of its worker or queue; "" or NULL none */
+    const char *asked_model; /* the name in the request, if a rule applies to it; else NULL */
+    const char *model_rule;  /* with `asked_model`: the name of that rule, which may be a pattern */
+    const char *chosen_model;           /* with `asked_model`: what the rule has made of it */
+    bool is_fallback;                   /* the first choice had no worker, or too long a queue */
+    const struct gv_decision *decision; /* that chose the worker; NULL none */
     const struct gv_decision *prefill_decision; /* NULL none */
     enum gv_skip skip;                          /* why there is none */
     uint64_t

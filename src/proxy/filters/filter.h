@@ -22,9 +22,11 @@
     X(cached_parts)                                                                                \
     X(transcript)                                                                                  \
     X(usage) /* before the body is replaced by one that may lack the counts */                     \
+    X(asked_name_in_events)                                                                        \
     X(unasked_usage)                                                                               \
     X(merging)                                                                                     \
-    X(rewriting)
+    X(rewriting)                                                                                   \
+    X(asked_name_in_body)
 
 struct gv_request;
 

@@ -8,6 +8,7 @@
 #include "proxy/queue/shedding.h"
 #include "proxy/request/gate.h"
 #include "proxy/request/legs.h"
+#include "proxy/request/naming.h"
 #include "proxy/request/request_body.h"
 #include "proxy/request/waiting.h"
 
@@ -230,7 +231,9 @@ static enum gv_problem wait_on(struct gv_request *request, enum gv_holding_state
 static bool may_wait_again(const struct gv_request *request)
 {
     const struct gv_retry *retry = &request->retry;
-    return !retry->has_begun && !gv_retry_is_charged(retry, retry->last_cause) &&
+    bool has_returned =
+        request->naming != NULL && request->naming->returned_attempt == retry->attempt;
+    return !retry->has_begun && (has_returned || !gv_retry_is_charged(retry, retry->last_cause)) &&
            retry->attempt + 2 <= retry->limits.max_attempts &&
            retry->crash_count + 2 <= GV_RETRY_CRASHES_MAX &&
            (!request->holding.has_readmitted || gv_holding_is_waiting(&request->holding));

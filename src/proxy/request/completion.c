@@ -147,6 +147,7 @@ static void add_names(struct gv_access_record *record, const struct gv_naming *n
 {
     if (naming != NULL) {
         record->asked_model = naming->name;
+        record->model_rule = naming->rule;
         record->chosen_model = naming->options[naming->current].model;
         record->is_fallback = gv_naming_is_fallback(naming);
     }

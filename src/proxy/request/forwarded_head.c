@@ -5,6 +5,7 @@
 #include "grapevine/config/key_file.h"
 #include "grapevine/http/forward.h"
 #include "grapevine/http/writer.h"
+#include "proxy/request/naming.h"
 #include "proxy/request/upload.h"
 #include "proxy/response/keep_alive.h"
 #include "proxy/telemetry/trace.h"
@@ -67,7 +68,8 @@ static enum gv_err append_forwarded(const struct gv_request *request,
     /* The router has to read the answer, or may have begun it. */
     bool needs_plain_answer = request->usage_asking.has_begun || request->holding.tenant.len > 0 ||
                               request->client->asks_description || gv_keep_alive_is_on(request) ||
-                              request->continuation.resumption != NULL;
+                              request->continuation.resumption != NULL ||
+                              gv_naming_restores_name(request->naming);
     bool is_unpacked = request->client->coding != GV_CODING_IDENTITY;
     bool strict = request->proxy->shared->config->header_policy_strict != 0;
     enum gv_err err = GV_OK;

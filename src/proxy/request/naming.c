@@ -80,6 +80,9 @@ static enum gv_err add_options(struct gv_naming *naming, const struct gv_naming_
         struct gv_name_choice choice = choices->list[i];
         enum gv_problem ignored;
         options[i] = naming->count;
+        if (strcmp(choice.model, naming->rule) == 0) { /* that differs for a pattern */
+            choice.model = naming->name;
+        }
         choice.relieves_from = options[choice.relieves_from];
         enum gv_err err = add_option(naming, input, choice, i == 0 ? problem : &ignored);
         if (err != GV_OK && (i == 0 || err != GV_EINVAL)) {
@@ -106,8 +109,9 @@ enum gv_err gv_naming_plan(const struct gv_naming_input *input, struct gv_plan *
     if (made == NULL) {
         return GV_ENOMEM;
     }
-    size_t len = strlen(rule->name);
-    memcpy(made->name, rule->name, len + 1);
+    size_t len = gv_name_is_pattern(rule->name) ? name.len : strlen(rule->name);
+    memcpy(made->rule, rule->name, strlen(rule->name) + 1);
+    memcpy(made->name, name.data, len);
     (void)gv_slice_copy_text(gv_slice_of(name.data + len, name.len - len), made->adapter,
                              sizeof made->adapter);
     made->is_form = input->is_form;
@@ -157,21 +161,63 @@ static bool has_worker(const struct gv_naming *naming, const struct gv_naming_sc
     return true;
 }
 
-/* A prompt that is too long for its model gets that answer, and not another model. */
+/* A prompt that is too long for the preferred model gets that answer, and not another model. */
 static bool may_move(const struct gv_naming *naming, const struct gv_naming_scene *scene)
 {
-    return naming->count > 1 && !naming->is_bound && scene->query.plan->min_context_tokens == 0;
+    return naming->count > 1 && !naming->is_bound &&
+           plan_of(naming, scene, 0)->min_context_tokens == 0;
 }
 
+/* The worker of `option` with the longest context; NULL: that of none is known. */
+static const struct gv_worker *find_longest(const struct gv_naming *naming,
+                                            const struct gv_naming_scene *scene, uint32_t option)
+{
+    const struct gv_plan *plan = plan_of(naming, scene, option);
+    const struct gv_worker *longest = NULL;
+    for (uint32_t i = 0; i < scene->view->count; i++) {
+        const struct gv_worker *worker = &scene->view->workers[i];
+        if (worker->context_tokens > (longest != NULL ? longest->context_tokens : 0) &&
+            gv_worker_serves(worker, plan->model)) {
+            longest = worker;
+        }
+    }
+    return longest;
+}
+
+/* Can the model of `option` hold the prompt, and with `needs_answer` the longest answer, too? The
+ * tokens are estimated, so a model passes anyway if its context is that of the preferred one. */
+static bool can_hold(const struct gv_naming *naming, const struct gv_naming_scene *scene,
+                     uint32_t option, bool needs_answer)
+{
+    const struct gv_worker *worker = find_longest(naming, scene, option);
+    if (worker == NULL) {
+        return true;
+    }
+    for (uint32_t i = 0; i < naming->count; i++) {
+        if (worker->context_tokens < plan_of(naming, scene, i)->min_context_tokens) {
+            return false; /* a context of this length has refused the request */
+        }
+    }
+    const struct gv_worker *preferred = find_longest(naming, scene, 0);
+    const struct gv_plan *plan = plan_of(naming, scene, option);
+    uint64_t tokens = gv_placement_context_needed(scene->placement, plan, worker);
+    tokens -= needs_answer ? 0 : plan->max_tokens;
+    return worker->context_tokens >= tokens ||
+           (preferred != NULL && worker->context_tokens >= preferred->context_tokens);
+}
+
+/* A request that a fallback has refused as too long returns to the preferred model even if that has
+ * no worker. It then fares as it would have without the fallback. */
 static uint32_t find_other(const struct gv_naming *naming, const struct gv_naming_scene *scene)
 {
     for (uint32_t i = 0; i < naming->count; i++) {
         if (i != naming->current && !naming->options[i].choice.is_idle &&
-            has_worker(naming, scene, i)) {
+            has_worker(naming, scene, i) && can_hold(naming, scene, i, false)) {
             return i;
         }
     }
-    return naming->current;
+    bool returns = scene->query.plan->min_context_tokens > 0 && can_hold(naming, scene, 0, false);
+    return returns ? 0 : naming->current;
 }
 
 bool gv_naming_has_other(const struct gv_naming *naming, const struct gv_naming_scene *scene)
@@ -207,7 +253,7 @@ uint32_t gv_naming_pick(const struct gv_naming *naming, const struct gv_naming_s
             wait_ms = scene->waited_ms;
         }
         if (wait_ms >= choice->wait_ms && longest_wait_ms(naming, scene, i) < wait_ms &&
-            has_worker(naming, scene, i)) {
+            has_worker(naming, scene, i) && can_hold(naming, scene, i, true)) {
             at = i;
         }
     }

@@ -18,14 +18,18 @@ struct gv_naming_option {
 };
 
 struct gv_naming {
-    char name[GV_WORKER_MODEL_MAX];    /* of the rule */
+    char rule[GV_WORKER_MODEL_MAX];    /* its name, which may be a pattern */
+    char name[GV_WORKER_MODEL_MAX];    /* in the request, without the adapter */
     char adapter[GV_WORKER_MODEL_MAX]; /* what follows the name in the request, with its colon */
     bool is_form;                      /* the name is a field of a form, and not a JSON string */
     bool is_bound;                     /* the model in use has stored what the request needs */
-    size_t name_at, name_bytes;        /* where the body has the name */
-    const char *written;               /* the model in the body; NULL: the client's name */
-    uint64_t moved_us;                 /* when the request last changed its model; 0: never */
-    uint32_t current;                  /* the option in use */
+    bool restores_name;                /* the answer gets the name of the request */
+    uint32_t
+        returned_attempt; /* after it the request left a fallback that was too short; 0: none */
+    size_t name_at, name_bytes; /* where the body has the name */
+    const char *written;        /* the model in the body; NULL: the client's name */
+    uint64_t moved_us;          /* when the request last changed its model; 0: never */
+    uint32_t current;           /* the option in use */
     uint32_t count;
     struct gv_naming_option options[]; /* the preferred one first */
 };
@@ -61,10 +65,11 @@ struct gv_naming_scene {
     uint64_t waited_ms;              /* for the model in use */
 };
 
-/** Does a model other than the one in use have a worker for the request? */
+/** Can the request go to another model than the one in use, which has no worker left for it? */
 bool gv_naming_has_other(const struct gv_naming *naming, const struct gv_naming_scene *scene);
 
-/** The option to use now. It is the present one unless that lacks a worker or is relieved. */
+/** The option to use now. It is the present one unless that lacks a worker or is relieved, and
+ * never a later one whose context is too short. */
 uint32_t gv_naming_pick(const struct gv_naming *naming, const struct gv_naming_scene *scene);
 
 /** Exchange `*plan`, which is the one in use, for that of `option`. */
@@ -75,6 +80,12 @@ uint32_t gv_naming_find_served(const struct gv_naming *naming, const struct gv_w
 
 /** Use the model of `holder`, which has stored a response, and no other. `naming` may be NULL. */
 void gv_naming_bind(struct gv_naming *naming, const struct gv_worker *holder, struct gv_plan *plan);
+
+/** Is the answer to have the name of the request (--answer-model)? `naming` may be NULL. */
+static inline bool gv_naming_restores_name(const struct gv_naming *naming)
+{
+    return naming != NULL && naming->restores_name;
+}
 
 /** Does another model stand in for the preferred one? */
 static inline bool gv_naming_is_fallback(const struct gv_naming *naming)

@@ -176,7 +176,7 @@ const struct gv_name_rule *gv_plan_find_rule(const struct gv_proxy_shared *share
             break;
         }
     }
-    return NULL;
+    return gv_names_find_pattern(view->names, name);
 }
 
 /* ---- pairs ---- */

@@ -2,6 +2,7 @@
 #include "proxy/request/renaming.h"
 
 #include "grapevine/api/pair.h"
+#include "grapevine/api/quirk.h"
 #include "grapevine/base/encoding.h"
 #include "grapevine/http/splice.h"
 #include "grapevine/http/writer.h"
@@ -9,9 +10,6 @@
 #include "proxy/pd/skipping.h"
 #include "proxy/request/legs.h"
 #include "proxy/request/metering.h"
-#include "proxy/request/naming.h"
-
-#define NAME_BYTES_MAX (12u * GV_WORKER_MODEL_MAX) /* model and adapter, every byte escaped */
 
 /* Replace `bytes` at the offset `at` of the body by `text`. The limit of a body is for what the
  * client sends, so it grows with the name. */
@@ -80,11 +78,26 @@ static enum gv_err append_name(struct gv_buf *out, const char *text, bool is_jso
     return err;
 }
 
+enum gv_err gv_renaming_append_asked(const struct gv_request *request, struct gv_buf *out)
+{
+    enum gv_err err = append_name(out, request->naming->name, true);
+    return err == GV_OK ? append_name(out, request->naming->adapter, true) : err;
+}
+
+static bool wants_asked_name(const struct gv_request *request)
+{
+    const char *wanted = request->proxy->shared->config->answer_model;
+    if (wanted == NULL || strcmp(wanted, "auto") == 0) {
+        return gv_quirk_applies(GV_QUIRK_COMPARES_MODEL, &request->client->head);
+    }
+    return strcmp(wanted, "asked") == 0;
+}
+
 static enum gv_err write_name(struct gv_request *request, const char *model)
 {
     struct gv_naming *naming = request->naming;
     struct gv_buf name;
-    gv_buf_init(&name, GV_MEM_REQUEST, NAME_BYTES_MAX);
+    gv_buf_init(&name, GV_MEM_REQUEST, GV_RENAMING_NAME_BYTES_MAX);
     enum gv_err err = append_name(&name, model, !naming->is_form);
     err = err == GV_OK ? append_name(&name, naming->adapter, !naming->is_form) : err;
     if (err == GV_OK && request->upload.is_chunked) {
@@ -167,13 +180,18 @@ enum gv_problem gv_renaming_choose(struct gv_request *request)
     if (request->retry.has_begun) {
         return GV_PROBLEM_NONE;
     }
+    naming->restores_name = wants_asked_name(request);
     gv_skipping_undo(&request->plan);
     if (reserve_legs(request) != GV_OK) {
         return GV_PROBLEM_OVERLOADED;
     }
     uint32_t option = naming->count > 1 ? pick(request) : 0;
     if (option != naming->current) {
-        gv_holding_note_unserved(request);
+        if (request->plan.min_context_tokens > 0) {
+            naming->returned_attempt = request->retry.attempt;
+        } else {
+            gv_holding_note_unserved(request);
+        }
         gv_naming_use(naming, option, &request->plan);
         naming->moved_us = gv_clock_us();
         gv_holding_follow_plan(request);

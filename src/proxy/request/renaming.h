@@ -10,10 +10,19 @@
 #ifndef GV_PROXY_RENAMING_H
 #define GV_PROXY_RENAMING_H
 
+#include "proxy/request/naming.h"
 #include "proxy/request/request_internal.h"
+
+/* A model and its adapter, with every byte escaped. */
+#define GV_RENAMING_NAME_BYTES_MAX (12u * GV_WORKER_MODEL_MAX)
 
 /** Call this before each look for workers. It may replace request->plan, and take the request out
  * of its queue. Returns the error for the client, or GV_PROBLEM_NONE. */
 enum gv_problem gv_renaming_choose(struct gv_request *request);
+
+/** Append the name that the client has asked for, as the content of a JSON string. Errors: as
+ * gv_buf_append(). */
+GV_MUST_USE enum gv_err gv_renaming_append_asked(const struct gv_request *request,
+                                                 struct gv_buf *out);
 
 #endif

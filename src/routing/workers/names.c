@@ -14,6 +14,7 @@
 struct gv_names {
     uint32_t references;
     uint32_t count;
+    bool has_pattern;
     struct gv_name_rule rules[]; /* sorted by name; their texts follow */
 };
 
@@ -144,6 +145,7 @@ enum gv_err gv_names_new(const struct gv_name_rule *rules, uint32_t count, struc
     for (uint32_t i = 0; i < count; i++) {
         struct gv_name_rule *rule = &made->rules[i];
         *rule = rules[i];
+        made->has_pattern |= gv_name_is_pattern(rule->name);
         keep_text(&rule->name, &room);
         for (uint32_t k = 0; k < rule->target_count; k++) {
             keep_text(&rule->targets[k].name, &room);
@@ -207,6 +209,26 @@ const struct gv_name_rule *gv_names_find(const struct gv_names *names, struct gv
     uint32_t at = gv_array_search(names->rules, names->count, sizeof names->rules[0], compare_name,
                                   &name, &found);
     return found ? &names->rules[at] : NULL;
+}
+
+bool gv_name_is_pattern(const char *name)
+{
+    return name[0] != '\0' && name[strlen(name) - 1] == '*';
+}
+
+const struct gv_name_rule *gv_names_find_pattern(const struct gv_names *names, struct gv_slice name)
+{
+    char pattern[GV_WORKER_MODEL_MAX];
+    if (names == NULL || !names->has_pattern || name.len == 0 ||
+        !gv_slice_copy_text(name, pattern, sizeof pattern) || strlen(pattern) != name.len) {
+        return NULL;
+    }
+    const struct gv_name_rule *rule = NULL;
+    for (size_t len = name.len + 1; len > 0 && rule == NULL; len--) {
+        pattern[len - 1] = '*';
+        rule = gv_names_find(names, gv_slice_of(pattern, len));
+    }
+    return rule;
 }
 
 bool gv_names_mention(const struct gv_names *names, struct gv_slice model)

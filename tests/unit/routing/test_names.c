@@ -203,8 +203,30 @@ static void a_view_keeps_its_rules_while_the_registry_changes(void)
     CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_REGISTRY), used);
 }
 
+static void the_longest_pattern_matches_up_to_the_longest_name(void)
+{
+    const struct gv_name_rule rules[] = {alias("*", "a"), alias("x-*", "b"), alias("x-y*", "c"),
+                                         alias("x*y", "d")};
+    static const char *const matches[][2] = {
+        {"x", "*"}, {"x-", "x-*"}, {"x-y", "x-y*"}, {"x-yz", "x-y*"}, {"xzy", "*"}};
+    struct gv_names *names = make(rules, 4);
+    for (size_t i = 0; i < sizeof matches / sizeof matches[0]; i++) {
+        CU_ASSERT_STRING_EQUAL(gv_names_find_pattern(names, gv_slice_text(matches[i][0]))->name,
+                               matches[i][1]);
+    }
+    char name[GV_WORKER_MODEL_MAX];
+    memset(name, 'n', sizeof name);
+    CU_ASSERT_PTR_NOT_NULL(gv_names_find_pattern(names, gv_slice_of(name, sizeof name - 1)));
+    CU_ASSERT_PTR_NULL(gv_names_find_pattern(names, gv_slice_of(name, sizeof name)));
+    CU_ASSERT_PTR_NULL(gv_names_find_pattern(names, gv_slice_of("x\0y", 3)));
+    CU_ASSERT_PTR_NULL(gv_names_find_pattern(names, gv_slice_text("")));
+    CU_ASSERT_STRING_EQUAL(resolved(names, "x-*", 0), "b"); /* a target is not matched */
+    gv_names_free(names);
+}
+
 GV_SUITE("routing/names", GV_CASE(rules_are_checked_on_both_sides_of_each_limit),
          GV_CASE(a_full_table_finds_each_rule_and_takes_no_more),
+         GV_CASE(the_longest_pattern_matches_up_to_the_longest_name),
          GV_CASE(a_circle_and_a_long_way_are_named),
          GV_CASE(shares_follow_the_weights_and_a_raised_weight_only_attracts),
          GV_CASE(a_side_is_followed_by_its_fallback_and_then_by_the_other_sides),
