@@ -38,9 +38,9 @@ enum gv_problem gv_plan_check_pair(const struct gv_plan *plan, const struct gv_c
 
 void gv_plan_deinit(struct gv_plan *plan);
 
-/** Does the name of its model matter to a request? It does if the workers serve different models,
- * or if there are rules for names. */
-bool gv_plan_needs_model(const struct gv_registry_view *view);
+/** Does the name of its model matter to a request? It does if there are rules for names, or several
+ * models, with workers or without. */
+bool gv_plan_needs_model(const struct gv_proxy_shared *shared, const struct gv_registry_view *view);
 
 /** Copy the name of the model, so that the body can be freed before the plan. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_plan_own_model(struct gv_plan *plan);

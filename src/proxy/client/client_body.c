@@ -101,7 +101,7 @@ bool gv_client_can_start(const struct gv_client *client)
     return is_beginning && client->route == GV_ROUTE_WORKER && gv_api_get(client->api)->is_opaque &&
            client->coding == GV_CODING_IDENTITY && client->request_problem == GV_PROBLEM_NONE &&
            !gv_steering_may_be_object(body) &&
-           (!gv_plan_needs_model(gv_proxy_view(client->proxy)) ||
+           (!gv_plan_needs_model(client->proxy->shared, gv_proxy_view(client->proxy)) ||
             gv_form_find(gv_head_find(&client->head, "content-type"), body, "model", &model));
 }
 

@@ -227,7 +227,9 @@ static enum gv_problem wait_on(struct gv_request *request, enum gv_holding_state
 /* ---- who may wait ---- */
 
 /* A worker that refuses or fails a request looks as if it had room, and no wait would change that.
- * And a retry that waits may come back to the lost worker, so it needs an attempt to spare. */
+ * And a retry that waits may come back to the lost worker, so it needs an attempt to spare. The
+ * refusal of a fallback whose context is too short says nothing of the model that it stood in for.
+ */
 static bool may_wait_again(const struct gv_request *request)
 {
     const struct gv_retry *retry = &request->retry;
@@ -239,11 +241,14 @@ static bool may_wait_again(const struct gv_request *request)
            (!request->holding.has_readmitted || gv_holding_is_waiting(&request->holding));
 }
 
-/* Why the request must go now, whatever --admission says; ROOM: it may wait. */
+/* Why the request must go now, whatever --admission says; ROOM: it may wait. One without a body
+ * only asks about an engine or what that has stored, and must not have an engine started. */
 static enum gv_wait_end find_exemption(const struct gv_request *request)
 {
     const struct gv_proxy *proxy = request->proxy;
-    if (proxy->shared->queues == NULL || request->plan.text_bytes == 0 || request->upload.is_open ||
+    const struct gv_plan *plan = &request->plan;
+    bool has_input = plan->text_bytes > 0 || (request->body.len > 0 && !plan->has_holder);
+    if (proxy->shared->queues == NULL || !has_input ||
         (request->retry.attempt > 0 && !may_wait_again(request))) {
         return GV_WAIT_END_OFF;
     }
@@ -371,7 +376,9 @@ enum gv_problem gv_holding_choose(struct gv_request *request)
     }
     enum gv_wait_end end = find_exemption(request);
     bool may_park = end == GV_WAIT_END_ROOM;
-    end = gv_exemption_is_off(request->proxy->shared) ? GV_WAIT_END_OFF : end;
+    /* Room is measured in prompts, so other requests wait only for a worker. */
+    bool has_prompt = request->plan.text_bytes > 0 && !request->upload.is_open;
+    end = !has_prompt || gv_exemption_is_off(request->proxy->shared) ? GV_WAIT_END_OFF : end;
     bool may_wait = end == GV_WAIT_END_ROOM && !holding->computes_nothing;
     struct gv_standing standing =
         may_wait ? gv_queues_standing(request->proxy->shared->queues, holding->key,

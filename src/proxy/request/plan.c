@@ -54,10 +54,40 @@ static bool find_default_model(const struct gv_registry_view *view, const char *
     return true;
 }
 
-bool gv_plan_needs_model(const struct gv_registry_view *view)
+/* Is no model but `model` known without a worker? If that is "", it becomes the first of them. */
+static bool knows_no_other(const struct gv_proxy_shared *shared, char model[GV_WORKER_MODEL_MAX])
 {
-    const char *model;
-    return gv_names_count(view->names) > 0 || !find_default_model(view, &model);
+    struct gv_departed_models *departed = gv_registry_departed_models(shared->registry);
+    char other[GV_WORKER_MODEL_MAX];
+    enum gv_pool pool;
+    for (size_t at = 0; gv_departed_models_next(departed, &at, &pool, other);) {
+        if (model[0] == '\0') {
+            memcpy(model, other, strlen(other) + 1);
+        } else if (strcmp(model, other) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* While no worker tells a model, a request that names none can wait for the only one that is known.
+ * Returns its name, which is in `room`, or "". */
+static const char *find_awaited_model(const struct gv_proxy_shared *shared,
+                                      char room[GV_WORKER_MODEL_MAX])
+{
+    room[0] = '\0';
+    return shared->config->worker_wait_ms > 0 && knows_no_other(shared, room) ? room : "";
+}
+
+bool gv_plan_needs_model(const struct gv_proxy_shared *shared, const struct gv_registry_view *view)
+{
+    const char *served;
+    char model[GV_WORKER_MODEL_MAX];
+    if (gv_names_count(view->names) > 0 || !find_default_model(view, &served)) {
+        return true;
+    }
+    snprintf(model, sizeof model, "%s", served);
+    return !knows_no_other(shared, model);
 }
 
 /* ---- the name of the model ---- */
@@ -349,8 +379,11 @@ enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *sha
             return GV_EINVAL;
         }
     }
+    char awaited[GV_WORKER_MODEL_MAX];
     if (model.routed.len == 0) {
-        model.routed = gv_slice_text(default_model);
+        bool is_awaited = default_model[0] == '\0' && !is_any_model;
+        model.routed =
+            gv_slice_text(is_awaited ? find_awaited_model(shared, awaited) : default_model);
         model.hashed = model.routed;
     }
     enum gv_err err = plan_legs(plan, shared, single, model, prompt, problem);
