@@ -12,9 +12,10 @@ import tempfile
 import time
 from pathlib import Path
 
-from suite.cases import BREAKS, PECULIARITIES, SURROUNDINGS, Case, Subject
-from suite.clients import CLIENTS, Client, Launcher
+from suite.cases import ALIAS, BREAKS, PECULIARITIES, SURROUNDINGS, Case, Subject
+from suite.clients import CLIENTS, HOSTS, Client, Launcher
 from suite.cluster import FailedError, running_cluster
+from suite.page import MODEL
 
 FAILED, SKIPPED = "FAILED", "skipped"
 Cells = dict[tuple[str, str], str]  # by the names of client and case
@@ -23,7 +24,7 @@ Cells = dict[tuple[str, str], str]  # by the names of client and case
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="tests/agents/run")
     parser.add_argument("pattern", nargs="?", default="", help="a regular expression for 'CLIENT: CASE'")
-    parser.add_argument("--sdks", action="store_true", help="leave out the programs")
+    parser.add_argument("--sdks", action="store_true", help="run only the SDKs for Python, and nothing slow")
     parser.add_argument("--keep-logs", action="store_true", help="keep the logs though no test failed")
     parser.add_argument("--no-namespace", action="store_true", help=argparse.SUPPRESS)
     for folder in ("--programs", "--python-packages", "--node-packages"):
@@ -32,19 +33,21 @@ def parse_options() -> argparse.Namespace:
 
 
 def version_of(client: Client, options: argparse.Namespace) -> str:
-    if client.command:
+    if client.language == "go":
+        return (HOSTS / "go.mod").read_text().partition(f"{client.package} v")[2].split()[0]
+    if not client.is_python_sdk:
         return str(json.loads((Path(__file__).parents[1] / "package.json").read_text())["dependencies"][client.package])
     return next(
         iter(importlib.metadata.distributions(name=client.package, path=[str(options.python_packages)]))
     ).version
 
 
-def try_case(case: Case, subject: Subject, number: int, is_skipped: bool) -> str:
+def try_case(case: Case, subject: Subject, number: int, obstacle: str) -> str:
     """Prints a line as TAP has it, and returns the cell."""
     launcher = subject.launcher
     name = f"{number} - {launcher.client.name}: {case.name}"
-    if is_skipped:
-        print(f"ok {name} # SKIP the program calls its maker, and no network namespace can be made")
+    if obstacle:
+        print(f"ok {name} # SKIP {obstacle}")
         return SKIPPED
     began = time.monotonic()
     try:
@@ -57,22 +60,31 @@ def try_case(case: Case, subject: Subject, number: int, is_skipped: bool) -> str
     return cell
 
 
+def obstacle_of(client: Client, options: argparse.Namespace) -> str:
+    """Why the client cannot run here; empty if it can."""
+    if options.no_namespace and not client.is_python_sdk:
+        return "the program may call its maker, and no network namespace can be made"
+    return "Go is not installed" if client.language == "go" and not shutil.which("go") else ""
+
+
 def run_cases(clients: list[Client], options: argparse.Namespace, logs: Path) -> Cells:
     cells: Cells = {}
-    # The shell, and node for Qwen Code and Codex.
-    commands = f"{options.node_packages}/bin:{Path(shutil.which('node') or '/usr/bin/node').parent}:/usr/bin:/bin"
+    cases = [case for case in BREAKS + SURROUNDINGS + PECULIARITIES if not (options.sdks and case.is_slow)]
+    flags = ["--sse-keepalive-secs", "1", "--model-alias", f"{ALIAS}={MODEL}"]
     with (
-        running_cluster(options.programs, logs / "cluster", ["--sse-keepalive-secs", "1"]) as cluster,
+        running_cluster(options.programs, logs / "cluster", flags) as cluster,
         running_cluster(options.programs, logs / "cluster-off", ["--stream-continuation", "off"]) as cluster_off,
     ):
         for client in clients:
             folder = logs / re.sub(r"\W+", "-", client.name.lower())
-            with contextlib.closing(Launcher(client, folder, options.python_packages, commands)) as launcher:
+            with contextlib.closing(
+                Launcher(client, folder, options.python_packages, options.node_packages)
+            ) as launcher:
                 subject = Subject(launcher, cluster, cluster_off)
-                is_skipped = bool(client.command and options.no_namespace)
-                for case in BREAKS + SURROUNDINGS + PECULIARITIES:
+                obstacle = obstacle_of(client, options)
+                for case in cases:
                     if case.only_for in ("", client.name) and re.search(options.pattern, f"{client.name}: {case.name}"):
-                        cells[client.name, case.name] = try_case(case, subject, len(cells) + 1, is_skipped)
+                        cells[client.name, case.name] = try_case(case, subject, len(cells) + 1, obstacle)
     return cells
 
 
@@ -88,7 +100,7 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the routers are stopped
     if options.no_namespace:
         print("agents: no network namespace can be made. The SDKs run without tracing, and may reach only 127.0.0.1")
-    clients = [client for client in CLIENTS if not (options.sdks and client.command)]
+    clients = [client for client in CLIENTS if not options.sdks or (client.is_python_sdk and not client.is_slow)]
     logs = Path(tempfile.mkdtemp(prefix="grapevine-agents-"))
     cells = run_cases(clients, options, logs)
     print_table({client.name: f"{client.name} {version_of(client, options)}" for client in clients}, BREAKS, cells)

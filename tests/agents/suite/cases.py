@@ -5,19 +5,22 @@ import datetime
 import difflib
 import functools
 import json
+import shlex
+import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
 from suite import task
-from suite.clients import Launcher
-from suite.cluster import ROUTER_COUNT, Cluster, expect
+from suite.clients import Launcher, make_empty
+from suite.cluster import ROUTER_COUNT, Cluster, expect, running_cluster
 from suite.history import calls_in, history_of
 from suite.nginx import running_nginx
 from suite.page import KEY
 from suite.run import Run, run_task
 
 REASON = "(reason: off)"  # in the router's error event
+ALIAS = "my-alias"
 
 
 @dataclass
@@ -61,6 +64,11 @@ def expect_continued(subject: Subject, run: Run) -> str:
     return "continued"
 
 
+def expect_in_history(run: Run, history: list[Any], part: str) -> None:
+    for turn in run.script[:-1]:
+        expect(turn[part] in json.dumps(history, ensure_ascii=False), f"the history lacks '{turn[part]}'")
+
+
 def undisturbed(subject: Subject) -> str:
     """The other cases compare with this run, so it is compared with the script."""
     run = subject.undisturbed
@@ -69,8 +77,9 @@ def undisturbed(subject: Subject) -> str:
     expect(not any(turn.json().get("temperature") == 0 for turn in run.turns), "temperature 0 would allow a replay")
     history = history_of(run.turns[-1].json())
     expect_equal("the calls", [call for turn in run.script for call in turn.get("calls", [])], calls_in(history))
-    for words in (turn[part] for turn in run.script[:-1] for part in ("reasoning", "text")):
-        expect(words in json.dumps(history, ensure_ascii=False), f"the history lacks '{words}'")
+    expect_in_history(run, history, "text")
+    if subject.launcher.client.keeps_reasoning:
+        expect_in_history(run, history, "reasoning")
     return "ends well"
 
 
@@ -146,11 +155,55 @@ def zstd_bodies(subject: Subject) -> str:
     return expect_compressed(run_task(subject.launcher, subject.cluster, {"at": "text"}, setup), "zstd")
 
 
+def reasoning_behind_alias(subject: Subject) -> str:
+    """Claude Code compares the names in its history with its own when it takes a conversation up again."""
+    command = subject.launcher.client.command
+    setup = f"""export ANTHROPIC_MODEL={ALIAS}
+        {command} {shlex.quote(task.PROMPT)}
+        exec {command} --continue 'Is there more?'"""
+    run = run_task(subject.launcher, subject.cluster, setup=setup)
+    expect_task_done(run)
+    last = [exchange for exchange in run.exchanges if b"Is there more?" in exchange.body][-1].json()
+    expect_equal("the model", ALIAS, last["model"])
+    expect_in_history(run, history_of(last), "reasoning")
+    return "keeps its reasoning"
+
+
+def refusal_is_shown(subject: Subject) -> str:
+    """The SDK takes the message only from an error in the form of the API."""
+    with running_cluster(
+        subject.cluster.programs, subject.launcher.folder / "cluster", ["--max-payload-size", "1024"]
+    ) as cluster:
+        ending = run_task(subject.launcher, cluster).ending
+    shown = "failed: the body is larger than --max-payload-size"
+    expect(shown in ending.output, f"the error lacks the router's message: {ending.output[:900]}")
+    return "shows the message"
+
+
+def long_call(subject: Subject) -> str:
+    """The engine writes one call for 135 s, and LangChain waits 120 s for an event."""
+    expect_task_done(subject.undisturbed)  # so that the SDK's import does not count against PATIENCE_S
+    launcher = subject.launcher
+    content = "vine" * 1350
+    workspace = make_empty(launcher.workspace)
+    turns = [{"calls": [launcher.client.write("long.txt", content)]}, {"text": task.LAST_WORDS}]
+    pace = "--decode-ms 100 --per-running-ms 0"
+    with running_cluster(subject.cluster.programs, launcher.folder / "cluster", [], pace) as cluster:
+        cluster.mock("turns", {"turns": turns})
+        began = time.monotonic()
+        ending = launcher.run(cluster.front.port, task.PROMPT)
+    expect(ending.has_succeeded, f"the client failed: {ending.output[-600:]}")
+    expect(time.monotonic() - began > 130, "the call was too short to show anything")
+    expect_equal("the file", content, (workspace / "long.txt").read_text(encoding="utf-8"))
+    return "ends well"
+
+
 @dataclass(frozen=True)
 class Case:
     name: str
     check: Callable[[Subject], str]
     only_for: str = ""  # the name of a client
+    is_slow: bool = False  # tools/check leaves it out
 
 
 BREAKS = [
@@ -172,4 +225,7 @@ PECULIARITIES = [
     Case("WebSocket behind nginx", websocket_is_refused_behind_nginx, "Codex"),
     Case("zstd", zstd_bodies, "Codex"),
     Case("thread", thread_is_refused, "Anthropic's tool runner"),
+    Case("behind an alias", reasoning_behind_alias, "Claude Code"),
+    Case("a refusal", refusal_is_shown, "Vercel's AI SDK, Messages"),
+    Case("a call of 135 s", long_call, "LangChain, chat", is_slow=True),
 ]

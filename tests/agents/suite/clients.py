@@ -22,12 +22,24 @@ Call = dict[str, Any]  # in the form of mockworker's script
 
 @dataclass(frozen=True)
 class Client:
-    name: str  # the heading of its section in docs/agents.md
+    name: str  # the heading of its section in docs/agents.md, and behind a comma which of its choices it takes
     package: str
     path: str
     read: Callable[[str], Call]
     write: Callable[[str, str], Call]
     command: str = ""  # of a program: runs the task that follows without questions. An SDK has none
+    language: str = "python"  # of the example of an SDK
+    blocks: tuple[int, ...] = ()  # those of the section that make up the example, if it offers a choice
+    keeps_reasoning: bool = True  # it sends the reasoning of earlier turns back
+    is_slow: bool = False  # to start, so tools/check leaves it out
+
+    @property
+    def heading(self) -> str:
+        return self.name.partition(",")[0]
+
+    @property
+    def is_python_sdk(self) -> bool:
+        return not self.command and self.language == "python"
 
 
 def tools(read: str, write: str, path_key: str) -> tuple[Callable[[str], Call], Callable[[str, str], Call]]:
@@ -70,7 +82,13 @@ CLIENTS = [
     Client("openai-agents", "openai-agents", RESPONSES, *SDK_TOOLS),
     Client("Anthropic's tool runner", "anthropic", MESSAGES, *SDK_TOOLS),
     Client("pydantic-ai", "pydantic-ai-slim", MESSAGES, *SDK_TOOLS),
+    Client("LangChain, chat", "langchain-openai", CHAT, *SDK_TOOLS, blocks=(0, 2), keeps_reasoning=False),
+    Client("LangChain, Messages", "langchain-anthropic", MESSAGES, *SDK_TOOLS, blocks=(1, 2), is_slow=True),
+    Client("Vercel's AI SDK, chat", "ai", CHAT, *SDK_TOOLS, language="js", blocks=(0, 2)),
+    Client("Vercel's AI SDK, Messages", "ai", MESSAGES, *SDK_TOOLS, language="js", blocks=(1, 2)),
+    Client("openai-go", "github.com/openai/openai-go/v3", CHAT, *SDK_TOOLS, language="go", keeps_reasoning=False),
 ]
+HOSTS = Path(__file__).parents[1] / "hosts"  # what the examples in JavaScript and Go need around them
 
 
 @dataclass(frozen=True)
@@ -93,28 +111,52 @@ def make_empty(folder: Path) -> Path:
 class Launcher:
     """Runs one client with an empty home folder, and with no variable of the caller."""
 
-    def __init__(self, client: Client, folder: Path, packages: Path, commands: str) -> None:
+    def __init__(self, client: Client, folder: Path, packages: Path, node_packages: Path) -> None:
         self.client = client
+        self.node_packages = node_packages
         self.folder = folder
         self.workspace = folder / "workspace"  # the same in each run, since clients send its path
         self.home = folder / "home"
         self.environment = {"HOME": str(self.home), "TMPDIR": str(folder / "tmp"), "LANG": "C.UTF-8"}
-        self.environment |= {"PATH": commands} if client.command else {"PYTHONPATH": str(packages)}
+        # The shell, and node for the clients that are written in JavaScript.
+        commands = f"{node_packages}/bin:{Path(shutil.which('node') or '/usr/bin/node').parent}:/usr/bin:/bin"
+        self.environment |= {"PYTHONPATH": str(packages)} if client.is_python_sdk else {"PATH": commands}
         self.host: subprocess.Popen[str] | None = None
 
     def run(self, port: int, task: str, setup: str = "") -> Ending:
         """For a program, the shell commands `setup` change the configuration of the page."""
         make_empty(self.home)
         make_empty(self.folder / "tmp")
-        return self.run_program(port, task, setup) if self.client.command else self.run_sdk(port, task)
+        return self.run_sdk(port, task) if self.client.is_python_sdk else self.run_program(port, task, setup)
+
+    def example(self, port: int) -> str:
+        return page.code_of(self.client.heading, self.client.language, port, self.client.blocks)
+
+    def make_js_program(self, port: int) -> str:
+        source = make_empty(self.folder / "source")
+        (source / "node_modules").symlink_to(self.node_packages / "node_modules")
+        (source / "main.mjs").write_text((HOSTS / "host.mjs").read_text() + self.example(port), encoding="utf-8")
+        return shlex.join(["node", str(source / "main.mjs")])
+
+    def make_go_program(self, port: int) -> str:
+        """The example reads the address from its environment, so it is built once."""
+        source = self.folder / "source"
+        if not (source / "main").exists():
+            shutil.copytree(HOSTS, source, dirs_exist_ok=True)
+            (source / "host.go").write_text((HOSTS / "host.go").read_text() + self.example(port), encoding="utf-8")
+            built = subprocess.run(["go", "build", "-o", "main"], cwd=source, capture_output=True, text=True)
+            expect(built.returncode == 0, f"the example does not build: {built.stderr}")
+        return shlex.quote(str(source / "main"))
 
     def run_program(self, port: int, task: str, setup: str) -> Ending:
         expect(has_only_loopback(), "the programs call their makers, so they run only where there is no network")
-        for block in page.blocks_of(self.client.name, port):
+        for block in page.blocks_of(self.client.heading, port):
             if block.file:
                 (self.home / block.file).parent.mkdir(parents=True, exist_ok=True)
                 (self.home / block.file).write_text(block.text, encoding="utf-8")
-        script = f"{page.code_of(self.client.name, 'sh', port)}{setup}\nexec {self.client.command} {shlex.quote(task)}"
+        makers = {"js": self.make_js_program, "go": self.make_go_program}
+        command = self.client.command or makers[self.client.language](port)
+        script = f"{page.code_of(self.client.heading, 'sh', port)}{setup}\nexec {command} {shlex.quote(task)}"
         log = self.folder / "output.log"
         with log.open("wb") as output:
             process = subprocess.Popen(
@@ -144,7 +186,7 @@ class Launcher:
                     command, env=self.environment, stdin=pipe, stdout=pipe, stderr=log, text=True
                 )
         assert self.host.stdin and self.host.stdout
-        job = {"code": page.code_of(self.client.name, "python", port), "task": task, "folder": str(self.workspace)}
+        job = {"code": self.example(port), "task": task, "folder": str(self.workspace)}
         print(json.dumps(job), file=self.host.stdin, flush=True)
         reply = select.select([self.host.stdout], [], [], PATIENCE_S)[0] and self.host.stdout.readline()
         if not reply:

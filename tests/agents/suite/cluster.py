@@ -47,6 +47,7 @@ def fetch(port: int, path: str, body: object = None) -> str:
 
 @dataclass
 class Cluster:
+    programs: Path
     engine_ports: list[int]
     metrics_ports: list[int]
     front: Front
@@ -85,11 +86,11 @@ def is_ready(port: int, worker_count: int) -> bool:
 
 
 @contextlib.contextmanager
-def running_cluster(programs: Path, logs: Path, router_flags: list[str]) -> Iterator[Cluster]:
+def running_cluster(programs: Path, logs: Path, router_flags: list[str], pace: str = "--speed 0") -> Iterator[Cluster]:
     logs.mkdir(parents=True)
     with contextlib.ExitStack() as stack:
         mock = [str(programs / "mockworker"), "--model", MODEL, "--worker-api-key", KEY]
-        mock += "--kind vllm --enable-prompt-token-ids --no-store --port 0 --count 3 --speed 0".split()
+        mock += f"--kind vllm --enable-prompt-token-ids --no-store --port 0 --count 3 {pace}".split()
         engines = re.findall(r"127\.0\.0\.1:(\d+)", start(stack, mock, logs / "engines.log", "ready on"))
         router = [
             str(programs / "grapevine"),
@@ -106,4 +107,4 @@ def running_cluster(programs: Path, logs: Path, router_flags: list[str]) -> Iter
         until("the routers", lambda: all(is_ready(node["http"], len(engines)) for node in nodes))
         front = Front([node["http"] for node in nodes])
         stack.callback(front.close)
-        yield Cluster([int(port) for port in engines], [node["metrics"] for node in nodes], front)
+        yield Cluster(programs, [int(port) for port in engines], [node["metrics"] for node in nodes], front)

@@ -29,5 +29,7 @@ def blocks_of(heading: str, port: int) -> list[Block]:
     return [Block(language, file or None, text.replace(ADDRESS, address)) for file, language, text in found]
 
 
-def code_of(heading: str, language: str, port: int) -> str:
-    return "".join(block.text for block in blocks_of(heading, port) if block.language == language)
+def code_of(heading: str, language: str, port: int, numbers: tuple[int, ...] = ()) -> str:
+    """The blocks of one language: those with these numbers, counted from 0, or else all."""
+    texts = [block.text for block in blocks_of(heading, port) if block.language == language]
+    return "".join([texts[number] for number in numbers] or texts)
