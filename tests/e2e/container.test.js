@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { setMaxListeners } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
@@ -26,12 +27,12 @@ const tokenIds = (bytes) => repeated('{"model":"m","prompt":[', '1,', bytes, '1]
 const times = (count, make) => Array.from({ length: Math.floor(count) }, make);
 
 // The status, or 'reset': a client that is refused while it sends may miss the answer.
-const post = (node, body, { path = CHAT, headers = {}, onResponse = (response) => response.resume() } = {}) =>
+const post = (node, body, { path = CHAT, headers = {}, signal, onResponse = (response) => response.resume() } = {}) =>
   new Promise((resolve) => {
-    request(`${node.url}${path}`, { method: 'POST', headers, agent: false }, (response) => {
+    request(`${node.url}${path}`, { method: 'POST', headers, signal, agent: false }, (response) => {
       onResponse(response.on('error', () => {}));
       resolve(response.statusCode);
-    }).on('error', () => resolve('reset')).end(body);
+    }).on('error', () => resolve(signal?.aborted ? 'waiting' : 'reset')).end(body);
   });
 
 // The engine gives no whole answer until each request has reached it, waits in the node or was refused.
@@ -40,16 +41,22 @@ const holdAll = async ({ node, sink }, send, begin = () => {}) => {
   const held = [];
   let refused = 0;
   sink.answer = (response) => held.push(Promise.resolve(begin(response)).then(() => response));
-  const calls = send();
-  calls.forEach((call) => call.then((status) => { refused += status === 200 ? 0 : 1; }));
+  let ended = 0;
+  const impatience = new AbortController();
+  setMaxListeners(0, impatience.signal);
+  const calls = send(impatience.signal);
+  calls.forEach((call) => call.then((status) => { refused += status === 200 ? 0 : 1; ended += 1; }));
   await until('each request is at the engine, waits or was refused', async () =>
     (await read(node, 'queues')).waiting_here + held.length + refused >= calls.length);
   sink.answer = sink.finish;
   (await Promise.all(held)).forEach((response) => (response.headersSent ? response.end('\n') : sink.finish(response)));
+  // A prompt as large as an engine's whole cache may wait for its turn for minutes.
+  await until('each request has ended or waits', async () => (await read(node, 'queues')).waiting_here + ended >= calls.length);
+  impatience.abort();
   return Promise.all(calls);
 };
 const flood = ({ node, sink }, count, body, options) =>
-  holdAll({ node, sink }, () => times(count, () => post(node, body, options)));
+  holdAll({ node, sink }, (signal) => times(count, () => post(node, body, { ...options, signal })));
 const written = (response, bytes) => new Promise((resolve) => response.on('close', resolve).write(bytes, resolve));
 
 // A frame of RFC 8878 that does not tell its size: a chat whose text is blocks of one repeated letter.
@@ -198,7 +205,7 @@ describe(`a container of ${LIMIT / MiB} MiB under cgroup v${VERSION}`, { skip: n
       const counts = [...new Set(statuses)].map((one) => `${statuses.filter((status) => status === one).length} x ${one}`);
       t.diagnostic(`${name}: peak ${Math.ceil(peak / MiB)} MiB; ${counts.join(', ')}`);
       assert.ok(peak < LIMIT, `the peak is ${peak / MiB} MiB`);
-      assert.deepEqual(statuses.filter((status) => status !== 'reset' && !allowed.includes(status)), []);
+      assert.deepEqual(statuses.filter((status) => !['reset', 'waiting', ...allowed].includes(status)), []);
       assert.ok(statuses.includes(allowed[0]) || (allowed[0] !== 200 && statuses.includes('reset')), `${counts}`);
       await until('the node serves again', async () => await post(node, chatOf(100)) === 200);
     });
