@@ -356,6 +356,11 @@ bool gv_overrides_parse(const struct gv_gossip_worker *record, enum gv_override 
 bool gv_overrides_has(const struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url);
 void gv_overrides_set(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url,
                       bool is_set);
+
+/** The same, but it is written even if this node knows of no change. An opposite decision may still
+ * be on its way here, and the operator's later one must win over it. */
+void gv_overrides_decide(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url,
+                         bool is_set);
 /** Does GV_OVERRIDE_REMOVED hold for the worker or its engine? The second one logs if so. */
 bool gv_overrides_is_removed(const struct gv_mesh *mesh, const char *url);
 bool gv_overrides_keeps_out(const struct gv_mesh *mesh, const char *url);

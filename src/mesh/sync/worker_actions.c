@@ -40,14 +40,14 @@ void gv_worker_actions_do(struct gv_mesh *mesh, const char *url, enum gv_worker_
     const struct gv_gossip_worker *record = gv_gossip_find_worker(mesh->gossip, key);
     switch (action) {
     case GV_ACTION_DRAIN:
-        gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, key, record != NULL && !record->deleted);
+        gv_overrides_decide(mesh, GV_OVERRIDE_DRAINED, key, record != NULL && !record->deleted);
         break;
     case GV_ACTION_UNDRAIN:
         if (gv_overrides_has(mesh, GV_OVERRIDE_DRAINED, key)) {
             /* No health check would have noticed a restart of its engine. */
             gv_worker_records_forget(mesh, url);
-            gv_overrides_set(mesh, GV_OVERRIDE_DRAINED, key, false);
         }
+        gv_overrides_decide(mesh, GV_OVERRIDE_DRAINED, key, false);
         break;
     case GV_ACTION_REMOVE:
         remove_with_ranks(mesh, url);

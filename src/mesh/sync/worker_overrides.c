@@ -99,6 +99,12 @@ void gv_overrides_set(struct gv_mesh *mesh, enum gv_override kind, struct gv_sli
     }
 }
 
+void gv_overrides_decide(struct gv_mesh *mesh, enum gv_override kind, struct gv_slice url,
+                         bool is_set)
+{
+    write_override(mesh, kind, url, is_set, gv_mesh_now());
+}
+
 void gv_overrides_readmit(struct gv_mesh *mesh, const char *url)
 {
     char ranks[GV_WORKER_URL_MAX + 16];
