@@ -50,9 +50,10 @@ describe('vLLM', { concurrency: true }, () => {
       const ready = async () => (await workersAt(router.url)).filter((worker) => worker.is_healthy).length;
       await until('two engines', async () => await ready() === 2);
       await post(`${engine.url}/pause`, {});
-      await until('a refusal', async () => {
+      await until('a refusal, unless the first poll of the load has found the pause', async () => {
         assert.deepEqual((await stream(router.url, api)).events.filter(isError), []);
-        return /^gv_upstream_errors_total/m.test(await (await fetch(`${router.metrics}/metrics`)).text());
+        const page = await (await fetch(`${router.metrics}/metrics`)).text();
+        return /^gv_upstream_errors_total/m.test(page) || await ready() === 1;
       });
       await until('the pause', async () => await ready() === 1, 20);
       assert.deepEqual((await workersAt(router.url)).map((worker) => worker.breaker), ['closed', 'closed']);
