@@ -99,5 +99,4 @@ export const CHANGES = [
   { model_alias: ['alias=large', 'moving=small'] },
   { tenant_token_limit: ['*=1000000000', 'thrifty=20000'] },
   { stream_usage: 'all' },
-  { tenant_cache_salt: true },
 ];

@@ -35,6 +35,7 @@ SCHEMAS = {
     "Error": record(
         "An error in the form of OpenAI's API. The header `X-SMG-Error-Code` repeats the code.",
         error=record(message=text(), type=text(), code=text(), param=anything(type="null")),
+        type=text("Always `error`, as clients of Anthropic's API expect."),
     ),
     "PlainError": record("An error in the form that SMG has at `/workers`.", error=text("The message."), code=text()),
 }

@@ -221,7 +221,7 @@ static void wrong_method_keeps_its_connection_if_a_short_body_follows_later(void
             CU_ASSERT(gv_talk_read_until(fd, "\r\n\r\nOK", text, sizeof text));
             CU_ASSERT(gv_talk_send(fd, body, sizeof body));
         }
-        CU_ASSERT(gv_talk_read_until(fd, "}}", text, sizeof text));
+        CU_ASSERT(gv_talk_read_until(fd, "\"error\"}", text, sizeof text));
         CU_ASSERT_PTR_NOT_NULL(strstr(text, "HTTP/1.1 405 "));
         CU_ASSERT_EQUAL(strstr(text, "Connection: close") != NULL, beyond == 1);
     }

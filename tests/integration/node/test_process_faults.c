@@ -88,7 +88,7 @@ static void has_only_the_answer(uint16_t port)
     }
     got[len] = '\0';
     CU_ASSERT_EQUAL(strncmp(got, "HTTP/1.1 503 ", 13), 0); /* there are no workers */
-    CU_ASSERT_PTR_NOT_NULL(strstr(got, "}}HTTP/1.1 200 OK\r\n"));
+    CU_ASSERT_PTR_NOT_NULL(strstr(got, "\"error\"}HTTP/1.1 200 OK\r\n"));
     CU_ASSERT_PTR_NULL(strstr(got, "access"));
     close(fd);
 }

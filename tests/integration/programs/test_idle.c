@@ -40,10 +40,9 @@ static void streams_over_http2_are_delivered_completely(void)
 /* Shows that the checks of the tests above can fail. */
 static void streams_ended_by_a_timeout_are_reported(void)
 {
-    const char *const argv[] = {
-        "loadgen", "idle",        "--count", "50", "--idle-secs",
-        "2",       "--wait-secs", "5",       "--", "--stream-idle-timeout-secs",
-        "0.2",     NULL};
+    const char *const argv[] = {"loadgen", "idle",        "--count", "50", "--idle-secs",
+                                "3",       "--wait-secs", "5",       "--", "--request-timeout-secs",
+                                "1",       NULL};
     run_idle(argv, "verdict=BAD", 1);
 }
 

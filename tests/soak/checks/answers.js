@@ -104,18 +104,27 @@ const judgeErrorEvents = (request, events) => {
 
 // The members in which an answer that has moved to another engine may differ. The node may not know where the prompt
 // ends and the answer begins, though their sum is right. And an engine that only ends an answer loses its fingerprint.
-const MOVABLE = /^((prompt|completion|input|output|reasoning)_tokens|system_fingerprint)$/;
+const MOVABLE = /^((prompt|completion|input|output|reasoning|total)_tokens|system_fingerprint)$/;
 
 // A pair cannot be asked how many tokens the two marks around a reasoning are. The bill must then say "estimated".
 const REASONING_MARKS = 2;
 
+// Each event of /generate repeats the answer so far, and a continuation may send two tokens in one. So an event counts
+// only if the next one does not begin with it.
+const withoutRepeated = (events) => events.filter((event, at) => {
+  const next = events[at + 1];
+  return !(event.meta_info?.finish_reason === null && next?.meta_info && next.text.startsWith(event.text)
+    && isDeepStrictEqual(next.output_ids.slice(0, event.output_ids.length), event.output_ids));
+});
+
 // Tells whether the answer differs in those, which is right only if the access log shows a break.
 const checkWhole = (events, reference, uncountedMax) => {
   if (isDeepStrictEqual(essenceOf(events), essenceOf(reference.events))) return false;
-  const essence = (all) => essenceOf(copyOf(all, (name, value) => (MOVABLE.test(name) ? undefined : value)));
+  const essence = (all) => essenceOf(copyOf(withoutRepeated(all), (name, value) => (MOVABLE.test(name) ? undefined : value)));
   assert.deepEqual(essence(events), essence(reference.events));
   const [told, due] = [events, reference.events].map(usageIn).map(({ prompt, output }) => prompt + output);
-  assert.ok(told <= due && told >= due - uncountedMax, `the answer tells ${told} tokens in all, and the reference ${due}`);
+  const isRight = Object.is(told, due) || (told < due && told >= due - uncountedMax); // both are NaN without counts
+  assert.ok(isRight, `the answer tells ${told} tokens in all, and the reference ${due}`);
   return true;
 };
 
