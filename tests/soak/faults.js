@@ -14,10 +14,17 @@ const restart = async (engine, signal, random) => {
   await engine.start();
 };
 
+// A node answers 202 before it has recorded a drain, and of two orders the one that is recorded later wins. So the
+// operator goes on only when that node shows the drain. If the node is killed before, the order is given again.
+const DRAIN_PATIENCE_MS = 20000;
 const whileDrained = async (cluster, engine, random, action) => {
-  const { workers } = await cluster.admin(random, 'GET', '/workers');
-  const path = `/grapevine/v1/drained/${workers.find(({ url }) => url === engine.url).id}`;
-  await cluster.admin(random, 'PUT', path);
+  const find = ({ workers }) => workers.find(({ url }) => url === engine.url);
+  const path = `/grapevine/v1/drained/${find(await cluster.admin(random, 'GET', '/workers')).id}`;
+  await eventually(async () => {
+    const node = random.oneOf(cluster.nodes);
+    await node.admin('PUT', path);
+    await eventually(async () => assert.equal(find(await node.admin('GET', '/workers')).status, 'draining'), DRAIN_PATIENCE_MS);
+  });
   await action();
   await cluster.admin(random, 'DELETE', path);
 };
