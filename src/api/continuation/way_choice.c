@@ -9,7 +9,7 @@
  * The inquiry is known to fail for the way of tokens:
  *
  * - where vLLM ignores the ids, without that flag or for a prompt with images. Chats and responses
- * then try a last message, with the same proof;
+ *   then try a last message, with the same proof;
  * - for reasoning that the template neither shows in a last message nor opens in the prompt;
  * - behind a call, if one mark encloses all calls of an answer, as with DeepSeek and Kimi;
  * - for the channels of gpt-oss.

@@ -8,6 +8,7 @@
 #include "proxy/queue/shedding.h"
 #include "proxy/request/gate.h"
 #include "proxy/request/legs.h"
+#include "proxy/request/metering.h"
 #include "proxy/request/naming.h"
 #include "proxy/request/request_body.h"
 #include "proxy/request/waiting.h"
@@ -32,8 +33,7 @@ static void identify(struct gv_request *request)
     const struct gv_config *config = request->proxy->shared->config;
     const struct gv_client *client = request->client;
     holding->key = request->plan.legs[0].key;
-    holding->tenant = client->tenant != NULL ? gv_slice_text(client->tenant->name)
-                                             : gv_sender_named_tenant(config, &client->head);
+    holding->tenant = gv_metering_tenant(request);
     holding->queued.sender =
         gv_sender_of(config, holding->tenant, gv_sender_asked_class(config, &client->head));
     holding->computes_nothing = !gv_route_needs_slot(request->route);

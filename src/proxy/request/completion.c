@@ -131,15 +131,10 @@ static void tally(const struct gv_request *request, const struct gv_access_recor
 /* A request that was refused before it came to a queue has a tenant, too. */
 static const char *tenant_of(const struct gv_request *request, char named[GV_TENANT_NAME_MAX])
 {
-    const struct gv_client *client = request->client;
     if (request->holding.tenant.len > 0) {
         return request->holding.tenant_name;
     }
-    if (client->tenant != NULL) {
-        return client->tenant->name;
-    }
-    (void)gv_slice_copy_text(gv_sender_named_tenant(request->proxy->shared->config, &client->head),
-                             named, GV_TENANT_NAME_MAX);
+    (void)gv_slice_copy_text(gv_metering_tenant(request), named, GV_TENANT_NAME_MAX);
     return named;
 }
 
