@@ -124,6 +124,8 @@ const checkWhole = (events, reference, uncountedMax) => {
   assert.deepEqual(essence(events), essence(reference.events));
   const [told, due] = [events, reference.events].map(usageIn).map(({ prompt, output }) => prompt + output);
   const isRight = Object.is(told, due) || (told < due && told >= due - uncountedMax); // both are NaN without counts
+  const total = events.findLast((event) => (event.response ?? event).usage?.total_tokens);
+  if (total) assert.equal((total.response ?? total).usage.total_tokens, told, 'total_tokens is not the sum of its parts');
   assert.ok(isRight, `the answer tells ${told} tokens in all, and the reference ${due}`);
   return true;
 };
