@@ -14,8 +14,8 @@
 #include "grapevine/config/tenant.h"
 #include "grapevine/http/problem.h"
 #include "grapevine/http/uri.h"
-#include "grapevine/routing/kv_ports.h"
-#include "grapevine/routing/policy.h"
+#include "grapevine/routing/policy/policy.h"
+#include "grapevine/routing/workers/kv_ports.h"
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>

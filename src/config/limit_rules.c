@@ -54,8 +54,8 @@ static void add_limit(struct gv_charge *charge, const struct gv_limit_rule *rule
     if (rule == NULL) {
         return;
     }
-    struct gv_allowance_limit *limit = &charge->parts[charge->count++].limit;
-    *limit = (struct gv_allowance_limit){
+    struct gv_token_limit *limit = &charge->parts[charge->count++].limit;
+    *limit = (struct gv_token_limit){
         .id = tenant ^ rule->salt,
         .most = rule->most,
         .window_ms = MINUTE_MS,
@@ -98,7 +98,7 @@ void gv_limit_rules_find(const struct gv_config *config, struct gv_slice tenant,
 }
 
 bool gv_limit_rules_tokens(const struct gv_config *config, struct gv_slice tenant,
-                           struct gv_allowance_limit *limit)
+                           struct gv_token_limit *limit)
 {
     struct gv_charge charge = {0};
     gv_limit_rules_find(config, tenant, gv_slice_text(""), false, &charge);

@@ -3,7 +3,7 @@
  */
 #include "config/config_internal.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/routing/policy.h"
+#include "grapevine/routing/policy/policy.h"
 #include <stdio.h>
 #include <string.h>
 

@@ -37,7 +37,7 @@
 #include "grapevine/base/list.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/engines/probe.h"
-#include "grapevine/routing/silence.h"
+#include "grapevine/routing/health/silence.h"
 #include "grapevine/upstream/http_call.h"
 
 #define GV_HEALTH_CHECK_ACTIVE_MAX 128u /* calls in progress; silence.c has as many of its own */

@@ -10,7 +10,7 @@
 #include "engines/health_check.h"
 
 #include "grapevine/base/log.h"
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/labels.h"
 #include <string.h>
 
 #define RETRY_MS  1000u /* between probes of a worker that is not ready */

@@ -6,7 +6,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/net/timer.h"
-#include "grapevine/routing/departed_models.h"
+#include "grapevine/routing/workers/departed_models.h"
 #include <string.h>
 
 #define TICK_MS      100u

@@ -1,6 +1,6 @@
 /*
  * silence.c - finds engines that have stopped while requests wait there. See health_check.h, and
- * routing/silence.h for the rule.
+ * routing/health/silence.h for the rule.
  *
  * The engine is asked for its models: that costs it nothing, and it answers while it computes,
  * which the health endpoint of some engines does not. An answer of any status will do.

@@ -16,7 +16,7 @@
  * Memory is bounded: if there are more than GV_KV_BLOCKS_MAX blocks, every second one by hash is
  * left out, then every second of the rest, and so on. The others stand for them.
  *
- * Pure. One thread. Times are stamps (grapevine/routing/operation.h).
+ * Pure. One thread. Times are stamps (grapevine/routing/trie_set/operation.h).
  */
 #ifndef GV_KVEVENTS_KV_BLOCKS_H
 #define GV_KVEVENTS_KV_BLOCKS_H

@@ -15,7 +15,7 @@
 
 #include "grapevine/base/err.h"
 #include "grapevine/base/slice.h"
-#include "grapevine/routing/cache_tiers.h"
+#include "grapevine/routing/estimation/cache_tiers.h"
 #include <stdbool.h>
 #include <stdint.h>
 

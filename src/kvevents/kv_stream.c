@@ -3,7 +3,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/map.h"
-#include "grapevine/routing/operation.h"
+#include "grapevine/routing/trie_set/operation.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -19,13 +19,13 @@
 #include "grapevine/net/inbox.h"
 #include "grapevine/net/timer.h"
 #include "grapevine/net/tls.h"
-#include "grapevine/proxy/admission.h"
+#include "grapevine/proxy/concurrency_limit.h"
 #include "grapevine/proxy/latest.h"
 #include "grapevine/proxy/proxy.h"
 #include "grapevine/proxy/tenants.h"
-#include "grapevine/routing/allowance.h"
-#include "grapevine/routing/panic.h"
-#include "grapevine/routing/quota.h"
+#include "grapevine/routing/health/panic.h"
+#include "grapevine/routing/tenants/rate_limit.h"
+#include "grapevine/routing/tenants/token_limit.h"
 #include "main/node.h"
 #include "main/watchdog.h"
 
@@ -59,11 +59,11 @@ struct gv_node {
     struct gv_queues *queues;
     struct gv_waiters *waiters;
     struct gv_policy *policies[GV_POOL_COUNT];
-    struct gv_policy *keyed[GV_POOL_COUNT]; /* for requests with a routing key; may be NULL */
-    struct gv_admission *admission;         /* NULL without limits */
-    struct gv_quota *quota;                 /* NULL: no tenant has a limit */
-    struct gv_allowance *allowance;         /* what tenants have spent; outlives reloads */
-    struct gv_tenants *tenants;             /* NULL: clients need no key */
+    struct gv_policy *keyed[GV_POOL_COUNT];     /* for requests with a routing key; may be NULL */
+    struct gv_concurrency_limiter *concurrency; /* NULL without limits */
+    struct gv_rate_limiter *rate_limiter;       /* NULL: no tenant has a limit */
+    struct gv_token_limiter *token_limiter;     /* what tenants have spent; outlives reloads */
+    struct gv_tenants *tenants;                 /* NULL: clients need no key */
     struct gv_latest *latest;
     struct gv_generation *generation; /* of the last reload; NULL: there was none */
     struct gv_fingerprint_secret secret;
@@ -126,10 +126,12 @@ GV_MUST_USE enum gv_err gv_node_make_policies(const struct gv_node *node,
                                               const struct gv_config *config,
                                               struct gv_policy *policies[GV_POOL_COUNT],
                                               struct gv_policy *keyed[GV_POOL_COUNT]);
-GV_MUST_USE enum gv_err gv_node_make_admission(const struct gv_config *config,
-                                               struct gv_admission **admission);
-GV_MUST_USE enum gv_err gv_node_make_quota(const struct gv_config *config, struct gv_quota **quota);
-struct gv_admission_limits gv_node_admission_limits(const struct gv_config *config);
+GV_MUST_USE enum gv_err
+gv_node_make_concurrency_limiter(const struct gv_config *config,
+                                 struct gv_concurrency_limiter **concurrency);
+GV_MUST_USE enum gv_err gv_node_make_rate_limiter(const struct gv_config *config,
+                                                  struct gv_rate_limiter **rate_limiter);
+struct gv_concurrency_limits gv_node_concurrency_limits(const struct gv_config *config);
 
 /** Free it, and the key ring. No loop may run any more. */
 void gv_node_close_routing(struct gv_node *node);

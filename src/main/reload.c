@@ -54,9 +54,9 @@ static void free_generation(struct gv_node *node, struct gv_generation *generati
         gv_policy_free(own->policies[pool] != before->policies[pool] ? own->policies[pool] : NULL);
         gv_policy_free(own->keyed[pool] != before->keyed[pool] ? own->keyed[pool] : NULL);
     }
-    gv_admission_free(own->admission != before->admission ? own->admission : NULL);
+    gv_concurrency_free(own->concurrency != before->concurrency ? own->concurrency : NULL);
     gv_tenants_free(generation->tenants);
-    gv_quota_free(own->quota != before->quota ? own->quota : NULL);
+    gv_rate_limiter_free(own->rate_limiter != before->rate_limiter ? own->rate_limiter : NULL);
     gv_config_deinit(&generation->config);
     gv_mem_free(GV_MEM_GENERAL, generation);
 }
@@ -217,18 +217,18 @@ static enum gv_err make_parts(struct reload *reload)
             share_routing_keys(reload, pool);
         }
     }
-    if (err == GV_OK && shared->admission == NULL) {
-        err = gv_node_make_admission(config, &shared->admission);
+    if (err == GV_OK && shared->concurrency == NULL) {
+        err = gv_node_make_concurrency_limiter(config, &shared->concurrency);
     }
     if (err == GV_OK && reload->changes[GV_RELOAD_QUOTA]) {
-        err = gv_node_make_quota(config, &shared->quota);
-        if (shared->quota != NULL && reload->node->shared.quota != NULL) {
-            gv_quota_inherit(shared->quota, reload->node->shared.quota);
+        err = gv_node_make_rate_limiter(config, &shared->rate_limiter);
+        if (shared->rate_limiter != NULL && reload->node->shared.rate_limiter != NULL) {
+            gv_rate_limiter_inherit(shared->rate_limiter, reload->node->shared.rate_limiter);
         }
     }
     if (err == GV_OK && config->tenant_api_keys.count + config->api_keys.count > 0 &&
         (reload->changes[GV_RELOAD_KEYS] || reload->changes[GV_RELOAD_QUOTA])) {
-        err = gv_tenants_new(config, shared->quota, &reload->next->tenants);
+        err = gv_tenants_new(config, shared->rate_limiter, &reload->next->tenants);
         shared->tenants = reload->next->tenants;
     }
     return err;
@@ -266,7 +266,7 @@ static enum gv_err tell_mesh(struct reload *reload)
     const struct gv_config *config = node->shared.config;
     enum gv_err err = GV_OK;
     if (reload->changes[GV_RELOAD_QUOTA]) {
-        err = gv_mesh_set_quota(node->mesh, node->shared.quota);
+        err = gv_mesh_set_rate_limiter(node->mesh, node->shared.rate_limiter);
     }
     if (err == GV_OK && reload->changes[GV_RELOAD_NAMES]) {
         err = gv_mesh_set_option_rules(node->mesh, config);
@@ -317,9 +317,9 @@ static void commit(struct reload *reload)
     gv_node_apply_settings(node);
     gv_mutex_unlock(&node->lock);
     gv_log_set_json(shared->config->log_json != 0);
-    if (shared->admission != NULL) {
-        gv_admission_set_limits(shared->admission, gv_node_admission_limits(shared->config),
-                                gv_clock_us());
+    if (shared->concurrency != NULL) {
+        gv_concurrency_set_limits(shared->concurrency, gv_node_concurrency_limits(shared->config),
+                                  gv_clock_us());
     }
     gv_latest_set(node->latest, shared);
     enum gv_err err = tell_mesh(reload);

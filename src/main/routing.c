@@ -7,7 +7,7 @@
 #include "grapevine/config/reload.h"
 #include "grapevine/proxy/recent.h"
 #include "grapevine/proxy/waiters.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 #include "main/node_internal.h"
 
 #include <string.h>
@@ -55,38 +55,40 @@ enum gv_err gv_node_make_policies(const struct gv_node *node, const struct gv_co
     return err;
 }
 
-struct gv_admission_limits gv_node_admission_limits(const struct gv_config *config)
+struct gv_concurrency_limits gv_node_concurrency_limits(const struct gv_config *config)
 {
-    return (struct gv_admission_limits){.running_max = config->max_concurrent_requests,
-                                        .per_second = config->rate_per_second,
-                                        .waiting_max = config->queue_size};
+    return (struct gv_concurrency_limits){.running_max = config->max_concurrent_requests,
+                                          .per_second = config->rate_per_second,
+                                          .waiting_max = config->queue_size};
 }
 
-enum gv_err gv_node_make_admission(const struct gv_config *config, struct gv_admission **admission)
+enum gv_err gv_node_make_concurrency_limiter(const struct gv_config *config,
+                                             struct gv_concurrency_limiter **concurrency)
 {
     if (config->max_concurrent_requests == 0 && config->rate_per_second <= 0) {
         return GV_OK;
     }
-    return gv_admission_new(gv_node_admission_limits(config), gv_clock_us(), admission);
+    return gv_concurrency_new(gv_node_concurrency_limits(config), gv_clock_us(), concurrency);
 }
 
-enum gv_err gv_node_make_quota(const struct gv_config *config, struct gv_quota **quota)
+enum gv_err gv_node_make_rate_limiter(const struct gv_config *config,
+                                      struct gv_rate_limiter **rate_limiter)
 {
     char names[GV_TENANT_LIMITS_MAX][GV_TENANT_NAME_MAX];
-    struct gv_quota_limit limits[GV_TENANT_LIMITS_MAX];
+    struct gv_rate_limit limits[GV_TENANT_LIMITS_MAX];
     uint32_t count = gv_tenants_limits(config, names, limits);
-    *quota = NULL;
-    return count > 0 ? gv_quota_new(limits, count, gv_clock_us(), quota) : GV_OK;
+    *rate_limiter = NULL;
+    return count > 0 ? gv_rate_limiter_new(limits, count, gv_clock_us(), rate_limiter) : GV_OK;
 }
 
 static enum gv_err open_tenants(struct gv_node *node)
 {
     uint64_t secret[2];
     gv_random_bytes(secret, sizeof secret);
-    enum gv_err err = gv_allowance_new(secret, &node->allowance);
-    err = err == GV_OK ? gv_node_make_quota(node->config, &node->quota) : err;
+    enum gv_err err = gv_token_limiter_new(secret, &node->token_limiter);
+    err = err == GV_OK ? gv_node_make_rate_limiter(node->config, &node->rate_limiter) : err;
     if (err == GV_OK && node->config->tenant_api_keys.count + node->config->api_keys.count > 0) {
-        err = gv_tenants_new(node->config, node->quota, &node->tenants);
+        err = gv_tenants_new(node->config, node->rate_limiter, &node->tenants);
     }
     return err;
 }
@@ -134,7 +136,7 @@ enum gv_err gv_node_open_routing(struct gv_node *node)
         err = gv_node_make_policies(node, config, node->policies, node->keyed);
     }
     if (err == GV_OK) {
-        err = gv_node_make_admission(config, &node->admission);
+        err = gv_node_make_concurrency_limiter(config, &node->concurrency);
     }
     if (err == GV_OK) {
         err = gv_latest_new(&node->latest);
@@ -151,11 +153,11 @@ void gv_node_close_routing(struct gv_node *node)
         gv_policy_free(node->policies[pool]);
         gv_policy_free(node->keyed[pool]);
     }
-    gv_admission_free(node->admission);
+    gv_concurrency_free(node->concurrency);
     gv_tenants_free(node->tenants);
     gv_latest_free(node->latest);
-    gv_quota_free(node->quota);
-    gv_allowance_free(node->allowance);
+    gv_rate_limiter_free(node->rate_limiter);
+    gv_token_limiter_free(node->token_limiter);
     if (node->load != NULL) {
         gv_load_free(node->load);
     }

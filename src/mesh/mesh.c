@@ -204,7 +204,7 @@ static enum gv_err open_sync(struct gv_mesh *mesh)
     gv_worker_records_open(mesh);
     enum gv_err err = gv_remote_state_open(mesh);
     if (err == GV_OK) {
-        err = gv_quota_sync_open(mesh);
+        err = gv_tenant_limit_sync_open(mesh);
     }
     if (err == GV_OK) {
         err = gv_capacity_open(mesh);
@@ -336,7 +336,7 @@ void gv_mesh_close(struct gv_mesh *mesh)
     gv_reclaim_free(mesh);
     gv_own_loads_free(mesh);
     gv_estimator_deinit(&mesh->estimator);
-    gv_quota_sync_free(mesh);
+    gv_tenant_limit_sync_free(mesh);
     gv_remote_state_free(mesh);
     gv_worker_records_free(mesh);
     gv_listed_workers_free(mesh);

@@ -26,7 +26,7 @@
  *       worker_overrides.c workers that an operator has drained or removed
  *       remote_state.c     loads and health of workers, as other nodes report them
  *       capacity.c         the estimates of workers' caches and speeds, to the log
- *       quota_sync.c       demands of tenants, over all nodes
+ *       tenant_limit_sync.c       demands of tenants, over all nodes
  *       queue_sync.c       requests that wait, over all nodes
  *       saved_state.c      what survives a restart
  *       rule_sync.c        aliases, splits and fallbacks: of the options, the cluster and the disk
@@ -56,7 +56,7 @@
 #include "grapevine/net/listener.h"
 #include "grapevine/net/resolve.h"
 #include "grapevine/net/timer.h"
-#include "grapevine/routing/estimator.h"
+#include "grapevine/routing/estimation/estimator.h"
 #include "mesh/log_limit.h"
 #include "mesh/sync/backlog.h"
 #include "mesh/sync/intervals.h"
@@ -421,23 +421,24 @@ void gv_remote_state_remove_indexes(struct gv_mesh *mesh, const bool *is_gone, u
 /** Make mesh->estimator; after gv_remote_state_open(). Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_capacity_open(struct gv_mesh *mesh);
 
-/* ---- sync/quota_sync.c -------------------------------------------------------------------------
+/* ---- sync/tenant_limit_sync.c
+ * -------------------------------------------------------------------------
  */
 
-struct gv_quota_sync {
+struct gv_tenant_limit_sync {
     struct gv_map demands; /* "node\ntenant" -> the demand at that node; owned */
     uint64_t *sums;        /* owned; of all other nodes, by the quota's tenant */
 };
 
-GV_MUST_USE enum gv_err gv_quota_sync_open(struct gv_mesh *mesh);
-void gv_quota_sync_free(struct gv_mesh *mesh);
+GV_MUST_USE enum gv_err gv_tenant_limit_sync_open(struct gv_mesh *mesh);
+void gv_tenant_limit_sync_free(struct gv_mesh *mesh);
 /** Take a load record that is a tenant's demand; false when it is not one. */
-bool gv_quota_sync_receive(struct gv_mesh *mesh, const char *node,
-                           const struct gv_gossip_load *load);
+bool gv_tenant_limit_sync_receive(struct gv_mesh *mesh, const char *node,
+                                  const struct gv_gossip_load *load);
 /** See gv_mesh_set_quota(). */
-void gv_quota_sync_replace(struct gv_mesh *mesh, struct gv_quota *quota);
+void gv_tenant_limit_sync_replace(struct gv_mesh *mesh, struct gv_rate_limiter *rate_limiter);
 /** Publish this node's demands, and give the quota those of the others. */
-void gv_quota_sync_exchange(struct gv_mesh *mesh);
+void gv_tenant_limit_sync_exchange(struct gv_mesh *mesh);
 
 /* ---- sync/reclaim.c ----------------------------------------------------------------------------
  */
@@ -584,7 +585,7 @@ struct gv_mesh {
     struct gv_model_rules *model_rules; /* owned */
     struct gv_remote_state remote_state;
     struct gv_estimator estimator;
-    struct gv_quota_sync quota_sync;
+    struct gv_tenant_limit_sync tenant_limit_sync;
     struct gv_reclaim reclaim;
     struct gv_mesh_counters counters; /* each part counts its own */
     struct gv_alarms alarms;

@@ -6,16 +6,16 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/proxy/admission.h"
+#include "grapevine/proxy/concurrency_limit.h"
+#include "proxy/continuation/continuation.h"
+#include "proxy/finish/background.h"
 #include "proxy/pd/mooncake.h"
+#include "proxy/place/queue/queueing.h"
+#include "proxy/place/waiting.h"
 #include "proxy/proxy_internal.h"
-#include "proxy/queue/holding.h"
-#include "proxy/request/abort.h"
-#include "proxy/request/background.h"
-#include "proxy/request/gate.h"
+#include "proxy/read/gate.h"
 #include "proxy/request/lifetime.h"
-#include "proxy/request/waiting.h"
-#include "proxy/response/continuation.h"
+#include "proxy/send/abort.h"
 #include "proxy/telemetry/exporter.h"
 #include <stdio.h>
 
@@ -195,7 +195,7 @@ static void on_message(void *owner, void *message)
         gv_wait_wake_all(proxy);
         return;
     case GV_MESSAGE_FIRST:
-        gv_holding_wake_firsts(proxy);
+        gv_queueing_wake_firsts(proxy);
         return;
     case GV_MESSAGE_DRAIN:
         begin_drain(proxy, message);
@@ -304,8 +304,8 @@ static void on_tick(void *owner)
         gv_list_walk_start(&proxy->tick_walk, &proxy->connections);
         tick_connections(proxy);
     }
-    if (proxy->shared->admission != NULL) {
-        gv_admission_tick(proxy->shared->admission, gv_clock_us());
+    if (proxy->shared->concurrency != NULL) {
+        gv_concurrency_tick(proxy->shared->concurrency, gv_clock_us());
     }
     gv_aborts_tick(proxy, now_ms);
     gv_backgrounds_tick(proxy, now_ms);
@@ -342,7 +342,7 @@ static enum gv_err open_parts(struct gv_proxy *proxy)
     }
     if (err == GV_OK) {
         /* One place each for the messages of registry and queues, a drain and a close. */
-        uint32_t most = GV_LOCAL_CALLS_MAX + GV_ADMISSION_WAITING_MAX + GV_TICKETS_EXTRA +
+        uint32_t most = GV_LOCAL_CALLS_MAX + GV_CONCURRENCY_WAITING_MAX + GV_TICKETS_EXTRA +
                         GV_TICKETS_RETURN_MAX + 4;
         err = gv_inbox_open(proxy->loop, most, on_message, proxy, &proxy->inbox);
     }
@@ -434,13 +434,13 @@ static void init(struct gv_proxy *proxy, struct gv_loop *loop, const struct gv_p
     uint64_t seed;
     gv_random_bytes(&seed, sizeof seed);
     gv_prng_init(&proxy->prng, seed);
-    struct gv_budget_limits retries = {
+    struct gv_retry_budget_limits retries = {
         .retry_percent = (uint32_t)(config->retry_budget_ratio * 100 + 0.5),
         .reserve = GV_RETRY_RESERVE,
         .burst = GV_RETRY_BURST,
         .floor_per_s = GV_RETRY_FLOOR_PER_S,
     };
-    gv_budget_init(&proxy->budget, retries);
+    gv_retry_budget_init(&proxy->budget, retries);
     proxy->turn_end = (struct gv_turn_hook){.run = on_turn_end, .owner = proxy};
     gv_loop_add_turn_hook(loop, &proxy->turn_end);
 }

@@ -24,18 +24,18 @@
 #include "grapevine/net/listener.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/net/timer.h"
-#include "grapevine/proxy/plan.h"
+#include "grapevine/proxy/plan_builder.h"
 #include "grapevine/proxy/retry.h"
-#include "grapevine/routing/budget.h"
+#include "grapevine/routing/health/retry_budget.h"
 #include "grapevine/upstream/connection.h"
 #include "grapevine/upstream/http_call.h"
-#include "proxy/client/access_log.h"
 #include "proxy/client/client.h"
 #include "proxy/heap_trim.h"
 #include "proxy/list_walk.h"
-#include "proxy/queue/queue_metrics.h"
-#include "proxy/queue/wakeups.h"
+#include "proxy/place/queue/queue_metrics.h"
+#include "proxy/place/queue/wakeups.h"
 #include "proxy/registry_watch.h"
+#include "proxy/telemetry/access_log.h"
 #include "proxy/telemetry/worker_series.h"
 
 #define GV_PROXY_TICK_MS            100u
@@ -111,7 +111,7 @@ struct gv_proxy {
     struct gv_turn_hook turn_end;
     struct gv_registry_watcher watcher;
     struct gv_proxy_message registry_message; /* posted by `watcher` */
-    struct gv_wakeups wakeups;                /* of requests that wait for room, see holding.h */
+    struct gv_wakeups wakeups;                /* of requests that wait for room, see queueing.h */
     struct gv_proxy_message first_message;    /* posted by `wakeups` */
     struct gv_queue_metrics queue_metrics;
     struct gv_http_calls aborts; /* owned, see abort.h; and questions of stored_response.h */
@@ -127,7 +127,7 @@ struct gv_proxy {
     uint64_t request_count;
     uint64_t serial; /* of the last request */
     struct gv_prng prng;
-    struct gv_budget budget; /* of retries */
+    struct gv_retry_budget budget; /* of retries */
     struct gv_access access;
     struct gv_series_cache series;
     struct gv_exporter *exporter;  /* owned; NULL without --enable-trace */

@@ -8,7 +8,7 @@
 #define GV_PROXY_REGISTRY_WATCH_H
 
 #include "grapevine/net/inbox.h"
-#include "grapevine/routing/registry.h"
+#include "grapevine/routing/workers/registry.h"
 #include <stdatomic.h>
 
 struct gv_registry_watcher {

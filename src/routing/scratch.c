@@ -4,7 +4,7 @@
  */
 #include "routing/scratch.h"
 
-#include "routing/tries/epoch.h"
+#include "routing/trie_set/epoch.h"
 #include <stdalign.h>
 
 #define BYTES_MIN 1024u

@@ -4,7 +4,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/labels.h"
 #include <stdio.h>
 
 /* Bounds for the time to live that DNS gives. */

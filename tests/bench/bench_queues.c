@@ -12,7 +12,7 @@
 #include "bench.h"
 #include "common/flags.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 
 #define KEY "regular::m"
 

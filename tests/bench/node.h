@@ -5,7 +5,7 @@
 #define GV_TESTS_BENCH_NODE_H
 
 #include "bench.h"
-#include "grapevine/proxy/plan.h"
+#include "grapevine/proxy/plan_builder.h"
 
 #define BLOCK_BYTES 256u
 

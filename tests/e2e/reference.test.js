@@ -147,8 +147,8 @@ test('an error, metric, event or limit without a description fails the check, wh
 
 test('a changed value makes its page stale, and a renamed field of the access log has to be described', () => {
   const said = refusalOf(['limits', 'log_events'], {
-    'include/grapevine/routing/names.h': (text) => text.replace(/#define GV_NAMES_DEPTH_MAX /, '$&1 + '),
-    'src/proxy/client/access_log.c': (text) => text.replace('GV_UINT("retries"', 'GV_UINT("tries"') });
+    'include/grapevine/routing/names/names.h': (text) => text.replace(/#define GV_NAMES_DEPTH_MAX /, '$&1 + '),
+    'src/proxy/telemetry/access_log.c': (text) => text.replace('GV_UINT("retries"', 'GV_UINT("tries"') });
   assert.match(said, /docs\/reference\/limits.md is not current: run tools\/reference/);
   assert.match(said, /field tries has no description/);
   assert.match(said, /field retries is described, but not logged/);

@@ -78,7 +78,7 @@ test('a tenant at its limit can read, cancel and delete what it has stored', asy
   }
 });
 
-// The burst goes to one node; test_allowance.c has the races between nodes, in virtual time.
+// The burst goes to one node; test_token_limit.c has the races between nodes, in virtual time.
 test('short answers do not open the way for a burst of long ones', async () => {
   const chat = (max_tokens) => ({ messages: [{ role: 'user', content: 'a' }], max_tokens });
   standIn.answer = json({ usage: { prompt_tokens: 5, completion_tokens: 1 } });

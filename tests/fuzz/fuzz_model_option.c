@@ -4,7 +4,7 @@
  */
 #include "grapevine/base/assert.h"
 #include "grapevine/config/model_option.h"
-#include "grapevine/routing/worker.h"
+#include "grapevine/routing/workers/worker.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

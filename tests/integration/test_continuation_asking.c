@@ -1,6 +1,6 @@
 /*
- * test_continuation_asking.c - the questions to the next worker (asking.h), when that worker is
- * slow, refuses or knows nothing of them.
+ * test_continuation_asking.c - the questions to the next worker (inquiry_calls.h), when that worker
+ * is slow, refuses or knows nothing of them.
  */
 #include "continuation_engine.h"
 #include "support/process.h"

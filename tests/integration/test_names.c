@@ -4,7 +4,7 @@
  */
 #include "grapevine/proxy/explain.h"
 #include "grapevine/proxy/unserved.h"
-#include "grapevine/routing/names.h"
+#include "grapevine/routing/names/names.h"
 #include "support/packing.h"
 #include "waiting_rig.h"
 

@@ -3,9 +3,9 @@
  * attempt begins anew.
  */
 #include "grapevine/api/effort.h"
-#include "grapevine/proxy/admission.h"
+#include "grapevine/proxy/concurrency_limit.h"
 #include "grapevine/proxy/explain.h"
-#include "proxy/request/upload.h"
+#include "proxy/send/upload.h"
 #include "support/replies.h"
 #include "support/suite.h"
 #include <stdio.h>
@@ -30,15 +30,16 @@ static void start_full(const char *pd_protocol)
 {
     static char protocol[16];
     struct gv_waiter unused = {.on_admitted = NULL};
-    struct gv_admission_limits limits = {.running_max = 1, .waiting_max = 1};
+    struct gv_concurrency_limits limits = {.running_max = 1, .waiting_max = 1};
     gv_rig_init(&rig);
     (void)snprintf(protocol, sizeof protocol, "%s", pd_protocol);
     rig.config.pd_protocol = protocol;
     rig.config.queue_timeout_ms = 600000;
     rig.config.max_payload_bytes = 1u << 20;
-    CU_ASSERT_EQUAL_FATAL(gv_admission_new(limits, gv_clock_us(), &rig.shared.admission), GV_OK);
-    CU_ASSERT_EQUAL(gv_admission_enter(rig.shared.admission, &unused, gv_clock_us()),
-                    GV_ADMISSION_ADMITTED);
+    CU_ASSERT_EQUAL_FATAL(gv_concurrency_new(limits, gv_clock_us(), &rig.shared.concurrency),
+                          GV_OK);
+    CU_ASSERT_EQUAL(gv_concurrency_enter(rig.shared.concurrency, &unused, gv_clock_us()),
+                    GV_CONCURRENCY_ADMITTED);
     for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
         gv_fake_start(&fakes[pool], gv_fake_hello);
     }
@@ -47,18 +48,18 @@ static void start_full(const char *pd_protocol)
 
 static bool has_waiters(void *count)
 {
-    struct gv_admission_stats stats;
-    gv_admission_stats(rig.shared.admission, &stats);
+    struct gv_concurrency_stats stats;
+    gv_concurrency_stats(rig.shared.concurrency, &stats);
     return stats.waiting == *(uint32_t *)count;
 }
 
 static void stop_full(void)
 {
-    struct gv_admission_stats stats;
+    struct gv_concurrency_stats stats;
     gv_rig_stop(&rig);
-    gv_admission_stats(rig.shared.admission, &stats);
+    gv_concurrency_stats(rig.shared.concurrency, &stats);
     CU_ASSERT(stats.running == 0 && stats.waiting == 0);
-    gv_admission_free(rig.shared.admission);
+    gv_concurrency_free(rig.shared.concurrency);
     for (int pool = 0; pool < GV_POOL_COUNT; pool++) {
         gv_fake_stop(&fakes[pool]);
     }
@@ -87,7 +88,7 @@ static int queue_chat(const char *members, uint32_t items)
 static void let_through(int fd, int status, const char *text)
 {
     struct gv_reply reply;
-    gv_admission_leave(rig.shared.admission, gv_clock_us());
+    gv_concurrency_leave(rig.shared.concurrency, gv_clock_us());
     gv_talk_read(fd, &reply);
     CU_ASSERT_EQUAL(reply.status, status);
     CU_ASSERT_PTR_NOT_NULL(strstr(reply.body, text));
@@ -149,7 +150,7 @@ static void client_that_leaves_the_queue_leaves_nothing_behind(void)
         add_fake(GV_POOL_DECODE);
         gv_talk_reset(queue_chat("\"model\":\"m\",", items));
         CU_ASSERT(gv_test_await(has_waiters, &(uint32_t){0}, 0));
-        gv_admission_leave(rig.shared.admission, gv_clock_us());
+        gv_concurrency_leave(rig.shared.concurrency, gv_clock_us());
         CU_ASSERT_EQUAL(atomic_load(&fakes[GV_POOL_PREFILL].request_count), 0);
         stop_full();
     }

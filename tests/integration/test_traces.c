@@ -1,6 +1,6 @@
 /* test_traces.c - spans, their propagation and their queue, with a fake collector. */
 #include "grapevine/base/metric.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 #include "support/replies.h"
 #include "support/suite.h"
 #include <jansson.h>

@@ -193,7 +193,7 @@ static void client_that_leaves_frees_its_place_and_its_body(void)
 
 static void waiters_hold_no_permit_and_need_one_to_go_on(void)
 {
-    struct gv_admission_stats stats;
+    struct gv_concurrency_stats stats;
     int fds[4];
     init(1);
     rig.config.queue_size = 0; /* whoever finds no permit is refused */
@@ -202,7 +202,7 @@ static void waiters_hold_no_permit_and_need_one_to_go_on(void)
     close_queue();
     for (int i = 0; i < 4; i++) {
         fds[i] = ENQUEUE(.user = i + 1);
-        GV_AWAIT((gv_admission_stats(rig.shared.admission, &stats), stats.running == 0));
+        GV_AWAIT((gv_concurrency_stats(rig.shared.concurrency, &stats), stats.running == 0));
     }
     deeds[9] = DEED_HOLD;
     int small = POST(.user = 9, .bytes = SMALL_BYTES);
@@ -392,8 +392,8 @@ static void retry_keeps_its_place_and_its_time_limit(void)
     GV_AWAIT_FATAL(arrival_count == 1 && gv_clock_wall_ms() > since_ms);
     close_queue();
     int young = POST(.user = 2);
-    struct gv_admission_stats stats;
-    GV_AWAIT((gv_admission_stats(rig.shared.admission, &stats), stats.waiting == 1));
+    struct gv_concurrency_stats stats;
+    GV_AWAIT((gv_concurrency_stats(rig.shared.concurrency, &stats), stats.waiting == 1));
     deeds[1] = DEED_DIE_ONCE;
     GV_AWAIT(waiting() == 2);
     open_queue();

@@ -3,7 +3,7 @@
  * connections. There, the newest request of the lowest class is refused, on whichever loop.
  */
 #include "grapevine/base/mem.h"
-#include "proxy/queue/shedding.h"
+#include "proxy/place/queue/shedding.h"
 #include "support/h2_talk.h"
 #include "waiting_rig.h"
 

@@ -76,7 +76,7 @@ static void released_request_keeps_its_place_only_if_its_client_has_got_no_outpu
 {
     static const enum deed ways[] = {DEED_HOLD, DEED_THINK, DEED_ANSWER};
     for (size_t i = 0; i < 3; i++) {
-        struct gv_admission_stats stats;
+        struct gv_concurrency_stats stats;
         start_in_order();
         close(ENQUEUE(.user = FIRST));
         GV_AWAIT(waiting() == 0);
@@ -89,7 +89,7 @@ static void released_request_keeps_its_place_only_if_its_client_has_got_no_outpu
         } else {
             close(fd);
         }
-        GV_AWAIT((gv_admission_stats(rig.shared.admission, &stats), stats.running == 0));
+        GV_AWAIT((gv_concurrency_stats(rig.shared.concurrency, &stats), stats.running == 0));
         (void)add_engine(GV_POOL_REGULAR);
         set_state(&rig.fakes[0], GV_WORKER_DRAINING);
         close_queue();

@@ -9,10 +9,10 @@
 #define GV_TESTS_INTEGRATION_WAITING_RIG_H
 
 #include "grapevine/base/metric.h"
-#include "grapevine/proxy/admission.h"
+#include "grapevine/proxy/concurrency_limit.h"
 #include "grapevine/proxy/latest.h"
 #include "grapevine/proxy/waiters.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 #include "support/answers.h"
 #include "support/replies.h"
 #include "support/world.h"
@@ -170,8 +170,10 @@ static inline void init(int engines)
 
 static inline void limit_concurrent_requests(uint32_t most)
 {
-    struct gv_admission_limits limits = {.running_max = most, .waiting_max = rig.config.queue_size};
-    CU_ASSERT_EQUAL_FATAL(gv_admission_new(limits, gv_clock_us(), &rig.shared.admission), GV_OK);
+    struct gv_concurrency_limits limits = {.running_max = most,
+                                           .waiting_max = rig.config.queue_size};
+    CU_ASSERT_EQUAL_FATAL(gv_concurrency_new(limits, gv_clock_us(), &rig.shared.concurrency),
+                          GV_OK);
 }
 
 static inline void start(void)
@@ -213,7 +215,7 @@ static inline void stop(void)
     gv_rig_stop(&rig);
     gv_waiters_free(rig.shared.waiters);
     gv_latest_free(rig.shared.latest);
-    gv_admission_free(rig.shared.admission); /* which asserts that all permits are back */
+    gv_concurrency_free(rig.shared.concurrency); /* which asserts that all permits are back */
 }
 
 /* ---- its queue ---- */

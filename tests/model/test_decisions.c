@@ -4,7 +4,7 @@
  */
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/fingerprint.h"
-#include "grapevine/routing/policy.h"
+#include "grapevine/routing/policy/policy.h"
 #include "support/suite.h"
 #include "support/usual_limits.h"
 #include <math.h>

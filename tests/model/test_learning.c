@@ -6,8 +6,8 @@
  *
  * The nodes share one set of tries, and see each other's sums at each estimate.
  */
-#include "grapevine/routing/estimator.h"
-#include "grapevine/routing/placement.h"
+#include "grapevine/routing/estimation/estimator.h"
+#include "grapevine/routing/placement/placement.h"
 #include "model/learning_settings.h"
 #include "model/paged_cache.h"
 #include "model/seeds.h"

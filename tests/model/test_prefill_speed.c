@@ -6,8 +6,8 @@
  * The nodes share one set of tries, and see each other's loads at once.
  */
 #include "grapevine/base/prng.h"
-#include "grapevine/routing/estimator.h"
-#include "grapevine/routing/placement.h"
+#include "grapevine/routing/estimation/estimator.h"
+#include "grapevine/routing/placement/placement.h"
 #include "mockworker/scheduler.h"
 #include "model/seeds.h"
 #include "support/suite.h"

@@ -4,7 +4,7 @@
  * them repeated, must give the same live entries.
  */
 #include "grapevine/base/prng.h"
-#include "grapevine/routing/tries.h"
+#include "grapevine/routing/trie_set/tries.h"
 #include "support/suite.h"
 #include "support/usual_limits.h"
 

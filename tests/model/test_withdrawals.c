@@ -3,7 +3,7 @@
  * branch at random in a small tree, so that runs are shared by prompts and by workers.
  */
 #include "grapevine/base/prng.h"
-#include "grapevine/routing/tries.h"
+#include "grapevine/routing/trie_set/tries.h"
 #include "support/suite.h"
 #include "support/usual_limits.h"
 

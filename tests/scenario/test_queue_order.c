@@ -1,5 +1,5 @@
 /* One order of waiting requests over the gossip of several nodes; in virtual time. */
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 #include "support/suite.h"
 #include "vinesim/world.h"
 

@@ -1,11 +1,11 @@
 /* rig.c - see rig.h. */
 #include "support/rig.h"
 #include "grapevine/proxy/tenants.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 
 #include "grapevine/base/mem.h"
 #include "grapevine/config/routing.h"
-#include "grapevine/routing/panic.h"
+#include "grapevine/routing/health/panic.h"
 #include "support/process.h"
 #include "support/suite.h"
 #include <stdio.h>

@@ -5,8 +5,8 @@
 #ifndef GV_TESTS_SUPPORT_USUAL_LIMITS_H
 #define GV_TESTS_SUPPORT_USUAL_LIMITS_H
 
-#include "grapevine/routing/policy.h"
-#include "grapevine/routing/tries.h"
+#include "grapevine/routing/policy/policy.h"
+#include "grapevine/routing/trie_set/tries.h"
 
 static inline struct gv_tries_limits gv_usual_tries(size_t max_bytes, uint32_t max_keys,
                                                     uint64_t worker_blocks)

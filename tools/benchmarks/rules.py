@@ -31,7 +31,7 @@ def sources_of(rule: Rule) -> list[Path]:
     if rule.file.endswith(".c"):
         return [Path(rule.file)]
     sources = sorted(Path("src/routing").rglob("*.c"))
-    headers = [*Path("include/grapevine/routing").glob("*.h"), *Path("src/routing").rglob("*.h")]
+    headers = [*Path("include/grapevine/routing").rglob("*.h"), *Path("src/routing").rglob("*.h")]
     code = re.sub(r"/\*.*?\*/", "", "".join(header.read_text() for header in headers), flags=re.DOTALL)
     if rule.constant and len(re.findall(rf"\b{rule.constant}\b", code)) == 1:
         return [source for source in sources if rule.constant in source.read_text()]

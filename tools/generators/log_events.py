@@ -18,7 +18,7 @@ LEVELS = ["debug", "info", "warn", "error"]
 DESCRIPTION = re.compile(r"([\w.]*)(?: ?\((.+?)\))?: (.+)")
 FIELD = re.compile(r'\bGV_(?:STR|BYTES|INT|UINT|REAL|FLAG)\(\s*"([^"]+)"|\bGV_ERR\(')
 FILE_ENDINGS = (".json", ".state", ".keys", ".h", ".js")  # "mesh.state" is no event
-ACCESS_LOG = "src/proxy/client/access_log.c"
+ACCESS_LOG = "src/proxy/telemetry/access_log.c"
 
 INTRODUCTION = """Look up a line of a node's log by the name of its event. A line has the time, the level, the event,
 the node's name and then the event's fields, as text or, with `--log-json`, as a JSON object. `--log-level` chooses the

@@ -22,7 +22,7 @@
 #include "grapevine/base/hist.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/gossip/engine.h"
-#include "grapevine/routing/tries.h"
+#include "grapevine/routing/trie_set/tries.h"
 
 #include <stdio.h>
 

@@ -3,7 +3,7 @@
  *
  * POSIX locks fail only when they are misused, so every failure is an assertion here. Few files may
  * use locks; tools/lint/lock_files.txt lists them. A lock is held for a short, bounded time and
- * never while a callback runs, with the one exception that routing/registry.h describes.
+ * never while a callback runs, with the one exception that routing/workers/registry.h describes.
  */
 #ifndef GV_BASE_LOCK_H
 #define GV_BASE_LOCK_H

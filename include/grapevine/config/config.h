@@ -92,7 +92,7 @@ struct gv_config {
     uint64_t pool_idle_timeout_ms;           /* 50 s */
     /* waiting for room at a worker */
     char *admission;                      /* "on" or "off" */
-    double swap_share;                    /* see routing/admission.h */
+    double swap_share;                    /* see routing/admission/admission.h */
     uint32_t admission_off;               /* derived from it; not an option */
     uint64_t max_wait_ms;                 /* 0: no limit */
     uint64_t worker_wait_ms;              /* for a known model without workers; 0: none */

@@ -1,15 +1,15 @@
 /*
- * limit_rules.h - which limits of allowance.h apply to a request.
+ * limit_rules.h - which limits of token_limit.h apply to a request.
  *
  * The rules come from --tenant-token-limit, --tenant-rate-limit-config, and those items of
- * --tenant-rate-limit that quota.h does not count. In each unit a request has at most one rule for
- * all models and one for its model. Pure.
+ * --tenant-rate-limit that rate_limit.h does not count. In each unit a request has at most one rule
+ * for all models and one for its model. Pure.
  */
 #ifndef GV_CONFIG_LIMIT_RULES_H
 #define GV_CONFIG_LIMIT_RULES_H
 
 #include "grapevine/config/tenant.h"
-#include "grapevine/routing/allowance.h"
+#include "grapevine/routing/tenants/token_limit.h"
 
 /* Limit of tenants: Rules that limit the tokens or requests of tenants. Beyond: The configuration
  * is refused. */
@@ -39,17 +39,18 @@ struct gv_limit_rule {
     uint64_t salt; /* derived: a hash of model and unit */
 };
 
-/** Does quota.h count the rates of tenants with a key? It does for every list that a node of 0.2.0
- * can have, so that old and new nodes share them. A longer list is made into rules as a whole. */
+/** Does rate_limit.h count the rates of tenants with a key? It does for every list that a node of
+ * 0.2.0 can have, so that old and new nodes share them. A longer list is made into rules as a
+ * whole. */
 bool gv_limit_rules_use_quota(const struct gv_config *config);
 
 /** Set the limits of `charge` and their count. `has_quota`: the tenant has a rate of its own in
- * quota.h, so the default rate does not apply. */
+ * rate_limit.h, so the default rate does not apply. */
 void gv_limit_rules_find(const struct gv_config *config, struct gv_slice tenant,
                          struct gv_slice model, bool has_quota, struct gv_charge *charge);
 
 /** Find the limit of a tenant's tokens per minute over all models. false: it has none. */
 bool gv_limit_rules_tokens(const struct gv_config *config, struct gv_slice tenant,
-                           struct gv_allowance_limit *limit);
+                           struct gv_token_limit *limit);
 
 #endif

@@ -8,7 +8,7 @@
 #define GV_CONFIG_MODEL_OPTION_H
 
 #include "grapevine/config/config.h"
-#include "grapevine/routing/names.h"
+#include "grapevine/routing/names/names.h"
 
 struct gv_model_option {
     struct gv_slice name, target; /* borrowed from the value */

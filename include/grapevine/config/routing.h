@@ -3,9 +3,9 @@
 #define GV_CONFIG_ROUTING_H
 
 #include "grapevine/config/config.h"
-#include "grapevine/routing/breaker.h"
-#include "grapevine/routing/demand.h"
-#include "grapevine/routing/policy.h"
+#include "grapevine/routing/estimation/demand.h"
+#include "grapevine/routing/health/breaker.h"
+#include "grapevine/routing/policy/policy.h"
 
 struct gv_policy_options gv_config_policy_options(const struct gv_config *config);
 struct gv_tries_limits gv_config_tries_limits(const struct gv_config *config);

@@ -9,7 +9,7 @@
 
 #include "grapevine/base/slice.h"
 #include "grapevine/config/config.h"
-#include "grapevine/routing/quota.h"
+#include "grapevine/routing/tenants/rate_limit.h"
 #include <stdbool.h>
 
 /* Limit of tenants: Requests per second in --tenant-rate-limit. Beyond: The configuration is

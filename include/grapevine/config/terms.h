@@ -1,6 +1,6 @@
 /*
- * terms.h - the terms on which requests wait for room at a worker (routing/queues.h), as the
- * operator has set them: weights, highest priority classes and longest waits.
+ * terms.h - the terms on which requests wait for room at a worker (routing/admission/queues.h), as
+ * the operator has set them: weights, highest priority classes and longest waits.
  *
  * The functions read a configuration that is valid. Pure.
  */
@@ -8,8 +8,8 @@
 #define GV_CONFIG_TERMS_H
 
 #include "grapevine/config/config.h"
-#include "grapevine/routing/queues.h"
-#include "grapevine/routing/quota.h"
+#include "grapevine/routing/admission/queues.h"
+#include "grapevine/routing/tenants/rate_limit.h"
 
 /* Limit of waiting: Items of --objective-class. Beyond: The configuration is refused. */
 #define GV_TERMS_ITEMS_MAX  1024u

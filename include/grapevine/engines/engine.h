@@ -14,7 +14,7 @@
 #define GV_ENGINES_ENGINE_H
 
 #include "grapevine/engines/info.h"
-#include "grapevine/routing/registry.h"
+#include "grapevine/routing/workers/registry.h"
 
 #define GV_ENGINE_LOADS_MAX  3 /* paths that may report the load */
 #define GV_ENGINE_PATH_BYTES 512

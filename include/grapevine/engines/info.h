@@ -9,7 +9,7 @@
 #ifndef GV_ENGINES_HEALTH_INFO_H
 #define GV_ENGINES_HEALTH_INFO_H
 
-#include "grapevine/routing/engine_cache.h"
+#include "grapevine/routing/estimation/engine_cache.h"
 #include <jansson.h>
 
 #define GV_ENGINE_RUN_ID_BYTES 64

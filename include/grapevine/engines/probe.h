@@ -25,11 +25,11 @@
 #include "grapevine/config/config.h"
 #include "grapevine/net/loop.h"
 #include "grapevine/net/tls.h"
-#include "grapevine/routing/activity.h"
-#include "grapevine/routing/breakers.h"
-#include "grapevine/routing/load.h"
-#include "grapevine/routing/registry.h"
-#include "grapevine/routing/tries.h"
+#include "grapevine/routing/estimation/load.h"
+#include "grapevine/routing/health/activity.h"
+#include "grapevine/routing/health/breakers.h"
+#include "grapevine/routing/trie_set/tries.h"
+#include "grapevine/routing/workers/registry.h"
 
 struct gv_probe;
 

@@ -39,7 +39,7 @@ struct gv_gossip_notice; /* notice.h */
 
 /* A trie operation as it travels: the worker by URL, the trie by its composite key. */
 struct gv_gossip_operation {
-    uint8_t kind;           /* 0 insert, 1 touch, 2 remove, 3 withdraw: as routing/operation.h */
+    uint8_t kind; /* 0 insert, 1 touch, 2 remove, 3 withdraw: as routing/trie_set/operation.h */
     struct gv_slice key;    /* "pool::model" or "*" */
     struct gv_slice worker; /* URL */
     uint32_t stamp;         /* seconds of the hybrid clock, since 2020-01-01 */
@@ -114,22 +114,25 @@ struct gv_gossip_report {
 #define GV_GOSSIP_TIERS_COUNT   9
 #define GV_GOSSIP_TRAFFIC_COUNT 3
 
-/* What that node measured of the engine's speed and cache; see routing/load.h. */
+/* What that node measured of the engine's speed and cache; see routing/estimation/load.h. */
 struct gv_gossip_learned {
     uint64_t prefill_bytes, prefill_us;
     uint64_t forecasts, predicted, reported;
     uint32_t trust; /* permille; 0: that node does not decide it. A change is sent at once. */
-    uint32_t cache_weight; /* an estimate of the engine's cache; routing/engine_cache.h */
+    uint32_t
+        cache_weight; /* an estimate of the engine's cache; routing/estimation/engine_cache.h */
     uint32_t cache_level;
     bool cache_is_open;
     uint64_t fill_bytes, fill_tokens; /* struct gv_cache_fill; 0 from nodes up to version 0.2.0 */
     uint32_t events;                  /* the state of the engine's KV cache events at that node */
     uint32_t cache_digest;            /* not sent; when it changes, the record is sent at once */
-    uint64_t tiers[GV_GOSSIP_TIERS_COUNT];     /* three sums for each; routing/cache_tiers.h */
-    uint64_t service[GV_GOSSIP_SERVICE_COUNT]; /* sums over answers; routing/service_time.h */
+    uint64_t
+        tiers[GV_GOSSIP_TIERS_COUNT]; /* three sums for each; routing/estimation/cache_tiers.h */
+    uint64_t
+        service[GV_GOSSIP_SERVICE_COUNT]; /* sums over answers; routing/estimation/service_time.h */
 };
 
-/* What that node tells of the admission to the worker; see routing/admission.h. */
+/* What that node tells of the admission to the worker; see routing/admission/admission.h. */
 struct gv_gossip_admission {
     uint64_t window;
     int64_t correction;

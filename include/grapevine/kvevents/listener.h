@@ -10,10 +10,10 @@
 #ifndef GV_KVEVENTS_LISTENER_H
 #define GV_KVEVENTS_LISTENER_H
 
-#include "grapevine/routing/kv_ports.h"
-#include "grapevine/routing/load.h"
-#include "grapevine/routing/registry.h"
-#include "grapevine/routing/tries.h"
+#include "grapevine/routing/estimation/load.h"
+#include "grapevine/routing/trie_set/tries.h"
+#include "grapevine/routing/workers/kv_ports.h"
+#include "grapevine/routing/workers/registry.h"
 
 struct gv_kv_listener;
 

@@ -21,9 +21,9 @@
 #include "grapevine/base/err.h"
 #include "grapevine/config/config.h"
 #include "grapevine/net/loop.h"
-#include "grapevine/routing/load.h"
-#include "grapevine/routing/registry.h"
-#include "grapevine/routing/tries.h"
+#include "grapevine/routing/estimation/load.h"
+#include "grapevine/routing/trie_set/tries.h"
+#include "grapevine/routing/workers/registry.h"
 
 struct gv_mesh;
 struct gv_keyring;
@@ -51,11 +51,11 @@ struct gv_mesh_options {
     struct gv_registry *registry;     /* borrowed until the loop is freed, as the next two */
     struct gv_tries *tries;
     struct gv_load_table *load;
-    struct gv_quota *quota;         /* borrowed, too; NULL: no tenant has a limit */
-    struct gv_allowance *allowance; /* borrowed, too; NULL: nothing is counted */
-    struct gv_queues *queues;       /* borrowed, too; NULL: no request waits for room */
-    struct gv_mesh_events events;   /* copied */
-    void *owner;                    /* borrowed; first argument of each event */
+    struct gv_rate_limiter *rate_limiter;   /* borrowed, too; NULL: no tenant has a limit */
+    struct gv_token_limiter *token_limiter; /* borrowed, too; NULL: nothing is counted */
+    struct gv_queues *queues;               /* borrowed, too; NULL: no request waits for room */
+    struct gv_mesh_events events;           /* copied */
+    void *owner;                            /* borrowed; first argument of each event */
 };
 
 /** Can all --seeds be read? Logs those that cannot; gv_mesh_open() would fail for them. */
@@ -160,8 +160,9 @@ GV_MUST_USE enum gv_err gv_mesh_forget_member(struct gv_mesh *mesh, const char *
  */
 GV_MUST_USE enum gv_err gv_mesh_find_host(const struct gv_config *config, struct gv_addr *addr);
 
-/** Replace options.quota; the old one stays borrowed. Any thread. Errors: GV_EFULL. */
-GV_MUST_USE enum gv_err gv_mesh_set_quota(struct gv_mesh *mesh, struct gv_quota *quota);
+/** Replace options.rate_limiter; the old one stays borrowed. Any thread. Errors: GV_EFULL. */
+GV_MUST_USE enum gv_err gv_mesh_set_rate_limiter(struct gv_mesh *mesh,
+                                                 struct gv_rate_limiter *rate_limiter);
 
 /** Publish this node's opinion of a worker's health. Any thread; dropped when too much waits. */
 void gv_mesh_set_health(struct gv_mesh *mesh, const char *url, enum gv_worker_state state,

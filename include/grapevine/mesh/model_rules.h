@@ -11,7 +11,7 @@
 #define GV_MESH_MODEL_RULES_H
 
 #include "grapevine/config/config.h"
-#include "grapevine/routing/names.h"
+#include "grapevine/routing/names/names.h"
 
 #include <jansson.h>
 

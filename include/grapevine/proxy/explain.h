@@ -1,15 +1,15 @@
 /*
  * explain.h - a dry run: which worker would get this request, and why?
  *
- * Uses the code of real requests up to the decision (routing/placement.h), but reserves, records
- * and sends nothing. Any thread.
+ * Uses the code of real requests up to the decision (routing/placement/placement.h), but reserves,
+ * records and sends nothing. Any thread.
  */
 #ifndef GV_PROXY_EXPLAIN_H
 #define GV_PROXY_EXPLAIN_H
 
 #include "grapevine/api/prompt.h"
 #include "grapevine/proxy/proxy.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 
 /* The decision for one leg. */
 struct gv_explain_leg {

@@ -20,7 +20,7 @@
 #include "grapevine/net/loop.h"
 #include "grapevine/net/tls.h"
 #include "grapevine/proxy/local.h"
-#include "grapevine/routing/placement.h"
+#include "grapevine/routing/placement/placement.h"
 #include <stdatomic.h>
 
 #define GV_PROXY_REASON_BYTES 160
@@ -28,10 +28,10 @@
  * served; the log has `node.sockets_ignored`. */
 #define GV_PROXY_SOCKETS_MAX 16
 
-struct gv_admission;
-struct gv_allowance;
+struct gv_concurrency_limiter;
+struct gv_token_limiter;
 struct gv_queues;
-struct gv_quota;
+struct gv_rate_limiter;
 struct gv_recent;
 struct gv_tenants;
 struct gv_waiters;
@@ -74,14 +74,15 @@ struct gv_proxy_shared {
         *keyed[GV_POOL_COUNT]; /* for requests with a routing key; NULL: as `policies` */
     const struct gv_fingerprint_secret *secret;
     const char *node_name;
-    struct gv_admission *admission; /* NULL: no limit */
-    struct gv_tenants *tenants;     /* NULL: there are none */
-    struct gv_latest *latest;       /* NULL: there are no reloads. See latest.h */
-    struct gv_quota *quota;         /* NULL: no tenant has a rate limit */
-    struct gv_allowance *allowance; /* may be NULL if the configuration has no limit_rules */
-    struct gv_recent *recent;       /* NULL: no requests are kept for the dashboard */
-    struct gv_tls *client_tls;      /* for the port; NULL: plain HTTP */
-    struct gv_tls *worker_tls;      /* for https:// workers; NULL: there are none */
+    struct gv_concurrency_limiter *concurrency; /* NULL: no limit */
+    struct gv_tenants *tenants;                 /* NULL: there are none */
+    struct gv_latest *latest;                   /* NULL: there are no reloads. See latest.h */
+    struct gv_rate_limiter *rate_limiter;       /* NULL: no tenant has a rate limit */
+    struct gv_token_limiter
+        *token_limiter;        /* may be NULL if the configuration has no limit_rules */
+    struct gv_recent *recent;  /* NULL: no requests are kept for the dashboard */
+    struct gv_tls *client_tls; /* for the port; NULL: plain HTTP */
+    struct gv_tls *worker_tls; /* for https:// workers; NULL: there are none */
     int inherited_fds[GV_PROXY_SOCKETS_MAX]; /* listening sockets in place of the address */
     uint32_t inherited_count;
     uint32_t loop_count;                  /* proxies that share the port; at least 1 */

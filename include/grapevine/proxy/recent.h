@@ -10,7 +10,7 @@
 #ifndef GV_PROXY_RECENT_H
 #define GV_PROXY_RECENT_H
 
-#include "grapevine/routing/decision.h"
+#include "grapevine/routing/policy/decision.h"
 
 #define GV_RECENT_ID_BYTES 132 /* of a request id with NUL; a longer one is cut */
 

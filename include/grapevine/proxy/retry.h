@@ -28,7 +28,7 @@
  * A request may be what crashes workers. When GV_RETRY_CRASHES_MAX workers had received it whole
  * and closed the connection before they answered, it is sent to no further worker.
  *
- * A worker whose engine is silent (routing/silence.h) has not failed yet and may resume: the
+ * A worker whose engine is silent (routing/health/silence.h) has not failed yet and may resume: the
  * request moves only when another worker can take it, and otherwise keeps waiting.
  *
  * A response with a retryable status is buffered before the next attempt (its head and a bounded
@@ -61,7 +61,7 @@
 
 #include "grapevine/base/sm.h"
 #include "grapevine/http/problem.h"
-#include "grapevine/routing/plan.h"
+#include "grapevine/routing/placement/plan.h"
 #include "grapevine/upstream/cause.h"
 
 #define GV_LEG_PREFILL 0 /* with two legs */

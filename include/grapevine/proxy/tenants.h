@@ -12,7 +12,7 @@
 #include "grapevine/base/slice.h"
 #include "grapevine/config/config.h"
 #include "grapevine/config/tenant.h"
-#include "grapevine/routing/quota.h"
+#include "grapevine/routing/tenants/rate_limit.h"
 
 /* The digest of a shorter key is never shown, since guesses could be tested against it. */
 #define GV_API_KEY_DIGEST_BYTES_MIN 20
@@ -21,8 +21,8 @@ struct gv_tenants;
 
 struct gv_tenant {
     char name[GV_TENANT_NAME_MAX];
-    struct gv_quota *limits; /* borrowed; may be NULL */
-    uint32_t quota;          /* index in `limits`; GV_QUOTA_NONE: no limit */
+    struct gv_rate_limiter *limits; /* borrowed; may be NULL */
+    uint32_t rate_limiter;          /* index in `limits`; GV_RATE_LIMITER_NONE: no limit */
 };
 
 struct gv_api_key {
@@ -30,16 +30,17 @@ struct gv_api_key {
     char name[GV_API_KEY_NAME_MAX]; /* the operator's, 12 hex digits of its hash, or "(short)" */
 };
 
-/** Write the limits of `config` for gv_quota_new(), and return their number. They point into
+/** Write the limits of `config` for gv_rate_limiter_new(), and return their number. They point into
  * `names`.
  */
 uint32_t gv_tenants_limits(const struct gv_config *config,
                            char names[GV_TENANT_LIMITS_MAX][GV_TENANT_NAME_MAX],
-                           struct gv_quota_limit limits[GV_TENANT_LIMITS_MAX]);
+                           struct gv_rate_limit limits[GV_TENANT_LIMITS_MAX]);
 
-/** Make the tenants of `config`, which is valid; `quota` (may be NULL) is borrowed.
+/** Make the tenants of `config`, which is valid; `rate_limiter` (may be NULL) is borrowed.
  * Errors: GV_ENOMEM. */
-GV_MUST_USE enum gv_err gv_tenants_new(const struct gv_config *config, struct gv_quota *quota,
+GV_MUST_USE enum gv_err gv_tenants_new(const struct gv_config *config,
+                                       struct gv_rate_limiter *rate_limiter,
                                        struct gv_tenants **tenants);
 void gv_tenants_free(struct gv_tenants *tenants); /* NULL is fine */
 

@@ -13,7 +13,7 @@
 #ifndef GV_PROXY_WAITERS_H
 #define GV_PROXY_WAITERS_H
 
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 
 /* Bytes of --max-buffer-memory, and connections of --max-connections. */
 struct gv_footprint {

@@ -11,7 +11,7 @@
 #ifndef GV_PROXY_WORKER_METRICS_H
 #define GV_PROXY_WORKER_METRICS_H
 
-#include "grapevine/routing/registry.h"
+#include "grapevine/routing/workers/registry.h"
 
 /* Worker and model of all pairs beyond --metrics-max-pairs. */
 #define GV_WORKER_METRICS_OTHER "other"

@@ -21,8 +21,8 @@
 #include "grapevine/net/resolve.h"
 #include "grapevine/net/timer.h"
 #include "grapevine/net/tls.h"
-#include "grapevine/routing/activity.h"
-#include "grapevine/routing/registry.h"
+#include "grapevine/routing/health/activity.h"
+#include "grapevine/routing/workers/registry.h"
 
 /* Limit of discovery: Addresses that are tried for one worker. Beyond: Further ones are not
  * used. */

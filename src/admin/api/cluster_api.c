@@ -10,8 +10,8 @@
 #include "admin/dashboard/pressures.h"
 #include "admin/json_input.h"
 #include "grapevine/mesh/view.h"
-#include "grapevine/routing/labels.h"
-#include "grapevine/routing/panic.h"
+#include "grapevine/routing/health/panic.h"
+#include "grapevine/routing/workers/labels.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -287,7 +287,7 @@ static uint64_t blocks_of(struct gv_tries *tries, const struct gv_tries_tree *tr
     return blocks;
 }
 
-/* Are requests sent to unfit workers, because there are no others? See routing/panic.h. */
+/* Are requests sent to unfit workers, because there are no others? See routing/health/panic.h. */
 static json_t *panic_json(const struct gv_proxy_shared *shared)
 {
     struct gv_panic_stats stats = gv_panic_stats(shared->panic, gv_clock_us() / 1000);

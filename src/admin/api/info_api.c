@@ -5,7 +5,7 @@
 #include "admin/admin_internal.h"
 #include "grapevine/base/encoding.h"
 #include "grapevine/proxy/readiness.h"
-#include "grapevine/routing/names.h"
+#include "grapevine/routing/names/names.h"
 
 #include <string.h>
 

@@ -19,8 +19,8 @@
 #include "grapevine/base/metric.h"
 #include "grapevine/http/coding.h"
 #include "grapevine/proxy/worker_metrics.h"
-#include "grapevine/routing/departed_models.h"
-#include "grapevine/routing/panic.h"
+#include "grapevine/routing/health/panic.h"
+#include "grapevine/routing/workers/departed_models.h"
 
 #include <string.h>
 

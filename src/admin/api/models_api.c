@@ -7,8 +7,8 @@
 #include "admin/json_input.h"
 #include "grapevine/base/log.h"
 #include "grapevine/mesh/model_rules.h"
-#include "grapevine/routing/demand.h"
-#include "grapevine/routing/departed_models.h"
+#include "grapevine/routing/estimation/demand.h"
+#include "grapevine/routing/workers/departed_models.h"
 
 /* The sum over the pools in which the model is measured. */
 static void add_need(const struct gv_demand *demand, const char *model, json_t *json)

@@ -3,7 +3,7 @@
 
 #include "admin/dashboard/dashboard.h"
 #include "grapevine/base/metric.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 
 #include <stdlib.h>
 #include <string.h>

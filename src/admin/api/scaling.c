@@ -4,8 +4,8 @@
 #include "grapevine/config/routing.h"
 #include "grapevine/net/timer.h"
 #include "grapevine/proxy/unserved.h"
-#include "grapevine/routing/departed_models.h"
-#include "grapevine/routing/names.h"
+#include "grapevine/routing/names/names.h"
+#include "grapevine/routing/workers/departed_models.h"
 
 /* With very many workers and adapters, samples are rarer, so that they take a hundredth of the
  * thread's time. */

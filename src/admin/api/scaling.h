@@ -1,12 +1,12 @@
 /*
- * scaling.h - samples the demand (routing/demand.h), exports it as metrics, and tells routing which
- * models are known without a worker. Service thread.
+ * scaling.h - samples the demand (routing/estimation/demand.h), exports it as metrics, and tells
+ * routing which models are known without a worker. Service thread.
  */
 #ifndef GV_ADMIN_SCALING_H
 #define GV_ADMIN_SCALING_H
 
 #include "admin/admin_internal.h"
-#include "grapevine/routing/demand.h"
+#include "grapevine/routing/estimation/demand.h"
 
 struct gv_scaling {
     const struct gv_admin_parts *parts; /* borrowed */

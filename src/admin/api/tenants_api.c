@@ -15,7 +15,7 @@ struct listing {
     json_t *rows;
 };
 
-static void add_row(void *owner, const struct gv_tally_row *row)
+static void add_row(void *owner, const struct gv_usage_totals_row *row)
 {
     const struct listing *listing = owner;
     if (listing->tenant[0] != '\0' && strcmp(listing->tenant, row->tenant) != 0) {
@@ -40,9 +40,9 @@ void gv_tenants_api_get(const struct gv_admin_parts *parts, const struct gv_admi
     struct listing models = {
         .tenant = tenant, .column = "model", .limits = parts->shared, .rows = json_array()};
     struct listing keys = {.tenant = tenant, .column = "key", .rows = json_array()};
-    gv_tally_each(GV_TALLY_MODELS, now_ms, add_row, &models);
+    gv_usage_totals_each(GV_USAGE_TOTALS_MODELS, now_ms, add_row, &models);
     if (tenant[0] != '\0') {
-        gv_tally_each(GV_TALLY_KEYS, now_ms, add_row, &keys);
+        gv_usage_totals_each(GV_USAGE_TOTALS_KEYS, now_ms, add_row, &keys);
     }
     gv_response_json(response, 200,
                      json_pack("{s:s, s:o, s:o}", "node", parts->shared->node_name, "models",

@@ -11,7 +11,7 @@
 #include "grapevine/config/key_file.h"
 #include "grapevine/config/option.h"
 #include "grapevine/http/uri.h"
-#include "grapevine/routing/kv_ports.h"
+#include "grapevine/routing/workers/kv_ports.h"
 
 #include <ctype.h>
 #include <stdio.h>

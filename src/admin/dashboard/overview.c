@@ -2,12 +2,12 @@
 #include "admin/dashboard/overview.h"
 
 #include "admin/api/queue_state.h"
+#include "admin/dashboard/alarms.h"
 #include "admin/dashboard/dashboard.h"
 #include "admin/dashboard/pressures.h"
 #include "admin/dashboard/recorder.h"
 #include "admin/dashboard/spending.h"
-#include "admin/dashboard/verdict.h"
-#include "admin/dashboard/waiting.h"
+#include "admin/dashboard/waiting_tenants.h"
 #include "grapevine/mesh/model_rules.h"
 #include "grapevine/mesh/view.h"
 

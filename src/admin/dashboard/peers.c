@@ -10,7 +10,7 @@
 #include "admin/fan_out.h"
 
 #include "grapevine/config/key_file.h"
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/labels.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -6,8 +6,8 @@
 #include "admin/json_input.h"
 #include "grapevine/base/metric.h"
 #include "grapevine/net/loop.h"
-#include "grapevine/routing/demand.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
+#include "grapevine/routing/estimation/demand.h"
 
 #include <math.h>
 #include <stdio.h>

@@ -15,7 +15,7 @@
 #include "grapevine/mesh/view.h"
 #include "grapevine/proxy/readiness.h"
 #include "grapevine/proxy/recent.h"
-#include "grapevine/routing/panic.h"
+#include "grapevine/routing/health/panic.h"
 
 #include <string.h>
 

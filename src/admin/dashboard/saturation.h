@@ -23,7 +23,7 @@
 #define GV_SATURATION_SLOWNESS      1.5 /* time per token, over that of the other workers */
 #define GV_SATURATION_BACKLOG       4   /* requests at a worker, over those at each other one */
 #define GV_SATURATION_OVERFLOW      1.2 /* a working set, over its cache */
-#define GV_SATURATION_TRUST         0.5 /* see routing/estimator.h */
+#define GV_SATURATION_TRUST         0.5 /* see routing/estimation/estimator.h */
 
 /* Of two that apply, the later one is named: more engines would only hide it. */
 enum gv_saturation_cause {

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PER_MINUTE  GV_TALLY_COUNT /* the index of one more count */
-#define COUNT_COUNT (GV_TALLY_COUNT + 1)
+#define PER_MINUTE  GV_USAGE_TOTALS_COUNT /* the index of one more count */
+#define COUNT_COUNT (GV_USAGE_TOTALS_COUNT + 1)
 
 static const char *const names[COUNT_COUNT] = {"requests",      "limited",       "prompt_tokens",
                                                "cached_tokens", "output_tokens", "estimated_tokens",
@@ -33,7 +33,7 @@ static int heaviest_first(const void *first, const void *second)
 {
     const uint64_t *a = ((const struct spender *)first)->counts;
     const uint64_t *b = ((const struct spender *)second)->counts;
-    size_t by = a[PER_MINUTE] != b[PER_MINUTE] ? PER_MINUTE : GV_TALLY_PROMPT;
+    size_t by = a[PER_MINUTE] != b[PER_MINUTE] ? PER_MINUTE : GV_USAGE_TOTALS_PROMPT;
     return a[by] == b[by] ? by_name(first, second) : a[by] > b[by] ? -1 : 1;
 }
 
@@ -54,20 +54,20 @@ static void add_encoded(struct spender *spender, const json_t *json)
     }
 }
 
-static struct spender spender_of(const struct gv_tally_row *row)
+static struct spender spender_of(const struct gv_usage_totals_row *row)
 {
     struct spender spender = {.name = row->tenant, .counts[PER_MINUTE] = row->tokens_per_min};
     memcpy(spender.counts, row->counts, sizeof row->counts);
     return spender;
 }
 
-json_t *gv_spending_of_row(const struct gv_tally_row *row)
+json_t *gv_spending_of_row(const struct gv_usage_totals_row *row)
 {
     struct spender spender = spender_of(row);
     return encode(&spender);
 }
 
-static void take_row(void *owner, const struct gv_tally_row *row)
+static void take_row(void *owner, const struct gv_usage_totals_row *row)
 {
     struct list *list = owner;
     if (list->items == NULL) {
@@ -97,12 +97,12 @@ static void join_models(struct list *list)
 json_t *gv_spending_report(uint64_t now_ms)
 {
     struct list list = {.room = 1};
-    gv_tally_each(GV_TALLY_MODELS, now_ms, take_row, &list);
+    gv_usage_totals_each(GV_USAGE_TOTALS_MODELS, now_ms, take_row, &list);
     list.items = gv_mem_new(GV_MEM_GENERAL, list.room * sizeof *list.items);
     if (list.items == NULL) {
         return NULL;
     }
-    gv_tally_each(GV_TALLY_MODELS, now_ms, take_row, &list);
+    gv_usage_totals_each(GV_USAGE_TOTALS_MODELS, now_ms, take_row, &list);
     join_models(&list);
     qsort(list.items, list.count, sizeof *list.items, heaviest_first);
     json_t *part = json_object();
@@ -129,10 +129,11 @@ void gv_spending_add(json_t *sums, json_t *part)
 /* The tally's own names are no tenants, and have no limit. */
 void gv_spending_set_limit(json_t *json, const struct gv_proxy_shared *shared, const char *tenant)
 {
-    struct gv_allowance_limit limit;
-    if (strcmp(tenant, GV_TALLY_OTHER) != 0 && strcmp(tenant, GV_TALLY_NO_TENANT) != 0 &&
+    struct gv_token_limit limit;
+    if (strcmp(tenant, GV_USAGE_TOTALS_OTHER) != 0 &&
+        strcmp(tenant, GV_USAGE_TOTALS_NO_TENANT) != 0 &&
         gv_limit_rules_tokens(shared->config, gv_slice_text(tenant), &limit)) {
-        double left = gv_allowance_left(shared->allowance, &limit);
+        double left = gv_token_limiter_left(shared->token_limiter, &limit);
         json_object_set_new(json, "token_limit", json_integer((json_int_t)limit.most));
         json_object_set_new(json, "tokens_left", json_integer((json_int_t)left));
     }

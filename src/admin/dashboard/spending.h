@@ -8,7 +8,7 @@
 #define GV_ADMIN_DASHBOARD_SPENDING_H
 
 #include "grapevine/proxy/proxy.h"
-#include "grapevine/proxy/tally.h"
+#include "grapevine/proxy/usage_totals.h"
 
 #include <jansson.h>
 
@@ -20,7 +20,7 @@
 #define GV_SPENDING_SHOWN 50
 
 /** The counts of a row and its "tokens_per_min", as a new object. */
-json_t *gv_spending_of_row(const struct gv_tally_row *row);
+json_t *gv_spending_of_row(const struct gv_usage_totals_row *row);
 
 /** Set "token_limit" and "tokens_left" of `json`, if the tenant has a limit for all models. Unlike
  * the counts, they hold for the whole cluster. */

@@ -7,7 +7,7 @@
 #include "grapevine/base/log.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/http/uri.h"
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/labels.h"
 
 #include <stdio.h>
 

@@ -8,7 +8,7 @@
 #include "grapevine/mesh/seeds.h"
 #include "grapevine/mesh/view.h"
 #include "grapevine/net/timer.h"
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/labels.h"
 
 #define BACKOFF_MIN_MS   200u
 #define BACKOFF_MAX_MS   30000u

@@ -4,8 +4,8 @@
 #ifndef GV_ADMIN_DISCOVERY_LISTING_H
 #define GV_ADMIN_DISCOVERY_LISTING_H
 
-#include "grapevine/routing/labels.h"
-#include "grapevine/routing/registry.h"
+#include "grapevine/routing/workers/labels.h"
+#include "grapevine/routing/workers/registry.h"
 
 #include <jansson.h>
 

@@ -8,7 +8,7 @@
 #define GV_ADMIN_DISCOVERY_POD_H
 
 #include "grapevine/config/config.h"
-#include "grapevine/routing/worker.h"
+#include "grapevine/routing/workers/worker.h"
 
 #include <jansson.h>
 

@@ -1,6 +1,7 @@
 /*
- * capacity.c - connects the estimator of workers' caches and speeds (routing/estimator.h) with the
- * sums of other nodes, with the loads that this node publishes, and with the log.
+ * capacity.c - connects the estimator of workers' caches and speeds
+ * (routing/estimation/estimator.h) with the sums of other nodes, with the loads that this node
+ * publishes, and with the log.
  */
 #include "mesh/mesh_internal.h"
 

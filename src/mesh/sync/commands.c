@@ -61,9 +61,9 @@ struct list_command {
     uint32_t silent_sources;
 };
 
-struct quota_command {
+struct rate_limiter_command {
     struct command head;
-    struct gv_quota *quota;
+    struct gv_rate_limiter *rate_limiter;
 };
 
 struct health_command {
@@ -223,13 +223,13 @@ enum gv_err gv_mesh_set_worker_key(struct gv_mesh *mesh, const char *key)
     return post(mesh, command);
 }
 
-enum gv_err gv_mesh_set_quota(struct gv_mesh *mesh, struct gv_quota *quota)
+enum gv_err gv_mesh_set_rate_limiter(struct gv_mesh *mesh, struct gv_rate_limiter *rate_limiter)
 {
-    struct quota_command *command = write_command(mesh, COMMAND_QUOTA, sizeof *command);
+    struct rate_limiter_command *command = write_command(mesh, COMMAND_QUOTA, sizeof *command);
     if (command == NULL) {
         return GV_EFULL;
     }
-    command->quota = quota;
+    command->rate_limiter = rate_limiter;
     return post(mesh, command);
 }
 
@@ -348,7 +348,8 @@ static void handle(struct gv_mesh *mesh, const struct command *head)
         gv_worker_records_set_key(mesh, ((const struct worker_command *)command)->worker.node_key);
         break;
     case COMMAND_QUOTA:
-        gv_quota_sync_replace(mesh, ((const struct quota_command *)command)->quota);
+        gv_tenant_limit_sync_replace(mesh,
+                                     ((const struct rate_limiter_command *)command)->rate_limiter);
         break;
     case COMMAND_HEALTH:
         set_health(mesh, command);

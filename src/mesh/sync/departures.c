@@ -3,7 +3,7 @@
  */
 #include "mesh/sync/departures.h"
 
-#include "grapevine/routing/departed_models.h"
+#include "grapevine/routing/workers/departed_models.h"
 #include "mesh/mesh_internal.h"
 
 #include <stdio.h>

@@ -7,7 +7,7 @@
  * A worker of the flags that an operator has removed is kept here, but left out of the engine's
  * list for as long as that override holds.
  */
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/labels.h"
 #include "mesh/mesh_internal.h"
 
 #include <jansson.h>

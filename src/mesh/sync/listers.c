@@ -4,7 +4,7 @@
  *
  * Only the mesh thread changes the copy, so it takes the lock only to write.
  */
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 #include "mesh/mesh_internal.h"
 
 #include <string.h>

@@ -1,5 +1,5 @@
 /*
- * queue_sync.h - between the queues of a node (routing/queues.h) and its gossip engine.
+ * queue_sync.h - between the queues of a node (routing/admission/queues.h) and its gossip engine.
  *
  * Times travel as ages, and are dated anew by the receiver's clock. So the order of requests does
  * not depend on how well the clocks of the nodes agree. The time on the way makes the requests of
@@ -11,7 +11,7 @@
 #define GV_MESH_QUEUE_SYNC_H
 
 #include "grapevine/gossip/notice.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 
 /**
  * Let time pass for the queues, and send the notices that are due. The caller carries out the

@@ -163,7 +163,7 @@ void gv_remote_state_load(void *owner, const char *node, const struct gv_gossip_
     if (from->worker.len >= GV_WORKER_URL_MAX || strcmp(node, mesh->node) == 0) {
         return;
     }
-    if (gv_quota_sync_receive(mesh, node, from)) {
+    if (gv_tenant_limit_sync_receive(mesh, node, from)) {
         return;
     }
     char text[PAIR_BYTES];

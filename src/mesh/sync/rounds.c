@@ -14,7 +14,7 @@ static void on_round_time(void *owner)
     gv_gossip_hold(mesh->gossip);
     gv_commands_handle_all(mesh);
     gv_own_loads_publish(mesh);
-    gv_quota_sync_exchange(mesh);
+    gv_tenant_limit_sync_exchange(mesh);
     if (mesh->listed_workers.has_new_removal) { /* before the worker passes its health checks */
         gv_listed_workers_reconcile(mesh, gv_mesh_now());
     }

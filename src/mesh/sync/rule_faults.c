@@ -5,7 +5,7 @@
 
 #include "grapevine/base/log.h"
 #include "grapevine/config/option.h"
-#include "grapevine/routing/departed_models.h"
+#include "grapevine/routing/workers/departed_models.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -4,8 +4,8 @@
 #ifndef GV_MESH_RULE_FAULTS_H
 #define GV_MESH_RULE_FAULTS_H
 
-#include "grapevine/routing/names.h"
-#include "grapevine/routing/registry.h"
+#include "grapevine/routing/names/names.h"
+#include "grapevine/routing/workers/registry.h"
 
 #include <jansson.h>
 

@@ -8,7 +8,7 @@
 #define GV_MESH_RULE_FORMS_H
 
 #include "grapevine/gossip/rules.h"
-#include "grapevine/routing/names.h"
+#include "grapevine/routing/names/names.h"
 
 #include <jansson.h>
 

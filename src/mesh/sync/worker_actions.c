@@ -1,7 +1,7 @@
 /*
  * worker_actions.c - what an operator asks of a worker, as changes to its record and its overrides.
  */
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/labels.h"
 #include "mesh/mesh_internal.h"
 
 static bool is_from_flags(const struct gv_gossip_worker *record)

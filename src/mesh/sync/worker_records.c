@@ -12,7 +12,7 @@
  * A worker whose record is deleted stays in the registry as draining until no node has a request
  * there, so that operators see when its engine may be stopped.
  */
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/labels.h"
 #include "mesh/mesh_internal.h"
 #include "mesh/sync/departures.h"
 

@@ -5,11 +5,11 @@
 #include "grapevine/http/forward.h"
 #include "grapevine/http/writer.h"
 #include "grapevine/net/work_queue.h"
-#include "grapevine/proxy/tally.h"
+#include "grapevine/proxy/usage_totals.h"
 #include "proxy/client/client_address.h"
+#include "proxy/place/queue/shedding.h"
 #include "proxy/proxy_internal.h"
-#include "proxy/queue/shedding.h"
-#include "proxy/request/metering.h"
+#include "proxy/read/tenant_limits.h"
 
 #define BODY_BYTES_MAX     (64u * 1024) /* of an error response */
 #define STATUS_CLIENT_GONE 499          /* for the log only, as in nginx */
@@ -103,7 +103,7 @@ bool gv_client_gets_header(const struct gv_client *client, const struct gv_head 
                            size_t index)
 {
     struct gv_slice name = worker->headers[index].name;
-    return !(client->request != NULL && gv_metering_replaces(client->request, name)) &&
+    return !(client->request != NULL && gv_tenant_limits_replaces(client->request, name)) &&
            gv_forward_response_header(worker, index) && !gv_cors_is_ours(&client->head, name) &&
            !gv_slice_equal_nocase(name, gv_slice_text("x-request-id")) &&
            !(gv_slice_equal_nocase(name, gv_slice_text("request-id")) &&
@@ -141,10 +141,10 @@ static void write_access_log(struct gv_client *client, uint16_t status, enum gv_
     };
     gv_access_write(&client->proxy->access, &record);
     if (to_worker || record.tenant[0] != '\0') { /* it shows that the key is still in use */
-        const struct gv_tally_request ended = {.tenant = gv_slice_text(record.tenant),
-                                               .key = gv_slice_text(record.api_key)};
-        gv_tally_add(&ended, client->proxy->shared->config->tenant_metrics_max,
-                     gv_loop_now_ms(client->proxy->loop));
+        const struct gv_usage_totals_request ended = {.tenant = gv_slice_text(record.tenant),
+                                                      .key = gv_slice_text(record.api_key)};
+        gv_usage_totals_add(&ended, client->proxy->shared->config->tenant_metrics_max,
+                            gv_loop_now_ms(client->proxy->loop));
     }
 }
 

@@ -25,8 +25,8 @@
 #include "grapevine/http/parser.h"
 #include "grapevine/net/stream.h"
 #include "grapevine/proxy/tenants.h"
-#include "proxy/client/access_log.h"
 #include "proxy/client/minimum_rate.h"
+#include "proxy/telemetry/access_log.h"
 
 #define GV_REQUEST_ID_BYTES 128
 /* Queued for a client. With the last read from a worker and one TLS record that makes 64 KiB. */

@@ -1,7 +1,7 @@
 /* readiness.c - see readiness.h. */
 #include "grapevine/proxy/readiness.h"
 
-#include "grapevine/routing/panic.h"
+#include "grapevine/routing/health/panic.h"
 #include "proxy/proxy_internal.h"
 #include <stdio.h>
 

@@ -11,7 +11,7 @@
 #include "grapevine/http/writer.h"
 #include "grapevine/proxy/tenants.h"
 #include "proxy/proxy_internal.h"
-#include "proxy/request/metering.h"
+#include "proxy/read/tenant_limits.h"
 
 static bool is_about_models(struct gv_slice path)
 {
@@ -419,7 +419,7 @@ enum gv_err gv_request_head_lines(const struct gv_client *client, enum gv_proble
         err = gv_buf_append_format(out, "Retry-After: %u\r\n", client->retry_after_s);
     }
     if (err == GV_OK && client->request != NULL) {
-        err = gv_metering_lines(client->request, out);
+        err = gv_tenant_limits_lines(client->request, out);
     }
     if (err != GV_OK) {
         return err;

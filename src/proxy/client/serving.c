@@ -4,7 +4,7 @@
  * A request is judged by its head. The body of a refused request is not stored, nor is one that no
  * handler would read. If a refused request has arrived whole, the connection can be used again.
  */
-#include "proxy/request/upload.h"
+#include "proxy/send/upload.h"
 
 enum gv_err gv_client_take_head(struct gv_client *client, const struct gv_head *head)
 {

@@ -26,7 +26,7 @@ struct gv_tenants {
 
 uint32_t gv_tenants_limits(const struct gv_config *config,
                            char names[GV_TENANT_LIMITS_MAX][GV_TENANT_NAME_MAX],
-                           struct gv_quota_limit limits[GV_TENANT_LIMITS_MAX])
+                           struct gv_rate_limit limits[GV_TENANT_LIMITS_MAX])
 {
     const struct gv_config_list *list = &config->tenant_rate_limits;
     if (!gv_limit_rules_use_quota(config)) {
@@ -75,21 +75,23 @@ static void add_key(struct gv_tenants *tenants, struct gv_slice key, struct gv_s
 }
 
 /* The keys of one tenant follow each other in the configuration. */
-static void add_tenant_key(struct gv_tenants *tenants, const char *item, struct gv_quota *quota)
+static void add_tenant_key(struct gv_tenants *tenants, const char *item,
+                           struct gv_rate_limiter *rate_limiter)
 {
     struct gv_tenant *next = &tenants->tenants[tenants->tenant_count];
     struct gv_slice key;
     bool is_key = gv_tenant_key_parse(item, next->name, &key);
     GV_ASSERT(is_key);
     if (tenants->tenant_count == 0 || !gv_slice_is(gv_slice_text(next[-1].name), next->name)) {
-        next->limits = quota;
-        next->quota = quota == NULL ? GV_QUOTA_NONE : gv_quota_find(quota, next->name);
+        next->limits = rate_limiter;
+        next->rate_limiter = rate_limiter == NULL ? GV_RATE_LIMITER_NONE
+                                                  : gv_rate_limiter_find(rate_limiter, next->name);
         tenants->tenant_count += 1;
     }
     add_key(tenants, key, gv_tenant_key_name(item), &tenants->tenants[tenants->tenant_count - 1]);
 }
 
-enum gv_err gv_tenants_new(const struct gv_config *config, struct gv_quota *quota,
+enum gv_err gv_tenants_new(const struct gv_config *config, struct gv_rate_limiter *rate_limiter,
                            struct gv_tenants **tenants)
 {
     const struct gv_config_list *keys = &config->tenant_api_keys;
@@ -111,7 +113,7 @@ enum gv_err gv_tenants_new(const struct gv_config *config, struct gv_quota *quot
         return GV_ENOMEM;
     }
     for (size_t i = 0; i < keys->count; i++) {
-        add_tenant_key(made, keys->items[i], quota);
+        add_tenant_key(made, keys->items[i], rate_limiter);
     }
     for (size_t i = 0; i < config->api_keys.count; i++) {
         add_key(made, gv_slice_text(config->api_keys.items[i]), gv_slice_text(""), NULL);

@@ -3,9 +3,9 @@
 
 #include "grapevine/base/log.h"
 #include "proxy/pd/handover.h"
-#include "proxy/request/legs.h"
-#include "proxy/request/request_body.h"
-#include "proxy/request/retry_rules.h"
+#include "proxy/place/legs.h"
+#include "proxy/retry/retry_rules.h"
+#include "proxy/send/request_body.h"
 
 /* Tell the breaker of leg `i`, also if that is prefill and has ended. */
 static void report(struct gv_request *request, uint32_t i, enum gv_breaker_outcome outcome)

@@ -17,7 +17,7 @@
 #define GV_PROXY_BLAME_RULES_H
 
 #include "grapevine/proxy/retry.h"
-#include "grapevine/routing/breakers.h"
+#include "grapevine/routing/health/breakers.h"
 
 #define GV_BLAME_FAILURES_MAX 8          /* of one request; later ones count for who reports them */
 #define GV_BLAME_NEITHER      2          /* instead of a leg */

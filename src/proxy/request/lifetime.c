@@ -3,12 +3,12 @@
 
 #include "grapevine/base/mem.h"
 #include "grapevine/net/work_queue.h"
-#include "proxy/request/gate.h"
-#include "proxy/request/legs.h"
-#include "proxy/request/planning.h"
-#include "proxy/request/stored_response.h"
-#include "proxy/request/upload.h"
-#include "proxy/request/waiting.h"
+#include "proxy/place/legs.h"
+#include "proxy/place/stored_response.h"
+#include "proxy/place/waiting.h"
+#include "proxy/read/gate.h"
+#include "proxy/read/planning.h"
+#include "proxy/send/upload.h"
 
 #define HEADS_BYTES_MAX (8u * 1024) /* of the head buffers; a request with larger ones is freed */
 
@@ -95,8 +95,8 @@ void gv_request_end(struct gv_request *request)
     gv_stored_response_cancel(request);
     gv_planning_drop(request);
     gv_work_free_buf(proxy->loop, &request->body);
-    if (request->usage_asking.has_begun) {
-        gv_buf_deinit(&request->usage_asking.options);
+    if (request->usage_option.has_begun) {
+        gv_buf_deinit(&request->usage_option.options);
     }
     gv_buffered_response_drop(&request->failures.buffered);
     gv_wait_end(request);

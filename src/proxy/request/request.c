@@ -15,27 +15,27 @@
  * One thread: the loop of the proxy. The memory of a request that has finished is reused only at
  * the end of the loop's turn, and until then the state machine ignores its events.
  */
+#include "proxy/continuation/broken_answer.h"
+#include "proxy/continuation/inquiry_calls.h"
+#include "proxy/continuation/stall.h"
+#include "proxy/finish/completion.h"
+#include "proxy/finish/ending.h"
 #include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/mooncake.h"
-#include "proxy/request/abort_check.h"
-#include "proxy/request/asking.h"
-#include "proxy/request/body_memory.h"
-#include "proxy/request/broken_answer.h"
-#include "proxy/request/completion.h"
-#include "proxy/request/gate.h"
-#include "proxy/request/leg_events.h"
-#include "proxy/request/leg_failure.h"
+#include "proxy/place/model_choice.h"
+#include "proxy/place/stored_response.h"
+#include "proxy/place/waiting.h"
+#include "proxy/read/gate.h"
+#include "proxy/read/planning.h"
+#include "proxy/read/tenant_limits.h"
+#include "proxy/relay/abort_check.h"
+#include "proxy/relay/body_memory.h"
+#include "proxy/relay/keep_alive.h"
 #include "proxy/request/lifetime.h"
-#include "proxy/request/metering.h"
-#include "proxy/request/planning.h"
-#include "proxy/request/renaming.h"
-#include "proxy/request/sending.h"
-#include "proxy/request/stall.h"
-#include "proxy/request/stored_response.h"
-#include "proxy/request/waiting.h"
-#include "proxy/response/ending.h"
-#include "proxy/response/keep_alive.h"
+#include "proxy/retry/leg_events.h"
+#include "proxy/retry/leg_failure.h"
+#include "proxy/send/sending.h"
 
 static void wake(struct gv_request *request);
 static void place_first(struct gv_request *request);
@@ -87,7 +87,7 @@ static void on_read(struct gv_request *request)
     if (problem == GV_PROBLEM_NONE && gv_stored_response_is_foreign(request)) {
         problem = GV_PROBLEM_NOT_STORED;
     }
-    problem = problem == GV_PROBLEM_NONE ? gv_metering_ask(request) : problem;
+    problem = problem == GV_PROBLEM_NONE ? gv_tenant_limits_ask(request) : problem;
     if (problem != GV_PROBLEM_NONE) {
         refuse(request, problem);
     } else if (!gv_stored_response_find(request, place_first)) {
@@ -111,7 +111,7 @@ void gv_request_start(struct gv_client *client)
 /* Time has passed, or something has happened that the request may wait for; see waiting.h. */
 static void wake(struct gv_request *request)
 {
-    if (gv_holding_is_waiting(&request->holding)) {
+    if (gv_queueing_is_waiting(&request->queueing)) {
         if (request->client->state == GV_CLIENT_BUSY) { /* else the end of its connection is next */
             place_or_fail(request);
         }
@@ -122,7 +122,7 @@ static void wake(struct gv_request *request)
     }
 }
 
-/* Begin an attempt, or wait for room (holding.h). false: `*failure` says why it does neither. */
+/* Begin an attempt, or wait for room (queueing.h). false: `*failure` says why it does neither. */
 static bool place(struct gv_request *request, struct gv_retry_event *failure)
 {
     gv_filters_reset(&request->filters);
@@ -130,8 +130,8 @@ static bool place(struct gv_request *request, struct gv_retry_event *failure)
     gv_handover_reset(request);
     gv_continuation_begin_attempt(request);
     enum gv_problem problem =
-        request->naming != NULL ? gv_renaming_choose(request) : GV_PROBLEM_NONE;
-    problem = problem == GV_PROBLEM_NONE ? gv_holding_choose(request) : problem;
+        request->model_plans != NULL ? gv_model_choice_choose(request) : GV_PROBLEM_NONE;
+    problem = problem == GV_PROBLEM_NONE ? gv_queueing_choose(request) : problem;
     if (request->times.decided_us == 0) {
         request->times.decided_us = gv_clock_us();
     }
@@ -142,7 +142,7 @@ static bool place(struct gv_request *request, struct gv_retry_event *failure)
             .kind = is_final ? GV_RETRY_REFUSED : GV_RETRY_NOT_PICKED, .problem = problem};
         return false;
     }
-    if (gv_holding_is_waiting(&request->holding)) {
+    if (gv_queueing_is_waiting(&request->queueing)) {
         return true;
     }
     struct gv_retry_event picked = {.kind = GV_RETRY_PICKED, .leg_count = request->plan.leg_count};
@@ -192,8 +192,9 @@ static void on_asked(struct gv_request *request, const struct gv_retry_event *fa
 
 static bool send_legs(struct gv_request *request, struct gv_retry_event *failure)
 {
-    enum gv_asking_result result = gv_asking_start(request, on_asked, failure);
-    return result == GV_ASKING_READY ? start_legs(request, failure) : result == GV_ASKING_UNDER_WAY;
+    enum gv_inquiry_calls_result result = gv_inquiry_calls_start(request, on_asked, failure);
+    return result == GV_INQUIRY_CALLS_READY ? start_legs(request, failure)
+                                            : result == GV_INQUIRY_CALLS_UNDER_WAY;
 }
 
 /* vLLM: prefill's `answer` says where decode finds the KV cache. */
@@ -246,7 +247,7 @@ static bool move_answer(struct gv_request *request, enum gv_cause cause)
     request->failures.avoids_stalls = cause == GV_CAUSE_TIMEOUT;
     run(request, gv_broken_answer_move(request, cause));
     if (gv_retry_is_answering(&request->retry)) {
-        gv_asking_start_trial(request);
+        gv_inquiry_calls_start_trial(request);
     }
     request->failures.avoids_stalls = false;
     return !gv_retry_is_answering(&request->retry);
@@ -510,9 +511,9 @@ static void finish(struct gv_request *request, const struct gv_retry_effects *ef
     struct gv_client *client = request->client;
     struct gv_ending ending = gv_ending_send(request, effects);
     client->request = NULL;
-    gv_holding_finish(request,
-                      !request->retry.has_begun && (ending.outcome == GV_OUTCOME_CLIENT_GONE ||
-                                                    ending.outcome == GV_OUTCOME_PROBLEM));
+    gv_queueing_finish(request,
+                       !request->retry.has_begun && (ending.outcome == GV_OUTCOME_CLIENT_GONE ||
+                                                     ending.outcome == GV_OUTCOME_PROBLEM));
     gv_completion_record(request, ending.outcome);
     gv_request_end(request);
     gv_ending_leave(client, ending);
@@ -580,8 +581,8 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
         return;
     }
     gv_keep_alive_tick(request, now_ms);
-    if (gv_holding_is_waiting(&request->holding)) {
-        if (now_ms >= request->holding.tick_at_ms) {
+    if (gv_queueing_is_waiting(&request->queueing)) {
+        if (now_ms >= request->queueing.tick_at_ms) {
             wake(request);
         }
         return;
@@ -596,7 +597,7 @@ void gv_request_tick(struct gv_request *request, uint64_t now_ms)
     if (gv_leg_events_find_silence(request, now_ms, &silence)) {
         run(request, silence);
     }
-    gv_asking_tick(request, now_ms);
+    gv_inquiry_calls_tick(request, now_ms);
     gv_continuation_tick(request, now_ms);
     gv_body_memory_tick(request);
     if (gv_continuation_is_drained(request, now_ms)) {

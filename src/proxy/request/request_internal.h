@@ -15,12 +15,12 @@
 #include "grapevine/api/answer_reader.h"
 #include "grapevine/api/usage.h"
 #include "grapevine/upstream/upstream.h"
-#include "proxy/filters/chain.h"
+#include "proxy/continuation/continuation.h"
+#include "proxy/place/queue/queueing.h"
 #include "proxy/proxy_internal.h"
-#include "proxy/queue/holding.h"
-#include "proxy/response/buffered_response.h"
-#include "proxy/response/continuation.h"
-#include "proxy/response/relay.h"
+#include "proxy/relay/filters/filter_chain.h"
+#include "proxy/relay/relay.h"
+#include "proxy/retry/buffered_response.h"
 
 #define GV_REQUEST_EXCLUDED_MAX   200           /* two legs of every attempt */
 #define GV_REQUEST_HEAD_BYTES_MAX (256u * 1024) /* of an upstream request */
@@ -109,8 +109,8 @@ struct gv_attempt_ids {
     bool has_response_id; /* the body has one for all attempts; see stored_response.h */
 };
 
-/* See usage_asking.h. */
-struct gv_usage_asking {
+/* See usage_option.h. */
+struct gv_usage_option {
     struct gv_buf options; /* owned: the client's "stream_options", as raw JSON; empty: none */
     bool has_begun;        /* an attempt has asked, so the body is no longer the client's */
     bool is_hidden;        /* the present one asks for counts that the client must not get */
@@ -135,11 +135,11 @@ struct gv_request {
     struct gv_reading reading;
     struct gv_prompt prompt; /* what the body asks for; its text is not kept */
     struct gv_plan plan;
-    struct gv_charge *charge; /* owned; NULL: no limit of metering.h applies */
-    struct gv_naming *naming; /* owned; NULL: no rule applies to the name of its model */
+    struct gv_charge *charge;           /* owned; NULL: no limit of tenant_limits.h applies */
+    struct gv_model_plans *model_plans; /* owned; NULL: no rule applies to the name of its model */
     /* place */
     struct gv_wait wait;
-    struct gv_holding holding;
+    struct gv_queueing queueing;
     struct gv_retry retry;
     struct gv_failures failures;
     /* send */
@@ -153,7 +153,7 @@ struct gv_request {
     struct gv_relay relay;
     /* finish */
     struct gv_usage usage; /* token counts that the engine reported */
-    struct gv_usage_asking usage_asking;
+    struct gv_usage_option usage_option;
     char *background_id; /* owned: of a response that goes on without it; NULL: there is none */
     struct gv_request_times times;
     struct gv_trace *trace;  /* owned; NULL: the request is not traced */

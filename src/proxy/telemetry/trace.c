@@ -234,6 +234,7 @@ void gv_trace_end(struct gv_request *request, const struct gv_access_record *rec
     export_span(request, span);
     export_phase(request, &span, "wait", span.start_us, request->times.admitted_us);
     export_phase(request, &span, "decide", request->times.admitted_us, request->times.decided_us);
-    const struct gv_holding *holding = &request->holding;
-    export_phase(request, &span, "queue", holding->began_us, holding->began_us + holding->last_us);
+    const struct gv_queueing *queueing = &request->queueing;
+    export_phase(request, &span, "queue", queueing->began_us,
+                 queueing->began_us + queueing->last_us);
 }

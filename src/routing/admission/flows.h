@@ -8,7 +8,7 @@
 #define GV_ROUTING_FLOWS_H
 
 #include "grapevine/base/map.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 
 #define CLASS_MASK   UINT64_C(3)         /* the id of a flow has its class in these bits */
 #define SERVICE_UNIT 1000.0              /* of a token with weight 1 */

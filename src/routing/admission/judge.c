@@ -1,7 +1,7 @@
 /* judge.c - see judge.h. */
 #include "routing/admission/judge.h"
 
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 #include <math.h>
 
 /* New sessions fill this share of the limit. Without the rest, every session that grows would

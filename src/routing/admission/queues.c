@@ -1,5 +1,5 @@
 /* queues.c - see queues.h. The table of the keys that have a queue, and its lock. */
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 
 #include "grapevine/base/lock.h"
 #include "routing/admission/fair_queue.h"

@@ -6,7 +6,7 @@
 #ifndef GV_ROUTING_SWAPPING_H
 #define GV_ROUTING_SWAPPING_H
 
-#include "grapevine/routing/placement.h"
+#include "grapevine/routing/placement/placement.h"
 
 /** The request is held, or has its worker: its history leaves the working set that it was in, or
  * comes back to it. */

@@ -6,7 +6,7 @@
 #ifndef GV_ROUTING_WINDOW_H
 #define GV_ROUTING_WINDOW_H
 
-#include "grapevine/routing/load.h"
+#include "grapevine/routing/estimation/load.h"
 
 /** Take over the window of another node if it is newer, or else as new and wider. */
 void gv_window_merge(const struct gv_swapper *swapper, uint32_t worker, uint64_t window,

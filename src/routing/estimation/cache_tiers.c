@@ -1,8 +1,8 @@
 /* cache_tiers.c - see cache_tiers.h. */
-#include "grapevine/routing/cache_tiers.h"
+#include "grapevine/routing/estimation/cache_tiers.h"
 
 #include "grapevine/base/assert.h"
-#include "grapevine/routing/sampling.h"
+#include "grapevine/routing/estimation/sampling.h"
 
 /* For each tier beyond the device. It is low, because a tier that requests avoid is not measured.
  */

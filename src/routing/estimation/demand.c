@@ -1,8 +1,8 @@
 /* demand.c - see demand.h. */
-#include "grapevine/routing/demand.h"
+#include "grapevine/routing/estimation/demand.h"
 
 #include "grapevine/base/map.h"
-#include "grapevine/routing/departed_models.h"
+#include "grapevine/routing/workers/departed_models.h"
 #include <math.h>
 
 #define BUCKETS 10u /* of a window */

@@ -1,5 +1,5 @@
 /* engine_cache.c - see engine_cache.h. */
-#include "grapevine/routing/engine_cache.h"
+#include "grapevine/routing/estimation/engine_cache.h"
 
 /* The weight of evidence is the negative natural logarithm of a likelihood. Any sample may be
  * wrong, so none weighs more than the first of these. A conclusion needs the second. */

@@ -1,5 +1,5 @@
 /* estimator.c - see estimator.h. */
-#include "grapevine/routing/estimator.h"
+#include "grapevine/routing/estimation/estimator.h"
 
 #include "grapevine/base/mem.h"
 #include <string.h>

@@ -5,7 +5,7 @@
  * longest ago, because that is evicted first. A hit has nearly all of that part, and a miss nearly
  * nothing. A miss is a sample only if the engine would have had the part but for eviction.
  */
-#include "grapevine/routing/placement.h"
+#include "grapevine/routing/placement/placement.h"
 
 #include "routing/admission/swapping.h"
 

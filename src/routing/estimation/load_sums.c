@@ -1,5 +1,5 @@
 /* load_sums.c - see load.h: the sums over the requests and responses of this node. */
-#include "routing/workers/load_table.h"
+#include "routing/estimation/load_table.h"
 
 #define PROMPT_TOKENS_MAX UINT64_C(100000000)
 /* A node publishes its prefill speed as the bytes of so long a time. Nodes of version 0.3.0 ignore

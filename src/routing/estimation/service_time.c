@@ -1,7 +1,7 @@
 /* service_time.c - see service_time.h. */
-#include "grapevine/routing/service_time.h"
+#include "grapevine/routing/estimation/service_time.h"
 
-#include "grapevine/routing/sampling.h"
+#include "grapevine/routing/estimation/sampling.h"
 
 /* What another request in the batch adds to the time between two tokens, as a share of it, until
  * batches of different sizes have been seen. */

@@ -1,8 +1,8 @@
 /* eligibility.c - see eligibility.h. */
 #include "routing/placement/eligibility.h"
 
-#include "grapevine/routing/departed_models.h"
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/departed_models.h"
+#include "grapevine/routing/workers/labels.h"
 #include <stdio.h>
 
 /* A view of thousands of workers does not fit into the caches near the core, so its memory is

@@ -5,7 +5,7 @@
 #ifndef GV_ROUTING_ELIGIBILITY_H
 #define GV_ROUTING_ELIGIBILITY_H
 
-#include "grapevine/routing/placement.h"
+#include "grapevine/routing/placement/placement.h"
 
 /* One search for workers. All pointers are borrowed. */
 struct gv_eligibility {

@@ -1,5 +1,5 @@
 /* placement.c - the life of a reservation, from the pick to the finish; see placement.h. */
-#include "grapevine/routing/placement.h"
+#include "grapevine/routing/placement/placement.h"
 
 #include "grapevine/base/assert.h"
 #include "routing/admission/swapping.h"

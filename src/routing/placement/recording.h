@@ -7,7 +7,7 @@
 #ifndef GV_ROUTING_RECORDING_H
 #define GV_ROUTING_RECORDING_H
 
-#include "grapevine/routing/placement.h"
+#include "grapevine/routing/placement/placement.h"
 
 /** Record in the trie of `key`, here and on all other nodes, that the worker has these blocks.
  * Returns the stamp of the operation; 0: there was none. */

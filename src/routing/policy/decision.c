@@ -1,7 +1,7 @@
 /*
  * decision.c - names and meanings of the rules.
  */
-#include "grapevine/routing/decision.h"
+#include "grapevine/routing/policy/decision.h"
 
 #include "grapevine/base/assert.h"
 

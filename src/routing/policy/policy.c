@@ -2,7 +2,7 @@
  * policy.c - the table of policies, and the steps of a decision that all of them share: collect the
  * facts about each eligible worker (facts.h), leave out the overloaded ones, let the policy choose.
  */
-#include "grapevine/routing/policy.h"
+#include "grapevine/routing/policy/policy.h"
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"

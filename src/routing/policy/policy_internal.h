@@ -13,7 +13,7 @@
 #ifndef GV_ROUTING_POLICY_INTERNAL_H
 #define GV_ROUTING_POLICY_INTERNAL_H
 
-#include "grapevine/routing/policy.h"
+#include "grapevine/routing/policy/policy.h"
 #include "routing/scratch.h"
 #include <stdatomic.h>
 

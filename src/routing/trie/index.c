@@ -5,7 +5,7 @@
 
 #include "grapevine/base/assert.h"
 #include "routing/trie/slabs.h"
-#include "routing/tries/epoch.h"
+#include "routing/trie_set/epoch.h"
 #include <string.h>
 
 #define BUCKETS_MIN 4u

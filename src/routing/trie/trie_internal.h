@@ -17,11 +17,11 @@
 #define GV_ROUTING_TRIE_INTERNAL_H
 
 #include "grapevine/base/assert.h"
-#include "grapevine/routing/trie.h"
-#include "grapevine/routing/tries.h"
+#include "grapevine/routing/trie/trie.h"
+#include "grapevine/routing/trie_set/tries.h"
 #include "routing/trie/index.h"
 #include "routing/trie/slabs.h"
-#include "routing/tries/epoch.h"
+#include "routing/trie_set/epoch.h"
 #include <stdatomic.h>
 #include <xxhash.h>
 

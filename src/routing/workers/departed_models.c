@@ -1,7 +1,7 @@
 /*
  * departed_models.c - see departed_models.h: a map by "pool::model", and a list by age.
  */
-#include "grapevine/routing/departed_models.h"
+#include "grapevine/routing/workers/departed_models.h"
 
 #include "grapevine/base/list.h"
 #include "grapevine/base/lock.h"

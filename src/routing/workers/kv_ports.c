@@ -1,8 +1,8 @@
 /* kv_ports.c - see kv_ports.h. */
-#include "grapevine/routing/kv_ports.h"
+#include "grapevine/routing/workers/kv_ports.h"
 
 #include "grapevine/base/addr.h"
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/labels.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /*
  * labels.c - see labels.h.
  */
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/labels.h"
 
 /* Labels are a compact JSON object of strings, in which a quote inside of a string has a backslash.
  * So `{"name":"` and `,"name":"` can only be keys. */

@@ -12,7 +12,7 @@
 #ifndef GV_ROUTING_MODEL_LIST_H
 #define GV_ROUTING_MODEL_LIST_H
 
-#include "grapevine/routing/worker.h"
+#include "grapevine/routing/workers/worker.h"
 
 struct gv_model_list {
     uint32_t references;

@@ -4,14 +4,14 @@
  * snapshot.h makes the views, worker_indexes.h assigns the indexes, and model_list.h has the names
  * of models.
  */
-#include "grapevine/routing/registry.h"
+#include "grapevine/routing/workers/registry.h"
 
 #include "grapevine/base/array.h"
 #include "grapevine/base/assert.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/routing/departed_models.h"
-#include "grapevine/routing/names.h"
+#include "grapevine/routing/names/names.h"
+#include "grapevine/routing/workers/departed_models.h"
 #include "routing/workers/model_list.h"
 #include "routing/workers/snapshot.h"
 #include "routing/workers/worker_indexes.h"

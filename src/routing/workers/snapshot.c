@@ -3,7 +3,7 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
-#include "grapevine/routing/names.h"
+#include "grapevine/routing/names/names.h"
 #include "routing/workers/model_list.h"
 #include <string.h>
 

@@ -12,7 +12,7 @@
 #ifndef GV_ROUTING_SNAPSHOT_H
 #define GV_ROUTING_SNAPSHOT_H
 
-#include "grapevine/routing/registry.h"
+#include "grapevine/routing/workers/registry.h"
 
 #define GV_SNAPSHOT_CHANGES_MAX 256u /* recent changes that are remembered */
 

@@ -1,7 +1,7 @@
 /*
  * worker.c - names of pools and states, the composite key, and the id of a worker.
  */
-#include "grapevine/routing/worker.h"
+#include "grapevine/routing/workers/worker.h"
 
 #include "grapevine/base/assert.h"
 

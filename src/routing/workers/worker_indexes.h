@@ -11,7 +11,7 @@
 #define GV_ROUTING_WORKER_INDEXES_H
 
 #include "grapevine/base/map.h"
-#include "grapevine/routing/worker.h"
+#include "grapevine/routing/workers/worker.h"
 
 struct gv_worker_indexes {
     struct gv_map by_url;       /* from URL to index plus one */

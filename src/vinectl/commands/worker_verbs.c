@@ -7,7 +7,7 @@
 #include "vinectl/visible.h"
 
 #include "grapevine/http/uri.h"
-#include "grapevine/routing/worker.h"
+#include "grapevine/routing/workers/worker.h"
 
 #include <stdio.h>
 #include <stdlib.h>

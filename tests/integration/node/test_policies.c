@@ -2,7 +2,7 @@
  * test_policies.c - a real node with each policy: all serve requests, and the headers for a target
  * worker and a routing key have their effect.
  */
-#include "grapevine/routing/policy.h"
+#include "grapevine/routing/policy/policy.h"
 #include "support/suite.h"
 #include "support/world.h"
 

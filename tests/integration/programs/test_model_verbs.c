@@ -2,7 +2,7 @@
  * test_model_verbs.c - an operator sets aliases, splits and fallbacks with vinectl, and stops
  * nodes.
  */
-#include "grapevine/routing/names.h"
+#include "grapevine/routing/names/names.h"
 #include "support/files.h"
 #include "support/world.h"
 #include "vinectl_run.h"

@@ -2,7 +2,7 @@
  * test_dashboard.c - the arithmetic of the dashboard: its window, percentiles and verdict.
  */
 #include "admin/admin_internal.h"
-#include "admin/dashboard/verdict.h"
+#include "admin/dashboard/alarms.h"
 #include "admin/dashboard/window.h"
 #include "grapevine/base/metric.h"
 #include "support/suite.h"

@@ -1,9 +1,9 @@
 /* What the admin API and the metrics say of waiting requests, and how the overview adds them up. */
 #include "admin/api/queue_state.h"
-#include "admin/dashboard/waiting.h"
+#include "admin/dashboard/waiting_tenants.h"
 #include "fixture.h"
 #include "grapevine/base/metric.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 
 #define KEY "regular::m"
 

@@ -1,7 +1,7 @@
 /*
  * test_worker_urls.c - as many workers as a process can have may be given at its start.
  */
-#include "grapevine/routing/worker.h"
+#include "grapevine/routing/workers/worker.h"
 #include "run.h"
 
 /* "http://w0:1,http://w1:1,..." */

@@ -2,7 +2,7 @@
  * The way of a command to the mesh thread: its limits, and that the data loops, which publish
  * operations, never wait for a lock that the mesh thread holds while it works.
  */
-#include "grapevine/routing/quota.h"
+#include "grapevine/routing/tenants/rate_limit.h"
 #include "mesh/mesh_internal.h"
 #include "support/test_mesh.h"
 
@@ -160,17 +160,18 @@ static void operations_are_published_while_views_are_made_and_read(void)
 static void last_node_with_tenant_limits_can_leave(void)
 {
     static struct gv_test_mesh_node node;
-    struct gv_quota_limit limit = {"acme", 10};
-    struct gv_quota *quota;
-    CU_ASSERT_EQUAL_FATAL(gv_quota_new(&limit, 1, gv_clock_us(), &quota), GV_OK);
-    gv_quota_set_others(quota, 0, 10000, 2, gv_clock_us());
+    struct gv_rate_limit limit = {"acme", 10};
+    struct gv_rate_limiter *rate_limiter;
+    CU_ASSERT_EQUAL_FATAL(gv_rate_limiter_new(&limit, 1, gv_clock_us(), &rate_limiter), GV_OK);
+    gv_rate_limiter_set_others(rate_limiter, 0, 10000, 2, gv_clock_us());
     gv_test_mesh_prepare(&node, "a");
     gv_test_mesh_start(&node);
     gv_mesh_leave(node.mesh, NULL, NULL);
-    CU_ASSERT_EQUAL(gv_mesh_set_quota(node.mesh, quota), GV_OK);
-    GV_TEST_MESH_AWAIT(gv_quota_share(quota, 0, gv_clock_us()) > 9); /* demands were exchanged */
+    CU_ASSERT_EQUAL(gv_mesh_set_rate_limiter(node.mesh, rate_limiter), GV_OK);
+    GV_TEST_MESH_AWAIT(gv_rate_limiter_share(rate_limiter, 0, gv_clock_us()) >
+                       9); /* demands were exchanged */
     gv_test_mesh_kill(&node);
-    gv_quota_free(quota);
+    gv_rate_limiter_free(rate_limiter);
 }
 
 static void applied_workers_are_in_the_registry(void)

@@ -2,7 +2,7 @@
  * test_departures.c - the records of models that have lost their last worker. The test is the mesh
  * thread, and sets the time.
  */
-#include "grapevine/routing/departed_models.h"
+#include "grapevine/routing/workers/departed_models.h"
 #include "mesh/mesh_internal.h"
 #include "mesh/sync/departures.h"
 #include "support/test_mesh.h"

@@ -3,7 +3,7 @@
  * falsified by one node, and records of removed nodes and workers are dropped.
  */
 #include "gossip/gossip_internal.h"
-#include "grapevine/routing/quota.h"
+#include "grapevine/routing/tenants/rate_limit.h"
 #include "parts.h"
 
 #include <stdio.h>
@@ -244,27 +244,27 @@ static void say_demand(const char *node, uint64_t milli)
 /* Both sides of the limit of one demand. Nothing is kept of a tenant without demand. */
 static void tenant_demands_are_limited_per_node_and_removed_with_it(void)
 {
-    struct gv_quota_limit limit = {"acme", 10};
+    struct gv_rate_limit limit = {"acme", 10};
     begin();
-    struct gv_quota *quota;
-    CU_ASSERT_EQUAL_FATAL(gv_quota_new(&limit, 1, 0, &quota), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_quota_sync_open(&mesh), GV_OK);
+    struct gv_rate_limiter *rate_limiter;
+    CU_ASSERT_EQUAL_FATAL(gv_rate_limiter_new(&limit, 1, 0, &rate_limiter), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_tenant_limit_sync_open(&mesh), GV_OK);
     say_demand("x", 10000);
-    gv_quota_sync_replace(&mesh, quota); /* this node is reloaded after that one */
-    CU_ASSERT_EQUAL(mesh.quota_sync.sums[0], 10000);
+    gv_tenant_limit_sync_replace(&mesh, rate_limiter); /* this node is reloaded after that one */
+    CU_ASSERT_EQUAL(mesh.tenant_limit_sync.sums[0], 10000);
     say_demand("y", 10001);
-    CU_ASSERT_EQUAL(mesh.quota_sync.sums[0], 20000);
+    CU_ASSERT_EQUAL(mesh.tenant_limit_sync.sums[0], 20000);
     say_demand("y", UINT64_MAX);
-    CU_ASSERT_EQUAL(mesh.quota_sync.sums[0], 20000);
+    CU_ASSERT_EQUAL(mesh.tenant_limit_sync.sums[0], 20000);
     say_demand("x", 1);
-    CU_ASSERT_EQUAL(mesh.quota_sync.sums[0], 10001);
-    CU_ASSERT_EQUAL(mesh.quota_sync.demands.count, 2);
+    CU_ASSERT_EQUAL(mesh.tenant_limit_sync.sums[0], 10001);
+    CU_ASSERT_EQUAL(mesh.tenant_limit_sync.demands.count, 2);
     say_demand("y", 0);
     say_demand("z", 0);
-    CU_ASSERT_EQUAL(mesh.quota_sync.sums[0], 1);
-    CU_ASSERT_EQUAL(mesh.quota_sync.demands.count, 1);
-    gv_quota_sync_free(&mesh);
-    gv_quota_free(mesh.options.quota);
+    CU_ASSERT_EQUAL(mesh.tenant_limit_sync.sums[0], 1);
+    CU_ASSERT_EQUAL(mesh.tenant_limit_sync.demands.count, 1);
+    gv_tenant_limit_sync_free(&mesh);
+    gv_rate_limiter_free(mesh.options.rate_limiter);
     close_records();
 }
 

@@ -1,7 +1,7 @@
 /* test_plan.c - plans and decisions without a socket. */
 #include "grapevine/base/mem.h"
-#include "grapevine/proxy/plan.h"
-#include "grapevine/routing/departed_models.h"
+#include "grapevine/proxy/plan_builder.h"
+#include "grapevine/routing/workers/departed_models.h"
 #include "support/suite.h"
 #include <stdio.h>
 

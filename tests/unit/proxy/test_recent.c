@@ -3,7 +3,7 @@
  */
 #include "grapevine/base/mem.h"
 #include "grapevine/proxy/recent.h"
-#include "proxy/client/access_log.h"
+#include "proxy/telemetry/access_log.h"
 #include "support/suite.h"
 
 #include <pthread.h>

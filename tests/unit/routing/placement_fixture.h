@@ -2,7 +2,7 @@
 #ifndef GV_TESTS_UNIT_ROUTING_PLACEMENT_FIXTURE_H
 #define GV_TESTS_UNIT_ROUTING_PLACEMENT_FIXTURE_H
 
-#include "grapevine/routing/placement.h"
+#include "grapevine/routing/placement/placement.h"
 #include "support/suite.h"
 #include "support/usual_limits.h"
 #include <stdio.h>

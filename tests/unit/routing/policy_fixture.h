@@ -6,7 +6,7 @@
 #define GV_TESTS_UNIT_ROUTING_POLICY_FIXTURE_H
 
 #include "grapevine/base/prng.h"
-#include "grapevine/routing/policy.h"
+#include "grapevine/routing/policy/policy.h"
 #include "support/suite.h"
 #include "support/usual_limits.h"
 

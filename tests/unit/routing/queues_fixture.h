@@ -3,7 +3,7 @@
 #define GV_TESTS_UNIT_ROUTING_QUEUES_FIXTURE_H
 
 #include "grapevine/base/mem.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 #include "support/suite.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /*
  * test_activity.c - when engines last sent anything, and where requests wait for a first byte.
  */
-#include "grapevine/routing/activity.h"
+#include "grapevine/routing/health/activity.h"
 #include "support/suite.h"
 
 static struct gv_activity *make(void)

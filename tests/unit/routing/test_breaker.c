@@ -1,4 +1,4 @@
-#include "grapevine/routing/breaker.h"
+#include "grapevine/routing/health/breaker.h"
 #include "support/suite.h"
 
 static struct gv_breaker breaker_of(uint32_t trips, uint32_t closes)

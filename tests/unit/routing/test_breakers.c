@@ -1,6 +1,6 @@
 /* test_breakers.c - the breakers of a node, used by several threads at once. */
-#include "grapevine/routing/breakers.h"
-#include "grapevine/routing/worker.h"
+#include "grapevine/routing/health/breakers.h"
+#include "grapevine/routing/workers/worker.h"
 #include "support/suite.h"
 #include <pthread.h>
 #include <stdatomic.h>

@@ -1,5 +1,5 @@
 /* test_cache_accuracy.c - predicted against reported cached tokens, and the conclusions. */
-#include "grapevine/routing/load.h"
+#include "grapevine/routing/estimation/load.h"
 #include "support/suite.h"
 
 #include <string.h>

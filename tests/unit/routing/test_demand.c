@@ -1,6 +1,6 @@
 /* test_demand.c - the engines that a demand needs. */
-#include "grapevine/routing/demand.h"
-#include "grapevine/routing/departed_models.h"
+#include "grapevine/routing/estimation/demand.h"
+#include "grapevine/routing/workers/departed_models.h"
 #include "support/suite.h"
 #include <stdio.h>
 

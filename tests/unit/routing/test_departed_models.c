@@ -2,8 +2,8 @@
  * Which models the registry remembers after their workers, for how long, and how many.
  */
 #include "grapevine/base/mem.h"
-#include "grapevine/routing/departed_models.h"
-#include "grapevine/routing/registry.h"
+#include "grapevine/routing/workers/departed_models.h"
+#include "grapevine/routing/workers/registry.h"
 #include "support/suite.h"
 
 #include <stdio.h>

@@ -1,6 +1,6 @@
 /* test_engine_cache.c - how much an engine caches, estimated from its answers. */
 #include "grapevine/base/prng.h"
-#include "grapevine/routing/engine_cache.h"
+#include "grapevine/routing/estimation/engine_cache.h"
 #include "support/suite.h"
 
 #include <string.h>

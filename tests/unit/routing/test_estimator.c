@@ -2,7 +2,7 @@
  * test_estimator.c - the size, the trust and the tiers of a cache, by what this node and others
  * know. tests/unit/mesh/test_capacity.c has bytes per token and speeds, with records of the mesh.
  */
-#include "grapevine/routing/estimator.h"
+#include "grapevine/routing/estimation/estimator.h"
 #include "support/suite.h"
 
 #define TOLD         UINT64_C(1024) /* blocks */

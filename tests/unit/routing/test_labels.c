@@ -1,7 +1,7 @@
 /*
  * Labels of a worker, read without a JSON parser.
  */
-#include "grapevine/routing/labels.h"
+#include "grapevine/routing/workers/labels.h"
 #include "support/suite.h"
 
 static void a_label_is_found_by_its_whole_key_only(void)

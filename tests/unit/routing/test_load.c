@@ -1,5 +1,5 @@
 /* test_load.c - reports of engines, measurements of responses, and failed connections. */
-#include "grapevine/routing/load.h"
+#include "grapevine/routing/estimation/load.h"
 #include "support/suite.h"
 
 static struct gv_load_table *new_table(void)

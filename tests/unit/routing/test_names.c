@@ -1,8 +1,8 @@
 /* test_names.c - the table of rules for model names: limits, circles, and how a split draws. */
 #include "grapevine/base/mem.h"
 #include "grapevine/base/prng.h"
-#include "grapevine/routing/names.h"
-#include "grapevine/routing/registry.h"
+#include "grapevine/routing/names/names.h"
+#include "grapevine/routing/workers/registry.h"
 #include "support/suite.h"
 
 #include <stdio.h>

@@ -1,7 +1,7 @@
 /*
  * test_panic.c - without healthy workers a few requests per second are sent to unhealthy ones.
  */
-#include "grapevine/routing/panic.h"
+#include "grapevine/routing/health/panic.h"
 #include "support/suite.h"
 
 static struct gv_panic *panic_of(uint32_t per_second)

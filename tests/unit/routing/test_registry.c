@@ -1,6 +1,6 @@
 #include "grapevine/base/mem.h"
-#include "grapevine/routing/load.h"
-#include "grapevine/routing/registry.h"
+#include "grapevine/routing/estimation/load.h"
+#include "grapevine/routing/workers/registry.h"
 #include "support/suite.h"
 
 #include <stdio.h>

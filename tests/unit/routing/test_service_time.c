@@ -1,7 +1,7 @@
 /* test_service_time.c - the model of an engine's speed. */
 #include "grapevine/base/prng.h"
-#include "grapevine/routing/sampling.h"
-#include "grapevine/routing/service_time.h"
+#include "grapevine/routing/estimation/sampling.h"
+#include "grapevine/routing/estimation/service_time.h"
 #include "support/suite.h"
 
 /* Add a response of an engine that needs token_ms + crowd_ms x beside for a token. */

@@ -1,7 +1,7 @@
 /*
  * test_silence.c - tell a stopped engine from a busy one, and from a local problem.
  */
-#include "grapevine/routing/silence.h"
+#include "grapevine/routing/health/silence.h"
 #include "support/suite.h"
 
 #define LIMIT_MS 7000

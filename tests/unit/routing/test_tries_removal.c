@@ -1,7 +1,7 @@
 /*
  * test_tries_removal.c - tries of models that nobody needs any more are evicted, then removed.
  */
-#include "routing/tries/tries_internal.h"
+#include "routing/trie_set/tries_internal.h"
 #include "unit/routing/tries_fixture.h"
 
 #include <pthread.h>

@@ -3,9 +3,9 @@
  * with ThreadSanitizer.
  */
 #include "grapevine/base/prng.h"
-#include "grapevine/routing/load.h"
-#include "grapevine/routing/registry.h"
-#include "grapevine/routing/tries.h"
+#include "grapevine/routing/estimation/load.h"
+#include "grapevine/routing/trie_set/tries.h"
+#include "grapevine/routing/workers/registry.h"
 #include "support/suite.h"
 #include "support/usual_limits.h"
 

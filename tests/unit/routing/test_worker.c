@@ -1,6 +1,6 @@
-#include "grapevine/routing/decision.h"
-#include "grapevine/routing/operation.h"
-#include "grapevine/routing/worker.h"
+#include "grapevine/routing/policy/decision.h"
+#include "grapevine/routing/trie_set/operation.h"
+#include "grapevine/routing/workers/worker.h"
 #include "support/suite.h"
 
 #include <math.h>

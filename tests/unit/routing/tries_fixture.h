@@ -5,7 +5,7 @@
 #ifndef GV_TESTS_UNIT_ROUTING_TRIES_FIXTURE_H
 #define GV_TESTS_UNIT_ROUTING_TRIES_FIXTURE_H
 
-#include "grapevine/routing/tries.h"
+#include "grapevine/routing/trie_set/tries.h"
 #include "support/suite.h"
 #include "support/usual_limits.h"
 

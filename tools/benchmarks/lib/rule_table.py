@@ -48,11 +48,11 @@ FLUSH = Model("flush", "test_model.learning", "emptied", "5101-5148")
 # Each row has a name, a file, what is there, what replaces it, the yardstick, and the purpose.
 # fmt: off
 SPEED = [
-    constant("speed/usual-prefill", HEADERS + "service_time.h", "GV_PREFILL_USUAL", "3200.0", FRESH,
+    constant("speed/usual-prefill", HEADERS + "estimation/service_time.h", "GV_PREFILL_USUAL", "3200.0", FRESH,
              "the speed until the first sample; tells which samples are mostly prefill"),
-    constant("speed/usual-token", HEADERS + "service_time.h", "GV_SERVICE_USUAL_TOKEN_MS", "2000.0", FRESH,
+    constant("speed/usual-token", HEADERS + "estimation/service_time.h", "GV_SERVICE_USUAL_TOKEN_MS", "2000.0", FRESH,
              "the same for the time between two tokens"),
-    constant("speed/usual-answer", HEADERS + "service_time.h", "GV_SERVICE_USUAL_ANSWER_TOKENS", "25600.0", FRESH,
+    constant("speed/usual-answer", HEADERS + "estimation/service_time.h", "GV_SERVICE_USUAL_ANSWER_TOKENS", "25600.0", FRESH,
              "the length of an answer until there are samples"),
     constant("speed/usual-crowd", ESTIMATION + "service_time.c", "CROWD_USUAL", "0.000001", LATE,
              "a larger batch is never free"),
@@ -72,22 +72,22 @@ SPEED = [
 ]
 
 SAMPLING = [
-    constant("sampling/interval", HEADERS + "estimator.h", "GV_ESTIMATOR_INTERVAL_MS", "100000", MODEST,
+    constant("sampling/interval", HEADERS + "estimation/estimator.h", "GV_ESTIMATOR_INTERVAL_MS", "100000", MODEST,
              "between two estimates"),
-    constant("sampling/answers", HEADERS + "sampling.h", "GV_ENOUGH_ANSWERS", "2u", WRONG,
+    constant("sampling/answers", HEADERS + "estimation/sampling.h", "GV_ENOUGH_ANSWERS", "2u", WRONG,
              "answers that make an estimate, and that a class of distances keeps"),
-    constant("sampling/tokens", HEADERS + "sampling.h", "GV_ENOUGH_TOKENS", "1u", HONEST,
+    constant("sampling/tokens", HEADERS + "estimation/sampling.h", "GV_ENOUGH_TOKENS", "1u", HONEST,
              "tokens that make a ratio"),
-    constant("sampling/half-life", HEADERS + "sampling.h", "GV_HALF_LIFE_ANSWERS", "8u", HONEST,
+    constant("sampling/half-life", HEADERS + "estimation/sampling.h", "GV_HALF_LIFE_ANSWERS", "8u", HONEST,
              "answers after which all sums are halved"),
-    constant("sampling/noise", HEADERS + "sampling.h", "GV_NOISE_FACTOR", "1.0", LATE,
+    constant("sampling/noise", HEADERS + "estimation/sampling.h", "GV_NOISE_FACTOR", "1.0", LATE,
              "speeds and sizes within this factor count as equal"),
-    constant("sampling/usual-bytes", HEADERS + "sampling.h", "GV_LOAD_BYTES_PER_TOKEN", "1.0", WRONG,
+    constant("sampling/usual-bytes", HEADERS + "estimation/sampling.h", "GV_LOAD_BYTES_PER_TOKEN", "1.0", WRONG,
              "the bytes of a token until an engine has counted some"),
 ]
 
 SIZE = [
-    constant("size/classes", HEADERS + "engine_cache.h", "GV_CACHE_CLASSES_PER_DOUBLING", "1u", WRONG,
+    constant("size/classes", HEADERS + "estimation/engine_cache.h", "GV_CACHE_CLASSES_PER_DOUBLING", "1u", WRONG,
              "the resolution of the histogram of stack distances"),
     constant("size/outlier", ESTIMATION + "engine_cache.c", "SAMPLE_WEIGHT_MAX", "12.0", HONEST,
              "no single sample decides"),
@@ -121,7 +121,7 @@ FLUSHES = [
            "an engine that often misses needs a longer run"),
 ]
 
-PREFIX_COST = "src/routing/policy/prefix_cost.c"
+PREFIX_COST = "src/routing/policy/kinds/prefix_cost.c"
 PLACEMENT = [
     constant("placement/recompute", PREFIX_COST, "RECOMPUTE_WEIGHT", "0.0", CHAT_TRACE,
              "a history stays at its worker"),
@@ -215,7 +215,7 @@ SWAPPING = [
     constant("window/row", WINDOW, "MISSES_IN_A_ROW", "1u", STRAY_COUNTS, "a single miss is no thrashing"),
     constant("window/plausible", WINDOW, "PLAUSIBLE_SHARE", "0.0", MISSING,
              "misses in a cache with room do not empty the window"),
-    constant("window/hit", HEADERS + "admission.h", "GV_HIT_SHARE", "0.0", TOO_LARGE,
+    constant("window/hit", HEADERS + "admission/admission.h", "GV_HIT_SHARE", "0.0", TOO_LARGE,
              "of a history, for a hit"),
     change("window/counters", ADMISSION + "counters.c", "reused > 0 && to->cached_tokens > 0", "false", COUNTERS,
            "the engine's counters tell of misses"),

@@ -2,9 +2,9 @@
  * fleet.h - engines that an autoscaler starts and stops during a run (--fleet).
  *
  * It acts as Kubernetes' horizontal pod autoscaler does on the metric of a KEDA ScaledObject with
- * the chart's defaults. The metric is what the product's routing/demand.h finds at the first
- * router. An engine costs from its order to the end of its last request. It starts with an empty
- * cache.
+ * the chart's defaults. The metric is what the product's routing/estimation/demand.h finds at the
+ * first router. An engine costs from its order to the end of its last request. It starts with an
+ * empty cache.
  */
 #ifndef REPLAY_LAB_FLEET_H
 #define REPLAY_LAB_FLEET_H

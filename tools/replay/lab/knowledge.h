@@ -1,6 +1,6 @@
 /*
  * knowledge.h - what our routers know of the engines' caches, by the product's own means
- * (grapevine/routing/estimator.h and src/kvevents/kv_follower.h).
+ * (grapevine/routing/estimation/estimator.h and src/kvevents/kv_follower.h).
  *
  *     told       the capacity that engines report, right or wrong
  *     answers    and the cached tokens in their answers

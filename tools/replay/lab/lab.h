@@ -20,7 +20,7 @@
 #include "grapevine/base/hist.h"
 #include "grapevine/base/prng.h"
 #include "grapevine/config/routing.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
 #include "sessions.h"
 
 #define LAB_ROUTERS_MAX    16

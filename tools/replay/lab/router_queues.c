@@ -1,6 +1,6 @@
 /*
- * router_queues.c - requests that wait in a router, as grapevine/routing/queues.h describes it for
- * the proxy. The gossip engines carry the notices of the queues. See routers.h.
+ * router_queues.c - requests that wait in a router, as grapevine/routing/admission/queues.h
+ * describes it for the proxy. The gossip engines carry the notices of the queues. See routers.h.
  */
 #include "routers.h"
 

@@ -15,9 +15,9 @@
 #ifndef REPLAY_LAB_ROUTERS_H
 #define REPLAY_LAB_ROUTERS_H
 
-#include "grapevine/routing/estimator.h"
-#include "grapevine/routing/placement.h"
-#include "grapevine/routing/queues.h"
+#include "grapevine/routing/admission/queues.h"
+#include "grapevine/routing/estimation/estimator.h"
+#include "grapevine/routing/placement/placement.h"
 #include "knowledge.h"
 #include "mesh/sync/intervals.h"
 #include "vinesim/world.h"

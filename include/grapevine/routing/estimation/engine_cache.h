@@ -1,0 +1,138 @@
+/*
+ * engine_cache.h - what one node knows of an engine's cache: what the engine reports, what its KV
+ * cache events say, and its hits and misses by stack distance. estimator.h explains the estimates.
+ *
+ * struct gv_engine_cache consists of relaxed atomics, for any thread. The rest is pure.
+ */
+#ifndef GV_ROUTING_ENGINE_CACHE_H
+#define GV_ROUTING_ENGINE_CACHE_H
+
+#include "grapevine/routing/estimation/cache_tiers.h"
+#include "grapevine/routing/estimation/sampling.h"
+#include "grapevine/routing/workers/kv_ports.h"
+#include <stdatomic.h>
+
+#define GV_CACHE_CLASSES_PER_DOUBLING 4u /* of stack distances, which have 32 bits */
+#define GV_CACHE_CLASSES              (32 * GV_CACHE_CLASSES_PER_DOUBLING)
+#define GV_CACHE_RUN_MAX              16u /* misses that can be held back */
+
+/* What an engine tells of the cache of a worker, beside the capacity of its device. */
+struct gv_cache_told {
+    struct gv_kv_ports ports; /* of its events; zeros: none */
+    uint64_t host_tokens;     /* capacity of the host's memory; 0: not told */
+    enum gv_tier farthest;    /* the last tier that it is known to have */
+    uint32_t block_tokens;    /* it caches whole blocks of this size; 0: not told */
+    bool has_full_attention;  /* it says so. Otherwise it may have a sliding window or a recurrent
+                                 state, and resume a prompt only where an earlier one ended */
+    uint32_t rank_count;      /* data-parallel ranks that the worker stands for; 0 counts as 1 */
+    uint16_t bootstrap_port;  /* where decode workers ask for it; 0: not told */
+    bool is_off; /* a decode worker keeps no prefix. Others may have a connector that does */
+};
+
+enum gv_events_state {
+    GV_EVENTS_NONE = 0,   /* this node does not listen to the engine */
+    GV_EVENTS_SILENT,     /* nothing arrives */
+    GV_EVENTS_INCOMPLETE, /* batches are missing, and no block stored since has been dropped yet */
+    GV_EVENTS_PARTIAL,    /* the engine has a tier of which they say nothing */
+    GV_EVENTS_DECISIVE,   /* they say what the engine holds */
+    GV_EVENTS_STATE_COUNT
+};
+
+/* What the KV cache events of an engine say. Only the node that listens to it has this. */
+struct gv_cache_events {
+    enum gv_events_state state;
+    uint64_t heard_at_ms; /* the last events, of this process's monotonic clock; 0: none */
+    uint32_t watermark;   /* a stamp: what was last used before has been dropped; 0: nothing yet */
+    uint64_t tokens[GV_TIER_COUNT]; /* held in each tier and in no nearer one */
+    bool is_backlogged; /* the watermark is not applied, because requests wait long at the engine */
+};
+
+struct gv_engine_cache {
+    _Atomic uint32_t hits[GV_CACHE_CLASSES], misses[GV_CACHE_CLASSES]; /* by stack distance */
+    _Atomic uint32_t uncached_count; /* recent prompts in a row without any cached token */
+    _Atomic uint32_t emptied_at;     /* gv_tries_emptied_at() of the last sample */
+    _Atomic uint64_t deepest_hit;    /* the greatest distance of a hit since then */
+    /* The run: classes of misses that one flush between the two stamps would explain. */
+    _Atomic uint32_t run[GV_CACHE_RUN_MAX], run_count, flushed_after, flushed_before, missed_at;
+    /* struct gv_cache_told */
+    _Atomic uint32_t ports; /* of its events, and of their replay << 16 */
+    _Atomic uint32_t farthest, block_tokens, rank_count, bootstrap_port, is_off, has_full_attention;
+    _Atomic uint64_t host_tokens;
+    /* struct gv_cache_events */
+    _Atomic uint32_t state, watermark, is_backlogged;
+    _Atomic uint64_t heard_at_ms;
+    _Atomic uint64_t tokens[GV_TIER_COUNT];
+};
+
+/* An answer to a prompt that the engine was given before. Distances are blocks, times stamps. */
+struct gv_cache_sample {
+    uint64_t distance;   /* a hit shows that the cache is as large, a miss that it is smaller */
+    uint64_t capacity;   /* the estimated size */
+    uint64_t doubt;      /* the distance of a miss may be larger by so many blocks */
+    uint32_t given_at;   /* when the engine was last given the prompt */
+    uint32_t sent_at;    /* when this request was sent */
+    uint32_t emptied_at; /* gv_tries_emptied_at() */
+    bool is_reported;    /* the engine reports a capacity */
+    bool has_events;     /* they are decisive, and would tell of a flush */
+    bool is_latest;      /* the engine was given nothing else since */
+    bool is_uncached;    /* the answer has no cached token at all */
+};
+
+void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cache_sample *hit);
+
+/** Above 0: so many misses have shown a flush, and the worker's entries must be evicted. */
+uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
+                                   const struct gv_cache_sample *miss);
+
+/** Record an answer with any cached token, which shows that prefix caching is on. */
+void gv_engine_cache_note_caching(struct gv_engine_cache *cache);
+
+/* ---- the size ---- */
+
+#define GV_CACHE_LEVEL_MAX (GV_LEVELS * 48)
+#define GV_CACHE_SURE      65536 /* the weight of an estimate from events */
+
+/* An estimate, or the sum of several. */
+struct gv_cache_size {
+    uint64_t weight;     /* number of answers that it is based on; 0: nothing is known */
+    uint64_t level;      /* weight x GV_LEVELS x log2(blocks) */
+    uint64_t off_weight; /* number of answers by which the engine caches nothing */
+    uint64_t open_count; /* nodes with hits near their estimate and no miss there: the cache may
+                            be larger */
+};
+
+/** Estimate the size from this node's samples. `prior` is the reported capacity in blocks if
+ * `is_reported`, or else a default. Only one thread may call this. */
+struct gv_cache_size gv_engine_cache_size(struct gv_engine_cache *cache, uint64_t prior,
+                                          bool is_reported);
+
+/** Estimate the size from decisive events, for a worker that has `live` blocks in the tries. The
+ * thread of gv_engine_cache_size(). */
+struct gv_cache_size gv_engine_cache_size_heard(struct gv_engine_cache *cache,
+                                                const struct gv_cache_events *events,
+                                                double blocks_per_token, uint64_t prior,
+                                                uint64_t live);
+
+/** An estimate of `blocks`. */
+struct gv_cache_size gv_cache_size_of(uint64_t blocks, uint64_t weight);
+
+/** The size in blocks that follows from the sum of all nodes' estimates. */
+uint64_t gv_cache_size_blocks(struct gv_cache_size sum, uint64_t prior);
+
+/** Is prefix caching disabled in the engine? */
+static inline bool gv_cache_size_is_off(struct gv_cache_size sum)
+{
+    return sum.off_weight > sum.weight;
+}
+
+void gv_engine_cache_set_events(struct gv_engine_cache *cache,
+                                const struct gv_cache_events *events);
+struct gv_cache_events gv_engine_cache_events(const struct gv_engine_cache *cache);
+
+void gv_engine_cache_set_told(struct gv_engine_cache *cache, const struct gv_cache_told *told);
+struct gv_cache_told gv_engine_cache_told(const struct gv_engine_cache *cache);
+
+/** The bootstrap port of a prefill worker: the `given` one, else what its engine tells, else -1. */
+int32_t gv_engine_cache_bootstrap_port(const struct gv_engine_cache *cache, int32_t given);
+
+#endif

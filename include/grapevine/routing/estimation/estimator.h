@@ -1,0 +1,94 @@
+/*
+ * estimator.h - how fast each engine is, and how many blocks of prompt its cache holds.
+ *
+ * Each node takes samples from the answers that pass through it (learning.c) and keeps sums
+ * (load_sums.c), which it publishes with its loads. Once a second every node adds up the sums of
+ * all nodes and rounds the results (sampling.h), so that all decide and evict alike. Workers of one
+ * model share their samples, except those of the size.
+ *
+ * Prefill speed. The bytes that were computed for a request, over its time to the first token, are
+ * a lower bound: waiting only makes a sample slower. So a node keeps their slowly decaying maximum,
+ * as BBR does for the rate of a bottleneck, and the estimate is the mean of these maxima. Loading
+ * from a farther tier of the cache is measured in relation to it (cache_tiers.h).
+ *
+ * Decode speed. The time between two tokens is a linear function of the batch size, fitted by least
+ * squares (service_time.h). A worker gets its own speed only if it clearly differs from its
+ * model's. A slow worker may get no request that would show its recovery, so its samples expire.
+ *
+ * Size of the cache. Engines evict the least recently used blocks, and the tries know the stack
+ * distance of a prompt: the blocks that the worker was given since. So one number says what an
+ * engine still has. It is the worker's capacity in the tries, and comes from the best of these:
+ *
+ * 1. The reported capacity, or without one --max-tree-size. Its tokens become blocks by the ratio
+ * in which requests have filled the tries and the cache.
+ * 2. Hits and misses, as a histogram by stack distance (engine_cache.h). A miss may have many
+ *    causes, but only eviction spares nothing beyond some distance. The most likely distance of
+ * that kind replaces the reported capacity if it passes a likelihood-ratio test against it.
+ * 3. KV cache events (src/kvevents), which outweigh all samples.
+ *
+ * While two nodes differ the smaller size wins, because a watermark that one raises holds on all.
+ *
+ * Emptied caches. A miss well within the distances of recent hits is held back while one flush
+ * would explain it and the others of its run. A hit on an older prompt refutes that, and the misses
+ * count for the size. If the run first grows too long for stray misses, by the same test, the tries
+ * of all nodes forget what the worker held. An engine that has no token of many recent prompts in a
+ * row has prefix caching switched off.
+ *
+ * tools/replay/rules.md has each rule and constant with what it gains.
+ *
+ * Pure: the time is an argument. One thread.
+ */
+#ifndef GV_ROUTING_ESTIMATOR_H
+#define GV_ROUTING_ESTIMATOR_H
+
+#include "grapevine/routing/estimation/load.h"
+#include "grapevine/routing/trie_set/tries.h"
+#include "grapevine/routing/workers/registry.h"
+
+#define GV_ESTIMATOR_INTERVAL_MS 1000
+#define GV_ESTIMATOR_MODELS_MAX  128 /* workers of further models count as of the last one */
+
+/* One update of one worker. */
+struct gv_estimate {
+    const struct gv_worker *worker; /* borrowed for the call */
+    struct gv_load_belief before, after;
+    uint64_t told_blocks; /* the capacity that its engine reports */
+    bool has_faded;       /* this node's measurements of its speed were dropped */
+};
+
+/* All pointers are borrowed. */
+struct gv_estimator_options {
+    struct gv_registry *registry;
+    struct gv_tries *tries;
+    struct gv_load_table *load;
+    const struct gv_load_prompts *remote; /* the sums of all other nodes, by worker index */
+    uint64_t max_tree_bytes;
+    uint32_t block_bytes;
+    void (*on_estimate)(void *owner, const struct gv_estimate *estimate); /* may be NULL */
+    void *owner;
+};
+
+struct gv_estimator {
+    struct gv_estimator_options options;
+    struct gv_cache_size *sizes; /* owned; this node's estimates, by worker index */
+    uint32_t *digests;           /* owned; each changes when other nodes should be told */
+    uint64_t *lives; /* owned; each changes when its worker is ready anew, or has lost its cache */
+    uint64_t registry_version; /* of the last update */
+    uint64_t updated_at_ms;
+    uint64_t fade_at_ms; /* the measurements of slow workers are dropped next */
+};
+
+/** gv_estimator_deinit() must follow, also after an error. Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_estimator_init(struct gv_estimator *estimator,
+                                          struct gv_estimator_options options);
+/** Harmless when repeated, and on zeros. */
+void gv_estimator_deinit(struct gv_estimator *estimator);
+
+/** Set every worker's capacity and tiers in the tries, and its estimates in the load table. Does so
+ * once in GV_ESTIMATOR_INTERVAL_MS and when the registry has changed; may be called more often. */
+void gv_estimator_update(struct gv_estimator *estimator, uint64_t now_ms);
+
+/** sum += more, but for the accuracy of predictions, on which no estimate depends. */
+void gv_estimator_add(struct gv_load_prompts *sum, const struct gv_load_prompts *more);
+
+#endif

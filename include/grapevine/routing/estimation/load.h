@@ -1,0 +1,243 @@
+/*
+ * load.h - what is known of every worker's load, speed and cache.
+ *
+ * Load: the requests of this node, counted when a worker is chosen, those that other nodes report,
+ * and the engine's own figures. Speed and cache: sums over the responses that pass through the
+ * router, and what follows from them.
+ *
+ * Arrays of relaxed atomics by worker index. Any thread.
+ */
+#ifndef GV_ROUTING_LOAD_H
+#define GV_ROUTING_LOAD_H
+
+#include "grapevine/routing/admission/admission.h"
+#include "grapevine/routing/estimation/engine_cache.h"
+#include "grapevine/routing/estimation/service_time.h"
+#include "grapevine/routing/workers/worker.h"
+
+struct gv_load_table;
+
+struct gv_load {
+    uint32_t own_count;    /* requests that this node has in flight at the worker */
+    uint64_t own_bytes;    /* their uncached prompt bytes, until the first byte of the response */
+    uint32_t remote_count; /* the same for all other nodes together */
+    uint64_t remote_bytes;
+    /* The part of those bytes whose end of prefill will be seen: streams without an event yet. */
+    uint64_t own_watched_bytes;
+    uint64_t remote_watched_bytes;
+    /* KV memory that the requests hold until they end, in bytes of prompt. */
+    uint64_t own_kv_bytes;
+    uint64_t remote_kv_bytes;
+};
+
+#define GV_LOAD_USAGE_UNKNOWN   UINT32_MAX
+#define GV_LOAD_STALE_INTERVALS 3 /* a report older than this many polls is stale */
+
+/* An engine's own figures, from the last poll by any node. */
+struct gv_load_report {
+    uint64_t at_ms; /* time of the poll, of this process's monotonic clock; above 0 */
+    uint32_t running;
+    uint32_t waiting;
+    uint32_t foreign;        /* requests at the engine that did not come from this cluster */
+    uint32_t usage_permille; /* share of its KV cache in use; GV_LOAD_USAGE_UNKNOWN */
+    uint64_t used_tokens;    /* tokens in its KV cache; 0: unknown */
+    bool is_own;             /* this node did the poll */
+    /* The engine's counters since its start: tokens of prompts that it has looked up, and those
+     * that it has found in any tier of its cache. Both 0: it has no such counters. They are not
+     * told to other nodes. Their difference, the misses, shrinks only with a
+     * restart. Each alone may fall back a little, since SGLang's newest batch counts as cached
+     * until it is computed. */
+    uint64_t queried_tokens, cached_tokens;
+};
+
+#define GV_LOAD_SLOTS_UNKNOWN UINT32_MAX
+
+/* Permille of the reported capacity. */
+#define GV_TRUST_FULL 1000u  /* the engine holds what it says */
+#define GV_TRUST_MOST 64000u /* a limit against nonsense: 64 times as much, or as little */
+
+/* Predictions above 0 that could be checked, and their tokens. They fall when a node leaves. */
+struct gv_cache_accuracy {
+    uint64_t count, predicted, reported;
+};
+
+/* What requests have added to a cache: bytes of whole blocks in the tries, and tokens. */
+struct gv_cache_fill {
+    uint64_t bytes, tokens;
+};
+
+/* Sums over the responses of a worker. Those of several nodes can be added. */
+struct gv_load_prompts {
+    uint64_t bytes; /* prompts with a known number of tokens: their bytes ... */
+    uint64_t tokens;
+    uint64_t prefill_bytes; /* the prefill speed, as so many bytes ... */
+    uint64_t prefill_us;    /* ... in this time */
+    struct gv_cache_accuracy cache_accuracy;
+    struct gv_cache_size cache_size; /* of other nodes' estimates */
+    struct gv_cache_fill cache_fill;
+    struct gv_service_sums service;
+    struct gv_tier_sums tiers[GV_TIER_COUNT];
+    uint32_t listeners[GV_EVENTS_STATE_COUNT]; /* nodes by the state of the engine's events there */
+};
+
+/* The measurements of one response. */
+struct gv_load_served {
+    uint32_t load;          /* requests at the worker when this one was sent */
+    uint64_t queued_bytes;  /* uncached prompt bytes that were queued there then */
+    uint64_t backlog_ms;    /* gv_load_backlog_ms() then */
+    uint64_t missing_bytes; /* uncached bytes of its own prompt */
+    bool is_stream;         /* false: the response arrived in one piece */
+    uint64_t first_us;      /* time from sending the request to the first byte of the response */
+    uint64_t total_us;      /* time to the last byte */
+    uint64_t tokens; /* tokens in the response; 0: unknown, or the client was slow to read it */
+    uint64_t tier_bytes[GV_TIER_COUNT]; /* cached bytes of its prompt, by where they were */
+};
+
+/* What the cluster concludes from the sums of all nodes. Except for updates in transit it is the
+ * same on all nodes. */
+struct gv_load_belief {
+    struct gv_service_time service;
+    double slowness;        /* its time per token over that of its model's workers; 1: as usual */
+    double bytes_per_token; /* average of the prompts of its model */
+    uint64_t memory_bytes;  /* its KV memory for running requests, in bytes of prompt; 0: unknown */
+    uint32_t trust_permille; /* the estimated size of its cache, by the reported capacity */
+    bool is_uncached;        /* prefix caching is disabled in its engine */
+    bool is_sized;           /* see gv_load_is_sized() */
+    bool is_unsized; /* its engine reports no capacity; the trust is a share of the default */
+    enum gv_events_state events;      /* at the node that listens to its engine */
+    double tier_costs[GV_TIER_COUNT]; /* gv_tier_cost() */
+};
+
+/* What a decision needs to know of all workers at once: arrays with an element for each, which the
+ * caller owns. */
+struct gv_load_survey {
+    uint32_t *load;  /* requests in flight, also those that did not come from this cluster */
+    uint32_t *slots; /* gv_load_batch_limit() */
+    uint32_t *usage_permille; /* from a fresh report, else GV_LOAD_USAGE_UNKNOWN */
+    uint64_t *queued_bytes;   /* uncached prompt bytes that wait for prefill */
+    uint64_t *kv_bytes; /* KV memory that requests hold, by the nodes' count or a fresh report */
+    uint64_t *memory_bytes;                 /* as in struct gv_load_belief */
+    const struct gv_service_time **service; /* points into `speeds`, which has one for each run of
+                                               workers that are equally fast */
+    struct gv_service_time *speeds;
+};
+
+GV_MUST_USE enum gv_err gv_load_new(struct gv_load_table **table);
+void gv_load_free(struct gv_load_table *table);
+
+/** Forget everything about a worker that is gone. It must have no request in flight. */
+void gv_load_reset(struct gv_load_table *table, uint32_t worker);
+
+/** Give back the memory of the indexes from `end` on. All of them are reset or were never used. */
+void gv_load_trim(struct gv_load_table *table, uint32_t end);
+
+/** Count a request that is sent to the worker, with `bytes` of uncached prompt. Exactly one
+ * gv_load_give() must follow. */
+void gv_load_take(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
+/** The first byte of the response has arrived, so the prompt has been computed: subtract its bytes.
+ * At most once per gv_load_take(). */
+void gv_load_first_byte(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
+/** The request has ended: subtract it, and its `bytes` (0 after gv_load_first_byte()). */
+void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes);
+
+/** Add to the watched bytes of this node, or subtract what was added. */
+void gv_load_watch_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes);
+/** The same for its KV bytes. */
+void gv_load_add_kv_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes);
+
+/** Set the sums over all other nodes. Mesh thread. */
+void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t count,
+                        uint64_t bytes);
+/** The same for their watched bytes and KV bytes, which nodes up to version 0.2.0 do not tell. */
+void gv_load_set_remote_parts(struct gv_load_table *table, uint32_t worker, uint64_t watched_bytes,
+                              uint64_t kv_bytes);
+
+/** Store a report, unless the stored one is as new. Any thread. */
+void gv_load_hear(struct gv_load_table *table, uint32_t worker,
+                  const struct gv_load_report *report);
+/** Get the newest report. false: there is none, and `*report` is unchanged. The caller decides
+ * whether it is stale. */
+bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
+                   struct gv_load_report *report);
+
+/** The engine's maximum batch size: how many requests ran when the engine last reported waiting
+ * ones. GV_LOAD_SLOTS_UNKNOWN: it has never had any waiting. Any thread. */
+uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker);
+
+/** The same, but only if it is certain: the engine has twice let requests wait beside as many
+ * running ones, and has run at most one more since. A single report may fall into a burst of
+ * prefills. */
+uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker);
+
+/** Record that a prompt of `bytes` has `tokens`, as counted by the engine. */
+void gv_load_note_prompt(struct gv_load_table *table, uint32_t worker, uint64_t bytes,
+                         uint64_t tokens);
+void gv_load_note_fill(struct gv_load_table *table, uint32_t worker, struct gv_cache_fill fill);
+/** For how long prompts have been queued at the worker without a gap, as far as earlier calls have
+ * seen. `now_ms` is of the monotonic clock. */
+uint64_t gv_load_backlog_ms(struct gv_load_table *table, uint32_t worker, uint64_t now_ms);
+/** Store the prefill speed that all nodes have measured, or 0, and look at the backlog. */
+void gv_load_note_update(struct gv_load_table *table, uint32_t worker, double prefill,
+                         uint64_t now_ms);
+/** Record the measurements of a response: they determine the engine's speed. */
+void gv_load_note_served(struct gv_load_table *table, uint32_t worker,
+                         const struct gv_load_served *served);
+/** Record that of `predicted` cached tokens (above 0) the engine reported `reported`. Only for
+ * predictions that can be checked. */
+void gv_load_note_prediction(struct gv_load_table *table, uint32_t worker, uint64_t predicted,
+                             uint64_t reported);
+/** Get the sums that this node has recorded. All but the counts of predictions are
+ * halved after GV_HALF_LIFE_ANSWERS. Only one thread may call this. */
+struct gv_load_prompts gv_load_own_prompts(struct gv_load_table *table, uint32_t worker);
+/** Drop this node's measurements of a worker's time per token. The same thread. */
+void gv_load_forget_service(struct gv_load_table *table, uint32_t worker);
+
+/** Store what the cluster concludes. Mesh thread. */
+void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_load_belief belief);
+/** Get what the cluster concludes. The default is a typical engine with full trust and a working
+ * cache. Any thread. */
+struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker);
+
+/** Does its engine report a size of its cache, or was one learnt? Not if it caches nothing. */
+bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker);
+double gv_load_bytes_per_token(const struct gv_load_table *table, uint32_t worker);
+
+/** The prefill speed of all ranks of a worker together, in bytes per ms. */
+double gv_load_prefill_speed(struct gv_load_table *table, uint32_t worker);
+/** Have answers shown that its engine caches nothing? */
+bool gv_load_is_uncached(const struct gv_load_table *table, uint32_t worker);
+/** The state of the admission to the worker. Any thread. */
+struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t worker);
+
+/** What is known of the worker's KV cache. Any thread. */
+struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t worker);
+
+/** Does the worker's engine say that it keeps no prefix? See gv_cache_told.is_off. */
+bool gv_load_is_cache_off(struct gv_load_table *table, uint32_t worker);
+
+#define GV_LOAD_KINDS_MAX 32
+
+/** Does the engine report cached tokens for this kind of request at all? `has_reported`
+ * records that it just did; from then on a response without a report means 0. Any thread. */
+bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind,
+                     bool has_reported);
+
+/** Has any answer of the worker had cached tokens? */
+bool gv_load_has_reported(struct gv_load_table *table, uint32_t worker);
+
+/** A connection to the worker failed, so its health should be checked soon. */
+void gv_load_suspect(struct gv_load_table *table, uint32_t worker);
+/** Has a connection failed since the last call? */
+bool gv_load_take_suspicion(struct gv_load_table *table, uint32_t worker);
+
+/** Fill the arrays of `survey` for the `count` worker indexes. Reports from before `oldest_ms` are
+ * ignored. Any thread. */
+void gv_load_survey(const struct gv_load_table *table, const uint32_t *workers, uint32_t count,
+                    uint64_t oldest_ms, const struct gv_load_survey *survey);
+
+struct gv_load gv_load_get(const struct gv_load_table *table, uint32_t worker);
+
+/** All requests that this node has in flight; 0 when it is idle. */
+uint64_t gv_load_own_total(const struct gv_load_table *table);
+
+#endif

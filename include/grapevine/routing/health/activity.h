@@ -1,0 +1,94 @@
+/*
+ * activity.h - when each engine last sent anything, and whether a request waits for output there.
+ *
+ * Every loop records here that bytes arrived from an engine, on any connection. The health check
+ * uses this to tell an engine that is busy computing from one that has stopped (silence.h), and the
+ * data loops look up which engines are silent.
+ *
+ * Arrays of relaxed atomics by engine index (gv_worker.engine): the ranks of one engine share an
+ * element. All times are of the same monotonic clock, but loops may read it at slightly different
+ * moments. Addresses, which are written once for each connection, have a lock. Any thread.
+ */
+#ifndef GV_ROUTING_ACTIVITY_H
+#define GV_ROUTING_ACTIVITY_H
+
+#include "grapevine/routing/workers/worker.h"
+
+#define GV_ACTIVITY_TICK_MS 100u /* a wait has ended when five ticks in a row are missing */
+#define GV_ACTIVITY_FULL_MS 500u /* a worker that has refused a request is the last choice */
+
+struct gv_activity;
+
+GV_MUST_USE enum gv_err gv_activity_new(struct gv_activity **activity);
+void gv_activity_free(struct gv_activity *activity);
+
+/** Forget everything about the engine with this index, which a new engine has now. */
+void gv_activity_reset(struct gv_activity *activity, uint32_t engine);
+
+/** Bytes arrived from the engine, or its host refused a connection. Either shows that it is not
+ * silent. */
+void gv_activity_hear(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
+/** When that was last; 0: never. */
+uint64_t gv_activity_heard_at(const struct gv_activity *activity, uint32_t engine);
+
+/** The engine has refused a connection, or else has begun a response. */
+void gv_activity_note_port(struct gv_activity *activity, uint32_t engine, bool is_open,
+                           uint64_t now_ms);
+/** Since when it has refused connections and begun no response; 0: it has not. */
+uint64_t gv_activity_closed_since(const struct gv_activity *activity, uint32_t engine);
+
+/** Bytes of a response to a client's request arrived from the engine. */
+void gv_activity_serve(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
+/** When that was last; 0: never. */
+uint64_t gv_activity_served_at(const struct gv_activity *activity, uint32_t engine);
+
+/** The worker with this index has refused a request because it is full. */
+void gv_activity_refuse(struct gv_activity *activity, uint32_t worker, uint64_t now_ms);
+/** Was that less than GV_ACTIVITY_FULL_MS ago? The second asks it of any worker. */
+bool gv_activity_is_full(const struct gv_activity *activity, uint32_t worker, uint64_t now_ms);
+bool gv_activity_has_full(const struct gv_activity *activity, uint64_t now_ms);
+
+/** The health check of this node found a worker of this engine ready. Has that ever happened? */
+void gv_activity_approve(struct gv_activity *activity, uint32_t engine);
+bool gv_activity_was_ready(const struct gv_activity *activity, uint32_t engine);
+
+/** The engine answers, but says that it serves nothing: it sleeps, or has no models. That is no
+ * verdict that panic mode could prove wrong. It holds until gv_activity_approve(). */
+void gv_activity_withhold(struct gv_activity *activity, uint32_t engine);
+bool gv_activity_is_withheld(const struct gv_activity *activity, uint32_t engine);
+
+/** An operator has paused the engine or put it to sleep; or it no longer says so. That, too, ends
+ * with gv_activity_approve(). */
+void gv_activity_note_pause(struct gv_activity *activity, uint32_t engine, bool is_paused);
+bool gv_activity_is_paused(const struct gv_activity *activity, uint32_t engine);
+
+/** A request waits for output at the engine now. Repeat this every GV_ACTIVITY_TICK_MS
+ * while that is so. */
+void gv_activity_await(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
+/** Does a request wait for output there? `*since_ms`: since then there was always at least
+ * one. */
+bool gv_activity_is_awaited(const struct gv_activity *activity, uint32_t engine, uint64_t now_ms,
+                            uint64_t *since_ms);
+
+/** The health check found the engine silent. It stays silent until anything arrives from it. */
+void gv_activity_silence(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
+bool gv_activity_is_silent(const struct gv_activity *activity, uint32_t engine);
+
+/** A loop has connected to the engine at `addr`. `name_hash` stands for its host name and port. */
+void gv_activity_reach(struct gv_activity *activity, uint32_t engine, uint32_t name_hash,
+                       const struct gv_addr *addr);
+/** Where that was last. false: never, or under another name; `*addr` is unchanged then. */
+bool gv_activity_reached_at(struct gv_activity *activity, uint32_t engine, uint32_t name_hash,
+                            struct gv_addr *addr);
+
+/** A request named a model that no worker serves. */
+void gv_activity_miss_model(struct gv_activity *activity, uint64_t now_ms);
+/** When that was last; 0: never. */
+uint64_t gv_activity_model_missed_at(const struct gv_activity *activity);
+
+/** The engine has refused a model that it listed. It is asked for its models again soon. */
+void gv_activity_doubt_models(struct gv_activity *activity, uint32_t engine, uint64_t now_ms);
+/** When that was last; 0: never. */
+uint64_t gv_activity_models_doubted_at(const struct gv_activity *activity, uint32_t engine);
+
+#endif

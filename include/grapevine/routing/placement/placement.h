@@ -1,0 +1,270 @@
+/*
+ * placement.h - the one way of a request to a worker, for the proxy, `explain` and the laboratory.
+ *
+ *     pick ----> record ----> first output ----> settle ----> finish ----> learn
+ *       |                                                       ^
+ *       +----------- the request is not sent after all ---------+
+ *
+ * Pick gathers the eligible workers, lets the policy of the pool choose, and reserves the worker:
+ * its circuit breaker admits the request, and its load counts it. The reservation can fail, since a
+ * breaker on trial admits one request of all loops; then another worker is picked. Record tells the
+ * tries of all nodes at once, so that requests with the same prefix follow this one. Settle takes
+ * that back if the engine did not compute the prompt. Finish gives the reservation back, which may
+ * wake requests that wait. Learn compares the answer with what was predicted.
+ *
+ * When no healthy worker is left, a few requests go to unhealthy ones (panic.h): to one whose
+ * breaker is open, or that is not ready but has been before. Never to one that drains, sleeps or
+ * was refused, or that owes a response and has sent nothing lately. Such a request counts as the
+ * trial of an open breaker, so a few good responses close it early.
+ *
+ * Pure: time and random numbers are arguments. Each thread has a struct gv_placement of its own;
+ * what that points to is shared.
+ */
+#ifndef GV_ROUTING_PLACEMENT_H
+#define GV_ROUTING_PLACEMENT_H
+
+#include "grapevine/routing/fingerprint.h"
+#include "grapevine/routing/health/activity.h"
+#include "grapevine/routing/health/breakers.h"
+#include "grapevine/routing/health/panic.h"
+#include "grapevine/routing/placement/plan.h"
+#include "grapevine/routing/policy/policy.h"
+
+#define GV_PLACEMENT_DETAIL_BYTES 512
+/* Limit of administration: Workers that `vinectl explain` names as passed over. Beyond: Further
+ * ones are not shown. */
+#define GV_PASSED_OVER_MAX 64
+
+/* All pointers are borrowed. */
+struct gv_placement {
+    struct gv_registry *registry;
+    struct gv_tries *tries;
+    struct gv_load_table *load;
+    struct gv_breakers *breakers;
+    struct gv_activity *activity;      /* needed only with `panic` */
+    struct gv_panic *panic;            /* NULL: unhealthy workers are never tried */
+    struct gv_policy *const *policies; /* by pool */
+    struct gv_policy *const *keyed;    /* the same for requests with a routing key, or NULL each */
+    const struct gv_fingerprint_secret *secret;
+    uint32_t block_bytes;
+    const struct gv_worker **eligible; /* working memory: GV_WORKERS_MAX pointers */
+    /** The tries have changed: send `operation`, borrowed for the call, to the other nodes. */
+    void (*publish)(void *owner, const struct gv_operation *operation);
+    /** A worker that had no room for another reservation has room again. It must not call back into
+     * placement. NULL: nobody waits. */
+    void (*on_release)(void *owner);
+    void *owner;
+};
+
+static inline struct gv_swapper gv_placement_swapper(const struct gv_placement *placement)
+{
+    return (struct gv_swapper){placement->tries, placement->load, placement->block_bytes};
+}
+
+/* One leg of one attempt asks for a worker. */
+struct gv_placement_query {
+    const struct gv_plan *plan;
+    uint32_t leg;
+    struct gv_slice routing_key; /* X-SMG-Routing-Key; may be empty */
+    struct gv_slice client;      /* identifies the client; may be empty */
+    struct gv_slice target;      /* X-SMG-Target-Worker; may be empty */
+    uint64_t random;             /* a new random number */
+    uint64_t now_ms;             /* of a monotonic clock */
+    uint64_t wall_ms;            /* of the wall clock, which the nodes share */
+    struct gv_standing standing; /* gv_queues_standing(); zeros: the request is never held */
+    bool dry;                    /* nothing will be sent: reserve nothing, and change no state */
+    bool has_panicked;           /* an earlier attempt went to an unhealthy worker */
+    const uint32_t *excluded;    /* indexes of workers or engines that failed this request */
+    uint32_t excluded_count;
+    /** Is this worker of a kind that can serve the request? NULL: all are. */
+    bool (*allows)(void *owner, const struct gv_worker *worker);
+    /** The policy chooses among the eligible workers for which this is lowest. NULL: among all. */
+    uint32_t (*rank)(void *owner, const struct gv_worker *worker);
+    /** For a simulation that knows the engines' caches: the leading blocks of the prompt that each
+     * of these workers holds. NULL: as the tries say. */
+    const uint32_t *(*find_held)(void *owner, const struct gv_worker *const *workers,
+                                 uint32_t count);
+    void *owner;
+};
+
+/* What was recorded of the prompt of a leg when it was sent. */
+struct gv_recorded_prompt {
+    uint32_t stamp;       /* of the operation; 0: none was needed */
+    uint32_t withdrawals; /* gv_tries_withdrawals() before it */
+    uint32_t emptied_at;  /* gv_tries_emptied_at() */
+    bool is_in_trie;      /* false: the policy uses none, and all else is zero */
+    bool is_settled;
+};
+
+/* What a leg holds of its worker, from gv_placement_pick() to gv_placement_finish(), and what is
+ * remembered for gv_placement_learn(). */
+struct gv_reservation {
+    struct gv_decision decision;
+    struct gv_tries_recall
+        recall; /* the part of the prompt that the worker was given before; zeros: none */
+    struct gv_recorded_prompt recorded;
+    uint64_t uncached_bytes;  /* counted as load until the first output */
+    uint64_t watched_bytes;   /* the same until the first event, if that tells the end of prefill */
+    uint64_t kv_bytes;        /* counted as load from the record to the finish */
+    uint64_t beside_kv_bytes; /* that the other requests at the worker held at the pick */
+    uint64_t backlog_ms;      /* gv_load_backlog_ms() then */
+    uint64_t wall_ms;         /* of the pick */
+    uint32_t sent_stamp;      /* under which kv_bytes are excluded from the working set */
+    uint32_t leg;
+    uint32_t epoch;     /* of the breaker */
+    bool is_admitted;   /* the breaker waits for a report */
+    bool has_load;      /* it is counted in the load table */
+    bool has_queue;     /* requests waited for its key at the pick */
+    bool panics;        /* the worker is unhealthy */
+    bool is_unrecorded; /* it is recorded once the worker has accepted the request */
+    bool is_checkable;  /* no prefill was queued at the worker, so the predicted number of cached
+                           tokens can be checked */
+};
+
+enum gv_pick_result {
+    GV_PICK_PLACED = 0,
+    GV_PICK_NO_MODEL,  /* no worker of the pool serves the model in any state, or did lately */
+    GV_PICK_NO_TARGET, /* workers are eligible, but not the one that the request names */
+    GV_PICK_NO_WORKER, /* none is eligible now */
+    GV_PICK_HELD       /* it should wait for room: see the hold in its decision */
+};
+
+struct gv_pick {
+    enum gv_pick_result result;
+    const struct gv_worker *worker; /* PLACED: of the view */
+    struct gv_breaker_turn turn;    /* PLACED: of its breaker */
+    bool begins_panic;              /* no request has needed panic mode lately */
+};
+
+/* ---- the life of a reservation ---- */
+
+/**
+ * Choose a worker for one leg, and reserve it. An excluded worker is chosen only when the request
+ * names it and the policy honours that. reservation->decision may have room for candidates; all
+ * else is overwritten. When the result is PLACED and the query is not dry, gv_placement_finish()
+ * must follow.
+ */
+struct gv_pick gv_placement_pick(const struct gv_placement *placement,
+                                 const struct gv_registry_view *view,
+                                 const struct gv_placement_query *query,
+                                 struct gv_reservation *reservation);
+
+/**
+ * The request is sent to `worker`: record in the tries that it has the prompt and the routing key.
+ * Some engines list no model and accept any name, or reject it only in the response. An invented
+ * name must not take up a trie, so such a request is recorded by gv_placement_accepted().
+ */
+void gv_placement_record(const struct gv_placement *placement, const struct gv_plan *plan,
+                         const struct gv_worker *worker, struct gv_slice routing_key,
+                         struct gv_reservation *reservation);
+
+/** The worker has answered with a status of success. */
+void gv_placement_accepted(const struct gv_placement *placement, const struct gv_plan *plan,
+                           struct gv_slice routing_key, struct gv_reservation *reservation);
+
+/** Any bytes of a stream have arrived, which need not be output. Its prefill no longer keeps other
+ * requests waiting: a model may think for long in silence. Harmless when repeated. */
+void gv_placement_first_event(const struct gv_placement *placement,
+                              struct gv_reservation *reservation);
+
+/** The worker has computed the prompt, which no longer counts as its load. Harmless when repeated.
+ */
+void gv_placement_first_output(const struct gv_placement *placement,
+                               struct gv_reservation *reservation);
+
+/**
+ * It is known whether the engine has computed the prompt. If so, the tries of all nodes have all of
+ * it afterwards. If not, they lose what it added, and what the worker had of it is as old as
+ * before. Only the first call counts.
+ */
+void gv_placement_settle(const struct gv_placement *placement, const struct gv_plan *plan,
+                         struct gv_reservation *reservation, bool is_computed);
+
+/** Tell the breaker how the leg went, before it has ended. Only the first report counts. */
+struct gv_breaker_turn gv_placement_report(const struct gv_placement *placement,
+                                           struct gv_reservation *reservation,
+                                           enum gv_breaker_outcome outcome, uint64_t now_ms);
+
+/** The leg has ended: report `outcome`, unless that was done, and give the reservation back.
+ * Harmless when repeated. */
+struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
+                                           struct gv_reservation *reservation,
+                                           enum gv_breaker_outcome outcome, uint64_t now_ms);
+
+/* ---- learning from answers ---- */
+
+/* What is known of an answer with status 200 that one worker has made from its beginning. */
+struct gv_placement_answer {
+    uint64_t prompt_tokens; /* as the engine reported; 0: it did not */
+    uint64_t cached_tokens;
+    bool has_cached;        /* the engine reported them */
+    bool is_timed;          /* the answer is complete, and the next three are known */
+    uint64_t first_us;      /* from sending the leg to its first output */
+    uint64_t total_us;      /* to the end */
+    uint64_t output_tokens; /* 0: unknown, or the client was slow to read them */
+};
+
+/** The cached tokens that the tries predicted. `prompt_tokens` is 0 if the engine has not said. */
+uint64_t gv_placement_predicted(const struct gv_placement *placement, const struct gv_plan *plan,
+                                const struct gv_reservation *reservation, uint64_t prompt_tokens);
+
+/** Learn the speed of the worker of one leg, and of the first leg's also the size of its cache.
+ * Above 0: so many prompts have shown that the engine has lost its cache, and the tries of all
+ * nodes forget what it held. */
+uint32_t gv_placement_learn(const struct gv_placement *placement, const struct gv_plan *plan,
+                            const struct gv_reservation *reservation,
+                            const struct gv_placement_answer *answer);
+
+/* ---- questions that change nothing ---- */
+
+/** Is a worker eligible that is not excluded? When the request names its worker and the policy
+ * honours that: only until a worker of this pool has failed. */
+bool gv_placement_has_another(const struct gv_placement *placement,
+                              const struct gv_registry_view *view,
+                              const struct gv_placement_query *query);
+
+/** May a worker that serves the model and is not excluded become eligible soon, because a health
+ * check or a trial request of its breaker succeeds? */
+bool gv_placement_may_recover(const struct gv_placement *placement,
+                              const struct gv_registry_view *view,
+                              const struct gv_placement_query *query);
+
+/** Describe why no healthy worker was picked: the pool, the model, and the number of workers in
+ * each state. */
+void gv_placement_describe(const struct gv_placement *placement,
+                           const struct gv_registry_view *view,
+                           const struct gv_placement_query *query,
+                           char detail[GV_PLACEMENT_DETAIL_BYTES]);
+
+/* Why a worker is not eligible. */
+enum gv_pass_reason {
+    GV_PASS_STATE = 0, /* it is not ready */
+    GV_PASS_BREAKER,
+    GV_PASS_MODEL,   /* it lists no models, and others list this one */
+    GV_PASS_CONTEXT, /* another worker's is longer, and the request seems to need that */
+    GV_PASS_HOLDER   /* another engine has stored what the request refers to */
+};
+
+struct gv_passed_over {
+    const struct gv_worker *worker; /* of the view */
+    enum gv_pass_reason reason;
+};
+
+/** For the first attempt of a request: the first workers of the pool that are not eligible, without
+ * those that list other models only. `panics`: as in its reservation. Returns their number. */
+uint32_t gv_placement_passed_over(const struct gv_placement *placement,
+                                  const struct gv_registry_view *view,
+                                  const struct gv_placement_query *query, bool panics,
+                                  struct gv_passed_over passed[GV_PASSED_OVER_MAX]);
+
+/** The tokens of context that the request seems to need with its answer, by the bytes in a token
+ * that all nodes have learnt for the model of `worker`. */
+uint64_t gv_placement_context_needed(const struct gv_placement *placement,
+                                     const struct gv_plan *plan, const struct gv_worker *worker);
+
+/** Bytes of the prompt that the worker of `decision` does not have in its KV cache: the unit of
+ * load. 0 for decode. */
+uint64_t gv_placement_uncached_bytes(const struct gv_plan *plan, uint32_t leg,
+                                     const struct gv_decision *decision);
+
+#endif

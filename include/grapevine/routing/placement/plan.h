@@ -1,0 +1,81 @@
+/*
+ * plan.h - what placement needs to know of a request: the pools that serve it, and its prompt as
+ * fingerprints.
+ *
+ * A plan is made once, however many attempts follow. A leg is the part of a request that one worker
+ * serves: most requests have one, those for a prefill and a decode worker have two.
+ */
+#ifndef GV_ROUTING_PLAN_H
+#define GV_ROUTING_PLAN_H
+
+#include "grapevine/routing/workers/worker.h"
+
+#define GV_PLAN_LEGS_MAX 2
+
+/* Why a request for a pair goes to its decode worker alone. */
+enum gv_skip {
+    GV_SKIP_NONE = 0,
+    GV_SKIP_HELD,  /* decode holds nearly all of the prompt */
+    GV_SKIP_UNFIT, /* decode could not use what prefill computes */
+    GV_SKIP_COUNT
+};
+
+/** Its name in logs, metrics and `explain`; "" for NONE. */
+static inline const char *gv_skip_name(enum gv_skip skip)
+{
+    return skip == GV_SKIP_HELD ? "decode_holds" : skip == GV_SKIP_UNFIT ? "no_handover" : "";
+}
+
+struct gv_plan_leg {
+    enum gv_pool pool;
+    char *key;       /* owned: "pool::model" */
+    uint64_t *chain; /* owned: block fingerprints of the prompt; NULL when the pool's policy does
+                        not use prefixes */
+    uint32_t count;  /* of chain */
+    uint32_t asked_count;
+    uint64_t *asked; /* owned: fingerprints of the prompt that the last answer in this prompt was
+                        made for; NULL: there is no answer in it */
+};
+
+struct gv_plan {
+    struct gv_slice model; /* as workers list it; empty: any worker will do. Borrowed from the body
+                              or `model_text` */
+    char *model_text;      /* owned: a copy of the name; NULL: there is none */
+    uint32_t kind;         /* of request, for gv_load_reports() */
+    uint32_t holder;       /* index of an engine */
+    bool has_holder;       /* only the engine `holder` can answer: it has stored something */
+    bool is_unlisted;      /* the request names a model that no worker lists */
+    bool stream;
+    bool skips_cache; /* it wants log-probabilities of the prompt, for which engines compute all of
+                         it */
+    bool ends_round;  /* as in struct gv_prompt: a template may render earlier answers anew */
+    bool records;     /* the engine will keep the KV cache of this prompt */
+    uint32_t batch_size;     /* 0: a single prompt */
+    uint64_t text_bytes;     /* of the canonical prompt */
+    uint64_t answered_bytes; /* of it, up to the end of the last answer in it; 0: there is none */
+    uint64_t opening_bytes;  /* of it, before the first answer in it; 0: not known */
+    uint32_t max_tokens;     /* of the response; 0: not limited by the request */
+    uint32_t min_context_tokens; /* workers with a shorter or unknown context are not eligible */
+    enum gv_skip skip;
+    uint32_t leg_count; /* 1; 2: prefill and decode, in this order */
+    struct gv_plan_leg legs[GV_PLAN_LEGS_MAX];
+};
+
+/** The fingerprint of the whole prompt; 0: the policy needs none. The length tells prompts apart
+ * that are longer than a chain. */
+static inline uint64_t gv_plan_fingerprint(const struct gv_plan *plan)
+{
+    const struct gv_plan_leg *leg = &plan->legs[0];
+    return leg->count > 0 ? leg->chain[leg->count - 1] + plan->text_bytes : 0;
+}
+
+/** `worker` has refused the request as too long. From now on, only workers are eligible whose
+ * context is known to be longer. */
+static inline void gv_plan_need_longer_context(struct gv_plan *plan, const struct gv_worker *worker)
+{
+    if (plan->min_context_tokens <= worker->context_tokens) {
+        plan->min_context_tokens = worker->context_tokens + 1;
+    }
+}
+
+#endif

@@ -1,0 +1,68 @@
+/*
+ * decision.h - the result of a routing decision, with its reason: for logs, metrics, response
+ * headers and `explain`.
+ */
+#ifndef GV_ROUTING_DECISION_H
+#define GV_ROUTING_DECISION_H
+
+#include "grapevine/routing/admission/hold.h"
+#include "grapevine/routing/estimation/cache_tiers.h"
+#include "grapevine/routing/workers/worker.h"
+
+/* Limit of administration: Candidates that `vinectl explain` lists. Beyond: Further ones are not
+ * shown; routing has no such limit. */
+#define GV_CANDIDATES_MAX 512
+
+/* X(NAME, "name in logs", "what it means") */
+#define GV_RULE_LIST(X)                                                                            \
+    X(NONE, "none", "no worker was eligible")                                                      \
+    X(ONLY, "only", "one worker was eligible")                                                     \
+    X(PREFIX, "prefix", "it holds the longest prefix, above the threshold")                        \
+    X(BALANCE, "balance", "loads were uneven: the policy's choice among the least loaded")         \
+    X(MISS, "miss", "nobody holds enough: rendezvous within the load bound")                       \
+    X(TURN, "turn", "its turn")                                                                    \
+    X(CHANCE, "chance", "drawn at random")                                                         \
+    X(LEAST, "least", "the least loaded")                                                          \
+    X(TARGET, "target", "the request names it")                                                    \
+    X(STICKY, "sticky", "the routing key has it")                                                  \
+    X(HASH, "hash", "the hash of the request names it, within the load bound")                     \
+    X(LENGTH, "length", "the prompt's length is in its share, within the load bound")              \
+    X(FIRST, "first", "the first in order; no choice is made")                                     \
+    X(COST, "cost", "with it, all requests together are expected to end soonest")
+
+enum gv_rule {
+#define GV_RULE_ENUM(name, text, meaning) GV_RULE_##name,
+    GV_RULE_LIST(GV_RULE_ENUM)
+#undef GV_RULE_ENUM
+    GV_RULE_COUNT
+};
+
+struct gv_candidate {
+    uint32_t worker; /* worker index */
+    uint32_t depth;  /* leading blocks of the prompt that it holds */
+    uint32_t load;   /* requests in flight from all nodes */
+    double score;    /* the policy's own measure, lower is better; 0: it has none */
+};
+
+struct gv_decision {
+    uint32_t worker; /* worker index; meaningful unless the rule is NONE */
+    enum gv_rule rule;
+    const char *policy;    /* static */
+    uint32_t depth;        /* leading blocks of the prompt that the chosen worker holds */
+    uint32_t block_count;  /* blocks of the prompt */
+    uint64_t held_bytes;   /* prompt bytes that its KV cache should hold */
+    uint32_t load;         /* requests in flight there, without this one */
+    uint64_t queued_bytes; /* uncached prompt bytes that were queued there */
+    uint64_t answer_bytes; /* KV memory that its answer is expected to take, in bytes of prompt */
+    uint64_t tier_bytes[GV_TIER_COUNT]; /* held_bytes by where they should be */
+    struct gv_hold hold;                /* if it has a reason, the request must not go yet */
+    uint32_t eligible_count;
+    uint32_t candidate_count;        /* filled in, at most candidate_room */
+    struct gv_candidate *candidates; /* borrowed from the caller; NULL: not wanted */
+    uint32_t candidate_room;
+};
+
+const char *gv_rule_name(enum gv_rule rule);
+const char *gv_rule_meaning(enum gv_rule rule);
+
+#endif

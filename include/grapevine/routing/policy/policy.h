@@ -1,0 +1,132 @@
+/*
+ * policy.h - routing policies: which of the eligible workers gets a request?
+ *
+ * src/routing/policy/policy_internal.h explains how to add one.
+ *
+ * Policies are deterministic where possible: with the same tries, loads, eligible workers and
+ * request, every node makes the same decision. Policies that are not (random, round_robin) use the
+ * random numbers in the request. A decision changes nothing except the policy's own state; the
+ * caller records it in the tries and counts the load.
+ */
+#ifndef GV_ROUTING_POLICY_H
+#define GV_ROUTING_POLICY_H
+
+#include "grapevine/routing/estimation/load.h"
+#include "grapevine/routing/policy/decision.h"
+#include "grapevine/routing/trie_set/tries.h"
+#include "grapevine/routing/workers/registry.h"
+
+struct gv_policy; /* one instance per pool */
+
+/* manual: the worker of a new routing key. */
+enum gv_assignment {
+    GV_ASSIGN_RANDOM = 0, /* determined by a hash of the key, so all nodes agree */
+    GV_ASSIGN_MIN_LOAD,   /* the one with the fewest requests in flight */
+    GV_ASSIGN_MIN_GROUP,  /* the one with the fewest routing keys */
+    GV_ASSIGN_COUNT
+};
+
+struct gv_policy_options {
+    double cache_threshold; /* cache_aware: the least share of the prompt's blocks that counts as a
+                               hit, 0 to 1 */
+    uint32_t balance_abs_threshold;
+    double balance_rel_threshold;
+    double usage_spread;   /* a KV cache that is fuller than the emptiest by more than this share is
+                              avoided; 1: off */
+    double usage_most;     /* a KV cache above this share is avoided if another is below; 1: off */
+    uint32_t waiting_most; /* an engine that reports so many waiting requests is avoided if
+                              another is below; 0: off */
+    uint64_t report_stale_ms; /* older reports of engines are ignored; 0: all are */
+    double load_bound;    /* for hashing: a worker's load stays within this times the mean, plus 1;
+                             e.g. 1.25 */
+    double swap_share;    /* of the engines' time, for sessions that go without room; above 0 */
+    uint32_t block_bytes; /* prompt bytes per fingerprint */
+    uint32_t hash_blocks; /* prefix_hash: how many leading blocks are hashed; 0 counts as 1 */
+    enum gv_assignment assignment; /* manual */
+    uint64_t manual_idle_ms;       /* manual: a key expires after this time without use */
+    uint32_t manual_key_max;       /* manual: size of the table of keys; 0 counts as 1 */
+};
+
+struct gv_policy_request {
+    const char *key;       /* "pool::model" */
+    enum gv_pool pool;     /* the pool in `key` */
+    const uint64_t *chain; /* fingerprints of the prompt; NULL with count 0 */
+    uint32_t count;
+    const uint64_t *asked; /* fingerprints up to the last assistant message; NULL: none */
+    uint32_t asked_count;
+    uint64_t answered_bytes; /* prompt bytes up to the end of that message */
+    uint64_t opening_bytes;  /* prompt bytes before the first assistant message */
+    uint64_t prompt_bytes;
+    const uint32_t *held; /* leading blocks that each eligible worker holds, for a simulation that
+                             knows them; NULL: as the tries say */
+    uint32_t max_tokens;  /* limit for the answer; 0: not given */
+    const struct gv_worker *const *eligible; /* sorted by url */
+    uint32_t eligible_count;
+    struct gv_slice target; /* X-SMG-Target-Worker, or empty */
+    uint64_t routing_key;   /* hash of X-SMG-Routing-Key, the same on all nodes; 0: none */
+    uint64_t client;        /* hash that identifies the client, the same on all nodes; 0: none */
+    uint64_t random;        /* 64 fresh random bits */
+    uint64_t now_ms;        /* monotonic clock */
+    uint64_t wall_ms;       /* wall clock; 0: ignore the routing keys of other nodes */
+    struct gv_standing standing; /* in the queue of its key */
+    bool dry; /* a dry run: nothing will be sent, and the policy must not change its state */
+};
+
+/** Create an instance of the policy `name`. `tries` and `load` are borrowed. Errors: GV_ENOTFOUND
+ * there is no such policy; GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_policy_new(const char *name, struct gv_policy_options options,
+                                      struct gv_tries *tries, struct gv_load_table *load,
+                                      struct gv_policy **policy);
+void gv_policy_free(struct gv_policy *policy);
+
+/** Let `policy`, which is new, use the routing keys of `earlier`, which may be in use. false: not
+ * both are `manual`. Policies that share keys are made and freed by one thread, in any order. */
+bool gv_policy_share_keys(struct gv_policy *policy, struct gv_policy *earlier);
+
+/** Change the three thresholds of the options. Any thread, also while decisions are made. */
+void gv_policy_tune(struct gv_policy *policy, double cache_threshold,
+                    uint32_t balance_abs_threshold, double balance_rel_threshold);
+
+const char *gv_policy_name(const struct gv_policy *policy);
+
+/** Does the policy use fingerprints? If not, the caller need not hash the prompt. */
+bool gv_policy_uses_prefix(const struct gv_policy *policy);
+
+/** Does the policy use the tries? If not, decisions need not be recorded. */
+bool gv_policy_uses_trie(const struct gv_policy *policy);
+
+/** Does the policy obey `target`? If so, the caller must offer every worker that may be meant. */
+bool gv_policy_obeys_target(const struct gv_policy *policy);
+
+/** Choose a worker. Any thread. The rule is NONE if no worker is eligible, or if the request names
+ * a worker that is not. Only the first decisions allocate memory; if there is none, the choice is
+ * random. */
+void gv_policy_decide(struct gv_policy *policy, const struct gv_policy_request *request,
+                      struct gv_decision *decision);
+
+/**
+ * Get the fingerprint under which a routing key is recorded in the tries, as if it were a prompt of
+ * one block. The caller records decisions of `manual` with it, so that all nodes find the key's
+ * worker. It changes with `wall_ms`, so that unused keys are forgotten. false: this policy does not
+ * store keys.
+ */
+bool gv_policy_key_entry(const struct gv_policy *policy, uint64_t routing_key, uint64_t wall_ms,
+                         uint64_t *fingerprint);
+
+/**
+ * How many of the `held_bytes` that a worker has of a prompt does it share with other requests?
+ * Those that it was given more recently than the rest, or with its latest prompt. A worker that
+ * holds more than it was given has generated an answer: that is a history, whose turn before has
+ * ended.
+ */
+uint64_t gv_policy_shared_bytes(const struct gv_tries_recall *recall, uint64_t held_bytes,
+                                uint32_t block_bytes);
+
+/** The names of all policies, NULL-terminated, for --help and checks. */
+const char *const *gv_policy_names(void);
+
+/** "min_load" for GV_ASSIGN_MIN_LOAD; and back: false when unknown. */
+const char *gv_assignment_name(enum gv_assignment assignment);
+bool gv_assignment_parse(const char *name, enum gv_assignment *assignment);
+
+#endif

@@ -1,0 +1,121 @@
+/*
+ * token_limit.h - limits on what a tenant spends in a sliding window, over the whole cluster.
+ *
+ * Each limit has an account at each node: what the node has spent in the window, what it holds for
+ * answers under way, and what the other nodes report. A request is admitted if it fits into what is
+ * left. Tokens and requests are counted in the same way.
+ *
+ *   - Reports are late. So within GV_TOKEN_LIMITER_PATIENCE_MS a node spends only its equal share
+ * of what is left, and one request more.
+ *   - An answer is expected to be as long as the tenant's recent ones, but it may turn out much
+ *     longer. What it could take beyond the expectation is its risk. The risks of the answers under
+ *     way must fit into 1.4 times the limit, together with what is spent and held.
+ *   - A request that costs no tokens is never refused for tokens.
+ *   - A request that is larger than the limit is admitted when nothing is spent.
+ *   - What was spent above the limit is a debt: it enters the window again instead of expiring.
+ *   - A refused request claims its size, and much smaller ones must leave room for it. Refusals
+ *     cost nothing else.
+ *
+ * An account exists only while it has something in it. It does not depend on the configuration, so
+ * a reload keeps it. All `now_ms` are of one monotonic clock. Any thread.
+ */
+#ifndef GV_ROUTING_TOKEN_LIMIT_H
+#define GV_ROUTING_TOKEN_LIMIT_H
+
+#include "grapevine/base/err.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Limit of tenants: Accounts of a node: one for each limit of a tenant that was used in the last
+ * minute. Beyond: A request that needs another one gets 429. */
+#define GV_TOKEN_LIMITER_ACCOUNTS_MAX 131072
+/* Limit of tenants: Accounts that a node reports to the others; none is below 2 % of the node's
+ * part. Beyond: The rest count only at their own node. */
+#define GV_TOKEN_LIMITER_REPORTS_MAX 8192 /* half of a node's rows are left to workers */
+#define GV_TOKEN_LIMITER_LIMITS_MAX  5    /* of one request */
+#define GV_TOKEN_LIMITER_PATIENCE_MS 100  /* the delay is between this and twice as long */
+/* Limit of tenants, in ms: The `Retry-After` for a tenant at its limit of tokens. Beyond: It says
+ * this time, because SDKs ignore a minute or more. */
+#define GV_TOKEN_LIMITER_WAIT_MAX_MS 59000
+
+/* Limit of tenants: The tokens that one answer is taken to generate in a minute at most, which is
+ * 136 a second. Beyond: Faster answers can take a tenant further above its limit. */
+#define GV_TOKEN_LIMITER_ANSWER_MAX 8192
+
+struct gv_token_limiter;
+struct gv_account;
+
+struct gv_token_limit {
+    uint64_t id; /* of the account; equal on all nodes */
+    double most; /* above 0; in the window, over all nodes */
+    uint32_t window_ms;
+    bool counts_tokens; /* false: requests */
+};
+
+struct gv_token_limiter_part {
+    struct gv_token_limit limit; /* set by the caller */
+    double left;                 /* of the limit, after this request if it was admitted */
+    uint64_t reset_ms;           /* until all that is spent now has left the window */
+    struct gv_account *account;  /* private */
+    double held;                 /* private */
+    double risk;                 /* private */
+};
+
+/* What one request takes from its limits. */
+struct gv_charge {
+    struct gv_token_limiter_part parts[GV_TOKEN_LIMITER_LIMITS_MAX];
+    uint32_t count;
+    uint32_t max_tokens;   /* of each answer; 0: not given */
+    uint32_t answer_count; /* 0: the request generates nothing */
+    bool has_history;      /* the engine puts a stored dialog of unknown length before its prompt */
+    uint64_t prompt_tokens; /* an estimate */
+    uint64_t at_ms;         /* when it was admitted */
+    uint64_t wait_ms;       /* after a refusal: when a retry makes sense; otherwise 0 */
+    uint32_t refused_by;    /* after a refusal: index in `parts` */
+};
+
+/* What a node tells the others of an account. All zero but the id: nothing any more. */
+struct gv_token_limiter_report {
+    uint64_t id;
+    uint64_t spent; /* with what is held */
+    uint32_t claim;
+    uint64_t risk; /* of the answers under way; nodes up to 0.3.0 tell none */
+};
+
+typedef void (*gv_token_limiter_tell_fn)(void *owner, const struct gv_token_limiter_report *report);
+
+/** `secret` is the key of the hash table, as in map.h. Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_token_limiter_new(const uint64_t secret[2],
+                                             struct gv_token_limiter **limiter);
+void gv_token_limiter_free(struct gv_token_limiter *limiter); /* NULL is fine */
+
+/** Reserve the prompt and the expected answer in all limits of `charge`, or in none. After true,
+ * gv_token_limiter_settle() must follow. */
+GV_MUST_USE bool gv_token_limiter_ask(struct gv_token_limiter *limiter, struct gv_charge *charge,
+                                      uint64_t now_ms);
+
+/** Replace the reservation by the tokens that were spent. No tokens are a refund; the request still
+ * counts as one. */
+void gv_token_limiter_settle(struct gv_token_limiter *limiter, const struct gv_charge *charge,
+                             uint64_t prompt_tokens, uint64_t output_tokens, uint64_t now_ms);
+
+/** In place of gv_token_limiter_settle(): undo the admission, so that the request does not count at
+ * all and can ask again under other limits. */
+void gv_token_limiter_withdraw(struct gv_token_limiter *limiter, const struct gv_charge *charge,
+                               uint64_t now_ms);
+
+/** What is left of `limit` in the whole cluster, as far as this node knows. */
+double gv_token_limiter_left(struct gv_token_limiter *limiter, const struct gv_token_limit *limit);
+
+/** Take the report of the node that the caller knows by the number `node`.
+ * Errors: GV_ENOMEM, also when there are too many accounts. */
+GV_MUST_USE enum gv_err gv_token_limiter_hear(struct gv_token_limiter *limiter, uint64_t node,
+                                              const struct gv_token_limiter_report *report,
+                                              uint64_t now_ms);
+
+/** Pass the reports that have changed to `tell`, which must not call back, and forget empty
+ * accounts. `nodes` includes this one. Call it in every round of gossip. */
+void gv_token_limiter_exchange(struct gv_token_limiter *limiter, uint32_t nodes, uint64_t now_ms,
+                               gv_token_limiter_tell_fn tell, void *owner);
+
+#endif

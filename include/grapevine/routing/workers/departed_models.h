@@ -1,0 +1,68 @@
+/*
+ * departed_models.h - the models of workers that have gone lately.
+ *
+ * A model whose last worker has gone is unavailable, not unknown: its requests get 503 instead of
+ * 404 or another model's answer, and its gauge of ready workers is 0. The registry notes here what
+ * each change takes away, whether or not other workers still serve it. So readers look at the
+ * workers first, and ask only about a model that none of them lists.
+ *
+ * An operator may also declare models. They count as departed for as long as they are declared.
+ *
+ * Pure. Any thread: the set has a lock of its own.
+ */
+#ifndef GV_ROUTING_DEPARTED_MODELS_H
+#define GV_ROUTING_DEPARTED_MODELS_H
+
+#include "grapevine/routing/workers/worker.h"
+
+/* Limit of models: Pairs of pool and model that are remembered for --model-memory-secs after their
+ * last worker. Beyond: The oldest is forgotten. */
+#define GV_DEPARTED_MODELS_MAX 4096
+
+struct gv_departed_models;
+
+/** An empty set, which keeps nothing before its first tick. NULL: out of memory. */
+struct gv_departed_models *gv_departed_models_new(void);
+void gv_departed_models_free(struct gv_departed_models *models);
+
+/** Time has passed: forget models `keep_ms` after the first tick that saw them. 0: keep none. */
+void gv_departed_models_tick(struct gv_departed_models *models, uint64_t now_ms, uint64_t keep_ms);
+
+/** A worker of `pool` serves `model` no more; its time starts anew. Does nothing without memory. */
+void gv_departed_models_add(struct gv_departed_models *models, enum gv_pool pool,
+                            struct gv_slice model);
+
+/** The model was given up on purpose. */
+void gv_departed_models_remove(struct gv_departed_models *models, enum gv_pool pool,
+                               struct gv_slice model);
+
+/** A record of the mesh says that the model has departed, or no longer does. One that this node has
+ * seen depart keeps its own time. */
+void gv_departed_models_hear(struct gv_departed_models *models, enum gv_pool pool,
+                             struct gv_slice model, bool has_departed);
+
+/** Copy a model that this node has seen depart, and that no call has returned since. false: none.
+ */
+bool gv_departed_models_take_new(struct gv_departed_models *models, enum gv_pool *pool,
+                                 char model[GV_WORKER_MODEL_MAX]);
+
+/** Declare a model, up to GV_DEPARTED_MODELS_MAX. Does nothing without memory. */
+void gv_departed_models_declare(struct gv_departed_models *models, enum gv_pool pool,
+                                struct gv_slice model);
+
+/** Withdraw the declarations that were not made or repeated since the last call. */
+void gv_departed_models_end_declarations(struct gv_departed_models *models);
+
+/** That of the last tick. */
+uint64_t gv_departed_models_keep_ms(struct gv_departed_models *models);
+
+/** Has it departed from any pool? */
+bool gv_departed_models_has(struct gv_departed_models *models, struct gv_slice model);
+
+/** Copy the model at `*cursor`, which starts at 0, and advance. One that is added or removed during
+ * the iteration may make it skip or repeat others; one that is also declared comes twice. false:
+ * there are no more. */
+bool gv_departed_models_next(struct gv_departed_models *models, size_t *cursor, enum gv_pool *pool,
+                             char model[GV_WORKER_MODEL_MAX]);
+
+#endif

@@ -1,0 +1,26 @@
+/*
+ * kv_ports.h - the ports at which an engine publishes KV cache events.
+ *
+ * Written "5557", or "5557/5558" with the port of its replay socket. Data-parallel rank n has both
+ * ports n higher. Pure.
+ */
+#ifndef GV_ROUTING_KV_PORTS_H
+#define GV_ROUTING_KV_PORTS_H
+
+#include "grapevine/routing/workers/worker.h"
+
+struct gv_kv_ports {
+    uint16_t events; /* 0: none are published */
+    uint16_t replay; /* 0: none */
+};
+
+/** Parse "5557", "5557/5558", or "off" for none. */
+bool gv_kv_ports_parse(struct gv_slice text, struct gv_kv_ports *ports);
+
+#define GV_KV_PORTS_LABEL "kv_events"
+
+/** Get the ports from the worker's label of that name. false: it has none, or one that is no port.
+ */
+bool gv_kv_ports_of(const struct gv_worker *worker, struct gv_kv_ports *ports);
+
+#endif

@@ -1,0 +1,123 @@
+/*
+ * registry.h - all workers that this node knows, as an immutable snapshot.
+ *
+ * Writers (health checks, admin API, mesh) change the registry with its lock held, and each change
+ * creates a new view. Readers take a reference to the current view; they wait for a writer at most
+ * for as long as it changes one worker. A view is sorted by URL, so the order is the same on all
+ * nodes. Any thread.
+ */
+#ifndef GV_ROUTING_REGISTRY_H
+#define GV_ROUTING_REGISTRY_H
+
+#include "grapevine/base/list.h"
+#include "grapevine/routing/workers/worker.h"
+
+struct gv_departed_models;
+struct gv_names;
+struct gv_registry;
+
+struct gv_registry_view {
+    uint64_t version; /* rises with every change */
+    uint32_t count;
+    uint32_t ready_count[GV_POOL_COUNT];
+    const struct gv_worker *workers; /* sorted by url */
+    const struct gv_names *names;    /* the rules for model names; NULL: there are none */
+};
+
+/* A subscription to changes. The memory belongs to the caller. */
+struct gv_registry_watch {
+    struct gv_list link;
+    /** Called by the thread that changes the registry, with the lock held. It must only forward the
+     * notification, and not call the registry. */
+    void (*on_change)(void *owner);
+    void *owner;
+};
+
+GV_MUST_USE enum gv_err gv_registry_new(struct gv_registry **registry);
+void gv_registry_free(struct gv_registry *registry);
+
+/** Call `watch` for each new view, until gv_registry_unwatch() returns. */
+void gv_registry_watch(struct gv_registry *registry, struct gv_registry_watch *watch);
+void gv_registry_unwatch(struct gv_registry *registry, struct gv_registry_watch *watch);
+
+/** Get the current view, never NULL. Give it back with gv_registry_release(). */
+const struct gv_registry_view *gv_registry_acquire(struct gv_registry *registry);
+void gv_registry_release(struct gv_registry *registry, const struct gv_registry_view *view);
+
+/** The version of the current view. Loops compare it to see whether they need a new view. */
+uint64_t gv_registry_version(const struct gv_registry *registry);
+
+/**
+ * Get the index of `url`, or assign one. The worker need not be in the registry, because an
+ * operation from another node may name it before its record arrives. Errors: GV_EFULL, GV_ETOOBIG,
+ * GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_registry_index(struct gv_registry *registry, struct gv_slice url,
+                                          uint32_t *index);
+
+/** Get the URL of an index. false: it is not assigned. */
+bool gv_registry_url(struct gv_registry *registry, uint32_t index, char url[GV_WORKER_URL_MAX]);
+
+/** All assigned indexes are below this. */
+uint32_t gv_registry_index_end(struct gv_registry *registry);
+
+/**
+ * Let an idle index, which no worker of the current view has, nor the engine of one, be assigned
+ * anew. The caller has made sure that nothing refers to it any more, and that everything that is
+ * kept by index is as new. false: the index is not idle; nothing has changed.
+ */
+bool gv_registry_free_index(struct gv_registry *registry, uint32_t index);
+
+/**
+ * Add a worker, or replace the one with the same URL. The names of its models are copied. index,
+ * engine and id are set here. A worker
+ * that is there already keeps its state, reason and ready_since, unless its pool or models change:
+ * then it is PENDING. The state DRAINING is always taken; any other one replaces a draining worker
+ * as if it were new. Errors: GV_EFULL, GV_ENOMEM, GV_EINVAL.
+ */
+GV_MUST_USE enum gv_err gv_registry_put(struct gv_registry *registry,
+                                        const struct gv_worker *worker);
+
+/** Set a worker's state, reason and ready_since. Errors: GV_ESTALE it is draining, which only
+ * gv_registry_put() ends; GV_ENOTFOUND, GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_registry_set_state(struct gv_registry *registry, struct gv_slice url,
+                                              enum gv_worker_state state, const char *reason,
+                                              uint64_t wall_ms);
+
+/** Set what the engine's metadata says: add a model, set runtime and capacity, each if given.
+ * Errors: GV_ENOTFOUND, GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_registry_set_metadata(struct gv_registry *registry, struct gv_slice url,
+                                                 const char *model, const char *runtime,
+                                                 uint64_t capacity_tokens);
+
+/** Set the length of a worker's context, up to GV_WORKER_CONTEXT_MAX; 0: unknown. Errors:
+ * GV_ENOTFOUND, GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_registry_set_context(struct gv_registry *registry, struct gv_slice url,
+                                                uint32_t context_tokens);
+
+/**
+ * Replace a worker's models by these `count`, in this order; those beyond GV_WORKER_MODELS_MAX and
+ * repeated ones are ignored. The names are copied. If nothing differs there is no new view. Errors:
+ * GV_ENOTFOUND, GV_ENOMEM.
+ */
+GV_MUST_USE enum gv_err gv_registry_set_models(struct gv_registry *registry, struct gv_slice url,
+                                               const char *const *models, uint32_t count);
+
+/** Replace the rules for model names, which makes a new view. `names` is moved, also on an error;
+ * NULL removes all rules. Errors: GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_registry_set_names(struct gv_registry *registry, struct gv_names *names);
+
+/** Remove a worker. Errors: GV_ENOTFOUND, GV_ENOMEM. */
+GV_MUST_USE enum gv_err gv_registry_remove(struct gv_registry *registry, struct gv_slice url);
+
+/** The models that changes have taken away lately, see departed_models.h. Borrowed. */
+struct gv_departed_models *gv_registry_departed_models(struct gv_registry *registry);
+
+/** Find a worker in a view by URL or by id. NULL: there is none. */
+const struct gv_worker *gv_registry_find(const struct gv_registry_view *view,
+                                         struct gv_slice url_or_id);
+
+/** The same by its index. */
+const struct gv_worker *gv_registry_find_index(const struct gv_registry_view *view, uint32_t index);
+
+#endif

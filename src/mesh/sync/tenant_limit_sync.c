@@ -1,0 +1,198 @@
+/*
+ * tenant_limit_sync.c - exchanges the demands of tenants, so that all nodes together keep their
+ * limits.
+ *
+ * A demand is sent as a load record whose subject is "tenant:NAME" instead of a worker's URL. The
+ * count is 0 and the bytes are thousandths of a request per second. So a demand is published as
+ * often as loads are, is forgotten with its node, and costs nothing where no tenant has a limit.
+ *
+ * The report of an account (token_limit.h) has the subject "tenant:#ID", with the id in
+ * hexadecimal. The bytes are what was spent, the count is the claim, and the bytes of KV memory are
+ * the risk, which 0.3.0 ignores. Nodes up to 0.2.0 take it for the demand of a tenant without a
+ * limit, since no name has a '#'.
+ */
+#include "grapevine/base/metric.h"
+#include "grapevine/routing/tenants/rate_limit.h"
+#include "grapevine/routing/tenants/token_limit.h"
+#include "mesh/mesh_internal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define SUBJECT      "tenant:"
+#define SUBJECT_LEN  (sizeof SUBJECT - 1)
+#define SUBJECT_ROOM (SUBJECT_LEN + GV_TENANT_NAME_MAX)
+#define KEY_ROOM     (GV_NODE_NAME_MAX + GV_TENANT_NAME_MAX)
+
+/* Metric gv_tenant_share: Only for tenants with a key whose --tenant-rate-limit is divided by
+ * demand, which it is while that option has at most 256 items. A reload across that number starts
+ * the series anew. */
+static const struct gv_metric_family share_family = {
+    .name = "gv_tenant_share",
+    .help = "Requests per second that this node lets a tenant send now.",
+    .type = GV_METRIC_GAUGE,
+    .labels = {"tenant"},
+};
+
+/* The demand of one tenant at one other node. It is kept even if the tenant has no limit here: a
+ * reload may bring one, and a demand that stays the same is not reported again. */
+struct demand {
+    char tenant[GV_TENANT_NAME_MAX];
+    uint64_t milli;         /* as reported */
+    uint64_t counted_milli; /* its part of the tenant's sum */
+};
+
+static void count_demand(struct gv_mesh *mesh, struct demand *demand)
+{
+    struct gv_rate_limiter *rate_limiter = mesh->options.rate_limiter;
+    uint32_t tenant = rate_limiter != NULL ? gv_rate_limiter_find(rate_limiter, demand->tenant)
+                                           : GV_RATE_LIMITER_NONE;
+    if (tenant != GV_RATE_LIMITER_NONE) {
+        uint64_t milli = gv_rate_limiter_believe(rate_limiter, tenant, demand->milli);
+        mesh->tenant_limit_sync.sums[tenant] +=
+            milli - demand->counted_milli; /* may wrap; it is right */
+        demand->counted_milli = milli;
+    }
+}
+
+static void hear_report(struct gv_mesh *mesh, const char *node, const char *id,
+                        const struct gv_gossip_load *load)
+{
+    struct gv_token_limiter *token_limiter = mesh->options.token_limiter;
+    struct gv_token_limiter_report report = {strtoull(id, NULL, 16), load->bytes, load->count,
+                                             load->kv_bytes};
+    uint64_t number = gv_siphash(mesh->tenant_limit_sync.demands.secret, gv_slice_text(node));
+    if (token_limiter != NULL &&
+        gv_token_limiter_hear(token_limiter, number, &report, gv_clock_us() / 1000) != GV_OK) {
+        mesh->counters.loads_dropped += 1;
+    }
+}
+
+static void tell_report(void *owner, const struct gv_token_limiter_report *report)
+{
+    struct gv_mesh *mesh = owner;
+    char subject[SUBJECT_ROOM];
+    (void)snprintf(subject, sizeof subject, SUBJECT "#%" PRIx64, report->id);
+    struct gv_gossip_load record = {.worker = gv_slice_text(subject),
+                                    .bytes = report->spent,
+                                    .count = report->claim,
+                                    .kv_bytes = report->risk};
+    gv_gossip_set_load(mesh->gossip, &record, gv_mesh_now());
+}
+
+bool gv_tenant_limit_sync_receive(struct gv_mesh *mesh, const char *node,
+                                  const struct gv_gossip_load *load)
+{
+    if (!gv_slice_starts_with(load->worker, SUBJECT)) {
+        return false;
+    }
+    char name[GV_TENANT_NAME_MAX];
+    struct gv_slice given =
+        gv_slice_of(load->worker.data + SUBJECT_LEN, load->worker.len - SUBJECT_LEN);
+    if (!gv_slice_copy_text(given, name, sizeof name)) {
+        return true; /* no tenant has such a name */
+    }
+    if (name[0] == '#') {
+        hear_report(mesh, node, name + 1, load);
+        return true;
+    }
+    char text[KEY_ROOM];
+    int len = snprintf(text, sizeof text, "%s\n%s", node, name);
+    GV_ASSERT(len > 0 && (size_t)len < sizeof text);
+    struct gv_slice key = gv_slice_of(text, (size_t)len);
+    struct gv_map *demands = &mesh->tenant_limit_sync.demands;
+    struct demand *demand = gv_map_find(demands, key);
+    if (demand == NULL && load->bytes > 0) {
+        demand = gv_mem_new(GV_MEM_GOSSIP, sizeof *demand);
+        if (demand == NULL || gv_map_put(demands, key, demand) != GV_OK) {
+            gv_mem_free(GV_MEM_GOSSIP, demand);
+            mesh->counters.loads_dropped += 1;
+            return true;
+        }
+        memcpy(demand->tenant, name, strlen(name) + 1);
+    }
+    if (demand != NULL) {
+        demand->milli = load->bytes;
+        count_demand(mesh, demand);
+    }
+    if (demand != NULL && load->bytes == 0) {
+        gv_mem_free(GV_MEM_GOSSIP, gv_map_take(demands, key));
+    }
+    return true;
+}
+
+static void publish_demand(struct gv_mesh *mesh, const char *tenant, uint64_t milli,
+                           struct gv_now now)
+{
+    char subject[SUBJECT_ROOM];
+    (void)snprintf(subject, sizeof subject, SUBJECT "%s", tenant);
+    struct gv_gossip_load record = {.worker = gv_slice_text(subject), .bytes = milli};
+    gv_gossip_set_load(mesh->gossip, &record, now);
+}
+
+void gv_tenant_limit_sync_replace(struct gv_mesh *mesh, struct gv_rate_limiter *rate_limiter)
+{
+    const struct gv_rate_limiter *old = mesh->options.rate_limiter;
+    for (uint32_t i = 0; old != NULL && i < gv_rate_limiter_count(old); i++) {
+        const char *name = gv_rate_limiter_name(old, i);
+        publish_demand(mesh, name, 0, gv_mesh_now());
+        gv_metric_set(gv_metric_get(&share_family, &name), 0);
+        mesh->tenant_limit_sync.sums[i] = 0;
+    }
+    mesh->options.rate_limiter = rate_limiter;
+    struct gv_slice key;
+    void *value;
+    for (size_t at = 0; gv_map_next(&mesh->tenant_limit_sync.demands, &at, &key, &value);) {
+        struct demand *demand = value;
+        demand->counted_milli = 0;
+        count_demand(mesh, demand);
+    }
+}
+
+void gv_tenant_limit_sync_exchange(struct gv_mesh *mesh)
+{
+    struct gv_rate_limiter *rate_limiter = mesh->options.rate_limiter;
+    struct gv_now now = gv_mesh_now();
+    uint64_t now_us = gv_clock_us();
+    uint32_t nodes = gv_gossip_active(mesh->gossip);
+    nodes = nodes > 0 ? nodes : 1; /* the last node does not count itself once it leaves */
+    if (mesh->options.token_limiter != NULL) {
+        gv_token_limiter_exchange(mesh->options.token_limiter, nodes, now_us / 1000, tell_report,
+                                  mesh);
+    }
+    for (uint32_t i = 0; rate_limiter != NULL && i < gv_rate_limiter_count(rate_limiter); i++) {
+        publish_demand(mesh, gv_rate_limiter_name(rate_limiter, i),
+                       gv_rate_limiter_demand(rate_limiter, i, now_us), now);
+        gv_rate_limiter_set_others(rate_limiter, i, mesh->tenant_limit_sync.sums[i], nodes, now_us);
+        const char *name = gv_rate_limiter_name(rate_limiter, i);
+        gv_metric_set(gv_metric_get(&share_family, &name),
+                      gv_rate_limiter_share(rate_limiter, i, now_us));
+    }
+}
+
+enum gv_err gv_tenant_limit_sync_open(struct gv_mesh *mesh)
+{
+    uint64_t secret[2];
+    gv_random_bytes(secret, sizeof secret);
+    gv_map_init(&mesh->tenant_limit_sync.demands, GV_MEM_GOSSIP, GV_MESH_REMOTE_MAX, secret);
+    enum gv_err err = gv_metric_register(&share_family);
+    if (err != GV_OK) {
+        return err;
+    }
+    mesh->tenant_limit_sync.sums =
+        gv_mem_new(GV_MEM_GOSSIP, GV_TENANT_LIMITS_MAX * sizeof mesh->tenant_limit_sync.sums[0]);
+    return mesh->tenant_limit_sync.sums == NULL ? GV_ENOMEM : GV_OK;
+}
+
+void gv_tenant_limit_sync_free(struct gv_mesh *mesh)
+{
+    struct gv_slice key;
+    void *value;
+    for (size_t at = 0; gv_map_next(&mesh->tenant_limit_sync.demands, &at, &key, &value);) {
+        gv_mem_free(GV_MEM_GOSSIP, value);
+    }
+    gv_map_deinit(&mesh->tenant_limit_sync.demands);
+    gv_mem_free(GV_MEM_GOSSIP, mesh->tenant_limit_sync.sums);
+}

@@ -1,0 +1,562 @@
+/*
+ * continuation.c - see continuation.h.
+ *
+ * Beside the body and the output, a stream keeps one event, in buffers that double as they grow. A
+ * response keeps its closed items a second time, for its final object. All of that is freed once
+ * the stream is known to be one that would be cut. body_memory.c applies the limits on memory.
+ *
+ * A stored response that is replayed keeps the id that the client has, but its stored items get
+ * other ids than those in the stream. Only the next engine can be asked whether it stores, so the
+ * engines of a model should agree on that.
+ */
+#include "proxy/continuation/continuation.h"
+
+#include "grapevine/api/pair.h"
+#include "grapevine/base/log.h"
+#include "grapevine/engines/engine.h"
+#include "grapevine/net/work_queue.h"
+#include "proxy/finish/billing.h"
+#include "proxy/pd/handover.h"
+#include "proxy/send/request_body.h"
+
+#define STAY_MS 1000u /* between two tries to leave a worker that still has the answer */
+
+/* ---- the beginning ---- */
+
+/* What the request itself excludes. The rest is seen when the answer breaks. */
+static enum gv_cut_reason judge_request(const struct gv_request *request)
+{
+    const struct gv_plan *plan = &request->plan;
+    const struct gv_api_spec *spec = gv_api_get(request->client->api);
+    const char *wanted = request->proxy->shared->config->stream_continuation;
+    if (wanted == NULL || strcmp(wanted, "on") != 0 || request->retry.limits.max_attempts == 1) {
+        return GV_CUT_OFF;
+    }
+    if (spec->stream == NULL || spec->request == NULL || !plan->stream) {
+        return GV_CUT_FORMAT;
+    }
+    if (request->prompt.several_answers || plan->batch_size > spec->request->batch_max) {
+        return GV_CUT_SAMPLES;
+    }
+    return request->prompt.logprobs ? GV_CUT_LOGPROBS : GV_CUT_NONE;
+}
+
+/* The worker of the answer; NULL: it was removed. */
+static const struct gv_worker *find_worker(const struct gv_request *request)
+{
+    const char *url = request->legs[request->retry.answer_leg].endpoint->url;
+    return gv_registry_find(gv_proxy_view(request->proxy), gv_slice_text(url));
+}
+
+void gv_continuation_begin(struct gv_request *request, const struct gv_head *head)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    const struct gv_config *config = request->proxy->shared->config;
+    enum gv_cut_reason reason = gv_answer_is_stream(head) ? judge_request(request) : GV_CUT_FORMAT;
+    gv_transcript_deinit(&continuation->transcript); /* of an attempt that failed */
+    gv_transcript_init(&continuation->transcript, request->client->api,
+                       config->continuation_stream_bytes);
+    if (!config->hold_tool_calls_off) {
+        continuation->transcript.held_bytes_max = config->held_call_bytes;
+    }
+    if (reason == GV_CUT_NONE &&
+        gv_api_get(request->client->api)->request->limits.default_tokens > 0) {
+        const struct gv_worker *worker = find_worker(request);
+        continuation->has_no_default_limit =
+            worker != NULL && gv_engine_find(worker->runtime)->has_no_default_limit;
+    }
+    continuation->reason = reason;
+    continuation->state = reason == GV_CUT_NONE ? GV_CONTINUATION_KEEPING : GV_CONTINUATION_OFF;
+}
+
+bool gv_continuation_accepts(const struct gv_request *request, const struct gv_head *head)
+{
+    return request->continuation.state == GV_CONTINUATION_RESUMING && gv_answer_is_stream(head);
+}
+
+/* ---- relaying ---- */
+
+/* The answer cannot be continued any more. What was held back comes first. */
+static enum gv_err pass_held(struct gv_continuation *continuation, struct gv_slice *bytes)
+{
+    struct gv_transcript *transcript = &continuation->transcript;
+    continuation->state = GV_CONTINUATION_OFF;
+    continuation->reason = transcript->limit;
+    if (gv_transcript_rest(transcript).len == 0) {
+        gv_transcript_deinit(transcript);
+        return GV_OK;
+    }
+    gv_transcript_forget(transcript, transcript->limit);
+    enum gv_err err = gv_buf_append(&transcript->unread, *bytes);
+    *bytes = gv_transcript_flush(transcript); /* freed by the next call */
+    return err;
+}
+
+enum gv_err gv_continuation_pass(struct gv_request *request, struct gv_slice *bytes)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    struct gv_transcript *transcript = &continuation->transcript;
+    switch (continuation->state) {
+    case GV_CONTINUATION_OFF:
+        if (transcript->unread.room > 0) {
+            gv_transcript_deinit(transcript);
+        }
+        return GV_OK;
+    case GV_CONTINUATION_KEEPING:
+        return gv_transcript_add(transcript, *bytes, bytes) ? GV_OK
+                                                            : pass_held(continuation, bytes);
+    case GV_CONTINUATION_RESUMING:
+        break;
+    }
+    struct gv_buf *out = gv_transcript_open(transcript);
+    enum gv_err err = gv_resumed_stream_feed(&continuation->resumption->stream, *bytes, out);
+    if (err != GV_OK) {
+        gv_transcript_rewind(transcript);
+        return err;
+    }
+    *bytes = gv_transcript_pass(transcript);
+    return GV_OK;
+}
+
+struct gv_slice gv_continuation_rest(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    return continuation->state != GV_CONTINUATION_OFF
+               ? gv_transcript_flush(&continuation->transcript)
+               : gv_slice_of(NULL, 0);
+}
+
+/* Keep-alives do not count for every client. The time runs on when a call is begun anew. */
+void gv_continuation_tick(struct gv_request *request, uint64_t now_ms)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    struct gv_transcript *transcript = &continuation->transcript;
+    uint64_t limit_ms = request->proxy->shared->config->held_call_ms;
+    if (!gv_transcript_holds_call(transcript)) {
+        return;
+    }
+    if (continuation->held_since_ms == 0 ||
+        continuation->release_count != transcript->release_count) {
+        continuation->held_since_ms = now_ms;
+        continuation->release_count = transcript->release_count;
+    } else if (limit_ms > 0 && now_ms >= continuation->held_since_ms + limit_ms) {
+        transcript->held_bytes_max = 0;
+    }
+}
+
+/* ---- the break ---- */
+
+/* Keep the client's body apart from the one that is sent, which is empty until a way is found. */
+static enum gv_cut_reason keep_original(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    if (continuation->resumption != NULL) {
+        return GV_CUT_NONE;
+    }
+    struct gv_resumption *resumption = gv_mem_new(GV_MEM_REQUEST, sizeof *resumption);
+    if (resumption == NULL) {
+        return GV_CUT_MEMORY;
+    }
+    continuation->resumption = resumption;
+    gv_http_calls_init(&resumption->calls);
+    gv_buf_init(&resumption->body, request->body.kind, request->body.max_bytes);
+    gv_request_body_remember(request);
+    struct gv_slice members = request->handover != NULL ? gv_buf_slice(&request->handover->members)
+                                                        : gv_slice_of(NULL, 0);
+    (void)gv_continued_body_init(&resumption->original, request->client->api, &request->body,
+                                 members);
+    resumption->original.has_no_default_limit = continuation->has_no_default_limit;
+    resumption->original.is_usage_hidden = request->usage_option.is_hidden;
+    return GV_CUT_NONE;
+}
+
+enum gv_cut_reason gv_continuation_obstacle(const struct gv_request *request)
+{
+    const struct gv_continuation *continuation = &request->continuation;
+    return continuation->resumption == NULL
+               ? GV_CUT_NONE
+               : gv_ways_obstacle(&continuation->resumption->original, &continuation->transcript);
+}
+
+/* Is there a way, at any engine? */
+static enum gv_cut_reason find_ways(struct gv_request *request)
+{
+    struct gv_resumption *resumption = request->continuation.resumption;
+    const struct gv_transcript *transcript = &request->continuation.transcript;
+    unsigned ways = gv_ways_find(&resumption->original, transcript, NULL);
+    enum gv_cut_reason reason = gv_continuation_obstacle(request);
+    if ((ways & GV_WAY_BIT(GV_WAY_TEXT)) != 0 &&
+        !gv_continued_body_takes_text(&resumption->original, transcript)) {
+        ways &= ~GV_WAY_BIT(GV_WAY_TEXT);
+        reason = GV_CUT_PROMPT;
+    }
+    resumption->ways = ways;
+    resumption->is_leaving = false;
+    gv_cut_reason_note(&reason, GV_CUT_PROMPT);
+    return ways != 0 ? GV_CUT_NONE : reason;
+}
+
+static enum gv_cut_reason judge(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    struct gv_transcript *transcript = &continuation->transcript;
+    (void)gv_transcript_read(transcript);
+    enum gv_cut_reason reason = keep_original(request);
+    if (reason != GV_CUT_NONE) {
+        return reason;
+    }
+    if (transcript->limit != GV_CUT_NONE || transcript->names.len == 0) {
+        reason = continuation->resumption->original.obstacle;
+        gv_cut_reason_note(&reason, transcript->limit);
+        gv_cut_reason_note(&reason, GV_CUT_FORMAT);
+        return reason;
+    }
+    gv_buf_reset(&request->body);
+    reason = gv_cut_reason_of(gv_buf_append_text(&request->body, "{}"));
+    return reason == GV_CUT_NONE ? find_ways(request) : reason;
+}
+
+bool gv_continuation_is_possible(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    if (continuation->state == GV_CONTINUATION_OFF || continuation->reason != GV_CUT_NONE) {
+        return false;
+    }
+    for (uint32_t i = 0; i < request->plan.leg_count; i++) {
+        const struct gv_upstream *upstream = &request->legs[i].upstream;
+        if (upstream->phase != GV_UPSTREAM_OFF && upstream->body_sent < upstream->body.len) {
+            return false; /* the worker answers before it has the whole request, which is in use */
+        }
+    }
+    continuation->reason = judge(request);
+    return continuation->reason == GV_CUT_NONE;
+}
+
+bool gv_continuation_is_complete(const struct gv_request *request, struct gv_slice *end)
+{
+    const struct gv_continuation *continuation = &request->continuation;
+    return continuation->state != GV_CONTINUATION_OFF && continuation->resumption != NULL &&
+           gv_continued_body_is_answered(&continuation->resumption->original,
+                                         &continuation->transcript, end);
+}
+
+/* ---- the next worker ---- */
+
+/* A pair is not asked for tokens: each of the questions would need both of its workers. */
+struct gv_abilities gv_continuation_abilities(const struct gv_request *request,
+                                              const struct gv_worker *worker)
+{
+    const struct gv_engine *engine = gv_engine_find(worker->runtime);
+    bool is_alone = request->handover == NULL;
+    return (struct gv_abilities){
+        .tokenize_member = engine->tokenize_member,
+        .template_path = engine->template_path,
+        .answers_alone = is_alone,
+        .continues_chat = engine->continues_chat,
+        .continues_reasoning = engine->continues_reasoning,
+        .takes_prompt_ids = is_alone && engine->takes_prompt_ids,
+        .takes_raw_answer = is_alone && engine->takes_raw_answer,
+        .stores_nothing = engine->stores_nothing,
+        .tells_of_store = engine->tells_of_store,
+    };
+}
+
+unsigned gv_continuation_ways(const struct gv_request *request, const struct gv_worker *worker)
+{
+    const struct gv_continuation *continuation = &request->continuation;
+    const struct gv_resumption *resumption = continuation->resumption;
+    if (resumption == NULL) {
+        return GV_WAYS_ALL;
+    }
+    struct gv_abilities abilities = gv_continuation_abilities(request, worker);
+    return resumption->ways &
+           gv_ways_find(&resumption->original, &continuation->transcript, &abilities);
+}
+
+bool gv_continuation_allows(const struct gv_request *request, const struct gv_worker *worker)
+{
+    const struct gv_resumption *resumption = request->continuation.resumption;
+    unsigned ways = gv_continuation_ways(request, worker);
+    if (resumption == NULL || !resumption->is_leaving) {
+        return ways != 0;
+    }
+    bool has_passed =
+        resumption->trial == GV_TRIAL_PASSED && resumption->asked_worker == worker->index;
+    bool is_sure = (ways & GV_WAY_BIT(GV_WAY_TEXT)) != 0 ||
+                   !gv_ways_have_output(&request->continuation.transcript);
+    return ways != 0 && (has_passed || (is_sure && !resumption->original.wants_store));
+}
+
+bool gv_continuation_is_asking(const struct gv_request *request, uint32_t i)
+{
+    const struct gv_resumption *resumption = request->continuation.resumption;
+    return resumption != NULL && resumption->calls.count > 0 &&
+           resumption->trial != GV_TRIAL_UNDER_WAY && i == request->retry.answer_leg &&
+           gv_retry_state(&request->retry) == GV_RETRY_WAITING;
+}
+
+void gv_resumption_stop_asking(struct gv_resumption *resumption)
+{
+    gv_http_calls_cancel(&resumption->calls);
+    gv_inquiry_deinit(&resumption->inquiry);
+    gv_buf_reset(&resumption->body);
+    resumption->trial = resumption->trial == GV_TRIAL_UNDER_WAY ? GV_TRIAL_NONE : resumption->trial;
+}
+
+void gv_continuation_begin_attempt(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    struct gv_resumption *resumption = continuation->resumption;
+    if (!request->retry.has_begun) {
+        if (request->retry.attempt > 0) {
+            gv_continuation_drop(request, GV_CUT_NONE);
+        }
+        return;
+    }
+    gv_resumption_stop_asking(resumption);
+    gv_resumed_stream_deinit(&resumption->stream);
+    gv_transcript_rewind(&continuation->transcript);
+    resumption->is_spared = false;
+    resumption->other_ways = 0;
+    continuation->state = GV_CONTINUATION_RESUMING;
+    continuation->leaving_since_ms = 0;
+    continuation->worker_version = 0;
+    continuation->doubt = GV_CUT_NONE;
+}
+
+/* With the protocol of vLLM, some members of the body differ between prefill and decode. */
+bool gv_continuation_take_way(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    struct gv_resumption *resumption = continuation->resumption;
+    const struct gv_way *way = &resumption->way;
+    resumption->way = resumption->inquiry.way;
+    gv_billing_note_way(request, &resumption->way);
+    resumption->other_ways = resumption->inquiry.ways & ~GV_WAY_BIT(way->kind);
+    struct gv_buf former = request->body;
+    request->body = resumption->body;
+    resumption->body = former;
+    gv_resumption_stop_asking(resumption);
+    if (!way->is_over) {
+        continuation->transcript.pending_tokens = 0; /* they are made again */
+    }
+    enum gv_err err = gv_resumed_stream_init(&resumption->stream, &continuation->transcript, way);
+    if (err == GV_OK && gv_handover_is_sequential(request)) {
+        gv_buf_clear(&request->handover->members);
+        err = gv_pair_split(&request->body, &request->handover->members);
+    }
+    continuation->reason = gv_cut_reason_of(err);
+    return err == GV_OK;
+}
+
+bool gv_continuation_fall_back(struct gv_request *request)
+{
+    struct gv_resumption *resumption = request->continuation.resumption;
+    if (resumption == NULL || gv_retry_state(&request->retry) != GV_RETRY_WAITING) {
+        return false;
+    }
+    resumption->is_spared = resumption->other_ways != 0;
+    if (resumption->is_spared) {
+        resumption->ways &= ~GV_WAY_BIT(resumption->way.kind);
+    }
+    return resumption->is_spared;
+}
+
+bool gv_continuation_spares(const struct gv_request *request, uint32_t index)
+{
+    const struct gv_resumption *resumption = request->continuation.resumption;
+    return resumption != NULL && resumption->is_spared &&
+           request->legs[request->retry.answer_leg].worker == index;
+}
+
+/* ---- the end ---- */
+
+void gv_continuation_drop(struct gv_request *request, enum gv_cut_reason reason)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    struct gv_resumption *resumption = continuation->resumption;
+    if (resumption != NULL) {
+        gv_resumption_stop_asking(resumption);
+        gv_resumed_stream_deinit(&resumption->stream);
+        gv_work_free_buf(request->proxy->loop, &resumption->original.base);
+        gv_continued_body_deinit(&resumption->original);
+        gv_mem_free(GV_MEM_REQUEST, resumption);
+    }
+    if (gv_transcript_room(&continuation->transcript) > 0) {
+        gv_transcript_deinit(&continuation->transcript);
+    }
+    continuation->resumption = NULL;
+    continuation->state = GV_CONTINUATION_OFF;
+    continuation->reason = reason;
+}
+
+/* The state stays: an event may be held in part, or must still be made to fit. */
+void gv_continuation_forget(struct gv_request *request, enum gv_cut_reason reason)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    continuation->reason = reason;
+    gv_transcript_forget(&continuation->transcript, reason);
+    if (continuation->resumption != NULL) {
+        gv_resumption_stop_asking(continuation->resumption);
+    }
+    if (continuation->resumption != NULL && gv_plan_own_model(&request->plan) == GV_OK) {
+        gv_work_free_buf(request->proxy->loop, &continuation->resumption->original.base);
+    }
+}
+
+bool gv_continuation_needs_body(const struct gv_request *request)
+{
+    const struct gv_continuation *continuation = &request->continuation;
+    return continuation->state == GV_CONTINUATION_KEEPING && continuation->reason == GV_CUT_NONE &&
+           continuation->resumption == NULL;
+}
+
+size_t gv_continuation_room(const struct gv_request *request)
+{
+    const struct gv_continuation *continuation = &request->continuation;
+    const struct gv_resumption *resumption = continuation->resumption;
+    if (continuation->state == GV_CONTINUATION_OFF ||
+        continuation->transcript.limit != GV_CUT_NONE) {
+        return 0;
+    }
+    return (resumption != NULL ? resumption->original.base.room : request->body.room) +
+           gv_transcript_room(&continuation->transcript);
+}
+
+/* ---- a worker that leaves ---- */
+
+/* The worker is looked up only when the registry has changed. */
+bool gv_continuation_is_drained(struct gv_request *request, uint64_t now_ms)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    uint64_t version = gv_proxy_view(request->proxy)->version;
+    if (continuation->state == GV_CONTINUATION_OFF) {
+        return false;
+    }
+    if (continuation->worker_version != version) {
+        const struct gv_worker *worker = find_worker(request);
+        bool is_leaving = worker == NULL || worker->state == GV_WORKER_DRAINING;
+        uint64_t since_ms =
+            continuation->leaving_since_ms > 0 ? continuation->leaving_since_ms : now_ms;
+        continuation->worker_version = version;
+        continuation->leaving_since_ms = is_leaving ? since_ms : 0;
+    }
+    return continuation->leaving_since_ms > 0 &&
+           now_ms >=
+               continuation->leaving_since_ms + request->proxy->shared->config->drain_timeout_ms;
+}
+
+bool gv_continuation_may_move(const struct gv_request *request, uint64_t now_ms)
+{
+    return request->continuation.state != GV_CONTINUATION_OFF &&
+           now_ms >= request->continuation.stays_until_ms;
+}
+
+void gv_continuation_stay(struct gv_request *request, uint64_t now_ms)
+{
+    request->continuation.stays_until_ms = now_ms + STAY_MS;
+}
+
+/* ---- log and metrics ---- */
+
+/* Metric gv_stream_continuations_total: `cause` is `closed` (the worker died, shut down or reported
+ * an error), `status` (it was full), `silent` (--worker-silence-timeout-secs), `timeout`
+ * (--stream-idle-timeout-secs) or `drained` (--drain-timeout-secs). */
+static const struct gv_metric_family continued_family = {
+    .name = "gv_stream_continuations_total",
+    .help = "Streamed answers that went on at another worker, by what ended the first part.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"cause"},
+};
+
+/* Metric gv_stream_continuation_ways_total: `way` is `text` (the answer so far is sent as text),
+ * `tokens` (as token ids, or with the model's own marks) or `replay` (the worker begins anew, and
+ * must repeat what the client has). */
+static const struct gv_metric_family way_family = {
+    .name = "gv_stream_continuation_ways_total",
+    .help = "Streamed answers that went on at another worker, by how that one was asked.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"way"},
+};
+
+/* Metric gv_stream_cuts_total: `reason` is `samples` (several answers or prompts), `logprobs`,
+ * `tools` (a tool call that cannot be continued), `structured` (a grammar or response format),
+ * `reasoning` (no worker can go on inside it), `prompt` (text cannot be appended to it), `format`
+ * (a stream that the node does not rewrite), `stored` (a response that its engine stores),
+ * `no_worker`, `refused` (the next worker failed or differed), `repeated` (it broke at three
+ * workers without progress, or used up its attempts), `size` (--stream-continuation-max-size),
+ * `memory` (the node's memory for continuing), `shutdown` (of the node), `late`
+ * (--request-timeout-secs) or `off`. See [continuation.md](../continuation.md). */
+static const struct gv_metric_family cut_family = {
+    .name = "gv_stream_cuts_total",
+    .help = "Answers that broke and were cut, by why they were not continued.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"reason"},
+};
+
+static const struct gv_metric_family bytes_family = {
+    .name = "gv_stream_continuation_bytes",
+    .help = "Memory that is kept to continue streamed answers: their requests, and what was sent.",
+    .type = GV_METRIC_GAUGE,
+    .labels = {"loop"},
+};
+
+enum gv_err gv_continuation_register(void)
+{
+    enum gv_err err = gv_metric_register(&continued_family);
+    err = err == GV_OK ? gv_metric_register(&way_family) : err;
+    err = err == GV_OK ? gv_metric_register(&cut_family) : err;
+    return err == GV_OK ? gv_metric_register(&bytes_family) : err;
+}
+
+struct gv_metric *gv_continuation_gauge(const char *loop)
+{
+    return gv_metric_get(&bytes_family, &loop);
+}
+
+void gv_continuation_resumed(struct gv_request *request)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    const char *cause = gv_cause_name(request->retry.last_cause);
+    const struct gv_leg *leg = &request->legs[request->retry.answer_leg];
+    const struct gv_way *way = &continuation->resumption->way;
+    const char *name = gv_way_name(way->kind);
+    continuation->count += 1;
+    continuation->knows_prompt = way->prompt_tokens > 0 || way->kind == GV_WAY_REPLAY;
+    continuation->resumption->trial = GV_TRIAL_NONE;
+    gv_metric_add(gv_metric_get(&way_family, &name), 1);
+    gv_metric_add(gv_metric_get(&continued_family, &cause), 1);
+    /* Event: A broken stream goes on at `worker`, after `tokens` tokens. The metrics
+     * `gv_stream_continuations_total` and `gv_stream_continuation_ways_total` explain `cause` and
+     * `way`. */
+    gv_log(GV_LOG_INFO, "stream.continued", GV_STR("worker", leg->endpoint->url),
+           GV_STR("cause", cause), GV_STR("way", name), GV_UINT("tokens", way->answer_tokens),
+           GV_UINT("count", continuation->count),
+           GV_STR("request_id", request->client->request_id));
+}
+
+enum gv_cut_reason gv_continuation_cut(struct gv_request *request)
+{
+    const struct gv_retry *retry = &request->retry;
+    enum gv_cut_reason reason = request->continuation.reason;
+    if (request->continuation.cut != GV_CUT_NONE) {
+        return request->continuation.cut;
+    }
+    uint64_t end_ms = retry->started_at_ms + retry->limits.total_ms;
+    if (request->proxy->closing) {
+        reason = GV_CUT_SHUTDOWN;
+    } else if (retry->limits.total_ms > 0 && gv_request_now_ms(request) >= end_ms) {
+        reason = GV_CUT_LATE;
+    } else if (reason == GV_CUT_NONE) {
+        enum gv_cut_reason doubt = request->continuation.doubt;
+        reason = doubt == GV_CUT_NONE ? GV_CUT_REPEATED : doubt;
+    }
+    const char *name = gv_cut_reason_name(reason);
+    gv_metric_add(gv_metric_get(&cut_family, &name), 1);
+    /* Event: A stream has broken and was not continued. `gv_stream_cuts_total` in
+     * [metrics.md](metrics.md#continued-streams) explains `reason`. */
+    gv_log(GV_LOG_WARN, "stream.cut", GV_STR("reason", name),
+           GV_STR("request_id", request->client->request_id));
+    request->continuation.cut = reason;
+    return reason;
+}

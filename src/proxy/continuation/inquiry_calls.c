@@ -1,0 +1,320 @@
+/* inquiry_calls.c - see inquiry_calls.h. */
+#include "proxy/continuation/inquiry_calls.h"
+
+#include "grapevine/base/log.h"
+#include "grapevine/config/text_file.h"
+#include "proxy/continuation/stall.h"
+#include "proxy/place/legs.h"
+#include "proxy/retry/leg_events.h"
+#include "proxy/send/forwarded_head.h"
+#include "proxy/send/sending.h"
+
+#define STATUS_UNFIT      422u   /* stands for a worker that has no way */
+#define TOKENIZER_MS      60000u /* for a question that does not wait in the engine's queue */
+#define RETRY_AFTER_MAX_S 86400u
+
+static void on_done(void *owner, const struct gv_http_call_response *response);
+
+static const struct gv_worker *worker_of(const struct gv_request *request)
+{
+    return gv_registry_find_index(gv_proxy_view(request->proxy),
+                                  request->continuation.resumption->asked_worker);
+}
+
+static enum gv_err put_question(struct gv_request *request)
+{
+    struct gv_resumption *resumption = request->continuation.resumption;
+    const struct gv_worker *worker = worker_of(request);
+    struct gv_endpoint *endpoint;
+    struct gv_buf head;
+    enum gv_err err =
+        worker != NULL ? gv_endpoint_get(request->proxy->endpoints, worker, &endpoint) : GV_ECLOSED;
+    if (err != GV_OK) {
+        return err;
+    }
+    gv_buf_init(&head, GV_MEM_REQUEST, GV_REQUEST_HEAD_BYTES_MAX);
+    const struct gv_question_head question = {worker, &endpoint->uri, resumption->question.path,
+                                              resumption->body.len};
+    err = gv_forwarded_head_write_question(request, &question, &head);
+    const struct gv_http_call_request call = {
+        .head = gv_buf_slice(&head),
+        .json = gv_buf_slice(&resumption->body),
+        .body_max_bytes = GV_HTTP_CALL_BODY_MAX,
+        .connect_ms = request->proxy->shared->config->connect_timeout_ms,
+        .on_done = on_done,
+        .owner = request,
+    };
+    err = err == GV_OK ? gv_http_call_start(&resumption->calls, endpoint, &call, NULL) : err;
+    resumption->called_at_ms = gv_request_now_ms(request);
+    gv_config_wipe_text(&head); /* it may hold a key */
+    return err;
+}
+
+static void hear(struct gv_request *request, uint16_t status, struct gv_slice answer)
+{
+    struct gv_inquiry *inquiry = &request->continuation.resumption->inquiry;
+    const struct gv_worker *worker = worker_of(request);
+    enum gv_way_kind kind = inquiry->way.kind;
+    const char *step = gv_inquiry_step_name(inquiry);
+    if (!gv_inquiry_hear(inquiry, status, answer)) {
+        /* Event: One way to continue a broken stream at this worker has failed, at the question
+         * `step`: `template` (the marks of the chat template), `answer` or `prompt` (their token
+         * ids), or `proof` (the final request, for one token). Another way or worker may still
+         * succeed. */
+        gv_log(GV_LOG_INFO, "stream.way_failed",
+               GV_STR("worker", worker != NULL ? worker->url : ""),
+               GV_STR("way", gv_way_name(kind)), GV_STR("step", step), GV_UINT("status", status),
+               GV_STR("request_id", request->client->request_id));
+    }
+    if (inquiry->has_ignored_ids) {
+        /* Event: The engine has ignored the token ids with which a broken stream was to be
+         * continued. Messages are then cut unless they can be replayed, and so are some chats and
+         * responses. vLLM always ignores the ids of a prompt with images. */
+        gv_log(GV_LOG_WARN, "stream.token_ids_ignored",
+               GV_STR("worker", worker != NULL ? worker->url : ""),
+               GV_STR("advice", "start vLLM with --enable-prompt-token-ids, unless it is older or "
+                                "the prompt has images; see docs/engines.md"),
+               GV_STR("request_id", request->client->request_id));
+    }
+}
+
+/* Go on until a question is under way, or the inquiry has ended. ASK with `*err`: it was not sent.
+ */
+static enum gv_inquiry_result advance(struct gv_request *request, enum gv_err *err)
+{
+    struct gv_resumption *resumption = request->continuation.resumption;
+    for (;;) {
+        enum gv_inquiry_result result =
+            gv_inquiry_next(&resumption->inquiry, &resumption->question, &resumption->body);
+        *err = result == GV_INQUIRY_ASK ? put_question(request) : GV_OK;
+        if (*err == GV_OK || !resumption->question.is_dispensable) {
+            return result;
+        }
+        hear(request, 0, gv_slice_of(NULL, 0));
+    }
+}
+
+/* ---- an attempt ---- */
+
+/* As if the worker had refused the request with `status`, which is no failure for its breaker. */
+static struct gv_retry_event refusal(struct gv_request *request, uint16_t status)
+{
+    uint32_t i = request->retry.answer_leg;
+    struct gv_retry_event event = {
+        .kind = GV_RETRY_HEAD, .leg = i, .status = status, .is_unfit = status == STATUS_UNFIT};
+    gv_legs_find_alternatives(request, request->legs[i].worker, &event);
+    return event;
+}
+
+static enum gv_inquiry_calls_result go_on(struct gv_request *request,
+                                          struct gv_retry_event *failure)
+{
+    struct gv_continuation *continuation = &request->continuation;
+    enum gv_err err;
+    switch (advance(request, &err)) {
+    case GV_INQUIRY_ASK:
+        if (err == GV_OK) {
+            return GV_INQUIRY_CALLS_UNDER_WAY;
+        }
+        break;
+    case GV_INQUIRY_NONE:
+        continuation->doubt = continuation->resumption->inquiry.reason;
+        gv_cut_reason_note(&continuation->doubt, gv_continuation_obstacle(request));
+        gv_cut_reason_note(&continuation->doubt, GV_CUT_REFUSED);
+        *failure = refusal(request, STATUS_UNFIT);
+        return GV_INQUIRY_CALLS_FAILED;
+    case GV_INQUIRY_SEND:
+        if (!gv_continuation_take_way(request)) {
+            *failure = (struct gv_retry_event){.kind = GV_RETRY_REFUSED};
+            return GV_INQUIRY_CALLS_FAILED;
+        }
+        err = gv_sending_write(request);
+        if (err == GV_OK) {
+            return GV_INQUIRY_CALLS_READY;
+        }
+        break;
+    }
+    uint32_t i = request->retry.answer_leg;
+    if (err == GV_EFULL || err == GV_ENOMEM) { /* that says nothing about the worker */
+        gv_leg_report(request, &request->legs[i], GV_BREAKER_NEUTRAL);
+    }
+    *failure = gv_leg_events_not_sent(request, i);
+    return GV_INQUIRY_CALLS_FAILED;
+}
+
+enum gv_inquiry_calls_result gv_inquiry_calls_start(struct gv_request *request,
+                                                    gv_asked_fn on_asked,
+                                                    struct gv_retry_event *failure)
+{
+    struct gv_resumption *resumption = request->continuation.resumption;
+    if (!request->retry.has_begun) {
+        return GV_INQUIRY_CALLS_READY;
+    }
+    resumption->asked_worker = gv_request_answer_leg(request)->worker;
+    resumption->on_asked = on_asked;
+    resumption->is_leaving = false;
+    const struct gv_worker *worker = worker_of(request);
+    if (worker == NULL) {
+        *failure = gv_leg_events_not_sent(request, request->retry.answer_leg);
+        return GV_INQUIRY_CALLS_FAILED;
+    }
+    struct gv_abilities abilities = gv_continuation_abilities(request, worker);
+    gv_inquiry_init(&resumption->inquiry, &resumption->original, &request->continuation.transcript,
+                    &abilities, resumption->ways);
+    return go_on(request, failure);
+}
+
+/* A worker that is gone or full may have a way later, or another one has it now. */
+static bool has_failed(struct gv_request *request, const struct gv_http_call_response *response,
+                       struct gv_retry_event *failure)
+{
+    uint16_t status = response->status;
+    if (response->cause != GV_CAUSE_NONE) {
+        *failure = gv_leg_events_broke(request, request->retry.answer_leg, response->cause);
+        failure->was_sent = response->was_connected;
+        return true;
+    }
+    if (gv_leg_events_is_key_refused(request, request->retry.answer_leg, status)) {
+        *failure = gv_leg_events_broke(request, request->retry.answer_leg, GV_CAUSE_KEY);
+        return true;
+    }
+    if (status == 500 || !gv_retry_is_retryable(status)) { /* a template may raise that */
+        return false;
+    }
+    uint64_t wait_s = response->retry_after_s;
+    request->continuation.doubt = GV_CUT_REFUSED;
+    *failure = refusal(request, status);
+    failure->is_throttled = status == 429 || status == 503;
+    failure->retry_after_ms = (wait_s < RETRY_AFTER_MAX_S ? wait_s : RETRY_AFTER_MAX_S) * 1000;
+    return true;
+}
+
+static void hear_response(struct gv_request *request, const struct gv_http_call_response *response)
+{
+    hear(request, response->status, response->is_truncated ? gv_slice_of(NULL, 0) : response->body);
+}
+
+static void on_attempt_answer(struct gv_request *request,
+                              const struct gv_http_call_response *response)
+{
+    struct gv_resumption *resumption = request->continuation.resumption;
+    struct gv_retry_event failure;
+    enum gv_inquiry_calls_result result = GV_INQUIRY_CALLS_FAILED;
+    if (resumption->question.is_dispensable || !has_failed(request, response, &failure)) {
+        hear_response(request, response);
+        result = go_on(request, &failure);
+    }
+    if (result != GV_INQUIRY_CALLS_UNDER_WAY) {
+        resumption->on_asked(request, result == GV_INQUIRY_CALLS_FAILED ? &failure : NULL);
+    }
+}
+
+/* ---- a trial ---- */
+
+static void end_trial(struct gv_resumption *resumption, enum gv_trial outcome)
+{
+    gv_resumption_stop_asking(resumption);
+    resumption->trial = outcome;
+}
+
+static void go_on_trying(struct gv_request *request)
+{
+    enum gv_err err;
+    enum gv_inquiry_result result = advance(request, &err);
+    if (result != GV_INQUIRY_ASK || err != GV_OK) {
+        end_trial(request->continuation.resumption, result == GV_INQUIRY_SEND   ? GV_TRIAL_PASSED
+                                                    : result == GV_INQUIRY_NONE ? GV_TRIAL_FAILED
+                                                                                : GV_TRIAL_NONE);
+    }
+}
+
+static void try_worker(struct gv_request *request, const struct gv_worker *worker, unsigned ways)
+{
+    struct gv_resumption *resumption = request->continuation.resumption;
+    struct gv_abilities abilities = gv_continuation_abilities(request, worker);
+    gv_resumption_stop_asking(resumption);
+    resumption->asked_worker = worker->index;
+    resumption->trial = GV_TRIAL_UNDER_WAY;
+    gv_inquiry_init(&resumption->inquiry, &resumption->original, &request->continuation.transcript,
+                    &abilities, ways);
+    if (gv_inquiry_detach(&resumption->inquiry) == GV_OK) {
+        go_on_trying(request);
+    } else {
+        end_trial(resumption, GV_TRIAL_NONE);
+    }
+}
+
+static bool is_candidate(void *owner, const struct gv_worker *worker)
+{
+    return worker->index == *(const uint32_t *)owner;
+}
+
+/* The search begins at random, because all answers
+ * of a worker leave it together. */
+void gv_inquiry_calls_start_trial(struct gv_request *request)
+{
+    const struct gv_resumption *resumption = request->continuation.resumption;
+    if (resumption == NULL || !resumption->is_leaving ||
+        request->continuation.reason != GV_CUT_NONE || resumption->trial == GV_TRIAL_UNDER_WAY ||
+        resumption->trial == GV_TRIAL_FAILED) {
+        return;
+    }
+    uint32_t but = gv_request_answer_leg(request)->worker;
+    const struct gv_registry_view *view = gv_proxy_view(request->proxy);
+    struct gv_placement_query query = gv_legs_query(request, request->retry.answer_leg);
+    bool may_differ = gv_ways_have_output(&request->continuation.transcript);
+    unsigned sure_ways = may_differ ? ~GV_WAY_BIT(GV_WAY_REPLAY) : GV_WAYS_ALL;
+    uint32_t index;
+    query.allows = is_candidate;
+    query.owner = &index;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[(query.random + i) % view->count];
+        unsigned ways = gv_continuation_ways(request, worker) & sure_ways;
+        index = worker->index;
+        if (index != but && ways != 0 &&
+            !(request->failures.avoids_stalls && gv_stall_is_at(request, worker)) &&
+            gv_placement_has_another(&request->proxy->placement, view, &query)) {
+            try_worker(request, worker, ways);
+            return;
+        }
+    }
+}
+
+static void on_done(void *owner, const struct gv_http_call_response *response)
+{
+    struct gv_request *request = owner;
+    struct gv_resumption *resumption = request->continuation.resumption;
+    if (resumption->trial != GV_TRIAL_UNDER_WAY) {
+        if (gv_retry_state(&request->retry) == GV_RETRY_WAITING) { /* else it has given up */
+            on_attempt_answer(request, response);
+        }
+    } else if (response->cause != GV_CAUSE_NONE || response->status == 401 ||
+               (response->status != 500 && gv_retry_is_retryable(response->status))) {
+        end_trial(resumption, GV_TRIAL_NONE);
+    } else {
+        hear_response(request, response);
+        go_on_trying(request);
+    }
+}
+
+/* ---- time ---- */
+
+/* gv_http_calls_expire() would use the set of calls after the request has freed it. */
+void gv_inquiry_calls_tick(struct gv_request *request, uint64_t now_ms)
+{
+    const struct gv_config *config = request->proxy->shared->config;
+    struct gv_resumption *resumption = request->continuation.resumption;
+    if (resumption == NULL || resumption->calls.count == 0) {
+        return;
+    }
+    uint64_t limit_ms = config->first_byte_timeout_ms;
+    if (resumption->question.is_dispensable) {
+        limit_ms = config->connect_timeout_ms;
+    } else if (resumption->question.path != NULL && (limit_ms == 0 || limit_ms > TOKENIZER_MS)) {
+        limit_ms = TOKENIZER_MS;
+    }
+    if (limit_ms > 0 && now_ms >= resumption->called_at_ms + limit_ms) {
+        gv_http_calls_cancel(&resumption->calls);
+        on_done(request, &(struct gv_http_call_response){.cause = GV_CAUSE_TIMEOUT});
+    }
+}

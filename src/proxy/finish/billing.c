@@ -1,0 +1,96 @@
+/* billing.c - see billing.h. */
+#include "proxy/finish/billing.h"
+
+#include "proxy/pd/handover.h"
+#include "proxy/read/prompt_estimate.h"
+
+uint64_t gv_billing_tokens_in(const struct gv_load_table *load, uint32_t worker,
+                              const struct gv_request_size *size, uint64_t ms)
+{
+    struct gv_service_time speed = gv_load_belief(load, worker).service;
+    double decode_ms = (double)ms - (double)size->input.text_bytes / speed.prefill_bytes_per_ms;
+    uint64_t tokens =
+        decode_ms > 0 && speed.token_ms > 0 ? (uint64_t)(decode_ms / speed.token_ms) : 0;
+    return (size->max_tokens > 0 && tokens > size->max_tokens ? size->max_tokens : tokens) *
+           size->answer_count;
+}
+
+/* The client's prompt is usually the next worker's, less the answer so far. That fails for
+ * reasoning, which a chat template may drop or put marks around. A single worker is asked to
+ * measure the difference, which a pair cannot be; but its first prefill has counted the prompt. */
+void gv_billing_note_way(struct gv_request *request, struct gv_way *way)
+{
+    if (way->kind != GV_WAY_TEXT || way->prompt_tokens > 0 ||
+        request->continuation.transcript.reasoning.len == 0) {
+        return;
+    }
+    request->continuation.guesses_output = true;
+    if (request->handover != NULL) {
+        way->prompt_tokens = request->handover->usage.tokens[GV_USAGE_PROMPT];
+    }
+}
+
+/* An answer that is not streamed shows nothing before its end, so only the time tells of it. */
+static uint64_t unseen_tokens(const struct gv_request *request, const struct gv_leg *leg)
+{
+    if (request->plan.stream || request->route->work != GV_WORK_TEXT || leg->endpoint == NULL ||
+        leg->upstream.sent_us == 0) {
+        return 0;
+    }
+    return gv_billing_tokens_in(request->proxy->shared->load, leg->worker, &request->prompt.size,
+                                (gv_clock_us() - leg->upstream.sent_us) / 1000);
+}
+
+/* A status of 200 alone proves nothing: a keep-alive sends it, and an error may follow it. */
+static bool is_served(const struct gv_request *request, const struct gv_leg *leg,
+                      enum gv_outcome outcome)
+{
+    const struct gv_leg *first = &request->legs[0];
+    if (request->relay.started && request->relay.status / 100 != 2) {
+        return false;
+    }
+    bool is_at_work =
+        first->endpoint != NULL && first->upstream.sent_us > 0 && first->cause == GV_CAUSE_NONE;
+    bool has_output = leg->reader.has_output || request->continuation.resumption != NULL;
+    return outcome == GV_OUTCOME_OK || (request->relay.started && has_output) ||
+           (outcome == GV_OUTCOME_CLIENT_GONE && is_at_work);
+}
+
+/* The events of a tool call are held before they reach the filter that counts them. The engine has
+ * generated them even if the client never gets them. */
+static void count_held_events(struct gv_request *request, const struct gv_leg *leg)
+{
+    if (request->continuation.resumption == NULL) {
+        request->usage.event_count += leg->reader.event_count;
+    } else {
+        gv_usage_feed(&request->usage, request->route->usage,
+                      gv_transcript_rest(&request->continuation.transcript));
+    }
+}
+
+struct gv_spent gv_billing_close(struct gv_request *request, const struct gv_leg *leg,
+                                 enum gv_outcome outcome)
+{
+    if (request->route->work == GV_WORK_NONE || !is_served(request, leg, outcome)) {
+        return (struct gv_spent){.prompt_tokens = 0};
+    }
+    const struct gv_usage *usage = &request->usage;
+    bool is_whole = outcome == GV_OUTCOME_OK;
+    if (!is_whole) {
+        count_held_events(request, leg);
+    }
+    struct gv_spending spending = {
+        .api = request->client->api,
+        .work = request->route->work,
+        .answer_count = request->prompt.size.answer_count,
+        .prompt_estimate =
+            usage->found[GV_USAGE_PROMPT] && is_whole ? 0 : gv_prompt_estimate(request),
+        .unseen_tokens = usage->found[GV_USAGE_OUTPUT] ? 0 : unseen_tokens(request, leg),
+        .is_whole = is_whole,
+        .is_continued = request->continuation.count > 0,
+        .knows_prompt = request->continuation.knows_prompt,
+    };
+    struct gv_spent spent = gv_spent_of(usage, &spending);
+    spent.is_output_estimated |= request->continuation.guesses_output;
+    return spent;
+}

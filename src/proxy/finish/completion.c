@@ -1,0 +1,224 @@
+/* completion.c - see completion.h. */
+#include "proxy/finish/completion.h"
+
+#include "grapevine/base/log.h"
+#include "grapevine/engines/engine.h"
+#include "grapevine/proxy/recent.h"
+#include "grapevine/proxy/sender.h"
+#include "grapevine/proxy/usage_totals.h"
+#include "proxy/client/client_address.h"
+#include "proxy/finish/background.h"
+#include "proxy/finish/billing.h"
+#include "proxy/read/gate.h"
+#include "proxy/read/model_plans.h"
+#include "proxy/read/tenant_limits.h"
+#include "proxy/telemetry/leg_metrics.h"
+#include "proxy/telemetry/trace.h"
+
+static uint64_t reported(const struct gv_usage *usage, enum gv_usage_name name)
+{
+    return usage->found[name] ? usage->tokens[name] : 0;
+}
+
+uint64_t gv_completion_predicted(const struct gv_request *request, const struct gv_leg *leg)
+{
+    return gv_placement_predicted(&request->proxy->placement, &request->plan, &leg->reservation,
+                                  reported(&request->usage, GV_USAGE_PROMPT));
+}
+
+/* A 0 that an engine writes only because the API requires a number is no report. It would be learnt
+ * as a cache that holds nothing. */
+static void drop_hidden_cached(struct gv_request *request, const struct gv_leg *leg)
+{
+    struct gv_usage *usage = &request->usage;
+    if (!gv_api_get(request->client->api)->requires_cached || usage->tokens[GV_USAGE_CACHED] > 0 ||
+        leg->endpoint == NULL) {
+        return;
+    }
+    const struct gv_worker *worker =
+        gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
+    if (worker != NULL && gv_engine_find(worker->runtime)->may_hide_cached) {
+        usage->found[GV_USAGE_CACHED] = false;
+    }
+}
+
+/* Tell placement what the answer shows of the worker of `leg`. A response that was paused for a
+ * slow client says nothing about how fast the engine generates. */
+static void learn(struct gv_request *request, const struct gv_leg *leg,
+                  const struct gv_access_record *record)
+{
+    const struct gv_usage *usage = &request->usage;
+    uint64_t now_us = request->client->started_us + record->total_us;
+    uint64_t pieces = request->plan.stream ? usage->piece_count : 0;
+    uint64_t output = usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : pieces;
+    struct gv_placement_answer answer = {
+        .prompt_tokens = reported(usage, GV_USAGE_PROMPT),
+        .cached_tokens = reported(usage, GV_USAGE_CACHED),
+        .has_cached = usage->found[GV_USAGE_CACHED],
+        .is_timed = leg->upstream.sent_us > 0 && record->outcome == GV_OUTCOME_OK,
+        .first_us = leg->first_byte_us,
+        .total_us = now_us - leg->upstream.sent_us,
+        .output_tokens = leg->upstream.was_paused ? 0 : output,
+    };
+    uint32_t lost_count =
+        gv_placement_learn(&request->proxy->placement, &request->plan, &leg->reservation, &answer);
+    if (lost_count > 0) {
+        /* Event: Answers show that an engine has lost its KV cache, so its cached prefixes are
+         * forgotten. */
+        gv_log(GV_LOG_WARN, "worker.emptied", GV_STR("worker", leg->endpoint->url),
+               GV_UINT("prompts", lost_count),
+               GV_STR("advice", "its cache was emptied, or it restarted unseen; what it held is "
+                                "forgotten"));
+    }
+}
+
+/* ---- the access log ---- */
+
+static uint16_t status_of(const struct gv_request *request)
+{
+    if (request->relay.started) {
+        return request->relay.status;
+    }
+    return request->problem != GV_PROBLEM_NONE ? gv_problem_status(request->problem) : 499;
+}
+
+static uint64_t between(uint64_t from_us, uint64_t to_us)
+{
+    return from_us > 0 && to_us > from_us ? to_us - from_us : 0;
+}
+
+static struct gv_access_delays delays_of(const struct gv_request *request)
+{
+    uint64_t received_us = request->client->started_us;
+    const struct gv_leg *first = &request->legs[0];
+    bool sent = first->endpoint != NULL && first->upstream.sent_us > 0;
+    return (struct gv_access_delays){
+        .wait_us = between(received_us,
+                           gv_gate_is_open(request) ? request->times.admitted_us : gv_clock_us()),
+        .decide_us = between(request->times.admitted_us, request->times.decided_us),
+        .connect_us = sent ? between(first->upstream.begun_us, first->upstream.sent_us) : 0,
+        .total_us = sent ? between(received_us, first->upstream.sent_us) : 0,
+        .is_whole = sent && request->retry.attempt == 1,
+    };
+}
+
+/* For the time between tokens, which a move to another worker would distort. */
+static uint64_t streamed_tokens(const struct gv_request *request)
+{
+    const struct gv_usage *usage = &request->usage;
+    if (!request->plan.stream || request->continuation.count > 0) {
+        return 0;
+    }
+    return usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : usage->piece_count;
+}
+
+/* A model that no worker serves is left out, or a client could fill the tally with names. */
+static void tally(const struct gv_request *request, const struct gv_access_record *record)
+{
+    bool is_made_up = request->plan.is_unlisted && request->plan.model.len > 0;
+    bool is_served = (record->key != NULL && record->key[0] != '\0') || !is_made_up;
+    const struct gv_usage_totals_request ended = {
+        .tenant = gv_slice_text(record->tenant),
+        .model = is_served ? record->model : gv_slice_text(""),
+        .key = gv_slice_text(record->api_key),
+        .spent = record->spent,
+        .is_limited =
+            record->outcome == GV_OUTCOME_PROBLEM && record->problem == GV_PROBLEM_TENANT_LIMIT};
+    gv_usage_totals_add(&ended, request->proxy->shared->config->tenant_metrics_max,
+                        gv_loop_now_ms(request->proxy->loop));
+}
+
+/* A request that was refused before it came to a queue has a tenant, too. */
+static const char *tenant_of(const struct gv_request *request, char named[GV_TENANT_NAME_MAX])
+{
+    if (request->queueing.tenant.len > 0) {
+        return request->queueing.tenant_name;
+    }
+    (void)gv_slice_copy_text(gv_tenant_limits_tenant(request), named, GV_TENANT_NAME_MAX);
+    return named;
+}
+
+static void add_names(struct gv_access_record *record, const struct gv_model_plans *model_plans)
+{
+    if (model_plans != NULL) {
+        record->asked_model = model_plans->name;
+        record->model_rule = model_plans->rule;
+        record->chosen_model = model_plans->options[model_plans->current].model;
+        record->is_fallback = gv_model_plans_is_fallback(model_plans);
+    }
+}
+
+void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
+{
+    struct gv_client *client = request->client;
+    const struct gv_usage *usage = &request->usage;
+    bool is_pair = request->plan.leg_count == 2;
+    const struct gv_leg *leg = &request->legs[is_pair ? GV_LEG_DECODE : 0];
+    const struct gv_leg *prompt_leg = &request->legs[GV_LEG_PREFILL]; /* or the only one */
+    const struct gv_queueing *queueing = &request->queueing;
+    const char *waited_key = queueing->reason != NULL ? queueing->key : "";
+    char named[GV_TENANT_NAME_MAX];
+    drop_hidden_cached(request, leg);
+    struct gv_access_record record = {
+        .api = (uint32_t)client->api,
+        .method = client->head.method_text,
+        .path = client->head.path,
+        .status = status_of(request),
+        .outcome = outcome,
+        .problem = request->problem,
+        .worker = leg->endpoint != NULL ? leg->endpoint->url : "",
+        .prefill = is_pair && prompt_leg->endpoint != NULL ? prompt_leg->endpoint->url : "",
+        .decision = leg->endpoint != NULL ? &leg->reservation.decision : NULL,
+        .prefill_decision =
+            is_pair && prompt_leg->endpoint != NULL ? &prompt_leg->reservation.decision : NULL,
+        .skip = leg->endpoint != NULL ? request->plan.skip : GV_SKIP_NONE,
+        .key = leg->endpoint != NULL ? request->plan.legs[leg - request->legs].key : waited_key,
+        .predicted_tokens =
+            prompt_leg->endpoint != NULL ? gv_completion_predicted(request, prompt_leg) : 0,
+        .has_cached = usage->found[GV_USAGE_CACHED],
+        .cached_tokens = usage->tokens[GV_USAGE_CACHED],
+        .spent = gv_billing_close(request, leg, outcome),
+        .model = request->reading.problem == GV_PROBLEM_NONE ? gv_tenant_limits_model(request)
+                                                             : gv_slice_of(NULL, 0),
+        .delays = delays_of(request),
+        .priority =
+            queueing->key != NULL ? gv_priority_name(queueing->queued.sender.priority) : NULL,
+        .queue_reason = queueing->reason,
+        .queue_us = queueing->waited_us,
+        .streamed_tokens = streamed_tokens(request),
+        .first_byte_us = request->times.first_byte_us,
+        .total_us = gv_clock_us() - client->started_us,
+        .body_bytes = request->relay.body_bytes,
+        .retry_count = request->retry.attempt > 0 ? request->retry.attempt - 1 : 0,
+        .request_id = client->request_id,
+        .tenant = tenant_of(request, named),
+        .api_key = gv_request_head_key_name(client),
+        .client = gv_client_address(client),
+        .protocol = gv_client_protocol(client),
+    };
+    add_names(&record, request->model_plans);
+    if (gv_background_follow(request, leg, &record)) {
+        record.spent = (struct gv_spent){.prompt_tokens = 0};
+    }
+    gv_access_write(&request->proxy->access, &record);
+    gv_leg_metrics_count_times(request, leg, &record);
+    tally(request, &record);
+    gv_tenant_limits_settle(request, record.spent.prompt_tokens, record.spent.output_tokens);
+    if (!gv_gate_is_open(request)) {
+        return;
+    }
+    gv_recent_add(request->proxy->shared->recent, &record, gv_loop_now_ms(request->proxy->loop));
+    if (request->trace != NULL) {
+        gv_trace_end(request, &record);
+    }
+    if (leg->endpoint == NULL || prompt_leg->endpoint == NULL) {
+        return;
+    }
+    /* The counts of an answer that moved are not those of its last worker. */
+    if (record.status == 200 && leg->reader.has_output && request->continuation.count == 0) {
+        gv_leg_metrics_count_tokens(request, record.predicted_tokens);
+        for (uint32_t i = 0; i < request->plan.leg_count; i++) {
+            learn(request, &request->legs[i], &record);
+        }
+    }
+}

@@ -1,0 +1,75 @@
+/* ending.c - see ending.h. */
+#include "proxy/finish/ending.h"
+
+#include "proxy/retry/leg_failure.h"
+
+static void send_problem(struct gv_request *request, enum gv_problem problem)
+{
+    request->problem = gv_leg_failure_problem(request, problem);
+    if (request->relay.started) {
+        gv_relay_problem(request, request->problem);
+    } else {
+        gv_client_answer(request->client, request->problem, request->detail);
+    }
+}
+
+/* What the filters hold is dropped: it may be a part of a tool call. */
+static struct gv_ending send_cut(struct gv_request *request, enum gv_ending_kind in_order)
+{
+    const struct gv_answer_reader *reader = &gv_request_answer_leg(request)->reader;
+    bool is_by_engine = reader->lacks_error && reader->is_holding && reader->has_output;
+    struct gv_ending ending = {in_order, is_by_engine ? GV_OUTCOME_FAILED : GV_OUTCOME_CUT};
+    if (!gv_relay_cut(request, gv_continuation_cut(request))) {
+        bool is_unframed = request->relay.framing == GV_WRITER_UNTIL_CLOSE;
+        ending.kind = is_unframed ? GV_ENDING_RESET : GV_ENDING_CUT;
+    }
+    return ending;
+}
+
+struct gv_ending gv_ending_send(struct gv_request *request, const struct gv_retry_effects *effects)
+{
+    const struct gv_relay *relay = &request->relay;
+    bool close = relay->started ? relay->close || request->client->connection->is_refused
+                                : gv_client_must_close(request->client);
+    enum gv_ending_kind kind = close ? GV_ENDING_CLOSE : GV_ENDING_KEEP;
+    if (effects->problem != GV_PROBLEM_NONE) {
+        send_problem(request, effects->problem);
+        return (struct gv_ending){kind, GV_OUTCOME_PROBLEM};
+    }
+    /* Many clients leave at the last event, before the worker has ended its response. */
+    if (effects->finish || relay->last_event_at_ms > 0) {
+        gv_relay_end(request);
+        enum gv_verdict_kind verdict = gv_request_answer_leg(request)->reader.verdict.kind;
+        bool is_gone = !effects->finish && !effects->cut && !request->proxy->closing;
+        return (struct gv_ending){is_gone ? GV_ENDING_GONE : kind, gv_access_outcome_of(verdict)};
+    }
+    /* A node that stops ends its requests as if their clients had left. */
+    if (effects->cut || (request->proxy->closing && gv_relay_can_add_event(request))) {
+        return send_cut(request, kind);
+    }
+    if (effects->send_buffered) {
+        gv_relay_buffered(request, &request->failures.buffered);
+        return (struct gv_ending){kind, gv_access_outcome_of(request->failures.buffered_kind)};
+    }
+    bool is_refused = request->problem != GV_PROBLEM_NONE; /* by gv_client_refuse() */
+    return (struct gv_ending){GV_ENDING_GONE,
+                              is_refused ? GV_OUTCOME_PROBLEM : GV_OUTCOME_CLIENT_GONE};
+}
+
+void gv_ending_leave(struct gv_client *client, struct gv_ending ending)
+{
+    switch (ending.kind) {
+    case GV_ENDING_GONE:
+        return;
+    case GV_ENDING_KEEP:
+    case GV_ENDING_CLOSE:
+        gv_client_done(client, ending.kind == GV_ENDING_CLOSE || client->proxy->closing);
+        return;
+    case GV_ENDING_CUT:
+        gv_client_cut(client);
+        return;
+    case GV_ENDING_RESET:
+        gv_client_reset(client);
+        return;
+    }
+}

@@ -1,0 +1,245 @@
+/* explain.c - see explain.h. */
+#include "grapevine/proxy/explain.h"
+
+#include "grapevine/api/stored.h"
+#include "grapevine/base/mem.h"
+#include "grapevine/net/loop.h"
+#include "grapevine/proxy/plan_builder.h"
+#include "grapevine/proxy/sender.h"
+#include "proxy/pd/skipping.h"
+#include "proxy/place/queue/exemption.h"
+#include "proxy/place/stored_response.h"
+#include <stdio.h>
+
+static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_placement *placement,
+                               struct gv_placement_query query)
+{
+    const struct gv_plan *plan = query.plan;
+    uint32_t leg = query.leg;
+    struct gv_explain_leg *result = &explain->legs[leg];
+    struct gv_candidate *candidates =
+        gv_mem_new(GV_MEM_GENERAL, GV_CANDIDATES_MAX * sizeof *candidates);
+    if (candidates == NULL) {
+        return GV_ENOMEM;
+    }
+    struct gv_reservation none = {
+        .decision = {.candidates = candidates, .candidate_room = GV_CANDIDATES_MAX}};
+    gv_random_bytes(&query.random, sizeof query.random);
+    struct gv_pick pick = gv_placement_pick(placement, explain->view, &query, &none);
+    result->pool = plan->legs[leg].pool;
+    result->panics = none.panics;
+    result->decision = none.decision;
+    result->passed_count =
+        gv_placement_passed_over(placement, explain->view, &query, none.panics, result->passed);
+    snprintf(result->key, sizeof result->key, "%s", plan->legs[leg].key);
+    explain->leg_count = leg + 1;
+    if (pick.result == GV_PICK_PLACED || pick.result == GV_PICK_HELD) {
+        const struct gv_worker *worker =
+            gv_registry_find_index(explain->view, none.decision.worker);
+        snprintf(result->worker, sizeof result->worker, "%s", worker->url);
+        result->context_tokens = gv_placement_context_needed(placement, plan, worker);
+    } else if (explain->problem == GV_PROBLEM_NONE) {
+        explain->problem = gv_plan_problem(plan, pick.result);
+        gv_placement_describe(placement, explain->view, &query, explain->detail);
+    }
+    return GV_OK;
+}
+
+/* Let `plan` be that of the model which the request would get now. */
+static void pick_model(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                       struct gv_model_plans *model_plans, struct gv_plan *plan)
+{
+    struct gv_placement placement = gv_proxy_placement(shared, NULL);
+    struct gv_model_plans_scene scene = {
+        .placement = &placement,
+        .view = explain->view,
+        .queues = shared->queues,
+        .query = {.plan = plan,
+                  .now_ms = gv_clock_us() / 1000,
+                  .wall_ms = gv_clock_wall_ms(),
+                  .dry = true},
+    };
+    gv_model_plans_use(model_plans, gv_model_plans_pick(model_plans, &scene), plan);
+    memcpy(explain->asked_model, model_plans->name, sizeof explain->asked_model);
+    memcpy(explain->preferred_model, model_plans->options[0].model,
+           sizeof explain->preferred_model);
+    explain->is_fallback = gv_model_plans_is_fallback(model_plans);
+}
+
+/* Errors: GV_EINVAL `explain` says why the request has no plan; GV_ENOMEM. */
+static enum gv_err make_plan(struct gv_explain *explain, struct gv_model_plans_input input,
+                             struct gv_prompt_reader *reader, struct gv_plan *plan)
+{
+    const struct gv_proxy_shared *shared = input.shared;
+    struct gv_model_plans *model_plans = NULL;
+    struct gv_buf text;
+    struct gv_prompt prompt;
+    struct gv_slice id;
+    gv_buf_init(&text, GV_MEM_REQUEST, shared->config->max_payload_bytes * 2);
+    enum gv_err err =
+        gv_prompt_read(reader, input.api, input.body, &text, &prompt, &explain->problem);
+    if (err == GV_OK) {
+        input.prompt = &prompt;
+        err = gv_model_plans_plan(&input, plan, &model_plans, &explain->problem);
+    }
+    gv_buf_deinit(&text);
+    if (err != GV_OK) {
+        snprintf(explain->detail, sizeof explain->detail, "%s", gv_prompt_reader_detail(reader));
+        return err;
+    }
+    explain->problem = gv_plan_check_pair(plan, shared->config, &prompt, explain->detail);
+    if (explain->problem != GV_PROBLEM_NONE) {
+        gv_model_plans_free(model_plans);
+        gv_plan_deinit(plan);
+        return GV_EINVAL;
+    }
+    if (gv_stored_find(input.api, gv_slice_text(""), prompt.previous, &id) != NULL) {
+        (void)gv_stored_response_bind(shared, explain->view, id, plan, model_plans);
+    }
+    if (model_plans != NULL) {
+        pick_model(explain, shared, model_plans, plan);
+        gv_model_plans_free(model_plans);
+    }
+    return GV_OK;
+}
+
+/* Without prefill it does not matter whether there is a worker for it. */
+static void skip_prefill(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                         struct gv_plan *plan)
+{
+    const struct gv_explain_leg *decode = &explain->legs[1];
+    if (gv_skipping_is_possible(plan, shared->config) && decode->worker[0] != '\0' &&
+        gv_skipping_apply(plan, shared, &decode->decision)) {
+        gv_mem_free(GV_MEM_GENERAL, explain->legs[0].decision.candidates);
+        explain->legs[0] = *decode;
+        explain->leg_count = 1;
+        explain->problem = GV_PROBLEM_NONE;
+    }
+    explain->skip = plan->skip;
+}
+
+/* The class of the request, and where it would stand. false: it could not wait. */
+static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                          struct gv_explain_headers headers, struct gv_placement_query *query)
+{
+    const char *key = query->plan->legs[0].key;
+    enum gv_priority asked = gv_terms_class(headers.priority);
+    struct gv_queued queued = {
+        .sender = gv_sender_of(shared->config, headers.tenant,
+                               asked < GV_PRIORITY_COUNT ? asked : GV_PRIORITY_DEFAULT),
+        .fingerprint = gv_plan_fingerprint(query->plan)};
+    explain->wait.priority = queued.sender.priority;
+    if (gv_exemption_is_off(shared) || query->plan->text_bytes == 0) {
+        return false;
+    }
+    struct gv_queue_view view;
+    (void)gv_queues_view(shared->queues, key, query->wall_ms, &view);
+    for (uint32_t i = 0; i <= (uint32_t)queued.sender.priority; i++) {
+        explain->wait.ahead_count += view.all[i];
+    }
+    explain->wait.longest_ms = view.longest_ms;
+    explain->wait.expected_ms =
+        gv_queues_expected_wait(shared->queues, key, &queued, query->wall_ms);
+    if (gv_route_needs_slot(gv_route_of(GV_METHOD_POST, headers.path))) {
+        query->standing = gv_queues_standing(shared->queues, key, &queued, query->wall_ms);
+    }
+    return true;
+}
+
+/* As in queueing.c: a leg has no room, or each leg without a worker has an engine that is
+ * paused or may be started. */
+static void find_wait(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                      const struct gv_plan *plan)
+{
+    bool has_none =
+        explain->problem == GV_PROBLEM_NO_AVAILABLE || explain->problem == GV_PROBLEM_NO_PAIR;
+    bool awaits_worker = has_none;
+    for (uint32_t i = 0; i < explain->leg_count; i++) {
+        const struct gv_explain_leg *leg = &explain->legs[i];
+        enum gv_hold_reason reason = leg->decision.hold.reason;
+        if (leg->worker[0] == '\0') {
+            awaits_worker =
+                awaits_worker && (gv_exemption_has_paused(shared, explain->view, plan, i) ||
+                                  gv_exemption_start_wait_ms(shared, explain->view, plan) > 0);
+        } else if (reason != GV_HOLD_NONE && explain->problem == GV_PROBLEM_NONE &&
+                   explain->wait.reason == NULL) {
+            explain->wait.reason = gv_hold_name(reason);
+            explain->wait.meaning = gv_hold_meaning(reason);
+        }
+    }
+    if (awaits_worker) {
+        explain->problem = GV_PROBLEM_NONE;
+        explain->wait.reason = GV_AWAITS_WORKER;
+        explain->wait.meaning = GV_AWAITS_WORKER_MEANING;
+    }
+}
+
+static enum gv_err explain_plan(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                                struct gv_prompt_reader *reader, enum gv_api api,
+                                struct gv_slice body, struct gv_explain_headers headers)
+{
+    struct gv_plan plan;
+    struct gv_model_plans_input input = {.shared = shared,
+                                         .view = explain->view,
+                                         .api = api,
+                                         .body = body,
+                                         .session = gv_model_plans_session(headers.routing_key)};
+    enum gv_err err = make_plan(explain, input, reader, &plan);
+    if (err != GV_OK) {
+        return err == GV_EINVAL ? GV_OK : err;
+    }
+    (void)gv_slice_copy_text(plan.model, explain->model, sizeof explain->model);
+    const struct gv_worker **eligible =
+        gv_mem_resize(GV_MEM_REQUEST, NULL, GV_WORKERS_MAX * sizeof *eligible);
+    struct gv_placement placement = gv_proxy_placement(shared, eligible);
+    err = eligible == NULL ? GV_ENOMEM : GV_OK;
+    struct gv_placement_query query = {.plan = &plan,
+                                       .routing_key = headers.routing_key,
+                                       .target = headers.target,
+                                       .now_ms = gv_clock_us() / 1000,
+                                       .wall_ms = gv_clock_wall_ms(),
+                                       .dry = true};
+    bool may_wait = find_standing(explain, shared, headers, &query);
+    for (; query.leg < plan.leg_count && err == GV_OK; query.leg++) {
+        err = explain_leg(explain, &placement, query);
+    }
+    if (err == GV_OK) {
+        skip_prefill(explain, shared, &plan);
+    }
+    if (err == GV_OK && may_wait) {
+        find_wait(explain, shared, &plan);
+    }
+    gv_mem_free(GV_MEM_REQUEST, eligible);
+    gv_plan_deinit(&plan);
+    return err;
+}
+
+enum gv_err gv_explain_init(struct gv_explain *explain, const struct gv_proxy_shared *shared,
+                            enum gv_api api, struct gv_slice body,
+                            struct gv_explain_headers headers)
+{
+    struct gv_prompt_reader *reader;
+    enum gv_err err = gv_prompt_reader_new(&reader);
+    if (err != GV_OK) {
+        return err;
+    }
+    memset(explain, 0, sizeof *explain);
+    explain->wait.priority = GV_PRIORITY_DEFAULT;
+    explain->registry = shared->registry;
+    explain->view = gv_registry_acquire(shared->registry);
+    err = explain_plan(explain, shared, reader, api, body, headers);
+    gv_prompt_reader_free(reader);
+    if (err != GV_OK) {
+        gv_explain_deinit(explain);
+    }
+    return err;
+}
+
+void gv_explain_deinit(struct gv_explain *explain)
+{
+    for (uint32_t i = 0; i < explain->leg_count; i++) {
+        gv_mem_free(GV_MEM_GENERAL, explain->legs[i].decision.candidates);
+    }
+    gv_registry_release(explain->registry, explain->view);
+    explain->leg_count = 0;
+}

@@ -1,0 +1,513 @@
+/* legs.c - see legs.h. */
+#include "proxy/place/legs.h"
+
+#include "proxy/continuation/stall.h"
+#include "proxy/pd/handover.h"
+#include "proxy/pd/skipping.h"
+#include "proxy/read/model_plans.h"
+#include "proxy/relay/abort_check.h"
+#include "proxy/send/abort.h"
+#include "proxy/send/sending.h"
+#include "proxy/telemetry/leg_metrics.h"
+#include "proxy/telemetry/trace.h"
+
+#include "grapevine/base/assert.h"
+#include "grapevine/base/log.h"
+#include "grapevine/engines/engine.h"
+
+/* ---- circuit breakers ---- */
+
+static void log_turn(const char *url, struct gv_breaker_turn turn)
+{
+    if (turn.from == turn.to) {
+        return;
+    }
+    /* Event: This node's circuit breaker of a worker has changed its state. While it is open, the
+     * worker gets no requests. */
+    gv_log(turn.to == GV_BREAKER_CLOSED ? GV_LOG_INFO : GV_LOG_WARN, "worker.breaker",
+           GV_STR("worker", url), GV_STR("from", gv_breaker_state_name(turn.from)),
+           GV_STR("to", gv_breaker_state_name(turn.to)));
+}
+
+void gv_leg_report(struct gv_request *request, struct gv_leg *leg, enum gv_breaker_outcome outcome)
+{
+    log_turn(leg->endpoint->url, gv_placement_report(&request->proxy->placement, &leg->reservation,
+                                                     outcome, gv_request_now_ms(request)));
+}
+
+enum gv_breaker_outcome gv_leg_outcome(struct gv_verdict verdict)
+{
+    if (verdict.kind == GV_VERDICT_OUTPUT) {
+        return GV_BREAKER_GOOD;
+    }
+    bool is_fault = verdict.kind == GV_VERDICT_FAILED || verdict.kind == GV_VERDICT_STOPPED;
+    return is_fault && gv_retry_is_retryable(verdict.status) ? GV_BREAKER_FAILED
+                                                             : GV_BREAKER_NEUTRAL;
+}
+
+void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg)
+{
+    const struct gv_registry_view *view = gv_proxy_view(request->proxy);
+    const struct gv_worker *worker = gv_registry_find_index(view, leg->worker);
+    if (worker == NULL || worker->engine == worker->index) {
+        return;
+    }
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *rank = &view->workers[i];
+        if (rank->engine == worker->engine && rank->index != worker->index) {
+            struct gv_breaker_turn turn = gv_breakers_hear_failure(
+                request->proxy->shared->breakers, rank->index, gv_request_now_ms(request));
+            log_turn(rank->url, turn);
+        }
+    }
+}
+
+/* ---- progress and release ---- */
+
+void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg)
+{
+    gv_activity_serve(request->proxy->shared->activity, leg->endpoint->engine,
+                      gv_request_now_ms(request));
+    if (leg->first_byte_us == 0 && leg->reservation.has_load && leg->reader.has_output) {
+        leg->first_byte_us = gv_clock_us() - leg->upstream.sent_us;
+        gv_placement_first_output(&request->proxy->placement, &leg->reservation);
+    }
+}
+
+/* Has the engine computed the prompt of a leg that ends? Output shows that it has. An answer in one
+ * piece shows nothing before its end, so if the router gives up waiting, the prompt is taken to be
+ * computed: the client is likely to ask again. */
+static bool may_be_computed(const struct gv_request *request, const struct gv_leg *leg)
+{
+    if (request->plan.leg_count == 2 && request->legs[GV_LEG_DECODE].reader.has_output) {
+        return true; /* decode's answer may be over before that of prefill is read */
+    }
+    if (leg->head_at_ms > 0) {
+        return leg->reader.has_output;
+    }
+    return !request->plan.stream && leg->upstream.sent_us > 0 && leg->cause == GV_CAUSE_NONE;
+}
+
+/*
+ * What the breaker is told, unless the leg was reported before: with a response head, its verdict.
+ * A leg that was cancelled without one says nothing about the worker; but a breaker on trial needs
+ * an outcome, and a trial request without a response has failed.
+ */
+void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
+{
+    bool is_unfinished =
+        leg->upstream.phase == GV_UPSTREAM_WAITING || leg->upstream.phase == GV_UPSTREAM_ANSWERING;
+    bool was_tried = leg->upstream.begun_us > 0 || leg->cause != GV_CAUSE_NONE;
+    if (leg->reservation.has_load && was_tried) {
+        gv_leg_metrics_count(request, leg);
+        if (request->trace != NULL) {
+            gv_trace_end_leg(request, leg);
+        }
+    }
+    gv_placement_settle(&request->proxy->placement, &request->plan, &leg->reservation,
+                        may_be_computed(request, leg));
+    gv_upstream_cancel(&leg->upstream);
+    gv_abort_check_cancel(leg);
+    if (is_unfinished) {
+        gv_abort_send(request->proxy, leg->endpoint, leg->worker, leg->rid);
+    }
+    enum gv_breaker_outcome outcome = GV_BREAKER_NEUTRAL;
+    if (leg->head_at_ms > 0) {
+        outcome = gv_leg_outcome(leg->reader.verdict);
+    } else if (gv_breakers_state(request->proxy->shared->breakers, leg->worker) ==
+               GV_BREAKER_TRIAL) {
+        outcome = GV_BREAKER_FAILED;
+    }
+    log_turn(leg->endpoint->url, gv_placement_finish(&request->proxy->placement, &leg->reservation,
+                                                     outcome, gv_request_now_ms(request)));
+}
+
+void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv_head *head)
+{
+    struct gv_leg *leg = &request->legs[i];
+    leg->answer = *head;
+    leg->head_at_ms = gv_request_now_ms(request);
+    gv_answer_reader_begin(&leg->reader, request->client->api, head,
+                           request->proxy->shared->config->held_response_bytes);
+    gv_abort_check_prepare(request, i);
+}
+
+void gv_leg_forget_answer(struct gv_leg *leg)
+{
+    leg->has_head = false;
+    leg->head_at_ms = 0;
+    gv_answer_reader_reset(&leg->reader);
+    gv_abort_check_free(leg);
+}
+
+/* ---- which workers are left? ---- */
+
+static bool is_spared(const struct gv_request *request, uint32_t index)
+{
+    return gv_handover_spares(request, index) || gv_continuation_spares(request, index);
+}
+
+static bool can_continue(void *owner, const struct gv_worker *worker)
+{
+    const struct gv_request *request = owner;
+    return gv_continuation_allows(request, worker) &&
+           !(request->failures.avoids_stalls && gv_stall_is_at(request, worker));
+}
+
+static bool has_room(void *owner, const struct gv_worker *worker)
+{
+    const struct gv_request *request = owner;
+    return !gv_activity_is_full(request->proxy->shared->activity, worker->index,
+                                gv_request_now_ms(request)) &&
+           (!request->retry.has_begun || can_continue(owner, worker));
+}
+
+static bool goes_on(void *owner, const struct gv_worker *worker)
+{
+    return (gv_continuation_ways(owner, worker) & ~GV_WAY_BIT(GV_WAY_REPLAY)) != 0 &&
+           can_continue(owner, worker);
+}
+
+/* A replay takes long and may differ, so workers that have only this way come last. */
+static void avoid_replay(const struct gv_request *request, struct gv_placement_query *query)
+{
+    struct gv_placement_query narrow = *query;
+    narrow.allows = goes_on;
+    if (gv_placement_has_another(&request->proxy->placement, request->proxy->view, &narrow)) {
+        *query = narrow;
+    }
+}
+
+/* A full worker refuses at once, so its load is low and it would draw most requests. It is left
+ * out, unless that leaves none. */
+static void avoid_full(const struct gv_request *request, struct gv_placement_query *query)
+{
+    const struct gv_proxy *proxy = request->proxy;
+    if (gv_activity_has_full(proxy->shared->activity, query->now_ms)) {
+        struct gv_placement_query narrow = *query;
+        narrow.allows = has_room;
+        if (gv_placement_has_another(&proxy->placement, proxy->view, &narrow)) {
+            *query = narrow;
+        }
+    }
+}
+
+struct gv_slice gv_legs_routing_key(const struct gv_request *request)
+{
+    const struct gv_config_list *names = &request->proxy->shared->config->routing_key_headers;
+    const struct gv_head *head = &request->client->head;
+    if (names->count == 0) {
+        return gv_head_find(head, "x-smg-routing-key");
+    }
+    struct gv_slice key = gv_slice_of(NULL, 0);
+    for (size_t i = 0; i < names->count && key.len == 0; i++) {
+        key = gv_head_find(head, names->items[i]);
+    }
+    return key;
+}
+
+/* Identifies the client for policies that need it, when the request has no routing key. */
+static struct gv_slice client_of(const struct gv_head *head)
+{
+    static const char *const names[] = {"authorization", "x-forwarded-for", "cookie"};
+    struct gv_slice value = gv_slice_of(NULL, 0);
+    for (size_t i = 0; i < sizeof names / sizeof names[0] && value.len == 0; i++) {
+        value = gv_head_find(head, names[i]);
+    }
+    return value;
+}
+
+struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg)
+{
+    const struct gv_head *head = &request->client->head;
+    return (struct gv_placement_query){
+        .plan = &request->plan,
+        .leg = leg,
+        .routing_key = gv_legs_routing_key(request),
+        .client = client_of(head),
+        .target = gv_head_find(head, "x-smg-target-worker"),
+        .random = gv_prng_next(&request->proxy->prng),
+        .now_ms = gv_request_now_ms(request),
+        .wall_ms = gv_clock_wall_ms(),
+        .has_panicked = request->failures.has_panicked,
+        .excluded = request->failures.excluded,
+        .excluded_count = request->failures.excluded_count,
+        .allows = request->retry.has_begun ? can_continue : NULL,
+        .owner = request,
+    };
+}
+
+/* An unknown path may do something that must not be done twice. */
+static bool is_repeatable(const struct gv_head *head)
+{
+    enum gv_api api;
+    return head->method == GV_METHOD_GET || head->method == GV_METHOD_HEAD ||
+           gv_api_find(head->path, &api);
+}
+
+/* May another worker get the request? Not when its body is no longer kept, nor when it may do
+ * something that must not be done twice, and the last worker has received it, unless that one says
+ * that it did nothing. */
+static bool may_repeat(const struct gv_request *request)
+{
+    const struct gv_leg *leg = &request->legs[0];
+    bool was_sent = leg->upstream.sent_us > 0 && leg->upstream.body_sent == leg->body.len;
+    bool was_refused =
+        leg->head_at_ms > 0 && (leg->answer.status == 503 || leg->answer.status == 429);
+    return !request->upload.is_partial &&
+           (!was_sent || was_refused || is_repeatable(&request->client->head));
+}
+
+uint32_t gv_legs_budget(struct gv_request *request)
+{
+    struct gv_proxy *proxy = request->proxy;
+    gv_retry_budget_fill(&proxy->budget, gv_request_now_ms(request));
+    return gv_retry_budget_left(&proxy->budget,
+                                proxy->active_count > 0 ? proxy->active_count - 1 : 0);
+}
+
+/* Every leg needs a worker: has_another and may_recover hold for the whole attempt. */
+void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
+                               struct gv_retry_event *event)
+{
+    const struct gv_placement *placement = &request->proxy->placement;
+    const struct gv_registry_view *view = gv_proxy_view(request->proxy);
+    uint32_t excluded[GV_REQUEST_EXCLUDED_MAX + 1];
+    for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
+        excluded[i] = request->failures.excluded[i];
+    }
+    but = is_spared(request, but) ? GV_LEGS_NO_WORKER : but;
+    excluded[request->failures.excluded_count] = but;
+    event->has_another = true;
+    event->may_recover = may_repeat(request);
+    bool may_move = event->may_recover && request->model_plans != NULL && !request->retry.has_begun;
+    struct gv_placement_query query = {.plan = &request->plan};
+    for (uint32_t i = 0; i < request->plan.leg_count && event->may_recover; i++) {
+        query = gv_legs_query(request, i);
+        query.excluded = excluded;
+        query.excluded_count =
+            request->failures.excluded_count + (but == GV_LEGS_NO_WORKER ? 0 : 1);
+        bool has_another = gv_placement_has_another(placement, view, &query);
+        event->has_another = event->has_another && has_another;
+        event->may_recover = has_another || gv_placement_may_recover(placement, view, &query);
+    }
+    event->has_another = event->has_another && event->may_recover;
+    if (!event->has_another && may_move) { /* to a fallback, or to another side of a split */
+        struct gv_model_plans_scene scene = {.placement = placement, .view = view, .query = query};
+        event->has_another = gv_model_plans_has_other(request->model_plans, &scene);
+        event->may_recover = event->may_recover || event->has_another;
+    }
+    event->budget_spent = gv_legs_budget(request) == 0;
+    event->jitter = gv_prng_unit(&request->proxy->prng);
+}
+
+uint32_t gv_leg_exclusion(const struct gv_request *request, const struct gv_leg *leg,
+                          enum gv_cause cause)
+{
+    const struct gv_worker *worker =
+        gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
+    bool is_engine = cause == GV_CAUSE_CONNECT || cause == GV_CAUSE_TLS || cause == GV_CAUSE_KEY;
+    return is_engine && worker != NULL ? worker->engine : leg->worker;
+}
+
+void gv_legs_exclude(struct gv_request *request, uint32_t index)
+{
+    if (is_spared(request, index)) {
+        return;
+    }
+    for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
+        if (request->failures.excluded[i] == index) {
+            return;
+        }
+    }
+    if (request->failures.excluded == NULL) { /* without memory, a worker may be tried twice */
+        request->failures.excluded =
+            gv_mem_new(GV_MEM_REQUEST, GV_REQUEST_EXCLUDED_MAX * sizeof index);
+    }
+    if (request->failures.excluded != NULL &&
+        request->failures.excluded_count < GV_REQUEST_EXCLUDED_MAX) {
+        request->failures.excluded[request->failures.excluded_count++] = index;
+    }
+}
+
+void gv_legs_readmit(struct gv_request *request, uint32_t index)
+{
+    for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
+        if (request->failures.excluded[i] == index) {
+            request->failures.excluded[i] =
+                request->failures.excluded[--request->failures.excluded_count];
+            return;
+        }
+    }
+}
+
+/* ---- choosing ---- */
+
+/* What the picks of one attempt share. */
+struct choice {
+    const struct gv_standing *standing;
+    struct gv_hold *hold; /* of the leg that has to wait, or else of the one that costs most */
+    const struct gv_worker *workers[GV_PLAN_LEGS_MAX];
+};
+
+/* Pick the worker of leg `i`. The legs of an attempt use the same view. */
+static enum gv_problem pick_leg(struct gv_request *request, const struct gv_placement_query *query,
+                                struct choice *choice)
+{
+    struct gv_proxy *proxy = request->proxy;
+    struct gv_leg *leg = &request->legs[query->leg];
+    struct gv_pick pick =
+        gv_placement_pick(&proxy->placement, proxy->view, query, &leg->reservation);
+    const struct gv_hold *hold = &leg->reservation.decision.hold;
+    if (pick.result == GV_PICK_HELD || hold->cost_ms > choice->hold->cost_ms) {
+        *choice->hold = *hold;
+    }
+    leg->endpoint = NULL;
+    if (pick.result == GV_PICK_HELD) {
+        return gv_plan_problem(&request->plan, pick.result);
+    }
+    if (pick.result != GV_PICK_PLACED || leg->reservation.panics) {
+        char detail[GV_PLACEMENT_DETAIL_BYTES];
+        gv_placement_describe(&proxy->placement, proxy->view, query, detail);
+        gv_request_set_detail(request, "%s", detail);
+    }
+    if (pick.begins_panic) {
+        /* Event: No worker of a model is fit, so a few requests a second are tried on workers that
+         * are not. */
+        gv_log(GV_LOG_WARN, "panic.begun", GV_STR("key", request->plan.legs[query->leg].key),
+               GV_STR("why", request->detail),
+               GV_UINT("tried_per_second", proxy->shared->config->panic_per_second));
+    }
+    request->failures.has_panicked = request->failures.has_panicked || leg->reservation.panics;
+    if (pick.result != GV_PICK_PLACED) {
+        return gv_plan_problem(&request->plan, pick.result);
+    }
+    log_turn(pick.worker->url, pick.turn);
+    choice->workers[query->leg] = pick.worker;
+    leg->worker = pick.worker->index;
+    leg->kind = gv_engine_find(pick.worker->runtime);
+    gv_leg_forget_answer(leg);
+    leg->first_byte_us = 0;
+    leg->upstream.begun_us = 0;
+    leg->upstream.sent_us = 0;
+    leg->cause = GV_CAUSE_NONE;
+    enum gv_err err = gv_endpoint_get(proxy->endpoints, pick.worker, &leg->endpoint);
+    return err == GV_OK       ? GV_PROBLEM_NONE
+           : err == GV_ENOMEM ? GV_PROBLEM_OVERLOADED
+                              : GV_PROBLEM_UPSTREAM_CONNECT;
+}
+
+/* Policy passthrough uses the first worker only. Say so once when there are others. */
+static void warn_of_idle_workers(struct gv_proxy *proxy, enum gv_pool pool,
+                                 const struct gv_decision *decision)
+{
+    if (decision->rule == GV_RULE_FIRST && !proxy->warned_of_idle_workers) {
+        proxy->warned_of_idle_workers = true;
+        /* Event: The policy `passthrough` sends everything to the first worker, although there are
+         * several. */
+        gv_log(GV_LOG_WARN, "passthrough.idle", GV_STR("pool", gv_pool_name(pool)),
+               GV_UINT("eligible", decision->eligible_count),
+               GV_STR("advice", "all requests go to the first worker; choose another --policy"));
+    }
+}
+
+void gv_leg_on_success(struct gv_request *request, uint32_t i)
+{
+    struct gv_reservation *reservation = &request->legs[i].reservation;
+    if (reservation->is_unrecorded) { /* most requests are spared the search for the key */
+        gv_placement_accepted(&request->proxy->placement, &request->plan,
+                              gv_legs_routing_key(request), reservation);
+    }
+}
+
+static enum gv_problem pick_for(struct gv_request *request, uint32_t i, struct choice *choice)
+{
+    struct gv_placement_query query = gv_legs_query(request, i);
+    query.standing = *choice->standing;
+    gv_handover_steer(request, &query);
+    if (request->retry.has_begun) {
+        avoid_replay(request, &query);
+    }
+    avoid_full(request, &query);
+    return pick_leg(request, &query, choice);
+}
+
+/* Only a first attempt goes without prefill: a failed one may have left entries in the trie. */
+static enum gv_problem pick_legs(struct gv_request *request, struct choice *choice)
+{
+    struct gv_plan *plan = &request->plan;
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    gv_skipping_undo(plan);
+    if (request->retry.attempt > 0 || !gv_skipping_is_possible(plan, shared->config)) {
+        enum gv_problem problem = pick_for(request, 0, choice);
+        bool has_more = problem == GV_PROBLEM_NONE && plan->leg_count == 2;
+        return has_more ? pick_for(request, GV_LEG_DECODE, choice) : problem;
+    }
+    enum gv_problem problem = pick_for(request, GV_LEG_DECODE, choice);
+    if (problem != GV_PROBLEM_NONE) {
+        return problem;
+    }
+    struct gv_leg decode = request->legs[GV_LEG_DECODE];
+    if (!gv_skipping_apply(plan, shared, &decode.reservation.decision)) {
+        return pick_for(request, GV_LEG_PREFILL, choice);
+    }
+    decode.reservation.leg = 0;
+    request->legs[GV_LEG_DECODE] = request->legs[0];
+    request->legs[0] = decode;
+    choice->workers[0] = choice->workers[GV_LEG_DECODE];
+    return GV_PROBLEM_NONE;
+}
+
+/* A decode worker of vLLM is sent the prompt only after prefill. Until then, another request must
+ * not count on its cache, so only the routing key is recorded. */
+static void record_leg(struct gv_request *request, uint32_t i, const struct gv_worker *worker)
+{
+    const struct gv_plan *plan = &request->plan;
+    struct gv_plan without_prompt;
+    if (i == GV_LEG_DECODE && gv_handover_is_sequential(request)) {
+        without_prompt = *plan;
+        without_prompt.records = false;
+        plan = &without_prompt;
+    }
+    gv_placement_record(&request->proxy->placement, plan, worker, gv_legs_routing_key(request),
+                        &request->legs[i].reservation);
+}
+
+void gv_legs_record_decode(struct gv_request *request)
+{
+    struct gv_leg *leg = &request->legs[GV_LEG_DECODE];
+    const struct gv_worker *worker = gv_registry_find_index(request->proxy->view, leg->worker);
+    if (worker != NULL) {
+        gv_placement_record(&request->proxy->placement, &request->plan, worker,
+                            gv_slice_of(NULL, 0), &leg->reservation);
+    }
+}
+
+enum gv_problem gv_legs_choose(struct gv_request *request, const struct gv_standing *standing,
+                               struct gv_hold *hold)
+{
+    struct gv_proxy *proxy = request->proxy;
+    const struct gv_plan *plan = &request->plan;
+    struct choice choice = {.standing = standing, .hold = hold};
+    *hold = (struct gv_hold){.reason = GV_HOLD_NONE};
+    (void)gv_proxy_view(proxy); /* brings proxy->view up to date */
+    enum gv_problem problem = pick_legs(request, &choice);
+    enum gv_err err = problem == GV_PROBLEM_NONE ? gv_sending_write(request) : GV_OK;
+    if (err != GV_OK) {
+        problem = err == GV_ENOMEM ? GV_PROBLEM_OVERLOADED : GV_PROBLEM_BAD_FIELD;
+    }
+    for (uint32_t i = 0; i < plan->leg_count; i++) {
+        struct gv_reservation *reservation = &request->legs[i].reservation;
+        if (problem != GV_PROBLEM_NONE) { /* nothing was sent */
+            (void)gv_placement_finish(&proxy->placement, reservation, GV_BREAKER_NEUTRAL,
+                                      gv_request_now_ms(request));
+            request->legs[i].endpoint =
+                hold->reason == GV_HOLD_NONE ? request->legs[i].endpoint : NULL;
+            continue;
+        }
+        record_leg(request, i, choice.workers[i]);
+        gv_access_decision(&proxy->access, plan->legs[i].pool, &reservation->decision);
+        warn_of_idle_workers(proxy, plan->legs[i].pool, &reservation->decision);
+    }
+    return problem;
+}

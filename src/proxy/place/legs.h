@@ -1,0 +1,76 @@
+/*
+ * legs.h - the proxy's side of placement (routing/placement/placement.h): picks the workers of a
+ * request's legs, finds out whether others are left, and logs what their breakers do. What a leg
+ * holds is given back exactly once, by gv_leg_release(). One thread.
+ */
+#ifndef GV_PROXY_LEGS_H
+#define GV_PROXY_LEGS_H
+
+#include "proxy/request/request_internal.h"
+
+/** Report the outcome of this leg to the breaker of its worker. Only the first report counts. */
+void gv_leg_report(struct gv_request *request, struct gv_leg *leg, enum gv_breaker_outcome outcome);
+
+/** What a verdict means to the breaker. Only a fault of the engine is a failure. */
+enum gv_breaker_outcome gv_leg_outcome(struct gv_verdict verdict);
+
+/** Retries that the budget allows this request now. */
+uint32_t gv_legs_budget(struct gv_request *request);
+
+/** The response to leg `i` has a status of success: the model exists, so record the decision unless
+ * that was done when the request was sent. */
+void gv_leg_on_success(struct gv_request *request, uint32_t i);
+
+/** The worker has sent a part of its answer, or the end. With the first, its load is reduced. */
+void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg);
+
+/** End the leg if it still runs, and give back what it holds. Harmless when repeated. */
+void gv_leg_release(struct gv_request *request, struct gv_leg *leg);
+
+/** The response of leg `i` begins with `head`: set up its reader. */
+void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv_head *head);
+
+/** Forget the response of a leg that was released, and free what is held of it. */
+void gv_leg_forget_answer(struct gv_leg *leg);
+
+/** The query with which the next attempt would ask for the worker of `leg`. */
+struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg);
+
+#define GV_LEGS_NO_WORKER UINT32_MAX
+
+/** The index to exclude after a failure of this leg by `cause`: that of its engine, with all its
+ * ranks, when no connection could be made, else that of the worker. */
+uint32_t gv_leg_exclusion(const struct gv_request *request, const struct gv_leg *leg,
+                          enum gv_cause cause);
+
+/** The value of the first of the --routing-key-headers that the request has; may be empty. */
+struct gv_slice gv_legs_routing_key(const struct gv_request *request);
+
+/** Say in `event` whether a retry is possible: has_another, may_recover, budget_spent and jitter.
+ * `but`, a worker that has just failed, is counted as excluded; it may be GV_LEGS_NO_WORKER. */
+void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
+                               struct gv_retry_event *event);
+
+/** Do not choose this worker or engine for the request again. */
+void gv_legs_exclude(struct gv_request *request, uint32_t index);
+
+/** Undo gv_legs_exclude(). */
+void gv_legs_readmit(struct gv_request *request, uint32_t index);
+
+/** No connection to the engine of this leg could be made: report a failure to the breakers of its
+ * other ranks, too. */
+void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg);
+
+/**
+ * Choose the workers of all legs, write their requests, and count and record the decisions. Returns
+ * GV_PROBLEM_NONE, or the error for the client, explained in request->detail; then nothing was
+ * counted. The same holds if `*hold` has a reason: by its `standing` in the queue, the request has
+ * to wait for room at one of the legs.
+ */
+enum gv_problem gv_legs_choose(struct gv_request *request, const struct gv_standing *standing,
+                               struct gv_hold *hold);
+
+/** vLLM: decode has been sent its request; record in the trie that it has the prompt. */
+void gv_legs_record_decode(struct gv_request *request);
+
+#endif

@@ -1,0 +1,210 @@
+/* model_choice.c - see model_choice.h. */
+#include "proxy/place/model_choice.h"
+
+#include "grapevine/api/pair.h"
+#include "grapevine/api/quirk.h"
+#include "grapevine/base/encoding.h"
+#include "grapevine/http/splice.h"
+#include "grapevine/http/writer.h"
+#include "proxy/pd/handover.h"
+#include "proxy/pd/skipping.h"
+#include "proxy/place/legs.h"
+#include "proxy/read/tenant_limits.h"
+
+/* Replace `bytes` at the offset `at` of the body by `text`. The limit of a body is for what the
+ * client sends, so it grows with the name. */
+static enum gv_err replace(struct gv_request *request, size_t at, size_t bytes,
+                           struct gv_slice text)
+{
+    GV_ASSERT(text.data != NULL && at + bytes <= request->body.len);
+    struct gv_buf *body = &request->body;
+    struct gv_slice *previous = &request->prompt.previous;
+    size_t previous_at = previous->len > 0 ? (size_t)(previous->data - gv_buf_slice(body).data) : 0;
+    if (text.len > bytes) {
+        uint8_t *end;
+        body->max_bytes += text.len - bytes;
+        enum gv_err err = gv_buf_fit(body, text.len - bytes);
+        err = err == GV_OK ? gv_buf_reserve(body, text.len - bytes, &end) : err;
+        if (err != GV_OK) {
+            return err;
+        }
+    }
+    uint8_t *data = body->data + body->start;
+    if (text.len != bytes) {
+        memmove(data + at + text.len, data + at + bytes, body->len - at - bytes);
+    }
+    memcpy(data + at, text.data, text.len);
+    body->len = body->len - bytes + text.len;
+    if (previous->len > 0) {
+        previous->data = data + (previous_at > at ? previous_at - bytes + text.len : previous_at);
+    }
+    if (request->model_plans->name_at > at) {
+        request->model_plans->name_at = request->model_plans->name_at - bytes + text.len;
+    }
+    return GV_OK;
+}
+
+/* The body of an upload of unknown length has the size lines of its chunks (upload.c). Correct the
+ * one of the chunk with the name, which is about to have `name_bytes`. */
+static enum gv_err resize_chunk(struct gv_request *request, size_t name_bytes)
+{
+    const struct gv_model_plans *model_plans = request->model_plans;
+    const uint8_t *data = request->body.data + request->body.start;
+    for (size_t at = 0; at < model_plans->name_at;) {
+        size_t size = 0;
+        size_t end = at;
+        for (; data[end] != '\r'; end++) {
+            size = size * 16 + (size_t)gv_encoding_hex_digit(data[end]);
+        }
+        end += 2;
+        if (model_plans->name_at >= end &&
+            model_plans->name_at + model_plans->name_bytes <= end + size) {
+            char line[20];
+            size_t len = gv_writer_chunk_line(line, size - model_plans->name_bytes + name_bytes);
+            return replace(request, at, end - at, gv_slice_of(line, len));
+        }
+        at = end + size + 2;
+    }
+    return GV_EINVAL;
+}
+
+static enum gv_err append_name(struct gv_buf *out, const char *text, bool is_json)
+{
+    enum gv_err err = GV_OK;
+    for (; *text != '\0' && err == GV_OK; text++) {
+        bool needs_escape = is_json && ((uint8_t)*text < 0x20 || *text == '"' || *text == '\\');
+        err = needs_escape ? gv_buf_append_format(out, "\\u%04x", (unsigned)*text)
+                           : gv_buf_append(out, gv_slice_of(text, 1));
+    }
+    return err;
+}
+
+enum gv_err gv_model_choice_append_asked(const struct gv_request *request, struct gv_buf *out)
+{
+    enum gv_err err = append_name(out, request->model_plans->name, true);
+    return err == GV_OK ? append_name(out, request->model_plans->adapter, true) : err;
+}
+
+static bool wants_asked_name(const struct gv_request *request)
+{
+    const char *wanted = request->proxy->shared->config->answer_model;
+    if (wanted == NULL || strcmp(wanted, "auto") == 0) {
+        return gv_quirk_applies(GV_QUIRK_COMPARES_MODEL, &request->client->head);
+    }
+    return strcmp(wanted, "asked") == 0;
+}
+
+static enum gv_err write_name(struct gv_request *request, const char *model)
+{
+    struct gv_model_plans *model_plans = request->model_plans;
+    struct gv_buf name;
+    gv_buf_init(&name, GV_MEM_REQUEST, GV_MODEL_CHOICE_NAME_BYTES_MAX);
+    enum gv_err err = append_name(&name, model, !model_plans->is_form);
+    err = err == GV_OK ? append_name(&name, model_plans->adapter, !model_plans->is_form) : err;
+    if (err == GV_OK && request->upload.is_chunked) {
+        err = resize_chunk(request, name.len);
+    }
+    if (err == GV_OK) {
+        err = replace(request, model_plans->name_at, model_plans->name_bytes, gv_buf_slice(&name));
+    }
+    if (err == GV_OK) {
+        request->upload.body_bytes += request->upload.body_bytes > 0 ? name.len : 0;
+        request->upload.body_bytes -= request->upload.body_bytes > 0 ? model_plans->name_bytes : 0;
+        request->prompt.model = gv_slice_text(model); /* it pointed into the body */
+        model_plans->name_bytes = name.len;
+        model_plans->written = model;
+    }
+    gv_buf_deinit(&name);
+    return err;
+}
+
+/* The model in use has no pair: the members that were taken out for one go back into the body. */
+static enum gv_err leave_pair(struct gv_request *request)
+{
+    struct gv_buf *members = &request->handover->members;
+    struct gv_slice rest;
+    enum gv_err err = GV_OK;
+    if (members->len > strlen("{}")) {
+        err = gv_splice_front(gv_buf_slice(&request->body), members, &rest);
+        err = err == GV_OK
+                  ? replace(request, 0, request->body.len - rest.len, gv_buf_slice(members))
+                  : err;
+    }
+    gv_handover_free(request->handover);
+    request->handover = NULL;
+    return err;
+}
+
+static enum gv_err enter_pair(struct gv_request *request)
+{
+    struct gv_buf members;
+    gv_buf_init(&members, GV_MEM_BUFFER, SIZE_MAX / 2);
+    enum gv_err err = gv_pair_is_sequential(request->proxy->shared->config->pd_protocol)
+                          ? gv_pair_split(&request->body, &members)
+                          : GV_OK;
+    err = err == GV_OK ? gv_handover_new(request, &members) : err;
+    gv_buf_deinit(&members);
+    gv_handover_reset(request);
+    return err;
+}
+
+/* Legs cannot be added after the first attempt, so there is room for those of any option. */
+static enum gv_err reserve_legs(struct gv_request *request)
+{
+    const struct gv_model_plans *model_plans = request->model_plans;
+    uint32_t most = request->plan.leg_count;
+    for (uint32_t i = 0; i < model_plans->count; i++) {
+        uint32_t count = model_plans->options[i].plan.leg_count;
+        most = count > most ? count : most;
+    }
+    return most > request->leg_room ? gv_request_reserve_legs(request, most) : GV_OK;
+}
+
+static uint32_t pick(struct gv_request *request)
+{
+    const struct gv_model_plans *model_plans = request->model_plans;
+    const struct gv_queueing *queueing = &request->queueing;
+    uint64_t since_us =
+        model_plans->moved_us > queueing->began_us ? model_plans->moved_us : queueing->began_us;
+    struct gv_model_plans_scene scene = {
+        .placement = &request->proxy->placement,
+        .view = gv_proxy_view(request->proxy),
+        .queues = request->proxy->shared->queues,
+        .query = gv_legs_query(request, 0),
+        .waited_ms = gv_queueing_is_waiting(queueing) ? (gv_clock_us() - since_us) / 1000 : 0,
+    };
+    return gv_model_plans_pick(model_plans, &scene);
+}
+
+enum gv_problem gv_model_choice_choose(struct gv_request *request)
+{
+    struct gv_model_plans *model_plans = request->model_plans;
+    if (request->retry.has_begun) {
+        return GV_PROBLEM_NONE;
+    }
+    model_plans->restores_name = wants_asked_name(request);
+    gv_skipping_undo(&request->plan);
+    if (reserve_legs(request) != GV_OK) {
+        return GV_PROBLEM_OVERLOADED;
+    }
+    uint32_t option = model_plans->count > 1 ? pick(request) : 0;
+    if (option != model_plans->current) {
+        if (request->plan.min_context_tokens > 0) {
+            model_plans->returned_attempt = request->retry.attempt;
+        } else {
+            gv_queueing_note_unserved(request);
+        }
+        gv_model_plans_use(model_plans, option, &request->plan);
+        model_plans->moved_us = gv_clock_us();
+        gv_queueing_follow_plan(request);
+    }
+    const char *model = model_plans->options[option].model;
+    enum gv_err err = model_plans->written != model ? write_name(request, model) : GV_OK;
+    bool is_pair = request->plan.leg_count == 2;
+    if (err == GV_OK && is_pair != (request->handover != NULL)) {
+        err = is_pair ? enter_pair(request) : leave_pair(request);
+    }
+    return err == GV_OK       ? gv_tenant_limits_ask(request)
+           : err == GV_EINVAL ? GV_PROBLEM_BAD_JSON
+                              : GV_PROBLEM_OVERLOADED;
+}

@@ -1,0 +1,39 @@
+/* exemption.c - see exemption.h. */
+#include "proxy/place/queue/exemption.h"
+
+#include "grapevine/routing/workers/departed_models.h"
+
+bool gv_exemption_has_paused(const struct gv_proxy_shared *shared,
+                             const struct gv_registry_view *view, const struct gv_plan *plan,
+                             uint32_t leg)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->state == GV_WORKER_NOT_READY && worker->pool == plan->legs[leg].pool &&
+            gv_activity_is_paused(shared->activity, worker->engine) &&
+            (!plan->has_holder || worker->engine == plan->holder) &&
+            gv_worker_serves(worker, plan->model)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint64_t gv_exemption_start_wait_ms(const struct gv_proxy_shared *shared,
+                                    const struct gv_registry_view *view, const struct gv_plan *plan)
+{
+    /* No new engine has a stored response. */
+    if (shared->config->worker_wait_ms == 0 || shared->queues == NULL || plan->has_holder) {
+        return 0;
+    }
+    enum gv_pool pool;
+    struct gv_slice model; /* the key also has the default model of a request that names none */
+    if (gv_key_split(gv_slice_text(plan->legs[0].key), &pool, &model) != GV_OK) {
+        return 0;
+    }
+    bool is_known = gv_departed_models_has(gv_registry_departed_models(shared->registry), model);
+    for (uint32_t i = 0; i < view->count && !is_known; i++) {
+        is_known = view->workers[i].model_count > 0 && gv_worker_serves(&view->workers[i], model);
+    }
+    return is_known ? shared->config->worker_wait_ms : 0;
+}

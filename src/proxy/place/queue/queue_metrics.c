@@ -1,0 +1,123 @@
+/* queue_metrics.c - see queue_metrics.h. A wait is rare and long, so its cells are not cached. */
+#include "proxy/place/queue/queue_metrics.h"
+
+#include "grapevine/base/log.h"
+#include "grapevine/net/loop.h"
+#include "grapevine/proxy/usage_totals.h"
+
+#define WARN_EVERY_MS 60000u
+
+/* Metric gv_queue_holds_total: `reason` is `memory` (it would evict sessions that are in use, at
+ * every worker), `prefill` (every worker computes other long prompts), `slots` (every engine runs
+ * as many requests as it can), `turn` (others are ahead of it) or `worker` (none is eligible). */
+static const struct gv_metric_family holds_family = {
+    .name = "gv_queue_holds_total",
+    .help = "Requests that began to wait in the router for a worker, by what they waited for.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"class", "reason"},
+};
+/* Metric gv_queue_exits_total: `result` is `room` (a worker had room), `forced` (it went without
+ * room so as not to starve; many mean too few engines), `off` or `draining` (nothing may wait at
+ * this node), `node_limit` (503, for want of memory or connections), `refused` (its time limit),
+ * `failed` (it found no worker) or `client_gone`. */
+static const struct gv_metric_family exits_family = {
+    .name = "gv_queue_exits_total",
+    .help = "Waits for a worker that have ended, by how.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"class", "result"},
+};
+static const double wait_bounds[] = {0.01, 0.05, 0.1, 0.25, 0.5, 1,   2.5, 5,
+                                     10,   20,   30,  60,   120, 300, 600, 1800};
+static const struct gv_metric_family waits_family = {
+    .name = "gv_queue_wait_seconds",
+    .help = "How long requests have waited in the router for a worker; those that went at once are "
+            "not counted.",
+    .type = GV_METRIC_HISTOGRAM,
+    .labels = {"class"},
+    .bounds = wait_bounds,
+    .bound_count = sizeof wait_bounds / sizeof wait_bounds[0],
+};
+static const struct gv_metric_family parked_family = {
+    .name = "gv_requests_awaiting_worker",
+    .help = "Requests that wait in the router while no worker of their model is eligible.",
+    .type = GV_METRIC_GAUGE,
+    .labels = {"loop"},
+};
+/* Metric gv_tenant_service_tokens_total: Tenants that no option names, and those beyond
+ * --tenant-metrics-max, are `(other)`. */
+static const struct gv_metric_family service_family = {
+    .name = "gv_tenant_service_tokens_total",
+    .help = "Service given to tenants: uncached tokens of prompts, and twice those of answers.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"tenant"},
+};
+
+enum gv_err gv_queue_metrics_register(void)
+{
+    const struct gv_metric_family *const families[] = {&holds_family, &exits_family, &waits_family,
+                                                       &parked_family, &service_family};
+    enum gv_err err = GV_OK;
+    for (size_t i = 0; i < sizeof families / sizeof families[0] && err == GV_OK; i++) {
+        err = gv_metric_register(families[i]);
+    }
+    return err;
+}
+
+void gv_queue_metrics_init(struct gv_queue_metrics *metrics, const char *loop)
+{
+    *metrics = (struct gv_queue_metrics){.parked_gauge = gv_metric_get(&parked_family, &loop)};
+}
+
+void gv_queue_metrics_begin(enum gv_priority priority, const char *reason)
+{
+    const char *values[2] = {gv_priority_name(priority), reason};
+    gv_metric_add(gv_metric_get(&holds_family, values), 1);
+}
+
+static void warn_of_limit(struct gv_queue_metrics *metrics)
+{
+    uint64_t now_ms = gv_clock_us() / 1000;
+    if (metrics->warned_at_ms == 0 || now_ms >= metrics->warned_at_ms + WARN_EVERY_MS) {
+        metrics->warned_at_ms = now_ms;
+        /* Event: The newest waiting requests of the lowest class get 503, because the node is near
+         * --max-buffer-memory or --max-connections. */
+        gv_log(GV_LOG_WARN, "queue.node_limit",
+               GV_STR("advice", "waiting requests are refused, because this node is near its "
+                                "--max-buffer-memory or --max-connections; raise that, or add "
+                                "nodes"));
+    }
+}
+
+void gv_queue_metrics_end(struct gv_queue_metrics *metrics, enum gv_priority priority,
+                          enum gv_wait_end end, uint64_t waited_us)
+{
+#define WAIT_END_LABEL(name, label) label,
+    static const char *const labels[] = {GV_WAIT_END_LIST(WAIT_END_LABEL)};
+#undef WAIT_END_LABEL
+    const char *values[2] = {gv_priority_name(priority), labels[end]};
+    gv_metric_add(gv_metric_get(&exits_family, values), 1);
+    gv_metric_observe(gv_metric_get(&waits_family, values), (double)waited_us / 1e6);
+    if (end == GV_WAIT_END_LIMIT) {
+        warn_of_limit(metrics);
+    }
+}
+
+void gv_queue_metrics_park(struct gv_queue_metrics *metrics, bool is_parked)
+{
+    metrics->parked_count = is_parked ? metrics->parked_count + 1 : metrics->parked_count - 1;
+    gv_metric_set(metrics->parked_gauge, metrics->parked_count);
+}
+
+struct gv_metric *gv_queue_metrics_service(const char *tenant, uint32_t series_max)
+{
+    const char *other = GV_USAGE_TOTALS_OTHER;
+    struct gv_metric *cell = tenant != NULL ? gv_metric_find(&service_family, &tenant) : NULL;
+    if (cell != NULL) {
+        return cell;
+    }
+    cell = gv_metric_find(&service_family, &other);
+    if (tenant != NULL && gv_metric_cell_count(&service_family) - (cell != NULL) < series_max) {
+        return gv_metric_get(&service_family, &tenant);
+    }
+    return cell != NULL ? cell : gv_metric_get(&service_family, &other);
+}

@@ -1,0 +1,53 @@
+/*
+ * queue_metrics.h - counts the requests that wait for room at a worker, and the service that
+ * tenants get. The gauges of the queues are the admin API's. One thread per struct.
+ */
+#ifndef GV_PROXY_QUEUE_METRICS_H
+#define GV_PROXY_QUEUE_METRICS_H
+
+#include "grapevine/base/metric.h"
+#include "grapevine/routing/admission/queues.h"
+
+/* How a wait ends. X(NAME, "label") */
+#define GV_WAIT_END_LIST(X)                                                                        \
+    X(ROOM, "room")         /* a worker has room */                                                \
+    X(FORCED, "forced")     /* it goes without room, so that nobody starves */                     \
+    X(OFF, "off")           /* by --admission off, or because the queues are suspended */          \
+    X(DRAINING, "draining") /* the node shuts down */                                              \
+    X(LIMIT, "node_limit")  /* it is shed: memory or connections run short */                      \
+    X(REFUSED, "refused")   /* its longest wait is over */                                         \
+    X(FAILED, "failed")     /* no worker has come */                                               \
+    X(GONE, "client_gone")
+
+enum gv_wait_end {
+#define GV_WAIT_END_ENUM(name, label) GV_WAIT_END_##name,
+    GV_WAIT_END_LIST(GV_WAIT_END_ENUM)
+#undef GV_WAIT_END_ENUM
+    GV_WAIT_END_COUNT
+};
+
+struct gv_queue_metrics {
+    struct gv_metric *parked_gauge;
+    uint32_t parked_count; /* requests of this loop that wait while no worker is eligible */
+    uint64_t warned_at_ms; /* when a limit of the node was last logged */
+};
+
+/** Register the metrics. May be called repeatedly. Errors: as gv_metric_register(). */
+GV_MUST_USE enum gv_err gv_queue_metrics_register(void);
+
+void gv_queue_metrics_init(struct gv_queue_metrics *metrics, const char *loop);
+
+/** A request begins to wait for `reason`. */
+void gv_queue_metrics_begin(enum gv_priority priority, const char *reason);
+
+void gv_queue_metrics_end(struct gv_queue_metrics *metrics, enum gv_priority priority,
+                          enum gv_wait_end end, uint64_t waited_us);
+
+/** A request begins to wait for an eligible worker, or ends that. */
+void gv_queue_metrics_park(struct gv_queue_metrics *metrics, bool is_parked);
+
+/** The counter of the tokens of a tenant. Those behind the first `series_max` share one with NULL,
+ * which stands for all whom the options do not name. */
+struct gv_metric *gv_queue_metrics_service(const char *tenant, uint32_t series_max);
+
+#endif

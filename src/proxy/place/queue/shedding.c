@@ -1,0 +1,65 @@
+/* shedding.c - see shedding.h. */
+#include "proxy/place/queue/shedding.h"
+
+#include "grapevine/base/mem.h"
+#include "proxy/request/request_internal.h"
+
+/* Any thread, under the lock of the waiters. */
+static void on_shed(struct gv_waiters_entry *waiter)
+{
+    struct gv_request *request = GV_CONTAINER(waiter, struct gv_request, queueing.waiter);
+    gv_wakeups_add(&request->proxy->wakeups, &request->queueing.wakeup);
+}
+
+static uint64_t above_mark(uint64_t used, uint64_t limit)
+{
+    uint64_t mark = limit - limit / GV_SHEDDING_RESERVE_PARTS;
+    return used > mark ? used - mark : 0;
+}
+
+bool gv_shedding_stay(struct gv_request *request)
+{
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    struct gv_queueing *queueing = &request->queueing;
+    if (shared->waiters == NULL) {
+        return true;
+    }
+    if (queueing->waiter.since_ms == 0) {
+        bool has_connection = request->client->protocol->id != GV_ACCESS_HTTP_2;
+        queueing->waiter = (struct gv_waiters_entry){.priority = queueing->queued.sender.priority,
+                                                     .holds = {request->body.room, has_connection},
+                                                     .on_shed = on_shed};
+    }
+    struct gv_footprint excess = {
+        above_mark(gv_mem_used(GV_MEM_BUFFER), request->proxy->buffer_budget_bytes),
+        above_mark(atomic_load(shared->connection_count), shared->config->max_connections)};
+    /* One that has only waited for a worker has no rank in a queue. */
+    uint64_t since_ms =
+        queueing->queued.since_ms > 0 ? queueing->queued.since_ms : gv_clock_wall_ms();
+    if (gv_waiters_stay(shared->waiters, &queueing->waiter, since_ms, excess)) {
+        return true;
+    }
+    if (queueing->waiter.holds.connections > 0) {
+        gv_client_connection_give_up(request->client->connection);
+    }
+    return false;
+}
+
+void gv_shedding_leave(struct gv_request *request)
+{
+    gv_waiters_leave(request->proxy->shared->waiters, &request->queueing.waiter);
+}
+
+bool gv_shedding_make_room(const struct gv_client *client, struct gv_footprint need)
+{
+    const struct gv_proxy_shared *shared = client->proxy->shared;
+    const struct gv_config *config = shared->config;
+    if (shared->waiters == NULL || client->route != GV_ROUTE_WORKER) {
+        return false;
+    }
+    struct gv_slice tenant = client->tenant != NULL ? gv_slice_text(client->tenant->name)
+                                                    : gv_sender_named_tenant(config, &client->head);
+    struct gv_sender sender =
+        gv_sender_of(config, tenant, gv_sender_asked_class(config, &client->head));
+    return gv_waiters_displace(shared->waiters, sender.priority, need);
+}

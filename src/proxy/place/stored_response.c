@@ -1,0 +1,388 @@
+/* stored_response.c - see stored_response.h. */
+#include "proxy/place/stored_response.h"
+
+#include "grapevine/api/isolation.h"
+#include "grapevine/api/stored.h"
+#include "grapevine/base/mem.h"
+#include "grapevine/engines/engine.h"
+#include "grapevine/http/escape.h"
+#include "proxy/read/tenant_limits.h"
+#include "proxy/send/abort.h"
+#include "proxy/send/request_body.h"
+#include <stdio.h>
+
+/* The key of the fingerprints is none of a trie, so no prompt has the same ones. */
+static struct gv_stored_chain chain_of(const struct gv_proxy_shared *shared, struct gv_slice id,
+                                       struct gv_slice tenant)
+{
+    static const char key[] = "stored response";
+    struct gv_stored_chain chain = {.count = 1};
+    uint64_t *blocks = chain.fingerprints;
+    (void)gv_fingerprint_chain(shared->secret, key, id, GV_STORED_ID_BYTES_MAX, blocks, 1);
+    if (tenant.len > 0 && !gv_isolation_is_own_id(id)) {
+        blocks[1] = gv_fingerprint_extend(shared->secret, key, blocks[0], gv_slice_text("owned"));
+        blocks[2] = gv_fingerprint_extend(shared->secret, key, blocks[1], tenant);
+        chain.count = 3;
+    }
+    return chain;
+}
+
+/* ---- in the tries ---- */
+
+/* The trie of a worker that its ids are recorded in: a request that names one may have no model. */
+static bool key_of(const struct gv_worker *worker, char key[GV_KEY_MAX])
+{
+    const char *model = worker->model_count > 0 ? worker->models[0] : "";
+    return gv_key_compose(worker->pool, gv_slice_text(model), key) == GV_OK;
+}
+
+/* Returns the stamp of the operation; 0: there is none. */
+static uint32_t record(struct gv_proxy *proxy, const struct gv_worker *worker,
+                       const struct gv_stored_chain *chain)
+{
+    const struct gv_proxy_shared *shared = proxy->shared;
+    char key[GV_KEY_MAX];
+    struct gv_operation operation;
+    if (key_of(worker, key) &&
+        gv_tries_record(shared->tries, key, chain->fingerprints, chain->count, worker->index,
+                        gv_clock_wall_ms(), &operation)) {
+        shared->events->publish(shared->owner, &operation);
+        return operation.stamp;
+    }
+    return 0;
+}
+
+static void withdraw(struct gv_proxy *proxy, const struct gv_stored_record *stored)
+{
+    const struct gv_proxy_shared *shared = proxy->shared;
+    const struct gv_worker *worker = gv_registry_find_index(gv_proxy_view(proxy), stored->worker);
+    const struct gv_tries_given given = {
+        .worker = stored->worker, .upto = stored->chain.count, .stamp = stored->stamp};
+    char key[GV_KEY_MAX];
+    struct gv_operation operation;
+    if (worker != NULL && key_of(worker, key) &&
+        gv_tries_withdraw(shared->tries, key, stored->chain.fingerprints, &given,
+                          gv_clock_wall_ms(), &operation)) {
+        shared->events->publish(shared->owner, &operation);
+    }
+}
+
+static bool has_same_trie(const struct gv_worker *a, const struct gv_worker *b)
+{
+    const char *first = a->model_count > 0 ? a->models[0] : "";
+    const char *second = b->model_count > 0 ? b->models[0] : "";
+    return a->pool == b->pool && strcmp(first, second) == 0;
+}
+
+/* What the tries have of a chain. */
+struct finding {
+    const struct gv_worker *holder; /* NULL: none, or several */
+    uint32_t depth;                 /* the most blocks that any worker has */
+};
+
+/* Search the trie of view->workers[from] for all workers that have the same. `indexes` and `depths`
+ * have room for all of the view. */
+static struct finding search_trie(const struct gv_proxy_shared *shared,
+                                  const struct gv_registry_view *view, uint32_t from,
+                                  const struct gv_stored_chain *chain, uint32_t *indexes,
+                                  uint32_t *depths)
+{
+    struct finding finding = {.holder = NULL};
+    char key[GV_KEY_MAX];
+    uint32_t count = 0;
+    for (uint32_t i = from; i < view->count; i++) {
+        if (has_same_trie(&view->workers[from], &view->workers[i])) {
+            indexes[count++] = view->workers[i].index;
+        }
+    }
+    if (!key_of(&view->workers[from], key)) {
+        return finding;
+    }
+    gv_tries_match(shared->tries, key, chain->fingerprints, chain->count, indexes, count, depths);
+    bool has_moved = false; /* and old nodes allow no withdrawal, so the engines are asked */
+    for (uint32_t i = 0; i < count; i++) {
+        const struct gv_worker *worker =
+            depths[i] > 0 ? gv_registry_find_index(view, indexes[i]) : NULL;
+        finding.holder = finding.holder != NULL ? finding.holder : worker;
+        finding.depth = depths[i] > finding.depth ? depths[i] : finding.depth;
+        has_moved |= worker != NULL && worker->engine != finding.holder->engine;
+    }
+    finding.holder = has_moved ? NULL : finding.holder;
+    return finding;
+}
+
+static struct finding look_up(const struct gv_proxy_shared *shared,
+                              const struct gv_registry_view *view, struct gv_stored_chain chain)
+{
+    uint32_t firsts[GV_STORED_MODELS_MAX]; /* places in the view: the first worker of each trie */
+    uint32_t first_count = 0;
+    struct finding found = {.holder = NULL};
+    uint32_t *indexes = gv_mem_new(GV_MEM_REQUEST, (view->count + 1) * 2 * sizeof *indexes);
+    for (uint32_t i = 0; i < view->count && indexes != NULL && found.depth == 0 &&
+                         first_count < GV_STORED_MODELS_MAX;
+         i++) {
+        bool is_searched = false;
+        for (uint32_t j = 0; j < first_count && !is_searched; j++) {
+            is_searched = has_same_trie(&view->workers[firsts[j]], &view->workers[i]);
+        }
+        if (!is_searched) {
+            firsts[first_count++] = i;
+            found = search_trie(shared, view, i, &chain, indexes, indexes + view->count + 1);
+        }
+    }
+    gv_mem_free(GV_MEM_REQUEST, indexes);
+    return found;
+}
+
+static void keep_background_id(struct gv_request *request, struct gv_slice id)
+{
+    gv_mem_free(GV_MEM_REQUEST, request->background_id);
+    request->background_id = gv_mem_new(GV_MEM_REQUEST, id.len + 1);
+    if (request->background_id != NULL) {
+        memcpy(request->background_id, id.data, id.len);
+    }
+}
+
+void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
+{
+    struct gv_proxy *proxy = request->proxy;
+    struct gv_stored_record *stored = &request->continuation.stored;
+    struct gv_stored_record now = {
+        .chain = chain_of(proxy->shared, id, gv_tenant_limits_tenant(request)),
+        .worker = gv_request_answer_leg(request)->worker};
+    const struct gv_worker *found = gv_registry_find_index(gv_proxy_view(proxy), now.worker);
+    if (stored->stamp > 0 && stored->chain.fingerprints[0] == now.chain.fingerprints[0] &&
+        stored->worker != now.worker) {
+        withdraw(proxy, stored);
+    }
+    now.stamp = found != NULL ? record(proxy, found, &now.chain) : 0;
+    *stored = now;
+    if (request->prompt.is_background) {
+        keep_background_id(request, id);
+    }
+}
+
+/* ---- owners ---- */
+
+enum gv_err gv_stored_response_name(struct gv_request *request, const struct gv_worker *worker)
+{
+    const struct gv_client *client = request->client;
+    if (request->queueing.tenant.len == 0 || request->ids.has_response_id ||
+        request->route->work != GV_WORK_TEXT || !gv_stored_is_made(client->api, &client->head) ||
+        !gv_engine_find(worker->runtime)->takes_response_id) {
+        return GV_OK;
+    }
+    uint64_t random;
+    gv_random_bytes(&random, sizeof random);
+    request->ids.has_response_id = true;
+    gv_request_body_remember(request); /* a client's retry must not look like another request */
+    /* The body may move, and these point into it. */
+    struct gv_slice *previous = &request->prompt.previous;
+    size_t at =
+        previous->len > 0 ? (size_t)(previous->data - gv_buf_slice(&request->body).data) : 0;
+    enum gv_err err = gv_plan_own_model(&request->plan);
+    if (err == GV_OK) {
+        uint64_t owner = gv_isolation_owner(request->queueing.tenant);
+        err = gv_isolation_add_id(&request->body, owner, random);
+    }
+    previous->data = gv_buf_slice(&request->body).data + at;
+    return err;
+}
+
+/* Engines decode the escapes in an id, so they must be no way around its owner. */
+bool gv_stored_response_is_foreign(struct gv_request *request)
+{
+    const struct gv_client *client = request->client;
+    struct gv_slice previous = request->prompt.previous;
+    uint8_t decoded[GV_STORED_ID_BYTES_MAX * sizeof "\\u0000"];
+    struct gv_slice id;
+    if (previous.len > 0 && previous.len <= sizeof decoded) {
+        previous = gv_slice_of(decoded, gv_escape_decode(previous, decoded));
+    }
+    if (gv_stored_find(client->api, client->head.path, previous, &id) == NULL) {
+        return false;
+    }
+    struct gv_slice tenant = gv_tenant_limits_tenant(request);
+    if (tenant.len == 0) {
+        return false;
+    }
+    if (gv_isolation_is_own_id(id)) {
+        return !gv_isolation_is_owner(id, gv_isolation_owner(tenant));
+    }
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    struct gv_stored_chain chain = chain_of(shared, id, tenant);
+    return look_up(shared, gv_proxy_view(request->proxy), chain).depth == chain.count - 1;
+}
+
+/* ---- binding a plan to an engine ---- */
+
+static void bind(struct gv_plan *plan, struct gv_model_plans *model_plans,
+                 const struct gv_worker *worker)
+{
+    gv_model_plans_bind(model_plans, worker, plan);
+    plan->has_holder = true;
+    plan->holder = worker->engine;
+    char key[GV_KEY_MAX];
+    bool moves = plan->leg_count == 1 && plan->legs[0].pool != worker->pool && key_of(worker, key);
+    char *copy = moves ? gv_mem_copy_text(GV_MEM_REQUEST, key) : NULL;
+    if (copy != NULL) { /* without memory, no worker will be found */
+        gv_mem_free(GV_MEM_REQUEST, plan->legs[0].key);
+        plan->legs[0].key = copy;
+        plan->legs[0].pool = worker->pool;
+    }
+}
+
+bool gv_stored_response_bind(const struct gv_proxy_shared *shared,
+                             const struct gv_registry_view *view, struct gv_slice id,
+                             struct gv_plan *plan, struct gv_model_plans *model_plans)
+{
+    const struct gv_worker *worker =
+        look_up(shared, view, chain_of(shared, id, gv_slice_text(""))).holder;
+    if (worker != NULL) {
+        bind(plan, model_plans, worker);
+    }
+    return worker != NULL;
+}
+
+/* ---- asking the engines ---- */
+
+/* One engine that is asked. */
+struct question {
+    struct gv_stored_lookup *lookup;
+    struct gv_http_call *call; /* NULL: none is under way */
+    uint32_t worker;           /* index */
+};
+
+struct gv_stored_lookup {
+    struct gv_request *request;          /* borrowed; owns the lookup */
+    const struct gv_registry_view *view; /* a reference */
+    gv_request_fn on_done;
+    uint32_t next; /* place in the view of the next worker to ask */
+    uint32_t pending_count;
+    char path[GV_STORED_ID_BYTES_MAX + 32];
+    struct question questions[GV_STORED_ASKED_MAX];
+};
+
+static void free_lookup(struct gv_stored_lookup *lookup)
+{
+    struct gv_request *request = lookup->request;
+    for (uint32_t i = 0; i < GV_STORED_ASKED_MAX; i++) {
+        gv_http_call_cancel(lookup->questions[i].call);
+    }
+    gv_registry_release(request->proxy->shared->registry, lookup->view);
+    request->reading.lookup = NULL;
+    gv_mem_free(GV_MEM_REQUEST, lookup);
+}
+
+static void on_answer(void *owner, const struct gv_http_call_response *response);
+
+/* Can this worker have it? Of the ranks of an engine, only the first one is asked. One that is not
+ * ready is asked too, or another engine would tell the client that the response does not exist. */
+static bool may_have(const struct gv_stored_lookup *lookup, uint32_t place)
+{
+    const struct gv_worker *worker = &lookup->view->workers[place];
+    for (uint32_t i = 0; i < place; i++) {
+        if (lookup->view->workers[i].engine == worker->engine) {
+            return false;
+        }
+    }
+    const struct gv_model_plans *model_plans = lookup->request->model_plans;
+    return worker->state != GV_WORKER_REFUSED &&
+           (gv_worker_serves(worker, lookup->request->plan.model) ||
+            (model_plans != NULL &&
+             gv_model_plans_find_served(model_plans, worker) < model_plans->count));
+}
+
+static void ask(struct question *question, const struct gv_worker *worker)
+{
+    struct gv_stored_lookup *lookup = question->lookup;
+    struct gv_proxy *proxy = lookup->request->proxy;
+    struct gv_endpoint *endpoint;
+    const struct gv_http_call_request call = {.worker = worker,
+                                              .method = "GET",
+                                              .path = lookup->path,
+                                              .body_max_bytes = 1,
+                                              .timeout_ms = GV_STORED_ASK_LIMIT_MS,
+                                              .on_done = on_answer,
+                                              .owner = question};
+    question->worker = worker->index;
+    if (gv_endpoint_get(proxy->endpoints, worker, &endpoint) == GV_OK &&
+        gv_http_call_start(&proxy->aborts, endpoint, &call, &question->call) == GV_OK) {
+        lookup->pending_count += 1;
+    }
+}
+
+static void ask_more(struct gv_stored_lookup *lookup)
+{
+    for (uint32_t i = 0; i < GV_STORED_ASKED_MAX; i++) {
+        struct question *question = &lookup->questions[i];
+        while (question->call == NULL && lookup->next < lookup->view->count) {
+            uint32_t place = lookup->next++;
+            if (may_have(lookup, place)) {
+                ask(question, &lookup->view->workers[place]);
+            }
+        }
+    }
+}
+
+static void on_answer(void *owner, const struct gv_http_call_response *response)
+{
+    struct question *question = owner;
+    struct gv_stored_lookup *lookup = question->lookup;
+    struct gv_request *request = lookup->request;
+    bool has_it = response->cause == GV_CAUSE_NONE && response->status / 100 == 2;
+    lookup->pending_count -= 1;
+    if (has_it) {
+        const struct gv_worker *worker = gv_registry_find_index(lookup->view, question->worker);
+        struct gv_slice id = gv_slice_text(strrchr(lookup->path, '/') + 1);
+        struct gv_stored_chain chain = chain_of(request->proxy->shared, id, gv_slice_text(""));
+        (void)record(request->proxy, worker, &chain);
+        bind(&request->plan, request->model_plans, worker);
+    } else {
+        ask_more(lookup);
+    }
+    if (has_it || lookup->pending_count == 0) {
+        gv_request_fn on_done = lookup->on_done;
+        free_lookup(lookup);
+        on_done(request);
+    }
+}
+
+bool gv_stored_response_find(struct gv_request *request, gv_request_fn on_done)
+{
+    struct gv_proxy *proxy = request->proxy;
+    struct gv_slice id;
+    const char *collection = gv_stored_find(request->client->api, request->client->head.path,
+                                            request->prompt.previous, &id);
+    if (collection == NULL || gv_stored_response_bind(proxy->shared, gv_proxy_view(proxy), id,
+                                                      &request->plan, request->model_plans)) {
+        return false;
+    }
+    bool is_busy = proxy->aborts.count >= GV_ABORTS_MAX / 2; /* leave room for what calls are for */
+    struct gv_stored_lookup *lookup = is_busy ? NULL : gv_mem_new(GV_MEM_REQUEST, sizeof *lookup);
+    if (lookup == NULL) {
+        return false;
+    }
+    lookup->request = request;
+    lookup->on_done = on_done;
+    lookup->view = gv_registry_acquire(proxy->shared->registry);
+    snprintf(lookup->path, sizeof lookup->path, "%s/%.*s", collection, (int)id.len,
+             (const char *)id.data);
+    for (uint32_t i = 0; i < GV_STORED_ASKED_MAX; i++) {
+        lookup->questions[i].lookup = lookup;
+    }
+    request->reading.lookup = lookup;
+    ask_more(lookup);
+    if (lookup->pending_count == 0) {
+        free_lookup(lookup);
+        return false;
+    }
+    return true;
+}
+
+void gv_stored_response_cancel(struct gv_request *request)
+{
+    if (request->reading.lookup != NULL) {
+        free_lookup(request->reading.lookup);
+    }
+}

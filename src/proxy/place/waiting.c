@@ -1,0 +1,47 @@
+/* waiting.c - see waiting.h. */
+#include "proxy/place/waiting.h"
+
+#include "grapevine/net/timer.h"
+
+static void on_timer(void *owner)
+{
+    gv_wait_wake(owner);
+}
+
+void gv_wait_until(struct gv_request *request, uint64_t until_ms)
+{
+    struct gv_wait *wait = &request->wait;
+    uint64_t now_ms = gv_request_now_ms(request);
+    if (wait->timer == NULL &&
+        gv_timer_open(request->proxy->loop, on_timer, request, &wait->timer) != GV_OK) {
+        return; /* the tick wakes it a little later */
+    }
+    gv_timer_start(wait->timer, until_ms > now_ms ? until_ms - now_ms : 0, 0);
+}
+
+void gv_wait_for_worker(struct gv_request *request, uint64_t until_ms)
+{
+    struct gv_proxy *proxy = request->proxy;
+    if (gv_list_is_empty(&request->link)) {
+        gv_list_add(&proxy->waiting, &request->link);
+    }
+    gv_registry_watcher_enable(&proxy->watcher, true);
+    gv_wait_until(request, until_ms);
+}
+
+void gv_wait_end(struct gv_request *request)
+{
+    struct gv_proxy *proxy = request->proxy;
+    if (!gv_list_is_empty(&request->link)) {
+        gv_list_remove(&request->link);
+        gv_registry_watcher_enable(&proxy->watcher, !gv_list_is_empty(&proxy->waiting));
+    }
+}
+
+void gv_wait_wake_all(struct gv_proxy *proxy)
+{
+    GV_LIST_EACH(&proxy->waiting, at, following)
+    {
+        gv_wait_wake(GV_CONTAINER(at, struct gv_request, link));
+    }
+}

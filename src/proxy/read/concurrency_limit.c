@@ -1,0 +1,293 @@
+/*
+ * concurrency_limit.c - see concurrency_limit.h. Counters, a token bucket and a queue under one
+ * lock.
+ *
+ * The lock is held for a few instructions, and while a message is posted to the loop of a waiter
+ * that is admitted. Without a configured limit there is no struct gv_concurrency_limiter, and no
+ * lock.
+ */
+#include "grapevine/proxy/concurrency_limit.h"
+
+#include "grapevine/base/assert.h"
+#include "grapevine/base/lock.h"
+#include "grapevine/base/mem.h"
+#include "grapevine/base/metric.h"
+
+enum result {
+    RESULT_ADMITTED = 0, /* at once */
+    RESULT_WAITED,       /* after a wait */
+    RESULT_REFUSED,      /* the queue was full */
+    RESULT_LATE,         /* waited too long */
+    RESULT_GONE,         /* left the queue by itself */
+    RESULT_COUNT
+};
+
+/* Metric gv_admission_requests_total: This is the limiter, not --admission: a place is one of
+ * --max-concurrent-requests, or a turn under
+ * --rate-limit-tokens-per-second. `result` is `admitted`, `waited`, `refused` (--queue-size),
+ * `late` (--queue-timeout-secs) or `gone` (the client left). */
+static const struct gv_metric_family requests_family = {
+    .name = "gv_admission_requests_total",
+    .help = "Requests that asked for a place, by what became of it.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"result"},
+};
+/* Metric gv_admission_running: The places are those of --max-concurrent-requests. A request that
+ * waits for room at a worker holds none. */
+static const struct gv_metric_family running_family = {
+    .name = "gv_admission_running",
+    .help = "Requests that hold a place.",
+    .type = GV_METRIC_GAUGE,
+};
+/* Metric gv_admission_waiting: This is the queue of --queue-size; `gv_queue_waiting` counts those
+ * that wait for room at a worker. */
+static const struct gv_metric_family waiting_family = {
+    .name = "gv_admission_waiting",
+    .help = "Requests that wait for a place.",
+    .type = GV_METRIC_GAUGE,
+};
+
+struct gv_concurrency_limiter {
+    struct gv_mutex lock; /* guards everything below */
+    struct gv_concurrency_limits limits;
+    struct gv_list waiting;  /* oldest first */
+    struct gv_list returned; /* the same; they are not in `waiting_count` or any metric */
+    uint32_t running_count;
+    uint32_t waiting_count;
+    double tokens; /* in the bucket; below 1 the next request must wait */
+    uint64_t filled_at_us;
+    struct gv_metric *results[RESULT_COUNT];
+    struct gv_metric *running_gauge;
+    struct gv_metric *waiting_gauge;
+};
+
+/* The tokens of one second, and at least one. */
+static double bucket_size(const struct gv_concurrency_limiter *limiter)
+{
+    return limiter->limits.per_second < 1 ? 1 : limiter->limits.per_second;
+}
+
+static void check(const struct gv_concurrency_limiter *limiter)
+{
+    GV_ASSERT(limiter->limits.waiting_max <= GV_CONCURRENCY_WAITING_MAX);
+    GV_ASSERT((limiter->waiting_count == 0) == gv_list_is_empty(&limiter->waiting));
+    GV_ASSERT(limiter->tokens >= 0 && limiter->tokens <= bucket_size(limiter));
+}
+
+static enum gv_err find_metrics(struct gv_concurrency_limiter *limiter)
+{
+    static const char *const names[RESULT_COUNT] = {"admitted", "waited", "refused", "late",
+                                                    "gone"};
+    enum gv_err err = gv_metric_register(&requests_family);
+    if (err == GV_OK) {
+        err = gv_metric_register(&running_family);
+    }
+    if (err == GV_OK) {
+        err = gv_metric_register(&waiting_family);
+    }
+    if (err != GV_OK) {
+        return err;
+    }
+    for (int i = 0; i < RESULT_COUNT; i++) {
+        limiter->results[i] = gv_metric_get(&requests_family, &names[i]);
+    }
+    limiter->running_gauge = gv_metric_get(&running_family, NULL);
+    limiter->waiting_gauge = gv_metric_get(&waiting_family, NULL);
+    return GV_OK;
+}
+
+enum gv_err gv_concurrency_new(struct gv_concurrency_limits limits, uint64_t now_us,
+                               struct gv_concurrency_limiter **limiter)
+{
+    struct gv_concurrency_limiter *made = gv_mem_new(GV_MEM_GENERAL, sizeof *made);
+    if (made == NULL) {
+        return GV_ENOMEM;
+    }
+    enum gv_err err = find_metrics(made);
+    if (err != GV_OK) {
+        gv_mem_free(GV_MEM_GENERAL, made);
+        return err;
+    }
+    made->limits = limits;
+    made->tokens = bucket_size(made);
+    made->filled_at_us = now_us;
+    gv_list_init(&made->waiting);
+    gv_list_init(&made->returned);
+    gv_mutex_init(&made->lock);
+    check(made);
+    *limiter = made;
+    return GV_OK;
+}
+
+void gv_concurrency_free(struct gv_concurrency_limiter *limiter)
+{
+    if (limiter == NULL) {
+        return;
+    }
+    GV_ASSERT(limiter->running_count == 0 && limiter->waiting_count == 0);
+    gv_mutex_deinit(&limiter->lock);
+    gv_mem_free(GV_MEM_GENERAL, limiter);
+}
+
+/* ---- under the lock ---- */
+
+/* The clocks of the loops may differ slightly, so an earlier time is ignored. */
+static void fill(struct gv_concurrency_limiter *limiter, uint64_t now_us)
+{
+    if (now_us <= limiter->filled_at_us) {
+        return;
+    }
+    double passed_s = (double)(now_us - limiter->filled_at_us) / 1e6;
+    double tokens = limiter->tokens + passed_s * limiter->limits.per_second;
+    double size = bucket_size(limiter);
+    limiter->tokens = tokens < size ? tokens : size;
+    limiter->filled_at_us = now_us;
+}
+
+static bool has_permit(const struct gv_concurrency_limiter *limiter)
+{
+    uint32_t most = limiter->limits.running_max;
+    return most == 0 || limiter->running_count < most;
+}
+
+static bool can_admit(const struct gv_concurrency_limiter *limiter)
+{
+    return has_permit(limiter) && (limiter->limits.per_second <= 0 || limiter->tokens >= 1);
+}
+
+static void admit(struct gv_concurrency_limiter *limiter, enum result result)
+{
+    limiter->running_count += 1;
+    if (limiter->limits.per_second > 0) {
+        limiter->tokens -= 1;
+    }
+    gv_metric_add(limiter->results[result], 1);
+}
+
+static void remove_waiter(struct gv_concurrency_limiter *limiter, struct gv_waiter *waiter)
+{
+    gv_list_remove(&waiter->link);
+    limiter->waiting_count -= 1;
+}
+
+static void admit_waiting(struct gv_concurrency_limiter *limiter)
+{
+    struct gv_list *first;
+    while ((first = gv_list_first(&limiter->returned)) != NULL && has_permit(limiter)) {
+        struct gv_waiter *waiter = GV_CONTAINER(first, struct gv_waiter, link);
+        gv_list_remove(first);
+        limiter->running_count += 1;
+        waiter->on_admitted(waiter);
+    }
+    while ((first = gv_list_first(&limiter->waiting)) != NULL && can_admit(limiter)) {
+        struct gv_waiter *waiter = GV_CONTAINER(first, struct gv_waiter, link);
+        remove_waiter(limiter, waiter);
+        admit(limiter, RESULT_WAITED);
+        waiter->on_admitted(waiter); /* moves the waiter to its loop, which may free it at once */
+    }
+}
+
+static void unlock(struct gv_concurrency_limiter *limiter)
+{
+    check(limiter);
+    gv_metric_set(limiter->running_gauge, limiter->running_count);
+    gv_metric_set(limiter->waiting_gauge, limiter->waiting_count);
+    gv_mutex_unlock(&limiter->lock);
+}
+
+/* ---- any thread ---- */
+
+enum gv_concurrency_verdict gv_concurrency_enter(struct gv_concurrency_limiter *limiter,
+                                                 struct gv_waiter *waiter, uint64_t now_us)
+{
+    enum gv_concurrency_verdict verdict = GV_CONCURRENCY_WAITING;
+    gv_mutex_lock(&limiter->lock);
+    fill(limiter, now_us);
+    admit_waiting(limiter); /* older requests go first */
+    if (limiter->waiting_count == 0 && can_admit(limiter)) {
+        admit(limiter, RESULT_ADMITTED);
+        verdict = GV_CONCURRENCY_ADMITTED;
+    } else if (limiter->waiting_count >= limiter->limits.waiting_max) {
+        gv_metric_add(limiter->results[RESULT_REFUSED], 1);
+        verdict = GV_CONCURRENCY_FULL;
+    } else {
+        waiter->has_returned = false;
+        gv_list_init(&waiter->link);
+        gv_list_add(&limiter->waiting, &waiter->link);
+        limiter->waiting_count += 1;
+    }
+    unlock(limiter);
+    return verdict;
+}
+
+enum gv_concurrency_verdict gv_concurrency_return(struct gv_concurrency_limiter *limiter,
+                                                  struct gv_waiter *waiter)
+{
+    gv_mutex_lock(&limiter->lock);
+    bool is_admitted = has_permit(limiter); /* then no other one waits to return */
+    if (is_admitted) {
+        limiter->running_count += 1;
+    } else {
+        waiter->has_returned = true;
+        gv_list_init(&waiter->link);
+        gv_list_add(&limiter->returned, &waiter->link);
+    }
+    unlock(limiter);
+    return is_admitted ? GV_CONCURRENCY_ADMITTED : GV_CONCURRENCY_WAITING;
+}
+
+void gv_concurrency_leave(struct gv_concurrency_limiter *limiter, uint64_t now_us)
+{
+    gv_mutex_lock(&limiter->lock);
+    GV_ASSERT(limiter->running_count > 0);
+    limiter->running_count -= 1;
+    fill(limiter, now_us);
+    admit_waiting(limiter);
+    unlock(limiter);
+}
+
+bool gv_concurrency_withdraw(struct gv_concurrency_limiter *limiter, struct gv_waiter *waiter,
+                             bool is_late)
+{
+    gv_mutex_lock(&limiter->lock);
+    bool was_queued = !gv_list_is_empty(&waiter->link);
+    if (was_queued && waiter->has_returned) {
+        gv_list_remove(&waiter->link);
+    } else if (was_queued) {
+        remove_waiter(limiter, waiter);
+        gv_metric_add(limiter->results[is_late ? RESULT_LATE : RESULT_GONE], 1);
+    }
+    unlock(limiter);
+    return was_queued;
+}
+
+void gv_concurrency_set_limits(struct gv_concurrency_limiter *limiter,
+                               struct gv_concurrency_limits limits, uint64_t now_us)
+{
+    gv_mutex_lock(&limiter->lock);
+    fill(limiter, now_us);
+    bool had_rate = limiter->limits.per_second > 0;
+    limiter->limits = limits;
+    if (!had_rate || limiter->tokens > bucket_size(limiter)) {
+        limiter->tokens = bucket_size(limiter);
+    }
+    admit_waiting(limiter);
+    unlock(limiter);
+}
+
+void gv_concurrency_tick(struct gv_concurrency_limiter *limiter, uint64_t now_us)
+{
+    gv_mutex_lock(&limiter->lock);
+    fill(limiter, now_us);
+    admit_waiting(limiter);
+    unlock(limiter);
+}
+
+void gv_concurrency_stats(struct gv_concurrency_limiter *limiter,
+                          struct gv_concurrency_stats *stats)
+{
+    gv_mutex_lock(&limiter->lock);
+    stats->running = limiter->running_count;
+    stats->waiting = limiter->waiting_count;
+    gv_mutex_unlock(&limiter->lock);
+}

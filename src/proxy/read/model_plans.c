@@ -1,0 +1,299 @@
+/* model_plans.c - see model_plans.h. */
+#include "proxy/read/model_plans.h"
+
+#include "grapevine/api/conversation.h"
+#include "grapevine/base/mem.h"
+#include "grapevine/http/splice.h"
+#include "grapevine/routing/admission/queues.h"
+#include <stdio.h>
+
+/* ---- the plans ---- */
+
+/* The secret of the cluster is left out, so that a new key moves no conversation. */
+uint64_t gv_model_plans_session(struct gv_slice routing_key)
+{
+    return routing_key.len > 0 ? gv_fingerprint_rendezvous(0, routing_key) : 0;
+}
+
+static void resolve(const struct gv_model_plans_input *input, const struct gv_name_rule *rule,
+                    struct gv_name_choices *choices)
+{
+    const struct gv_names *names = input->view->names;
+    if (input->prompt->previous.len > 0) { /* a side may have stored it before its weight was 0 */
+        gv_names_reach(names, rule, choices);
+        return;
+    }
+    gv_names_resolve(names, rule, input->session, choices);
+    if (choices->count > 1 && input->session == 0) {
+        struct gv_slice opening = gv_conversation_find(input->prompt, input->body);
+        gv_names_resolve(names, rule, gv_model_plans_session(opening), choices);
+    }
+}
+
+/* A name with escapes was decoded, so the prompt does not say where it is. */
+static bool locate(struct gv_model_plans *model_plans, struct gv_slice name, struct gv_slice body)
+{
+    if ((uintptr_t)name.data - (uintptr_t)body.data >= body.len) {
+        if (!gv_splice_find(body, "model", &name) || name.data[0] != '"') {
+            return false;
+        }
+        name = gv_slice_of(name.data + 1, name.len - 2);
+    }
+    model_plans->name_at = (size_t)(name.data - body.data);
+    model_plans->name_bytes = name.len;
+    return true;
+}
+
+static enum gv_err add_option(struct gv_model_plans *model_plans,
+                              const struct gv_model_plans_input *input,
+                              struct gv_name_choice choice, enum gv_problem *problem)
+{
+    struct gv_model_plans_option *option = &model_plans->options[model_plans->count];
+    struct gv_prompt prompt = *input->prompt;
+    char name[2 * GV_WORKER_MODEL_MAX];
+    char detail[GV_PROMPT_DETAIL_BYTES];
+    snprintf(name, sizeof name, "%s%s", choice.model, model_plans->adapter);
+    prompt.model = gv_slice_text(name);
+    enum gv_err err = gv_plan_make(&option->plan, input->shared, input->view, input->api, &prompt,
+                                   input->body, problem);
+    if (err != GV_OK) {
+        return err;
+    }
+    /* The caller checks the preferred plan, and tells the client. */
+    if (model_plans->count > 0 && gv_plan_check_pair(&option->plan, input->shared->config, &prompt,
+                                                     detail) != GV_PROBLEM_NONE) {
+        gv_plan_deinit(&option->plan);
+        return GV_EINVAL;
+    }
+    (void)gv_slice_copy_text(gv_slice_text(choice.model), option->model, sizeof option->model);
+    option->choice = choice;
+    option->choice.model = option->model;
+    model_plans->count += 1;
+    return GV_OK;
+}
+
+/* A later choice that cannot serve this kind of request is left out. */
+static enum gv_err add_options(struct gv_model_plans *model_plans,
+                               const struct gv_model_plans_input *input,
+                               const struct gv_name_choices *choices, enum gv_problem *problem)
+{
+    uint32_t options[GV_NAMES_CHOICES_MAX]; /* by choice: its option, or the next one */
+    for (uint32_t i = 0; i < choices->count; i++) {
+        struct gv_name_choice choice = choices->list[i];
+        enum gv_problem ignored;
+        options[i] = model_plans->count;
+        if (strcmp(choice.model, model_plans->rule) == 0) { /* that differs for a pattern */
+            choice.model = model_plans->name;
+        }
+        choice.relieves_from = options[choice.relieves_from];
+        enum gv_err err = add_option(model_plans, input, choice, i == 0 ? problem : &ignored);
+        if (err != GV_OK && (i == 0 || err != GV_EINVAL)) {
+            return err;
+        }
+    }
+    return GV_OK;
+}
+
+enum gv_err gv_model_plans_plan(const struct gv_model_plans_input *input, struct gv_plan *plan,
+                                struct gv_model_plans **model_plans, enum gv_problem *problem)
+{
+    struct gv_slice name = input->prompt->model;
+    const struct gv_name_rule *rule = gv_plan_find_rule(input->shared, input->view, name);
+    *model_plans = NULL;
+    if (rule == NULL) {
+        return gv_plan_make(plan, input->shared, input->view, input->api, input->prompt,
+                            input->body, problem);
+    }
+    struct gv_name_choices choices;
+    resolve(input, rule, &choices);
+    struct gv_model_plans *made =
+        gv_mem_new(GV_MEM_REQUEST, sizeof *made + choices.count * sizeof made->options[0]);
+    if (made == NULL) {
+        return GV_ENOMEM;
+    }
+    size_t len = gv_name_is_pattern(rule->name) ? name.len : strlen(rule->name);
+    memcpy(made->rule, rule->name, strlen(rule->name) + 1);
+    memcpy(made->name, name.data, len);
+    (void)gv_slice_copy_text(gv_slice_of(name.data + len, name.len - len), made->adapter,
+                             sizeof made->adapter);
+    made->is_form = input->is_form;
+    enum gv_err err = GV_EINVAL;
+    if (locate(made, name, input->body)) {
+        err = add_options(made, input, &choices, problem);
+    } else {
+        *problem = GV_PROBLEM_BAD_JSON;
+    }
+    if (err != GV_OK) {
+        gv_model_plans_free(made);
+        return err;
+    }
+    *plan = made->options[0].plan;
+    made->options[0].plan = (struct gv_plan){.leg_count = 0};
+    *model_plans = made;
+    return GV_OK;
+}
+
+void gv_model_plans_free(struct gv_model_plans *model_plans)
+{
+    for (uint32_t i = 0; model_plans != NULL && i < model_plans->count; i++) {
+        gv_plan_deinit(&model_plans->options[i].plan);
+    }
+    gv_mem_free(GV_MEM_REQUEST, model_plans);
+}
+
+/* ---- which one is used ---- */
+
+static const struct gv_plan *plan_of(const struct gv_model_plans *model_plans,
+                                     const struct gv_model_plans_scene *scene, uint32_t option)
+{
+    return option == model_plans->current ? scene->query.plan : &model_plans->options[option].plan;
+}
+
+static bool has_worker(const struct gv_model_plans *model_plans,
+                       const struct gv_model_plans_scene *scene, uint32_t option)
+{
+    struct gv_placement_query query = scene->query;
+    query.plan = plan_of(model_plans, scene, option);
+    query.has_panicked = false;
+    for (query.leg = 0; query.leg < query.plan->leg_count; query.leg++) {
+        if (!gv_placement_has_another(scene->placement, scene->view, &query)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A prompt that is too long for the preferred model gets that answer, and not another model. */
+static bool may_move(const struct gv_model_plans *model_plans,
+                     const struct gv_model_plans_scene *scene)
+{
+    return model_plans->count > 1 && !model_plans->is_bound &&
+           plan_of(model_plans, scene, 0)->min_context_tokens == 0;
+}
+
+/* The worker of `option` with the longest context; NULL: that of none is known. */
+static const struct gv_worker *find_longest(const struct gv_model_plans *model_plans,
+                                            const struct gv_model_plans_scene *scene,
+                                            uint32_t option)
+{
+    const struct gv_plan *plan = plan_of(model_plans, scene, option);
+    const struct gv_worker *longest = NULL;
+    for (uint32_t i = 0; i < scene->view->count; i++) {
+        const struct gv_worker *worker = &scene->view->workers[i];
+        if (worker->context_tokens > (longest != NULL ? longest->context_tokens : 0) &&
+            gv_worker_serves(worker, plan->model)) {
+            longest = worker;
+        }
+    }
+    return longest;
+}
+
+/* Can the model of `option` hold the prompt, and with `needs_answer` the longest answer, too? The
+ * tokens are estimated, so a model passes anyway if its context is that of the preferred one. */
+static bool can_hold(const struct gv_model_plans *model_plans,
+                     const struct gv_model_plans_scene *scene, uint32_t option, bool needs_answer)
+{
+    const struct gv_worker *worker = find_longest(model_plans, scene, option);
+    if (worker == NULL) {
+        return true;
+    }
+    for (uint32_t i = 0; i < model_plans->count; i++) {
+        if (worker->context_tokens < plan_of(model_plans, scene, i)->min_context_tokens) {
+            return false; /* a context of this length has refused the request */
+        }
+    }
+    const struct gv_worker *preferred = find_longest(model_plans, scene, 0);
+    const struct gv_plan *plan = plan_of(model_plans, scene, option);
+    uint64_t tokens = gv_placement_context_needed(scene->placement, plan, worker);
+    tokens -= needs_answer ? 0 : plan->max_tokens;
+    return worker->context_tokens >= tokens ||
+           (preferred != NULL && worker->context_tokens >= preferred->context_tokens);
+}
+
+/* A request that a fallback has refused as too long returns to the preferred model even if that has
+ * no worker. It then fares as it would have without the fallback. */
+static uint32_t find_other(const struct gv_model_plans *model_plans,
+                           const struct gv_model_plans_scene *scene)
+{
+    for (uint32_t i = 0; i < model_plans->count; i++) {
+        if (i != model_plans->current && !model_plans->options[i].choice.is_idle &&
+            has_worker(model_plans, scene, i) && can_hold(model_plans, scene, i, false)) {
+            return i;
+        }
+    }
+    bool returns =
+        scene->query.plan->min_context_tokens > 0 && can_hold(model_plans, scene, 0, false);
+    return returns ? 0 : model_plans->current;
+}
+
+bool gv_model_plans_has_other(const struct gv_model_plans *model_plans,
+                              const struct gv_model_plans_scene *scene)
+{
+    return may_move(model_plans, scene) && find_other(model_plans, scene) != model_plans->current;
+}
+
+static uint64_t longest_wait_ms(const struct gv_model_plans *model_plans,
+                                const struct gv_model_plans_scene *scene, uint32_t option)
+{
+    struct gv_queue_view view;
+    const char *key = plan_of(model_plans, scene, option)->legs[0].key;
+    return gv_queues_view(scene->queues, key, scene->query.wall_ms, &view) ? view.longest_ms : 0;
+}
+
+/* Relief leads only to later options, so a request cannot swing between two queues. */
+uint32_t gv_model_plans_pick(const struct gv_model_plans *model_plans,
+                             const struct gv_model_plans_scene *scene)
+{
+    uint32_t at = model_plans->current;
+    if (!may_move(model_plans, scene)) {
+        return at;
+    }
+    if (!has_worker(model_plans, scene, at)) {
+        at = find_other(model_plans, scene);
+    }
+    for (uint32_t i = at + 1; i < model_plans->count && scene->queues != NULL; i++) {
+        const struct gv_name_choice *choice = &model_plans->options[i].choice;
+        if (choice->wait_ms == 0 || choice->relieves_from > at || choice->is_idle) {
+            continue;
+        }
+        uint64_t wait_ms = longest_wait_ms(model_plans, scene, at);
+        if (at == model_plans->current && scene->waited_ms > wait_ms) {
+            wait_ms = scene->waited_ms;
+        }
+        if (wait_ms >= choice->wait_ms && longest_wait_ms(model_plans, scene, i) < wait_ms &&
+            has_worker(model_plans, scene, i) && can_hold(model_plans, scene, i, true)) {
+            at = i;
+        }
+    }
+    return at;
+}
+
+void gv_model_plans_use(struct gv_model_plans *model_plans, uint32_t option, struct gv_plan *plan)
+{
+    model_plans->options[model_plans->current].plan = *plan;
+    *plan = model_plans->options[option].plan;
+    model_plans->options[option].plan = (struct gv_plan){.leg_count = 0};
+    model_plans->current = option;
+}
+
+uint32_t gv_model_plans_find_served(const struct gv_model_plans *model_plans,
+                                    const struct gv_worker *worker)
+{
+    uint32_t i = 0;
+    while (i < model_plans->count &&
+           !gv_worker_serves(worker, gv_slice_text(model_plans->options[i].model))) {
+        i += 1;
+    }
+    return i;
+}
+
+void gv_model_plans_bind(struct gv_model_plans *model_plans, const struct gv_worker *holder,
+                         struct gv_plan *plan)
+{
+    if (model_plans != NULL) {
+        uint32_t option = gv_model_plans_find_served(model_plans, holder);
+        gv_model_plans_use(model_plans, option < model_plans->count ? option : model_plans->current,
+                           plan);
+        model_plans->is_bound = true;
+    }
+}

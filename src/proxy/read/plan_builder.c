@@ -1,0 +1,460 @@
+/* plan_builder.c - see plan_builder.h. */
+#include "grapevine/proxy/plan_builder.h"
+
+#include "grapevine/api/pair.h"
+#include "grapevine/base/assert.h"
+#include "grapevine/base/mem.h"
+#include "grapevine/engines/engine.h"
+#include "grapevine/routing/names/names.h"
+#include "grapevine/routing/workers/departed_models.h"
+#include <stdio.h>
+
+static bool pool_lists(const struct gv_registry_view *view, enum gv_pool pool,
+                       struct gv_slice model)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->pool == pool && worker->model_count > 0 && gv_worker_serves(worker, model)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool pool_serves(const struct gv_registry_view *view, enum gv_pool pool,
+                        struct gv_slice model)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (view->workers[i].pool == pool && gv_worker_serves(&view->workers[i], model)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/*
+ * The default model of requests that name none: the one that all workers with a known model serve;
+ * "" when no model is known. false: they serve different models, so a request must name one.
+ * Workers that are not ready count, too: nodes may disagree for a moment about which are ready, but
+ * must use the same trie key.
+ */
+static bool find_default_model(const struct gv_registry_view *view, const char **model)
+{
+    *model = "";
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->model_count == 0 || worker->state == GV_WORKER_DRAINING) {
+            continue;
+        }
+        if (**model != '\0' && strcmp(*model, worker->models[0]) != 0) {
+            return false;
+        }
+        *model = worker->models[0];
+    }
+    return true;
+}
+
+/* Is no model but `model` known without a worker? If that is "", it becomes the first of them. */
+static bool knows_no_other(const struct gv_proxy_shared *shared, char model[GV_WORKER_MODEL_MAX])
+{
+    struct gv_departed_models *departed = gv_registry_departed_models(shared->registry);
+    char other[GV_WORKER_MODEL_MAX];
+    enum gv_pool pool;
+    for (size_t at = 0; gv_departed_models_next(departed, &at, &pool, other);) {
+        if (model[0] == '\0') {
+            memcpy(model, other, strlen(other) + 1);
+        } else if (strcmp(model, other) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* While no worker tells a model, a request that names none can wait for the only one that is known.
+ * Returns its name, which is in `room`, or "". */
+static const char *find_awaited_model(const struct gv_proxy_shared *shared,
+                                      char room[GV_WORKER_MODEL_MAX])
+{
+    room[0] = '\0';
+    return shared->config->worker_wait_ms > 0 && knows_no_other(shared, room) ? room : "";
+}
+
+bool gv_plan_needs_model(const struct gv_proxy_shared *shared, const struct gv_registry_view *view)
+{
+    const char *served;
+    char model[GV_WORKER_MODEL_MAX];
+    if (gv_names_count(view->names) > 0 || !find_default_model(view, &served)) {
+        return true;
+    }
+    snprintf(model, sizeof model, "%s", served);
+    return !knows_no_other(shared, model);
+}
+
+/* ---- the name of the model ---- */
+
+/* Which workers serve the request, and what its fingerprints are made for. */
+struct named_model {
+    struct gv_slice routed; /* as workers list it; empty: any worker will do */
+    struct gv_slice hashed; /* with the adapter, which changes the KV cache */
+    bool is_unlisted;       /* no worker lists the name that the request has */
+};
+
+static bool is_listed(const struct gv_registry_view *view, struct gv_slice model)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (view->workers[i].model_count > 0 && gv_worker_serves(&view->workers[i], model)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* May a worker serve a model that it does not list? The engine of one that drains is not asked. */
+static bool has_unknown_models(const struct gv_registry_view *view)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        if (view->workers[i].model_count == 0 && view->workers[i].state != GV_WORKER_DRAINING) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_departed(const struct gv_proxy_shared *shared, struct gv_slice model)
+{
+    return gv_departed_models_has(gv_registry_departed_models(shared->registry), model);
+}
+
+/* Do all workers serve this one model and no other? */
+static bool is_only_model(const struct gv_registry_view *view, const char *model)
+{
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->state != GV_WORKER_DRAINING &&
+            (worker->model_count != 1 || strcmp(worker->models[0], model) != 0)) {
+            return false;
+        }
+    }
+    return view->count > 0;
+}
+
+/*
+ * A name that no worker lists may still be served. Ollama takes "name" for "name:latest". SGLang
+ * takes "base:adapter" for a LoRA adapter of the model `base`; both parts may contain colons, so
+ * the longest base that is served counts. Where there is only one model, engines may accept any
+ * name for it (--unknown-model). But a model whose workers have gone lately, or that a rule
+ * mentions, is no other name for one that is left.
+ */
+static struct named_model resolve_model(const struct gv_proxy_shared *shared,
+                                        const struct gv_registry_view *view, struct gv_slice name)
+{
+    struct named_model as_listed = {.routed = name, .hashed = name};
+    if (name.len == 0 || is_listed(view, name)) {
+        return as_listed;
+    }
+    const char *listed = gv_engines_find_listed_name(view, name);
+    if (listed != NULL) {
+        return (struct named_model){.routed = gv_slice_text(listed),
+                                    .hashed = gv_slice_text(listed)};
+    }
+    for (size_t len = name.len; len > 0; len--) {
+        struct gv_slice base = gv_slice_of(name.data, len);
+        if (len < name.len && name.data[len] != ':') {
+            continue;
+        }
+        if (len < name.len && is_listed(view, base)) {
+            return (struct named_model){.routed = base, .hashed = name};
+        }
+        if (has_departed(shared, base) ||
+            (gv_names_mention(view->names, base) && !has_unknown_models(view))) {
+            return (struct named_model){.routed = base, .hashed = name, .is_unlisted = true};
+        }
+    }
+    if (has_unknown_models(view)) {
+        return as_listed;
+    }
+    const char *unknown = shared->config->unknown_model;
+    bool passes = unknown != NULL && strcmp(unknown, "pass") == 0;
+    const char *sole;
+    if (gv_engines_take_any_model(view) ||
+        (passes && find_default_model(view, &sole) && is_only_model(view, sole))) {
+        return (struct named_model){.routed = gv_slice_of(NULL, 0), .is_unlisted = true};
+    }
+    as_listed.is_unlisted = true;
+    return as_listed;
+}
+
+const struct gv_name_rule *gv_plan_find_rule(const struct gv_proxy_shared *shared,
+                                             const struct gv_registry_view *view,
+                                             struct gv_slice name)
+{
+    if (view->names == NULL || name.len >= GV_WORKER_MODEL_MAX) {
+        return NULL;
+    }
+    for (size_t len = name.len; len > 0; len--) {
+        if (len < name.len && name.data[len] != ':') {
+            continue;
+        }
+        struct gv_slice base = gv_slice_of(name.data, len);
+        const struct gv_name_rule *rule = gv_names_find(view->names, base);
+        if (rule != NULL) {
+            return rule;
+        }
+        bool has_colon = memchr(base.data, ':', len) != NULL;
+        if (!has_colon || is_listed(view, base) || has_departed(shared, base) ||
+            gv_names_mention(view->names, base)) {
+            break;
+        }
+    }
+    return gv_names_find_pattern(view->names, name);
+}
+
+/* ---- pairs ---- */
+
+static bool serves_pairs(const struct gv_registry_view *view, struct gv_slice model)
+{
+    return pool_serves(view, GV_POOL_PREFILL, model) && pool_serves(view, GV_POOL_DECODE, model);
+}
+
+/* Use prefill/decode when this router is configured for it, or when no regular worker serves the
+ * model. */
+static bool wants_pair(const struct gv_proxy_shared *shared, const struct gv_registry_view *view,
+                       struct gv_slice model)
+{
+    /* A regular worker that lists no models does not take away those that pairs list. */
+    bool alone = pool_lists(view, GV_POOL_REGULAR, model) ||
+                 (pool_serves(view, GV_POOL_REGULAR, model) &&
+                  !(model.len > 0 && pool_lists(view, GV_POOL_DECODE, model) &&
+                    pool_serves(view, GV_POOL_PREFILL, model)));
+    if (shared->config->pd_disaggregation) {
+        return !alone || serves_pairs(view, model);
+    }
+    return !alone && serves_pairs(view, model);
+}
+
+/* A decode worker of vLLM can compute a prompt itself, and has to where no KV cache reaches it. */
+static bool needs_prefill(const struct gv_config *config, enum gv_api api,
+                          const struct gv_prompt *prompt, struct gv_slice body)
+{
+    return !gv_pair_is_sequential(config->pd_protocol) ||
+           gv_pair_can_hand_over(api, prompt, body, strcmp(config->pd_protocol, "vllm-store") == 0);
+}
+
+/* Fingerprints of the prompt up to the last answer in it: a number of whole blocks, which are those
+ * of the chain, and usually a part of the next one. */
+static enum gv_err hash_asked(struct gv_plan_leg *leg, const struct gv_proxy_shared *shared,
+                              const char *hash_key, struct gv_slice asked)
+{
+    uint32_t block_bytes = shared->config->block_bytes;
+    size_t whole = asked.len / block_bytes;
+    struct gv_slice rest = gv_slice_of(asked.data + whole * block_bytes, asked.len % block_bytes);
+    if (asked.len == 0 || whole >= leg->count) {
+        return GV_OK; /* no answer, or it lies behind the blocks that are used */
+    }
+    leg->asked = gv_mem_new(GV_MEM_REQUEST, (whole + 1) * sizeof *leg->asked);
+    if (leg->asked == NULL) {
+        return GV_ENOMEM;
+    }
+    memcpy(leg->asked, leg->chain, whole * sizeof *leg->asked);
+    leg->asked_count = (uint32_t)whole;
+    if (rest.len > 0) {
+        uint64_t parent = whole > 0 ? leg->chain[whole - 1] : 0;
+        leg->asked[whole] = gv_fingerprint_extend(shared->secret, hash_key, parent, rest);
+        leg->asked_count += 1;
+    }
+    return GV_OK;
+}
+
+/* `hash_key` is the key of the leg, with the name of the adapter if there is one. */
+static enum gv_err hash_leg(struct gv_plan_leg *leg, const struct gv_proxy_shared *shared,
+                            const char *hash_key, const struct gv_prompt *prompt)
+{
+    struct gv_slice canonical = prompt->canonical;
+    uint32_t block_bytes = shared->config->block_bytes;
+    size_t blocks = (canonical.len + block_bytes - 1) / block_bytes;
+    if (blocks == 0 || !gv_policy_uses_prefix(shared->policies[leg->pool])) {
+        return GV_OK;
+    }
+    blocks = blocks < GV_FINGERPRINTS_MAX ? blocks : GV_FINGERPRINTS_MAX;
+    leg->chain = gv_mem_new(GV_MEM_REQUEST, blocks * sizeof *leg->chain);
+    if (leg->chain == NULL) {
+        return GV_ENOMEM;
+    }
+    leg->count = gv_fingerprint_chain(shared->secret, hash_key, canonical, block_bytes, leg->chain,
+                                      (uint32_t)blocks);
+    GV_ASSERT(leg->count <= blocks);
+    return hash_asked(leg, shared, hash_key, gv_slice_of(canonical.data, prompt->asked_bytes));
+}
+
+/* `model` is that of the request, or the default model; `single` the pool of a plan with one leg.
+ */
+static enum gv_err plan_legs(struct gv_plan *plan, const struct gv_proxy_shared *shared,
+                             enum gv_pool single, struct named_model model,
+                             const struct gv_prompt *prompt, enum gv_problem *problem)
+{
+    static const enum gv_pool pair[] = {GV_POOL_PREFILL, GV_POOL_DECODE};
+    for (uint32_t i = 0; i < plan->leg_count; i++) {
+        struct gv_plan_leg *leg = &plan->legs[i];
+        leg->pool = plan->leg_count == 2 ? pair[i] : single;
+        char key[GV_KEY_MAX];
+        char hash_key[GV_KEY_MAX];
+        if (gv_key_compose(leg->pool, model.routed, key) != GV_OK ||
+            gv_key_compose(leg->pool, model.hashed, hash_key) != GV_OK) {
+            *problem = GV_PROBLEM_NO_MODEL;
+            return GV_EINVAL;
+        }
+        leg->key = gv_mem_copy_text(GV_MEM_REQUEST, key);
+        enum gv_err err = leg->key == NULL ? GV_ENOMEM : hash_leg(leg, shared, hash_key, prompt);
+        if (err != GV_OK) {
+            return err;
+        }
+    }
+    return GV_OK;
+}
+
+/* Copy a model name that is not in the body, but in the memory of the reader. */
+static enum gv_err keep_model(struct gv_plan *plan, struct gv_slice body)
+{
+    uintptr_t at = (uintptr_t)plan->model.data;
+    bool is_in_body = at >= (uintptr_t)body.data && at < (uintptr_t)body.data + body.len;
+    return is_in_body ? GV_OK : gv_plan_own_model(plan);
+}
+
+enum gv_err gv_plan_own_model(struct gv_plan *plan)
+{
+    if (plan->model.len == 0 || plan->model_text != NULL) {
+        return GV_OK;
+    }
+    plan->model_text = gv_mem_new(GV_MEM_REQUEST, plan->model.len);
+    if (plan->model_text == NULL) {
+        return GV_ENOMEM;
+    }
+    memcpy(plan->model_text, plan->model.data, plan->model.len);
+    plan->model.data = (const uint8_t *)plan->model_text;
+    return GV_OK;
+}
+
+enum gv_err gv_plan_make(struct gv_plan *plan, const struct gv_proxy_shared *shared,
+                         const struct gv_registry_view *view, enum gv_api api,
+                         const struct gv_prompt *prompt, struct gv_slice body,
+                         enum gv_problem *problem)
+{
+    const struct gv_api_spec *spec = gv_api_get(api);
+    const char *default_model = "";
+    struct named_model model = resolve_model(shared, view, prompt->model);
+    bool is_any_model = model.routed.len == 0 && !find_default_model(view, &default_model);
+    if (is_any_model) {
+        if (!spec->is_model_optional) {
+            *problem = GV_PROBLEM_MISSING_MODEL;
+            return GV_EINVAL;
+        }
+        default_model = ""; /* such as GET /version: any worker can answer */
+    }
+    bool is_sequential = gv_pair_is_sequential(shared->config->pd_protocol);
+    enum gv_pool single = GV_POOL_REGULAR;
+    memset(plan, 0, sizeof *plan);
+    plan->kind = (uint32_t)api;
+    plan->model = model.routed;
+    plan->is_unlisted = model.is_unlisted;
+    plan->stream = prompt->stream;
+    plan->records = prompt->records;
+    plan->batch_size = prompt->batch_size;
+    plan->text_bytes = prompt->canonical.len;
+    plan->answered_bytes = prompt->answered_bytes;
+    plan->opening_bytes = prompt->opening_bytes;
+    plan->skips_cache = prompt->extras.prompt_logprobs || (prompt->extras.echo && prompt->logprobs);
+    plan->ends_round = prompt->ends_round;
+    plan->max_tokens = prompt->max_tokens;
+    plan->leg_count = 1;
+    if (wants_pair(shared, view, model.routed)) {
+        /* Two workers of any model may have different ones. */
+        if (spec->pair_use == GV_PAIR_USE_BOTH && !is_any_model &&
+            needs_prefill(shared->config, api, prompt, body)) {
+            plan->leg_count = 2;
+        } else if (spec->pair_use != GV_PAIR_USE_NONE) {
+            single = is_sequential ? GV_POOL_DECODE : GV_POOL_PREFILL;
+            plan->skip = spec->pair_use == GV_PAIR_USE_BOTH ? GV_SKIP_UNFIT : GV_SKIP_NONE;
+        } else if (!model.is_unlisted || !has_departed(shared, model.routed)) {
+            *problem = GV_PROBLEM_NOT_IMPLEMENTED; /* no regular worker has served it either */
+            return GV_EINVAL;
+        }
+    }
+    char awaited[GV_WORKER_MODEL_MAX];
+    if (model.routed.len == 0) {
+        bool is_awaited = default_model[0] == '\0' && !is_any_model;
+        model.routed =
+            gv_slice_text(is_awaited ? find_awaited_model(shared, awaited) : default_model);
+        model.hashed = model.routed;
+    }
+    enum gv_err err = plan_legs(plan, shared, single, model, prompt, problem);
+    if (err == GV_OK) {
+        err = keep_model(plan, body);
+    }
+    if (err != GV_OK) {
+        gv_plan_deinit(plan);
+    }
+    return err;
+}
+
+/* SGLang makes n samples of a prompt under one room number, where all but one would wait forever
+ * for their KV cache. */
+enum gv_problem gv_plan_check_pair(const struct gv_plan *plan, const struct gv_config *config,
+                                   const struct gv_prompt *prompt,
+                                   char detail[GV_PROMPT_DETAIL_BYTES])
+{
+    if (plan->leg_count < 2) {
+        return GV_PROBLEM_NONE;
+    }
+    if (!gv_pair_is_sequential(config->pd_protocol) && prompt->several_answers) {
+        snprintf(detail, GV_PROMPT_DETAIL_BYTES,
+                 "'n' must be 1 with separate prefill and decode workers; send one request for "
+                 "each sample");
+        return GV_PROBLEM_BAD_VALUE;
+    }
+    const char *refused = gv_pair_is_sequential(config->pd_protocol)
+                              ? NULL
+                              : gv_pair_find_refused((enum gv_api)plan->kind, prompt);
+    if (refused != NULL) {
+        snprintf(detail, GV_PROMPT_DETAIL_BYTES,
+                 "'%s' cannot be served by separate prefill and decode workers, which each have a "
+                 "part of it; leave it out",
+                 refused);
+        return GV_PROBLEM_BAD_VALUE;
+    }
+    if (plan->batch_size > GV_PAIR_BATCH_MAX) {
+        snprintf(detail, GV_PROMPT_DETAIL_BYTES,
+                 "%u prompts in one request; with separate prefill and decode workers there may be "
+                 "%u",
+                 plan->batch_size, GV_PAIR_BATCH_MAX);
+        return GV_PROBLEM_BAD_VALUE;
+    }
+    return GV_PROBLEM_NONE;
+}
+
+void gv_plan_deinit(struct gv_plan *plan)
+{
+    gv_mem_free(GV_MEM_REQUEST, plan->model_text);
+    plan->model_text = NULL;
+    for (uint32_t i = 0; i < GV_PLAN_LEGS_MAX; i++) {
+        gv_mem_free(GV_MEM_REQUEST, plan->legs[i].chain);
+        gv_mem_free(GV_MEM_REQUEST, plan->legs[i].key);
+        gv_mem_free(GV_MEM_REQUEST, plan->legs[i].asked);
+        plan->legs[i] = (struct gv_plan_leg){.pool = plan->legs[i].pool};
+    }
+}
+
+enum gv_problem gv_plan_problem(const struct gv_plan *plan, enum gv_pick_result result)
+{
+    switch (result) {
+    case GV_PICK_PLACED:
+        return GV_PROBLEM_NONE;
+    case GV_PICK_NO_MODEL:
+        return GV_PROBLEM_NO_MODEL;
+    case GV_PICK_NO_TARGET:
+        return GV_PROBLEM_NO_TARGET;
+    case GV_PICK_NO_WORKER:
+    case GV_PICK_HELD:
+        break;
+    }
+    return plan->leg_count == 2 ? GV_PROBLEM_NO_PAIR : GV_PROBLEM_NO_AVAILABLE;
+}

@@ -1,0 +1,45 @@
+/* prompt_estimate.c - see prompt_estimate.h. */
+#include "proxy/read/prompt_estimate.h"
+
+#include <math.h>
+
+/* Bytes per token are learnt for a model, and can be read at any of its workers. */
+static double bytes_per_token(const struct gv_request *request)
+{
+    const struct gv_load_table *load = request->proxy->shared->load;
+    if (request->legs[0].endpoint != NULL) {
+        return gv_load_bytes_per_token(load, request->legs[0].worker);
+    }
+    const struct gv_registry_view *view = gv_proxy_view(request->proxy);
+    struct gv_slice model = request->plan.model;
+    for (uint32_t i = 0; i < view->count; i++) {
+        const struct gv_worker *worker = &view->workers[i];
+        if (worker->state == GV_WORKER_READY &&
+            (model.len == 0 || gv_worker_serves(worker, model))) {
+            return gv_load_bytes_per_token(load, worker->index);
+        }
+    }
+    return GV_LOAD_BYTES_PER_TOKEN;
+}
+
+/* A file is sent on while it arrives, so the node may hold only a part of it. */
+static uint64_t upload_tokens(const struct gv_request *request)
+{
+    const struct gv_upload *upload = &request->upload;
+    uint64_t bytes =
+        upload->body_bytes > upload->arrived_bytes ? upload->body_bytes : upload->arrived_bytes;
+    return (bytes + GV_UPLOAD_BYTES_PER_TOKEN - 1) / GV_UPLOAD_BYTES_PER_TOKEN;
+}
+
+uint64_t gv_prompt_estimate(const struct gv_request *request)
+{
+    const struct gv_request_size *size = &request->prompt.size;
+    if (request->route->work == GV_WORK_NONE) {
+        return 0;
+    }
+    if (size->answer_count == 0) {
+        return request->route->work == GV_WORK_UNKNOWN ? 0 : upload_tokens(request);
+    }
+    return size->input.tokens +
+           (uint64_t)ceil((double)size->input.text_bytes / bytes_per_token(request));
+}

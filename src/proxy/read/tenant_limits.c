@@ -1,0 +1,157 @@
+/* tenant_limits.c - see tenant_limits.h. */
+#include "proxy/read/tenant_limits.h"
+
+#include "grapevine/base/text.h"
+#include "grapevine/config/limit_rules.h"
+#include "grapevine/proxy/sender.h"
+#include "grapevine/proxy/tenants.h"
+#include "proxy/read/prompt_estimate.h"
+#include <inttypes.h>
+#include <string.h>
+
+struct gv_slice gv_tenant_limits_tenant(const struct gv_request *request)
+{
+    const struct gv_client *client = request->client;
+    return client->tenant != NULL
+               ? gv_slice_text(client->tenant->name)
+               : gv_sender_named_tenant(request->proxy->shared->config, &client->head);
+}
+
+/* A request that any worker may serve has the model of its key, "pool::model". */
+struct gv_slice gv_tenant_limits_model(const struct gv_request *request)
+{
+    const struct gv_plan *plan = &request->plan;
+    const char *mark =
+        plan->model.len == 0 && plan->leg_count > 0 ? strstr(plan->legs[0].key, "::") : NULL;
+    return mark != NULL ? gv_slice_text(mark + 2) : plan->model;
+}
+
+static bool has_same_accounts(const struct gv_charge *a, const struct gv_charge *b)
+{
+    uint32_t i = 0;
+    while (i < a->count && i < b->count && a->parts[i].limit.id == b->parts[i].limit.id) {
+        i++;
+    }
+    return i == a->count && i == b->count;
+}
+
+static void explain(struct gv_request *request)
+{
+    const struct gv_charge *charge = request->charge;
+    const struct gv_token_limiter_part *part = &charge->parts[charge->refused_by];
+    bool is_tokens = part->limit.counts_tokens;
+    request->client->retry_after_s = (uint32_t)((charge->wait_ms + 999) / 1000);
+    double needed = is_tokens ? (double)charge->prompt_tokens + part->held : 1;
+    /* token_limit.h has the rules that refuse a request which would fit. */
+    const char *kept = needed <= part->left
+                           ? "; what is left is kept for a larger request that was refused, for "
+                             "other nodes, or for answers under way that may still grow"
+                           : "";
+    gv_request_set_detail(
+        request,
+        "the limit is %.13g %s in %u s, %.0f are left, and this request needs about %.0f%s",
+        part->limit.most, is_tokens ? "tokens" : "requests", part->limit.window_ms / 1000,
+        part->left, needed, kept);
+}
+
+enum gv_problem gv_tenant_limits_ask(struct gv_request *request)
+{
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    if (shared->config->limit_rule_count == 0 && request->charge == NULL) {
+        return GV_PROBLEM_NONE;
+    }
+    const struct gv_tenant *tenant = request->client->tenant;
+    bool has_quota = tenant != NULL && tenant->rate_limiter != GV_RATE_LIMITER_NONE;
+    struct gv_slice name = gv_tenant_limits_tenant(request);
+    const struct gv_request_size *size = &request->prompt.size;
+    struct gv_charge charge = {
+        .max_tokens = size->max_tokens,
+        .answer_count = gv_route_generates(request->route) ? size->answer_count : 0,
+        .has_history = request->prompt.previous.len > 0 && gv_route_needs_slot(request->route)};
+    gv_limit_rules_find(shared->config, name, gv_tenant_limits_model(request), has_quota, &charge);
+    if (request->charge != NULL && has_same_accounts(request->charge, &charge)) {
+        return GV_PROBLEM_NONE;
+    }
+    if (request->charge != NULL && request->charge->wait_ms == 0) {
+        gv_token_limiter_withdraw(shared->token_limiter, request->charge, gv_clock_us() / 1000);
+    }
+    gv_mem_free(GV_MEM_REQUEST, request->charge);
+    request->charge = NULL;
+    if (charge.count == 0) {
+        return GV_PROBLEM_NONE;
+    }
+    charge.prompt_tokens = gv_prompt_estimate(request);
+    request->charge = gv_mem_new(GV_MEM_REQUEST, sizeof charge);
+    if (request->charge == NULL) {
+        return GV_PROBLEM_OVERLOADED;
+    }
+    *request->charge = charge;
+    if (gv_token_limiter_ask(shared->token_limiter, request->charge, gv_clock_us() / 1000)) {
+        return GV_PROBLEM_NONE;
+    }
+    explain(request);
+    return GV_PROBLEM_TENANT_LIMIT;
+}
+
+/* Describe the limit of which the least is left. */
+static enum gv_err append_limit(const struct gv_charge *charge, bool is_tokens, struct gv_buf *out)
+{
+    const struct gv_token_limiter_part *least = NULL;
+    for (const struct gv_token_limiter_part *part = charge->parts;
+         part < charge->parts + charge->count; part++) {
+        if (part->limit.counts_tokens == is_tokens && (least == NULL || part->left < least->left)) {
+            least = part;
+        }
+    }
+    if (least == NULL) {
+        return GV_OK;
+    }
+    static const struct gv_slice texts[2][3] = {
+        {GV_SLICE("x-ratelimit-limit-requests: "), GV_SLICE("\r\nx-ratelimit-remaining-requests: "),
+         GV_SLICE("\r\nx-ratelimit-reset-requests: ")},
+        {GV_SLICE("x-ratelimit-limit-tokens: "), GV_SLICE("\r\nx-ratelimit-remaining-tokens: "),
+         GV_SLICE("\r\nx-ratelimit-reset-tokens: ")}};
+    uint64_t numbers[3] = {(uint64_t)least->limit.most, (uint64_t)least->left,
+                           (least->reset_ms + 999) / 1000};
+    char lines[192]; /* printf() would cost as much as the limit itself */
+    size_t len = 0;
+    for (size_t i = 0; i < 3; i++) {
+        memcpy(lines + len, texts[is_tokens][i].data, texts[is_tokens][i].len);
+        len += texts[is_tokens][i].len;
+        len += gv_text_decimal(numbers[i], lines + len);
+    }
+    enum gv_err err = gv_buf_append(out, gv_slice_of(lines, len));
+    return err == GV_OK ? gv_buf_append_text(out, "s\r\n") : err;
+}
+
+enum gv_err gv_tenant_limits_lines(const struct gv_request *request, struct gv_buf *out)
+{
+    const struct gv_charge *charge = request->charge;
+    if (charge == NULL) {
+        return GV_OK;
+    }
+    enum gv_err err = append_limit(charge, true, out);
+    err = err == GV_OK ? append_limit(charge, false, out) : err;
+    if (err == GV_OK && charge->wait_ms > 0) {
+        err = gv_buf_append_format(out, "retry-after-ms: %" PRIu64 "\r\n", charge->wait_ms);
+    }
+    return err;
+}
+
+bool gv_tenant_limits_replaces(const struct gv_request *request, struct gv_slice name)
+{
+    struct gv_slice family = gv_slice_text("x-ratelimit-");
+    return request->charge != NULL && name.len > family.len &&
+           gv_slice_equal_nocase(gv_slice_of(name.data, family.len), family);
+}
+
+void gv_tenant_limits_settle(struct gv_request *request, uint64_t prompt_tokens,
+                             uint64_t output_tokens)
+{
+    if (request->charge != NULL && request->charge->wait_ms == 0) {
+        gv_token_limiter_settle(request->proxy->shared->token_limiter, request->charge,
+                                prompt_tokens, output_tokens, gv_clock_us() / 1000);
+    }
+    gv_mem_free(GV_MEM_REQUEST, request->charge);
+    request->charge = NULL;
+}

@@ -1,0 +1,50 @@
+/* keep_alive.c - see keep_alive.h. */
+#include "proxy/relay/keep_alive.h"
+
+#include "grapevine/api/quirk.h"
+
+/* A comment needs no blank line behind it. Most clients get one all the same, because some split a
+ * stream at blank lines and would skip the next event together with the comment. */
+static struct gv_slice event_for(const struct gv_client *client)
+{
+    struct gv_slice event = gv_verdict_keep_alive(client->api);
+    if (event.data[0] == ':' && gv_quirk_applies(GV_QUIRK_FAILS_ON_EMPTY_EVENT, &client->head)) {
+        event.len -= 1;
+    }
+    return event;
+}
+
+/* Has the client got nothing for the interval? */
+static bool is_due(struct gv_request *request, uint64_t now_ms)
+{
+    struct gv_relay *relay = &request->relay;
+    if (relay->quiet_bytes != relay->body_bytes) {
+        relay->quiet_bytes = relay->body_bytes;
+        relay->quiet_since_ms = now_ms;
+    }
+    uint64_t since_ms = relay->body_bytes > 0 ? relay->quiet_since_ms : request->client->since_ms;
+    return now_ms >= since_ms + request->proxy->shared->config->sse_keepalive_ms;
+}
+
+void gv_keep_alive_tick(struct gv_request *request, uint64_t now_ms)
+{
+    struct gv_relay *relay = &request->relay;
+    if (request->reading.job != NULL || !gv_keep_alive_is_on(request) || !is_due(request, now_ms) ||
+        relay->stalled_since_ms > 0) {
+        return;
+    }
+    const struct gv_leg *leg = gv_request_answer_leg(request);
+    struct gv_slice event = event_for(request->client);
+    bool has_response = request->retry.legs[request->retry.answer_leg].is_active &&
+                        leg->head_at_ms > 0 && !request->retry.is_buffering;
+    if (relay->started ? gv_relay_can_add_event(request) : !has_response) {
+        gv_relay_own_event(request, event);
+    } else if (!relay->started && gv_answer_is_stream(&leg->answer) &&
+               !leg->answer.has_content_length) {
+        gv_relay_keep_alive(request, event);
+    } else {
+        return; /* an event is sent in part, or the response of the engine is no stream */
+    }
+    relay->quiet_bytes = relay->body_bytes;
+    relay->quiet_since_ms = now_ms;
+}

@@ -1,0 +1,236 @@
+/* leg_events.c - see leg_events.h. */
+#include "proxy/retry/leg_events.h"
+
+#include "grapevine/http/date.h"
+#include "proxy/continuation/broken_answer.h"
+#include "proxy/continuation/stall.h"
+#include "proxy/pd/blame.h"
+#include "proxy/retry/leg_failure.h"
+#include "proxy/send/abort.h"
+#include "proxy/send/upload.h"
+
+#define RETRY_AFTER_MAX_S UINT64_C(86400)
+
+/* ---- failures ---- */
+
+/* A shutdown is no crash that the request may have caused. */
+static bool is_shutdown(struct gv_verdict verdict)
+{
+    return verdict.kind == GV_VERDICT_STOPPED && verdict.status == 503;
+}
+
+struct gv_retry_event gv_leg_events_not_sent(struct gv_request *request, uint32_t i)
+{
+    struct gv_leg *leg = &request->legs[i];
+    struct gv_retry_event event = {.kind = GV_RETRY_FAILED, .leg = i, .cause = GV_CAUSE_CONNECT};
+    gv_leg_report(request, leg, GV_BREAKER_FAILED);
+    gv_leg_release(request, leg);
+    gv_legs_find_alternatives(request, gv_leg_exclusion(request, leg, GV_CAUSE_CONNECT), &event);
+    return event;
+}
+
+struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i,
+                                          enum gv_cause cause)
+{
+    struct gv_leg *leg = &request->legs[i];
+    struct gv_retry_event event = {.kind = GV_RETRY_FAILED, .leg = i, .cause = cause};
+    event.was_sent = leg->upstream.sent_us > 0 && leg->upstream.body_sent == leg->body.len &&
+                     !is_shutdown(leg->reader.verdict);
+    if (cause == GV_CAUSE_TIMEOUT && leg->upstream.body_sent > 0) {
+        /* The engine may still be computing. */
+        gv_abort_send(request->proxy, leg->endpoint, leg->worker, leg->rid);
+    }
+    gv_leg_failure_report(request, i, cause); /* before gv_leg_release() reports by the status */
+    gv_leg_release(request, leg);
+    if (gv_broken_answer_judge(request, i, &event)) {
+        return (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i};
+    }
+    gv_broken_answer_find_worker(request, gv_leg_exclusion(request, leg, cause), &event);
+    return event;
+}
+
+/* A tenant's key is never forwarded. Where all clients have the same --api-key, it is the
+ * operator's choice too, and the one that health checks show. */
+static bool has_node_chosen_key(const struct gv_request *request, const struct gv_worker *worker)
+{
+    const struct gv_config_list *keys = &request->proxy->shared->config->api_keys;
+    struct gv_slice sent = gv_head_bearer(gv_head_find(&request->client->head, "authorization"));
+    return gv_worker_key(worker)[0] != '\0' || request->client->tenant != NULL ||
+           (keys->count == 1 && gv_slice_is(sent, keys->items[0]));
+}
+
+bool gv_leg_events_is_key_refused(const struct gv_request *request, uint32_t i, uint16_t status)
+{
+    /* Other paths may want another key than the model does, such as SGLang's --admin-api-key. */
+    if ((status != 401 && status != 403) || gv_api_get(request->client->api)->is_opaque) {
+        return false;
+    }
+    const struct gv_worker *worker =
+        gv_registry_find_index(gv_proxy_view(request->proxy), request->legs[i].worker);
+    return worker != NULL && (status == 401 ? has_node_chosen_key(request, worker)
+                                            : gv_worker_key(worker)[0] != '\0');
+}
+
+/* ---- the verdict ---- */
+
+static uint64_t retry_after_ms(const struct gv_head *head)
+{
+    uint64_t seconds = 0;
+    (void)gv_date_retry_after(gv_head_find(head, "retry-after"), gv_clock_wall_ms() / 1000,
+                              &seconds);
+    return (seconds < RETRY_AFTER_MAX_S ? seconds : RETRY_AFTER_MAX_S) * 1000;
+}
+
+/* A head of success from the worker whose answer is the client's. false: it does not fit to what
+ * the client has. */
+static bool begin_answer(struct gv_request *request, const struct gv_head *head)
+{
+    if (request->retry.has_begun) {
+        return gv_continuation_accepts(request, head);
+    }
+    gv_continuation_begin(request, head);
+    return !request->relay.started || gv_answer_is_stream(head);
+}
+
+/* Say what the error of `leg` means for another attempt, and what it shows of its worker. */
+static void read_error(struct gv_request *request, const struct gv_leg *leg,
+                       struct gv_retry_event *event)
+{
+    struct gv_activity *activity = request->proxy->shared->activity;
+    struct gv_verdict verdict = leg->reader.verdict;
+    bool is_for_model = !gv_api_get(request->client->api)->is_opaque;
+    const struct gv_worker *worker =
+        gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
+    if (verdict.kind == GV_VERDICT_REFUSED) {
+        event->is_throttled = true;
+        event->retry_after_ms = retry_after_ms(&leg->answer);
+        if (verdict.status != 429) { /* that may concern this client only */
+            gv_activity_refuse(activity, leg->worker, gv_request_now_ms(request));
+        }
+    } else if (verdict.kind == GV_VERDICT_STOPPED) {
+        event->cause = GV_CAUSE_CLOSED;
+        event->was_sent = !is_shutdown(verdict);
+    } else if (verdict.kind == GV_VERDICT_NOT_FOUND && is_for_model) {
+        event->is_unfit = !request->plan.is_unlisted;
+        if (request->plan.model.len > 0) { /* the engine may have unloaded an adapter */
+            gv_activity_doubt_models(activity, leg->endpoint->engine, gv_request_now_ms(request));
+        }
+    } else if (verdict.kind == GV_VERDICT_TOO_LONG && is_for_model && worker != NULL) {
+        event->is_unfit = true;
+        gv_plan_need_longer_context(&request->plan, worker);
+    }
+    if (event->is_unfit || gv_retry_is_retryable(verdict.status)) {
+        (void)gv_blame_take_failure(request, event->leg, GV_CAUSE_STATUS);
+        gv_legs_find_alternatives(request, leg->worker, event);
+    }
+}
+
+struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i)
+{
+    struct gv_leg *leg = &request->legs[i];
+    leg->has_head = true;
+    gv_upstream_note_output(&leg->upstream);
+    struct gv_retry_event event = {
+        .kind = GV_RETRY_HEAD,
+        .leg = i,
+        .status = leg->reader.has_output ? leg->answer.status : leg->reader.verdict.status,
+    };
+    if (leg->answer.status == 400 && event.status >= 500) {
+        leg->answer.status = event.status; /* SDKs would blame the request, and not retry it */
+    }
+    if (leg->reader.has_output) {
+        gv_leg_failure_revise(request, i);
+    }
+    if (event.status / 100 != 2) {
+        request->continuation.doubt = GV_CUT_REFUSED;
+        event.is_unfit =
+            leg->reader.verdict.kind == GV_VERDICT_REJECTED && gv_continuation_fall_back(request);
+        read_error(request, leg, &event);
+        return event;
+    }
+    gv_leg_on_success(request, i);
+    if (i != request->retry.answer_leg) {
+        return event;
+    }
+    if (!begin_answer(request, &leg->answer)) {
+        request->continuation.doubt = GV_CUT_REFUSED;
+        return gv_leg_events_broke(request, i, GV_CAUSE_BAD);
+    }
+    gv_retry_budget_refund(&request->proxy->budget, request->failures.charged_count);
+    request->failures.charged_count = 0;
+    return event;
+}
+
+enum gv_cause gv_leg_events_cause(const struct gv_leg *leg)
+{
+    enum gv_verdict_kind kind = leg->reader.verdict.kind;
+    return kind == GV_VERDICT_REFUSED                                ? GV_CAUSE_STATUS
+           : kind == GV_VERDICT_FAILED || kind == GV_VERDICT_STOPPED ? GV_CAUSE_CLOSED
+                                                                     : GV_CAUSE_NONE;
+}
+
+struct gv_retry_event gv_leg_events_buffered(struct gv_request *request, uint32_t i, bool has_ended)
+{
+    bool is_whole = has_ended && request->failures.buffered.headers != NULL;
+    struct gv_retry_event event = {.kind = is_whole ? GV_RETRY_END : GV_RETRY_BUFFER_FULL,
+                                   .leg = i};
+    gv_legs_find_alternatives(request, request->legs[i].worker, &event);
+    return event;
+}
+
+/* ---- time ---- */
+
+struct gv_retry_event gv_leg_events_tick(struct gv_request *request)
+{
+    struct gv_retry_event event = {.kind = GV_RETRY_TICK};
+    if (request->retry.is_buffering) {
+        gv_legs_find_alternatives(request, request->legs[request->retry.buffer_leg].worker, &event);
+    } else if (gv_retry_state(&request->retry) == GV_RETRY_BACKOFF) {
+        gv_legs_find_alternatives(request, GV_LEGS_NO_WORKER, &event);
+    }
+    return event;
+}
+
+/* Was the leg sent to an unhealthy worker whose engine has sent nothing at all since? */
+static bool is_tried_in_vain(const struct gv_request *request, const struct gv_leg *leg,
+                             uint64_t now_ms)
+{
+    const struct gv_proxy_shared *shared = request->proxy->shared;
+    uint64_t limit_ms = shared->config->worker_silence_ms;
+    return leg->reservation.panics && limit_ms > 0 && leg->upstream.phase == GV_UPSTREAM_WAITING &&
+           now_ms >= leg->upstream.since_ms + limit_ms &&
+           gv_activity_heard_at(shared->activity, leg->endpoint->engine) <= leg->upstream.since_ms;
+}
+
+bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
+                                struct gv_retry_event *event)
+{
+    struct gv_activity *activity = request->proxy->shared->activity;
+    if (request->upload.is_open) {
+        gv_upload_drained(request);
+        return false; /* the engine waits for the client */
+    }
+    for (uint32_t i = 0; i < request->retry.leg_count; i++) {
+        struct gv_leg *leg = &request->legs[i];
+        if (leg->upstream.phase != GV_UPSTREAM_CONNECTING &&
+            leg->upstream.phase != GV_UPSTREAM_WAITING && !gv_stall_is_quiet(leg, now_ms) &&
+            !gv_continuation_is_asking(request, i)) {
+            continue;
+        }
+        gv_activity_await(activity, leg->endpoint->engine, now_ms);
+        if (is_tried_in_vain(request, leg, now_ms)) {
+            gv_upstream_cancel(&leg->upstream);
+            *event = gv_leg_events_broke(request, i, GV_CAUSE_TIMEOUT);
+            return true;
+        }
+        if (gv_retry_state(&request->retry) == GV_RETRY_WAITING &&
+            !gv_retry_is_answering(&request->retry) &&
+            (gv_stall_is_gone(request, leg, now_ms) ||
+             gv_activity_is_withheld(activity, leg->endpoint->engine))) {
+            *event = (struct gv_retry_event){.kind = GV_RETRY_SILENT, .leg = i};
+            gv_legs_find_alternatives(request, leg->endpoint->engine, event);
+            return true;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,73 @@
+/* abort.c - see abort.h. */
+#include "proxy/send/abort.h"
+
+#include "grapevine/base/metric.h"
+#include "grapevine/engines/engine.h"
+#include <stdio.h>
+
+#define RID_BYTES_MAX 248u
+
+/* Metric gv_engine_aborts_total: `outcome` is `good`, `refused`, `dropped` (the call was not made),
+ * or a cause as in `gv_upstream_errors_total`. */
+static const struct gv_metric_family aborts = {
+    .name = "gv_engine_aborts_total",
+    .help = "Requests that engines were told to stop, by how the telling ended.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"outcome"}};
+
+static void count(const char *outcome)
+{
+    if (gv_metric_register(&aborts) == GV_OK) {
+        const char *const values[] = {outcome};
+        gv_metric_add(gv_metric_get(&aborts, values), 1);
+    }
+}
+
+static void on_done(void *owner, const struct gv_http_call_response *response)
+{
+    (void)owner;
+    if (response->cause != GV_CAUSE_NONE) {
+        count(gv_cause_name(response->cause));
+    } else {
+        count(response->status / 100 == 2 ? "good" : "refused");
+    }
+}
+
+void gv_abort_send(struct gv_proxy *proxy, struct gv_endpoint *endpoint, uint32_t index,
+                   struct gv_slice rid)
+{
+    const struct gv_worker *worker =
+        rid.len == 0 || proxy->closing ? NULL : gv_registry_find_index(proxy->view, index);
+    const char *path = worker == NULL ? NULL : gv_engine_find(worker->runtime)->abort_path;
+    if (path == NULL) {
+        return;
+    }
+    char json[RID_BYTES_MAX + sizeof "{\"rid\":}"];
+    int rid_len = rid.len <= RID_BYTES_MAX ? (int)rid.len : 0;
+    snprintf(json, sizeof json, "{\"rid\":%.*s}", rid_len, (const char *)rid.data);
+    const struct gv_http_call_request request = {
+        .worker = worker,
+        .api_key = gv_config_worker_admin_key(proxy->shared->config, worker->by_operator),
+        .method = "POST",
+        .path = path,
+        .json = gv_slice_text(json),
+        .timeout_ms = GV_ABORT_TIMEOUT_MS,
+        .on_done = on_done};
+    if (rid_len == 0 || proxy->aborts.count >= GV_ABORTS_MAX ||
+        gv_http_call_start(&proxy->aborts, endpoint, &request, NULL) != GV_OK) {
+        count("dropped");
+    }
+}
+
+void gv_aborts_tick(struct gv_proxy *proxy, uint64_t now_ms)
+{
+    gv_http_calls_expire(&proxy->aborts, now_ms);
+}
+
+void gv_aborts_end(struct gv_proxy *proxy)
+{
+    for (uint32_t i = 0; i < proxy->aborts.count; i++) {
+        count("dropped");
+    }
+    gv_http_calls_cancel(&proxy->aborts);
+}

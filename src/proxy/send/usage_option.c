@@ -1,0 +1,58 @@
+/* usage_option.c - see usage_option.h. */
+#include "proxy/send/usage_option.h"
+
+#include "grapevine/api/unasked_usage.h"
+#include "grapevine/engines/engine.h"
+#include "proxy/pd/handover.h"
+
+static bool is_wanted(const struct gv_request *request)
+{
+    const char *whose = request->proxy->shared->config->stream_usage;
+    const struct gv_usage_format *format = request->route->usage;
+    if (whose == NULL || !request->plan.stream || !gv_route_generates(request->route) ||
+        !format->needs_asking || request->prompt.usage_wish == GV_WISH_USAGE) {
+        return false;
+    }
+    return strcmp(whose, "all") == 0 ||
+           (strcmp(whose, "tenants") == 0 && request->queueing.tenant.len > 0);
+}
+
+/* Leave `body` without options. Most have none, and are not read again. */
+static enum gv_err take_options(struct gv_request *request, struct gv_buf *body)
+{
+    struct gv_usage_option *asking = &request->usage_option;
+    if (asking->has_begun) {
+        return gv_stream_options_take(body, NULL);
+    }
+    asking->has_begun = true;
+    gv_buf_init(&asking->options, GV_MEM_BUFFER, SIZE_MAX / 2);
+    return request->prompt.usage_wish == GV_WISH_NOTHING
+               ? GV_OK
+               : gv_stream_options_take(body, &asking->options);
+}
+
+enum gv_err gv_usage_ask(struct gv_request *request, const struct gv_worker *worker)
+{
+    struct gv_usage_option *asking = &request->usage_option;
+    if (!asking->has_begun && !is_wanted(request)) {
+        return GV_OK;
+    }
+    const struct gv_engine *engine = gv_engine_find(worker->runtime);
+    if (!asking->has_begun && !engine->takes_stream_options) {
+        return GV_OK;
+    }
+    bool is_split = gv_handover_is_sequential(request) || request->plan.skip == GV_SKIP_HELD;
+    struct gv_buf *body = is_split ? &request->handover->members : &request->body;
+    asking->is_hidden =
+        engine->takes_stream_options && request->prompt.usage_wish != GV_WISH_LOOSE_USAGE;
+    asking->only_at_end = asking->is_hidden && engine->ties_usage_options;
+    enum gv_err err = gv_plan_own_model(&request->plan); /* the body may move */
+    err = err == GV_OK ? take_options(request, body) : err;
+    if (err != GV_OK) {
+        return err;
+    }
+    struct gv_slice options = gv_buf_slice(&asking->options);
+    return engine->takes_stream_options
+               ? gv_stream_options_put_asking(body, options, asking->only_at_end)
+               : gv_stream_options_put(body, options);
+}

@@ -1,0 +1,458 @@
+/* access_log.c - see access_log.h. */
+#include "proxy/telemetry/access_log.h"
+
+#include "grapevine/base/access_output.h"
+#include "grapevine/base/assert.h"
+#include "grapevine/base/log.h"
+#include <stdio.h>
+
+/* Metric gv_http_requests_total: The status 499 means that the client disconnected before the
+ * answer. */
+static struct gv_metric_family requests_family = {
+    .name = "gv_http_requests_total",
+    .help = "Requests answered, by endpoint and status.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"endpoint", "status"},
+};
+/* Metric gv_http_failures_total: `outcome` is `cut` (the answer broke off), `client_gone`,
+ * `refused` (the engine is full), `rejected` (the engine found a fault in the request), `failed`
+ * (the engine failed or shut down), `aborted` (an operator told the engine to), or the node's own
+ * [error code](errors.md). */
+static const struct gv_metric_family failures_family = {
+    .name = "gv_http_failures_total",
+    .help = "Requests that got no whole answer, whatever their status, by the outcome in the "
+            "access log.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"endpoint", "outcome"},
+};
+static struct gv_metric_family duration_family = {
+    .name = "gv_http_request_seconds",
+    .help = "Time from a request's last byte to its answer's last byte.",
+    .type = GV_METRIC_HISTOGRAM,
+    .labels = {"endpoint"},
+};
+static struct gv_metric_family first_byte_family = {
+    .name = "gv_time_to_first_token_seconds",
+    .help = "Time from a request's last byte to the first body byte of its answer.",
+    .type = GV_METRIC_HISTOGRAM,
+    .labels = {"endpoint"},
+};
+/* A decision takes microseconds, a wait seconds. */
+static const double delay_bounds[] = {10e-6, 20e-6, 50e-6, 100e-6, 200e-6, 500e-6, 1e-3,
+                                      2e-3,  5e-3,  10e-3, 20e-3,  50e-3,  100e-3, 200e-3,
+                                      0.5,   1,     2,     5,      10,     30,     60};
+/* Metric gv_router_overhead_seconds: `stage` is `wait`, `decide`, `connect` or `total`, which
+ * includes a wait for room at a worker. Only requests that went to one worker, once, are
+ * counted. */
+static const struct gv_metric_family delays_family = {
+    .name = "gv_router_overhead_seconds",
+    .help = "How long a request was held here before a worker was given it: waiting for its place, "
+            "deciding, connecting, and in total.",
+    .type = GV_METRIC_HISTOGRAM,
+    .labels = {"stage"},
+    .bounds = delay_bounds,
+    .bound_count = sizeof delay_bounds / sizeof delay_bounds[0],
+};
+/* Metric gv_retries_total: `cause` is as in `gv_upstream_errors_total`. */
+static const struct gv_metric_family retries_family = {
+    .name = "gv_retries_total",
+    .help = "Requests tried again, by what failed.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"cause"},
+};
+/* Metric gv_upstream_errors_total: `cause` is `connect` (refused, unreachable, no address), `tls`
+ * (the handshake), `timeout`, `closed` (the answer ended early, or the engine has stopped), `bad`
+ * (not valid HTTP), `silent` (the engine answers nothing at all), `status` (an error that another
+ * attempt may not get) or `key` (the engine refuses the node's API key). */
+static const struct gv_metric_family errors_family = {
+    .name = "gv_upstream_errors_total",
+    .help = "Failed requests to a worker, by cause.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"worker", "cause"},
+};
+/* Metric gv_decisions_total: [The rules](#rules-by-which-a-worker-is-chosen) are listed below. */
+static const struct gv_metric_family decisions_family = {
+    .name = "gv_decisions_total",
+    .help = "Workers chosen, by pool and rule.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"pool", "rule"},
+};
+/* Metric gv_prefills_skipped_total: `reason` is `decode_holds` (it has nearly all of the prompt
+ * cached) or `no_handover` (it could not use what prefill computes). */
+static const struct gv_metric_family skips_family = {
+    .name = "gv_prefills_skipped_total",
+    .help = "Requests for a pair that went to its decode worker alone, by reason.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"reason"},
+};
+/* Metric gv_prompt_blocks_total: A block has --block-bytes of the prompt. */
+static const struct gv_metric_family blocks_family = {
+    .name = "gv_prompt_blocks_total",
+    .help = "Blocks of the prompts routed.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"pool"},
+};
+/* Metric gv_prompt_blocks_matched_total: Its rate over that of `gv_prompt_blocks_total` is the
+ * predicted share of cache hits. */
+static const struct gv_metric_family matched_family = {
+    .name = "gv_prompt_blocks_matched_total",
+    .help = "Blocks of the prompts routed that the chosen worker held.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"pool"},
+};
+/* Metric gv_tenant_requests_total: `result` is `admitted` or `refused`. It has the same tenants as
+ * `gv_tenant_share`. */
+static const struct gv_metric_family tenants_family = {
+    .name = "gv_tenant_requests_total",
+    .help = "Requests of tenants with a limit, by what became of them here.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"tenant", "result"},
+};
+/* Metric gv_model_name_requests_total: See [models.md](../models.md). */
+static const struct gv_metric_family names_family = {
+    .name = "gv_model_name_requests_total",
+    .help = "Requests for a name that has a rule, by the model that they got, and whether it stood "
+            "in for another.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"name", "model", "fallback"},
+};
+static const struct gv_metric_family protocols_family = {
+    .name = "gv_http_protocol_requests_total",
+    .help = "Requests answered, by the protocol that the client speaks.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"protocol"},
+};
+static const struct gv_metric_family http2_ends_family = {
+    .name = "gv_http2_connections_refused_total",
+    .help = "HTTP/2 connections that the router ended, by what the client did.",
+    .type = GV_METRIC_COUNTER,
+    .labels = {"why"},
+};
+static const struct gv_metric_family gauge_families[GV_ACCESS_GAUGES] = {
+    {.name = "gv_client_connections",
+     .help = "Clients connected.",
+     .type = GV_METRIC_GAUGE,
+     .labels = {"loop"}},
+    {.name = "gv_exchanges",
+     .help = "Requests under way.",
+     .type = GV_METRIC_GAUGE,
+     .labels = {"loop"}},
+    {.name = "gv_loop_requests_total",
+     .help = "Requests taken by a loop.",
+     .type = GV_METRIC_COUNTER,
+     .labels = {"loop"}},
+    {.name = "gv_idle_upstreams",
+     .help = "Idle connections to workers.",
+     .type = GV_METRIC_GAUGE,
+     .labels = {"loop"}},
+    {.name = "gv_client_queued_bytes",
+     .help = "Bytes of answers held here because clients do not take them.",
+     .type = GV_METRIC_GAUGE,
+     .labels = {"loop"}},
+    {.name = "gv_http2_connections",
+     .help = "Clients connected by HTTP/2; gv_client_connections counts them, too.",
+     .type = GV_METRIC_GAUGE,
+     .labels = {"loop"}},
+};
+
+enum gv_err gv_access_register(void)
+{
+    duration_family.bounds = gv_metric_seconds_bounds;
+    duration_family.bound_count = gv_metric_seconds_bound_count;
+    first_byte_family.bounds = gv_metric_seconds_bounds;
+    first_byte_family.bound_count = gv_metric_seconds_bound_count;
+    const struct gv_metric_family *const families[] = {
+        &requests_family,   &duration_family,   &first_byte_family, &retries_family,
+        &errors_family,     &decisions_family,  &blocks_family,     &matched_family,
+        &gauge_families[0], &gauge_families[1], &gauge_families[2], &gauge_families[3],
+        &gauge_families[4], &gauge_families[5], &tenants_family,    &delays_family,
+        &protocols_family,  &http2_ends_family, &failures_family,   &skips_family,
+        &names_family,
+    };
+    for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
+        enum gv_err err = gv_metric_register(families[i]);
+        if (err != GV_OK) {
+            return err;
+        }
+    }
+    return GV_OK;
+}
+
+/* The metric at `slot`, looked up when it is first needed. */
+static struct gv_metric *metric_at(struct gv_metric **slot, const struct gv_metric_family *family,
+                                   const char *first, const char *second)
+{
+    if (*slot == NULL) {
+        const char *values[2] = {first, second};
+        *slot = gv_metric_get(family, values);
+    }
+    return *slot;
+}
+
+static const char *protocol_name(enum gv_access_protocol protocol)
+{
+    static const char *const names[GV_ACCESS_PROTOCOL_COUNT] = {"HTTP/1.0", "HTTP/1.1", "HTTP/2"};
+    GV_ASSERT((unsigned)protocol < GV_ACCESS_PROTOCOL_COUNT);
+    return names[protocol];
+}
+
+static const char *api_label(uint32_t api)
+{
+    return api == GV_ACCESS_LOCAL ? "local" : gv_api_get((enum gv_api)api)->name;
+}
+
+double gv_access_between_tokens_us(const struct gv_access_record *record)
+{
+    if (record->outcome != GV_OUTCOME_OK || record->streamed_tokens < 2 ||
+        record->first_byte_us == 0 || record->total_us < record->first_byte_us) {
+        return 0;
+    }
+    return (double)(record->total_us - record->first_byte_us) /
+           (double)(record->streamed_tokens - 1);
+}
+
+static void count(struct gv_access *access, const struct gv_access_record *record)
+{
+    const char *api = api_label(record->api);
+    uint16_t at = record->status < GV_ACCESS_STATUS_COUNT ? record->status : 0;
+    struct gv_metric **requests = &access->requests[record->api][at];
+    char status[8] = "";
+    if (*requests == NULL) {
+        snprintf(status, sizeof status, "%u", record->status);
+    }
+    gv_metric_add(metric_at(requests, &requests_family, api, status), 1);
+    gv_metric_observe(metric_at(&access->duration[record->api], &duration_family, api, NULL),
+                      (double)record->total_us / 1e6);
+    gv_metric_add(metric_at(&access->protocols[record->protocol], &protocols_family,
+                            protocol_name(record->protocol), NULL),
+                  1);
+    if (record->outcome != GV_OUTCOME_OK) {
+        const char *values[2] = {api, gv_access_outcome_name(record)};
+        gv_metric_add(gv_metric_get(&failures_family, values), 1);
+    }
+    if (record->skip != GV_SKIP_NONE) {
+        gv_metric_add(metric_at(&access->skips[record->skip], &skips_family,
+                                gv_skip_name(record->skip), NULL),
+                      1);
+    }
+    if (record->asked_model != NULL) {
+        /* The names that match a pattern are the clients' choice, and so no labels. */
+        bool is_asked = strcmp(record->chosen_model, record->asked_model) == 0;
+        const char *values[3] = {record->model_rule,
+                                 is_asked ? record->model_rule : record->chosen_model,
+                                 record->is_fallback ? "true" : "false"};
+        gv_metric_add(gv_metric_get(&names_family, values), 1);
+    }
+    if (record->first_byte_us > 0) {
+        gv_metric_observe(
+            metric_at(&access->first_byte[record->api], &first_byte_family, api, NULL),
+            (double)record->first_byte_us / 1e6);
+    }
+}
+
+static void observe_delays(struct gv_access *access, const struct gv_access_delays *delays)
+{
+    static const char *const names[GV_STAGE_COUNT] = {"wait", "decide", "connect", "total"};
+    const uint64_t us[GV_STAGE_COUNT] = {delays->wait_us, delays->decide_us, delays->connect_us,
+                                         delays->total_us};
+    for (uint32_t i = 0; delays->is_whole && i < GV_STAGE_COUNT; i++) {
+        gv_metric_observe(metric_at(&access->delays[i], &delays_family, names[i], NULL),
+                          (double)us[i] / 1e6);
+    }
+}
+
+enum gv_outcome gv_access_outcome_of(enum gv_verdict_kind verdict)
+{
+    switch (verdict) {
+    case GV_VERDICT_NONE:
+    case GV_VERDICT_OUTPUT:
+        break;
+    case GV_VERDICT_REFUSED:
+        return GV_OUTCOME_REFUSED;
+    case GV_VERDICT_REJECTED:
+    case GV_VERDICT_NOT_FOUND:
+    case GV_VERDICT_TOO_LONG:
+        return GV_OUTCOME_REJECTED;
+    case GV_VERDICT_FAILED:
+    case GV_VERDICT_STOPPED:
+        return GV_OUTCOME_FAILED;
+    case GV_VERDICT_ABORTED:
+        return GV_OUTCOME_ABORTED;
+    }
+    return GV_OUTCOME_OK;
+}
+
+const char *gv_access_outcome_name(const struct gv_access_record *record)
+{
+    static const char *const names[] = {"ok",       "cut",    "client_gone", "refused",
+                                        "rejected", "failed", "aborted"};
+    return record->outcome == GV_OUTCOME_PROBLEM ? gv_problem_code(record->problem)
+                                                 : names[record->outcome];
+}
+
+/* Field client: The client's address and port. Behind --trusted-proxies they are from
+ * `X-Forwarded-For`, and the port is 0 unless that has one.
+ * Field method: The request's method.
+ * Field path: Its path, without the query.
+ * Field status: The status that the client got; 499 if it disconnected before.
+ * Field outcome: `ok` for a whole answer; else see `gv_http_failures_total` in
+ * [metrics.md](metrics.md#requests).
+ * Field worker: The worker that answered; in a pair, the decode worker.
+ * Field prefill: The prefill worker of a pair.
+ * Field key: Pool and model, as `POOL::MODEL`.
+ * Field policy: The routing policy.
+ * Field rule: [The rule](metrics.md#rules-by-which-a-worker-is-chosen) by which it chose the
+ * worker.
+ * Field depth: The leading blocks of the prompt that the worker was believed to have cached.
+ * Field blocks: All blocks of the prompt; one has --block-bytes.
+ * Field load: The requests that all nodes had at the worker, without this one.
+ * Field eligible: The number of workers that could have been chosen.
+ * Field prefill_rule: As `rule`, for the prefill worker; or why the prefill was skipped.
+ * Field prefill_depth: As `depth`, for the prefill worker.
+ * Field prefill_load: As `load`, for the prefill worker.
+ * Field predicted_tokens: The cached prompt tokens that the node expected.
+ * Field cached_tokens: The cached prompt tokens that the engine reported; -1 if it reported none.
+ * Field wait_ms: The wait for --max-concurrent-requests and --rate-limit-tokens-per-second.
+ * Field decide_ms: The time to read the body and choose a worker.
+ * Field connect_ms: The time to connect to the worker, in the last attempt.
+ * Field ttft_ms: From the request's last byte to the first byte of the answer's body.
+ * Field total_ms: From the request's last byte to the end of the answer.
+ * Field bytes: The bytes of the body that the client was sent.
+ * Field retries: The attempts after the first one.
+ * Field tenant: The owner of the API key, or the tenant that a trusted header names.
+ * Field request_id: The client's `x-request-id`, or one that the node made.
+ * Field protocol: The client's version of HTTP.
+ * Field class: The request's priority class.
+ * Field queue_ms: The wait in the node for room at a worker.
+ * Field queue_reason: What it waited for; see `gv_queue_holds_total`.
+ * Field model: The model, as workers list it.
+ * Field prompt_tokens: The client's prompt with its cached part, once, however often it was tried
+ * or continued.
+ * Field prompt_cached_tokens: That cached part; -1 if it was not reported or the answer was
+ * continued. Of a batch, vLLM reports that of one prompt only.
+ * Field output_tokens: The tokens of the answer.
+ * Field estimated: Which counts are estimates: `prompt`, `output` or `both`. The prompt of a
+ * continued answer is one, unless an engine counted it without the answer.
+ * Field between_tokens_ms: The mean time between the tokens of a whole stream from one worker; else
+ * 0.
+ * Field api_key: The key's name, or else 12 hex digits that are equal on all nodes: the beginning
+ * of `b2sum -l 256` of the key, which is not the digest of `vinectl config`. `(short)` for a key
+ * without a name of less than 20 bytes.
+ * Field asked_model: The name in the request. Present only if a rule for model names has applied.
+ * Field fallback: With `asked_model`: whether a fallback has served the request. */
+void gv_access_write(struct gv_access *access, const struct gv_access_record *record)
+{
+    GV_ASSERT(record->api <= GV_ACCESS_LOCAL);
+    static const struct gv_decision none = {.policy = ""};
+    const struct gv_decision *decision = record->decision != NULL ? record->decision : &none;
+    const struct gv_decision *prefill =
+        record->prefill_decision != NULL ? record->prefill_decision : &none;
+    const struct gv_access_delays *delays = &record->delays;
+    enum gv_log_level level = record->is_routine ? GV_LOG_DEBUG : GV_LOG_INFO;
+    char client[GV_ADDR_TEXT_BYTES] = "";
+    if (!record->is_late_bill) {
+        count(access, record);
+    }
+    observe_delays(access, delays);
+    bool has_failed =
+        record->status >= 400 || record->retry_count > 0 || record->outcome != GV_OUTCOME_OK;
+    if (!gv_access_output_wants(level, has_failed)) {
+        return;
+    }
+    const struct gv_log_field fields[] = {
+        GV_STR("client", gv_addr_format(&record->client, client)),
+        GV_BYTES("method", record->method),
+        GV_BYTES("path", record->path),
+        GV_UINT("status", record->status),
+        GV_STR("outcome", gv_access_outcome_name(record)),
+        GV_STR("worker", record->worker),
+        GV_STR("prefill", record->prefill),
+        GV_STR("key", record->key != NULL ? record->key : ""),
+        GV_STR("policy", decision->policy),
+        GV_STR("rule", decision->rule != GV_RULE_NONE ? gv_rule_name(decision->rule) : ""),
+        GV_UINT("depth", decision->depth),
+        GV_UINT("blocks", decision->block_count),
+        GV_UINT("load", decision->load),
+        GV_UINT("eligible", decision->eligible_count),
+        GV_STR("prefill_rule", prefill->rule != GV_RULE_NONE ? gv_rule_name(prefill->rule)
+                                                             : gv_skip_name(record->skip)),
+        GV_UINT("prefill_depth", prefill->depth),
+        GV_UINT("prefill_load", prefill->load),
+        GV_UINT("predicted_tokens", record->predicted_tokens),
+        GV_INT("cached_tokens", record->has_cached ? (int64_t)record->cached_tokens : -1),
+        GV_REAL("wait_ms", (double)delays->wait_us / 1e3),
+        GV_REAL("decide_ms", (double)delays->decide_us / 1e3),
+        GV_REAL("connect_ms", (double)delays->connect_us / 1e3),
+        GV_REAL("ttft_ms", (double)record->first_byte_us / 1e3),
+        GV_REAL("total_ms", (double)record->total_us / 1e3),
+        GV_UINT("bytes", record->body_bytes),
+        GV_UINT("retries", record->retry_count),
+        GV_STR("tenant", record->tenant),
+        GV_STR("request_id", record->request_id),
+        GV_STR("protocol", protocol_name(record->protocol)),
+        GV_STR("class", record->priority != NULL ? record->priority : ""),
+        GV_REAL("queue_ms", (double)record->queue_us / 1e3),
+        GV_STR("queue_reason", record->queue_reason != NULL ? record->queue_reason : ""),
+        GV_BYTES("model", record->model),
+        GV_UINT("prompt_tokens", record->spent.prompt_tokens),
+        GV_INT("prompt_cached_tokens",
+               record->spent.has_cached ? (int64_t)record->spent.cached_tokens : -1),
+        GV_UINT("output_tokens", record->spent.output_tokens),
+        GV_STR("estimated", gv_spent_mark(&record->spent)),
+        GV_REAL("between_tokens_ms", gv_access_between_tokens_us(record) / 1e3),
+        GV_STR("api_key", record->api_key != NULL ? record->api_key : ""),
+        /* The line ends here unless a rule has applied. */
+        record->asked_model != NULL ? GV_STR("asked_model", record->asked_model)
+                                    : (struct gv_log_field){.key = NULL},
+        GV_FLAG("fallback", record->is_fallback),
+        {.key = NULL},
+    };
+    /* Event access (debug or info): A request has ended. Successful readiness probes have the level
+     * debug. A tenant's response in the background has a second line, with its tokens, when it
+     * ends. --access-log and --access-log-sample say where the lines go, and how many. */
+    gv_access_output_write(level, fields);
+}
+
+void gv_access_http2_end(const char *why)
+{
+    const char *values[1] = {why};
+    gv_metric_add(gv_metric_get(&http2_ends_family, values), 1);
+}
+
+void gv_access_upstream_error(const char *worker, enum gv_cause cause)
+{
+    const char *values[2] = {worker, gv_cause_name(cause)};
+    gv_metric_add(gv_metric_get(&errors_family, values), 1);
+}
+
+void gv_access_tenant(const char *tenant, bool is_admitted)
+{
+    const char *values[2] = {tenant, is_admitted ? "admitted" : "refused"};
+    gv_metric_add(gv_metric_get(&tenants_family, values), 1);
+}
+
+void gv_access_retry(struct gv_access *access, enum gv_cause cause)
+{
+    gv_metric_add(metric_at(&access->retries[cause], &retries_family, gv_cause_name(cause), NULL),
+                  1);
+}
+
+void gv_access_decision(struct gv_access *access, enum gv_pool pool,
+                        const struct gv_decision *decision)
+{
+    const char *name = gv_pool_name(pool);
+    gv_metric_add(metric_at(&access->decisions[pool][decision->rule], &decisions_family, name,
+                            gv_rule_name(decision->rule)),
+                  1);
+    gv_metric_add(metric_at(&access->blocks[pool], &blocks_family, name, NULL),
+                  decision->block_count);
+    gv_metric_add(metric_at(&access->matched[pool], &matched_family, name, NULL), decision->depth);
+}
+
+void gv_access_gauges(const char *loop, struct gv_metric *gauges[GV_ACCESS_GAUGES])
+{
+    const char *values[1] = {loop};
+    for (int i = 0; i < GV_ACCESS_GAUGES; i++) {
+        gauges[i] = gv_metric_get(&gauge_families[i], values);
+    }
+}

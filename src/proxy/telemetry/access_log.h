@@ -1,0 +1,151 @@
+/*
+ * access_log.h - the access log and the request metrics of /metrics.
+ *
+ * The value of each metric is looked up once per loop and kept in struct gv_access. One thread per
+ * struct.
+ */
+#ifndef GV_PROXY_ACCESS_LOG_H
+#define GV_PROXY_ACCESS_LOG_H
+
+#include "grapevine/api/prompt.h"
+#include "grapevine/api/spent.h"
+#include "grapevine/api/verdict.h"
+#include "grapevine/base/addr.h"
+#include "grapevine/base/metric.h"
+#include "grapevine/http/head.h"
+#include "grapevine/proxy/retry.h"
+#include "grapevine/routing/policy/decision.h"
+
+#define GV_ACCESS_STATUS_COUNT 600
+#define GV_ACCESS_LOCAL        GV_API_COUNT /* the index of requests that the router answers itself */
+
+/* What delays a request in this router before a worker gets it. */
+enum gv_access_stage {
+    GV_STAGE_WAIT = 0, /* waiting for admission */
+    GV_STAGE_DECIDE,   /* reading and hashing the body, and choosing a worker */
+    GV_STAGE_CONNECT,  /* opening a connection, unless one was idle */
+    GV_STAGE_TOTAL,    /* from the last byte of the request until it is sent to a worker */
+    GV_STAGE_COUNT
+};
+
+/* What a client speaks. */
+enum gv_access_protocol {
+    GV_ACCESS_HTTP_1_0 = 0,
+    GV_ACCESS_HTTP_1_1,
+    GV_ACCESS_HTTP_2,
+    GV_ACCESS_PROTOCOL_COUNT
+};
+
+struct gv_access {
+    struct gv_metric *requests[GV_API_COUNT + 1][GV_ACCESS_STATUS_COUNT];
+    struct gv_metric *duration[GV_API_COUNT + 1];
+    struct gv_metric *first_byte[GV_API_COUNT + 1];
+    struct gv_metric *retries[GV_CAUSE_COUNT];
+    struct gv_metric *decisions[GV_POOL_COUNT][GV_RULE_COUNT];
+    struct gv_metric *skips[GV_SKIP_COUNT];
+    struct gv_metric *blocks[GV_POOL_COUNT];
+    struct gv_metric *matched[GV_POOL_COUNT];
+    struct gv_metric *delays[GV_STAGE_COUNT];
+    struct gv_metric *protocols[GV_ACCESS_PROTOCOL_COUNT];
+};
+
+/* See enum gv_access_stage. */
+struct gv_access_delays {
+    uint64_t wait_us;
+    uint64_t decide_us;
+    uint64_t connect_us; /* of the last attempt */
+    uint64_t total_us;
+    bool is_whole; /* it was sent to one worker, once: all four times are valid */
+};
+
+/* How a request has ended. */
+enum gv_outcome {
+    GV_OUTCOME_OK = 0,      /* the client got a whole answer */
+    GV_OUTCOME_CUT,         /* the response broke off after its head */
+    GV_OUTCOME_CLIENT_GONE, /* the client disconnected */
+    GV_OUTCOME_REFUSED,     /* this and the next three: the engine's response, by its verdict */
+    GV_OUTCOME_REJECTED,
+    GV_OUTCOME_FAILED,
+    GV_OUTCOME_ABORTED,
+    GV_OUTCOME_PROBLEM /* the router answered with an error */
+};
+
+/* One request that has ended. */
+struct gv_access_record {
+    uint32_t api; /* enum gv_api, or GV_ACCESS_LOCAL */
+    struct gv_slice method;
+    struct gv_slice path; /* without query */
+    uint16_t status;      /* sent to the client; 499: it disconnected before */
+    enum gv_outcome outcome;
+    enum gv_problem problem; /* with GV_OUTCOME_PROBLEM */
+    const char *worker;      /* URL of the worker that answered; "" none */
+    const char *prefill;     /* URL; "" none */
+    const char *key;         /* "pool::model" of its worker or queue; "" or NULL none */
+    const char *asked_model; /* the name in the request, if a rule applies to it; else NULL */
+    const char *model_rule;  /* with `asked_model`: the name of that rule, which may be a pattern */
+    const char *chosen_model;           /* with `asked_model`: what the rule has made of it */
+    bool is_fallback;                   /* the first choice had no worker, or too long a queue */
+    const struct gv_decision *decision; /* that chose the worker; NULL none */
+    const struct gv_decision *prefill_decision; /* NULL none */
+    enum gv_skip skip;                          /* why there is none */
+    uint64_t
+        predicted_tokens; /* cached at the worker that computes the prompt, as the trie predicts */
+    uint64_t cached_tokens; /* as the engine reported */
+    bool has_cached;        /* the engine reported them */
+    struct gv_spent spent;
+    struct gv_slice model; /* as workers list it; empty: none */
+    struct gv_access_delays delays;
+    const char *priority;     /* static: the name of its class; NULL: it was not placed */
+    const char *queue_reason; /* static: what it waited for in the router; NULL: it did not */
+    uint64_t queue_us;
+    uint64_t streamed_tokens; /* of a stream that one worker made; else 0 */
+    uint64_t first_byte_us;   /* from the request's last byte; 0: none came */
+    uint64_t total_us;
+    uint64_t body_bytes; /* sent to the client */
+    uint32_t retry_count;
+    const char *request_id;
+    const char *tenant;  /* owner of the API key, or as a trusted header says; "" none */
+    const char *api_key; /* its name or digest; "" or NULL none */
+    struct gv_addr client;
+    enum gv_access_protocol protocol;
+    bool is_late_bill; /* no request, but the tokens of an earlier one; see background.h */
+    bool is_routine;   /* a successful readiness probe: logged at debug level only */
+};
+
+/** The outcome of a request whose client has got a whole response with this verdict. */
+enum gv_outcome gv_access_outcome_of(enum gv_verdict_kind verdict);
+
+/** "ok", "cut", "refused", ..., or the code of the problem; static. */
+const char *gv_access_outcome_name(const struct gv_access_record *record);
+
+/** Register the metrics. May be called repeatedly. Errors: as gv_metric_register(). */
+GV_MUST_USE enum gv_err gv_access_register(void);
+
+/** Count and log a request that has ended. */
+void gv_access_write(struct gv_access *access, const struct gv_access_record *record);
+
+/** Count a leg that failed at `worker`. */
+void gv_access_upstream_error(const char *worker, enum gv_cause cause);
+
+/** Count a retry after a failure by `cause`. */
+void gv_access_retry(struct gv_access *access, enum gv_cause cause);
+
+/** Count a decision. */
+void gv_access_decision(struct gv_access *access, enum gv_pool pool,
+                        const struct gv_decision *decision);
+
+/** Count a request of a tenant that has a rate limit. */
+void gv_access_tenant(const char *tenant, bool is_admitted);
+
+/** Count an HTTP/2 connection that ended because of what its client sent; `why` is static. */
+void gv_access_http2_end(const char *why);
+
+/** Gauges of one loop: [0] connections, [1] requests, [2] requests, [3] idle upstreams,
+ * [4] bytes queued for clients, [5] those of the connections that speak HTTP/2. */
+#define GV_ACCESS_GAUGES 6
+void gv_access_gauges(const char *loop, struct gv_metric *gauges[GV_ACCESS_GAUGES]);
+
+/** The mean of a whole stream, so that no token costs a look at the clock. 0: not known. */
+double gv_access_between_tokens_us(const struct gv_access_record *record);
+
+#endif

@@ -1,0 +1,435 @@
+/*
+ * load.c - see load.h: requests in flight, the reports of engines, and the cluster's beliefs.
+ */
+#include "routing/estimation/load_table.h"
+
+#include "grapevine/base/assert.h"
+#include "grapevine/base/mem.h"
+#include <string.h>
+
+#define USAGE_MASK   UINT64_C(1023)
+#define USAGE_NONE   1023u /* the code for an unknown usage; 1000 means full */
+#define OWN_BIT      UINT64_C(1024)
+#define MOMENT_SHIFT 11u
+
+#define PAGE_BYTES  4096u
+#define FETCH_AHEAD 12u /* lines that gv_load_survey() prefetches */
+
+/* Whole pages, so that lines are aligned. */
+static size_t table_bytes(void)
+{
+    return (sizeof(struct gv_load_table) + PAGE_BYTES - 1) / PAGE_BYTES * PAGE_BYTES;
+}
+
+enum gv_err gv_load_new(struct gv_load_table **table)
+{
+    struct gv_load_table *made = gv_mem_new_pages(GV_MEM_REGISTRY, PAGE_BYTES, table_bytes());
+    if (made == NULL) {
+        return GV_ENOMEM;
+    }
+    *table = made;
+    return GV_OK;
+}
+
+void gv_load_free(struct gv_load_table *table)
+{
+    gv_mem_free_pages(GV_MEM_REGISTRY, table, table_bytes());
+}
+
+void gv_load_reset(struct gv_load_table *table, uint32_t worker)
+{
+    struct line *line = line_at(table, worker);
+    GV_ASSERT(atomic_load_explicit(&line->own_count, memory_order_relaxed) == 0);
+    memset((void *)line, 0, sizeof *line); /* nobody uses it now */
+    memset((void *)cell_at(table, worker), 0, sizeof(struct cell));
+    memset((void *)margin_at(table, worker), 0, sizeof(struct margin));
+}
+
+void gv_load_trim(struct gv_load_table *table, uint32_t end)
+{
+    GV_ASSERT(end <= GV_WORKERS_MAX);
+    gv_mem_release_zeros(table->lines + end, (GV_WORKERS_MAX - end) * sizeof table->lines[0]);
+    gv_mem_release_zeros(table->margins + end, (GV_WORKERS_MAX - end) * sizeof table->margins[0]);
+    gv_mem_release_zeros(table->cells + end, (GV_WORKERS_MAX - end) * sizeof table->cells[0]);
+}
+
+void gv_load_take(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
+{
+    struct line *line = line_at(table, worker);
+    atomic_fetch_add_explicit(&line->own_count, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&line->own_bytes, bytes, memory_order_relaxed);
+    atomic_fetch_add_explicit(&table->own_total, 1, memory_order_relaxed);
+}
+
+static void drop_bytes(struct line *line, uint64_t bytes)
+{
+    uint64_t before = atomic_fetch_sub_explicit(&line->own_bytes, bytes, memory_order_relaxed);
+    GV_ASSERT(before >= bytes);
+}
+
+void gv_load_first_byte(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
+{
+    drop_bytes(line_at(table, worker), bytes);
+}
+
+void gv_load_give(struct gv_load_table *table, uint32_t worker, uint64_t bytes)
+{
+    struct line *line = line_at(table, worker);
+    drop_bytes(line, bytes);
+    uint32_t before = atomic_fetch_sub_explicit(&line->own_count, 1, memory_order_relaxed);
+    GV_ASSERT(before >= 1); /* a request ends only once */
+    atomic_fetch_sub_explicit(&table->own_total, 1, memory_order_relaxed);
+}
+
+void gv_load_watch_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes)
+{
+    atomic_fetch_add_explicit(&cell_at(table, worker)->own_watched_bytes, (uint64_t)bytes,
+                              memory_order_relaxed);
+}
+
+void gv_load_add_kv_bytes(struct gv_load_table *table, uint32_t worker, int64_t bytes)
+{
+    atomic_fetch_add_explicit(&margin_at(table, worker)->own_kv_bytes, (uint64_t)bytes,
+                              memory_order_relaxed);
+}
+
+void gv_load_set_remote_parts(struct gv_load_table *table, uint32_t worker, uint64_t watched_bytes,
+                              uint64_t kv_bytes)
+{
+    atomic_store_explicit(&cell_at(table, worker)->remote_watched_bytes, watched_bytes,
+                          memory_order_relaxed);
+    atomic_store_explicit(&margin_at(table, worker)->remote_kv_bytes, kv_bytes,
+                          memory_order_relaxed);
+}
+
+void gv_load_set_remote(struct gv_load_table *table, uint32_t worker, uint32_t count,
+                        uint64_t bytes)
+{
+    struct line *line = line_at(table, worker);
+    atomic_store_explicit(&line->remote_count, count, memory_order_relaxed);
+    atomic_store_explicit(&line->remote_bytes, bytes, memory_order_relaxed);
+}
+
+/* An engine lets requests wait only when its batch is as large as it can be, because of its own
+ * limit or of the space in its KV cache. If none waits, the maximum may be higher than anything
+ * seen so far. */
+static void update_slots(struct line *line, struct cell *cell, const struct gv_load_report *report)
+{
+    uint32_t known = atomic_load_explicit(&cell->slots, memory_order_relaxed);
+    bool is_full = report->waiting > 0 && report->running > 0;
+    uint32_t limit = atomic_load_explicit(&line->batch_limit, memory_order_relaxed);
+    /* Reports that fall between the end of a request and the start of the next are short by one.
+     * To lose the limit for that would make this the only worker that never seems full. */
+    if ((is_full && report->running == known) || (limit > 0 && report->running == limit + 1)) {
+        atomic_store_explicit(&line->batch_limit, report->running, memory_order_relaxed);
+    } else if (report->running > limit) {
+        atomic_store_explicit(&line->batch_limit, 0, memory_order_relaxed);
+    }
+    if (is_full || (known > 0 && report->running > known)) {
+        atomic_store_explicit(&cell->slots, report->running, memory_order_relaxed);
+    }
+}
+
+/* The mesh thread and the health check may both store a report. If two have the same time, their
+ * fields may be mixed, which does no harm. */
+void gv_load_hear(struct gv_load_table *table, uint32_t worker, const struct gv_load_report *report)
+{
+    struct line *line = line_at(table, worker);
+    struct cell *cell = cell_at(table, worker);
+    uint32_t usage = report->usage_permille <= 1000 ? report->usage_permille : USAGE_NONE;
+    uint64_t own = report->is_own ? OWN_BIT : 0;
+    uint64_t now = report->at_ms << MOMENT_SHIFT | own | usage;
+    uint64_t before = atomic_load_explicit(&line->heard_at, memory_order_relaxed);
+    do {
+        if (before >> MOMENT_SHIFT >= report->at_ms) {
+            return;
+        }
+    } while (!atomic_compare_exchange_weak_explicit(&line->heard_at, &before, now,
+                                                    memory_order_relaxed, memory_order_relaxed));
+    atomic_store_explicit(&table->margins[worker].heard_counts,
+                          (uint64_t)report->running << 32 | report->waiting, memory_order_relaxed);
+    atomic_store_explicit(&cell->heard_tokens, report->used_tokens, memory_order_relaxed);
+    atomic_store_explicit(&line->heard_foreign, report->foreign, memory_order_relaxed);
+    update_slots(line, cell, report);
+    atomic_store_explicit(&cell->swap.cached_tokens, report->cached_tokens, memory_order_relaxed);
+    atomic_store_explicit(&cell->swap.queried_tokens, report->queried_tokens, memory_order_relaxed);
+    atomic_store_explicit(&cell->swap.reviewed_at, 0, memory_order_relaxed);
+}
+
+uint32_t gv_load_slots(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    uint32_t slots = atomic_load_explicit(&table->cells[worker].slots, memory_order_relaxed);
+    return slots > 0 ? slots : GV_LOAD_SLOTS_UNKNOWN;
+}
+
+uint32_t gv_load_batch_limit(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    uint32_t limit = atomic_load_explicit(&table->lines[worker].batch_limit, memory_order_relaxed);
+    return limit > 0 ? limit : GV_LOAD_SLOTS_UNKNOWN;
+}
+
+bool gv_load_heard(const struct gv_load_table *table, uint32_t worker,
+                   struct gv_load_report *report)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    const struct line *line = &table->lines[worker];
+    const struct cell *cell = &table->cells[worker];
+    uint64_t at = atomic_load_explicit(&line->heard_at, memory_order_relaxed);
+    if (at == 0) {
+        return false;
+    }
+    uint64_t counts =
+        atomic_load_explicit(&table->margins[worker].heard_counts, memory_order_relaxed);
+    uint32_t usage = (uint32_t)(at & USAGE_MASK);
+    *report = (struct gv_load_report){
+        .at_ms = at >> MOMENT_SHIFT,
+        .is_own = (at & OWN_BIT) != 0,
+        .running = (uint32_t)(counts >> 32),
+        .waiting = (uint32_t)(counts & UINT32_MAX),
+        .foreign = atomic_load_explicit(&line->heard_foreign, memory_order_relaxed),
+        .usage_permille = usage == USAGE_NONE ? GV_LOAD_USAGE_UNKNOWN : usage,
+        .used_tokens = atomic_load_explicit(&cell->heard_tokens, memory_order_relaxed),
+    };
+    return true;
+}
+
+void gv_load_believe(struct gv_load_table *table, uint32_t worker, struct gv_load_belief belief)
+{
+    GV_ASSERT(belief.trust_permille <= GV_TRUST_MOST);
+    struct line *line = line_at(table, worker);
+    struct cell *cell = cell_at(table, worker);
+    const struct gv_service_time *service = &belief.service;
+    atomic_store_explicit(&line->prefill_speed, service->prefill_bytes_per_ms,
+                          memory_order_relaxed);
+    atomic_store_explicit(&line->token_ms, service->token_ms, memory_order_relaxed);
+    atomic_store_explicit(&line->crowd_ms, service->crowd_ms, memory_order_relaxed);
+    atomic_store_explicit(&table->margins[worker].answer_tokens, service->answer_tokens,
+                          memory_order_relaxed);
+    atomic_store_explicit(&table->margins[worker].memory_bytes, belief.memory_bytes,
+                          memory_order_relaxed);
+    atomic_store_explicit(&cell->slowness, belief.slowness, memory_order_relaxed);
+    atomic_store_explicit(&cell->bytes_per_token, belief.bytes_per_token, memory_order_relaxed);
+    atomic_store_explicit(&cell->trust_gap, GV_TRUST_FULL - belief.trust_permille,
+                          memory_order_relaxed);
+    atomic_store_explicit(&cell->is_uncached, belief.is_uncached, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_unsized, belief.is_unsized, memory_order_relaxed);
+    atomic_store_explicit(&cell->is_sized, belief.is_sized, memory_order_relaxed);
+    atomic_store_explicit(&cell->events, (uint8_t)belief.events, memory_order_relaxed);
+    for (int i = 0; i < GV_TIER_COUNT; i++) {
+        atomic_store_explicit(&cell->tier_costs[i], belief.tier_costs[i], memory_order_relaxed);
+    }
+}
+
+/* The speeds of a worker of which nothing is known yet. */
+static struct gv_service_time usual_service(void)
+{
+    return gv_service_time_of(&(struct gv_service_sums){.of = {0}}, GV_PREFILL_USUAL);
+}
+
+static struct gv_service_time service_of(const struct gv_load_table *table, uint32_t worker)
+{
+    const struct line *line = &table->lines[worker];
+    return (struct gv_service_time){
+        .prefill_bytes_per_ms = atomic_load_explicit(&line->prefill_speed, memory_order_relaxed),
+        .token_ms = atomic_load_explicit(&line->token_ms, memory_order_relaxed),
+        .crowd_ms = atomic_load_explicit(&line->crowd_ms, memory_order_relaxed),
+        .answer_tokens =
+            atomic_load_explicit(&table->margins[worker].answer_tokens, memory_order_relaxed),
+    };
+}
+
+double gv_load_prefill_speed(struct gv_load_table *table, uint32_t worker)
+{
+    double speed =
+        atomic_load_explicit(&line_at(table, worker)->prefill_speed, memory_order_relaxed);
+    uint32_t ranks =
+        atomic_load_explicit(&cell_at(table, worker)->cache.rank_count, memory_order_relaxed);
+    return (speed > 0 ? speed : GV_PREFILL_USUAL) * (ranks > 1 ? ranks : 1);
+}
+
+bool gv_load_is_uncached(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    return atomic_load_explicit(&table->cells[worker].is_uncached, memory_order_relaxed);
+}
+
+struct gv_swap_state *gv_load_swap_state(struct gv_load_table *table, uint32_t worker)
+{
+    return &cell_at(table, worker)->swap;
+}
+
+bool gv_load_is_sized(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    return atomic_load_explicit(&table->cells[worker].is_sized, memory_order_relaxed);
+}
+
+double gv_load_bytes_per_token(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    double bytes =
+        atomic_load_explicit(&table->cells[worker].bytes_per_token, memory_order_relaxed);
+    return bytes > 0 ? bytes : GV_LOAD_BYTES_PER_TOKEN;
+}
+
+struct gv_load_belief gv_load_belief(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    const struct cell *cell = &table->cells[worker];
+    struct gv_service_time service = service_of(table, worker);
+    double slowness = atomic_load_explicit(&cell->slowness, memory_order_relaxed);
+    struct gv_load_belief belief = {
+        .service = service.prefill_bytes_per_ms > 0 ? service : usual_service(),
+        .slowness = slowness > 0 ? slowness : 1,
+        .is_sized = gv_load_is_sized(table, worker),
+        .memory_bytes = load_of(&table->margins[worker].memory_bytes),
+        .bytes_per_token = gv_load_bytes_per_token(table, worker),
+        .trust_permille =
+            GV_TRUST_FULL - atomic_load_explicit(&cell->trust_gap, memory_order_relaxed),
+        .is_uncached = atomic_load_explicit(&cell->is_uncached, memory_order_relaxed),
+        .is_unsized = atomic_load_explicit(&cell->is_unsized, memory_order_relaxed),
+        .events = (enum gv_events_state)atomic_load_explicit(&cell->events, memory_order_relaxed),
+    };
+    for (int i = 0; i < GV_TIER_COUNT; i++) {
+        belief.tier_costs[i] = atomic_load_explicit(&cell->tier_costs[i], memory_order_relaxed);
+    }
+    return belief;
+}
+
+/* ---- the survey ---- */
+
+static uint32_t capped(uint64_t count)
+{
+    return count < UINT32_MAX ? (uint32_t)count : UINT32_MAX;
+}
+
+static bool is_equal(const struct gv_service_time *a, const struct gv_service_time *b)
+{
+    return a->prefill_bytes_per_ms == b->prefill_bytes_per_ms && a->token_ms == b->token_ms &&
+           a->crowd_ms == b->crowd_ms && a->answer_tokens == b->answer_tokens;
+}
+
+static void survey_load(const struct line *line, uint64_t oldest_ms, uint32_t i,
+                        const struct gv_load_survey *survey)
+{
+    uint64_t count = (uint64_t)atomic_load_explicit(&line->own_count, memory_order_relaxed) +
+                     atomic_load_explicit(&line->remote_count, memory_order_relaxed);
+    uint64_t heard_at = atomic_load_explicit(&line->heard_at, memory_order_relaxed);
+    uint32_t slots = atomic_load_explicit(&line->batch_limit, memory_order_relaxed);
+    uint32_t usage = USAGE_NONE;
+    count = capped(count);
+    if (heard_at != 0 && heard_at >> MOMENT_SHIFT >= oldest_ms) {
+        count += atomic_load_explicit(&line->heard_foreign, memory_order_relaxed);
+        usage = (uint32_t)(heard_at & USAGE_MASK);
+    }
+    survey->load[i] = capped(count);
+    survey->slots[i] = slots > 0 ? slots : GV_LOAD_SLOTS_UNKNOWN;
+    survey->usage_permille[i] = usage != USAGE_NONE ? usage : GV_LOAD_USAGE_UNKNOWN;
+    survey->queued_bytes[i] = atomic_load_explicit(&line->own_bytes, memory_order_relaxed) +
+                              atomic_load_explicit(&line->remote_bytes, memory_order_relaxed);
+}
+
+/*
+ * The count of the nodes is current, but lacks requests from elsewhere, those of nodes up to
+ * version 0.2.0, and answers that are longer than usual. The engine's report has all that, but is
+ * seconds old, so it shrinks with the number of requests. The larger figure counts.
+ */
+static void survey_memory(const struct margin *margin, uint32_t i,
+                          const struct gv_load_survey *survey)
+{
+    uint64_t used = load_of(&margin->own_kv_bytes) + load_of(&margin->remote_kv_bytes);
+    uint64_t memory = load_of(&margin->memory_bytes);
+    if (survey->usage_permille[i] != GV_LOAD_USAGE_UNKNOWN) {
+        uint64_t reported = memory * survey->usage_permille[i] / 1000;
+        uint64_t running = load_of(&margin->heard_counts) >> 32;
+        if (reported > used && survey->load[i] < running) {
+            reported = reported / running * survey->load[i];
+        }
+        used = reported > used ? reported : used;
+    }
+    survey->kv_bytes[i] = used;
+    survey->memory_bytes[i] = memory;
+}
+
+void gv_load_survey(const struct gv_load_table *table, const uint32_t *workers, uint32_t count,
+                    uint64_t oldest_ms, const struct gv_load_survey *survey)
+{
+    const struct gv_service_time usual = usual_service();
+    struct gv_service_time *speeds = survey->speeds;
+    for (uint32_t i = 0; i < count; i++) {
+        GV_ASSERT(workers[i] < GV_WORKERS_MAX);
+        __builtin_prefetch(&table->lines[workers[i + FETCH_AHEAD < count ? i + FETCH_AHEAD : i]]);
+        survey_load(&table->lines[workers[i]], oldest_ms, i, survey);
+        survey_memory(&table->margins[workers[i]], i, survey);
+        /* Engines of one kind are equally fast: most workers share the speeds of the one before. */
+        struct gv_service_time own = service_of(table, workers[i]);
+        own = own.prefill_bytes_per_ms > 0 ? own : usual;
+        if (i == 0 || !is_equal(speeds, &own)) {
+            speeds += i == 0 ? 0 : 1;
+            *speeds = own;
+        }
+        survey->service[i] = speeds;
+    }
+}
+
+struct gv_engine_cache *gv_load_cache(struct gv_load_table *table, uint32_t worker)
+{
+    return &cell_at(table, worker)->cache;
+}
+
+bool gv_load_is_cache_off(struct gv_load_table *table, uint32_t worker)
+{
+    return atomic_load_explicit(&cell_at(table, worker)->cache.is_off, memory_order_relaxed) != 0;
+}
+
+bool gv_load_reports(struct gv_load_table *table, uint32_t worker, uint32_t kind, bool has_reported)
+{
+    GV_ASSERT(kind < GV_LOAD_KINDS_MAX);
+    struct cell *cell = cell_at(table, worker);
+    uint32_t bit = 1u << kind;
+    uint32_t known = atomic_load_explicit(&cell->reporting, memory_order_relaxed);
+    if (has_reported && (known & bit) == 0) {
+        known = atomic_fetch_or_explicit(&cell->reporting, bit, memory_order_relaxed) | bit;
+    }
+    return (known & bit) != 0;
+}
+
+bool gv_load_has_reported(struct gv_load_table *table, uint32_t worker)
+{
+    return atomic_load_explicit(&cell_at(table, worker)->reporting, memory_order_relaxed) != 0;
+}
+
+void gv_load_suspect(struct gv_load_table *table, uint32_t worker)
+{
+    atomic_store_explicit(&cell_at(table, worker)->is_suspect, true, memory_order_relaxed);
+}
+
+bool gv_load_take_suspicion(struct gv_load_table *table, uint32_t worker)
+{
+    struct cell *cell = cell_at(table, worker);
+    return atomic_load_explicit(&cell->is_suspect, memory_order_relaxed) &&
+           atomic_exchange_explicit(&cell->is_suspect, false, memory_order_relaxed);
+}
+
+struct gv_load gv_load_get(const struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    const struct line *line = &table->lines[worker];
+    return (struct gv_load){
+        .own_count = atomic_load_explicit(&line->own_count, memory_order_relaxed),
+        .own_bytes = atomic_load_explicit(&line->own_bytes, memory_order_relaxed),
+        .remote_count = atomic_load_explicit(&line->remote_count, memory_order_relaxed),
+        .remote_bytes = atomic_load_explicit(&line->remote_bytes, memory_order_relaxed),
+        .own_watched_bytes = load_of(&table->cells[worker].own_watched_bytes),
+        .remote_watched_bytes = load_of(&table->cells[worker].remote_watched_bytes),
+        .own_kv_bytes = load_of(&table->margins[worker].own_kv_bytes),
+        .remote_kv_bytes = load_of(&table->margins[worker].remote_kv_bytes),
+    };
+}
+
+uint64_t gv_load_own_total(const struct gv_load_table *table)
+{
+    return atomic_load_explicit(&table->own_total, memory_order_relaxed);
+}

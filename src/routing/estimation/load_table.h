@@ -1,0 +1,109 @@
+/*
+ * load_table.h - the layout of the load table. Each worker has relaxed atomic counters: a line, a
+ * margin and a cell. Private to load.c and load_sums.c.
+ */
+#ifndef GV_ROUTING_LOAD_TABLE_H
+#define GV_ROUTING_LOAD_TABLE_H
+
+#include "grapevine/base/assert.h"
+#include "grapevine/routing/estimation/load.h"
+#include <stdatomic.h>
+
+/* Every access is relaxed: each number is correct by itself, and a decision may use one that is a
+ * microsecond old. */
+
+/* What every decision reads of every worker: one cache line. */
+struct line {
+    _Atomic uint64_t own_bytes;
+    _Atomic uint64_t remote_bytes;
+    _Atomic uint32_t own_count;
+    _Atomic uint32_t remote_count;
+    _Atomic uint64_t heard_at; /* time in ms << MOMENT_SHIFT | is_own | usage: one word, so they
+                                  belong together */
+    _Atomic uint32_t heard_foreign;
+    _Atomic uint32_t batch_limit; /* 0: unknown */
+    _Atomic double prefill_speed; /* 0: no conclusion yet; nor for the other speeds */
+    _Atomic double token_ms;
+    _Atomic double crowd_ms;
+};
+_Static_assert(sizeof(struct line) == 64, "a decision reads one cache line per worker");
+
+/* What decisions read, too, and has no room in the line. */
+struct margin {
+    _Atomic double answer_tokens;
+    _Atomic uint64_t own_kv_bytes;
+    _Atomic uint64_t remote_kv_bytes;
+    _Atomic uint64_t memory_bytes; /* 0: unknown */
+    _Atomic uint64_t heard_counts; /* running << 32 | waiting */
+};
+
+/* The sums that fade together. */
+enum sum {
+    SUM_PROMPT_BYTES = 0,
+    SUM_PROMPT_TOKENS,
+    SUM_FILL_BYTES,
+    SUM_FILL_TOKENS,
+    SUM_LOADED_BYTES, /* by tier, as the next */
+    SUM_LOADED_US = SUM_LOADED_BYTES + GV_TIER_COUNT,
+    SUM_SERVICE = SUM_LOADED_US + GV_TIER_COUNT, /* by enum gv_service_sum */
+    SUM_COUNT = SUM_SERVICE + GV_SERVICE_SUM_COUNT
+};
+
+struct cell {
+    _Atomic uint64_t heard_tokens;
+    _Atomic double slowness;        /* 0: as usual */
+    _Atomic double bytes_per_token; /* 0: GV_LOAD_BYTES_PER_TOKEN */
+    _Atomic uint32_t trust_gap;     /* GV_TRUST_FULL - trust_permille */
+    _Atomic uint64_t own_watched_bytes, remote_watched_bytes;
+    _Atomic uint32_t slots; /* 0: unknown */
+    _Atomic bool is_uncached, is_unsized, is_sized;
+    _Atomic uint8_t events; /* enum gv_events_state */
+    _Atomic bool is_suspect;
+    _Atomic uint32_t reporting; /* one bit per kind of request */
+    _Atomic double tier_costs[GV_TIER_COUNT];
+    /* Sums over completed requests. */
+    _Atomic uint64_t sums[SUM_COUNT];
+    _Atomic uint64_t answer_count;  /* since they were last halved */
+    _Atomic double peak_prefill;    /* bytes per ms, by this node's samples; 0: there are none */
+    _Atomic double mean_prefill;    /* the same of all nodes */
+    _Atomic uint64_t prefill_count; /* of this node's samples; see record_prefill() */
+    _Atomic uint64_t empty_at_ms;   /* when no prompt was last seen queued */
+    _Atomic uint64_t cache_accuracy_count;
+    _Atomic uint64_t cache_accuracy_predicted;
+    _Atomic uint64_t cache_accuracy_reported;
+    struct gv_swap_state swap;
+    struct gv_engine_cache cache;
+};
+
+/* All arrays are by worker index. */
+struct gv_load_table {
+    struct line lines[GV_WORKERS_MAX];
+    struct margin margins[GV_WORKERS_MAX];
+    struct cell cells[GV_WORKERS_MAX];
+    _Atomic uint64_t own_total;
+};
+
+static inline struct line *line_at(struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    return &table->lines[worker];
+}
+
+static inline struct margin *margin_at(struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    return &table->margins[worker];
+}
+
+static inline struct cell *cell_at(struct gv_load_table *table, uint32_t worker)
+{
+    GV_ASSERT(worker < GV_WORKERS_MAX);
+    return &table->cells[worker];
+}
+
+static inline uint64_t load_of(const _Atomic uint64_t *value)
+{
+    return atomic_load_explicit(value, memory_order_relaxed);
+}
+
+#endif

@@ -1,0 +1,421 @@
+/* names.c - see names.h. */
+#include "grapevine/routing/names/names.h"
+
+#include "grapevine/base/array.h"
+#include "grapevine/base/assert.h"
+#include "grapevine/base/mem.h"
+#include <math.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#define LINKS_MAX  (GV_NAMES_TARGETS_MAX + GV_NAMES_FALLBACKS_MAX)
+#define VISITS_MAX 128u /* names that one resolution looks at */
+
+struct gv_names {
+    uint32_t references;
+    uint32_t count;
+    bool has_pattern;
+    struct gv_name_rule rules[]; /* sorted by name; their texts follow */
+};
+
+/* The targets of a rule, and then its fallbacks. */
+static uint32_t links_of(const struct gv_name_rule *rule, const char *links[LINKS_MAX])
+{
+    for (uint32_t i = 0; i < rule->target_count; i++) {
+        links[i] = rule->targets[i].name;
+    }
+    for (uint32_t i = 0; i < rule->fallback_count; i++) {
+        links[rule->target_count + i] = rule->fallbacks[i];
+    }
+    return rule->target_count + rule->fallback_count;
+}
+
+/* ---- one rule ---- */
+
+static bool check_name(const char *name, char why[GV_NAMES_WHY_BYTES])
+{
+    size_t len = 0;
+    while ((uint8_t)name[len] >= 0x20 && name[len] != 0x7f) {
+        len += 1;
+    }
+    if (len == 0 || len >= GV_WORKER_MODEL_MAX || name[len] != '\0') {
+        snprintf(why, GV_NAMES_WHY_BYTES,
+                 "a model name must have 1 to %d bytes and no control character",
+                 GV_WORKER_MODEL_MAX - 1);
+        return false;
+    }
+    return true;
+}
+
+static bool check_numbers(const struct gv_name_rule *rule, char why[GV_NAMES_WHY_BYTES])
+{
+    if (rule->target_count > GV_NAMES_TARGETS_MAX ||
+        rule->fallback_count > GV_NAMES_FALLBACKS_MAX ||
+        rule->target_count + rule->fallback_count == 0) {
+        snprintf(why, GV_NAMES_WHY_BYTES,
+                 "'%s' needs a target or a fallback, and may have %u targets and %u fallbacks",
+                 rule->name, GV_NAMES_TARGETS_MAX, GV_NAMES_FALLBACKS_MAX);
+        return false;
+    }
+    uint32_t largest = 0;
+    for (uint32_t i = 0; i < rule->target_count; i++) {
+        largest = rule->targets[i].weight > largest ? rule->targets[i].weight : largest;
+    }
+    if (rule->target_count > 0 && (largest == 0 || largest > GV_NAMES_WEIGHT_MAX)) {
+        snprintf(why, GV_NAMES_WHY_BYTES,
+                 "the weights of '%s' must be at most %u, and one must be above 0", rule->name,
+                 GV_NAMES_WEIGHT_MAX);
+        return false;
+    }
+    if (rule->fallback_wait_ms > GV_NAMES_WAIT_MAX_MS) {
+        snprintf(why, GV_NAMES_WHY_BYTES, "the wait for a fallback of '%s' must be at most %u s",
+                 rule->name, GV_NAMES_WAIT_MAX_MS / 1000);
+        return false;
+    }
+    return true;
+}
+
+bool gv_name_rule_check(const struct gv_name_rule *rule, char why[GV_NAMES_WHY_BYTES])
+{
+    if (!check_name(rule->name, why) || !check_numbers(rule, why)) {
+        return false;
+    }
+    const char *links[LINKS_MAX];
+    uint32_t count = links_of(rule, links);
+    for (uint32_t i = 0; i < count; i++) {
+        if (!check_name(links[i], why)) {
+            return false;
+        }
+        /* A side of a split may also be the fallback of the others. */
+        for (uint32_t k = i < rule->target_count ? 0 : rule->target_count; k < i; k++) {
+            if (strcmp(links[k], links[i]) == 0) {
+                snprintf(why, GV_NAMES_WHY_BYTES, "'%.200s' names '%.200s' twice", rule->name,
+                         links[i]);
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+/* ---- the table ---- */
+
+static size_t text_bytes(const struct gv_name_rule *rule)
+{
+    const char *links[LINKS_MAX];
+    size_t bytes = strlen(rule->name) + 1;
+    for (uint32_t i = links_of(rule, links); i-- > 0;) {
+        bytes += strlen(links[i]) + 1;
+    }
+    return bytes;
+}
+
+static void keep_text(const char **text, char **room)
+{
+    size_t bytes = strlen(*text) + 1;
+    *text = memcpy(*room, *text, bytes);
+    *room += bytes;
+}
+
+static int compare_rules(const void *a, const void *b)
+{
+    return strcmp(((const struct gv_name_rule *)a)->name, ((const struct gv_name_rule *)b)->name);
+}
+
+enum gv_err gv_names_new(const struct gv_name_rule *rules, uint32_t count, struct gv_names **names)
+{
+    if (count > GV_NAMES_RULES_MAX) {
+        return GV_ETOOBIG;
+    }
+    char why[GV_NAMES_WHY_BYTES];
+    size_t bytes = sizeof(struct gv_names) + count * sizeof *rules;
+    for (uint32_t i = 0; i < count; i++) {
+        if (!gv_name_rule_check(&rules[i], why)) {
+            return GV_EINVAL;
+        }
+        bytes += text_bytes(&rules[i]);
+    }
+    struct gv_names *made = gv_mem_new(GV_MEM_REGISTRY, bytes);
+    if (made == NULL) {
+        return GV_ENOMEM;
+    }
+    made->references = 1;
+    made->count = count;
+    char *room = (char *)(made->rules + count);
+    for (uint32_t i = 0; i < count; i++) {
+        struct gv_name_rule *rule = &made->rules[i];
+        *rule = rules[i];
+        made->has_pattern |= gv_name_is_pattern(rule->name);
+        keep_text(&rule->name, &room);
+        for (uint32_t k = 0; k < rule->target_count; k++) {
+            keep_text(&rule->targets[k].name, &room);
+        }
+        for (uint32_t k = 0; k < rule->fallback_count; k++) {
+            keep_text(&rule->fallbacks[k], &room);
+        }
+    }
+    qsort(made->rules, count, sizeof *rules, compare_rules);
+    for (uint32_t i = 1; i < count; i++) {
+        if (compare_rules(&made->rules[i - 1], &made->rules[i]) == 0) {
+            gv_names_free(made);
+            return GV_EINVAL;
+        }
+    }
+    *names = made;
+    return GV_OK;
+}
+
+struct gv_names *gv_names_take(struct gv_names *names)
+{
+    if (names != NULL) {
+        names->references += 1;
+    }
+    return names;
+}
+
+void gv_names_free(struct gv_names *names)
+{
+    if (names != NULL && --names->references == 0) {
+        gv_mem_free(GV_MEM_REGISTRY, names);
+    }
+}
+
+uint32_t gv_names_count(const struct gv_names *names)
+{
+    return names != NULL ? names->count : 0;
+}
+
+const struct gv_name_rule *gv_names_get(const struct gv_names *names, uint32_t index)
+{
+    GV_ASSERT(index < gv_names_count(names));
+    return &names->rules[index];
+}
+
+/* A client's name may contain NUL. */
+static int compare_name(const void *item, const void *key)
+{
+    struct gv_slice there = gv_slice_text(((const struct gv_name_rule *)item)->name);
+    const struct gv_slice *name = key;
+    int order = memcmp(there.data, name->data, there.len < name->len ? there.len : name->len);
+    return order != 0 ? order : (there.len > name->len) - (there.len < name->len);
+}
+
+const struct gv_name_rule *gv_names_find(const struct gv_names *names, struct gv_slice name)
+{
+    if (names == NULL || name.len == 0) {
+        return NULL;
+    }
+    bool found;
+    uint32_t at = gv_array_search(names->rules, names->count, sizeof names->rules[0], compare_name,
+                                  &name, &found);
+    return found ? &names->rules[at] : NULL;
+}
+
+bool gv_name_is_pattern(const char *name)
+{
+    return name[0] != '\0' && name[strlen(name) - 1] == '*';
+}
+
+const struct gv_name_rule *gv_names_find_pattern(const struct gv_names *names, struct gv_slice name)
+{
+    char pattern[GV_WORKER_MODEL_MAX];
+    if (names == NULL || !names->has_pattern || name.len == 0 ||
+        !gv_slice_copy_text(name, pattern, sizeof pattern) || strlen(pattern) != name.len) {
+        return NULL;
+    }
+    const struct gv_name_rule *rule = NULL;
+    for (size_t len = name.len + 1; len > 0 && rule == NULL; len--) {
+        pattern[len - 1] = '*';
+        rule = gv_names_find(names, gv_slice_of(pattern, len));
+    }
+    return rule;
+}
+
+bool gv_names_mention(const struct gv_names *names, struct gv_slice model)
+{
+    for (uint32_t i = 0; i < gv_names_count(names); i++) {
+        const char *links[LINKS_MAX];
+        for (uint32_t k = links_of(&names->rules[i], links); k-- > 0;) {
+            if (gv_slice_is(model, links[k])) {
+                return true;
+            }
+        }
+    }
+    return gv_names_find(names, model) != NULL;
+}
+
+/* ---- ways through the rules ---- */
+
+struct way {
+    const struct gv_names *names;
+    const struct gv_name_rule *rules[GV_NAMES_DEPTH_MAX];
+    uint32_t depth;
+};
+
+static bool has_passed(const struct way *way, const struct gv_name_rule *rule)
+{
+    for (uint32_t i = 0; i < way->depth; i++) {
+        if (way->rules[i] == rule) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void describe(const struct way *way, const struct gv_name_rule *last, char *why)
+{
+    int len = has_passed(way, last) ? snprintf(why, GV_NAMES_WHY_BYTES, "a circle: ")
+                                    : snprintf(why, GV_NAMES_WHY_BYTES,
+                                               "more than %u rules in a row: ", GV_NAMES_DEPTH_MAX);
+    for (uint32_t i = 0; i < way->depth; i++) {
+        len +=
+            snprintf(why + len, GV_NAMES_WHY_BYTES - (size_t)len, "%.88s -> ", way->rules[i]->name);
+    }
+    snprintf(why + len, GV_NAMES_WHY_BYTES - (size_t)len, "%.88s", last->name);
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): at most GV_NAMES_DEPTH_MAX deep */
+static bool check_from(struct way *way, const char *name, char *why)
+{
+    const struct gv_name_rule *rule = gv_names_find(way->names, gv_slice_text(name));
+    if (rule == NULL) {
+        return true;
+    }
+    if (way->depth == GV_NAMES_DEPTH_MAX || has_passed(way, rule)) {
+        describe(way, rule, why);
+        return false;
+    }
+    const char *links[LINKS_MAX];
+    uint32_t count = links_of(rule, links);
+    bool is_good = true;
+    way->rules[way->depth++] = rule;
+    for (uint32_t i = 0; i < count && is_good; i++) {
+        /* Its own name is the model: as a target, or as the fallback of other targets. */
+        bool is_model = rule->target_count > 0 && strcmp(links[i], name) == 0;
+        is_good = is_model || check_from(way, links[i], why);
+    }
+    way->depth -= 1;
+    return is_good;
+}
+
+bool gv_names_check(const struct gv_names *names, const char *name, char why[GV_NAMES_WHY_BYTES])
+{
+    struct way way = {.names = names};
+    return check_from(&way, name, why);
+}
+
+/* ---- resolving ---- */
+
+struct resolution {
+    struct way way;
+    uint64_t conversation;
+    bool has_idle; /* targets of weight 0 are followed, too */
+    uint32_t visit_count;
+    struct gv_name_choices *choices;
+};
+
+/* All nodes of a cluster must draw alike, so a new version must not change this hash. It is FNV-1a
+ * with the finaliser of SplitMix64. */
+static uint64_t hash_text(uint64_t hash, const char *text)
+{
+    for (; *text != '\0'; text++) {
+        hash = (hash ^ (uint8_t)*text) * UINT64_C(0x100000001b3);
+    }
+    hash = (hash ^ (hash >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    hash = (hash ^ (hash >> 27)) * UINT64_C(0x94d049bb133111eb);
+    return hash ^ (hash >> 31);
+}
+
+/* Each target draws an exponential time with its weight as the rate, and the earliest one wins.
+ * The name of the rule makes nested splits independent of each other. */
+static uint32_t order_targets(const struct gv_name_rule *rule, uint64_t conversation,
+                              const char *order[GV_NAMES_TARGETS_MAX])
+{
+    double times[GV_NAMES_TARGETS_MAX];
+    uint64_t seed = hash_text(conversation, rule->name);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < rule->target_count; i++) {
+        const struct gv_name_target *target = &rule->targets[i];
+        if (target->weight == 0) {
+            continue;
+        }
+        double uniform = ((double)(hash_text(seed, target->name) >> 12) + 0.5) * 0x1p-52;
+        double drawn = -log(uniform) / target->weight;
+        uint32_t at = count++;
+        for (; at > 0 && times[at - 1] > drawn; at--) {
+            times[at] = times[at - 1];
+            order[at] = order[at - 1];
+        }
+        times[at] = drawn;
+        order[at] = target->name;
+    }
+    return count;
+}
+
+static void add_choice(struct gv_name_choices *choices, struct gv_name_choice choice)
+{
+    for (uint32_t i = 0; i < choices->count; i++) {
+        /* A second mention adds something only if it relieves a queue. */
+        if (choice.wait_ms == 0 && !choices->list[i].is_idle &&
+            strcmp(choices->list[i].model, choice.model) == 0) {
+            return;
+        }
+    }
+    if (choices->count < GV_NAMES_CHOICES_MAX) {
+        choices->list[choices->count++] = choice;
+    }
+}
+
+/* NOLINTNEXTLINE(misc-no-recursion): at most GV_NAMES_DEPTH_MAX deep */
+static void expand(struct resolution *resolution, struct gv_name_choice choice)
+{
+    struct way *way = &resolution->way;
+    if (resolution->visit_count++ >= VISITS_MAX) {
+        return;
+    }
+    const struct gv_name_rule *rule = gv_names_find(way->names, gv_slice_text(choice.model));
+    if (rule == NULL || way->depth == GV_NAMES_DEPTH_MAX || has_passed(way, rule)) {
+        add_choice(resolution->choices, choice);
+        return;
+    }
+    struct gv_name_choice fallback = {.is_idle = choice.is_idle,
+                                      .relieves_from = resolution->choices->count,
+                                      .wait_ms = rule->fallback_wait_ms};
+    const char *order[GV_NAMES_TARGETS_MAX] = {rule->name};
+    uint32_t count =
+        rule->target_count > 0 ? order_targets(rule, resolution->conversation, order) : 1;
+    way->rules[way->depth++] = rule;
+    for (uint32_t i = 0; i < count; i++) {
+        choice.model = order[i];
+        expand(resolution, choice);
+    }
+    for (uint32_t i = 0; i < rule->target_count && resolution->has_idle; i++) {
+        if (rule->targets[i].weight == 0) {
+            expand(resolution,
+                   (struct gv_name_choice){.model = rule->targets[i].name, .is_idle = true});
+        }
+    }
+    for (uint32_t i = 0; i < rule->fallback_count; i++) {
+        fallback.model = rule->fallbacks[i];
+        expand(resolution, fallback);
+    }
+    way->depth -= 1;
+}
+
+void gv_names_resolve(const struct gv_names *names, const struct gv_name_rule *rule,
+                      uint64_t conversation, struct gv_name_choices *choices)
+{
+    struct resolution resolution = {
+        .way = {.names = names}, .conversation = conversation, .choices = choices};
+    choices->count = 0;
+    expand(&resolution, (struct gv_name_choice){.model = rule->name});
+    GV_ASSERT(choices->count > 0);
+}
+
+void gv_names_reach(const struct gv_names *names, const struct gv_name_rule *rule,
+                    struct gv_name_choices *choices)
+{
+    struct resolution resolution = {.way = {.names = names}, .has_idle = true, .choices = choices};
+    choices->count = 0;
+    expand(&resolution, (struct gv_name_choice){.model = rule->name});
+}

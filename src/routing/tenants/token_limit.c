@@ -1,0 +1,520 @@
+/*
+ * token_limit.c - see token_limit.h. One lock guards all accounts. Amounts are whole numbers in
+ * doubles, so their sums are exact.
+ */
+#include "grapevine/routing/tenants/token_limit.h"
+
+#include "grapevine/base/lock.h"
+#include "grapevine/base/map.h"
+#include "grapevine/base/mem.h"
+#include <math.h>
+
+#define SLOTS           31 /* the present one, and 30 that make up the window */
+#define SWEEP_MS        500
+#define USUAL_WINDOW_MS 60000 /* of an account that only other nodes have used */
+#define CLAIM_GRACE_MS  2000  /* a claim outlasts the time of its retry by this */
+#define REPORT_STEPS    50    /* all reports together lack less than this part of the limit */
+#define OUTPUT_GUESS    1024  /* tokens of an answer without max_tokens, until some have ended */
+#define RISK_SHARE      0.4   /* of the limit, by which risks may reach beyond it */
+#define OUTPUT_MEMORY   8     /* answers in the average */
+#define AMOUNT_MAX      1e13  /* of a count that an engine or another node reports */
+
+struct remote {
+    struct remote *next;
+    uint64_t node;
+    double spent;
+    double claim;
+    double risk;
+};
+
+struct gv_account {
+    struct gv_token_limit limit; /* of its last request */
+    struct remote *remotes;      /* owned */
+    struct gv_account *next_changed;
+    bool is_changed;
+    uint32_t open_count; /* charges that are not settled */
+    uint64_t slot;       /* number of the present one */
+    double slots[SLOTS]; /* spent here, by slot number modulo SLOTS */
+    float heard[SLOTS];  /* rises of `others`; only to foresee when they expire */
+    double spent;        /* sum of `slots` */
+    double held;         /* for the answers under way */
+    double risk;         /* what those could take beyond `held` */
+    double others;       /* sum over `remotes` */
+    double other_risk;   /* the same of their risks */
+    double other_claim;  /* maximum over `remotes` */
+    double claim;
+    uint64_t claim_until_ms;
+    uint64_t debt_from;   /* earlier slots pass no debt on: they were spent under a higher limit */
+    double output;        /* tokens that an answer is expected to have */
+    double largest;       /* tokens of the largest request, which no stored dialog exceeds */
+    uint64_t interval;    /* number of the present interval of patience */
+    double fresh[2];      /* admitted in the previous and in the present interval */
+    double fresh_risk[2]; /* the risks of the same requests */
+    struct gv_token_limiter_report told;
+};
+
+struct gv_token_limiter {
+    struct gv_mutex lock; /* guards everything */
+    struct gv_map accounts;
+    struct gv_account *changed;
+    uint64_t sweep_at_ms;
+    uint32_t nodes;
+    uint32_t report_count;
+};
+
+/* ---- one account ---- */
+
+static double used(const struct gv_account *account)
+{
+    return account->spent + account->held + account->others;
+}
+
+static uint64_t slot_ms(const struct gv_account *account)
+{
+    return (account->limit.window_ms + SLOTS - 2) / (SLOTS - 1);
+}
+
+/* Add to a slot, unless it has left the window. `amount` may be negative. */
+static void book(struct gv_account *account, uint64_t slot, double amount)
+{
+    if (slot + SLOTS > account->slot) {
+        double *booked = &account->slots[slot % SLOTS];
+        amount = fmax(amount, -*booked);
+        *booked += amount;
+        account->spent += amount;
+    }
+}
+
+/* Loops may pass slightly different times; time never goes back here. */
+static void advance(struct gv_account *account, uint64_t now_ms)
+{
+    uint64_t slot = now_ms / slot_ms(account);
+    while (account->slot < slot) {
+        account->slot += 1;
+        size_t at = account->slot % SLOTS;
+        /* Each node keeps its part of the debt, in proportion to what it has spent. */
+        double total = account->spent + account->others;
+        double debt = total > account->limit.most ? 1 - account->limit.most / total : 0;
+        double kept = account->slot >= account->debt_from ? floor(account->slots[at] * debt) : 0;
+        account->spent -= account->slots[at] - kept;
+        account->slots[at] = kept;
+        account->heard[at] = 0;
+    }
+    if (now_ms >= account->claim_until_ms) {
+        account->claim = 0;
+    }
+    uint64_t interval = now_ms / GV_TOKEN_LIMITER_PATIENCE_MS;
+    if (interval > account->interval) {
+        bool is_next = interval == account->interval + 1;
+        account->fresh[0] = is_next ? account->fresh[1] : 0;
+        account->fresh[1] = 0;
+        account->fresh_risk[0] = is_next ? account->fresh_risk[1] : 0;
+        account->fresh_risk[1] = 0;
+        account->interval = interval;
+    }
+}
+
+/* When `amount` will have left the window. */
+static uint64_t time_to_free(const struct gv_account *account, double amount, uint64_t now_ms)
+{
+    uint64_t end_ms = now_ms + slot_ms(account);
+    for (uint64_t slot = account->slot + 1; amount > 0 && slot <= account->slot + SLOTS; slot++) {
+        double expiring = account->slots[slot % SLOTS] + (double)account->heard[slot % SLOTS];
+        amount -= expiring;
+        end_ms = expiring > 0 ? slot * slot_ms(account) : end_ms;
+    }
+    return end_ms > now_ms ? end_ms - now_ms : 1;
+}
+
+static double prompt_cost(const struct gv_charge *charge, const struct gv_token_limiter_part *part)
+{
+    return part->limit.counts_tokens ? (double)charge->prompt_tokens : 1;
+}
+
+static double expected_output(struct gv_account *account, uint32_t max_tokens)
+{
+    if (account->output == 0) {
+        account->output =
+            max_tokens > 0 ? fmin(max_tokens, GV_TOKEN_LIMITER_ANSWER_MAX) : OUTPUT_GUESS;
+    }
+    return ceil(max_tokens > 0 ? fmin(account->output, max_tokens) : account->output);
+}
+
+/* Set part->held and part->risk. One request may not bring more risk than there is room for beyond
+ * the limit, or else than a single answer has; the rest of it is held outright. */
+static void foresee(struct gv_account *account, const struct gv_charge *charge,
+                    struct gv_token_limiter_part *part)
+{
+    part->held = 0;
+    part->risk = 0;
+    if (!account->limit.counts_tokens || charge->answer_count == 0) {
+        return;
+    }
+    double longest =
+        fmin(charge->max_tokens > 0 ? charge->max_tokens : UINT32_MAX, GV_TOKEN_LIMITER_ANSWER_MAX);
+    double expected = charge->answer_count * expected_output(account, charge->max_tokens);
+    double worst = charge->answer_count * longest + (charge->has_history ? account->largest : 0);
+    double risk_max = fmax(floor(account->limit.most * RISK_SHARE), GV_TOKEN_LIMITER_ANSWER_MAX);
+    part->risk = fmin(fmax(worst - expected, 0), risk_max);
+    part->held = fmax(expected, worst - part->risk);
+}
+
+/* The request fits into the `left` of its limit. It must still wait while the answers under way are
+ * too risky, or while the other nodes cannot know yet what this one has just admitted. */
+static uint64_t wait_for_others(const struct gv_account *account, double needed, double left,
+                                uint32_t nodes)
+{
+    double room = left + account->limit.most * RISK_SHARE - account->risk - account->other_risk;
+    double fresh = account->fresh[0] + account->fresh[1];
+    double fresh_risk = fmin(account->fresh_risk[0] + account->fresh_risk[1], account->risk);
+    if (needed > room) {
+        return slot_ms(account);
+    }
+    bool is_own_share = fresh * (nodes - 1) <= left && (fresh + fresh_risk) * (nodes - 1) <= room;
+    return is_own_share ? 0 : 2 * GV_TOKEN_LIMITER_PATIENCE_MS;
+}
+
+/* 0: `cost` fits now. */
+static uint64_t wait_for(struct gv_account *account, double cost, uint32_t nodes, uint64_t now_ms)
+{
+    if (cost == 0) {
+        return 0;
+    }
+    double claim = fmax(account->claim, account->other_claim);
+    /* A retry may be estimated a little differently, and must not wait for its own claim. */
+    double needed = fmin(cost + (cost * 2 < claim ? claim : 0), account->limit.most);
+    double left = account->limit.most - used(account);
+    if (needed <= left) {
+        return wait_for_others(account, needed, left, nodes);
+    }
+    /* What is held ends at an unknown time, so a request that waits for it asks again soon. */
+    uint64_t wait_ms = needed + account->held > account->limit.most
+                           ? slot_ms(account)
+                           : time_to_free(account, needed - left, now_ms);
+    wait_ms = wait_ms < GV_TOKEN_LIMITER_WAIT_MAX_MS ? wait_ms : GV_TOKEN_LIMITER_WAIT_MAX_MS;
+    if (account->limit.counts_tokens && cost >= account->claim) {
+        account->claim = cost;
+        account->claim_until_ms = now_ms + wait_ms + CLAIM_GRACE_MS;
+    }
+    return wait_ms;
+}
+
+static void reserve(struct gv_token_limiter_part *part, double prompt)
+{
+    struct gv_account *account = part->account;
+    book(account, account->slot, prompt);
+    account->held += part->held;
+    account->risk += part->risk;
+    account->fresh[1] += prompt + part->held;
+    account->fresh_risk[1] += part->risk;
+    account->open_count += 1;
+    if ((prompt + part->held) * 1.25 >= account->claim) {
+        account->claim = 0;
+    }
+}
+
+/* Output was generated over the time of the request, and is booked so. What exceeds the reservation
+ * is booked now: nobody has left room for it yet. */
+static void book_output(struct gv_account *account, uint64_t first, double output, double held)
+{
+    double spread = fmin(output, held);
+    double each = floor(spread / (double)(account->slot - first + 1));
+    for (uint64_t age = 1; age < SLOTS && age <= account->slot - first; age++) {
+        book(account, account->slot - age, each);
+    }
+    book(account, account->slot, output - each * (double)(account->slot - first));
+}
+
+static void free_account(struct gv_account *account)
+{
+    while (account->remotes != NULL) {
+        struct remote *remote = account->remotes;
+        account->remotes = remote->next;
+        gv_mem_free(GV_MEM_GENERAL, remote);
+    }
+    gv_mem_free(GV_MEM_GENERAL, account);
+}
+
+/* ---- the table, with the lock held ---- */
+
+static struct gv_account *open_account(struct gv_token_limiter *limiter, uint64_t id,
+                                       uint64_t now_ms)
+{
+    struct gv_slice key = gv_slice_of((const char *)&id, sizeof id);
+    struct gv_account *account = gv_map_find(&limiter->accounts, key);
+    if (account == NULL) {
+        account = gv_mem_new(GV_MEM_GENERAL, sizeof *account);
+        if (account == NULL || gv_map_put(&limiter->accounts, key, account) != GV_OK) {
+            gv_mem_free(GV_MEM_GENERAL, account);
+            return NULL;
+        }
+        account->limit = (struct gv_token_limit){.id = id, .window_ms = USUAL_WINDOW_MS};
+        account->slot = now_ms / slot_ms(account);
+    }
+    return account;
+}
+
+static void note_change(struct gv_token_limiter *limiter, struct gv_account *account)
+{
+    if (!account->is_changed) {
+        account->is_changed = true;
+        account->next_changed = limiter->changed;
+        limiter->changed = account;
+    }
+}
+
+/* Set part->account and part->held, and return the wait as wait_for() does. */
+static uint64_t judge(struct gv_token_limiter *limiter, const struct gv_charge *charge,
+                      struct gv_token_limiter_part *part, uint64_t now_ms)
+{
+    struct gv_account *account = open_account(limiter, part->limit.id, now_ms);
+    part->account = account;
+    if (account == NULL) {
+        return SWEEP_MS;
+    }
+    advance(account, now_ms);
+    struct gv_token_limit before = account->limit;
+    account->limit = part->limit;
+    if (part->limit.window_ms != before.window_ms) { /* its first request here */
+        account->slot = now_ms / slot_ms(account);
+    }
+    if (part->limit.most < before.most) {
+        account->debt_from = account->slot + SLOTS + 1;
+    }
+    note_change(limiter, account);
+    foresee(account, charge, part);
+    return wait_for(account, prompt_cost(charge, part) + part->held, limiter->nodes, now_ms);
+}
+
+static bool is_empty(const struct gv_token_limiter_report *report)
+{
+    return report->spent == 0 && report->claim == 0 && report->risk == 0;
+}
+
+/* Amounts are rounded down, so that tenants far below their limits are not sent at all. */
+static void report(struct gv_token_limiter *limiter, struct gv_account *account,
+                   gv_token_limiter_tell_fn tell, void *owner)
+{
+    double step = fmax(1, floor(account->limit.most / REPORT_STEPS / limiter->nodes));
+    struct gv_token_limiter_report news = {
+        .id = account->limit.id,
+        .spent = (uint64_t)(floor((account->spent + account->held) / step) * step),
+        .claim = (uint32_t)fmin(account->claim, UINT32_MAX),
+        .risk = (uint64_t)(floor(account->risk / step) * step),
+    };
+    const struct gv_token_limiter_report *told = &account->told;
+    bool had_row = !is_empty(told);
+    bool has_row = !is_empty(&news);
+    if ((news.spent == told->spent && news.claim == told->claim && news.risk == told->risk) ||
+        (!had_row && limiter->report_count == GV_TOKEN_LIMITER_REPORTS_MAX)) {
+        return;
+    }
+    limiter->report_count += (uint32_t)has_row - (uint32_t)had_row;
+    account->told = news;
+    tell(owner, &news);
+}
+
+static void sweep(struct gv_token_limiter *limiter, uint64_t now_ms, gv_token_limiter_tell_fn tell,
+                  void *owner)
+{
+    struct gv_slice key;
+    void *value;
+    for (size_t at = 0; gv_map_next(&limiter->accounts, &at, &key, &value);) {
+        struct gv_account *account = value;
+        advance(account, now_ms);
+        report(limiter, account, tell, owner);
+        if (account->spent == 0 && account->claim == 0 && account->open_count == 0 &&
+            account->remotes == NULL) {
+            free_account(gv_map_take(&limiter->accounts, key));
+        }
+    }
+    gv_map_shrink(&limiter->accounts);
+}
+
+static enum gv_err set_remote(struct gv_account *account, uint64_t node,
+                              const struct gv_token_limiter_report *news)
+{
+    struct remote **link = &account->remotes;
+    while (*link != NULL && (*link)->node != node) {
+        link = &(*link)->next;
+    }
+    if (*link == NULL) {
+        *link = gv_mem_new(GV_MEM_GENERAL, sizeof **link);
+    }
+    struct remote *remote = *link;
+    if (remote == NULL) {
+        return GV_ENOMEM;
+    }
+    double spent = fmin((double)news->spent, AMOUNT_MAX);
+    account->heard[account->slot % SLOTS] += (float)fmax(0, spent - remote->spent);
+    *remote = (struct remote){remote->next, node, spent, news->claim,
+                              fmin((double)news->risk, AMOUNT_MAX)};
+    if (is_empty(news)) {
+        *link = remote->next;
+        gv_mem_free(GV_MEM_GENERAL, remote);
+    }
+    account->others = 0;
+    account->other_risk = 0;
+    account->other_claim = 0;
+    for (remote = account->remotes; remote != NULL; remote = remote->next) {
+        account->others += remote->spent;
+        account->other_risk += remote->risk;
+        account->other_claim = fmax(account->other_claim, remote->claim);
+    }
+    return GV_OK;
+}
+
+/* ---- public functions ---- */
+
+enum gv_err gv_token_limiter_new(const uint64_t secret[2], struct gv_token_limiter **limiter)
+{
+    struct gv_token_limiter *made = gv_mem_new(GV_MEM_GENERAL, sizeof *made);
+    if (made == NULL) {
+        return GV_ENOMEM;
+    }
+    gv_mutex_init(&made->lock);
+    gv_map_init(&made->accounts, GV_MEM_GENERAL, GV_TOKEN_LIMITER_ACCOUNTS_MAX, secret);
+    made->nodes = 1;
+    *limiter = made;
+    return GV_OK;
+}
+
+void gv_token_limiter_free(struct gv_token_limiter *limiter)
+{
+    if (limiter == NULL) {
+        return;
+    }
+    struct gv_slice key;
+    void *value;
+    for (size_t at = 0; gv_map_next(&limiter->accounts, &at, &key, &value);) {
+        free_account(value);
+    }
+    gv_map_deinit(&limiter->accounts);
+    gv_mutex_deinit(&limiter->lock);
+    gv_mem_free(GV_MEM_GENERAL, limiter);
+}
+
+bool gv_token_limiter_ask(struct gv_token_limiter *limiter, struct gv_charge *charge,
+                          uint64_t now_ms)
+{
+    charge->wait_ms = 0;
+    charge->at_ms = now_ms;
+    gv_mutex_lock(&limiter->lock);
+    for (uint32_t i = 0; i < charge->count; i++) {
+        uint64_t wait_ms = judge(limiter, charge, &charge->parts[i], now_ms);
+        if (wait_ms > charge->wait_ms) {
+            charge->wait_ms = wait_ms;
+            charge->refused_by = i;
+        }
+    }
+    for (uint32_t i = 0; i < charge->count; i++) {
+        struct gv_token_limiter_part *part = &charge->parts[i];
+        struct gv_account *account = part->account;
+        if (account == NULL) {
+            continue;
+        }
+        if (charge->wait_ms == 0) {
+            reserve(part, prompt_cost(charge, part));
+        }
+        part->left = fmax(0, floor(part->limit.most - used(account)));
+        part->reset_ms = charge->wait_ms == 0 ? (account->slot + SLOTS) * slot_ms(account) - now_ms
+                                              : time_to_free(account, used(account), now_ms);
+    }
+    gv_mutex_unlock(&limiter->lock);
+    return charge->wait_ms == 0;
+}
+
+void gv_token_limiter_settle(struct gv_token_limiter *limiter, const struct gv_charge *charge,
+                             uint64_t prompt_tokens, uint64_t output_tokens, uint64_t now_ms)
+{
+    double output = fmin((double)output_tokens, AMOUNT_MAX);
+    double error = fmin((double)prompt_tokens, AMOUNT_MAX) - (double)charge->prompt_tokens;
+    gv_mutex_lock(&limiter->lock);
+    for (uint32_t i = 0; i < charge->count; i++) {
+        const struct gv_token_limiter_part *part = &charge->parts[i];
+        struct gv_account *account = part->account;
+        account->open_count -= 1;
+        if (!part->limit.counts_tokens) {
+            continue;
+        }
+        advance(account, now_ms);
+        uint64_t first = charge->at_ms / slot_ms(account);
+        account->held -= part->held;
+        account->risk -= part->risk;
+        book(account, error < 0 ? first : account->slot, error);
+        book_output(account, first, output, part->held);
+        if (prompt_tokens > 0 && charge->answer_count > 0) {
+            double each = fmax(output / charge->answer_count, 1);
+            account->output += (each - account->output) / OUTPUT_MEMORY;
+            account->largest =
+                fmax(account->largest, fmin((double)prompt_tokens, AMOUNT_MAX) + ceil(each));
+        }
+        note_change(limiter, account);
+    }
+    gv_mutex_unlock(&limiter->lock);
+}
+
+void gv_token_limiter_withdraw(struct gv_token_limiter *limiter, const struct gv_charge *charge,
+                               uint64_t now_ms)
+{
+    gv_mutex_lock(&limiter->lock);
+    for (uint32_t i = 0; i < charge->count; i++) {
+        const struct gv_token_limiter_part *part = &charge->parts[i];
+        struct gv_account *account = part->account;
+        double prompt = prompt_cost(charge, part);
+        advance(account, now_ms);
+        account->open_count -= 1;
+        account->held -= part->held;
+        account->risk -= part->risk;
+        book(account, charge->at_ms / slot_ms(account), -prompt);
+        /* Otherwise the request would have to wait for the report of its own first admission. */
+        uint64_t age = account->interval - charge->at_ms / GV_TOKEN_LIMITER_PATIENCE_MS;
+        if (age < 2) {
+            account->fresh[1 - age] = fmax(0, account->fresh[1 - age] - prompt - part->held);
+        }
+        note_change(limiter, account);
+    }
+    gv_mutex_unlock(&limiter->lock);
+}
+
+double gv_token_limiter_left(struct gv_token_limiter *limiter, const struct gv_token_limit *limit)
+{
+    struct gv_slice key = gv_slice_of(&limit->id, sizeof limit->id);
+    gv_mutex_lock(&limiter->lock);
+    const struct gv_account *account = gv_map_find(&limiter->accounts, key);
+    double left = limit->most - (account != NULL ? used(account) : 0);
+    gv_mutex_unlock(&limiter->lock);
+    return fmax(0, floor(left));
+}
+
+enum gv_err gv_token_limiter_hear(struct gv_token_limiter *limiter, uint64_t node,
+                                  const struct gv_token_limiter_report *report, uint64_t now_ms)
+{
+    enum gv_err err = GV_ENOMEM;
+    gv_mutex_lock(&limiter->lock);
+    struct gv_account *account = open_account(limiter, report->id, now_ms);
+    if (account != NULL) {
+        advance(account, now_ms);
+        err = set_remote(account, node, report);
+    }
+    gv_mutex_unlock(&limiter->lock);
+    return err;
+}
+
+void gv_token_limiter_exchange(struct gv_token_limiter *limiter, uint32_t nodes, uint64_t now_ms,
+                               gv_token_limiter_tell_fn tell, void *owner)
+{
+    gv_mutex_lock(&limiter->lock);
+    limiter->nodes = nodes;
+    while (limiter->changed != NULL) {
+        struct gv_account *account = limiter->changed;
+        limiter->changed = account->next_changed;
+        account->is_changed = false;
+        report(limiter, account, tell, owner);
+    }
+    if (now_ms >= limiter->sweep_at_ms) {
+        limiter->sweep_at_ms = now_ms + SWEEP_MS;
+        sweep(limiter, now_ms, tell, owner);
+    }
+    gv_mutex_unlock(&limiter->lock);
+}

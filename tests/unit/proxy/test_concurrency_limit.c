@@ -1,0 +1,192 @@
+/* test_concurrency_limit.c - which requests are admitted, queued and refused. */
+#include "grapevine/base/mem.h"
+#include "grapevine/proxy/concurrency_limit.h"
+#include "support/suite.h"
+#include <string.h>
+
+#define SECOND UINT64_C(1000000)
+
+struct waiting_request {
+    struct gv_waiter waiter; /* first */
+    int position;            /* order of admission; 0: not admitted */
+};
+
+static int admitted_count;
+
+static void on_admitted(struct gv_waiter *waiter)
+{
+    ((struct waiting_request *)(void *)waiter)->position = ++admitted_count;
+}
+
+static struct gv_concurrency_limiter *open_with(uint32_t running, double per_second,
+                                                uint32_t waiting)
+{
+    struct gv_concurrency_limiter *limiter = NULL;
+    struct gv_concurrency_limits limits = {running, per_second, waiting};
+    admitted_count = 0;
+    CU_ASSERT_EQUAL_FATAL(gv_concurrency_new(limits, 0, &limiter), GV_OK);
+    return limiter;
+}
+
+static enum gv_concurrency_verdict enter(struct gv_concurrency_limiter *limiter,
+                                         struct waiting_request *request, uint64_t now_us)
+{
+    *request = (struct waiting_request){.waiter = {.on_admitted = on_admitted}};
+    return gv_concurrency_enter(limiter, &request->waiter, now_us);
+}
+
+static struct gv_concurrency_stats stats_of(struct gv_concurrency_limiter *limiter)
+{
+    struct gv_concurrency_stats stats;
+    gv_concurrency_stats(limiter, &stats);
+    return stats;
+}
+
+static void requests_above_the_limit_wait_and_then_are_refused(void)
+{
+    struct gv_concurrency_limiter *limiter = open_with(2, 0, 1);
+    struct waiting_request requests[4];
+    CU_ASSERT_EQUAL(enter(limiter, &requests[0], 0), GV_CONCURRENCY_ADMITTED);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[1], 0), GV_CONCURRENCY_ADMITTED);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[2], 0), GV_CONCURRENCY_WAITING);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[3], 0), GV_CONCURRENCY_FULL);
+    CU_ASSERT_EQUAL(stats_of(limiter).running, 2);
+    CU_ASSERT_EQUAL(stats_of(limiter).waiting, 1);
+    gv_concurrency_leave(limiter, 0);
+    CU_ASSERT_EQUAL(requests[2].position, 1);
+    CU_ASSERT_EQUAL(stats_of(limiter).running, 2);
+    CU_ASSERT_EQUAL(stats_of(limiter).waiting, 0);
+    gv_concurrency_leave(limiter, 0);
+    gv_concurrency_leave(limiter, 0);
+    CU_ASSERT_EQUAL(stats_of(limiter).running, 0);
+    gv_concurrency_free(limiter);
+}
+
+static void request_above_the_limit_is_refused_without_a_queue(void)
+{
+    struct gv_concurrency_limiter *limiter = open_with(1, 0, 0);
+    struct waiting_request requests[2];
+    CU_ASSERT_EQUAL(enter(limiter, &requests[0], 0), GV_CONCURRENCY_ADMITTED);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[1], 0), GV_CONCURRENCY_FULL);
+    gv_concurrency_leave(limiter, 0);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[1], 0), GV_CONCURRENCY_ADMITTED);
+    gv_concurrency_leave(limiter, 0);
+    gv_concurrency_free(limiter);
+}
+
+static void waiting_requests_are_admitted_in_order(void)
+{
+    struct gv_concurrency_limiter *limiter = open_with(1, 0, 10);
+    struct waiting_request requests[5];
+    CU_ASSERT_EQUAL(enter(limiter, &requests[0], 0), GV_CONCURRENCY_ADMITTED);
+    for (int i = 1; i < 5; i++) {
+        CU_ASSERT_EQUAL(enter(limiter, &requests[i], 0), GV_CONCURRENCY_WAITING);
+    }
+    CU_ASSERT_TRUE(gv_concurrency_withdraw(limiter, &requests[2].waiter, false));
+    for (int i = 0; i < 4; i++) {
+        gv_concurrency_leave(limiter, 0);
+    }
+    CU_ASSERT_EQUAL(requests[1].position, 1);
+    CU_ASSERT_EQUAL(requests[2].position, 0);
+    CU_ASSERT_EQUAL(requests[3].position, 2);
+    CU_ASSERT_EQUAL(requests[4].position, 3);
+    CU_ASSERT_EQUAL(stats_of(limiter).running, 0);
+    gv_concurrency_free(limiter);
+}
+
+/* The withdrawal is too late: whoever receives on_admitted must give the permit back. */
+static void waiter_withdrawn_after_admission_still_holds_a_permit(void)
+{
+    struct gv_concurrency_limiter *limiter = open_with(1, 0, 1);
+    struct waiting_request requests[2];
+    CU_ASSERT_EQUAL(enter(limiter, &requests[0], 0), GV_CONCURRENCY_ADMITTED);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[1], 0), GV_CONCURRENCY_WAITING);
+    gv_concurrency_leave(limiter, 0);
+    CU_ASSERT_FALSE(gv_concurrency_withdraw(limiter, &requests[1].waiter, true));
+    CU_ASSERT_EQUAL(stats_of(limiter).running, 1);
+    gv_concurrency_leave(limiter, 0);
+    gv_concurrency_free(limiter);
+}
+
+static void token_bucket_holds_one_second_and_fills_with_time(void)
+{
+    struct gv_concurrency_limiter *limiter = open_with(0, 2, 10);
+    struct waiting_request requests[5];
+    CU_ASSERT_EQUAL(enter(limiter, &requests[0], 0), GV_CONCURRENCY_ADMITTED);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[1], 0), GV_CONCURRENCY_ADMITTED);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[2], 0), GV_CONCURRENCY_WAITING);
+    gv_concurrency_leave(limiter, 0); /* a free permit is not a token */
+    gv_concurrency_leave(limiter, 0);
+    CU_ASSERT_EQUAL(requests[2].position, 0);
+    gv_concurrency_tick(limiter, SECOND / 2 - 1);
+    CU_ASSERT_EQUAL(requests[2].position, 0);
+    gv_concurrency_tick(limiter, SECOND / 2);
+    CU_ASSERT_EQUAL(requests[2].position, 1);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[3], SECOND * 3600), GV_CONCURRENCY_ADMITTED);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[4], SECOND * 3600), GV_CONCURRENCY_ADMITTED);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[0], SECOND * 3600), GV_CONCURRENCY_WAITING);
+    CU_ASSERT_EQUAL(enter(limiter, &requests[1], SECOND * 3599), GV_CONCURRENCY_WAITING);
+    gv_concurrency_tick(limiter, SECOND * 3601);
+    CU_ASSERT_EQUAL(requests[0].position, 2);
+    CU_ASSERT_EQUAL(requests[1].position, 3);
+    while (stats_of(limiter).running > 0) {
+        gv_concurrency_leave(limiter, SECOND * 3601);
+    }
+    gv_concurrency_free(limiter);
+}
+
+static void rate_below_one_admits_one_request_at_a_time(void)
+{
+    struct gv_concurrency_limiter *limiter = open_with(0, 0.5, 0);
+    struct waiting_request request;
+    CU_ASSERT_EQUAL(enter(limiter, &request, 0), GV_CONCURRENCY_ADMITTED);
+    gv_concurrency_leave(limiter, 0);
+    CU_ASSERT_EQUAL(enter(limiter, &request, 2 * SECOND - 1), GV_CONCURRENCY_FULL);
+    CU_ASSERT_EQUAL(enter(limiter, &request, 2 * SECOND), GV_CONCURRENCY_ADMITTED);
+    gv_concurrency_leave(limiter, 2 * SECOND);
+    gv_concurrency_free(limiter);
+}
+
+static void failed_allocation_is_reported_and_leaks_nothing(void)
+{
+    struct gv_concurrency_limiter *limiter = NULL;
+    struct gv_concurrency_limits limits = {1, 0, 1};
+    size_t before = gv_mem_used(GV_MEM_GENERAL);
+    gv_mem_fail_nth(1);
+    CU_ASSERT_EQUAL(gv_concurrency_new(limits, 0, &limiter), GV_ENOMEM);
+    gv_mem_fail_nth(0);
+    CU_ASSERT_PTR_NULL(limiter);
+    CU_ASSERT_EQUAL(gv_mem_used(GV_MEM_GENERAL), before);
+    gv_concurrency_free(NULL);
+}
+
+static void waiter_that_returns_goes_first_and_needs_neither_a_token_nor_a_place(void)
+{
+    struct gv_concurrency_limiter *limiter = open_with(1, 1, 1);
+    struct waiting_request first, fresh;
+    struct waiting_request back[2] = {{.waiter.on_admitted = on_admitted},
+                                      {.waiter.on_admitted = on_admitted}};
+    CU_ASSERT_EQUAL(enter(limiter, &first, 0), GV_CONCURRENCY_ADMITTED);
+    gv_concurrency_leave(limiter, 0);
+    CU_ASSERT_EQUAL(gv_concurrency_return(limiter, &first.waiter), GV_CONCURRENCY_ADMITTED);
+    CU_ASSERT_EQUAL(gv_concurrency_return(limiter, &back[0].waiter), GV_CONCURRENCY_WAITING);
+    CU_ASSERT_EQUAL(enter(limiter, &fresh, 0), GV_CONCURRENCY_WAITING);
+    CU_ASSERT_EQUAL(gv_concurrency_return(limiter, &back[1].waiter), GV_CONCURRENCY_WAITING);
+    CU_ASSERT_TRUE(gv_concurrency_withdraw(limiter, &back[0].waiter, false));
+    gv_concurrency_leave(limiter, SECOND);
+    CU_ASSERT(back[0].position == 0 && back[1].position == 1 && fresh.position == 0);
+    CU_ASSERT(stats_of(limiter).running == 1 && stats_of(limiter).waiting == 1);
+    gv_concurrency_leave(limiter, SECOND);
+    CU_ASSERT_EQUAL(fresh.position, 2);
+    gv_concurrency_leave(limiter, SECOND);
+    gv_concurrency_free(limiter);
+}
+
+GV_SUITE("proxy/admission", GV_CASE(requests_above_the_limit_wait_and_then_are_refused),
+         GV_CASE(request_above_the_limit_is_refused_without_a_queue),
+         GV_CASE(waiting_requests_are_admitted_in_order),
+         GV_CASE(waiter_withdrawn_after_admission_still_holds_a_permit),
+         GV_CASE(token_bucket_holds_one_second_and_fills_with_time),
+         GV_CASE(rate_below_one_admits_one_request_at_a_time),
+         GV_CASE(waiter_that_returns_goes_first_and_needs_neither_a_token_nor_a_place),
+         GV_CASE(failed_allocation_is_reported_and_leaks_nothing))
