@@ -13,7 +13,7 @@
 #include "proxy/place/queue/queueing.h"
 #include "proxy/place/waiting.h"
 #include "proxy/proxy_internal.h"
-#include "proxy/read/gate.h"
+#include "proxy/read/limits/gate.h"
 #include "proxy/request/lifetime.h"
 #include "proxy/send/abort.h"
 #include "proxy/telemetry/exporter.h"

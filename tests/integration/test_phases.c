@@ -5,7 +5,7 @@
 #include "grapevine/api/effort.h"
 #include "grapevine/proxy/concurrency_limit.h"
 #include "grapevine/proxy/explain.h"
-#include "proxy/send/upload.h"
+#include "proxy/read/upload.h"
 #include "support/replies.h"
 #include "support/suite.h"
 #include <stdio.h>

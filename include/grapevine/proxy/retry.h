@@ -189,6 +189,12 @@ void gv_retry_init(struct gv_retry *retry, struct gv_retry_limits limits, uint64
 void gv_retry_step(struct gv_retry *retry, const struct gv_retry_event *event, uint64_t now_ms,
                    struct gv_retry_effects *effects);
 
+/** Count the time limit of the request from `now_ms`, instead of from gv_retry_init(). */
+void gv_retry_restart_clock(struct gv_retry *retry, uint64_t now_ms);
+
+/** The request has waited in a queue for `waited_ms`, which do not count towards its time limit. */
+void gv_retry_extend_deadline(struct gv_retry *retry, uint64_t waited_ms);
+
 enum gv_retry_state gv_retry_state(const struct gv_retry *retry);
 
 /** Does the worker of answer_leg send output, whether or not the client gets it yet? */

@@ -9,7 +9,7 @@
 #include "proxy/client/client_address.h"
 #include "proxy/place/queue/shedding.h"
 #include "proxy/proxy_internal.h"
-#include "proxy/read/tenant_limits.h"
+#include "proxy/read/limits/tenant_limits.h"
 
 #define BODY_BYTES_MAX     (64u * 1024) /* of an error response */
 #define STATUS_CLIENT_GONE 499          /* for the log only, as in nginx */

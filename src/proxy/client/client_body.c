@@ -8,7 +8,7 @@
 #include "grapevine/base/mem_limit.h"
 #include "grapevine/http/form.h"
 #include "proxy/place/queue/shedding.h"
-#include "proxy/send/upload.h"
+#include "proxy/read/upload.h"
 
 /* Limit of requests: A body that is held whole may take one part in so many of the memory of the
  * machine or container, since reading it takes as much again. Beyond: 413, also below

@@ -11,7 +11,7 @@
 #include "grapevine/http/writer.h"
 #include "grapevine/proxy/tenants.h"
 #include "proxy/proxy_internal.h"
-#include "proxy/read/tenant_limits.h"
+#include "proxy/read/limits/tenant_limits.h"
 
 static bool is_about_models(struct gv_slice path)
 {

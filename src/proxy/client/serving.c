@@ -4,7 +4,8 @@
  * A request is judged by its head. The body of a refused request is not stored, nor is one that no
  * handler would read. If a refused request has arrived whole, the connection can be used again.
  */
-#include "proxy/send/upload.h"
+#include "proxy/finish/ending.h"
+#include "proxy/read/upload.h"
 
 enum gv_err gv_client_take_head(struct gv_client *client, const struct gv_head *head)
 {
@@ -63,7 +64,7 @@ void gv_client_refuse(struct gv_client *client, enum gv_problem problem, const c
         return;
     }
     if (request != NULL) {
-        request->problem = problem; /* for the access log, which it writes when it ends */
+        gv_ending_note_refusal(request, problem);
     }
     client->is_complete = false;
     gv_client_answer(client, problem, detail);

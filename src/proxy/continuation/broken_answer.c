@@ -1,6 +1,9 @@
 /* broken_answer.c - see broken_answer.h. */
 #include "proxy/continuation/broken_answer.h"
 
+#include "proxy/relay/leg_answer.h"
+#include "proxy/retry/exclusion.h"
+
 bool gv_broken_answer_judge(struct gv_request *request, uint32_t i, struct gv_retry_event *event)
 {
     struct gv_slice end;
@@ -14,16 +17,15 @@ bool gv_broken_answer_judge(struct gv_request *request, uint32_t i, struct gv_re
     if (kept.len > 0) {
         gv_relay_body(request, kept);
     }
-    request->failures.excluded_count =
-        0; /* workers that failed before the last part may have recovered */
+    /* Workers that failed before the last part may have recovered. */
+    gv_exclusion_clear(request);
     request->continuation.doubt = GV_CUT_NONE;
     event->can_continue = gv_continuation_is_possible(request);
     if (!gv_continuation_is_complete(request, &end)) {
         return false;
     }
     gv_relay_body(request, end);
-    /* The client does not get the worker's error, so its request has not failed. */
-    request->legs[i].reader.verdict.kind = GV_VERDICT_OUTPUT;
+    gv_leg_dismiss_error(&request->legs[i]);
     return true;
 }
 
@@ -72,7 +74,7 @@ struct gv_retry_event gv_broken_answer_move(struct gv_request *request, enum gv_
     struct gv_retry_event event = {.kind = GV_RETRY_MOVE, .leg = i, .cause = cause};
     struct gv_slice end;
     if (gv_retry_state(&request->retry) == GV_RETRY_RELAYING) {
-        request->failures.excluded_count = 0;
+        gv_exclusion_clear(request);
         event.can_continue =
             gv_continuation_is_possible(request) && !gv_continuation_is_complete(request, &end);
     } else { /* the client has got nothing since the last judgement, or nothing at all */

@@ -15,9 +15,8 @@
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/net/work_queue.h"
-#include "proxy/finish/billing.h"
 #include "proxy/pd/handover.h"
-#include "proxy/send/request_body.h"
+#include "proxy/read/body.h"
 
 #define STAY_MS 1000u /* between two tries to leave a worker that still has the answer */
 
@@ -160,7 +159,7 @@ static enum gv_cut_reason keep_original(struct gv_request *request)
     continuation->resumption = resumption;
     gv_http_calls_init(&resumption->calls);
     gv_buf_init(&resumption->body, request->body.kind, request->body.max_bytes);
-    gv_request_body_remember(request);
+    gv_body_remember(request);
     struct gv_slice members = request->handover != NULL ? gv_buf_slice(&request->handover->members)
                                                         : gv_slice_of(NULL, 0);
     (void)gv_continued_body_init(&resumption->original, request->client->api, &request->body,
@@ -211,8 +210,7 @@ static enum gv_cut_reason judge(struct gv_request *request)
         gv_cut_reason_note(&reason, GV_CUT_FORMAT);
         return reason;
     }
-    gv_buf_reset(&request->body);
-    reason = gv_cut_reason_of(gv_buf_append_text(&request->body, "{}"));
+    reason = gv_cut_reason_of(gv_body_clear(request));
     return reason == GV_CUT_NONE ? find_ways(request) : reason;
 }
 
@@ -324,6 +322,21 @@ void gv_continuation_begin_attempt(struct gv_request *request)
     continuation->doubt = GV_CUT_NONE;
 }
 
+/* The client's prompt is usually the next worker's, less the answer so far. That fails for
+ * reasoning, which a chat template may drop or put marks around. A single worker is asked to
+ * measure the difference, which a pair cannot be; but its first prefill has counted the prompt. */
+static void note_prompt_tokens(struct gv_request *request, struct gv_way *way)
+{
+    if (way->kind != GV_WAY_TEXT || way->prompt_tokens > 0 ||
+        request->continuation.transcript.reasoning.len == 0) {
+        return;
+    }
+    request->continuation.guesses_output = true;
+    if (request->handover != NULL) {
+        way->prompt_tokens = request->handover->usage.tokens[GV_USAGE_PROMPT];
+    }
+}
+
 /* With the protocol of vLLM, some members of the body differ between prefill and decode. */
 bool gv_continuation_take_way(struct gv_request *request)
 {
@@ -331,19 +344,16 @@ bool gv_continuation_take_way(struct gv_request *request)
     struct gv_resumption *resumption = continuation->resumption;
     const struct gv_way *way = &resumption->way;
     resumption->way = resumption->inquiry.way;
-    gv_billing_note_way(request, &resumption->way);
+    note_prompt_tokens(request, &resumption->way);
     resumption->other_ways = resumption->inquiry.ways & ~GV_WAY_BIT(way->kind);
-    struct gv_buf former = request->body;
-    request->body = resumption->body;
-    resumption->body = former;
+    gv_body_swap(request, &resumption->body);
     gv_resumption_stop_asking(resumption);
     if (!way->is_over) {
         continuation->transcript.pending_tokens = 0; /* they are made again */
     }
     enum gv_err err = gv_resumed_stream_init(&resumption->stream, &continuation->transcript, way);
     if (err == GV_OK && gv_handover_is_sequential(request)) {
-        gv_buf_clear(&request->handover->members);
-        err = gv_pair_split(&request->body, &request->handover->members);
+        err = gv_handover_split_body(request);
     }
     continuation->reason = gv_cut_reason_of(err);
     return err == GV_OK;

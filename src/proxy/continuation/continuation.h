@@ -64,19 +64,6 @@ struct gv_resumption {
     enum gv_trial trial;
 };
 
-/* The blocks by which a stored response is recorded in the tries; see stored_response.h. */
-struct gv_stored_chain {
-    uint64_t fingerprints[3];
-    uint32_t count;
-};
-
-/* Where the response was last recorded as stored. */
-struct gv_stored_record {
-    struct gv_stored_chain chain;
-    uint32_t worker; /* index */
-    uint32_t stamp;  /* of the operation; 0: there was none */
-};
-
 struct gv_continuation {
     enum gv_continuation_state state;
     enum gv_cut_reason reason; /* why the answer cannot be continued */
@@ -88,13 +75,25 @@ struct gv_continuation {
     bool knows_prompt;      /* the last worker's count of it is not corrected by an estimate */
     enum gv_cut_reason cut; /* that was logged and counted; NONE: it is not cut */
     uint32_t count;         /* times that the answer has moved */
-    struct gv_stored_record stored; /* see stored_response.h */
-    uint32_t release_count;         /* of the transcript, at held_since_ms */
+    bool avoids_stalls; /* the answer is leaving a stalled engine, and must not go to another one */
+    uint32_t release_count;    /* of the transcript, at held_since_ms */
     uint64_t held_since_ms;    /* since when a call has kept the client without output; 0: never */
     uint64_t worker_version;   /* of the registry view in which the worker was looked up last */
     uint64_t stays_until_ms;   /* at a worker that it should leave, for want of another */
     uint64_t leaving_since_ms; /* since when its worker is being removed; 0: it is not */
 };
+
+/** A worker has refused to continue the answer. If no other one does, that is why it is cut. */
+static inline void gv_continuation_note_refusal(struct gv_continuation *continuation)
+{
+    continuation->doubt = GV_CUT_REFUSED;
+}
+
+/** The node has no memory to go on with the answer, so it will be cut for that reason. */
+static inline void gv_continuation_note_no_memory(struct gv_continuation *continuation)
+{
+    continuation->reason = GV_CUT_MEMORY;
+}
 
 /** The worker answers with `head`. Is this the beginning of a stream that can be continued? */
 void gv_continuation_begin(struct gv_request *request, const struct gv_head *head);

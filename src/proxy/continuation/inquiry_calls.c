@@ -106,15 +106,14 @@ static struct gv_retry_event refusal(struct gv_request *request, uint16_t status
     return event;
 }
 
-static enum gv_inquiry_calls_result go_on(struct gv_request *request,
-                                          struct gv_retry_event *failure)
+static enum gv_phase_result go_on(struct gv_request *request, struct gv_retry_event *failure)
 {
     struct gv_continuation *continuation = &request->continuation;
     enum gv_err err;
     switch (advance(request, &err)) {
     case GV_INQUIRY_ASK:
         if (err == GV_OK) {
-            return GV_INQUIRY_CALLS_UNDER_WAY;
+            return GV_PHASE_WAITING;
         }
         break;
     case GV_INQUIRY_NONE:
@@ -122,15 +121,15 @@ static enum gv_inquiry_calls_result go_on(struct gv_request *request,
         gv_cut_reason_note(&continuation->doubt, gv_continuation_obstacle(request));
         gv_cut_reason_note(&continuation->doubt, GV_CUT_REFUSED);
         *failure = refusal(request, STATUS_UNFIT);
-        return GV_INQUIRY_CALLS_FAILED;
+        return GV_PHASE_FAILED;
     case GV_INQUIRY_SEND:
         if (!gv_continuation_take_way(request)) {
             *failure = (struct gv_retry_event){.kind = GV_RETRY_REFUSED};
-            return GV_INQUIRY_CALLS_FAILED;
+            return GV_PHASE_FAILED;
         }
         err = gv_sending_write(request);
         if (err == GV_OK) {
-            return GV_INQUIRY_CALLS_READY;
+            return GV_PHASE_DONE;
         }
         break;
     }
@@ -139,16 +138,15 @@ static enum gv_inquiry_calls_result go_on(struct gv_request *request,
         gv_leg_report(request, &request->legs[i], GV_BREAKER_NEUTRAL);
     }
     *failure = gv_leg_events_not_sent(request, i);
-    return GV_INQUIRY_CALLS_FAILED;
+    return GV_PHASE_FAILED;
 }
 
-enum gv_inquiry_calls_result gv_inquiry_calls_start(struct gv_request *request,
-                                                    gv_asked_fn on_asked,
-                                                    struct gv_retry_event *failure)
+enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request, gv_asked_fn on_asked,
+                                            struct gv_retry_event *failure)
 {
     struct gv_resumption *resumption = request->continuation.resumption;
     if (!request->retry.has_begun) {
-        return GV_INQUIRY_CALLS_READY;
+        return GV_PHASE_DONE;
     }
     resumption->asked_worker = gv_request_answer_leg(request)->worker;
     resumption->on_asked = on_asked;
@@ -156,7 +154,7 @@ enum gv_inquiry_calls_result gv_inquiry_calls_start(struct gv_request *request,
     const struct gv_worker *worker = worker_of(request);
     if (worker == NULL) {
         *failure = gv_leg_events_not_sent(request, request->retry.answer_leg);
-        return GV_INQUIRY_CALLS_FAILED;
+        return GV_PHASE_FAILED;
     }
     struct gv_abilities abilities = gv_continuation_abilities(request, worker);
     gv_inquiry_init(&resumption->inquiry, &resumption->original, &request->continuation.transcript,
@@ -199,13 +197,13 @@ static void on_attempt_answer(struct gv_request *request,
 {
     struct gv_resumption *resumption = request->continuation.resumption;
     struct gv_retry_event failure;
-    enum gv_inquiry_calls_result result = GV_INQUIRY_CALLS_FAILED;
+    enum gv_phase_result result = GV_PHASE_FAILED;
     if (resumption->question.is_dispensable || !has_failed(request, response, &failure)) {
         hear_response(request, response);
         result = go_on(request, &failure);
     }
-    if (result != GV_INQUIRY_CALLS_UNDER_WAY) {
-        resumption->on_asked(request, result == GV_INQUIRY_CALLS_FAILED ? &failure : NULL);
+    if (result != GV_PHASE_WAITING) {
+        resumption->on_asked(request, result == GV_PHASE_FAILED ? &failure : NULL);
     }
 }
 
@@ -272,7 +270,7 @@ void gv_inquiry_calls_start_trial(struct gv_request *request)
         unsigned ways = gv_continuation_ways(request, worker) & sure_ways;
         index = worker->index;
         if (index != but && ways != 0 &&
-            !(request->failures.avoids_stalls && gv_stall_is_at(request, worker)) &&
+            !(request->continuation.avoids_stalls && gv_stall_is_at(request, worker)) &&
             gv_placement_has_another(&request->proxy->placement, view, &query)) {
             try_worker(request, worker, ways);
             return;

@@ -12,16 +12,10 @@
 
 #include "proxy/request/request_internal.h"
 
-enum gv_inquiry_calls_result {
-    GV_INQUIRY_CALLS_READY,     /* the requests to the workers are written, and can be sent */
-    GV_INQUIRY_CALLS_UNDER_WAY, /* `on_asked` follows */
-    GV_INQUIRY_CALLS_FAILED     /* `*failure` is the event for the retry state machine */
-};
-
-/** The workers of an attempt are chosen. A first answer needs no question. */
-enum gv_inquiry_calls_result gv_inquiry_calls_start(struct gv_request *request,
-                                                    gv_asked_fn on_asked,
-                                                    struct gv_retry_event *failure);
+/** Ask the chosen worker how it can continue the answer; a first answer needs no question. DONE:
+ * the requests are written and can be sent. WAITING: `on_asked` follows. */
+enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request, gv_asked_fn on_asked,
+                                            struct gv_retry_event *failure);
 
 /** The answer has found no worker that it can leave for: begin a trial at one, unless a trial is
  * under way or has failed. */

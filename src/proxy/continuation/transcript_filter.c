@@ -3,6 +3,7 @@
  * on whole events only and keeps their text; after a break it fits the new events to those that the
  * client has. Its state is request->continuation, because that outlives the answer of one worker.
  */
+#include "proxy/relay/filters/token_counts.h"
 #include "proxy/request/request_internal.h"
 
 static bool applies(const struct gv_request *request, const struct gv_head *head)
@@ -19,7 +20,7 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
         return GV_FLOW_BAD;
     }
     if (bytes->len == 0 && gv_transcript_holds_call(&request->continuation.transcript)) {
-        request->usage.piece_count += 1; /* the next filter gets all its tokens in one piece */
+        gv_token_counts_add_piece(request);
     }
     return err == GV_OK ? GV_FLOW_PASS : GV_FLOW_NO_MEMORY;
 }

@@ -6,6 +6,7 @@
 #include "grapevine/proxy/usage_totals.h"
 #include "grapevine/routing/tenants/token_limit.h"
 #include "proxy/finish/billing.h"
+#include "proxy/read/limits/tenant_limits.h"
 #include "proxy/send/abort.h"
 #include <stdio.h>
 
@@ -189,7 +190,7 @@ static struct background *new_background(const struct gv_request *request, const
     };
     (void)gv_slice_copy_text(record->model, background->model, sizeof background->model);
     (void)snprintf(background->path, sizeof background->path, "%s/%s",
-                   gv_api_get(background->api)->collection, request->background_id);
+                   gv_api_get(background->api)->collection, request->stored.background_id);
     if (background->url == NULL || background->tenant == NULL || background->api_key == NULL ||
         background->request_id == NULL) {
         free_background(background);
@@ -202,7 +203,7 @@ bool gv_background_follow(struct gv_request *request, const struct gv_leg *leg,
                           struct gv_access_record *record)
 {
     struct gv_proxy *proxy = request->proxy;
-    if (request->background_id == NULL || record->tenant[0] == '\0' ||
+    if (request->stored.background_id == NULL || record->tenant[0] == '\0' ||
         !record->spent.is_prompt_estimated) {
         return false;
     }
@@ -213,8 +214,7 @@ bool gv_background_follow(struct gv_request *request, const struct gv_leg *leg,
         record->spent.output_tokens = most > 0 ? most : GV_TOKEN_LIMITER_ANSWER_MAX;
         return false;
     }
-    background->charge = request->charge;
-    request->charge = NULL;
+    background->charge = gv_tenant_limits_take_charge(request);
     gv_list_add(&proxy->backgrounds, &background->link);
     proxy->background_count += 1;
     return true;

@@ -2,7 +2,8 @@
 #include "proxy/finish/billing.h"
 
 #include "proxy/pd/handover.h"
-#include "proxy/read/prompt_estimate.h"
+#include "proxy/read/limits/prompt_estimate.h"
+#include "proxy/relay/filters/token_counts.h"
 
 uint64_t gv_billing_tokens_in(const struct gv_load_table *load, uint32_t worker,
                               const struct gv_request_size *size, uint64_t ms)
@@ -13,21 +14,6 @@ uint64_t gv_billing_tokens_in(const struct gv_load_table *load, uint32_t worker,
         decode_ms > 0 && speed.token_ms > 0 ? (uint64_t)(decode_ms / speed.token_ms) : 0;
     return (size->max_tokens > 0 && tokens > size->max_tokens ? size->max_tokens : tokens) *
            size->answer_count;
-}
-
-/* The client's prompt is usually the next worker's, less the answer so far. That fails for
- * reasoning, which a chat template may drop or put marks around. A single worker is asked to
- * measure the difference, which a pair cannot be; but its first prefill has counted the prompt. */
-void gv_billing_note_way(struct gv_request *request, struct gv_way *way)
-{
-    if (way->kind != GV_WAY_TEXT || way->prompt_tokens > 0 ||
-        request->continuation.transcript.reasoning.len == 0) {
-        return;
-    }
-    request->continuation.guesses_output = true;
-    if (request->handover != NULL) {
-        way->prompt_tokens = request->handover->usage.tokens[GV_USAGE_PROMPT];
-    }
 }
 
 /* An answer that is not streamed shows nothing before its end, so only the time tells of it. */
@@ -56,18 +42,6 @@ static bool is_served(const struct gv_request *request, const struct gv_leg *leg
            (outcome == GV_OUTCOME_CLIENT_GONE && is_at_work);
 }
 
-/* The events of a tool call are held before they reach the filter that counts them. The engine has
- * generated them even if the client never gets them. */
-static void count_held_events(struct gv_request *request, const struct gv_leg *leg)
-{
-    if (request->continuation.resumption == NULL) {
-        request->usage.event_count += leg->reader.event_count;
-    } else {
-        gv_usage_feed(&request->usage, request->route->usage,
-                      gv_transcript_rest(&request->continuation.transcript));
-    }
-}
-
 struct gv_spent gv_billing_close(struct gv_request *request, const struct gv_leg *leg,
                                  enum gv_outcome outcome)
 {
@@ -77,7 +51,7 @@ struct gv_spent gv_billing_close(struct gv_request *request, const struct gv_leg
     const struct gv_usage *usage = &request->usage;
     bool is_whole = outcome == GV_OUTCOME_OK;
     if (!is_whole) {
-        count_held_events(request, leg);
+        gv_token_counts_add_held(request, leg);
     }
     struct gv_spending spending = {
         .api = request->client->api,

@@ -12,9 +12,6 @@
 struct gv_spent gv_billing_close(struct gv_request *request, const struct gv_leg *leg,
                                  enum gv_outcome outcome);
 
-/** The answer is about to be continued in this `way`. Add what else is known of its prompt. */
-void gv_billing_note_way(struct gv_request *request, struct gv_way *way);
-
 /** The tokens that `worker` generates for a request of `size` in `ms` from its arrival, at the
  * speed that was learnt of it. */
 uint64_t gv_billing_tokens_in(const struct gv_load_table *load, uint32_t worker,

@@ -9,9 +9,10 @@
 #include "proxy/client/client_address.h"
 #include "proxy/finish/background.h"
 #include "proxy/finish/billing.h"
-#include "proxy/read/gate.h"
-#include "proxy/read/model_plans.h"
-#include "proxy/read/tenant_limits.h"
+#include "proxy/names/model_plans.h"
+#include "proxy/read/limits/gate.h"
+#include "proxy/read/limits/tenant_limits.h"
+#include "proxy/relay/filters/token_counts.h"
 #include "proxy/telemetry/leg_metrics.h"
 #include "proxy/telemetry/trace.h"
 
@@ -24,22 +25,6 @@ uint64_t gv_completion_predicted(const struct gv_request *request, const struct 
 {
     return gv_placement_predicted(&request->proxy->placement, &request->plan, &leg->reservation,
                                   reported(&request->usage, GV_USAGE_PROMPT));
-}
-
-/* A 0 that an engine writes only because the API requires a number is no report. It would be learnt
- * as a cache that holds nothing. */
-static void drop_hidden_cached(struct gv_request *request, const struct gv_leg *leg)
-{
-    struct gv_usage *usage = &request->usage;
-    if (!gv_api_get(request->client->api)->requires_cached || usage->tokens[GV_USAGE_CACHED] > 0 ||
-        leg->endpoint == NULL) {
-        return;
-    }
-    const struct gv_worker *worker =
-        gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
-    if (worker != NULL && gv_engine_find(worker->runtime)->may_hide_cached) {
-        usage->found[GV_USAGE_CACHED] = false;
-    }
 }
 
 /* Tell placement what the answer shows of the worker of `leg`. A response that was paused for a
@@ -94,8 +79,8 @@ static struct gv_access_delays delays_of(const struct gv_request *request)
     bool sent = first->endpoint != NULL && first->upstream.sent_us > 0;
     return (struct gv_access_delays){
         .wait_us = between(received_us,
-                           gv_gate_is_open(request) ? request->times.admitted_us : gv_clock_us()),
-        .decide_us = between(request->times.admitted_us, request->times.decided_us),
+                           gv_gate_is_open(request) ? request->gate.opened_us : gv_clock_us()),
+        .decide_us = between(request->gate.opened_us, request->placing.decided_us),
         .connect_us = sent ? between(first->upstream.begun_us, first->upstream.sent_us) : 0,
         .total_us = sent ? between(received_us, first->upstream.sent_us) : 0,
         .is_whole = sent && request->retry.attempt == 1,
@@ -158,7 +143,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     const struct gv_queueing *queueing = &request->queueing;
     const char *waited_key = queueing->reason != NULL ? queueing->key : "";
     char named[GV_TENANT_NAME_MAX];
-    drop_hidden_cached(request, leg);
+    gv_token_counts_drop_hidden_cached(request, leg);
     struct gv_access_record record = {
         .api = (uint32_t)client->api,
         .method = client->head.method_text,
@@ -186,7 +171,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
         .queue_reason = queueing->reason,
         .queue_us = queueing->waited_us,
         .streamed_tokens = streamed_tokens(request),
-        .first_byte_us = request->times.first_byte_us,
+        .first_byte_us = request->relay.first_byte_us,
         .total_us = gv_clock_us() - client->started_us,
         .body_bytes = request->relay.body_bytes,
         .retry_count = request->retry.attempt > 0 ? request->retry.attempt - 1 : 0,

@@ -30,4 +30,11 @@ struct gv_ending gv_ending_send(struct gv_request *request, const struct gv_retr
 /** The client has no request any more: go on with its connection, or end it. */
 void gv_ending_leave(struct gv_client *client, struct gv_ending ending);
 
+/** The connection has sent `problem` to the client, for a body that was still arriving. The access
+ * log gets it when the request ends. */
+static inline void gv_ending_note_refusal(struct gv_request *request, enum gv_problem problem)
+{
+    request->problem = problem;
+}
+
 #endif

@@ -4,8 +4,9 @@
 #include "grapevine/base/log.h"
 #include "proxy/pd/handover.h"
 #include "proxy/place/legs.h"
+#include "proxy/read/body.h"
+#include "proxy/retry/exclusion.h"
 #include "proxy/retry/retry_rules.h"
-#include "proxy/send/request_body.h"
 
 /* Tell the breaker of leg `i`, also if that is prefill and has ended. */
 static void report(struct gv_request *request, uint32_t i, enum gv_breaker_outcome outcome)
@@ -13,7 +14,7 @@ static void report(struct gv_request *request, uint32_t i, enum gv_breaker_outco
     struct gv_blame *blame = &request->handover->blame;
     if (i == GV_LEG_PREFILL && blame->is_deferred) {
         blame->is_deferred = false;
-        request->legs[i].reservation.is_admitted = true;
+        gv_leg_defer_report(&request->legs[i], false);
     }
     gv_leg_report(request, &request->legs[i], outcome);
 }
@@ -134,11 +135,11 @@ static uint32_t plan_retry(struct gv_request *request)
         return GV_BLAME_NEITHER;
     }
     uint32_t leg = gv_blame_without_retry(&blame->history, has_new);
-    gv_request_body_remember(request);
+    gv_body_remember(request);
     bool is_known =
         leg != GV_BLAME_NEITHER &&
         gv_breakers_know_failure(request->proxy->shared->breakers, request->legs[leg].worker,
-                                 request->failures.body_fingerprint, now_ms);
+                                 request->body_fingerprint, now_ms);
     return is_known ? GV_BLAME_NEITHER : leg;
 }
 
@@ -160,7 +161,7 @@ bool gv_blame_take_failure(struct gv_request *request, uint32_t i, enum gv_cause
     uint32_t guilty = plan_retry(request);
     guilty = guilty != GV_BLAME_NEITHER ? guilty : find_suspect_on_trial(request, failure);
     blame->is_judged = true;
-    request->legs[i].cause = cause;
+    gv_leg_set_cause(&request->legs[i], cause);
     for (uint32_t leg = 0; leg < GV_PLAN_LEGS_MAX; leg++) {
         report(request, leg, leg == guilty ? GV_BREAKER_FAILED : GV_BREAKER_NEUTRAL);
     }
@@ -169,7 +170,7 @@ bool gv_blame_take_failure(struct gv_request *request, uint32_t i, enum gv_cause
         failure->weight = 0;
     }
     for (uint32_t at = 0; at < history->count && !blame->is_retried; at++) {
-        gv_legs_exclude(request, history->failures[at].workers[i].index);
+        gv_exclusion_add(request, history->failures[at].workers[i].index);
     }
     return true;
 }
@@ -179,9 +180,9 @@ bool gv_blame_take_failure(struct gv_request *request, uint32_t i, enum gv_cause
 void gv_blame_defer(struct gv_request *request)
 {
     struct gv_blame *blame = &request->handover->blame;
-    struct gv_reservation *reservation = &request->legs[GV_LEG_PREFILL].reservation;
-    if (!blame->has_succeeded && reservation->is_admitted) {
-        reservation->is_admitted = false;
+    struct gv_leg *prefill = &request->legs[GV_LEG_PREFILL];
+    if (!blame->has_succeeded && prefill->reservation.is_admitted) {
+        gv_leg_defer_report(prefill, true);
         blame->is_deferred = true;
     }
 }

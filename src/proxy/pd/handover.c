@@ -20,14 +20,22 @@ enum gv_err gv_handover_new(struct gv_request *request, struct gv_buf *members)
     return GV_OK;
 }
 
-void gv_handover_free(struct gv_handover *handover)
+void gv_handover_free(struct gv_request *request)
 {
+    struct gv_handover *handover = request->handover;
+    request->handover = NULL;
     if (handover != NULL) {
         gv_mooncake_forget(&handover->query);
         gv_buf_deinit(&handover->members);
         gv_buf_deinit(&handover->answer);
         gv_mem_free(GV_MEM_REQUEST, handover);
     }
+}
+
+enum gv_err gv_handover_split_body(struct gv_request *request)
+{
+    gv_buf_clear(&request->handover->members);
+    return gv_pair_split(&request->body, &request->handover->members);
 }
 
 void gv_handover_reset(struct gv_request *request)

@@ -39,14 +39,30 @@ struct gv_handover {
 /** Set request->handover for a plan with two legs; `members` are moved. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_handover_new(struct gv_request *request, struct gv_buf *members);
 
-/** NULL is fine. */
-void gv_handover_free(struct gv_handover *handover);
+/** Free request->handover, if there is one. */
+void gv_handover_free(struct gv_request *request);
+
+/** The request has a new body: take the members that differ between the legs out of that one.
+ * Errors: as gv_pair_split(). */
+GV_MUST_USE enum gv_err gv_handover_split_body(struct gv_request *request);
 
 /** An attempt begins. */
 void gv_handover_reset(struct gv_request *request);
 
 /** Bytes of prefill's response have arrived. */
 void gv_handover_add(struct gv_handover *handover, struct gv_slice bytes);
+
+/** The response of prefill has ended. */
+static inline void gv_handover_complete(struct gv_handover *handover)
+{
+    handover->is_complete = true;
+}
+
+/** The answer of prefill has been used, so free it. */
+static inline void gv_handover_drop_answer(struct gv_handover *handover)
+{
+    gv_buf_reset(&handover->answer);
+}
 
 static inline struct gv_slice gv_handover_answer(const struct gv_handover *handover)
 {

@@ -8,7 +8,7 @@
 #include "grapevine/proxy/sender.h"
 #include "proxy/pd/skipping.h"
 #include "proxy/place/queue/exemption.h"
-#include "proxy/place/stored_response.h"
+#include "proxy/read/stored_response.h"
 #include <stdio.h>
 
 static enum gv_err explain_leg(struct gv_explain *explain, const struct gv_placement *placement,

@@ -2,9 +2,9 @@
 #include "proxy/place/legs.h"
 
 #include "proxy/continuation/stall.h"
+#include "proxy/names/model_plans.h"
 #include "proxy/pd/handover.h"
 #include "proxy/pd/skipping.h"
-#include "proxy/read/model_plans.h"
 #include "proxy/relay/abort_check.h"
 #include "proxy/send/abort.h"
 #include "proxy/send/sending.h"
@@ -14,6 +14,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
+#include "proxy/relay/leg_answer.h"
 
 /* ---- circuit breakers ---- */
 
@@ -62,17 +63,7 @@ void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg)
     }
 }
 
-/* ---- progress and release ---- */
-
-void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg)
-{
-    gv_activity_serve(request->proxy->shared->activity, leg->endpoint->engine,
-                      gv_request_now_ms(request));
-    if (leg->first_byte_us == 0 && leg->reservation.has_load && leg->reader.has_output) {
-        leg->first_byte_us = gv_clock_us() - leg->upstream.sent_us;
-        gv_placement_first_output(&request->proxy->placement, &leg->reservation);
-    }
-}
+/* ---- release ---- */
 
 /* Has the engine computed the prompt of a leg that ends? Output shows that it has. An answer in one
  * piece shows nothing before its end, so if the router gives up waiting, the prompt is taken to be
@@ -122,27 +113,9 @@ void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
                                                      outcome, gv_request_now_ms(request)));
 }
 
-void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv_head *head)
-{
-    struct gv_leg *leg = &request->legs[i];
-    leg->answer = *head;
-    leg->head_at_ms = gv_request_now_ms(request);
-    gv_answer_reader_begin(&leg->reader, request->client->api, head,
-                           request->proxy->shared->config->held_response_bytes);
-    gv_abort_check_prepare(request, i);
-}
-
-void gv_leg_forget_answer(struct gv_leg *leg)
-{
-    leg->has_head = false;
-    leg->head_at_ms = 0;
-    gv_answer_reader_reset(&leg->reader);
-    gv_abort_check_free(leg);
-}
-
 /* ---- which workers are left? ---- */
 
-static bool is_spared(const struct gv_request *request, uint32_t index)
+bool gv_legs_is_spared(const struct gv_request *request, uint32_t index)
 {
     return gv_handover_spares(request, index) || gv_continuation_spares(request, index);
 }
@@ -151,7 +124,7 @@ static bool can_continue(void *owner, const struct gv_worker *worker)
 {
     const struct gv_request *request = owner;
     return gv_continuation_allows(request, worker) &&
-           !(request->failures.avoids_stalls && gv_stall_is_at(request, worker));
+           !(request->continuation.avoids_stalls && gv_stall_is_at(request, worker));
 }
 
 static bool has_room(void *owner, const struct gv_worker *worker)
@@ -229,7 +202,7 @@ struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg
         .random = gv_prng_next(&request->proxy->prng),
         .now_ms = gv_request_now_ms(request),
         .wall_ms = gv_clock_wall_ms(),
-        .has_panicked = request->failures.has_panicked,
+        .has_panicked = request->placing.has_panicked,
         .excluded = request->failures.excluded,
         .excluded_count = request->failures.excluded_count,
         .allows = request->retry.has_begun ? can_continue : NULL,
@@ -276,7 +249,7 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
     for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
         excluded[i] = request->failures.excluded[i];
     }
-    but = is_spared(request, but) ? GV_LEGS_NO_WORKER : but;
+    but = gv_legs_is_spared(request, but) ? GV_LEGS_NO_WORKER : but;
     excluded[request->failures.excluded_count] = but;
     event->has_another = true;
     event->may_recover = may_repeat(request);
@@ -308,37 +281,6 @@ uint32_t gv_leg_exclusion(const struct gv_request *request, const struct gv_leg 
         gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
     bool is_engine = cause == GV_CAUSE_CONNECT || cause == GV_CAUSE_TLS || cause == GV_CAUSE_KEY;
     return is_engine && worker != NULL ? worker->engine : leg->worker;
-}
-
-void gv_legs_exclude(struct gv_request *request, uint32_t index)
-{
-    if (is_spared(request, index)) {
-        return;
-    }
-    for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
-        if (request->failures.excluded[i] == index) {
-            return;
-        }
-    }
-    if (request->failures.excluded == NULL) { /* without memory, a worker may be tried twice */
-        request->failures.excluded =
-            gv_mem_new(GV_MEM_REQUEST, GV_REQUEST_EXCLUDED_MAX * sizeof index);
-    }
-    if (request->failures.excluded != NULL &&
-        request->failures.excluded_count < GV_REQUEST_EXCLUDED_MAX) {
-        request->failures.excluded[request->failures.excluded_count++] = index;
-    }
-}
-
-void gv_legs_readmit(struct gv_request *request, uint32_t index)
-{
-    for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
-        if (request->failures.excluded[i] == index) {
-            request->failures.excluded[i] =
-                request->failures.excluded[--request->failures.excluded_count];
-            return;
-        }
-    }
 }
 
 /* ---- choosing ---- */
@@ -378,7 +320,7 @@ static enum gv_problem pick_leg(struct gv_request *request, const struct gv_plac
                GV_STR("why", request->detail),
                GV_UINT("tried_per_second", proxy->shared->config->panic_per_second));
     }
-    request->failures.has_panicked = request->failures.has_panicked || leg->reservation.panics;
+    request->placing.has_panicked = request->placing.has_panicked || leg->reservation.panics;
     if (pick.result != GV_PICK_PLACED) {
         return gv_plan_problem(&request->plan, pick.result);
     }
@@ -387,10 +329,8 @@ static enum gv_problem pick_leg(struct gv_request *request, const struct gv_plac
     leg->worker = pick.worker->index;
     leg->kind = gv_engine_find(pick.worker->runtime);
     gv_leg_forget_answer(leg);
-    leg->first_byte_us = 0;
-    leg->upstream.begun_us = 0;
-    leg->upstream.sent_us = 0;
-    leg->cause = GV_CAUSE_NONE;
+    gv_sending_reset(leg);
+    gv_leg_set_cause(leg, GV_CAUSE_NONE);
     enum gv_err err = gv_endpoint_get(proxy->endpoints, pick.worker, &leg->endpoint);
     return err == GV_OK       ? GV_PROBLEM_NONE
            : err == GV_ENOMEM ? GV_PROBLEM_OVERLOADED
@@ -435,9 +375,9 @@ static enum gv_problem pick_for(struct gv_request *request, uint32_t i, struct c
 /* Only a first attempt goes without prefill: a failed one may have left entries in the trie. */
 static enum gv_problem pick_legs(struct gv_request *request, struct choice *choice)
 {
-    struct gv_plan *plan = &request->plan;
+    const struct gv_plan *plan = &request->plan;
     const struct gv_proxy_shared *shared = request->proxy->shared;
-    gv_skipping_undo(plan);
+    gv_skipping_undo(&request->plan);
     if (request->retry.attempt > 0 || !gv_skipping_is_possible(plan, shared->config)) {
         enum gv_problem problem = pick_for(request, 0, choice);
         bool has_more = problem == GV_PROBLEM_NONE && plan->leg_count == 2;
@@ -448,7 +388,7 @@ static enum gv_problem pick_legs(struct gv_request *request, struct choice *choi
         return problem;
     }
     struct gv_leg decode = request->legs[GV_LEG_DECODE];
-    if (!gv_skipping_apply(plan, shared, &decode.reservation.decision)) {
+    if (!gv_skipping_apply(&request->plan, shared, &decode.reservation.decision)) {
         return pick_for(request, GV_LEG_PREFILL, choice);
     }
     decode.reservation.leg = 0;

@@ -21,17 +21,8 @@ uint32_t gv_legs_budget(struct gv_request *request);
  * that was done when the request was sent. */
 void gv_leg_on_success(struct gv_request *request, uint32_t i);
 
-/** The worker has sent a part of its answer, or the end. With the first, its load is reduced. */
-void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg);
-
 /** End the leg if it still runs, and give back what it holds. Harmless when repeated. */
 void gv_leg_release(struct gv_request *request, struct gv_leg *leg);
-
-/** The response of leg `i` begins with `head`: set up its reader. */
-void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv_head *head);
-
-/** Forget the response of a leg that was released, and free what is held of it. */
-void gv_leg_forget_answer(struct gv_leg *leg);
 
 /** The query with which the next attempt would ask for the worker of `leg`. */
 struct gv_placement_query gv_legs_query(struct gv_request *request, uint32_t leg);
@@ -51,12 +42,6 @@ struct gv_slice gv_legs_routing_key(const struct gv_request *request);
 void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
                                struct gv_retry_event *event);
 
-/** Do not choose this worker or engine for the request again. */
-void gv_legs_exclude(struct gv_request *request, uint32_t index);
-
-/** Undo gv_legs_exclude(). */
-void gv_legs_readmit(struct gv_request *request, uint32_t index);
-
 /** No connection to the engine of this leg could be made: report a failure to the breakers of its
  * other ranks, too. */
 void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg);
@@ -72,5 +57,16 @@ enum gv_problem gv_legs_choose(struct gv_request *request, const struct gv_stand
 
 /** vLLM: decode has been sent its request; record in the trie that it has the prompt. */
 void gv_legs_record_decode(struct gv_request *request);
+
+/** May the next attempt use this worker although it has just failed? That is so if its partner in a
+ * pair may be at fault, or if it has another method to continue the answer. */
+bool gv_legs_is_spared(const struct gv_request *request, uint32_t index);
+
+/** While its report is deferred, a leg tells its breaker nothing, even when it is released. Defer
+ * only a report that is still owed (reservation.is_admitted). */
+static inline void gv_leg_defer_report(struct gv_leg *leg, bool is_deferred)
+{
+    leg->reservation.is_admitted = !is_deferred;
+}
 
 #endif

@@ -10,13 +10,13 @@ static void on_timer(void *owner)
 
 void gv_wait_until(struct gv_request *request, uint64_t until_ms)
 {
-    struct gv_wait *wait = &request->wait;
+    struct gv_placing *placing = &request->placing;
     uint64_t now_ms = gv_request_now_ms(request);
-    if (wait->timer == NULL &&
-        gv_timer_open(request->proxy->loop, on_timer, request, &wait->timer) != GV_OK) {
+    if (placing->timer == NULL &&
+        gv_timer_open(request->proxy->loop, on_timer, request, &placing->timer) != GV_OK) {
         return; /* the tick wakes it a little later */
     }
-    gv_timer_start(wait->timer, until_ms > now_ms ? until_ms - now_ms : 0, 0);
+    gv_timer_start(placing->timer, until_ms > now_ms ? until_ms - now_ms : 0, 0);
 }
 
 void gv_wait_for_worker(struct gv_request *request, uint64_t until_ms)

@@ -14,7 +14,7 @@
 
 static inline void gv_wait_wake(struct gv_request *request)
 {
-    request->wait.on_wake(request);
+    request->events->on_wake(request);
 }
 
 /** Also wake the request at `until_ms`. */

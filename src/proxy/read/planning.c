@@ -10,14 +10,15 @@
 #include "grapevine/http/charset.h"
 #include "grapevine/http/form.h"
 #include "grapevine/net/work_queue.h"
+#include "proxy/names/model_choice.h"
+#include "proxy/names/model_plans.h"
 #include "proxy/pd/blame.h"
 #include "proxy/pd/handover.h"
 #include "proxy/place/legs.h"
-#include "proxy/read/gate.h"
-#include "proxy/read/model_plans.h"
-#include "proxy/read/tenant_limits.h"
+#include "proxy/read/body.h"
+#include "proxy/read/limits/gate.h"
+#include "proxy/read/limits/tenant_limits.h"
 #include "proxy/read/unpacking.h"
-#include "proxy/send/request_body.h"
 #include <stdio.h>
 
 /* What one reading needs, and its result. */
@@ -157,8 +158,7 @@ struct gv_planning {
     const struct gv_registry_view *view;  /* a reference */
     struct gv_buf body;                   /* owned: that of the request, until it is read */
     struct gv_buf pair_members;           /* owned: what is taken out of it */
-    gv_request_fn on_read;
-    bool is_early; /* the gate was not open at the start */
+    bool is_early;                        /* the gate was not open at the start */
     enum gv_api api;
     enum gv_steering steering;
     bool removes_billing_line;
@@ -198,8 +198,7 @@ static void read_once(struct gv_planning *planning)
                               .session = planning->session,
                               .detail = planning->detail};
     planning->problem = read_body(&reading);
-    planning->body_fingerprint =
-        gv_request_body_fingerprint(shared->secret, gv_buf_slice(&planning->body));
+    planning->body_fingerprint = gv_body_fingerprint(shared->secret, gv_buf_slice(&planning->body));
     gv_buf_deinit(&text);
     gv_prompt_reader_free(reader);
 }
@@ -240,10 +239,10 @@ static void on_done(void *owner)
         request->body = planning->body;
         request->prompt = planning->prompt;
         request->plan = planning->plan;
-        request->model_plans = planning->model_plans;
-        request->failures.body_fingerprint = planning->body_fingerprint;
+        gv_model_choice_set_plans(request, planning->model_plans);
+        request->body_fingerprint = planning->body_fingerprint;
         finish(request, problem, planning->detail, &planning->pair_members);
-        planning->on_read(request);
+        request->events->on_body_read(request);
     } else {
         if (problem == GV_PROBLEM_NONE) {
             gv_plan_deinit(&planning->plan);
@@ -256,7 +255,7 @@ static void on_done(void *owner)
 }
 
 /* false: memory is short, and nothing has changed. */
-static bool start_elsewhere(struct gv_request *request, gv_request_fn on_read)
+static bool start_elsewhere(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
     struct gv_planning *planning = gv_mem_new(GV_MEM_REQUEST, sizeof *planning);
@@ -266,7 +265,6 @@ static bool start_elsewhere(struct gv_request *request, gv_request_fn on_read)
     planning->proxy = proxy;
     planning->shared = proxy->shared;
     planning->request = request;
-    planning->on_read = on_read;
     planning->is_early = request->reading.early_shared != NULL;
     planning->api = request->client->api;
     planning->steering = request->client->steering;
@@ -374,11 +372,11 @@ static void read_here(struct gv_request *request)
     finish(request, problem, detail, &members);
 }
 
-void gv_planning_start(struct gv_request *request, gv_request_fn on_read)
+void gv_planning_start(struct gv_request *request)
 {
     struct gv_reading *reading = &request->reading;
     if (gv_unpacking_is_needed(request)) {
-        gv_unpacking_start(request, gv_planning_start, on_read);
+        gv_unpacking_start(request, gv_planning_start);
         return;
     }
     if (reading->early_shared != NULL) {
@@ -392,13 +390,9 @@ void gv_planning_start(struct gv_request *request, gv_request_fn on_read)
     request->client->steering = gv_request_head_steering(request->client);
     if (!is_json(request)) {
         finish(request, plan_without_prompt(request), "", NULL);
-    } else if (gv_effort_is_low(gv_buf_slice(&request->body)) ||
-               !start_elsewhere(request, on_read)) {
+    } else if (gv_effort_is_low(gv_buf_slice(&request->body)) || !start_elsewhere(request)) {
         read_here(request);
-    } else {
-        return;
     }
-    on_read(request);
 }
 
 /* An early reading leaves the body whole, so that it can be read again. With the protocol of vLLM
@@ -421,10 +415,8 @@ void gv_planning_drop(struct gv_request *request)
     }
     gv_unpacking_cancel(request);
     gv_blame_end_attempt(request);
-    gv_handover_free(request->handover);
-    request->handover = NULL;
-    gv_model_plans_free(request->model_plans);
-    request->model_plans = NULL;
+    gv_handover_free(request);
+    gv_model_choice_set_plans(request, NULL);
     gv_plan_deinit(&request->plan);
     request->plan.leg_count = 0;
 }

@@ -15,8 +15,8 @@
 #include "proxy/request/request_internal.h"
 
 /** Read request->body, and set request->prompt and request->plan, or else request->reading.problem
- * and request->detail. Calls `on_read`: at once, or later for a large body. */
-void gv_planning_start(struct gv_request *request, gv_request_fn on_read);
+ * and request->detail. If gv_planning_is_running() afterwards, the event on_body_read follows. */
+void gv_planning_start(struct gv_request *request);
 
 static inline bool gv_planning_is_running(const struct gv_request *request)
 {

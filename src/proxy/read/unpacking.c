@@ -7,8 +7,7 @@ struct gv_unpacking {
     struct gv_proxy *proxy;     /* borrowed; closes after the last job of planning_count */
     struct gv_request *request; /* borrowed; NULL once it has ended; used by the loop */
     struct gv_buf body;         /* owned: that of the request, until it is unpacked */
-    void (*on_unpacked)(struct gv_request *request, gv_request_fn next);
-    gv_request_fn next;
+    gv_request_fn on_unpacked;
     enum gv_coding coding;
     size_t max_bytes;
     size_t budget_bytes; /* of all buffers of the node */
@@ -63,16 +62,14 @@ static void on_done(void *owner)
     request->reading.is_unpacked = job.problem == GV_PROBLEM_NONE;
     request->body = job.body;
     if (job.problem == GV_PROBLEM_NONE) {
-        job.on_unpacked(request, job.next);
+        job.on_unpacked(request);
     } else {
         gv_request_set_detail(request, "%s", job.detail);
-        job.next(request);
     }
+    request->events->on_body_read(request);
 }
 
-void gv_unpacking_start(struct gv_request *request,
-                        void (*on_unpacked)(struct gv_request *request, gv_request_fn next),
-                        gv_request_fn next)
+void gv_unpacking_start(struct gv_request *request, gv_request_fn on_unpacked)
 {
     struct gv_proxy *proxy = request->proxy;
     struct gv_unpacking *job = gv_mem_new(GV_MEM_REQUEST, sizeof *job);
@@ -82,7 +79,6 @@ void gv_unpacking_start(struct gv_request *request,
                                   .request = request,
                                   .body = request->body,
                                   .on_unpacked = on_unpacked,
-                                  .next = next,
                                   .coding = request->client->coding,
                                   .max_bytes = proxy->shared->config->max_unpacked_bytes,
                                   .budget_bytes = proxy->buffer_budget_bytes,
@@ -92,7 +88,6 @@ void gv_unpacking_start(struct gv_request *request,
     if (job == NULL || gv_work_start(proxy->loop, run, on_done, job) != GV_OK) {
         gv_mem_free(GV_MEM_REQUEST, job);
         request->reading.problem = GV_PROBLEM_OVERLOADED;
-        next(request);
         return;
     }
     gv_buf_init(&request->body, request->body.kind, request->body.max_bytes);

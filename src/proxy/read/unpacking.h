@@ -15,11 +15,9 @@ static inline bool gv_unpacking_is_needed(const struct gv_request *request)
     return request->client->coding != GV_CODING_IDENTITY && !request->reading.is_unpacked;
 }
 
-/** Unpack request->body, then call `on_unpacked` with the request and `next`. If that fails,
- * request->reading.problem says why, and `next` is called instead, maybe at once. */
-void gv_unpacking_start(struct gv_request *request,
-                        void (*on_unpacked)(struct gv_request *request, gv_request_fn next),
-                        gv_request_fn next);
+/** Unpack request->body, then call `on_unpacked`, and then the event on_body_read. A failure sets
+ * request->reading.problem and skips `on_unpacked`; if the job cannot begin, neither is called. */
+void gv_unpacking_start(struct gv_request *request, gv_request_fn on_unpacked);
 
 /** The request ends: no callback follows. */
 void gv_unpacking_cancel(struct gv_request *request);

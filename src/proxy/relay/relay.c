@@ -220,7 +220,7 @@ void gv_relay_start(struct gv_request *request, struct gv_slice first)
     const struct gv_leg *leg = gv_request_answer_leg(request);
     bool is_timed = request->filters.head == &leg->answer && leg->first_byte_us > 0;
     uint64_t now_us = is_timed ? leg->upstream.sent_us + leg->first_byte_us : gv_clock_us();
-    request->times.first_byte_us = now_us - request->client->started_us;
+    request->relay.first_byte_us = now_us - request->client->started_us;
     start(request, true, first);
 }
 

@@ -28,6 +28,7 @@ struct gv_request;
 struct gv_relay {
     uint64_t framing;          /* as in gv_writer_end_head() */
     uint64_t body_bytes;       /* sent so far, without framing */
+    uint64_t first_byte_us;    /* from the end of the request to the first output; 0: none yet */
     uint64_t stalled_since_ms; /* when the client stopped reading; 0: it reads */
     uint64_t quiet_bytes;      /* body_bytes at the last tick, see keep_alive.h */
     uint64_t quiet_since_ms;   /* the tick that has last seen them grow */

@@ -4,11 +4,14 @@
 #include "grapevine/base/mem.h"
 #include "grapevine/net/work_queue.h"
 #include "proxy/place/legs.h"
-#include "proxy/place/stored_response.h"
 #include "proxy/place/waiting.h"
-#include "proxy/read/gate.h"
+#include "proxy/read/body.h"
+#include "proxy/read/limits/gate.h"
 #include "proxy/read/planning.h"
-#include "proxy/send/upload.h"
+#include "proxy/read/stored_response.h"
+#include "proxy/read/upload.h"
+#include "proxy/relay/leg_answer.h"
+#include "proxy/send/sending.h"
 
 #define HEADS_BYTES_MAX (8u * 1024) /* of the head buffers; a request with larger ones is freed */
 
@@ -44,7 +47,7 @@ static struct gv_request *take_memory(struct gv_proxy *proxy)
     return request;
 }
 
-struct gv_request *gv_request_new(struct gv_client *client, gv_request_fn on_wake)
+struct gv_request *gv_request_new(struct gv_client *client, const struct gv_request_events *events)
 {
     struct gv_proxy *proxy = client->proxy;
     const struct gv_config *config = proxy->shared->config;
@@ -56,7 +59,7 @@ struct gv_request *gv_request_new(struct gv_client *client, gv_request_fn on_wak
     request->client = client;
     request->proxy = proxy;
     request->route = gv_route_of(client->head.method, client->head.path);
-    request->wait.on_wake = on_wake;
+    request->events = events;
     request->body = client->body; /* moved */
     gv_buf_init(&client->body, GV_MEM_BUFFER, request->body.max_bytes);
     gv_upload_begin(request);
@@ -83,8 +86,8 @@ void gv_request_end(struct gv_request *request)
             gv_leg_release(request, &request->legs[i]);
         }
     }
-    for (uint32_t i = 0; i < request->leg_room; i++) { /* two legs may have sent the same */
-        gv_work_free_buf(proxy->loop, &request->legs[i].added);
+    gv_sending_free_bodies(request, request->leg_room);
+    for (uint32_t i = 0; i < request->leg_room; i++) {
         gv_leg_forget_answer(&request->legs[i]);
     }
     gv_mem_free(GV_MEM_REQUEST, request->trace);
@@ -94,13 +97,13 @@ void gv_request_end(struct gv_request *request)
     gv_continuation_drop(request, GV_CUT_NONE);
     gv_stored_response_cancel(request);
     gv_planning_drop(request);
-    gv_work_free_buf(proxy->loop, &request->body);
+    gv_body_free(request);
     if (request->usage_option.has_begun) {
         gv_buf_deinit(&request->usage_option.options);
     }
     gv_buffered_response_drop(&request->failures.buffered);
     gv_wait_end(request);
-    gv_timer_close(request->wait.timer);
+    gv_timer_close(request->placing.timer);
     gv_gate_leave(request);
     gv_list_add(&proxy->ended, &request->link);
 }
@@ -118,7 +121,7 @@ static void keep_or_free(struct gv_proxy *proxy, struct gv_request *request)
 {
     gv_mem_free(GV_MEM_REQUEST, request->failures.excluded);
     gv_mem_free(GV_MEM_REQUEST, request->detail);
-    gv_mem_free(GV_MEM_REQUEST, request->background_id);
+    gv_mem_free(GV_MEM_REQUEST, request->stored.background_id);
     size_t room = 0;
     for (uint32_t i = 0; i < request->leg_room; i++) {
         room += request->legs[i].head.room;

@@ -9,8 +9,8 @@
 
 #include "proxy/request/request_internal.h"
 
-/** Set client->request; client->body is moved. `on_wake` is for waiting.h. NULL: no memory. */
-struct gv_request *gv_request_new(struct gv_client *client, gv_request_fn on_wake);
+/** Set client->request; client->body is moved. `events` are static. NULL: no memory. */
+struct gv_request *gv_request_new(struct gv_client *client, const struct gv_request_events *events);
 
 /** End all that the request has begun, and give back all but its memory. Exactly once. */
 void gv_request_end(struct gv_request *request);

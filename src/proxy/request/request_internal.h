@@ -1,10 +1,11 @@
 /*
- * request_internal.h - a proxied request and its legs, as the files of src/proxy/request/ share
- * them.
+ * request_internal.h - a proxied request and its legs, as the phases share them.
  *
- * request.c says when something happens; the other files carry out one part each. A leg is the
- * attempt of one request at one worker; a prefill/decode request has two. One thread: the loop of
- * the proxy.
+ * A leg is the attempt of one request at one worker; a prefill/decode request has two.
+ *
+ * Each member of a request and of a leg has one owner: the folder that the line "Owner" above it
+ * names. Any file may read a member, but one outside that folder changes it only by calling a
+ * function. tools/lint/owners.py checks that. One thread: the loop of the proxy.
  *
  * A request that has ended has given back everything but its memory, which is reused at the end of
  * the loop's turn. Calls with it are harmless until then.
@@ -36,23 +37,27 @@ struct gv_leg_failure {
 };
 
 struct gv_leg {
-    struct gv_upstream upstream;
-    uint32_t worker;              /* index */
+    /* Owner: request/ */
+    enum gv_cause cause; /* why the leg has failed; NONE: it has not */
+    /* Owner: place/ */
+    uint32_t worker;              /* its index in the registry */
     struct gv_endpoint *endpoint; /* borrowed; NULL when this attempt has no such leg */
-    const struct gv_engine *kind; /* static; kept here, since the registry may forget it */
+    const struct gv_engine *kind; /* static; kept here, since the registry may forget the worker */
     struct gv_reservation reservation;
-    uint64_t first_byte_us; /* since the request was sent; 0: none yet */
-    enum gv_cause cause;    /* of its failure; NONE: it has not failed */
-    bool has_head;          /* the response has a verdict, which the retry state machine has got */
-    struct gv_head answer;  /* the response head; its slices are valid until the leg ends */
-    uint64_t head_at_ms;    /* when it arrived; 0: it has not */
-    struct gv_answer_reader reader;     /* has the verdict on the response */
-    struct gv_abort_check *abort_check; /* owned; NULL: no abort was checked */
-    struct gv_buf head;                 /* owned: the head of the upstream request */
+    /* Owner: send/ */
+    struct gv_upstream upstream;
+    struct gv_buf head;    /* owned: the head of the upstream request */
     struct gv_buf added;   /* owned: the fields that are added to the body, or the body with them */
     struct gv_slice front; /* the beginning of the body, when fields are added; sent with `head` */
     struct gv_slice body;  /* what follows; both are borrowed from buffers of the request */
     struct gv_slice rid;   /* raw JSON: the request id at the engine; empty: none */
+    /* Owner: relay/ */
+    uint64_t first_byte_us; /* since the request was sent; 0: none yet */
+    bool has_head;          /* the response has a verdict, which the retry state machine has got */
+    struct gv_head answer;  /* the response head; its slices are valid until the leg ends */
+    uint64_t head_at_ms;    /* when the response head arrived; 0: it has not */
+    struct gv_answer_reader reader;     /* has the verdict on the response */
+    struct gv_abort_check *abort_check; /* owned; NULL: no abort was checked */
 };
 
 /* A body that is sent while it arrives, see upload.h. All zero: it arrived before. */
@@ -66,25 +71,68 @@ struct gv_upload {
 
 typedef void (*gv_request_fn)(struct gv_request *request);
 
+/* What a phase returns to request.c. */
+enum gv_phase_result {
+    GV_PHASE_DONE,    /* the next phase can begin */
+    GV_PHASE_WAITING, /* the request returns to the loop, and a callback takes it up again */
+    GV_PHASE_FAILED   /* the phase has set its argument `failure`, an event for the retry machine */
+};
+
+/* How a phase tells request.c of something that happens after the phase has returned. */
+struct gv_request_events {
+    gv_request_fn on_wake;      /* see waiting.h */
+    gv_request_fn on_body_read; /* another thread is done with the body */
+    gv_request_fn on_prefilled; /* the prefill worker of a sequential pair has answered */
+    /* Runs the retry state machine. `first` are the body bytes that came with the event. */
+    void (*on_retry_event)(struct gv_request *request, struct gv_retry_event event,
+                           struct gv_slice first);
+};
+
 /* The making of the plan, see planning.h. */
 struct gv_reading {
-    struct gv_planning *job;         /* borrowed: reads on another thread; NULL: it does not */
-    struct gv_stored_lookup *lookup; /* owned: asks who has a stored response; NULL: nobody does */
-    enum gv_problem problem;         /* why there is no plan; NONE: there is one */
-    struct gv_unpacking *unpacking;  /* borrowed: runs on another thread; NULL: it does not */
-    bool is_unpacked;                /* the body no longer has the client's coding */
+    struct gv_planning *job;        /* borrowed: reads on another thread; NULL: it does not */
+    enum gv_problem problem;        /* why there is no plan; NONE: there is one */
+    struct gv_unpacking *unpacking; /* borrowed: runs on another thread; NULL: it does not */
+    bool is_unpacked;               /* the body no longer has the client's coding */
     /* What a plan that was made before the gate opened rests on; NULL: it was made after. */
     const struct gv_proxy_shared *early_shared;
     uint64_t early_version; /* of the registry */
 };
 
-/* See waiting.h and gate.h. */
-struct gv_wait {
-    gv_request_fn on_wake;
-    struct gv_timer *timer;   /* owned; NULL until it is needed */
-    struct gv_ticket *ticket; /* borrowed: its place in the queue of admission; NULL: it has none */
-    bool holds_permit;        /* not while admission is unlimited */
+/* The blocks by which a stored response is recorded in the tries; see stored_response.h. */
+struct gv_stored_chain {
+    uint64_t fingerprints[3];
+    uint32_t count;
+};
+
+/* Where the response was last recorded as stored. */
+struct gv_stored_record {
+    struct gv_stored_chain chain;
+    uint32_t worker; /* index */
+    uint32_t stamp;  /* of the operation; 0: there was none */
+};
+
+/* The response that the request names, or that its engine stores; see stored_response.h. */
+struct gv_stored_response {
+    struct gv_stored_lookup *lookup; /* owned: asks the engines which has it; NULL: none is asked */
+    struct gv_stored_record record;
+    char *background_id; /* owned: the id of a response that outlives the request; NULL: none */
+    bool has_own_id;     /* the node has put an id into the body, which all attempts use */
+};
+
+/* The request's state at the node's concurrency limit; see gate.h. */
+struct gv_gate {
+    struct gv_ticket *ticket; /* borrowed: its place in the queue for a permit; NULL: it has none */
+    uint64_t opened_us;       /* when the gate let it through; 0: not yet */
+    bool holds_permit;        /* always false at a node without a limit */
     bool has_lent_permit;     /* it gave one back to wait for room, and needs one to go on */
+};
+
+/* What the place phase keeps from one attempt to the next. */
+struct gv_placing {
+    struct gv_timer *timer; /* owned: wakes the request; NULL until it is needed */
+    uint64_t decided_us;    /* when the first search for workers ended; 0: there was none */
+    bool has_panicked;      /* an unhealthy worker was tried */
 };
 
 /* What earlier attempts have left, see leg_failure.h. */
@@ -96,9 +144,6 @@ struct gv_failures {
     uint32_t throttled_worker;            /* the worker that throttled last */
     uint32_t charged_count;               /* retries that were taken from the budget */
     enum gv_verdict_kind buffered_kind;   /* the verdict on `buffered` */
-    bool avoids_stalls;                   /* while an answer leaves a stalled engine, see stall.h */
-    bool has_panicked;                    /* an unhealthy worker was tried */
-    uint64_t body_fingerprint;            /* see gv_request_body_remember(); 0: unknown */
     struct gv_buffered_response buffered; /* a response with a retryable status */
 };
 
@@ -106,7 +151,6 @@ struct gv_failures {
 struct gv_attempt_ids {
     char attempt[GV_REQUEST_ID_BYTES + 24]; /* x-request-id */
     char rid[48];                           /* raw JSON: the field "rid"; "": none was made */
-    bool has_response_id; /* the body has one for all attempts; see stored_response.h */
 };
 
 /* See usage_option.h. */
@@ -117,48 +161,52 @@ struct gv_usage_option {
     bool only_at_end;      /* see gv_stream_options_put_asking() */
 };
 
-struct gv_request_times {
-    uint64_t admitted_us;   /* when the gate opened; 0: it has not */
-    uint64_t decided_us;    /* when the first worker was chosen */
-    uint64_t first_byte_us; /* since the last byte of the client's request; 0: none yet */
-};
-
 struct gv_request {
-    struct gv_client *client; /* borrowed; may be used until the request has ended */
-    struct gv_proxy *proxy;   /* borrowed */
-    struct gv_list link;      /* in proxy->waiting, or in proxy->ended at the end */
-    /* read */
-    const struct gv_api_path *route; /* static: what an engine computes for it */
-    struct gv_buf body; /* owned: as the client sent it, or as another worker gets it to continue
-                           the answer; empty when no attempt can follow */
+    /* Owner: request/ */
+    struct gv_client *client;               /* borrowed; may be used until the request has ended */
+    struct gv_proxy *proxy;                 /* borrowed */
+    const struct gv_request_events *events; /* static */
+    const struct gv_api_path *route;        /* static: what an engine computes for this path */
+    struct gv_list link;                    /* in proxy->waiting, or in proxy->ended at the end */
+    struct gv_leg *legs;                    /* owned */
+    uint32_t leg_room;                      /* of `legs`: at least 1, and at least plan.leg_count */
+    char *detail; /* owned: explains an error to the client; NULL: nothing does */
+    /* Owner: read/limits/ */
+    struct gv_gate gate;
+    struct gv_charge *charge; /* owned; NULL: no limit of tenant_limits.h applies */
+    /* Owner: read/ */
+    struct gv_buf body;        /* owned; see body.h */
+    uint64_t body_fingerprint; /* see gv_body_remember(); 0: unknown */
     struct gv_upload upload;
     struct gv_reading reading;
     struct gv_prompt prompt; /* what the body asks for; its text is not kept */
     struct gv_plan plan;
-    struct gv_charge *charge;           /* owned; NULL: no limit of tenant_limits.h applies */
+    struct gv_stored_response stored;
+    /* Owner: names/ */
     struct gv_model_plans *model_plans; /* owned; NULL: no rule applies to the name of its model */
-    /* place */
-    struct gv_wait wait;
+    /* Owner: place/ */
+    struct gv_placing placing;
+    /* Owner: place/queue/ */
     struct gv_queueing queueing;
+    /* Owner: send/ */
+    struct gv_attempt_ids ids;
+    struct gv_usage_option usage_option;
+    /* Owner: pd/ */
+    struct gv_handover *handover; /* owned; NULL unless the plan has two legs */
+    /* Owner: relay/ */
+    struct gv_relay relay;
+    /* Owner: relay/filters/ */
+    struct gv_filters filters;
+    struct gv_usage usage; /* token counts that the engine reported */
+    /* Owner: retry/ */
     struct gv_retry retry;
     struct gv_failures failures;
-    /* send */
-    struct gv_leg *legs; /* owned */
-    uint32_t leg_room;   /* of `legs`: at least 1, and at least plan.leg_count */
-    struct gv_attempt_ids ids;
-    struct gv_handover *handover; /* owned; NULL unless the plan has two legs */
-    /* relay */
-    struct gv_filters filters;
+    /* Owner: continuation/ */
     struct gv_continuation continuation;
-    struct gv_relay relay;
-    /* finish */
-    struct gv_usage usage; /* token counts that the engine reported */
-    struct gv_usage_option usage_option;
-    char *background_id; /* owned: of a response that goes on without it; NULL: there is none */
-    struct gv_request_times times;
-    struct gv_trace *trace;  /* owned; NULL: the request is not traced */
+    /* Owner: finish/ */
     enum gv_problem problem; /* the error that the client got; NONE: none */
-    char *detail;            /* owned: explains an error to the client; NULL: nothing does */
+    /* Owner: telemetry/ */
+    struct gv_trace *trace; /* owned; NULL: the request is not traced */
 };
 
 static inline uint64_t gv_request_now_ms(const struct gv_request *request)
@@ -170,6 +218,19 @@ static inline uint64_t gv_request_now_ms(const struct gv_request *request)
 static inline struct gv_leg *gv_request_answer_leg(const struct gv_request *request)
 {
     return &request->legs[request->retry.answer_leg];
+}
+
+/** Record why the leg has failed, which any phase may find out. */
+static inline void gv_leg_set_cause(struct gv_leg *leg, enum gv_cause cause)
+{
+    leg->cause = cause;
+}
+
+/** Pass `event` to the retry state machine. On return, a new attempt may have begun, or the request
+ * may have ended. */
+static inline void gv_request_report(struct gv_request *request, struct gv_retry_event event)
+{
+    request->events->on_retry_event(request, event, gv_slice_of(NULL, 0));
 }
 
 /** Replace request->detail. Without memory for it, the client gets the error alone. */

@@ -5,9 +5,10 @@
 #include "proxy/continuation/broken_answer.h"
 #include "proxy/continuation/stall.h"
 #include "proxy/pd/blame.h"
+#include "proxy/read/upload.h"
+#include "proxy/relay/leg_answer.h"
 #include "proxy/retry/leg_failure.h"
 #include "proxy/send/abort.h"
-#include "proxy/send/upload.h"
 
 #define RETRY_AFTER_MAX_S UINT64_C(86400)
 
@@ -128,21 +129,13 @@ static void read_error(struct gv_request *request, const struct gv_leg *leg,
 struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i)
 {
     struct gv_leg *leg = &request->legs[i];
-    leg->has_head = true;
-    gv_upstream_note_output(&leg->upstream);
     struct gv_retry_event event = {
-        .kind = GV_RETRY_HEAD,
-        .leg = i,
-        .status = leg->reader.has_output ? leg->answer.status : leg->reader.verdict.status,
-    };
-    if (leg->answer.status == 400 && event.status >= 500) {
-        leg->answer.status = event.status; /* SDKs would blame the request, and not retry it */
-    }
+        .kind = GV_RETRY_HEAD, .leg = i, .status = gv_leg_settle_status(leg)};
     if (leg->reader.has_output) {
         gv_leg_failure_revise(request, i);
     }
     if (event.status / 100 != 2) {
-        request->continuation.doubt = GV_CUT_REFUSED;
+        gv_continuation_note_refusal(&request->continuation);
         event.is_unfit =
             leg->reader.verdict.kind == GV_VERDICT_REJECTED && gv_continuation_fall_back(request);
         read_error(request, leg, &event);
@@ -153,7 +146,7 @@ struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i)
         return event;
     }
     if (!begin_answer(request, &leg->answer)) {
-        request->continuation.doubt = GV_CUT_REFUSED;
+        gv_continuation_note_refusal(&request->continuation);
         return gv_leg_events_broke(request, i, GV_CAUSE_BAD);
     }
     gv_retry_budget_refund(&request->proxy->budget, request->failures.charged_count);

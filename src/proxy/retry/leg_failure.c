@@ -3,7 +3,8 @@
 
 #include "grapevine/base/log.h"
 #include "proxy/pd/blame.h"
-#include "proxy/send/request_body.h"
+#include "proxy/read/body.h"
+#include "proxy/retry/exclusion.h"
 
 #define KIND_CAUSE 1000u /* added to a cause; above every status */
 
@@ -78,7 +79,7 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
         cause ==
             GV_CAUSE_SILENT || /* handled by health checks: ready again when the engine sends */
         (cause == GV_CAUSE_STATUS && gv_leg_outcome(leg->reader.verdict) != GV_BREAKER_FAILED);
-    leg->cause = cause;
+    gv_leg_set_cause(leg, cause);
     if (gv_blame_take_failure(request, i, cause)) {
         return;
     }
@@ -96,9 +97,9 @@ void gv_leg_failure_report(struct gv_request *request, uint32_t i, enum gv_cause
     }
     /* A failure is not counted when the same request has failed at this worker before, or when no
      * retry is left that could show whose fault it is. */
-    gv_request_body_remember(request);
-    bool is_known = gv_breakers_know_failure(
-        breakers, leg->worker, request->failures.body_fingerprint, gv_request_now_ms(request));
+    gv_body_remember(request);
+    bool is_known = gv_breakers_know_failure(breakers, leg->worker, request->body_fingerprint,
+                                             gv_request_now_ms(request));
     bool can_retry = !gv_retry_is_charged(&request->retry, cause) || gv_legs_budget(request) > 0;
     latest.is_counted = !discount_alike(request, &latest) && !is_known && can_retry;
     gv_leg_report(request, leg, latest.is_counted ? GV_BREAKER_FAILED : GV_BREAKER_NEUTRAL);
@@ -132,9 +133,9 @@ static void note_failure(struct gv_request *request, const struct gv_retry_effec
 {
     struct gv_leg *leg = &request->legs[effects->failed_leg];
     gv_leg_failure_report(request, (uint32_t)effects->failed_leg, effects->cause);
-    gv_legs_exclude(request, effects->cause == GV_CAUSE_SILENT
-                                 ? leg->endpoint->engine /* all its ranks */
-                                 : gv_leg_exclusion(request, leg, effects->cause));
+    gv_exclusion_add(request, effects->cause == GV_CAUSE_SILENT
+                                  ? leg->endpoint->engine /* all its ranks */
+                                  : gv_leg_exclusion(request, leg, effects->cause));
     if (effects->is_throttled) {
         request->failures.throttled_worker = leg->worker;
     }
@@ -149,7 +150,7 @@ static void note_failure(struct gv_request *request, const struct gv_retry_effec
     bool is_explained = effects->cause == GV_CAUSE_TLS || effects->cause == GV_CAUSE_BAD ||
                         effects->cause == GV_CAUSE_CONNECT || effects->cause == GV_CAUSE_TIMEOUT;
     const char *why = is_explained ? leg->endpoint->trouble : "";
-    if (!request->failures.has_panicked) {
+    if (!request->placing.has_panicked) {
         bool is_known = effects->cause == GV_CAUSE_BAD && why[0] != '\0';
         gv_request_set_detail(request, "worker %s: %s", leg->endpoint->id,
                               is_known ? why : gv_cause_name(effects->cause));
@@ -178,7 +179,7 @@ void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effe
         gv_access_retry(&request->proxy->access, effects->cause);
     }
     if (effects->readmit) {
-        gv_legs_readmit(request, request->failures.throttled_worker);
+        gv_exclusion_remove(request, request->failures.throttled_worker);
     }
     if (effects->buffer) {
         const struct gv_leg *leg = &request->legs[request->retry.buffer_leg];
@@ -204,7 +205,7 @@ enum gv_problem gv_leg_failure_problem(const struct gv_request *request, enum gv
     bool is_upstream =
         problem == GV_PROBLEM_UPSTREAM_CONNECT || problem == GV_PROBLEM_UPSTREAM_CLOSED ||
         problem == GV_PROBLEM_UPSTREAM_TIMEOUT || problem == GV_PROBLEM_PREFILL_FAILED;
-    return request->failures.has_panicked && is_upstream
+    return request->placing.has_panicked && is_upstream
                ? gv_plan_problem(&request->plan, GV_PICK_NO_WORKER)
                : problem;
 }

@@ -41,6 +41,16 @@ void gv_retry_init(struct gv_retry *retry, struct gv_retry_limits limits, uint64
     check(retry);
 }
 
+void gv_retry_restart_clock(struct gv_retry *retry, uint64_t now_ms)
+{
+    retry->started_at_ms = now_ms;
+}
+
+void gv_retry_extend_deadline(struct gv_retry *retry, uint64_t waited_ms)
+{
+    retry->started_at_ms += waited_ms;
+}
+
 enum gv_retry_state gv_retry_state(const struct gv_retry *retry)
 {
     return (enum gv_retry_state)retry->sm.state;

@@ -5,9 +5,9 @@
 #include "grapevine/config/key_file.h"
 #include "grapevine/http/forward.h"
 #include "grapevine/http/writer.h"
-#include "proxy/read/model_plans.h"
+#include "proxy/names/model_plans.h"
+#include "proxy/read/upload.h"
 #include "proxy/relay/keep_alive.h"
-#include "proxy/send/upload.h"
 #include "proxy/telemetry/trace.h"
 #include <stdio.h>
 

@@ -242,22 +242,8 @@ enum gv_err gv_request_body_make_decode(struct gv_request *request, struct gv_sl
     return err == GV_OK ? put_in_front(request, leg, &leg->added) : err;
 }
 
-/* ---- telling bodies apart ---- */
-
-uint64_t gv_request_body_fingerprint(const struct gv_fingerprint_secret *secret,
-                                     struct gv_slice body)
+void gv_request_body_follow_upload(struct gv_request *request, struct gv_leg *leg, size_t dropped)
 {
-    uint32_t block_bytes = body.len < UINT32_MAX ? (uint32_t)body.len : UINT32_MAX;
-    block_bytes = block_bytes < 16 ? 16 : block_bytes; /* one block for the whole body */
-    uint64_t fingerprint = 0;
-    (void)gv_fingerprint_chain(secret, "", body, block_bytes, &fingerprint, 1);
-    return fingerprint;
-}
-
-void gv_request_body_remember(struct gv_request *request)
-{
-    if (request->failures.body_fingerprint == 0) {
-        request->failures.body_fingerprint = gv_request_body_fingerprint(
-            request->proxy->shared->secret, gv_buf_slice(&request->body));
-    }
+    leg->body = gv_buf_slice(&request->body);
+    gv_upstream_extend(&leg->upstream, leg->body, dropped, request->upload.is_open);
 }

@@ -26,11 +26,8 @@ GV_MUST_USE enum gv_err gv_request_body_make(struct gv_request *request,
 GV_MUST_USE enum gv_err gv_request_body_make_decode(struct gv_request *request,
                                                     struct gv_slice answer);
 
-/** Equal bodies have equal fingerprints. Any thread. */
-uint64_t gv_request_body_fingerprint(const struct gv_fingerprint_secret *secret,
-                                     struct gv_slice body);
-
-/** Compute the fingerprint of request->body, if that was not done, before the body changes. */
-void gv_request_body_remember(struct gv_request *request);
+/** The body of an upload has grown or moved, and has lost `dropped` bytes at its front: let `leg`
+ * send on from it. */
+void gv_request_body_follow_upload(struct gv_request *request, struct gv_leg *leg, size_t dropped);
 
 #endif

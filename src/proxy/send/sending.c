@@ -1,11 +1,12 @@
 /* sending.c - see sending.h. */
 #include "proxy/send/sending.h"
 
+#include "grapevine/net/work_queue.h"
 #include "proxy/pd/handover.h"
-#include "proxy/place/stored_response.h"
+#include "proxy/read/stored_response.h"
+#include "proxy/read/upload.h"
 #include "proxy/send/forwarded_head.h"
 #include "proxy/send/request_body.h"
-#include "proxy/send/upload.h"
 #include "proxy/send/usage_option.h"
 
 enum gv_err gv_sending_write(struct gv_request *request)
@@ -20,7 +21,7 @@ enum gv_err gv_sending_write(struct gv_request *request)
     }
     bool is_sequential = gv_handover_is_sequential(request);
     gv_forwarded_head_begin(request);
-    enum gv_err err = gv_usage_ask(request, workers[count - 1]);
+    enum gv_err err = gv_usage_option_write(request, workers[count - 1]);
     err = err == GV_OK ? gv_stored_response_name(request, workers[count - 1]) : err;
     err = err == GV_OK ? gv_request_body_make(request, workers, is_sequential) : err;
     for (uint32_t i = 0; i < (is_sequential ? 1 : count) && err == GV_OK; i++) {
@@ -63,7 +64,7 @@ static bool start_leg(struct gv_request *request, uint32_t i,
         (void)gv_placement_report(&request->proxy->placement, &leg->reservation, GV_BREAKER_NEUTRAL,
                                   gv_request_now_ms(request));
     } else if (err != GV_OK) {
-        leg->cause = GV_CAUSE_CONNECT;
+        gv_leg_set_cause(leg, GV_CAUSE_CONNECT);
     }
     return err == GV_OK;
 }
@@ -95,4 +96,11 @@ bool gv_sending_start_decode(struct gv_request *request, struct gv_slice answer,
         err = gv_forwarded_head_write(request, leg, worker);
     }
     return err == GV_OK && start_leg(request, GV_LEG_DECODE, events);
+}
+
+void gv_sending_free_bodies(struct gv_request *request, uint32_t leg_count)
+{
+    for (uint32_t i = 0; i < leg_count; i++) {
+        gv_work_free_buf(request->proxy->loop, &request->legs[i].added);
+    }
 }

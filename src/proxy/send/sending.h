@@ -18,4 +18,21 @@ bool gv_sending_start(struct gv_request *request, const struct gv_upstream_event
 bool gv_sending_start_decode(struct gv_request *request, struct gv_slice answer,
                              const struct gv_upstream_events *events);
 
+/** Free what was added to the bodies of the first `leg_count` legs. Two legs may send the same
+ * bytes, so none may still be sending. */
+void gv_sending_free_bodies(struct gv_request *request, uint32_t leg_count);
+
+/** Free the request head of a leg whose worker has begun to answer. */
+static inline void gv_sending_free_head(struct gv_leg *leg)
+{
+    gv_buf_reset(&leg->head);
+}
+
+/** The leg has a new worker, to which nothing was sent yet. */
+static inline void gv_sending_reset(struct gv_leg *leg)
+{
+    leg->upstream.begun_us = 0;
+    leg->upstream.sent_us = 0;
+}
+
 #endif

@@ -3,7 +3,7 @@
 
 #include "grapevine/api/unasked_usage.h"
 #include "grapevine/engines/engine.h"
-#include "proxy/pd/handover.h"
+#include "proxy/read/body.h"
 
 static bool is_wanted(const struct gv_request *request)
 {
@@ -31,7 +31,7 @@ static enum gv_err take_options(struct gv_request *request, struct gv_buf *body)
                : gv_stream_options_take(body, &asking->options);
 }
 
-enum gv_err gv_usage_ask(struct gv_request *request, const struct gv_worker *worker)
+enum gv_err gv_usage_option_write(struct gv_request *request, const struct gv_worker *worker)
 {
     struct gv_usage_option *asking = &request->usage_option;
     if (!asking->has_begun && !is_wanted(request)) {
@@ -41,8 +41,7 @@ enum gv_err gv_usage_ask(struct gv_request *request, const struct gv_worker *wor
     if (!asking->has_begun && !engine->takes_stream_options) {
         return GV_OK;
     }
-    bool is_split = gv_handover_is_sequential(request) || request->plan.skip == GV_SKIP_HELD;
-    struct gv_buf *body = is_split ? &request->handover->members : &request->body;
+    struct gv_buf *body = gv_body_lend_options(request);
     asking->is_hidden =
         engine->takes_stream_options && request->prompt.usage_wish != GV_WISH_LOOSE_USAGE;
     asking->only_at_end = asking->is_hidden && engine->ties_usage_options;

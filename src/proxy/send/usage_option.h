@@ -11,6 +11,7 @@
 #include "proxy/request/request_internal.h"
 
 /** Before the body for `worker` is made. Errors: GV_ENOMEM. */
-GV_MUST_USE enum gv_err gv_usage_ask(struct gv_request *request, const struct gv_worker *worker);
+GV_MUST_USE enum gv_err gv_usage_option_write(struct gv_request *request,
+                                              const struct gv_worker *worker);
 
 #endif

@@ -232,8 +232,8 @@ void gv_trace_end(struct gv_request *request, const struct gv_access_record *rec
     gv_otlp_add_text(&attributes, "grapevine.queue_reason", record->queue_reason);
     describe_inference(request, &attributes);
     export_span(request, span);
-    export_phase(request, &span, "wait", span.start_us, request->times.admitted_us);
-    export_phase(request, &span, "decide", request->times.admitted_us, request->times.decided_us);
+    export_phase(request, &span, "wait", span.start_us, request->gate.opened_us);
+    export_phase(request, &span, "decide", request->gate.opened_us, request->placing.decided_us);
     const struct gv_queueing *queueing = &request->queueing;
     export_phase(request, &span, "queue", queueing->began_us,
                  queueing->began_us + queueing->last_us);

@@ -3,15 +3,16 @@
 
 #include "grapevine/proxy/tenants.h"
 #include "grapevine/proxy/unserved.h"
+#include "proxy/names/model_plans.h"
 #include "proxy/pd/skipping.h"
 #include "proxy/place/legs.h"
 #include "proxy/place/queue/exemption.h"
 #include "proxy/place/queue/shedding.h"
 #include "proxy/place/waiting.h"
-#include "proxy/read/gate.h"
-#include "proxy/read/model_plans.h"
-#include "proxy/read/tenant_limits.h"
-#include "proxy/send/request_body.h"
+#include "proxy/read/body.h"
+#include "proxy/read/limits/gate.h"
+#include "proxy/read/limits/tenant_limits.h"
+#include "proxy/retry/exclusion.h"
 
 _Static_assert(2 * GV_QUEUEING_RETRY_AFTER_MAX_S * 1000 <= GV_QUEUE_PLACE_MS,
                "a client that obeys Retry-After and adds its own pause still finds its place");
@@ -148,8 +149,7 @@ static void end_wait(struct gv_request *request, enum gv_wait_end end, const str
     set_state(request, GV_QUEUEING_FREE);
     queueing->last_us = gv_clock_us() - queueing->began_us;
     queueing->waited_us += queueing->last_us;
-    request->retry.started_at_ms +=
-        queueing->last_us / 1000; /* --request-timeout-secs stood still */
+    gv_retry_extend_deadline(&request->retry, queueing->last_us / 1000);
     gv_queue_metrics_end(&request->proxy->queue_metrics, queueing->queued.sender.priority, end,
                          queueing->last_us);
 }
@@ -263,7 +263,7 @@ static void readmit_workers(struct gv_request *request)
     if (request->failures.excluded_count > 0 &&
         gv_clock_us() - queueing->began_us >=
             request->proxy->shared->config->health_timeout_ms * 1000) {
-        request->failures.excluded_count = 0;
+        gv_exclusion_clear(request);
         queueing->has_readmitted = true;
     }
 }
@@ -325,8 +325,8 @@ static bool hold_in_queue(struct gv_request *request, const struct gv_standing *
     struct gv_queueing *queueing = &request->queueing;
     uint32_t again_ms = 0;
     if (queueing->queued.fingerprint == 0) { /* its policy has not hashed the prompt */
-        queueing->queued.fingerprint = gv_request_body_fingerprint(request->proxy->shared->secret,
-                                                                   gv_buf_slice(&request->body));
+        queueing->queued.fingerprint =
+            gv_body_fingerprint(request->proxy->shared->secret, gv_buf_slice(&request->body));
     }
     if (gv_queues_hold(request->proxy->shared->queues, queueing->key, &queueing->queued, reason,
                        gv_clock_wall_ms(), &again_ms) != GV_OK) {

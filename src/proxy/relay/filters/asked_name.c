@@ -7,7 +7,7 @@
  * last, since a filter may write them anew.
  */
 #include "grapevine/api/answer_name.h"
-#include "proxy/place/model_choice.h"
+#include "proxy/names/model_choice.h"
 
 struct asked_name {
     struct gv_answer_name answer;

@@ -21,7 +21,7 @@
     X(cached_tokens)                                                                               \
     X(cached_parts)                                                                                \
     X(transcript)                                                                                  \
-    X(usage) /* before the body is replaced by one that may lack the counts */                     \
+    X(token_counts) /* before the body is replaced by one that may lack the counts */              \
     X(asked_name_in_events)                                                                        \
     X(unasked_usage)                                                                               \
     X(merging)                                                                                     \

@@ -38,7 +38,7 @@ static enum gv_err on_head(void *state, struct gv_request *request, const struct
 static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_slice *bytes)
 {
     struct merging *merging = state;
-    struct gv_handover *handover = request->handover;
+    const struct gv_handover *handover = request->handover;
     if (!handover->is_complete) {
         return gv_merge_hold(&merging->merge, *bytes) == GV_OK ? GV_FLOW_WAIT : GV_FLOW_NO_MEMORY;
     }
@@ -49,7 +49,7 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
         merging->has_prefill = true;
         gv_merge_prefill(&merging->merge, gv_buf_slice(&handover->answer));
         gv_merge_prefill_end(&merging->merge);
-        gv_buf_reset(&handover->answer);
+        gv_handover_drop_answer(request->handover);
     }
     gv_buf_reset(&merging->out);
     enum gv_err err = gv_merge_feed(&merging->merge, *bytes, &merging->out);

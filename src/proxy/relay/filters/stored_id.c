@@ -1,7 +1,7 @@
 /* stored_id.c - a filter that reads the id of a response that its engine stores, and records who
  * has it (stored_response.h) before the client can ask for it. */
 #include "grapevine/api/stored.h"
-#include "proxy/place/stored_response.h"
+#include "proxy/read/stored_response.h"
 
 static bool applies(const struct gv_request *request, const struct gv_head *head)
 {

@@ -1,11 +1,11 @@
 /* tenant_limits.c - see tenant_limits.h. */
-#include "proxy/read/tenant_limits.h"
+#include "proxy/read/limits/tenant_limits.h"
 
 #include "grapevine/base/text.h"
 #include "grapevine/config/limit_rules.h"
 #include "grapevine/proxy/sender.h"
 #include "grapevine/proxy/tenants.h"
-#include "proxy/read/prompt_estimate.h"
+#include "proxy/read/limits/prompt_estimate.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -154,4 +154,11 @@ void gv_tenant_limits_settle(struct gv_request *request, uint64_t prompt_tokens,
     }
     gv_mem_free(GV_MEM_REQUEST, request->charge);
     request->charge = NULL;
+}
+
+struct gv_charge *gv_tenant_limits_take_charge(struct gv_request *request)
+{
+    struct gv_charge *charge = request->charge;
+    request->charge = NULL;
+    return charge;
 }

@@ -1,5 +1,5 @@
 /* prompt_estimate.c - see prompt_estimate.h. */
-#include "proxy/read/prompt_estimate.h"
+#include "proxy/read/limits/prompt_estimate.h"
 
 #include <math.h>
 

@@ -1,8 +1,9 @@
 /* body_memory.c - see body_memory.h. */
-#include "proxy/relay/body_memory.h"
+#include "proxy/continuation/body_memory.h"
 
 #include "grapevine/net/work_queue.h"
-#include "proxy/send/request_body.h"
+#include "proxy/read/body.h"
+#include "proxy/send/sending.h"
 
 /* No attempt will send these bodies again. */
 static void release_bodies(struct gv_request *request)
@@ -18,11 +19,9 @@ static void release_bodies(struct gv_request *request)
     if (request->body.room == 0 || gv_plan_own_model(&request->plan) != GV_OK) {
         return;
     }
-    gv_request_body_remember(request);
-    gv_work_free_buf(request->proxy->loop, &request->body);
-    for (uint32_t i = 0; i < request->plan.leg_count; i++) {
-        gv_work_free_buf(request->proxy->loop, &request->legs[i].added);
-    }
+    gv_body_remember(request);
+    gv_body_free(request);
+    gv_sending_free_bodies(request, request->plan.leg_count);
 }
 
 /* May `room` bytes be kept for one more answer? Each loop has an equal share of the node's limit.
@@ -42,7 +41,7 @@ void gv_body_memory_tick(struct gv_request *request)
 {
     size_t room = gv_continuation_room(request);
     if (gv_retry_state(&request->retry) == GV_RETRY_RELAYING) {
-        gv_buf_reset(&request->legs[request->retry.answer_leg].head);
+        gv_sending_free_head(gv_request_answer_leg(request));
         enum gv_cut_reason reason =
             room > 0 ? judge_room(request->proxy, room) : request->continuation.transcript.limit;
         if (reason != GV_CUT_NONE) {

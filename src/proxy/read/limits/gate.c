@@ -5,7 +5,7 @@
  * and comes to the loop as a message. If the request finishes before, a ticket that is still queued
  * is withdrawn; otherwise its message is on the way, and the permit is given back when it arrives.
  */
-#include "proxy/read/gate.h"
+#include "proxy/read/limits/gate.h"
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
@@ -95,7 +95,7 @@ static struct gv_ticket *new_ticket(struct gv_request *request, bool is_return)
         ticket->is_return = is_return;
         proxy->ticket_count += 1;
         proxy->return_count += is_return ? 1 : 0;
-        request->wait.ticket = ticket;
+        request->gate.ticket = ticket;
     }
     return ticket;
 }
@@ -103,7 +103,7 @@ static struct gv_ticket *new_ticket(struct gv_request *request, bool is_return)
 static void free_ticket(struct gv_ticket *ticket)
 {
     if (ticket->request != NULL) {
-        ticket->request->wait.ticket = NULL;
+        ticket->request->gate.ticket = NULL;
     }
     ticket->proxy->ticket_count -= 1;
     ticket->proxy->return_count -= ticket->is_return ? 1 : 0;
@@ -142,7 +142,7 @@ static enum gv_problem ask_for_permit(struct gv_request *request)
     switch (gv_concurrency_enter(concurrency, &ticket->waiter, gv_clock_us())) {
     case GV_CONCURRENCY_ADMITTED:
         free_ticket(ticket);
-        request->wait.holds_permit = true;
+        request->gate.holds_permit = true;
         break;
     case GV_CONCURRENCY_WAITING:
         break;
@@ -158,7 +158,7 @@ static enum gv_problem ask_for_permit(struct gv_request *request)
 static bool has_timed_out(struct gv_request *request)
 {
     const struct gv_proxy_shared *shared = request->proxy->shared;
-    struct gv_ticket *ticket = request->wait.ticket;
+    struct gv_ticket *ticket = request->gate.ticket;
     if (age_ms_of(request) < shared->config->queue_timeout_ms ||
         !gv_concurrency_withdraw(shared->concurrency, &ticket->waiter, true)) {
         return false;
@@ -176,7 +176,7 @@ void gv_gate_deliver(struct gv_ticket *ticket)
         gv_concurrency_leave(proxy->shared->concurrency, gv_clock_us());
         return;
     }
-    request->wait.holds_permit = true;
+    request->gate.holds_permit = true;
     if (request->client->state == GV_CLIENT_BUSY) { /* else the end of its connection is next */
         gv_wait_wake(request);
     }
@@ -188,9 +188,9 @@ void gv_gate_deliver(struct gv_ticket *ticket)
 static void open_gate(struct gv_request *request)
 {
     struct gv_proxy *proxy = request->proxy;
-    request->times.admitted_us =
-        request->wait.holds_permit ? gv_clock_us() : request->client->started_us;
-    request->retry.started_at_ms = gv_request_now_ms(request);
+    request->gate.opened_us =
+        request->gate.holds_permit ? gv_clock_us() : request->client->started_us;
+    gv_retry_restart_clock(&request->retry, gv_request_now_ms(request));
     proxy->active_count += 1;
     gv_retry_budget_earn(&proxy->budget);
     gv_trace_begin(request);
@@ -198,19 +198,19 @@ static void open_gate(struct gv_request *request)
 
 enum gv_problem gv_gate_ask(struct gv_request *request)
 {
-    struct gv_wait *wait = &request->wait;
+    struct gv_gate *gate = &request->gate;
     enum gv_problem problem = GV_PROBLEM_NONE;
-    if (wait->ticket != NULL) {
+    if (gate->ticket != NULL) {
         return has_timed_out(request) ? GV_PROBLEM_QUEUE_TIMEOUT : GV_PROBLEM_NONE;
     }
-    if (!wait->holds_permit) {
+    if (!gate->holds_permit) {
         if (awaits_start(request)) {
             return GV_PROBLEM_NONE;
         }
         problem = request->proxy->started ? take_quota(request) : GV_PROBLEM_STARTING;
         problem = problem == GV_PROBLEM_NONE ? ask_for_permit(request) : problem;
     }
-    if (problem == GV_PROBLEM_NONE && wait->ticket == NULL) {
+    if (problem == GV_PROBLEM_NONE && gate->ticket == NULL) {
         open_gate(request);
     }
     return problem;
@@ -218,36 +218,36 @@ enum gv_problem gv_gate_ask(struct gv_request *request)
 
 void gv_gate_lend_permit(struct gv_request *request)
 {
-    if (request->wait.holds_permit) {
-        request->wait.holds_permit = false;
-        request->wait.has_lent_permit = true;
+    if (request->gate.holds_permit) {
+        request->gate.holds_permit = false;
+        request->gate.has_lent_permit = true;
         gv_concurrency_leave(request->proxy->shared->concurrency, gv_clock_us());
     }
 }
 
 bool gv_gate_reclaim_permit(struct gv_request *request)
 {
-    struct gv_wait *wait = &request->wait;
-    if (!wait->has_lent_permit || wait->holds_permit) {
+    struct gv_gate *gate = &request->gate;
+    if (!gate->has_lent_permit || gate->holds_permit) {
         return true;
     }
-    struct gv_ticket *ticket = wait->ticket == NULL ? new_ticket(request, true) : NULL;
+    struct gv_ticket *ticket = gate->ticket == NULL ? new_ticket(request, true) : NULL;
     if (ticket != NULL && gv_concurrency_return(request->proxy->shared->concurrency,
                                                 &ticket->waiter) == GV_CONCURRENCY_ADMITTED) {
         free_ticket(ticket);
-        wait->holds_permit = true;
+        gate->holds_permit = true;
     }
-    return wait->holds_permit;
+    return gate->holds_permit;
 }
 
 void gv_gate_leave(struct gv_request *request)
 {
     struct gv_concurrency_limiter *concurrency = request->proxy->shared->concurrency;
-    struct gv_ticket *ticket = request->wait.ticket;
+    struct gv_ticket *ticket = request->gate.ticket;
     if (gv_gate_is_open(request)) {
         request->proxy->active_count -= 1;
     }
-    if (request->wait.holds_permit) {
+    if (request->gate.holds_permit) {
         gv_concurrency_leave(concurrency, gv_clock_us());
     } else if (ticket != NULL && gv_concurrency_withdraw(concurrency, &ticket->waiter, false)) {
         free_ticket(ticket);

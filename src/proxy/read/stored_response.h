@@ -20,7 +20,7 @@
 #ifndef GV_PROXY_STORED_RESPONSE_H
 #define GV_PROXY_STORED_RESPONSE_H
 
-#include "proxy/read/model_plans.h"
+#include "proxy/names/model_plans.h"
 #include "proxy/request/request_internal.h"
 
 #define GV_STORED_ASKED_MAX    64u   /* engines that are asked at a time for one request */

@@ -19,7 +19,7 @@ enum gv_problem gv_gate_ask(struct gv_request *request);
 
 static inline bool gv_gate_is_open(const struct gv_request *request)
 {
-    return request->times.admitted_us > 0;
+    return request->gate.opened_us > 0;
 }
 
 /** The request waits for room at a worker (queueing.h). Others, which have room, get its permit. */

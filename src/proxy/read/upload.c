@@ -4,10 +4,11 @@
  * request->body has the bytes as they are sent: of a body whose length is unknown, with the size
  * lines of its chunks.
  */
-#include "proxy/send/upload.h"
+#include "proxy/read/upload.h"
 
 #include "grapevine/base/assert.h"
 #include "grapevine/http/writer.h"
+#include "proxy/send/request_body.h"
 
 static enum gv_err append(struct gv_request *request, struct gv_slice bytes)
 {
@@ -54,11 +55,9 @@ static void balance(struct gv_request *request, const struct gv_upstream *upstre
 static void push(struct gv_request *request)
 {
     struct gv_leg *leg = &request->legs[0];
-    struct gv_upstream *upstream = &leg->upstream;
+    const struct gv_upstream *upstream = &leg->upstream;
     if (leg->endpoint != NULL && upstream->phase != GV_UPSTREAM_OFF) {
-        size_t dropped = drop_sent(request, upstream);
-        leg->body = gv_buf_slice(&request->body);
-        gv_upstream_extend(upstream, leg->body, dropped, request->upload.is_open);
+        gv_request_body_follow_upload(request, leg, drop_sent(request, upstream));
     }
     balance(request, upstream);
 }

@@ -1,14 +1,14 @@
 /* stored_response.c - see stored_response.h. */
-#include "proxy/place/stored_response.h"
+#include "proxy/read/stored_response.h"
 
 #include "grapevine/api/isolation.h"
 #include "grapevine/api/stored.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/http/escape.h"
-#include "proxy/read/tenant_limits.h"
+#include "proxy/read/body.h"
+#include "proxy/read/limits/tenant_limits.h"
 #include "proxy/send/abort.h"
-#include "proxy/send/request_body.h"
 #include <stdio.h>
 
 /* The key of the fingerprints is none of a trie, so no prompt has the same ones. */
@@ -136,17 +136,17 @@ static struct finding look_up(const struct gv_proxy_shared *shared,
 
 static void keep_background_id(struct gv_request *request, struct gv_slice id)
 {
-    gv_mem_free(GV_MEM_REQUEST, request->background_id);
-    request->background_id = gv_mem_new(GV_MEM_REQUEST, id.len + 1);
-    if (request->background_id != NULL) {
-        memcpy(request->background_id, id.data, id.len);
+    gv_mem_free(GV_MEM_REQUEST, request->stored.background_id);
+    request->stored.background_id = gv_mem_new(GV_MEM_REQUEST, id.len + 1);
+    if (request->stored.background_id != NULL) {
+        memcpy(request->stored.background_id, id.data, id.len);
     }
 }
 
 void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
 {
     struct gv_proxy *proxy = request->proxy;
-    struct gv_stored_record *stored = &request->continuation.stored;
+    struct gv_stored_record *stored = &request->stored.record;
     struct gv_stored_record now = {
         .chain = chain_of(proxy->shared, id, gv_tenant_limits_tenant(request)),
         .worker = gv_request_answer_leg(request)->worker};
@@ -167,15 +167,15 @@ void gv_stored_response_record(struct gv_request *request, struct gv_slice id)
 enum gv_err gv_stored_response_name(struct gv_request *request, const struct gv_worker *worker)
 {
     const struct gv_client *client = request->client;
-    if (request->queueing.tenant.len == 0 || request->ids.has_response_id ||
+    if (request->queueing.tenant.len == 0 || request->stored.has_own_id ||
         request->route->work != GV_WORK_TEXT || !gv_stored_is_made(client->api, &client->head) ||
         !gv_engine_find(worker->runtime)->takes_response_id) {
         return GV_OK;
     }
     uint64_t random;
     gv_random_bytes(&random, sizeof random);
-    request->ids.has_response_id = true;
-    gv_request_body_remember(request); /* a client's retry must not look like another request */
+    request->stored.has_own_id = true;
+    gv_body_remember(request); /* a client's retry must not look like another request */
     /* The body may move, and these point into it. */
     struct gv_slice *previous = &request->prompt.previous;
     size_t at =
@@ -270,7 +270,7 @@ static void free_lookup(struct gv_stored_lookup *lookup)
         gv_http_call_cancel(lookup->questions[i].call);
     }
     gv_registry_release(request->proxy->shared->registry, lookup->view);
-    request->reading.lookup = NULL;
+    request->stored.lookup = NULL;
     gv_mem_free(GV_MEM_REQUEST, lookup);
 }
 
@@ -371,7 +371,7 @@ bool gv_stored_response_find(struct gv_request *request, gv_request_fn on_done)
     for (uint32_t i = 0; i < GV_STORED_ASKED_MAX; i++) {
         lookup->questions[i].lookup = lookup;
     }
-    request->reading.lookup = lookup;
+    request->stored.lookup = lookup;
     ask_more(lookup);
     if (lookup->pending_count == 0) {
         free_lookup(lookup);
@@ -382,7 +382,7 @@ bool gv_stored_response_find(struct gv_request *request, gv_request_fn on_done)
 
 void gv_stored_response_cancel(struct gv_request *request)
 {
-    if (request->reading.lookup != NULL) {
-        free_lookup(request->reading.lookup);
+    if (request->stored.lookup != NULL) {
+        free_lookup(request->stored.lookup);
     }
 }

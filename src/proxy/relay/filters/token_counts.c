@@ -1,6 +1,7 @@
-/* usage.c - a filter that reads the token counts of an answer into request->usage, for the log, the
- * metrics and placement. */
-#include "proxy/request/request_internal.h"
+/* token_counts.c - see token_counts.h. */
+#include "proxy/relay/filters/token_counts.h"
+
+#include "grapevine/engines/engine.h"
 
 static bool has_type(const struct gv_head *head, const char *word)
 {
@@ -43,4 +44,33 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
     return GV_FLOW_PASS;
 }
 
-const struct gv_filter gv_filter_usage = {.applies = applies, .head = on_head, .data = on_data};
+const struct gv_filter gv_filter_token_counts = {
+    .applies = applies, .head = on_head, .data = on_data};
+
+/* The events of a tool call are held before they reach the filter that counts them. The engine has
+ * generated them even if the client never gets them. */
+void gv_token_counts_add_held(struct gv_request *request, const struct gv_leg *leg)
+{
+    if (request->continuation.resumption == NULL) {
+        request->usage.event_count += leg->reader.event_count;
+    } else {
+        gv_usage_feed(&request->usage, request->route->usage,
+                      gv_transcript_rest(&request->continuation.transcript));
+    }
+}
+
+/* A 0 that an engine writes only because the API requires a number is no report. It would be learnt
+ * as a cache that holds nothing. */
+void gv_token_counts_drop_hidden_cached(struct gv_request *request, const struct gv_leg *leg)
+{
+    struct gv_usage *usage = &request->usage;
+    if (!gv_api_get(request->client->api)->requires_cached || usage->tokens[GV_USAGE_CACHED] > 0 ||
+        leg->endpoint == NULL) {
+        return;
+    }
+    const struct gv_worker *worker =
+        gv_registry_find_index(gv_proxy_view(request->proxy), leg->worker);
+    if (worker != NULL && gv_engine_find(worker->runtime)->may_hide_cached) {
+        usage->found[GV_USAGE_CACHED] = false;
+    }
+}

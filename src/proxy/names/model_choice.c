@@ -1,5 +1,5 @@
 /* model_choice.c - see model_choice.h. */
-#include "proxy/place/model_choice.h"
+#include "proxy/names/model_choice.h"
 
 #include "grapevine/api/pair.h"
 #include "grapevine/api/quirk.h"
@@ -9,39 +9,18 @@
 #include "proxy/pd/handover.h"
 #include "proxy/pd/skipping.h"
 #include "proxy/place/legs.h"
-#include "proxy/read/tenant_limits.h"
+#include "proxy/read/body.h"
+#include "proxy/read/limits/tenant_limits.h"
 
-/* Replace `bytes` at the offset `at` of the body by `text`. The limit of a body is for what the
- * client sends, so it grows with the name. */
+/* As gv_body_replace(), and keep track of where the body has the name. */
 static enum gv_err replace(struct gv_request *request, size_t at, size_t bytes,
                            struct gv_slice text)
 {
-    GV_ASSERT(text.data != NULL && at + bytes <= request->body.len);
-    struct gv_buf *body = &request->body;
-    struct gv_slice *previous = &request->prompt.previous;
-    size_t previous_at = previous->len > 0 ? (size_t)(previous->data - gv_buf_slice(body).data) : 0;
-    if (text.len > bytes) {
-        uint8_t *end;
-        body->max_bytes += text.len - bytes;
-        enum gv_err err = gv_buf_fit(body, text.len - bytes);
-        err = err == GV_OK ? gv_buf_reserve(body, text.len - bytes, &end) : err;
-        if (err != GV_OK) {
-            return err;
-        }
-    }
-    uint8_t *data = body->data + body->start;
-    if (text.len != bytes) {
-        memmove(data + at + text.len, data + at + bytes, body->len - at - bytes);
-    }
-    memcpy(data + at, text.data, text.len);
-    body->len = body->len - bytes + text.len;
-    if (previous->len > 0) {
-        previous->data = data + (previous_at > at ? previous_at - bytes + text.len : previous_at);
-    }
-    if (request->model_plans->name_at > at) {
+    enum gv_err err = gv_body_replace(request, at, bytes, text);
+    if (err == GV_OK && request->model_plans->name_at > at) {
         request->model_plans->name_at = request->model_plans->name_at - bytes + text.len;
     }
-    return GV_OK;
+    return err;
 }
 
 /* The body of an upload of unknown length has the size lines of its chunks (upload.c). Correct the
@@ -108,9 +87,7 @@ static enum gv_err write_name(struct gv_request *request, const char *model)
         err = replace(request, model_plans->name_at, model_plans->name_bytes, gv_buf_slice(&name));
     }
     if (err == GV_OK) {
-        request->upload.body_bytes += request->upload.body_bytes > 0 ? name.len : 0;
-        request->upload.body_bytes -= request->upload.body_bytes > 0 ? model_plans->name_bytes : 0;
-        request->prompt.model = gv_slice_text(model); /* it pointed into the body */
+        gv_body_note_model(request, model, model_plans->name_bytes, name.len);
         model_plans->name_bytes = name.len;
         model_plans->written = model;
     }
@@ -121,17 +98,16 @@ static enum gv_err write_name(struct gv_request *request, const char *model)
 /* The model in use has no pair: the members that were taken out for one go back into the body. */
 static enum gv_err leave_pair(struct gv_request *request)
 {
-    struct gv_buf *members = &request->handover->members;
+    const struct gv_buf *members = &request->handover->members;
     struct gv_slice rest;
     enum gv_err err = GV_OK;
     if (members->len > strlen("{}")) {
-        err = gv_splice_front(gv_buf_slice(&request->body), members, &rest);
+        err = gv_splice_front(gv_buf_slice(&request->body), &request->handover->members, &rest);
         err = err == GV_OK
                   ? replace(request, 0, request->body.len - rest.len, gv_buf_slice(members))
                   : err;
     }
-    gv_handover_free(request->handover);
-    request->handover = NULL;
+    gv_handover_free(request);
     return err;
 }
 

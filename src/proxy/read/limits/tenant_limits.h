@@ -29,4 +29,8 @@ bool gv_tenant_limits_replaces(const struct gv_request *request, struct gv_slice
 void gv_tenant_limits_settle(struct gv_request *request, uint64_t prompt_tokens,
                              uint64_t output_tokens);
 
+/** Take request->charge, which may be NULL, for work that outlives the request. The caller settles
+ * and frees it. */
+struct gv_charge *gv_tenant_limits_take_charge(struct gv_request *request);
+
 #endif

@@ -1,5 +1,5 @@
 /* model_plans.c - see model_plans.h. */
-#include "proxy/read/model_plans.h"
+#include "proxy/names/model_plans.h"
 
 #include "grapevine/api/conversation.h"
 #include "grapevine/base/mem.h"

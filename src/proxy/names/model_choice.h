@@ -10,7 +10,7 @@
 #ifndef GV_PROXY_MODEL_CHOICE_H
 #define GV_PROXY_MODEL_CHOICE_H
 
-#include "proxy/read/model_plans.h"
+#include "proxy/names/model_plans.h"
 #include "proxy/request/request_internal.h"
 
 /* A model and its adapter, with every byte escaped. */
@@ -24,5 +24,13 @@ enum gv_problem gv_model_choice_choose(struct gv_request *request);
  * gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_model_choice_append_asked(const struct gv_request *request,
                                                      struct gv_buf *out);
+
+/** Give the request `plans`, which may be NULL, and free those that it had. */
+static inline void gv_model_choice_set_plans(struct gv_request *request,
+                                             struct gv_model_plans *plans)
+{
+    gv_model_plans_free(request->model_plans);
+    request->model_plans = plans;
+}
 
 #endif

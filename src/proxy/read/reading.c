@@ -1,0 +1,49 @@
+/* reading.c - see reading.h. */
+#include "proxy/read/reading.h"
+
+#include "proxy/read/limits/gate.h"
+#include "proxy/read/limits/tenant_limits.h"
+#include "proxy/read/planning.h"
+#include "proxy/read/stored_response.h"
+
+static enum gv_phase_result refuse(enum gv_problem problem, struct gv_retry_event *failure)
+{
+    *failure = (struct gv_retry_event){.kind = GV_RETRY_NOT_PICKED, .problem = problem};
+    return GV_PHASE_FAILED;
+}
+
+enum gv_phase_result gv_reading_start(struct gv_request *request, struct gv_retry_event *failure)
+{
+    enum gv_problem problem = gv_gate_ask(request);
+    if (problem != GV_PROBLEM_NONE) {
+        return refuse(problem, failure);
+    }
+    gv_planning_start(request);
+    return gv_reading_resume(request, failure);
+}
+
+enum gv_phase_result gv_reading_wake(struct gv_request *request, struct gv_retry_event *failure)
+{
+    enum gv_problem problem = gv_gate_ask(request);
+    return problem == GV_PROBLEM_NONE ? gv_reading_resume(request, failure)
+                                      : refuse(problem, failure);
+}
+
+enum gv_phase_result gv_reading_resume(struct gv_request *request, struct gv_retry_event *failure)
+{
+    if (!gv_gate_is_open(request) || gv_planning_is_running(request)) {
+        return GV_PHASE_WAITING;
+    }
+    if (gv_planning_is_outdated(request)) {
+        gv_planning_start(request);
+        if (gv_planning_is_running(request)) {
+            return GV_PHASE_WAITING;
+        }
+    }
+    enum gv_problem problem = request->reading.problem;
+    if (problem == GV_PROBLEM_NONE && gv_stored_response_is_foreign(request)) {
+        problem = GV_PROBLEM_NOT_STORED;
+    }
+    problem = problem == GV_PROBLEM_NONE ? gv_tenant_limits_ask(request) : problem;
+    return problem == GV_PROBLEM_NONE ? GV_PHASE_DONE : refuse(problem, failure);
+}

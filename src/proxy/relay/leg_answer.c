@@ -1,0 +1,44 @@
+/* leg_answer.c - see leg_answer.h. */
+#include "proxy/relay/leg_answer.h"
+
+#include "proxy/relay/abort_check.h"
+
+void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv_head *head)
+{
+    struct gv_leg *leg = &request->legs[i];
+    leg->answer = *head;
+    leg->head_at_ms = gv_request_now_ms(request);
+    gv_answer_reader_begin(&leg->reader, request->client->api, head,
+                           request->proxy->shared->config->held_response_bytes);
+    gv_abort_check_prepare(request, i);
+}
+
+void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg)
+{
+    gv_activity_serve(request->proxy->shared->activity, leg->endpoint->engine,
+                      gv_request_now_ms(request));
+    if (leg->first_byte_us == 0 && leg->reservation.has_load && leg->reader.has_output) {
+        leg->first_byte_us = gv_clock_us() - leg->upstream.sent_us;
+        gv_placement_first_output(&request->proxy->placement, &leg->reservation);
+    }
+}
+
+void gv_leg_forget_answer(struct gv_leg *leg)
+{
+    leg->has_head = false;
+    leg->head_at_ms = 0;
+    leg->first_byte_us = 0;
+    gv_answer_reader_reset(&leg->reader);
+    gv_abort_check_free(leg);
+}
+
+uint16_t gv_leg_settle_status(struct gv_leg *leg)
+{
+    leg->has_head = true;
+    gv_upstream_note_output(&leg->upstream);
+    uint16_t status = leg->reader.has_output ? leg->answer.status : leg->reader.verdict.status;
+    if (leg->answer.status == 400 && status >= 500) {
+        leg->answer.status = status; /* SDKs would blame the request, and not retry it */
+    }
+    return status;
+}

@@ -1,0 +1,322 @@
+/* receiving.c - see receiving.h. */
+#include "proxy/relay/receiving.h"
+
+#include "proxy/continuation/broken_answer.h"
+#include "proxy/continuation/migration.h"
+#include "proxy/continuation/stall.h"
+#include "proxy/pd/blame.h"
+#include "proxy/pd/handover.h"
+#include "proxy/relay/abort_check.h"
+#include "proxy/relay/leg_answer.h"
+#include "proxy/retry/leg_events.h"
+#include "proxy/retry/leg_failure.h"
+
+/* ---- the second step: what has its verdict goes through the filters to the client ---- */
+
+static bool is_relaying(const struct gv_request *request)
+{
+    return gv_retry_state(&request->retry) == GV_RETRY_RELAYING;
+}
+
+static void fail_leg(struct gv_request *request, uint32_t i, enum gv_cause cause)
+{
+    gv_request_report(request, gv_leg_events_broke(request, i, cause));
+}
+
+static void fail_for_memory(struct gv_request *request)
+{
+    gv_continuation_note_no_memory(&request->continuation);
+    gv_request_report(request, (struct gv_retry_event){.kind = GV_RETRY_REFUSED,
+                                                       .problem = GV_PROBLEM_OVERLOADED});
+}
+
+/* Do what the filters ask for. The first bytes begin the response, or continue it after a break. */
+static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_slice bytes)
+{
+    uint32_t i = request->retry.answer_leg;
+    switch (flow) {
+    case GV_FLOW_PASS:
+        break;
+    case GV_FLOW_WAIT:
+        gv_upstream_pause(&request->legs[i].upstream);
+        return;
+    case GV_FLOW_BAD:
+        fail_leg(request, i, GV_CAUSE_BAD);
+        return;
+    case GV_FLOW_NO_MEMORY:
+        fail_for_memory(request);
+        return;
+    }
+    if (is_relaying(request)) {
+        gv_relay_body(request, bytes);
+    } else if (request->retry.has_begun && gv_answer_is_keep_alive(request->client->api, bytes)) {
+        gv_relay_body(request, bytes); /* that is no progress */
+        gv_request_report(request, (struct gv_retry_event){.kind = GV_RETRY_HELD, .leg = i});
+    } else if (bytes.len > 0) {
+        request->events->on_retry_event(
+            request, (struct gv_retry_event){.kind = GV_RETRY_BODY, .leg = i}, bytes);
+    } else if (request->continuation.state != GV_CONTINUATION_OFF) {
+        gv_request_report(request, (struct gv_retry_event){.kind = GV_RETRY_HELD, .leg = i});
+    }
+    if (request->filters.has_end) {
+        gv_request_report(request, (struct gv_retry_event){.kind = GV_RETRY_END, .leg = i});
+    } else if (is_relaying(request)) {
+        gv_relay_note_last_event(request);
+    }
+}
+
+static void take_head(struct gv_request *request, uint32_t i)
+{
+    const struct gv_leg *leg = &request->legs[i];
+    gv_request_report(request, gv_leg_events_head(request, i));
+    if (gv_retry_state(&request->retry) != GV_RETRY_WAITING || !leg->has_head ||
+        i != request->retry.answer_leg || request->retry.is_buffering) {
+        return;
+    }
+    if (request->retry.legs[i].status != leg->answer.status) {
+        gv_filters_bypass(&request->filters, &leg->answer);
+    } else if (gv_filters_open(&request->filters, request, &leg->answer) != GV_OK) {
+        fail_for_memory(request);
+    }
+}
+
+static void take_body(struct gv_request *request, uint32_t i, struct gv_slice bytes)
+{
+    gv_leg_on_output(request, &request->legs[i]);
+    if (request->retry.is_buffering) {
+        if (!gv_buffered_response_add(&request->failures.buffered, bytes)) {
+            gv_request_report(request, gv_leg_events_buffered(request, i, false));
+        }
+    } else if (i == request->retry.answer_leg) {
+        enum gv_flow flow = gv_filters_data(&request->filters, request, &bytes);
+        pass_on(request, flow, bytes);
+    } else {
+        gv_handover_add(request->handover, bytes);
+    }
+}
+
+/* The response for the client is complete. */
+static void end_answer(struct gv_request *request, uint32_t i)
+{
+    struct gv_slice bytes = gv_slice_of(NULL, 0);
+    if (!is_relaying(request) && request->retry.has_begun &&
+        gv_transcript_rest(&request->continuation.transcript).len == 0) { /* it continued nothing */
+        gv_continuation_note_refusal(&request->continuation);
+        fail_leg(request, i, GV_CAUSE_CLOSED);
+        return;
+    }
+    enum gv_flow flow = gv_filters_end(&request->filters, request, &bytes);
+    if (flow != GV_FLOW_BAD) {
+        gv_leg_release(request, &request->legs[i]);
+    }
+    pass_on(request, flow, bytes);
+}
+
+/* The response of prefill is complete: the answer of decode may go on, or decode is asked. */
+static void end_prefill(struct gv_request *request)
+{
+    struct gv_slice bytes = gv_slice_of(NULL, 0);
+    gv_handover_complete(request->handover);
+    if (!request->handover->is_sequential) {
+        gv_request_report(request,
+                          (struct gv_retry_event){.kind = GV_RETRY_END, .leg = GV_LEG_PREFILL});
+    }
+    if (request->filters.is_waiting) {
+        gv_upstream_resume(&request->legs[GV_LEG_DECODE].upstream, gv_request_now_ms(request));
+        enum gv_flow flow = gv_filters_resume(&request->filters, request, &bytes);
+        pass_on(request, flow, bytes);
+    } else if (request->handover->is_sequential) {
+        request->events->on_prefilled(request);
+    }
+}
+
+static void take_end(struct gv_request *request, uint32_t i)
+{
+    struct gv_leg *leg = &request->legs[i];
+    gv_leg_on_output(request, leg);
+    if (request->retry.is_buffering) {
+        gv_leg_release(request, leg);
+        gv_request_report(request, gv_leg_events_buffered(request, i, true));
+    } else if (i == request->retry.answer_leg) {
+        end_answer(request, i);
+    } else {
+        gv_blame_defer(request);
+        gv_leg_release(request, leg);
+        end_prefill(request);
+    }
+}
+
+/* ---- the first step: a response is held until there is a verdict on it ---- */
+
+/* Is leg `i` still the one whose response is being read? Any event may have ended it. */
+static bool is_read(const struct gv_request *request, uint32_t i)
+{
+    return request->retry.legs[i].is_active && request->legs[i].head_at_ms > 0;
+}
+
+/* The answer that is being relayed has failed by `cause`, and cannot move. The client gets the
+ * engine's error if there is one that fits to its stream, and otherwise the router's. */
+static void give_up_answer(struct gv_request *request, uint32_t i, enum gv_cause cause)
+{
+    if (request->legs[i].reader.lacks_error ||
+        request->continuation.state == GV_CONTINUATION_RESUMING) {
+        gv_request_report(
+            request, (struct gv_retry_event){.kind = GV_RETRY_FAILED, .leg = i, .cause = cause});
+        return;
+    }
+    gv_leg_failure_apply(request,
+                         &(struct gv_retry_effects){.failed_leg = (int32_t)i, .cause = cause});
+    (void)gv_continuation_cut(request);
+}
+
+/* The reader holds an error or an abort. The client gets it only if no other worker takes over.
+ * An end that was in doubt, and is a real one, has no cause and so passes. */
+static void take_trouble(struct gv_request *request, uint32_t i)
+{
+    struct gv_leg *leg = &request->legs[i];
+    enum gv_cause cause = gv_leg_events_cause(leg);
+    bool is_answer = i == request->retry.answer_leg;
+    if (!leg->has_head && !(is_answer && cause != GV_CAUSE_NONE && leg->reader.lacks_error)) {
+        take_head(request, i);
+    } else if (cause != GV_CAUSE_NONE &&
+               (!is_answer || !is_relaying(request) || gv_broken_answer_is_complete(request))) {
+        fail_leg(request, i, cause);
+    } else if (cause != GV_CAUSE_NONE && !gv_migration_try(request, cause)) {
+        give_up_answer(request, i, cause);
+    }
+    struct gv_slice held =
+        is_read(request, i) ? gv_answer_reader_release(&leg->reader) : gv_slice_of(NULL, 0);
+    if (held.len > 0) {
+        take_body(request, i, held);
+    }
+    if (is_read(request, i) && leg->reader.has_end) {
+        take_end(request, i);
+    }
+}
+
+/* The reader of leg `i` has returned `bytes`. */
+static void follow_reader(struct gv_request *request, uint32_t i, struct gv_slice bytes)
+{
+    struct gv_leg *leg = &request->legs[i];
+    const struct gv_answer_reader *reader = &leg->reader;
+    if (reader->has_output && !leg->has_head) {
+        take_head(request, i);
+    }
+    if (bytes.len > 0 && is_read(request, i)) {
+        if (reader->has_output || leg->has_head) {
+            take_body(request, i, bytes);
+        } else if (i == request->retry.answer_leg) {
+            gv_relay_keep_alive(request, bytes);
+        }
+    }
+    if (!(reader->is_holding || reader->has_end) || !is_read(request, i) ||
+        gv_abort_check_is_running(leg)) {
+        return;
+    }
+    if (!reader->is_holding) {
+        take_end(request, i);
+    } else if (!gv_abort_check_start(request, i, take_trouble)) {
+        take_trouble(request, i);
+    }
+}
+
+static void flush_reader(struct gv_request *request, uint32_t i)
+{
+    gv_answer_reader_flush(&request->legs[i].reader);
+    follow_reader(request, i, gv_slice_of(NULL, 0));
+}
+
+static void on_head(void *owner, uint32_t i, const struct gv_head *head)
+{
+    struct gv_request *request = owner;
+    struct gv_leg *leg = &request->legs[i];
+    if (gv_leg_events_is_key_refused(request, i, head->status)) {
+        fail_leg(request, i, GV_CAUSE_KEY);
+        return;
+    }
+    gv_leg_begin_answer(request, i, head);
+    if (leg->reader.form == GV_ANSWER_STREAM) {
+        gv_upstream_await_output(&leg->upstream);
+    } else if (leg->reader.has_output) {
+        take_head(request, i);
+    }
+}
+
+static void on_body(void *owner, uint32_t i, struct gv_slice bytes)
+{
+    struct gv_request *request = owner;
+    if (request->legs[i].reservation.watched_bytes > 0) {
+        gv_placement_first_event(&request->proxy->placement, &request->legs[i].reservation);
+    }
+    enum gv_err err = gv_answer_reader_feed(&request->legs[i].reader, &bytes);
+    if (err == GV_OK) {
+        follow_reader(request, i, bytes);
+    } else if (err == GV_ENOMEM) {
+        fail_for_memory(request);
+    } else {
+        fail_leg(request, i, GV_CAUSE_BAD);
+    }
+}
+
+static void on_end(void *owner, uint32_t i)
+{
+    struct gv_request *request = owner;
+    follow_reader(request, i, gv_answer_reader_end(&request->legs[i].reader));
+}
+
+static void on_broke(void *owner, uint32_t i, enum gv_cause cause)
+{
+    struct gv_request *request = owner;
+    if (is_read(request, i) && request->legs[i].reader.has_last_event) {
+        on_end(request, i); /* no error may follow that event */
+        return;
+    }
+    if (is_read(request, i)) {
+        flush_reader(request, i);
+        if (!is_read(request, i)) {
+            return;
+        }
+    }
+    fail_leg(request, i, cause);
+}
+
+const struct gv_upstream_events gv_receiving_events = {on_head, on_body, on_end, on_broke};
+
+/* ---- timeouts ---- */
+
+/* Let the timeouts of leg `i` run. The text of an error is not waited for long. */
+static void tick_leg(struct gv_request *request, uint32_t i, uint64_t now_ms)
+{
+    struct gv_leg *leg = &request->legs[i];
+    if (leg->reader.form == GV_ANSWER_ERROR && is_read(request, i) &&
+        now_ms >= leg->head_at_ms + GV_RETRY_BUFFER_MS) {
+        flush_reader(request, i);
+    }
+    gv_abort_check_tick(leg);
+    gv_upstream_tick(&leg->upstream, now_ms);
+}
+
+bool gv_receiving_linger(struct gv_request *request, uint64_t now_ms)
+{
+    uint64_t since_ms = request->relay.last_event_at_ms;
+    if (since_ms > 0 && now_ms >= since_ms + GV_RELAY_LINGER_MS) {
+        on_end(request, request->retry.answer_leg);
+    }
+    return since_ms > 0;
+}
+
+void gv_receiving_tick(struct gv_request *request, uint64_t now_ms)
+{
+    struct gv_retry_event silence;
+    bool awaits_ping = gv_stall_awaits_ping(request, now_ms);
+    enum gv_cause cause = gv_stall_judge(request, now_ms);
+    for (uint32_t i = 0; i < request->retry.leg_count; i++) {
+        if (!(awaits_ping || cause == GV_CAUSE_TIMEOUT) || i != request->retry.answer_leg) {
+            tick_leg(request, i, now_ms);
+        }
+    }
+    if (gv_leg_events_find_silence(request, now_ms, &silence)) {
+        gv_request_report(request, silence);
+    }
+    gv_migration_tick(request, cause, now_ms);
+}

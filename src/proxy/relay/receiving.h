@@ -1,0 +1,27 @@
+/*
+ * receiving.h - the relay phase: takes the responses of the workers, and passes the answer on.
+ *
+ *     worker --> reader (api/answer_reader.h) --> filters (filter.h) --> relay.h --> client
+ *
+ * The reader holds a response until it has a verdict: output, or which kind of failure. So a
+ * failure can be retried before the client has seen it.
+ *
+ * The workers' connections drive this phase, so it has no caller to return a result to. It reports
+ * each outcome with gv_request_report(). One thread.
+ */
+#ifndef GV_PROXY_RECEIVING_H
+#define GV_PROXY_RECEIVING_H
+
+#include "proxy/request/request_internal.h"
+
+/** The callbacks for the connection of a leg; their owner is the request. */
+extern const struct gv_upstream_events gv_receiving_events;
+
+/** Has the client got the last event of its stream? Then only the end of the worker's response may
+ * follow, and this function ends the request if that takes over GV_RELAY_LINGER_MS. */
+bool gv_receiving_linger(struct gv_request *request, uint64_t now_ms);
+
+/** Run the timeouts of the legs, and leave a worker that is silent, stalled or drained. */
+void gv_receiving_tick(struct gv_request *request, uint64_t now_ms);
+
+#endif
