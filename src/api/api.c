@@ -52,12 +52,12 @@ enum gv_api gv_api_of_method(enum gv_api api, enum gv_method method)
     return method != GV_METHOD_POST && gv_api_get(api)->passes_other_methods ? GV_API_OTHER : api;
 }
 
-bool gv_api_is_harmless(const struct gv_head *head)
+bool gv_api_is_open_to_tenants(const struct gv_head *head)
 {
     enum gv_api api;
     const struct gv_api_path *row = find_row(head->path, &api);
-    return row != NULL && (row->harmless & 1u << head->method) != 0 &&
-           (head->query.len == 0 || (row->harmless & NO_QUERY) == 0);
+    return row != NULL && (row->tenant_methods & 1u << head->method) != 0 &&
+           (head->query.len == 0 || (row->tenant_methods & NO_QUERY) == 0);
 }
 
 const struct gv_api_path *gv_route_of(enum gv_method method, struct gv_slice path)
@@ -80,8 +80,8 @@ const char *gv_api_default_path(void)
 struct gv_slice gv_api_engine_path(enum gv_api api, const char *engine, struct gv_slice path)
 {
     const struct gv_api_spec *spec = gv_api_get(api);
-    bool is_odd = spec->odd_engine != NULL && strcmp(spec->odd_engine, engine) == 0;
-    return is_odd ? gv_slice_text(spec->odd_path) : path;
+    bool is_odd = spec->alternate_engine != NULL && strcmp(spec->alternate_engine, engine) == 0;
+    return is_odd ? gv_slice_text(spec->alternate_path) : path;
 }
 
 const char *gv_api_bare_id(const char *id)

@@ -251,7 +251,7 @@ bool gv_path_is_description(enum gv_method method, const char *normal)
     return is_found && method == GV_METHOD_GET;
 }
 
-/* ---- what tenants reach beside what gv_api_is_harmless() allows ---- */
+/* ---- what tenants reach beside what gv_api_is_open_to_tenants() allows ---- */
 
 bool gv_path_is_id(struct gv_slice segment)
 {

@@ -148,10 +148,10 @@ static void update_models(struct gv_health_check *check, const struct gv_worker 
     for (uint32_t i = 0; i < info->model_count && is_same; i++) {
         is_same = strcmp(info->models[i], worker->models[i]) == 0;
     }
-    bool is_untold =
+    bool is_unreported =
         info->model_count == 0 || (check->has_ever_listed && check->listing != GV_LISTING_NAMED);
     bool is_first = worker->model_count == 0;
-    if (!check->learns_models || is_untold || is_same ||
+    if (!check->learns_models || is_unreported || is_same ||
         gv_registry_set_models(check->probe->shared->registry, gv_slice_text(check->url),
                                (const char *const *)info->models, info->model_count) != GV_OK) {
         return;
@@ -296,7 +296,7 @@ void gv_engine_info_apply(struct gv_health_check *check)
         gv_health_check_retry(check);
         return;
     }
-    const char *obstacle = gv_fitness_find_obstacle(check, worker);
+    const char *obstacle = gv_readiness_find_obstacle(check, worker);
     /* The models of a sleeping engine are registered, too: requests for them get 503, not 404. */
     if (obstacle == NULL || check->listing != GV_LISTING_FAILED) {
         update_registry(check, worker);

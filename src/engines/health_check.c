@@ -284,8 +284,8 @@ static void pass_probe(struct gv_health_check *check)
 static void on_other_probe(struct gv_health_check *check,
                            const struct gv_http_call_response *response)
 {
-    struct gv_engine_info told = {.model_count = 0};
-    if (response->status == 200 && gv_engine_other_probe.read(&told, response->body)) {
+    struct gv_engine_info reported = {.model_count = 0};
+    if (response->status == 200 && gv_engine_other_probe.read(&reported, response->body)) {
         pass_probe(check);
     } else {
         gv_health_check_fail(check, "health probe: status 404", false);
@@ -423,7 +423,7 @@ static void on_models(struct gv_health_check *check, const struct gv_http_call_r
     if (is_kept_out(check, response, GV_HEALTH_CHECK_MODELS_PATH)) {
         return;
     }
-    gv_fitness_read_listing(check, response);
+    gv_readiness_read_listing(check, response);
     ask_first(check);
 }
 

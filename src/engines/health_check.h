@@ -19,7 +19,7 @@
  *     health_check.c  sends the requests in order and reads the answers
  *     health_state.c  counts successes and failures, and sets the worker's state
  *     engine_info.c   draws conclusions from what the engine says about itself
- *     fitness.c       says whether an engine that answers can serve, and what limits its use
+ *     readiness.c     says whether an engine that answers can serve, and what limits its use
  *     slow_question.c asks what a busy engine answers late, without making the round wait
  *     sleep_watch.c   notices between two rounds that an engine has fallen asleep
  *     load_poll.c     asks ready engines for their load
@@ -193,20 +193,20 @@ bool gv_health_check_read(struct gv_health_check *check, gv_engine_read_fn read,
 /** Take what the engine has told `leader` as told to `check`, which is another rank of it. */
 void gv_health_check_adopt(struct gv_health_check *check, const struct gv_health_check *leader);
 
-/* ---- fitness.c ---- */
+/* ---- readiness.c ---- */
 
 /** Read the answer to /v1/models into check->info, and set check->listing. */
-void gv_fitness_read_listing(struct gv_health_check *check,
-                             const struct gv_http_call_response *response);
+void gv_readiness_read_listing(struct gv_health_check *check,
+                               const struct gv_http_call_response *response);
 
 /** Why the worker must get no requests although its engine answers; NULL: it may. Static. */
-const char *gv_fitness_find_obstacle(const struct gv_health_check *check,
-                                     const struct gv_worker *worker);
+const char *gv_readiness_find_obstacle(const struct gv_health_check *check,
+                                       const struct gv_worker *worker);
 
 /** What limits the use of the worker once it is ready; "": nothing. A limit of the router that the
  * engine exceeds is logged once. */
-void gv_fitness_describe_limit(struct gv_health_check *check, const struct gv_worker *worker,
-                               char reason[160]);
+void gv_readiness_describe_limit(struct gv_health_check *check, const struct gv_worker *worker,
+                                 char reason[160]);
 
 /* ---- slow_question.c ---- */
 

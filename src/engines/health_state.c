@@ -98,7 +98,7 @@ void gv_health_check_pass(struct gv_health_check *check)
         return;
     }
     char reason[160];
-    gv_fitness_describe_limit(check, worker, reason);
+    gv_readiness_describe_limit(check, worker, reason);
     uint32_t threshold = worker->health.success_threshold > 0
                              ? worker->health.success_threshold
                              : check->probe->shared->config->health_success_threshold;

@@ -20,7 +20,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         return; /* a health check that has begun meanwhile asks for the models itself */
     }
     enum gv_model_listing before = check->listing;
-    gv_fitness_read_listing(check, response);
+    gv_readiness_read_listing(check, response);
     gv_ranks_apply(check, gv_engine_info_apply_models, NULL);
     if (check->listing != before && check->listing != GV_LISTING_FAILED) {
         /* The worker's kind, state or reason may have to change, which a health check decides. */
@@ -61,11 +61,11 @@ void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_vie
 static bool has_cause(const struct gv_health_check *check, const struct gv_worker *worker)
 {
     struct gv_activity *activity = check->probe->shared->activity;
-    uint64_t doubted_at_ms = gv_activity_models_doubted_at(activity, worker->engine);
+    uint64_t refused_at_ms = gv_activity_models_doubted_at(activity, worker->engine);
     if (worker->model_count == 0) {
-        gv_activity_miss_model(activity, doubted_at_ms);
+        gv_activity_miss_model(activity, refused_at_ms);
     }
-    return check->listing == GV_LISTING_FAILED || doubted_at_ms > check->models_asked_at_ms ||
+    return check->listing == GV_LISTING_FAILED || refused_at_ms > check->models_asked_at_ms ||
            gv_activity_model_missed_at(activity) > check->models_asked_at_ms;
 }
 

@@ -17,9 +17,9 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     struct gv_health_check *check = owner;
     const struct gv_engine_question *question =
         gv_engine_sleep_question(gv_engine_find(check->info.runtime));
-    struct gv_engine_info told = {.sleep = GV_ENGINE_AWAKE};
-    if (question != NULL && response->status == 200 && question->read(&told, response->body) &&
-        told.sleep == GV_ENGINE_ASLEEP) {
+    struct gv_engine_info reported = {.sleep = GV_ENGINE_AWAKE};
+    if (question != NULL && response->status == 200 && question->read(&reported, response->body) &&
+        reported.sleep == GV_ENGINE_ASLEEP) {
         gv_load_suspect(check->probe->shared->load, check->index);
     }
 }

@@ -14,7 +14,7 @@ static void read_in_steps(enum gv_api api, const struct gv_head *head, struct gv
     struct gv_answer_reader reader = {0};
     size_t passed_bytes = 0;
     gv_answer_reader_begin(&reader, api, head, body.len);
-    reader.doubts_ends = gv_answer_may_hide_abort(api) && body.len % 3 > 0;
+    reader.checks_ends = gv_answer_may_hide_abort(api) && body.len % 3 > 0;
     for (size_t at = 0; at < body.len; at += step) {
         struct gv_slice bytes =
             gv_slice_of(body.data + at, step < body.len - at ? step : body.len - at);
@@ -22,8 +22,8 @@ static void read_in_steps(enum gv_api api, const struct gv_head *head, struct gv
         passed_bytes += bytes.len;
     }
     passed_bytes += gv_answer_reader_end(&reader).len;
-    bool is_real_end = reader.is_in_doubt && body.len % 3 == 1;
-    if (reader.is_in_doubt) {
+    bool is_real_end = reader.is_end_unconfirmed && body.len % 3 == 1;
+    if (reader.is_end_unconfirmed) {
         gv_answer_reader_settle(&reader, !is_real_end);
     }
     GV_ASSERT(reader.is_holding == (is_real_end || reader.verdict.kind != GV_VERDICT_OUTPUT));

@@ -52,8 +52,8 @@ static void resume(struct gv_transcript *transcript, struct gv_slice request,
     if (gv_continued_body_init(&continued, transcript->api, &body, gv_slice_of(NULL, 0)) ==
             GV_CUT_NONE &&
         gv_continued_body_write(&continued, transcript, is_over, &body) == GV_OK) {
-        struct gv_way way = gv_transcript_text_way(transcript, is_over);
-        GV_ASSERT(gv_resumed_stream_init(&resumed, transcript, &way) == GV_OK);
+        struct gv_resume_plan plan = gv_transcript_text_plan(transcript, is_over);
+        GV_ASSERT(gv_resumed_stream_init(&resumed, transcript, &plan) == GV_OK);
         if (gv_resumed_stream_feed(&resumed, events, gv_transcript_open(transcript)) == GV_OK) {
             (void)gv_transcript_pass(transcript);
             (void)gv_transcript_read(transcript);

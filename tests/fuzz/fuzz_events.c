@@ -41,11 +41,11 @@ static bool relay(struct gv_transcript *transcript, enum gv_api api, struct gv_s
     return transcript->limit == GV_CUT_NONE && transcript->names.len > 0;
 }
 
-static bool resume(struct gv_transcript *transcript, const struct gv_way *way,
+static bool resume(struct gv_transcript *transcript, const struct gv_resume_plan *plan,
                    struct gv_slice bytes, size_t step)
 {
     struct gv_resumed_stream resumed;
-    enum gv_err err = gv_resumed_stream_init(&resumed, transcript, way);
+    enum gv_err err = gv_resumed_stream_init(&resumed, transcript, plan);
     while (err == GV_OK && bytes.len > 0) {
         err = gv_resumed_stream_feed(&resumed, take(&bytes, step), gv_transcript_open(transcript));
         if (err == GV_OK) {
@@ -65,8 +65,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     enum gv_api api = apis[data[0] % 3];
-    struct gv_way way = {.kind = (enum gv_way_kind)(data[0] / 3 % GV_WAY_COUNT),
-                         .is_over = data[0] >= 0xf0};
+    struct gv_resume_plan plan = {.method = (enum gv_resume_method)(data[0] / 3 % GV_RESUME_COUNT),
+                                  .is_over = data[0] >= 0xf0};
     size_t step = 1u + data[0] / 9u;
     struct gv_slice rest = gv_slice_of(data + 1, size - 1);
     struct gv_slice first = next_worker(&rest);
@@ -81,7 +81,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         GV_ASSERT(gv_slice_equal(gv_buf_slice(&whole.calls), gv_buf_slice(&split.calls)));
     }
     while (goes_on && rest.len > 0) {
-        goes_on = resume(&whole, &way, next_worker(&rest), 50 * step);
+        goes_on = resume(&whole, &plan, next_worker(&rest), 50 * step);
     }
     gv_transcript_deinit(&whole);
     gv_transcript_deinit(&split);

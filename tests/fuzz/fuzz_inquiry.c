@@ -33,8 +33,8 @@ static void ask(struct gv_inquiry *inquiry, struct gv_slice answers, struct gv_b
         GV_ASSERT(count < GV_INQUIRY_QUESTIONS_MAX);
         struct gv_slice answer = next_part(&answers);
         size_t skipped = gv_slice_starts_with(answer, "!") ? 1 : 0;
-        (void)gv_inquiry_hear(inquiry, skipped > 0 ? 400 : 200,
-                              gv_slice_of(answer.data + skipped, answer.len - skipped));
+        (void)gv_inquiry_take_answer(inquiry, skipped > 0 ? 400 : 200,
+                                     gv_slice_of(answer.data + skipped, answer.len - skipped));
     }
 }
 
@@ -51,7 +51,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                            .continues_chat = true,
                                            .takes_prompt_ids = is_vllm,
                                            .takes_raw_answer = !is_vllm,
-                                           .tells_of_store = true};
+                                           .reveals_store = true};
     struct gv_slice rest = gv_slice_of(data + 1, size - 1);
     struct gv_slice passed;
     struct gv_buf body;
@@ -67,7 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         gv_transcript_rewind(&transcript);
     }
     if (transcript.limit == GV_CUT_NONE) {
-        gv_inquiry_init(&inquiry, &continued, &transcript, &abilities, GV_WAYS_ALL);
+        gv_inquiry_init(&inquiry, &continued, &transcript, &abilities, GV_RESUME_ALL);
         GV_ASSERT(gv_inquiry_detach(&inquiry) == GV_OK);
         ask(&inquiry, rest, &body);
         gv_inquiry_deinit(&inquiry);

@@ -63,7 +63,8 @@ static void request_that_computes_nothing_waits_neither_for_room_nor_for_a_slot(
         closings[way]();
         for (enum gv_api api = 0; api < GV_API_COUNT; api++) {
             for (const struct gv_api_path *row = gv_api_get(api)->paths; row->path != NULL; row++) {
-                if ((row->harmless & 1u << GV_METHOD_POST) != 0 && strchr(row->path, '{') == NULL) {
+                if ((row->tenant_methods & 1u << GV_METHOD_POST) != 0 &&
+                    strchr(row->path, '{') == NULL) {
                     check_path(api, row->path);
                 }
             }

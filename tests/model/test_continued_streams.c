@@ -161,16 +161,17 @@ static void take_rest(const struct run *run, struct answer *rest)
     memcpy(rest->names, answer->names + calls, rest->call_count * sizeof rest->names[0]);
 }
 
-static void resume(struct run *run, enum gv_way_kind kind)
+static void resume(struct run *run, enum gv_resume_method kind)
 {
     struct answer rest = run->answer;
-    if (kind == GV_WAY_TOKENS) {
+    if (kind == GV_RESUME_TOKENS) {
         take_rest(run, &rest);
     }
-    struct gv_way way = {.kind = kind, .answer_tokens = tokens_of(&run->answer) - tokens_of(&rest)};
-    make(run, &rest, way.answer_tokens);
+    struct gv_resume_plan plan = {.method = kind,
+                                  .answer_tokens = tokens_of(&run->answer) - tokens_of(&rest)};
+    make(run, &rest, plan.answer_tokens);
     gv_resumed_stream_deinit(&run->resumed);
-    CU_ASSERT_EQUAL(gv_resumed_stream_init(&run->resumed, &run->transcript, &way), GV_OK);
+    CU_ASSERT_EQUAL(gv_resumed_stream_init(&run->resumed, &run->transcript, &plan), GV_OK);
 }
 
 static void undisturbed_stream_arrives_byte_for_byte(void)
@@ -210,7 +211,7 @@ static void broken_stream_ends_as_one_valid_answer(void)
             }
             if (goes_on) {
                 behind_calls += run.transcript.call_count > 0;
-                resume(&run, chance(&run.prng, 3) ? GV_WAY_REPLAY : GV_WAY_TOKENS);
+                resume(&run, chance(&run.prng, 3) ? GV_RESUME_REPLAY : GV_RESUME_TOKENS);
             }
         }
         if (goes_on) {
@@ -238,7 +239,7 @@ static void worker_that_says_something_else_is_never_mixed_in(void)
             memcpy(other.reasoning, run.answer.reasoning, same_parts > 0 ? TEXT_BYTES : 0);
             memcpy(other.text, run.answer.text, same_parts > 1 ? TEXT_BYTES : 0);
             run.answer = other;
-            resume(&run, GV_WAY_REPLAY);
+            resume(&run, GV_RESUME_REPLAY);
             if (relay(&run, run.made.len)) {
                 check_whole(&run);
             } else {
@@ -362,11 +363,12 @@ static void damaged_events_do_no_harm(void)
             goes_on = run.workers < 4 && run.transcript.limit == GV_CUT_NONE &&
                       run.transcript.names.len > 0;
             if (goes_on) {
-                struct gv_way way = {.kind =
-                                         (enum gv_way_kind)gv_prng_below(&run.prng, GV_WAY_COUNT)};
+                struct gv_resume_plan plan = {
+                    .method = (enum gv_resume_method)gv_prng_below(&run.prng, GV_RESUME_COUNT)};
                 make(&run, &run.answer, 0);
                 gv_resumed_stream_deinit(&run.resumed);
-                CU_ASSERT_EQUAL(gv_resumed_stream_init(&run.resumed, &run.transcript, &way), GV_OK);
+                CU_ASSERT_EQUAL(gv_resumed_stream_init(&run.resumed, &run.transcript, &plan),
+                                GV_OK);
             }
         }
         end(&run, seed);

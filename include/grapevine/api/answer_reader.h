@@ -50,11 +50,11 @@ struct gv_answer_reader {
     enum gv_api api;
     enum gv_answer_form form;
     bool has_retry_after;
-    bool doubts_ends; /* set by the caller: the engine may call an aborted answer complete */
-    bool is_in_doubt; /* such an end is what is held; the verdict is still that before it */
-    bool has_output;  /* some was returned, whatever the verdict is now */
-    bool is_holding;  /* an error or an abort, with all that follows it */
-    bool is_known;    /* the events are those of the API, so that its end can be expected */
+    bool checks_ends;        /* set by the caller: the engine may call an aborted answer complete */
+    bool is_end_unconfirmed; /* such an end is what is held; the verdict is still that before it */
+    bool has_output;         /* some was returned, whatever the verdict is now */
+    bool is_holding;         /* an error or an abort, with all that follows it */
+    bool is_known;           /* the events are those of the API, so that its end can be expected */
     bool is_finished;
     bool has_last_event; /* the last one of its API, or an error, was returned or is in doubt */
     bool lacks_error;    /* the trouble is an abort or a missing end, for which no SDK raises */
@@ -67,7 +67,7 @@ bool gv_answer_is_stream(const struct gv_head *head);
 /** Do the whole `events` of a stream of `api` only keep it alive? Also if there are none. */
 bool gv_answer_is_keep_alive(enum gv_api api, struct gv_slice events);
 
-/** Can an answer of `api` look complete though it was aborted? Only then `doubts_ends` may be set.
+/** Can an answer of `api` look complete though it was aborted? Only then `checks_ends` may be set.
  */
 bool gv_answer_may_hide_abort(enum gv_api api);
 

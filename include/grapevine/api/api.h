@@ -65,9 +65,10 @@ struct gv_api_spec {
     bool is_cached;            /* an engine keeps the prompt in its KV cache */
     bool is_model_optional;    /* without one, any worker will do, also among several models */
     enum gv_pair_use pair_use;
-    bool takes_rid;         /* SGLang has the field by which it aborts a request */
-    const char *odd_engine; /* the kind of engine that serves it at `odd_path` only; NULL: none */
-    const char *odd_path;
+    bool takes_rid;               /* SGLang has the field by which it aborts a request */
+    const char *alternate_engine; /* the kind of engine that serves it at `alternate_path` only;
+                                     NULL: none */
+    const char *alternate_path;
 
     /* The answer */
     const struct gv_scan_names *usage; /* the names of the counts that a pair corrects */
@@ -94,7 +95,7 @@ bool gv_api_find(struct gv_slice path, enum gv_api *api);
 enum gv_api gv_api_of_method(enum gv_api api, enum gv_method method);
 
 /** Is it known that this request neither changes an engine for other clients nor tells of them? */
-bool gv_api_is_harmless(const struct gv_head *head);
+bool gv_api_is_open_to_tenants(const struct gv_head *head);
 
 /** The path of the first API, for those who name none. */
 const char *gv_api_default_path(void);

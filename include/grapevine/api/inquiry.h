@@ -16,17 +16,17 @@
  * marks reasoning and calls (raw_answer.h). ANSWER, REASONING and PROMPT get their tokens. PROOF is
  * the final request with a limit of one token: the engine must report a prompt of exactly those
  * tokens, and must go on reasoning if the client is inside the reasoning, and only then. When a
- * step fails, the next way begins (way_choice.h).
+ * step fails, the next way begins (resume_methods.h).
  *
  *     while (gv_inquiry_next(inquiry, &question, body) == GV_INQUIRY_ASK)
- *         gv_inquiry_hear(inquiry, status, answer);
+ *         gv_inquiry_take_answer(inquiry, status, answer);
  *
  * Pure; one thread.
  */
 #ifndef GV_API_INQUIRY_H
 #define GV_API_INQUIRY_H
 
-#include "grapevine/api/way_choice.h"
+#include "grapevine/api/resume_methods.h"
 
 #define GV_INQUIRY_QUESTIONS_MAX 20u /* in all ways together */
 
@@ -37,8 +37,8 @@ enum gv_inquiry_result {
 };
 
 struct gv_question {
-    const char *path;    /* NULL: that of the client's request */
-    bool is_dispensable; /* without an answer, the way is less exact but still works */
+    const char *path; /* NULL: that of the client's request */
+    bool is_optional; /* without an answer, the way is less exact but still works */
 };
 
 /* The answer so far as the model has written it. */
@@ -52,9 +52,9 @@ struct gv_raw_answer {
 };
 
 struct gv_inquiry {
-    struct gv_way way;         /* with SEND */
-    enum gv_cut_reason reason; /* with NONE; GV_CUT_NONE: see gv_ways_obstacle() */
-    unsigned ways;             /* those that have not failed, as GV_WAY_BIT() */
+    struct gv_resume_plan plan; /* with SEND */
+    enum gv_cut_reason reason;  /* with NONE; GV_CUT_NONE: see gv_resume_methods_obstacle() */
+    unsigned methods;           /* those that have not failed, as GV_RESUME_BIT() */
     bool
         has_ignored_ids; /* the last answer was for the client's prompt, and not for the ids sent */
 
@@ -73,11 +73,11 @@ struct gv_inquiry {
     uint64_t opening_last[2]; /* the last ids of the sample's prompt */
 };
 
-/** Begin with those of `ways` that gv_ways_find() allows. `transcript` has been read, and does not
- * change until the end. Allocates nothing. */
+/** Begin with those of `ways` that gv_resume_methods_find() allows. `transcript` has been read, and
+ * does not change until the end. Allocates nothing. */
 void gv_inquiry_init(struct gv_inquiry *inquiry, const struct gv_continued_body *continued,
                      struct gv_transcript *transcript, const struct gv_abilities *abilities,
-                     unsigned ways);
+                     unsigned methods);
 
 /** Go on with a copy of the answer so far, so that the transcript may change. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_inquiry_detach(struct gv_inquiry *inquiry);
@@ -90,7 +90,7 @@ enum gv_inquiry_result gv_inquiry_next(struct gv_inquiry *inquiry, struct gv_que
                                        struct gv_buf *body);
 
 /** The worker has answered the last question; `status` 0: it has not. false: a way has failed. */
-bool gv_inquiry_hear(struct gv_inquiry *inquiry, uint16_t status, struct gv_slice answer);
+bool gv_inquiry_take_answer(struct gv_inquiry *inquiry, uint16_t status, struct gv_slice answer);
 
 /** "proof": what the last question was for. */
 const char *gv_inquiry_step_name(const struct gv_inquiry *inquiry);

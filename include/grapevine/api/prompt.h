@@ -28,11 +28,11 @@ struct gv_prompt_extras {
 };
 
 /* What the member "stream_options" asks for. */
-enum gv_usage_wish {
-    GV_WISH_NOTHING = 0, /* it is absent */
-    GV_WISH_OTHER,       /* not the token counts */
-    GV_WISH_LOOSE_USAGE, /* those, with a value such as 1 that only some engines take for true */
-    GV_WISH_USAGE
+enum gv_usage_request {
+    GV_ASKS_NO_OPTIONS = 0, /* it is absent */
+    GV_ASKS_OTHER_OPTIONS,  /* not the token counts */
+    GV_ASKS_USAGE_LOOSELY,  /* those, with a value such as 1 that only some engines take for true */
+    GV_ASKS_USAGE
 };
 
 struct gv_prompt {
@@ -50,7 +50,7 @@ struct gv_prompt {
     bool may_steer;         /* gv_steering_remove() may find something in the body, or refuse it */
     bool is_background;     /* the engine is to go on without the client, and store the answer */
     struct gv_request_size size;
-    enum gv_usage_wish usage_wish;
+    enum gv_usage_request usage_request;
     struct gv_prompt_extras extras;
     uint32_t max_tokens;       /* limit on the generated tokens; 0: not given */
     struct gv_slice canonical; /* borrowed from `text` */

@@ -17,10 +17,10 @@ struct gv_transcript;
 
 /* The members of a request that limit the tokens of its answer. */
 struct gv_token_limits {
-    const char *inside;                    /* the object that has them; NULL: the request itself */
-    const char *most[GV_TOKEN_LIMITS_MAX]; /* the first that is set counts; NULL ends */
-    const char *usual;  /* the one of those that is set where the client has set none */
-    const char *least;  /* NULL: there is no minimum */
+    const char *inside; /* the object that has them; NULL: the request itself */
+    const char *max_names[GV_TOKEN_LIMITS_MAX]; /* the first that is set counts; NULL ends */
+    const char *default_name; /* the one of those that is set where the client has set none */
+    const char *min_name;     /* NULL: there is no minimum */
     const char *budget; /* the object with "budget_tokens" for reasoning; NULL: there is none */
     uint32_t default_tokens; /* the limit of vLLM and SGLang without `usual`; 0: none */
 };

@@ -16,9 +16,9 @@
 #define GV_API_RESUMED_STREAM_H
 
 #include "grapevine/api/replay.h"
+#include "grapevine/api/resume_plan.h"
 #include "grapevine/api/sse.h"
 #include "grapevine/api/transcript.h"
-#include "grapevine/api/way.h"
 
 /* For an API whose stream is made of blocks; see src/api/continuation/resumed_blocks.h. */
 struct gv_resumed_blocks {
@@ -33,8 +33,8 @@ struct gv_resumed_blocks {
     uint64_t worker_index; /* of the worker's present block; with `has_own`, of the first own one */
     uint64_t next_index;   /* that the client gets for that one */
     uint64_t next_number;
-    uint64_t most_tokens;
-    bool has_own; /* the worker has come to blocks of which the client has nothing */
+    uint64_t max_tokens;
+    bool has_new_blocks; /* the worker has come to blocks of which the client has nothing */
 };
 
 struct gv_resumed_stream {
@@ -45,7 +45,7 @@ struct gv_resumed_stream {
     struct gv_buf call_ids; /* owned: those of the client's calls */
     char call_suffix[16];   /* makes an id that differs from them */
     uint32_t calls_in_prompt;
-    bool keeps_id;           /* see way.h */
+    bool keeps_id;           /* see resume_plan.h */
     struct gv_buf known;     /* owned: text that the client has. What each event must repeat, if
                                 they do; else white space that this worker makes again */
     struct gv_buf known_ids; /* owned: ids of tokens to repeat */
@@ -73,7 +73,7 @@ struct gv_resumed_stream {
  */
 GV_MUST_USE enum gv_err gv_resumed_stream_init(struct gv_resumed_stream *resumed,
                                                const struct gv_transcript *transcript,
-                                               const struct gv_way *way);
+                                               const struct gv_resume_plan *plan);
 void gv_resumed_stream_deinit(struct gv_resumed_stream *resumed);
 
 /**

@@ -23,7 +23,7 @@ enum gv_work {
  * any rest. Such a folder is never harmless: nobody knows what later versions will put into it. */
 struct gv_api_path {
     const char *path;
-    unsigned harmless;                   /* the methods with which a tenant reaches it */
+    unsigned tenant_methods;             /* the methods with which a tenant reaches it */
     enum gv_work work;                   /* for a POST */
     const struct gv_usage_format *usage; /* see usage.h; NULL with GV_WORK_NONE */
 };

@@ -42,12 +42,12 @@ enum gv_output_kind {
 
 /* What an event has of one tool call. */
 struct gv_call_piece {
-    struct gv_slice json;      /* in a chunk: its element of the array of calls */
-    struct gv_slice id;        /* raw JSON */
-    struct gv_slice name;      /* raw JSON; as a rule only in the first piece */
-    struct gv_slice space;     /* raw JSON: the namespace of the name */
-    struct gv_slice arguments; /* the inside of the string */
-    uint64_t key;              /* its index plus one; 0: it has none */
+    struct gv_slice json;       /* in a chunk: its element of the array of calls */
+    struct gv_slice id;         /* raw JSON */
+    struct gv_slice name;       /* raw JSON; as a rule only in the first piece */
+    struct gv_slice name_space; /* raw JSON: the namespace of the name */
+    struct gv_slice arguments;  /* the inside of the string */
+    uint64_t key;               /* its index plus one; 0: it has none */
     bool is_there;
     bool is_custom; /* its arguments are any text, and not JSON */
 };
@@ -63,18 +63,18 @@ struct gv_stream_event {
     struct gv_slice id;
     struct gv_slice created;
     struct gv_slice model;
-    struct gv_slice usage;     /* the object with the token counts */
-    struct gv_slice delta;     /* the object with the role and the text of a message */
-    struct gv_slice finish;    /* the finish reason */
-    struct gv_slice ids;       /* the array with the ids of the tokens */
-    struct gv_slice calls;     /* the array with the pieces of tool calls */
-    struct gv_slice index;     /* of the block */
-    struct gv_slice number;    /* of the event, in the sequence of all */
-    struct gv_slice item;      /* the block or part that opens or closes; at the end, all blocks */
-    struct gv_slice most;      /* the request's limit on tokens, where the answer repeats it */
-    struct gv_slice text;      /* the inside of the string; data is NULL when there is none */
-    struct gv_slice reasoning; /* the same of the reasoning */
-    struct gv_call_piece call; /* the first, see gv_stream_event_next_call() */
+    struct gv_slice usage;      /* the object with the token counts */
+    struct gv_slice delta;      /* the object with the role and the text of a message */
+    struct gv_slice finish;     /* the finish reason */
+    struct gv_slice ids;        /* the array with the ids of the tokens */
+    struct gv_slice calls;      /* the array with the pieces of tool calls */
+    struct gv_slice index;      /* of the block */
+    struct gv_slice number;     /* of the event, in the sequence of all */
+    struct gv_slice item;       /* the block or part that opens or closes; at the end, all blocks */
+    struct gv_slice max_tokens; /* the request's limit on tokens, where the answer repeats it */
+    struct gv_slice text;       /* the inside of the string; data is NULL when there is none */
+    struct gv_slice reasoning;  /* the same of the reasoning */
+    struct gv_call_piece call;  /* the first, see gv_stream_event_next_call() */
     struct gv_slice more_calls;
     uint64_t prompt_tokens; /* 0: it does not say */
     uint64_t output_tokens; /* of the answer so far; 0: it does not say */

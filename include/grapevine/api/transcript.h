@@ -18,7 +18,7 @@
 
 #include "grapevine/api/event_pattern.h"
 #include "grapevine/api/holdback.h"
-#include "grapevine/api/way.h"
+#include "grapevine/api/resume_plan.h"
 
 #define GV_TRANSCRIPT_UNREAD_BYTES (60u * 1024) /* with the next read, at most 64 KiB */
 
@@ -58,12 +58,12 @@ struct gv_transcript {
     struct gv_buf items; /* owned: the closed blocks, with commas, if the last event repeats them */
     struct gv_open_block block;
     uint64_t block_count;
-    uint64_t most_tokens; /* the limit that the first event repeats; 0: none */
-    bool has_late_text;   /* behind a call */
-    bool is_irregular;    /* it has reasoning or text behind a call */
-    uint64_t next_number; /* where events are numbered: that of the next one */
-    size_t solid_bytes;   /* of `text`, without events of only white space at its end */
-    struct gv_buf names;  /* owned: raw JSON: the id, `created` and the model of the first event */
+    uint64_t max_tokens;        /* the limit that the first event repeats; 0: none */
+    bool has_late_text;         /* behind a call */
+    bool has_output_after_call; /* it has reasoning or text behind a call */
+    uint64_t next_number;       /* where events are numbered: that of the next one */
+    size_t solid_bytes;         /* of `text`, without events of only white space at its end */
+    struct gv_buf names; /* owned: raw JSON: the id, `created` and the model of the first event */
     size_t id_bytes;
     size_t created_bytes;
     uint64_t solid_tokens; /* in the reasoning and solid_bytes */
@@ -130,14 +130,14 @@ static inline struct gv_slice gv_transcript_solid(const struct gv_transcript *tr
 }
 
 /** After reading: the way of text, with the tokens as they were counted here. */
-static inline struct gv_way gv_transcript_text_way(const struct gv_transcript *transcript,
-                                                   bool is_over)
+static inline struct gv_resume_plan gv_transcript_text_plan(const struct gv_transcript *transcript,
+                                                            bool is_over)
 {
-    return (struct gv_way){.kind = GV_WAY_TEXT,
-                           .prompt_tokens = transcript->prompt_tokens,
-                           .answer_tokens = transcript->solid_tokens,
-                           .reasoning_tokens = transcript->reasoning_tokens,
-                           .is_over = is_over};
+    return (struct gv_resume_plan){.method = GV_RESUME_TEXT,
+                                   .prompt_tokens = transcript->prompt_tokens,
+                                   .answer_tokens = transcript->solid_tokens,
+                                   .reasoning_tokens = transcript->reasoning_tokens,
+                                   .is_over = is_over};
 }
 
 /** After reading: does the answer end inside its reasoning? */

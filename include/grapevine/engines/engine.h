@@ -86,7 +86,7 @@ struct gv_engine {
     bool takes_prompt_ids; /* it may take them as "prompt_token_ids" in "kv_transfer_params" */
     bool takes_raw_answer; /* it may append a continued message to the prompt without a template */
     bool stores_nothing;   /* it never stores a response */
-    bool tells_of_store;   /* an error shows whether it does, see inquiry.h */
+    bool reveals_store;    /* an error shows whether it does, see inquiry.h */
     bool has_no_default_limit; /* a completion without "max_tokens" goes on beyond 16 tokens */
     bool takes_stream_options; /* and then sends its token counts in an event of their own */
     bool takes_response_id;    /* it stores a response under the "request_id" of its request */

@@ -15,7 +15,7 @@ enum gv_event_role {
     GV_ROLE_OUTPUT,
     GV_ROLE_FINISH, /* the answer is complete, and tokens were made */
     GV_ROLE_END,    /* the same without a sign of tokens: an abort, unless output came before */
-    GV_ROLE_TROUBLE /* an error or an abort */
+    GV_ROLE_FAILURE /* an error or an abort */
 };
 
 /* An error that ends a stream. */
@@ -30,11 +30,11 @@ struct gv_answer_format {
      * parsed once the answer has begun. Nothing else may have them: in a JSON string, quotes and
      * line breaks are escaped. */
     struct gv_slice token_marks[2];
-    /* `json` is the data of an event. `*trouble` is set with GV_ROLE_TROUBLE. */
+    /* `json` is the data of an event. `*trouble` is set with GV_ROLE_FAILURE. */
     enum gv_event_role (*judge_event)(enum gv_api api, struct gv_slice json,
-                                      struct gv_verdict *trouble);
+                                      struct gv_verdict *failure);
     /* Is a whole body with a status of success an error or an abort? Then `*trouble` is set. */
-    bool (*judge_body)(struct gv_slice json, struct gv_verdict *trouble);
+    bool (*judge_body)(struct gv_slice json, struct gv_verdict *failure);
     /* Could this last event, or this whole body, also be what an engine says of an answer that it
      * has aborted? NULL: the API tells them apart. */
     bool (*may_hide_abort)(struct gv_slice json);
@@ -53,10 +53,10 @@ struct gv_answer_format {
 struct gv_verdict gv_verdict_of_error_value(struct gv_slice error);
 
 /** Is the object `json` an error, or has it one as its member? Then `*trouble` is set. */
-bool gv_verdict_find_error(struct gv_slice json, struct gv_verdict *trouble);
+bool gv_verdict_find_error(struct gv_slice json, struct gv_verdict *failure);
 
 /** The same for a body that may be large. It is parsed only if it begins like an error. */
-bool gv_verdict_begins_with_error(struct gv_slice json, struct gv_verdict *trouble);
+bool gv_verdict_begins_with_error(struct gv_slice json, struct gv_verdict *failure);
 
 /** The type that Anthropic gives an error of `status`. Other APIs have no list of their own. */
 const char *gv_verdict_error_type(uint16_t status);

@@ -12,19 +12,19 @@ static void note_output(struct gv_answer_reader *reader)
     reader->has_output = true;
 }
 
-static void note_trouble(struct gv_answer_reader *reader, struct gv_verdict trouble)
+static void note_failure(struct gv_answer_reader *reader, struct gv_verdict failure)
 {
-    reader->verdict = trouble;
+    reader->verdict = failure;
     reader->is_holding = true;
-    reader->lacks_error = reader->form == GV_ANSWER_STREAM && trouble.kind == GV_VERDICT_ABORTED;
+    reader->lacks_error = reader->form == GV_ANSWER_STREAM && failure.kind == GV_VERDICT_ABORTED;
 }
 
 /* `json` is the end of an answer. true: it is held, because it may be an abort. */
-static bool doubt(struct gv_answer_reader *reader, struct gv_slice json)
+static bool hold_if_ambiguous(struct gv_answer_reader *reader, struct gv_slice json)
 {
-    reader->is_in_doubt = gv_api_get(reader->api)->answer->may_hide_abort(json);
-    reader->is_holding = reader->is_in_doubt;
-    return reader->is_in_doubt;
+    reader->is_end_unconfirmed = gv_api_get(reader->api)->answer->may_hide_abort(json);
+    reader->is_holding = reader->is_end_unconfirmed;
+    return reader->is_end_unconfirmed;
 }
 
 bool gv_answer_may_hide_abort(enum gv_api api)
@@ -133,7 +133,7 @@ static bool is_token(struct gv_answer_reader *reader, const struct gv_answer_for
 }
 
 static enum gv_event_role role_of(struct gv_answer_reader *reader, struct gv_slice event,
-                                  struct gv_verdict *trouble)
+                                  struct gv_verdict *failure)
 {
     const struct gv_answer_format *format = gv_api_get(reader->api)->answer;
     if (reader->has_output && is_token(reader, format, event)) {
@@ -144,16 +144,16 @@ static enum gv_event_role role_of(struct gv_answer_reader *reader, struct gv_sli
         return GV_ROLE_KEEP_ALIVE; /* clients ignore an event without data */
     }
     return gv_slice_is(json, "[DONE]") ? GV_ROLE_END
-                                       : format->judge_event(reader->api, json, trouble);
+                                       : format->judge_event(reader->api, json, failure);
 }
 
 bool gv_answer_is_keep_alive(enum gv_api api, struct gv_slice events)
 {
     struct gv_answer_reader reader = {.api = api};
-    struct gv_verdict trouble;
+    struct gv_verdict failure;
     struct gv_slice event;
     while (gv_sse_next(&events, &event)) {
-        if (role_of(&reader, event, &trouble) != GV_ROLE_KEEP_ALIVE) {
+        if (role_of(&reader, event, &failure) != GV_ROLE_KEEP_ALIVE) {
             return false;
         }
     }
@@ -162,11 +162,12 @@ bool gv_answer_is_keep_alive(enum gv_api api, struct gv_slice events)
 
 static enum gv_event_role judge_event(struct gv_answer_reader *reader, struct gv_slice event)
 {
-    struct gv_verdict trouble = GV_VERDICT_ABORT;
-    enum gv_event_role role = role_of(reader, event, &trouble);
-    if (role == GV_ROLE_TROUBLE || (role == GV_ROLE_END && !reader->has_output)) {
-        note_trouble(reader, trouble);
-    } else if (role == GV_ROLE_FINISH && reader->doubts_ends && doubt(reader, gv_sse_data(event))) {
+    struct gv_verdict failure = GV_VERDICT_ABORT;
+    enum gv_event_role role = role_of(reader, event, &failure);
+    if (role == GV_ROLE_FAILURE || (role == GV_ROLE_END && !reader->has_output)) {
+        note_failure(reader, failure);
+    } else if (role == GV_ROLE_FINISH && reader->checks_ends &&
+               hold_if_ambiguous(reader, gv_sse_data(event))) {
         reader->has_last_event = true;
         return role;
     } else if (role != GV_ROLE_KEEP_ALIVE && role != GV_ROLE_PREAMBLE) {
@@ -203,13 +204,13 @@ static size_t judge_events(struct gv_answer_reader *reader, struct gv_slice *eve
  * is not for the client yet. */
 static bool judge_end(struct gv_answer_reader *reader, struct gv_slice tail)
 {
-    struct gv_verdict trouble;
+    struct gv_verdict failure;
     /* Half an event of a known stream is no output. */
-    if (tail.len > 0 && (!reader->is_known || role_of(reader, tail, &trouble) != GV_ROLE_UNKNOWN)) {
+    if (tail.len > 0 && (!reader->is_known || role_of(reader, tail, &failure) != GV_ROLE_UNKNOWN)) {
         (void)judge_event(reader, tail);
     }
     if (!reader->is_holding && reader->is_known && !reader->is_finished) {
-        note_trouble(reader, (struct gv_verdict){GV_VERDICT_STOPPED, 502});
+        note_failure(reader, (struct gv_verdict){GV_VERDICT_STOPPED, 502});
         reader->lacks_error = reader->form == GV_ANSWER_STREAM;
     } else if (!reader->is_holding) {
         note_output(reader);
@@ -268,13 +269,13 @@ static void judge_whole(struct gv_answer_reader *reader, struct gv_slice body)
     if (reader->form == GV_ANSWER_ERROR) {
         bool is_later = verdict.status == 503 && reader->has_retry_after;
         verdict.kind = GV_VERDICT_REFUSED;
-        note_trouble(reader, is_later ? verdict : gv_verdict_of_error(verdict.status, body));
+        note_failure(reader, is_later ? verdict : gv_verdict_of_error(verdict.status, body));
     } else if (reader->form == GV_ANSWER_WHOLE_STREAM) {
         (void)judge_events(reader, &body);
         reader->has_output = !reader->is_holding && judge_end(reader, body);
     } else if (format != NULL && body.len > 0 && format->judge_body(body, &verdict)) {
-        note_trouble(reader, verdict);
-    } else if (!reader->doubts_ends || body.len == 0 || !doubt(reader, body)) {
+        note_failure(reader, verdict);
+    } else if (!reader->checks_ends || body.len == 0 || !hold_if_ambiguous(reader, body)) {
         note_output(reader);
     }
     reader->form = GV_ANSWER_UNREAD;
@@ -352,8 +353,8 @@ void gv_answer_reader_flush(struct gv_answer_reader *reader)
 
 void gv_answer_reader_settle(struct gv_answer_reader *reader, bool is_cut)
 {
-    GV_ASSERT(reader->is_in_doubt);
-    reader->is_in_doubt = false;
+    GV_ASSERT(reader->is_end_unconfirmed);
+    reader->is_end_unconfirmed = false;
     if (is_cut) {
         reader->verdict = (struct gv_verdict){GV_VERDICT_STOPPED, 503};
         reader->lacks_error = true;
@@ -366,7 +367,7 @@ void gv_answer_reader_settle(struct gv_answer_reader *reader, bool is_cut)
 
 struct gv_slice gv_answer_reader_release(struct gv_answer_reader *reader)
 {
-    GV_ASSERT(reader->is_holding && !reader->is_in_doubt);
+    GV_ASSERT(reader->is_holding && !reader->is_end_unconfirmed);
     drop_passed(reader);
     reader->is_holding = false;
     reader->has_last_event = reader->form == GV_ANSWER_STREAM && !reader->lacks_error;

@@ -121,21 +121,21 @@ static bool find_error(struct gv_slice json, struct gv_slice *error)
     return is_error;
 }
 
-bool gv_verdict_find_error(struct gv_slice json, struct gv_verdict *trouble)
+bool gv_verdict_find_error(struct gv_slice json, struct gv_verdict *failure)
 {
     struct gv_slice error;
     if (!find_error(json, &error)) {
         return false;
     }
-    *trouble = gv_verdict_of_error_value(error);
+    *failure = gv_verdict_of_error_value(error);
     return true;
 }
 
-bool gv_verdict_begins_with_error(struct gv_slice json, struct gv_verdict *trouble)
+bool gv_verdict_begins_with_error(struct gv_slice json, struct gv_verdict *failure)
 {
     size_t len = json.len < ERROR_START_BYTES ? json.len : ERROR_START_BYTES;
     return gv_slice_find(gv_slice_of(json.data, len), gv_slice_text("\"error\"")) != NULL &&
-           gv_verdict_find_error(json, trouble);
+           gv_verdict_find_error(json, failure);
 }
 
 /* ---- errors as events ---- */

@@ -93,13 +93,13 @@ static uint64_t max_tokens_of(const struct gv_continued_body *continued, uint64_
     const struct gv_token_limits *limits = &continued->format->limits;
     struct gv_slice object = limits_of(continued);
     struct gv_slice value;
-    for (size_t i = 0; i < GV_TOKEN_LIMITS_MAX && limits->most[i] != NULL; i++) {
-        if (gv_splice_find_set(object, limits->most[i], &value)) {
-            return gv_splice_number(object, limits->most[i], UINT64_MAX);
+    for (size_t i = 0; i < GV_TOKEN_LIMITS_MAX && limits->max_names[i] != NULL; i++) {
+        if (gv_splice_find_set(object, limits->max_names[i], &value)) {
+            return gv_splice_number(object, limits->max_names[i], UINT64_MAX);
         }
     }
     bool is_default = limits->default_tokens > 0 && !continued->has_no_default_limit &&
-                      !gv_splice_find(object, limits->usual, &value);
+                      !gv_splice_find(object, limits->default_name, &value);
     return is_default && made <= limits->default_tokens ? limits->default_tokens : UINT64_MAX;
 }
 
@@ -154,13 +154,13 @@ static void set_limits(const struct gv_continued_body *continued, uint64_t max_t
     struct gv_slice value;
     if (max_tokens != UINT64_MAX || max_tokens <= made) {
         uint64_t left = max_tokens <= made ? 1 : max_tokens - made;
-        for (size_t i = 0; i < GV_TOKEN_LIMITS_MAX && limits->most[i] != NULL; i++) {
-            if (gv_splice_find_set(object, limits->most[i], &value)) {
-                set_number(fields, limits->most[i], left);
+        for (size_t i = 0; i < GV_TOKEN_LIMITS_MAX && limits->max_names[i] != NULL; i++) {
+            if (gv_splice_find_set(object, limits->max_names[i], &value)) {
+                set_number(fields, limits->max_names[i], left);
             }
         }
         if (fields->count == 0) {
-            set_number(fields, limits->usual, left);
+            set_number(fields, limits->default_name, left);
         }
         /* vLLM counts the reasoning in the prompt against a budget, so that stays. But it refuses
          * one that is not below the limit. */
@@ -169,9 +169,9 @@ static void set_limits(const struct gv_continued_body *continued, uint64_t max_t
             set(fields, limits->budget, gv_slice_text("null"));
         }
     }
-    uint64_t least = limits->least != NULL ? gv_splice_number(object, limits->least, 0) : 0;
+    uint64_t least = limits->min_name != NULL ? gv_splice_number(object, limits->min_name, 0) : 0;
     if (least > 0) {
-        set_number(fields, limits->least, least > made ? least - made : 0);
+        set_number(fields, limits->min_name, least > made ? least - made : 0);
     }
 }
 

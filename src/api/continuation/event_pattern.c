@@ -2,7 +2,7 @@
 #include "grapevine/api/event_pattern.h"
 
 /* A number that needs another digit starts again at zero, so the next event is read and learnt. */
-static void count_on(struct gv_event_pattern *pattern)
+static void increment_number(struct gv_event_pattern *pattern)
 {
     uint8_t *bytes = pattern->bytes.data + pattern->bytes.start;
     size_t end = pattern->number_end;
@@ -34,7 +34,7 @@ void gv_event_pattern_learn(struct gv_event_pattern *pattern, struct gv_slice by
     } else if (event->number.len > 0) {
         size_t end = (size_t)(event->number.data - bytes.data) + event->number.len;
         pattern->number_end = end > at ? end - text.len : end;
-        count_on(pattern);
+        increment_number(pattern);
     }
 }
 
@@ -62,7 +62,7 @@ bool gv_event_pattern_take(struct gv_event_pattern *pattern, struct gv_slice byt
         return false;
     }
     if (pattern->number_end > 0) {
-        count_on(pattern);
+        increment_number(pattern);
     }
     return true;
 }

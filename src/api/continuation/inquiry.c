@@ -48,9 +48,9 @@ static void send_text(struct gv_inquiry *inquiry)
     const struct gv_transcript *transcript = inquiry->transcript;
     bool is_over =
         transcript->has_finish || gv_continued_body_is_exhausted(inquiry->continued, transcript);
-    uint64_t measured = inquiry->way.prompt_tokens;
-    inquiry->way = gv_transcript_text_way(transcript, is_over);
-    inquiry->way.prompt_tokens = measured > 0 ? measured : inquiry->way.prompt_tokens;
+    uint64_t measured = inquiry->plan.prompt_tokens;
+    inquiry->plan = gv_transcript_text_plan(transcript, is_over);
+    inquiry->plan.prompt_tokens = measured > 0 ? measured : inquiry->plan.prompt_tokens;
     inquiry->step = STEP_SEND;
 }
 
@@ -61,19 +61,19 @@ static bool needs_measure(const struct gv_inquiry *inquiry)
            inquiry->continued->format->probing != NULL;
 }
 
-static void begin_way(struct gv_inquiry *inquiry)
+static void begin_method(struct gv_inquiry *inquiry)
 {
     const struct gv_transcript *transcript = inquiry->transcript;
-    enum gv_way_kind kind = gv_ways_best(inquiry->ways, transcript);
-    inquiry->way = (struct gv_way){.kind = kind, .keeps_id = inquiry->way.keeps_id};
-    inquiry->step = kind == GV_WAY_TEXT     ? STEP_COUNT
-                    : kind == GV_WAY_TOKENS ? STEP_OPENING_IDS
-                    : kind == GV_WAY_REPLAY ? STEP_SEND
-                                            : STEP_NONE;
+    enum gv_resume_method method = gv_resume_methods_best(inquiry->methods, transcript);
+    inquiry->plan = (struct gv_resume_plan){.method = method, .keeps_id = inquiry->plan.keeps_id};
+    inquiry->step = method == GV_RESUME_TEXT     ? STEP_COUNT
+                    : method == GV_RESUME_TOKENS ? STEP_OPENING_IDS
+                    : method == GV_RESUME_REPLAY ? STEP_SEND
+                                                 : STEP_NONE;
     bool is_exact = transcript->prompt_tokens > 0 || transcript->solid_tokens == 0;
     bool needs_count =
         needs_measure(inquiry) || (!is_exact && gv_continued_body_needs_count(inquiry->continued));
-    if (kind == GV_WAY_TEXT && (!needs_count || inquiry->abilities.tokenize_member == NULL)) {
+    if (method == GV_RESUME_TEXT && (!needs_count || inquiry->abilities.tokenize_member == NULL)) {
         send_text(inquiry);
     }
 }
@@ -83,10 +83,10 @@ static void begin_way(struct gv_inquiry *inquiry)
  */
 static void begin_stored(struct gv_inquiry *inquiry)
 {
-    inquiry->ways &= inquiry->transcript->call_count == 0 ? GV_WAY_BIT(GV_WAY_REPLAY) : 0;
-    inquiry->way.keeps_id = true;
+    inquiry->methods &= inquiry->transcript->call_count == 0 ? GV_RESUME_BIT(GV_RESUME_REPLAY) : 0;
+    inquiry->plan.keeps_id = true;
     inquiry->reason = GV_CUT_STORED;
-    begin_way(inquiry);
+    begin_method(inquiry);
 }
 
 static void ask_store(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
@@ -98,13 +98,13 @@ static void ask_store(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
     gv_pieces_text(pieces, "}");
 }
 
-static void hear_store(struct gv_inquiry *inquiry, uint16_t status, struct gv_slice answer)
+static void read_store(struct gv_inquiry *inquiry, uint16_t status, struct gv_slice answer)
 {
     struct gv_slice param = gv_member_of(gv_member_of(answer, "error"), "param");
     if (status == 400 && answer.len > 0 &&
         (gv_slice_is(param, "\"background\"") ||
          gv_slice_find(answer, gv_slice_text("store is disabled")) != NULL)) {
-        begin_way(inquiry);
+        begin_method(inquiry);
     } else {
         begin_stored(inquiry);
     }
@@ -135,7 +135,7 @@ static void ask_count(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
     gv_pieces_text(pieces, "}");
 }
 
-static bool hear_count(struct gv_inquiry *inquiry, struct gv_slice answer)
+static bool read_count(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     uint64_t count = tokens_in(answer).count;
     if (count > 0) {
@@ -161,7 +161,7 @@ static void ask_space(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
     gv_pieces_text(pieces, "}");
 }
 
-static bool hear_space(struct gv_inquiry *inquiry, struct gv_slice answer)
+static bool read_space(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     inquiry->reasoning_cut =
         gv_raw_answer_doubled_space(gv_inside_of(gv_member_of(answer, "prompt")),
@@ -196,21 +196,22 @@ static void ask_length(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
 }
 
 /* If the template drops the reasoning, the model goes on without it: a replay is better. */
-static bool hear_length(struct gv_inquiry *inquiry, struct gv_slice answer)
+static bool read_length(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_token_probe probe = {.prompt_tokens = 0};
-    uint64_t own = inquiry->way.prompt_tokens;
+    uint64_t own = inquiry->plan.prompt_tokens;
     inquiry->continued->format->probing->read(answer, &probe);
     if (probe.prompt_tokens > 0 && inquiry->step == STEP_LENGTH) {
-        inquiry->way.prompt_tokens = probe.prompt_tokens;
+        inquiry->plan.prompt_tokens = probe.prompt_tokens;
         inquiry->step = STEP_GROWTH;
         return true;
     }
     if (probe.prompt_tokens > own &&
         probe.prompt_tokens - own + JOINT_TOKENS >= inquiry->transcript->solid_tokens) {
         gv_transcript_recount(inquiry->transcript, probe.prompt_tokens - own);
-    } else if (probe.prompt_tokens > 0 && (inquiry->ways & GV_WAY_BIT(GV_WAY_REPLAY)) != 0) {
-        inquiry->way = (struct gv_way){.kind = GV_WAY_REPLAY};
+    } else if (probe.prompt_tokens > 0 &&
+               (inquiry->methods & GV_RESUME_BIT(GV_RESUME_REPLAY)) != 0) {
+        inquiry->plan = (struct gv_resume_plan){.method = GV_RESUME_REPLAY};
         inquiry->step = STEP_SEND;
         return true;
     }
@@ -230,7 +231,7 @@ static void ask_sample(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
     gv_pieces_text(pieces, "}");
 }
 
-static bool hear_sample(struct gv_inquiry *inquiry, struct gv_slice answer)
+static bool read_sample(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_token_ids ids = tokens_in(answer);
     if (inquiry->step == STEP_OPENING_IDS) {
@@ -249,7 +250,7 @@ static void ask_text(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
     gv_pieces_text(pieces, "}");
 }
 
-static bool hear_text(struct gv_inquiry *inquiry, struct gv_slice answer)
+static bool read_text(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_slice of_vllm;
     struct gv_slice of_sglang;
@@ -281,7 +282,7 @@ static void ask_tokens(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
     gv_pieces_text(pieces, "}");
 }
 
-static bool hear_tokens(struct gv_inquiry *inquiry, struct gv_slice answer)
+static bool read_tokens(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_token_ids ids = tokens_in(answer);
     bool is_answer = inquiry->step == STEP_ANSWER;
@@ -292,10 +293,10 @@ static bool hear_tokens(struct gv_inquiry *inquiry, struct gv_slice answer)
         inquiry->step = translates ? STEP_TRANSLATION : STEP_PROMPT;
     }
     if (is_answer) {
-        inquiry->way.answer_tokens = ids.count;
+        inquiry->plan.answer_tokens = ids.count;
         return keep_ids(inquiry, ids);
     }
-    inquiry->way.reasoning_tokens = ids.count;
+    inquiry->plan.reasoning_tokens = ids.count;
     return ids.count > 0;
 }
 
@@ -303,7 +304,7 @@ static bool hear_tokens(struct gv_inquiry *inquiry, struct gv_slice answer)
 
 /* vLLM renders a last message with the template, which may drop reasoning and trim white space by
  * as many tokens as it adds elsewhere. */
-static bool fall_to_message(struct gv_inquiry *inquiry)
+static bool fall_back_to_message(struct gv_inquiry *inquiry)
 {
     struct gv_slice text = gv_buf_slice(&inquiry->raw.text);
     bool is_kept = !inquiry->raw.is_guessed && gv_json_trimmed_bytes(text) == text.len;
@@ -315,13 +316,13 @@ static bool fall_to_message(struct gv_inquiry *inquiry)
 
 static bool take_prompt(struct gv_inquiry *inquiry, uint64_t count, struct gv_token_ids ids)
 {
-    inquiry->way.prompt_tokens = count;
+    inquiry->plan.prompt_tokens = count;
     inquiry->step = STEP_PROOF;
     if (count == 0) {
         return false;
     }
     if (!inquiry->abilities.takes_prompt_ids || ids.count != count) {
-        return fall_to_message(inquiry);
+        return fall_back_to_message(inquiry);
     }
     struct gv_pieces pieces = {.out = &inquiry->params};
     gv_pieces_text(&pieces, "{\"prompt_token_ids\":[");
@@ -346,7 +347,7 @@ static void ask_prompt(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
         gv_continued_body_change(inquiry->continued, inquiry->transcript, &changes, pieces->out);
 }
 
-static bool hear_prompt(struct gv_inquiry *inquiry, struct gv_slice answer)
+static bool read_prompt(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_token_probe probe = {.prompt_tokens = 0};
     inquiry->continued->format->probing->read(answer, &probe);
@@ -370,14 +371,14 @@ static void ask_translation(struct gv_inquiry *inquiry, struct gv_pieces *pieces
     ask_prompt(inquiry, pieces);
 }
 
-static bool hear_translation(struct gv_inquiry *inquiry, struct gv_slice answer)
+static bool read_translation(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_token_ids ids = tokens_in(answer);
     inquiry->variant += 1;
     return ids.count != inquiry->transcript->prompt_tokens || take_prompt(inquiry, ids.count, ids);
 }
 
-static bool hear_render(struct gv_inquiry *inquiry, struct gv_slice answer)
+static bool read_render(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_token_ids ids = gv_token_ids_read(gv_member_of(answer, "token_ids"));
     return take_prompt(inquiry, ids.count, ids);
@@ -424,21 +425,21 @@ static struct gv_token_probe read_events(const struct gv_probing *probing, struc
 
 /* A parser that does not look at the prompt would pass the rest of the reasoning on as text. The
  * token that ends the reasoning is neither. */
-static bool hear_proof(struct gv_inquiry *inquiry, struct gv_slice answer)
+static bool read_proof(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_transcript *transcript = inquiry->transcript;
-    struct gv_way *way = &inquiry->way;
+    struct gv_resume_plan *plan = &inquiry->plan;
     struct gv_token_probe probe = read_events(inquiry->continued->format->probing, answer);
-    if (probe.prompt_tokens != way->prompt_tokens + way->answer_tokens) {
+    if (probe.prompt_tokens != plan->prompt_tokens + plan->answer_tokens) {
         inquiry->has_ignored_ids =
-            !inquiry->by_message && probe.prompt_tokens == way->prompt_tokens;
-        return fall_to_message(inquiry);
+            !inquiry->by_message && probe.prompt_tokens == plan->prompt_tokens;
+        return fall_back_to_message(inquiry);
     }
     if (!transcript->has_finish && (inquiry->raw.is_open ? probe.has_text : probe.has_reasoning)) {
         return false;
     }
-    gv_transcript_recount(transcript, way->answer_tokens);
-    way->is_over =
+    gv_transcript_recount(transcript, plan->answer_tokens);
+    plan->is_over =
         transcript->has_finish || gv_continued_body_is_exhausted(inquiry->continued, transcript);
     inquiry->step = STEP_SEND;
     return true;
@@ -449,17 +450,18 @@ static bool hear_proof(struct gv_inquiry *inquiry, struct gv_slice answer)
 static void write_request(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
 {
     const struct gv_transcript *transcript = inquiry->transcript;
-    const struct gv_way *way = &inquiry->way;
-    struct gv_body_changes changes = {.made = way->is_over ? GV_BODY_ONE_TOKEN : way->answer_tokens,
-                                      .keeps_limits = way->kind == GV_WAY_REPLAY};
-    if (way->kind == GV_WAY_TEXT) {
+    const struct gv_resume_plan *plan = &inquiry->plan;
+    struct gv_body_changes changes = {.made =
+                                          plan->is_over ? GV_BODY_ONE_TOKEN : plan->answer_tokens,
+                                      .keeps_limits = plan->method == GV_RESUME_REPLAY};
+    if (plan->method == GV_RESUME_TEXT) {
         pieces->err = write_text(inquiry, changes, pieces->out);
-    } else if (way->kind == GV_WAY_TOKENS) {
+    } else if (plan->method == GV_RESUME_TOKENS) {
         pieces->err = write_tokens(inquiry, &changes, pieces->out);
-    } else if (way->keeps_id && transcript->id_bytes == 0) {
+    } else if (plan->keeps_id && transcript->id_bytes == 0) {
         pieces->err = GV_EINVAL;
     } else {
-        if (way->keeps_id) {
+        if (plan->keeps_id) {
             struct gv_slice names = gv_buf_slice(&transcript->names);
             gv_body_changes_set(&changes, "request_id",
                                 gv_slice_of(names.data, transcript->id_bytes));
@@ -473,41 +475,42 @@ static const struct {
     const char *name;
     const char *path;
     void (*write)(struct gv_inquiry *inquiry, struct gv_pieces *pieces);
-    bool (*hear)(struct gv_inquiry *inquiry, struct gv_slice answer); /* false: the way fails */
+    bool (*read)(struct gv_inquiry *inquiry, struct gv_slice answer); /* false: the way fails */
 } steps[STEP_NONE] = {
     [STEP_STORE] = {"store", NULL, ask_store, NULL},
-    [STEP_COUNT] = {"count", "/tokenize", ask_count, hear_count},
-    [STEP_SPACE] = {"template", NULL, ask_space, hear_space},
-    [STEP_LENGTH] = {"prompt", NULL, ask_length, hear_length},
-    [STEP_GROWTH] = {"prompt", NULL, ask_length, hear_length},
-    [STEP_OPENING_IDS] = {"template", "/tokenize", ask_sample, hear_sample},
-    [STEP_OPENING_TEXT] = {"template", "/detokenize", ask_text, hear_text},
-    [STEP_TURN_IDS] = {"template", "/tokenize", ask_sample, hear_sample},
-    [STEP_TURN_TEXT] = {"template", "/detokenize", ask_text, hear_text},
-    [STEP_ANSWER] = {"answer", "/tokenize", ask_tokens, hear_tokens},
-    [STEP_REASONING] = {"answer", "/tokenize", ask_tokens, hear_tokens},
-    [STEP_PROMPT] = {"prompt", NULL, ask_prompt, hear_prompt},
-    [STEP_TRANSLATION] = {"prompt", "/tokenize", ask_translation, hear_translation},
-    [STEP_RENDER] = {"prompt", NULL, ask_prompt, hear_render},
-    [STEP_PROOF] = {"proof", NULL, ask_proof, hear_proof},
+    [STEP_COUNT] = {"count", "/tokenize", ask_count, read_count},
+    [STEP_SPACE] = {"template", NULL, ask_space, read_space},
+    [STEP_LENGTH] = {"prompt", NULL, ask_length, read_length},
+    [STEP_GROWTH] = {"prompt", NULL, ask_length, read_length},
+    [STEP_OPENING_IDS] = {"template", "/tokenize", ask_sample, read_sample},
+    [STEP_OPENING_TEXT] = {"template", "/detokenize", ask_text, read_text},
+    [STEP_TURN_IDS] = {"template", "/tokenize", ask_sample, read_sample},
+    [STEP_TURN_TEXT] = {"template", "/detokenize", ask_text, read_text},
+    [STEP_ANSWER] = {"answer", "/tokenize", ask_tokens, read_tokens},
+    [STEP_REASONING] = {"answer", "/tokenize", ask_tokens, read_tokens},
+    [STEP_PROMPT] = {"prompt", NULL, ask_prompt, read_prompt},
+    [STEP_TRANSLATION] = {"prompt", "/tokenize", ask_translation, read_translation},
+    [STEP_RENDER] = {"prompt", NULL, ask_prompt, read_render},
+    [STEP_PROOF] = {"proof", NULL, ask_proof, read_proof},
     [STEP_SEND] = {"send", NULL, write_request, NULL},
 };
 
 void gv_inquiry_init(struct gv_inquiry *inquiry, const struct gv_continued_body *continued,
                      struct gv_transcript *transcript, const struct gv_abilities *abilities,
-                     unsigned ways)
+                     unsigned methods)
 {
-    *inquiry = (struct gv_inquiry){.continued = continued,
-                                   .transcript = transcript,
-                                   .abilities = *abilities,
-                                   .ways = ways & gv_ways_find(continued, transcript, abilities)};
+    *inquiry = (struct gv_inquiry){
+        .continued = continued,
+        .transcript = transcript,
+        .abilities = *abilities,
+        .methods = methods & gv_resume_methods_find(continued, transcript, abilities)};
     gv_buf_init(&inquiry->raw.text, GV_MEM_BUFFER, TEXT_BYTES_MAX);
     gv_buf_init(&inquiry->opening, GV_MEM_BUFFER, TEXT_BYTES_MAX);
     gv_buf_init(&inquiry->ids, GV_MEM_BUFFER, TEXT_BYTES_MAX);
     gv_buf_init(&inquiry->params, GV_MEM_BUFFER, TEXT_BYTES_MAX);
     if (!continued->wants_store || abilities->stores_nothing) {
-        begin_way(inquiry);
-    } else if (abilities->tells_of_store) {
+        begin_method(inquiry);
+    } else if (abilities->reveals_store) {
         inquiry->step = STEP_STORE;
     } else {
         begin_stored(inquiry);
@@ -541,10 +544,10 @@ void gv_inquiry_deinit(struct gv_inquiry *inquiry)
     gv_buf_deinit(&inquiry->params);
 }
 
-static void give_up_way(struct gv_inquiry *inquiry)
+static void give_up_method(struct gv_inquiry *inquiry)
 {
-    inquiry->ways &= inquiry->step == STEP_STORE ? 0 : ~GV_WAY_BIT(inquiry->way.kind);
-    begin_way(inquiry);
+    inquiry->methods &= inquiry->step == STEP_STORE ? 0 : ~GV_RESUME_BIT(inquiry->plan.method);
+    begin_method(inquiry);
 }
 
 static const char *path_of(const struct gv_inquiry *inquiry)
@@ -563,24 +566,24 @@ enum gv_inquiry_result gv_inquiry_next(struct gv_inquiry *inquiry, struct gv_que
         steps[inquiry->step].write(inquiry, &pieces);
         if (pieces.err == GV_OK) {
             question->path = path_of(inquiry);
-            question->is_dispensable = inquiry->step == STEP_COUNT;
+            question->is_optional = inquiry->step == STEP_COUNT;
             return inquiry->step == STEP_SEND ? GV_INQUIRY_SEND : GV_INQUIRY_ASK;
         }
         gv_cut_reason_note(&inquiry->reason,
                            pieces.err == GV_EINVAL ? GV_CUT_PROMPT : gv_cut_reason_of(pieces.err));
-        give_up_way(inquiry);
+        give_up_method(inquiry);
     }
     return GV_INQUIRY_NONE;
 }
 
-bool gv_inquiry_hear(struct gv_inquiry *inquiry, uint16_t status, struct gv_slice answer)
+bool gv_inquiry_take_answer(struct gv_inquiry *inquiry, uint16_t status, struct gv_slice answer)
 {
     GV_ASSERT(inquiry->step < STEP_SEND);
     inquiry->has_ignored_ids = false;
     if (inquiry->step == STEP_STORE) {
-        hear_store(inquiry, status, answer);
-    } else if (!steps[inquiry->step].hear(inquiry, status == 200 ? answer : gv_slice_text(""))) {
-        give_up_way(inquiry);
+        read_store(inquiry, status, answer);
+    } else if (!steps[inquiry->step].read(inquiry, status == 200 ? answer : gv_slice_text(""))) {
+        give_up_method(inquiry);
         return false;
     }
     return true;

@@ -11,7 +11,7 @@ enum gv_err gv_resumed_blocks_init(struct gv_resumed_blocks *blocks,
                                          .open_index = open->index,
                                          .next_index = transcript->block_count,
                                          .next_number = transcript->next_number,
-                                         .most_tokens = transcript->most_tokens};
+                                         .max_tokens = transcript->max_tokens};
     struct gv_buf *const bufs[] = {&blocks->open_events, &blocks->open_output, &blocks->opening,
                                    &blocks->closing, &blocks->items};
     for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
@@ -128,9 +128,9 @@ static enum gv_err extend_open_block(struct gv_resumed_stream *resumed, struct g
 /* ---- the worker's own blocks ---- */
 
 /* `output` takes the place of that of a delta. */
-static enum gv_err pass_own(struct gv_resumed_stream *resumed, struct gv_slice bytes,
-                            const struct gv_stream_event *event, struct gv_slice output,
-                            struct gv_buf *out)
+static enum gv_err pass_new_block(struct gv_resumed_stream *resumed, struct gv_slice bytes,
+                                  const struct gv_stream_event *event, struct gv_slice output,
+                                  struct gv_buf *out)
 {
     struct gv_resumed_blocks *blocks = &resumed->blocks;
     struct gv_edits edits = {.count = 0};
@@ -146,17 +146,17 @@ static enum gv_err pass_own(struct gv_resumed_stream *resumed, struct gv_slice b
 }
 
 /* The worker's present block has new output, and is not a part of the client's. */
-static enum gv_err begin_own(struct gv_resumed_stream *resumed, struct gv_buf *out)
+static enum gv_err begin_new_blocks(struct gv_resumed_stream *resumed, struct gv_buf *out)
 {
     struct gv_resumed_blocks *blocks = &resumed->blocks;
     struct gv_slice rest = gv_buf_slice(&blocks->opening);
     struct gv_slice bytes;
     struct gv_stream_event event;
     enum gv_err err = rest.len > 0 ? close_open_block(resumed, NULL, out) : GV_EINVAL;
-    blocks->has_own = true;
+    blocks->has_new_blocks = true;
     while (err == GV_OK && gv_sse_next(&rest, &bytes)) {
         (void)gv_stream_event_read(resumed->format, bytes, &event);
-        err = pass_own(resumed, bytes, &event, gv_slice_of(NULL, 0), out);
+        err = pass_new_block(resumed, bytes, &event, gv_slice_of(NULL, 0), out);
     }
     gv_buf_reset(&blocks->opening);
     return err;
@@ -178,7 +178,7 @@ static enum gv_err take_open(struct gv_resumed_stream *resumed, struct gv_slice 
         return err;
     }
     enum gv_replay_result result = gv_replay_skip_call(&resumed->replay, &event->call);
-    return result == GV_REPLAY_NEW     ? begin_own(resumed, out)
+    return result == GV_REPLAY_NEW     ? begin_new_blocks(resumed, out)
            : result == GV_REPLAY_KNOWN ? GV_OK
                                        : GV_EINVAL;
 }
@@ -203,8 +203,8 @@ static enum gv_err take_delta(struct gv_resumed_stream *resumed, struct gv_slice
     if (event->output == blocks->open_kind) {
         return extend_open_block(resumed, output_of(&fresh), out);
     }
-    enum gv_err err = begin_own(resumed, out);
-    return err == GV_OK ? pass_own(resumed, bytes, event, output_of(&fresh), out) : err;
+    enum gv_err err = begin_new_blocks(resumed, out);
+    return err == GV_OK ? pass_new_block(resumed, bytes, event, output_of(&fresh), out) : err;
 }
 
 static enum gv_err take_final(struct gv_resumed_stream *resumed, struct gv_slice bytes,
@@ -222,8 +222,8 @@ enum gv_err gv_resumed_blocks_pass(struct gv_resumed_stream *resumed, struct gv_
                                    const struct gv_stream_event *event, struct gv_buf *out)
 {
     struct gv_resumed_blocks *blocks = &resumed->blocks;
-    if (blocks->has_own && event->step >= GV_STEP_OPEN && event->step <= GV_STEP_CLOSE) {
-        return pass_own(resumed, bytes, event, gv_slice_of(NULL, 0), out);
+    if (blocks->has_new_blocks && event->step >= GV_STEP_OPEN && event->step <= GV_STEP_CLOSE) {
+        return pass_new_block(resumed, bytes, event, gv_slice_of(NULL, 0), out);
     }
     switch (event->step) {
     case GV_STEP_NONE:

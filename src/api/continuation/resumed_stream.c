@@ -7,14 +7,14 @@
 #include <stdio.h>
 
 static enum gv_err copy_known(struct gv_resumed_stream *resumed,
-                              const struct gv_transcript *transcript, enum gv_way_kind way)
+                              const struct gv_transcript *transcript, enum gv_resume_method method)
 {
     if (transcript->call_count > 0) {
         return GV_OK; /* the prompt has all of the text */
     }
     struct gv_slice text = gv_buf_slice(&transcript->text);
     size_t from = transcript->may_repeat ? 0 : transcript->solid_bytes;
-    if (way == GV_WAY_TEXT && resumed->format->is_templated) {
+    if (method == GV_RESUME_TEXT && resumed->format->is_templated) {
         from = gv_json_trimmed_bytes(gv_slice_of(text.data, from));
         resumed->trimmable_bytes = transcript->solid_bytes - from;
     }
@@ -43,25 +43,27 @@ static enum gv_err copy_call_ids(struct gv_resumed_stream *resumed,
 }
 
 enum gv_err gv_resumed_stream_init(struct gv_resumed_stream *resumed,
-                                   const struct gv_transcript *transcript, const struct gv_way *way)
+                                   const struct gv_transcript *transcript,
+                                   const struct gv_resume_plan *plan)
 {
     const uint8_t *names = gv_buf_slice(&transcript->names).data;
-    bool is_replay = way->kind == GV_WAY_REPLAY;
+    bool is_replay = plan->method == GV_RESUME_REPLAY;
     /* In tokens, text of only white space is enough to end the reasoning. */
-    size_t text_bytes = way->kind == GV_WAY_TOKENS ? transcript->text.len : transcript->solid_bytes;
+    size_t text_bytes =
+        plan->method == GV_RESUME_TOKENS ? transcript->text.len : transcript->solid_bytes;
     size_t before_model = transcript->id_bytes + transcript->created_bytes;
     *resumed = (struct gv_resumed_stream){
         .id = gv_slice_of(names, transcript->id_bytes),
         .created = gv_slice_of(names + transcript->id_bytes, transcript->created_bytes),
         .model = gv_slice_of(names + before_model, transcript->names.len - before_model),
         .format = transcript->format,
-        .prompt_tokens = way->prompt_tokens,
-        .reasoning_tokens = way->reasoning_tokens,
-        .text_tokens = way->answer_tokens,
+        .prompt_tokens = plan->prompt_tokens,
+        .reasoning_tokens = plan->reasoning_tokens,
+        .text_tokens = plan->answer_tokens,
         .total_tokens = transcript->total_tokens + transcript->pending_tokens,
-        .is_over = way->is_over,
+        .is_over = plan->is_over,
         .calls_in_prompt = is_replay ? 0 : transcript->call_count,
-        .keeps_id = way->keeps_id,
+        .keeps_id = plan->keeps_id,
         .has_text = !is_replay && (text_bytes > 0 || transcript->call_count > 0),
         .has_finish = transcript->has_finish,
         .is_cumulative = transcript->is_cumulative,
@@ -77,8 +79,8 @@ enum gv_err gv_resumed_stream_init(struct gv_resumed_stream *resumed,
     gv_buf_init(&resumed->call_ids, GV_MEM_BUFFER, SIZE_MAX / 2);
     enum gv_err err = gv_resumed_blocks_init(&resumed->blocks, transcript);
     err = err == GV_OK ? copy_call_ids(resumed, transcript) : err;
-    if (err != GV_OK || !is_replay || way->is_over) {
-        return err == GV_OK ? copy_known(resumed, transcript, way->kind) : err;
+    if (err != GV_OK || !is_replay || plan->is_over) {
+        return err == GV_OK ? copy_known(resumed, transcript, plan->method) : err;
     }
     bool has_output = transcript->text.len > 0 || transcript->ids.len > 0;
     return transcript->may_repeat && has_output ? GV_EINVAL

@@ -196,7 +196,7 @@ bool gv_transcript_add(struct gv_transcript *transcript, struct gv_slice bytes,
         return false;
     }
     if (transcript->unread.len == 0 && !transcript->holdback.has_call &&
-        gv_transcript_read_alike(transcript, bytes)) {
+        gv_transcript_read_by_pattern(transcript, bytes)) {
         if (transcript->unread.room > 0) {
             gv_buf_reset(&transcript->unread);
         }

@@ -17,7 +17,7 @@ static void keep_names(struct gv_transcript *transcript, const struct gv_stream_
     if (names->len > 0 || event->id.len == 0) {
         return;
     }
-    (void)gv_slice_to_u64(event->most, &transcript->most_tokens);
+    (void)gv_slice_to_u64(event->max_tokens, &transcript->max_tokens);
     transcript->id_bytes = event->id.len;
     transcript->created_bytes = event->created.len;
     if (gv_buf_fit(names, event->id.len + event->created.len + event->model.len) != GV_OK ||
@@ -66,7 +66,7 @@ static void add_text(struct gv_transcript *transcript, struct gv_slice text, boo
         note_error(transcript, err);
     } else if (is_late) {
         transcript->has_late_text |= !is_reasoning;
-        transcript->is_irregular = true;
+        transcript->has_output_after_call = true;
     } else if (is_reasoning && transcript->solid_bytes > 0) {
         /* A message has no reasoning behind its text. */
         gv_cut_reason_note(&transcript->limit, GV_CUT_REASONING);
@@ -88,8 +88,8 @@ static void add_call_piece(struct gv_transcript *transcript, const struct gv_cal
             gv_slice_text(",{\"id\":"),
             piece->id.len > 0 ? piece->id : gv_slice_text("\"\""),
             gv_slice_text(piece->is_custom ? ",\"type\":\"custom\"" : ",\"type\":\"function\""),
-            gv_slice_text(piece->space.len > 0 ? ",\"namespace\":" : ""),
-            piece->space,
+            gv_slice_text(piece->name_space.len > 0 ? ",\"namespace\":" : ""),
+            piece->name_space,
             gv_slice_text(",\"function\":{\"name\":"),
             piece->name,
             gv_slice_text(",\"arguments\":\""),
@@ -147,7 +147,7 @@ static void follow_block(struct gv_transcript *transcript, struct gv_slice bytes
 
 /* ---- events ---- */
 
-bool gv_transcript_read_alike(struct gv_transcript *transcript, struct gv_slice bytes)
+bool gv_transcript_read_by_pattern(struct gv_transcript *transcript, struct gv_slice bytes)
 {
     struct gv_slice text;
     if (!gv_event_pattern_take(&transcript->pattern, bytes, &text)) {
@@ -181,7 +181,7 @@ static void read_event(struct gv_transcript *transcript, struct gv_slice bytes)
 {
     const struct gv_stream_format *format = transcript->format;
     struct gv_stream_event event;
-    if (gv_transcript_read_alike(transcript, bytes) ||
+    if (gv_transcript_read_by_pattern(transcript, bytes) ||
         !gv_stream_event_read(transcript->format, bytes, &event)) {
         return;
     }

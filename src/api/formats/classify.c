@@ -17,7 +17,7 @@ const struct gv_api_spec gv_api_classify = {
     .paths = paths,
     .fields = fields,
     .takes_rid = true,
-    .odd_engine = "vllm",
-    .odd_path = "/classify",
+    .alternate_engine = "vllm",
+    .alternate_path = "/classify",
     .usage = &gv_openai_usage,
 };

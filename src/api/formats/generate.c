@@ -184,9 +184,9 @@ static const struct gv_stream_format stream = {
 
 static const struct gv_request_format request = {
     .limits = {.inside = "sampling_params",
-               .most = {"max_new_tokens"},
-               .usual = "max_new_tokens",
-               .least = "min_new_tokens",
+               .max_names = {"max_new_tokens"},
+               .default_name = "max_new_tokens",
+               .min_name = "min_new_tokens",
                .default_tokens = 128},
     .take_options = gv_openai_take_options,
     .judge = gv_openai_judge,

@@ -18,18 +18,18 @@ static const struct gv_api_field fields[] = {
 
 /* vLLM has no stop reason for an abort, or calls it the end of a turn if it has made no token. */
 static enum gv_event_role judge_stop(struct gv_slice json, struct gv_slice owner,
-                                     struct gv_verdict *trouble)
+                                     struct gv_verdict *failure)
 {
     struct gv_slice value;
     if (!gv_splice_find_set(owner, "stop_reason", &value)) {
-        *trouble = GV_VERDICT_ABORT;
-        return GV_ROLE_TROUBLE;
+        *failure = GV_VERDICT_ABORT;
+        return GV_ROLE_FAILURE;
     }
     return gv_openai_has_no_output(json) ? GV_ROLE_END : GV_ROLE_FINISH;
 }
 
 static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
-                                      struct gv_verdict *trouble)
+                                      struct gv_verdict *failure)
 {
     struct gv_slice type = {NULL, 0};
     struct gv_slice delta;
@@ -39,22 +39,22 @@ static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
         return GV_ROLE_OUTPUT;
     }
     if (gv_slice_is(type, "\"message_delta\"") && gv_splice_find_set(json, "delta", &delta)) {
-        return judge_stop(json, delta, trouble);
+        return judge_stop(json, delta, failure);
     }
     return gv_slice_is(type, "\"message_start\"")  ? GV_ROLE_PREAMBLE
            : gv_slice_is(type, "\"message_stop\"") ? GV_ROLE_END
            : gv_slice_is(type, "\"ping\"")         ? GV_ROLE_KEEP_ALIVE
-           : gv_verdict_find_error(json, trouble)  ? GV_ROLE_TROUBLE
+           : gv_verdict_find_error(json, failure)  ? GV_ROLE_FAILURE
                                                    : GV_ROLE_UNKNOWN;
 }
 
-static bool judge_body(struct gv_slice json, struct gv_verdict *trouble)
+static bool judge_body(struct gv_slice json, struct gv_verdict *failure)
 {
     struct gv_slice type;
     if (!gv_splice_find(json, "type", &type) || !gv_slice_is(type, "\"message\"")) {
-        return gv_verdict_begins_with_error(json, trouble);
+        return gv_verdict_begins_with_error(json, failure);
     }
-    return judge_stop(json, json, trouble) == GV_ROLE_TROUBLE;
+    return judge_stop(json, json, failure) == GV_ROLE_FAILURE;
 }
 
 static enum gv_err write_error(const struct gv_stream_error *error, struct gv_buf *out)

@@ -322,9 +322,9 @@ static const struct gv_probing probing = {
 };
 
 const struct gv_request_format gv_messages_request = {
-    .limits = {.most = {"max_tokens"},
-               .usual = "max_tokens",
-               .least = "min_tokens",
+    .limits = {.max_names = {"max_tokens"},
+               .default_name = "max_tokens",
+               .min_name = "min_tokens",
                .budget = "thinking"},
     .take_options = take_options,
     .judge = judge,

@@ -11,15 +11,15 @@ bool gv_openai_has_no_output(struct gv_slice json)
 
 /* OpenAI's finish reason is a string. That of /generate is an object, which has a status when the
  * engine itself has given the request up. */
-static bool is_trouble(struct gv_slice finish, struct gv_verdict *trouble)
+static bool is_failure(struct gv_slice finish, struct gv_verdict *failure)
 {
     struct gv_slice type = finish;
     (void)gv_splice_find(finish, "type", &type);
     bool is_abort = gv_slice_is(type, "\"abort\"");
     if (is_abort && gv_splice_number(finish, "status_code", 0) < 400) {
-        *trouble = GV_VERDICT_ABORT;
+        *failure = GV_VERDICT_ABORT;
     } else if (is_abort || gv_slice_is(type, "\"error\"")) {
-        *trouble = gv_verdict_of_error_value(finish);
+        *failure = gv_verdict_of_error_value(finish);
     } else {
         return false;
     }
@@ -37,15 +37,15 @@ static bool is_preamble(const struct gv_stream_event *event)
 }
 
 static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
-                                      struct gv_verdict *trouble)
+                                      struct gv_verdict *failure)
 {
     struct gv_stream_event event = {.json = json};
     gv_api_get(api)->stream->read(&event);
     if (event.kind != GV_EVENT_PART) {
-        return gv_verdict_find_error(json, trouble) ? GV_ROLE_TROUBLE : GV_ROLE_UNKNOWN;
+        return gv_verdict_find_error(json, failure) ? GV_ROLE_FAILURE : GV_ROLE_UNKNOWN;
     }
     if (event.finish.len > 0) {
-        return is_trouble(event.finish, trouble) ? GV_ROLE_TROUBLE : GV_ROLE_FINISH;
+        return is_failure(event.finish, failure) ? GV_ROLE_FAILURE : GV_ROLE_FINISH;
     }
     if (event.id.len == 0) {
         return GV_ROLE_UNKNOWN; /* an engine this sparing may not mark its end either */
@@ -54,25 +54,25 @@ static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
 }
 
 /* `answer` is a choice, or one answer of /generate. */
-static bool has_trouble(struct gv_slice answer, struct gv_verdict *trouble)
+static bool has_failure(struct gv_slice answer, struct gv_verdict *failure)
 {
     struct gv_slice finish;
     (void)gv_splice_find_set(answer, "meta_info", &answer);
-    return gv_splice_find_set(answer, "finish_reason", &finish) && is_trouble(finish, trouble);
+    return gv_splice_find_set(answer, "finish_reason", &finish) && is_failure(finish, failure);
 }
 
-static bool judge_body(struct gv_slice json, struct gv_verdict *trouble)
+static bool judge_body(struct gv_slice json, struct gv_verdict *failure)
 {
     if (gv_slice_find(json, gv_slice_text("\"abort\"")) == NULL) {
-        return gv_verdict_begins_with_error(json, trouble);
+        return gv_verdict_begins_with_error(json, failure);
     }
     struct gv_slice answers = json; /* /generate has an array for a batch */
     struct gv_slice answer;
     if (json.data[0] != '[' && !gv_splice_find_set(json, "choices", &answers)) {
-        return has_trouble(json, trouble) || gv_verdict_find_error(json, trouble);
+        return has_failure(json, failure) || gv_verdict_find_error(json, failure);
     }
     while (gv_splice_next(&answers, &answer)) {
-        if (has_trouble(answer, trouble)) {
+        if (has_failure(answer, failure)) {
             return true;
         }
     }

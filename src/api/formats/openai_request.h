@@ -11,9 +11,9 @@
 /* clang-format off */
 /* The members of struct gv_token_limits that a chat and a completion have alike. */
 #define GV_OPENAI_LIMITS \
-    .most = {"max_completion_tokens", "max_tokens", "n_predict"}, \
-    .usual = "max_tokens", \
-    .least = "min_tokens"
+    .max_names = {"max_completion_tokens", "max_tokens", "n_predict"}, \
+    .default_name = "max_tokens", \
+    .min_name = "min_tokens"
 /* clang-format on */
 
 /* Those that have a file of their own. */

@@ -129,8 +129,8 @@ const struct gv_api_spec gv_api_rerank = {
     .fields = fields,
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_rid = true,
-    .odd_engine = "sglang",
-    .odd_path = "/v1/rerank",
+    .alternate_engine = "sglang",
+    .alternate_path = "/v1/rerank",
     .usage = &gv_openai_usage,
     .rewrite = rewrite,
 };

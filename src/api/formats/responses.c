@@ -21,7 +21,7 @@ static const struct gv_api_field fields[] = {
 
 /* The role of a response object. An abort is a failure with that word at SGLang. vLLM calls it
  * completed, so it shows only while there is no output; later the engine must be asked. */
-static enum gv_event_role judge_response(struct gv_slice response, struct gv_verdict *trouble)
+static enum gv_event_role judge_response(struct gv_slice response, struct gv_verdict *failure)
 {
     struct gv_slice status = {NULL, 0};
     struct gv_slice error = {NULL, 0};
@@ -35,36 +35,36 @@ static enum gv_event_role judge_response(struct gv_slice response, struct gv_ver
     }
     (void)gv_splice_find_set(response, "error", &error);
     bool is_abort = !has_failed || gv_slice_find(error, gv_slice_text("\"Abort")) != NULL;
-    *trouble = is_abort ? GV_VERDICT_ABORT : gv_verdict_of_error_value(error);
-    return GV_ROLE_TROUBLE;
+    *failure = is_abort ? GV_VERDICT_ABORT : gv_verdict_of_error_value(error);
+    return GV_ROLE_FAILURE;
 }
 
 static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
-                                      struct gv_verdict *trouble)
+                                      struct gv_verdict *failure)
 {
     struct gv_slice type = {NULL, 0};
     struct gv_slice response;
     (void)api;
     (void)gv_splice_find_set(json, "type", &type);
     if (!gv_slice_starts_with(type, "\"response.")) {
-        return gv_verdict_find_error(json, trouble) ? GV_ROLE_TROUBLE : GV_ROLE_UNKNOWN;
+        return gv_verdict_find_error(json, failure) ? GV_ROLE_FAILURE : GV_ROLE_UNKNOWN;
     }
     if (gv_slice_is(type, "\"response.created\"") || gv_slice_is(type, "\"response.queued\"") ||
         gv_slice_is(type, "\"response.in_progress\"")) {
         return GV_ROLE_PREAMBLE;
     }
     /* Of the other events, only the last one has the whole response. */
-    return gv_splice_find_set(json, "response", &response) ? judge_response(response, trouble)
+    return gv_splice_find_set(json, "response", &response) ? judge_response(response, failure)
                                                            : GV_ROLE_OUTPUT;
 }
 
-static bool judge_body(struct gv_slice json, struct gv_verdict *trouble)
+static bool judge_body(struct gv_slice json, struct gv_verdict *failure)
 {
-    enum gv_event_role role = judge_response(json, trouble);
+    enum gv_event_role role = judge_response(json, failure);
     if (role == GV_ROLE_END) {
-        *trouble = GV_VERDICT_ABORT;
+        *failure = GV_VERDICT_ABORT;
     }
-    return role != GV_ROLE_FINISH || gv_verdict_begins_with_error(json, trouble);
+    return role != GV_ROLE_FINISH || gv_verdict_begins_with_error(json, failure);
 }
 
 static bool may_hide_abort(struct gv_slice json)

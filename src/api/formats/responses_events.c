@@ -68,7 +68,7 @@ static void read_response(struct gv_stream_event *event, struct gv_slice respons
         struct gv_slice *member = gv_slice_is(name, "id")                  ? &event->id
                                   : gv_slice_is(name, "created_at")        ? &event->created
                                   : gv_slice_is(name, "model")             ? &event->model
-                                  : gv_slice_is(name, "max_output_tokens") ? &event->most
+                                  : gv_slice_is(name, "max_output_tokens") ? &event->max_tokens
                                   : gv_slice_is(name, "output")            ? &event->item
                                   : gv_slice_is(name, "usage")             ? &event->usage
                                   : gv_slice_is(name, "status")            ? &event->finish
@@ -96,7 +96,7 @@ static void read_item(struct gv_stream_event *event)
         event->output = GV_OUTPUT_CALL;
         event->call.is_there = event->step == GV_STEP_OPEN;
         event->call.is_custom = !is_function;
-        (void)gv_splice_find_set(event->item, "namespace", &event->call.space);
+        (void)gv_splice_find_set(event->item, "namespace", &event->call.name_space);
         if (event->call.is_there && gv_splice_find_set(event->item, "arguments", &value) &&
             value.len > 2) {
             event->limit = GV_CUT_FORMAT; /* deltas may repeat them, or not */
@@ -197,12 +197,12 @@ struct closing {
 
 /* Write the event that is to `model` as "done" is to "added" or "delta", with `member` set. */
 static enum gv_err write_done(struct gv_resumed_stream *resumed, struct closing *closing,
-                              const struct gv_stream_event *model, struct gv_splice_field member,
+                              const struct gv_stream_event *source, struct gv_splice_field member,
                               struct gv_buf *out)
 {
     static const char *const unwanted[] = {"delta", "obfuscation"};
     struct gv_slice type = {NULL, 0};
-    (void)gv_splice_find(model->json, "type", &type);
+    (void)gv_splice_find(source->json, "type", &type);
     if (find_type(type, "\"" TYPE_PREFIX, '"') == NULL) {
         return GV_EINVAL; /* the event is damaged behind the members that were read */
     }
@@ -214,7 +214,7 @@ static enum gv_err write_done(struct gv_resumed_stream *resumed, struct closing 
     const struct gv_slice quoted[] = {gv_slice_text("\""), stem, gv_slice_text("done\"")};
     enum gv_err err = gv_splice_append(quoted, 3, &closing->type);
     const struct gv_splice_field fields[] = {{"type", gv_buf_slice(&closing->type)}, member};
-    err = err == GV_OK ? gv_splice(model->json, fields, 2, &closing->json) : err;
+    err = err == GV_OK ? gv_splice(source->json, fields, 2, &closing->json) : err;
     err = err == GV_OK ? gv_splice_take(&closing->json, unwanted, 2, event) : err;
     gv_buf_clear(event);
     const struct gv_slice lines[] = {gv_slice_text("event: "), stem, gv_slice_text("done\ndata: "),
@@ -261,7 +261,7 @@ static enum gv_err close_item(struct gv_resumed_stream *resumed, struct closing 
         !gv_resumed_blocks_find(resumed, GV_STEP_DELTA, &bytes, &delta)) {
         return GV_EINVAL;
     }
-    struct gv_slice model = close != NULL && resumed->replay.is_on ? close->item : added.item;
+    struct gv_slice source = close != NULL && resumed->replay.is_on ? close->item : added.item;
     (void)gv_splice_find(added.item, "id", &id);
     if (close != NULL) {
         (void)gv_splice_find_set(close->item, "status", &status);
@@ -270,7 +270,7 @@ static enum gv_err close_item(struct gv_resumed_stream *resumed, struct closing 
     const char *parts = gv_splice_find(delta.json, "summary_index", &bytes) ? "summary" : "content";
     const struct gv_splice_field fields[] = {
         {"id", id}, {parts, gv_buf_slice(&closing->parts)}, {"status", status}};
-    err = err == GV_OK ? gv_splice(model, fields, 3, &closing->item) : err;
+    err = err == GV_OK ? gv_splice(source, fields, 3, &closing->item) : err;
     struct gv_splice_field item = {"item", gv_buf_slice(&closing->item)};
     return err == GV_OK ? write_done(resumed, closing, &added, item, out) : err;
 }
@@ -301,8 +301,8 @@ static enum gv_err edit(struct gv_resumed_stream *resumed, const struct gv_strea
     gv_buf_clear(&resumed->scratch);
     enum gv_err err = gv_splice_append(items, 3, &resumed->scratch);
     gv_edits_replace(edits, event->item, gv_buf_slice(&resumed->scratch));
-    if (resumed->blocks.most_tokens > 0) {
-        gv_edits_replace_number(edits, event->most, resumed->blocks.most_tokens);
+    if (resumed->blocks.max_tokens > 0) {
+        gv_edits_replace_number(edits, event->max_tokens, resumed->blocks.max_tokens);
     }
     gv_openai_edit_usage(resumed, event, edits);
     return err;

@@ -113,7 +113,9 @@ static const struct gv_probing probing = {
 };
 
 const struct gv_request_format gv_responses_request = {
-    .limits = {.most = {"max_output_tokens"}, .usual = "max_output_tokens", .least = "min_tokens"},
+    .limits = {.max_names = {"max_output_tokens"},
+               .default_name = "max_output_tokens",
+               .min_name = "min_tokens"},
     .take_options = take_options,
     .judge = judge,
     .probing = &probing,

@@ -40,7 +40,7 @@ struct reading {
     bool has_router_fields;
     bool may_steer;
     bool lacks_history; /* see read_thread() */
-    enum gv_usage_wish usage_wish;
+    enum gv_usage_request usage_request;
     struct gv_prompt_extras extras;
     uint32_t n;          /* number of requested completions */
     uint32_t item_count; /* prompts in a batch; 0: not a batch */
@@ -183,21 +183,21 @@ static enum gv_err on_effort_member(void *owner, struct gv_slice name, struct gv
 
 static enum gv_err on_stream_option(void *owner, struct gv_slice name, struct gv_json_value *value)
 {
-    enum gv_usage_wish *wish = owner;
+    enum gv_usage_request *request = owner;
     bool is_asked = false;
     if (!gv_slice_is(name, "include_usage")) {
         return GV_OK;
     }
     bool is_bool = gv_json_kind(value) == GV_JSON_BOOL;
     enum gv_err err = gv_loose_flag(value, &is_asked);
-    *wish = !is_asked ? GV_WISH_OTHER : is_bool ? GV_WISH_USAGE : GV_WISH_LOOSE_USAGE;
+    *request = !is_asked ? GV_ASKS_OTHER_OPTIONS : is_bool ? GV_ASKS_USAGE : GV_ASKS_USAGE_LOOSELY;
     return err;
 }
 
-static enum gv_err read_stream_options(struct gv_json_value *value, enum gv_usage_wish *wish)
+static enum gv_err read_stream_options(struct gv_json_value *value, enum gv_usage_request *request)
 {
-    *wish = GV_WISH_OTHER;
-    return gv_json_kind(value) == GV_JSON_OBJECT ? gv_json_members(value, on_stream_option, wish)
+    *request = GV_ASKS_OTHER_OPTIONS;
+    return gv_json_kind(value) == GV_JSON_OBJECT ? gv_json_members(value, on_stream_option, request)
                                                  : GV_OK;
 }
 
@@ -280,7 +280,7 @@ static enum gv_err on_member(void *owner, struct gv_slice name, struct gv_json_v
     case GV_FIELD_STREAM:
         return gv_loose_flag(value, &reading->stream);
     case GV_FIELD_STREAM_OPTIONS:
-        return read_stream_options(value, &reading->usage_wish);
+        return read_stream_options(value, &reading->usage_request);
     case GV_FIELD_MESSAGES:
         return gv_messages_read(&reading->messages, value);
     case GV_FIELD_INPUT:
@@ -507,7 +507,7 @@ static void set_prompt(const struct reading *reading, struct gv_slice body,
         .may_steer = reading->may_steer,
         .is_background = reading->is_background,
         .size = gv_sizing_total(&reading->sizing, &reading->messages, reading->written_bytes),
-        .usage_wish = reading->usage_wish,
+        .usage_request = reading->usage_request,
         .extras = reading->extras,
         .batch_size = batch_size_of(reading),
         .max_tokens = reading->max_tokens,

@@ -282,7 +282,7 @@ const struct gv_engine gv_engine_vllm = {
     .metric_prefix = "vllm:",
     .continues_chat = true,
     .takes_prompt_ids = true,
-    .tells_of_store = true,
+    .reveals_store = true,
     /* It exists only beside the paths that abort and pause, and fails during a shutdown. */
     .abort_check_path = "/is_paused",
     .hides_aborts = true,

@@ -253,8 +253,8 @@ enum gv_problem gv_request_head_judge(struct gv_client *client, const struct gv_
     if (head->method == GV_METHOD_OTHER) {
         return GV_PROBLEM_BAD_METHOD;
     }
-    if (client->route == GV_ROUTE_WORKER && client->tenant != NULL && !gv_api_is_harmless(head) &&
-        !is_opened_to_tenants(client, head)) {
+    if (client->route == GV_ROUTE_WORKER && client->tenant != NULL &&
+        !gv_api_is_open_to_tenants(head) && !is_opened_to_tenants(client, head)) {
         client->problem_detail = "a tenant reaches only the paths that are known to be harmless, "
                                  "and those that the router's --open-tenant-paths lists";
         return GV_PROBLEM_FORBIDDEN;

@@ -174,25 +174,26 @@ enum gv_cut_reason gv_continuation_obstacle(const struct gv_request *request)
     const struct gv_continuation *continuation = &request->continuation;
     return continuation->resumption == NULL
                ? GV_CUT_NONE
-               : gv_ways_obstacle(&continuation->resumption->original, &continuation->transcript);
+               : gv_resume_methods_obstacle(&continuation->resumption->original,
+                                            &continuation->transcript);
 }
 
 /* Is there a way, at any engine? */
-static enum gv_cut_reason find_ways(struct gv_request *request)
+static enum gv_cut_reason find_methods(struct gv_request *request)
 {
     struct gv_resumption *resumption = request->continuation.resumption;
     const struct gv_transcript *transcript = &request->continuation.transcript;
-    unsigned ways = gv_ways_find(&resumption->original, transcript, NULL);
+    unsigned methods = gv_resume_methods_find(&resumption->original, transcript, NULL);
     enum gv_cut_reason reason = gv_continuation_obstacle(request);
-    if ((ways & GV_WAY_BIT(GV_WAY_TEXT)) != 0 &&
+    if ((methods & GV_RESUME_BIT(GV_RESUME_TEXT)) != 0 &&
         !gv_continued_body_takes_text(&resumption->original, transcript)) {
-        ways &= ~GV_WAY_BIT(GV_WAY_TEXT);
+        methods &= ~GV_RESUME_BIT(GV_RESUME_TEXT);
         reason = GV_CUT_PROMPT;
     }
-    resumption->ways = ways;
+    resumption->methods = methods;
     resumption->is_leaving = false;
     gv_cut_reason_note(&reason, GV_CUT_PROMPT);
-    return ways != 0 ? GV_CUT_NONE : reason;
+    return methods != 0 ? GV_CUT_NONE : reason;
 }
 
 static enum gv_cut_reason judge(struct gv_request *request)
@@ -211,7 +212,7 @@ static enum gv_cut_reason judge(struct gv_request *request)
         return reason;
     }
     reason = gv_cut_reason_of(gv_body_clear(request));
-    return reason == GV_CUT_NONE ? find_ways(request) : reason;
+    return reason == GV_CUT_NONE ? find_methods(request) : reason;
 }
 
 bool gv_continuation_is_possible(struct gv_request *request)
@@ -255,34 +256,34 @@ struct gv_abilities gv_continuation_abilities(const struct gv_request *request,
         .takes_prompt_ids = is_alone && engine->takes_prompt_ids,
         .takes_raw_answer = is_alone && engine->takes_raw_answer,
         .stores_nothing = engine->stores_nothing,
-        .tells_of_store = engine->tells_of_store,
+        .reveals_store = engine->reveals_store,
     };
 }
 
-unsigned gv_continuation_ways(const struct gv_request *request, const struct gv_worker *worker)
+unsigned gv_continuation_methods(const struct gv_request *request, const struct gv_worker *worker)
 {
     const struct gv_continuation *continuation = &request->continuation;
     const struct gv_resumption *resumption = continuation->resumption;
     if (resumption == NULL) {
-        return GV_WAYS_ALL;
+        return GV_RESUME_ALL;
     }
     struct gv_abilities abilities = gv_continuation_abilities(request, worker);
-    return resumption->ways &
-           gv_ways_find(&resumption->original, &continuation->transcript, &abilities);
+    return resumption->methods &
+           gv_resume_methods_find(&resumption->original, &continuation->transcript, &abilities);
 }
 
 bool gv_continuation_allows(const struct gv_request *request, const struct gv_worker *worker)
 {
     const struct gv_resumption *resumption = request->continuation.resumption;
-    unsigned ways = gv_continuation_ways(request, worker);
+    unsigned methods = gv_continuation_methods(request, worker);
     if (resumption == NULL || !resumption->is_leaving) {
-        return ways != 0;
+        return methods != 0;
     }
     bool has_passed =
         resumption->trial == GV_TRIAL_PASSED && resumption->asked_worker == worker->index;
-    bool is_sure = (ways & GV_WAY_BIT(GV_WAY_TEXT)) != 0 ||
-                   !gv_ways_have_output(&request->continuation.transcript);
-    return ways != 0 && (has_passed || (is_sure && !resumption->original.wants_store));
+    bool is_sure = (methods & GV_RESUME_BIT(GV_RESUME_TEXT)) != 0 ||
+                   !gv_transcript_has_output(&request->continuation.transcript);
+    return methods != 0 && (has_passed || (is_sure && !resumption->original.wants_store));
 }
 
 bool gv_continuation_is_asking(const struct gv_request *request, uint32_t i)
@@ -315,7 +316,7 @@ void gv_continuation_begin_attempt(struct gv_request *request)
     gv_resumed_stream_deinit(&resumption->stream);
     gv_transcript_rewind(&continuation->transcript);
     resumption->is_spared = false;
-    resumption->other_ways = 0;
+    resumption->other_methods = 0;
     continuation->state = GV_CONTINUATION_RESUMING;
     continuation->leaving_since_ms = 0;
     continuation->worker_version = 0;
@@ -325,33 +326,33 @@ void gv_continuation_begin_attempt(struct gv_request *request)
 /* The client's prompt is usually the next worker's, less the answer so far. That fails for
  * reasoning, which a chat template may drop or put marks around. A single worker is asked to
  * measure the difference, which a pair cannot be; but its first prefill has counted the prompt. */
-static void note_prompt_tokens(struct gv_request *request, struct gv_way *way)
+static void note_prompt_tokens(struct gv_request *request, struct gv_resume_plan *plan)
 {
-    if (way->kind != GV_WAY_TEXT || way->prompt_tokens > 0 ||
+    if (plan->method != GV_RESUME_TEXT || plan->prompt_tokens > 0 ||
         request->continuation.transcript.reasoning.len == 0) {
         return;
     }
     request->continuation.guesses_output = true;
     if (request->handover != NULL) {
-        way->prompt_tokens = request->handover->usage.tokens[GV_USAGE_PROMPT];
+        plan->prompt_tokens = request->handover->usage.tokens[GV_USAGE_PROMPT];
     }
 }
 
 /* With the protocol of vLLM, some members of the body differ between prefill and decode. */
-bool gv_continuation_take_way(struct gv_request *request)
+bool gv_continuation_take_plan(struct gv_request *request)
 {
     struct gv_continuation *continuation = &request->continuation;
     struct gv_resumption *resumption = continuation->resumption;
-    const struct gv_way *way = &resumption->way;
-    resumption->way = resumption->inquiry.way;
-    note_prompt_tokens(request, &resumption->way);
-    resumption->other_ways = resumption->inquiry.ways & ~GV_WAY_BIT(way->kind);
+    const struct gv_resume_plan *plan = &resumption->plan;
+    resumption->plan = resumption->inquiry.plan;
+    note_prompt_tokens(request, &resumption->plan);
+    resumption->other_methods = resumption->inquiry.methods & ~GV_RESUME_BIT(plan->method);
     gv_body_swap(request, &resumption->body);
     gv_resumption_stop_asking(resumption);
-    if (!way->is_over) {
+    if (!plan->is_over) {
         continuation->transcript.pending_tokens = 0; /* they are made again */
     }
-    enum gv_err err = gv_resumed_stream_init(&resumption->stream, &continuation->transcript, way);
+    enum gv_err err = gv_resumed_stream_init(&resumption->stream, &continuation->transcript, plan);
     if (err == GV_OK && gv_handover_is_sequential(request)) {
         err = gv_handover_split_body(request);
     }
@@ -365,9 +366,9 @@ bool gv_continuation_fall_back(struct gv_request *request)
     if (resumption == NULL || gv_retry_state(&request->retry) != GV_RETRY_WAITING) {
         return false;
     }
-    resumption->is_spared = resumption->other_ways != 0;
+    resumption->is_spared = resumption->other_methods != 0;
     if (resumption->is_spared) {
-        resumption->ways &= ~GV_WAY_BIT(resumption->way.kind);
+        resumption->methods &= ~GV_RESUME_BIT(resumption->plan.method);
     }
     return resumption->is_spared;
 }
@@ -529,10 +530,10 @@ void gv_continuation_resumed(struct gv_request *request)
     struct gv_continuation *continuation = &request->continuation;
     const char *cause = gv_cause_name(request->retry.last_cause);
     const struct gv_leg *leg = &request->legs[request->retry.answer_leg];
-    const struct gv_way *way = &continuation->resumption->way;
-    const char *name = gv_way_name(way->kind);
+    const struct gv_resume_plan *plan = &continuation->resumption->plan;
+    const char *name = gv_resume_method_name(plan->method);
     continuation->count += 1;
-    continuation->knows_prompt = way->prompt_tokens > 0 || way->kind == GV_WAY_REPLAY;
+    continuation->knows_prompt = plan->prompt_tokens > 0 || plan->method == GV_RESUME_REPLAY;
     continuation->resumption->trial = GV_TRIAL_NONE;
     gv_metric_add(gv_metric_get(&way_family, &name), 1);
     gv_metric_add(gv_metric_get(&continued_family, &cause), 1);
@@ -540,7 +541,7 @@ void gv_continuation_resumed(struct gv_request *request)
      * `gv_stream_continuations_total` and `gv_stream_continuation_ways_total` explain `cause` and
      * `way`. */
     gv_log(GV_LOG_INFO, "stream.continued", GV_STR("worker", leg->endpoint->url),
-           GV_STR("cause", cause), GV_STR("way", name), GV_UINT("tokens", way->answer_tokens),
+           GV_STR("cause", cause), GV_STR("way", name), GV_UINT("tokens", plan->answer_tokens),
            GV_UINT("count", continuation->count),
            GV_STR("request_id", request->client->request_id));
 }

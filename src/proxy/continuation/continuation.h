@@ -47,11 +47,11 @@ typedef void (*gv_asked_fn)(struct gv_request *request, const struct gv_retry_ev
 struct gv_resumption {
     struct gv_continued_body original; /* the client's request */
     struct gv_resumed_stream stream;   /* while RESUMING */
-    unsigned ways;                     /* those that are open after this break, as GV_WAY_BIT() */
-    bool is_leaving; /* its worker still answers, so only a worker that is sure to go on will do */
-    struct gv_way way;   /* of the present attempt */
-    unsigned other_ways; /* that its worker has left */
-    bool is_spared;      /* that worker has refused `way`, and is asked again for the next */
+    unsigned methods; /* those that are open after this break, as GV_RESUME_BIT() */
+    bool is_leaving;  /* its worker still answers, so only a worker that is sure to go on will do */
+    struct gv_resume_plan plan; /* of the present attempt */
+    unsigned other_methods;     /* that its worker has left */
+    bool is_spared;             /* that worker has refused `way`, and is asked again for the next */
 
     /* See inquiry_calls.h. */
     struct gv_inquiry inquiry;
@@ -131,15 +131,15 @@ void gv_continuation_begin_attempt(struct gv_request *request);
 struct gv_abilities gv_continuation_abilities(const struct gv_request *request,
                                               const struct gv_worker *worker);
 
-/** The ways that are open at `worker`, as GV_WAY_BIT(). */
-unsigned gv_continuation_ways(const struct gv_request *request, const struct gv_worker *worker);
+/** The ways that are open at `worker`, as GV_RESUME_BIT(). */
+unsigned gv_continuation_methods(const struct gv_request *request, const struct gv_worker *worker);
 
 /** Why the answer is cut if no worker has a way; GV_CUT_NONE: it is a plain text. */
 enum gv_cut_reason gv_continuation_obstacle(const struct gv_request *request);
 
 /** The inquiry has written the request: make it request->body, and get ready for the worker's
  * events. false: the answer must be cut. */
-bool gv_continuation_take_way(struct gv_request *request);
+bool gv_continuation_take_plan(struct gv_request *request);
 
 /** The worker has refused the way of this attempt. true: it has another, and is not excluded. */
 bool gv_continuation_fall_back(struct gv_request *request);

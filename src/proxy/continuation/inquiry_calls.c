@@ -54,17 +54,17 @@ static void hear(struct gv_request *request, uint16_t status, struct gv_slice an
 {
     struct gv_inquiry *inquiry = &request->continuation.resumption->inquiry;
     const struct gv_worker *worker = worker_of(request);
-    enum gv_way_kind kind = inquiry->way.kind;
+    enum gv_resume_method kind = inquiry->plan.method;
     const char *step = gv_inquiry_step_name(inquiry);
-    if (!gv_inquiry_hear(inquiry, status, answer)) {
+    if (!gv_inquiry_take_answer(inquiry, status, answer)) {
         /* Event: One way to continue a broken stream at this worker has failed, at the question
          * `step`: `template` (the marks of the chat template), `answer` or `prompt` (their token
          * ids), or `proof` (the final request, for one token). Another way or worker may still
          * succeed. */
         gv_log(GV_LOG_INFO, "stream.way_failed",
                GV_STR("worker", worker != NULL ? worker->url : ""),
-               GV_STR("way", gv_way_name(kind)), GV_STR("step", step), GV_UINT("status", status),
-               GV_STR("request_id", request->client->request_id));
+               GV_STR("way", gv_resume_method_name(kind)), GV_STR("step", step),
+               GV_UINT("status", status), GV_STR("request_id", request->client->request_id));
     }
     if (inquiry->has_ignored_ids) {
         /* Event: The engine has ignored the token ids with which a broken stream was to be
@@ -87,7 +87,7 @@ static enum gv_inquiry_result advance(struct gv_request *request, enum gv_err *e
         enum gv_inquiry_result result =
             gv_inquiry_next(&resumption->inquiry, &resumption->question, &resumption->body);
         *err = result == GV_INQUIRY_ASK ? put_question(request) : GV_OK;
-        if (*err == GV_OK || !resumption->question.is_dispensable) {
+        if (*err == GV_OK || !resumption->question.is_optional) {
             return result;
         }
         hear(request, 0, gv_slice_of(NULL, 0));
@@ -123,7 +123,7 @@ static enum gv_phase_result go_on(struct gv_request *request, struct gv_retry_ev
         *failure = refusal(request, STATUS_UNFIT);
         return GV_PHASE_FAILED;
     case GV_INQUIRY_SEND:
-        if (!gv_continuation_take_way(request)) {
+        if (!gv_continuation_take_plan(request)) {
             *failure = (struct gv_retry_event){.kind = GV_RETRY_REFUSED};
             return GV_PHASE_FAILED;
         }
@@ -158,7 +158,7 @@ enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request, gv_asked
     }
     struct gv_abilities abilities = gv_continuation_abilities(request, worker);
     gv_inquiry_init(&resumption->inquiry, &resumption->original, &request->continuation.transcript,
-                    &abilities, resumption->ways);
+                    &abilities, resumption->methods);
     return go_on(request, failure);
 }
 
@@ -198,7 +198,7 @@ static void on_attempt_answer(struct gv_request *request,
     struct gv_resumption *resumption = request->continuation.resumption;
     struct gv_retry_event failure;
     enum gv_phase_result result = GV_PHASE_FAILED;
-    if (resumption->question.is_dispensable || !has_failed(request, response, &failure)) {
+    if (resumption->question.is_optional || !has_failed(request, response, &failure)) {
         hear_response(request, response);
         result = go_on(request, &failure);
     }
@@ -226,7 +226,7 @@ static void go_on_trying(struct gv_request *request)
     }
 }
 
-static void try_worker(struct gv_request *request, const struct gv_worker *worker, unsigned ways)
+static void try_worker(struct gv_request *request, const struct gv_worker *worker, unsigned methods)
 {
     struct gv_resumption *resumption = request->continuation.resumption;
     struct gv_abilities abilities = gv_continuation_abilities(request, worker);
@@ -234,7 +234,7 @@ static void try_worker(struct gv_request *request, const struct gv_worker *worke
     resumption->asked_worker = worker->index;
     resumption->trial = GV_TRIAL_UNDER_WAY;
     gv_inquiry_init(&resumption->inquiry, &resumption->original, &request->continuation.transcript,
-                    &abilities, ways);
+                    &abilities, methods);
     if (gv_inquiry_detach(&resumption->inquiry) == GV_OK) {
         go_on_trying(request);
     } else {
@@ -260,19 +260,19 @@ void gv_inquiry_calls_start_trial(struct gv_request *request)
     uint32_t but = gv_request_answer_leg(request)->worker;
     const struct gv_registry_view *view = gv_proxy_view(request->proxy);
     struct gv_placement_query query = gv_legs_query(request, request->retry.answer_leg);
-    bool may_differ = gv_ways_have_output(&request->continuation.transcript);
-    unsigned sure_ways = may_differ ? ~GV_WAY_BIT(GV_WAY_REPLAY) : GV_WAYS_ALL;
+    bool may_differ = gv_transcript_has_output(&request->continuation.transcript);
+    unsigned sure_methods = may_differ ? ~GV_RESUME_BIT(GV_RESUME_REPLAY) : GV_RESUME_ALL;
     uint32_t index;
     query.allows = is_candidate;
     query.owner = &index;
     for (uint32_t i = 0; i < view->count; i++) {
         const struct gv_worker *worker = &view->workers[(query.random + i) % view->count];
-        unsigned ways = gv_continuation_ways(request, worker) & sure_ways;
+        unsigned methods = gv_continuation_methods(request, worker) & sure_methods;
         index = worker->index;
-        if (index != but && ways != 0 &&
+        if (index != but && methods != 0 &&
             !(request->continuation.avoids_stalls && gv_stall_is_at(request, worker)) &&
             gv_placement_has_another(&request->proxy->placement, view, &query)) {
-            try_worker(request, worker, ways);
+            try_worker(request, worker, methods);
             return;
         }
     }
@@ -306,7 +306,7 @@ void gv_inquiry_calls_tick(struct gv_request *request, uint64_t now_ms)
         return;
     }
     uint64_t limit_ms = config->first_byte_timeout_ms;
-    if (resumption->question.is_dispensable) {
+    if (resumption->question.is_optional) {
         limit_ms = config->connect_timeout_ms;
     } else if (resumption->question.path != NULL && (limit_ms == 0 || limit_ms > TOKENIZER_MS)) {
         limit_ms = TOKENIZER_MS;

@@ -137,7 +137,7 @@ static bool has_room(void *owner, const struct gv_worker *worker)
 
 static bool goes_on(void *owner, const struct gv_worker *worker)
 {
-    return (gv_continuation_ways(owner, worker) & ~GV_WAY_BIT(GV_WAY_REPLAY)) != 0 &&
+    return (gv_continuation_methods(owner, worker) & ~GV_RESUME_BIT(GV_RESUME_REPLAY)) != 0 &&
            can_continue(owner, worker);
 }
 

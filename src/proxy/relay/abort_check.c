@@ -60,13 +60,13 @@ static bool ask(struct gv_abort_check *check, struct gv_http_call_request call,
 static void note_stop(struct gv_leg *leg)
 {
     leg->reader.verdict = (struct gv_verdict){GV_VERDICT_STOPPED, 503};
-    leg->reader.lacks_error |= leg->reader.doubts_ends; /* even its body may say "completed" */
+    leg->reader.lacks_error |= leg->reader.checks_ends; /* even its body may say "completed" */
 }
 
 static void conclude(struct gv_abort_check *check, bool has_stopped)
 {
     struct gv_leg *leg = &check->request->legs[check->leg];
-    if (leg->reader.is_in_doubt) {
+    if (leg->reader.is_end_unconfirmed) {
         gv_answer_reader_settle(&leg->reader, has_stopped);
     } else if (has_stopped) {
         note_stop(leg);
@@ -157,14 +157,14 @@ void gv_abort_check_prepare(struct gv_request *request, uint32_t i)
 {
     struct gv_answer_reader *reader = &request->legs[i].reader;
     if (i == request->retry.answer_leg && gv_answer_may_hide_abort(reader->api)) {
-        reader->doubts_ends = request->legs[i].kind->hides_aborts;
+        reader->checks_ends = request->legs[i].kind->hides_aborts;
     }
 }
 
 bool gv_abort_check_start(struct gv_request *request, uint32_t i, gv_abort_check_fn on_done)
 {
     const struct gv_answer_reader *reader = &request->legs[i].reader;
-    if (reader->is_in_doubt) {
+    if (reader->is_end_unconfirmed) {
         return check_end(request, i, on_done);
     }
     return reader->verdict.kind == GV_VERDICT_ABORTED && check_abort(request, i, on_done);

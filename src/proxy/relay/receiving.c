@@ -171,7 +171,7 @@ static void give_up_answer(struct gv_request *request, uint32_t i, enum gv_cause
 
 /* The reader holds an error or an abort. The client gets it only if no other worker takes over.
  * An end that was in doubt, and is a real one, has no cause and so passes. */
-static void take_trouble(struct gv_request *request, uint32_t i)
+static void take_failure(struct gv_request *request, uint32_t i)
 {
     struct gv_leg *leg = &request->legs[i];
     enum gv_cause cause = gv_leg_events_cause(leg);
@@ -215,8 +215,8 @@ static void follow_reader(struct gv_request *request, uint32_t i, struct gv_slic
     }
     if (!reader->is_holding) {
         take_end(request, i);
-    } else if (!gv_abort_check_start(request, i, take_trouble)) {
-        take_trouble(request, i);
+    } else if (!gv_abort_check_start(request, i, take_failure)) {
+        take_failure(request, i);
     }
 }
 

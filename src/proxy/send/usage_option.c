@@ -10,7 +10,7 @@ static bool is_wanted(const struct gv_request *request)
     const char *whose = request->proxy->shared->config->stream_usage;
     const struct gv_usage_format *format = request->route->usage;
     if (whose == NULL || !request->plan.stream || !gv_route_generates(request->route) ||
-        !format->needs_asking || request->prompt.usage_wish == GV_WISH_USAGE) {
+        !format->needs_asking || request->prompt.usage_request == GV_ASKS_USAGE) {
         return false;
     }
     return strcmp(whose, "all") == 0 ||
@@ -26,7 +26,7 @@ static enum gv_err take_options(struct gv_request *request, struct gv_buf *body)
     }
     asking->has_begun = true;
     gv_buf_init(&asking->options, GV_MEM_BUFFER, SIZE_MAX / 2);
-    return request->prompt.usage_wish == GV_WISH_NOTHING
+    return request->prompt.usage_request == GV_ASKS_NO_OPTIONS
                ? GV_OK
                : gv_stream_options_take(body, &asking->options);
 }
@@ -43,7 +43,7 @@ enum gv_err gv_usage_option_write(struct gv_request *request, const struct gv_wo
     }
     struct gv_buf *body = gv_body_lend_options(request);
     asking->is_hidden =
-        engine->takes_stream_options && request->prompt.usage_wish != GV_WISH_LOOSE_USAGE;
+        engine->takes_stream_options && request->prompt.usage_request != GV_ASKS_USAGE_LOOSELY;
     asking->only_at_end = asking->is_hidden && engine->ties_usage_options;
     enum gv_err err = gv_plan_own_model(&request->plan); /* the body may move */
     err = err == GV_OK ? take_options(request, body) : err;

@@ -238,9 +238,9 @@ static void end_that_may_hide_an_abort_is_held_until_it_is_settled(void)
         struct gv_head head = plan.is_stream ? stream_head : sized(200, all.len);
         struct gv_answer_reader reader = {0};
         gv_answer_reader_begin(&reader, GV_API_RESPONSES, &head, WHOLE_BYTES_MAX);
-        reader.doubts_ends = true;
+        reader.checks_ends = true;
         size_t passed = passed_of(&reader, all, &prng);
-        CU_ASSERT_FATAL(reader.is_in_doubt);
+        CU_ASSERT_FATAL(reader.is_end_unconfirmed);
         const char *held = plan.is_stream ? "event: response.completed\n" : "{";
         CU_ASSERT(strncmp(body + passed, held, strlen(held)) == 0);
         CU_ASSERT_EQUAL(passed > 0, plan.is_stream);

@@ -22,7 +22,7 @@ static void every_path_that_a_tenant_reaches_says_what_it_computes(void)
 {
     for (int i = 0; i < GV_API_COUNT; i++) {
         for (const struct gv_api_path *row = gv_api_specs[i]->paths; row->path != NULL; row++) {
-            CU_ASSERT(row->harmless == NONE || row->work != GV_WORK_UNKNOWN);
+            CU_ASSERT(row->tenant_methods == NONE || row->work != GV_WORK_UNKNOWN);
             CU_ASSERT_EQUAL(row->usage == NULL, row->work == GV_WORK_NONE);
             CU_ASSERT_EQUAL(gv_route_of(GV_METHOD_GET, gv_slice_text(row->path))->work,
                             GV_WORK_NONE);

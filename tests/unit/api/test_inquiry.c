@@ -33,9 +33,9 @@
 static const struct gv_abilities vllm = {.tokenize_member = "prompt",
                                          .continues_chat = true,
                                          .takes_prompt_ids = true,
-                                         .tells_of_store = true};
+                                         .reveals_store = true};
 static const struct gv_abilities sglang = {
-    .continues_chat = true, .takes_raw_answer = true, .tells_of_store = true};
+    .continues_chat = true, .takes_raw_answer = true, .reveals_store = true};
 static const struct gv_abilities unknown = {.continues_chat = false};
 
 struct talk {
@@ -63,8 +63,8 @@ static const char *with_quotes(const char *text, char from, char to, char out[BY
     return out;
 }
 
-/* Each of the answers must be asked for. Returns the way; GV_WAY_COUNT: there is none. */
-static enum gv_way_kind run(struct talk talk)
+/* Each of the answers must be asked for. Returns the way; GV_RESUME_COUNT: there is none. */
+static enum gv_resume_method run(struct talk talk)
 {
     char text[BYTES];
     struct gv_continued_body continued;
@@ -85,7 +85,7 @@ static enum gv_way_kind run(struct talk talk)
     transcript.prompt_tokens = talk.api == GV_API_MESSAGES ? 4 : 0;
     (void)gv_continued_body_init(&continued, talk.api, &body, gv_slice_of(NULL, 0));
     gv_inquiry_init(&inquiry, &continued, &transcript, talk.abilities ? talk.abilities : &vllm,
-                    GV_WAYS_ALL);
+                    GV_RESUME_ALL);
     enum gv_inquiry_result result;
     size_t i = 0;
     for (;; i++) {
@@ -99,17 +99,18 @@ static enum gv_way_kind run(struct talk talk)
         }
         char *answer;
         long status = strtol(with_quotes(talk.answers[i], '\'', '"', text), &answer, 10);
-        (void)gv_inquiry_hear(&inquiry, status > 0 ? (uint16_t)status : 200, gv_slice_text(answer));
+        (void)gv_inquiry_take_answer(&inquiry, status > 0 ? (uint16_t)status : 200,
+                                     gv_slice_text(answer));
     }
     CU_ASSERT(result != GV_INQUIRY_ASK && talk.answers[i] == NULL);
     gv_inquiry_deinit(&inquiry);
     gv_continued_body_deinit(&continued);
     gv_transcript_deinit(&transcript);
     gv_buf_deinit(&body);
-    return result == GV_INQUIRY_SEND ? inquiry.way.kind : GV_WAY_COUNT;
+    return result == GV_INQUIRY_SEND ? inquiry.plan.method : GV_RESUME_COUNT;
 }
 
-#define WAY(kind, ...)    CU_ASSERT_EQUAL(run((struct talk){.api = __VA_ARGS__}), GV_WAY_##kind)
+#define METHOD(kind, ...) CU_ASSERT_EQUAL(run((struct talk){.api = __VA_ARGS__}), GV_RESUME_##kind)
 #define HAS(body, part)   CU_ASSERT_PTR_NOT_NULL(strstr(body, part))
 #define LACKS(body, part) CU_ASSERT_PTR_NULL(strstr(body, part))
 
@@ -117,8 +118,8 @@ static enum gv_way_kind run(struct talk talk)
 
 static void chat_goes_on_by_ids_after_a_proof_with_one_token(void)
 {
-    WAY(TOKENS, GV_API_CHAT, CHAT("'max_tokens':10,'min_tokens':5,'reasoning_effort':'low',"),
-        .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "'reasoning':'x'")});
+    METHOD(TOKENS, GV_API_CHAT, CHAT("'max_tokens':10,'min_tokens':5,'reasoning_effort':'low',"),
+           .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "'reasoning':'x'")});
     HAS(bodies[0], "'chat_template_kwargs':{'reasoning_effort':'low','enable_thinking':true}");
     HAS(bodies[4], "'prompt':'<t>hm'");
     HAS(bodies[6], "'max_tokens':1,'min_tokens':0,'stream':false");
@@ -126,63 +127,63 @@ static void chat_goes_on_by_ids_after_a_proof_with_one_token(void)
     HAS(bodies[7], IDS);
     HAS(last, "'max_tokens':8,'min_tokens':3," IDS);
     LACKS(last, "include_usage");
-    CU_ASSERT(inquiry.way.prompt_tokens == 4 && inquiry.way.answer_tokens == 2);
-    CU_ASSERT(inquiry.way.reasoning_tokens == 1 && !inquiry.way.is_over);
+    CU_ASSERT(inquiry.plan.prompt_tokens == 4 && inquiry.plan.answer_tokens == 2);
+    CU_ASSERT(inquiry.plan.reasoning_tokens == 1 && !inquiry.plan.is_over);
 }
 
 static void answer_that_has_used_up_its_limit_gets_only_its_end(void)
 {
     for (int limit = 2; limit <= 3; limit++) {
-        WAY(TOKENS, GV_API_CHAT, limit == 2 ? CHAT("'max_tokens':2,") : CHAT("'max_tokens':3,"),
-            .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "")});
-        CU_ASSERT_EQUAL(inquiry.way.is_over, limit == 2);
+        METHOD(TOKENS, GV_API_CHAT, limit == 2 ? CHAT("'max_tokens':2,") : CHAT("'max_tokens':3,"),
+               .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "")});
+        CU_ASSERT_EQUAL(inquiry.plan.is_over, limit == 2);
     }
 }
 
 static void engine_that_ignores_ids_gets_a_last_message_if_that_is_proven(void)
 {
-    WAY(TOKENS, GV_API_CHAT, CHAT(""),
-        .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(4, ""), CHAT_PROOF(6, "")});
+    METHOD(TOKENS, GV_API_CHAT, CHAT(""),
+           .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(4, ""), CHAT_PROOF(6, "")});
     HAS(last, "{'role':'assistant','content':'<t>hm'}]");
     LACKS(last, "kv_transfer_params");
-    WAY(TOKENS, GV_API_RESPONSES, RESPONSES("'store':false,"),
-        .answers = {ANSWER, RESPONSES_PROMPT, RESPONSES_PROOF(4), RESPONSES_PROOF(6)});
+    METHOD(TOKENS, GV_API_RESPONSES, RESPONSES("'store':false,"),
+           .answers = {ANSWER, RESPONSES_PROMPT, RESPONSES_PROOF(4), RESPONSES_PROOF(6)});
     HAS(last, "'input':[{'role':'user','content':'a'},{'type':'message'");
-    WAY(COUNT, GV_API_CHAT, CHAT(""),
-        .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(4, ""), CHAT_PROOF(7, "")});
-    WAY(COUNT, GV_API_CHAT, CHAT(""), .reasoning = "hm ", /* which a template may trim */
-        .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(4, "")});
+    METHOD(COUNT, GV_API_CHAT, CHAT(""),
+           .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(4, ""), CHAT_PROOF(7, "")});
+    METHOD(COUNT, GV_API_CHAT, CHAT(""), .reasoning = "hm ", /* which a template may trim */
+           .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(4, "")});
 }
 
 static void sglang_gets_the_raw_answer_as_last_message_of_a_chat_only(void)
 {
-    WAY(TOKENS, GV_API_CHAT, CHAT(""), &sglang, .text = "yes",
-        .answers = {ANSWER, "{'usage':{'prompt_tokens':4}}", CHAT_PROOF(6, "'content':'x'")});
+    METHOD(TOKENS, GV_API_CHAT, CHAT(""), &sglang, .text = "yes",
+           .answers = {ANSWER, "{'usage':{'prompt_tokens':4}}", CHAT_PROOF(6, "'content':'x'")});
     LACKS(bodies[6], "return_token_ids");
     HAS(last, "'content':'<t>hm</t>yes'");
     HAS(last, "'continue_final_message':true");
-    WAY(COUNT, GV_API_MESSAGES, CHAT(""), &sglang);
+    METHOD(COUNT, GV_API_MESSAGES, CHAT(""), &sglang);
 }
 
 static void parser_that_does_not_go_on_where_the_client_is_fails_the_proof(void)
 {
-    WAY(COUNT, GV_API_CHAT, CHAT(""),
-        .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "'content':'x'")});
-    WAY(TEXT, GV_API_CHAT, CHAT(""), .text = "yes",
-        .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "'reasoning_content':'x'")});
-    WAY(COUNT, GV_API_MESSAGES, CHAT(""),
-        .answers = {ANSWER, "{'tokens':[1,2,3,4]}",
-                    MESSAGES_PROOF("data: {'delta':{'text':'x'}}")});
-    WAY(COUNT, GV_API_RESPONSES, RESPONSES("'store':false,"),
-        .answers = {ANSWER, RESPONSES_PROMPT,
-                    ("data: {'type':'response.output_text.delta','delta':'x'}\n"
-                     "data: {'response':{'usage':{'input_tokens':6}}}")});
+    METHOD(COUNT, GV_API_CHAT, CHAT(""),
+           .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "'content':'x'")});
+    METHOD(TEXT, GV_API_CHAT, CHAT(""), .text = "yes",
+           .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "'reasoning_content':'x'")});
+    METHOD(COUNT, GV_API_MESSAGES, CHAT(""),
+           .answers = {ANSWER, "{'tokens':[1,2,3,4]}",
+                       MESSAGES_PROOF("data: {'delta':{'text':'x'}}")});
+    METHOD(COUNT, GV_API_RESPONSES, RESPONSES("'store':false,"),
+           .answers = {ANSWER, RESPONSES_PROMPT,
+                       ("data: {'type':'response.output_text.delta','delta':'x'}\n"
+                        "data: {'response':{'usage':{'input_tokens':6}}}")});
 }
 
 static void prompt_that_ends_otherwise_than_the_sample_gets_no_marks_of_it(void)
 {
-    WAY(COUNT, GV_API_CHAT, CHAT(""),
-        .answers = {ANSWER, "{'prompt_token_ids':[1,2,5,4],'usage':{'prompt_tokens':4}}"});
+    METHOD(COUNT, GV_API_CHAT, CHAT(""),
+           .answers = {ANSWER, "{'prompt_token_ids':[1,2,5,4],'usage':{'prompt_tokens':4}}"});
 }
 
 static void any_bad_answer_leads_to_the_next_way(void)
@@ -195,7 +196,7 @@ static void any_bad_answer_leads_to_the_next_way(void)
             struct talk talk = {.api = GV_API_CHAT, CHAT("'temperature':0,'max_tokens':9,")};
             memcpy(talk.answers, good, at * sizeof good[0]);
             talk.answers[at] = bad[i];
-            CU_ASSERT_EQUAL(run(talk), GV_WAY_REPLAY);
+            CU_ASSERT_EQUAL(run(talk), GV_RESUME_REPLAY);
             HAS(last, "'max_tokens':9");
         }
     }
@@ -205,7 +206,8 @@ static void any_bad_answer_leads_to_the_next_way(void)
 
 static void message_is_translated_as_vllm_does(void)
 {
-    WAY(TOKENS, GV_API_MESSAGES,
+    METHOD(
+        TOKENS, GV_API_MESSAGES,
         "{'system':[{'text':'x-anthropic-billing-header: 1'},{'text':'Be '},{'text':'brief'}],"
         "'messages':[{'role':'assistant','content':[{'type':'thinking','thinking':'so'},"
         "{'type':'text','text':'b'},{'type':'tool_use','id':'c','name':'f','input':{'k':\n'\\n'}}]}"
@@ -228,46 +230,46 @@ static void message_is_translated_as_vllm_does(void)
 
 static void translation_counts_only_with_the_number_of_tokens_of_the_first_worker(void)
 {
-    WAY(TOKENS, GV_API_MESSAGES,
-        "{'thinking':{'type':'disabled'},'system':'a','messages':[{'role':'user','content':'b'},"
-        "{'role':'system','content':'c'}]}",
-        .answers = {ANSWER, "400", "{'tokens':[2,3,4]}", "400", "{'tokens':[0,1,2,3,4]}",
-                    "{'token_ids':[1,2,3,4]}", MESSAGES_PROOF("")});
+    METHOD(TOKENS, GV_API_MESSAGES,
+           "{'thinking':{'type':'disabled'},'system':'a','messages':[{'role':'user','content':'b'},"
+           "{'role':'system','content':'c'}]}",
+           .answers = {ANSWER, "400", "{'tokens':[2,3,4]}", "400", "{'tokens':[0,1,2,3,4]}",
+                       "{'token_ids':[1,2,3,4]}", MESSAGES_PROOF("")});
     HAS(bodies[6], "{'role':'user','content':'b'},{'role':'system','content':'c'}]");
     HAS(bodies[7], "[{'role':'system','content':'ac'},{'role':'user','content':'b'}]");
     HAS(bodies[7], "'reasoning_effort':'none','enable_thinking':false");
     HAS(bodies[9], "'reasoning_effort':'low','enable_thinking':true");
     CU_ASSERT_STRING_EQUAL(paths[10], "/v1/messages/render");
-    WAY(COUNT, GV_API_MESSAGES, CHAT(""), .answers = {ANSWER, "{'tokens':[2,3,4]}", "404"});
+    METHOD(COUNT, GV_API_MESSAGES, CHAT(""), .answers = {ANSWER, "{'tokens':[2,3,4]}", "404"});
 }
 
 static void message_that_thinks_between_tools_is_rendered_without_thinking(void)
 {
-    WAY(TOKENS, GV_API_MESSAGES, CHAT("'thinking':{'type':'between_tools'},"),
-        .answers = {ANSWER, "{'tokens':[1,2,3,4]}", MESSAGES_PROOF("")});
+    METHOD(TOKENS, GV_API_MESSAGES, CHAT("'thinking':{'type':'between_tools'},"),
+           .answers = {ANSWER, "{'tokens':[1,2,3,4]}", MESSAGES_PROOF("")});
     HAS(bodies[6], "'reasoning_effort':'none','enable_thinking':false");
 }
 
 static void least_tokens_of_messages_and_responses_are_reduced(void)
 {
-    WAY(TOKENS, GV_API_MESSAGES, CHAT("'max_tokens':10,'min_tokens':5,"),
-        .answers = {ANSWER, "{'tokens':[1,2,3,4]}", MESSAGES_PROOF("")});
+    METHOD(TOKENS, GV_API_MESSAGES, CHAT("'max_tokens':10,'min_tokens':5,"),
+           .answers = {ANSWER, "{'tokens':[1,2,3,4]}", MESSAGES_PROOF("")});
     HAS(bodies[7], "'max_tokens':1,'min_tokens':0");
     HAS(last, "'max_tokens':8,'min_tokens':3");
-    WAY(TOKENS, GV_API_RESPONSES, RESPONSES("'store':false,'min_tokens':5,"),
-        .answers = {ANSWER, RESPONSES_PROMPT, RESPONSES_PROOF(6)});
+    METHOD(TOKENS, GV_API_RESPONSES, RESPONSES("'store':false,'min_tokens':5,"),
+           .answers = {ANSWER, RESPONSES_PROMPT, RESPONSES_PROOF(6)});
     HAS(bodies[7], "'min_tokens':0");
     HAS(last, "'min_tokens':3");
 }
 
 static void budget_for_thinking_stays_while_it_is_below_the_limit(void)
 {
-    WAY(TOKENS, GV_API_MESSAGES, CHAT("'max_tokens':1027,'thinking':{'budget_tokens':1024},"),
-        .answers = {ANSWER, "{'tokens':[1,2,3,4]}", MESSAGES_PROOF("")});
+    METHOD(TOKENS, GV_API_MESSAGES, CHAT("'max_tokens':1027,'thinking':{'budget_tokens':1024},"),
+           .answers = {ANSWER, "{'tokens':[1,2,3,4]}", MESSAGES_PROOF("")});
     HAS(bodies[7], "'max_tokens':1,'thinking':null");
     HAS(last, "'budget_tokens':1024");
-    WAY(TOKENS, GV_API_MESSAGES, CHAT("'max_tokens':1026,'thinking':{'budget_tokens':1024},"),
-        .answers = {ANSWER, "{'tokens':[1,2,3,4]}", MESSAGES_PROOF("")});
+    METHOD(TOKENS, GV_API_MESSAGES, CHAT("'max_tokens':1026,'thinking':{'budget_tokens':1024},"),
+           .answers = {ANSWER, "{'tokens':[1,2,3,4]}", MESSAGES_PROOF("")});
     HAS(last, "'max_tokens':1024,'thinking':null");
 }
 
@@ -275,52 +277,52 @@ static void budget_for_thinking_stays_while_it_is_below_the_limit(void)
 
 static void engine_that_does_not_store_continues_a_response(void)
 {
-    WAY(TOKENS, GV_API_RESPONSES, RESPONSES(""),
-        .answers = {"400{'error':{'param':'background'}}", ANSWER, RESPONSES_PROMPT,
-                    RESPONSES_PROOF(6)});
+    METHOD(TOKENS, GV_API_RESPONSES, RESPONSES(""),
+           .answers = {"400{'error':{'param':'background'}}", ANSWER, RESPONSES_PROMPT,
+                       RESPONSES_PROOF(6)});
     HAS(bodies[7], "'store':false");
     HAS(bodies[8], "'store':false");
     HAS(last, IDS);
-    WAY(REPLAY, GV_API_RESPONSES, RESPONSES("'temperature':0,"), &sglang,
-        .answers = {"400{'message':'Response store is disabled.'}"});
-    CU_ASSERT_FALSE(inquiry.way.keeps_id);
+    METHOD(REPLAY, GV_API_RESPONSES, RESPONSES("'temperature':0,"), &sglang,
+           .answers = {"400{'message':'Response store is disabled.'}"});
+    CU_ASSERT_FALSE(inquiry.plan.keeps_id);
 }
 
 static void engine_that_may_store_only_replays_under_the_same_id(void)
 {
-    WAY(REPLAY, GV_API_RESPONSES, RESPONSES("'temperature':0,'request_id':'x',"),
-        .answers = {"404"});
-    CU_ASSERT_TRUE(inquiry.way.keeps_id);
+    METHOD(REPLAY, GV_API_RESPONSES, RESPONSES("'temperature':0,'request_id':'x',"),
+           .answers = {"404"});
+    CU_ASSERT_TRUE(inquiry.plan.keeps_id);
     HAS(last, "'request_id':'id1'");
     LACKS(last, "'x'");
-    WAY(REPLAY, GV_API_RESPONSES, RESPONSES(""), &unknown, .reasoning = "");
-    CU_ASSERT_TRUE(inquiry.way.keeps_id);
-    WAY(COUNT, GV_API_RESPONSES, RESPONSES(""), .answers = {"400{'error':{'param':'input'}}"});
+    METHOD(REPLAY, GV_API_RESPONSES, RESPONSES(""), &unknown, .reasoning = "");
+    CU_ASSERT_TRUE(inquiry.plan.keeps_id);
+    METHOD(COUNT, GV_API_RESPONSES, RESPONSES(""), .answers = {"400{'error':{'param':'input'}}"});
     CU_ASSERT_EQUAL(inquiry.reason, GV_CUT_STORED);
-    WAY(COUNT, GV_API_RESPONSES, RESPONSES("'temperature':0,"), .call_count = 1,
-        .answers = {"404"});
-    WAY(COUNT, GV_API_RESPONSES, RESPONSES("'store':false,'previous_response_id':'r',"),
-        .reasoning = "");
+    METHOD(COUNT, GV_API_RESPONSES, RESPONSES("'temperature':0,"), .call_count = 1,
+           .answers = {"404"});
+    METHOD(COUNT, GV_API_RESPONSES, RESPONSES("'store':false,'previous_response_id':'r',"),
+           .reasoning = "");
 }
 
 /* ---- the choice ---- */
 
 static void answer_without_output_is_replayed_whatever_its_form(void)
 {
-    WAY(REPLAY, GV_API_CHAT, CHAT("'tool_choice':'required',"), &unknown, .reasoning = "");
-    WAY(REPLAY, GV_API_MESSAGES, CHAT("'tool_choice':{'type':'any'},"), .reasoning = "");
-    WAY(COUNT, GV_API_CHAT, CHAT("'n':2,"), .reasoning = "");
+    METHOD(REPLAY, GV_API_CHAT, CHAT("'tool_choice':'required',"), &unknown, .reasoning = "");
+    METHOD(REPLAY, GV_API_MESSAGES, CHAT("'tool_choice':{'type':'any'},"), .reasoning = "");
+    METHOD(COUNT, GV_API_CHAT, CHAT("'n':2,"), .reasoning = "");
 }
 
 static void structured_or_hidden_output_is_replayed_only_at_temperature_0(void)
 {
-    WAY(REPLAY, GV_API_CHAT, CHAT("'temperature':0.0e1,'tool_choice':'required',"));
-    WAY(COUNT, GV_API_CHAT, CHAT("'temperature':0.01,'tool_choice':'required',"));
-    WAY(COUNT, GV_API_MESSAGES, CHAT("'output_config':{'format':{}},"));
-    WAY(COUNT, GV_API_RESPONSES,
-        RESPONSES("'store':false,'text':{'format':{'type':'json_object'}},"));
-    WAY(COUNT, GV_API_RESPONSES, RESPONSES("'store':false,'include_reasoning':false,"),
-        .reasoning = "", .text = "yes");
+    METHOD(REPLAY, GV_API_CHAT, CHAT("'temperature':0.0e1,'tool_choice':'required',"));
+    METHOD(COUNT, GV_API_CHAT, CHAT("'temperature':0.01,'tool_choice':'required',"));
+    METHOD(COUNT, GV_API_MESSAGES, CHAT("'output_config':{'format':{}},"));
+    METHOD(COUNT, GV_API_RESPONSES,
+           RESPONSES("'store':false,'text':{'format':{'type':'json_object'}},"));
+    METHOD(COUNT, GV_API_RESPONSES, RESPONSES("'store':false,'include_reasoning':false,"),
+           .reasoning = "", .text = "yes");
 }
 
 static void text_with_reasoning_is_measured_and_gets_no_white_space_twice(void)
@@ -329,14 +331,14 @@ static void text_with_reasoning_is_measured_and_gets_no_white_space_twice(void)
                                        .template_path = "/apply-template",
                                        .answers_alone = true,
                                        .continues_chat = true};
-    WAY(TEXT, GV_API_CHAT, CHAT("'max_tokens':9,"), &llama, .reasoning = "hm.\\n", .text = "yes",
-        .answers = {"{'tokens':[1,2,3]}", "{'prompt':'<t>ZqThought\\n</t>ZqText'}",
-                    "{'usage':{'prompt_tokens':4}}", "{'usage':{'prompt_tokens':9}}"});
+    METHOD(TEXT, GV_API_CHAT, CHAT("'max_tokens':9,"), &llama, .reasoning = "hm.\\n", .text = "yes",
+           .answers = {"{'tokens':[1,2,3]}", "{'prompt':'<t>ZqThought\\n</t>ZqText'}",
+                       "{'usage':{'prompt_tokens':4}}", "{'usage':{'prompt_tokens':9}}"});
     HAS(last, "'reasoning_content':'hm.',");
     HAS(last, "'max_tokens':4");
-    CU_ASSERT(inquiry.way.prompt_tokens == 4 && inquiry.way.answer_tokens == 5);
-    WAY(TEXT, GV_API_CHAT, CHAT("'max_tokens':9,"), &llama, .reasoning = "hm.\\n", .text = "yes",
-        .answers = {"{'tokens':[1,2,3]}", "{'prompt':'<t>ZqThought</t>ZqText'}", "404"});
+    CU_ASSERT(inquiry.plan.prompt_tokens == 4 && inquiry.plan.answer_tokens == 5);
+    METHOD(TEXT, GV_API_CHAT, CHAT("'max_tokens':9,"), &llama, .reasoning = "hm.\\n", .text = "yes",
+           .answers = {"{'tokens':[1,2,3]}", "{'prompt':'<t>ZqThought</t>ZqText'}", "404"});
     HAS(last, "'reasoning_content':'hm.\\n',");
     HAS(last, "'max_tokens':6");
 }
@@ -345,19 +347,19 @@ static void template_that_drops_the_reasoning_of_a_message_makes_a_replay_better
 {
     const struct gv_abilities old = {
         .tokenize_member = "prompt", .answers_alone = true, .continues_chat = true};
-    WAY(REPLAY, GV_API_CHAT, CHAT("'temperature':0,"), &old, .text = "yes",
-        .answers = {"{'tokens':[1,2,3,4]}", "{'usage':{'prompt_tokens':4}}",
-                    "{'usage':{'prompt_tokens':5}}"});
-    WAY(TEXT, GV_API_CHAT, CHAT(""), &old, .text = "yes",
-        .answers = {"{'tokens':[1,2,3,4]}", "{'usage':{'prompt_tokens':4}}",
-                    "{'usage':{'prompt_tokens':5}}"});
-    CU_ASSERT(inquiry.way.prompt_tokens == 4 && inquiry.way.answer_tokens == 4);
+    METHOD(REPLAY, GV_API_CHAT, CHAT("'temperature':0,"), &old, .text = "yes",
+           .answers = {"{'tokens':[1,2,3,4]}", "{'usage':{'prompt_tokens':4}}",
+                       "{'usage':{'prompt_tokens':5}}"});
+    METHOD(TEXT, GV_API_CHAT, CHAT(""), &old, .text = "yes",
+           .answers = {"{'tokens':[1,2,3,4]}", "{'usage':{'prompt_tokens':4}}",
+                       "{'usage':{'prompt_tokens':5}}"});
+    CU_ASSERT(inquiry.plan.prompt_tokens == 4 && inquiry.plan.answer_tokens == 4);
 }
 
 static void plain_text_of_a_chat_needs_only_its_count(void)
 {
-    WAY(TEXT, GV_API_CHAT, CHAT("'max_tokens':9,"), .reasoning = "", .text = "yes",
-        .answers = {"{'tokens':[1,2,3]}"});
+    METHOD(TEXT, GV_API_CHAT, CHAT("'max_tokens':9,"), .reasoning = "", .text = "yes",
+           .answers = {"{'tokens':[1,2,3]}"});
     HAS(last, "'max_tokens':6");
 }
 

@@ -25,8 +25,8 @@ static bool gives(enum gv_api api, const char *first, const char *next, const ch
     gv_transcript_init(&transcript, api, MAX_BYTES);
     CU_ASSERT_TRUE(gv_transcript_add(&transcript, gv_slice_text(first), &whole));
     CU_ASSERT_TRUE(gv_transcript_read(&transcript));
-    struct gv_way way = gv_transcript_text_way(&transcript, false);
-    CU_ASSERT_EQUAL(gv_resumed_stream_init(&resumed, &transcript, &way), GV_OK);
+    struct gv_resume_plan plan = gv_transcript_text_plan(&transcript, false);
+    CU_ASSERT_EQUAL(gv_resumed_stream_init(&resumed, &transcript, &plan), GV_OK);
     enum gv_err err =
         gv_resumed_stream_feed(&resumed, gv_slice_text(next), gv_transcript_open(&transcript));
     bool is_right = wanted == NULL
@@ -87,8 +87,8 @@ static void token_that_is_asked_for_only_the_end_is_no_reasoning(void)
     gv_transcript_init(&transcript, GV_API_CHAT, MAX_BYTES);
     CU_ASSERT_TRUE(gv_transcript_add(&transcript, gv_slice_text(THOUGHT("a")), &whole));
     CU_ASSERT_TRUE(gv_transcript_read(&transcript));
-    struct gv_way way = gv_transcript_text_way(&transcript, true);
-    CU_ASSERT_EQUAL(gv_resumed_stream_init(&resumed, &transcript, &way), GV_OK);
+    struct gv_resume_plan plan = gv_transcript_text_plan(&transcript, true);
+    CU_ASSERT_EQUAL(gv_resumed_stream_init(&resumed, &transcript, &plan), GV_OK);
     CU_ASSERT_EQUAL(gv_resumed_stream_feed(&resumed, gv_slice_text(THOUGHT("b") REASONED(11, 1)),
                                            gv_transcript_open(&transcript)),
                     GV_OK);

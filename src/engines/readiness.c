@@ -1,5 +1,5 @@
 /*
- * fitness.c - can an engine that passes its probe serve requests? See health_check.h.
+ * readiness.c - can an engine that passes its probe serve requests? See health_check.h.
  *
  * It cannot while it sleeps, or while its list of models is empty. An engine that fails to list its
  * models may have any, also others than before a restart, so beside other engines it waits for the
@@ -14,17 +14,17 @@
 #define LISTING_PATIENCE_MS 10000u
 
 /* 501 says that there is no such path, as 404 does. */
-static bool may_pass(const struct gv_http_call_response *response)
+static bool is_transient_failure(const struct gv_http_call_response *response)
 {
     uint16_t status = response->status;
     return response->cause != GV_CAUSE_NONE || status == 408 || status == 429 ||
            (status >= 500 && status != 501);
 }
 
-void gv_fitness_read_listing(struct gv_health_check *check,
-                             const struct gv_http_call_response *response)
+void gv_readiness_read_listing(struct gv_health_check *check,
+                               const struct gv_http_call_response *response)
 {
-    if (may_pass(response)) {
+    if (is_transient_failure(response)) {
         if (check->listing != GV_LISTING_FAILED) {
             check->listing_failed_since_ms = gv_health_check_now_ms(check);
         }
@@ -55,14 +55,14 @@ static bool has_other_engine(const struct gv_registry_view *view, const struct g
 
 static bool awaits_listing(const struct gv_health_check *check, const struct gv_worker *worker)
 {
-    bool is_told_otherwise = !check->has_ever_listed && check->info.model_count > 0;
-    return check->listing == GV_LISTING_FAILED && !is_told_otherwise &&
+    bool has_models_from_elsewhere = !check->has_ever_listed && check->info.model_count > 0;
+    return check->listing == GV_LISTING_FAILED && !has_models_from_elsewhere &&
            worker->state != GV_WORKER_READY && has_other_engine(check->probe->view, worker) &&
            gv_health_check_now_ms(check) < check->listing_failed_since_ms + LISTING_PATIENCE_MS;
 }
 
-const char *gv_fitness_find_obstacle(const struct gv_health_check *check,
-                                     const struct gv_worker *worker)
+const char *gv_readiness_find_obstacle(const struct gv_health_check *check,
+                                       const struct gv_worker *worker)
 {
     if (check->info.sleep == GV_ENGINE_ASLEEP) {
         return "asleep or paused: its engine computes nothing until /wake_up or /resume";
@@ -91,8 +91,8 @@ static bool describe_excess(const struct gv_health_check *check, char reason[160
     return check->too_long_path != NULL || check->info.has_more_ranks;
 }
 
-void gv_fitness_describe_limit(struct gv_health_check *check, const struct gv_worker *worker,
-                               char reason[160])
+void gv_readiness_describe_limit(struct gv_health_check *check, const struct gv_worker *worker,
+                                 char reason[160])
 {
     bool exceeds = describe_excess(check, reason);
     if (exceeds && !check->has_logged_limit) {

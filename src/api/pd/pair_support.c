@@ -1,4 +1,4 @@
-/* fitness.c - the requests that a pair cannot serve as a whole; see pair.h. */
+/* pair_support.c - the requests that a pair cannot serve as a whole; see pair.h. */
 #include "grapevine/api/pair.h"
 
 /*

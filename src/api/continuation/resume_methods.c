@@ -1,5 +1,5 @@
 /*
- * way_choice.c - see way_choice.h.
+ * resume_methods.c - see resume_methods.h.
  *
  * vLLM gets the way of tokens as ids in kv_transfer_params.prompt_token_ids; newer versions need
  * --enable-prompt-token-ids for that. SGLang gets a last message with the model's own marks. The
@@ -14,7 +14,7 @@
  * - behind a call, if one mark encloses all calls of an answer, as with DeepSeek and Kimi;
  * - for the channels of gpt-oss.
  */
-#include "grapevine/api/way_choice.h"
+#include "grapevine/api/resume_methods.h"
 
 static const struct gv_abilities any_engine = {
     .continues_chat = true,
@@ -23,64 +23,68 @@ static const struct gv_abilities any_engine = {
     .stores_nothing = true,
 };
 
-bool gv_ways_have_output(const struct gv_transcript *transcript)
+bool gv_transcript_has_output(const struct gv_transcript *transcript)
 {
     return transcript->reasoning.len > 0 || transcript->text.len > 0 ||
-           transcript->call_count > 0 || transcript->is_irregular;
+           transcript->call_count > 0 || transcript->has_output_after_call;
 }
 
 /* The ways in which a worker goes on where the client is. */
-static unsigned find_onward(const struct gv_continued_body *continued,
-                            const struct gv_transcript *transcript,
-                            const struct gv_abilities *abilities)
+static unsigned find_appending_methods(const struct gv_continued_body *continued,
+                                       const struct gv_transcript *transcript,
+                                       const struct gv_abilities *abilities)
 {
     const struct gv_request_format *format = continued->format;
     bool has_calls = transcript->call_count > 0;
     if (!has_calls && transcript->reasoning.len == 0 && transcript->solid_bytes == 0) {
-        return GV_WAY_BIT(GV_WAY_TEXT); /* nothing is appended */
+        return GV_RESUME_BIT(GV_RESUME_TEXT); /* nothing is appended */
     }
     bool takes_text = gv_transcript_is_reasoning(transcript) ? abilities->continues_reasoning
                                                              : abilities->continues_chat;
     bool has_text = takes_text && format->extend != NULL && !has_calls;
     bool takes_raw = abilities->takes_raw_answer && format->extend != NULL;
     bool has_tokens = (abilities->takes_prompt_ids || takes_raw) && !continued->has_unseen_tokens;
-    return (has_text ? GV_WAY_BIT(GV_WAY_TEXT) : 0) | (has_tokens ? GV_WAY_BIT(GV_WAY_TOKENS) : 0);
+    return (has_text ? GV_RESUME_BIT(GV_RESUME_TEXT) : 0) |
+           (has_tokens ? GV_RESUME_BIT(GV_RESUME_TOKENS) : 0);
 }
 
-unsigned gv_ways_find(const struct gv_continued_body *continued,
-                      const struct gv_transcript *transcript, const struct gv_abilities *abilities)
+unsigned gv_resume_methods_find(const struct gv_continued_body *continued,
+                                const struct gv_transcript *transcript,
+                                const struct gv_abilities *abilities)
 {
     enum gv_cut_reason obstacle = continued->obstacle;
     if (continued->format->probing == NULL) {
-        return obstacle == GV_CUT_NONE ? GV_WAY_BIT(GV_WAY_TEXT) : 0;
+        return obstacle == GV_CUT_NONE ? GV_RESUME_BIT(GV_RESUME_TEXT) : 0;
     }
     if (obstacle != GV_CUT_NONE && obstacle != GV_CUT_STRUCTURED && obstacle != GV_CUT_PROMPT) {
         return 0;
     }
-    if (!gv_ways_have_output(transcript) && !transcript->has_finish) {
-        return GV_WAY_BIT(GV_WAY_REPLAY);
+    if (!gv_transcript_has_output(transcript) && !transcript->has_finish) {
+        return GV_RESUME_BIT(GV_RESUME_REPLAY);
     }
     abilities = abilities != NULL ? abilities : &any_engine;
     bool is_stored =
-        continued->wants_store && !abilities->stores_nothing && !abilities->tells_of_store;
-    bool goes_on = obstacle == GV_CUT_NONE && !transcript->is_irregular && !is_stored;
-    return (goes_on ? find_onward(continued, transcript, abilities) : 0) |
-           (continued->is_greedy ? GV_WAY_BIT(GV_WAY_REPLAY) : 0);
+        continued->wants_store && !abilities->stores_nothing && !abilities->reveals_store;
+    bool goes_on = obstacle == GV_CUT_NONE && !transcript->has_output_after_call && !is_stored;
+    return (goes_on ? find_appending_methods(continued, transcript, abilities) : 0) |
+           (continued->is_greedy ? GV_RESUME_BIT(GV_RESUME_REPLAY) : 0);
 }
 
 /* Text needs the fewest questions, but templates may drop the reasoning of a message. A replay
  * takes as long as the answer has taken, and may differ from it. */
-enum gv_way_kind gv_ways_best(unsigned ways, const struct gv_transcript *transcript)
+enum gv_resume_method gv_resume_methods_best(unsigned methods,
+                                             const struct gv_transcript *transcript)
 {
-    bool has_tokens = (ways & GV_WAY_BIT(GV_WAY_TOKENS)) != 0;
-    if ((ways & GV_WAY_BIT(GV_WAY_TEXT)) != 0 && !(has_tokens && transcript->reasoning.len > 0)) {
-        return GV_WAY_TEXT;
+    bool has_tokens = (methods & GV_RESUME_BIT(GV_RESUME_TOKENS)) != 0;
+    if ((methods & GV_RESUME_BIT(GV_RESUME_TEXT)) != 0 &&
+        !(has_tokens && transcript->reasoning.len > 0)) {
+        return GV_RESUME_TEXT;
     }
-    return has_tokens ? GV_WAY_TOKENS : ways != 0 ? GV_WAY_REPLAY : GV_WAY_COUNT;
+    return has_tokens ? GV_RESUME_TOKENS : methods != 0 ? GV_RESUME_REPLAY : GV_RESUME_COUNT;
 }
 
-enum gv_cut_reason gv_ways_obstacle(const struct gv_continued_body *continued,
-                                    const struct gv_transcript *transcript)
+enum gv_cut_reason gv_resume_methods_obstacle(const struct gv_continued_body *continued,
+                                              const struct gv_transcript *transcript)
 {
     if (continued->obstacle != GV_CUT_NONE) {
         return continued->obstacle;
@@ -88,15 +92,15 @@ enum gv_cut_reason gv_ways_obstacle(const struct gv_continued_body *continued,
     if (transcript->call_count > 0) {
         return GV_CUT_TOOLS;
     }
-    if (transcript->is_irregular) {
+    if (transcript->has_output_after_call) {
         return GV_CUT_FORMAT;
     }
     return gv_transcript_is_reasoning(transcript) ? GV_CUT_REASONING : GV_CUT_NONE;
 }
 
-const char *gv_way_name(enum gv_way_kind kind)
+const char *gv_resume_method_name(enum gv_resume_method method)
 {
-    static const char *const names[GV_WAY_COUNT] = {"text", "tokens", "replay"};
-    GV_ASSERT(kind < GV_WAY_COUNT);
-    return names[kind];
+    static const char *const names[GV_RESUME_COUNT] = {"text", "tokens", "replay"};
+    GV_ASSERT(method < GV_RESUME_COUNT);
+    return names[method];
 }

@@ -1,4 +1,5 @@
-/* test_fitness.c - when an engine that passes its probe can serve, and how long its context is. */
+/* test_readiness.c - when an engine that passes its probe can serve, and how long its context is.
+ */
 #include "engines/health_check.h"
 #include "support/suite.h"
 
@@ -32,8 +33,8 @@ static bool can_serve_after(uint16_t status, const char *body)
                                                  status == 0 ? GV_CAUSE_TIMEOUT : GV_CAUSE_NONE,
                                              .status = status,
                                              .body = gv_slice_text(body)};
-    gv_fitness_read_listing(&check, &response);
-    return gv_fitness_find_obstacle(&check, &workers[0]) == NULL;
+    gv_readiness_read_listing(&check, &response);
+    return gv_readiness_find_obstacle(&check, &workers[0]) == NULL;
 }
 
 static void only_a_failure_that_may_pass_is_waited_for(void)
@@ -90,7 +91,7 @@ static void context_is_the_longest_listed_unless_the_cache_holds_less(void)
     end();
 }
 
-GV_SUITE("engines/fitness", GV_CASE(only_a_failure_that_may_pass_is_waited_for),
+GV_SUITE("engines/readiness", GV_CASE(only_a_failure_that_may_pass_is_waited_for),
          GV_CASE(list_that_fails_is_waited_for_ten_seconds),
          GV_CASE(empty_list_counts_only_where_the_list_means_something),
          GV_CASE(context_is_the_longest_listed_unless_the_cache_holds_less))
