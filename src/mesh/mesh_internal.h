@@ -56,6 +56,7 @@
 #include "grapevine/net/listener.h"
 #include "grapevine/net/resolve.h"
 #include "grapevine/net/timer.h"
+#include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/estimator.h"
 #include "mesh/log_limit.h"
 #include "mesh/sync/backlog.h"

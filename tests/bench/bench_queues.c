@@ -70,7 +70,7 @@ static void measure(uint32_t tenants, uint32_t waiters, uint32_t rounds)
     for (uint32_t i = 0; i < rounds; i++, wall_ms += 5) {
         struct gv_queued *request = first;
         uint64_t begin_ns = time_ns();
-        demand(gv_queues_standing(queues, KEY, request, wall_ms).position == GV_POSITION_FIRST,
+        demand(gv_queues_status(queues, KEY, request, wall_ms).position == GV_POSITION_FIRST,
                "the request that was woken last is not first");
         gv_queues_release(queues, request, &(struct gv_hold){.cost_ms = 1}, wall_ms);
         gv_queues_charge(queues, KEY, &request->sender, 1000 + i % 7000);
@@ -81,7 +81,7 @@ static void measure(uint32_t tenants, uint32_t waiters, uint32_t rounds)
         ticks[i] = time_ns() - held_ns;
         holds[i] = held_ns - released_ns;
         releases[i] = released_ns - begin_ns;
-        gv_queues_hear(queues, i % 2, &notice, wall_ms);
+        gv_queues_apply_notice(queues, i % 2, &notice, wall_ms);
     }
     printf("waiters=%u tenants=%u", (unsigned)waiters, (unsigned)tenants);
     print_times("release", releases, rounds);

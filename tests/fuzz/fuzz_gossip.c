@@ -10,7 +10,7 @@
 #include "grapevine/base/assert.h"
 #include "grapevine/gossip/engine.h"
 #include "mesh/sync/queue_sync.h"
-#include "routing/admission/places.h"
+#include "routing/admission/kept_places.h"
 
 #include <string.h>
 
@@ -58,7 +58,7 @@ static void notice_heard(void *owner, const char *node, const struct gv_gossip_n
     if (notice != NULL && notice->place_count > 0) {
         /* No fuzzer would guess the number of the place that the waiting request has. */
         struct gv_gossip_notice aimed = *notice;
-        aimed.places[0] = gv_places_id(&request);
+        aimed.places[0] = gv_kept_places_id(&request);
         gv_queue_sync_receive(queues, node, &aimed, now.wall_ms);
     }
 }
@@ -161,7 +161,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                              &again_ms) == GV_OK);
     GV_ASSERT(request.since_ms > 0 && request.since_ms <= now.wall_ms);
     /* Whatever the peer has said, it holds no request once it is silent. */
-    GV_ASSERT(gv_queues_standing(queues, "regular::m", &request, later.wall_ms).position ==
+    GV_ASSERT(gv_queues_status(queues, "regular::m", &request, later.wall_ms).position ==
               GV_POSITION_FIRST);
     gv_queues_leave(queues, &request, later.wall_ms);
     gv_gossip_free(gossip);

@@ -37,7 +37,7 @@ static void close_slots(void)
                                             .first_flow = GV_PRIORITY_SYSTEM,
                                             .first_since_ms = 1,
                                             .reason = GV_HOLD_SLOTS};
-    gv_queues_hear(rig.shared.queues, OTHER_NODE, &notice, gv_clock_wall_ms());
+    gv_queues_apply_notice(rig.shared.queues, OTHER_NODE, &notice, gv_clock_wall_ms());
 }
 
 /* A request that waits is refused for its time limit. */

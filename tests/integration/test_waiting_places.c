@@ -106,7 +106,7 @@ static void expect_refusal(uint32_t count, const char *retry_after, const char *
     struct gv_reply reply;
     notice.waiting[GV_PRIORITY_SYSTEM] = count;
     notice.oldest_since_ms = gv_clock_wall_ms() + 3600000; /* so the refused one is the oldest */
-    gv_queues_hear(rig.shared.queues, OTHER_NODE, &notice, gv_clock_wall_ms());
+    gv_queues_apply_notice(rig.shared.queues, OTHER_NODE, &notice, gv_clock_wall_ms());
     int fd = POST(.user = FIRST, .headers = "x-llm-d-inference-ttl: 20ms\r\n");
     gv_talk_read(fd, &reply);
     GV_ASSERT_HEADER(&reply, "retry-after", retry_after);

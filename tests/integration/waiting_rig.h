@@ -231,7 +231,7 @@ static inline void close_queue(void)
                                       .oldest_since_ms = since_ms,
                                       .reason = GV_HOLD_MEMORY};
     (void)snprintf(notice.key, sizeof notice.key, "%s", queue_key);
-    gv_queues_hear(rig.shared.queues, OTHER_NODE, &notice, gv_clock_wall_ms());
+    gv_queues_apply_notice(rig.shared.queues, OTHER_NODE, &notice, gv_clock_wall_ms());
 }
 
 static inline void open_queue(void)

@@ -5,6 +5,7 @@
 #include "grapevine/base/prng.h"
 #include "grapevine/routing/fingerprint.h"
 #include "grapevine/routing/policy/policy.h"
+#include "routing/admission/admit.h"
 #include "support/suite.h"
 #include "support/usual_limits.h"
 #include <math.h>
@@ -355,6 +356,7 @@ static void compare(struct fleet *fleet, uint32_t number)
     }
     bool has_answer = draw(fleet, 2) == 0;
     struct gv_policy_request request = {.key = KEY,
+                                        .admit = gv_admission_decide,
                                         .chain = chain,
                                         .count = BLOCKS,
                                         .asked = has_answer ? chain : NULL,
@@ -405,6 +407,7 @@ static void new_prompts_of_one_moment_do_not_queue_at_the_best_worker(void)
         for (uint32_t i = 0; i < fleet.count; i++) {
             uint64_t chain[1] = {gv_prng_next(&fleet.prng) | 1};
             struct gv_policy_request request = {.key = KEY,
+                                                .admit = gv_admission_decide,
                                                 .chain = chain,
                                                 .count = 1,
                                                 .prompt_bytes = 40000,

@@ -65,14 +65,14 @@ static void hold(uint32_t i)
                     GV_OK);
 }
 
-static struct gv_standing standing(uint32_t i)
+static struct gv_queue_status queue_status(uint32_t i)
 {
-    return gv_queues_standing(world->nodes[i].queues, KEY, &requests[i], wall_ms(i));
+    return gv_queues_status(world->nodes[i].queues, KEY, &requests[i], wall_ms(i));
 }
 
 static bool is_first(uint32_t i)
 {
-    return standing(i).position == GV_POSITION_FIRST;
+    return queue_status(i).position == GV_POSITION_FIRST;
 }
 
 static uint64_t notices_sent(void)
@@ -219,7 +219,7 @@ static void credit_grows_with_time_while_several_nodes_wait(void)
     run(20000);
     double waited_ms = (double)(wall_ms(0) - requests[0].since_ms);
     CU_ASSERT(waited_ms >= 20000);
-    CU_ASSERT_DOUBLE_EQUAL((double)standing(0).credit_ms, waited_ms, waited_ms / 50);
+    CU_ASSERT_DOUBLE_EQUAL((double)queue_status(0).credit_ms, waited_ms, waited_ms / 50);
     end();
 }
 

@@ -5,6 +5,7 @@
 #include "grapevine/base/metric.h"
 #include "grapevine/routing/admission/queues.h"
 
+#include "grapevine/routing/admission/admission.h"
 #include <stdlib.h>
 #include <string.h>
 

@@ -9,6 +9,7 @@
 #include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/estimation/demand.h"
 
+#include "grapevine/routing/admission/admission.h"
 #include <math.h>
 #include <stdio.h>
 #include <string.h>

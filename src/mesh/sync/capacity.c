@@ -11,7 +11,7 @@ static void on_estimate(void *owner, const struct gv_estimate *estimate)
 {
     struct gv_mesh *mesh = owner;
     const struct gv_worker *worker = estimate->worker;
-    if (estimate->has_faded) {
+    if (estimate->has_dropped_speed) {
         mesh->own_loads.published[worker->index].has_faded = true;
     }
     bool is_slow = estimate->after.slowness > 1;
@@ -39,7 +39,7 @@ static void on_estimate(void *owner, const struct gv_estimate *estimate)
          * share of the size that the engine has reported. */
         gv_log(GV_LOG_INFO, "worker.trust", GV_STR("worker", worker->url),
                GV_UINT("permille", permille), GV_UINT("before", last),
-               GV_UINT("capacity_blocks", estimate->told_blocks));
+               GV_UINT("capacity_blocks", estimate->reported_blocks));
     }
 }
 

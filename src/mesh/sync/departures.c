@@ -32,7 +32,7 @@ bool gv_departures_receive(struct gv_mesh *mesh, const struct gv_gossip_worker *
     struct gv_slice key =
         gv_slice_of(record->url.data + strlen(PREFIX), record->url.len - strlen(PREFIX));
     if (gv_key_split(key, &pool, &model) == GV_OK) {
-        gv_departed_models_hear(models_of(mesh), pool, model, !record->deleted);
+        gv_departed_models_apply_record(models_of(mesh), pool, model, !record->deleted);
     }
     return true;
 }

@@ -8,6 +8,7 @@
  */
 #include "mesh/mesh_internal.h"
 
+#include "grapevine/routing/admission/admission.h"
 #include <string.h>
 
 /* What the worker's engine reported to this node. A report that another node received is published

@@ -111,6 +111,6 @@ void gv_queue_sync_receive(struct gv_queues *queues, const char *node,
             (struct gv_notice_place){from->places[i], time_of(from->place_ages_ms[i], wall_ms)};
     }
     if (gv_slice_copy_text(from->key, notice.key, sizeof notice.key)) {
-        gv_queues_hear(queues, number, &notice, wall_ms);
+        gv_queues_apply_notice(queues, number, &notice, wall_ms);
     }
 }

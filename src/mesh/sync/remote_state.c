@@ -7,6 +7,7 @@
  */
 #include "mesh/mesh_internal.h"
 
+#include "grapevine/routing/admission/admission.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -98,7 +99,7 @@ static void hear_admission(struct gv_mesh *mesh, struct remote_load *load,
     const struct gv_swapper swapper = gv_mesh_swapper(mesh);
     struct gv_swap_record record = {.window = from->window, .correction = from->correction};
     memcpy(record.traffic, from->traffic, sizeof record.traffic);
-    gv_swap_hear(&swapper, load->index, &record, &load->swap, gv_mesh_now().wall_ms);
+    gv_swap_apply_record(&swapper, load->index, &record, &load->swap, gv_mesh_now().wall_ms);
 }
 
 static void drop_load(struct gv_mesh *mesh, struct gv_slice key, struct remote_load *load)

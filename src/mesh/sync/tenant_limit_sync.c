@@ -50,7 +50,7 @@ static void count_demand(struct gv_mesh *mesh, struct demand *demand)
     uint32_t tenant = rate_limiter != NULL ? gv_rate_limiter_find(rate_limiter, demand->tenant)
                                            : GV_RATE_LIMITER_NONE;
     if (tenant != GV_RATE_LIMITER_NONE) {
-        uint64_t milli = gv_rate_limiter_believe(rate_limiter, tenant, demand->milli);
+        uint64_t milli = gv_rate_limiter_clamp_demand(rate_limiter, tenant, demand->milli);
         mesh->tenant_limit_sync.sums[tenant] +=
             milli - demand->counted_milli; /* may wrap; it is right */
         demand->counted_milli = milli;
@@ -64,8 +64,8 @@ static void hear_report(struct gv_mesh *mesh, const char *node, const char *id,
     struct gv_token_limiter_report report = {strtoull(id, NULL, 16), load->bytes, load->count,
                                              load->kv_bytes};
     uint64_t number = gv_siphash(mesh->tenant_limit_sync.demands.secret, gv_slice_text(node));
-    if (token_limiter != NULL &&
-        gv_token_limiter_hear(token_limiter, number, &report, gv_clock_us() / 1000) != GV_OK) {
+    if (token_limiter != NULL && gv_token_limiter_apply_report(token_limiter, number, &report,
+                                                               gv_clock_us() / 1000) != GV_OK) {
         mesh->counters.loads_dropped += 1;
     }
 }

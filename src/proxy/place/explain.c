@@ -141,7 +141,7 @@ static bool find_standing(struct gv_explain *explain, const struct gv_proxy_shar
     explain->wait.expected_ms =
         gv_queues_expected_wait(shared->queues, key, &queued, query->wall_ms);
     if (gv_route_needs_slot(gv_route_of(GV_METHOD_POST, headers.path))) {
-        query->standing = gv_queues_standing(shared->queues, key, &queued, query->wall_ms);
+        query->queue_status = gv_queues_status(shared->queues, key, &queued, query->wall_ms);
     }
     return true;
 }

@@ -156,7 +156,7 @@ static void avoid_replay(const struct gv_request *request, struct gv_placement_q
 static void avoid_full(const struct gv_request *request, struct gv_placement_query *query)
 {
     const struct gv_proxy *proxy = request->proxy;
-    if (gv_activity_has_full(proxy->shared->activity, query->now_ms)) {
+    if (gv_activity_is_any_full(proxy->shared->activity, query->now_ms)) {
         struct gv_placement_query narrow = *query;
         narrow.allows = has_room;
         if (gv_placement_has_another(&proxy->placement, proxy->view, &narrow)) {
@@ -287,7 +287,7 @@ uint32_t gv_leg_exclusion(const struct gv_request *request, const struct gv_leg 
 
 /* What the picks of one attempt share. */
 struct choice {
-    const struct gv_standing *standing;
+    const struct gv_queue_status *queue_status;
     struct gv_hold *hold; /* of the leg that has to wait, or else of the one that costs most */
     const struct gv_worker *workers[GV_PLAN_LEGS_MAX];
 };
@@ -363,7 +363,7 @@ void gv_leg_on_success(struct gv_request *request, uint32_t i)
 static enum gv_problem pick_for(struct gv_request *request, uint32_t i, struct choice *choice)
 {
     struct gv_placement_query query = gv_legs_query(request, i);
-    query.standing = *choice->standing;
+    query.queue_status = *choice->queue_status;
     gv_handover_steer(request, &query);
     if (request->retry.has_begun) {
         avoid_replay(request, &query);
@@ -423,12 +423,12 @@ void gv_legs_record_decode(struct gv_request *request)
     }
 }
 
-enum gv_problem gv_legs_choose(struct gv_request *request, const struct gv_standing *standing,
-                               struct gv_hold *hold)
+enum gv_problem gv_legs_choose(struct gv_request *request,
+                               const struct gv_queue_status *queue_status, struct gv_hold *hold)
 {
     struct gv_proxy *proxy = request->proxy;
     const struct gv_plan *plan = &request->plan;
-    struct choice choice = {.standing = standing, .hold = hold};
+    struct choice choice = {.queue_status = queue_status, .hold = hold};
     *hold = (struct gv_hold){.reason = GV_HOLD_NONE};
     (void)gv_proxy_view(proxy); /* brings proxy->view up to date */
     enum gv_problem problem = pick_legs(request, &choice);

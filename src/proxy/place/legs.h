@@ -49,11 +49,11 @@ void gv_leg_report_ranks(struct gv_request *request, const struct gv_leg *leg);
 /**
  * Choose the workers of all legs, write their requests, and count and record the decisions. Returns
  * GV_PROBLEM_NONE, or the error for the client, explained in request->detail; then nothing was
- * counted. The same holds if `*hold` has a reason: by its `standing` in the queue, the request has
- * to wait for room at one of the legs.
+ * counted. The same holds if `*hold` has a reason: by its `queue_status` in the queue, the request
+ * has to wait for room at one of the legs.
  */
-enum gv_problem gv_legs_choose(struct gv_request *request, const struct gv_standing *standing,
-                               struct gv_hold *hold);
+enum gv_problem gv_legs_choose(struct gv_request *request,
+                               const struct gv_queue_status *queue_status, struct gv_hold *hold);
 
 /** vLLM: decode has been sent its request; record in the trie that it has the prompt. */
 void gv_legs_record_decode(struct gv_request *request);

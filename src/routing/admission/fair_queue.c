@@ -328,8 +328,8 @@ static void tell_flow(struct gv_queue_notice *notice, const struct gv_queue_flow
     *least = least->service < told.service ? told : *least;
 }
 
-bool gv_fair_queue_tell(struct gv_fair_queue *queue, uint64_t wall_ms,
-                        struct gv_queue_notice *notice)
+bool gv_fair_queue_make_notice(struct gv_fair_queue *queue, uint64_t wall_ms,
+                               struct gv_queue_notice *notice)
 {
     /* With one flow, its service decides nothing. */
     bool has_service = queue->has_service && queue->flows.by_id.count > 1;
@@ -418,8 +418,8 @@ static void drop_heard(struct gv_fair_queue *queue, struct heard *heard)
     gv_mem_free(GV_MEM_REQUEST, heard);
 }
 
-void gv_fair_queue_hear(struct gv_fair_queue *queue, uint64_t node,
-                        const struct gv_queue_notice *notice, uint64_t wall_ms)
+void gv_fair_queue_apply_notice(struct gv_fair_queue *queue, uint64_t node,
+                                const struct gv_queue_notice *notice, uint64_t wall_ms)
 {
     struct heard *heard = find_heard(queue, node);
     if (heard == NULL) {

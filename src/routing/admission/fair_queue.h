@@ -73,7 +73,7 @@ uint64_t gv_fair_queue_longest_wait(const struct gv_fair_queue *queue, uint64_t 
 uint64_t gv_fair_queue_expected_wait(const struct gv_fair_queue *queue, enum gv_priority priority,
                                      uint64_t since_ms, uint64_t wall_ms);
 
-/** The credit of the first request; see struct gv_standing. */
+/** The credit of the first request; see struct gv_queue_status. */
 uint64_t gv_fair_queue_credit(const struct gv_fair_queue *queue, uint64_t wall_ms);
 
 void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *sender,
@@ -83,10 +83,10 @@ void gv_fair_queue_charge(struct gv_fair_queue *queue, const struct gv_sender *s
 void gv_fair_queue_tick(struct gv_fair_queue *queue, uint64_t wall_ms);
 
 /** Make a notice, if one is due. */
-bool gv_fair_queue_tell(struct gv_fair_queue *queue, uint64_t wall_ms,
-                        struct gv_queue_notice *notice);
-void gv_fair_queue_hear(struct gv_fair_queue *queue, uint64_t node,
-                        const struct gv_queue_notice *notice, uint64_t wall_ms);
+bool gv_fair_queue_make_notice(struct gv_fair_queue *queue, uint64_t wall_ms,
+                               struct gv_queue_notice *notice);
+void gv_fair_queue_apply_notice(struct gv_fair_queue *queue, uint64_t node,
+                                const struct gv_queue_notice *notice, uint64_t wall_ms);
 void gv_fair_queue_forget(struct gv_fair_queue *queue, uint64_t node);
 
 void gv_fair_queue_view(const struct gv_fair_queue *queue, uint64_t wall_ms,

@@ -3,7 +3,7 @@
 
 #include "grapevine/base/lock.h"
 #include "routing/admission/fair_queue.h"
-#include "routing/admission/places.h"
+#include "routing/admission/kept_places.h"
 #include <math.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -17,30 +17,12 @@
 struct gv_queues {
     struct gv_mutex lock;
     struct gv_map by_key; /* struct gv_fair_queue, owned */
-    struct gv_places places;
+    struct gv_kept_places places;
     _Atomic uint32_t count; /* of queues and places, for those who do not hold the lock */
     _Atomic bool is_suspended;
 };
 
 /* ---- names ---- */
-
-const char *gv_hold_name(enum gv_hold_reason reason)
-{
-#define HOLD_NAME(name, text, meaning) text,
-    static const char *const names[] = {GV_HOLD_LIST(HOLD_NAME)};
-#undef HOLD_NAME
-    GV_ASSERT(reason < GV_HOLD_COUNT);
-    return names[reason];
-}
-
-const char *gv_hold_meaning(enum gv_hold_reason reason)
-{
-#define HOLD_MEANING(name, text, meaning) meaning,
-    static const char *const meanings[] = {GV_HOLD_LIST(HOLD_MEANING)};
-#undef HOLD_MEANING
-    GV_ASSERT(reason < GV_HOLD_COUNT);
-    return meanings[reason];
-}
 
 const char *gv_priority_name(enum gv_priority priority)
 {
@@ -73,7 +55,7 @@ enum gv_err gv_queues_new(struct gv_queues **queues)
     }
     gv_mutex_init(&made->lock);
     gv_map_init(&made->by_key, GV_MEM_REQUEST, GV_QUEUES_MAX, NULL);
-    gv_places_init(&made->places);
+    gv_kept_places_init(&made->places);
     *queues = made;
     return GV_OK;
 }
@@ -96,7 +78,7 @@ void gv_queues_free(struct gv_queues *queues)
         gv_fair_queue_free(queue);
     }
     gv_map_deinit(&queues->by_key);
-    gv_places_deinit(&queues->places);
+    gv_kept_places_deinit(&queues->places);
     gv_mutex_deinit(&queues->lock);
     gv_mem_free(GV_MEM_GENERAL, queues);
 }
@@ -158,46 +140,50 @@ static bool yields_slots(const struct gv_sender *sender)
            (sender->priority == GV_PRIORITY_DEFAULT && sender->tenant != 0);
 }
 
-struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
-                                      const struct gv_queued *request, uint64_t wall_ms)
+struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *key,
+                                        const struct gv_queued *request, uint64_t wall_ms)
 {
     if (gv_queues_are_suspended(queues)) {
-        return (struct gv_standing){.position = GV_POSITION_EXEMPT};
+        return (struct gv_queue_status){.position = GV_POSITION_EXEMPT};
     }
-    struct gv_standing standing = {.position = GV_POSITION_ALONE,
-                                   .yields_slots = yields_slots(&request->sender)};
+    struct gv_queue_status queue_status = {.position = GV_POSITION_ALONE,
+                                           .yields_slots = yields_slots(&request->sender)};
     if (!has_any(queues)) {
-        return standing;
+        return queue_status;
     }
     gv_mutex_lock(&queues->lock);
     bool is_waiting = gv_queued_is_waiting(request);
     const struct gv_fair_queue *queue = is_waiting ? request->flow->queue : find_queue(queues, key);
     if (queue != NULL && gv_fair_queue_is_busy(queue)) {
         bool is_first = queue->first == request && queue->ahead == NULL;
-        standing.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;
-        standing.first_reason = gv_fair_queue_reason(queue);
-        standing.queues = queues;
-        standing.since_ms = request->since_ms;
-        standing.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
-        standing.longest_wait_ms = is_first ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;
-        standing.credit_ms = is_first ? gv_fair_queue_credit(queue, wall_ms) : 0;
+        queue_status.position = is_first ? GV_POSITION_FIRST : GV_POSITION_BEHIND;
+        queue_status.first_reason = gv_fair_queue_reason(queue);
+        queue_status.queues = queues;
+        queue_status.since_ms = request->since_ms;
+        queue_status.is_suspended = is_waiting && request->reason != GV_HOLD_SLOTS;
+        queue_status.longest_wait_ms = is_first ? gv_fair_queue_longest_wait(queue, wall_ms) : 0;
+        queue_status.credit_ms = is_first ? gv_fair_queue_credit(queue, wall_ms) : 0;
         /* One that needs only a slot may pass those that wait for something else. */
-        bool may_pass = request->reason == GV_HOLD_SLOTS && standing.first_reason != GV_HOLD_SLOTS;
-        standing.stays = is_waiting && !is_first && !may_pass;
+        bool may_pass =
+            request->reason == GV_HOLD_SLOTS && queue_status.first_reason != GV_HOLD_SLOTS;
+        queue_status.keeps_waiting = is_waiting && !is_first && !may_pass;
         /* Otherwise clients without a tenant would take all slots from those who wait for one. */
-        standing.yields_slots |=
+        queue_status.yields_slots |=
             request->sender.priority == GV_PRIORITY_DEFAULT &&
-            (standing.first_reason == GV_HOLD_SLOTS || request->reason == GV_HOLD_SLOTS);
+            (queue_status.first_reason == GV_HOLD_SLOTS || request->reason == GV_HOLD_SLOTS);
     }
-    standing.leaves_slot = standing.yields_slots && queue != NULL && queue->flows.has_urgent;
+    queue_status.spares_last_slot =
+        queue_status.yields_slots && queue != NULL && queue->flows.has_urgent;
     gv_mutex_unlock(&queues->lock);
-    return standing;
+    return queue_status;
 }
 
 /* Since when an earlier try of the request has waited; 0: no place is kept for it. */
 static uint64_t kept_since(const struct gv_queues *queues, const struct gv_queued *request)
 {
-    return request->fingerprint != 0 ? gv_places_since(&queues->places, gv_places_id(request)) : 0;
+    return request->fingerprint != 0
+               ? gv_kept_places_since(&queues->places, gv_kept_places_id(request))
+               : 0;
 }
 
 static uint32_t note_hold(struct gv_queued *request, enum gv_hold_reason reason)
@@ -246,8 +232,9 @@ void gv_queues_release(struct gv_queues *queues, struct gv_queued *request,
     uint64_t kept_ms = kept_since(queues, request);
     gv_fair_queue_backdate(request, kept_ms, wall_ms);
     if (hold != NULL ? kept_ms > 0 : request->since_ms > 0 && request->fingerprint != 0) {
-        struct gv_notice_place news = {gv_places_id(request), hold != NULL ? 0 : request->since_ms};
-        gv_places_note(&queues->places, news, true, wall_ms);
+        struct gv_notice_place news = {gv_kept_places_id(request),
+                                       hold != NULL ? 0 : request->since_ms};
+        gv_kept_places_note(&queues->places, news, true, wall_ms);
         update_count(queues);
     }
     gv_mutex_unlock(&queues->lock);
@@ -305,15 +292,15 @@ bool gv_queues_tick(struct gv_queues *queues, uint64_t wall_ms,
     struct gv_queue_notice notice;
     for (struct gv_fair_queue *queue; (queue = next_queue(queues, &cursor)) != NULL;) {
         gv_fair_queue_tick(queue, wall_ms);
-        if (publish != NULL && gv_fair_queue_tell(queue, wall_ms, &notice)) {
+        if (publish != NULL && gv_fair_queue_make_notice(queue, wall_ms, &notice)) {
             publish(owner, &notice);
         }
         if (wall_ms - queue->busy_ms >= GV_QUEUE_PERIOD_MS) {
             gv_fair_queue_free(gv_map_take(&queues->by_key, gv_slice_text(queue->key)));
         }
     }
-    gv_places_expire(&queues->places, wall_ms);
-    while (publish != NULL && gv_places_tell(&queues->places, &notice)) {
+    gv_kept_places_expire(&queues->places, wall_ms);
+    while (publish != NULL && gv_kept_places_make_notice(&queues->places, &notice)) {
         publish(owner, &notice);
     }
     update_count(queues);
@@ -322,20 +309,20 @@ bool gv_queues_tick(struct gv_queues *queues, uint64_t wall_ms,
     return has_queue;
 }
 
-void gv_queues_hear(struct gv_queues *queues, uint64_t node, const struct gv_queue_notice *notice,
-                    uint64_t wall_ms)
+void gv_queues_apply_notice(struct gv_queues *queues, uint64_t node,
+                            const struct gv_queue_notice *notice, uint64_t wall_ms)
 {
     GV_ASSERT(notice->flow_count <= GV_NOTICE_FLOWS_MAX && notice->reason < GV_HOLD_COUNT);
     GV_ASSERT(notice->place_count <= GV_NOTICE_PLACES_MAX);
     gv_mutex_lock(&queues->lock);
     for (uint32_t i = 0; i < notice->place_count; i++) {
-        gv_places_note(&queues->places, notice->places[i], false, wall_ms);
+        gv_kept_places_note(&queues->places, notice->places[i], false, wall_ms);
     }
     update_count(queues);
     struct gv_fair_queue *queue = find_queue(queues, notice->key);
     if (queue != NULL || (gv_notice_has_waiting(notice) &&
                           open_queue(queues, notice->key, wall_ms, &queue) == GV_OK)) {
-        gv_fair_queue_hear(queue, node, notice, wall_ms);
+        gv_fair_queue_apply_notice(queue, node, notice, wall_ms);
     }
     gv_mutex_unlock(&queues->lock);
 }

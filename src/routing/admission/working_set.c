@@ -121,9 +121,9 @@ bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t 
     return memcmp(&before, record, sizeof before) != 0;
 }
 
-void gv_swap_hear(const struct gv_swapper *swapper, uint32_t worker,
-                  const struct gv_swap_record *record, struct gv_swap_record *known,
-                  uint64_t wall_ms)
+void gv_swap_apply_record(const struct gv_swapper *swapper, uint32_t worker,
+                          const struct gv_swap_record *record, struct gv_swap_record *known,
+                          uint64_t wall_ms)
 {
     struct gv_swap_state *state = gv_load_swap_state(swapper->load, worker);
     struct gv_swap_record heard = *record;

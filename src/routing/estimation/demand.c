@@ -2,6 +2,7 @@
 #include "grapevine/routing/estimation/demand.h"
 
 #include "grapevine/base/map.h"
+#include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/workers/departed_models.h"
 #include <math.h>
 

@@ -99,7 +99,7 @@ uint32_t gv_engine_cache_note_miss(struct gv_engine_cache *cache,
     double least_capacity = (double)miss->capacity / GV_NOISE_FACTOR;
     double proven = fmin((double)deepest, least_capacity);
     proven = fmax(proven, deepest > 0 && miss->emptied_at == 0 ? (double)sure : 0);
-    bool may_be_full = (double)(miss->distance + miss->doubt) > least_capacity;
+    bool may_be_full = (double)(miss->distance + miss->distance_error) > least_capacity;
     if ((double)miss->distance > proven || may_be_full || miss->has_events) {
         COUNT(cache->misses[class_of((double)miss->distance)]);
         return 0;

@@ -181,7 +181,7 @@ static void set_service(struct gv_estimator *estimator, const struct gv_load_pro
     if (after->slowness != 1 && own_prefill > 0) {
         after->service.prefill_bytes_per_ms = own_prefill;
     }
-    estimate->has_faded = forget_slowness(estimator, estimate->worker, &kind);
+    estimate->has_dropped_speed = forget_slowness(estimator, estimate->worker, &kind);
     for (enum gv_tier tier = GV_TIER_HOST; tier < GV_TIER_COUNT; tier++) {
         after->tier_costs[tier] =
             gv_tier_cost(tier, &model->tiers[tier], after->service.prefill_bytes_per_ms);
@@ -233,7 +233,7 @@ static void set_cache(struct gv_estimator *estimator, const struct gv_load_promp
     struct gv_cache_size sum = add_sizes(own, sums->cache_size);
     uint64_t capacity = capacity_of(sum, prior, after);
     bool is_default = device == 0 && capacity == prior;
-    estimate->told_blocks = prior;
+    estimate->reported_blocks = prior;
     after->trust_permille = (uint32_t)((double)capacity * GV_TRUST_FULL / (double)prior + 0.5);
     after->is_uncached = gv_cache_size_is_off(sum);
     /* A smaller cache does not show a smaller memory: running requests may evict anything. */

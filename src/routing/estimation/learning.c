@@ -7,7 +7,7 @@
  */
 #include "grapevine/routing/placement/placement.h"
 
-#include "routing/admission/swapping.h"
+#include "routing/admission/swap_accounting.h"
 
 #define NEARLY_ALL 0.75
 /* A page of an engine that reports none, and the least step between recurrent states. Positions in
@@ -158,7 +158,7 @@ static uint32_t note_sample(const struct observation *seen, enum finding finding
     uint64_t in_flight = reservation->beside_kv_bytes / placement->block_bytes;
     sample.distance =
         (others > in_flight ? others : in_flight) + (uint64_t)ceil(own * (1 - NEARLY_ALL));
-    sample.doubt = others < in_flight ? others : in_flight;
+    sample.distance_error = others < in_flight ? others : in_flight;
     sample.capacity = seen->capacity;
     sample.is_reported = !estimate.is_unsized;
     sample.has_events = estimate.events == GV_EVENTS_DECISIVE;
@@ -295,7 +295,7 @@ uint32_t gv_placement_learn(const struct gv_placement *placement, const struct g
         reservation->leg == 0 ? learn_cache(placement, plan, reservation, answer) : 0;
     learn_speed(placement, plan, reservation, answer);
     if (reservation->leg == 0) {
-        gv_swapping_answered(placement, plan, reservation, answer);
+        gv_swap_note_answer(placement, plan, reservation, answer);
     }
     return lost_count;
 }

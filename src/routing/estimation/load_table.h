@@ -6,6 +6,7 @@
 #define GV_ROUTING_LOAD_TABLE_H
 
 #include "grapevine/base/assert.h"
+#include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/load.h"
 #include <stdatomic.h>
 

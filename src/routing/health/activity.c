@@ -136,7 +136,7 @@ bool gv_activity_is_full(const struct gv_activity *activity, uint32_t worker, ui
     return now_ms < load_ms(&activity->cells[worker].full_until_ms);
 }
 
-bool gv_activity_has_full(const struct gv_activity *activity, uint64_t now_ms)
+bool gv_activity_is_any_full(const struct gv_activity *activity, uint64_t now_ms)
 {
     return now_ms < load_ms(&activity->full_until_ms);
 }

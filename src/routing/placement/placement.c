@@ -2,7 +2,8 @@
 #include "grapevine/routing/placement/placement.h"
 
 #include "grapevine/base/assert.h"
-#include "routing/admission/swapping.h"
+#include "routing/admission/admit.h"
+#include "routing/admission/swap_accounting.h"
 #include "routing/placement/eligibility.h"
 #include "routing/placement/recording.h"
 
@@ -81,11 +82,12 @@ static enum gv_pick_result decide(const struct gv_eligibility *search, struct gv
         .random = query->random,
         .now_ms = query->now_ms,
         .wall_ms = query->wall_ms,
+        .admit = gv_admission_decide,
         .dry = query->dry,
     };
     /* A request that can go to one worker only must not hold up those that could go to any. */
     if (!search->panics && request.target.len == 0 && !query->plan->has_holder) {
-        request.standing = query->standing;
+        request.queue_status = query->queue_status;
     }
     gv_policy_decide(policy_of(placement, leg->pool, query->routing_key), &request, decision);
     if (decision->rule != GV_RULE_NONE) {
@@ -128,7 +130,7 @@ static bool reserve(const struct gv_placement *placement, const struct gv_placem
     reservation->uncached_bytes =
         gv_placement_uncached_bytes(query->plan, query->leg, &reservation->decision);
     reservation->has_load = true;
-    gv_swapping_decided(placement, &query->standing, &reservation->decision);
+    gv_swap_note_decision(placement, &query->queue_status, &reservation->decision);
     gv_load_take(placement->load, worker, reservation->uncached_bytes);
     if (query->plan->stream && query->plan->leg_count == 1 && reservation->uncached_bytes > 0) {
         reservation->watched_bytes = reservation->uncached_bytes;
@@ -153,7 +155,7 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
                                                  .candidates = decision->candidates,
                                                  .candidate_room = decision->candidate_room},
                                     .wall_ms = query->wall_ms,
-                                    .has_queue = query->standing.position > GV_POSITION_ALONE,
+                                    .has_queue = query->queue_status.position > GV_POSITION_ALONE,
                                     .leg = query->leg};
         pick.result = decide(&healthy, decision);
         if (pick.result == GV_PICK_NO_WORKER && may_panic(&unhealthy, &pick.begins_panic)) {
@@ -161,7 +163,7 @@ struct gv_pick gv_placement_pick(const struct gv_placement *placement,
             pick.result = decide(&unhealthy, decision);
         }
         if (!query->dry && pick.result == GV_PICK_HELD) {
-            gv_swapping_decided(placement, &query->standing, decision);
+            gv_swap_note_decision(placement, &query->queue_status, decision);
         }
         if (pick.result != GV_PICK_PLACED) {
             return pick;
@@ -198,7 +200,7 @@ static void record(const struct gv_placement *placement, const struct gv_plan *p
         !gv_load_is_cache_off(placement->load, reservation->decision.worker)) {
         gv_recording_begin(placement, leg, reservation);
         if (routing_key.len > 0 && reservation->has_queue) {
-            entry = gv_swap_name_entry(hash_of(placement, routing_key));
+            entry = gv_swap_session_fingerprint(hash_of(placement, routing_key));
             (void)gv_recording_add(placement, reservation, leg->key, &entry, 1);
         }
     }
@@ -221,7 +223,7 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
 {
     GV_ASSERT(reservation->has_load && worker->index == reservation->decision.worker);
     const struct gv_plan_leg *leg = &plan->legs[reservation->leg];
-    const struct gv_residence *history = &reservation->decision.hold.history;
+    const struct gv_session_history *history = &reservation->decision.hold.history;
     if (plan->records && history->recall.upto > 0 && history->worker == worker->index) {
         reservation->recall = history->recall;
     } else if (plan->records && leg->count > 0) {
@@ -231,7 +233,7 @@ void gv_placement_record(const struct gv_placement *placement, const struct gv_p
     if (reservation->kv_bytes == 0) { /* the decode leg of a pair may be recorded twice */
         reservation->kv_bytes = kv_bytes_of(placement, plan, reservation);
         gv_load_add_kv_bytes(placement->load, worker->index, (int64_t)reservation->kv_bytes);
-        gv_swapping_sent(placement, plan, reservation);
+        gv_swap_note_sent(placement, plan, reservation);
     }
     reservation->is_unrecorded =
         worker->model_count == 0 && !gv_tries_has_key(placement->tries, leg->key);
@@ -298,7 +300,7 @@ struct gv_breaker_turn gv_placement_finish(const struct gv_placement *placement,
         reservation->has_load = false;
         gv_load_add_kv_bytes(placement->load, reservation->decision.worker,
                              -(int64_t)reservation->kv_bytes);
-        gv_swapping_ended(placement, reservation);
+        gv_swap_note_ended(placement, reservation);
         gv_load_give(placement->load, reservation->decision.worker, reservation->uncached_bytes);
     }
     return gv_placement_report(placement, reservation, outcome, now_ms);

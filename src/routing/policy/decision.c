@@ -28,3 +28,21 @@ const char *gv_rule_meaning(enum gv_rule rule)
     GV_ASSERT(rule < GV_RULE_COUNT);
     return meanings[rule];
 }
+
+const char *gv_hold_name(enum gv_hold_reason reason)
+{
+#define HOLD_NAME(name, text, meaning) text,
+    static const char *const hold_names[] = {GV_HOLD_LIST(HOLD_NAME)};
+#undef HOLD_NAME
+    GV_ASSERT(reason < GV_HOLD_COUNT);
+    return hold_names[reason];
+}
+
+const char *gv_hold_meaning(enum gv_hold_reason reason)
+{
+#define HOLD_MEANING(name, text, meaning) meaning,
+    static const char *const hold_meanings[] = {GV_HOLD_LIST(HOLD_MEANING)};
+#undef HOLD_MEANING
+    GV_ASSERT(reason < GV_HOLD_COUNT);
+    return hold_meanings[reason];
+}

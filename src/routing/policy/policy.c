@@ -6,7 +6,6 @@
 
 #include "grapevine/base/assert.h"
 #include "grapevine/base/mem.h"
-#include "routing/admission/judge.h"
 #include "routing/policy/facts.h"
 
 #define POLICY_ROW(name) &gv_policy_##name,
@@ -199,7 +198,8 @@ static uint32_t choose_admitted(struct gv_policy *policy, const struct gv_policy
                                 struct gv_hold *hold)
 {
     uint32_t place = choose(policy, request, memory, rule);
-    if (place != GV_POLICY_NONE && gv_swap_judge(policy, request, &memory->all, place, hold)) {
+    if (place != GV_POLICY_NONE && request->admit != NULL &&
+        request->admit(policy, request, &memory->all, place, hold)) {
         place = choose(policy, request, memory, rule);
     }
     return place;

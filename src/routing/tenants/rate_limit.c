@@ -220,8 +220,8 @@ uint64_t gv_rate_limiter_demand(struct gv_rate_limiter *limiter, uint32_t number
     return (uint64_t)llround(round(milli / step) * step);
 }
 
-uint64_t gv_rate_limiter_believe(const struct gv_rate_limiter *limiter, uint32_t number,
-                                 uint64_t demand_milli)
+uint64_t gv_rate_limiter_clamp_demand(const struct gv_rate_limiter *limiter, uint32_t number,
+                                      uint64_t demand_milli)
 {
     GV_ASSERT(number < limiter->count);
     double most = ceil(limiter->tenants[number].limit * 1000);

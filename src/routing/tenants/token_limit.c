@@ -103,7 +103,7 @@ static void advance(struct gv_account *account, uint64_t now_ms)
     if (now_ms >= account->claim_until_ms) {
         account->claim = 0;
     }
-    uint64_t interval = now_ms / GV_TOKEN_LIMITER_PATIENCE_MS;
+    uint64_t interval = now_ms / GV_TOKEN_LIMITER_REPORT_DELAY_MS;
     if (interval > account->interval) {
         bool is_next = interval == account->interval + 1;
         account->fresh[0] = is_next ? account->fresh[1] : 0;
@@ -171,7 +171,7 @@ static uint64_t wait_for_others(const struct gv_account *account, double needed,
         return slot_ms(account);
     }
     bool is_own_share = fresh * (nodes - 1) <= left && (fresh + fresh_risk) * (nodes - 1) <= room;
-    return is_own_share ? 0 : 2 * GV_TOKEN_LIMITER_PATIENCE_MS;
+    return is_own_share ? 0 : 2 * GV_TOKEN_LIMITER_REPORT_DELAY_MS;
 }
 
 /* 0: `cost` fits now. */
@@ -293,7 +293,7 @@ static bool is_empty(const struct gv_token_limiter_report *report)
 
 /* Amounts are rounded down, so that tenants far below their limits are not sent at all. */
 static void report(struct gv_token_limiter *limiter, struct gv_account *account,
-                   gv_token_limiter_tell_fn tell, void *owner)
+                   gv_token_limiter_publish_fn tell, void *owner)
 {
     double step = fmax(1, floor(account->limit.most / REPORT_STEPS / limiter->nodes));
     struct gv_token_limiter_report news = {
@@ -314,8 +314,8 @@ static void report(struct gv_token_limiter *limiter, struct gv_account *account,
     tell(owner, &news);
 }
 
-static void sweep(struct gv_token_limiter *limiter, uint64_t now_ms, gv_token_limiter_tell_fn tell,
-                  void *owner)
+static void sweep(struct gv_token_limiter *limiter, uint64_t now_ms,
+                  gv_token_limiter_publish_fn tell, void *owner)
 {
     struct gv_slice key;
     void *value;
@@ -468,7 +468,7 @@ void gv_token_limiter_withdraw(struct gv_token_limiter *limiter, const struct gv
         account->risk -= part->risk;
         book(account, charge->at_ms / slot_ms(account), -prompt);
         /* Otherwise the request would have to wait for the report of its own first admission. */
-        uint64_t age = account->interval - charge->at_ms / GV_TOKEN_LIMITER_PATIENCE_MS;
+        uint64_t age = account->interval - charge->at_ms / GV_TOKEN_LIMITER_REPORT_DELAY_MS;
         if (age < 2) {
             account->fresh[1 - age] = fmax(0, account->fresh[1 - age] - prompt - part->held);
         }
@@ -487,8 +487,9 @@ double gv_token_limiter_left(struct gv_token_limiter *limiter, const struct gv_t
     return fmax(0, floor(left));
 }
 
-enum gv_err gv_token_limiter_hear(struct gv_token_limiter *limiter, uint64_t node,
-                                  const struct gv_token_limiter_report *report, uint64_t now_ms)
+enum gv_err gv_token_limiter_apply_report(struct gv_token_limiter *limiter, uint64_t node,
+                                          const struct gv_token_limiter_report *report,
+                                          uint64_t now_ms)
 {
     enum gv_err err = GV_ENOMEM;
     gv_mutex_lock(&limiter->lock);
@@ -502,7 +503,7 @@ enum gv_err gv_token_limiter_hear(struct gv_token_limiter *limiter, uint64_t nod
 }
 
 void gv_token_limiter_exchange(struct gv_token_limiter *limiter, uint32_t nodes, uint64_t now_ms,
-                               gv_token_limiter_tell_fn tell, void *owner)
+                               gv_token_limiter_publish_fn tell, void *owner)
 {
     gv_mutex_lock(&limiter->lock);
     limiter->nodes = nodes;

@@ -129,8 +129,8 @@ void gv_departed_models_add(struct gv_departed_models *models, enum gv_pool pool
     gv_mutex_unlock(&models->lock);
 }
 
-void gv_departed_models_hear(struct gv_departed_models *models, enum gv_pool pool,
-                             struct gv_slice model, bool has_departed)
+void gv_departed_models_apply_record(struct gv_departed_models *models, enum gv_pool pool,
+                                     struct gv_slice model, bool has_departed)
 {
     gv_mutex_lock(&models->lock);
     struct entry *entry = find(&models->by_key, pool, model);

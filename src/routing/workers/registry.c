@@ -511,7 +511,7 @@ enum gv_err gv_registry_set_names(struct gv_registry *registry, struct gv_names 
 {
     struct gv_registry_snapshot *next;
     gv_mutex_lock(&registry->lock);
-    enum gv_err err = gv_snapshots_rename(&registry->snapshots, names, &next);
+    enum gv_err err = gv_snapshots_set_names(&registry->snapshots, names, &next);
     if (err == GV_OK) {
         publish(registry, next);
     }

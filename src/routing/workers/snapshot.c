@@ -176,8 +176,8 @@ enum gv_err gv_snapshots_remove(struct gv_registry_snapshots *snapshots, uint32_
     return GV_OK;
 }
 
-enum gv_err gv_snapshots_rename(struct gv_registry_snapshots *snapshots, struct gv_names *names,
-                                struct gv_registry_snapshot **next)
+enum gv_err gv_snapshots_set_names(struct gv_registry_snapshots *snapshots, struct gv_names *names,
+                                   struct gv_registry_snapshot **next)
 {
     uint32_t count = snapshots->current->view.count;
     *next = copy_around(snapshots, count, count, count, count);

@@ -56,9 +56,9 @@ GV_MUST_USE enum gv_err gv_snapshots_remove(struct gv_registry_snapshots *snapsh
                                             struct gv_registry_snapshot **next);
 
 /** The same with other rules for model names, to which it takes a reference. */
-GV_MUST_USE enum gv_err gv_snapshots_rename(struct gv_registry_snapshots *snapshots,
-                                            struct gv_names *names,
-                                            struct gv_registry_snapshot **next);
+GV_MUST_USE enum gv_err gv_snapshots_set_names(struct gv_registry_snapshots *snapshots,
+                                               struct gv_names *names,
+                                               struct gv_registry_snapshot **next);
 
 /** Make `next` the current snapshot. Returns its version. */
 uint64_t gv_snapshots_publish(struct gv_registry_snapshots *snapshots,

@@ -95,14 +95,14 @@ static inline bool advance(uint64_t ms)
     return gv_queues_tick(queues, wall_ms, NULL, NULL);
 }
 
-static inline struct gv_standing standing_of(const struct waiter *waiter)
+static inline struct gv_queue_status status_of(const struct waiter *waiter)
 {
-    return gv_queues_standing(queues, KEY, &waiter->queued, wall_ms);
+    return gv_queues_status(queues, KEY, &waiter->queued, wall_ms);
 }
 
 static inline bool is_first(const struct waiter *waiter)
 {
-    return standing_of(waiter).position == GV_POSITION_FIRST;
+    return status_of(waiter).position == GV_POSITION_FIRST;
 }
 
 #endif

@@ -15,11 +15,11 @@
 #define BLOCK_TOKENS 64U
 #define NEW_SESSION  999U
 
-static const struct gv_standing exempt = {.position = GV_POSITION_EXEMPT};
-static const struct gv_standing alone = {.position = GV_POSITION_ALONE};
-static const struct gv_standing behind = {.position = GV_POSITION_BEHIND,
-                                          .first_reason = GV_HOLD_MEMORY};
-static const struct gv_standing first = {.position = GV_POSITION_FIRST, .is_suspended = true};
+static const struct gv_queue_status exempt = {.position = GV_POSITION_EXEMPT};
+static const struct gv_queue_status alone = {.position = GV_POSITION_ALONE};
+static const struct gv_queue_status behind = {.position = GV_POSITION_BEHIND,
+                                              .first_reason = GV_HOLD_MEMORY};
+static const struct gv_queue_status first = {.position = GV_POSITION_FIRST, .is_suspended = true};
 
 static struct node node;
 static struct gv_swapper swapper;
@@ -81,13 +81,14 @@ static inline struct turn *prepare(struct turn *turn, uint32_t session, uint32_t
     return turn;
 }
 
-static inline enum gv_hold_reason pick_as(struct turn *turn, struct gv_standing standing, bool dry)
+static inline enum gv_hold_reason pick_as(struct turn *turn, struct gv_queue_status queue_status,
+                                          bool dry)
 {
     struct gv_placement_query query = {.plan = &turn->plan,
                                        .routing_key = turn->routing_key,
                                        .now_ms = node.now_ms,
                                        .wall_ms = wall_ms(),
-                                       .standing = standing,
+                                       .queue_status = queue_status,
                                        .dry = dry};
     turn->reservation = (struct gv_reservation){.has_load = false};
     turn->worker = gv_placement_pick(&node.placement, node.view, &query, &turn->reservation).worker;
@@ -96,16 +97,16 @@ static inline enum gv_hold_reason pick_as(struct turn *turn, struct gv_standing 
 
 /* What the request would wait for. Nothing changes. */
 static inline enum gv_hold_reason reason_of(uint32_t session, uint32_t blocks, uint32_t answered,
-                                            struct gv_standing standing)
+                                            struct gv_queue_status queue_status)
 {
     static struct turn turn;
-    return pick_as(prepare(&turn, session, blocks, answered), standing, true);
+    return pick_as(prepare(&turn, session, blocks, answered), queue_status, true);
 }
 
 /* The request is sent, or held for the reason that is returned. */
-static inline enum gv_hold_reason arrive(struct turn *turn, struct gv_standing standing)
+static inline enum gv_hold_reason arrive(struct turn *turn, struct gv_queue_status queue_status)
 {
-    enum gv_hold_reason reason = pick_as(turn, standing, false);
+    enum gv_hold_reason reason = pick_as(turn, queue_status, false);
     if (reason == GV_HOLD_NONE) {
         CU_ASSERT_PTR_NOT_NULL_FATAL(turn->worker);
         gv_placement_record(&node.placement, &turn->plan, turn->worker, turn->routing_key,

@@ -151,16 +151,18 @@ static void the_estimate_follows_an_engine_that_changes(void)
 
 static void misses_that_running_requests_may_have_caused_show_no_flush(void)
 {
-    for (uint64_t doubt = 0; doubt <= TOLD / 4; doubt += TOLD / 8) {
-        const struct gv_cache_sample miss = {
-            .distance = TOLD / 2, .doubt = doubt, .capacity = TOLD, .is_reported = true};
+    for (uint64_t distance_error = 0; distance_error <= TOLD / 4; distance_error += TOLD / 8) {
+        const struct gv_cache_sample miss = {.distance = TOLD / 2,
+                                             .distance_error = distance_error,
+                                             .capacity = TOLD,
+                                             .is_reported = true};
         uint32_t shown = 0;
         begin();
         note(1, TOLD / 2, true);
         for (int i = 0; i < 3; i++) {
             shown += gv_engine_cache_note_miss(&cache, &miss);
         }
-        CU_ASSERT_EQUAL(shown, doubt > TOLD / 8 ? 0 : 3);
+        CU_ASSERT_EQUAL(shown, distance_error > TOLD / 8 ? 0 : 3);
     }
 }
 

@@ -71,7 +71,7 @@ static void the_estimate_of_other_nodes_counts_within_bounds(void)
         CU_ASSERT_EQUAL(gv_tries_tiers(estimator.options.tries, 0).blocks[0], rows[i].device_end);
         CU_ASSERT_EQUAL(last.after.trust_permille, rows[i].trust_permille);
         CU_ASSERT_EQUAL(last.before.trust_permille, rows[i > 0 ? i - 1 : 0].trust_permille);
-        CU_ASSERT_EQUAL(last.told_blocks, TOLD);
+        CU_ASSERT_EQUAL(last.reported_blocks, TOLD);
     }
     remote.cache_size = (struct gv_cache_size){.off_weight = 40};
     CU_ASSERT_EQUAL(capacity_after(GV_ESTIMATOR_INTERVAL_MS), TOLD);

@@ -4,6 +4,7 @@
  */
 #include "unit/routing/policy_fixture.h"
 
+#include "routing/admission/admit.h"
 #include <pthread.h>
 
 #define THREADS 4
@@ -19,6 +20,7 @@ struct loop {
 static uint32_t ask(const struct loop *loop, uint64_t routing_key, uint64_t random, uint64_t now_ms)
 {
     struct gv_policy_request request = {.key = "prefill::m",
+                                        .admit = gv_admission_decide,
                                         .pool = GV_POOL_PREFILL,
                                         .prompt_bytes = random % 100000,
                                         .eligible = loop->fixture->eligible,

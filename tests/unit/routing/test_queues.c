@@ -38,7 +38,7 @@ static void requests_go_by_class_then_service_then_arrival(void)
         CU_ASSERT(waiters[order[i]].wake_count > 0);
         release(&waiters[order[i]], 100);
     }
-    CU_ASSERT_EQUAL(standing_of(&waiters[0]).position, GV_POSITION_ALONE);
+    CU_ASSERT_EQUAL(status_of(&waiters[0]).position, GV_POSITION_ALONE);
     end(waiters, 6);
 }
 
@@ -135,13 +135,13 @@ static void only_a_request_that_needs_a_slot_may_pass_the_first(void)
     uint32_t memory_ms = hold_for(&waiters[0], GV_HOLD_MEMORY);
     CU_ASSERT_EQUAL(hold_for(&waiters[1], GV_HOLD_TURN), 0);
     CU_ASSERT_EQUAL(hold_for(&waiters[2], GV_HOLD_SLOTS), 0);
-    CU_ASSERT(!standing_of(&waiters[0]).stays && standing_of(&waiters[1]).stays);
-    CU_ASSERT_FALSE(standing_of(&waiters[2]).stays);
+    CU_ASSERT(!status_of(&waiters[0]).keeps_waiting && status_of(&waiters[1]).keeps_waiting);
+    CU_ASSERT_FALSE(status_of(&waiters[2]).keeps_waiting);
     uint32_t slots_ms = hold_for(&waiters[0], GV_HOLD_SLOTS);
     CU_ASSERT(slots_ms > 0 && slots_ms <= memory_ms);
     (void)hold_for(&waiters[2], GV_HOLD_NONE);
     CU_ASSERT_EQUAL(waiters[2].queued.reason, GV_HOLD_SLOTS);
-    CU_ASSERT(standing_of(&waiters[2]).stays);
+    CU_ASSERT(status_of(&waiters[2]).keeps_waiting);
     end(waiters, 3);
 }
 
@@ -152,10 +152,10 @@ static void while_the_queues_are_suspended_every_request_is_exempt(void)
     hold(&waiters[0]);
     hold(&waiters[1]);
     gv_queues_suspend(queues, true);
-    CU_ASSERT_EQUAL(standing_of(&waiters[1]).position, GV_POSITION_EXEMPT);
-    CU_ASSERT_FALSE(standing_of(&waiters[1]).stays);
+    CU_ASSERT_EQUAL(status_of(&waiters[1]).position, GV_POSITION_EXEMPT);
+    CU_ASSERT_FALSE(status_of(&waiters[1]).keeps_waiting);
     gv_queues_suspend(queues, false);
-    CU_ASSERT_EQUAL(standing_of(&waiters[1]).position, GV_POSITION_BEHIND);
+    CU_ASSERT_EQUAL(status_of(&waiters[1]).position, GV_POSITION_BEHIND);
     end(waiters, 2);
 }
 
@@ -165,16 +165,16 @@ static void clients_without_a_tenant_wait_for_slots_once_a_tenant_does(void)
                                waiter_of(0, GV_PRIORITY_INTERACTIVE)};
     uint32_t again_ms;
     begin();
-    CU_ASSERT(standing_of(&waiters[0]).yields_slots && !standing_of(&waiters[1]).yields_slots);
+    CU_ASSERT(status_of(&waiters[0]).yields_slots && !status_of(&waiters[1]).yields_slots);
     CU_ASSERT_EQUAL(
         gv_queues_hold(queues, KEY, &waiters[0].queued, GV_HOLD_SLOTS, wall_ms, &again_ms), GV_OK);
-    CU_ASSERT(standing_of(&waiters[1]).yields_slots && !standing_of(&waiters[2]).yields_slots);
-    CU_ASSERT_FALSE(standing_of(&waiters[0]).leaves_slot);
+    CU_ASSERT(status_of(&waiters[1]).yields_slots && !status_of(&waiters[2]).yields_slots);
+    CU_ASSERT_FALSE(status_of(&waiters[0]).spares_last_slot);
     gv_queues_charge(queues, KEY, &waiters[2].queued.sender, 100);
     (void)advance(GV_NOTICE_RENEW_MS);
-    CU_ASSERT(standing_of(&waiters[0]).leaves_slot && standing_of(&waiters[1]).leaves_slot);
+    CU_ASSERT(status_of(&waiters[0]).spares_last_slot && status_of(&waiters[1]).spares_last_slot);
     (void)advance(5 * GV_QUEUE_PERIOD_MS);
-    CU_ASSERT_FALSE(standing_of(&waiters[0]).leaves_slot);
+    CU_ASSERT_FALSE(status_of(&waiters[0]).spares_last_slot);
     end(waiters, 3);
 }
 
@@ -189,15 +189,15 @@ static void credit_is_earned_by_waiting_and_spent_by_a_release(void)
     hold(&waiters[0]);
     hold(&waiters[1]);
     (void)advance(5000);
-    CU_ASSERT_EQUAL(standing_of(&waiters[0]).credit_ms, 5000);
-    CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 0);
+    CU_ASSERT_EQUAL(status_of(&waiters[0]).credit_ms, 5000);
+    CU_ASSERT_EQUAL(status_of(&waiters[1]).credit_ms, 0);
     gv_queues_release(queues, &waiters[0].queued, &forced, wall_ms);
     (void)advance(10);
-    CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 5000 - 3000 + 10);
+    CU_ASSERT_EQUAL(status_of(&waiters[1]).credit_ms, 5000 - 3000 + 10);
     gv_queues_leave(queues, &waiters[1].queued, wall_ms);
     (void)advance(30000);
     hold(&waiters[0]);
-    CU_ASSERT_EQUAL(standing_of(&waiters[0]).credit_ms, 0);
+    CU_ASSERT_EQUAL(status_of(&waiters[0]).credit_ms, 0);
     end(waiters, 2);
 }
 
@@ -215,9 +215,9 @@ static void releases_with_room_run_up_debt_to_a_quarter_of_the_longest_wait(void
         gv_queues_release(queues, &waiters[0].queued, &(struct gv_hold){.cost_ms = costs_ms[i]},
                           wall_ms);
         (void)advance(debts_ms[i]);
-        CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 0);
+        CU_ASSERT_EQUAL(status_of(&waiters[1]).credit_ms, 0);
         (void)advance(1);
-        CU_ASSERT_EQUAL(standing_of(&waiters[1]).credit_ms, 1);
+        CU_ASSERT_EQUAL(status_of(&waiters[1]).credit_ms, 1);
         end(waiters, 2);
     }
 }
@@ -228,13 +228,13 @@ static void urgent_requests_go_at_once_and_pay_afterwards(void)
     const struct gv_hold forced = {.cost_ms = 3000, .is_forced = true};
     begin();
     hold(&waiter);
-    CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, UINT64_MAX);
+    CU_ASSERT_EQUAL(status_of(&waiter).credit_ms, UINT64_MAX);
     gv_queues_release(queues, &waiter.queued, &forced, wall_ms);
     hold(&waiter);
     (void)advance(2400 - 1); /* then the debt is a quarter of its wait */
-    CU_ASSERT(standing_of(&waiter).credit_ms < forced.cost_ms);
+    CU_ASSERT(status_of(&waiter).credit_ms < forced.cost_ms);
     (void)advance(1);
-    CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, UINT64_MAX);
+    CU_ASSERT_EQUAL(status_of(&waiter).credit_ms, UINT64_MAX);
     end(&waiter, 1);
 }
 
@@ -251,7 +251,7 @@ static void the_models_of_a_worker_share_it_by_the_lengths_of_their_queues(void)
         struct gv_queue_notice notice = notice_of(0, GV_PRIORITY_DEFAULT, START_MS);
         (void)snprintf(notice.key, sizeof notice.key, "%s", keys[i]);
         notice.waiting[GV_PRIORITY_BULK] = 2;
-        gv_queues_hear(queues, 1, &notice, wall_ms);
+        gv_queues_apply_notice(queues, 1, &notice, wall_ms);
     }
     CU_ASSERT_DOUBLE_EQUAL(gv_queues_share(queues, KEY, &worker), 0.25, 1e-9);
     CU_ASSERT_DOUBLE_EQUAL(gv_queues_share(queues, keys[0], &worker), 0.75, 1e-9);
@@ -319,7 +319,7 @@ static void without_memory_a_request_does_not_wait(void)
         begin();
         gv_mem_fail_nth(++n);
         err = gv_queues_hold(queues, KEY, &waiter.queued, GV_HOLD_MEMORY, wall_ms, &again_ms);
-        gv_queues_hear(queues, 1, &notice, wall_ms);
+        gv_queues_apply_notice(queues, 1, &notice, wall_ms);
         gv_mem_fail_nth(0);
         CU_ASSERT_FATAL(err == GV_OK || err == GV_ENOMEM);
         CU_ASSERT_EQUAL(gv_queued_is_waiting(&waiter.queued), err == GV_OK);
@@ -343,7 +343,7 @@ static void views_say_who_waits_for_how_long_and_for_what(void)
     (void)advance(100);
     hold(&waiters[1]);
     CU_ASSERT(gv_queues_view(queues, KEY, wall_ms, &view) && view.reason == GV_HOLD_MEMORY);
-    gv_queues_hear(queues, 1, &notice, wall_ms);
+    gv_queues_apply_notice(queues, 1, &notice, wall_ms);
     CU_ASSERT_EQUAL(gv_queues_views(queues, wall_ms, &view, 0), 0);
     CU_ASSERT_EQUAL(gv_queues_views(queues, wall_ms, &view, 1), 1);
     CU_ASSERT(view.own[GV_PRIORITY_BULK] == 2 && view.all[GV_PRIORITY_BULK] == 2);

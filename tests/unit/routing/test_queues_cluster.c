@@ -98,7 +98,7 @@ static void deliver(void)
         for (uint32_t k = 0; k < flight->notice.place_count; k++) {
             date_anew(&flight->notice.places[k].since_ms, flight);
         }
-        gv_queues_hear(node->queues, flight->from, &flight->notice, wall_at(node));
+        gv_queues_apply_notice(node->queues, flight->from, &flight->notice, wall_at(node));
         memmove(flight, &cluster.flights[--cluster.flight_count], sizeof *flight);
     }
 }
@@ -124,7 +124,7 @@ static void hear_nonsense(struct node *node)
         notice.flows[i].service = any_number();
         notice.flows[i].released_ms = any_number();
     }
-    gv_queues_hear(node->queues, below(NODES_MAX + 1), &notice, wall_at(node));
+    gv_queues_apply_notice(node->queues, below(NODES_MAX + 1), &notice, wall_at(node));
     cluster.first_at_ms = cluster.now_ms; /* it may hold everybody until it is stale */
 }
 
@@ -175,7 +175,7 @@ static uint32_t look(struct node *node)
     for (uint32_t i = 0; i < WAITERS; i++) {
         struct waiter *waiter = &node->waiters[i];
         waiting += i < WAITERS - 1 && gv_queued_is_waiting(&waiter->queued);
-        if (gv_queues_standing(node->queues, KEY, &waiter->queued, wall_at(node)).position !=
+        if (gv_queues_status(node->queues, KEY, &waiter->queued, wall_at(node)).position !=
             GV_POSITION_FIRST) {
             waiter->wake_count = 0;
             continue;

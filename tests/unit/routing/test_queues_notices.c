@@ -19,7 +19,7 @@ static bool tells_after(uint64_t ms)
 
 static void hear(uint64_t node, struct gv_queue_notice notice)
 {
-    gv_queues_hear(queues, node, &notice, wall_ms);
+    gv_queues_apply_notice(queues, node, &notice, wall_ms);
 }
 
 static void news_are_told_at_once_and_renewed_while_anybody_waits(void)
@@ -48,7 +48,7 @@ static void a_request_gives_way_only_to_one_that_is_clearly_ahead(void)
     CU_ASSERT(is_first(&waiter));
     hear(1, notice_of(1, GV_PRIORITY_DEFAULT, START_MS - 51));
     CU_ASSERT_FALSE(is_first(&waiter));
-    CU_ASSERT_EQUAL(standing_of(&waiter).first_reason, GV_HOLD_PREFILL);
+    CU_ASSERT_EQUAL(status_of(&waiter).first_reason, GV_HOLD_PREFILL);
     hear(1, notice_of(2, GV_PRIORITY_BULK, START_MS - 5000));
     CU_ASSERT(is_first(&waiter));
     hear(1, notice_of(2, GV_PRIORITY_INTERACTIVE, START_MS + 5000));
@@ -115,7 +115,7 @@ static void begin_behind(struct waiter *waiter)
     *waiter = waiter_of(0, GV_PRIORITY_DEFAULT);
     begin();
     hear(1, notice_of(0, GV_PRIORITY_SYSTEM, START_MS));
-    CU_ASSERT_EQUAL(standing_of(waiter).position, GV_POSITION_BEHIND);
+    CU_ASSERT_EQUAL(status_of(waiter).position, GV_POSITION_BEHIND);
     hold(waiter);
     waiter->wake_count = 0;
 }
@@ -137,9 +137,9 @@ static void a_notice_goes_stale_when_the_clock_steps_back(void)
     begin_behind(&waiter);
     wall_ms -= 3600000;
     (void)advance(0);
-    CU_ASSERT(is_first(&waiter) && standing_of(&waiter).credit_ms == 0);
+    CU_ASSERT(is_first(&waiter) && status_of(&waiter).credit_ms == 0);
     (void)advance(100000);
-    CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, 100000);
+    CU_ASSERT_EQUAL(status_of(&waiter).credit_ms, 100000);
     hear(1, notice_of(0, GV_PRIORITY_DEFAULT, wall_ms)); /* its clock has stepped back too */
     CU_ASSERT(is_first(&waiter));
     end(&waiter, 1);
@@ -166,7 +166,7 @@ static void a_share_that_another_node_has_used_counts_but_is_not_told_again(void
     hear(2, (struct gv_queue_notice){.key = KEY, .due_ms = UINT64_MAX});
     CU_ASSERT(tells_after(1000));
     CU_ASSERT_EQUAL(told.due_ms, START_MS);
-    CU_ASSERT_EQUAL(standing_of(&waiter).credit_ms, 1000 - 700);
+    CU_ASSERT_EQUAL(status_of(&waiter).credit_ms, 1000 - 700);
     end(&waiter, 1);
 }
 

@@ -193,10 +193,10 @@ static void another_node_keeps_and_uses_up_a_place_and_does_not_tell_it_again(vo
     overhear(&kept, &used);
     begin();
     wall_ms += 1000;
-    gv_queues_hear(queues, 1, &kept, wall_ms);
+    gv_queues_apply_notice(queues, 1, &kept, wall_ms);
     CU_ASSERT(tell() == 0 && !advance(0));
     CU_ASSERT_EQUAL(give_up(try_of(7)), START_MS);
-    gv_queues_hear(queues, 1, &used, wall_ms);
+    gv_queues_apply_notice(queues, 1, &used, wall_ms);
     CU_ASSERT_EQUAL(give_up(try_of(7)), wall_ms);
     end(NULL, 0);
 }
@@ -210,7 +210,7 @@ static void a_retry_that_is_quicker_than_the_news_moves_up_at_its_next_look(void
     wall_ms += 1000;
     hold(&waiters[0]);
     hold(&waiters[1]);
-    gv_queues_hear(queues, 1, &kept, wall_ms);
+    gv_queues_apply_notice(queues, 1, &kept, wall_ms);
     CU_ASSERT(hold_for(&waiters[1], GV_HOLD_NONE) > 0);
     CU_ASSERT(is_first(&waiters[1]) && waiters[1].wake_count == 1 && !is_first(&waiters[0]));
     end(waiters, 2);
@@ -222,10 +222,10 @@ static void no_notice_sets_a_request_back(void)
     overhear(&kept, &used);
     kept.places[0].since_ms = UINT64_MAX;
     begin();
-    gv_queues_hear(queues, 1, &kept, wall_ms);
+    gv_queues_apply_notice(queues, 1, &kept, wall_ms);
     CU_ASSERT_EQUAL(give_up(try_of(7)), START_MS);
     (void)advance(1000);
-    gv_queues_hear(queues, 1, &kept, wall_ms);
+    gv_queues_apply_notice(queues, 1, &kept, wall_ms);
     CU_ASSERT_EQUAL(give_up(try_of(7)), START_MS);
     end(NULL, 0);
 }

@@ -35,7 +35,7 @@ static void *loop_main(void *owner)
         }
         do {
             sem_wait(&loop->woken);
-        } while (gv_queues_standing(queues, KEY, &loop->queued, clock_ms).position !=
+        } while (gv_queues_status(queues, KEY, &loop->queued, clock_ms).position !=
                  GV_POSITION_FIRST);
         gv_queues_release(queues, &loop->queued, &(struct gv_hold){.cost_ms = 1}, clock_ms);
         gv_queues_charge(queues, KEY, &loop->queued.sender, 100 + i);
@@ -66,7 +66,7 @@ static void every_request_is_woken_while_notices_come_and_go(void)
         struct gv_queue_notice notice = notice_of(7, GV_PRIORITY_SYSTEM, clock_ms);
         struct gv_queue_view view;
         struct gv_flow_view flows[2];
-        gv_queues_hear(queues, 1, &notice, clock_ms);
+        gv_queues_apply_notice(queues, 1, &notice, clock_ms);
         (void)gv_queues_tick(queues, ++clock_ms, ignore, NULL);
         CU_ASSERT_FATAL(gv_queues_view(queues, KEY, clock_ms, &view));
         CU_ASSERT_FATAL(view.own[GV_PRIORITY_DEFAULT] <= LOOPS);

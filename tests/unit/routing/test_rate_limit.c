@@ -246,14 +246,14 @@ static void the_share_of_a_lost_node_goes_to_the_others(void)
 static void the_reported_demand_of_a_node_is_capped_at_the_limit(void)
 {
     struct gv_rate_limiter *limiter = open_with(10);
-    CU_ASSERT_EQUAL(gv_rate_limiter_believe(limiter, 0, 10000), 10000);
-    CU_ASSERT_EQUAL(gv_rate_limiter_believe(limiter, 0, 10001), 10000);
-    CU_ASSERT_EQUAL(gv_rate_limiter_believe(limiter, 0, UINT64_MAX), 10000);
+    CU_ASSERT_EQUAL(gv_rate_limiter_clamp_demand(limiter, 0, 10000), 10000);
+    CU_ASSERT_EQUAL(gv_rate_limiter_clamp_demand(limiter, 0, 10001), 10000);
+    CU_ASSERT_EQUAL(gv_rate_limiter_clamp_demand(limiter, 0, UINT64_MAX), 10000);
     uint64_t now_us = 0;
     for (; now_us < 20 * SECOND; now_us += SECOND / 20) {
         ask(limiter, 0, now_us);
-        gv_rate_limiter_set_others(limiter, 0, gv_rate_limiter_believe(limiter, 0, UINT64_MAX), 2,
-                                   now_us);
+        gv_rate_limiter_set_others(limiter, 0, gv_rate_limiter_clamp_demand(limiter, 0, UINT64_MAX),
+                                   2, now_us);
     }
     CU_ASSERT(gv_rate_limiter_share(limiter, 0, now_us) > 4.9);
     gv_rate_limiter_free(limiter);

@@ -1,6 +1,8 @@
 /* test_swapping.c - who goes, who waits and who is suspended, one request at a time. */
 #include "swapping_fixture.h"
 
+#include "routing/admission/admit.h"
+
 static struct turn turns[2];
 
 /* Worker i has session i + 1, and another one that makes its working set `blocks`. */
@@ -65,20 +67,20 @@ static void sessions_leave_the_set_after_the_horizon_and_then_any_size_fits(void
 static void the_first_goes_without_room_when_its_prefill_is_the_share_of_its_credit(void)
 {
     begin_filled(2, CAPACITY);
-    struct gv_standing standing = first;
+    struct gv_queue_status queue_status = first;
     const struct gv_hold *hold = &turns[0].reservation.decision.hold;
-    CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], NEW_SESSION, SESSION, 0), standing, true),
+    CU_ASSERT_EQUAL(pick_as(prepare(&turns[0], NEW_SESSION, SESSION, 0), queue_status, true),
                     GV_HOLD_MEMORY);
     CU_ASSERT_DOUBLE_EQUAL(hold->cost_ms, SESSION * BLOCK_MS / 2 / 0.15, 1);
-    for (standing.longest_wait_ms = 200000; standing.longest_wait_ms <= 400000;
-         standing.longest_wait_ms += 200000) {
-        CU_ASSERT_EQUAL(pick_as(&turns[0], standing, true), GV_HOLD_MEMORY);
+    for (queue_status.longest_wait_ms = 200000; queue_status.longest_wait_ms <= 400000;
+         queue_status.longest_wait_ms += 200000) {
+        CU_ASSERT_EQUAL(pick_as(&turns[0], queue_status, true), GV_HOLD_MEMORY);
         CU_ASSERT_DOUBLE_EQUAL(hold->cost_ms, SESSION * BLOCK_MS / 2 / 0.3, 1);
     }
-    standing.credit_ms = hold->cost_ms - 1;
-    CU_ASSERT_EQUAL(pick_as(&turns[0], standing, true), GV_HOLD_MEMORY);
-    standing.credit_ms += 1;
-    CU_ASSERT(pick_as(&turns[0], standing, true) == GV_HOLD_NONE && hold->is_forced);
+    queue_status.credit_ms = hold->cost_ms - 1;
+    CU_ASSERT_EQUAL(pick_as(&turns[0], queue_status, true), GV_HOLD_MEMORY);
+    queue_status.credit_ms += 1;
+    CU_ASSERT(pick_as(&turns[0], queue_status, true) == GV_HOLD_NONE && hold->is_forced);
     close_node(&node);
 }
 
@@ -103,11 +105,11 @@ static void a_suspended_session_counts_no_more_until_it_comes_back(void)
     CU_ASSERT_EQUAL(arrive(prepare(&turns[0], 1, SESSION + 1, SESSION), alone), GV_HOLD_MEMORY);
     CU_ASSERT_EQUAL(set_of(0).blocks, LIMIT + 1 - SESSION);
     CU_ASSERT_EQUAL(reason_of(11, LIMIT, LIMIT + 1 - SESSION, behind), GV_HOLD_NONE);
-    struct gv_standing standing = first;
-    CU_ASSERT_EQUAL(arrive(&turns[0], standing), GV_HOLD_MEMORY);
+    struct gv_queue_status queue_status = first;
+    CU_ASSERT_EQUAL(arrive(&turns[0], queue_status), GV_HOLD_MEMORY);
     CU_ASSERT_EQUAL(set_of(0).blocks, LIMIT + 1 - SESSION);
-    standing.credit_ms = UINT64_MAX;
-    CU_ASSERT_EQUAL(arrive(&turns[0], standing), GV_HOLD_NONE);
+    queue_status.credit_ms = UINT64_MAX;
+    CU_ASSERT_EQUAL(arrive(&turns[0], queue_status), GV_HOLD_NONE);
     CU_ASSERT_EQUAL(set_of(0).blocks, LIMIT + 2);
     answer(&turns[0], 0, false);
     CU_ASSERT_EQUAL(set_of(0).blocks, LIMIT + 2);
@@ -129,10 +131,10 @@ static void a_session_that_moves_leaves_the_set_of_its_old_worker(void)
 static void a_waiting_request_is_a_member_once_another_has_brought_its_session_back(void)
 {
     for (uint64_t waited_ms = 0; waited_ms <= 2000; waited_ms += 1000) {
-        struct gv_standing standing = first;
+        struct gv_queue_status queue_status = first;
         begin_filled(1, LIMIT);
-        standing.since_ms = wall_ms() - waited_ms;
-        CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, standing),
+        queue_status.since_ms = wall_ms() - waited_ms;
+        CU_ASSERT_EQUAL(reason_of(1, SESSION + 1, SESSION, queue_status),
                         waited_ms > 1000 ? GV_HOLD_NONE : GV_HOLD_MEMORY);
         close_node(&node);
     }
@@ -226,6 +228,7 @@ static void only_the_prefill_leg_of_a_pair_waits_for_memory(void)
     begin_filled(1, CAPACITY);
     const struct gv_worker *worker = &node.view->workers[0];
     struct gv_policy_request request = {.key = "regular::m",
+                                        .admit = gv_admission_decide,
                                         .chain = prepare(&turns[0], 1, SESSION + 1, 0)->chain,
                                         .count = SESSION + 1,
                                         .prompt_bytes = (uint64_t)(SESSION + 1) * BLOCK_BYTES,
@@ -233,7 +236,7 @@ static void only_the_prefill_leg_of_a_pair_waits_for_memory(void)
                                         .eligible = &worker,
                                         .eligible_count = 1,
                                         .wall_ms = wall_ms(),
-                                        .standing = alone};
+                                        .queue_status = alone};
     for (request.pool = GV_POOL_PREFILL; request.pool <= GV_POOL_DECODE; request.pool++) {
         struct gv_decision decision = {.candidates = NULL};
         gv_policy_decide(node.policies[GV_POOL_REGULAR], &request, &decision);
@@ -281,9 +284,9 @@ static void engines_get_one_long_prompt_at_a_time_once_there_is_a_queue(void)
 static void tenants_wait_for_slots_and_leave_one_to_urgent_requests(void)
 {
     const uint32_t slots = 4;
-    struct gv_standing tenant = {.position = GV_POSITION_ALONE, .yields_slots = true};
-    struct gv_standing polite = tenant;
-    polite.leaves_slot = true;
+    struct gv_queue_status tenant = {.position = GV_POSITION_ALONE, .yields_slots = true};
+    struct gv_queue_status polite = tenant;
+    polite.spares_last_slot = true;
     begin_filled(2, 2 * SESSION);
     for (uint32_t i = 0; i < 4; i++) { /* the second report makes the limit certain */
         gv_load_hear(node.placement.load, i % 2,

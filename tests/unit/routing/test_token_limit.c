@@ -77,7 +77,7 @@ static void usage_corrects_the_estimate_and_nothing_is_a_refund(void)
 
 static void a_withdrawn_request_leaves_nothing_behind(void)
 {
-    const uint64_t delays_ms[] = {0, GV_TOKEN_LIMITER_PATIENCE_MS, 5000};
+    const uint64_t delays_ms[] = {0, GV_TOKEN_LIMITER_REPORT_DELAY_MS, 5000};
     for (size_t i = 0; i < sizeof delays_ms / sizeof delays_ms[0]; i++) {
         struct gv_token_limiter *node = open_node();
         int reports = 0;
@@ -138,8 +138,8 @@ static void a_few_large_prompts_at_once_pass_at_one_of_three_nodes(void)
     for (int i = 0; i < 4; i++) {
         CU_ASSERT_EQUAL(spend(node, 1, 100000, 0), 0);
     }
-    CU_ASSERT_EQUAL(spend(node, 1, 100000, 0), 2 * GV_TOKEN_LIMITER_PATIENCE_MS);
-    CU_ASSERT_EQUAL(spend(node, 1, 100000, 2 * GV_TOKEN_LIMITER_PATIENCE_MS), 0);
+    CU_ASSERT_EQUAL(spend(node, 1, 100000, 0), 2 * GV_TOKEN_LIMITER_REPORT_DELAY_MS);
+    CU_ASSERT_EQUAL(spend(node, 1, 100000, 2 * GV_TOKEN_LIMITER_REPORT_DELAY_MS), 0);
     gv_token_limiter_free(node);
 }
 
@@ -195,7 +195,7 @@ static void gossip(struct cluster *cluster, uint64_t now_ms, bool is_cut)
             const struct gv_token_limiter_report *news =
                 is_cut && (from == 0 || to == 0) ? &none : &wire[from];
             if (to != from &&
-                gv_token_limiter_hear(cluster->nodes[to], from, news, now_ms) != GV_OK) {
+                gv_token_limiter_apply_report(cluster->nodes[to], from, news, now_ms) != GV_OK) {
                 CU_FAIL("a report was dropped");
             }
         }

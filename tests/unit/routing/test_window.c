@@ -219,7 +219,7 @@ static void nodes_agree_on_the_limit_in_any_order_of_records(void)
         begin_with("prefix_cost", 1, "m");
         node.now_ms = end_ms;
         for (uint64_t i = 0; i < COUNT; i++) {
-            gv_swap_hear(&swapper, 0, &records[(start + i * 5) % COUNT], &known, wall_ms());
+            gv_swap_apply_record(&swapper, 0, &records[(start + i * 5) % COUNT], &known, wall_ms());
         }
         CU_ASSERT_DOUBLE_EQUAL(limit(), last, 0);
         close_node(&node);
@@ -243,9 +243,9 @@ static void another_node_sees_a_suspension_until_it_expires_or_its_node_is_gone(
     begin_with("prefix_cost", 1, "m");
     give(0, 1, SESSION);
     give(0, 2, LIMIT);
-    gv_swap_hear(&swapper, 0, &record, &known, wall_ms());
+    gv_swap_apply_record(&swapper, 0, &record, &known, wall_ms());
     CU_ASSERT_EQUAL(set_of(0).blocks, LIMIT);
-    gv_swap_hear(&swapper, 0, &(struct gv_swap_record){.window = 0}, &known, wall_ms());
+    gv_swap_apply_record(&swapper, 0, &(struct gv_swap_record){.window = 0}, &known, wall_ms());
     CU_ASSERT_EQUAL(set_of(0).blocks, LIMIT + SESSION);
     close_node(&node);
 }
@@ -261,7 +261,7 @@ static void nonsense_from_another_node_changes_nothing(void)
     struct gv_swap_record known = {.window = 0};
     struct gv_swap_record own = {.window = 0};
     for (size_t i = 0; i < sizeof records / sizeof records[0]; i++) {
-        gv_swap_hear(&swapper, 0, &records[i], &known, wall_ms());
+        gv_swap_apply_record(&swapper, 0, &records[i], &known, wall_ms());
         (void)gv_swap_review(&swapper, 0, wall_ms() + i * 1000, &own);
         CU_ASSERT(set_of(0).limit == LIMIT && set_of(0).blocks == SESSION);
         CU_ASSERT(gv_swap_has_reuse(node.placement.load, 0));

@@ -138,7 +138,7 @@ PLACEMENT = [
 ]
 
 ADMISSION = "src/routing/admission/"
-JUDGE, WINDOW = ADMISSION + "judge.c", ADMISSION + "window.c"
+ADMIT, WINDOW = ADMISSION + "admit.c", ADMISSION + "window.c"
 TRADE = ("turns_per_minute", "longest_wait_s")
 ON = "--routers 1 --contenders prefix_cost"
 TRACE = f"--agents DIR/agentic/trace.jsonl --half test --engine h100 --engines 1 --seconds 3600 {ON}"
@@ -173,38 +173,38 @@ SLOTS = Lab("full slots", f"{QUESTIONS} --users 100 --tenants 1x1,3x1 --seconds 
             "--contenders prefix_cost", TRADE, TWO)
 
 SWAPPING = [
-    change("swap/suspend", JUDGE, "set.blocks <= set.limit", "true", OVERLOAD,
+    change("swap/suspend", ADMIT, "set.blocks <= set.limit", "true", OVERLOAD,
            "a session that returns to a set above its limit is suspended"),
-    constant("swap/filled", JUDGE, "FILLED_SHARE", "1.0", OVERLOAD, "new sessions leave room for growth"),
+    constant("swap/filled", ADMIT, "FILLED_SHARE", "1.0", OVERLOAD, "new sessions leave room for growth"),
     change("swap/running", ADMISSION + "working_set.c", "own_correction(swapper, worker, set.oldest_stamp) +", "",
            OVERLOAD, "long requests count, and suspended sessions do not"),
-    change("swap/answer-end", ADMISSION + "swapping.c", "plan->leg_count == 1", "false", OVERLOAD,
+    change("swap/answer-end", ADMISSION + "swap_accounting.c", "plan->leg_count == 1", "false", OVERLOAD,
            "a pause counts from the end of the answer"),
     constant("swap/horizon", WINDOW, "HORIZON_SHARE", "2.0", PAUSING, "a session that pauses for long is not kept"),
-    constant("swap/reach", JUDGE, "REACH", "1.0", UNEVEN_PAUSES,
+    constant("swap/reach", ADMIT, "REACH", "1.0", UNEVEN_PAUSES,
              "a history from before the horizon may still be cached"),
-    change("swap/discount", JUDGE, "discount_history(&applicant, facts);", "", COUNTERS,
+    change("swap/discount", ADMIT, "discount_history(&applicant, facts);", "", COUNTERS,
            "a suspended history beyond the limit counts as prefill"),
-    change("swap/back", JUDGE, "|| is_back", "|| (is_back && false)", REPLAYED,
+    change("swap/back", ADMIT, "|| is_back", "|| (is_back && false)", REPLAYED,
            "one request of a session brings back its others"),
-    change("swap/return", JUDGE, "may_return(&applicant, place);", "may_return(&applicant, place) && false;", REPLAYED,
+    change("swap/return", ADMIT, "may_return(&applicant, place);", "may_return(&applicant, place) && false;", REPLAYED,
            "room anywhere lets a session return to its cached history"),
-    constant("swap/short", JUDGE, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
-    change("swap/short-time", JUDGE, "SHORT_MS * speed", "1e9 * speed", MANY, "no session is short in a large cache"),
-    constant("swap/short-size", JUDGE, "SHORT_SHARE", "1.0", QUICK, "nor is it at a quick engine"),
-    change("swap/pace", JUDGE, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", DOCUMENTS,
+    constant("swap/short", ADMIT, "SHORT_MS", "0.0", WITH_CHATS, "short requests do not wait"),
+    change("swap/short-time", ADMIT, "SHORT_MS * speed", "1e9 * speed", MANY, "no session is short in a large cache"),
+    constant("swap/short-size", ADMIT, "SHORT_SHARE", "1.0", QUICK, "nor is it at a quick engine"),
+    change("swap/pace", ADMIT, "? GV_HOLD_PREFILL : GV_HOLD_NONE", "? GV_HOLD_NONE : GV_HOLD_NONE", DOCUMENTS,
            "an engine gets one long prompt at a time"),
-    constant("swap/backlog", JUDGE, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
+    constant("swap/backlog", ADMIT, "BACKLOG_MS", "1e9", URGENT, "long prompts queue where they can be overtaken"),
     constant("swap/no-reuse", ADMISSION + "working_set.c", "COMPUTED_SHARE_MAX", "2.0", DOCUMENTS,
              "nothing waits for memory where prompts do not return"),
     constant("swap/recent", ADMISSION + "working_set.c", "RECENT_LIMITS", "1.0", UNSTREAMED,
              "the traffic by which that is judged"),
-    change("rotation/share", JUDGE, "standing->credit_ms >= hold->cost_ms", "false", OVERLOAD,
+    change("rotation/share", ADMIT, "queue_status->credit_ms >= hold->cost_ms", "false", OVERLOAD,
            "the first request goes without room on its credit"),
-    constant("rotation/ramp", JUDGE, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "half the share while waits are short"),
+    constant("rotation/ramp", ADMIT, "FULL_SHARE_MS", "1.0", NEARLY_FITTING, "half the share while waits are short"),
     constant("rotation/debt", ADMISSION + "fair_queue.c", "DEBT_SHARE", "0.0", CROWD,
              "a burst of room delays the next swap"),
-    change("rotation/adapters", JUDGE, "request->standing.queues != NULL", "false", ADAPTERS,
+    change("rotation/adapters", ADMIT, "request->queue_status.queues != NULL", "false", ADAPTERS,
            "adapters divide the share of their engine"),
     change("window/fall", WINDOW, "pressure >= PLAUSIBLE_SHARE * size", "size < 0", TOO_LARGE,
            "misses lower the limit"),
@@ -217,20 +217,20 @@ SWAPPING = [
              "misses in a cache with room do not empty the window"),
     constant("window/hit", HEADERS + "admission/admission.h", "GV_HIT_SHARE", "0.0", TOO_LARGE,
              "of a history, for a hit"),
-    change("window/counters", ADMISSION + "counters.c", "reused > 0 && to->cached_tokens > 0", "false", COUNTERS,
+    change("window/counters", ADMISSION + "miss_counters.c", "reused > 0 && to->cached_tokens > 0", "false", COUNTERS,
            "the engine's counters tell of misses"),
-    change("window/extend", ADMISSION + "counters.c", "sample.is_hit && cached", "false && cached", COUNTERS,
+    change("window/extend", ADMISSION + "miss_counters.c", "sample.is_hit && cached", "false && cached", COUNTERS,
            "an interval without a miss lasts until it shows the hits"),
-    constant("window/tolerance", ADMISSION + "counters.c", "TOLERANCE", "0.8", STRAY_COUNTS,
+    constant("window/tolerance", ADMISSION + "miss_counters.c", "TOLERANCE", "0.8", STRAY_COUNTS,
              "tokens and bytes need not agree"),
-    constant("window/lost", ADMISSION + "counters.c", "LOST_SHARE", "0.9", COUNTERS, "of the histories, for a miss"),
+    constant("window/lost", ADMISSION + "miss_counters.c", "LOST_SHARE", "0.9", COUNTERS, "of the histories, for a miss"),
 ]
 
 QUEUE = [
     constant("queue/again", ADMISSION + "queues.c", "AGAIN_MS", "50u", SLOTS, "the first request looks again so soon"),
     constant("queue/grain", ADMISSION + "fair_queue.h", "GRAIN_MS", "0u", SLOTS,
              "the order between nodes is exact only up to this time"),
-    constant("queue/spare", JUDGE, "SPARE_SLOTS", "0u", SLOTS, "an engine never lacks work"),
+    constant("queue/spare", ADMIT, "SPARE_SLOTS", "0u", SLOTS, "an engine never lacks work"),
 ]
 # fmt: on
 

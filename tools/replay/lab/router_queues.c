@@ -38,19 +38,20 @@ static uint32_t look(struct routed *request)
     struct gv_queued *queued = &request->queued;
     const struct gv_hold *hold = &request->reservation.decision.hold;
     uint64_t wall_ms = wall_ms_of(request->grapevine, request->query.router);
-    struct gv_standing standing = gv_queues_standing(queues, key_of(request), queued, wall_ms);
-    uint32_t engine = standing.stays ? LAB_HELD : routers_place(request, standing);
+    struct gv_queue_status queue_status =
+        gv_queues_status(queues, key_of(request), queued, wall_ms);
+    uint32_t engine = queue_status.keeps_waiting ? LAB_HELD : routers_place(request, queue_status);
     uint32_t again_ms;
     request->look_at_us = LAB_NEVER;
     request->grapevine->idle_until_us = 0;
     if (engine == LAB_HELD) {
-        enum gv_hold_reason reason = standing.stays ? GV_HOLD_NONE : hold->reason;
+        enum gv_hold_reason reason = queue_status.keeps_waiting ? GV_HOLD_NONE : hold->reason;
         request->first_reason = gv_queued_is_waiting(queued) ? request->first_reason : reason;
         if (gv_queues_hold(queues, key_of(request), queued, reason, wall_ms, &again_ms) == GV_OK) {
             look_after(request, routers_look_interval_ms(request->grapevine, again_ms));
             return LAB_HELD;
         }
-        engine = routers_place(request, (struct gv_standing){.position = GV_POSITION_EXEMPT});
+        engine = routers_place(request, (struct gv_queue_status){.position = GV_POSITION_EXEMPT});
     }
     if (engine == LAB_NONE) {
         gv_queues_leave(queues, queued, wall_ms);
@@ -83,7 +84,7 @@ uint32_t routers_admit(struct routed *request)
                            .on_first = on_first,
                            .fingerprint = gv_plan_fingerprint(&request->plan)};
     if (!context->contender->has_admission || request->query.avoid != LAB_NONE) {
-        return routers_place(request, (struct gv_standing){.position = GV_POSITION_EXEMPT});
+        return routers_place(request, (struct gv_queue_status){.position = GV_POSITION_EXEMPT});
     }
     return look(request);
 }

@@ -99,7 +99,7 @@ static struct gv_slice routing_key_of(const struct grapevine *grapevine,
     return gv_slice_of(&prompt->session, has_key ? sizeof prompt->session : 0);
 }
 
-uint32_t routers_place(struct routed *routed, struct gv_standing standing)
+uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_status)
 {
     struct grapevine *grapevine = routed->grapevine;
     const struct lab_query *request = &routed->query;
@@ -113,7 +113,7 @@ uint32_t routers_place(struct routed *routed, struct gv_standing standing)
                                        .now_ms = ms_of(request->now_us),
                                        .wall_ms =
                                            world_now(grapevine->world, request->router).wall_ms,
-                                       .standing = standing,
+                                       .queue_status = queue_status,
                                        .excluded = &request->avoid,
                                        .excluded_count = request->avoid != LAB_NONE,
                                        .owner = &grapevine->truth};

@@ -26,8 +26,8 @@ void routers_on_load(void *owner, uint32_t node, uint32_t about, uint32_t worker
     struct gv_swap_record record = {.window = load->admission.window,
                                     .correction = load->admission.correction};
     memcpy(record.traffic, load->admission.traffic, sizeof record.traffic);
-    gv_swap_hear(&swapper, worker, &record, &received->admissions[about],
-                 world_now(grapevine->world, node).wall_ms);
+    gv_swap_apply_record(&swapper, worker, &record, &received->admissions[about],
+                         world_now(grapevine->world, node).wall_ms);
     uint32_t count = 0;
     uint64_t bytes = 0, watched_bytes = 0, kv_bytes = 0;
     for (uint32_t i = 0; i < LAB_ROUTERS_MAX; i++) {

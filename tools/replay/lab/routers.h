@@ -115,7 +115,7 @@ void routers_set_engine(void *state, uint32_t engine, bool up);
 /* router_requests.c */
 uint32_t routers_choose(void *state, const struct lab_query *query, uint64_t *bytes);
 /** Pick and reserve an engine. Returns as routers_choose(). */
-uint32_t routers_place(struct routed *routed, struct gv_standing standing);
+uint32_t routers_place(struct routed *routed, struct gv_queue_status queue_status);
 void routers_drop_held(void *state, uint32_t number);
 void routers_on_first_token(void *state, const struct lab_progress *answer);
 void routers_handle_end(void *state, const struct lab_progress *end);

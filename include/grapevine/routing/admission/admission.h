@@ -33,7 +33,7 @@
  * Window (window.c). The limit is a congestion window. It starts just below the estimated size of
  * the cache (estimator.h), falls when the engine misses a history that it should have had, and
  * rises while it hits them with a full working set. Answers tell of misses, or else the engine's
- * counters do (counters.c).
+ * counters do (miss_counters.c).
  *
  * Order (queues.h). All nodes serve one queue for each key, by class, tenant and arrival.
  *
@@ -43,7 +43,7 @@
 #ifndef GV_ROUTING_ADMISSION_H
 #define GV_ROUTING_ADMISSION_H
 
-#include "grapevine/routing/admission/hold.h"
+#include "grapevine/routing/trie_set/tries.h"
 #include <stdatomic.h>
 
 struct gv_load_table;
@@ -113,7 +113,7 @@ void gv_working_set_exclude(const struct gv_swapper *swapper, uint32_t worker, u
 
 /** The fingerprint under which the tries note that a worker runs the session with this routing key,
  * as if it were a prompt of one block. That is done only while requests wait. */
-static inline uint64_t gv_swap_name_entry(uint64_t routing_key)
+static inline uint64_t gv_swap_session_fingerprint(uint64_t routing_key)
 {
     return ~routing_key | 1;
 }
@@ -132,7 +132,7 @@ struct gv_working_set gv_window_of(const struct gv_swapper *swapper, uint32_t wo
 /* An engine has shown whether it had a history that it should have had. */
 struct gv_window_sample {
     uint32_t worker;
-    uint64_t pressure_blocks; /* as in struct gv_residence, when the request was sent */
+    uint64_t pressure_blocks; /* as in struct gv_session_history, when the request was sent */
     uint32_t since_stamp;     /* from which the engine had to keep the history */
     bool is_hit;
 };
@@ -157,8 +157,8 @@ bool gv_swap_review(const struct gv_swapper *swapper, uint32_t worker, uint64_t 
 
 /** Another node has sent `record`, whose numbers need not be sane. `known` is what counts of that
  * node so far, zeros at first, and is updated. A record of zeros takes a node's part back. */
-void gv_swap_hear(const struct gv_swapper *swapper, uint32_t worker,
-                  const struct gv_swap_record *record, struct gv_swap_record *known,
-                  uint64_t wall_ms);
+void gv_swap_apply_record(const struct gv_swapper *swapper, uint32_t worker,
+                          const struct gv_swap_record *record, struct gv_swap_record *known,
+                          uint64_t wall_ms);
 
 #endif

@@ -19,8 +19,8 @@
  *
  * For the first attempt of a request, with the key of its first leg:
  *
- *     query.standing = gv_queues_standing()
- *     unless standing.stays: gv_placement_pick(), for each leg
+ *     query.queue_status = gv_queues_status()
+ *     unless keeps_waiting: gv_placement_pick(), for each leg
  *         held, or stays:  gv_queues_hold(); look again as it says, and when on_first is called
  *         placed:          gv_queues_charge() with its uncached tokens; gv_queues_release()
  *         anything else:   gv_queues_leave()
@@ -34,7 +34,7 @@
 #define GV_ROUTING_QUEUES_H
 
 #include "grapevine/base/list.h"
-#include "grapevine/routing/admission/hold.h"
+#include "grapevine/routing/policy/admission_hook.h"
 #include "grapevine/routing/tenants/rate_limit.h"
 #include "grapevine/routing/workers/worker.h"
 
@@ -126,8 +126,8 @@ bool gv_queues_are_suspended(const struct gv_queues *queues);
 /* ---- a request ---- */
 
 /** Where the request stands, whether it waits already or has just arrived. Changes nothing. */
-struct gv_standing gv_queues_standing(struct gv_queues *queues, const char *key,
-                                      const struct gv_queued *request, uint64_t wall_ms);
+struct gv_queue_status gv_queues_status(struct gv_queues *queues, const char *key,
+                                        const struct gv_queued *request, uint64_t wall_ms);
 
 /**
  * The request has to wait for `reason`; NONE: for the same as before, because its standing says
@@ -202,8 +202,8 @@ bool gv_queues_tick(struct gv_queues *queues, uint64_t wall_ms,
  * numbers need not be sane, but `key` is terminated, and `reason` and the counts are in range.
  * Its times are dated by this node's clock: nodes that disagree about the age of a request could
  * wait for each other. */
-void gv_queues_hear(struct gv_queues *queues, uint64_t node, const struct gv_queue_notice *notice,
-                    uint64_t wall_ms);
+void gv_queues_apply_notice(struct gv_queues *queues, uint64_t node,
+                            const struct gv_queue_notice *notice, uint64_t wall_ms);
 
 /** The node is gone: forget its notices now. */
 void gv_queues_forget(struct gv_queues *queues, uint64_t node);

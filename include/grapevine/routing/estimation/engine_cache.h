@@ -66,16 +66,16 @@ struct gv_engine_cache {
 
 /* An answer to a prompt that the engine was given before. Distances are blocks, times stamps. */
 struct gv_cache_sample {
-    uint64_t distance;   /* a hit shows that the cache is as large, a miss that it is smaller */
-    uint64_t capacity;   /* the estimated size */
-    uint64_t doubt;      /* the distance of a miss may be larger by so many blocks */
-    uint32_t given_at;   /* when the engine was last given the prompt */
-    uint32_t sent_at;    /* when this request was sent */
-    uint32_t emptied_at; /* gv_tries_emptied_at() */
-    bool is_reported;    /* the engine reports a capacity */
-    bool has_events;     /* they are decisive, and would tell of a flush */
-    bool is_latest;      /* the engine was given nothing else since */
-    bool is_uncached;    /* the answer has no cached token at all */
+    uint64_t distance;       /* a hit shows that the cache is as large, a miss that it is smaller */
+    uint64_t capacity;       /* the estimated size */
+    uint64_t distance_error; /* the distance of a miss may be larger by so many blocks */
+    uint32_t given_at;       /* when the engine was last given the prompt */
+    uint32_t sent_at;        /* when this request was sent */
+    uint32_t emptied_at;     /* gv_tries_emptied_at() */
+    bool is_reported;        /* the engine reports a capacity */
+    bool has_events;         /* they are decisive, and would tell of a flush */
+    bool is_latest;          /* the engine was given nothing else since */
+    bool is_uncached;        /* the answer has no cached token at all */
 };
 
 void gv_engine_cache_note_hit(struct gv_engine_cache *cache, const struct gv_cache_sample *hit);

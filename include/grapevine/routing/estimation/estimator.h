@@ -52,8 +52,8 @@
 struct gv_estimate {
     const struct gv_worker *worker; /* borrowed for the call */
     struct gv_load_belief before, after;
-    uint64_t told_blocks; /* the capacity that its engine reports */
-    bool has_faded;       /* this node's measurements of its speed were dropped */
+    uint64_t reported_blocks; /* the capacity that its engine reports */
+    bool has_dropped_speed;   /* this node's measurements of its speed were dropped */
 };
 
 /* All pointers are borrowed. */

@@ -10,12 +10,12 @@
 #ifndef GV_ROUTING_LOAD_H
 #define GV_ROUTING_LOAD_H
 
-#include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/estimation/engine_cache.h"
 #include "grapevine/routing/estimation/service_time.h"
 #include "grapevine/routing/workers/worker.h"
 
 struct gv_load_table;
+struct gv_swap_state;
 
 struct gv_load {
     uint32_t own_count;    /* requests that this node has in flight at the worker */

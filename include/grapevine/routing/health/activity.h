@@ -46,7 +46,7 @@ uint64_t gv_activity_served_at(const struct gv_activity *activity, uint32_t engi
 void gv_activity_refuse(struct gv_activity *activity, uint32_t worker, uint64_t now_ms);
 /** Was that less than GV_ACTIVITY_FULL_MS ago? The second asks it of any worker. */
 bool gv_activity_is_full(const struct gv_activity *activity, uint32_t worker, uint64_t now_ms);
-bool gv_activity_has_full(const struct gv_activity *activity, uint64_t now_ms);
+bool gv_activity_is_any_full(const struct gv_activity *activity, uint64_t now_ms);
 
 /** The health check of this node found a worker of this engine ready. Has that ever happened? */
 void gv_activity_approve(struct gv_activity *activity, uint32_t engine);

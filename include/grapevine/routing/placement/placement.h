@@ -23,6 +23,7 @@
 #ifndef GV_ROUTING_PLACEMENT_H
 #define GV_ROUTING_PLACEMENT_H
 
+#include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/fingerprint.h"
 #include "grapevine/routing/health/activity.h"
 #include "grapevine/routing/health/breakers.h"
@@ -65,16 +66,16 @@ static inline struct gv_swapper gv_placement_swapper(const struct gv_placement *
 struct gv_placement_query {
     const struct gv_plan *plan;
     uint32_t leg;
-    struct gv_slice routing_key; /* X-SMG-Routing-Key; may be empty */
-    struct gv_slice client;      /* identifies the client; may be empty */
-    struct gv_slice target;      /* X-SMG-Target-Worker; may be empty */
-    uint64_t random;             /* a new random number */
-    uint64_t now_ms;             /* of a monotonic clock */
-    uint64_t wall_ms;            /* of the wall clock, which the nodes share */
-    struct gv_standing standing; /* gv_queues_standing(); zeros: the request is never held */
-    bool dry;                    /* nothing will be sent: reserve nothing, and change no state */
-    bool has_panicked;           /* an earlier attempt went to an unhealthy worker */
-    const uint32_t *excluded;    /* indexes of workers or engines that failed this request */
+    struct gv_slice routing_key;         /* X-SMG-Routing-Key; may be empty */
+    struct gv_slice client;              /* identifies the client; may be empty */
+    struct gv_slice target;              /* X-SMG-Target-Worker; may be empty */
+    uint64_t random;                     /* a new random number */
+    uint64_t now_ms;                     /* of a monotonic clock */
+    uint64_t wall_ms;                    /* of the wall clock, which the nodes share */
+    struct gv_queue_status queue_status; /* gv_queues_status(); zeros: the request is never held */
+    bool dry;                 /* nothing will be sent: reserve nothing, and change no state */
+    bool has_panicked;        /* an earlier attempt went to an unhealthy worker */
+    const uint32_t *excluded; /* indexes of workers or engines that failed this request */
     uint32_t excluded_count;
     /** Is this worker of a kind that can serve the request? NULL: all are. */
     bool (*allows)(void *owner, const struct gv_worker *worker);

@@ -5,8 +5,8 @@
 #ifndef GV_ROUTING_DECISION_H
 #define GV_ROUTING_DECISION_H
 
-#include "grapevine/routing/admission/hold.h"
 #include "grapevine/routing/estimation/cache_tiers.h"
+#include "grapevine/routing/policy/admission_hook.h"
 #include "grapevine/routing/workers/worker.h"
 
 /* Limit of administration: Candidates that `vinectl explain` lists. Beyond: Further ones are not

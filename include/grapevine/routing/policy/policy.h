@@ -68,7 +68,8 @@ struct gv_policy_request {
     uint64_t random;        /* 64 fresh random bits */
     uint64_t now_ms;        /* monotonic clock */
     uint64_t wall_ms;       /* wall clock; 0: ignore the routing keys of other nodes */
-    struct gv_standing standing; /* in the queue of its key */
+    gv_admit_fn admit;      /* NULL: the request is never held */
+    struct gv_queue_status queue_status; /* in the queue of its key */
     bool dry; /* a dry run: nothing will be sent, and the policy must not change its state */
 };
 

@@ -70,8 +70,8 @@ uint64_t gv_rate_limiter_demand(struct gv_rate_limiter *limiter, uint32_t tenant
 
 /** Limit the demand that another node reports to the tenant's limit, which no correct node exceeds.
  * So a wrong report gets at most the share of one node, and sums do not overflow. */
-uint64_t gv_rate_limiter_believe(const struct gv_rate_limiter *limiter, uint32_t tenant,
-                                 uint64_t demand_milli);
+uint64_t gv_rate_limiter_clamp_demand(const struct gv_rate_limiter *limiter, uint32_t tenant,
+                                      uint64_t demand_milli);
 
 /** Set the total demand at the other nodes, and the number of nodes including this one. Before the
  * first call there is only this node. */

@@ -5,8 +5,8 @@
  * answers under way, and what the other nodes report. A request is admitted if it fits into what is
  * left. Tokens and requests are counted in the same way.
  *
- *   - Reports are late. So within GV_TOKEN_LIMITER_PATIENCE_MS a node spends only its equal share
- * of what is left, and one request more.
+ *   - Reports are late. So within GV_TOKEN_LIMITER_REPORT_DELAY_MS a node spends only its equal
+ * share of what is left, and one request more.
  *   - An answer is expected to be as long as the tenant's recent ones, but it may turn out much
  *     longer. What it could take beyond the expectation is its risk. The risks of the answers under
  *     way must fit into 1.4 times the limit, together with what is spent and held.
@@ -31,9 +31,9 @@
 #define GV_TOKEN_LIMITER_ACCOUNTS_MAX 131072
 /* Limit of tenants: Accounts that a node reports to the others; none is below 2 % of the node's
  * part. Beyond: The rest count only at their own node. */
-#define GV_TOKEN_LIMITER_REPORTS_MAX 8192 /* half of a node's rows are left to workers */
-#define GV_TOKEN_LIMITER_LIMITS_MAX  5    /* of one request */
-#define GV_TOKEN_LIMITER_PATIENCE_MS 100  /* the delay is between this and twice as long */
+#define GV_TOKEN_LIMITER_REPORTS_MAX     8192 /* half of a node's rows are left to workers */
+#define GV_TOKEN_LIMITER_LIMITS_MAX      5    /* of one request */
+#define GV_TOKEN_LIMITER_REPORT_DELAY_MS 100  /* the delay is between this and twice as long */
 /* Limit of tenants, in ms: The `Retry-After` for a tenant at its limit of tokens. Beyond: It says
  * this time, because SDKs ignore a minute or more. */
 #define GV_TOKEN_LIMITER_WAIT_MAX_MS 59000
@@ -82,7 +82,8 @@ struct gv_token_limiter_report {
     uint64_t risk; /* of the answers under way; nodes up to 0.3.0 tell none */
 };
 
-typedef void (*gv_token_limiter_tell_fn)(void *owner, const struct gv_token_limiter_report *report);
+typedef void (*gv_token_limiter_publish_fn)(void *owner,
+                                            const struct gv_token_limiter_report *report);
 
 /** `secret` is the key of the hash table, as in map.h. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_token_limiter_new(const uint64_t secret[2],
@@ -109,13 +110,14 @@ double gv_token_limiter_left(struct gv_token_limiter *limiter, const struct gv_t
 
 /** Take the report of the node that the caller knows by the number `node`.
  * Errors: GV_ENOMEM, also when there are too many accounts. */
-GV_MUST_USE enum gv_err gv_token_limiter_hear(struct gv_token_limiter *limiter, uint64_t node,
-                                              const struct gv_token_limiter_report *report,
-                                              uint64_t now_ms);
+GV_MUST_USE enum gv_err gv_token_limiter_apply_report(struct gv_token_limiter *limiter,
+                                                      uint64_t node,
+                                                      const struct gv_token_limiter_report *report,
+                                                      uint64_t now_ms);
 
 /** Pass the reports that have changed to `tell`, which must not call back, and forget empty
  * accounts. `nodes` includes this one. Call it in every round of gossip. */
 void gv_token_limiter_exchange(struct gv_token_limiter *limiter, uint32_t nodes, uint64_t now_ms,
-                               gv_token_limiter_tell_fn tell, void *owner);
+                               gv_token_limiter_publish_fn tell, void *owner);
 
 #endif

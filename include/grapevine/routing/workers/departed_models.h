@@ -38,8 +38,8 @@ void gv_departed_models_remove(struct gv_departed_models *models, enum gv_pool p
 
 /** A record of the mesh says that the model has departed, or no longer does. One that this node has
  * seen depart keeps its own time. */
-void gv_departed_models_hear(struct gv_departed_models *models, enum gv_pool pool,
-                             struct gv_slice model, bool has_departed);
+void gv_departed_models_apply_record(struct gv_departed_models *models, enum gv_pool pool,
+                                     struct gv_slice model, bool has_departed);
 
 /** Copy a model that this node has seen depart, and that no call has returned since. false: none.
  */

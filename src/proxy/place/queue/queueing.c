@@ -319,7 +319,7 @@ static enum gv_problem park(struct gv_request *request)
 }
 
 /* Join the queue, or stay in it. false: there is none for this request. */
-static bool hold_in_queue(struct gv_request *request, const struct gv_standing *standing,
+static bool hold_in_queue(struct gv_request *request, const struct gv_queue_status *queue_status,
                           enum gv_hold_reason reason, enum gv_problem *problem)
 {
     struct gv_queueing *queueing = &request->queueing;
@@ -334,8 +334,8 @@ static bool hold_in_queue(struct gv_request *request, const struct gv_standing *
     }
     /* What the first waits for tells an operator more than that this one is behind it. */
     reason = queueing->queued.reason;
-    bool is_behind = reason == GV_HOLD_TURN && standing->first_reason != GV_HOLD_NONE;
-    queueing->reason = gv_hold_name(is_behind ? standing->first_reason : reason);
+    bool is_behind = reason == GV_HOLD_TURN && queue_status->first_reason != GV_HOLD_NONE;
+    queueing->reason = gv_hold_name(is_behind ? queue_status->first_reason : reason);
     *problem = wait_on(request, GV_QUEUEING_QUEUED, again_ms);
     return true;
 }
@@ -369,7 +369,7 @@ void gv_queueing_note_unserved(struct gv_request *request)
 
 enum gv_problem gv_queueing_choose(struct gv_request *request)
 {
-    static const struct gv_standing exempt = {.position = GV_POSITION_EXEMPT};
+    static const struct gv_queue_status exempt = {.position = GV_POSITION_EXEMPT};
     struct gv_queueing *queueing = &request->queueing;
     if (queueing->key == NULL) {
         identify(request);
@@ -380,13 +380,14 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
     bool has_prompt = request->plan.text_bytes > 0 && !request->upload.is_open;
     end = !has_prompt || gv_exemption_is_off(request->proxy->shared) ? GV_WAIT_END_OFF : end;
     bool may_wait = end == GV_WAIT_END_ROOM && !queueing->computes_nothing;
-    struct gv_standing standing =
-        may_wait ? gv_queues_standing(request->proxy->shared->queues, queueing->key,
-                                      &queueing->queued, gv_clock_wall_ms())
+    struct gv_queue_status queue_status =
+        may_wait ? gv_queues_status(request->proxy->shared->queues, queueing->key,
+                                    &queueing->queued, gv_clock_wall_ms())
                  : exempt;
-    end = may_wait && standing.position == GV_POSITION_EXEMPT ? GV_WAIT_END_OFF : end;
+    end = may_wait && queue_status.position == GV_POSITION_EXEMPT ? GV_WAIT_END_OFF : end;
     enum gv_problem problem = GV_PROBLEM_NONE;
-    if (standing.stays && hold_in_queue(request, &standing, GV_HOLD_NONE, &problem)) {
+    if (queue_status.keeps_waiting &&
+        hold_in_queue(request, &queue_status, GV_HOLD_NONE, &problem)) {
         return problem;
     }
     if (gv_queueing_is_waiting(queueing)) {
@@ -399,9 +400,9 @@ enum gv_problem gv_queueing_choose(struct gv_request *request)
         }
     }
     struct gv_hold hold;
-    problem = gv_legs_choose(request, &standing, &hold);
+    problem = gv_legs_choose(request, &queue_status, &hold);
     if (hold.reason != GV_HOLD_NONE) {
-        if (hold_in_queue(request, &standing, hold.reason, &problem)) {
+        if (hold_in_queue(request, &queue_status, hold.reason, &problem)) {
             return problem;
         }
         end = GV_WAIT_END_OFF; /* there is no queue for it */

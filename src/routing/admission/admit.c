@@ -1,6 +1,7 @@
-/* judge.c - see judge.h. */
-#include "routing/admission/judge.h"
+/* admit.c - see admit.h. */
+#include "routing/admission/admit.h"
 
+#include "grapevine/routing/admission/admission.h"
 #include "grapevine/routing/admission/queues.h"
 #include <math.h>
 
@@ -29,7 +30,7 @@ struct applicant {
     struct gv_swapper swapper;
     uint32_t home; /* the place of the worker that was given most of the prompt */
     struct gv_working_set home_set;
-    struct gv_residence history;
+    struct gv_session_history history;
     bool is_member; /* of the working set at `home`, and it stays one */
 };
 
@@ -79,9 +80,9 @@ static void find_history(struct applicant *applicant)
 {
     const struct gv_policy_request *request = applicant->request;
     const struct gv_working_set *set = &applicant->home_set;
-    struct gv_residence *history = &applicant->history;
-    *history = (struct gv_residence){.worker = applicant->facts->index[applicant->home],
-                                     .pressure_blocks = set->blocks};
+    struct gv_session_history *history = &applicant->history;
+    *history = (struct gv_session_history){.worker = applicant->facts->index[applicant->home],
+                                           .pressure_blocks = set->blocks};
     if (!gv_tries_recall(applicant->swapper.tries, request->key, request->chain, request->count,
                          history->worker, &history->recall) ||
         !is_history(applicant, &history->recall)) {
@@ -96,22 +97,23 @@ static void find_history(struct applicant *applicant)
                                     history->worker, history->recall.stamp);
     history->pressure_blocks = distance > set->blocks ? distance : set->blocks;
     /* A session may send several requests at a time, and another one may have brought it back. */
-    const struct gv_standing *standing = &request->standing;
-    bool is_back =
-        standing->since_ms > 0 && history->recall.stamp > gv_stamp_from_wall_ms(standing->since_ms);
+    const struct gv_queue_status *queue_status = &request->queue_status;
+    bool is_back = queue_status->since_ms > 0 &&
+                   history->recall.stamp > gv_stamp_from_wall_ms(queue_status->since_ms);
     history->is_expected =
-        (double)distance <= (double)set->limit * REACH && (!standing->is_suspended || is_back);
+        (double)distance <= (double)set->limit * REACH && (!queue_status->is_suspended || is_back);
 }
 
 /* The tries may take a cache for larger than the window has found it. A suspended history beyond
  * the limit is gone all the same, and its prefill has to count as load. */
 static void discount_history(const struct applicant *applicant, struct gv_policy_facts *facts)
 {
-    const struct gv_residence *history = &applicant->history;
+    const struct gv_session_history *history = &applicant->history;
     uint32_t home = applicant->home;
     uint64_t kept = (uint64_t)history->recall.from * applicant->swapper.block_bytes;
-    if (applicant->request->standing.is_suspended && history->blocks > 0 && !history->is_counted &&
-        history->pressure_blocks > applicant->home_set.limit && kept < facts->held_bytes[home]) {
+    if (applicant->request->queue_status.is_suspended && history->blocks > 0 &&
+        !history->is_counted && history->pressure_blocks > applicant->home_set.limit &&
+        kept < facts->held_bytes[home]) {
         facts->depth[home] = history->recall.from;
         facts->held_bytes[home] = kept;
         facts->saved_bytes[home] =
@@ -124,10 +126,10 @@ static void discount_history(const struct applicant *applicant, struct gv_policy
 static bool has_running_name(const struct applicant *applicant, uint32_t place)
 {
     const struct gv_policy_request *request = applicant->request;
-    uint64_t name = gv_swap_name_entry(request->routing_key);
+    uint64_t name = gv_swap_session_fingerprint(request->routing_key);
     struct gv_tries_recall recall;
     return request->routing_key != 0 && request->answered_bytes > 0 &&
-           !request->standing.is_suspended &&
+           !request->queue_status.is_suspended &&
            gv_tries_recall(applicant->swapper.tries, request->key, &name, 1,
                            applicant->facts->index[place], &recall) &&
            recall.stamp >=
@@ -169,7 +171,7 @@ static bool is_prefilling(const struct applicant *applicant, uint32_t place, dou
     uint32_t worker = applicant->facts->index[place];
     struct gv_load load = gv_load_get(applicant->swapper.load, worker);
     double backlog = (double)(load.own_watched_bytes + load.remote_watched_bytes);
-    bool is_alone = applicant->request->standing.position == GV_POSITION_ALONE;
+    bool is_alone = applicant->request->queue_status.position == GV_POSITION_ALONE;
     return backlog > short_blocks * applicant->swapper.block_bytes &&
            (!is_alone ||
             backlog > BACKLOG_MS * gv_load_prefill_speed(applicant->swapper.load, worker)) &&
@@ -196,7 +198,7 @@ static enum gv_hold_reason reason_at(const struct applicant *applicant, uint32_t
         is_within_limit(working_set_at(applicant, place))) {
         return GV_HOLD_NONE;
     }
-    if (applicant->request->standing.position == GV_POSITION_BEHIND) {
+    if (applicant->request->queue_status.position == GV_POSITION_BEHIND) {
         return GV_HOLD_TURN;
     }
     if (is_worth_keeping(applicant, place)) {
@@ -233,7 +235,7 @@ static bool keep_open_workers(const struct applicant *applicant, struct gv_polic
  * cached. Another session is then suspended there, and may take the room. */
 static bool may_return(const struct applicant *applicant, uint32_t place)
 {
-    const struct gv_residence *history = &applicant->history;
+    const struct gv_session_history *history = &applicant->history;
     bool is_cached = place == applicant->home && history->blocks > 0 &&
                      applicant->facts->held_bytes[place] >
                          (uint64_t)history->recall.from * applicant->swapper.block_bytes;
@@ -248,8 +250,9 @@ static bool may_return(const struct applicant *applicant, uint32_t place)
  * urgent request? An engine's queue is in the order of arrival, so that must not get into one. */
 static bool lacks_slot(const struct applicant *applicant)
 {
-    const struct gv_standing *standing = &applicant->request->standing;
-    if (standing->position == GV_POSITION_BEHIND && standing->first_reason == GV_HOLD_SLOTS) {
+    const struct gv_queue_status *queue_status = &applicant->request->queue_status;
+    if (queue_status->position == GV_POSITION_BEHIND &&
+        queue_status->first_reason == GV_HOLD_SLOTS) {
         return true;
     }
     uint64_t slots = 0;
@@ -258,7 +261,7 @@ static bool lacks_slot(const struct applicant *applicant)
         uint64_t limit = applicant->facts->slots[i];
         uint64_t load = applicant->facts->load[i];
         if (limit == GV_LOAD_SLOTS_UNKNOWN ||
-            (!standing->leaves_slot && load < limit + SPARE_SLOTS)) {
+            (!queue_status->spares_last_slot && load < limit + SPARE_SLOTS)) {
             return false;
         }
         slots += limit;
@@ -281,21 +284,22 @@ static uint32_t cost_ms(const struct applicant *applicant, uint32_t place)
         gv_policy_answer_tokens(request, service) * service->token_ms / facts->slots[place];
     double prefill_ms = needed_blocks(applicant, place) * applicant->swapper.block_bytes /
                         gv_load_prefill_speed(applicant->swapper.load, facts->index[place]);
-    double ms =
-        fmax(request->standing.yields_slots ? slot_ms : 0, applicant->is_member ? 0 : prefill_ms);
+    double ms = fmax(request->queue_status.yields_slots ? slot_ms : 0,
+                     applicant->is_member ? 0 : prefill_ms);
     double share = applicant->policy->options.swap_share * request->eligible_count;
-    share *= (1 + fmin((double)request->standing.longest_wait_ms / FULL_SHARE_MS, 1)) / 2;
+    share *= (1 + fmin((double)request->queue_status.longest_wait_ms / FULL_SHARE_MS, 1)) / 2;
     /* Adapters have a queue each, and divide the share of their engines by its length. */
-    if (key_at(applicant, place) == NULL && request->standing.queues != NULL) {
-        share *= gv_queues_share(request->standing.queues, request->key, request->eligible[place]);
+    if (key_at(applicant, place) == NULL && request->queue_status.queues != NULL) {
+        share *=
+            gv_queues_share(request->queue_status.queues, request->key, request->eligible[place]);
     }
     return (uint32_t)fmin(ms / share + 1, UINT32_MAX);
 }
 
-bool gv_swap_judge(const struct gv_policy *policy, const struct gv_policy_request *request,
-                   struct gv_policy_facts *facts, uint32_t place, struct gv_hold *hold)
+bool gv_admission_decide(const struct gv_policy *policy, const struct gv_policy_request *request,
+                         struct gv_policy_facts *facts, uint32_t place, struct gv_hold *hold)
 {
-    const struct gv_standing *standing = &request->standing;
+    const struct gv_queue_status *queue_status = &request->queue_status;
     /* What a decode worker lacks is sent to it and not computed, so it is a member everywhere. */
     struct applicant applicant = {
         .policy = policy,
@@ -316,20 +320,21 @@ bool gv_swap_judge(const struct gv_policy *policy, const struct gv_policy_reques
             (is_within_limit(applicant.home_set) || !is_worth_keeping(&applicant, applicant.home));
     }
     *hold = (struct gv_hold){.history = applicant.history};
-    if (standing->position == GV_POSITION_EXEMPT) {
+    if (queue_status->position == GV_POSITION_EXEMPT) {
         return false;
     }
-    hold->reason = standing->yields_slots && lacks_slot(&applicant) ? GV_HOLD_SLOTS
-                                                                    : reason_at(&applicant, place);
+    hold->reason = queue_status->yields_slots && lacks_slot(&applicant)
+                       ? GV_HOLD_SLOTS
+                       : reason_at(&applicant, place);
     bool lacks_room = hold->reason != GV_HOLD_NONE && hold->reason != GV_HOLD_SLOTS;
-    bool returns = lacks_room && standing->is_suspended && may_return(&applicant, place);
+    bool returns = lacks_room && queue_status->is_suspended && may_return(&applicant, place);
     bool must_move =
         lacks_room && !returns && policy->row->seeks_cache && keep_open_workers(&applicant, facts);
     hold->reason = returns || must_move ? GV_HOLD_NONE : hold->reason;
-    if (standing->position == GV_POSITION_FIRST &&
-        (standing->yields_slots || !applicant.is_member)) {
+    if (queue_status->position == GV_POSITION_FIRST &&
+        (queue_status->yields_slots || !applicant.is_member)) {
         hold->cost_ms = cost_ms(&applicant, place);
-        hold->is_forced = hold->reason != GV_HOLD_NONE && standing->credit_ms >= hold->cost_ms;
+        hold->is_forced = hold->reason != GV_HOLD_NONE && queue_status->credit_ms >= hold->cost_ms;
         hold->reason = hold->is_forced ? GV_HOLD_NONE : hold->reason;
     }
     return must_move;

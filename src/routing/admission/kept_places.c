@@ -1,5 +1,5 @@
-/* places.c - see places.h. */
-#include "routing/admission/places.h"
+/* kept_places.c - see kept_places.h. */
+#include "routing/admission/kept_places.h"
 
 /* Places travel in notices of their own. No queue has this key and nobody waits in them, so nodes
  * of version 0.3.0 make nothing of them. */
@@ -11,12 +11,12 @@ struct place {
     uint64_t noted_ms;
 };
 
-static struct place *oldest(const struct gv_places *places)
+static struct place *oldest(const struct gv_kept_places *places)
 {
     return GV_CONTAINER(places->by_age.next, struct place, age_link);
 }
 
-static void drop(struct gv_places *places, struct place *place)
+static void drop(struct gv_kept_places *places, struct place *place)
 {
     (void)gv_map_take(&places->by_id, gv_slice_of(&place->news.id, sizeof place->news.id));
     gv_list_remove(&place->age_link);
@@ -24,14 +24,14 @@ static void drop(struct gv_places *places, struct place *place)
     gv_mem_free(GV_MEM_REQUEST, place);
 }
 
-void gv_places_init(struct gv_places *places)
+void gv_kept_places_init(struct gv_kept_places *places)
 {
     gv_map_init(&places->by_id, GV_MEM_REQUEST, GV_QUEUE_PLACES_MAX, NULL);
     gv_list_init(&places->by_age);
     gv_list_init(&places->untold);
 }
 
-void gv_places_deinit(struct gv_places *places)
+void gv_kept_places_deinit(struct gv_kept_places *places)
 {
     while (places->by_id.count > 0) {
         drop(places, oldest(places));
@@ -40,20 +40,20 @@ void gv_places_deinit(struct gv_places *places)
 }
 
 /* The class counts, too. Otherwise time spent in a low class would buy a rank in a high one. */
-uint64_t gv_places_id(const struct gv_queued *request)
+uint64_t gv_kept_places_id(const struct gv_queued *request)
 {
     const uint64_t sender[2] = {request->sender.tenant, request->sender.priority};
     return gv_siphash(sender, gv_slice_of(&request->fingerprint, sizeof request->fingerprint));
 }
 
-uint64_t gv_places_since(const struct gv_places *places, uint64_t id)
+uint64_t gv_kept_places_since(const struct gv_kept_places *places, uint64_t id)
 {
     const struct place *place = gv_map_find(&places->by_id, gv_slice_of(&id, sizeof id));
     return place != NULL ? place->news.since_ms : 0;
 }
 
-void gv_places_note(struct gv_places *places, struct gv_notice_place news, bool is_own,
-                    uint64_t wall_ms)
+void gv_kept_places_note(struct gv_kept_places *places, struct gv_notice_place news, bool is_own,
+                         uint64_t wall_ms)
 {
     struct gv_slice id = gv_slice_of(&news.id, sizeof news.id);
     struct place *place = gv_map_find(&places->by_id, id);
@@ -78,7 +78,7 @@ void gv_places_note(struct gv_places *places, struct gv_notice_place news, bool 
     }
 }
 
-void gv_places_expire(struct gv_places *places, uint64_t wall_ms)
+void gv_kept_places_expire(struct gv_kept_places *places, uint64_t wall_ms)
 {
     while (places->by_id.count > 0 &&
            apart(oldest(places)->noted_ms, wall_ms) >= GV_QUEUE_PLACE_MS) {
@@ -87,7 +87,7 @@ void gv_places_expire(struct gv_places *places, uint64_t wall_ms)
     gv_map_shrink(&places->by_id);
 }
 
-bool gv_places_tell(struct gv_places *places, struct gv_queue_notice *notice)
+bool gv_kept_places_make_notice(struct gv_kept_places *places, struct gv_queue_notice *notice)
 {
     if (gv_list_is_empty(&places->untold)) {
         return false;

@@ -1,5 +1,6 @@
 /*
- * counters.c - misses by an engine's counters, for engines whose answers tell no cached tokens.
+ * miss_counters.c - misses by an engine's counters, for engines whose answers tell no cached
+ * tokens.
  *
  * Between two polls, the engine should have computed what the nodes expected it to, and what was
  * still queued at the first poll. If it has computed clearly more, it has missed histories. An

@@ -1,5 +1,5 @@
-/* swapping.c - see swapping.h. */
-#include "routing/admission/swapping.h"
+/* swap_accounting.c - see swap_accounting.h. */
+#include "routing/admission/swap_accounting.h"
 
 static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint64_t blocks)
 {
@@ -8,15 +8,16 @@ static void add_traffic(struct gv_swap_state *state, enum gv_traffic kind, uint6
     }
 }
 
-void gv_swapping_decided(const struct gv_placement *placement, const struct gv_standing *standing,
-                         const struct gv_decision *decision)
+void gv_swap_note_decision(const struct gv_placement *placement,
+                           const struct gv_queue_status *queue_status,
+                           const struct gv_decision *decision)
 {
     const struct gv_swapper swapper = gv_placement_swapper(placement);
     const struct gv_hold *hold = &decision->hold;
-    const struct gv_residence *history = &hold->history;
+    const struct gv_session_history *history = &hold->history;
     bool is_out = hold->reason == GV_HOLD_NONE ? decision->worker != history->worker
                                                : hold->reason != GV_HOLD_SLOTS;
-    if (history->is_counted && is_out != standing->is_suspended) {
+    if (history->is_counted && is_out != queue_status->is_suspended) {
         int64_t blocks = history->blocks;
         gv_working_set_exclude(&swapper, history->worker, history->recall.stamp,
                                is_out ? blocks : -blocks);
@@ -36,7 +37,7 @@ static bool expects_history(const struct gv_decision *decision)
 static uint64_t surely_cached_blocks(const struct gv_plan *plan, const struct gv_decision *decision,
                                      uint32_t block_bytes)
 {
-    const struct gv_residence *history = &decision->hold.history;
+    const struct gv_session_history *history = &decision->hold.history;
     if (plan->skips_cache || plan->ends_round) {
         return 0;
     }
@@ -47,12 +48,12 @@ static uint64_t surely_cached_blocks(const struct gv_plan *plan, const struct gv
                                                        : history->recall.from;
 }
 
-void gv_swapping_sent(const struct gv_placement *placement, const struct gv_plan *plan,
-                      struct gv_reservation *reservation)
+void gv_swap_note_sent(const struct gv_placement *placement, const struct gv_plan *plan,
+                       struct gv_reservation *reservation)
 {
     const struct gv_swapper swapper = gv_placement_swapper(placement);
     const struct gv_decision *decision = &reservation->decision;
-    const struct gv_residence *history = &decision->hold.history;
+    const struct gv_session_history *history = &decision->hold.history;
     struct gv_swap_state *state = gv_load_swap_state(placement->load, decision->worker);
     uint64_t blocks = plan->text_bytes / placement->block_bytes;
     uint64_t cached = surely_cached_blocks(plan, decision, placement->block_bytes);
@@ -64,8 +65,8 @@ void gv_swapping_sent(const struct gv_placement *placement, const struct gv_plan
                            (int64_t)(reservation->kv_bytes / placement->block_bytes));
 }
 
-void gv_swapping_ended(const struct gv_placement *placement,
-                       const struct gv_reservation *reservation)
+void gv_swap_note_ended(const struct gv_placement *placement,
+                        const struct gv_reservation *reservation)
 {
     const struct gv_swapper swapper = gv_placement_swapper(placement);
     gv_working_set_exclude(&swapper, reservation->decision.worker, reservation->sent_stamp,
@@ -80,7 +81,7 @@ void gv_swapping_ended(const struct gv_placement *placement,
 static bool could_hit(const struct gv_placement *placement, const struct gv_plan *plan,
                       const struct gv_reservation *reservation, double tokens_per_block)
 {
-    const struct gv_residence *history = &reservation->decision.hold.history;
+    const struct gv_session_history *history = &reservation->decision.hold.history;
     struct gv_cache_told told =
         gv_engine_cache_told(gv_load_cache(placement->load, history->worker));
     const struct gv_plan_leg *leg = &plan->legs[0];
@@ -92,12 +93,12 @@ static bool could_hit(const struct gv_placement *placement, const struct gv_plan
                told.block_tokens + tokens_per_block;
 }
 
-void gv_swapping_answered(const struct gv_placement *placement, const struct gv_plan *plan,
-                          const struct gv_reservation *reservation,
-                          const struct gv_placement_answer *answer)
+void gv_swap_note_answer(const struct gv_placement *placement, const struct gv_plan *plan,
+                         const struct gv_reservation *reservation,
+                         const struct gv_placement_answer *answer)
 {
     const struct gv_swapper swapper = gv_placement_swapper(placement);
-    const struct gv_residence *history = &reservation->decision.hold.history;
+    const struct gv_session_history *history = &reservation->decision.hold.history;
     const struct gv_plan_leg *leg = &plan->legs[0];
     uint32_t worker = reservation->decision.worker;
     uint64_t wall_ms = reservation->wall_ms + (answer->is_timed ? answer->total_us / 1000 : 0);
