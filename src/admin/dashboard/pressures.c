@@ -9,6 +9,7 @@
 #include "grapevine/routing/admission/queues.h"
 #include "grapevine/routing/estimation/demand.h"
 
+#include "grapevine/base/decay.h"
 #include "grapevine/routing/admission/admission.h"
 #include <math.h>
 #include <stdio.h>
@@ -215,10 +216,10 @@ static double engine_wait_ms(struct pace *pace, const struct gv_pressure *now, u
         return 0;
     }
     if (pace->last_at_ms > 0) {
-        pace->recent_request_ms = PACE_FADE * pace->recent_request_ms +
-                                  (double)(pace->own_count * (now_ms - pace->last_at_ms));
+        pace->recent_request_ms = gv_decay(pace->recent_request_ms, PACE_FADE,
+                                           (double)(pace->own_count * (now_ms - pace->last_at_ms)));
         pace->recent_ended =
-            PACE_FADE * pace->recent_ended + fmax(pace->ended - pace->last_ended, 0);
+            gv_decay(pace->recent_ended, PACE_FADE, fmax(pace->ended - pace->last_ended, 0));
     }
     pace->last_ended = pace->ended;
     pace->last_at_ms = now_ms;

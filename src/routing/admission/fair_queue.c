@@ -1,6 +1,7 @@
 /* fair_queue.c - see fair_queue.h. */
 #include "routing/admission/fair_queue.h"
 
+#include "grapevine/base/decay.h"
 #include <math.h>
 #include <string.h>
 
@@ -485,12 +486,12 @@ static void fade(struct gv_fair_queue *queue, uint64_t wall_ms)
     if (apart(queue->faded_ms, wall_ms) < GV_NOTICE_RENEW_MS) {
         return;
     }
-    double factor = exp(-(double)since(queue->faded_ms, wall_ms) / GV_QUEUE_PERIOD_MS);
+    double factor = gv_decay_by_time(queue->faded_ms, wall_ms, GV_QUEUE_PERIOD_MS);
     bool was_busy = gv_fair_queue_is_busy(queue) || queue->busy_ms > queue->faded_ms;
     queue->faded_ms = wall_ms;
-    queue->release_count *= factor;
+    queue->release_count = gv_decay(queue->release_count, factor, 0);
     queue->release_span_ms =
-        queue->release_span_ms * factor + was_busy * (1 - factor) * GV_QUEUE_PERIOD_MS;
+        gv_decay(queue->release_span_ms, factor, was_busy * (1 - factor) * GV_QUEUE_PERIOD_MS);
     gv_flows_fade(&queue->flows, factor);
 }
 

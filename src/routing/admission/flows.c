@@ -1,6 +1,7 @@
 /* flows.c - see flows.h. */
 #include "routing/admission/flows.h"
 
+#include "grapevine/base/decay.h"
 #include <math.h>
 
 void gv_flows_init(struct gv_flows *flows, struct gv_fair_queue *queue)
@@ -57,7 +58,7 @@ void gv_flows_fade(struct gv_flows *flows, double factor)
     void *value;
     while (gv_map_next(&flows->by_id, &cursor, &id, &value)) {
         struct gv_queue_flow *flow = value;
-        flow->service *= factor;
+        flow->service = gv_decay(flow->service, factor, 0);
         flows->has_urgent |= (flow->id & CLASS_MASK) < GV_PRIORITY_DEFAULT &&
                              flow->service + (double)flow->remote_service >= SERVICE_UNIT;
         if (flow->service < SERVICE_UNIT && flow->mentions == 0 &&

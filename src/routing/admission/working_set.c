@@ -9,6 +9,7 @@
  */
 #include "routing/admission/window.h"
 
+#include "grapevine/base/decay.h"
 #include <string.h>
 
 /* A wait is not worth it where more than this share of the recent traffic has to be computed in any
@@ -90,9 +91,9 @@ static void review_reuse(struct gv_swap_state *state, const uint64_t traffic[GV_
                       (double)(traffic[GV_TRAFFIC_COMPUTED] - before[GV_TRAFFIC_COMPUTED]);
     double reused =
         state->recent_reused + (double)(traffic[GV_TRAFFIC_REUSED] - before[GV_TRAFFIC_REUSED]);
-    double fade = computed + reused > memory ? memory / (computed + reused) : 1;
-    state->recent_computed = computed * fade;
-    state->recent_reused = reused * fade;
+    double factor = gv_decay_by_volume(computed + reused, memory);
+    state->recent_computed = gv_decay(computed, factor, 0);
+    state->recent_reused = gv_decay(reused, factor, 0);
     memcpy(state->reviewed_traffic, traffic, sizeof state->reviewed_traffic);
     atomic_store_explicit(&state->lacks_reuse, state->recent_computed > COMPUTED_SHARE_MAX * memory,
                           memory_order_relaxed);

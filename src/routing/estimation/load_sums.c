@@ -1,6 +1,8 @@
 /* load_sums.c - see load.h: the sums over the requests and responses of this node. */
 #include "routing/estimation/load_table.h"
 
+#include "grapevine/base/decay.h"
+
 #define PROMPT_TOKENS_MAX UINT64_C(100000000)
 /* A node publishes its prefill speed as the bytes of so long a time. Nodes of version 0.3.0 ignore
  * sums of less than 64 KiB. */
@@ -77,7 +79,7 @@ static void record_prefill(struct cell *cell, const struct gv_load_served *serve
     sample = fmin(sample, GV_PREFILL_MOST);
     double peak = atomic_load_explicit(&cell->peak_prefill, memory_order_relaxed);
     peak = served->queued_bytes == 0 && sample > 0
-               ? peak * exp2(-1.0 / GV_HALF_LIFE_ANSWERS)
+               ? gv_decay(peak, gv_decay_by_count(GV_HALF_LIFE_ANSWERS), 0)
                : fmax(peak, atomic_load_explicit(&cell->mean_prefill, memory_order_relaxed));
     atomic_store_explicit(&cell->peak_prefill, fmax(peak, sample), memory_order_relaxed);
 }

@@ -5,6 +5,7 @@
 #include "grapevine/routing/tenants/rate_limit.h"
 
 #include "grapevine/base/assert.h"
+#include "grapevine/base/decay.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/base/mem.h"
 #include "grapevine/base/slice.h"
@@ -42,8 +43,7 @@ struct gv_rate_limiter {
 
 static double demand_at(const struct tenant *tenant, uint64_t now_us)
 {
-    double passed_us = now_us > tenant->demand_at_us ? (double)(now_us - tenant->demand_at_us) : 0;
-    return tenant->demand * exp(-passed_us / (double)MEMORY_US);
+    return gv_decay(tenant->demand, gv_decay_by_time(tenant->demand_at_us, now_us, MEMORY_US), 0);
 }
 
 static double capped_demand(const struct tenant *tenant, uint64_t now_us)

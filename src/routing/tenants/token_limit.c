@@ -4,6 +4,7 @@
  */
 #include "grapevine/routing/tenants/token_limit.h"
 
+#include "grapevine/base/decay.h"
 #include "grapevine/base/lock.h"
 #include "grapevine/base/map.h"
 #include "grapevine/base/mem.h"
@@ -445,7 +446,7 @@ void gv_token_limiter_settle(struct gv_token_limiter *limiter, const struct gv_c
         book_output(account, first, output, part->held);
         if (prompt_tokens > 0 && charge->answer_count > 0) {
             double each = fmax(output / charge->answer_count, 1);
-            account->output += (each - account->output) / OUTPUT_MEMORY;
+            account->output = gv_decay_mean(account->output, each, OUTPUT_MEMORY);
             account->largest =
                 fmax(account->largest, fmin((double)prompt_tokens, AMOUNT_MAX) + ceil(each));
         }
