@@ -219,9 +219,6 @@ void gv_workers_api_remove(const struct gv_admin_parts *, const struct gv_admin_
 void gv_workers_api_drain(const struct gv_admin_parts *, const struct gv_admin_request *,
                           struct gv_response *);
 
-/** Register the metric families of this folder. Errors: GV_EFULL, GV_ENOMEM. */
-GV_MUST_USE enum gv_err gv_admin_metrics_register(void);
-
 /** The last load report of the worker's engine, with its age. A new reference; NULL: there is
  * none. */
 json_t *gv_engine_report_json(const struct gv_admin_parts *parts, const struct gv_worker *worker);

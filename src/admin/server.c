@@ -3,6 +3,7 @@
  * port hands over.
  */
 #include "grapevine/admin/server.h"
+#include "grapevine/base/metric.h"
 
 #include "admin/admin_internal.h"
 #include "admin/api/scaling.h"
@@ -149,7 +150,7 @@ static enum gv_err listen_on(struct gv_admin *admin, struct port *port, const st
 
 static enum gv_err open_parts(struct gv_admin *admin, const struct gv_addr *addr)
 {
-    enum gv_err err = gv_admin_metrics_register();
+    enum gv_err err = gv_metric_register_rows(GV_SHOWN_FROM_START);
     if (err == GV_OK) {
         err = gv_fan_outs_open(&admin->fan_outs, admin->loop, admin->parts.shared);
     }

@@ -47,6 +47,9 @@ static struct gv_mutex walk_lock = {PTHREAD_MUTEX_INITIALIZER};
 static _Atomic uint64_t drop_count;
 static struct entry entries[FAMILIES_MAX];
 static size_t entry_count;
+/* The GV_METRIC() rows of the program. They are written only before main() runs. */
+static const struct gv_metric_family *rows[FAMILIES_MAX];
+static size_t row_count;
 /* The cell returned when the family could not be registered. Never exported. */
 static struct gv_metric unregistered;
 
@@ -101,14 +104,16 @@ static void free_cell(struct gv_metric *cell)
     gv_mem_free(GV_MEM_GENERAL, cell);
 }
 
+/* The search begins where it last ended for this address, so that its cost does not depend on the
+ * order in which the linker has put the rows. */
 static struct entry *find_entry(const struct gv_metric_family *family)
 {
-    for (size_t i = 0; i < entry_count; i++) {
-        if (entries[i].family == family) {
-            return &entries[i];
-        }
+    static size_t hints[FAMILIES_MAX];
+    size_t *hint = &hints[(uintptr_t)family / sizeof *family % FAMILIES_MAX];
+    for (size_t i = 0; i < entry_count && entries[*hint].family != family; i++) {
+        *hint = i;
     }
-    return NULL;
+    return entries[*hint].family == family ? &entries[*hint] : NULL;
 }
 
 static struct entry *find_named(const char *name)
@@ -161,6 +166,21 @@ enum gv_err gv_metric_register(const struct gv_metric_family *family)
     gv_mutex_lock(&lock);
     enum gv_err err = add_entry(family);
     gv_mutex_unlock(&lock);
+    return err;
+}
+
+void gv_metric_enlist(const struct gv_metric_family *family)
+{
+    GV_ASSERT(row_count < FAMILIES_MAX);
+    rows[row_count++] = family;
+}
+
+enum gv_err gv_metric_register_rows(enum gv_metric_shown shown)
+{
+    enum gv_err err = GV_OK;
+    for (size_t i = 0; i < row_count && err == GV_OK; i++) {
+        err = rows[i]->shown == shown ? gv_metric_register(rows[i]) : GV_OK;
+    }
     return err;
 }
 

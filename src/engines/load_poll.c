@@ -21,20 +21,16 @@
 #define TIMEOUT_MS     5000u
 #define SPREAD_DIVISOR 8u /* polls are spread over this fraction of the interval */
 
-/* Metric gv_engine_polls_total: `outcome` is `good`, `not_understood`, or a cause as in
- * `gv_upstream_errors_total`. */
-static const struct gv_metric_family polls = {
-    .name = "gv_engine_polls_total",
-    .help = "Questions to engines about their load, by how they ended.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"outcome"}};
+GV_METRIC(
+    polls, COUNTER, "gv_engine_polls_total",
+    "Questions to engines about their load, by how they ended.", .labels = {"outcome"},
+    .shown = GV_SHOWN_ONCE_USED,
+    .remark =
+        "`outcome` is `good`, `not_understood`, or a cause as in `gv_upstream_errors_total`.");
 
 static void count(const char *outcome)
 {
-    if (gv_metric_register(&polls) == GV_OK) {
-        const char *const values[] = {outcome};
-        gv_metric_add(gv_metric_get(&polls, values), 1);
-    }
+    gv_metric_add(GV_CELL(polls, outcome), 1);
 }
 
 static uint32_t in_flight(const struct gv_health_check *check, uint32_t index)

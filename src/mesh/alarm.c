@@ -10,13 +10,11 @@
 
 #define ALARM_STAYS_MS 60000 /* after the counter has grown last */
 
-/* Metric gv_mesh_alarm: [The alarms](#alarms-of-the-mesh) are listed below, and `vinectl gossip -o
- * wide` explains each. */
-static const struct gv_metric_family family = {
-    .name = "gv_mesh_alarm",
-    .help = "1 while there is something to look at; vinectl status says what",
-    .labels = {"alarm"},
-    .type = GV_METRIC_GAUGE};
+GV_METRIC(family, GAUGE, "gv_mesh_alarm",
+          "1 while there is something to look at; vinectl status says what", .labels = {"alarm"},
+          .shown = GV_SHOWN_WITH_MESH,
+          .remark = "[The alarms](#alarms-of-the-mesh) are listed below, and `vinectl gossip -o "
+                    "wide` explains each.");
 
 static const char *const names[GV_ALARM_COUNT] = {
 #define ALARM_NAME(id, name, text) [GV_ALARM_##id] = name,
@@ -38,11 +36,6 @@ const char *gv_alarm_name(enum gv_alarm alarm)
 const char *gv_alarm_text(enum gv_alarm alarm)
 {
     return meanings[alarm];
-}
-
-enum gv_err gv_alarms_open(void)
-{
-    return gv_metric_register(&family);
 }
 
 /* The sum of the counters that an alarm watches; 0 for alarms about clocks. */

@@ -4,6 +4,7 @@
  */
 #include "grapevine/mesh/mesh.h"
 
+#include "grapevine/base/metric.h"
 #include "grapevine/config/port.h"
 #include "grapevine/crypto/identity.h"
 #include "grapevine/crypto/keyring.h"
@@ -223,10 +224,7 @@ static enum gv_err open_sync(struct gv_mesh *mesh)
 
 static enum gv_err open_parts(struct gv_mesh *mesh)
 {
-    enum gv_err err = gv_mesh_metrics_open();
-    if (err == GV_OK) {
-        err = gv_alarms_open();
-    }
+    enum gv_err err = gv_metric_register_rows(GV_SHOWN_WITH_MESH);
     if (err == GV_OK) {
         err = open_sync(mesh);
     }

@@ -122,14 +122,12 @@ struct gv_alarms {
     bool on[GV_ALARM_COUNT];
 };
 
-GV_MUST_USE enum gv_err gv_alarms_open(void);
 /** Compare counters and clocks with their last state; log each alarm that goes on or off. */
 void gv_alarms_refresh(struct gv_mesh *mesh);
 
 /* ---- metrics.c ---------------------------------------------------------------------------------
  */
 
-GV_MUST_USE enum gv_err gv_mesh_metrics_open(void);
 /** Copy counters and members into the metrics. */
 void gv_mesh_metrics_refresh(struct gv_mesh *mesh);
 

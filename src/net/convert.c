@@ -96,66 +96,40 @@ struct gv_addr gv_net_from_sockaddr(const struct sockaddr *from)
 
 /* ---- metrics ---- */
 
-static const struct gv_metric_family accepted_family = {
-    .name = "gv_net_accepted_total",
-    .help = "Connections accepted, by loop.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"loop"},
-};
-static const struct gv_metric_family pauses_family = {
-    .name = "gv_net_accept_pauses_total",
-    .help = "Times accepting paused because no file descriptor was left, by loop.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"loop"},
-};
+GV_METRIC(accepted_family, COUNTER, "gv_net_accepted_total", "Connections accepted, by loop.",
+          .labels = {"loop"}, .shown = GV_SHOWN_ONCE_USED);
+GV_METRIC(pauses_family, COUNTER, "gv_net_accept_pauses_total",
+          "Times accepting paused because no file descriptor was left, by loop.",
+          .labels = {"loop"}, .shown = GV_SHOWN_ONCE_USED);
 static const double turn_bounds[] = {100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 10e-3, 100e-3};
-/* Metric gv_loop_turn_seconds: The rate of `_sum` is the share of time that the thread is busy.
- * Many turns above 1 ms mean that the node needs more CPU or --threads. */
-static const struct gv_metric_family turns_family = {
-    .name = "gv_loop_turn_seconds",
-    .help = "Time in which an event loop handled what was ready; new events wait for that long.",
-    .type = GV_METRIC_HISTOGRAM,
-    .labels = {"loop"},
-    .bounds = turn_bounds,
-    .bound_count = sizeof turn_bounds / sizeof turn_bounds[0],
-};
-static const struct gv_metric_family lookups_family = {
-    .name = "gv_resolve_lookups_total",
-    .help = "Name lookups finished, by outcome.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"outcome"},
-};
-static const struct gv_metric_family cut_family = {
-    .name = "gv_resolve_addresses_cut_total",
-    .help = "Addresses left out of answers because there were too many.",
-    .type = GV_METRIC_COUNTER,
-};
-
-/* When registering fails, gv_metric_get() still returns a usable cell, which is not exported. */
-static struct gv_metric *cell(const struct gv_metric_family *family, const char *value)
-{
-    enum gv_err ignored = gv_metric_register(family);
-    (void)ignored;
-    return gv_metric_get(family, value == NULL ? NULL : &value);
-}
+GV_METRIC(turns_family, HISTOGRAM, "gv_loop_turn_seconds",
+          "Time in which an event loop handled what was ready; new events wait for that long.",
+          .labels = {"loop"}, GV_METRIC_BOUNDS(turn_bounds), .shown = GV_SHOWN_ONCE_USED,
+          .remark = "The rate of `_sum` is the share of time that the thread is busy. Many turns "
+                    "above 1 ms mean that the node needs more CPU or --threads.");
+GV_METRIC(lookups_family, COUNTER, "gv_resolve_lookups_total", "Name lookups finished, by outcome.",
+          .labels = {"outcome"}, .shown = GV_SHOWN_ONCE_USED);
+GV_METRIC(cut_family, COUNTER, "gv_resolve_addresses_cut_total",
+          "Addresses left out of answers because there were too many.",
+          .shown = GV_SHOWN_ONCE_USED);
 
 struct gv_net_metrics gv_net_metrics_of(const struct gv_loop *loop)
 {
     return (struct gv_net_metrics){
-        .accepted = cell(&accepted_family, loop->name),
-        .accept_pauses = cell(&pauses_family, loop->name),
+        .accepted = GV_CELL(accepted_family, loop->name),
+        .accept_pauses = GV_CELL(pauses_family, loop->name),
     };
 }
 
 struct gv_metric *gv_net_turn_seconds_of(const struct gv_loop *loop)
 {
-    return cell(&turns_family, loop->name);
+    return GV_CELL(turns_family, loop->name);
 }
 
 void gv_net_count_lookup(enum gv_err outcome, size_t cut_count)
 {
-    gv_metric_add(cell(&lookups_family, gv_err_name(outcome)), 1);
+    gv_metric_add(GV_CELL(lookups_family, gv_err_name(outcome)), 1);
     if (cut_count > 0) {
-        gv_metric_add(cell(&cut_family, NULL), cut_count);
+        gv_metric_add(GV_CELL(cut_family, NULL), cut_count);
     }
 }

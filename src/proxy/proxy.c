@@ -46,14 +46,36 @@ static void free_proxy(struct gv_proxy *proxy)
     gv_mem_free(GV_MEM_NET, proxy);
 }
 
+GV_METRIC(connections_family, GAUGE, "gv_client_connections", "Clients connected.",
+          .labels = {"loop"});
+GV_METRIC(exchanges_family, GAUGE, "gv_exchanges", "Requests under way.", .labels = {"loop"});
+GV_METRIC(taken_family, COUNTER, "gv_loop_requests_total", "Requests taken by a loop.",
+          .labels = {"loop"});
+GV_METRIC(idle_family, GAUGE, "gv_idle_upstreams", "Idle connections to workers.",
+          .labels = {"loop"});
+GV_METRIC(queued_family, GAUGE, "gv_client_queued_bytes",
+          "Bytes of answers held here because clients do not take them.", .labels = {"loop"});
+GV_METRIC(http2_family, GAUGE, "gv_http2_connections",
+          "Clients connected by HTTP/2; gv_client_connections counts them, too.",
+          .labels = {"loop"});
+GV_METRIC(continuation_family, GAUGE, "gv_stream_continuation_bytes",
+          "Memory that is kept to continue streamed answers: their requests, and what was sent.",
+          .labels = {"loop"});
+
+static void set_byte_gauges(struct gv_proxy *proxy)
+{
+    gv_metric_set(GV_CELL(queued_family, proxy->label), (double)proxy->queued_bytes);
+    gv_metric_set(GV_CELL(continuation_family, proxy->label), (double)proxy->continuation_bytes);
+}
+
 static void set_gauges(struct gv_proxy *proxy)
 {
-    gv_metric_set(proxy->gauges[0], proxy->client_count);
-    gv_metric_set(proxy->gauges[1], proxy->active_count);
-    gv_metric_set(proxy->gauges[2], (double)proxy->request_count);
-    gv_metric_set(proxy->gauges[3],
+    gv_metric_set(GV_CELL(connections_family, proxy->label), proxy->client_count);
+    gv_metric_set(GV_CELL(exchanges_family, proxy->label), proxy->active_count);
+    gv_metric_set(GV_CELL(taken_family, proxy->label), (double)proxy->request_count);
+    gv_metric_set(GV_CELL(idle_family, proxy->label),
                   proxy->endpoints == NULL ? 0 : gv_endpoints_idle_count(proxy->endpoints));
-    gv_metric_set(proxy->gauges[5], proxy->http2_count);
+    gv_metric_set(GV_CELL(http2_family, proxy->label), proxy->http2_count);
 }
 
 /* ---- the end of the loop's turn ---- */
@@ -267,8 +289,7 @@ static void tick_connections(void *owner)
     for (uint32_t i = 0; i < TICK_SLICE_MIN + proxy->client_count / TICK_SLICES_MAX; i++) {
         struct gv_list *at = gv_list_walk_next(&proxy->tick_walk);
         if (at == NULL) { /* the sums over all connections are complete */
-            gv_metric_set(proxy->gauges[4], (double)proxy->queued_bytes);
-            gv_metric_set(proxy->continuation_gauge, (double)proxy->continuation_bytes);
+            set_byte_gauges(proxy);
             return;
         }
         struct gv_client_connection *connection =
@@ -450,22 +471,17 @@ enum gv_err gv_proxy_open(struct gv_loop *loop, const struct gv_proxy_shared *sh
 {
     static unsigned opened_count; /* the label of the loop in metrics; proxies open one by one */
     GV_ASSERT(shared->loop_count >= 1);
-    enum gv_err err = gv_access_register();
-    err = err == GV_OK ? gv_worker_series_register() : err;
-    err = err == GV_OK ? gv_continuation_register() : err;
-    err = err == GV_OK ? gv_queue_metrics_register() : err;
-    struct gv_proxy *proxy = err == GV_OK ? gv_mem_new(GV_MEM_NET, sizeof *proxy) : NULL;
+    struct gv_proxy *proxy = gv_mem_new(GV_MEM_NET, sizeof *proxy);
     if (proxy == NULL) {
-        return err == GV_OK ? GV_ENOMEM : err;
+        return GV_ENOMEM;
     }
     init(proxy, loop, shared);
-    char name[16];
     proxy->trims_heap = opened_count == 0;
-    snprintf(name, sizeof name, "%u", opened_count++);
-    gv_access_gauges(name, proxy->gauges);
-    gv_queue_metrics_init(&proxy->queue_metrics, name);
-    proxy->continuation_gauge = gv_continuation_gauge(name);
-    err = open_parts(proxy);
+    snprintf(proxy->label, sizeof proxy->label, "%u", opened_count++);
+    set_gauges(proxy);
+    set_byte_gauges(proxy);
+    gv_queue_metrics_init(&proxy->queue_metrics, proxy->label);
+    enum gv_err err = open_parts(proxy);
     if (err == GV_OK) {
         err = open_listeners(proxy, addr);
     }
@@ -487,11 +503,11 @@ struct gv_addr gv_proxy_address(const struct gv_proxy *proxy)
 void gv_proxy_stats(const struct gv_proxy *proxy, struct gv_proxy_stats *stats)
 {
     *stats = (struct gv_proxy_stats){
-        .connections = (uint64_t)gv_metric_value(proxy->gauges[0]),
-        .exchanges = (uint64_t)gv_metric_value(proxy->gauges[1]),
-        .requests = (uint64_t)gv_metric_value(proxy->gauges[2]),
-        .idle_upstreams = (uint64_t)gv_metric_value(proxy->gauges[3]),
-        .queued_bytes = (uint64_t)gv_metric_value(proxy->gauges[4]),
-        .http2_connections = (uint64_t)gv_metric_value(proxy->gauges[5]),
+        .connections = (uint64_t)gv_metric_value(GV_CELL(connections_family, proxy->label)),
+        .exchanges = (uint64_t)gv_metric_value(GV_CELL(exchanges_family, proxy->label)),
+        .requests = (uint64_t)gv_metric_value(GV_CELL(taken_family, proxy->label)),
+        .idle_upstreams = (uint64_t)gv_metric_value(GV_CELL(idle_family, proxy->label)),
+        .queued_bytes = (uint64_t)gv_metric_value(GV_CELL(queued_family, proxy->label)),
+        .http2_connections = (uint64_t)gv_metric_value(GV_CELL(http2_family, proxy->label)),
     };
 }

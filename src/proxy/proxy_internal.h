@@ -128,7 +128,6 @@ struct gv_proxy {
     uint64_t serial; /* of the last request */
     struct gv_prng prng;
     struct gv_retry_budget budget; /* of retries */
-    struct gv_access access;
     struct gv_series_cache series;
     struct gv_exporter *exporter;  /* owned; NULL without --enable-trace */
     struct gv_heap_trim heap_trim; /* of the first proxy of the process */
@@ -137,11 +136,10 @@ struct gv_proxy {
     uint64_t date_s;               /* of `date` */
     char date[GV_DATE_TEXT_BYTES]; /* see gv_request_head_date() */
     uint64_t buffer_budget_bytes;  /* of all loops, see --max-buffer-memory */
-    struct gv_metric *gauges[GV_ACCESS_GAUGES];
-    struct gv_metric *continuation_gauge;
-    size_t continuation_bytes;   /* kept to continue answers, at the last tick */
-    bool warned_of_lost_prefill; /* vLLM's connector does not fit --pd-protocol; logged once */
-    bool warned_of_idle_workers; /* policy passthrough uses one worker only; logged once */
+    char label[16];                /* the value of the label `loop` in metrics */
+    size_t continuation_bytes;     /* kept to continue answers, at the last tick */
+    bool warned_of_lost_prefill;   /* vLLM's connector does not fit --pd-protocol; logged once */
+    bool warned_of_idle_workers;   /* policy passthrough uses one worker only; logged once */
     bool has_release; /* a worker has room again: waiting requests try at the end of the turn */
     bool started;     /* the node is ready for its first requests */
     bool awaits_port; /* the listener takes connections only once the node has started */

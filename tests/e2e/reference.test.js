@@ -125,7 +125,7 @@ const undescribed = `
 #define ADDED_MAX 7
 /* Limit of requests: Half of a description. */
 #define THINGS 8
-static const struct gv_metric_family added = {.name = "gv_added"};
+GV_METRIC(added, GAUGE, "gv_added", "");
 void add(void)
 {
     gv_response_error(response, 409, "ELSEWHERE", "no");

@@ -184,8 +184,8 @@ static void a_fallback_takes_over_when_the_last_worker_dies_before_output(void)
     struct gv_fake *first = add_model("m");
     struct gv_fake *second = add_model(LONG);
     long before = fallbacks();
-    CU_ASSERT_EQUAL(gv_metric_register(&gv_unserved_family), GV_OK);
-    const struct gv_metric *unserved = gv_metric_get(&gv_unserved_family, (const char *[]){"m"});
+    CU_ASSERT_EQUAL(gv_metric_register(gv_unserved_family), GV_OK);
+    const struct gv_metric *unserved = gv_metric_get(gv_unserved_family, (const char *[]){"m"});
     set_fallback(0);
     start();
     CU_ASSERT(is_answered(POST(.user = 1)) && last_engine[1] == first);

@@ -1,18 +1,14 @@
-"""docs/reference/metrics.md, from every struct gv_metric_family and from the counters of the mesh.
+"""docs/reference/metrics.md, from every GV_METRIC() row and from the counters of the mesh.
 
-The meaning is the metric's help text. What is too long for /metrics follows from a comment above the family:
-
-    /* Metric NAME: More about it, such as the values of its labels. */
+The meaning is the row's help text, followed by its `.remark`, which has what is too long for /metrics.
 """
 
 import re
-from collections.abc import Iterator
 from dataclasses import dataclass
 
-from generators.c_source import Source, code_list, refuse, sentence, sources, string, strings, x_rows
+from generators.c_source import code_list, refuse, sentence, sources, string, strings, x_rows
 from generators.page import Tree, heading, paragraph, table
 
-FAMILY = re.compile(r"^(?:static )?(?:const )?struct gv_metric_family \w+(\[\w*\])? =\s*(\{|GAUGE\()", re.M)
 # The first pattern that matches the name behind "gv_" decides.
 SECTIONS = {
     "Requests": r"http|time_to|token_time|router_|retries|client_|exchanges|proxy_",
@@ -44,55 +40,27 @@ class Metric:
     meaning: str
 
 
-def read_family(file: Source, opening: int) -> Metric:
-    items = file.arguments(opening)
-    if file.code[opening] == "(":  # GAUGE(name, help)
-        return Metric(string(items[0]), "gauge", [], string(items[1]))
-    members = {name.strip(". \n"): value for name, _, value in (item.partition("=") for item in items)}
-    kind = members.get("type", "GV_METRIC_COUNTER").strip().removeprefix("GV_METRIC_").lower()
-    labels = strings(members.get("labels", ""))
-    return Metric(string(members.get("name", "")), kind, labels, string(members.get("help", "")))
-
-
-def read_definition(tree: Tree, file: Source, found: re.Match[str]) -> Iterator[Metric]:
-    opening = found.end() - 1
-    if not found[1]:
-        yield read_family(file, opening)
-        return
-    at = opening + 1
-    for item in file.arguments(opening):
-        at = file.code.index(item, at)
-        if counters := re.fullmatch(r"(\w+)\(COUNTER_FAMILY\)", item):
-            for name, text in x_rows(tree, counters[1]):
-                yield Metric(f"gv_mesh_{name}_total", "counter", [], string(text))
-        else:
-            yield read_family(file, at + len(re.split(r"[({]", item)[0]))
-        at += len(item)
-
-
 def read_metrics(tree: Tree) -> list[Metric]:
     metrics: list[Metric] = []
     faults: list[str] = []
     for file in sources(tree):
-        for found in FAMILY.finditer(file.code):
-            place = file.place(found.start())
-            notes = dict(text.partition(": ")[::2] for text in file.descriptions(found.start(), "Metric"))
-            for metric in read_definition(tree, file, found):
-                if not metric.name or not metric.meaning:
-                    faults.append(f"{place}: metric {metric.name} has no description: give it .name and .help as text")
-                texts = (metric.meaning, notes.pop(metric.name, ""))
-                strangers = set(re.findall(r"^`([a-z]+)` is ", texts[1])) - set(metric.labels)
-                faults += [f"{place}: {metric.name} has no label {label}" for label in sorted(strangers)]
-                metric.meaning = " ".join(sentence(text) for text in texts if text)
-                metrics.append(metric)
-            faults += [f"{place}: the comment describes {name}, which is not defined below it" for name in notes]
-    names = {metric.name for metric in metrics}
-    faults += [
-        f"{file.place(found.start())}: metric {found[1]} is not defined as a struct gv_metric_family of its file"
-        for file in sources(tree)
-        for found in re.finditer(r'\.name =\s*"(gv_\w+)",', file.code)
-        if found[1] not in names
-    ]
+        for found, (_, kind, literal, text, *rest) in file.calls(r"(?<=\n)GV_METRIC"):
+            place, name = file.place(found.start()), string(literal)
+            members = {key.strip(". \n"): value for key, _, value in (item.partition("=") for item in rest)}
+            labels, remark = strings(members.get("labels", "")), string(members.get("remark", ""))
+            if not name or not string(text):
+                faults.append(f"{place}: metric {name} has no description: give it a name and a help as text")
+            strangers = set(re.findall(r"^`([a-z]+)` is ", remark)) - set(labels)
+            faults += [f"{place}: {name} has no label {label}" for label in sorted(strangers)]
+            meaning = " ".join(sentence(part) for part in (string(text), remark) if part)
+            metrics.append(Metric(name, kind.lower(), labels, meaning))
+        for counters in re.findall(r"(\w+)\(COUNTER_FAMILY\)", file.code):
+            for name, text in x_rows(tree, counters):
+                metrics.append(Metric(f"gv_mesh_{name}_total", "counter", [], sentence(string(text))))
+        faults += [
+            f"{file.place(found.start())}: metric {found[1]} is not defined by a GV_METRIC() row"
+            for found in re.finditer(r'\.name =\s*"(gv_\w+)"', file.code)
+        ]
     refuse(faults)
     return sorted(metrics, key=lambda metric: metric.name)
 

@@ -1,9 +1,15 @@
 /*
  * metric.h - counters, gauges and histograms in the Prometheus text format (0.0.4).
  *
- * A metric family is a static struct in the folder that owns it. A cell is one family with one
- * combination of label values; the caller looks it up once and keeps the pointer, which is valid
- * until the process ends. An update is one relaxed atomic operation. Any thread.
+ * A metric family is one GV_METRIC() row in the file that counts it:
+ *
+ *     GV_METRIC(naps, COUNTER, "gv_naps_total", "Naps taken, by place.", .labels = {"place"});
+ *     ...
+ *     gv_metric_add(GV_CELL(naps, "sofa"), 1);
+ *
+ * A cell is one family with one combination of label values; a pointer to it is valid until the
+ * process ends. Looking it up takes a lock, so code that runs for every request uses GV_CELL_AT()
+ * or keeps the pointer. An update is one relaxed atomic operation. Any thread.
  *
  * The pure folders (routing, http, gossip) do not use this header. They count in their own structs,
  * and the folders above copy the numbers.
@@ -11,6 +17,7 @@
 #ifndef GV_BASE_METRIC_H
 #define GV_BASE_METRIC_H
 
+#include "grapevine/base/assert.h"
 #include "grapevine/base/buf.h"
 #include "grapevine/base/err.h"
 
@@ -25,20 +32,76 @@ enum gv_metric_type {
     GV_METRIC_HISTOGRAM /* of seconds or bytes; name ends in the unit */
 };
 
+/* When /metrics begins to list the help and type of a family that has no cell yet. */
+enum gv_metric_shown {
+    GV_SHOWN_FROM_START = 0,
+    GV_SHOWN_WITH_MESH,
+    GV_SHOWN_ONCE_USED /* not before its first cell; for features that may be off */
+};
+
+struct gv_metric; /* a cell */
+
 struct gv_metric_family {
-    const char *name; /* "gv_http_requests_total" */
-    const char *help; /* one sentence */
+    const char *name;   /* "gv_http_requests_total" */
+    const char *help;   /* one sentence */
+    const char *remark; /* what the manual adds to the help, in Markdown; may be NULL */
     enum gv_metric_type type;
     const char *labels[GV_METRIC_LABELS_MAX]; /* names, NULL-terminated when fewer */
     const double *bounds;                     /* histogram: ascending upper bounds, without +Inf */
     size_t bound_count;
     bool is_fractional; /* counter: not a whole number, and changed by gv_metric_set() alone */
+    enum gv_metric_shown shown;
+    struct gv_metric *_Atomic *slots; /* the cells that GV_CELL_AT() has looked up */
+    size_t slot_count;
 };
 
-struct gv_metric; /* a cell */
+/**
+ * Define the family `variable`, at file scope. `kind` is COUNTER, GAUGE or HISTOGRAM. The name is
+ * followed by the help, and then by any other members of struct gv_metric_family. The row enlists
+ * itself before main() runs, and tools/reference finds it for the manual.
+ */
+#define GV_METRIC(variable, kind, metric_name, ...)                                                \
+    static const struct gv_metric_family variable;                                                 \
+    __attribute__((constructor)) static void enlist_##variable(void)                               \
+    {                                                                                              \
+        gv_metric_enlist(&(variable));                                                             \
+    }                                                                                              \
+    static const struct gv_metric_family variable = {                                              \
+        .type = GV_METRIC_##kind, .name = (metric_name), .help = __VA_ARGS__}
+
+/** In the row of a histogram: the array of its bounds. */
+#define GV_METRIC_BOUNDS(array) .bounds = (array), .bound_count = sizeof(array) / sizeof(double)
+
+/** In a row: room for GV_CELL_AT() to remember `count` cells, which must never be dropped. */
+#define GV_METRIC_SLOTS(count)                                                                     \
+    .slots = (struct gv_metric * _Atomic[(size_t)(count)]){NULL}, .slot_count = (size_t)(count)
+
+/** The cell of `family` for these label values; write NULL for a family without labels. */
+#define GV_CELL(family, ...) gv_metric_get(&(family), (const char *const[]){__VA_ARGS__})
+
+/** As GV_CELL(), but only the first use of a slot takes the lock and evaluates the label values.
+ * `slot` numbers the combinations of values, usually by an enum, and is evaluated twice. */
+#define GV_CELL_AT(family, slot, ...)                                                              \
+    (__extension__(gv_metric_in_slot(&(family), (slot))                                            \
+                       ?: ((family).slots[slot] = GV_CELL(family, __VA_ARGS__))))
+
+/** The cell that GV_CELL_AT() has stored in `slot`, or NULL. */
+static inline struct gv_metric *gv_metric_in_slot(const struct gv_metric_family *family,
+                                                  size_t slot)
+{
+    GV_ASSERT(slot < family->slot_count);
+    return family->slots[slot];
+}
+
+/** Remember a row for gv_metric_register_rows(). Only GV_METRIC() calls this. */
+void gv_metric_enlist(const struct gv_metric_family *family);
+
+/** Register all rows of the program that have this `shown`. Errors: as gv_metric_register(). */
+GV_MUST_USE enum gv_err gv_metric_register_rows(enum gv_metric_shown shown);
 
 /**
  * Register a family, which must stay valid until the process ends. To register it twice is fine.
+ * gv_metric_get() does it when needed.
  * Errors: GV_EEXISTS another family has this name; GV_EFULL too many families; GV_ENOMEM.
  */
 GV_MUST_USE enum gv_err gv_metric_register(const struct gv_metric_family *family);
@@ -102,7 +165,7 @@ uint64_t gv_metric_bucket(const struct gv_metric *metric, size_t index);
 GV_MUST_USE enum gv_err gv_metric_render(struct gv_buf *out);
 
 /** Histogram bounds for request times: 1 ms to 600 s, in seconds. */
-extern const double gv_metric_seconds_bounds[];
+extern const double gv_metric_seconds_bounds[19];
 extern const size_t gv_metric_seconds_bound_count;
 
 #endif

@@ -56,8 +56,7 @@ struct gv_concurrency_stats {
     uint32_t waiting;
 };
 
-/** `now_us` is the time of a monotonic clock, here and below. Errors: GV_ENOMEM; as
- * gv_metric_register(). */
+/** `now_us` is the time of a monotonic clock, here and below. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_concurrency_new(struct gv_concurrency_limits limits, uint64_t now_us,
                                            struct gv_concurrency_limiter **limiter);
 

@@ -9,7 +9,7 @@
 
 #include "grapevine/base/metric.h"
 
-extern const struct gv_metric_family gv_unserved_family;
+extern const struct gv_metric_family *const gv_unserved_family;
 
 /** Count one request, if `model` has a series. Any thread. */
 void gv_unserved_note(struct gv_slice model);

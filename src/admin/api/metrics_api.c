@@ -24,169 +24,79 @@
 
 #include <string.h>
 
-static const struct gv_metric_family info = {.name = "gv_info",
-                                             .help = "Always 1; its labels tell the version.",
-                                             .type = GV_METRIC_GAUGE,
-                                             .labels = {"version", "node", "cluster"}};
-/* Metric gv_worker_wait_limit_seconds: Above 0, models may idle without a worker, and the alerts
- * allow for that. */
-static const struct gv_metric_family worker_wait = {.name = "gv_worker_wait_limit_seconds",
-                                                    .help = "The value of --worker-wait-secs.",
-                                                    .type = GV_METRIC_GAUGE};
-static const struct gv_metric_family memory = {.name = "gv_memory_bytes",
-                                               .help = "Allocated memory by kind.",
-                                               .type = GV_METRIC_GAUGE,
-                                               .labels = {"kind"}};
-static const struct gv_metric_family worker_state = {.name = "gv_workers",
-                                                     .help = "Workers by pool and state.",
-                                                     .type = GV_METRIC_GAUGE,
-                                                     .labels = {"pool", "state"}};
-static const struct gv_metric_family worker_ready = {
-    .name = "gv_worker_ready",
-    .help = "1: the worker gets requests; 0: it is pending, unhealthy or refused; -1: it drains.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
-/* Metric gv_model_workers_ready: It stays 0 for --model-memory-secs after the last worker has gone,
- * also for a model that you have retired. */
-static const struct gv_metric_family model_workers = {
-    .name = "gv_model_workers_ready",
-    .help = "Ready workers of a pool that list a model.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"pool", "model"}};
-static const struct gv_metric_family worker_queued = {
-    .name = "gv_worker_queued_prompt_bytes",
-    .help = "Uncached bytes of the cluster's prompts that wait for their first token at a worker.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
-/* Metric gv_worker_requests_active: `scope` is `node` or `cluster`. */
-static const struct gv_metric_family worker_requests = {
-    .name = "gv_worker_requests_active",
-    .help = "Requests in flight at a worker, from this node or from the whole cluster.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker", "scope"}};
-static const struct gv_metric_family engine_requests = {
-    .name = "gv_engine_requests",
-    .help =
-        "Requests that an engine reported when it was asked last: running, waiting, foreign (no "
-        "node of this cluster had sent them).",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker", "what"}};
-static const struct gv_metric_family engine_usage = {
-    .name = "gv_engine_token_usage",
-    .help = "Share of its KV tokens in use that an engine reported when it was asked last.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
-static const struct gv_metric_family engine_age = {
-    .name = "gv_engine_report_age_seconds",
-    .help = "How long ago an engine was asked for its load.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
-static const struct gv_metric_family worker_breaker = {
-    .name = "gv_worker_breaker_state",
-    .help = "This node's breaker of the worker: 0 closed, 1 trial, 2 open.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
-static const struct gv_metric_family worker_trust = {
-    .name = "gv_worker_capacity_trust",
-    .help = "Share of its capacity that a worker's engine is believed to hold, as its reports of "
-            "cached tokens suggest.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
-static const struct gv_metric_family worker_caching = {
-    .name = "gv_worker_prefix_caching",
-    .help = "0: a worker's engine reports no cached token, whatever it was given before.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
-/* Metric gv_worker_slowness_ratio: Above 1, the worker gets fewer requests. */
-static const struct gv_metric_family worker_slowness = {
-    .name = "gv_worker_slowness_ratio",
-    .help = "A worker's time per token over that of its model's workers; 1: no clear difference.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
-static const struct gv_metric_family worker_prefill = {
-    .name = "gv_worker_prefill_bytes_per_second",
-    .help = "Bytes of prompt that a worker's engine computes in a second, as all nodes saw it.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
-static const struct gv_metric_family tree_blocks = {.name = "gv_trie_blocks",
-                                                    .help = "Prompt blocks held, by key.",
-                                                    .type = GV_METRIC_GAUGE,
-                                                    .labels = {"key"}};
-static const struct gv_metric_family tree_entries = {.name = "gv_trie_entries",
-                                                     .help =
-                                                         "Live pairs of block and worker, by key.",
-                                                     .type = GV_METRIC_GAUGE,
-                                                     .labels = {"key"}};
-/* Metric gv_trie_memory_bytes: The tries are the node's index of cached prefixes;
- * --trie-memory-bytes caps them. */
-static const struct gv_metric_family tries_bytes = {
-    .name = "gv_trie_memory_bytes", .help = "Memory of all tries.", .type = GV_METRIC_GAUGE};
-/* Metric gv_trie_evictions_total: Each time, the oldest prefixes of a worker are forgotten. */
-static const struct gv_metric_family tries_evictions = {.name = "gv_trie_evictions_total",
-                                                        .help =
-                                                            "Floors raised for capacity or memory.",
-                                                        .type = GV_METRIC_COUNTER};
-/* Metric gv_trie_refused_total: An operation is a change to the index of cached prefixes, and its
- * stamp is its time. Look at --trie-memory-bytes and at the nodes' clocks. */
-static const struct gv_metric_family tries_refused = {
-    .name = "gv_trie_refused_total",
-    .help = "Operations refused by a limit or for their stamp.",
-    .type = GV_METRIC_COUNTER};
-/* Metric gv_proxy_active: An exchange is a request under way. */
-static const struct gv_metric_family proxy_now = {
-    .name = "gv_proxy_active",
-    .help = "Clients, exchanges and idle worker connections now.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"what"}};
-/* Metric gv_panic_active: Panic means that every worker of a model looks broken. */
-static const struct gv_metric_family panic_on = {
-    .name = "gv_panic_active",
-    .help = "1: breakers and probes leave no worker for some requests, which are tried all the "
-            "same, at a bounded rate.",
-    .type = GV_METRIC_GAUGE};
-/* Metric gv_panic_requests_total: `result` is `tried` or `refused`. */
-static const struct gv_metric_family panic_requests = {
-    .name = "gv_panic_requests_total",
-    .help = "Requests for which no worker was fit: tried on one that was not, or refused.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"result"}};
-/* Metric gv_log_lines_lost_total: Requests never wait for a log. */
-static const struct gv_metric_family lines_lost = {
-    .name = "gv_log_lines_lost_total",
-    .help = "Lines that were dropped because their file took them too slowly or not at all: of the "
-            "main log, or of an access log that has a file of its own.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"log"}};
-static const struct gv_metric_family never = {
-    .name = "gv_impossible_total",
-    .help = "Conditions that only a mistake of ours can make true; please report.",
-    .type = GV_METRIC_COUNTER};
-
-static const struct gv_metric_family *const families[] = {&info,           &worker_ready,
-                                                          &worker_queued,  &model_workers,
-                                                          &memory,         &worker_wait,
-                                                          &worker_state,   &worker_requests,
-                                                          &worker_breaker, &engine_requests,
-                                                          &engine_usage,   &engine_age,
-                                                          &tree_blocks,    &tree_entries,
-                                                          &tries_bytes,    &tries_evictions,
-                                                          &tries_refused,  &proxy_now,
-                                                          &worker_trust,   &worker_caching,
-                                                          &worker_prefill, &worker_slowness,
-                                                          &panic_on,       &panic_requests,
-                                                          &lines_lost,     &never};
-
-enum gv_err gv_admin_metrics_register(void)
-{
-    for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
-        enum gv_err err = gv_metric_register(families[i]);
-        if (err != GV_OK) {
-            return err;
-        }
-    }
-    enum gv_err err = gv_pressures_register_metrics();
-    return err == GV_OK ? gv_queue_state_register_metrics() : err;
-}
+GV_METRIC(info, GAUGE, "gv_info", "Always 1; its labels tell the version.",
+          .labels = {"version", "node", "cluster"});
+GV_METRIC(worker_wait, GAUGE, "gv_worker_wait_limit_seconds", "The value of --worker-wait-secs.",
+          .remark = "Above 0, models may idle without a worker, and the alerts allow for that.");
+GV_METRIC(memory, GAUGE, "gv_memory_bytes", "Allocated memory by kind.", .labels = {"kind"});
+GV_METRIC(worker_state, GAUGE, "gv_workers", "Workers by pool and state.",
+          .labels = {"pool", "state"});
+GV_METRIC(worker_ready, GAUGE, "gv_worker_ready",
+          "1: the worker gets requests; 0: it is pending, unhealthy or refused; -1: it drains.",
+          .labels = {"worker"});
+GV_METRIC(model_workers, GAUGE, "gv_model_workers_ready",
+          "Ready workers of a pool that list a model.", .labels = {"pool", "model"},
+          .remark = "It stays 0 for --model-memory-secs after the last worker has gone, also for a "
+                    "model that you have retired.");
+GV_METRIC(worker_queued, GAUGE, "gv_worker_queued_prompt_bytes",
+          "Uncached bytes of the cluster's prompts that wait for their first token at a worker.",
+          .labels = {"worker"});
+GV_METRIC(worker_requests, GAUGE, "gv_worker_requests_active",
+          "Requests in flight at a worker, from this node or from the whole cluster.",
+          .labels = {"worker", "scope"}, .remark = "`scope` is `node` or `cluster`.");
+GV_METRIC(engine_requests, GAUGE, "gv_engine_requests",
+          "Requests that an engine reported when it was asked last: running, waiting, foreign (no "
+          "node of this cluster had sent them).",
+          .labels = {"worker", "what"});
+GV_METRIC(engine_usage, GAUGE, "gv_engine_token_usage",
+          "Share of its KV tokens in use that an engine reported when it was asked last.",
+          .labels = {"worker"});
+GV_METRIC(engine_age, GAUGE, "gv_engine_report_age_seconds",
+          "How long ago an engine was asked for its load.", .labels = {"worker"});
+GV_METRIC(worker_breaker, GAUGE, "gv_worker_breaker_state",
+          "This node's breaker of the worker: 0 closed, 1 trial, 2 open.", .labels = {"worker"});
+GV_METRIC(worker_trust, GAUGE, "gv_worker_capacity_trust",
+          "Share of its capacity that a worker's engine is believed to hold, as its reports of "
+          "cached tokens suggest.",
+          .labels = {"worker"});
+GV_METRIC(worker_caching, GAUGE, "gv_worker_prefix_caching",
+          "0: a worker's engine reports no cached token, whatever it was given before.",
+          .labels = {"worker"});
+GV_METRIC(worker_slowness, GAUGE, "gv_worker_slowness_ratio",
+          "A worker's time per token over that of its model's workers; 1: no clear difference.",
+          .labels = {"worker"}, .remark = "Above 1, the worker gets fewer requests.");
+GV_METRIC(worker_prefill, GAUGE, "gv_worker_prefill_bytes_per_second",
+          "Bytes of prompt that a worker's engine computes in a second, as all nodes saw it.",
+          .labels = {"worker"});
+GV_METRIC(tree_blocks, GAUGE, "gv_trie_blocks", "Prompt blocks held, by key.", .labels = {"key"});
+GV_METRIC(tree_entries, GAUGE, "gv_trie_entries", "Live pairs of block and worker, by key.",
+          .labels = {"key"});
+GV_METRIC(
+    tries_bytes, GAUGE, "gv_trie_memory_bytes", "Memory of all tries.",
+    .remark = "The tries are the node's index of cached prefixes; --trie-memory-bytes caps them.");
+GV_METRIC(tries_evictions, COUNTER, "gv_trie_evictions_total",
+          "Floors raised for capacity or memory.",
+          .remark = "Each time, the oldest prefixes of a worker are forgotten.");
+GV_METRIC(tries_refused, COUNTER, "gv_trie_refused_total",
+          "Operations refused by a limit or for their stamp.",
+          .remark = "An operation is a change to the index of cached prefixes, and its stamp is "
+                    "its time. Look at --trie-memory-bytes and at the nodes' clocks.");
+GV_METRIC(proxy_now, GAUGE, "gv_proxy_active",
+          "Clients, exchanges and idle worker connections now.", .labels = {"what"},
+          .remark = "An exchange is a request under way.");
+GV_METRIC(panic_on, GAUGE, "gv_panic_active",
+          "1: breakers and probes leave no worker for some requests, which are tried all the same, "
+          "at a bounded rate.",
+          .remark = "Panic means that every worker of a model looks broken.");
+GV_METRIC(panic_requests, COUNTER, "gv_panic_requests_total",
+          "Requests for which no worker was fit: tried on one that was not, or refused.",
+          .labels = {"result"}, .remark = "`result` is `tried` or `refused`.");
+GV_METRIC(lines_lost, COUNTER, "gv_log_lines_lost_total",
+          "Lines that were dropped because their file took them too slowly or not at all: of the "
+          "main log, or of an access log that has a file of its own.",
+          .labels = {"log"}, .remark = "Requests never wait for a log.");
+GV_METRIC(never, COUNTER, "gv_impossible_total",
+          "Conditions that only a mistake of ours can make true; please report.");
 
 static void set(const struct gv_metric_family *family, const char *a, const char *b, double value)
 {

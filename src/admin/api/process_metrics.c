@@ -7,27 +7,16 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
-#define GAUGE(metric, sentence)                                                                    \
-    {                                                                                              \
-        .name = (metric), .help = (sentence), .type = GV_METRIC_GAUGE                              \
-    }
-
-static const struct gv_metric_family cpu = {.name = "process_cpu_seconds_total",
-                                            .help = "User and system CPU time of the process.",
-                                            .type = GV_METRIC_COUNTER,
-                                            .is_fractional = true};
-static const struct gv_metric_family started[] = {
-    GAUGE("process_start_time_seconds", "When the process started, Unix time."),
-    GAUGE("gv_start_time_seconds", "When the process started, Unix time.")};
-static const struct gv_metric_family resident[] = {
-    GAUGE("process_resident_memory_bytes", "Resident memory of the process."),
-    GAUGE("gv_resident_memory_bytes", "Resident memory of the process.")};
-static const struct gv_metric_family mapped =
-    GAUGE("process_virtual_memory_bytes", "Virtual memory of the process.");
-static const struct gv_metric_family threads = GAUGE("process_threads", "Threads of the process.");
-static const struct gv_metric_family open_fds = GAUGE("process_open_fds", "Open file descriptors.");
-static const struct gv_metric_family max_fds =
-    GAUGE("process_max_fds", "The limit on open file descriptors.");
+GV_METRIC(cpu, COUNTER, "process_cpu_seconds_total", "User and system CPU time of the process.",
+          .is_fractional = true);
+GV_METRIC(started, GAUGE, "process_start_time_seconds", "When the process started, Unix time.");
+GV_METRIC(own_started, GAUGE, "gv_start_time_seconds", "When the process started, Unix time.");
+GV_METRIC(resident, GAUGE, "process_resident_memory_bytes", "Resident memory of the process.");
+GV_METRIC(own_resident, GAUGE, "gv_resident_memory_bytes", "Resident memory of the process.");
+GV_METRIC(mapped, GAUGE, "process_virtual_memory_bytes", "Virtual memory of the process.");
+GV_METRIC(threads, GAUGE, "process_threads", "Threads of the process.");
+GV_METRIC(open_fds, GAUGE, "process_open_fds", "Open file descriptors.");
+GV_METRIC(max_fds, GAUGE, "process_max_fds", "The limit on open file descriptors.");
 
 static void set(const struct gv_metric_family *family, double value)
 {
@@ -44,8 +33,8 @@ static void read_status(void)
     double number;
     while (fgets(line, sizeof line, file) != NULL) {
         if (sscanf(line, "VmRSS: %lf", &number) == 1) {
-            set(&resident[0], number * 1024);
-            set(&resident[1], number * 1024);
+            set(&resident, number * 1024);
+            set(&own_resident, number * 1024);
         } else if (sscanf(line, "VmSize: %lf", &number) == 1) {
             set(&mapped, number * 1024);
         } else if (sscanf(line, "Threads: %lf", &number) == 1) {
@@ -79,8 +68,8 @@ void gv_process_metrics_update(uint64_t started_wall_ms)
 {
     struct rusage usage;
     struct rlimit limit;
-    set(&started[0], (double)started_wall_ms / 1000);
-    set(&started[1], (double)started_wall_ms / 1000);
+    set(&started, (double)started_wall_ms / 1000);
+    set(&own_started, (double)started_wall_ms / 1000);
     if (getrusage(RUSAGE_SELF, &usage) == 0) {
         set(&cpu, (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
                       (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6);

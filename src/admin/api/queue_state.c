@@ -223,66 +223,40 @@ void gv_queue_state_get(const struct gv_admin_parts *parts, const struct gv_admi
 
 /* ---- metrics ---- */
 
-/* Metric gv_queue_state: `off` means `--admission off`. While it is `suspended`, a node of version
- * 0.2.0 or older has been a member for 5 s, and nothing waits. While it is `unsized`, nothing waits
- * for memory. */
-static const struct gv_metric_family state_family = {
-    .name = "gv_queue_state",
-    .help = "1 for the state of admission by working set: on, off, suspended for an old node, or "
-            "unsized while no cache has a known size.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"state"}};
-/* Metric gv_queue_waiting: `scope` is `node` or `cluster`; the counts of other nodes are up to 250
- * ms old. A key has series from its first waiting request until a minute after the last. */
-static const struct gv_metric_family waiting_family = {
-    .name = "gv_queue_waiting",
-    .help = "Requests that wait for room at a worker, at this node or in the whole cluster.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"key", "class", "scope"}};
-static const struct gv_metric_family longest_family = {
-    .name = "gv_queue_longest_wait_seconds",
-    .help = "For how long the oldest request has waited, at this node or in the whole cluster.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"key", "scope"}};
-/* Metric gv_queue_reason: `reason` is `memory`, `prefill`, `slots` or `turn`, as in
- * `gv_queue_holds_total`. */
-static const struct gv_metric_family reason_family = {
-    .name = "gv_queue_reason",
-    .help = "1 for what the first request of the whole cluster waits for.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"key", "reason"}};
-/* Metric gv_worker_working_set_ratio: Suspended sessions do not count. It is absent
- * while the size of the cache is unknown. */
-static const struct gv_metric_family working_set_family = {
-    .name = "gv_worker_working_set_ratio",
-    .help = "What runs at a worker or has ended within its horizon, as a share of its cache.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
-static const struct gv_metric_family limit_family = {
-    .name = "gv_worker_working_set_limit_ratio",
-    .help = "The share of its cache above which a worker's sessions are suspended.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
-static const struct gv_metric_family horizon_family = {
-    .name = "gv_worker_horizon_seconds",
-    .help = "For how long a prefix is worth keeping at a worker; 0: most prompts never return.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"worker"}};
+GV_METRIC(state_family, GAUGE, "gv_queue_state",
+          "1 for the state of admission by working set: on, off, suspended for an old node, or "
+          "unsized while no cache has a known size.",
+          .labels = {"state"},
+          .remark = "`off` means `--admission off`. While it is `suspended`, a node of version "
+                    "0.2.0 or older has been a member for 5 s, and nothing waits. While it is "
+                    "`unsized`, nothing waits for memory.");
+GV_METRIC(
+    waiting_family, GAUGE, "gv_queue_waiting",
+    "Requests that wait for room at a worker, at this node or in the whole cluster.",
+    .labels = {"key", "class", "scope"},
+    .remark = "`scope` is `node` or `cluster`; the counts of other nodes are up to 250 ms old. A "
+              "key has series from its first waiting request until a minute after the last.");
+GV_METRIC(longest_family, GAUGE, "gv_queue_longest_wait_seconds",
+          "For how long the oldest request has waited, at this node or in the whole cluster.",
+          .labels = {"key", "scope"});
+GV_METRIC(
+    reason_family, GAUGE, "gv_queue_reason",
+    "1 for what the first request of the whole cluster waits for.", .labels = {"key", "reason"},
+    .remark = "`reason` is `memory`, `prefill`, `slots` or `turn`, as in `gv_queue_holds_total`.");
+GV_METRIC(
+    working_set_family, GAUGE, "gv_worker_working_set_ratio",
+    "What runs at a worker or has ended within its horizon, as a share of its cache.",
+    .labels = {"worker"},
+    .remark =
+        "Suspended sessions do not count. It is absent while the size of the cache is unknown.");
+GV_METRIC(limit_family, GAUGE, "gv_worker_working_set_limit_ratio",
+          "The share of its cache above which a worker's sessions are suspended.",
+          .labels = {"worker"});
+GV_METRIC(horizon_family, GAUGE, "gv_worker_horizon_seconds",
+          "For how long a prefix is worth keeping at a worker; 0: most prompts never return.",
+          .labels = {"worker"});
 
-enum gv_err gv_queue_state_register_metrics(void)
-{
-    static const struct gv_metric_family *const families[] = {
-        &state_family,       &waiting_family, &longest_family, &reason_family,
-        &working_set_family, &limit_family,   &horizon_family};
-    enum gv_err err = GV_OK;
-    for (size_t i = 0; err == GV_OK && i < sizeof families / sizeof families[0]; i++) {
-        err = gv_metric_register(families[i]);
-    }
-    return err;
-}
-
-#define SET(family, value, ...)                                                                    \
-    gv_metric_set(gv_metric_get(&(family), (const char *const[]){__VA_ARGS__}), (value))
+#define SET(family, value, ...) gv_metric_set(GV_CELL(family, __VA_ARGS__), (value))
 
 static void copy_queue(const struct gv_queue_view *view)
 {

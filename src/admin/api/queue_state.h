@@ -34,8 +34,6 @@ double gv_queue_state_limit_share(const struct gv_proxy_shared *shared,
 void gv_queue_state_get(const struct gv_admin_parts *parts, const struct gv_admin_request *request,
                         struct gv_response *response);
 
-/** Errors: as gv_metric_register(). */
-GV_MUST_USE enum gv_err gv_queue_state_register_metrics(void);
 /** Before a scrape, and after the gauges of tries and workers that are gone were dropped. */
 void gv_queue_state_copy_metrics(const struct gv_proxy_shared *shared);
 

@@ -12,32 +12,23 @@
 #define PAUSE_FACTOR 100u
 #define PAUSE_MAX_MS 1500u
 
-/* Metric gv_model_engines_needed: It is the largest part of `gv_model_demand_engines`, rounded up;
- * 0 without demand. Take the `max` over nodes. See [scaling.md](../scaling.md). */
-static const struct gv_metric_family needed_family = {
-    .name = "gv_model_engines_needed",
-    .help = "Engines that the demand of the whole cluster needs at the target utilization.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"pool", "model"}};
-static const struct gv_metric_family ready_family = {
-    .name = "gv_model_engines_ready",
-    .help = "Engines with a ready worker; the data-parallel ranks of one count once.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"pool", "model"}};
-static const struct gv_metric_family parts_family = {
-    .name = "gv_model_demand_engines",
-    .help = "Engines needed by each limit: requests, memory, working_set, prefill. The largest "
-            "decides.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"pool", "model", "part"}};
-/* Metric gv_model_demand_engine_seconds_total: A burst between two scrapes stays in it. Take the
- * `max` of its `rate` over nodes, not the sum. */
-static const struct gv_metric_family seconds_family = {
-    .name = "gv_model_demand_engine_seconds_total",
-    .help = "Engines that the whole cluster needed, not rounded, summed over time.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"pool", "model"},
-    .is_fractional = true};
+GV_METRIC(needed_family, GAUGE, "gv_model_engines_needed",
+          "Engines that the demand of the whole cluster needs at the target utilization.",
+          .labels = {"pool", "model"},
+          .remark = "It is the largest part of `gv_model_demand_engines`, rounded up; 0 without "
+                    "demand. Take the `max` over nodes. See [scaling.md](../scaling.md).");
+GV_METRIC(ready_family, GAUGE, "gv_model_engines_ready",
+          "Engines with a ready worker; the data-parallel ranks of one count once.",
+          .labels = {"pool", "model"});
+GV_METRIC(
+    parts_family, GAUGE, "gv_model_demand_engines",
+    "Engines needed by each limit: requests, memory, working_set, prefill. The largest decides.",
+    .labels = {"pool", "model", "part"});
+GV_METRIC(seconds_family, COUNTER, "gv_model_demand_engine_seconds_total",
+          "Engines that the whole cluster needed, not rounded, summed over time.",
+          .labels = {"pool", "model"}, .is_fractional = true,
+          .remark = "A burst between two scrapes stays in it. Take the `max` of its `rate` over "
+                    "nodes, not the sum.");
 
 /* ---- models that are known without a worker ---- */
 
@@ -100,7 +91,7 @@ static void sample(void *owner)
     gv_demand_sample(scaling->demand, &sources, &options);
     size_t cursor = 0;
     for (const struct gv_need *need; (need = gv_demand_next(scaling->demand, &cursor)) != NULL;) {
-        (void)gv_metric_get(&gv_unserved_family, (const char *const[]){need->model});
+        (void)gv_metric_get(gv_unserved_family, (const char *const[]){need->model});
     }
     uint64_t pause_ms = (gv_clock_us() - began_us) * PAUSE_FACTOR / 1000;
     pause_ms = pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS;
@@ -113,13 +104,8 @@ static void sample(void *owner)
 enum gv_err gv_scaling_open(struct gv_scaling *scaling, struct gv_loop *loop,
                             const struct gv_admin_parts *parts)
 {
-    static const struct gv_metric_family *const families[] = {
-        &needed_family, &ready_family, &parts_family, &seconds_family, &gv_unserved_family};
     *scaling = (struct gv_scaling){.parts = parts, .demand = gv_demand_new()};
     enum gv_err err = scaling->demand != NULL ? GV_OK : GV_ENOMEM;
-    for (size_t i = 0; err == GV_OK && i < sizeof families / sizeof families[0]; i++) {
-        err = gv_metric_register(families[i]);
-    }
     if (err == GV_OK) {
         err = gv_timer_open(loop, sample, scaling, &scaling->timer);
     }
@@ -166,7 +152,7 @@ void gv_scaling_copy_metrics(const struct gv_demand *demand)
     gv_metric_retain(&ready_family, is_measured, demand);
     gv_metric_retain(&parts_family, is_measured, demand);
     gv_metric_retain(&seconds_family, is_measured, demand);
-    gv_metric_retain(&gv_unserved_family, is_measured_in_any_pool, demand);
+    gv_metric_retain(gv_unserved_family, is_measured_in_any_pool, demand);
     size_t cursor = 0;
     for (const struct gv_need *need; (need = gv_demand_next(demand, &cursor)) != NULL;) {
         const char *values[] = {gv_pool_name(need->pool), need->model, NULL};

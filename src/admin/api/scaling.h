@@ -15,7 +15,7 @@ struct gv_scaling {
 };
 
 /** Take the first sample, and further ones by a timer. gv_scaling_close() must follow, also after
- * an error. Errors: GV_ENOMEM; as gv_metric_register(). */
+ * an error. Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_scaling_open(struct gv_scaling *scaling, struct gv_loop *loop,
                                         const struct gv_admin_parts *parts);
 /** Harmless on zeros. */

@@ -36,18 +36,11 @@ struct model {
     struct gv_saturation saturation;
 };
 
-/* Metric gv_model_saturated: `cause` is `slow_worker`, `kv_memory`, `cache_misses` or `queue`; see
- * [troubleshooting.md](../troubleshooting.md#first-tokens-are-slow). */
-static const struct gv_metric_family saturated_family = {
-    .name = "gv_model_saturated",
-    .help = "1 for the cause for which a model is saturated; absent while it is not.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"key", "cause"}};
-
-enum gv_err gv_pressures_register_metrics(void)
-{
-    return gv_metric_register(&saturated_family);
-}
+GV_METRIC(saturated_family, GAUGE, "gv_model_saturated",
+          "1 for the cause for which a model is saturated; absent while it is not.",
+          .labels = {"key", "cause"},
+          .remark = "`cause` is `slow_worker`, `kv_memory`, `cache_misses` or `queue`; see "
+                    "[troubleshooting.md](../troubleshooting.md#first-tokens-are-slow).");
 
 static bool is_present_cause(const void *owner, const char *const *values)
 {
@@ -294,8 +287,9 @@ void gv_pressures_tick(struct gv_pressures *pressures, const struct gv_admin_par
         if (model->now.worker_count == 0) {
             gv_mem_free(GV_MEM_GENERAL, gv_map_take(&pressures->models, key));
         } else if (model->saturation.cause != GV_SATURATION_NONE) {
-            const char *values[2] = {model->key, gv_saturation_cause_name(model->saturation.cause)};
-            gv_metric_set(gv_metric_get(&saturated_family, values), 1);
+            gv_metric_set(GV_CELL(saturated_family, model->key,
+                                  gv_saturation_cause_name(model->saturation.cause)),
+                          1);
         }
     }
     gv_metric_retain(&saturated_family, is_present_cause, pressures);

@@ -15,9 +15,6 @@ struct gv_pressures {
     struct gv_map models; /* owned; by "POOL::MODEL", for those with a ready worker */
 };
 
-/** Errors: as gv_metric_register(). */
-GV_MUST_USE enum gv_err gv_pressures_register_metrics(void);
-
 void gv_pressures_init(struct gv_pressures *pressures);
 void gv_pressures_deinit(struct gv_pressures *pressures);
 

@@ -41,19 +41,12 @@ struct gv_discovery {
     bool has_change;         /* and the timer is set for it */
 };
 
-static const struct gv_metric_family workers_family = {
-    .name = "gv_discovery_workers",
-    .help = "Workers that a source of service discovery lists at this node.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"source"}};
+GV_METRIC(workers_family, GAUGE, "gv_discovery_workers",
+          "Workers that a source of service discovery lists at this node.", .labels = {"source"});
 
-/* Metric gv_discovery_age_seconds: With the default options, more than two minutes mean that the
- * source fails. */
-static const struct gv_metric_family age_family = {
-    .name = "gv_discovery_age_seconds",
-    .help = "Time since a source of service discovery last confirmed its list.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"source"}};
+GV_METRIC(age_family, GAUGE, "gv_discovery_age_seconds",
+          "Time since a source of service discovery last confirmed its list.", .labels = {"source"},
+          .remark = "With the default options, more than two minutes mean that the source fails.");
 
 /* ---- this node's list ---- */
 
@@ -359,8 +352,7 @@ enum gv_err gv_discovery_open(const struct gv_discovery_options *options, struct
     discovery->is_unpublished = true;
     enum gv_err err = discovery->listed == NULL  ? GV_ENOMEM
                       : discovery->flags == NULL ? GV_EINVAL
-                                                 : gv_metric_register(&workers_family);
-    err = err != GV_OK ? err : gv_metric_register(&age_family);
+                                                 : GV_OK;
     err = err != GV_OK ? err : gv_resolver_open(options->loop, &discovery->resolver);
     err = err != GV_OK ? err : gv_timer_open(options->loop, step, discovery, &discovery->timer);
     err = err != GV_OK ? err : open_sources(discovery);

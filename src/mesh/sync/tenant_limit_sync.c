@@ -26,15 +26,12 @@
 #define SUBJECT_ROOM (SUBJECT_LEN + GV_TENANT_NAME_MAX)
 #define KEY_ROOM     (GV_NODE_NAME_MAX + GV_TENANT_NAME_MAX)
 
-/* Metric gv_tenant_share: Only for tenants with a key whose --tenant-rate-limit is divided by
- * demand, which it is while that option has at most 256 items. A reload across that number starts
- * the series anew. */
-static const struct gv_metric_family share_family = {
-    .name = "gv_tenant_share",
-    .help = "Requests per second that this node lets a tenant send now.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"tenant"},
-};
+GV_METRIC(share_family, GAUGE, "gv_tenant_share",
+          "Requests per second that this node lets a tenant send now.", .labels = {"tenant"},
+          .shown = GV_SHOWN_WITH_MESH,
+          .remark = "Only for tenants with a key whose --tenant-rate-limit is divided by demand, "
+                    "which it is while that option has at most 256 items. A reload across that "
+                    "number starts the series anew.");
 
 /* The demand of one tenant at one other node. It is kept even if the tenant has no limit here: a
  * reload may bring one, and a demand that stays the same is not reported again. */
@@ -177,10 +174,6 @@ enum gv_err gv_tenant_limit_sync_open(struct gv_mesh *mesh)
     uint64_t secret[2];
     gv_random_bytes(secret, sizeof secret);
     gv_map_init(&mesh->tenant_limit_sync.demands, GV_MEM_GOSSIP, GV_MESH_REMOTE_MAX, secret);
-    enum gv_err err = gv_metric_register(&share_family);
-    if (err != GV_OK) {
-        return err;
-    }
     mesh->tenant_limit_sync.sums =
         gv_mem_new(GV_MEM_GOSSIP, GV_TENANT_LIMITS_MAX * sizeof mesh->tenant_limit_sync.sums[0]);
     return mesh->tenant_limit_sync.sums == NULL ? GV_ENOMEM : GV_OK;

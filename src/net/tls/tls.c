@@ -55,47 +55,21 @@ struct gv_tls {
 
 /* ---- metrics ---- */
 
-/* Metric gv_tls_handshakes_total: In all metrics of TLS, `of` is `clients`, `admin` or
- * `workers`. */
-static const struct gv_metric_family handshakes_family = {
-    .name = "gv_tls_handshakes_total",
-    .help = "TLS handshakes that ended, by whom we spoke to and how they ended.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"of", "outcome"},
-};
-static const struct gv_metric_family active_family = {
-    .name = "gv_tls_handshakes_active",
-    .help = "TLS handshakes under way.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"of"},
-};
-static const struct gv_metric_family expires_family = {
-    .name = "gv_tls_certificate_expires_seconds",
-    .help = "When the certificate that we show expires, in seconds since 1970.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"of"},
-};
-static const struct gv_metric_family bad_family = {
-    .name = "gv_tls_files_bad",
-    .help = "1 while the certificate files cannot be used and the old certificate goes on.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"of"},
-};
-static const struct gv_metric_family reloads_family = {
-    .name = "gv_tls_reloads_total",
-    .help = "Times that certificate files were read again and put in use.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"of"},
-};
-
-/* When registering fails, gv_metric_get() still returns a usable cell, which is not exported. */
-static struct gv_metric *cell(const struct gv_metric_family *family, const char *of,
-                              const char *outcome)
-{
-    enum gv_err ignored = gv_metric_register(family);
-    (void)ignored;
-    return gv_metric_get(family, (const char *const[]){of, outcome});
-}
+GV_METRIC(handshakes_family, COUNTER, "gv_tls_handshakes_total",
+          "TLS handshakes that ended, by whom we spoke to and how they ended.",
+          .labels = {"of", "outcome"}, .shown = GV_SHOWN_ONCE_USED,
+          .remark = "In all metrics of TLS, `of` is `clients`, `admin` or `workers`.");
+GV_METRIC(active_family, GAUGE, "gv_tls_handshakes_active", "TLS handshakes under way.",
+          .labels = {"of"}, .shown = GV_SHOWN_ONCE_USED);
+GV_METRIC(expires_family, GAUGE, "gv_tls_certificate_expires_seconds",
+          "When the certificate that we show expires, in seconds since 1970.", .labels = {"of"},
+          .shown = GV_SHOWN_ONCE_USED);
+GV_METRIC(bad_family, GAUGE, "gv_tls_files_bad",
+          "1 while the certificate files cannot be used and the old certificate goes on.",
+          .labels = {"of"}, .shown = GV_SHOWN_ONCE_USED);
+GV_METRIC(reloads_family, COUNTER, "gv_tls_reloads_total",
+          "Times that certificate files were read again and put in use.", .labels = {"of"},
+          .shown = GV_SHOWN_ONCE_USED);
 
 static void open_metrics(struct gv_tls *tls)
 {
@@ -104,11 +78,11 @@ static void open_metrics(struct gv_tls *tls)
 #undef OUTCOME_TEXT
     const char *of = tls->options.name;
     for (size_t i = 0; i < GV_TLS_OUTCOME_COUNT; i++) {
-        tls->outcomes[i] = cell(&handshakes_family, of, names[i]);
+        tls->outcomes[i] = GV_CELL(handshakes_family, of, names[i]);
     }
-    tls->handshake_gauge = cell(&active_family, of, NULL);
-    tls->bad = cell(&bad_family, of, NULL);
-    tls->reloads = cell(&reloads_family, of, NULL);
+    tls->handshake_gauge = GV_CELL(active_family, of);
+    tls->bad = GV_CELL(bad_family, of);
+    tls->reloads = GV_CELL(reloads_family, of);
 }
 
 /* Is there a limit for the handshakes of this peer? */
@@ -385,7 +359,7 @@ static void report(struct gv_tls *tls, const SSL_CTX *context)
         return;
     }
     if (tls->expires == NULL) {
-        tls->expires = cell(&expires_family, tls->options.name, NULL);
+        tls->expires = GV_CELL(expires_family, tls->options.name);
     }
     gv_metric_set(tls->expires, (double)until_s);
     if (until_s <= (int64_t)(gv_clock_wall_ms() / 1000)) {

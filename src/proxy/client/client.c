@@ -139,7 +139,7 @@ static void write_access_log(struct gv_client *client, uint16_t status, enum gv_
             (client->route == GV_ROUTE_PROBE || gv_slice_is(head->path, GV_LOCAL_REPORT_PATH)),
         .protocol = gv_client_protocol(client),
     };
-    gv_access_write(&client->proxy->access, &record);
+    gv_access_write(&record);
     if (to_worker || record.tenant[0] != '\0') { /* it shows that the key is still in use */
         const struct gv_usage_totals_request ended = {.tenant = gv_slice_text(record.tenant),
                                                       .key = gv_slice_text(record.api_key)};

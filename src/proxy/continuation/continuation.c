@@ -470,60 +470,32 @@ void gv_continuation_stay(struct gv_request *request, uint64_t now_ms)
 
 /* ---- log and metrics ---- */
 
-/* Metric gv_stream_continuations_total: `cause` is `closed` (the worker died, shut down or reported
- * an error), `status` (it was full), `silent` (--worker-silence-timeout-secs), `timeout`
- * (--stream-idle-timeout-secs) or `drained` (--drain-timeout-secs). */
-static const struct gv_metric_family continued_family = {
-    .name = "gv_stream_continuations_total",
-    .help = "Streamed answers that went on at another worker, by what ended the first part.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"cause"},
-};
+GV_METRIC(continued_family, COUNTER, "gv_stream_continuations_total",
+          "Streamed answers that went on at another worker, by what ended the first part.",
+          .labels = {"cause"},
+          .remark = "`cause` is `closed` (the worker died, shut down or reported an error), "
+                    "`status` (it was full), `silent` (--worker-silence-timeout-secs), `timeout` "
+                    "(--stream-idle-timeout-secs) or `drained` (--drain-timeout-secs).");
 
-/* Metric gv_stream_continuation_ways_total: `way` is `text` (the answer so far is sent as text),
- * `tokens` (as token ids, or with the model's own marks) or `replay` (the worker begins anew, and
- * must repeat what the client has). */
-static const struct gv_metric_family way_family = {
-    .name = "gv_stream_continuation_ways_total",
-    .help = "Streamed answers that went on at another worker, by how that one was asked.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"way"},
-};
+GV_METRIC(way_family, COUNTER, "gv_stream_continuation_ways_total",
+          "Streamed answers that went on at another worker, by how that one was asked.",
+          .labels = {"way"},
+          .remark = "`way` is `text` (the answer so far is sent as text), `tokens` (as token ids, "
+                    "or with the model's own marks) or `replay` (the worker begins anew, and must "
+                    "repeat what the client has).");
 
-/* Metric gv_stream_cuts_total: `reason` is `samples` (several answers or prompts), `logprobs`,
- * `tools` (a tool call that cannot be continued), `structured` (a grammar or response format),
- * `reasoning` (no worker can go on inside it), `prompt` (text cannot be appended to it), `format`
- * (a stream that the node does not rewrite), `stored` (a response that its engine stores),
- * `no_worker`, `refused` (the next worker failed or differed), `repeated` (it broke at three
- * workers without progress, or used up its attempts), `size` (--stream-continuation-max-size),
- * `memory` (the node's memory for continuing), `shutdown` (of the node), `late`
- * (--request-timeout-secs) or `off`. See [continuation.md](../continuation.md). */
-static const struct gv_metric_family cut_family = {
-    .name = "gv_stream_cuts_total",
-    .help = "Answers that broke and were cut, by why they were not continued.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"reason"},
-};
-
-static const struct gv_metric_family bytes_family = {
-    .name = "gv_stream_continuation_bytes",
-    .help = "Memory that is kept to continue streamed answers: their requests, and what was sent.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"loop"},
-};
-
-enum gv_err gv_continuation_register(void)
-{
-    enum gv_err err = gv_metric_register(&continued_family);
-    err = err == GV_OK ? gv_metric_register(&way_family) : err;
-    err = err == GV_OK ? gv_metric_register(&cut_family) : err;
-    return err == GV_OK ? gv_metric_register(&bytes_family) : err;
-}
-
-struct gv_metric *gv_continuation_gauge(const char *loop)
-{
-    return gv_metric_get(&bytes_family, &loop);
-}
+GV_METRIC(
+    cut_family, COUNTER, "gv_stream_cuts_total",
+    "Answers that broke and were cut, by why they were not continued.", .labels = {"reason"},
+    .remark =
+        "`reason` is `samples` (several answers or prompts), `logprobs`, `tools` (a tool call that "
+        "cannot be continued), `structured` (a grammar or response format), `reasoning` (no worker "
+        "can go on inside it), `prompt` (text cannot be appended to it), `format` (a stream that "
+        "the node does not rewrite), `stored` (a response that its engine stores), `no_worker`, "
+        "`refused` (the next worker failed or differed), `repeated` (it broke at three workers "
+        "without progress, or used up its attempts), `size` (--stream-continuation-max-size), "
+        "`memory` (the node's memory for continuing), `shutdown` (of the node), `late` "
+        "(--request-timeout-secs) or `off`. See [continuation.md](../continuation.md).");
 
 void gv_continuation_resumed(struct gv_request *request)
 {

@@ -179,10 +179,4 @@ bool gv_continuation_needs_body(const struct gv_request *request);
 /** Bytes of memory that are kept to continue the answer, with the request's body. */
 size_t gv_continuation_room(const struct gv_request *request);
 
-/** Register the metrics. Errors: as gv_metric_register(). */
-GV_MUST_USE enum gv_err gv_continuation_register(void);
-
-/** The gauge of the memory that one loop keeps to continue answers. */
-struct gv_metric *gv_continuation_gauge(const char *loop);
-
 #endif

@@ -73,7 +73,7 @@ static void bill(struct background *background, struct gv_spent spent)
                                                   .key = gv_slice_text(background->api_key),
                                                   .spent = spent,
                                                   .is_late_bill = true};
-    gv_access_write(&proxy->access, &record);
+    gv_access_write(&record);
     gv_usage_totals_add(&ended, proxy->shared->config->tenant_metrics_max, now_ms);
     if (background->charge != NULL) {
         gv_token_limiter_settle(proxy->shared->token_limiter, background->charge,

@@ -185,7 +185,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     if (gv_background_follow(request, leg, &record)) {
         record.spent = (struct gv_spent){.prompt_tokens = 0};
     }
-    gv_access_write(&request->proxy->access, &record);
+    gv_access_write(&record);
     gv_leg_metrics_count_times(request, leg, &record);
     tally(request, &record);
     gv_tenant_limits_settle(request, record.spent.prompt_tokens, record.spent.output_tokens);

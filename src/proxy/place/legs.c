@@ -446,7 +446,7 @@ enum gv_problem gv_legs_choose(struct gv_request *request,
             continue;
         }
         record_leg(request, i, choice.workers[i]);
-        gv_access_decision(&proxy->access, plan->legs[i].pool, &reservation->decision);
+        gv_access_decision(plan->legs[i].pool, &reservation->decision);
         warn_of_idle_workers(proxy, plan->legs[i].pool, &reservation->decision);
     }
     return problem;

@@ -176,7 +176,7 @@ void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effe
             gv_retry_budget_spend(&request->proxy->budget);
             request->failures.charged_count += 1;
         }
-        gv_access_retry(&request->proxy->access, effects->cause);
+        gv_access_retry(effects->cause);
     }
     if (effects->readmit) {
         gv_exclusion_remove(request, request->failures.throttled_worker);

@@ -7,20 +7,15 @@
 
 #define RID_BYTES_MAX 248u
 
-/* Metric gv_engine_aborts_total: `outcome` is `good`, `refused`, `dropped` (the call was not made),
- * or a cause as in `gv_upstream_errors_total`. */
-static const struct gv_metric_family aborts = {
-    .name = "gv_engine_aborts_total",
-    .help = "Requests that engines were told to stop, by how the telling ended.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"outcome"}};
+GV_METRIC(aborts, COUNTER, "gv_engine_aborts_total",
+          "Requests that engines were told to stop, by how the telling ended.",
+          .labels = {"outcome"}, .shown = GV_SHOWN_ONCE_USED,
+          .remark = "`outcome` is `good`, `refused`, `dropped` (the call was not made), or a cause "
+                    "as in `gv_upstream_errors_total`.");
 
 static void count(const char *outcome)
 {
-    if (gv_metric_register(&aborts) == GV_OK) {
-        const char *const values[] = {outcome};
-        gv_metric_add(gv_metric_get(&aborts, values), 1);
-    }
+    gv_metric_add(GV_CELL(aborts, outcome), 1);
 }
 
 static void on_done(void *owner, const struct gv_http_call_response *response)

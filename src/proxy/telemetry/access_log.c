@@ -6,188 +6,81 @@
 #include "grapevine/base/log.h"
 #include <stdio.h>
 
-/* Metric gv_http_requests_total: The status 499 means that the client disconnected before the
- * answer. */
-static struct gv_metric_family requests_family = {
-    .name = "gv_http_requests_total",
-    .help = "Requests answered, by endpoint and status.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"endpoint", "status"},
-};
-/* Metric gv_http_failures_total: `outcome` is `cut` (the answer broke off), `client_gone`,
- * `refused` (the engine is full), `rejected` (the engine found a fault in the request), `failed`
- * (the engine failed or shut down), `aborted` (an operator told the engine to), or the node's own
- * [error code](errors.md). */
-static const struct gv_metric_family failures_family = {
-    .name = "gv_http_failures_total",
-    .help = "Requests that got no whole answer, whatever their status, by the outcome in the "
-            "access log.",
-    .type = GV_METRIC_COUNTER,
+#define ENDPOINT_COUNT (GV_ACCESS_LOCAL + 1)
+#define STATUS_COUNT   600
+#define REQUEST_SLOTS  (ENDPOINT_COUNT * STATUS_COUNT)
+#define DECISION_SLOTS (GV_POOL_COUNT * GV_RULE_COUNT)
+
+GV_METRIC(requests_family, COUNTER, "gv_http_requests_total",
+          "Requests answered, by endpoint and status.", .labels = {"endpoint", "status"},
+          GV_METRIC_SLOTS(REQUEST_SLOTS),
+          .remark = "The status 499 means that the client disconnected before the answer.");
+GV_METRIC(
+    failures_family, COUNTER, "gv_http_failures_total",
+    "Requests that got no whole answer, whatever their status, by the outcome in the access log.",
     .labels = {"endpoint", "outcome"},
-};
-static struct gv_metric_family duration_family = {
-    .name = "gv_http_request_seconds",
-    .help = "Time from a request's last byte to its answer's last byte.",
-    .type = GV_METRIC_HISTOGRAM,
-    .labels = {"endpoint"},
-};
-static struct gv_metric_family first_byte_family = {
-    .name = "gv_time_to_first_token_seconds",
-    .help = "Time from a request's last byte to the first body byte of its answer.",
-    .type = GV_METRIC_HISTOGRAM,
-    .labels = {"endpoint"},
-};
+    .remark = "`outcome` is `cut` (the answer broke off), `client_gone`, `refused` (the engine is "
+              "full), `rejected` (the engine found a fault in the request), `failed` (the engine "
+              "failed or shut down), `aborted` (an operator told the engine to), or the node's own "
+              "[error code](errors.md).");
+GV_METRIC(duration_family, HISTOGRAM, "gv_http_request_seconds",
+          "Time from a request's last byte to its answer's last byte.", .labels = {"endpoint"},
+          GV_METRIC_BOUNDS(gv_metric_seconds_bounds), GV_METRIC_SLOTS(ENDPOINT_COUNT));
+GV_METRIC(first_byte_family, HISTOGRAM, "gv_time_to_first_token_seconds",
+          "Time from a request's last byte to the first body byte of its answer.",
+          .labels = {"endpoint"}, GV_METRIC_BOUNDS(gv_metric_seconds_bounds),
+          GV_METRIC_SLOTS(ENDPOINT_COUNT));
 /* A decision takes microseconds, a wait seconds. */
 static const double delay_bounds[] = {10e-6, 20e-6, 50e-6, 100e-6, 200e-6, 500e-6, 1e-3,
                                       2e-3,  5e-3,  10e-3, 20e-3,  50e-3,  100e-3, 200e-3,
                                       0.5,   1,     2,     5,      10,     30,     60};
-/* Metric gv_router_overhead_seconds: `stage` is `wait`, `decide`, `connect` or `total`, which
- * includes a wait for room at a worker. Only requests that went to one worker, once, are
- * counted. */
-static const struct gv_metric_family delays_family = {
-    .name = "gv_router_overhead_seconds",
-    .help = "How long a request was held here before a worker was given it: waiting for its place, "
-            "deciding, connecting, and in total.",
-    .type = GV_METRIC_HISTOGRAM,
-    .labels = {"stage"},
-    .bounds = delay_bounds,
-    .bound_count = sizeof delay_bounds / sizeof delay_bounds[0],
-};
-/* Metric gv_retries_total: `cause` is as in `gv_upstream_errors_total`. */
-static const struct gv_metric_family retries_family = {
-    .name = "gv_retries_total",
-    .help = "Requests tried again, by what failed.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"cause"},
-};
-/* Metric gv_upstream_errors_total: `cause` is `connect` (refused, unreachable, no address), `tls`
- * (the handshake), `timeout`, `closed` (the answer ended early, or the engine has stopped), `bad`
- * (not valid HTTP), `silent` (the engine answers nothing at all), `status` (an error that another
- * attempt may not get) or `key` (the engine refuses the node's API key). */
-static const struct gv_metric_family errors_family = {
-    .name = "gv_upstream_errors_total",
-    .help = "Failed requests to a worker, by cause.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"worker", "cause"},
-};
-/* Metric gv_decisions_total: [The rules](#rules-by-which-a-worker-is-chosen) are listed below. */
-static const struct gv_metric_family decisions_family = {
-    .name = "gv_decisions_total",
-    .help = "Workers chosen, by pool and rule.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"pool", "rule"},
-};
-/* Metric gv_prefills_skipped_total: `reason` is `decode_holds` (it has nearly all of the prompt
- * cached) or `no_handover` (it could not use what prefill computes). */
-static const struct gv_metric_family skips_family = {
-    .name = "gv_prefills_skipped_total",
-    .help = "Requests for a pair that went to its decode worker alone, by reason.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"reason"},
-};
-/* Metric gv_prompt_blocks_total: A block has --block-bytes of the prompt. */
-static const struct gv_metric_family blocks_family = {
-    .name = "gv_prompt_blocks_total",
-    .help = "Blocks of the prompts routed.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"pool"},
-};
-/* Metric gv_prompt_blocks_matched_total: Its rate over that of `gv_prompt_blocks_total` is the
- * predicted share of cache hits. */
-static const struct gv_metric_family matched_family = {
-    .name = "gv_prompt_blocks_matched_total",
-    .help = "Blocks of the prompts routed that the chosen worker held.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"pool"},
-};
-/* Metric gv_tenant_requests_total: `result` is `admitted` or `refused`. It has the same tenants as
- * `gv_tenant_share`. */
-static const struct gv_metric_family tenants_family = {
-    .name = "gv_tenant_requests_total",
-    .help = "Requests of tenants with a limit, by what became of them here.",
-    .type = GV_METRIC_COUNTER,
+GV_METRIC(delays_family, HISTOGRAM, "gv_router_overhead_seconds",
+          "How long a request was held here before a worker was given it: waiting for its place, "
+          "deciding, connecting, and in total.",
+          .labels = {"stage"}, GV_METRIC_BOUNDS(delay_bounds), GV_METRIC_SLOTS(GV_STAGE_COUNT),
+          .remark = "`stage` is `wait`, `decide`, `connect` or `total`, which includes a wait for "
+                    "room at a worker. Only requests that went to one worker, once, are counted.");
+GV_METRIC(retries_family, COUNTER, "gv_retries_total", "Requests tried again, by what failed.",
+          .labels = {"cause"}, GV_METRIC_SLOTS(GV_CAUSE_COUNT),
+          .remark = "`cause` is as in `gv_upstream_errors_total`.");
+GV_METRIC(errors_family, COUNTER, "gv_upstream_errors_total",
+          "Failed requests to a worker, by cause.", .labels = {"worker", "cause"},
+          .remark =
+              "`cause` is `connect` (refused, unreachable, no address), `tls` (the handshake), "
+              "`timeout`, `closed` (the answer ended early, or the engine has stopped), `bad` (not "
+              "valid HTTP), `silent` (the engine answers nothing at all), `status` (an error that "
+              "another attempt may not get) or `key` (the engine refuses the node's API key).");
+GV_METRIC(decisions_family, COUNTER, "gv_decisions_total", "Workers chosen, by pool and rule.",
+          .labels = {"pool", "rule"}, GV_METRIC_SLOTS(DECISION_SLOTS),
+          .remark = "[The rules](#rules-by-which-a-worker-is-chosen) are listed below.");
+GV_METRIC(skips_family, COUNTER, "gv_prefills_skipped_total",
+          "Requests for a pair that went to its decode worker alone, by reason.",
+          .labels = {"reason"}, GV_METRIC_SLOTS(GV_SKIP_COUNT),
+          .remark = "`reason` is `decode_holds` (it has nearly all of the prompt cached) or "
+                    "`no_handover` (it could not use what prefill computes).");
+GV_METRIC(blocks_family, COUNTER, "gv_prompt_blocks_total", "Blocks of the prompts routed.",
+          .labels = {"pool"}, GV_METRIC_SLOTS(GV_POOL_COUNT),
+          .remark = "A block has --block-bytes of the prompt.");
+GV_METRIC(
+    matched_family, COUNTER, "gv_prompt_blocks_matched_total",
+    "Blocks of the prompts routed that the chosen worker held.", .labels = {"pool"},
+    GV_METRIC_SLOTS(GV_POOL_COUNT),
+    .remark =
+        "Its rate over that of `gv_prompt_blocks_total` is the predicted share of cache hits.");
+GV_METRIC(
+    tenants_family, COUNTER, "gv_tenant_requests_total",
+    "Requests of tenants with a limit, by what became of them here.",
     .labels = {"tenant", "result"},
-};
-/* Metric gv_model_name_requests_total: See [models.md](../models.md). */
-static const struct gv_metric_family names_family = {
-    .name = "gv_model_name_requests_total",
-    .help = "Requests for a name that has a rule, by the model that they got, and whether it stood "
-            "in for another.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"name", "model", "fallback"},
-};
-static const struct gv_metric_family protocols_family = {
-    .name = "gv_http_protocol_requests_total",
-    .help = "Requests answered, by the protocol that the client speaks.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"protocol"},
-};
-static const struct gv_metric_family http2_ends_family = {
-    .name = "gv_http2_connections_refused_total",
-    .help = "HTTP/2 connections that the router ended, by what the client did.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"why"},
-};
-static const struct gv_metric_family gauge_families[GV_ACCESS_GAUGES] = {
-    {.name = "gv_client_connections",
-     .help = "Clients connected.",
-     .type = GV_METRIC_GAUGE,
-     .labels = {"loop"}},
-    {.name = "gv_exchanges",
-     .help = "Requests under way.",
-     .type = GV_METRIC_GAUGE,
-     .labels = {"loop"}},
-    {.name = "gv_loop_requests_total",
-     .help = "Requests taken by a loop.",
-     .type = GV_METRIC_COUNTER,
-     .labels = {"loop"}},
-    {.name = "gv_idle_upstreams",
-     .help = "Idle connections to workers.",
-     .type = GV_METRIC_GAUGE,
-     .labels = {"loop"}},
-    {.name = "gv_client_queued_bytes",
-     .help = "Bytes of answers held here because clients do not take them.",
-     .type = GV_METRIC_GAUGE,
-     .labels = {"loop"}},
-    {.name = "gv_http2_connections",
-     .help = "Clients connected by HTTP/2; gv_client_connections counts them, too.",
-     .type = GV_METRIC_GAUGE,
-     .labels = {"loop"}},
-};
-
-enum gv_err gv_access_register(void)
-{
-    duration_family.bounds = gv_metric_seconds_bounds;
-    duration_family.bound_count = gv_metric_seconds_bound_count;
-    first_byte_family.bounds = gv_metric_seconds_bounds;
-    first_byte_family.bound_count = gv_metric_seconds_bound_count;
-    const struct gv_metric_family *const families[] = {
-        &requests_family,   &duration_family,   &first_byte_family, &retries_family,
-        &errors_family,     &decisions_family,  &blocks_family,     &matched_family,
-        &gauge_families[0], &gauge_families[1], &gauge_families[2], &gauge_families[3],
-        &gauge_families[4], &gauge_families[5], &tenants_family,    &delays_family,
-        &protocols_family,  &http2_ends_family, &failures_family,   &skips_family,
-        &names_family,
-    };
-    for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
-        enum gv_err err = gv_metric_register(families[i]);
-        if (err != GV_OK) {
-            return err;
-        }
-    }
-    return GV_OK;
-}
-
-/* The metric at `slot`, looked up when it is first needed. */
-static struct gv_metric *metric_at(struct gv_metric **slot, const struct gv_metric_family *family,
-                                   const char *first, const char *second)
-{
-    if (*slot == NULL) {
-        const char *values[2] = {first, second};
-        *slot = gv_metric_get(family, values);
-    }
-    return *slot;
-}
+    .remark = "`result` is `admitted` or `refused`. It has the same tenants as `gv_tenant_share`.");
+GV_METRIC(names_family, COUNTER, "gv_model_name_requests_total",
+          "Requests for a name that has a rule, by the model that they got, and whether it stood "
+          "in for another.",
+          .labels = {"name", "model", "fallback"}, .remark = "See [models.md](../models.md).");
+GV_METRIC(protocols_family, COUNTER, "gv_http_protocol_requests_total",
+          "Requests answered, by the protocol that the client speaks.", .labels = {"protocol"},
+          GV_METRIC_SLOTS(GV_ACCESS_PROTOCOL_COUNT));
+GV_METRIC(http2_ends_family, COUNTER, "gv_http2_connections_refused_total",
+          "HTTP/2 connections that the router ended, by what the client did.", .labels = {"why"});
 
 static const char *protocol_name(enum gv_access_protocol protocol)
 {
@@ -211,53 +104,47 @@ double gv_access_between_tokens_us(const struct gv_access_record *record)
            (double)(record->streamed_tokens - 1);
 }
 
-static void count(struct gv_access *access, const struct gv_access_record *record)
+static void count(const struct gv_access_record *record)
 {
     const char *api = api_label(record->api);
-    uint16_t at = record->status < GV_ACCESS_STATUS_COUNT ? record->status : 0;
-    struct gv_metric **requests = &access->requests[record->api][at];
+    size_t slot =
+        (size_t)record->api * STATUS_COUNT + (record->status < STATUS_COUNT ? record->status : 0);
     char status[8] = "";
-    if (*requests == NULL) {
+    if (gv_metric_in_slot(&requests_family, slot) == NULL) {
         snprintf(status, sizeof status, "%u", record->status);
     }
-    gv_metric_add(metric_at(requests, &requests_family, api, status), 1);
-    gv_metric_observe(metric_at(&access->duration[record->api], &duration_family, api, NULL),
+    gv_metric_add(GV_CELL_AT(requests_family, slot, api, status), 1);
+    gv_metric_observe(GV_CELL_AT(duration_family, record->api, api),
                       (double)record->total_us / 1e6);
-    gv_metric_add(metric_at(&access->protocols[record->protocol], &protocols_family,
-                            protocol_name(record->protocol), NULL),
+    gv_metric_add(GV_CELL_AT(protocols_family, record->protocol, protocol_name(record->protocol)),
                   1);
     if (record->outcome != GV_OUTCOME_OK) {
-        const char *values[2] = {api, gv_access_outcome_name(record)};
-        gv_metric_add(gv_metric_get(&failures_family, values), 1);
+        gv_metric_add(GV_CELL(failures_family, api, gv_access_outcome_name(record)), 1);
     }
     if (record->skip != GV_SKIP_NONE) {
-        gv_metric_add(metric_at(&access->skips[record->skip], &skips_family,
-                                gv_skip_name(record->skip), NULL),
-                      1);
+        gv_metric_add(GV_CELL_AT(skips_family, record->skip, gv_skip_name(record->skip)), 1);
     }
     if (record->asked_model != NULL) {
         /* The names that match a pattern are the clients' choice, and so no labels. */
         bool is_asked = strcmp(record->chosen_model, record->asked_model) == 0;
-        const char *values[3] = {record->model_rule,
-                                 is_asked ? record->model_rule : record->chosen_model,
-                                 record->is_fallback ? "true" : "false"};
-        gv_metric_add(gv_metric_get(&names_family, values), 1);
+        gv_metric_add(GV_CELL(names_family, record->model_rule,
+                              is_asked ? record->model_rule : record->chosen_model,
+                              record->is_fallback ? "true" : "false"),
+                      1);
     }
     if (record->first_byte_us > 0) {
-        gv_metric_observe(
-            metric_at(&access->first_byte[record->api], &first_byte_family, api, NULL),
-            (double)record->first_byte_us / 1e6);
+        gv_metric_observe(GV_CELL_AT(first_byte_family, record->api, api),
+                          (double)record->first_byte_us / 1e6);
     }
 }
 
-static void observe_delays(struct gv_access *access, const struct gv_access_delays *delays)
+static void observe_delays(const struct gv_access_delays *delays)
 {
     static const char *const names[GV_STAGE_COUNT] = {"wait", "decide", "connect", "total"};
     const uint64_t us[GV_STAGE_COUNT] = {delays->wait_us, delays->decide_us, delays->connect_us,
                                          delays->total_us};
     for (uint32_t i = 0; delays->is_whole && i < GV_STAGE_COUNT; i++) {
-        gv_metric_observe(metric_at(&access->delays[i], &delays_family, names[i], NULL),
-                          (double)us[i] / 1e6);
+        gv_metric_observe(GV_CELL_AT(delays_family, i, names[i]), (double)us[i] / 1e6);
     }
 }
 
@@ -340,7 +227,7 @@ const char *gv_access_outcome_name(const struct gv_access_record *record)
  * without a name of less than 20 bytes.
  * Field asked_model: The name in the request. Present only if a rule for model names has applied.
  * Field fallback: With `asked_model`: whether a fallback has served the request. */
-void gv_access_write(struct gv_access *access, const struct gv_access_record *record)
+void gv_access_write(const struct gv_access_record *record)
 {
     GV_ASSERT(record->api <= GV_ACCESS_LOCAL);
     static const struct gv_decision none = {.policy = ""};
@@ -351,9 +238,9 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
     enum gv_log_level level = record->is_routine ? GV_LOG_DEBUG : GV_LOG_INFO;
     char client[GV_ADDR_TEXT_BYTES] = "";
     if (!record->is_late_bill) {
-        count(access, record);
+        count(record);
     }
-    observe_delays(access, delays);
+    observe_delays(delays);
     bool has_failed =
         record->status >= 400 || record->retry_count > 0 || record->outcome != GV_OUTCOME_OK;
     if (!gv_access_output_wants(level, has_failed)) {
@@ -415,44 +302,30 @@ void gv_access_write(struct gv_access *access, const struct gv_access_record *re
 
 void gv_access_http2_end(const char *why)
 {
-    const char *values[1] = {why};
-    gv_metric_add(gv_metric_get(&http2_ends_family, values), 1);
+    gv_metric_add(GV_CELL(http2_ends_family, why), 1);
 }
 
 void gv_access_upstream_error(const char *worker, enum gv_cause cause)
 {
-    const char *values[2] = {worker, gv_cause_name(cause)};
-    gv_metric_add(gv_metric_get(&errors_family, values), 1);
+    gv_metric_add(GV_CELL(errors_family, worker, gv_cause_name(cause)), 1);
 }
 
 void gv_access_tenant(const char *tenant, bool is_admitted)
 {
-    const char *values[2] = {tenant, is_admitted ? "admitted" : "refused"};
-    gv_metric_add(gv_metric_get(&tenants_family, values), 1);
+    gv_metric_add(GV_CELL(tenants_family, tenant, is_admitted ? "admitted" : "refused"), 1);
 }
 
-void gv_access_retry(struct gv_access *access, enum gv_cause cause)
+void gv_access_retry(enum gv_cause cause)
 {
-    gv_metric_add(metric_at(&access->retries[cause], &retries_family, gv_cause_name(cause), NULL),
-                  1);
+    gv_metric_add(GV_CELL_AT(retries_family, cause, gv_cause_name(cause)), 1);
 }
 
-void gv_access_decision(struct gv_access *access, enum gv_pool pool,
-                        const struct gv_decision *decision)
+void gv_access_decision(enum gv_pool pool, const struct gv_decision *decision)
 {
     const char *name = gv_pool_name(pool);
-    gv_metric_add(metric_at(&access->decisions[pool][decision->rule], &decisions_family, name,
-                            gv_rule_name(decision->rule)),
+    gv_metric_add(GV_CELL_AT(decisions_family, pool * GV_RULE_COUNT + decision->rule, name,
+                             gv_rule_name(decision->rule)),
                   1);
-    gv_metric_add(metric_at(&access->blocks[pool], &blocks_family, name, NULL),
-                  decision->block_count);
-    gv_metric_add(metric_at(&access->matched[pool], &matched_family, name, NULL), decision->depth);
-}
-
-void gv_access_gauges(const char *loop, struct gv_metric *gauges[GV_ACCESS_GAUGES])
-{
-    const char *values[1] = {loop};
-    for (int i = 0; i < GV_ACCESS_GAUGES; i++) {
-        gauges[i] = gv_metric_get(&gauge_families[i], values);
-    }
+    gv_metric_add(GV_CELL_AT(blocks_family, pool, name), decision->block_count);
+    gv_metric_add(GV_CELL_AT(matched_family, pool, name), decision->depth);
 }

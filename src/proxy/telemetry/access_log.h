@@ -1,8 +1,7 @@
 /*
  * access_log.h - the access log and the request metrics of /metrics.
  *
- * The value of each metric is looked up once per loop and kept in struct gv_access. One thread per
- * struct.
+ * Any thread.
  */
 #ifndef GV_PROXY_ACCESS_LOG_H
 #define GV_PROXY_ACCESS_LOG_H
@@ -16,8 +15,7 @@
 #include "grapevine/proxy/retry.h"
 #include "grapevine/routing/policy/decision.h"
 
-#define GV_ACCESS_STATUS_COUNT 600
-#define GV_ACCESS_LOCAL        GV_API_COUNT /* the index of requests that the router answers itself */
+#define GV_ACCESS_LOCAL GV_API_COUNT /* the index of requests that the router answers itself */
 
 /* What delays a request in this router before a worker gets it. */
 enum gv_access_stage {
@@ -34,19 +32,6 @@ enum gv_access_protocol {
     GV_ACCESS_HTTP_1_1,
     GV_ACCESS_HTTP_2,
     GV_ACCESS_PROTOCOL_COUNT
-};
-
-struct gv_access {
-    struct gv_metric *requests[GV_API_COUNT + 1][GV_ACCESS_STATUS_COUNT];
-    struct gv_metric *duration[GV_API_COUNT + 1];
-    struct gv_metric *first_byte[GV_API_COUNT + 1];
-    struct gv_metric *retries[GV_CAUSE_COUNT];
-    struct gv_metric *decisions[GV_POOL_COUNT][GV_RULE_COUNT];
-    struct gv_metric *skips[GV_SKIP_COUNT];
-    struct gv_metric *blocks[GV_POOL_COUNT];
-    struct gv_metric *matched[GV_POOL_COUNT];
-    struct gv_metric *delays[GV_STAGE_COUNT];
-    struct gv_metric *protocols[GV_ACCESS_PROTOCOL_COUNT];
 };
 
 /* See enum gv_access_stage. */
@@ -118,32 +103,23 @@ enum gv_outcome gv_access_outcome_of(enum gv_verdict_kind verdict);
 /** "ok", "cut", "refused", ..., or the code of the problem; static. */
 const char *gv_access_outcome_name(const struct gv_access_record *record);
 
-/** Register the metrics. May be called repeatedly. Errors: as gv_metric_register(). */
-GV_MUST_USE enum gv_err gv_access_register(void);
-
 /** Count and log a request that has ended. */
-void gv_access_write(struct gv_access *access, const struct gv_access_record *record);
+void gv_access_write(const struct gv_access_record *record);
 
 /** Count a leg that failed at `worker`. */
 void gv_access_upstream_error(const char *worker, enum gv_cause cause);
 
 /** Count a retry after a failure by `cause`. */
-void gv_access_retry(struct gv_access *access, enum gv_cause cause);
+void gv_access_retry(enum gv_cause cause);
 
 /** Count a decision. */
-void gv_access_decision(struct gv_access *access, enum gv_pool pool,
-                        const struct gv_decision *decision);
+void gv_access_decision(enum gv_pool pool, const struct gv_decision *decision);
 
 /** Count a request of a tenant that has a rate limit. */
 void gv_access_tenant(const char *tenant, bool is_admitted);
 
 /** Count an HTTP/2 connection that ended because of what its client sent; `why` is static. */
 void gv_access_http2_end(const char *why);
-
-/** Gauges of one loop: [0] connections, [1] requests, [2] requests, [3] idle upstreams,
- * [4] bytes queued for clients, [5] those of the connections that speak HTTP/2. */
-#define GV_ACCESS_GAUGES 6
-void gv_access_gauges(const char *loop, struct gv_metric *gauges[GV_ACCESS_GAUGES]);
 
 /** The mean of a whole stream, so that no token costs a look at the clock. 0: not known. */
 double gv_access_between_tokens_us(const struct gv_access_record *record);

@@ -28,18 +28,19 @@ enum result {
     RESULT_COUNT
 };
 
-/* Metric gv_trace_spans_total: `result` is `sent`, `rejected` or `dropped`; the queue has
- * --otel-queue-bytes. */
-static const struct gv_metric_family spans_family = {
-    .name = "gv_trace_spans_total",
-    .help =
-        "Spans that were sent, rejected by the collector, or dropped because the queue was full.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"result"}};
-static const struct gv_metric_family failures_family = {
-    .name = "gv_trace_export_failures_total",
-    .help = "Requests to the collector that failed.",
-    .type = GV_METRIC_COUNTER};
+GV_METRIC(
+    spans_family, COUNTER, "gv_trace_spans_total",
+    "Spans that were sent, rejected by the collector, or dropped because the queue was full.",
+    .labels = {"result"}, GV_METRIC_SLOTS(RESULT_COUNT), .shown = GV_SHOWN_ONCE_USED,
+    .remark = "`result` is `sent`, `rejected` or `dropped`; the queue has --otel-queue-bytes.");
+GV_METRIC(failures_family, COUNTER, "gv_trace_export_failures_total",
+          "Requests to the collector that failed.", .shown = GV_SHOWN_ONCE_USED);
+
+static void count_spans(enum result result, uint64_t count)
+{
+    static const char *const results[RESULT_COUNT] = {"sent", "rejected", "dropped"};
+    gv_metric_add(GV_CELL_AT(spans_family, result, results[result]), count);
+}
 
 struct batch {
     struct gv_list link; /* in exporter->batches */
@@ -57,9 +58,7 @@ struct gv_exporter {
     struct gv_loop *loop;          /* borrowed, as all that follows */
     const char *api_key;
     const struct gv_config_list *headers;
-    struct batch *filling; /* the last batch; NULL: all are sealed */
-    struct gv_metric *spans[RESULT_COUNT];
-    struct gv_metric *failures;
+    struct batch *filling;      /* the last batch; NULL: all are sealed */
     struct gv_worker collector; /* only its URL is set */
     size_t queued_bytes;        /* of spans */
     size_t queue_max_bytes;
@@ -132,7 +131,7 @@ void gv_exporter_add(struct gv_exporter *exporter, const struct gv_otlp_span *sp
                 gv_otlp_encode(&exporter->span, span) == GV_OK;
     struct batch *batch = fits ? reserve(exporter, exporter->span.len) : NULL;
     if (batch == NULL) {
-        gv_metric_add(exporter->spans[RESULT_DROPPED], 1);
+        count_spans(RESULT_DROPPED, 1);
         return;
     }
     append_reserved(batch, gv_slice_text(batch->span_count > 0 ? "," : ""));
@@ -179,7 +178,7 @@ static void note_failure(struct gv_exporter *exporter, const struct gv_http_call
 {
     uint64_t now_ms = gv_loop_now_ms(exporter->loop);
     uint64_t asked_s = response->retry_after_s;
-    gv_metric_add(exporter->failures, 1);
+    gv_metric_add(GV_CELL(failures_family, NULL), 1);
     exporter->retry_at_ms = now_ms + exporter->backoff_ms;
     exporter->backoff_ms *= exporter->backoff_ms < BACKOFF_MAX_MS ? 2 : 1;
     exporter->quiet_until_ms =
@@ -210,8 +209,8 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         note_failure(exporter, response);
     }
     if (!is_retryable(response->status)) {
-        gv_metric_add(exporter->spans[RESULT_SENT], batch->span_count - rejected);
-        gv_metric_add(exporter->spans[RESULT_REJECTED], rejected);
+        count_spans(RESULT_SENT, batch->span_count - rejected);
+        count_spans(RESULT_REJECTED, rejected);
         remove_batch(exporter, batch);
         gv_exporter_tick(exporter);
     }
@@ -277,7 +276,6 @@ static enum gv_err describe_node(const struct gv_proxy_shared *shared, struct gv
 enum gv_err gv_exporter_open(struct gv_loop *loop, const struct gv_proxy_shared *shared,
                              struct gv_exporter **out)
 {
-    static const char *const results[RESULT_COUNT] = {"sent", "rejected", "dropped"};
     const struct gv_config *config = shared->config;
     struct gv_exporter *exporter = gv_mem_new(GV_MEM_GENERAL, sizeof *exporter);
     if (exporter == NULL) {
@@ -288,9 +286,9 @@ enum gv_err gv_exporter_open(struct gv_loop *loop, const struct gv_proxy_shared 
     exporter->headers = &config->otlp_headers;
     exporter->queue_max_bytes = config->trace_queue_bytes / shared->loop_count;
     exporter->backoff_ms = BACKOFF_MIN_MS;
-    exporter->failures = gv_metric_get(&failures_family, NULL);
-    for (int i = 0; i < RESULT_COUNT; i++) {
-        exporter->spans[i] = gv_metric_get(&spans_family, &results[i]);
+    (void)GV_CELL(failures_family, NULL); /* all series begin with 0 */
+    for (enum result result = 0; result < RESULT_COUNT; result++) {
+        count_spans(result, 0);
     }
     (void)snprintf(exporter->collector.url, GV_WORKER_URL_MAX, "%s", config->otlp_endpoint);
     gv_list_init(&exporter->batches);

@@ -26,21 +26,20 @@ struct table {
     struct row other; /* the last of the list */
 };
 
-/* Metric gv_tenant_tokens_total: `kind` is `prompt`, `output`, `cached` or `estimated`. Here and in
- * `gv_tenant_ended_total` and `gv_tenant_limited_total`, only the first --tenant-metrics-max pairs
- * of tenant and model have series; later ones are `(other)`. */
-static const struct gv_metric_family families[] = {
-    [GV_USAGE_TOTALS_REQUESTS] = {.name = "gv_tenant_ended_total",
-                                  .help = "Requests of tenants that have ended, in whatever way.",
-                                  .labels = {"tenant", "model"}},
-    [GV_USAGE_TOTALS_LIMITED] = {.name = "gv_tenant_limited_total",
-                                 .help = "Requests that a limit of their tenant has refused.",
-                                 .labels = {"tenant", "model"}},
-    [GV_USAGE_TOTALS_PROMPT] = {.name = "gv_tenant_tokens_total",
-                                .help = "Tokens of tenants; cached and estimated ones are parts of "
-                                        "those of prompt and output.",
-                                .labels = {"tenant", "model", "kind"}},
-};
+GV_METRIC(ended_family, COUNTER, "gv_tenant_ended_total",
+          "Requests of tenants that have ended, in whatever way.", .labels = {"tenant", "model"},
+          .shown = GV_SHOWN_ONCE_USED);
+GV_METRIC(limited_family, COUNTER, "gv_tenant_limited_total",
+          "Requests that a limit of their tenant has refused.", .labels = {"tenant", "model"},
+          .shown = GV_SHOWN_ONCE_USED);
+GV_METRIC(
+    tokens_family, COUNTER, "gv_tenant_tokens_total",
+    "Tokens of tenants; cached and estimated ones are parts of those of prompt and output.",
+    .labels = {"tenant", "model", "kind"}, .shown = GV_SHOWN_ONCE_USED,
+    .remark =
+        "`kind` is `prompt`, `output`, `cached` or `estimated`. Here and in "
+        "`gv_tenant_ended_total` and `gv_tenant_limited_total`, only the first "
+        "--tenant-metrics-max pairs of tenant and model have series; later ones are `(other)`.");
 
 static struct gv_mutex lock = {PTHREAD_MUTEX_INITIALIZER};
 static struct table tables[GV_USAGE_TOTALS_TABLE_COUNT];
@@ -52,10 +51,10 @@ static void open_cells(struct row *row, const char *tenant, const char *model)
                                                              [GV_USAGE_TOTALS_OUTPUT] = "output",
                                                              [GV_USAGE_TOTALS_ESTIMATED] =
                                                                  "estimated"};
-    for (unsigned i = 0; i < GV_USAGE_TOTALS_COUNT; i++) {
-        const char *values[] = {tenant, model, kinds[i]};
-        row->cells[i] = gv_metric_get(
-            &families[i < GV_USAGE_TOTALS_PROMPT ? i : GV_USAGE_TOTALS_PROMPT], values);
+    row->cells[GV_USAGE_TOTALS_REQUESTS] = GV_CELL(ended_family, tenant, model);
+    row->cells[GV_USAGE_TOTALS_LIMITED] = GV_CELL(limited_family, tenant, model);
+    for (unsigned i = GV_USAGE_TOTALS_PROMPT; i < GV_USAGE_TOTALS_COUNT; i++) {
+        row->cells[i] = GV_CELL(tokens_family, tenant, model, kinds[i]);
     }
 }
 

@@ -8,68 +8,49 @@
 /* A full cache is emptied. It can fill with names that clients invent, where a worker takes any. */
 #define CACHED_PAIRS_MAX (2 * GV_WORKERS_MAX)
 
-/* Metric gv_worker_requests_total: An `error` is a status 5xx, no connection, a timeout or a broken
- * answer. A retry is another attempt; prefill and decode are one each. Here and in the other
- * counters and histograms by worker and model, a model that the worker does not list is `unknown`,
- * and pairs beyond --metrics-max-pairs are `other`. The series of a removed worker or an unloaded
- * model are shown once more, and then disappear. */
-static const struct gv_metric_family requests = {
-    .name = "gv_worker_requests_total",
-    .help = "Attempts at a worker, by how they ended: ok, rejected (4xx), error, cancelled.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"worker", "model", "outcome"}};
-/* Metric gv_worker_input_tokens_total: Only answers with status 200 count; in a pair, at the
- * prefill worker. `source` is `reported` if the answer has its `usage` (of a message: with the
- * tokens read from and written to the cache), and else `estimated` from the prompt's length. */
-static const struct gv_metric_family input_tokens = {
-    .name = "gv_worker_input_tokens_total",
-    .help = "Tokens of the prompts that a worker answered, as it reported or else estimated.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"worker", "model", "source"}};
-/* Metric gv_worker_output_tokens_total: Only answers with status 200 count; in a pair at the decode
- * worker, and a continued one at its last worker. `source` is `reported`, or `estimated` from the
- * number of a stream's chunks. */
-static const struct gv_metric_family output_tokens = {
-    .name = "gv_worker_output_tokens_total",
-    .help = "Tokens that a worker generated, as it reported or else estimated.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"worker", "model", "source"}};
-/* Metric gv_worker_time_to_first_token_seconds: An answer that is not streamed counts with its
- * whole time. */
-static const struct gv_metric_family first_token = {
-    .name = "gv_worker_time_to_first_token_seconds",
-    .help = "Time from sending a request to a worker to the first body byte of a good answer.",
-    .type = GV_METRIC_HISTOGRAM,
-    .labels = {"worker", "model"},
-    .bounds = gv_metric_seconds_bounds,
-    .bound_count = GV_WORKER_METRICS_BUCKETS - 1};
-static const struct gv_metric_family duration = {
-    .name = "gv_worker_request_seconds",
-    .help = "Time from sending a request to a worker to the last byte of a good answer.",
-    .type = GV_METRIC_HISTOGRAM,
-    .labels = {"worker", "model"},
-    .bounds = gv_metric_seconds_bounds,
-    .bound_count = GV_WORKER_METRICS_BUCKETS - 1};
-static const struct gv_metric_family predicted_tokens = {
-    .name = "gv_cached_tokens_predicted_total",
-    .help = "Cached prompt tokens as the trie predicted, of answers whose engine reports them.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"worker"}};
-static const struct gv_metric_family cached_tokens = {
-    .name = "gv_cached_tokens_reported_total",
-    .help = "Cached prompt tokens as the engines reported.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"worker"}};
-/* Metric gv_token_time_seconds: `token` is `first` or `between` (`between_tokens_ms` in the access
- * log). Buckets are at most 10 % wide from 0.1 ms to 600 s. Adapters count for their worker's first
- * model, and models beyond 32 as `other`. */
-static const struct gv_metric_family token_times = {
-    .name = "gv_token_time_seconds",
-    .help = "Time to the first token, and a stream's mean time between tokens, in fine buckets.",
-    .type = GV_METRIC_HISTOGRAM,
-    .labels = {"model", "token"},
-    .bounds = gv_fine_bounds,
-    .bound_count = GV_FINE_BOUND_COUNT};
+GV_METRIC(
+    requests, COUNTER, "gv_worker_requests_total",
+    "Attempts at a worker, by how they ended: ok, rejected (4xx), error, cancelled.",
+    .labels = {"worker", "model", "outcome"},
+    .remark = "An `error` is a status 5xx, no connection, a timeout or a broken answer. A retry is "
+              "another attempt; prefill and decode are one each. Here and in the other counters "
+              "and histograms by worker and model, a model that the worker does not list is "
+              "`unknown`, and pairs beyond --metrics-max-pairs are `other`. The series of a "
+              "removed worker or an unloaded model are shown once more, and then disappear.");
+GV_METRIC(
+    input_tokens, COUNTER, "gv_worker_input_tokens_total",
+    "Tokens of the prompts that a worker answered, as it reported or else estimated.",
+    .labels = {"worker", "model", "source"},
+    .remark = "Only answers with status 200 count; in a pair, at the prefill worker. `source` is "
+              "`reported` if the answer has its `usage` (of a message: with the tokens read from "
+              "and written to the cache), and else `estimated` from the prompt's length.");
+GV_METRIC(output_tokens, COUNTER, "gv_worker_output_tokens_total",
+          "Tokens that a worker generated, as it reported or else estimated.",
+          .labels = {"worker", "model", "source"},
+          .remark = "Only answers with status 200 count; in a pair at the decode worker, and a "
+                    "continued one at its last worker. `source` is `reported`, or `estimated` from "
+                    "the number of a stream's chunks.");
+GV_METRIC(first_token, HISTOGRAM, "gv_worker_time_to_first_token_seconds",
+          "Time from sending a request to a worker to the first body byte of a good answer.",
+          .labels = {"worker", "model"}, GV_METRIC_BOUNDS(gv_metric_seconds_bounds),
+          .remark = "An answer that is not streamed counts with its whole time.");
+GV_METRIC(duration, HISTOGRAM, "gv_worker_request_seconds",
+          "Time from sending a request to a worker to the last byte of a good answer.",
+          .labels = {"worker", "model"}, GV_METRIC_BOUNDS(gv_metric_seconds_bounds));
+GV_METRIC(predicted_tokens, COUNTER, "gv_cached_tokens_predicted_total",
+          "Cached prompt tokens as the trie predicted, of answers whose engine reports them.",
+          .labels = {"worker"});
+GV_METRIC(cached_tokens, COUNTER, "gv_cached_tokens_reported_total",
+          "Cached prompt tokens as the engines reported.", .labels = {"worker"});
+GV_METRIC(token_times, HISTOGRAM, "gv_token_time_seconds",
+          "Time to the first token, and a stream's mean time between tokens, in fine buckets.",
+          .labels = {"model", "token"}, GV_METRIC_BOUNDS(gv_fine_bounds),
+          .remark = "`token` is `first` or `between` (`between_tokens_ms` in the access log). "
+                    "Buckets are at most 10 % wide from 0.1 ms to 600 s. Adapters count for their "
+                    "worker's first model, and models beyond 32 as `other`.");
+
+_Static_assert(sizeof gv_metric_seconds_bounds / sizeof(double) + 1 == GV_WORKER_METRICS_BUCKETS,
+               "one bucket for each bound, and one for longer times");
 
 static const struct gv_metric_family *const pair_families[] = {
     &requests, &input_tokens, &output_tokens, &first_token, &duration};
@@ -81,18 +62,6 @@ const char *gv_attempt_outcome_name(enum gv_attempt_outcome outcome)
                                                                 "cancelled"};
     GV_ASSERT((unsigned)outcome < GV_ATTEMPT_OUTCOME_COUNT);
     return names[outcome];
-}
-
-enum gv_err gv_worker_series_register(void)
-{
-    GV_ASSERT(gv_metric_seconds_bound_count + 1 == GV_WORKER_METRICS_BUCKETS);
-    enum gv_err err = gv_metric_register(&predicted_tokens);
-    err = err == GV_OK ? gv_metric_register(&cached_tokens) : err;
-    err = err == GV_OK ? gv_metric_register(&token_times) : err;
-    for (size_t i = 0; i < PAIR_FAMILY_COUNT && err == GV_OK; i++) {
-        err = gv_metric_register(pair_families[i]);
-    }
-    return err;
 }
 
 /* All cells are made at once: Prometheus sees no increase in a series that begins with 1, so it

@@ -51,9 +51,6 @@ struct gv_series_pair {
     const char *key; /* "pool::model" */
 };
 
-/** Register the families. May be called repeatedly. Errors: as gv_metric_register(). */
-GV_MUST_USE enum gv_err gv_worker_series_register(void);
-
 void gv_series_cache_init(struct gv_series_cache *cache, uint32_t pairs_max);
 void gv_series_cache_deinit(struct gv_series_cache *cache);
 

@@ -27,7 +27,7 @@ static void set_up(void)
     CU_ASSERT_EQUAL_FATAL(gv_breakers_new(gv_config_breaker_limits(&config), &shared.breakers),
                           GV_OK);
     CU_ASSERT_EQUAL_FATAL(gv_tries_new(limits, &shared.tries), GV_OK);
-    CU_ASSERT_EQUAL_FATAL(gv_admin_metrics_register(), GV_OK);
+    CU_ASSERT_EQUAL_FATAL(gv_metric_register_rows(GV_SHOWN_FROM_START), GV_OK);
 }
 
 static void tear_down(void)

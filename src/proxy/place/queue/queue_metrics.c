@@ -7,61 +7,35 @@
 
 #define WARN_EVERY_MS 60000u
 
-/* Metric gv_queue_holds_total: `reason` is `memory` (it would evict sessions that are in use, at
- * every worker), `prefill` (every worker computes other long prompts), `slots` (every engine runs
- * as many requests as it can), `turn` (others are ahead of it) or `worker` (none is eligible). */
-static const struct gv_metric_family holds_family = {
-    .name = "gv_queue_holds_total",
-    .help = "Requests that began to wait in the router for a worker, by what they waited for.",
-    .type = GV_METRIC_COUNTER,
+GV_METRIC(
+    holds_family, COUNTER, "gv_queue_holds_total",
+    "Requests that began to wait in the router for a worker, by what they waited for.",
     .labels = {"class", "reason"},
-};
-/* Metric gv_queue_exits_total: `result` is `room` (a worker had room), `forced` (it went without
- * room so as not to starve; many mean too few engines), `off` or `draining` (nothing may wait at
- * this node), `node_limit` (503, for want of memory or connections), `refused` (its time limit),
- * `failed` (it found no worker) or `client_gone`. */
-static const struct gv_metric_family exits_family = {
-    .name = "gv_queue_exits_total",
-    .help = "Waits for a worker that have ended, by how.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"class", "result"},
-};
+    .remark =
+        "`reason` is `memory` (it would evict sessions that are in use, at every worker), "
+        "`prefill` (every worker computes other long prompts), `slots` (every engine runs as many "
+        "requests as it can), `turn` (others are ahead of it) or `worker` (none is eligible).");
+GV_METRIC(exits_family, COUNTER, "gv_queue_exits_total",
+          "Waits for a worker that have ended, by how.", .labels = {"class", "result"},
+          .remark = "`result` is `room` (a worker had room), `forced` (it went without room so as "
+                    "not to starve; many mean too few engines), `off` or `draining` (nothing may "
+                    "wait at this node), `node_limit` (503, for want of memory or connections), "
+                    "`refused` (its time limit), `failed` (it found no worker) or `client_gone`.");
 static const double wait_bounds[] = {0.01, 0.05, 0.1, 0.25, 0.5, 1,   2.5, 5,
                                      10,   20,   30,  60,   120, 300, 600, 1800};
-static const struct gv_metric_family waits_family = {
-    .name = "gv_queue_wait_seconds",
-    .help = "How long requests have waited in the router for a worker; those that went at once are "
-            "not counted.",
-    .type = GV_METRIC_HISTOGRAM,
-    .labels = {"class"},
-    .bounds = wait_bounds,
-    .bound_count = sizeof wait_bounds / sizeof wait_bounds[0],
-};
-static const struct gv_metric_family parked_family = {
-    .name = "gv_requests_awaiting_worker",
-    .help = "Requests that wait in the router while no worker of their model is eligible.",
-    .type = GV_METRIC_GAUGE,
-    .labels = {"loop"},
-};
-/* Metric gv_tenant_service_tokens_total: Tenants that no option names, and those beyond
- * --tenant-metrics-max, are `(other)`. */
-static const struct gv_metric_family service_family = {
-    .name = "gv_tenant_service_tokens_total",
-    .help = "Service given to tenants: uncached tokens of prompts, and twice those of answers.",
-    .type = GV_METRIC_COUNTER,
+GV_METRIC(waits_family, HISTOGRAM, "gv_queue_wait_seconds",
+          "How long requests have waited in the router for a worker; those that went at once are "
+          "not counted.",
+          .labels = {"class"}, GV_METRIC_BOUNDS(wait_bounds));
+GV_METRIC(parked_family, GAUGE, "gv_requests_awaiting_worker",
+          "Requests that wait in the router while no worker of their model is eligible.",
+          .labels = {"loop"});
+GV_METRIC(
+    service_family, COUNTER, "gv_tenant_service_tokens_total",
+    "Service given to tenants: uncached tokens of prompts, and twice those of answers.",
     .labels = {"tenant"},
-};
-
-enum gv_err gv_queue_metrics_register(void)
-{
-    const struct gv_metric_family *const families[] = {&holds_family, &exits_family, &waits_family,
-                                                       &parked_family, &service_family};
-    enum gv_err err = GV_OK;
-    for (size_t i = 0; i < sizeof families / sizeof families[0] && err == GV_OK; i++) {
-        err = gv_metric_register(families[i]);
-    }
-    return err;
-}
+    .remark =
+        "Tenants that no option names, and those beyond --tenant-metrics-max, are `(other)`.");
 
 void gv_queue_metrics_init(struct gv_queue_metrics *metrics, const char *loop)
 {
@@ -70,8 +44,7 @@ void gv_queue_metrics_init(struct gv_queue_metrics *metrics, const char *loop)
 
 void gv_queue_metrics_begin(enum gv_priority priority, const char *reason)
 {
-    const char *values[2] = {gv_priority_name(priority), reason};
-    gv_metric_add(gv_metric_get(&holds_family, values), 1);
+    gv_metric_add(GV_CELL(holds_family, gv_priority_name(priority), reason), 1);
 }
 
 static void warn_of_limit(struct gv_queue_metrics *metrics)

@@ -32,9 +32,6 @@ struct gv_queue_metrics {
     uint64_t warned_at_ms; /* when a limit of the node was last logged */
 };
 
-/** Register the metrics. May be called repeatedly. Errors: as gv_metric_register(). */
-GV_MUST_USE enum gv_err gv_queue_metrics_register(void);
-
 void gv_queue_metrics_init(struct gv_queue_metrics *metrics, const char *loop);
 
 /** A request begins to wait for `reason`. */

@@ -22,30 +22,22 @@ enum result {
     RESULT_COUNT
 };
 
-/* Metric gv_admission_requests_total: This is the limiter, not --admission: a place is one of
- * --max-concurrent-requests, or a turn under
- * --rate-limit-tokens-per-second. `result` is `admitted`, `waited`, `refused` (--queue-size),
- * `late` (--queue-timeout-secs) or `gone` (the client left). */
-static const struct gv_metric_family requests_family = {
-    .name = "gv_admission_requests_total",
-    .help = "Requests that asked for a place, by what became of it.",
-    .type = GV_METRIC_COUNTER,
-    .labels = {"result"},
-};
-/* Metric gv_admission_running: The places are those of --max-concurrent-requests. A request that
- * waits for room at a worker holds none. */
-static const struct gv_metric_family running_family = {
-    .name = "gv_admission_running",
-    .help = "Requests that hold a place.",
-    .type = GV_METRIC_GAUGE,
-};
-/* Metric gv_admission_waiting: This is the queue of --queue-size; `gv_queue_waiting` counts those
- * that wait for room at a worker. */
-static const struct gv_metric_family waiting_family = {
-    .name = "gv_admission_waiting",
-    .help = "Requests that wait for a place.",
-    .type = GV_METRIC_GAUGE,
-};
+GV_METRIC(
+    requests_family, COUNTER, "gv_admission_requests_total",
+    "Requests that asked for a place, by what became of it.", .labels = {"result"},
+    GV_METRIC_SLOTS(RESULT_COUNT), .shown = GV_SHOWN_ONCE_USED,
+    .remark =
+        "This is the limiter, not --admission: a place is one of --max-concurrent-requests, or a "
+        "turn under --rate-limit-tokens-per-second. `result` is `admitted`, `waited`, `refused` "
+        "(--queue-size), `late` (--queue-timeout-secs) or `gone` (the client left).");
+GV_METRIC(running_family, GAUGE, "gv_admission_running", "Requests that hold a place.",
+          GV_METRIC_SLOTS(1), .shown = GV_SHOWN_ONCE_USED,
+          .remark = "The places are those of --max-concurrent-requests. A request that waits for "
+                    "room at a worker holds none.");
+GV_METRIC(waiting_family, GAUGE, "gv_admission_waiting", "Requests that wait for a place.",
+          GV_METRIC_SLOTS(1), .shown = GV_SHOWN_ONCE_USED,
+          .remark = "This is the queue of --queue-size; `gv_queue_waiting` counts those that wait "
+                    "for room at a worker.");
 
 struct gv_concurrency_limiter {
     struct gv_mutex lock; /* guards everything below */
@@ -56,9 +48,6 @@ struct gv_concurrency_limiter {
     uint32_t waiting_count;
     double tokens; /* in the bucket; below 1 the next request must wait */
     uint64_t filled_at_us;
-    struct gv_metric *results[RESULT_COUNT];
-    struct gv_metric *running_gauge;
-    struct gv_metric *waiting_gauge;
 };
 
 /* The tokens of one second, and at least one. */
@@ -74,26 +63,21 @@ static void check(const struct gv_concurrency_limiter *limiter)
     GV_ASSERT(limiter->tokens >= 0 && limiter->tokens <= bucket_size(limiter));
 }
 
-static enum gv_err find_metrics(struct gv_concurrency_limiter *limiter)
+static inline struct gv_metric *result_cell(enum result result)
 {
     static const char *const names[RESULT_COUNT] = {"admitted", "waited", "refused", "late",
                                                     "gone"};
-    enum gv_err err = gv_metric_register(&requests_family);
-    if (err == GV_OK) {
-        err = gv_metric_register(&running_family);
+    return GV_CELL_AT(requests_family, result, names[result]);
+}
+
+/* Prometheus sees no increase in a series that begins with 1, so all begin with 0. */
+static void make_series(void)
+{
+    for (enum result result = 0; result < RESULT_COUNT; result++) {
+        (void)result_cell(result);
     }
-    if (err == GV_OK) {
-        err = gv_metric_register(&waiting_family);
-    }
-    if (err != GV_OK) {
-        return err;
-    }
-    for (int i = 0; i < RESULT_COUNT; i++) {
-        limiter->results[i] = gv_metric_get(&requests_family, &names[i]);
-    }
-    limiter->running_gauge = gv_metric_get(&running_family, NULL);
-    limiter->waiting_gauge = gv_metric_get(&waiting_family, NULL);
-    return GV_OK;
+    (void)GV_CELL(running_family, NULL);
+    (void)GV_CELL(waiting_family, NULL);
 }
 
 enum gv_err gv_concurrency_new(struct gv_concurrency_limits limits, uint64_t now_us,
@@ -103,11 +87,7 @@ enum gv_err gv_concurrency_new(struct gv_concurrency_limits limits, uint64_t now
     if (made == NULL) {
         return GV_ENOMEM;
     }
-    enum gv_err err = find_metrics(made);
-    if (err != GV_OK) {
-        gv_mem_free(GV_MEM_GENERAL, made);
-        return err;
-    }
+    make_series();
     made->limits = limits;
     made->tokens = bucket_size(made);
     made->filled_at_us = now_us;
@@ -161,7 +141,7 @@ static void admit(struct gv_concurrency_limiter *limiter, enum result result)
     if (limiter->limits.per_second > 0) {
         limiter->tokens -= 1;
     }
-    gv_metric_add(limiter->results[result], 1);
+    gv_metric_add(result_cell(result), 1);
 }
 
 static void remove_waiter(struct gv_concurrency_limiter *limiter, struct gv_waiter *waiter)
@@ -190,8 +170,8 @@ static void admit_waiting(struct gv_concurrency_limiter *limiter)
 static void unlock(struct gv_concurrency_limiter *limiter)
 {
     check(limiter);
-    gv_metric_set(limiter->running_gauge, limiter->running_count);
-    gv_metric_set(limiter->waiting_gauge, limiter->waiting_count);
+    gv_metric_set(GV_CELL_AT(running_family, 0, NULL), limiter->running_count);
+    gv_metric_set(GV_CELL_AT(waiting_family, 0, NULL), limiter->waiting_count);
     gv_mutex_unlock(&limiter->lock);
 }
 
@@ -208,7 +188,7 @@ enum gv_concurrency_verdict gv_concurrency_enter(struct gv_concurrency_limiter *
         admit(limiter, RESULT_ADMITTED);
         verdict = GV_CONCURRENCY_ADMITTED;
     } else if (limiter->waiting_count >= limiter->limits.waiting_max) {
-        gv_metric_add(limiter->results[RESULT_REFUSED], 1);
+        gv_metric_add(result_cell(RESULT_REFUSED), 1);
         verdict = GV_CONCURRENCY_FULL;
     } else {
         waiter->has_returned = false;
@@ -255,7 +235,7 @@ bool gv_concurrency_withdraw(struct gv_concurrency_limiter *limiter, struct gv_w
         gv_list_remove(&waiter->link);
     } else if (was_queued) {
         remove_waiter(limiter, waiter);
-        gv_metric_add(limiter->results[is_late ? RESULT_LATE : RESULT_GONE], 1);
+        gv_metric_add(result_cell(is_late ? RESULT_LATE : RESULT_GONE), 1);
     }
     unlock(limiter);
     return was_queued;
