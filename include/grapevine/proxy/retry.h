@@ -21,9 +21,10 @@
  * for now) has not failed. It may get the request again after the time that it asked for, if that
  * is at most the longest backoff.
  *
- * The status of a response is that of its verdict (api/verdict.h), so an error event counts like
- * the status that it names. A request that one worker cannot serve, for its model or its length,
- * goes to another if there is one now; otherwise the client gets that response.
+ * The status of a response is taken from its verdict (api/verdict.h), so an error event in a stream
+ * counts like the HTTP status that it names. If a worker lacks the model or finds the prompt too
+ * long, the request goes to another worker if one is eligible now. Otherwise the client gets that
+ * error.
  *
  * A request may be what crashes workers. When GV_RETRY_CRASHES_MAX workers had received it whole
  * and closed the connection before they answered, it is sent to no further worker.
@@ -40,19 +41,20 @@
  * the answer, or the answer is cut. Attempts and crashes are counted anew from each break, because
  * the client has got something in between.
  *
- * Output may be held for long before the client gets any: a tool call, or a replay of what it has.
- * The state stays WAITING, so a failure is no break and counts with the ones before it. But the
- * worker is answering (gv_retry_is_answering()), and is left only as in RELAYING.
+ * The router may hold a worker's output back for a long time: an incomplete tool call, or a replay
+ * of what the client already has. Until the client gets output of this worker, the state stays
+ * WAITING, so a failure does not restart the counts of attempts and crashes. But the worker counts
+ * as answering (gv_retry_is_answering()), so the request leaves it only by FAILED or MOVE, as in
+ * RELAYING.
  *
- * The retry budget limits neither these attempts nor those after a worker was lost (no connection,
- * closed, silent, another API key). They add no load, and a dying engine drops hundreds of requests
- * at once.
+ * The retry budget does not limit attempts that continue an answer, nor attempts after a worker was
+ * lost (it is unreachable or silent, closed the connection, or refused the API key). Such attempts
+ * add no load, and a dying engine drops hundreds of requests at once.
  *
  * A leg is the upstream attempt of one request at one worker. A prefill/decode request has two:
  * leg 0 goes to the prefill worker, leg 1 to the decode worker, whose response is the client's.
  * The client gets nothing before the first output (or the end) of the response, so every failure
- * before that can be retried as a whole. This file decides; src/proxy/request/request.c carries it
- * out.
+ * before that can be retried as a whole. This file decides, and request.c carries it out.
  *
  * Pure: no input or output, no clock, no random number, no allocation.
  */
@@ -95,7 +97,7 @@ enum gv_retry_event_kind {
     GV_RETRY_PICKED = 0,  /* leg_count workers were chosen, and their requests are being sent */
     GV_RETRY_NOT_PICKED,  /* no worker could be chosen; `problem` says why */
     GV_RETRY_HEAD,        /* the response of `leg` has a verdict, with `status` */
-    GV_RETRY_BODY,        /* the first bytes of `leg` are there for the client */
+    GV_RETRY_BODY,        /* the first bytes of `leg` are ready to be sent to the client */
     GV_RETRY_HELD,        /* `leg` has output, of which the client gets nothing yet */
     GV_RETRY_END,         /* the response of `leg` is complete */
     GV_RETRY_FAILED,      /* `leg` failed by `cause` */
@@ -110,14 +112,14 @@ enum gv_retry_event_kind {
 
 struct gv_retry_event {
     enum gv_retry_event_kind kind;
-    uint32_t leg;            /* HEAD, BODY, HELD, END, FAILED, SILENT, MOVE, BUFFER_FULL */
-    uint32_t leg_count;      /* PICKED */
-    uint16_t status;         /* HEAD */
-    enum gv_cause cause;     /* FAILED, MOVE; HEAD: CLOSED if it says that the engine stops */
-    bool was_sent;           /* with CLOSED: the request may have crashed the worker */
-    bool can_continue;       /* FAILED, MOVE: what the client has of the answer can be continued */
+    uint32_t leg;        /* HEAD, BODY, HELD, END, FAILED, SILENT, MOVE, BUFFER_FULL */
+    uint32_t leg_count;  /* PICKED */
+    uint16_t status;     /* HEAD */
+    enum gv_cause cause; /* FAILED, MOVE; HEAD: CLOSED if the verdict is GV_VERDICT_STOPPED */
+    bool was_sent;       /* with CLOSED: the request was sent, and may have crashed the worker */
+    bool can_continue;   /* FAILED, MOVE: what the client has of the answer can be continued */
     enum gv_problem problem; /* NOT_PICKED, REFUSED */
-    bool is_throttled;       /* HEAD: the worker refuses for now */
+    bool is_throttled;       /* HEAD: the worker is overloaded, and may take the request later */
     bool is_unfit;           /* HEAD: this worker cannot serve the request, but another one may */
     uint64_t retry_after_ms; /* HEAD, when is_throttled: the time that the worker asks for */
     /* Of every event that may lead to a retry (HEAD, END, FAILED, SILENT, MOVE, BUFFER_FULL,
@@ -192,7 +194,7 @@ void gv_retry_step(struct gv_retry *retry, const struct gv_retry_event *event, u
 /** Count the time limit of the request from `now_ms`, instead of from gv_retry_init(). */
 void gv_retry_restart_clock(struct gv_retry *retry, uint64_t now_ms);
 
-/** The request has waited in a queue for `waited_ms`, which do not count towards its time limit. */
+/** Move the request's deadline by `waited_ms`, since time in a queue does not count towards it. */
 void gv_retry_extend_deadline(struct gv_retry *retry, uint64_t waited_ms);
 
 enum gv_retry_state gv_retry_state(const struct gv_retry *retry);

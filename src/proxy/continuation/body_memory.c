@@ -1,7 +1,6 @@
 /* body_memory.c - see body_memory.h. */
 #include "proxy/continuation/body_memory.h"
 
-#include "grapevine/net/work_queue.h"
 #include "proxy/read/body.h"
 #include "proxy/send/sending.h"
 

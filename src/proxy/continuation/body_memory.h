@@ -1,4 +1,5 @@
-/* body_memory.h - frees what a long answer no longer needs, or may no longer keep. One thread. */
+/* body_memory.h - frees the request body and the transcript of a long answer when they are no
+ * longer needed to continue it, or exceed the limits on memory. One thread. */
 #ifndef GV_PROXY_BODY_MEMORY_H
 #define GV_PROXY_BODY_MEMORY_H
 

@@ -17,9 +17,10 @@ bool gv_broken_answer_judge(struct gv_request *request, uint32_t i, struct gv_re
     if (kept.len > 0) {
         gv_relay_body(request, kept);
     }
-    /* Workers that failed before the last part may have recovered. */
+    /* The answer has made progress since the excluded workers failed, so they may have
+     * recovered. */
     gv_exclusion_clear(request);
-    request->continuation.doubt = GV_CUT_NONE;
+    request->continuation.pending_reason = GV_CUT_NONE;
     event->can_continue = gv_continuation_is_possible(request);
     if (!gv_continuation_is_complete(request, &end)) {
         return false;
@@ -32,7 +33,8 @@ bool gv_broken_answer_judge(struct gv_request *request, uint32_t i, struct gv_re
 bool gv_broken_answer_is_complete(struct gv_request *request)
 {
     struct gv_slice end;
-    (void)gv_continuation_is_possible(request); /* it reads the transcript and the request */
+    /* This call parses the transcript and the client's request, which the next call needs. */
+    (void)gv_continuation_is_possible(request);
     return gv_continuation_is_complete(request, &end);
 }
 
@@ -51,7 +53,7 @@ static bool has_fit_kind(const struct gv_request *request)
 void gv_broken_answer_find_worker(struct gv_request *request, uint32_t but,
                                   struct gv_retry_event *event)
 {
-    if (request->continuation.doubt == GV_CUT_REFUSED) {
+    if (request->continuation.pending_reason == GV_CUT_REFUSED) {
         (void)gv_continuation_fall_back(request);
     }
     gv_legs_find_alternatives(request, but, event);
@@ -60,9 +62,9 @@ void gv_broken_answer_find_worker(struct gv_request *request, uint32_t but,
         bool has_kind = has_fit_kind(request);
         event->may_recover = event->may_recover && has_kind;
         if (!has_kind && gv_continuation_obstacle(request) != GV_CUT_NONE) {
-            continuation->doubt = gv_continuation_obstacle(request);
-        } else if (continuation->doubt != GV_CUT_REFUSED) {
-            continuation->doubt = GV_CUT_NO_WORKER;
+            continuation->pending_reason = gv_continuation_obstacle(request);
+        } else if (continuation->pending_reason != GV_CUT_REFUSED) {
+            continuation->pending_reason = GV_CUT_NO_WORKER;
         }
     }
 }
@@ -77,7 +79,7 @@ struct gv_retry_event gv_broken_answer_move(struct gv_request *request, enum gv_
         gv_exclusion_clear(request);
         event.can_continue =
             gv_continuation_is_possible(request) && !gv_continuation_is_complete(request, &end);
-    } else { /* the client has got nothing since the last judgement, or nothing at all */
+    } else { /* the client has no output of this worker, so the attempt can simply be repeated */
         event.can_continue = true;
     }
     if (event.can_continue && request->retry.has_begun) {

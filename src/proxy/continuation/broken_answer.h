@@ -11,19 +11,20 @@
 
 #include "proxy/place/legs.h"
 
-/** Leg `i` has failed; its worker is released. Set event->can_continue. true: the answer was all
- * there, and the client has got its end. */
+/** Set event->can_continue after leg `i` has failed and was released. Returns true if the worker
+ * had already generated the whole answer; the closing events have then been sent to the client. */
 bool gv_broken_answer_judge(struct gv_request *request, uint32_t i, struct gv_retry_event *event);
 
-/** Has the client all that a worker would have to make? Then there is nothing to move. */
+/** Does the client have the whole answer, except for closing events that the router can write
+ * itself? Then no other worker needs to continue it. */
 bool gv_broken_answer_is_complete(struct gv_request *request);
 
 /** As gv_legs_find_alternatives(); if the answer has begun, for a worker that can continue it. */
 void gv_broken_answer_find_worker(struct gv_request *request, uint32_t but,
                                   struct gv_retry_event *event);
 
-/** The worker of the answer still answers, but it should not: the event that lets another one
- * continue, if that is possible now. */
+/** Return the MOVE event for an answer that should leave its worker because of `cause`, although
+ * the worker is still connected. The event says whether another worker can continue it now. */
 struct gv_retry_event gv_broken_answer_move(struct gv_request *request, enum gv_cause cause);
 
 #endif

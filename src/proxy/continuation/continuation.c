@@ -1,24 +1,25 @@
 /*
  * continuation.c - see continuation.h.
  *
- * Beside the body and the output, a stream keeps one event, in buffers that double as they grow. A
- * response keeps its closed items a second time, for its final object. All of that is freed once
- * the stream is known to be one that would be cut. body_memory.c applies the limits on memory.
+ * Besides the request's body and the output so far, a stream keeps one event, in buffers that
+ * double as they grow. A stream of the Responses API keeps a second copy of its finished items,
+ * which its last event repeats. All of this is freed once it is known that the stream cannot be
+ * continued. body_memory.c applies the limits on memory.
  *
  * A stored response that is replayed keeps the id that the client has, but its stored items get
- * other ids than those in the stream. Only the next engine can be asked whether it stores, so the
- * engines of a model should agree on that.
+ * other ids than those in the stream. The failed engine can no longer be asked whether it stores
+ * responses, so all engines of a model should have the same setting for that.
  */
 #include "proxy/continuation/continuation.h"
 
-#include "grapevine/api/pair.h"
 #include "grapevine/base/log.h"
 #include "grapevine/engines/engine.h"
 #include "grapevine/net/work_queue.h"
 #include "proxy/pd/handover.h"
 #include "proxy/read/body.h"
 
-#define STAY_MS 1000u /* between two tries to leave a worker that still has the answer */
+#define MOVE_PAUSE_MS                                                                              \
+    1000u /* the pause between two tries to move an answer away from a live worker */
 
 /* ---- the beginning ---- */
 
@@ -125,7 +126,8 @@ struct gv_slice gv_continuation_rest(struct gv_request *request)
                : gv_slice_of(NULL, 0);
 }
 
-/* Keep-alives do not count for every client. The time runs on when a call is begun anew. */
+/* The hold has a time limit because some clients time out in spite of keep-alive events. The time
+ * does not restart when another worker generates the tool call again. */
 void gv_continuation_tick(struct gv_request *request, uint64_t now_ms)
 {
     struct gv_continuation *continuation = &request->continuation;
@@ -145,7 +147,8 @@ void gv_continuation_tick(struct gv_request *request, uint64_t now_ms)
 
 /* ---- the break ---- */
 
-/* Keep the client's body apart from the one that is sent, which is empty until a way is found. */
+/* At the first break, create the resumption and move the client's body into it. request->body then
+ * stays empty until the inquiry has written the request that continues the answer. */
 static enum gv_cut_reason keep_original(struct gv_request *request)
 {
     struct gv_continuation *continuation = &request->continuation;
@@ -178,7 +181,8 @@ enum gv_cut_reason gv_continuation_obstacle(const struct gv_request *request)
                                             &continuation->transcript);
 }
 
-/* Is there a way, at any engine? */
+/* Store the methods by which any kind of engine could continue the answer. Returns GV_CUT_NONE if
+ * there is at least one, and otherwise the reason for the cut. */
 static enum gv_cut_reason find_methods(struct gv_request *request)
 {
     struct gv_resumption *resumption = request->continuation.resumption;
@@ -241,7 +245,8 @@ bool gv_continuation_is_complete(const struct gv_request *request, struct gv_sli
 
 /* ---- the next worker ---- */
 
-/* A pair is not asked for tokens: each of the questions would need both of its workers. */
+/* A prefill/decode pair cannot continue from token ids, because each question of that method would
+ * need both of its workers. */
 struct gv_abilities gv_continuation_abilities(const struct gv_request *request,
                                               const struct gv_worker *worker)
 {
@@ -280,26 +285,27 @@ bool gv_continuation_allows(const struct gv_request *request, const struct gv_wo
         return methods != 0;
     }
     bool has_passed =
-        resumption->trial == GV_TRIAL_PASSED && resumption->asked_worker == worker->index;
+        resumption->dry_run == GV_DRY_RUN_PASSED && resumption->asked_worker == worker->index;
     bool is_sure = (methods & GV_RESUME_BIT(GV_RESUME_TEXT)) != 0 ||
                    !gv_transcript_has_output(&request->continuation.transcript);
     return methods != 0 && (has_passed || (is_sure && !resumption->original.wants_store));
 }
 
-bool gv_continuation_is_asking(const struct gv_request *request, uint32_t i)
+bool gv_continuation_awaits_inquiry(const struct gv_request *request, uint32_t i)
 {
     const struct gv_resumption *resumption = request->continuation.resumption;
     return resumption != NULL && resumption->calls.count > 0 &&
-           resumption->trial != GV_TRIAL_UNDER_WAY && i == request->retry.answer_leg &&
+           resumption->dry_run != GV_DRY_RUN_RUNNING && i == request->retry.answer_leg &&
            gv_retry_state(&request->retry) == GV_RETRY_WAITING;
 }
 
-void gv_resumption_stop_asking(struct gv_resumption *resumption)
+void gv_resumption_end_inquiry(struct gv_resumption *resumption)
 {
     gv_http_calls_cancel(&resumption->calls);
     gv_inquiry_deinit(&resumption->inquiry);
     gv_buf_reset(&resumption->body);
-    resumption->trial = resumption->trial == GV_TRIAL_UNDER_WAY ? GV_TRIAL_NONE : resumption->trial;
+    resumption->dry_run =
+        resumption->dry_run == GV_DRY_RUN_RUNNING ? GV_DRY_RUN_NONE : resumption->dry_run;
 }
 
 void gv_continuation_begin_attempt(struct gv_request *request)
@@ -312,27 +318,28 @@ void gv_continuation_begin_attempt(struct gv_request *request)
         }
         return;
     }
-    gv_resumption_stop_asking(resumption);
+    gv_resumption_end_inquiry(resumption);
     gv_resumed_stream_deinit(&resumption->stream);
     gv_transcript_rewind(&continuation->transcript);
-    resumption->is_spared = false;
+    resumption->may_reuse_worker = false;
     resumption->other_methods = 0;
     continuation->state = GV_CONTINUATION_RESUMING;
     continuation->leaving_since_ms = 0;
     continuation->worker_version = 0;
-    continuation->doubt = GV_CUT_NONE;
+    continuation->pending_reason = GV_CUT_NONE;
 }
 
-/* The client's prompt is usually the next worker's, less the answer so far. That fails for
- * reasoning, which a chat template may drop or put marks around. A single worker is asked to
- * measure the difference, which a pair cannot be; but its first prefill has counted the prompt. */
+/* Find the token count of the client's own prompt. Usually it is the next worker's prompt count
+ * minus the answer so far. That is wrong for reasoning, which a chat template may drop or wrap in
+ * tags. The inquiry measures the difference at a single worker, but cannot at a pair. There the
+ * count that prefill has reported for the original request is used. */
 static void note_prompt_tokens(struct gv_request *request, struct gv_resume_plan *plan)
 {
     if (plan->method != GV_RESUME_TEXT || plan->prompt_tokens > 0 ||
         request->continuation.transcript.reasoning.len == 0) {
         return;
     }
-    request->continuation.guesses_output = true;
+    request->continuation.is_output_estimated = true;
     if (request->handover != NULL) {
         plan->prompt_tokens = request->handover->usage.tokens[GV_USAGE_PROMPT];
     }
@@ -348,7 +355,7 @@ bool gv_continuation_take_plan(struct gv_request *request)
     note_prompt_tokens(request, &resumption->plan);
     resumption->other_methods = resumption->inquiry.methods & ~GV_RESUME_BIT(plan->method);
     gv_body_swap(request, &resumption->body);
-    gv_resumption_stop_asking(resumption);
+    gv_resumption_end_inquiry(resumption);
     if (!plan->is_over) {
         continuation->transcript.pending_tokens = 0; /* they are made again */
     }
@@ -366,17 +373,17 @@ bool gv_continuation_fall_back(struct gv_request *request)
     if (resumption == NULL || gv_retry_state(&request->retry) != GV_RETRY_WAITING) {
         return false;
     }
-    resumption->is_spared = resumption->other_methods != 0;
-    if (resumption->is_spared) {
+    resumption->may_reuse_worker = resumption->other_methods != 0;
+    if (resumption->may_reuse_worker) {
         resumption->methods &= ~GV_RESUME_BIT(resumption->plan.method);
     }
-    return resumption->is_spared;
+    return resumption->may_reuse_worker;
 }
 
-bool gv_continuation_spares(const struct gv_request *request, uint32_t index)
+bool gv_continuation_may_reuse_worker(const struct gv_request *request, uint32_t index)
 {
     const struct gv_resumption *resumption = request->continuation.resumption;
-    return resumption != NULL && resumption->is_spared &&
+    return resumption != NULL && resumption->may_reuse_worker &&
            request->legs[request->retry.answer_leg].worker == index;
 }
 
@@ -387,7 +394,7 @@ void gv_continuation_drop(struct gv_request *request, enum gv_cut_reason reason)
     struct gv_continuation *continuation = &request->continuation;
     struct gv_resumption *resumption = continuation->resumption;
     if (resumption != NULL) {
-        gv_resumption_stop_asking(resumption);
+        gv_resumption_end_inquiry(resumption);
         gv_resumed_stream_deinit(&resumption->stream);
         gv_work_free_buf(request->proxy->loop, &resumption->original.base);
         gv_continued_body_deinit(&resumption->original);
@@ -408,7 +415,7 @@ void gv_continuation_forget(struct gv_request *request, enum gv_cut_reason reaso
     continuation->reason = reason;
     gv_transcript_forget(&continuation->transcript, reason);
     if (continuation->resumption != NULL) {
-        gv_resumption_stop_asking(continuation->resumption);
+        gv_resumption_end_inquiry(continuation->resumption);
     }
     if (continuation->resumption != NULL && gv_plan_own_model(&request->plan) == GV_OK) {
         gv_work_free_buf(request->proxy->loop, &continuation->resumption->original.base);
@@ -465,7 +472,7 @@ bool gv_continuation_may_move(const struct gv_request *request, uint64_t now_ms)
 
 void gv_continuation_stay(struct gv_request *request, uint64_t now_ms)
 {
-    request->continuation.stays_until_ms = now_ms + STAY_MS;
+    request->continuation.stays_until_ms = now_ms + MOVE_PAUSE_MS;
 }
 
 /* ---- log and metrics ---- */
@@ -506,7 +513,7 @@ void gv_continuation_resumed(struct gv_request *request)
     const char *name = gv_resume_method_name(plan->method);
     continuation->count += 1;
     continuation->knows_prompt = plan->prompt_tokens > 0 || plan->method == GV_RESUME_REPLAY;
-    continuation->resumption->trial = GV_TRIAL_NONE;
+    continuation->resumption->dry_run = GV_DRY_RUN_NONE;
     gv_metric_add(gv_metric_get(&way_family, &name), 1);
     gv_metric_add(gv_metric_get(&continued_family, &cause), 1);
     /* Event: A broken stream goes on at `worker`, after `tokens` tokens. The metrics
@@ -531,8 +538,8 @@ enum gv_cut_reason gv_continuation_cut(struct gv_request *request)
     } else if (retry->limits.total_ms > 0 && gv_request_now_ms(request) >= end_ms) {
         reason = GV_CUT_LATE;
     } else if (reason == GV_CUT_NONE) {
-        enum gv_cut_reason doubt = request->continuation.doubt;
-        reason = doubt == GV_CUT_NONE ? GV_CUT_REPEATED : doubt;
+        enum gv_cut_reason pending_reason = request->continuation.pending_reason;
+        reason = pending_reason == GV_CUT_NONE ? GV_CUT_REPEATED : pending_reason;
     }
     const char *name = gv_cut_reason_name(reason);
     gv_metric_add(gv_metric_get(&cut_family, &name), 1);

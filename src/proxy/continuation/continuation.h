@@ -8,11 +8,12 @@
  *      +--------------------+---------------------------------+   +------------------+
  *        it turns out to be an answer that cannot be continued
  *
- * KEEPING costs the text of the answer (transcript.h) and the request's body. When the answer
- * breaks, the next worker gets the prompt with the answer so far (inquiry.h), and its events
- * are made to fit (resumed_stream.h). cut_reason.h lists what cannot be continued.
+ * In KEEPING, the node keeps the text of the answer (transcript.h) and the request's body in
+ * memory. When the answer breaks, the next worker gets the prompt with the answer so far
+ * (inquiry.h), and its events are rewritten to fit the client's stream (resumed_stream.h).
+ * cut_reason.h lists what cannot be continued.
  *
- * request.c decides when, with the retry state machine. One thread.
+ * The retry state machine (retry.h) decides when an answer is continued. One thread.
  */
 #ifndef GV_PROXY_CONTINUATION_H
 #define GV_PROXY_CONTINUATION_H
@@ -32,61 +33,68 @@ enum gv_continuation_state {
     GV_CONTINUATION_RESUMING
 };
 
-/* See inquiry_calls.h. */
-enum gv_trial {
-    GV_TRIAL_NONE = 0,
-    GV_TRIAL_UNDER_WAY,
-    GV_TRIAL_PASSED,
-    GV_TRIAL_FAILED
+/* The state of a dry run, which tests the next worker before an answer leaves a worker that is
+ * still alive; see inquiry_calls.h. */
+enum gv_dry_run {
+    GV_DRY_RUN_NONE = 0,
+    GV_DRY_RUN_RUNNING,
+    GV_DRY_RUN_PASSED,
+    GV_DRY_RUN_FAILED
 };
 
-/** The questions of an attempt have ended. `failure` NULL: its requests can be sent. */
-typedef void (*gv_asked_fn)(struct gv_request *request, const struct gv_retry_event *failure);
+/** Called when the inquiry of an attempt has ended. If `failure` is NULL, the requests that
+ * continue the answer are written and can be sent. */
+typedef void (*gv_inquiry_done_fn)(struct gv_request *request,
+                                   const struct gv_retry_event *failure);
 
 /* What only an answer needs that has broken. */
 struct gv_resumption {
     struct gv_continued_body original; /* the client's request */
     struct gv_resumed_stream stream;   /* while RESUMING */
-    unsigned methods; /* those that are open after this break, as GV_RESUME_BIT() */
-    bool is_leaving;  /* its worker still answers, so only a worker that is sure to go on will do */
-    struct gv_resume_plan plan; /* of the present attempt */
-    unsigned other_methods;     /* that its worker has left */
-    bool is_spared;             /* that worker has refused `way`, and is asked again for the next */
+    unsigned methods; /* GV_RESUME_BIT() of each method that may still work after this break */
+    /* The current worker is still alive, so the answer moves only to a worker that is certain to be
+     * able to continue it. */
+    bool is_leaving;
+    struct gv_resume_plan plan; /* how the current attempt continues the answer */
+    unsigned other_methods;     /* the methods that remain at this worker if `plan` fails */
+    bool may_reuse_worker;      /* the worker has refused `plan`, and has another method left */
 
-    /* See inquiry_calls.h. */
+    /* The inquiry at the next worker; see inquiry_calls.h. */
     struct gv_inquiry inquiry;
     struct gv_question question;
-    struct gv_buf body;         /* owned: of the question */
+    struct gv_buf body;         /* owned: the question's body; finally the continuing request's */
     struct gv_http_calls calls; /* at most one */
-    gv_asked_fn on_asked;
+    gv_inquiry_done_fn on_inquiry_done;
     uint64_t called_at_ms;
     uint32_t asked_worker; /* index */
-    enum gv_trial trial;
+    enum gv_dry_run dry_run;
 };
 
 struct gv_continuation {
     enum gv_continuation_state state;
-    enum gv_cut_reason reason; /* why the answer cannot be continued */
-    enum gv_cut_reason doubt;  /* why the present attempt to continue it may be the last one */
+    enum gv_cut_reason reason;         /* why the answer cannot be continued */
+    enum gv_cut_reason pending_reason; /* the reason for the cut if no further attempt succeeds */
     struct gv_transcript transcript;
     struct gv_resumption *resumption; /* owned; NULL until the answer breaks */
     bool has_no_default_limit;        /* of its first worker, see struct gv_engine */
-    bool guesses_output;    /* no engine has counted the reasoning that a worker got as text */
-    bool knows_prompt;      /* the last worker's count of it is not corrected by an estimate */
-    enum gv_cut_reason cut; /* that was logged and counted; NONE: it is not cut */
+    /* A worker got the reasoning so far as text, and no engine has counted its tokens. */
+    bool is_output_estimated;
+    bool knows_prompt; /* the prompt count is exact, and not derived from the continuing prompt */
+    enum gv_cut_reason cut; /* the reason that was logged for the cut; NONE: no cut */
     uint32_t count;         /* times that the answer has moved */
-    bool avoids_stalls; /* the answer is leaving a stalled engine, and must not go to another one */
-    uint32_t release_count;    /* of the transcript, at held_since_ms */
-    uint64_t held_since_ms;    /* since when a call has kept the client without output; 0: never */
+    bool avoids_stalls; /* the answer is leaving a stalled engine, so stalled ones are ineligible */
+    uint32_t release_count;    /* transcript.release_count at held_since_ms */
+    uint64_t held_since_ms;    /* since when a held tool call has delayed all output; 0: never */
     uint64_t worker_version;   /* of the registry view in which the worker was looked up last */
-    uint64_t stays_until_ms;   /* at a worker that it should leave, for want of another */
+    uint64_t stays_until_ms;   /* no worker could take the answer; no new try before this time */
     uint64_t leaving_since_ms; /* since when its worker is being removed; 0: it is not */
 };
 
-/** A worker has refused to continue the answer. If no other one does, that is why it is cut. */
+/** Note that a worker has refused to continue the answer. If no other worker continues it, the cut
+ * is reported with this reason. */
 static inline void gv_continuation_note_refusal(struct gv_continuation *continuation)
 {
-    continuation->doubt = GV_CUT_REFUSED;
+    continuation->pending_reason = GV_CUT_REFUSED;
 }
 
 /** The node has no memory to go on with the answer, so it will be cut for that reason. */
@@ -110,8 +118,8 @@ GV_MUST_USE enum gv_err gv_continuation_pass(struct gv_request *request, struct 
 /** What was held back of an incomplete event, when nothing continues it. */
 struct gv_slice gv_continuation_rest(struct gv_request *request);
 
-/** Stop holding a call that has kept the client waiting for --max-held-tool-call-secs. It passes
- * with its next event. */
+/** Stop holding back a tool call that has kept the client waiting for --max-held-tool-call-secs.
+ * The held events are sent when the worker's next event arrives. */
 void gv_continuation_tick(struct gv_request *request, uint64_t now_ms);
 
 /** The answer has broken or should move. Can what the client has be continued? */
@@ -124,46 +132,51 @@ bool gv_continuation_is_complete(const struct gv_request *request, struct gv_sli
 /** May this worker continue the answer? Not every kind of engine can. */
 bool gv_continuation_allows(const struct gv_request *request, const struct gv_worker *worker);
 
-/** An attempt begins: forget what the client has not got of the last one. */
+/** Prepare for a new attempt: drop the previous worker's output that the client has not got. */
 void gv_continuation_begin_attempt(struct gv_request *request);
 
-/** What `worker` is worth asking for. */
+/** The features for continuing an answer that `worker` should have, by its kind of engine. */
 struct gv_abilities gv_continuation_abilities(const struct gv_request *request,
                                               const struct gv_worker *worker);
 
-/** The ways that are open at `worker`, as GV_RESUME_BIT(). */
+/** The methods by which `worker` may be able to continue the answer, as a set of
+ * GV_RESUME_BIT(). */
 unsigned gv_continuation_methods(const struct gv_request *request, const struct gv_worker *worker);
 
-/** Why the answer is cut if no worker has a way; GV_CUT_NONE: it is a plain text. */
+/** What makes the answer hard to continue, such as a tool call or reasoning. It is the reason for
+ * the cut if no worker has a method. Returns GV_CUT_NONE for an answer of plain text. */
 enum gv_cut_reason gv_continuation_obstacle(const struct gv_request *request);
 
-/** The inquiry has written the request: make it request->body, and get ready for the worker's
- * events. false: the answer must be cut. */
+/** Adopt the result of the inquiry: replace request->body with the body that the inquiry has
+ * written, and prepare to rewrite the worker's events. Returns false if the answer must be cut. */
 bool gv_continuation_take_plan(struct gv_request *request);
 
-/** The worker has refused the way of this attempt. true: it has another, and is not excluded. */
+/** Call this when the worker has refused the method of this attempt. Returns true if the worker has
+ * another method left. The refused method is then ruled out, and the retry may use the same
+ * worker. */
 bool gv_continuation_fall_back(struct gv_request *request);
 
-/** Is that so of the worker with this index? */
-bool gv_continuation_spares(const struct gv_request *request, uint32_t index);
+/** May the retry use the worker with this registry index, although it has just refused to continue
+ * the answer? That is allowed if gv_continuation_fall_back() has found another method for it. */
+bool gv_continuation_may_reuse_worker(const struct gv_request *request, uint32_t index);
 
-/** Does leg `i` wait for the answer to a question? */
-bool gv_continuation_is_asking(const struct gv_request *request, uint32_t i);
+/** Is leg `i` waiting for its worker to answer a question of the inquiry (inquiry_calls.h)? */
+bool gv_continuation_awaits_inquiry(const struct gv_request *request, uint32_t i);
 
-/** Cancel a question, and free what only questions need. */
-void gv_resumption_stop_asking(struct gv_resumption *resumption);
+/** Cancel the inquiry's HTTP call, if there is one, and free the inquiry's memory. */
+void gv_resumption_end_inquiry(struct gv_resumption *resumption);
 
 /** Another worker has begun to continue the answer: log and count that. */
 void gv_continuation_resumed(struct gv_request *request);
 
-/** The answer is cut: log and count why, once. Returns that reason. */
+/** Return the reason why the answer is cut. The first call also logs and counts the cut. */
 enum gv_cut_reason gv_continuation_cut(struct gv_request *request);
 
 /** Is the worker of the answer being removed, and has it had --drain-timeout-secs for the rest? */
 bool gv_continuation_is_drained(struct gv_request *request, uint64_t now_ms);
 
-/** Is it time for a try to move the answer? When no other worker takes it, gv_continuation_stay()
- * lets a second pass before the next one. */
+/** May the caller try to move the answer now? After a try that has found no other worker, call
+ * gv_continuation_stay(), which delays the next try by a second. */
 bool gv_continuation_may_move(const struct gv_request *request, uint64_t now_ms);
 void gv_continuation_stay(struct gv_request *request, uint64_t now_ms);
 

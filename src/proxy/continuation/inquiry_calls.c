@@ -9,9 +9,8 @@
 #include "proxy/send/forwarded_head.h"
 #include "proxy/send/sending.h"
 
-#define STATUS_UNFIT      422u   /* stands for a worker that has no way */
-#define TOKENIZER_MS      60000u /* for a question that does not wait in the engine's queue */
-#define RETRY_AFTER_MAX_S 86400u
+#define STATUS_UNFIT         422u /* the status that is reported for a worker with no working method */
+#define TOKENIZER_TIMEOUT_MS 60000u /* for a question that bypasses the engine's queue */
 
 static void on_done(void *owner, const struct gv_http_call_response *response);
 
@@ -21,7 +20,7 @@ static const struct gv_worker *worker_of(const struct gv_request *request)
                                   request->continuation.resumption->asked_worker);
 }
 
-static enum gv_err put_question(struct gv_request *request)
+static enum gv_err send_question(struct gv_request *request)
 {
     struct gv_resumption *resumption = request->continuation.resumption;
     const struct gv_worker *worker = worker_of(request);
@@ -46,21 +45,22 @@ static enum gv_err put_question(struct gv_request *request)
     };
     err = err == GV_OK ? gv_http_call_start(&resumption->calls, endpoint, &call, NULL) : err;
     resumption->called_at_ms = gv_request_now_ms(request);
-    gv_config_wipe_text(&head); /* it may hold a key */
+    gv_config_wipe_text(&head); /* the head may contain an API key */
     return err;
 }
 
-static void hear(struct gv_request *request, uint16_t status, struct gv_slice answer)
+/* Give the worker's `answer` to the inquiry, and log what has failed. `status` 0: no answer. */
+static void take_answer(struct gv_request *request, uint16_t status, struct gv_slice answer)
 {
     struct gv_inquiry *inquiry = &request->continuation.resumption->inquiry;
     const struct gv_worker *worker = worker_of(request);
     enum gv_resume_method kind = inquiry->plan.method;
     const char *step = gv_inquiry_step_name(inquiry);
     if (!gv_inquiry_take_answer(inquiry, status, answer)) {
-        /* Event: One way to continue a broken stream at this worker has failed, at the question
-         * `step`: `template` (the marks of the chat template), `answer` or `prompt` (their token
-         * ids), or `proof` (the final request, for one token). Another way or worker may still
-         * succeed. */
+        /* Event: One method of continuing a broken stream (`way`) has failed at this worker. `step`
+         * is the request that failed: `template` (for the marks of the chat template), `answer` or
+         * `prompt` (for their token ids), or `proof` (the final request, for one token). Another
+         * method or worker may still succeed. */
         gv_log(GV_LOG_INFO, "stream.way_failed",
                GV_STR("worker", worker != NULL ? worker->url : ""),
                GV_STR("way", gv_resume_method_name(kind)), GV_STR("step", step),
@@ -68,8 +68,8 @@ static void hear(struct gv_request *request, uint16_t status, struct gv_slice an
     }
     if (inquiry->has_ignored_ids) {
         /* Event: The engine has ignored the token ids with which a broken stream was to be
-         * continued. Messages are then cut unless they can be replayed, and so are some chats and
-         * responses. vLLM always ignores the ids of a prompt with images. */
+         * continued. Streams of the Messages API are then cut unless they can be replayed, and so
+         * are some chats and responses. vLLM always ignores the ids of a prompt with images. */
         gv_log(GV_LOG_WARN, "stream.token_ids_ignored",
                GV_STR("worker", worker != NULL ? worker->url : ""),
                GV_STR("advice", "start vLLM with --enable-prompt-token-ids, unless it is older or "
@@ -78,25 +78,26 @@ static void hear(struct gv_request *request, uint16_t status, struct gv_slice an
     }
 }
 
-/* Go on until a question is under way, or the inquiry has ended. ASK with `*err`: it was not sent.
- */
+/* Run the inquiry until a question was sent or the inquiry has ended. If a required question could
+ * not be sent, the result is GV_INQUIRY_ASK and `*err` has the error. */
 static enum gv_inquiry_result advance(struct gv_request *request, enum gv_err *err)
 {
     struct gv_resumption *resumption = request->continuation.resumption;
     for (;;) {
         enum gv_inquiry_result result =
             gv_inquiry_next(&resumption->inquiry, &resumption->question, &resumption->body);
-        *err = result == GV_INQUIRY_ASK ? put_question(request) : GV_OK;
+        *err = result == GV_INQUIRY_ASK ? send_question(request) : GV_OK;
         if (*err == GV_OK || !resumption->question.is_optional) {
             return result;
         }
-        hear(request, 0, gv_slice_of(NULL, 0));
+        take_answer(request, 0, gv_slice_of(NULL, 0));
     }
 }
 
-/* ---- an attempt ---- */
+/* ---- the inquiry of an attempt ---- */
 
-/* As if the worker had refused the request with `status`, which is no failure for its breaker. */
+/* Return a HEAD event as if the worker had refused the request with `status`. The worker's circuit
+ * breaker does not count this as a failure. */
 static struct gv_retry_event refusal(struct gv_request *request, uint16_t status)
 {
     uint32_t i = request->retry.answer_leg;
@@ -106,7 +107,9 @@ static struct gv_retry_event refusal(struct gv_request *request, uint16_t status
     return event;
 }
 
-static enum gv_phase_result go_on(struct gv_request *request, struct gv_retry_event *failure)
+/* Send the next question, or act on the inquiry's result. Returns as gv_inquiry_calls_start(). */
+static enum gv_phase_result advance_attempt(struct gv_request *request,
+                                            struct gv_retry_event *failure)
 {
     struct gv_continuation *continuation = &request->continuation;
     enum gv_err err;
@@ -117,9 +120,9 @@ static enum gv_phase_result go_on(struct gv_request *request, struct gv_retry_ev
         }
         break;
     case GV_INQUIRY_NONE:
-        continuation->doubt = continuation->resumption->inquiry.reason;
-        gv_cut_reason_note(&continuation->doubt, gv_continuation_obstacle(request));
-        gv_cut_reason_note(&continuation->doubt, GV_CUT_REFUSED);
+        continuation->pending_reason = continuation->resumption->inquiry.reason;
+        gv_cut_reason_note(&continuation->pending_reason, gv_continuation_obstacle(request));
+        gv_cut_reason_note(&continuation->pending_reason, GV_CUT_REFUSED);
         *failure = refusal(request, STATUS_UNFIT);
         return GV_PHASE_FAILED;
     case GV_INQUIRY_SEND:
@@ -134,14 +137,16 @@ static enum gv_phase_result go_on(struct gv_request *request, struct gv_retry_ev
         break;
     }
     uint32_t i = request->retry.answer_leg;
-    if (err == GV_EFULL || err == GV_ENOMEM) { /* that says nothing about the worker */
+    /* If the node lacks resources, the worker is not at fault. */
+    if (err == GV_EFULL || err == GV_ENOMEM) {
         gv_leg_report(request, &request->legs[i], GV_BREAKER_NEUTRAL);
     }
     *failure = gv_leg_events_not_sent(request, i);
     return GV_PHASE_FAILED;
 }
 
-enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request, gv_asked_fn on_asked,
+enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request,
+                                            gv_inquiry_done_fn on_inquiry_done,
                                             struct gv_retry_event *failure)
 {
     struct gv_resumption *resumption = request->continuation.resumption;
@@ -149,7 +154,7 @@ enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request, gv_asked
         return GV_PHASE_DONE;
     }
     resumption->asked_worker = gv_request_answer_leg(request)->worker;
-    resumption->on_asked = on_asked;
+    resumption->on_inquiry_done = on_inquiry_done;
     resumption->is_leaving = false;
     const struct gv_worker *worker = worker_of(request);
     if (worker == NULL) {
@@ -159,10 +164,12 @@ enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request, gv_asked
     struct gv_abilities abilities = gv_continuation_abilities(request, worker);
     gv_inquiry_init(&resumption->inquiry, &resumption->original, &request->continuation.transcript,
                     &abilities, resumption->methods);
-    return go_on(request, failure);
+    return advance_attempt(request, failure);
 }
 
-/* A worker that is gone or full may have a way later, or another one has it now. */
+/* Does `response` show that the worker is unreachable, is overloaded or refuses the API key? Then
+ * set `*failure`. Such a response says nothing about the method, which may work later or at another
+ * worker, so the attempt fails instead of the method. */
 static bool has_failed(struct gv_request *request, const struct gv_http_call_response *response,
                        struct gv_retry_event *failure)
 {
@@ -176,20 +183,22 @@ static bool has_failed(struct gv_request *request, const struct gv_http_call_res
         *failure = gv_leg_events_broke(request, request->retry.answer_leg, GV_CAUSE_KEY);
         return true;
     }
-    if (status == 500 || !gv_retry_is_retryable(status)) { /* a template may raise that */
+    /* A 500 may come from a chat template that rejects the question, so it only fails the
+     * method. */
+    if (status == 500 || !gv_retry_is_retryable(status)) {
         return false;
     }
-    uint64_t wait_s = response->retry_after_s;
-    request->continuation.doubt = GV_CUT_REFUSED;
+    request->continuation.pending_reason = GV_CUT_REFUSED;
     *failure = refusal(request, status);
     failure->is_throttled = status == 429 || status == 503;
-    failure->retry_after_ms = (wait_s < RETRY_AFTER_MAX_S ? wait_s : RETRY_AFTER_MAX_S) * 1000;
+    failure->retry_after_ms = gv_leg_events_retry_after_ms(response->retry_after_s);
     return true;
 }
 
-static void hear_response(struct gv_request *request, const struct gv_http_call_response *response)
+static void take_response(struct gv_request *request, const struct gv_http_call_response *response)
 {
-    hear(request, response->status, response->is_truncated ? gv_slice_of(NULL, 0) : response->body);
+    take_answer(request, response->status,
+                response->is_truncated ? gv_slice_of(NULL, 0) : response->body);
 }
 
 static void on_attempt_answer(struct gv_request *request,
@@ -199,46 +208,48 @@ static void on_attempt_answer(struct gv_request *request,
     struct gv_retry_event failure;
     enum gv_phase_result result = GV_PHASE_FAILED;
     if (resumption->question.is_optional || !has_failed(request, response, &failure)) {
-        hear_response(request, response);
-        result = go_on(request, &failure);
+        take_response(request, response);
+        result = advance_attempt(request, &failure);
     }
     if (result != GV_PHASE_WAITING) {
-        resumption->on_asked(request, result == GV_PHASE_FAILED ? &failure : NULL);
+        resumption->on_inquiry_done(request, result == GV_PHASE_FAILED ? &failure : NULL);
     }
 }
 
-/* ---- a trial ---- */
+/* ---- a dry run ---- */
 
-static void end_trial(struct gv_resumption *resumption, enum gv_trial outcome)
+static void end_dry_run(struct gv_resumption *resumption, enum gv_dry_run outcome)
 {
-    gv_resumption_stop_asking(resumption);
-    resumption->trial = outcome;
+    gv_resumption_end_inquiry(resumption);
+    resumption->dry_run = outcome;
 }
 
-static void go_on_trying(struct gv_request *request)
+static void advance_dry_run(struct gv_request *request)
 {
     enum gv_err err;
     enum gv_inquiry_result result = advance(request, &err);
     if (result != GV_INQUIRY_ASK || err != GV_OK) {
-        end_trial(request->continuation.resumption, result == GV_INQUIRY_SEND   ? GV_TRIAL_PASSED
-                                                    : result == GV_INQUIRY_NONE ? GV_TRIAL_FAILED
-                                                                                : GV_TRIAL_NONE);
+        end_dry_run(request->continuation.resumption, result == GV_INQUIRY_SEND ? GV_DRY_RUN_PASSED
+                                                      : result == GV_INQUIRY_NONE
+                                                          ? GV_DRY_RUN_FAILED
+                                                          : GV_DRY_RUN_NONE);
     }
 }
 
-static void try_worker(struct gv_request *request, const struct gv_worker *worker, unsigned methods)
+static void begin_dry_run(struct gv_request *request, const struct gv_worker *worker,
+                          unsigned methods)
 {
     struct gv_resumption *resumption = request->continuation.resumption;
     struct gv_abilities abilities = gv_continuation_abilities(request, worker);
-    gv_resumption_stop_asking(resumption);
+    gv_resumption_end_inquiry(resumption);
     resumption->asked_worker = worker->index;
-    resumption->trial = GV_TRIAL_UNDER_WAY;
+    resumption->dry_run = GV_DRY_RUN_RUNNING;
     gv_inquiry_init(&resumption->inquiry, &resumption->original, &request->continuation.transcript,
                     &abilities, methods);
     if (gv_inquiry_detach(&resumption->inquiry) == GV_OK) {
-        go_on_trying(request);
+        advance_dry_run(request);
     } else {
-        end_trial(resumption, GV_TRIAL_NONE);
+        end_dry_run(resumption, GV_DRY_RUN_NONE);
     }
 }
 
@@ -247,19 +258,20 @@ static bool is_candidate(void *owner, const struct gv_worker *worker)
     return worker->index == *(const uint32_t *)owner;
 }
 
-/* The search begins at random, because all answers
- * of a worker leave it together. */
-void gv_inquiry_calls_start_trial(struct gv_request *request)
+/* The search begins at a random worker. All answers of a worker leave it at the same time, and
+ * would otherwise all choose the same successor. */
+void gv_inquiry_calls_start_dry_run(struct gv_request *request)
 {
     const struct gv_resumption *resumption = request->continuation.resumption;
     if (resumption == NULL || !resumption->is_leaving ||
-        request->continuation.reason != GV_CUT_NONE || resumption->trial == GV_TRIAL_UNDER_WAY ||
-        resumption->trial == GV_TRIAL_FAILED) {
+        request->continuation.reason != GV_CUT_NONE || resumption->dry_run == GV_DRY_RUN_RUNNING ||
+        resumption->dry_run == GV_DRY_RUN_FAILED) {
         return;
     }
-    uint32_t but = gv_request_answer_leg(request)->worker;
+    uint32_t current = gv_request_answer_leg(request)->worker;
     const struct gv_registry_view *view = gv_proxy_view(request->proxy);
     struct gv_placement_query query = gv_legs_query(request, request->retry.answer_leg);
+    /* A replay may differ from the output that the client has, which a dry run cannot test. */
     bool may_differ = gv_transcript_has_output(&request->continuation.transcript);
     unsigned sure_methods = may_differ ? ~GV_RESUME_BIT(GV_RESUME_REPLAY) : GV_RESUME_ALL;
     uint32_t index;
@@ -269,10 +281,10 @@ void gv_inquiry_calls_start_trial(struct gv_request *request)
         const struct gv_worker *worker = &view->workers[(query.random + i) % view->count];
         unsigned methods = gv_continuation_methods(request, worker) & sure_methods;
         index = worker->index;
-        if (index != but && methods != 0 &&
-            !(request->continuation.avoids_stalls && gv_stall_is_at(request, worker)) &&
+        if (index != current && methods != 0 &&
+            !(request->continuation.avoids_stalls && gv_stall_affects_worker(request, worker)) &&
             gv_placement_has_another(&request->proxy->placement, view, &query)) {
-            try_worker(request, worker, methods);
+            begin_dry_run(request, worker, methods);
             return;
         }
     }
@@ -282,16 +294,17 @@ static void on_done(void *owner, const struct gv_http_call_response *response)
 {
     struct gv_request *request = owner;
     struct gv_resumption *resumption = request->continuation.resumption;
-    if (resumption->trial != GV_TRIAL_UNDER_WAY) {
-        if (gv_retry_state(&request->retry) == GV_RETRY_WAITING) { /* else it has given up */
+    if (resumption->dry_run != GV_DRY_RUN_RUNNING) {
+        /* In any other state, the attempt that sent the question has been given up. */
+        if (gv_retry_state(&request->retry) == GV_RETRY_WAITING) {
             on_attempt_answer(request, response);
         }
     } else if (response->cause != GV_CAUSE_NONE || response->status == 401 ||
                (response->status != 500 && gv_retry_is_retryable(response->status))) {
-        end_trial(resumption, GV_TRIAL_NONE);
+        end_dry_run(resumption, GV_DRY_RUN_NONE);
     } else {
-        hear_response(request, response);
-        go_on_trying(request);
+        take_response(request, response);
+        advance_dry_run(request);
     }
 }
 
@@ -308,8 +321,9 @@ void gv_inquiry_calls_tick(struct gv_request *request, uint64_t now_ms)
     uint64_t limit_ms = config->first_byte_timeout_ms;
     if (resumption->question.is_optional) {
         limit_ms = config->connect_timeout_ms;
-    } else if (resumption->question.path != NULL && (limit_ms == 0 || limit_ms > TOKENIZER_MS)) {
-        limit_ms = TOKENIZER_MS;
+    } else if (resumption->question.path != NULL &&
+               (limit_ms == 0 || limit_ms > TOKENIZER_TIMEOUT_MS)) {
+        limit_ms = TOKENIZER_TIMEOUT_MS;
     }
     if (limit_ms > 0 && now_ms >= resumption->called_at_ms + limit_ms) {
         gv_http_calls_cancel(&resumption->calls);

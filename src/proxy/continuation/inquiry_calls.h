@@ -1,9 +1,10 @@
 /*
- * inquiry_calls.h - puts the questions of an inquiry (inquiry.h) to the worker that is to continue
- * an answer, one at a time, with the client's header fields.
+ * inquiry_calls.h - sends the questions of an inquiry (inquiry.h) to the worker that is to continue
+ * an answer. Each question is an HTTP request with the client's header fields, one at a time.
  *
- * A trial is an inquiry while the answer is still at a worker that is being drained, or has stalled
- * but lives. That worker is left only for one that has shown that it can continue.
+ * A dry run is an inquiry that is made while the answer is still at a worker that is being drained,
+ * or that has stalled but is alive. That worker may yet finish the answer, so the answer leaves it
+ * only when another worker has shown that it can continue.
  *
  * One thread.
  */
@@ -12,17 +13,20 @@
 
 #include "proxy/request/request_internal.h"
 
-/** Ask the chosen worker how it can continue the answer; a first answer needs no question. DONE:
- * the requests are written and can be sent. WAITING: `on_asked` follows. */
-enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request, gv_asked_fn on_asked,
+/** Ask the chosen worker how it can continue the answer. Returns DONE if the requests can be sent
+ * now, as is always the case before an answer has broken. Returns WAITING if `on_inquiry_done` will
+ * be called, and FAILED with `*failure` set if the worker cannot continue. */
+enum gv_phase_result gv_inquiry_calls_start(struct gv_request *request,
+                                            gv_inquiry_done_fn on_inquiry_done,
                                             struct gv_retry_event *failure);
 
-/** The answer has found no worker that it can leave for: begin a trial at one, unless a trial is
- * under way or has failed. */
-void gv_inquiry_calls_start_trial(struct gv_request *request);
+/** Begin a dry run at another eligible worker, because the answer should move and no worker is yet
+ * known to be able to continue it. Does nothing if a dry run is in progress or has failed. */
+void gv_inquiry_calls_start_dry_run(struct gv_request *request);
 
-/** A request for a token may wait at a full engine, so it has as long as a first token. Others have
- * at most a minute, and a dispensable one has --connect-timeout-secs. */
+/** Check the timeout of the question in progress. A question that generates a token may wait in the
+ * engine's queue, so it has the first-byte timeout. Other questions have at most a minute, and
+ * those that the inquiry can do without have --connect-timeout-secs. */
 void gv_inquiry_calls_tick(struct gv_request *request, uint64_t now_ms);
 
 #endif

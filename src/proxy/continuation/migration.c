@@ -13,7 +13,7 @@ bool gv_migration_try(struct gv_request *request, enum gv_cause cause)
     request->continuation.avoids_stalls = cause == GV_CAUSE_TIMEOUT;
     gv_request_report(request, gv_broken_answer_move(request, cause));
     if (gv_retry_is_answering(&request->retry)) {
-        gv_inquiry_calls_start_trial(request);
+        gv_inquiry_calls_start_dry_run(request);
     }
     request->continuation.avoids_stalls = false;
     return !gv_retry_is_answering(&request->retry);

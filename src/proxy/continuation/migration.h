@@ -1,6 +1,6 @@
 /*
  * migration.h - moves an answer away from a worker that is still connected, because that worker is
- * drained, has stalled, or has sent an error. If no other one can continue, the answer stays.
+ * drained, has stalled, or has sent an error. If no other worker can continue, the answer stays.
  *
  * One thread.
  */

@@ -10,13 +10,14 @@ bool gv_stall_is_quiet(const struct gv_leg *leg, uint64_t now_ms)
            now_ms >= upstream->since_ms + GV_ACTIVITY_TICK_MS;
 }
 
-/* Such an engine may go on sending comments, and each refused connection looks like life. */
+/* An engine that has closed its port needs a test of its own, because it does not look silent: it
+ * may keep sending SSE comments, and each refused connection counts as a sign of life. */
 bool gv_stall_is_gone(const struct gv_request *request, const struct gv_leg *leg, uint64_t now_ms)
 {
     const struct gv_proxy_shared *shared = request->proxy->shared;
     uint64_t limit_ms = shared->config->worker_silence_ms;
     uint64_t closed_ms = gv_activity_closed_since(shared->activity, leg->endpoint->engine);
-    /* A request that was sent later has found the port open again. */
+    /* If the leg was sent after `closed_ms`, the port has been open again since then. */
     if (closed_ms == 0 || limit_ms == 0 || now_ms < closed_ms + limit_ms / 2 ||
         leg->upstream.sent_us == 0 || leg->upstream.sent_us / 1000 > closed_ms) {
         return gv_activity_is_silent(shared->activity, leg->endpoint->engine);
@@ -24,16 +25,17 @@ bool gv_stall_is_gone(const struct gv_request *request, const struct gv_leg *leg
     return leg->kind->stops_with_its_port;
 }
 
-/* The answer was noted when its first byte came, and any status will do. */
+/* Nothing is left to do: the connection has recorded the reply in the activity table when its first
+ * byte came, and any status shows that the engine is alive. */
 static void on_ping_answer(void *owner, const struct gv_http_call_response *response)
 {
     (void)owner;
     (void)response;
 }
 
-/* Health checks may be off, rare, or over because the worker is drained, so the loop asks by
- * itself. The time for the answer runs from the question: a node that has stood still could not
- * ask. */
+/* The event loop sends its own ping, because health checks may be off or rare, and have ended for a
+ * drained worker. The time for the reply counts from the ping and not from the engine's last byte,
+ * since a node that was itself suspended sends the ping late. */
 bool gv_stall_awaits_ping(struct gv_request *request, uint64_t now_ms)
 {
     struct gv_proxy *proxy = request->proxy;
@@ -43,8 +45,8 @@ bool gv_stall_awaits_ping(struct gv_request *request, uint64_t now_ms)
     }
     struct gv_endpoint *endpoint = leg->endpoint;
     uint64_t half_ms = leg->upstream.limits.idle_ms / 2;
-    uint64_t heard_at_ms = gv_activity_heard_at(proxy->shared->activity, endpoint->engine);
-    if (half_ms == 0 || now_ms < heard_at_ms + half_ms) {
+    uint64_t alive_at_ms = gv_activity_heard_at(proxy->shared->activity, endpoint->engine);
+    if (half_ms == 0 || now_ms < alive_at_ms + half_ms) {
         return false;
     }
     const struct gv_http_call_request ping = {
@@ -53,7 +55,7 @@ bool gv_stall_awaits_ping(struct gv_request *request, uint64_t now_ms)
         .path = "/v1/models",
         .timeout_ms = half_ms,
         .on_done = on_ping_answer};
-    if (endpoint->pinged_at_ms <= heard_at_ms && ping.worker != NULL &&
+    if (endpoint->pinged_at_ms <= alive_at_ms && ping.worker != NULL &&
         gv_http_call_start(&proxy->aborts, endpoint, &ping, NULL) == GV_OK) {
         endpoint->pinged_at_ms = now_ms;
     }
@@ -73,15 +75,17 @@ enum gv_cause gv_stall_judge(const struct gv_request *request, uint64_t now_ms)
     }
     uint64_t idle_ms = leg->upstream.limits.idle_ms;
     uint64_t since_ms = leg->upstream.since_ms;
-    /* A live engine is heard within either time: see gv_stall_awaits_ping() and silence.h. */
+    /* An engine that is alive sends something within the longer of these two timeouts, because it
+     * is pinged (gv_stall_awaits_ping()) or probed (silence.h) before they end. */
     uint64_t fresh_ms =
         idle_ms > shared->config->worker_silence_ms ? idle_ms : shared->config->worker_silence_ms;
-    uint64_t heard_at_ms = gv_activity_heard_at(shared->activity, leg->endpoint->engine);
-    bool lives = heard_at_ms > since_ms + GV_ACTIVITY_TICK_MS && now_ms < heard_at_ms + fresh_ms;
-    return idle_ms > 0 && now_ms >= since_ms + idle_ms && lives ? GV_CAUSE_TIMEOUT : GV_CAUSE_NONE;
+    uint64_t alive_at_ms = gv_activity_heard_at(shared->activity, leg->endpoint->engine);
+    bool is_alive = alive_at_ms > since_ms + GV_ACTIVITY_TICK_MS && now_ms < alive_at_ms + fresh_ms;
+    return idle_ms > 0 && now_ms >= since_ms + idle_ms && is_alive ? GV_CAUSE_TIMEOUT
+                                                                   : GV_CAUSE_NONE;
 }
 
-bool gv_stall_is_at(const struct gv_request *request, const struct gv_worker *worker)
+bool gv_stall_affects_worker(const struct gv_request *request, const struct gv_worker *worker)
 {
     const struct gv_proxy_shared *shared = request->proxy->shared;
     uint64_t now_ms = gv_request_now_ms(request);

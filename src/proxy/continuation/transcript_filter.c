@@ -16,7 +16,7 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
     (void)state;
     enum gv_err err = gv_continuation_pass(request, bytes);
     if (err == GV_EINVAL) {
-        request->continuation.doubt = GV_CUT_REFUSED;
+        request->continuation.pending_reason = GV_CUT_REFUSED;
         return GV_FLOW_BAD;
     }
     if (bytes->len == 0 && gv_transcript_holds_call(&request->continuation.transcript)) {
@@ -25,7 +25,8 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
     return err == GV_OK ? GV_FLOW_PASS : GV_FLOW_NO_MEMORY;
 }
 
-/* The last event may have no blank line behind it. The filters before this one keep no bytes. */
+/* Pass on what the transcript still holds, such as a last event without a closing blank line.
+ * `*bytes` is empty, because the filters before this one keep no bytes of a stream. */
 static enum gv_flow on_end(void *state, struct gv_request *request, struct gv_slice *bytes)
 {
     (void)state;

@@ -10,26 +10,27 @@
 #include "proxy/send/abort.h"
 #include <stdio.h>
 
-/* A response is asked for after a tenth of its age. That keeps the questions few, and the estimate
- * of a cancelled response within a tenth of its time. */
-#define AGE_PARTS       10u
-#define PAUSE_MAX_MS    10000u
-#define ANSWER_LIMIT_MS 10000u
+/* The pause between two polls is a tenth of the response's age, and at most PAUSE_MAX_MS. This
+ * keeps polls rare, and the running time of a cancelled response is still known to within a
+ * tenth. */
+#define PAUSE_AGE_DIVISOR 10u
+#define PAUSE_MAX_MS      10000u
+#define POLL_TIMEOUT_MS   10000u
 
 struct background {
     struct gv_list link;       /* in proxy->backgrounds */
     struct gv_proxy *proxy;    /* borrowed */
-    struct gv_http_call *call; /* NULL: no question is under way */
-    struct gv_charge *charge;  /* owned; NULL: no limit applies */
+    struct gv_http_call *call; /* the poll in progress; NULL: there is none */
+    struct gv_charge *charge;  /* owned: the tenant's reserved tokens; NULL: no limit applies */
     const struct gv_usage_format *format;
     struct gv_request_size size;
-    struct gv_spent seen; /* estimated when the request ended */
+    struct gv_spent first_estimate; /* the tokens as estimated when the client's request ended */
     enum gv_api api;
     uint32_t worker; /* index */
-    uint64_t begun_ms;
-    uint64_t running_ms; /* when it was last seen running */
-    uint64_t ask_at_ms;
-    /* What its access line repeats. */
+    uint64_t begun_at_ms;
+    uint64_t running_at_ms; /* when the response was last known to be running */
+    uint64_t poll_at_ms;
+    /* Copied from the request, for the second line in the access log. */
     struct gv_addr client;
     enum gv_access_protocol protocol;
     char *url, *tenant, *api_key, *request_id; /* owned */
@@ -61,7 +62,7 @@ static void bill(struct background *background, struct gv_spent spent)
                                             .prefill = "",
                                             .spent = spent,
                                             .model = gv_slice_text(background->model),
-                                            .total_us = (now_ms - background->begun_ms) * 1000,
+                                            .total_us = (now_ms - background->begun_at_ms) * 1000,
                                             .request_id = background->request_id,
                                             .tenant = background->tenant,
                                             .api_key = background->api_key,
@@ -87,15 +88,15 @@ static void bill(struct background *background, struct gv_spent spent)
 
 static void bill_estimate(struct background *background)
 {
-    struct gv_spent spent = background->seen;
-    uint64_t tokens =
-        gv_billing_tokens_in(background->proxy->shared->load, background->worker, &background->size,
-                             background->running_ms - background->begun_ms);
+    struct gv_spent spent = background->first_estimate;
+    uint64_t tokens = gv_billing_estimate_output(
+        background->proxy->shared->load, background->worker, &background->size,
+        background->running_at_ms - background->begun_at_ms);
     spent.output_tokens = tokens > spent.output_tokens ? tokens : spent.output_tokens;
     bill(background, spent);
 }
 
-/* ---- asking the engine ---- */
+/* ---- polling the engine ---- */
 
 static void on_answer(void *owner, const struct gv_http_call_response *response)
 {
@@ -105,7 +106,7 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
         return; /* it is asked again */
     }
     if (response->status == 200 && gv_stored_is_running(response->body)) {
-        background->running_ms = gv_loop_now_ms(background->proxy->loop);
+        background->running_at_ms = gv_loop_now_ms(background->proxy->loop);
         return;
     }
     gv_usage_feed(&usage, background->format, response->body);
@@ -118,7 +119,8 @@ static void on_answer(void *owner, const struct gv_http_call_response *response)
     bill(background, gv_spent_of(&usage, &spending));
 }
 
-static void ask(struct background *background, const struct gv_worker *worker, uint64_t now_ms)
+static void send_poll(struct background *background, const struct gv_worker *worker,
+                      uint64_t now_ms)
 {
     struct gv_proxy *proxy = background->proxy;
     struct gv_endpoint *endpoint;
@@ -126,13 +128,13 @@ static void ask(struct background *background, const struct gv_worker *worker, u
                                               .method = "GET",
                                               .path = background->path,
                                               .body_max_bytes = GV_HTTP_CALL_BODY_MAX,
-                                              .timeout_ms = ANSWER_LIMIT_MS,
+                                              .timeout_ms = POLL_TIMEOUT_MS,
                                               .on_done = on_answer,
                                               .owner = background};
-    uint64_t pause_ms = (now_ms - background->begun_ms) / AGE_PARTS;
+    uint64_t pause_ms = (now_ms - background->begun_at_ms) / PAUSE_AGE_DIVISOR;
     if (gv_endpoint_get(proxy->endpoints, worker, &endpoint) == GV_OK &&
         gv_http_call_start(&proxy->aborts, endpoint, &call, &background->call) == GV_OK) {
-        background->ask_at_ms = now_ms + (pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
+        background->poll_at_ms = now_ms + (pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS);
     }
 }
 
@@ -141,15 +143,15 @@ void gv_backgrounds_tick(struct gv_proxy *proxy, uint64_t now_ms)
     GV_LIST_EACH(&proxy->backgrounds, at, following)
     {
         struct background *background = GV_CONTAINER(at, struct background, link);
-        if (background->call != NULL || now_ms < background->ask_at_ms) {
+        if (background->call != NULL || now_ms < background->poll_at_ms) {
             continue;
         }
         const struct gv_worker *worker =
             gv_registry_find_index(gv_proxy_view(proxy), background->worker);
-        if (worker == NULL || now_ms > background->running_ms + GV_BACKGROUND_SILENCE_MS) {
+        if (worker == NULL || now_ms > background->running_at_ms + GV_BACKGROUND_SILENCE_MS) {
             bill_estimate(background);
-        } else if (proxy->aborts.count < GV_ABORTS_MAX / 4) { /* other calls are more urgent */
-            ask(background, worker, now_ms);
+        } else if (proxy->aborts.count < GV_ABORTS_MAX / 4) { /* leave room for aborts */
+            send_poll(background, worker, now_ms);
         }
     }
 }
@@ -176,11 +178,11 @@ static struct background *new_background(const struct gv_request *request, const
         .proxy = request->proxy,
         .format = request->route->usage,
         .size = request->prompt.size,
-        .seen = record->spent,
+        .first_estimate = record->spent,
         .api = request->client->api,
         .worker = leg->worker,
-        .begun_ms = now_ms - (gv_clock_us() - leg->upstream.sent_us) / 1000,
-        .running_ms = now_ms,
+        .begun_at_ms = now_ms - (gv_clock_us() - leg->upstream.sent_us) / 1000,
+        .running_at_ms = now_ms,
         .client = record->client,
         .protocol = record->protocol,
         .url = gv_mem_copy_text(GV_MEM_REQUEST, record->worker),

@@ -1,36 +1,40 @@
 /*
  * background.h - bills the responses that an engine generates for tenants in the background.
  *
- * The request for such a response ends at once, while the engine goes on, whether or not the client
- * ever fetches the result. So the node keeps the request's reservation, and asks the engine for the
- * response until it has ended. Then it writes a second access line, with the tokens and the id of
- * the request; the first one has no tokens. Where the engine tells no counts, as after a
- * cancellation or a restart, they are estimated from the time. One thread.
+ * The request for such a response ends at once, while the engine keeps generating, whether or not
+ * the client ever fetches the result. So the node keeps the tokens reserved at the tenant's limits,
+ * and polls the engine until the response has ended. Then it writes a second line to the access
+ * log, with the same request id and the token counts, which the first line lacks. If the engine
+ * reports no counts, as after a cancellation or a restart, they are estimated from the time for
+ * which the response has run. One thread.
  */
 #ifndef GV_PROXY_BACKGROUND_H
 #define GV_PROXY_BACKGROUND_H
 
 #include "proxy/request/request_internal.h"
 
-/* Limit of tenants: Responses in the background that one thread of a node follows until they end.
- * Beyond: A further one is billed at once, as an estimate with its `max_output_tokens`. */
+/* Limit of tenants: Background responses that one thread of a node polls until they end. Beyond: A
+ * further response is billed at once, as an estimate with its `max_output_tokens`. */
 #define GV_BACKGROUND_MAX 4096u
-/* Limit of tenants, in ms: The time for which an engine may not answer the question for a response
- * in the background. Beyond: The response is billed as an estimate. */
+/* Limit of tenants, in ms: The time for which the polls for a background response may fail. Beyond:
+ * The response is billed as an estimate. */
 #define GV_BACKGROUND_SILENCE_MS 60000u
 
 /**
- * The request has ended as `record` says. true: its engine still works on it, and the bill and
- * request->charge are taken over. With false, `record->spent` may have been raised to all that the
- * response can still cost.
+ * Begin to poll if the request, which has ended as `record` says, leaves a tenant's response
+ * running at the worker of `leg`. Returns true if so: request->charge is taken over, and the caller
+ * must bill nothing. If there is no room to poll the response, this returns false and sets the
+ * output tokens of `record->spent` to the most that the response can cost.
  */
 bool gv_background_follow(struct gv_request *request, const struct gv_leg *leg,
                           struct gv_access_record *record);
 
-/** Ask for the responses whose turn it is. */
+/** Send the polls that are due. A response whose worker is gone, or has answered no poll for
+ * GV_BACKGROUND_SILENCE_MS, is billed as an estimate. */
 void gv_backgrounds_tick(struct gv_proxy *proxy, uint64_t now_ms);
 
-/** The node stops: bill all responses as estimates. Call it before proxy->aborts are cancelled. */
+/** Bill all remaining responses as estimates, because the node stops. Call this before
+ * gv_aborts_end(), since the polls are among the calls in proxy->aborts. */
 void gv_backgrounds_end(struct gv_proxy *proxy);
 
 #endif

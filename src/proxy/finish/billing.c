@@ -1,12 +1,11 @@
 /* billing.c - see billing.h. */
 #include "proxy/finish/billing.h"
 
-#include "proxy/pd/handover.h"
 #include "proxy/read/limits/prompt_estimate.h"
 #include "proxy/relay/filters/token_counts.h"
 
-uint64_t gv_billing_tokens_in(const struct gv_load_table *load, uint32_t worker,
-                              const struct gv_request_size *size, uint64_t ms)
+uint64_t gv_billing_estimate_output(const struct gv_load_table *load, uint32_t worker,
+                                    const struct gv_request_size *size, uint64_t ms)
 {
     struct gv_service_time speed = gv_load_belief(load, worker).service;
     double decode_ms = (double)ms - (double)size->input.text_bytes / speed.prefill_bytes_per_ms;
@@ -16,18 +15,21 @@ uint64_t gv_billing_tokens_in(const struct gv_load_table *load, uint32_t worker,
            size->answer_count;
 }
 
-/* An answer that is not streamed shows nothing before its end, so only the time tells of it. */
+/* Estimate the output tokens of an answer that is not streamed from the time since its request was
+ * sent, because the engine sends nothing before the end. Returns 0 for other answers. */
 static uint64_t unseen_tokens(const struct gv_request *request, const struct gv_leg *leg)
 {
     if (request->plan.stream || request->route->work != GV_WORK_TEXT || leg->endpoint == NULL ||
         leg->upstream.sent_us == 0) {
         return 0;
     }
-    return gv_billing_tokens_in(request->proxy->shared->load, leg->worker, &request->prompt.size,
-                                (gv_clock_us() - leg->upstream.sent_us) / 1000);
+    return gv_billing_estimate_output(request->proxy->shared->load, leg->worker,
+                                      &request->prompt.size,
+                                      (gv_clock_us() - leg->upstream.sent_us) / 1000);
 }
 
-/* A status of 200 alone proves nothing: a keep-alive sends it, and an error may follow it. */
+/* Has an engine done work for the request that should be billed? A status of 200 does not prove
+ * that: the status is also sent with a keep-alive event, and an error may follow. */
 static bool is_served(const struct gv_request *request, const struct gv_leg *leg,
                       enum gv_outcome outcome)
 {
@@ -65,6 +67,6 @@ struct gv_spent gv_billing_close(struct gv_request *request, const struct gv_leg
         .knows_prompt = request->continuation.knows_prompt,
     };
     struct gv_spent spent = gv_spent_of(usage, &spending);
-    spent.is_output_estimated |= request->continuation.guesses_output;
+    spent.is_output_estimated |= request->continuation.is_output_estimated;
     return spent;
 }

@@ -2,9 +2,7 @@
 #include "proxy/finish/completion.h"
 
 #include "grapevine/base/log.h"
-#include "grapevine/engines/engine.h"
 #include "grapevine/proxy/recent.h"
-#include "grapevine/proxy/sender.h"
 #include "grapevine/proxy/usage_totals.h"
 #include "proxy/client/client_address.h"
 #include "proxy/finish/background.h"
@@ -27,8 +25,9 @@ uint64_t gv_completion_predicted(const struct gv_request *request, const struct 
                                   reported(&request->usage, GV_USAGE_PROMPT));
 }
 
-/* Tell placement what the answer shows of the worker of `leg`. A response that was paused for a
- * slow client says nothing about how fast the engine generates. */
+/* Pass the token counts and times of the answer to placement, which estimates from them the cache
+ * and the speed of the worker of `leg`. A response that was paused for a slow client says nothing
+ * about how fast the engine generates. */
 static void learn(struct gv_request *request, const struct gv_leg *leg,
                   const struct gv_access_record *record)
 {
@@ -87,7 +86,8 @@ static struct gv_access_delays delays_of(const struct gv_request *request)
     };
 }
 
-/* For the time between tokens, which a move to another worker would distort. */
+/* The number of output tokens from which the time between tokens is computed. It is 0 for a stream
+ * that was continued, because the move to another worker would distort that time. */
 static uint64_t streamed_tokens(const struct gv_request *request)
 {
     const struct gv_usage *usage = &request->usage;
@@ -97,8 +97,10 @@ static uint64_t streamed_tokens(const struct gv_request *request)
     return usage->found[GV_USAGE_OUTPUT] ? usage->tokens[GV_USAGE_OUTPUT] : usage->piece_count;
 }
 
-/* A model that no worker serves is left out, or a client could fill the tally with names. */
-static void tally(const struct gv_request *request, const struct gv_access_record *record)
+/* Add the request to the usage totals. The name of a model that no worker serves is left out,
+ * because a client could otherwise fill the table with invented names. */
+static void add_to_usage_totals(const struct gv_request *request,
+                                const struct gv_access_record *record)
 {
     bool is_made_up = request->plan.is_unlisted && request->plan.model.len > 0;
     bool is_served = (record->key != NULL && record->key[0] != '\0') || !is_made_up;
@@ -113,7 +115,8 @@ static void tally(const struct gv_request *request, const struct gv_access_recor
                         gv_loop_now_ms(request->proxy->loop));
 }
 
-/* A request that was refused before it came to a queue has a tenant, too. */
+/* The name of the request's tenant. If the request was refused before queueing recorded its tenant,
+ * the name is looked up now and copied to `named`. */
 static const char *tenant_of(const struct gv_request *request, char named[GV_TENANT_NAME_MAX])
 {
     if (request->queueing.tenant.len > 0) {
@@ -139,7 +142,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     const struct gv_usage *usage = &request->usage;
     bool is_pair = request->plan.leg_count == 2;
     const struct gv_leg *leg = &request->legs[is_pair ? GV_LEG_DECODE : 0];
-    const struct gv_leg *prompt_leg = &request->legs[GV_LEG_PREFILL]; /* or the only one */
+    const struct gv_leg *prompt_leg = &request->legs[GV_LEG_PREFILL]; /* or the only leg */
     const struct gv_queueing *queueing = &request->queueing;
     const char *waited_key = queueing->reason != NULL ? queueing->key : "";
     char named[GV_TENANT_NAME_MAX];
@@ -187,7 +190,7 @@ void gv_completion_record(struct gv_request *request, enum gv_outcome outcome)
     }
     gv_access_write(&record);
     gv_leg_metrics_count_times(request, leg, &record);
-    tally(request, &record);
+    add_to_usage_totals(request, &record);
     gv_tenant_limits_settle(request, record.spent.prompt_tokens, record.spent.output_tokens);
     if (!gv_gate_is_open(request)) {
         return;

@@ -9,8 +9,8 @@
 
 #include "proxy/request/request_internal.h"
 
-/** Log the request, count it, and update the load table. Before its legs are released. One that
- * has not passed the gate is only logged and counted, and only if it got an answer. */
+/** Log the request, count it, and update the load table. Call this before its legs are released. A
+ * request that has not passed the node's limits (gate.h) is only logged and counted. */
 void gv_completion_record(struct gv_request *request, enum gv_outcome outcome);
 
 /** Prompt tokens that the worker of `leg` has cached, as the trie predicts. */

@@ -13,12 +13,13 @@ static void send_problem(struct gv_request *request, enum gv_problem problem)
     }
 }
 
-/* What the filters hold is dropped: it may be a part of a tool call. */
-static struct gv_ending send_cut(struct gv_request *request, enum gv_ending_kind in_order)
+/* Tell the client that its answer is cut. `normal_end` is the ending to use if an error event can
+ * say so. Bytes that the filters still hold are dropped, since they may be half a tool call. */
+static struct gv_ending send_cut(struct gv_request *request, enum gv_ending_kind normal_end)
 {
     const struct gv_answer_reader *reader = &gv_request_answer_leg(request)->reader;
     bool is_by_engine = reader->lacks_error && reader->is_holding && reader->has_output;
-    struct gv_ending ending = {in_order, is_by_engine ? GV_OUTCOME_FAILED : GV_OUTCOME_CUT};
+    struct gv_ending ending = {normal_end, is_by_engine ? GV_OUTCOME_FAILED : GV_OUTCOME_CUT};
     if (!gv_relay_cut(request, gv_continuation_cut(request))) {
         bool is_unframed = request->relay.framing == GV_WRITER_UNTIL_CLOSE;
         ending.kind = is_unframed ? GV_ENDING_RESET : GV_ENDING_CUT;

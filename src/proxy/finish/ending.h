@@ -1,10 +1,10 @@
 /*
- * ending.h - the last that a client gets of a request: the end of its answer, an error, or the news
- * that the answer is cut. And what becomes of its connection then.
+ * ending.h - sends the last part of a response: the end of the answer, an error, or the notice that
+ * the answer is cut. Then it keeps or closes the client's connection.
  *
- * A stream of events that is cut ends in good order, behind an error event. Any other response, and
- * a stream whose client has a part of an event, can show that only by a broken connection.
- * One thread.
+ * A stream of events that is cut gets an error event, and its HTTP response ends normally. That is
+ * impossible for other responses, and for a stream whose client has got only a part of an event. In
+ * these cases the connection is broken off, so that the client notices the cut. One thread.
  */
 #ifndef GV_PROXY_ENDING_H
 #define GV_PROXY_ENDING_H
@@ -12,11 +12,11 @@
 #include "proxy/request/request_internal.h"
 
 enum gv_ending_kind {
-    GV_ENDING_GONE = 0, /* the connection is not the request's to end */
+    GV_ENDING_GONE = 0, /* the connection has ended or is being ended by other code */
     GV_ENDING_KEEP,     /* the response has ended, and another request may follow */
-    GV_ENDING_CLOSE,    /* the response has ended, and has said that none may */
-    GV_ENDING_CUT,      /* see gv_client_cut() */
-    GV_ENDING_RESET     /* see gv_client_reset() */
+    GV_ENDING_CLOSE,    /* the response has ended, and the connection is closed after it */
+    GV_ENDING_CUT,      /* the response is incomplete; see gv_client_cut() */
+    GV_ENDING_RESET     /* it is incomplete and has no framing; see gv_client_reset() */
 };
 
 struct gv_ending {
@@ -27,11 +27,11 @@ struct gv_ending {
 /** The retry state machine has ended the request with `effects`: send the rest of the response. */
 struct gv_ending gv_ending_send(struct gv_request *request, const struct gv_retry_effects *effects);
 
-/** The client has no request any more: go on with its connection, or end it. */
+/** Keep or end the client's connection as `ending` says. Call this after the request has ended. */
 void gv_ending_leave(struct gv_client *client, struct gv_ending ending);
 
-/** The connection has sent `problem` to the client, for a body that was still arriving. The access
- * log gets it when the request ends. */
+/** Note for the access log that gv_client_refuse() has sent `problem` to the client while the
+ * request's body was still arriving. */
 static inline void gv_ending_note_refusal(struct gv_request *request, enum gv_problem problem)
 {
     request->problem = problem;

@@ -8,7 +8,8 @@
 #include "proxy/retry/exclusion.h"
 #include "proxy/retry/retry_rules.h"
 
-/* Tell the breaker of leg `i`, also if that is prefill and has ended. */
+/* Report `outcome` to the circuit breaker of leg `i`, even if gv_blame_defer() has postponed that
+ * leg's report. */
 static void report(struct gv_request *request, uint32_t i, enum gv_breaker_outcome outcome)
 {
     struct gv_blame *blame = &request->handover->blame;
@@ -26,9 +27,10 @@ static void report_deferred(struct gv_request *request, enum gv_breaker_outcome 
     }
 }
 
-/* Count `weight` failures for the worker of `leg`, whose own report has been made. */
-static void count(struct gv_request *request, const struct gv_blame_failure *failure, uint32_t leg,
-                  uint32_t weight)
+/* Count `weight` failures at the circuit breaker of the worker of `leg`, in addition to the leg's
+ * own report, and log that this worker is blamed. */
+static void count_failures(struct gv_request *request, const struct gv_blame_failure *failure,
+                           uint32_t leg, uint32_t weight)
 {
     struct gv_breakers *breakers = request->proxy->shared->breakers;
     uint32_t index = failure->workers[leg].index;
@@ -54,7 +56,9 @@ static void count(struct gv_request *request, const struct gv_blame_failure *fai
 
 /* ---- a failure ---- */
 
-/* The workers of SGLang wait for each other. Of vLLM's, only decode needs the other one. */
+/* Can the other worker of the pair have caused the failure of leg `i`? With SGLang, each worker
+ * waits for the other. With vLLM, only decode depends on its partner, from which it fetches the KV
+ * cache. */
 static bool may_be_caused_by_partner(const struct gv_request *request, uint32_t i,
                                      enum gv_cause cause)
 {
@@ -89,7 +93,7 @@ static struct gv_blame_failure *add_failure(struct gv_request *request, uint32_t
     return failure;
 }
 
-/* Is a worker eligible for `leg` that has had no part in a failure of the request? */
+/* Is there an eligible worker for `leg` that took part in no failed handover of this request? */
 static bool has_new_worker(struct gv_request *request, uint32_t leg)
 {
     const struct gv_blame_history *history = &request->handover->blame.history;
@@ -106,7 +110,9 @@ static bool has_new_worker(struct gv_request *request, uint32_t leg)
                                     &query);
 }
 
-/* A breaker on trial cannot wait for the retry: it would admit the next request meanwhile. */
+/* The leg whose worker may have caused `failure` and has a half-open circuit breaker, or
+ * GV_BLAME_NEITHER. Such a worker is blamed at once: if its breaker waited for the result of the
+ * retry, it would admit another trial request in the meantime. */
 static uint32_t find_suspect_on_trial(const struct gv_request *request,
                                       const struct gv_blame_failure *failure)
 {
@@ -120,8 +126,9 @@ static uint32_t find_suspect_on_trial(const struct gv_request *request,
     return GV_BLAME_NEITHER;
 }
 
-/* Choose the next pair. Returns the leg whose worker is taken for the cause now, because no retry
- * can show it; else GV_BLAME_NEITHER. */
+/* Choose the pair for the retry. If no retry is left that could show which worker is at fault,
+ * return the leg whose worker is blamed now. Return GV_BLAME_NEITHER otherwise, and also if the
+ * same request has failed at that worker before, which says nothing new about the worker. */
 static uint32_t plan_retry(struct gv_request *request)
 {
     struct gv_blame *blame = &request->handover->blame;
@@ -158,15 +165,15 @@ bool gv_blame_take_failure(struct gv_request *request, uint32_t i, enum gv_cause
         return false;
     }
     struct gv_blame_failure *failure = add_failure(request, i);
-    uint32_t guilty = plan_retry(request);
-    guilty = guilty != GV_BLAME_NEITHER ? guilty : find_suspect_on_trial(request, failure);
+    uint32_t blamed = plan_retry(request);
+    blamed = blamed != GV_BLAME_NEITHER ? blamed : find_suspect_on_trial(request, failure);
     blame->is_judged = true;
     gv_leg_set_cause(&request->legs[i], cause);
     for (uint32_t leg = 0; leg < GV_PLAN_LEGS_MAX; leg++) {
-        report(request, leg, leg == guilty ? GV_BREAKER_FAILED : GV_BREAKER_NEUTRAL);
+        report(request, leg, leg == blamed ? GV_BREAKER_FAILED : GV_BREAKER_NEUTRAL);
     }
-    if (guilty != GV_BLAME_NEITHER) {
-        count(request, failure, guilty, failure->weight - 1);
+    if (blamed != GV_BLAME_NEITHER) {
+        count_failures(request, failure, blamed, failure->weight - 1);
         failure->weight = 0;
     }
     for (uint32_t at = 0; at < history->count && !blame->is_retried; at++) {
@@ -206,9 +213,9 @@ void gv_blame_on_answer(struct gv_request *request)
         const struct gv_handovers now[GV_PLAN_LEGS_MAX] = {
             gv_breakers_note_handover(breakers, failure->workers[0].index, GV_BREAKER_NEUTRAL),
             gv_breakers_note_handover(breakers, failure->workers[1].index, GV_BREAKER_NEUTRAL)};
-        uint32_t guilty = gv_blame_after_success(failure, now);
-        if (guilty != GV_BLAME_NEITHER && failure->weight > 0) {
-            count(request, failure, guilty, failure->weight);
+        uint32_t blamed = gv_blame_after_success(failure, now);
+        if (blamed != GV_BLAME_NEITHER && failure->weight > 0) {
+            count_failures(request, failure, blamed, failure->weight);
         }
     }
     blame->history.count = 0;

@@ -36,13 +36,14 @@ static bool have_failed(const struct gv_blame_history *history, uint32_t prefill
     return false;
 }
 
-/* The worker of `leg` with the fewest failures among those that the request has had. */
+/* Among the workers that the request has tried for `leg`, the index of the one with the fewest
+ * consecutive failures. */
 static uint32_t find_least_failed(const struct gv_blame_history *history, uint32_t leg)
 {
     const struct gv_blame_worker *best = &last_of(history)->workers[leg];
     for (uint32_t i = 0; i < history->count; i++) {
         const struct gv_blame_worker *worker = &history->failures[i].workers[leg];
-        bool is_latest = true; /* of the entries of this worker */
+        bool is_latest = true; /* no later entry has a newer count for this worker */
         for (uint32_t later = i + 1; later < history->count; later++) {
             is_latest = is_latest && history->failures[later].workers[leg].index != worker->index;
         }
@@ -53,7 +54,8 @@ static uint32_t find_least_failed(const struct gv_blame_history *history, uint32
     return best->index;
 }
 
-/* Combine the workers that the request has had anew, those with the fewest failures first. */
+/* Choose a pair of workers that the request has tried, but not together, with the fewest failures
+ * in sum. Returns false if there is no such pair. */
 static bool choose_untried(struct gv_blame_history *history)
 {
     uint64_t fewest = UINT64_MAX;
@@ -73,9 +75,9 @@ static bool choose_untried(struct gv_blame_history *history)
 }
 
 /*
- * Replacing both workers is most likely to succeed, but shows nothing about either. So it is done
- * only at their first failure and in the last retry. Two that have only failed together are told
- * apart by replacing prefill.
+ * Replacing both workers is most likely to succeed, but does not show which one was at fault. So
+ * both are replaced only after their first failure and in the last retry. If they have failed
+ * equally often, the prefill worker is replaced to tell them apart.
  */
 bool gv_blame_choose_next(struct gv_blame_history *history, const bool has_new[GV_PLAN_LEGS_MAX],
                           bool is_last_retry)
@@ -128,8 +130,9 @@ uint32_t gv_blame_after_success(const struct gv_blame_failure *failure,
     return is_cleared[GV_LEG_DECODE] ? GV_LEG_PREFILL : GV_LEG_DECODE;
 }
 
-/* A request that has failed at several workers of a pool may be the cause itself. Without a
- * suspect, it is of no use to avoid the only worker of a pool. */
+/* A request that has failed at several workers of a pool may be the cause itself. If there is no
+ * suspect, the worker that reported the failure is blamed, unless only its partner can be replaced:
+ * nothing is gained by avoiding the only worker of a pool. */
 uint32_t gv_blame_without_retry(const struct gv_blame_history *history,
                                 const bool has_new[GV_PLAN_LEGS_MAX])
 {

@@ -2,14 +2,14 @@
  * blame_rules.h - which worker of a pair is the cause when a KV cache is not handed over, and which
  * pair is tried next.
  *
- * The worker that reports such a failure need not be its cause: decode reports a prefill worker
- * that it cannot reach. So each failure is noted for both workers, and a handover that succeeds
- * clears both (struct gv_handovers). A broken worker takes part in every failure that it causes and
- * in no success, so it never has fewer failures in a row than a sound partner. The one with more is
- * the suspect.
+ * The worker that reports such a failure need not be its cause: decode fails when it cannot reach
+ * the prefill worker. So each failure is counted for both workers, and a successful handover resets
+ * both counts (struct gv_handovers). A broken worker takes part in every failure that it causes and
+ * in no success, so it never has fewer consecutive failures than a healthy partner. The worker with
+ * the higher count is the suspect.
  *
- * The retry replaces the suspect and keeps its partner. If it succeeds, the request and the partner
- * are sound, and the suspect is the cause.
+ * The retry replaces the suspect and keeps its partner. If the retry succeeds, neither the request
+ * nor the partner was at fault, so the suspect is blamed.
  *
  * Pure.
  */
@@ -19,41 +19,45 @@
 #include "grapevine/proxy/retry.h"
 #include "grapevine/routing/health/breakers.h"
 
-#define GV_BLAME_FAILURES_MAX 8          /* of one request; later ones count for who reports them */
-#define GV_BLAME_NEITHER      2          /* instead of a leg */
-#define GV_BLAME_NEW          UINT32_MAX /* instead of a worker: any that the request has not had */
+/* Failed handovers that one request records. Later ones count against the worker that reports
+ * them. */
+#define GV_BLAME_FAILURES_MAX 8
+#define GV_BLAME_NEITHER      2          /* in place of a leg's index: neither leg */
+#define GV_BLAME_NEW          UINT32_MAX /* in place of a worker's index: any worker not yet tried */
 
-/* Engines wait 15 to 300 s for their partner. A breaker would forget such failures before enough
- * have happened in turn, so one counts once more for each GV_BLAME_WEIGHT_MS that it took. */
+/* An engine waits 15 to 300 s for its partner before it fails. Failures so far apart would leave
+ * the circuit breaker's window before enough of them had happened to open it. So a failure counts
+ * once more for each GV_BLAME_WEIGHT_MS that it took, and at most GV_BLAME_WEIGHT_MAX times. */
 #define GV_BLAME_WEIGHT_MS  3000
 #define GV_BLAME_WEIGHT_MAX 10
 
 struct gv_blame_worker {
     uint32_t index;
     uint32_t engine;
-    struct gv_handovers handovers; /* with this failure */
+    struct gv_handovers handovers; /* the worker's record just after this failure was counted */
 };
 
 struct gv_blame_failure {
     struct gv_blame_worker workers[GV_PLAN_LEGS_MAX];
     uint32_t reporter; /* the leg that has failed */
-    uint32_t weight;   /* gv_blame_weight(); 0: a breaker has counted it already */
+    uint32_t weight;   /* from gv_blame_weight(); 0: a breaker has already counted the failure */
 };
 
 /* The failed handovers of one request. Begins zeroed. */
 struct gv_blame_history {
     struct gv_blame_failure failures[GV_BLAME_FAILURES_MAX];
     uint32_t count;
-    uint32_t next[GV_PLAN_LEGS_MAX]; /* the workers for the retry, or GV_BLAME_NEW */
+    uint32_t next[GV_PLAN_LEGS_MAX]; /* the retry's worker index for each leg, or GV_BLAME_NEW */
 };
 
 /** The leg whose worker has failed more often in a row, or GV_BLAME_NEITHER. */
 uint32_t gv_blame_suspect(const struct gv_blame_failure *failure);
 
 /**
- * Set history->next after a failure was added. `has_new` says of each pool whether it has a worker
- * that the request has not had, and `is_last_retry` that no further retry could follow this one.
- * false: every pair that is left has failed.
+ * Choose the workers for the retry after a failure was added, and store them in history->next.
+ * `has_new` says for each leg whether there is a worker that the request has not tried.
+ * `is_last_retry` says that no further retry can follow. Returns false if every possible pair has
+ * already failed.
  */
 bool gv_blame_choose_next(struct gv_blame_history *history, const bool has_new[GV_PLAN_LEGS_MAX],
                           bool is_last_retry);
@@ -62,17 +66,18 @@ bool gv_blame_choose_next(struct gv_blame_history *history, const bool has_new[G
 uint32_t gv_blame_rank(const struct gv_blame_history *history, uint32_t leg, uint32_t index,
                        uint32_t engine);
 
-/** The request has been answered after `failure`, whose workers have the records `now`. Returns the
- * leg of the cause, or GV_BLAME_NEITHER. */
+/** A retry has succeeded after `failure`, and `now` has the current records of the two workers that
+ * failed. If exactly one of them has completed a handover since, return the leg of the other, which
+ * is to blame. Otherwise return GV_BLAME_NEITHER. */
 uint32_t gv_blame_after_success(const struct gv_blame_failure *failure,
                                 const struct gv_handovers now[GV_PLAN_LEGS_MAX]);
 
-/** No retry follows the last failure. Returns the leg of its likely cause, or GV_BLAME_NEITHER if
- * that may be the request. */
+/** Return the leg whose worker most likely caused the last failure, for when no retry can show it.
+ * Returns GV_BLAME_NEITHER if the request itself may be the cause. */
 uint32_t gv_blame_without_retry(const struct gv_blame_history *history,
                                 const bool has_new[GV_PLAN_LEGS_MAX]);
 
-/** As how many failures a breaker counts one that came after `waited_ms`. */
+/** How many times a circuit breaker counts a failure that came `waited_ms` after the request. */
 uint32_t gv_blame_weight(uint64_t waited_ms);
 
 #endif

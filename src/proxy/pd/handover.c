@@ -103,7 +103,7 @@ bool gv_handover_is_ready(struct gv_request *request)
 
 /* ---- the retry after a failed handover ---- */
 
-bool gv_handover_spares(const struct gv_request *request, uint32_t index)
+bool gv_handover_may_reuse_worker(const struct gv_request *request, uint32_t index)
 {
     const struct gv_blame *blame = request->handover != NULL ? &request->handover->blame : NULL;
     if (blame == NULL || !blame->is_retried) {

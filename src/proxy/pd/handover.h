@@ -1,9 +1,9 @@
 /*
  * handover.h - what the decode leg of a request needs from its prefill leg.
  *
- * SGLang's workers are asked at the same time and pass the KV cache between them; the answer of
- * prefill is needed only for its log-probabilities. vLLM's are asked in turn, and that answer says
- * where decode finds the KV cache. One thread.
+ * SGLang's two workers get the request at the same time and pass the KV cache between them, so the
+ * response of prefill is kept only for its log-probabilities. vLLM's workers get the request one
+ * after the other, and the response of prefill says where decode finds the KV cache. One thread.
  */
 #ifndef GV_PROXY_HANDOVER_H
 #define GV_PROXY_HANDOVER_H
@@ -13,27 +13,29 @@
 
 struct gv_mooncake_query;
 
-/* See blame.h. */
+/* The state with which blame.h finds the worker that makes handovers fail. */
 struct gv_blame {
     struct gv_blame_history history;
-    /* Of the present attempt: */
-    bool is_judged;     /* it has failed, and that is the last entry of `history` */
-    bool is_retried;    /* with another pair, which may have one of its workers */
+    /* The flags describe the current attempt. */
+    bool is_judged;     /* its handover has failed, and is the last entry of `history` */
+    bool is_retried;    /* a pair was chosen for the retry; it may keep one of the two workers */
     bool has_succeeded; /* decode has output */
     bool is_deferred;   /* prefill has ended, and its breaker still waits for the outcome */
 };
 
 struct gv_handover {
-    struct gv_buf members; /* owned: vLLM: what was taken out of the request's body, see pair.h */
+    struct gv_buf members; /* owned; vLLM: the body's JSON members that differ by leg (pair.h) */
     struct gv_buf answer;  /* owned: the body of prefill's response, where it is needed */
     struct gv_mooncake_query *query; /* borrowed; NULL: none is under way */
     struct gv_blame blame;
-    const struct gv_usage_format *format; /* static; NULL: this attempt continues an answer */
-    struct gv_usage usage;                /* of prefill's last answer to the client's own prompt */
-    bool is_sequential;                   /* decode is asked after prefill has answered */
-    bool keeps_answer;                    /* it is needed, and has not been too large */
-    bool is_complete;                     /* prefill has answered */
-    bool has_cache; /* vLLM: decode gets a KV cache that prefill has computed */
+    /* The static format by which `usage` is read. It is NULL while an answer is continued, because
+     * prefill then gets a prompt that is not the client's. */
+    const struct gv_usage_format *format;
+    struct gv_usage usage; /* the token counts that prefill last reported for the client's prompt */
+    bool is_sequential;    /* decode gets its request only after prefill has answered */
+    bool keeps_answer;     /* `answer` is needed, and all bytes so far have fitted into it */
+    bool is_complete;      /* prefill has answered */
+    bool has_cache;        /* vLLM: decode gets a KV cache that prefill has computed */
 };
 
 /** Set request->handover for a plan with two legs; `members` are moved. Errors: GV_ENOMEM. */
@@ -42,14 +44,15 @@ GV_MUST_USE enum gv_err gv_handover_new(struct gv_request *request, struct gv_bu
 /** Free request->handover, if there is one. */
 void gv_handover_free(struct gv_request *request);
 
-/** The request has a new body: take the members that differ between the legs out of that one.
- * Errors: as gv_pair_split(). */
+/** Call this when request->body was replaced. It moves the JSON members that differ between the
+ * legs from the new body to handover->members. Errors: as gv_pair_split(). */
 GV_MUST_USE enum gv_err gv_handover_split_body(struct gv_request *request);
 
-/** An attempt begins. */
+/** Forget the previous response of prefill before a new attempt. Harmless without a pair. */
 void gv_handover_reset(struct gv_request *request);
 
-/** Bytes of prefill's response have arrived. */
+/** Take `bytes` of prefill's response: read their token counts, and keep them if they are
+ * needed. */
 void gv_handover_add(struct gv_handover *handover, struct gv_slice bytes);
 
 /** The response of prefill has ended. */
@@ -74,13 +77,14 @@ static inline bool gv_handover_is_sequential(const struct gv_request *request)
     return request->handover != NULL && request->handover->is_sequential;
 }
 
-/** vLLM: prefill has answered. true: decode can go on with that answer; false: the bootstrap
- * service knows what it needs, see mooncake.h. */
+/** Call this when a prefill worker of vLLM has answered. Returns true if the request to decode can
+ * be written from that answer, and false if the Mooncake bootstrap service must be asked first
+ * (mooncake.h). */
 bool gv_handover_is_ready(struct gv_request *request);
 
-/** Has this worker just reported a failed handover (blame.h), and must yet not be excluded from the
- * retry? */
-bool gv_handover_spares(const struct gv_request *request, uint32_t index);
+/** May the retry use the worker with this registry index, although it has just reported a failed
+ * handover? That is allowed because its partner may be at fault (blame.h). */
+bool gv_handover_may_reuse_worker(const struct gv_request *request, uint32_t index);
 
 /** Let the query for a retry prefer the workers that were chosen after a failed handover. */
 void gv_handover_steer(const struct gv_request *request, struct gv_placement_query *query);

@@ -22,7 +22,7 @@ struct gv_mooncake {
 struct gv_mooncake_query {
     struct gv_list link;
     struct gv_request *request;        /* borrowed; NULL once it has ended */
-    struct gv_mooncake_query **holder; /* borrowed: points to this query; valid with `request` */
+    struct gv_mooncake_query **holder; /* borrowed: the request's pointer to this query */
     gv_mooncake_fn on_done;
     int32_t rank;      /* of the prefill worker; -1: it has none */
     char address[300]; /* of the bootstrap service, as a URL */

@@ -22,8 +22,9 @@
 struct gv_mooncake;
 struct gv_mooncake_query;
 
-/** The engine is known: `answer` is what prefill would have answered with another connector, to be
- * used as such. len 0: it is not, and the `trouble` of prefill's endpoint says why. */
+/** Receives the result of gv_mooncake_ask(). `answer` is a JSON object with kv_transfer_params, and
+ * takes the place of prefill's response. It is empty if the query has failed, and the endpoint of
+ * the prefill worker then has the error text. */
 typedef void (*gv_mooncake_fn)(struct gv_request *request, struct gv_slice answer);
 
 /** Is --pd-protocol vllm-mooncake set? */
@@ -40,12 +41,13 @@ void gv_mooncake_close(struct gv_mooncake *mooncake);
 GV_MUST_USE enum gv_err gv_mooncake_prefill_params(const struct gv_request *request,
                                                    struct gv_buf *out);
 
-/** Ask which engine has computed the prompt. `*holder` is the query until `on_done` comes, or until
- * it is forgotten. false: it could not be asked, and `trouble` says why. */
+/** Ask the bootstrap service for the id of the engine that has computed the prompt. `*holder`
+ * points to the query until `on_done` or gv_mooncake_forget() is called. Returns false if the query
+ * could not be sent; `on_done` is not called then. */
 bool gv_mooncake_ask(struct gv_request *request, struct gv_mooncake_query **holder,
                      gv_mooncake_fn on_done);
 
-/** The attempt is over: forget its query, if there is one, and set `*query` to NULL. */
+/** Detach `*query`, if there is one, so that its callback is not called, and set it to NULL. */
 void gv_mooncake_forget(struct gv_mooncake_query **query);
 
 #endif

@@ -1,27 +1,29 @@
 /*
  * skipping.h - leaves prefill out where a decode worker of vLLM holds nearly all of the prompt.
  *
- * The decode worker is chosen first. If it lacks little, it computes that sooner than a prefill
- * worker is asked and its KV cache fetched; the plan then has the decode leg alone, in the place of
- * the first. A decode worker of SGLang cannot compute a prompt. Any thread.
+ * The decode worker is chosen first. If its cache lacks only a small part of the prompt, computing
+ * that part there is faster than calling a prefill worker and fetching its KV cache. The plan then
+ * has only the decode leg, at index 0. With SGLang, prefill is never skipped, because its decode
+ * workers cannot compute a prompt. Any thread.
  */
 #ifndef GV_PROXY_SKIPPING_H
 #define GV_PROXY_SKIPPING_H
 
 #include "grapevine/proxy/proxy.h"
 
-/* Decode may lack at most this part of the prompt, and at most --pd-skip-prefill-tokens. */
+/* Prefill is skipped only if the part of the prompt that decode has not cached is at most 1 /
+ * GV_SKIPPING_PART of the whole, and at most --pd-skip-prefill-tokens. */
 #define GV_SKIPPING_PART 4
 
-/** Does it depend on the decode worker whether this plan needs prefill? */
+/** May `plan` skip prefill, provided that its decode worker has cached enough of the prompt? */
 bool gv_skipping_is_possible(const struct gv_plan *plan, const struct gv_config *config);
 
-/** Leave prefill out of such a plan if the worker of `decode` holds enough. true: it is left out.
- */
+/** Remove the prefill leg from `plan` if the worker that `decode` has chosen has cached enough of
+ * the prompt, and return whether it was removed. gv_skipping_is_possible() must hold. */
 bool gv_skipping_apply(struct gv_plan *plan, const struct gv_proxy_shared *shared,
                        const struct gv_decision *decode);
 
-/** Give the plan both legs again, if gv_skipping_apply() has taken one. */
+/** Put the prefill leg back into `plan`, if gv_skipping_apply() has removed it. */
 void gv_skipping_undo(struct gv_plan *plan);
 
 #endif

@@ -115,16 +115,17 @@ void gv_leg_release(struct gv_request *request, struct gv_leg *leg)
 
 /* ---- which workers are left? ---- */
 
-bool gv_legs_is_spared(const struct gv_request *request, uint32_t index)
+bool gv_legs_may_reuse_worker(const struct gv_request *request, uint32_t index)
 {
-    return gv_handover_spares(request, index) || gv_continuation_spares(request, index);
+    return gv_handover_may_reuse_worker(request, index) ||
+           gv_continuation_may_reuse_worker(request, index);
 }
 
 static bool can_continue(void *owner, const struct gv_worker *worker)
 {
     const struct gv_request *request = owner;
     return gv_continuation_allows(request, worker) &&
-           !(request->continuation.avoids_stalls && gv_stall_is_at(request, worker));
+           !(request->continuation.avoids_stalls && gv_stall_affects_worker(request, worker));
 }
 
 static bool has_room(void *owner, const struct gv_worker *worker)
@@ -249,7 +250,7 @@ void gv_legs_find_alternatives(struct gv_request *request, uint32_t but,
     for (uint32_t i = 0; i < request->failures.excluded_count; i++) {
         excluded[i] = request->failures.excluded[i];
     }
-    but = gv_legs_is_spared(request, but) ? GV_LEGS_NO_WORKER : but;
+    but = gv_legs_may_reuse_worker(request, but) ? GV_LEGS_NO_WORKER : but;
     excluded[request->failures.excluded_count] = but;
     event->has_another = true;
     event->may_recover = may_repeat(request);

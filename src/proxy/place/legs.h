@@ -60,7 +60,7 @@ void gv_legs_record_decode(struct gv_request *request);
 
 /** May the next attempt use this worker although it has just failed? That is so if its partner in a
  * pair may be at fault, or if it has another method to continue the answer. */
-bool gv_legs_is_spared(const struct gv_request *request, uint32_t index);
+bool gv_legs_may_reuse_worker(const struct gv_request *request, uint32_t index);
 
 /** While its report is deferred, a leg tells its breaker nothing, even when it is released. Defer
  * only a report that is still owed (reservation.is_admitted). */

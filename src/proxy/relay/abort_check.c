@@ -13,8 +13,8 @@ struct gv_abort_check {
     gv_abort_check_fn on_done;
     struct gv_end_check end;
     uint32_t leg;
-    uint32_t hangup_count; /* of the leg's endpoint, when the check began */
-    bool is_pausing;       /* the next question is asked with the next tick */
+    uint32_t hangup_count; /* endpoint->hangup_count when the check began */
+    bool is_pausing;       /* the next request to the engine waits for the next tick */
 };
 
 static const struct gv_worker *worker_of(struct gv_request *request, uint32_t i)
@@ -22,7 +22,8 @@ static const struct gv_worker *worker_of(struct gv_request *request, uint32_t i)
     return gv_registry_find_index(gv_proxy_view(request->proxy), request->legs[i].worker);
 }
 
-/* Give the leg a check, and a head that outlasts its connection. NULL: there is no memory. */
+/* Allocate the check of leg `i`. The response head is copied, because its connection may be reused
+ * while the check runs. Returns NULL if there is no memory. */
 static struct gv_abort_check *open_check(struct gv_request *request, uint32_t i,
                                          gv_abort_check_fn on_done)
 {
@@ -57,19 +58,22 @@ static bool ask(struct gv_abort_check *check, struct gv_http_call_request call,
 
 /* ---- the conclusion ---- */
 
-static void note_stop(struct gv_leg *leg)
+static void note_shutdown(struct gv_leg *leg)
 {
     leg->reader.verdict = (struct gv_verdict){GV_VERDICT_STOPPED, 503};
-    leg->reader.lacks_error |= leg->reader.checks_ends; /* even its body may say "completed" */
+    /* An engine that hides aborts may call the answer "completed", so its body is no error that the
+     * client would notice. */
+    leg->reader.lacks_error |= leg->reader.checks_ends;
 }
 
+/* End the check, and make the verdict final. `has_stopped`: a shutdown has cut the answer. */
 static void conclude(struct gv_abort_check *check, bool has_stopped)
 {
     struct gv_leg *leg = &check->request->legs[check->leg];
     if (leg->reader.is_end_unconfirmed) {
         gv_answer_reader_settle(&leg->reader, has_stopped);
     } else if (has_stopped) {
-        note_stop(leg);
+        note_shutdown(leg);
     }
     check->on_done(check->request, check->leg);
 }
@@ -81,9 +85,10 @@ static void on_start_answer(void *owner, const struct gv_http_call_response *res
     conclude(check, gv_end_check_has_restarted(response, gv_clock_wall_ms() - age_ms));
 }
 
-/* The engine shows no sign of a shutdown, but a new process would not either. The connections of a
- * process close with it, so the large question is needed only if one has closed, or if the leg's
- * own is not being read. */
+/* The engine shows no sign of a shutdown, but neither would a restarted engine. Asking for its
+ * start time is expensive, and a process that exits closes its connections. So the start time is
+ * fetched only if the worker has closed a connection during the check, or if the leg's connection
+ * is paused, where a close would go unnoticed. */
 static void conclude_unless_restarted(struct gv_abort_check *check)
 {
     const struct gv_leg *leg = &check->request->legs[check->leg];
@@ -94,7 +99,7 @@ static void conclude_unless_restarted(struct gv_abort_check *check)
     }
 }
 
-/* ---- an abort that the engine has told ---- */
+/* ---- an abort that the engine has reported ---- */
 
 static void on_abort_answer(void *owner, const struct gv_http_call_response *response)
 {
@@ -110,7 +115,7 @@ static bool check_abort(struct gv_request *request, uint32_t i, gv_abort_check_f
     struct gv_leg *leg = &request->legs[i];
     const struct gv_worker *worker = worker_of(request, i);
     if (worker == NULL || worker->state == GV_WORKER_DRAINING) {
-        note_stop(leg); /* its requests belong elsewhere, whoever has aborted them */
+        note_shutdown(leg); /* the worker is leaving, so the request moves whoever has aborted it */
         return false;
     }
     const struct gv_http_call_request call = {.method = "GET",
@@ -119,12 +124,12 @@ static bool check_abort(struct gv_request *request, uint32_t i, gv_abort_check_f
                                               .timeout_ms = GV_ABORT_CHECK_MS};
     struct gv_abort_check *check = call.path == NULL ? NULL : open_check(request, i, on_done);
     if (check != NULL && !ask(check, call, on_abort_answer)) {
-        note_stop(leg);
+        note_shutdown(leg);
     }
     return gv_abort_check_is_running(leg);
 }
 
-/* ---- an end that may be an abort; if the engine cannot be asked, it is a real one ---- */
+/* ---- an end that may be a hidden abort; it counts as normal if no check can be sent ---- */
 
 static void on_end_answer(void *owner, const struct gv_http_call_response *response)
 {
@@ -151,7 +156,7 @@ static bool check_end(struct gv_request *request, uint32_t i, gv_abort_check_fn 
     return false;
 }
 
-/* ---- the calls ---- */
+/* ---- the interface ---- */
 
 void gv_abort_check_prepare(struct gv_request *request, uint32_t i)
 {

@@ -1,16 +1,16 @@
 /*
  * abort_check.h - finds out whether and why an engine has aborted an answer.
  *
- * An abort that an operator has asked for is the client's to see. One that comes from a shutdown is
- * a failure of the worker, and another one takes over. vLLM sends the same bytes for both, and its
- * health endpoint answers for a while after either. So the abort is held, and the engine is asked a
- * question that tells them apart (abort_check_path in engine.h).
+ * If an operator has asked for the abort, the client should see it. If a shutdown has caused it,
+ * the worker has failed, and another worker takes over. vLLM sends the same bytes in both cases,
+ * and its health endpoint answers for a while after either. So the abort is held back while the
+ * engine is sent a request that fails during a shutdown (abort_check_path in engine.h).
  *
- * In one API vLLM does not even say that it has aborted. There every end is held, and the engine is
- * asked the questions of end_check.h.
+ * In the Responses API, vLLM even reports an aborted answer as complete. There the end of every
+ * answer is held back until the requests of end_check.h have shown whether it is a normal end.
  *
- * An engine that has been restarted since it got the request has shut down, whatever its new
- * process answers. One thread.
+ * If the engine has been restarted since it got the request, that counts as a shutdown, whatever
+ * its new process answers. One thread.
  */
 #ifndef GV_PROXY_ABORT_CHECK_H
 #define GV_PROXY_ABORT_CHECK_H
@@ -23,25 +23,28 @@
 
 typedef void (*gv_abort_check_fn)(struct gv_request *request, uint32_t i);
 
-/** The reader of leg `i` has begun: tell it whether the engine may hide an abort. */
+/** Tell the reader of leg `i` whether its engine may report an aborted answer as complete. Call
+ * this after gv_answer_reader_begin(). */
 void gv_abort_check_prepare(struct gv_request *request, uint32_t i);
 
 /**
- * The reader of leg `i` holds something. true: the engine is being asked, and `on_done` follows
- * unless the leg is released. Then, or at once, the verdict of the reader is final.
+ * Start a check if the reader of leg `i` holds back an abort, or an end that may be an abort.
+ * Returns true if a check has started: `on_done` is called when the reader's verdict is final,
+ * unless the leg is released first. Returns false if the verdict is already final.
  */
 bool gv_abort_check_start(struct gv_request *request, uint32_t i, gv_abort_check_fn on_done);
 
-/** Is the engine of this leg being asked? */
+/** Is a check in progress for this leg? */
 bool gv_abort_check_is_running(const struct gv_leg *leg);
 
-/** Time has passed. `on_done` may come from inside. Harmless without a question. */
+/** Send the next request of a check that is pausing, if the leg has such a check. This may call
+ * `on_done` before it returns. */
 void gv_abort_check_tick(struct gv_leg *leg);
 
-/** End the question without a callback. Harmless without one. */
+/** Stop the leg's check without calling `on_done`. Harmless if there is no check. */
 void gv_abort_check_cancel(struct gv_leg *leg);
 
-/** The same, and free its memory. leg->answer is no longer valid then. */
+/** Cancel and free the leg's check, if any. This invalidates leg->answer, which points into it. */
 void gv_abort_check_free(struct gv_leg *leg);
 
 #endif

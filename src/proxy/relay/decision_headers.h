@@ -5,8 +5,8 @@
 
 #include "proxy/request/request_internal.h"
 
-/** Append those of the present attempt; while the request waits, only the node. Errors: as
- * gv_buf_append(). */
+/** Append the decision headers of the current attempt to `out`. While the request has no worker,
+ * only x-grapevine-node is appended. Errors: as gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_decision_headers_append(const struct gv_request *request,
                                                    struct gv_buf *out);
 

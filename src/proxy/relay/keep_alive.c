@@ -3,8 +3,9 @@
 
 #include "grapevine/api/quirk.h"
 
-/* A comment needs no blank line behind it. Most clients get one all the same, because some split a
- * stream at blank lines and would skip the next event together with the comment. */
+/* The keep-alive event for `client`. An SSE comment needs no blank line after it, and clients that
+ * fail on an empty event get none. All others get one, because some split a stream at blank lines
+ * and would skip the next event together with the comment. */
 static struct gv_slice event_for(const struct gv_client *client)
 {
     struct gv_slice event = gv_verdict_keep_alive(client->api);
@@ -14,7 +15,7 @@ static struct gv_slice event_for(const struct gv_client *client)
     return event;
 }
 
-/* Has the client got nothing for the interval? */
+/* Has nothing been sent to the client for --sse-keepalive-secs? */
 static bool is_due(struct gv_request *request, uint64_t now_ms)
 {
     struct gv_relay *relay = &request->relay;
@@ -43,7 +44,7 @@ void gv_keep_alive_tick(struct gv_request *request, uint64_t now_ms)
                !leg->answer.has_content_length) {
         gv_relay_keep_alive(request, event);
     } else {
-        return; /* an event is sent in part, or the response of the engine is no stream */
+        return; /* the client is in the middle of an event, or the response is not a stream */
     }
     relay->quiet_bytes = relay->body_bytes;
     relay->quiet_since_ms = now_ms;

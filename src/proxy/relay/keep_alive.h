@@ -1,17 +1,19 @@
 /*
- * keep_alive.h - sends an event that clients ignore to a stream that has got nothing for
- * --sse-keepalive-secs, whatever it waits for: a worker, a prefill, the end of a tool call that is
- * held, or a continuation. Clients and proxies in front give up on a silent connection.
+ * keep_alive.h - sends an event that clients ignore to a stream that has been idle for
+ * --sse-keepalive-secs, because clients and proxies in front give up on a silent connection. The
+ * stream may be waiting for a worker, a prefill, the end of a held tool call, or a continuation.
  *
- * The first event needs a head, and so a status of 200: an error after that is an event (relay.h).
- * Silence is noticed by the count of bytes sent, so that a token costs nothing here. One thread.
+ * The first event needs a response head, which fixes the status at 200. A later error is therefore
+ * sent as an event (relay.h). Each tick compares the count of bytes sent with the previous count,
+ * so relaying a token does no extra work. One thread.
  */
 #ifndef GV_PROXY_KEEP_ALIVE_H
 #define GV_PROXY_KEEP_ALIVE_H
 
 #include "proxy/request/request_internal.h"
 
-/** Does the request, which has a plan, get such events? Then its engine must not compress. */
+/** Does the request get keep-alive events? If so, its engine must not compress the answer. The
+ * request must have a plan. */
 static inline bool gv_keep_alive_is_on(const struct gv_request *request)
 {
     return request->plan.stream && request->proxy->shared->config->sse_keepalive_ms > 0 &&

@@ -38,7 +38,7 @@ uint16_t gv_leg_settle_status(struct gv_leg *leg)
     gv_upstream_note_output(&leg->upstream);
     uint16_t status = leg->reader.has_output ? leg->answer.status : leg->reader.verdict.status;
     if (leg->answer.status == 400 && status >= 500) {
-        leg->answer.status = status; /* SDKs would blame the request, and not retry it */
+        leg->answer.status = status; /* with 400, SDKs would not retry this fault of the engine */
     }
     return status;
 }

@@ -10,16 +10,19 @@
 /** The response of leg `i` begins with `head`: set up its reader. */
 void gv_leg_begin_answer(struct gv_request *request, uint32_t i, const struct gv_head *head);
 
-/** The worker has sent a part of its answer, or the end. With the first, its load is reduced. */
+/** Note that the worker has sent a part of its response, or the end. The first output shows that
+ * the prompt is computed, so the prompt then stops counting as load of the worker. */
 void gv_leg_on_output(struct gv_request *request, struct gv_leg *leg);
 
 /** Forget the response of a leg that was released, and free what is held of it. */
 void gv_leg_forget_answer(struct gv_leg *leg);
 
-/** The response has its first verdict. Returns the status by which it is retried or not. */
+/** Note that the response has its first verdict, and return the status for the retry state machine:
+ * the HTTP status if there is output, and otherwise the status that the verdict gives the error. */
 uint16_t gv_leg_settle_status(struct gv_leg *leg);
 
-/** The client does not get the error of this worker, so its request does not count as failed. */
+/** Forget the worker's error because the client has got a complete answer in spite of it. The
+ * request is then not logged as failed. */
 static inline void gv_leg_dismiss_error(struct gv_leg *leg)
 {
     leg->reader.verdict.kind = GV_VERDICT_OUTPUT;

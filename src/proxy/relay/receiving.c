@@ -11,7 +11,7 @@
 #include "proxy/retry/leg_events.h"
 #include "proxy/retry/leg_failure.h"
 
-/* ---- the second step: what has its verdict goes through the filters to the client ---- */
+/* ---- the second step: bytes that the reader has released go through the filters ---- */
 
 static bool is_relaying(const struct gv_request *request)
 {
@@ -30,7 +30,9 @@ static void fail_for_memory(struct gv_request *request)
                                                        .problem = GV_PROBLEM_OVERLOADED});
 }
 
-/* Do what the filters ask for. The first bytes begin the response, or continue it after a break. */
+/* Act on `flow`, the result of the filters, and send their output `bytes` to the client. A worker's
+ * first output goes through the retry state machine, which starts the response or resumes it after
+ * a break. */
 static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_slice bytes)
 {
     uint32_t i = request->retry.answer_leg;
@@ -50,7 +52,7 @@ static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_sli
     if (is_relaying(request)) {
         gv_relay_body(request, bytes);
     } else if (request->retry.has_begun && gv_answer_is_keep_alive(request->client->api, bytes)) {
-        gv_relay_body(request, bytes); /* that is no progress */
+        gv_relay_body(request, bytes); /* a keep-alive does not count as resuming the answer */
         gv_request_report(request, (struct gv_retry_event){.kind = GV_RETRY_HELD, .leg = i});
     } else if (bytes.len > 0) {
         request->events->on_retry_event(
@@ -65,6 +67,8 @@ static void pass_on(struct gv_request *request, enum gv_flow flow, struct gv_sli
     }
 }
 
+/* Report the first verdict of leg `i`, and set up the filters if its response is for the client. An
+ * error that came with a status of success bypasses the filters. */
 static void take_head(struct gv_request *request, uint32_t i)
 {
     const struct gv_leg *leg = &request->legs[i];
@@ -80,6 +84,8 @@ static void take_head(struct gv_request *request, uint32_t i)
     }
 }
 
+/* Pass body bytes of leg `i` to the copy of an error that is buffered before a retry, to the
+ * client, or, if they are prefill's, to the handover. */
 static void take_body(struct gv_request *request, uint32_t i, struct gv_slice bytes)
 {
     gv_leg_on_output(request, &request->legs[i]);
@@ -100,7 +106,8 @@ static void end_answer(struct gv_request *request, uint32_t i)
 {
     struct gv_slice bytes = gv_slice_of(NULL, 0);
     if (!is_relaying(request) && request->retry.has_begun &&
-        gv_transcript_rest(&request->continuation.transcript).len == 0) { /* it continued nothing */
+        /* A worker that was to continue the answer, and ends without adding to it, has failed. */
+        gv_transcript_rest(&request->continuation.transcript).len == 0) {
         gv_continuation_note_refusal(&request->continuation);
         fail_leg(request, i, GV_CAUSE_CLOSED);
         return;
@@ -112,7 +119,8 @@ static void end_answer(struct gv_request *request, uint32_t i)
     pass_on(request, flow, bytes);
 }
 
-/* The response of prefill is complete: the answer of decode may go on, or decode is asked. */
+/* The response of prefill is complete. Resume the filter that has waited for it, or, in a
+ * sequential pair, have the request sent to decode. */
 static void end_prefill(struct gv_request *request)
 {
     struct gv_slice bytes = gv_slice_of(NULL, 0);
@@ -148,14 +156,17 @@ static void take_end(struct gv_request *request, uint32_t i)
 
 /* ---- the first step: a response is held until there is a verdict on it ---- */
 
-/* Is leg `i` still the one whose response is being read? Any event may have ended it. */
-static bool is_read(const struct gv_request *request, uint32_t i)
+/* Is the response of leg `i` still being read? Every event that is reported to the retry state
+ * machine may end the leg, or replace it with the leg of a new attempt. */
+static bool is_being_read(const struct gv_request *request, uint32_t i)
 {
     return request->retry.legs[i].is_active && request->legs[i].head_at_ms > 0;
 }
 
-/* The answer that is being relayed has failed by `cause`, and cannot move. The client gets the
- * engine's error if there is one that fits to its stream, and otherwise the router's. */
+/* The answer that is being relayed has failed by `cause`, and no other worker can continue it. The
+ * caller passes the engine's error on to the client. If the engine has sent no error, or is not the
+ * one that began the stream, the leg fails here, and a cut is reported with the router's own
+ * error. */
 static void give_up_answer(struct gv_request *request, uint32_t i, enum gv_cause cause)
 {
     if (request->legs[i].reader.lacks_error ||
@@ -169,9 +180,11 @@ static void give_up_answer(struct gv_request *request, uint32_t i, enum gv_cause
     (void)gv_continuation_cut(request);
 }
 
-/* The reader holds an error or an abort. The client gets it only if no other worker takes over.
- * An end that was in doubt, and is a real one, has no cause and so passes. */
-static void take_failure(struct gv_request *request, uint32_t i)
+/* Handle the error, abort or end that the reader of leg `i` holds back, now that its verdict is
+ * final. The client gets an error or abort only if no other worker takes over. If the abort check
+ * has found that the answer ended normally, `cause` is GV_CAUSE_NONE and the end goes to the
+ * client. */
+static void take_held(struct gv_request *request, uint32_t i)
 {
     struct gv_leg *leg = &request->legs[i];
     enum gv_cause cause = gv_leg_events_cause(leg);
@@ -185,16 +198,17 @@ static void take_failure(struct gv_request *request, uint32_t i)
         give_up_answer(request, i, cause);
     }
     struct gv_slice held =
-        is_read(request, i) ? gv_answer_reader_release(&leg->reader) : gv_slice_of(NULL, 0);
+        is_being_read(request, i) ? gv_answer_reader_release(&leg->reader) : gv_slice_of(NULL, 0);
     if (held.len > 0) {
         take_body(request, i, held);
     }
-    if (is_read(request, i) && leg->reader.has_end) {
+    if (is_being_read(request, i) && leg->reader.has_end) {
         take_end(request, i);
     }
 }
 
-/* The reader of leg `i` has returned `bytes`. */
+/* Pass on the `bytes` that the reader of leg `i` has returned, and act on the reader's new state:
+ * its first output, an error that it holds back, or the end of the response. */
 static void follow_reader(struct gv_request *request, uint32_t i, struct gv_slice bytes)
 {
     struct gv_leg *leg = &request->legs[i];
@@ -202,21 +216,21 @@ static void follow_reader(struct gv_request *request, uint32_t i, struct gv_slic
     if (reader->has_output && !leg->has_head) {
         take_head(request, i);
     }
-    if (bytes.len > 0 && is_read(request, i)) {
+    if (bytes.len > 0 && is_being_read(request, i)) {
         if (reader->has_output || leg->has_head) {
             take_body(request, i, bytes);
         } else if (i == request->retry.answer_leg) {
             gv_relay_keep_alive(request, bytes);
         }
     }
-    if (!(reader->is_holding || reader->has_end) || !is_read(request, i) ||
+    if (!(reader->is_holding || reader->has_end) || !is_being_read(request, i) ||
         gv_abort_check_is_running(leg)) {
         return;
     }
     if (!reader->is_holding) {
         take_end(request, i);
-    } else if (!gv_abort_check_start(request, i, take_failure)) {
-        take_failure(request, i);
+    } else if (!gv_abort_check_start(request, i, take_held)) {
+        take_held(request, i);
     }
 }
 
@@ -267,13 +281,13 @@ static void on_end(void *owner, uint32_t i)
 static void on_broke(void *owner, uint32_t i, enum gv_cause cause)
 {
     struct gv_request *request = owner;
-    if (is_read(request, i) && request->legs[i].reader.has_last_event) {
-        on_end(request, i); /* no error may follow that event */
+    if (is_being_read(request, i) && request->legs[i].reader.has_last_event) {
+        on_end(request, i); /* the stream has had its last event, so the break is no error */
         return;
     }
-    if (is_read(request, i)) {
+    if (is_being_read(request, i)) {
         flush_reader(request, i);
-        if (!is_read(request, i)) {
+        if (!is_being_read(request, i)) {
             return;
         }
     }
@@ -284,11 +298,12 @@ const struct gv_upstream_events gv_receiving_events = {on_head, on_body, on_end,
 
 /* ---- timeouts ---- */
 
-/* Let the timeouts of leg `i` run. The text of an error is not waited for long. */
+/* Check the timeouts of leg `i`. If the body of an error is still incomplete after
+ * GV_RETRY_BUFFER_MS, the error is classified by the part that has arrived. */
 static void tick_leg(struct gv_request *request, uint32_t i, uint64_t now_ms)
 {
     struct gv_leg *leg = &request->legs[i];
-    if (leg->reader.form == GV_ANSWER_ERROR && is_read(request, i) &&
+    if (leg->reader.form == GV_ANSWER_ERROR && is_being_read(request, i) &&
         now_ms >= leg->head_at_ms + GV_RETRY_BUFFER_MS) {
         flush_reader(request, i);
     }

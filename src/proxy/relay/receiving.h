@@ -17,11 +17,12 @@
 /** The callbacks for the connection of a leg; their owner is the request. */
 extern const struct gv_upstream_events gv_receiving_events;
 
-/** Has the client got the last event of its stream? Then only the end of the worker's response may
- * follow, and this function ends the request if that takes over GV_RELAY_LINGER_MS. */
+/** Return whether the client has got the last event of its stream. If so, only the end of the
+ * worker's response is missing, and this function ends the request after GV_RELAY_LINGER_MS. */
 bool gv_receiving_linger(struct gv_request *request, uint64_t now_ms);
 
-/** Run the timeouts of the legs, and leave a worker that is silent, stalled or drained. */
+/** Check the timeouts of the legs, and move the request away from a worker that is silent, stalled
+ * or drained. */
 void gv_receiving_tick(struct gv_request *request, uint64_t now_ms);
 
 #endif

@@ -5,7 +5,8 @@
 #include "grapevine/base/assert.h"
 #include "proxy/relay/decision_headers.h"
 
-/* Sent at a time. A filter may pass on more than a protocol can frame at once. */
+/* The most bytes that are sent in one call. A filter may put out more than a protocol can frame at
+ * once. */
 #define PIECE_BYTES     (256u * 1024)
 #define ERROR_BYTES_MAX (4u * GV_BUFFERED_RESPONSE_BODY_BYTES_MAX)
 
@@ -23,7 +24,8 @@ static uint64_t framing_of(const struct gv_head *request, const struct gv_head *
     return request->version_minor == 0 ? GV_WRITER_UNTIL_CLOSE : GV_WRITER_CHUNKED;
 }
 
-/* Bytes were sent with the result `err`. false: the client is closed. */
+/* Handle `err`, the result of sending to the client: pause the worker if the client's queue is
+ * full. After any other error, close the client and return false. */
 static bool check_sent(struct gv_request *request, enum gv_err err)
 {
     if (err == GV_EFULL) {
@@ -82,7 +84,8 @@ static enum gv_err write_own_lines(const struct gv_request *request, const struc
         err = gv_request_head_date(request->proxy, out); /* RFC 9110, 6.6.1 */
     }
     if (err == GV_OK && is_stream && gv_head_find(answer, "x-accel-buffering").data == NULL) {
-        err = gv_buf_append_text(out, "X-Accel-Buffering: no\r\n"); /* nginx would collect it */
+        /* Without this field, an nginx in front of the node would buffer the stream. */
+        err = gv_buf_append_text(out, "X-Accel-Buffering: no\r\n");
     }
     if (err == GV_OK && is_current && request->proxy->shared->config->decision_headers) {
         err = gv_decision_headers_append(request, out);
@@ -90,7 +93,8 @@ static enum gv_err write_own_lines(const struct gv_request *request, const struc
     return err;
 }
 
-/* `body` is an error with `status`, for a client that has the head of a stream. */
+/* Send the error with `status` and `body` as an event, because the client already has the head of a
+ * stream. */
 static void send_as_event(struct gv_request *request, uint16_t status, struct gv_slice body)
 {
     bool is_transient = status == 408 || status == 429 || status >= 500;
@@ -108,7 +112,8 @@ static void send_as_event(struct gv_request *request, uint16_t status, struct gv
     gv_buf_deinit(&event);
 }
 
-/* `is_current`: the response is of the present attempt, which --decision-headers describe. */
+/* `is_current` is false for the buffered response of an earlier attempt. Such a response gets no
+ * decision headers, since they describe the current attempt. */
 static void send_head(struct gv_request *request, const struct gv_head *answer, bool is_current,
                       struct gv_slice first)
 {
@@ -182,7 +187,7 @@ void gv_relay_problem(struct gv_request *request, enum gv_problem problem)
     gv_buf_init(&body, GV_MEM_REQUEST, ERROR_BYTES_MAX);
     if (gv_problem_body(problem, request->proxy->shared->config->error_code_set, request->detail,
                         &body) != GV_OK) {
-        gv_buf_clear(&body); /* the event has the status alone */
+        gv_buf_clear(&body); /* the event then reports only the status */
     }
     send_as_event(request, gv_problem_status(problem), gv_buf_slice(&body));
     gv_buf_deinit(&body);
@@ -216,7 +221,8 @@ bool gv_relay_cut(struct gv_request *request, enum gv_cut_reason reason)
 
 void gv_relay_start(struct gv_request *request, struct gv_slice first)
 {
-    /* Where the filters have left the response as it is, its leg has just taken the time. */
+    /* If no filter has replaced the head, the time that the leg has recorded for its first output
+     * is used, which saves reading the clock again. */
     const struct gv_leg *leg = gv_request_answer_leg(request);
     bool is_timed = request->filters.head == &leg->answer && leg->first_byte_us > 0;
     uint64_t now_us = is_timed ? leg->upstream.sent_us + leg->first_byte_us : gv_clock_us();

@@ -7,8 +7,8 @@
  * the worker is not read. When nothing can be sent, the client is closed, which ends its request.
  *
  * An engine or the router (keep_alive.h) may keep a waiting stream alive. Then the head goes to the
- * client before there is output. The request can still be retried, but an error has to become an
- * event. So does the news that a stream is cut. One thread.
+ * client before there is output. The request can still be retried, but its status can no longer
+ * change, so an error is sent as an event. A cut stream also ends with an error event. One thread.
  */
 #ifndef GV_PROXY_RELAY_H
 #define GV_PROXY_RELAY_H
@@ -19,21 +19,22 @@
 #include "grapevine/http/writer.h"
 #include "proxy/retry/buffered_response.h"
 
-/* Limit of answers, in ms: The wait for the end of a worker's response behind the last event of its
+/* Limit of answers, in ms: The wait for the end of a worker's response after the last event of its
  * stream. Beyond: The client gets the end, and the worker's connection is closed. */
 #define GV_RELAY_LINGER_MS 1000u
 
 struct gv_request;
 
 struct gv_relay {
-    uint64_t framing;          /* as in gv_writer_end_head() */
-    uint64_t body_bytes;       /* sent so far, without framing */
-    uint64_t first_byte_us;    /* from the end of the request to the first output; 0: none yet */
+    uint64_t framing;    /* as in gv_writer_end_head() */
+    uint64_t body_bytes; /* sent so far, without framing */
+    /* The time from the last byte of the request to the first output; 0: none yet. */
+    uint64_t first_byte_us;
     uint64_t stalled_since_ms; /* when the client stopped reading; 0: it reads */
     uint64_t quiet_bytes;      /* body_bytes at the last tick, see keep_alive.h */
-    uint64_t quiet_since_ms;   /* the tick that has last seen them grow */
-    uint64_t last_event_at_ms; /* when the last event of a stream was sent; 0: it was not */
-    struct gv_stream_position position; /* if has_events */
+    uint64_t quiet_since_ms;   /* when a tick last found that body_bytes had grown */
+    uint64_t last_event_at_ms; /* when the event that ends the stream was sent; 0: not yet */
+    struct gv_stream_position position; /* where the client is in the stream, if has_events */
     uint16_t status;
     bool has_events; /* the body is a stream of events of a known API, of no fixed length */
     bool close;      /* the client's connection ends with this answer */
@@ -41,23 +42,27 @@ struct gv_relay {
     bool has_error; /* the stream has ended with an error event: nothing may follow */
 };
 
-/** Send the head that the filters have left, with the `first` bytes of the body. */
+/** Send the response head as the filters have changed it, with the `first` bytes of the body. */
 void gv_relay_start(struct gv_request *request, struct gv_slice first);
 
-/** Send `event`, which only keeps the stream of the answer's leg alive, and first the head. */
+/** Send the keep-alive `event`. If the client has no head yet, send the worker's head first. */
 void gv_relay_keep_alive(struct gv_request *request, struct gv_slice event);
 
-/** The same for an event of the router, with a head of the router. There may be no worker yet. */
+/** Send an `event` that the router has made. If the client has no head yet, first send the router's
+ * own head with status 200, since the request may not have a worker yet. */
 void gv_relay_own_event(struct gv_request *request, struct gv_slice event);
 
-/** The client has the head of a stream and no output: end it with an error of the router. */
+/** End a stream with `problem` as an error event. This is for a client that has got a head with a
+ * keep-alive event, but no output. */
 void gv_relay_problem(struct gv_request *request, enum gv_problem problem);
 
-/** May an event of the router follow what the client has? */
+/** Can the router insert an event now? The response must be an open stream that is between two
+ * events and has had no error. */
 bool gv_relay_can_add_event(const struct gv_request *request);
 
-/** The answer is cut for `reason`: say so in an error event, and end the response. false: it has
- * not ended, and only a broken connection tells the client that it is incomplete. */
+/** Send an error event which says that the answer is cut for `reason`, and end the response.
+ * Returns false if no event can be sent, or if the node is configured to abort cut streams. The
+ * response has not ended then, and the caller must break the connection off. */
 bool gv_relay_cut(struct gv_request *request, enum gv_cut_reason reason);
 
 /** Send a whole response of an earlier attempt, through the filters. */
@@ -65,7 +70,8 @@ void gv_relay_buffered(struct gv_request *request, struct gv_buffered_response *
 
 void gv_relay_body(struct gv_request *request, struct gv_slice bytes);
 
-/** All that the worker has sent has passed the filters: note whether that ends the stream. */
+/** Set last_event_at_ms if the client has now got the event that ends its stream. Call this after
+ * the output of the filters was sent. */
 void gv_relay_note_last_event(struct gv_request *request);
 
 /** The response is complete. */

@@ -2,7 +2,6 @@
 #include "proxy/request/lifetime.h"
 
 #include "grapevine/base/mem.h"
-#include "grapevine/net/work_queue.h"
 #include "proxy/place/legs.h"
 #include "proxy/place/waiting.h"
 #include "proxy/read/body.h"

@@ -1,21 +1,24 @@
 /*
- * lifetime.h - makes a request, gives back what it holds, and keeps its memory for the next one.
+ * lifetime.h - creates and ends requests, and keeps their memory in a free list.
  *
- * Allocating a request and its head buffer anew takes a tenth of the instructions of a small one.
- * One thread.
+ * Without the free list, allocating a request and its head buffer takes a tenth of all instructions
+ * that a small request costs. One thread.
  */
 #ifndef GV_PROXY_LIFETIME_H
 #define GV_PROXY_LIFETIME_H
 
 #include "proxy/request/request_internal.h"
 
-/** Set client->request; client->body is moved. `events` are static. NULL: no memory. */
+/** Create a request, store it in client->request, and move client->body into it. `events` must be
+ * static. Returns NULL if there is no memory. */
 struct gv_request *gv_request_new(struct gv_client *client, const struct gv_request_events *events);
 
-/** End all that the request has begun, and give back all but its memory. Exactly once. */
+/** Cancel the request's legs, jobs and timers, and release everything but its own memory. Call this
+ * exactly once. */
 void gv_request_end(struct gv_request *request);
 
-/** Keep or free the memory of the requests that have ended. At the end of the loop's turn. */
+/** Move the requests that have ended to the free list, or free them. Call this at the end of the
+ * event loop's iteration, when no caller holds a pointer to them any more. */
 void gv_requests_reap(struct gv_proxy *proxy);
 
 /** Free the memory that is kept. */

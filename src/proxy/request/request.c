@@ -42,7 +42,7 @@ static const struct gv_request_events events = {on_wake, on_body_read, on_prefil
 static void place(struct gv_request *request);
 static enum gv_phase_result send_legs(struct gv_request *request, struct gv_retry_event *failure);
 
-/* ---- read: the limits judge the request, and its body becomes a plan ---- */
+/* ---- read: the request is checked against the limits, and its body becomes a plan ---- */
 
 static void after_reading(struct gv_request *request, enum gv_phase_result result,
                           const struct gv_retry_event *failure)
@@ -113,7 +113,7 @@ static enum gv_phase_result start_legs(struct gv_request *request, struct gv_ret
 }
 
 /* The worker that is to continue a broken answer has been asked how it can do that. */
-static void on_asked(struct gv_request *request, const struct gv_retry_event *failure)
+static void on_inquiry_done(struct gv_request *request, const struct gv_retry_event *failure)
 {
     struct gv_retry_event not_sent;
     if (failure != NULL) {
@@ -125,11 +125,11 @@ static void on_asked(struct gv_request *request, const struct gv_retry_event *fa
 
 static enum gv_phase_result send_legs(struct gv_request *request, struct gv_retry_event *failure)
 {
-    enum gv_phase_result result = gv_inquiry_calls_start(request, on_asked, failure);
+    enum gv_phase_result result = gv_inquiry_calls_start(request, on_inquiry_done, failure);
     return result == GV_PHASE_DONE ? start_legs(request, failure) : result;
 }
 
-/* vLLM: prefill's `answer` says where decode finds the KV cache. */
+/* Send the decode leg of a vLLM pair. Prefill's `answer` says where decode finds the KV cache. */
 static void send_decode(struct gv_request *request, struct gv_slice answer)
 {
     gv_request_report(request,
@@ -141,7 +141,8 @@ static void send_decode(struct gv_request *request, struct gv_slice answer)
     }
 }
 
-/* The same with Mooncake. Without an `answer`, prefill has failed after all. */
+/* The Mooncake bootstrap service has been asked which engine has the KV cache. An empty `answer`
+ * means that the query has failed, which counts as a failure of the prefill leg. */
 static void on_mooncake(struct gv_request *request, struct gv_slice answer)
 {
     if (answer.len > 0) {
@@ -160,7 +161,7 @@ static void on_prefilled(struct gv_request *request)
     }
 }
 
-/* ---- finish: the rest of the response, the log, and all that the request holds ---- */
+/* ---- finish: end the response, write the log, and release what the request holds ---- */
 
 static void finish(struct gv_request *request, const struct gv_retry_effects *effects)
 {
@@ -177,9 +178,9 @@ static void finish(struct gv_request *request, const struct gv_retry_effects *ef
 
 /* ---- from phase to phase ---- */
 
-/* Pass `event` to the retry state machine, and do what it says. `first` are the body bytes that
- * came with the event. An attempt that fails at once is the next event, so there is no recursion.
- */
+/* Pass `event` to the retry state machine, and carry out its effects. `first` are the body bytes
+ * that came with the event. If a new attempt fails at once, its failure is the next event of the
+ * loop below, so that retries do not recurse. */
 static void run(struct gv_request *request, struct gv_retry_event event, struct gv_slice first)
 {
     struct gv_retry_effects effects;
@@ -211,7 +212,7 @@ static void on_wake(struct gv_request *request)
 {
     struct gv_retry_event failure;
     if (gv_queueing_is_waiting(&request->queueing)) {
-        if (request->client->state == GV_CLIENT_BUSY) { /* else the end of its connection is next */
+        if (request->client->state == GV_CLIENT_BUSY) { /* otherwise the connection is closing */
             place(request);
         }
     } else if (gv_gate_is_open(request)) {

@@ -4,11 +4,11 @@
  * A leg is the attempt of one request at one worker; a prefill/decode request has two.
  *
  * Each member of a request and of a leg has one owner: the folder that the line "Owner" above it
- * names. Any file may read a member, but one outside that folder changes it only by calling a
- * function. tools/lint/owners.py checks that. One thread: the loop of the proxy.
+ * names. Any file may read a member, but a file outside that folder changes it only by calling a
+ * function of the owner. tools/lint/owners.py checks that. One thread: the loop of the proxy.
  *
- * A request that has ended has given back everything but its memory, which is reused at the end of
- * the loop's turn. Calls with it are harmless until then.
+ * A request that has ended has released everything but its memory, which is reused only at the end
+ * of the event loop's iteration. Until then, it is safe to pass the request to a function.
  */
 #ifndef GV_PROXY_REQUEST_INTERNAL_H
 #define GV_PROXY_REQUEST_INTERNAL_H
@@ -40,23 +40,24 @@ struct gv_leg {
     /* Owner: request/ */
     enum gv_cause cause; /* why the leg has failed; NONE: it has not */
     /* Owner: place/ */
-    uint32_t worker;              /* its index in the registry */
+    uint32_t worker;              /* the worker's index in the registry */
     struct gv_endpoint *endpoint; /* borrowed; NULL when this attempt has no such leg */
     const struct gv_engine *kind; /* static; kept here, since the registry may forget the worker */
     struct gv_reservation reservation;
     /* Owner: send/ */
     struct gv_upstream upstream;
     struct gv_buf head;    /* owned: the head of the upstream request */
-    struct gv_buf added;   /* owned: the fields that are added to the body, or the body with them */
+    struct gv_buf added;   /* owned: the fields added to the client's body, or a whole new body */
     struct gv_slice front; /* the beginning of the body, when fields are added; sent with `head` */
     struct gv_slice body;  /* what follows; both are borrowed from buffers of the request */
     struct gv_slice rid;   /* raw JSON: the request id at the engine; empty: none */
     /* Owner: relay/ */
     uint64_t first_byte_us; /* since the request was sent; 0: none yet */
-    bool has_head;          /* the response has a verdict, which the retry state machine has got */
+    bool has_head;          /* the retry state machine has got the HEAD event for the response */
     struct gv_head answer;  /* the response head; its slices are valid until the leg ends */
     uint64_t head_at_ms;    /* when the response head arrived; 0: it has not */
-    struct gv_answer_reader reader;     /* has the verdict on the response */
+    /* Reads the response, and decides whether it is output or an error. */
+    struct gv_answer_reader reader;
     struct gv_abort_check *abort_check; /* owned; NULL: no abort was checked */
 };
 
@@ -66,7 +67,7 @@ struct gv_upload {
     bool is_chunked;        /* its length is unknown */
     bool is_partial;        /* its beginning was sent and dropped: it cannot be sent again */
     uint64_t body_bytes;    /* announced, unless chunked */
-    uint64_t arrived_bytes; /* so far; this alone is also set for a body that arrived before */
+    uint64_t arrived_bytes; /* body bytes received so far; set even if the body is no upload */
 };
 
 typedef void (*gv_request_fn)(struct gv_request *request);
@@ -74,27 +75,28 @@ typedef void (*gv_request_fn)(struct gv_request *request);
 /* What a phase returns to request.c. */
 enum gv_phase_result {
     GV_PHASE_DONE,    /* the next phase can begin */
-    GV_PHASE_WAITING, /* the request returns to the loop, and a callback takes it up again */
+    GV_PHASE_WAITING, /* the request waits in the event loop until a callback resumes it */
     GV_PHASE_FAILED   /* the phase has set its argument `failure`, an event for the retry machine */
 };
 
-/* How a phase tells request.c of something that happens after the phase has returned. */
+/* The callbacks by which a phase tells request.c what happens after the phase has returned. */
 struct gv_request_events {
-    gv_request_fn on_wake;      /* see waiting.h */
-    gv_request_fn on_body_read; /* another thread is done with the body */
+    gv_request_fn on_wake;      /* what the request waits for may have happened; see waiting.h */
+    gv_request_fn on_body_read; /* another thread has finished unpacking or parsing the body */
     gv_request_fn on_prefilled; /* the prefill worker of a sequential pair has answered */
     /* Runs the retry state machine. `first` are the body bytes that came with the event. */
     void (*on_retry_event)(struct gv_request *request, struct gv_retry_event event,
                            struct gv_slice first);
 };
 
-/* The making of the plan, see planning.h. */
+/* The state of turning the request's body into a plan; see planning.h. */
 struct gv_reading {
-    struct gv_planning *job;        /* borrowed: reads on another thread; NULL: it does not */
-    enum gv_problem problem;        /* why there is no plan; NONE: there is one */
-    struct gv_unpacking *unpacking; /* borrowed: runs on another thread; NULL: it does not */
-    bool is_unpacked;               /* the body no longer has the client's coding */
-    /* What a plan that was made before the gate opened rests on; NULL: it was made after. */
+    struct gv_planning *job; /* borrowed: the job that parses on another thread; NULL: none */
+    enum gv_problem problem; /* why there is no plan; NONE: there is one */
+    struct gv_unpacking *unpacking; /* borrowed: the job that decompresses; NULL: none */
+    bool is_unpacked;               /* the client's Content-Encoding was removed from the body */
+    /* For a plan that was made before the request passed the gate: the settings and the registry
+     * version of that time, which show whether the plan is outdated. NULL for any other plan. */
     const struct gv_proxy_shared *early_shared;
     uint64_t early_version; /* of the registry */
 };
@@ -105,7 +107,7 @@ struct gv_stored_chain {
     uint32_t count;
 };
 
-/* Where the response was last recorded as stored. */
+/* The last trie operation that recorded which worker stores the response. */
 struct gv_stored_record {
     struct gv_stored_chain chain;
     uint32_t worker; /* index */
@@ -114,7 +116,7 @@ struct gv_stored_record {
 
 /* The response that the request names, or that its engine stores; see stored_response.h. */
 struct gv_stored_response {
-    struct gv_stored_lookup *lookup; /* owned: asks the engines which has it; NULL: none is asked */
+    struct gv_stored_lookup *lookup; /* owned: the search for the engine that has it; NULL: none */
     struct gv_stored_record record;
     char *background_id; /* owned: the id of a response that outlives the request; NULL: none */
     bool has_own_id;     /* the node has put an id into the body, which all attempts use */
@@ -122,10 +124,10 @@ struct gv_stored_response {
 
 /* The request's state at the node's concurrency limit; see gate.h. */
 struct gv_gate {
-    struct gv_ticket *ticket; /* borrowed: its place in the queue for a permit; NULL: it has none */
-    uint64_t opened_us;       /* when the gate let it through; 0: not yet */
+    struct gv_ticket *ticket; /* borrowed: its place in the queue for a permit; NULL: not queued */
+    uint64_t opened_us;       /* when the request passed the gate; 0: not yet */
     bool holds_permit;        /* always false at a node without a limit */
-    bool has_lent_permit;     /* it gave one back to wait for room, and needs one to go on */
+    bool has_lent_permit; /* it gave up its permit to wait for a worker, and must get one again */
 };
 
 /* What the place phase keeps from one attempt to the next. */
@@ -135,7 +137,7 @@ struct gv_placing {
     bool has_panicked;      /* an unhealthy worker was tried */
 };
 
-/* What earlier attempts have left, see leg_failure.h. */
+/* What the request remembers of its failed attempts; see leg_failure.h. */
 struct gv_failures {
     struct gv_leg_failure list[GV_REQUEST_FAILURES_MAX];
     uint32_t count;
@@ -147,18 +149,18 @@ struct gv_failures {
     struct gv_buffered_response buffered; /* a response with a retryable status */
 };
 
-/* What the engines of the present attempt know it by. */
+/* The ids by which the engines know the current attempt. */
 struct gv_attempt_ids {
     char attempt[GV_REQUEST_ID_BYTES + 24]; /* x-request-id */
     char rid[48];                           /* raw JSON: the field "rid"; "": none was made */
 };
 
-/* See usage_option.h. */
+/* The state of asking engines for the token counts of a stream; see usage_option.h. */
 struct gv_usage_option {
     struct gv_buf options; /* owned: the client's "stream_options", as raw JSON; empty: none */
-    bool has_begun;        /* an attempt has asked, so the body is no longer the client's */
-    bool is_hidden;        /* the present one asks for counts that the client must not get */
-    bool only_at_end;      /* see gv_stream_options_put_asking() */
+    bool has_begun;        /* an attempt has changed "stream_options" in the body */
+    bool is_hidden;        /* the current attempt asks for counts that the client must not get */
+    bool only_at_end; /* the engine is told to send counts at the end only, not in each chunk */
 };
 
 struct gv_request {
@@ -173,7 +175,7 @@ struct gv_request {
     char *detail; /* owned: explains an error to the client; NULL: nothing does */
     /* Owner: read/limits/ */
     struct gv_gate gate;
-    struct gv_charge *charge; /* owned; NULL: no limit of tenant_limits.h applies */
+    struct gv_charge *charge; /* owned: reserved tokens (tenant_limits.h); NULL: no limit applies */
     /* Owner: read/ */
     struct gv_buf body;        /* owned; see body.h */
     uint64_t body_fingerprint; /* see gv_body_remember(); 0: unknown */
@@ -214,7 +216,7 @@ static inline uint64_t gv_request_now_ms(const struct gv_request *request)
     return gv_loop_now_ms(request->proxy->loop);
 }
 
-/** The leg whose response is the client's. */
+/** The leg whose response goes to the client. */
 static inline struct gv_leg *gv_request_answer_leg(const struct gv_request *request)
 {
     return &request->legs[request->retry.answer_leg];

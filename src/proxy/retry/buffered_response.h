@@ -28,10 +28,10 @@ void gv_buffered_response_drop(struct gv_buffered_response *buffered);
 GV_MUST_USE enum gv_err gv_buffered_response_head(struct gv_buffered_response *buffered,
                                                   const struct gv_head *head);
 
-/** Add bytes to its body. false: it has no head, or would be too large. */
+/** Append `bytes` to the copy's body. Returns false if no head was copied or they do not fit. */
 bool gv_buffered_response_add(struct gv_buffered_response *buffered, struct gv_slice bytes);
 
-/** Its body has `bytes`, however the worker has framed it. */
+/** Give the copied head a Content-Length of `bytes`, in place of the worker's own framing. */
 void gv_buffered_response_set_length(struct gv_buffered_response *buffered, uint64_t bytes);
 
 #endif

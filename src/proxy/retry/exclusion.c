@@ -5,7 +5,7 @@
 
 void gv_exclusion_add(struct gv_request *request, uint32_t index)
 {
-    if (gv_legs_is_spared(request, index)) {
+    if (gv_legs_may_reuse_worker(request, index)) {
         return;
     }
     for (uint32_t i = 0; i < request->failures.excluded_count; i++) {

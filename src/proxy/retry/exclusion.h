@@ -1,5 +1,5 @@
 /*
- * exclusion.h - the workers that a request avoids because they have failed it. One thread.
+ * exclusion.h - the workers that a request avoids because it has failed at them. One thread.
  */
 #ifndef GV_PROXY_EXCLUSION_H
 #define GV_PROXY_EXCLUSION_H
@@ -12,7 +12,7 @@ void gv_exclusion_add(struct gv_request *request, uint32_t index);
 /** Undo gv_exclusion_add(). */
 void gv_exclusion_remove(struct gv_request *request, uint32_t index);
 
-/** Let the request choose among all workers again, also those that have failed it. */
+/** Let the request choose among all workers again, including those at which it has failed. */
 static inline void gv_exclusion_clear(struct gv_request *request)
 {
     request->failures.excluded_count = 0;

@@ -14,7 +14,8 @@
 
 /* ---- failures ---- */
 
-/* A shutdown is no crash that the request may have caused. */
+/* Is the engine shutting down? The request cannot have caused that, so a shutdown does not count
+ * towards GV_RETRY_CRASHES_MAX. */
 static bool is_shutdown(struct gv_verdict verdict)
 {
     return verdict.kind == GV_VERDICT_STOPPED && verdict.status == 503;
@@ -50,8 +51,9 @@ struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i
     return event;
 }
 
-/* A tenant's key is never forwarded. Where all clients have the same --api-key, it is the
- * operator's choice too, and the one that health checks show. */
+/* Does the node's configuration, and not the client, determine the API key that `worker` gets? It
+ * does if the worker has its own key, and for a tenant, whose key is never forwarded. It also does
+ * if the client has sent the node's only --api-key, which health checks send too. */
 static bool has_node_chosen_key(const struct gv_request *request, const struct gv_worker *worker)
 {
     const struct gv_config_list *keys = &request->proxy->shared->config->api_keys;
@@ -62,7 +64,8 @@ static bool has_node_chosen_key(const struct gv_request *request, const struct g
 
 bool gv_leg_events_is_key_refused(const struct gv_request *request, uint32_t i, uint16_t status)
 {
-    /* Other paths may want another key than the model does, such as SGLang's --admin-api-key. */
+    /* A path that the router does not know may need another key than inference does, such as
+     * SGLang's --admin-api-key. */
     if ((status != 401 && status != 403) || gv_api_get(request->client->api)->is_opaque) {
         return false;
     }
@@ -74,12 +77,17 @@ bool gv_leg_events_is_key_refused(const struct gv_request *request, uint32_t i, 
 
 /* ---- the verdict ---- */
 
+uint64_t gv_leg_events_retry_after_ms(uint64_t seconds)
+{
+    return (seconds < RETRY_AFTER_MAX_S ? seconds : RETRY_AFTER_MAX_S) * 1000;
+}
+
 static uint64_t retry_after_ms(const struct gv_head *head)
 {
     uint64_t seconds = 0;
     (void)gv_date_retry_after(gv_head_find(head, "retry-after"), gv_clock_wall_ms() / 1000,
                               &seconds);
-    return (seconds < RETRY_AFTER_MAX_S ? seconds : RETRY_AFTER_MAX_S) * 1000;
+    return gv_leg_events_retry_after_ms(seconds);
 }
 
 /* A head of success from the worker whose answer is the client's. false: it does not fit to what
@@ -93,7 +101,8 @@ static bool begin_answer(struct gv_request *request, const struct gv_head *head)
     return !request->relay.started || gv_answer_is_stream(head);
 }
 
-/* Say what the error of `leg` means for another attempt, and what it shows of its worker. */
+/* Fill in `event` from the error that the worker of `leg` has returned, and record in the activity
+ * table if the worker is full or may have lost a model. */
 static void read_error(struct gv_request *request, const struct gv_leg *leg,
                        struct gv_retry_event *event)
 {
@@ -105,7 +114,7 @@ static void read_error(struct gv_request *request, const struct gv_leg *leg,
     if (verdict.kind == GV_VERDICT_REFUSED) {
         event->is_throttled = true;
         event->retry_after_ms = retry_after_ms(&leg->answer);
-        if (verdict.status != 429) { /* that may concern this client only */
+        if (verdict.status != 429) { /* a 429 may be a rate limit for this client only */
             gv_activity_refuse(activity, leg->worker, gv_request_now_ms(request));
         }
     } else if (verdict.kind == GV_VERDICT_STOPPED) {
@@ -207,7 +216,7 @@ bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
         struct gv_leg *leg = &request->legs[i];
         if (leg->upstream.phase != GV_UPSTREAM_CONNECTING &&
             leg->upstream.phase != GV_UPSTREAM_WAITING && !gv_stall_is_quiet(leg, now_ms) &&
-            !gv_continuation_is_asking(request, i)) {
+            !gv_continuation_awaits_inquiry(request, i)) {
             continue;
         }
         gv_activity_await(activity, leg->endpoint->engine, now_ms);

@@ -1,40 +1,48 @@
 /*
- * leg_events.h - turns what the worker of a leg does, or fails to do, into an event of the retry
- * state machine, with what that needs to know of other workers. One thread.
+ * leg_events.h - turns a response, a failure or the silence of a leg's worker into an event for the
+ * retry state machine (retry.h). An event that may lead to a retry also says whether another worker
+ * is available. The caller passes the event on with gv_request_report(). One thread.
  */
 #ifndef GV_PROXY_LEG_EVENTS_H
 #define GV_PROXY_LEG_EVENTS_H
 
 #include "proxy/place/legs.h"
 
-/** Leg `i` could not be sent. It is released. */
+/** Release leg `i`, whose request could not be sent, and return the FAILED event. */
 struct gv_retry_event gv_leg_events_not_sent(struct gv_request *request, uint32_t i);
 
-/** Leg `i` has failed by `cause`. It is released. If nothing of its answer is missing that a worker
- * would have to make, the client gets the rest, and the event is the end. */
+/** Release leg `i`, which has failed by `cause`, and return the FAILED event. If the worker had
+ * already generated the whole answer, send the closing events to the client and return END
+ * instead. */
 struct gv_retry_event gv_leg_events_broke(struct gv_request *request, uint32_t i,
                                           enum gv_cause cause);
 
-/** Does `status`, from the worker of leg `i`, refuse an API key that the client has not chosen?
- * That is a failure of the worker, by GV_CAUSE_KEY. */
+/** Does `status`, from the worker of leg `i`, refuse an API key that the operator has configured?
+ * The client cannot correct such a key, so this counts as a failure of the worker
+ * (GV_CAUSE_KEY). */
 bool gv_leg_events_is_key_refused(const struct gv_request *request, uint32_t i, uint16_t status);
 
-/** The response of leg `i` has its first verdict. */
+/** A worker's Retry-After in ms. It is capped at a day, so that no deadline can overflow. */
+uint64_t gv_leg_events_retry_after_ms(uint64_t seconds);
+
+/** Return the HEAD event for leg `i`, whose response has got its first verdict. If a successful
+ * response does not fit the stream that the client already has, the leg fails instead. */
 struct gv_retry_event gv_leg_events_head(struct gv_request *request, uint32_t i);
 
-/** By what cause a leg has failed that holds an error behind its output. NONE: no other worker
- * would do better. */
+/** The cause of failure that corresponds to the verdict of the leg's reader. It is GV_CAUSE_NONE if
+ * the verdict is no failure, or an error that another worker would return as well. */
 enum gv_cause gv_leg_events_cause(const struct gv_leg *leg);
 
-/** The response that is buffered before a retry has ended, or else is too large. */
+/** Return the event that ends the buffering of an error response before a retry: END if the
+ * response `has_ended` and was copied whole, and otherwise BUFFER_FULL. */
 struct gv_retry_event gv_leg_events_buffered(struct gv_request *request, uint32_t i,
                                              bool has_ended);
 
-/** Time has passed, or the workers have changed. */
+/** Return the TICK event, for when time has passed or the workers have changed. */
 struct gv_retry_event gv_leg_events_tick(struct gv_request *request);
 
-/** Tell the activity table which engines owe this request output. true: one has gone silent before
- * the answer has begun, and `*event` is set. */
+/** Record in the activity table which engines this request is waiting for. Returns true and sets
+ * `*event` if one of them has gone silent before the answer has begun. */
 bool gv_leg_events_find_silence(struct gv_request *request, uint64_t now_ms,
                                 struct gv_retry_event *event);
 

@@ -185,7 +185,7 @@ void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effe
         const struct gv_leg *leg = &request->legs[request->retry.buffer_leg];
         request->failures.buffered_kind = leg->reader.verdict.kind;
         if (gv_buffered_response_head(buffered, &leg->answer) != GV_OK) {
-            gv_buffered_response_drop(buffered); /* it counts as too large */
+            gv_buffered_response_drop(buffered); /* handled like a response that is too large */
         }
     }
     for (uint32_t i = 0; i < request->leg_room; i++) {

@@ -25,8 +25,8 @@ void gv_leg_failure_apply(struct gv_request *request, const struct gv_retry_effe
 /** Leg `i` got a good response: count the request's failures at other workers after all. */
 void gv_leg_failure_revise(struct gv_request *request, uint32_t i);
 
-/** The error for the client. When no unhealthy worker could answer either, it is that no worker is
- * available. */
+/** The error that the client gets for `problem`. If the request was tried at unhealthy workers for
+ * lack of healthy ones, their failure is reported as "no worker is available". */
 enum gv_problem gv_leg_failure_problem(const struct gv_request *request, enum gv_problem problem);
 
 #endif

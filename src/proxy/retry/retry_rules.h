@@ -15,7 +15,7 @@ uint32_t gv_retry_attempts(const struct gv_retry *retry);
 /** Is the time of the whole request over at `at_ms`? */
 bool gv_retry_is_late(const struct gv_retry *retry, uint64_t at_ms);
 
-/** Do the limits on attempts and crashes allow another one? */
+/** Do the limits on attempts and crashes allow another attempt? */
 bool gv_retry_has_attempt(const struct gv_retry *retry);
 
 /** Does the retry budget forbid a retry after the last failure? */

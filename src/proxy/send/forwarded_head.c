@@ -65,7 +65,8 @@ static enum gv_err append_forwarded(const struct gv_request *request,
     const struct gv_head *head = &request->client->head;
     bool has_own_key = gv_worker_key(worker)[0] != '\0';
     bool hides_key = gv_request_head_hides_key(request->client);
-    /* The router has to read the answer, or may have begun it. */
+    /* The engine must not compress an answer that the router has to read or change, or for which
+     * the router may already have sent a head to the client. */
     bool needs_plain_answer = request->usage_option.has_begun || request->queueing.tenant.len > 0 ||
                               request->client->asks_description || gv_keep_alive_is_on(request) ||
                               request->continuation.resumption != NULL ||

@@ -21,15 +21,17 @@ void gv_forwarded_head_begin(struct gv_request *request);
 GV_MUST_USE enum gv_err gv_forwarded_head_write(struct gv_request *request, struct gv_leg *leg,
                                                 const struct gv_worker *worker);
 
-/* A question of the router about the client's request (inquiry_calls.h). */
+/* Describes a request that the router itself sends to a worker, to find out how that worker can
+ * continue a broken answer (inquiry_calls.h). */
 struct gv_question_head {
     const struct gv_worker *worker;
     const struct gv_uri *uri;
-    const char *path; /* NULL: that of the request */
+    const char *path; /* NULL: the path of the client's request */
     size_t body_bytes;
 };
 
-/** Write its head, with an id of its own, to `out`. Errors: as gv_buf_append(). */
+/** Append the HTTP head for `question` to `out`, with the client's header fields and a new request
+ * id. Errors: as gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_forwarded_head_write_question(struct gv_request *request,
                                                          const struct gv_question_head *question,
                                                          struct gv_buf *out);

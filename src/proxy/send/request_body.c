@@ -113,8 +113,8 @@ static enum gv_err make_single(struct gv_request *request, const struct gv_worke
         return GV_OK; /* its fields are not known; it need not even be JSON */
     }
     if (engine->takes_rank_field) {
-        /* SGLang ignores a name that it does not know: new versions the second, old ones the first.
-         */
+        /* New versions of SGLang read the first name and old versions the second. Each ignores the
+         * name that it does not know, so both are sent. */
         add_rank(&additions, 0, "routed_dp_rank", rank_of(leg));
         add_rank(&additions, 1, "data_parallel_rank", rank_of(leg));
     }

@@ -26,8 +26,9 @@ GV_MUST_USE enum gv_err gv_request_body_make(struct gv_request *request,
 GV_MUST_USE enum gv_err gv_request_body_make_decode(struct gv_request *request,
                                                     struct gv_slice answer);
 
-/** The body of an upload has grown or moved, and has lost `dropped` bytes at its front: let `leg`
- * send on from it. */
+/** Point `leg` at request->body again while the body is still arriving (upload.h). The buffer may
+ * have grown or moved, and `dropped` bytes that were already sent have been removed from its
+ * front. */
 void gv_request_body_follow_upload(struct gv_request *request, struct gv_leg *leg, size_t dropped);
 
 #endif

@@ -4,17 +4,17 @@
 
 #include "proxy/request/request_internal.h"
 
-/** Write the requests to the chosen workers; again when request->body has changed.
+/** Write the requests for the chosen workers. Call this again whenever request->body has changed.
  * Errors: GV_ECLOSED a worker was removed; GV_EINVAL, GV_ENOMEM, GV_ETOOBIG. */
 GV_MUST_USE enum gv_err gv_sending_write(struct gv_request *request);
 
-/** Send them; of sequential legs only the first. false: leg `*broken` could not be sent; those
- * before it were. */
+/** Send the requests that gv_sending_write() has written; of a sequential pair, only the one for
+ * prefill. Returns false if leg `*broken` could not be sent. The legs before it were sent. */
 bool gv_sending_start(struct gv_request *request, const struct gv_upstream_events *events,
                       uint32_t *broken);
 
-/** Prefill has answered `answer`: write and send the request to decode. false: it could not be
- * sent. */
+/** Write and send the request to the decode worker of a sequential pair. `answer` is the response
+ * of prefill. Returns false if the request could not be sent. */
 bool gv_sending_start_decode(struct gv_request *request, struct gv_slice answer,
                              const struct gv_upstream_events *events);
 
@@ -28,7 +28,7 @@ static inline void gv_sending_free_head(struct gv_leg *leg)
     gv_buf_reset(&leg->head);
 }
 
-/** The leg has a new worker, to which nothing was sent yet. */
+/** Clear the send times of a leg that has got a new worker. */
 static inline void gv_sending_reset(struct gv_leg *leg)
 {
     leg->upstream.begun_us = 0;

@@ -7,51 +7,53 @@
 
 static bool is_wanted(const struct gv_request *request)
 {
-    const char *whose = request->proxy->shared->config->stream_usage;
+    const char *scope = request->proxy->shared->config->stream_usage;
     const struct gv_usage_format *format = request->route->usage;
-    if (whose == NULL || !request->plan.stream || !gv_route_generates(request->route) ||
+    if (scope == NULL || !request->plan.stream || !gv_route_generates(request->route) ||
         !format->needs_asking || request->prompt.usage_request == GV_ASKS_USAGE) {
         return false;
     }
-    return strcmp(whose, "all") == 0 ||
-           (strcmp(whose, "tenants") == 0 && request->queueing.tenant.len > 0);
+    return strcmp(scope, "all") == 0 ||
+           (strcmp(scope, "tenants") == 0 && request->queueing.tenant.len > 0);
 }
 
-/* Leave `body` without options. Most have none, and are not read again. */
+/* Remove "stream_options" from `body`. The first call saves the client's value for later attempts.
+ * Most clients send none, and that call then does not parse the body again. */
 static enum gv_err take_options(struct gv_request *request, struct gv_buf *body)
 {
-    struct gv_usage_option *asking = &request->usage_option;
-    if (asking->has_begun) {
+    struct gv_usage_option *option = &request->usage_option;
+    if (option->has_begun) {
         return gv_stream_options_take(body, NULL);
     }
-    asking->has_begun = true;
-    gv_buf_init(&asking->options, GV_MEM_BUFFER, SIZE_MAX / 2);
+    option->has_begun = true;
+    gv_buf_init(&option->options, GV_MEM_BUFFER, SIZE_MAX / 2);
     return request->prompt.usage_request == GV_ASKS_NO_OPTIONS
                ? GV_OK
-               : gv_stream_options_take(body, &asking->options);
+               : gv_stream_options_take(body, &option->options);
 }
 
 enum gv_err gv_usage_option_write(struct gv_request *request, const struct gv_worker *worker)
 {
-    struct gv_usage_option *asking = &request->usage_option;
-    if (!asking->has_begun && !is_wanted(request)) {
+    struct gv_usage_option *option = &request->usage_option;
+    if (!option->has_begun && !is_wanted(request)) {
         return GV_OK;
     }
     const struct gv_engine *engine = gv_engine_find(worker->runtime);
-    if (!asking->has_begun && !engine->takes_stream_options) {
+    if (!option->has_begun && !engine->takes_stream_options) {
         return GV_OK;
     }
     struct gv_buf *body = gv_body_lend_options(request);
-    asking->is_hidden =
+    option->is_hidden =
         engine->takes_stream_options && request->prompt.usage_request != GV_ASKS_USAGE_LOOSELY;
-    asking->only_at_end = asking->is_hidden && engine->ties_usage_options;
-    enum gv_err err = gv_plan_own_model(&request->plan); /* the body may move */
+    option->only_at_end = option->is_hidden && engine->ties_usage_options;
+    /* The plan's model name may point into the body, which the changes below can reallocate. */
+    enum gv_err err = gv_plan_own_model(&request->plan);
     err = err == GV_OK ? take_options(request, body) : err;
     if (err != GV_OK) {
         return err;
     }
-    struct gv_slice options = gv_buf_slice(&asking->options);
+    struct gv_slice options = gv_buf_slice(&option->options);
     return engine->takes_stream_options
-               ? gv_stream_options_put_asking(body, options, asking->only_at_end)
+               ? gv_stream_options_put_asking(body, options, option->only_at_end)
                : gv_stream_options_put(body, options);
 }

@@ -1,16 +1,18 @@
 /*
- * usage_option.h - asks an engine for the token counts of a stream whose client has not
- * (--stream-usage). The filter unasked_usage keeps them from the client.
+ * usage_option.h - sets "stream_options" in a request so that the engine reports the token counts
+ * of a stream, although the client has not asked for them (--stream-usage). The filter in
+ * unasked_usage.c removes the counts before they reach the client.
  *
- * Each attempt decides anew: an engine that is not known to take the question gets the options
- * that the client has sent. One thread.
+ * This is decided for each attempt, because the workers may be of different kinds. An engine that
+ * is not known to accept the option gets the client's own "stream_options". One thread.
  */
 #ifndef GV_PROXY_USAGE_OPTION_H
 #define GV_PROXY_USAGE_OPTION_H
 
 #include "proxy/request/request_internal.h"
 
-/** Before the body for `worker` is made. Errors: GV_ENOMEM. */
+/** Set "stream_options" in request->body as `worker` needs them. Call this before
+ * gv_request_body_make(). Errors: GV_ENOMEM. */
 GV_MUST_USE enum gv_err gv_usage_option_write(struct gv_request *request,
                                               const struct gv_worker *worker);
 

@@ -1,10 +1,11 @@
 /*
- * asked_name.c - a filter that gives an answer the name which its client has asked for, in place of
- * that of the model to which a rule has led (model_choice.h).
+ * asked_name.c - a filter that restores the model name that the client has asked for, in an answer
+ * from another model that a rule has chosen (model_choice.h).
  *
- * It has two places in the chain. Events are renamed behind the transcript, which must keep what
- * engines say, and before any filter that holds one back for a break. Other answers are renamed
- * last, since a filter may write them anew.
+ * The filter has two places in the chain. Events are renamed after the transcript filter, which
+ * must record what the engine has sent. They are renamed before unasked_usage, because an event
+ * that is held there skips the later filters when the stream breaks. Other answers are renamed
+ * last, since an earlier filter may replace the whole body.
  */
 #include "grapevine/api/answer_name.h"
 #include "proxy/names/model_choice.h"
@@ -12,8 +13,8 @@
 struct asked_name {
     struct gv_answer_name answer;
     struct gv_buffered_response copy; /* of the head */
-    uint64_t whole_bytes; /* of a body whose length is told; 0: it is not, or has begun */
-    struct gv_buf name;   /* owned: as the content of a JSON string */
+    uint64_t whole_bytes; /* the Content-Length; 0: there is none, or the body has begun */
+    struct gv_buf name;   /* owned: the client's model name, escaped for a JSON string */
     struct gv_buf out;    /* owned: what is passed on */
 };
 
@@ -22,7 +23,8 @@ static bool applies_to_events(const struct gv_request *request, const struct gv_
     return gv_model_plans_restores_name(request->model_plans) && gv_answer_is_stream(head);
 }
 
-/* The types are application/json, and application/x-ndjson for the streams of Ollama. */
+/* The search for "json" matches application/json, and the application/x-ndjson of Ollama's
+ * streams. */
 static bool applies_to_body(const struct gv_request *request, const struct gv_head *head)
 {
     return gv_model_plans_restores_name(request->model_plans) && head->status / 100 == 2 &&
@@ -47,7 +49,8 @@ static enum gv_err on_head(void *state, struct gv_request *request, const struct
     return err == GV_OK ? gv_buffered_response_head(&filter->copy, &kept) : err;
 }
 
-/* Most bodies arrive in one piece, and so keep a length. The others are sent in chunks. */
+/* Renaming changes the length of the body. Most bodies arrive in one piece, and get a corrected
+ * Content-Length. The others are sent in chunks. */
 static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_slice *bytes)
 {
     struct asked_name *filter = state;

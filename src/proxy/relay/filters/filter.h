@@ -1,10 +1,11 @@
 /*
- * filter.h - a step on the way of an answer from its worker to the client.
+ * filter.h - the interface of a filter, which reads or changes an answer before the client gets it.
  *
- * The filters form a fixed chain. When an answer has its first verdict, each says whether it takes
- * part, and those that do get a zeroed state of their own. The bytes of the body then pass through
- * them in order: each may read them, replace them, or keep them for later. A filter never sends
- * anything and never ends a request; it returns what is to happen.
+ * The filters form a fixed chain. When an answer has its first verdict, each filter says whether it
+ * applies, and those that do get a zeroed state of their own. The bytes of the body then pass
+ * through them in order: each may read the bytes, replace them, or keep them for later. A filter
+ * never sends anything and never ends a request; it returns an enum gv_flow, on which receiving.c
+ * acts.
  *
  * A new filter is a file in this folder that defines gv_filter_NAME, and a row below.
  * One thread: the loop of the request.
@@ -15,7 +16,7 @@
 #include "grapevine/base/err.h"
 #include "grapevine/http/head.h"
 
-/* From the worker to the client. */
+/* All filters, in the order in which an answer passes through them. */
 #define GV_FILTER_LIST(X)                                                                          \
     X(stored_id)                                                                                   \
     X(cached_tokens)                                                                               \
@@ -31,27 +32,31 @@
 struct gv_request;
 
 enum gv_flow {
-    GV_FLOW_PASS = 0, /* `*bytes` go on; if there are none, the filter has kept them */
-    GV_FLOW_WAIT,     /* it has kept them, and needs gv_filters_resume(): pause the worker */
-    GV_FLOW_BAD,      /* the worker's answer is of no use: its leg has failed */
+    GV_FLOW_PASS = 0, /* pass `*bytes` on; they are empty if the filter has kept them all */
+    GV_FLOW_WAIT, /* the filter has kept the bytes: pause the worker until gv_filters_resume() */
+    GV_FLOW_BAD,  /* the worker's answer is of no use: its leg has failed */
     GV_FLOW_NO_MEMORY
 };
 
 /* Only `applies` and `data` are required. */
 struct gv_filter {
     size_t state_bytes;
-    /** Does it take part in the answer with this head? */
+    /** Does the filter apply to the answer with this head? */
     bool (*applies)(const struct gv_request *request, const struct gv_head *head);
-    /** The answer begins. The head is sent with the first bytes that pass the chain. The worker's
-     * is valid until its leg ends, so a filter that changes the head or keeps bytes beyond that
-     * points `*head` to a copy in its state. Errors: GV_ENOMEM, GV_ETOOBIG. */
+    /** Called before the body. The client gets `*head` with the first bytes that leave the chain.
+     * The worker's head is valid only until its leg ends. A filter that changes the head, or may
+     * hold bytes back for longer, must point `*head` to a copy in its state. Errors: GV_ENOMEM,
+     * GV_ETOOBIG. */
     enum gv_err (*head)(void *state, struct gv_request *request, const struct gv_head **head);
-    /** `*bytes` have arrived. What it sets them to must be valid until its next call. */
+    /** Called with the next `*bytes` of the body. The filter sets `*bytes` to its output, which
+     * must stay valid until the filter is called again. */
     enum gv_flow (*data)(void *state, struct gv_request *request, struct gv_slice *bytes);
-    /** The same for the last bytes, which may be none: pass on all that was kept. */
+    /** Called in place of data() with the last bytes, which may be empty. The output must include
+     * everything that the filter has kept. */
     enum gv_flow (*end)(void *state, struct gv_request *request, struct gv_slice *bytes);
-    /** The answer has broken: return what was kept of the events that the transcript has passed.
-     * They go to the client as they are. Only one filter may have this. */
+    /** Called when the answer breaks. Returns the whole events that the filter has kept, because
+     * the transcript already counts them as sent. They go to the client without passing the later
+     * filters. Only one filter may have this callback. */
     struct gv_slice (*broken)(void *state);
     /** The answer is over or is given up: free what the state owns. */
     void (*reset)(void *state);

@@ -60,7 +60,8 @@ static enum gv_flow stop_at(struct gv_filters *filters, uint8_t at, enum gv_flow
     return flow;
 }
 
-/* The link `from` is called also without bytes, since it may have kept some. */
+/* Run the filters from index `from` on, until one has no output. The first is called even without
+ * input, since it may have kept bytes while it waited. */
 static inline enum gv_flow pass_data(struct gv_filters *filters, uint8_t from,
                                      struct gv_request *request, struct gv_slice *bytes)
 {

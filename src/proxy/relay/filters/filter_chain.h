@@ -13,41 +13,47 @@ enum gv_filter_place {
 
 struct gv_filter_link {
     const struct gv_filter *filter;
-    void *state; /* owned; NULL: the filter has none */
+    void *state; /* owned; NULL: the filter needs no state */
 };
 
 /* All zero: there is no answer. */
 struct gv_filters {
-    const struct gv_head *head; /* borrowed: what the client gets */
+    const struct gv_head *head; /* borrowed: the response head that the client gets */
     struct gv_filter_link links[GV_FILTER_COUNT];
     uint8_t count;
-    uint8_t waiting_at; /* the link that has returned GV_FLOW_WAIT */
+    uint8_t waiting_at; /* the index of the link that has returned GV_FLOW_WAIT */
     bool is_waiting;
-    bool has_end; /* the worker has sent all */
+    bool has_end; /* gv_filters_end() was called: the worker's response is complete */
 };
 
-/** An answer begins with `head`; an earlier one is given up. Errors: those of a filter's head(). */
+/** Set up the filters that apply to the answer with `head`, in place of those of an earlier answer.
+ * Errors: those of a filter's head(). */
 GV_MUST_USE enum gv_err gv_filters_open(struct gv_filters *filters, struct gv_request *request,
                                         const struct gv_head *head);
 
-/** The same for an error that has a head of success: it passes as it is. */
+/** Set up an empty chain, so that the response with `head` passes unchanged. This is for an error
+ * that came with a status of success, which the filters would mistake for an answer. */
 void gv_filters_bypass(struct gv_filters *filters, const struct gv_head *head);
 
-/** Give the answer up, and free all states. Harmless when repeated. */
+/** Empty the chain, and free the state of each filter. Harmless when repeated. */
 void gv_filters_reset(struct gv_filters *filters);
 
-/** `*bytes` of the body have arrived. With GV_FLOW_PASS they become what the client gets now. */
+/** Pass the next `*bytes` of the body through the chain. With GV_FLOW_PASS, `*bytes` is set to what
+ * the client gets now. */
 enum gv_flow gv_filters_data(struct gv_filters *filters, struct gv_request *request,
                              struct gv_slice *bytes);
 
-/** The same for the last bytes, which may be none. */
+/** Like gv_filters_data(), for the last bytes, which may be empty. The filters keep nothing
+ * back. */
 enum gv_flow gv_filters_end(struct gv_filters *filters, struct gv_request *request,
                             struct gv_slice *bytes);
 
-/** The answer has broken. Returns what the client has still to get of it, maybe nothing. */
+/** Call this when the answer breaks. Returns the events, if any, that a filter has kept and that
+ * the client must still get. */
 struct gv_slice gv_filters_break(struct gv_filters *filters);
 
-/** What a filter waits for has happened: go on from there, up to the end if that has arrived. */
+/** Run the chain again from the filter that has returned GV_FLOW_WAIT, once its wait is over. Sets
+ * `*bytes` like gv_filters_data(), or like gv_filters_end() if the response has ended. */
 enum gv_flow gv_filters_resume(struct gv_filters *filters, struct gv_request *request,
                                struct gv_slice *bytes);
 

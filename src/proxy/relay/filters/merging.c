@@ -9,8 +9,8 @@
 struct merging {
     struct gv_merge merge;
     struct gv_buffered_response copy; /* of the head */
-    struct gv_buf out;                /* owned: what was passed on last */
-    bool has_prefill;                 /* `merge` has read its answer */
+    struct gv_buf out;                /* owned: the output of the last call */
+    bool has_prefill;                 /* `merge` has read the response of prefill */
 };
 
 static bool applies(const struct gv_request *request, const struct gv_head *head)
@@ -43,7 +43,7 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
         return gv_merge_hold(&merging->merge, *bytes) == GV_OK ? GV_FLOW_WAIT : GV_FLOW_NO_MEMORY;
     }
     if (!handover->keeps_answer) {
-        return GV_FLOW_BAD; /* the client must not get decode's part alone */
+        return GV_FLOW_BAD; /* prefill's response did not fit, and decode's alone is incomplete */
     }
     if (!merging->has_prefill) {
         merging->has_prefill = true;

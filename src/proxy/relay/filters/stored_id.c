@@ -1,5 +1,6 @@
-/* stored_id.c - a filter that reads the id of a response that its engine stores, and records who
- * has it (stored_response.h) before the client can ask for it. */
+/* stored_id.c - a filter that reads the id of a response that its engine stores. It records which
+ * worker has the response (stored_response.h) before the client learns the id and can ask for
+ * it. */
 #include "grapevine/api/stored.h"
 #include "proxy/read/stored_response.h"
 

@@ -8,8 +8,9 @@ static bool has_type(const struct gv_head *head, const char *word)
     return gv_slice_find(gv_head_find(head, "content-type"), gv_slice_text(word)) != NULL;
 }
 
-/* A transcript in plain text is what the client has spoken, which could be made to look like a
- * count. A stored response repeats counts that were billed when it was made. */
+/* An audio transcription in plain text is not read, because a client could dictate words that look
+ * like a token count. Neither is the response of a path that computes nothing: a stored response
+ * repeats counts that were billed when it was generated. */
 static bool applies(const struct gv_request *request, const struct gv_head *head)
 {
     return request->route->work == GV_WORK_MEDIA
@@ -17,7 +18,7 @@ static bool applies(const struct gv_request *request, const struct gv_head *head
                : request->route->work != GV_WORK_NONE;
 }
 
-/* An answer that continues another one adds to its counts. */
+/* Reset the counts, unless this response continues a broken answer and so adds to them. */
 static enum gv_err on_head(void *state, struct gv_request *request, const struct gv_head **head)
 {
     (void)state;
@@ -33,7 +34,8 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
 {
     (void)state;
     struct gv_answer_reader *reader = &gv_request_answer_leg(request)->reader;
-    /* Of a worker that continues an answer, the client does not get all events. */
+    /* The reader has already counted the events of a stream. Its count is not used after a
+     * continuation, because the client does not get all events of the new worker. */
     if (reader->form == GV_ANSWER_STREAM && request->continuation.resumption == NULL) {
         request->usage.event_count += reader->event_count;
         reader->event_count = 0;
@@ -59,8 +61,8 @@ void gv_token_counts_add_held(struct gv_request *request, const struct gv_leg *l
     }
 }
 
-/* A 0 that an engine writes only because the API requires a number is no report. It would be learnt
- * as a cache that holds nothing. */
+/* Some engines write 0 only because the API requires a number. The estimator would conclude from
+ * that 0 that the worker's cache holds nothing. */
 void gv_token_counts_drop_hidden_cached(struct gv_request *request, const struct gv_leg *leg)
 {
     struct gv_usage *usage = &request->usage;

@@ -7,8 +7,8 @@
 
 #include "proxy/request/request_internal.h"
 
-/** An earlier filter holds back a piece of the stream, which this one will get joined with others.
- */
+/** Count a piece of the stream that an earlier filter holds back. The token_counts filter later
+ * gets all held pieces at once, and would count them as one. */
 static inline void gv_token_counts_add_piece(struct gv_request *request)
 {
     request->usage.piece_count += 1;
@@ -17,7 +17,8 @@ static inline void gv_token_counts_add_piece(struct gv_request *request)
 /** The answer of `leg` has ended early: count the events that have not reached the filter. */
 void gv_token_counts_add_held(struct gv_request *request, const struct gv_leg *leg);
 
-/** Forget a count of 0 cached tokens if the engine of `leg` may write that without counting. */
+/** Discard a reported count of 0 cached tokens if the engine of `leg` may write 0 as a
+ * placeholder. */
 void gv_token_counts_drop_hidden_cached(struct gv_request *request, const struct gv_leg *leg);
 
 #endif

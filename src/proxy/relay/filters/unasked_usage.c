@@ -1,5 +1,5 @@
-/* unasked_usage.c - a filter that takes the token counts out of a stream whose client has not asked
- * for them. The router has: see usage_option.h. */
+/* unasked_usage.c - a filter that removes the token counts from a stream if the router has asked
+ * for them (usage_option.h) and the client has not. */
 #include "grapevine/api/unasked_usage.h"
 #include "proxy/request/request_internal.h"
 
@@ -38,13 +38,15 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
 {
     struct unasked_usage *filter = state;
     const struct gv_answer_reader *reader = &gv_request_answer_leg(request)->reader;
-    /* The reader and the filter `usage` have searched these bytes, so a token costs nothing. */
+    /* The reader and the token_counts filter have already searched these bytes. If they have found
+     * neither a finish reason nor counts, the bytes pass without being parsed again. */
     bool is_plain = reader->form == GV_ANSWER_STREAM && !reader->is_finished &&
                     !request->usage.found[GV_USAGE_PROMPT] && !request->usage.is_blank;
     if ((is_plain || filter->stream.is_forced) && gv_unasked_usage_is_empty(&filter->stream)) {
         return GV_FLOW_PASS;
     }
-    /* What is held is passed on at a break only once the client has output of this worker. */
+    /* on_break() is called only in the state RELAYING. A worker that continues an answer may break
+     * before that, and a held event would be lost, so no whole event is held until then. */
     bool may_hold =
         !request->retry.has_begun || gv_retry_state(&request->retry) == GV_RETRY_RELAYING;
     return feed(filter, bytes, may_hold ? GV_UNASKED_KEEP_FINISH : GV_UNASKED_KEEP_PART);
