@@ -49,9 +49,11 @@ static void resume(struct gv_transcript *transcript, struct gv_slice request,
     gv_buf_init(&body, GV_MEM_BUFFER, MAX_BYTES);
     GV_ASSERT(gv_buf_append(&body, request) == GV_OK);
     bool is_over = transcript->has_finish;
+    struct gv_body_changes changes = {.made =
+                                          is_over ? GV_BODY_ONE_TOKEN : transcript->solid_tokens};
     if (gv_continued_body_init(&continued, transcript->api, &body, gv_slice_of(NULL, 0)) ==
             GV_CUT_NONE &&
-        gv_continued_body_write(&continued, transcript, is_over, &body) == GV_OK) {
+        gv_continued_body_extend(&continued, transcript, changes, &body) == GV_OK) {
         struct gv_resume_plan plan = gv_transcript_text_plan(transcript, is_over);
         GV_ASSERT(gv_resumed_stream_init(&resumed, transcript, &plan) == GV_OK);
         if (gv_resumed_stream_feed(&resumed, events, gv_transcript_open(transcript)) == GV_OK) {

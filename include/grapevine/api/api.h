@@ -71,8 +71,7 @@ struct gv_api_spec {
     const char *alternate_path;
 
     /* The answer */
-    const struct gv_scan_names *usage; /* the names of the counts that a pair corrects */
-    bool requires_cached;              /* an engine that does not tell of its cache must write 0 */
+    bool requires_cached; /* an engine that does not tell of its cache must write 0 */
     const struct gv_answer_format *answer;   /* NULL: only the status of an answer is judged */
     const struct gv_stream_format *stream;   /* NULL: streams are relayed, and never continued */
     const struct gv_request_format *request; /* with `stream`: how the next worker is asked */

@@ -14,13 +14,13 @@
 #ifndef GV_API_CACHED_TOKENS_H
 #define GV_API_CACHED_TOKENS_H
 
+#include "grapevine/api/scan.h"
 #include "grapevine/api/usage.h"
 
 #define GV_CACHED_TOKENS_DIGITS 20
 
 struct gv_cached_tokens {
     char digits[GV_CACHED_TOKENS_DIGITS + 1]; /* the right number; "": change nothing */
-    enum gv_api api;
     struct gv_scan scan;
     /* for a prompt in parts */
     uint64_t prompt, cached; /* tokens, as prefill has counted them */

@@ -80,15 +80,6 @@ bool gv_continued_body_is_answered(const struct gv_continued_body *continued,
 bool gv_continued_body_takes_text(const struct gv_continued_body *continued,
                                   const struct gv_transcript *transcript);
 
-/**
- * Write the request that continues `transcript`, which has been read, as text to the empty `out`.
- * `is_over`: nothing is missing but events that any answer has at its end, so one token is asked
- * for. Errors: GV_EINVAL nothing can be appended to this prompt; those of gv_buf_append().
- */
-GV_MUST_USE enum gv_err gv_continued_body_write(const struct gv_continued_body *continued,
-                                                const struct gv_transcript *transcript,
-                                                bool is_over, struct gv_buf *out);
-
 /** The same with other `changes`, which have no insertion. */
 GV_MUST_USE enum gv_err gv_continued_body_extend(const struct gv_continued_body *continued,
                                                  const struct gv_transcript *transcript,

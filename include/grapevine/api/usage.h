@@ -13,7 +13,6 @@
 
 #include "grapevine/api/member_walk.h"
 #include "grapevine/api/route.h"
-#include "grapevine/api/scan.h"
 
 enum gv_usage_name {
     GV_USAGE_CACHED = 0,

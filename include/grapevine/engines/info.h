@@ -96,6 +96,10 @@ void gv_engine_info_copy(struct gv_engine_info *info, const struct gv_engine_inf
 /** Set the kind, unless it is known already. */
 void gv_engine_info_set_runtime(struct gv_engine_info *info, const char *runtime);
 
+/** If `body` is {"version": "..."}, take `runtime` for the kind of engine and return true. */
+bool gv_engine_info_read_version(struct gv_engine_info *info, struct gv_slice body,
+                                 const char *runtime);
+
 /** The tokens that a request may have at this engine, with its answer; 0: unknown. */
 uint32_t gv_engine_info_context(const struct gv_engine_info *info);
 

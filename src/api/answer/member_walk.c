@@ -1,5 +1,6 @@
 /* member_walk.c - see member_walk.h. */
 #include "grapevine/api/member_walk.h"
+#include "api/slices.h"
 
 enum state {
     BETWEEN = 0,
@@ -7,11 +8,6 @@ enum state {
     IN_STRING,
     IN_NUMBER
 };
-
-static void skip(struct gv_slice *bytes, size_t count)
-{
-    *bytes = gv_slice_of(bytes->data + count, bytes->len - count);
-}
 
 /* ---- places ---- */
 
@@ -99,7 +95,7 @@ static void pass_skipped(struct gv_member_walk *walk, struct gv_slice *bytes)
             walk->skipped_count -= 1;
         }
     }
-    skip(bytes, at);
+    gv_slice_skip(bytes, at);
 }
 
 /* ---- strings and numbers ---- */
@@ -128,18 +124,13 @@ static void read_string(struct gv_member_walk *walk, struct gv_slice *bytes)
     if (quote != NULL && !is_escaped) {
         walk->state = BETWEEN;
     }
-    skip(bytes, text.len + (quote != NULL ? 1 : 0));
-}
-
-static bool is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
+    gv_slice_skip(bytes, text.len + (quote != NULL ? 1 : 0));
 }
 
 static bool read_number(struct gv_member_walk *walk, struct gv_slice *bytes,
                         struct gv_walk_find *find)
 {
-    for (; bytes->len > 0 && is_digit(bytes->data[0]); skip(bytes, 1)) {
+    for (; bytes->len > 0 && gv_is_digit(bytes->data[0]); gv_slice_skip(bytes, 1)) {
         if (walk->number < UINT32_MAX) {
             walk->number = walk->number * 10 + (uint64_t)(bytes->data[0] - '0');
         }
@@ -170,7 +161,7 @@ static bool begin_value(struct gv_member_walk *walk, const struct gv_walk_place 
     if (place == NULL) {
         return false;
     }
-    if (is_digit(c)) {
+    if (gv_is_digit(c)) {
         walk->state = IN_NUMBER;
         walk->meaning = place->meaning;
         walk->number = (uint64_t)(c - '0');
@@ -217,7 +208,7 @@ bool gv_member_walk_next(struct gv_member_walk *walk, const struct gv_walk_place
             pass_skipped(walk, bytes);
         } else {
             uint8_t c = bytes->data[0];
-            skip(bytes, 1);
+            gv_slice_skip(bytes, 1);
             is_found = read_byte(walk, places, c, find);
         }
     }

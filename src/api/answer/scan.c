@@ -1,10 +1,6 @@
 /* scan.c - see scan.h. */
 #include "grapevine/api/scan.h"
-
-static void skip(struct gv_slice *bytes, size_t count)
-{
-    *bytes = gv_slice_of(bytes->data + count, bytes->len - count);
-}
+#include "api/slices.h"
 
 /* Go on with a name that begins with what was read so far. false: `bytes` continue none. */
 static bool read_name(struct gv_scan *scan, const struct gv_scan_names *names,
@@ -22,7 +18,7 @@ static bool read_name(struct gv_scan *scan, const struct gv_scan_names *names,
             bool is_whole = had + len == name.len;
             *scan = (struct gv_scan){is_whole ? GV_SCAN_BEHIND_NAME : GV_SCAN_IN_NAME, i,
                                      (uint32_t)(had + len)};
-            skip(bytes, len);
+            gv_slice_skip(bytes, len);
             return true;
         }
     }
@@ -45,7 +41,7 @@ static bool find_name(struct gv_scan *scan, const struct gv_scan_names *names,
             if (name.len > 0 && name.len <= to && bytes->data[to - name.len] == '"' &&
                 memcmp(bytes->data + to - name.len, name.data, name.len) == 0) {
                 *scan = (struct gv_scan){.state = GV_SCAN_BEHIND_NAME, .name = i};
-                skip(bytes, to);
+                gv_slice_skip(bytes, to);
                 return true;
             }
         }
@@ -71,20 +67,15 @@ static void note_cut_name(struct gv_scan *scan, const struct gv_scan_names *name
     }
 }
 
-static bool is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
-
 static void find_value(struct gv_scan *scan, bool is_text, struct gv_slice *bytes)
 {
     uint8_t c = bytes->data[0];
     if (c == ':' || c == ' ') {
-        skip(bytes, 1);
-    } else if (is_text ? c == '"' : is_digit(c)) {
+        gv_slice_skip(bytes, 1);
+    } else if (is_text ? c == '"' : gv_is_digit(c)) {
         scan->state = GV_SCAN_IN_VALUE;
         scan->bytes = 0;
-        skip(bytes, is_text ? 1 : 0);
+        gv_slice_skip(bytes, is_text ? 1 : 0);
     } else {
         scan->state = GV_SCAN_SEARCHING;
     }
@@ -93,14 +84,15 @@ static void find_value(struct gv_scan *scan, bool is_text, struct gv_slice *byte
 static struct gv_scan_part read_value(struct gv_scan *scan, bool is_text, struct gv_slice *bytes)
 {
     size_t len = 0;
-    while (len < bytes->len && (is_text ? bytes->data[len] != '"' : is_digit(bytes->data[len]))) {
+    while (len < bytes->len &&
+           (is_text ? bytes->data[len] != '"' : gv_is_digit(bytes->data[len]))) {
         len += 1;
     }
     struct gv_scan_part part = {gv_slice_of(bytes->data, len), scan->name, scan->bytes,
                                 len < bytes->len};
     scan->state = part.is_last ? GV_SCAN_SEARCHING : GV_SCAN_IN_VALUE;
     scan->bytes += (uint32_t)len;
-    skip(bytes, len);
+    gv_slice_skip(bytes, len);
     return part;
 }
 

@@ -1,5 +1,6 @@
 /* unasked_usage.c - see unasked_usage.h. */
 #include "grapevine/api/unasked_usage.h"
+#include "api/slices.h"
 
 #include "grapevine/api/stream_event.h"
 #include "grapevine/http/splice.h"
@@ -71,11 +72,6 @@ void gv_unasked_usage_deinit(struct gv_unasked_usage *unasked)
     gv_buf_deinit(&unasked->out);
 }
 
-static struct gv_slice between(const uint8_t *from, const uint8_t *to)
-{
-    return gv_slice_of(from, (size_t)(to - from));
-}
-
 /* Pass the held chunk on, with what the engine has moved from it to the object `counts`. */
 static enum gv_err release(struct gv_unasked_usage *unasked, struct gv_slice counts)
 {
@@ -86,7 +82,7 @@ static enum gv_err release(struct gv_unasked_usage *unasked, struct gv_slice cou
     }
     struct gv_slice json = gv_sse_data(event);
     const uint8_t *brace = json.data + json.len - 1;
-    enum gv_err err = gv_buf_append(&unasked->out, between(event.data, brace));
+    enum gv_err err = gv_buf_append(&unasked->out, gv_slice_between(event.data, brace));
     for (size_t i = 0; i < COUNT_OF(moved) && counts.len > 0 && err == GV_OK; i++) {
         struct gv_slice value;
         if (!gv_splice_find(json, moved[i], &value) &&
@@ -96,7 +92,9 @@ static enum gv_err release(struct gv_unasked_usage *unasked, struct gv_slice cou
             err = gv_splice_append(pieces, COUNT_OF(pieces), &unasked->out);
         }
     }
-    err = err == GV_OK ? gv_buf_append(&unasked->out, between(brace, event.data + event.len)) : err;
+    err = err == GV_OK
+              ? gv_buf_append(&unasked->out, gv_slice_between(brace, event.data + event.len))
+              : err;
     gv_buf_clear(&unasked->held);
     return err;
 }
@@ -105,8 +103,8 @@ static enum gv_err release(struct gv_unasked_usage *unasked, struct gv_slice cou
 static enum gv_err append_without(struct gv_slice bytes, struct gv_slice usage, struct gv_buf *out)
 {
     static const struct gv_slice name = GV_SLICE(",\"usage\":");
-    struct gv_slice pieces[] = {between(bytes.data, usage.data),
-                                between(usage.data + usage.len, bytes.data + bytes.len)};
+    struct gv_slice pieces[] = {gv_slice_between(bytes.data, usage.data),
+                                gv_slice_between(usage.data + usage.len, bytes.data + bytes.len)};
     if (pieces[0].len < name.len || memcmp(usage.data - name.len, name.data, name.len) != 0) {
         return gv_buf_append(out, bytes);
     }

@@ -269,12 +269,3 @@ enum gv_err gv_continued_body_extend(const struct gv_continued_body *continued,
     }
     return gv_continued_body_change(continued, transcript, &changes, out);
 }
-
-enum gv_err gv_continued_body_write(const struct gv_continued_body *continued,
-                                    const struct gv_transcript *transcript, bool is_over,
-                                    struct gv_buf *out)
-{
-    struct gv_body_changes changes = {.made =
-                                          is_over ? GV_BODY_ONE_TOKEN : transcript->solid_tokens};
-    return gv_continued_body_extend(continued, transcript, changes, out);
-}

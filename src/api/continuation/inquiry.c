@@ -1,5 +1,6 @@
 /* inquiry.c - see inquiry.h. Each step has a function that asks and one that hears. */
 #include "grapevine/api/inquiry.h"
+#include "grapevine/base/text.h"
 
 #include "api/continuation/probing.h"
 #include "api/continuation/raw_answer.h"
@@ -200,7 +201,7 @@ static bool read_length(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_token_probe probe = {.prompt_tokens = 0};
     uint64_t own = inquiry->plan.prompt_tokens;
-    inquiry->continued->format->probing->read(answer, &probe);
+    inquiry->continued->format->probing->read_prompt(answer, &probe);
     if (probe.prompt_tokens > 0 && inquiry->step == STEP_LENGTH) {
         inquiry->plan.prompt_tokens = probe.prompt_tokens;
         inquiry->step = STEP_GROWTH;
@@ -350,7 +351,7 @@ static void ask_prompt(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
 static bool read_prompt(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_token_probe probe = {.prompt_tokens = 0};
-    inquiry->continued->format->probing->read(answer, &probe);
+    inquiry->continued->format->probing->read_prompt(answer, &probe);
     return take_prompt(inquiry, probe.prompt_tokens, gv_token_ids_read(probe.ids));
 }
 
@@ -409,16 +410,17 @@ static void ask_proof(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
     pieces->err = write_tokens(inquiry, &changes, pieces->out);
 }
 
-static struct gv_token_probe read_events(const struct gv_probing *probing, struct gv_slice rest)
+/* Collect the prompt length and the kinds of output from the streamed answer to the proof. */
+static struct gv_token_probe read_events(const struct gv_inquiry *inquiry, struct gv_slice rest)
 {
     struct gv_token_probe probe = {.prompt_tokens = 0};
+    struct gv_stream_event event;
     while (rest.len > 0) {
-        const uint8_t *end = memchr(rest.data, '\n', rest.len);
-        size_t len = end != NULL ? (size_t)(end - rest.data) + 1 : rest.len;
-        if (gv_slice_starts_with(gv_slice_of(rest.data, len), "data:")) {
-            probing->read(gv_slice_trim(gv_slice_of(rest.data + 5, len - 5)), &probe);
+        if (gv_stream_event_read(inquiry->transcript->format, gv_text_take_line(&rest), &event)) {
+            inquiry->continued->format->probing->read_prompt(event.json, &probe);
+            probe.has_text |= event.text.len > 0;
+            probe.has_reasoning |= event.reasoning.len > 0;
         }
-        rest = gv_slice_of(rest.data + len, rest.len - len);
     }
     return probe;
 }
@@ -429,7 +431,7 @@ static bool read_proof(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_transcript *transcript = inquiry->transcript;
     struct gv_resume_plan *plan = &inquiry->plan;
-    struct gv_token_probe probe = read_events(inquiry->continued->format->probing, answer);
+    struct gv_token_probe probe = read_events(inquiry, answer);
     if (probe.prompt_tokens != plan->prompt_tokens + plan->answer_tokens) {
         inquiry->has_ignored_ids =
             !inquiry->by_message && probe.prompt_tokens == plan->prompt_tokens;

@@ -27,7 +27,7 @@ struct gv_probing {
     const char *render_path; /* with `translate`: tells the ids, where the engine has it */
 
     /* Add what a whole answer or the data of an event says. */
-    void (*read)(struct gv_slice json, struct gv_token_probe *probe);
+    void (*read_prompt)(struct gv_slice json, struct gv_token_probe *probe);
     /* Say how `raw` becomes a last message that is continued. false, or NULL: it cannot. */
     bool (*wrap)(const struct gv_continued_body *continued, struct gv_slice raw,
                  struct gv_insertion *insertion);

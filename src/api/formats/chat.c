@@ -30,7 +30,6 @@ const struct gv_api_spec gv_api_chat = {
     .is_cached = true,
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_rid = true,
-    .usage = &gv_openai_usage,
     .answer = &gv_openai_answer,
     .stream = &gv_chat_stream,
     .request = &gv_chat_request,

@@ -70,20 +70,13 @@ static enum gv_cut_reason judge(struct gv_continued_body *continued)
     return gv_openai_judge(continued);
 }
 
-static void read_probe(struct gv_slice json, struct gv_token_probe *probe)
+static void read_prompt(struct gv_slice json, struct gv_token_probe *probe)
 {
-    struct gv_slice choices;
     struct gv_slice usage;
-    struct gv_slice text;
-    struct gv_slice reasoning[2];
-    GV_MEMBERS(json, {"choices", &choices}, {"usage", &usage}, {"prompt_token_ids", &probe->ids});
-    GV_MEMBERS(gv_member_of(gv_first_of(choices), "delta"), {"content", &text},
-               {"reasoning", &reasoning[0]}, {"reasoning_content", &reasoning[1]});
+    GV_MEMBERS(json, {"usage", &usage}, {"prompt_token_ids", &probe->ids});
     if (usage.len > 0) {
         probe->prompt_tokens = gv_splice_number(usage, "prompt_tokens", 0);
     }
-    probe->has_text |= gv_inside_of(text).len > 0;
-    probe->has_reasoning |= gv_inside_of(reasoning[0]).len + gv_inside_of(reasoning[1]).len > 0;
 }
 
 static bool wrap(const struct gv_continued_body *continued, struct gv_slice raw,
@@ -106,7 +99,7 @@ static const struct gv_probing probing = {
     .whole = {{"stream", GV_SLICE("false")}, {"stream_options", GV_SLICE("null")}},
     .streamed = {{"stream_options", GV_SLICE("{\"include_usage\":true}")}},
     .ids_switch = "return_token_ids",
-    .read = read_probe,
+    .read_prompt = read_prompt,
     .wrap = wrap,
 };
 

@@ -1,5 +1,5 @@
 /* classify.c - the classification of a text. */
-#include "api/formats/openai.h"
+#include "api/formats/format.h"
 
 static const struct gv_api_path paths[] = {{"/v1/classify", POST, PROMPT(openai)}, {0}};
 
@@ -19,5 +19,4 @@ const struct gv_api_spec gv_api_classify = {
     .takes_rid = true,
     .alternate_engine = "vllm",
     .alternate_path = "/classify",
-    .usage = &gv_openai_usage,
 };

@@ -76,7 +76,6 @@ const struct gv_api_spec gv_api_completions = {
     .is_cached = true,
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_rid = true,
-    .usage = &gv_openai_usage,
     .answer = &gv_openai_answer,
     .stream = &stream,
     .request = &request,

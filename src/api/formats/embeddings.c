@@ -1,5 +1,5 @@
 /* embeddings.c - OpenAI's embeddings. */
-#include "api/formats/openai.h"
+#include "api/formats/format.h"
 
 static const struct gv_api_path paths[] = {{"/v1/embeddings", POST, PROMPT(openai)}, {0}};
 
@@ -14,5 +14,4 @@ const struct gv_api_spec gv_api_embeddings = {
     .paths = paths,
     .fields = fields,
     .takes_rid = true,
-    .usage = &gv_openai_usage,
 };

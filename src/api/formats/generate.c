@@ -202,7 +202,6 @@ const struct gv_api_spec gv_api_generate = {
     .is_cached = true,
     .pair_use = GV_PAIR_USE_BOTH,
     .takes_rid = true,
-    .usage = &gv_openai_usage,
     .answer = &gv_openai_answer,
     .stream = &stream,
     .request = &request,

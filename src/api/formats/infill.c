@@ -3,7 +3,7 @@
  *
  * The engine's prompt has the other files, the prefix, "prompt" and the suffix, in this order.
  */
-#include "api/formats/openai.h"
+#include "api/formats/format.h"
 
 static const struct gv_api_path paths[] = {{"/infill", POST, TEXT(llamacpp)}, {0}};
 
@@ -27,5 +27,4 @@ const struct gv_api_spec gv_api_infill = {
     .is_cached = true,
     .is_model_optional = true,
     .pair_use = GV_PAIR_USE_ONE,
-    .usage = &gv_openai_usage,
 };

@@ -1,6 +1,5 @@
 /* messages.c - Anthropic's messages. */
 #include "api/formats/openai.h"
-#include "grapevine/api/usage.h"
 
 static const struct gv_api_path paths[] = {{"/v1/messages", POST, TEXT(messages)}, {0}};
 
@@ -74,14 +73,6 @@ static const struct gv_answer_format answer = {
     .keep_alive = "event: ping\ndata: {\"type\":\"ping\"}\n\n",
 };
 
-static const struct gv_scan_names usage_names = {
-    .names = {[GV_USAGE_CACHED] = GV_SLICE("\"cache_read_input_tokens\""),
-              [GV_USAGE_PROMPT] = GV_SLICE("\"input_tokens\""),
-              [GV_USAGE_OUTPUT] = GV_SLICE("\"output_tokens\""),
-              [GV_USAGE_WRITTEN] = GV_SLICE("\"cache_creation_input_tokens\"")},
-    .ending = GV_SLICE("kens\""), /* events have many underscores */
-};
-
 const struct gv_api_spec gv_api_messages = {
     .name = "messages",
     .operation = "chat",
@@ -90,7 +81,6 @@ const struct gv_api_spec gv_api_messages = {
     .fields = fields,
     .is_cached = true,
     .pair_use = GV_PAIR_USE_BOTH,
-    .usage = &usage_names,
     .answer = &answer,
     .stream = &gv_messages_stream,
     .request = &gv_messages_request,

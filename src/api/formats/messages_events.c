@@ -8,7 +8,7 @@
 /* ---- reading ---- */
 
 /* "input_tokens" are only those that have nothing to do with the cache. */
-static uint64_t prompt_tokens_of(struct gv_slice usage)
+uint64_t gv_messages_prompt_tokens(struct gv_slice usage)
 {
     return gv_splice_number(usage, "input_tokens", 0) + gv_splice_number(usage, CACHE_READ, 0) +
            gv_splice_number(usage, CACHE_CREATED, 0);
@@ -20,7 +20,7 @@ static void read_start(struct gv_stream_event *event, struct gv_slice message)
     (void)gv_splice_find_set(message, "id", &event->id);
     (void)gv_splice_find_set(message, "model", &event->model);
     (void)gv_splice_find_set(message, "usage", &event->usage);
-    event->prompt_tokens = prompt_tokens_of(event->usage);
+    event->prompt_tokens = gv_messages_prompt_tokens(event->usage);
 }
 
 static bool is_empty(struct gv_slice block, const char *name)
@@ -83,7 +83,7 @@ static void read_final(struct gv_stream_event *event)
     event->step = GV_STEP_FINAL;
     event->is_aborted = !gv_splice_find_set(event->delta, "stop_reason", &event->finish);
     event->is_at_limit = gv_slice_is(event->finish, "\"max_tokens\"");
-    event->prompt_tokens = prompt_tokens_of(event->usage);
+    event->prompt_tokens = gv_messages_prompt_tokens(event->usage);
     event->output_tokens = gv_splice_number(event->usage, "output_tokens", 0);
 }
 

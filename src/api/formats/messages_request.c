@@ -47,19 +47,13 @@ static enum gv_cut_reason judge(struct gv_continued_body *continued)
     return is_free ? GV_CUT_NONE : GV_CUT_STRUCTURED;
 }
 
-static void read_probe(struct gv_slice json, struct gv_token_probe *probe)
+/* The event "message_start" has the token counts of the prompt. */
+static void read_prompt(struct gv_slice json, struct gv_token_probe *probe)
 {
-    struct gv_slice message;
-    struct gv_slice delta;
-    GV_MEMBERS(json, {"message", &message}, {"delta", &delta});
-    struct gv_slice usage = gv_member_of(message, "usage");
+    struct gv_slice usage = gv_member_of(gv_member_of(json, "message"), "usage");
     if (usage.len > 0) {
-        probe->prompt_tokens = gv_splice_number(usage, "input_tokens", 0) +
-                               gv_splice_number(usage, "cache_read_input_tokens", 0) +
-                               gv_splice_number(usage, "cache_creation_input_tokens", 0);
+        probe->prompt_tokens = gv_messages_prompt_tokens(usage);
     }
-    probe->has_text |= gv_inside_of(gv_member_of(delta, "text")).len > 0;
-    probe->has_reasoning |= gv_inside_of(gv_member_of(delta, "thinking")).len > 0;
 }
 
 /* ---- system messages ---- */
@@ -317,7 +311,7 @@ static bool translate(const struct gv_continued_body *continued, unsigned varian
 static const struct gv_probing probing = {
     .whole = {{"stream", GV_SLICE("false")}},
     .render_path = "/v1/messages/render",
-    .read = read_probe,
+    .read_prompt = read_prompt,
     .translate = translate,
 };
 

@@ -1,15 +1,6 @@
 /* openai.c - see openai.h. */
 #include "api/formats/openai.h"
 
-#include "grapevine/api/usage.h"
-
-const struct gv_scan_names gv_openai_usage = {
-    .names = {[GV_USAGE_CACHED] = GV_SLICE("\"cached_tokens\""),
-              [GV_USAGE_PROMPT] = GV_SLICE("\"prompt_tokens\""),
-              [GV_USAGE_OUTPUT] = GV_SLICE("\"completion_tokens\"")},
-    .ending = GV_SLICE("_tokens\""),
-};
-
 /* ---- reading events ---- */
 
 void gv_openai_read(struct gv_stream_event *event, gv_openai_member_fn on_member)

@@ -31,7 +31,6 @@
     {GV_SLICE("mm_processor_kwargs"), GV_FIELD_MEDIA_ARGS}
 /* clang-format on */
 
-extern const struct gv_scan_names gv_openai_usage;
 extern const struct gv_answer_format gv_openai_answer; /* for an API with a stream format */
 
 /** Does the "usage" of `json` say that no token was made? */

@@ -77,17 +77,21 @@ static enum gv_cut_reason find_obstacle(struct gv_slice object)
     return GV_CUT_NONE;
 }
 
+bool gv_openai_forces_tool(struct gv_slice options)
+{
+    struct gv_slice choice;
+    return gv_splice_find_set(options, "tool_choice", &choice) &&
+           !gv_slice_is(choice, "\"auto\"") && !gv_slice_is(choice, "\"none\"");
+}
+
 /* Is the form of the answer prescribed? */
 static bool is_structured(struct gv_slice options)
 {
     struct gv_slice format;
     struct gv_slice type;
-    struct gv_slice choice;
     bool has_format = gv_splice_find_set(options, "response_format", &format) &&
                       !(gv_splice_find_set(format, "type", &type) && gv_slice_is(type, "\"text\""));
-    bool has_tool = gv_splice_find_set(options, "tool_choice", &choice) &&
-                    !gv_slice_is(choice, "\"auto\"") && !gv_slice_is(choice, "\"none\"");
-    return has_format || has_tool;
+    return has_format || gv_openai_forces_tool(options);
 }
 
 enum gv_cut_reason gv_openai_judge(struct gv_continued_body *continued)

@@ -24,4 +24,10 @@ extern const struct gv_request_format gv_responses_request;
 GV_MUST_USE enum gv_err gv_openai_take_options(struct gv_buf *body, struct gv_buf *options);
 enum gv_cut_reason gv_openai_judge(struct gv_continued_body *continued);
 
+/** Does the "tool_choice" in `options` force the model to call a tool? */
+bool gv_openai_forces_tool(struct gv_slice options);
+
+/** Return the length of the whole prompt from the "usage" object of the Messages API. */
+uint64_t gv_messages_prompt_tokens(struct gv_slice usage);
+
 #endif

@@ -6,7 +6,7 @@
  * tests/integration/engine_routes.txt lists. Paths that the router answers itself, or sends to all
  * workers (path.h), are not here.
  */
-#include "api/formats/openai.h"
+#include "api/formats/format.h"
 
 static const struct gv_api_path paths[] = {
     /* other ways to generate text */
@@ -151,6 +151,5 @@ const struct gv_api_spec gv_api_other = {
     .is_opaque = true,
     .is_model_optional = true,
     .pair_use = GV_PAIR_USE_ONE,
-    .usage = &gv_openai_usage,
     .collection = "/v1/videos",
 };

@@ -131,6 +131,5 @@ const struct gv_api_spec gv_api_rerank = {
     .takes_rid = true,
     .alternate_engine = "sglang",
     .alternate_path = "/v1/rerank",
-    .usage = &gv_openai_usage,
     .rewrite = rewrite,
 };

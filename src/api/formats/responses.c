@@ -1,6 +1,5 @@
 /* responses.c - OpenAI's responses, which an engine stores for later requests. */
 #include "api/formats/openai.h"
-#include "grapevine/api/usage.h"
 
 static const struct gv_api_path paths[] = {
     {"/v1/responses", POST, TEXT(responses)}, {"/responses", POST, TEXT(responses)}, {0}};
@@ -120,13 +119,6 @@ static const struct gv_answer_format answer = {
     .ends_with_finish = true,
 };
 
-static const struct gv_scan_names usage_names = {
-    .names = {[GV_USAGE_CACHED] = GV_SLICE("\"cached_tokens\""),
-              [GV_USAGE_PROMPT] = GV_SLICE("\"input_tokens\""),
-              [GV_USAGE_OUTPUT] = GV_SLICE("\"output_tokens\"")},
-    .ending = GV_SLICE("kens\""), /* events have many underscores */
-};
-
 const struct gv_api_spec gv_api_responses = {
     .name = "responses",
     .operation = "chat",
@@ -135,7 +127,6 @@ const struct gv_api_spec gv_api_responses = {
     .fields = fields,
     .is_cached = true,
     .pair_use = GV_PAIR_USE_BOTH,
-    .usage = &usage_names,
     .requires_cached = true,
     .answer = &answer,
     .stream = &gv_responses_stream,

@@ -29,13 +29,11 @@ static enum gv_err take_options(struct gv_buf *body, struct gv_buf *options)
 static bool is_structured(struct gv_slice options)
 {
     struct gv_slice text;
-    struct gv_slice choice;
     struct gv_slice grammar;
-    GV_MEMBERS(options, {"text", &text}, {"tool_choice", &choice},
-               {"structured_outputs", &grammar});
+    GV_MEMBERS(options, {"text", &text}, {"structured_outputs", &grammar});
     struct gv_slice type = gv_member_of(gv_member_of(text, "format"), "type");
     return grammar.len > 0 || (type.len > 0 && !gv_slice_is(type, "\"text\"")) ||
-           (choice.len > 0 && !gv_slice_is(choice, "\"auto\"") && !gv_slice_is(choice, "\"none\""));
+           gv_openai_forces_tool(options);
 }
 
 /* Only its own engine has a previous response, and goes on with one in the background. */
@@ -60,23 +58,16 @@ static enum gv_cut_reason judge(struct gv_continued_body *continued)
     return is_structured(options) ? GV_CUT_STRUCTURED : GV_CUT_NONE;
 }
 
-static void read_probe(struct gv_slice json, struct gv_token_probe *probe)
+static void read_prompt(struct gv_slice json, struct gv_token_probe *probe)
 {
-    struct gv_slice type;
-    struct gv_slice delta;
     struct gv_slice response;
     struct gv_slice usage;
     struct gv_slice inputs;
-    GV_MEMBERS(json, {"type", &type}, {"delta", &delta}, {"response", &response}, {"usage", &usage},
-               {"input_messages", &inputs});
+    GV_MEMBERS(json, {"response", &response}, {"usage", &usage}, {"input_messages", &inputs});
     usage = usage.len > 0 ? usage : gv_member_of(response, "usage");
     if (usage.len > 0) {
         probe->prompt_tokens = gv_splice_number(usage, "input_tokens", 0);
         probe->ids = gv_member_of(gv_first_of(inputs), "tokens");
-    }
-    if (gv_inside_of(delta).len > 0) {
-        probe->has_text |= gv_slice_is(type, "\"response.output_text.delta\"");
-        probe->has_reasoning |= gv_slice_starts_with(type, "\"response.reasoning");
     }
 }
 
@@ -108,7 +99,7 @@ static const struct gv_probing probing = {
     .whole = {{"stream", GV_SLICE("false")}, {"store", GV_SLICE("false")}},
     .streamed = {{"store", GV_SLICE("false")}},
     .ids_switch = "enable_response_messages",
-    .read = read_probe,
+    .read_prompt = read_prompt,
     .wrap = wrap,
 };
 

@@ -1,5 +1,5 @@
 /* tokens.c - vLLM's generation from token ids, which reinforcement learning uses. */
-#include "api/formats/openai.h"
+#include "api/formats/format.h"
 
 static const struct gv_api_path paths[] = {{"/inference/v1/generate", POST, TEXT(openai)}, {0}};
 
@@ -23,5 +23,4 @@ const struct gv_api_spec gv_api_tokens = {
     .is_cached = true,
     .is_model_optional = true,
     .pair_use = GV_PAIR_USE_BOTH,
-    .usage = &gv_openai_usage,
 };

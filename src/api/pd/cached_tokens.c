@@ -5,13 +5,22 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+/* The members that are corrected. The scan searches for 'k', which is rarer in events than '_'. */
+static const struct gv_scan_names cached_name = {.names = {GV_SLICE("\"cached_tokens\"")},
+                                                 .ending = GV_SLICE("kens\"")};
+static const struct gv_scan_names part_names = {
+    .names = {[GV_USAGE_CACHED] = GV_SLICE("\"cache_read_input_tokens\""),
+              [GV_USAGE_PROMPT] = GV_SLICE("\"input_tokens\""),
+              [GV_USAGE_WRITTEN] = GV_SLICE("\"cache_creation_input_tokens\"")},
+    .ending = GV_SLICE("kens\""),
+};
+
 void gv_cached_tokens_begin(struct gv_cached_tokens *tokens, enum gv_api api,
                             struct gv_slice prefill)
 {
     struct gv_usage usage = {0};
     gv_usage_feed(&usage, gv_usage_format_of(api), prefill);
-    *tokens = (struct gv_cached_tokens){.api = api,
-                                        .prompt = usage.tokens[GV_USAGE_PROMPT],
+    *tokens = (struct gv_cached_tokens){.prompt = usage.tokens[GV_USAGE_PROMPT],
                                         .cached = usage.tokens[GV_USAGE_CACHED]};
     snprintf(tokens->digits, sizeof tokens->digits, "%" PRIu64, usage.tokens[GV_USAGE_CACHED]);
 }
@@ -26,12 +35,11 @@ struct gv_slice gv_cached_tokens_correct(struct gv_cached_tokens *tokens, struct
     struct gv_slice rest = bytes;
     struct gv_scan_part part;
     gv_buf_clear(copy);
-    while (gv_scan_next(&tokens->scan, gv_api_get(tokens->api)->usage, &rest, &part)) {
+    while (gv_scan_next(&tokens->scan, &cached_name, &rest, &part)) {
         /* Of a number that is cut by the end of a read the length is not known. Decode counts all
          * tokens, so its number is the larger one. */
         bool is_too_short = part.offset == 0 && part.is_last && part.bytes.len < digit_count;
-        if (part.name != GV_USAGE_CACHED || is_too_short ||
-            (copy->len == 0 && gv_buf_append(copy, bytes) != GV_OK)) {
+        if (is_too_short || (copy->len == 0 && gv_buf_append(copy, bytes) != GV_OK)) {
             continue;
         }
         uint8_t *changed = copy->data + copy->start + (part.bytes.data - bytes.data);
@@ -50,7 +58,7 @@ static uint64_t divided(struct gv_cached_tokens *tokens, uint32_t name, uint64_t
     if (name == GV_USAGE_PROMPT) {
         tokens->is_divided = number < tokens->prompt;
     }
-    if (!tokens->is_divided || name == GV_USAGE_OUTPUT) {
+    if (!tokens->is_divided) {
         return number;
     }
     return name == GV_USAGE_PROMPT   ? tokens->prompt - tokens->cached
@@ -64,8 +72,7 @@ enum gv_err gv_cached_tokens_divide(struct gv_cached_tokens *tokens, struct gv_s
     struct gv_slice rest = bytes;
     struct gv_scan_part part;
     enum gv_err err = GV_OK;
-    while (err == GV_OK &&
-           gv_scan_next(&tokens->scan, gv_api_get(tokens->api)->usage, &rest, &part)) {
+    while (err == GV_OK && gv_scan_next(&tokens->scan, &part_names, &rest, &part)) {
         err = gv_buf_append(out, gv_slice_of(bytes.data, (size_t)(part.bytes.data - bytes.data)));
         bytes = rest;
         for (size_t i = 0; i < part.bytes.len && tokens->number < UINT32_MAX; i++) {

@@ -1,18 +1,14 @@
 /* cache_marker.c - see cache_marker.h. */
 #include "api/request/cache_marker.h"
+#include "api/slices.h"
 
 #include "grapevine/http/escape.h"
 #include "grapevine/http/splice.h"
 
-static struct gv_slice between(const uint8_t *from, const uint8_t *to)
-{
-    return gv_slice_of(from, (size_t)(to - from));
-}
-
 /* The end of the marker that follows the brace or comma at `before`; NULL: none does. */
 static const uint8_t *skip_marker(const uint8_t *before, const uint8_t *end)
 {
-    struct gv_slice rest = between(before, end);
+    struct gv_slice rest = gv_slice_between(before, end);
     struct gv_slice name;
     struct gv_slice value;
     struct gv_slice type;
@@ -31,7 +27,8 @@ static struct gv_slice find_marker(struct gv_slice raw, const uint8_t *from)
 {
     static const struct gv_slice name = GV_SLICE("\"cache_control\"");
     const uint8_t *end = raw.data + raw.len;
-    for (const uint8_t *at = from; (at = gv_slice_find(between(at, end), name)) != NULL; at++) {
+    for (const uint8_t *at = from; (at = gv_slice_find(gv_slice_between(at, end), name)) != NULL;
+         at++) {
         const uint8_t *before = at > raw.data ? at - 1 : at;
         while (before > raw.data && *before <= ' ') {
             before -= 1;
@@ -41,14 +38,14 @@ static struct gv_slice find_marker(struct gv_slice raw, const uint8_t *from)
             continue;
         }
         if (*before == ',' && before >= from) {
-            return between(before, behind);
+            return gv_slice_between(before, behind);
         }
         while (behind < end && *behind <= ' ') {
             behind += 1;
         }
-        return between(at, behind < end && *behind == ',' ? behind + 1 : behind);
+        return gv_slice_between(at, behind < end && *behind == ',' ? behind + 1 : behind);
     }
-    return between(end, end);
+    return gv_slice_between(end, end);
 }
 
 size_t gv_cache_marker_normalise(struct gv_slice raw, uint8_t *out, size_t room)
@@ -57,8 +54,8 @@ size_t gv_cache_marker_normalise(struct gv_slice raw, uint8_t *out, size_t room)
     for (const uint8_t *from = raw.data; from < raw.data + raw.len;) {
         struct gv_slice marker = find_marker(raw, from);
         bool fits = len < room;
-        len += gv_escape_normalise_value(between(from, marker.data), fits ? out + len : NULL,
-                                         fits ? room - len : 0);
+        len += gv_escape_normalise_value(gv_slice_between(from, marker.data),
+                                         fits ? out + len : NULL, fits ? room - len : 0);
         from = marker.data + marker.len;
     }
     return len;

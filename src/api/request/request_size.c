@@ -1,5 +1,6 @@
 /* request_size.c - see request_size.h. */
 #include "grapevine/api/request_size.h"
+#include "api/slices.h"
 
 #include "grapevine/http/escape.h"
 
@@ -15,11 +16,6 @@ static bool holds_media(struct gv_slice name)
         }
     }
     return false;
-}
-
-static bool is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
 }
 
 /* The first byte of `raw` from `at` on that is no white space; 0: there is none. */
@@ -62,7 +58,7 @@ uint32_t gv_input_size_add(struct gv_input_size *size, struct gv_slice name, str
     uint32_t depth = 0;
     for (size_t at = 0; at < raw.len;) {
         uint8_t c = raw.data[at];
-        const uint8_t *end = c == '[' && is_digit(next_byte(raw, at + 1))
+        const uint8_t *end = c == '[' && gv_is_digit(next_byte(raw, at + 1))
                                  ? memchr(raw.data + at, ']', raw.len - at)
                                  : NULL;
         if (end != NULL) {

@@ -61,6 +61,18 @@ void gv_engine_info_set_runtime(struct gv_engine_info *info, const char *runtime
     }
 }
 
+bool gv_engine_info_read_version(struct gv_engine_info *info, struct gv_slice body,
+                                 const char *runtime)
+{
+    json_t *json = gv_json_parse(body);
+    bool is_understood = json_is_string(json_object_get(json, "version"));
+    if (is_understood) {
+        gv_engine_info_set_runtime(info, runtime);
+    }
+    json_decref(json);
+    return is_understood;
+}
+
 json_t *gv_json_parse(struct gv_slice text)
 {
     return json_loadb((const char *)text.data, text.len, JSON_REJECT_DUPLICATES, NULL);

@@ -9,13 +9,7 @@
 
 bool gv_ollama_read_version(struct gv_engine_info *info, struct gv_slice body)
 {
-    json_t *json = gv_json_parse(body);
-    bool is_understood = json_is_string(json_object_get(json, "version"));
-    if (is_understood) {
-        gv_engine_info_set_runtime(info, "ollama");
-    }
-    json_decref(json);
-    return is_understood;
+    return gv_engine_info_read_version(info, body, "ollama");
 }
 
 static const struct gv_engine_question questions[] = {

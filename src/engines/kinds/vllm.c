@@ -15,13 +15,7 @@
 
 bool gv_vllm_read_version(struct gv_engine_info *info, struct gv_slice body)
 {
-    json_t *json = gv_json_parse(body);
-    bool is_understood = json_is_string(json_object_get(json, "version"));
-    if (is_understood) {
-        gv_engine_info_set_runtime(info, "vllm");
-    }
-    json_decref(json);
-    return is_understood;
+    return gv_engine_info_read_version(info, body, "vllm");
 }
 
 /* The ranks found so far, in the order of their first line. */

@@ -27,7 +27,8 @@ static void continue_body(enum gv_api api, const char *body, const char *options
     *reason = gv_continued_body_init(&continued, api, &buf, gv_slice_text(options));
     result[0] = '\0';
     if (*reason == GV_CUT_NONE &&
-        gv_continued_body_write(&continued, &transcript, false, &out) == GV_OK) {
+        gv_continued_body_extend(&continued, &transcript, (struct gv_body_changes){.made = tokens},
+                                 &out) == GV_OK) {
         (void)gv_slice_copy_text(gv_buf_slice(&out), result, size);
     }
     gv_continued_body_deinit(&continued);

@@ -171,9 +171,10 @@ static void parser_that_does_not_go_on_where_the_client_is_fails_the_proof(void)
            .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "'content':'x'")});
     METHOD(TEXT, GV_API_CHAT, CHAT(""), .text = "yes",
            .answers = {ANSWER, CHAT_PROMPT, CHAT_PROOF(6, "'reasoning_content':'x'")});
-    METHOD(COUNT, GV_API_MESSAGES, CHAT(""),
-           .answers = {ANSWER, "{'tokens':[1,2,3,4]}",
-                       MESSAGES_PROOF("data: {'delta':{'text':'x'}}")});
+    METHOD(
+        COUNT, GV_API_MESSAGES, CHAT(""),
+        .answers = {ANSWER, "{'tokens':[1,2,3,4]}",
+                    MESSAGES_PROOF("data: {'type':'content_block_delta','delta':{'text':'x'}}")});
     METHOD(COUNT, GV_API_RESPONSES, RESPONSES("'store':false,"),
            .answers = {ANSWER, RESPONSES_PROMPT,
                        ("data: {'type':'response.output_text.delta','delta':'x'}\n"

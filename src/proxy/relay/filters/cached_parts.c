@@ -1,14 +1,14 @@
-/* cached_parts.c - what cached_tokens.c does, for an API that gives the prompt in parts. The length
- * of the answer changes, so one that is no stream is collected. */
+/* cached_parts.c - a filter that corrects the token counts of a vLLM decode worker in the Messages
+ * API, which reports the prompt as cached and uncached parts (api/cached_tokens.h). The correction
+ * changes the length of the answer, so one that is not streamed is collected first. */
 #include "grapevine/api/cached_tokens.h"
 #include "proxy/pd/handover.h"
+#include "proxy/relay/filters/replaced_body.h"
 
 struct cached_parts {
     struct gv_cached_tokens tokens;
     bool is_stream;
-    struct gv_buffered_response copy; /* of the head */
-    struct gv_buf collected;          /* owned: decode's body */
-    struct gv_buf out;                /* owned: what is passed on */
+    struct gv_replaced_body body;
 };
 
 static bool applies(const struct gv_request *request, const struct gv_head *head)
@@ -21,27 +21,21 @@ static bool applies(const struct gv_request *request, const struct gv_head *head
 static enum gv_err on_head(void *state, struct gv_request *request, const struct gv_head **head)
 {
     struct cached_parts *parts = state;
-    struct gv_head kept = **head;
-    kept.has_content_length = false;
     gv_cached_tokens_begin(&parts->tokens, request->client->api,
                            gv_handover_answer(request->handover));
     parts->is_stream = request->plan.stream;
-    gv_buffered_response_init(&parts->copy);
-    gv_buf_init(&parts->collected, GV_MEM_BUFFER, GV_API_REWRITTEN_BYTES_MAX);
-    gv_buf_init(&parts->out, GV_MEM_BUFFER, SIZE_MAX / 2);
-    *head = &parts->copy.answer;
-    return gv_buffered_response_head(&parts->copy, &kept);
+    return gv_replaced_body_init(&parts->body, **head, head);
 }
 
 static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_slice *bytes)
 {
     struct cached_parts *parts = state;
     (void)request;
-    gv_buf_clear(&parts->out);
+    gv_buf_clear(&parts->body.out);
     enum gv_err err = parts->is_stream
-                          ? gv_cached_tokens_divide(&parts->tokens, *bytes, &parts->out)
-                          : gv_buf_append(&parts->collected, *bytes);
-    *bytes = gv_buf_slice(&parts->out);
+                          ? gv_cached_tokens_divide(&parts->tokens, *bytes, &parts->body.out)
+                          : gv_buf_append(&parts->body.collected, *bytes);
+    *bytes = gv_buf_slice(&parts->body.out);
     return err == GV_OK ? GV_FLOW_PASS : err == GV_ENOMEM ? GV_FLOW_NO_MEMORY : GV_FLOW_BAD;
 }
 
@@ -52,19 +46,17 @@ static enum gv_flow on_end(void *state, struct gv_request *request, struct gv_sl
     if (flow != GV_FLOW_PASS || parts->is_stream) {
         return flow;
     }
-    enum gv_err err =
-        gv_cached_tokens_divide_body(&parts->tokens, gv_buf_slice(&parts->collected), &parts->out);
-    *bytes = gv_buf_slice(&parts->out);
-    gv_buffered_response_set_length(&parts->copy, bytes->len);
+    enum gv_err err = gv_cached_tokens_divide_body(
+        &parts->tokens, gv_buf_slice(&parts->body.collected), &parts->body.out);
+    *bytes = gv_buf_slice(&parts->body.out);
+    gv_buffered_response_set_length(&parts->body.copy, bytes->len);
     return err == GV_OK ? GV_FLOW_PASS : GV_FLOW_NO_MEMORY;
 }
 
 static void reset(void *state)
 {
     struct cached_parts *parts = state;
-    gv_buffered_response_drop(&parts->copy);
-    gv_buf_deinit(&parts->collected);
-    gv_buf_deinit(&parts->out);
+    gv_replaced_body_deinit(&parts->body);
 }
 
 const struct gv_filter gv_filter_cached_parts = {.state_bytes = sizeof(struct cached_parts),

@@ -4,13 +4,8 @@
  * (api/description.h), which may have secrets.
  */
 #include "grapevine/api/description.h"
+#include "proxy/relay/filters/replaced_body.h"
 #include "proxy/request/request_internal.h"
-
-struct rewriting {
-    struct gv_buffered_response copy; /* of the head */
-    struct gv_buf collected;          /* owned: the engine's body */
-    struct gv_buf out;                /* owned: the client's */
-};
 
 static bool applies(const struct gv_request *request, const struct gv_head *head)
 {
@@ -22,23 +17,17 @@ static bool applies(const struct gv_request *request, const struct gv_head *head
 static enum gv_err on_head(void *state, struct gv_request *request, const struct gv_head **head)
 {
     static const struct gv_header json = {GV_SLICE("Content-Type"), GV_SLICE("application/json")};
-    struct rewriting *rewriting = state;
     struct gv_head kept = **head;
-    if (request->client->asks_description) { /* the engine's fields are about another body */
+    if (request->client->asks_description) { /* the engine's headers describe the old body */
         kept.headers = &json;
         kept.header_count = 1;
     }
-    kept.has_content_length = false; /* known at the end */
-    gv_buffered_response_init(&rewriting->copy);
-    gv_buf_init(&rewriting->collected, GV_MEM_BUFFER, GV_API_REWRITTEN_BYTES_MAX);
-    gv_buf_init(&rewriting->out, GV_MEM_BUFFER, SIZE_MAX / 2);
-    *head = &rewriting->copy.answer;
-    return gv_buffered_response_head(&rewriting->copy, &kept);
+    return gv_replaced_body_init(state, kept, head);
 }
 
 static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_slice *bytes)
 {
-    struct rewriting *rewriting = state;
+    struct gv_replaced_body *rewriting = state;
     (void)request;
     enum gv_err err = gv_buf_append(&rewriting->collected, *bytes);
     bytes->len = 0;
@@ -47,7 +36,7 @@ static enum gv_flow on_data(void *state, struct gv_request *request, struct gv_s
 
 static enum gv_flow on_end(void *state, struct gv_request *request, struct gv_slice *bytes)
 {
-    struct rewriting *rewriting = state;
+    struct gv_replaced_body *rewriting = state;
     const struct gv_client *client = request->client;
     if (on_data(state, request, bytes) != GV_FLOW_PASS) {
         return GV_FLOW_BAD;
@@ -66,13 +55,10 @@ static enum gv_flow on_end(void *state, struct gv_request *request, struct gv_sl
 
 static void reset(void *state)
 {
-    struct rewriting *rewriting = state;
-    gv_buffered_response_drop(&rewriting->copy);
-    gv_buf_deinit(&rewriting->collected);
-    gv_buf_deinit(&rewriting->out);
+    gv_replaced_body_deinit(state);
 }
 
-const struct gv_filter gv_filter_rewriting = {.state_bytes = sizeof(struct rewriting),
+const struct gv_filter gv_filter_rewriting = {.state_bytes = sizeof(struct gv_replaced_body),
                                               .applies = applies,
                                               .head = on_head,
                                               .data = on_data,
