@@ -9,6 +9,7 @@ GV_API_LIST(DECLARATION)
 
 const struct gv_api_spec *const gv_api_specs[GV_API_COUNT] = {GV_API_LIST(ROW)};
 
+/* Does `path` match the pattern `row`, which may have one "{id}" or a final '*'? */
 static bool fits(const char *row, struct gv_slice path)
 {
     size_t at = 0;
@@ -28,7 +29,7 @@ static bool fits(const char *row, struct gv_slice path)
                        row + at + strlen("{id}"));
 }
 
-/* The first row that `path` fits; NULL: none, and `*api` is the last one. */
+/* Return the first row that matches `path`. If none does, return NULL with `*api` set to OTHER. */
 static const struct gv_api_path *find_row(struct gv_slice path, enum gv_api *api)
 {
     for (int i = 0; i < GV_API_COUNT; i++) {

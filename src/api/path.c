@@ -95,7 +95,7 @@ bool gv_path_is_any(const char *normal, char *const *paths, size_t count)
 
 /* ---- patterns ---- */
 
-/* The methods that a pattern is about. With the others, its paths go to one worker. */
+/* The HTTP methods to which a pattern applies. */
 enum methods {
     ANY = 0,
     READS, /* GET and HEAD */
@@ -168,7 +168,7 @@ static const struct pattern {
     {"tools", GV_PATH_CLOSED, WRITES},
     {"cors-proxy", GV_PATH_CLOSED, ANY},
     {"internal/*", GV_PATH_CLOSED, ANY},
-    {"predict", GV_PATH_CLOSED, ANY}, /* llama.cpp calls the handler of any other path */
+    {"predict", GV_PATH_CLOSED, ANY}, /* llama.cpp can reach any other path through it */
     /* settings and caches of all clients */
     {"set_lora", GV_PATH_CLOSED, ANY},
     {"unified-cache/*", GV_PATH_CLOSED, ANY},
@@ -186,7 +186,7 @@ static const struct pattern {
     {"messages/batches", GV_PATH_CLOSED, READS},
     {"slots", GV_PATH_CLOSED, ANY},
     {"slots/*", GV_PATH_CLOSED, ANY},
-    /* statistics that are handed out once, and are then missing where they are collected */
+    /* statistics that reading consumes, so that their real collector would miss them */
     {"kv_cache_events", GV_PATH_CLOSED, ANY},
     {"perf_metrics", GV_PATH_CLOSED, ANY},
 };
@@ -251,7 +251,7 @@ bool gv_path_is_description(enum gv_method method, const char *normal)
     return is_found && method == GV_METHOD_GET;
 }
 
-/* ---- what tenants reach beside what gv_api_is_open_to_tenants() allows ---- */
+/* ---- ids, and the paths that --open-tenant-paths opens ---- */
 
 bool gv_path_is_id(struct gv_slice segment)
 {

@@ -191,8 +191,9 @@ static void update_capacity(struct gv_health_check *check, const struct gv_worke
     }
 }
 
-/* The operator's port is used all the same: it may be forwarded to that of the engine. Call this
- * before `told` is stored, so that each port is logged once. */
+/* Warn if the engine reports another bootstrap port than the configured one. The configured port is
+ * still used, since it may be forwarded to the engine's. Call this before the reported port is
+ * stored, so that each port is logged only once. */
 static void check_bootstrap_port(const struct gv_health_check *check,
                                  const struct gv_worker *worker, uint16_t told)
 {
@@ -321,7 +322,7 @@ void gv_engine_info_apply_late(struct gv_health_check *check, const struct gv_he
     gv_health_check_follow_registration(check, worker);
     check->is_contradicted = is_contradicted(check, worker, reason);
     if (check->is_contradicted) {
-        gv_http_call_cancel(check->call); /* a probe; the refusal ends its round */
+        gv_http_call_cancel(check->call); /* the refusal ends any round in progress */
         gv_health_check_refuse(check, reason);
     } else if (!is_replaced_by_ranks(check, worker)) {
         update_registry(check, worker);

@@ -91,7 +91,8 @@ static bool is_needed(const struct gv_health_check *check,
     case GV_ENGINE_FOR_RANK_COUNT:
         return info->rank_tokens > 0;
     case GV_ENGINE_FOR_RUN:
-        /* Two sources name one run differently, so none stands in for a late answer. */
+        /* While the slow question is open, no other path is asked for the run id. It would give the
+         * same run a different id, which would look like a restart. */
         return info->run.id[0] == '\0' && info->run.uptime_ms == 0 && !info->sleeps_when_idle &&
                (check->slow.call == NULL || info->runtime[0] == '\0');
     case GV_ENGINE_FOR_RUNTIME:
@@ -130,7 +131,7 @@ static void apply_info(struct gv_health_check *check, const struct gv_health_che
     }
     check->lacks_key = check->ready_reason[0] != '\0';
     if (check->is_contradicted && leader->slow.call != NULL && !check->info.has_role) {
-        gv_health_check_retry(check); /* it stays refused until the late answer says otherwise */
+        gv_health_check_retry(check); /* the worker stays refused until the late answer */
     } else {
         gv_engine_info_apply(check);
     }
@@ -158,7 +159,7 @@ static void ask(struct gv_health_check *check, uint32_t number)
             send(check, GV_HEALTH_CHECK_QUESTION, path);
             return;
         }
-        check->is_understood = true; /* unless an answer comes in time */
+        check->is_understood = true; /* skips the fallback path, unless a timely answer fails */
         if (gv_slow_question_ask(check, &questions[number], on_slow_answer)) {
             check->step = GV_HEALTH_CHECK_QUESTION;
             return;
@@ -193,7 +194,8 @@ static void clear_info(struct gv_health_check *check)
     }
 }
 
-/* Also of a worker that was registered with its models: the list has the kind and the context. */
+/* Request /v1/models, even for a worker that was registered with its models: the list also shows
+ * the kind of engine and the context length. */
 static void ask_models(struct gv_health_check *check)
 {
     clear_info(check);
@@ -218,7 +220,7 @@ static void refuse(struct gv_health_check *check, const struct gv_health_check *
     gv_health_check_refuse(check, reason);
 }
 
-/* No answer came, for `cause`. */
+/* Handle a probe that got no HTTP response, for the reason `cause`. */
 static void fail_unanswered(struct gv_health_check *check, enum gv_cause cause)
 {
     char reason[160];
@@ -230,8 +232,8 @@ static void fail_unanswered(struct gv_health_check *check, enum gv_cause cause)
         snprintf(reason, sizeof reason, "health probe: %s%s%.130s", gv_cause_name(cause),
                  is_explained ? ": " : "", is_explained ? trouble : "");
     }
-    /* A handshake that has never worked is a mistake of the configuration. Requests must not wait
-     * for this worker as they do for an engine that is still starting. */
+    /* A TLS handshake that has never worked is a configuration error. The worker is refused, so
+     * that requests do not wait for it as they do for an engine that is still starting. */
     if (cause == GV_CAUSE_TLS &&
         !gv_activity_was_ready(check->probe->shared->activity, check->endpoint->engine)) {
         gv_ranks_apply(check, refuse, reason);
@@ -394,9 +396,9 @@ static bool is_kept_out(struct gv_health_check *check, const struct gv_http_call
 
 /* ---- answers ---- */
 
-/* What an answer says goes before a kind that was learned earlier: that was a guess if the answer
- * was missing then, or the engine has been replaced by one of another kind. What only the other
- * kind would correct is forgotten. */
+/* The kind of engine that an answer shows overrides one that was learned earlier: that was a guess,
+ * or the engine has been replaced. If the kind changes, the facts that only the old kind's
+ * questions would update are reset. */
 bool gv_health_check_read(struct gv_health_check *check, gv_engine_read_fn read,
                           struct gv_slice body)
 {
@@ -436,7 +438,7 @@ static void on_question(struct gv_health_check *check, const struct gv_http_call
         return;
     }
     if (response->cause == GV_CAUSE_NONE && question == gv_engine_sleep_question(check->engine)) {
-        check->info.has_sleep_path = false; /* unless this answer is understood */
+        check->info.has_sleep_path = false; /* set again below if the answer is understood */
     }
     if (response->status == 200 && response->is_truncated) {
         check->too_long_path = question->path;

@@ -41,8 +41,8 @@
 #include "grapevine/upstream/http_call.h"
 
 #define GV_HEALTH_CHECK_ACTIVE_MAX 128u /* calls in progress; silence.c has as many of its own */
-#define GV_HEALTH_CHECK_BODY_BYTES                                                                 \
-    GV_HTTP_CALL_BODY_MAX                        /* of an answer; a longer one is not read */
+/* A longer answer is not read. */
+#define GV_HEALTH_CHECK_BODY_BYTES  GV_HTTP_CALL_BODY_MAX
 #define GV_HEALTH_CHECK_MODELS_PATH "/v1/models" /* every engine answers it at once */
 
 enum gv_health_check_step {
@@ -54,7 +54,7 @@ enum gv_health_check_step {
     GV_HEALTH_CHECK_QUESTION /* number `question` of `engine` */
 };
 
-/* What the last request for /v1/models has brought. */
+/* The outcome of the last request for /v1/models. */
 enum gv_model_listing {
     GV_LISTING_NONE = 0, /* the engine has no such list, or does not show it to the router */
     GV_LISTING_FAILED,   /* an error or no answer; the next request may succeed */
@@ -62,11 +62,11 @@ enum gv_model_listing {
     GV_LISTING_NAMED
 };
 
-/* A question that may outlast the round that has asked it. */
+/* A request that may still be open when its round of the health check has ended. */
 struct gv_slow_question {
     struct gv_http_call *call; /* NULL: none in progress */
     const struct gv_engine_question *question;
-    uint64_t awaited_until_ms; /* the round waits for the answer until then; 0: it does not */
+    uint64_t awaited_until_ms; /* the round waits for the answer until then; 0: not waiting */
 };
 
 struct gv_sleep_watch {
@@ -123,10 +123,10 @@ struct gv_health_check {
     uint64_t listed_count;         /* that of the probe when the last round began */
     bool learns_models;            /* it was registered without models */
     bool learns_runtime;           /* it was registered without a runtime */
-    bool is_contradicted;          /* by its engine, when that last told its role and ranks */
-    bool was_sleeping;             /* at the check before, in any way */
-    const char *too_long_path;     /* static; of an answer above the limit in this round, or NULL */
-    bool has_logged_limit;         /* the engine exceeds a limit, and the log has said so */
+    bool is_contradicted; /* the engine's last reported role or ranks contradict the registration */
+    bool was_sleeping;    /* the engine was idle or asleep at the previous check */
+    const char *too_long_path; /* static: a path whose answer was too long in this round, or NULL */
+    bool has_logged_limit;     /* `worker.beyond_limit` has been logged for the present excess */
     enum gv_model_listing listing;
     uint64_t listing_failed_since_ms; /* meaningful while `listing` is FAILED */
     bool has_ever_listed;             /* then other answers do not replace its models */
@@ -156,7 +156,7 @@ struct gv_probe {
     struct gv_health_check **by_index;   /* owned: the same checks, in GV_WORKERS_MAX places */
     struct gv_http_calls calls;          /* owned: of health checks and load polls */
     struct gv_http_calls silence_calls;  /* owned */
-    struct gv_http_calls slow_calls;     /* owned: at most one for each engine */
+    struct gv_http_calls slow_calls;     /* owned: slow questions, at most one per engine */
     struct gv_model_entries models;      /* owned */
     const struct gv_registry_view *view; /* a reference */
     uint64_t sweep;                      /* grows by one with each tick */
@@ -183,14 +183,14 @@ struct gv_http_call_request gv_health_check_get(struct gv_health_check *check,
                                                 const struct gv_worker *worker, const char *path,
                                                 uint64_t timeout_ms, gv_http_call_fn on_done);
 
-/** Is a round collecting answers in check->info? Then it will draw the conclusions itself. */
+/** Is a round collecting answers in check->info? Then that round will update the registry. */
 bool gv_health_check_is_asking(const struct gv_health_check *check);
 
 /** Read `body` into check->info with `read`, which may correct the kind of the engine. */
 bool gv_health_check_read(struct gv_health_check *check, gv_engine_read_fn read,
                           struct gv_slice body);
 
-/** Take what the engine has told `leader` as told to `check`, which is another rank of it. */
+/** Copy what `leader` has learned about the engine to `check`, another rank of the same engine. */
 void gv_health_check_adopt(struct gv_health_check *check, const struct gv_health_check *leader);
 
 /* ---- readiness.c ---- */
@@ -199,36 +199,37 @@ void gv_health_check_adopt(struct gv_health_check *check, const struct gv_health
 void gv_readiness_read_listing(struct gv_health_check *check,
                                const struct gv_http_call_response *response);
 
-/** Why the worker must get no requests although its engine answers; NULL: it may. Static. */
+/** Return why the worker must get no requests although its engine answers (static), or NULL. */
 const char *gv_readiness_find_obstacle(const struct gv_health_check *check,
                                        const struct gv_worker *worker);
 
-/** What limits the use of the worker once it is ready; "": nothing. A limit of the router that the
- * engine exceeds is logged once. */
+/** Write into `reason` what restricts the use of the ready worker, or "". If the engine exceeds a
+ * limit of the router, that is also logged once. */
 void gv_readiness_describe_limit(struct gv_health_check *check, const struct gv_worker *worker,
                                  char reason[160]);
 
 /* ---- slow_question.c ---- */
 
-/** Ask `question`. true: the round waits, until `on_answer` is called or the answer is
- * overdue. false: the question of an earlier round is still open, or none can be sent. */
+/** Send `question`. Returns true if the round must wait until `on_answer` is called or the answer
+ * is overdue. Returns false if an earlier round's question is still open, or sending fails. */
 bool gv_slow_question_ask(struct gv_health_check *check, const struct gv_engine_question *question,
                           gv_http_call_fn on_answer);
 
-/** Time has passed. true: the round has waited long enough and must go on without the answer. */
+/** Call on each tick. Returns true once when the round must proceed without the slow answer. */
 bool gv_slow_question_is_overdue(struct gv_health_check *check);
 
-/** The answer has come. true: the round waits for it and reads it. false: it is late, and has been
- * read and applied here. */
+/** Handle the answer to a slow question. Returns true if the round is still waiting, and the caller
+ * must read the answer. A late answer is read and applied here. */
 bool gv_slow_question_end(struct gv_health_check *check,
                           const struct gv_http_call_response *response);
 
 /* ---- sleep_watch.c ---- */
 
-/** Ask whether the engine sleeps, if it tells that; a health check follows when it does. */
+/** Ask the engine whether it sleeps, if it has a path for that. A yes triggers a health check. */
 void gv_sleep_watch_ask(struct gv_health_check *check, const struct gv_worker *worker);
 
-/** Time has passed: ask if requests wait at the engine and nothing comes of them. */
+/** Call on each tick. Asks whether the engine sleeps if its requests get no output or are
+ * refused. */
 void gv_sleep_watch_tick(struct gv_health_check *check, const struct gv_worker *worker);
 
 /* ---- health_state.c ---- */
@@ -250,20 +251,20 @@ void gv_health_check_skip(struct gv_health_check *check);
 /** The worker must get no requests until its registration or its engine has been corrected. */
 void gv_health_check_refuse(struct gv_health_check *check, const char *reason);
 
-/** The engine answers, but cannot serve: not ready at once, and not tried in panic mode. */
+/** Mark a worker whose engine answers but cannot serve as not ready. Even panic mode skips it. */
 void gv_health_check_withhold(struct gv_health_check *check, const char *reason);
 
 /** Not ready at once, with all ranks of the engine; the next probes decide when it is again. */
 void gv_health_check_take_out(struct gv_health_check *check, const char *reason);
 
-/** Not ready at once if the source of `worker`, which is that of `check`, says so. */
+/** Mark the check's `worker` as not ready at once if service discovery reports it as unready. */
 void gv_health_check_follow_source(struct gv_health_check *check, const struct gv_worker *worker);
 
 /** End this round and send the next probe soon. */
 void gv_health_check_retry(struct gv_health_check *check);
 
-/** Start over if `worker`, which is that of `check`, was undrained or registered anew, so that the
- * registry has forgotten what its engine said. Call this before any result is written there. */
+/** Restart the check if its `worker` was undrained or registered again, which clears the engine's
+ * data in the registry. Call this before writing any result to the registry. */
 void gv_health_check_follow_registration(struct gv_health_check *check,
                                          const struct gv_worker *worker);
 
@@ -273,8 +274,8 @@ void gv_health_check_follow_registration(struct gv_health_check *check,
  * round with gv_health_check_pass(), _withhold(), _refuse() or _retry(). */
 void gv_engine_info_apply(struct gv_health_check *check);
 
-/** A late answer is in the info of `leader`: update the registry, or refuse the worker. This counts
- * as no probe. A gv_rank_fn. */
+/** Apply the late answer to a slow question, which is in leader->info: update the registry, or
+ * refuse the worker. It does not count as a probe. A gv_rank_fn. */
 void gv_engine_info_apply_late(struct gv_health_check *check, const struct gv_health_check *leader,
                                const char *text);
 

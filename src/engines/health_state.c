@@ -4,8 +4,8 @@
  * A worker changes between READY and NOT_READY after a number of equal results in a row. What it
  * was registered with (struct gv_worker_health) goes before the options of this node.
  *
- * A worker that its source calls unready is never READY. It is probed like any other that is not,
- * so that a restart of its engine is noticed and it returns as soon as the source agrees.
+ * A worker that service discovery reports as unready is never READY. It is still probed, so that a
+ * restart of its engine is noticed, and so that it returns as soon as discovery reports it ready.
  */
 #include "engines/health_check.h"
 
@@ -132,7 +132,7 @@ static void fail(struct gv_health_check *check, const struct gv_health_check *le
     (void)leader;
     check->success_count = 0;
     check->failure_count += 1;
-    check->listing = GV_LISTING_NONE; /* an engine that returns has all its time to list models */
+    check->listing = GV_LISTING_NONE; /* restarts the time allowed for listing models */
     if (check->failure_count >= threshold) {
         gv_activity_note_pause(check->probe->shared->activity, check->endpoint->engine, false);
         gv_health_check_set_state(check, GV_WORKER_NOT_READY, reason);
@@ -206,7 +206,8 @@ void gv_health_check_refuse(struct gv_health_check *check, const char *reason)
     gv_health_check_retry(check);
 }
 
-/* The state alone does not show it: the worker may have been pending or not ready before. */
+/* A new registration also shows in the cleared runtime. The state alone is not enough, because the
+ * worker may have been pending or not ready before. */
 void gv_health_check_follow_registration(struct gv_health_check *check,
                                          const struct gv_worker *worker)
 {

@@ -73,7 +73,8 @@ static void report_sum(struct gv_health_check *check, const struct gv_engine_loa
         sum.running += loads[i].running;
         sum.waiting += loads[i].waiting;
         sum.used_tokens += loads[i].used_tokens;
-        if (!loads[i].counts_only_named) { /* this worker's requests name no rank */
+        /* This worker's requests name no rank, so counters that omit such requests are useless. */
+        if (!loads[i].counts_only_named) {
             sum.queried_tokens += loads[i].queried_tokens;
             sum.cached_tokens += loads[i].cached_tokens;
         }
@@ -238,6 +239,7 @@ static bool is_due(struct gv_health_check *check, uint64_t now_ms)
     return true;
 }
 
+/* Would a poll keep an engine awake that has no requests from this cluster or from elsewhere? */
 static bool is_left_to_sleep(const struct gv_health_check *check, uint64_t now_ms)
 {
     struct gv_load_report last;

@@ -56,8 +56,9 @@ void gv_model_refresh_begin(struct gv_probe *probe, const struct gv_registry_vie
     }
 }
 
-/* A worker without models gets the names that no other one lists. If it refuses one, any engine may
- * have loaded that model since. */
+/* Is there a reason to ask this engine for its models again? A worker that lists no models gets the
+ * requests for unknown ones. If it refuses such a request, all engines are asked, because any of
+ * them may have loaded that model meanwhile. */
 static bool has_cause(const struct gv_health_check *check, const struct gv_worker *worker)
 {
     struct gv_activity *activity = check->probe->shared->activity;

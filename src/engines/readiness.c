@@ -1,10 +1,12 @@
 /*
- * readiness.c - can an engine that passes its probe serve requests? See health_check.h.
+ * readiness.c - decides whether an engine that passes its health probe can serve requests. See
+ * health_check.h.
  *
- * It cannot while it sleeps, or while its list of models is empty. An engine that fails to list its
- * models may have any, also others than before a restart, so beside other engines it waits for the
- * list. Some never give one; after LISTING_PATIENCE_MS they are used as those without that path
- * are, for the models that no other worker lists (routing/placement/eligibility.c).
+ * It cannot while it sleeps, or while its list of models is empty. If /v1/models fails, its models
+ * are unknown, and may have changed in a restart. So if there are other engines, the worker stays
+ * not ready until the list arrives. Some engines never deliver it. After LISTING_PATIENCE_MS they
+ * are used like engines without that path: for the models that no other worker lists
+ * (routing/placement/eligibility.c).
  */
 #include "engines/health_check.h"
 
@@ -13,7 +15,7 @@
 
 #define LISTING_PATIENCE_MS 10000u
 
-/* 501 says that there is no such path, as 404 does. */
+/* Might the request succeed later? Not after 501, which like 404 means that the path is missing. */
 static bool is_transient_failure(const struct gv_http_call_response *response)
 {
     uint16_t status = response->status;
@@ -49,10 +51,12 @@ void gv_readiness_read_listing(struct gv_health_check *check,
 
 static bool has_other_engine(const struct gv_registry_view *view, const struct gv_worker *worker)
 {
+    /* The ranks of an engine are adjacent in the view, so its two ends are enough to check. */
     return view->workers[0].engine != worker->engine ||
-           view->workers[view->count - 1].engine != worker->engine; /* ranks are neighbours */
+           view->workers[view->count - 1].engine != worker->engine;
 }
 
+/* Must the worker stay not ready because /v1/models has been failing for only a short time? */
 static bool awaits_listing(const struct gv_health_check *check, const struct gv_worker *worker)
 {
     bool has_models_from_elsewhere = !check->has_ever_listed && check->info.model_count > 0;
@@ -70,7 +74,7 @@ const char *gv_readiness_find_obstacle(const struct gv_health_check *check,
     if (!check->learns_models) {
         return NULL;
     }
-    /* Some engines always give an empty list, and serve all the same. */
+    /* Some engines serve requests although their list is always empty. */
     if (check->listing == GV_LISTING_EMPTY &&
         (check->has_ever_listed || gv_engine_find(check->info.runtime)->lists_all_models)) {
         return "its engine has no model: /v1/models is empty";
@@ -78,7 +82,7 @@ const char *gv_readiness_find_obstacle(const struct gv_health_check *check,
     return awaits_listing(check, worker) ? "its models are not known: /v1/models fails" : NULL;
 }
 
-/* false: the engine exceeds no limit of the router. */
+/* If the engine exceeds a limit of the router, describe that in `reason` and return true. */
 static bool describe_excess(const struct gv_health_check *check, char reason[160])
 {
     if (check->too_long_path != NULL) {

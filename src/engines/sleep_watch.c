@@ -2,14 +2,15 @@
  * sleep_watch.c - notices between two health checks that an engine has fallen asleep. See
  * health_check.h.
  *
- * A sleeping engine answers all questions, and accepts requests or refuses them as a full one does,
- * so nothing fails. It is asked with each poll of its load, after a refusal, and when requests have
- * waited there for QUIET_MS without any output. The answer only causes a health check, which
- * decides. The other nodes check the worker when they hear the result (mesh/sync/remote_state.c).
+ * A sleeping engine passes its probes, and either accepts requests or refuses them as if it were
+ * full, so no failure reveals it. It is therefore asked whether it sleeps: with each load poll,
+ * after a refusal, and when requests have waited there for QUIET_MS without output. A yes only
+ * triggers a health check, which decides. Other nodes check the worker when they receive the result
+ * (mesh/sync/remote_state.c).
  */
 #include "engines/health_check.h"
 
-#define QUIET_MS   500u  /* also the least time between two questions of this kind */
+#define QUIET_MS   500u  /* also the minimum interval between two such requests */
 #define TIMEOUT_MS 2000u /* an engine that takes longer is computing */
 
 static void on_answer(void *owner, const struct gv_http_call_response *response)
@@ -36,7 +37,7 @@ void gv_sleep_watch_ask(struct gv_health_check *check, const struct gv_worker *w
     watch->asked_at_ms = gv_health_check_now_ms(check);
     enum gv_err ignored =
         gv_http_call_start(&check->probe->calls, check->endpoint, &request, &watch->call);
-    (void)ignored; /* the next occasion tries again */
+    (void)ignored; /* a later tick or load poll asks again */
 }
 
 void gv_sleep_watch_tick(struct gv_health_check *check, const struct gv_worker *worker)

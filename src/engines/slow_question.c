@@ -1,11 +1,11 @@
 /*
- * slow_question.c - asks what a busy engine answers late. See health_check.h.
+ * slow_question.c - sends the requests that a busy engine answers late. See health_check.h.
  *
- * SGLang's /server_info waits for the scheduler, which may take a minute under load. A round waits
- * PATIENCE_MS for it, since an idle engine should have told its role and ranks before it is ready.
- * Then the round goes on and the question stays open; later rounds neither repeat it nor wait for
- * it. Its answer is applied when it comes. These calls have a set of their own, so that they take
- * no room from probes and load polls.
+ * SGLang's /server_info waits for the scheduler, which may take a minute under load. A round of the
+ * health check waits PATIENCE_MS for it, so that an idle engine's role and ranks are known before
+ * it becomes ready. Then the round proceeds, and the request stays open; later rounds neither
+ * repeat it nor wait for it. Its answer is applied when it arrives. These requests do not count
+ * towards the limit on concurrent probes and load polls.
  */
 #include "engines/health_check.h"
 

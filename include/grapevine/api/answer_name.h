@@ -1,25 +1,25 @@
 /*
- * answer_name.h - replaces the name of the model in an answer while it passes.
+ * answer_name.h - replaces the model name in an answer while the answer is relayed.
  *
- * The name is the string of the member "model", either of the outermost object or of its "message"
- * or "response", where the events of Messages and Responses have it. Deeper ones belong to tools.
- * The answer may be one JSON value, or many in the lines of a stream, and may arrive in pieces of
- * any size. No byte is held back, and all other bytes stay as they are. Pure.
+ * The name is the string value of "model" in the outermost object, or in its member "message"
+ * (events of the Messages API) or "response" (events of the Responses API). A "model" anywhere
+ * deeper belongs to a tool and is left alone. The input is one JSON value or a stream of them,
+ * split into pieces of any size. No byte is held back, and no other byte changes. Pure.
  */
 #ifndef GV_API_ANSWER_NAME_H
 #define GV_API_ANSWER_NAME_H
 
 #include "grapevine/base/buf.h"
 
-/* All zero: before the first byte. */
+/* The state of the scanner. Zero it before the first byte. */
 struct gv_answer_name {
-    uint32_t depth;     /* of the objects that are open */
-    char word[8];       /* the beginning of the present or last string */
-    uint8_t word_bytes; /* of that string; it stops counting just beyond `word` */
+    uint32_t depth;     /* number of open JSON objects */
+    char word[8];       /* first bytes of the current or most recent string */
+    uint8_t word_bytes; /* length of that string, capped at sizeof word + 1 */
     bool is_in_string;
     bool is_escaped;     /* the last byte was a backslash that escapes the next one */
-    bool is_in_envelope; /* the present member of the outermost object may have the name */
-    bool is_at_name;     /* the value that follows, or is being read, is the name */
+    bool is_in_envelope; /* the current top-level member is "message" or "response" */
+    bool is_at_name;     /* the next or current value is the model name */
 };
 
 /**

@@ -1,7 +1,7 @@
 /*
- * answer_reader.h - reads the response of an engine as it arrives, and gives the verdict on it
- * (verdict.h). Bytes are held until they are known to be for the client, so that another worker
- * can still replace them.
+ * answer_reader.h - reads an engine's response as it arrives, and classifies it as output or as a
+ * kind of failure (verdict.h). Bytes are held back until they are known to be output, so that a
+ * failed request can still be retried at another worker without the client noticing.
  *
  *     NONE ----- output ----> OUTPUT
  *       |                       |
@@ -13,18 +13,19 @@
  * | of status 400 or more   | until it is whole               | its status and its text       |
  * | any other, or too large | not at all                      | its status                    |
  *
- * Some engines call an aborted answer complete. The reader of such an engine holds that end as it
- * holds an error, until gv_answer_reader_settle() says which of the two it was.
+ * In the Responses API, vLLM reports an answer that it has aborted as "completed". With
+ * `checks_ends`, the reader holds such an end back like an error. The caller then asks the engine
+ * (engines/end_check.h) and passes the result to gv_answer_reader_settle().
  *
- * What arrives in one read and is output is never copied. Pure; one thread.
+ * Output that arrives as whole events in one read is never copied. Pure; one thread.
  */
 #ifndef GV_API_ANSWER_READER_H
 #define GV_API_ANSWER_READER_H
 
 #include "grapevine/api/verdict.h"
 
-/* Of an incomplete event, or of all that precedes the output. Beyond it a stream counts as output
- * and is no longer read. The first events of a response repeat its tools and instructions. */
+/* The limit is large because the first events of the Responses API repeat the request's tools and
+ * instructions. */
 /* Limit of answers, in bytes: The events that are held before a stream's first output; later, one
  * incomplete event. Beyond: The stream is passed on unread. */
 #define GV_ANSWER_HELD_BYTES_MAX (1024u * 1024)
@@ -32,43 +33,42 @@
 enum gv_answer_form {
     GV_ANSWER_UNREAD = 0,
     GV_ANSWER_STREAM,
-    GV_ANSWER_WHOLE,        /* of known length */
-    GV_ANSWER_WHOLE_STREAM, /* events of known length, which no other worker can continue */
+    GV_ANSWER_WHOLE,        /* a body of known length that is judged when it is complete */
+    GV_ANSWER_WHOLE_STREAM, /* events with a Content-Length; they are never continued */
     GV_ANSWER_ERROR
 };
 
-/* All zero: there is no response yet. */
+/* A zeroed reader has no response yet. */
 struct gv_answer_reader {
     struct gv_buf held;    /* owned */
-    uint32_t passed_bytes; /* of `held`: returned by the last call, and dropped by the next */
-    uint32_t judged_bytes; /* of `held`: whole events that precede the output */
-    uint32_t whole_bytes;  /* of a body that is held until it is whole */
-    uint32_t mark_at;      /* of the last token mark, from the end of its event */
-    uint32_t mark_from;    /* the same from its beginning */
-    uint32_t event_count;  /* of whole ones but keep-alives, since the caller has set it to 0 */
+    uint32_t passed_bytes; /* bytes of `held` that the last call returned; the next drops them */
+    uint32_t judged_bytes; /* bytes of `held` that are judged events without output */
+    uint32_t whole_bytes;  /* length at which a body that is no stream is judged */
+    uint32_t mark_at;      /* distance of the last token mark from the end of its event, in bytes */
+    uint32_t mark_from;    /* offset of that mark from the start of its event */
+    uint32_t event_count;  /* complete events except keep-alives; the caller may reset it */
     struct gv_verdict verdict;
     enum gv_api api;
     enum gv_answer_form form;
     bool has_retry_after;
-    bool checks_ends;        /* set by the caller: the engine may call an aborted answer complete */
-    bool is_end_unconfirmed; /* such an end is what is held; the verdict is still that before it */
-    bool has_output;         /* some was returned, whatever the verdict is now */
-    bool is_holding;         /* an error or an abort, with all that follows it */
-    bool is_known;           /* the events are those of the API, so that its end can be expected */
-    bool is_finished;
-    bool has_last_event; /* the last one of its API, or an error, was returned or is in doubt */
-    bool lacks_error;    /* the trouble is an abort or a missing end, for which no SDK raises */
+    bool checks_ends;        /* set by the caller if the engine may report an abort as complete */
+    bool is_end_unconfirmed; /* an end is held until gv_answer_reader_settle() */
+    bool has_output;         /* output was returned, even if a failure has followed */
+    bool is_holding;     /* an error, abort or unconfirmed end is held, with all bytes after it */
+    bool is_known;       /* the events follow the API, so a missing end is a failure */
+    bool is_finished;    /* a finish reason or the terminator has arrived */
+    bool has_last_event; /* the final event or an error was returned, or awaits confirmation */
+    bool lacks_error;    /* the answer failed without an error event, so no SDK would raise */
     bool has_end;        /* the response is complete */
 };
 
-/** Is `head` that of a stream of events that can be read? */
+/** Does `head` announce a successful, uncompressed stream of server-sent events? */
 bool gv_answer_is_stream(const struct gv_head *head);
 
-/** Do the whole `events` of a stream of `api` only keep it alive? Also if there are none. */
+/** Does `events` consist only of complete keep-alive events of `api`? Also true if it is empty. */
 bool gv_answer_is_keep_alive(enum gv_api api, struct gv_slice events);
 
-/** Can an answer of `api` look complete though it was aborted? Only then `checks_ends` may be set.
- */
+/** Can an aborted answer of `api` look complete? Only then may the caller set `checks_ends`. */
 bool gv_answer_may_hide_abort(enum gv_api api);
 
 /** A response to `api` begins with `head`. A body of up to `whole_bytes_max` is held until it is
@@ -79,26 +79,25 @@ void gv_answer_reader_begin(struct gv_answer_reader *reader, enum gv_api api,
 /** Free what is held, and forget the response. Harmless when repeated. */
 void gv_answer_reader_reset(struct gv_answer_reader *reader);
 
-/**
- * `*bytes` of the body have arrived. They become the output that precedes any error, or, while the
- * verdict is NONE, an event that only keeps the connection alive; maybe nothing. They are valid
- * until the next call. Errors: GV_ENOMEM; GV_ETOOBIG too much has followed an error that is held.
- */
+/** Read the next `*bytes` of the body, and replace them with what may go to the client now: the
+ * output up to the first failure or, before any verdict, a keep-alive event. The result may be
+ * empty, and is valid until the next call. Errors: GV_ENOMEM; GV_ETOOBIG too many bytes have
+ * followed a held error. */
 GV_MUST_USE enum gv_err gv_answer_reader_feed(struct gv_answer_reader *reader,
                                               struct gv_slice *bytes);
 
-/** The response is complete, so there is a verdict. Returns output, as gv_answer_reader_feed(). */
+/** Note that the response is complete, and judge it. Returns the output that was still held. */
 struct gv_slice gv_answer_reader_end(struct gv_answer_reader *reader);
 
-/** No more will come, or not in time: an error is judged by what there is. An incomplete event is
- * never returned. */
+/** Note that the response has broken off or timed out. The body of an error status is then judged
+ * by the part that has arrived. An incomplete event is never returned. */
 void gv_answer_reader_flush(struct gv_answer_reader *reader);
 
-/** The end that is in doubt was the abort of a shutdown, or else a real one. It stays held. */
+/** Resolve an unconfirmed end: with `is_cut` the engine's shutdown has aborted the answer, and
+ * otherwise it has ended normally. The bytes stay held until gv_answer_reader_release(). */
 void gv_answer_reader_settle(struct gv_answer_reader *reader, bool is_cut);
 
-/** The client is to get the error, abort or end that is held: returns it. What follows passes
- * unread. */
+/** Return the held error, abort or end for the client. Later bytes pass without being read. */
 struct gv_slice gv_answer_reader_release(struct gv_answer_reader *reader);
 
 #endif

@@ -10,8 +10,8 @@
 #include "grapevine/base/buf.h"
 #include "grapevine/http/head.h"
 
-/* X(NAME, name) stands for GV_API_NAME and its row gv_api_name. Paths are tried in this order, so
- * OTHER, which has whole folders, is the last. */
+/* X(NAME, name) defines GV_API_NAME and refers to the row gv_api_name. Paths are matched in this
+ * order, so OTHER comes last: it has wildcard paths. */
 #define GV_API_LIST(X)                                                                             \
     X(CHAT, chat)                                                                                  \
     X(COMPLETIONS, completions)                                                                    \
@@ -34,7 +34,7 @@ enum gv_api {
 
 /* How a request is served where there are only prefill and decode workers. */
 enum gv_pair_use {
-    GV_PAIR_USE_NONE = 0, /* it is refused */
+    GV_PAIR_USE_NONE = 0, /* the request is refused */
     GV_PAIR_USE_ONE,      /* by one of them alone */
     GV_PAIR_USE_BOTH      /* by a pair */
 };
@@ -43,41 +43,41 @@ enum gv_pair_use {
  * Beyond: The answer fails. */
 #define GV_API_REWRITTEN_BYTES_MAX (64u * 1024 * 1024)
 
-/**
- * Append the body that the client gets for an engine's whole `answer` to `request`, which has `id`.
- * Errors: GV_EINVAL `answer` is none of this API; those of gv_buf_append().
- */
+/** Convert the engine's complete `answer` to `request` into the body for the client, and append
+ * that to `out`. `id` is the request id. Errors: GV_EINVAL `answer` does not have the form of this
+ * API; those of gv_buf_append(). */
 typedef enum gv_err (*gv_api_rewrite_fn)(struct gv_slice request, struct gv_slice answer,
                                          const char *id, uint64_t created_s, struct gv_buf *out);
 
 struct gv_api_spec {
     const char *name;      /* the label in metrics and logs */
     const char *operation; /* OpenTelemetry's gen_ai.operation.name; NULL: it has none */
-    const char *id_prefix; /* of the request ids that a router makes */
-    bool is_prefix_added;  /* vLLM puts it in front of any id, also of one that has it */
+    const char *id_prefix; /* prefix of the request ids that the router generates */
+    bool is_prefix_added;  /* vLLM prepends `id_prefix` even to an id that already has it */
 
     /* The request */
     const struct gv_api_path *paths;   /* see route.h */
-    const struct gv_api_field *fields; /* where its prompt and its options are; see format.h */
-    bool is_opaque; /* any method and body are forwarded, and nothing is added. Otherwise it is a
-                       POST of a JSON object that is for a model, and may be repeated */
-    bool passes_other_methods; /* any but POST is forwarded as opaque, and not refused */
+    const struct gv_api_field *fields; /* members with the prompt and options; see format.h */
+    /* Requests are forwarded with any method and body, and the router adds nothing. In the other
+     * APIs a request is a POST of a JSON object for a model, and may be retried. */
+    bool is_opaque;
+    bool passes_other_methods; /* methods other than POST are forwarded as opaque requests */
     bool is_cached;            /* an engine keeps the prompt in its KV cache */
-    bool is_model_optional;    /* without one, any worker will do, also among several models */
+    bool is_model_optional;    /* a request without a model may go to a worker of any model */
     enum gv_pair_use pair_use;
-    bool takes_rid;               /* SGLang has the field by which it aborts a request */
-    const char *alternate_engine; /* the kind of engine that serves it at `alternate_path` only;
-                                     NULL: none */
+    bool takes_rid; /* SGLang accepts "rid" here, the id by which a request can be aborted */
+    const char *alternate_engine; /* a kind of engine that needs `alternate_path`, or NULL */
     const char *alternate_path;
 
     /* The answer */
-    bool requires_cached; /* an engine that does not tell of its cache must write 0 */
+    bool requires_cached; /* cached tokens are mandatory, so a 0 may mean "not reported" */
     const struct gv_answer_format *answer;   /* NULL: only the status of an answer is judged */
     const struct gv_stream_format *stream;   /* NULL: streams are relayed, and never continued */
-    const struct gv_request_format *request; /* with `stream`: how the next worker is asked */
+    const struct gv_request_format *request; /* how a continuation is requested; needs `stream` */
     gv_api_rewrite_fn rewrite;               /* NULL: the client gets the engine's body */
-    const char *collection; /* a POST to this path makes something that the engine stores below
-                               it, see stored.h; NULL: nothing is stored */
+    /* A POST to this path creates an item that the engine stores (stored.h). NULL if the API stores
+     * nothing. */
+    const char *collection;
 };
 
 extern const struct gv_api_spec *const gv_api_specs[GV_API_COUNT];
@@ -87,22 +87,24 @@ static inline const struct gv_api_spec *gv_api_get(enum gv_api api)
     return gv_api_specs[api];
 }
 
-/** Set `*api` to the API of `path`. false: no engine is known to serve it; the API is opaque. */
+/** Set `*api` to the API of `path`. For an unknown path, set the opaque API and return false. */
 bool gv_api_find(struct gv_slice path, enum gv_api *api);
 
-/** The API of a request with `method` to a path of `api`. */
+/** Return `api`, or the opaque API if `api` forwards requests with `method` without reading
+ * them. */
 enum gv_api gv_api_of_method(enum gv_api api, enum gv_method method);
 
-/** Is it known that this request neither changes an engine for other clients nor tells of them? */
+/** May a tenant send this request? That is so if it is known neither to change an engine for other
+ * clients nor to reveal anything about them. */
 bool gv_api_is_open_to_tenants(const struct gv_head *head);
 
-/** The path of the first API, for those who name none. */
+/** Return the path of chat completions, the default for callers that were given no path. */
 const char *gv_api_default_path(void);
 
 /** The path at which this kind of engine serves the request that a client sent to `path`. */
 struct gv_slice gv_api_engine_path(enum gv_api api, const char *engine, struct gv_slice path);
 
-/** The end of a request id, behind the prefixes that engines add anyway. */
+/** Return the request id `id` without the prefixes that vLLM adds itself, such as "chatcmpl-". */
 const char *gv_api_bare_id(const char *id);
 
 #endif

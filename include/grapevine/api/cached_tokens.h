@@ -6,8 +6,9 @@
  * number is replaced while the response is relayed, however it is split into reads. The length of
  * the response stays the same: spaces follow a shorter number, as JSON allows.
  *
- * Where the prompt is given in parts (usage.h), the other parts change too, so that the sum stays.
- * One of them grows, and with it the response.
+ * The Messages API reports the prompt in parts: read from the cache, written to it, and uncached
+ * (usage.h). There all parts are rewritten so that their sum stays the same. The uncached part may
+ * gain digits, so the response may grow.
  *
  * Pure; one thread.
  */
@@ -22,10 +23,10 @@
 struct gv_cached_tokens {
     char digits[GV_CACHED_TOKENS_DIGITS + 1]; /* the right number; "": change nothing */
     struct gv_scan scan;
-    /* for a prompt in parts */
-    uint64_t prompt, cached; /* tokens, as prefill has counted them */
-    uint64_t number;         /* the digits so far of a value of decode, which are held back */
-    bool is_divided;         /* decode's last counts divide the prompt */
+    /* The remaining fields are used only for a prompt that is reported in parts. */
+    uint64_t prompt, cached; /* prompt tokens and cached tokens, as prefill has counted them */
+    uint64_t number;         /* decode's current number, held back until its last digit */
+    bool is_divided;         /* decode's last "input_tokens" was less than the whole prompt */
 };
 
 /** Replace the number from now on by the one in `prefill`, the response of prefill. vLLM leaves it
@@ -37,12 +38,13 @@ void gv_cached_tokens_begin(struct gv_cached_tokens *tokens, enum gv_api api,
 struct gv_slice gv_cached_tokens_correct(struct gv_cached_tokens *tokens, struct gv_slice bytes,
                                          struct gv_buf *copy);
 
-/** The same for a prompt in parts: append the next bytes of a stream to `out`, corrected.
- * Errors: as gv_buf_append(). */
+/** Correct a stream that reports the prompt in parts: append its next `bytes` to `out`, with the
+ * parts as prefill has counted them. Errors: as gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_cached_tokens_divide(struct gv_cached_tokens *tokens,
                                                 struct gv_slice bytes, struct gv_buf *out);
 
-/** The same for a whole `body`, in which the arguments of a tool may have the same names. */
+/** Like gv_cached_tokens_divide(), for a complete `body` that is not streamed. Only its "usage" is
+ * changed, because the arguments of a tool call may have members of the same names. */
 GV_MUST_USE enum gv_err gv_cached_tokens_divide_body(struct gv_cached_tokens *tokens,
                                                      struct gv_slice body, struct gv_buf *out);
 

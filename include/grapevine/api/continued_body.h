@@ -1,8 +1,8 @@
 /*
  * continued_body.h - writes the request that lets another worker continue a broken answer.
  *
- * The answer so far becomes a part of the prompt, in the way that the file of its API says, and
- * what was made is taken off the limits on tokens.
+ * The answer so far is appended to the prompt as the API prescribes (request_format.h), and its
+ * tokens are subtracted from the request's token limits.
  *
  * Tokens of white space at the end of a text are left out: templates may remove
  * them, and tokenizers split them differently at the end of a text. The engine makes them again,
@@ -22,14 +22,16 @@ struct gv_continued_body {
     const struct gv_request_format *format;
     enum gv_api api;
     bool has_no_default_limit; /* set by the caller: see struct gv_engine */
-    bool is_usage_hidden;      /* set by the caller: the client will not get the counts */
-    bool wants_usage;       /* the client has asked for the token counts in an event of their own */
-    bool wants_store;       /* an engine that can store the answer does */
-    bool is_greedy;         /* its temperature is 0 */
-    bool has_unseen_tokens; /* the client hides the reasoning, or says how the prompt ends */
-    enum gv_cut_reason obstacle; /* what gv_continued_body_init() has returned */
+    bool is_usage_hidden;      /* set by the caller if only the router has asked for token counts */
+    bool wants_usage;          /* the request asks for a final event with the token counts */
+    bool wants_store;          /* the request lets the engine store the response */
+    bool is_greedy;            /* the temperature is 0, so a replay should give the same answer */
+    /* The model's tokens cannot be rebuilt from the client's events, because the request hides the
+     * reasoning or changes how the chat template ends the prompt. */
+    bool has_unseen_tokens;
+    enum gv_cut_reason obstacle; /* the result of gv_continued_body_init() */
 
-    /* Raw JSON, borrowed from the buffers; empty: the request has none. */
+    /* The members that affect the chat template, as borrowed raw JSON; empty if absent. */
     struct gv_slice model;
     struct gv_slice effort;
     struct gv_slice template;
@@ -41,10 +43,11 @@ struct gv_continued_body {
 
 /* How a request differs from the client's. */
 struct gv_body_changes {
-    uint64_t made;     /* tokens that are taken off the limits, or GV_BODY_ONE_TOKEN */
-    bool keeps_limits; /* instead */
-    const struct gv_insertion *insertion;              /* NULL: the prompt stays */
-    struct gv_splice_field fields[GV_BODY_FIELDS_MAX]; /* of those that `take_options` takes */
+    uint64_t made;     /* generated tokens to subtract from the limits, or GV_BODY_ONE_TOKEN */
+    bool keeps_limits; /* ignore `made`, and leave the limits unchanged */
+    const struct gv_insertion *insertion; /* what is added to the prompt, or NULL */
+    /* Members to set. Each must be one that the API's `take_options` removes from the body. */
+    struct gv_splice_field fields[GV_BODY_FIELDS_MAX];
     size_t field_count;
 };
 
@@ -55,11 +58,9 @@ static inline void gv_body_changes_set(struct gv_body_changes *changes, const ch
     changes->fields[changes->field_count++] = (struct gv_splice_field){name, value};
 }
 
-/**
- * Take over `body`, which is empty afterwards. `options` has members of it that were taken out
- * before, or is empty. Returns why no worker can go on in the middle of an answer to this request,
- * or GV_CUT_NONE.
- */
+/** Take over the client's `body`, which is empty afterwards. `options` is an object of members that
+ * were removed from it earlier, or is empty. Returns why the request rules out continuing in the
+ * middle of its answer, or GV_CUT_NONE. */
 enum gv_cut_reason gv_continued_body_init(struct gv_continued_body *continued, enum gv_api api,
                                           struct gv_buf *body, struct gv_slice options);
 void gv_continued_body_deinit(struct gv_continued_body *continued);
@@ -71,16 +72,18 @@ bool gv_continued_body_is_exhausted(const struct gv_continued_body *continued,
 /** Does anything depend on how many tokens were made: a limit, or token counts? */
 bool gv_continued_body_needs_count(const struct gv_continued_body *continued);
 
-/** Is nothing missing that a worker would have to make? `*end` is what the client has yet to get.
- */
+/** Does the client have the whole answer, so that no other worker is needed? Then `*end` is the
+ * closing event that it still lacks, such as "data: [DONE]", or is empty. */
 bool gv_continued_body_is_answered(const struct gv_continued_body *continued,
                                    const struct gv_transcript *transcript, struct gv_slice *end);
 
-/** false: the prompt has a form to which no text can be appended. */
+/** Can text be appended to the prompt? Not if it is, for example, a completion's token ids. */
 bool gv_continued_body_takes_text(const struct gv_continued_body *continued,
                                   const struct gv_transcript *transcript);
 
-/** The same with other `changes`, which have no insertion. */
+/** Write the client's request to the empty `out`, with `changes` and with the text of `transcript`
+ * appended to the prompt. The transcript must have been read, and `changes` must have no insertion.
+ * Errors: GV_EINVAL nothing can be appended to this prompt; those of gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_continued_body_extend(const struct gv_continued_body *continued,
                                                  const struct gv_transcript *transcript,
                                                  struct gv_body_changes changes,

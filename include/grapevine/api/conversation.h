@@ -1,6 +1,6 @@
 /*
- * conversation.h - finds the bytes that all turns of a conversation have in common, and that tell
- * it from other conversations. Pure.
+ * conversation.h - finds the bytes that identify a conversation: they are equal in all its turns,
+ * and differ from those of other conversations. Pure.
  */
 #ifndef GV_API_CONVERSATION_H
 #define GV_API_CONVERSATION_H

@@ -14,7 +14,7 @@ enum gv_cut_reason {
     GV_CUT_FORMAT,     /* no stream of events that this router can read */
     GV_CUT_SAMPLES,    /* several answers, or several prompts */
     GV_CUT_LOGPROBS,   /* log-probabilities were asked for */
-    GV_CUT_TOOLS,      /* it broke in or behind a tool call, and no worker can go on there */
+    GV_CUT_TOOLS,      /* it broke in or after a tool call, where no worker can resume */
     GV_CUT_STRUCTURED, /* the answer must have a certain form, which engines check from its start */
     GV_CUT_REASONING,  /* it broke inside reasoning that no worker can continue */
     GV_CUT_PROMPT,     /* nothing can be appended to this prompt: token numbers, parts, a suffix */
@@ -24,21 +24,21 @@ enum gv_cut_reason {
     GV_CUT_REFUSED,    /* the next engine did not accept the request, or did not continue it */
     GV_CUT_REPEATED,   /* it broke too often without progress */
     GV_CUT_LATE,       /* --request-timeout-secs was over */
-    GV_CUT_STORED,     /* its engine stores the response, which would not be whole */
-    GV_CUT_SHUTDOWN,   /* the node itself has stopped */
+    GV_CUT_STORED,     /* the engine stores the response, and would store only a part */
+    GV_CUT_SHUTDOWN,   /* this node is shutting down */
     GV_CUT_COUNT
 };
 
 /** "no_worker" for GV_CUT_NO_WORKER. */
 const char *gv_cut_reason_name(enum gv_cut_reason reason);
 
-/** Set `*first` to `reason`, unless it has one already. */
+/** Set `*first` to `reason` unless it is already set, so that the earliest reason is kept. */
 static inline void gv_cut_reason_note(enum gv_cut_reason *first, enum gv_cut_reason reason)
 {
     *first = *first == GV_CUT_NONE ? reason : *first;
 }
 
-/** The reason that an error of gv_buf_append() is; GV_CUT_NONE for GV_OK. */
+/** Convert a result of gv_buf_append() to a reason; GV_OK becomes GV_CUT_NONE. */
 static inline enum gv_cut_reason gv_cut_reason_of(enum gv_err err)
 {
     return err == GV_OK ? GV_CUT_NONE : err == GV_ENOMEM ? GV_CUT_MEMORY : GV_CUT_SIZE;

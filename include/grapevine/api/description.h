@@ -16,9 +16,7 @@
 
 #include "grapevine/base/buf.h"
 
-#define GV_DESCRIPTION_DEPTH_MAX                                                                   \
-    16 /* of objects and arrays; deeper ones are redacted as a whole                               \
-        */
+#define GV_DESCRIPTION_DEPTH_MAX 16 /* objects and arrays nested deeper are redacted whole */
 
 /** Append the value `json` without its secrets.
  * Errors: GV_EINVAL it is not valid JSON; those of gv_buf_append(). */

@@ -1,8 +1,9 @@
 /*
  * event_pattern.h - recognises an event that differs from an earlier one only in its text, by
- * comparing bytes. That is much faster than reading its JSON, and true of nearly every token.
+ * comparing the bytes around that text. Nearly every token's event does, and the comparison is much
+ * faster than parsing its JSON.
  *
- * Where events are numbered, the pattern has the number that the next one must have. Pure.
+ * If events have sequence numbers, the pattern holds the number that is expected next. Pure.
  */
 #ifndef GV_API_EVENT_PATTERN_H
 #define GV_API_EVENT_PATTERN_H
@@ -10,17 +11,18 @@
 #include "grapevine/api/stream_event.h"
 
 struct gv_event_pattern {
-    struct gv_buf bytes; /* owned: the event without its text; empty: there was none */
-    size_t text_at;
-    size_t number_end; /* behind the last digit of the number; 0: it has none */
+    struct gv_buf bytes; /* owned: the earlier event with its text cut out; empty: no pattern */
+    size_t text_at;      /* offset in `bytes` where the text was cut out */
+    size_t number_end;   /* offset in `bytes` just after the sequence number; 0: it has none */
     bool is_reasoning;
 };
 
-/** Take `event`, which was read from `bytes`, as the pattern if it has nothing but text. */
+/** Make `event`, parsed from `bytes`, the new pattern if it has only text or only reasoning. */
 void gv_event_pattern_learn(struct gv_event_pattern *pattern, struct gv_slice bytes,
                             const struct gv_stream_event *event);
 
-/** Are `bytes` the next event of the pattern? Then `*text` is the inside of its string. */
+/** If `bytes` match the pattern, set `*text` to their text (still escaped), advance the expected
+ * sequence number, and return true. */
 bool gv_event_pattern_take(struct gv_event_pattern *pattern, struct gv_slice bytes,
                            struct gv_slice *text);
 

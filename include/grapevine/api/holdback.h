@@ -1,14 +1,15 @@
 /*
- * holdback.h - says which events of a stream the client gets now, and which must wait.
+ * holdback.h - decides which events of a stream go to the client now, and which must wait.
  *
- * No engine can go on inside a tool call, so a call is held until it is whole, and a break inside
- * it goes back to before it. The events that close a block wait for the output of the next block in
- * the same way; engines send them together anyway. So whenever a worker fails, the client is
+ * No engine can resume inside a tool call, so a call is held until it is complete. If the worker
+ * fails meanwhile, the call is discarded and generated again. Likewise, the events that close a
+ * block wait for the first output of the next block; engines send these together anyway. So
+ * whenever a worker fails, the client's stream ends
  *
- *     before any output,   inside reasoning or text,   behind a whole call,   or at the end,
+ *     before any output, inside reasoning or text, after a complete call, or at the end,
  *
- * and only those places have to be continued. The last call waits for the end of the answer, since
- * a model that is asked to go on behind it might add one. No event is changed. Pure.
+ * and only these positions have to be continued. The last call waits for the end of the answer,
+ * because a model that is asked to resume after it might add another. No event is changed. Pure.
  */
 #ifndef GV_API_HOLDBACK_H
 #define GV_API_HOLDBACK_H
@@ -16,14 +17,14 @@
 #include "grapevine/api/stream_event.h"
 
 enum gv_holdback_action {
-    GV_HOLDBACK_PASS = 0,  /* the event passes, behind all that is held */
-    GV_HOLDBACK_FOLLOW,    /* it passes if nothing is held */
-    GV_HOLDBACK_HOLD,      /* it waits */
-    GV_HOLDBACK_NEXT_CALL, /* it waits, and what is held passes: that ends with a whole call */
-    GV_HOLDBACK_DROP       /* the answer has failed: the event passes in place of what is held */
+    GV_HOLDBACK_PASS = 0,  /* send all held events, then this one */
+    GV_HOLDBACK_FOLLOW,    /* send this event if none is held, and otherwise hold it too */
+    GV_HOLDBACK_HOLD,      /* hold this event */
+    GV_HOLDBACK_NEXT_CALL, /* send the held events, which complete a call, and hold this one */
+    GV_HOLDBACK_DROP       /* the answer has failed: discard the held events, and send this one */
 };
 
-/* How far the arguments of a call are from the end of their JSON. */
+/* Tracks the nesting of a tool call's JSON arguments, to detect where they end. */
 struct gv_json_depth {
     uint32_t depth;
     bool has_begun;
@@ -31,17 +32,17 @@ struct gv_json_depth {
     bool is_escaped;
 };
 
-/* All zero: before the first event. */
+/* Zero it before the first event. */
 struct gv_holdback {
-    struct gv_json_depth arguments; /* of the present call, where the API has no blocks */
-    uint64_t call_key;              /* of the present call, see gv_call_piece_opens(); 0: none */
+    struct gv_json_depth arguments; /* of the current call, in APIs without blocks */
+    uint64_t call_key; /* identifies the current call (gv_call_piece_opens()); 0: none */
     uint32_t open_blocks;
-    bool has_call;       /* the answer has one, held or passed */
-    bool is_whole;       /* so is the present call */
-    bool is_interleaved; /* a call began before the last one was whole: all wait for the end */
+    bool has_call;       /* the answer has a tool call, whether held or sent */
+    bool is_whole;       /* the current call is complete */
+    bool is_interleaved; /* calls overlap, so all of them are held until the answer ends */
 };
 
-/** What is to happen with the next whole `event` of a stream. */
+/** Decide what to do with the next complete `event` of a stream. */
 enum gv_holdback_action gv_holdback_judge(struct gv_holdback *holdback,
                                           const struct gv_stream_format *format,
                                           struct gv_slice event);

@@ -1,11 +1,11 @@
 /*
- * isolation.h - the members that a node adds to a tenant's request, so that engines, which know no
- * tenants, keep one tenant's things from another.
+ * isolation.h - adds members to a tenant's request that keep its stored responses and cached
+ * prefixes apart from those of other tenants. Engines themselves know no tenants.
  *
- * The id of a stored response: vLLM and SGLang take it from "request_id". The node chooses one that
- * ends with a digest of its random part and the tenant. So any node can tell at any time whose
- * response an id names, without keeping anything. The digest needs no secret: an id with another
- * digest is another id, which the engine does not have.
+ * vLLM and SGLang store a response under the "request_id" of its request. The node generates an id
+ * that ends with a digest of its random part and the tenant, so any node can check who owns an id
+ * without keeping state. The digest needs no secret: whoever replaces it gets a different id, under
+ * which the engine has stored nothing.
  *
  * The cache salt: engines share cached prefixes only between requests with the same "cache_salt".
  * The node derives one from the tenant and the client's own salt, so no tenant can choose that of
@@ -16,22 +16,22 @@
 
 #include "grapevine/base/buf.h"
 
-/** The number of a tenant, equal on all nodes; 0 only for an empty name. */
+/** Hash a tenant's name to its owner number, which is equal on all nodes. Only "" gives 0. */
 uint64_t gv_isolation_owner(struct gv_slice tenant);
 
-/* The next two add a member at the end of the JSON object `body`, where it overrides the client's.
- * A body that is no object stays unchanged. Errors: GV_ENOMEM. */
+/* The two gv_isolation_add functions append a member to the JSON object `body`. It overrides the
+ * client's member of that name. A body that is no object stays unchanged. Errors: GV_ENOMEM. */
 
-/** Add an id for the response, whose random part is `random`. */
+/** Add a "request_id" that belongs to `owner` and has the random part `random`. */
 GV_MUST_USE enum gv_err gv_isolation_add_id(struct gv_buf *body, uint64_t owner, uint64_t random);
 
-/** Add the salt of `owner`. A second call gives the same salt. */
+/** Add the "cache_salt" of `owner`. Calling it again on the result yields the same salt. */
 GV_MUST_USE enum gv_err gv_isolation_add_salt(struct gv_buf *body, uint64_t owner);
 
-/** Has a node chosen this id, so that it tells its owner? */
+/** Does `id` have the form that gv_isolation_add_id() generates? */
 bool gv_isolation_is_own_id(struct gv_slice id);
 
-/** Was such an id made for `owner`? */
+/** Was `id` generated for `owner`? It must have passed gv_isolation_is_own_id(). */
 bool gv_isolation_is_owner(struct gv_slice id, uint64_t owner);
 
 #endif

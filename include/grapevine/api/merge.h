@@ -26,29 +26,28 @@
 #define GV_MERGE_BYTES_MAX (64u * 1024 * 1024)
 #define GV_MERGE_ITEMS_MAX 4096 /* of a batch */
 
-/* What prefill has of one prompt: raw objects inside its response; len 0: none. */
+/* Prefill's log-probabilities for one prompt: slices of its response, empty if absent. */
 struct gv_merge_item {
     struct gv_slice meta;
-    struct gv_slice echoed; /* until it has been passed on */
+    struct gv_slice echoed; /* the "logprobs" of an echoed prompt; emptied once they are sent */
 };
 
 struct gv_merge {
-    struct gv_buf prefill; /* owned: the response of prefill */
-    struct gv_sse
-        decode; /* what is incomplete of the response of decode, also if it is no stream */
+    struct gv_buf prefill;       /* owned: the response of prefill */
+    struct gv_sse decode;        /* decode's incomplete event, or its body so far if not streamed */
     struct gv_merge_item *items; /* owned */
     uint32_t item_count;
-    enum gv_err err; /* why prefill's part is lost */
+    enum gv_err err; /* the error that occurred while prefill's response was stored */
     bool stream;     /* the response of decode is a stream of events */
     bool echoes;     /* the request has "echo" */
-    bool is_passing; /* there is nothing to join, and too much to be kept */
+    bool is_passing; /* decode's response is too large to hold and needs no merging */
 };
 
 /** Allocates nothing. */
 void gv_merge_init(struct gv_merge *merge);
 void gv_merge_deinit(struct gv_merge *merge);
 
-/** Add bytes of prefill's response. An error is returned by gv_merge_feed(). */
+/** Add bytes of prefill's response. If that fails, gv_merge_feed() returns the error later. */
 void gv_merge_prefill(struct gv_merge *merge, struct gv_slice bytes);
 
 /** Prefill's response is complete. gv_merge_feed() may be called from now on. */

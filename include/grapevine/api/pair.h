@@ -34,7 +34,7 @@ struct gv_pair_bootstrap {
 /** With this --pd-protocol (may be NULL), does decode start after prefill has answered? */
 bool gv_pair_is_sequential(const char *protocol);
 
-/** SGLang: the name of a member of the request that a pair cannot serve; NULL: it has none. */
+/** SGLang: return the name of a request member that a prefill/decode pair cannot serve, or NULL. */
 const char *gv_pair_find_refused(enum gv_api api, const struct gv_prompt *prompt);
 
 /** vLLM: can decode use what prefill computes for this request? `has_store`: they share a KV store.

@@ -1,14 +1,15 @@
 /*
- * path.h - which paths of engines may be forwarded to one worker, which go to all, which are
- * closed, and which a tenant reaches.
+ * path.h - classifies the paths of engines: forwarded to one worker, sent to all workers, or
+ * closed. It also matches the paths that the operator has opened to tenants.
  *
  * Engines serve administration on the same port as inference: profiling, weights, memory, pauses.
  * Such a path must be recognised however it is written, because an engine decodes and cleans a path
  * before it looks for a handler, and may be configured to serve all paths below a prefix. So paths
  * are compared in a normal form, and a pattern matches the end of a path below any prefix.
  *
- * What is allowed is compared as it was sent, since engines differ in what they make of an odd
- * spelling: vLLM answers every path that begins with "/metrics", whatever its normal form. Pure.
+ * Paths that are allowed, in contrast, are compared exactly as they were sent, because engines
+ * interpret unusual spellings differently. For example, vLLM answers every path that begins with
+ * "/metrics", whatever its normal form is. Pure.
  */
 #ifndef GV_API_PATH_H
 #define GV_API_PATH_H
@@ -38,26 +39,26 @@ bool gv_path_is_any(const char *normal, char *const *paths, size_t count);
 /** `normal` is a path in its normal form. */
 enum gv_path_reach gv_path_reach(enum gv_method method, const char *normal);
 
-/** Does an engine answer this with its configuration? See description.h. */
+/** Does an engine answer this request with its configuration? See description.h. */
 bool gv_path_is_description(enum gv_method method, const char *normal);
 
-/** Does a segment look like an id that an engine has made? Those have digits, and words of an API,
- * such as "input_tokens", have none. Its characters need no escapes. */
+/** Does a path segment look like an id? An id consists of letters, digits, '_' and '-', and has at
+ * least one digit. That tells it from a word of an API, such as "input_tokens". */
 bool gv_path_is_id(struct gv_slice segment);
 
 /* An item of --open-tenant-paths: [METHOD:]PATH. A path that ends in a slash and '*' is a folder.
  */
 struct gv_path_rule {
-    enum gv_method method; /* GV_METHOD_OTHER: any */
-    struct gv_slice path;  /* borrowed; of a folder, up to its last slash */
+    enum gv_method method; /* GV_METHOD_OTHER matches any method */
+    struct gv_slice path;  /* borrowed; for a folder it ends with the slash before the '*' */
     bool is_folder;
 };
 
-/** false: `text` has not that form. */
+/** Parse `text` into `*rule`. Returns false if it is not of the form [METHOD:]PATH. */
 bool gv_path_rule_parse(const char *text, struct gv_path_rule *rule);
 
-/** Does one of the `rules` open this `path`, as it was sent? A folder opens neither closed paths
- * nor odd spellings, which could lead out of it. */
+/** Does one of the `rules` open `path`, exactly as it was sent? The rule for a folder opens neither
+ * closed paths nor spellings such as "..", which could lead out of the folder. */
 bool gv_path_is_opened(enum gv_method method, struct gv_slice path, char *const *rules,
                        size_t count);
 

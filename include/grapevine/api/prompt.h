@@ -17,21 +17,21 @@
 #include "grapevine/api/request_size.h"
 #include "grapevine/http/problem.h"
 
-/* What a request asks for beside its answer, as far as that matters to a pair (pair.h). */
+/* Optional outputs and modes that a prefill/decode pair may be unable to serve (pair.h). */
 struct gv_prompt_extras {
     bool echo;
     bool prompt_logprobs;
     bool beams;
     bool routed_experts;
     bool indexer_topk;
-    bool hidden_states; /* of all tokens */
+    bool hidden_states; /* the hidden states of all tokens, not only of the last */
 };
 
 /* What the member "stream_options" asks for. */
 enum gv_usage_request {
-    GV_ASKS_NO_OPTIONS = 0, /* it is absent */
-    GV_ASKS_OTHER_OPTIONS,  /* not the token counts */
-    GV_ASKS_USAGE_LOOSELY,  /* those, with a value such as 1 that only some engines take for true */
+    GV_ASKS_NO_OPTIONS = 0, /* the request has no "stream_options" */
+    GV_ASKS_OTHER_OPTIONS,  /* it has them, but "include_usage" is absent or false */
+    GV_ASKS_USAGE_LOOSELY,  /* "include_usage" is 1 or the like, which only some engines accept */
     GV_ASKS_USAGE
 };
 
@@ -47,8 +47,8 @@ struct gv_prompt {
     bool several_answers;   /* to one prompt: "n" is above 1 */
     bool has_router_fields; /* the client has set a field that routers add for an engine: "rid", a
                                data-parallel rank or a bootstrap field */
-    bool may_steer;         /* gv_steering_remove() may find something in the body, or refuse it */
-    bool is_background;     /* the engine is to go on without the client, and store the answer */
+    bool may_steer;     /* the body may have steering fields, so gv_steering_remove() must see it */
+    bool is_background; /* "background" is set: the engine works on after the client has left */
     struct gv_request_size size;
     enum gv_usage_request usage_request;
     struct gv_prompt_extras extras;
@@ -57,9 +57,10 @@ struct gv_prompt {
     size_t asked_bytes;    /* the part of `canonical` before the last assistant message, which was
                               the prompt of an earlier request; 0: there is no such message */
     size_t answered_bytes; /* the same part and this message */
-    size_t opening_bytes;  /* the part of `canonical` before the first answer; all without one */
-    bool ends_round; /* a new question follows this message, and that earlier prompt had answers
-                        since its own last question. Some templates then drop their reasoning */
+    size_t opening_bytes;  /* bytes of `canonical` before the first answer, or all of them */
+    /* A user message follows the last assistant message, and ends a round of several assistant
+     * messages, such as a tool loop. Some chat templates then drop the reasoning of that round. */
+    bool ends_round;
 };
 
 struct gv_prompt_reader; /* the reusable memory of the JSON parser; one per loop */
@@ -83,8 +84,8 @@ void gv_prompt_reader_free(struct gv_prompt_reader *reader);
  */
 void gv_prompt_reader_lend(struct gv_prompt_reader *reader, struct gv_buf *buf);
 
-/** Announce that nothing is taken out of the next body. Its members are then not compared with the
- * names of steering.h, which is 3 % of a small request, and `may_steer` is true. */
+/** Announce that the caller will remove no steering fields (steering.h) from the next body. The
+ * reader then does not look for them, which saves 3 % of a small request, and sets `may_steer`. */
 void gv_prompt_reader_skip_steering(struct gv_prompt_reader *reader);
 
 /**

@@ -1,8 +1,8 @@
 /*
- * quirk.h - what single clients need, so that they work through a node as they do at an engine.
+ * quirk.h - workarounds for particular clients and SDKs.
  *
- * What suits one of them would harm others, or change what they rely on. So each quirk applies only
- * to the requests whose head shows that client. docs/agents.md lists them for users. Pure.
+ * A workaround for one client could break others, so each applies only to requests whose path and
+ * headers identify that client. docs/agents.md lists them for users. Pure.
  */
 #ifndef GV_API_QUIRK_H
 #define GV_API_QUIRK_H
@@ -10,13 +10,14 @@
 #include "grapevine/http/head.h"
 
 enum gv_quirk {
-    /* openai-go up to 3.40 takes the blank line behind a comment for an event, and fails on it. */
+    /* openai-go up to 3.40 fails on the blank line after an SSE comment, which it takes for an
+     * event. */
     GV_QUIRK_FAILS_ON_EMPTY_EVENT = 0,
     /* Claude Code drops the reasoning of an answer that names another model than it asked for. */
     GV_QUIRK_COMPARES_MODEL,
     /* Anthropic's SDKs read the id of a request from the header `request-id`. */
     GV_QUIRK_READS_REQUEST_ID,
-    /* Vercel's AI SDK up to 6 retries an error event of Messages only if it tells of overload. */
+    /* Vercel's AI SDK up to 6 retries after a Messages error event only if it reports overload. */
     GV_QUIRK_RETRIES_ONLY_OVERLOAD
 };
 

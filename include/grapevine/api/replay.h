@@ -1,26 +1,28 @@
 /*
- * replay.h - compares the output of a worker that begins an answer anew with what the client has.
+ * replay.h - checks that a worker which restarts an answer repeats what the client already has.
  *
- * What it repeats is left out. Where it says anything else, its answer is another one, and none of
- * it may reach the client. Ids of calls are not compared: the client keeps those that it has. Pure.
+ * The repeated output is skipped. If the worker's output differs, it is a different answer, and
+ * none of it may reach the client. The ids of tool calls are not compared: the client keeps those
+ * that it has received. Pure.
  */
 #ifndef GV_API_REPLAY_H
 #define GV_API_REPLAY_H
 
 #include "grapevine/api/transcript.h"
 
-/* All zero: the worker repeats nothing, and all its output is new. */
+/* In a zeroed struct replay is off, and all output of the worker counts as new. */
 struct gv_replay {
-    struct gv_buf known; /* owned; the slices are what the worker has yet to repeat of it */
+    /* Owned: the client's output. The four slices below are its parts not yet repeated. */
+    struct gv_buf known;
     struct gv_slice reasoning;
     struct gv_slice text;
-    struct gv_slice calls;     /* the rest of an array */
-    struct gv_slice arguments; /* of the present call */
-    uint64_t call_key;         /* of the worker's present call; 0: it has begun none */
+    struct gv_slice calls;     /* in the format of gv_transcript.calls */
+    struct gv_slice arguments; /* the rest of the current call's arguments */
+    uint64_t call_key;         /* identifies the worker's current call; 0: it has begun none */
     uint32_t calls_left;
     bool is_on;
-    bool is_in_known_call;
-    bool has_late_text; /* the worker has written text behind a call */
+    bool is_in_known_call; /* the client already has the worker's current call */
+    bool has_late_text;    /* the worker has generated text after a tool call */
 };
 
 enum gv_replay_result {
@@ -29,18 +31,20 @@ enum gv_replay_result {
     GV_REPLAY_DIFFERENT
 };
 
-/** Expect all output of `transcript`, which has been read. Errors: as gv_buf_append(). */
+/** Expect the worker to repeat all output of `transcript`, which must have been read. Errors: as
+ * gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_replay_init(struct gv_replay *replay,
                                        const struct gv_transcript *transcript);
 void gv_replay_deinit(struct gv_replay *replay);
 
-/** Has the client output that the worker has not repeated yet? */
+/** Does the client have output that the worker has not repeated yet? */
 bool gv_replay_is_behind(const struct gv_replay *replay);
 
-/** Take what the client has off the front of the event's reasoning and text. false: it differs. */
+/** Remove the repeated part from the start of the event's reasoning and text. Returns false if they
+ * differ from what the client has. */
 bool gv_replay_skip_text(struct gv_replay *replay, struct gv_stream_event *event);
 
-/** Does the client have the call of which this is the next piece? */
+/** Compare the next piece of a tool call with the calls that the client has. */
 enum gv_replay_result gv_replay_skip_call(struct gv_replay *replay,
                                           const struct gv_call_piece *piece);
 

@@ -20,35 +20,38 @@
 #include "grapevine/api/sse.h"
 #include "grapevine/api/transcript.h"
 
-/* For an API whose stream is made of blocks; see src/api/continuation/resumed_blocks.h. */
+/* The state for APIs whose streams consist of blocks (src/api/continuation/resumed_blocks.h). The
+ * "open" block is the one that the client had in part when the stream broke. */
 struct gv_resumed_blocks {
-    struct gv_buf open_events; /* owned: those of the client's open block, as in gv_open_block */
-    struct gv_buf open_output; /* owned: all of its output */
-    struct gv_buf opening;     /* owned: the events that open the worker's block, which wait */
-    struct gv_buf closing;     /* owned: its last CLOSE_PART event */
-    struct gv_buf items;       /* owned: as in the transcript, with those that are held */
+    struct gv_buf open_events; /* owned: a copy of gv_open_block.events */
+    struct gv_buf open_output; /* owned: the open block's text from all workers */
+    struct gv_buf opening;     /* owned: the held events that open the worker's current block */
+    struct gv_buf closing;     /* owned: the last CLOSE_PART event of the worker's current block */
+    struct gv_buf items;       /* owned: like gv_transcript.items, but including held blocks */
     enum gv_output_kind open_kind; /* GV_OUTPUT_NONE: the client has no open block */
     enum gv_output_kind worker_kind;
     uint64_t open_index;
-    uint64_t worker_index; /* of the worker's present block; with `has_own`, of the first own one */
-    uint64_t next_index;   /* that the client gets for that one */
-    uint64_t next_number;
+    uint64_t worker_index; /* the worker's index of its current block, or of its first new one */
+    uint64_t next_index;   /* the index under which the client gets the first new block */
+    uint64_t next_number;  /* the sequence number of the client's next event */
     uint64_t max_tokens;
-    bool has_new_blocks; /* the worker has come to blocks of which the client has nothing */
+    bool has_new_blocks; /* the worker has reached blocks that are wholly new to the client */
 };
 
 struct gv_resumed_stream {
     struct gv_sse sse;
     struct gv_replay replay;
     struct gv_resumed_blocks blocks;
-    struct gv_buf scratch;  /* owned: for the file of the API, during one event */
-    struct gv_buf call_ids; /* owned: those of the client's calls */
-    char call_suffix[16];   /* makes an id that differs from them */
-    uint32_t calls_in_prompt;
-    bool keeps_id;           /* see resume_plan.h */
-    struct gv_buf known;     /* owned: text that the client has. What each event must repeat, if
-                                they do; else white space that this worker makes again */
-    struct gv_buf known_ids; /* owned: ids of tokens to repeat */
+    struct gv_buf scratch;    /* owned: working memory for the stream format, during one event */
+    struct gv_buf call_ids;   /* owned: the ids of the tool calls that the client has */
+    char call_suffix[16];     /* appended to the id of a new call that is among `call_ids` */
+    uint32_t calls_in_prompt; /* tool calls of the answer in this worker's prompt */
+    bool keeps_id;            /* see resume_plan.h */
+    /* Owned: text that the client has. With cumulative events it is the whole text, which is put in
+     * front of each event's. Otherwise it is trailing white space that this worker generates
+     * again. */
+    struct gv_buf known;
+    struct gv_buf known_ids; /* owned: the token ids to put in front of a cumulative event's */
     struct gv_buf held;      /* owned: text that the next event must begin with, see `is_unknown` */
     struct gv_buf held_ids;  /* owned */
     struct gv_slice id;      /* raw JSON, borrowed from the transcript */
@@ -62,15 +65,15 @@ struct gv_resumed_stream {
     uint64_t reasoning_tokens; /* of those */
     uint64_t total_tokens;     /* of the answer, when it is over */
     bool is_over;              /* the text is complete: only what follows it is passed on */
-    bool has_text;             /* its prompt has text or a call, so no reasoning may follow */
-    bool has_finish;           /* the client has got it */
-    bool is_cumulative;        /* see transcript.h */
-    bool is_unknown;           /* the second event shows whether they repeat the text */
+    bool has_text;      /* the answer so far has text or a call, so no reasoning may follow */
+    bool has_finish;    /* the client has got it */
+    bool is_cumulative; /* see transcript.h */
+    bool is_unknown;    /* it is not known yet whether events are cumulative; the second shows it */
 };
 
-/** Continue `transcript`, which has been read, and must live as long. Errors: GV_EINVAL events that
- * may repeat the whole answer cannot be replayed; those of gv_buf_append().
- */
+/** Prepare to continue `transcript` by `plan`. The transcript must have been read, and must outlive
+ * `resumed`. Errors: GV_EINVAL the plan is a replay, but events may be cumulative; those of
+ * gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_resumed_stream_init(struct gv_resumed_stream *resumed,
                                                const struct gv_transcript *transcript,
                                                const struct gv_resume_plan *plan);

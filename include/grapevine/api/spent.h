@@ -1,9 +1,9 @@
 /*
- * spent.h - the tokens that one request has spent: its line in a bill.
+ * spent.h - computes the tokens that one request is charged for.
  *
- * The client's prompt counts once, however many workers saw it, and the output is what was
- * generated for the client. What the engine has reported is taken as it is; the rest is estimated,
- * and marked. Pure.
+ * The client's prompt counts once, however many workers have processed it, and the output is what
+ * was generated for the client. Counts that the engine has reported are used as they are. Missing
+ * ones are estimated, and marked as estimates. Pure.
  */
 #ifndef GV_API_SPENT_H
 #define GV_API_SPENT_H
@@ -12,7 +12,7 @@
 
 /* All zero: the request cost nothing. */
 struct gv_spent {
-    uint64_t prompt_tokens; /* with the cached ones */
+    uint64_t prompt_tokens; /* including the cached tokens */
     uint64_t cached_tokens; /* never estimated; 0 unless has_cached */
     uint64_t output_tokens;
     bool has_cached;
@@ -27,12 +27,13 @@ struct gv_spending {
     uint32_t answer_count;    /* see struct gv_request_size */
     uint64_t prompt_estimate; /* tokens */
     uint64_t unseen_tokens;   /* estimated output of an answer that is not streamed */
-    bool is_whole;            /* the answer came to its end */
-    bool is_continued;        /* at another worker */
-    bool knows_prompt;        /* of that answer: an engine has counted the client's prompt alone */
+    bool is_whole;            /* the answer is complete */
+    bool is_continued;        /* another worker has continued the answer */
+    bool knows_prompt;        /* for a continued answer: the original prompt was counted exactly */
 };
 
-/** What a request has spent that an engine worked on. `usage` is of the client's answer. */
+/** Compute the cost of a request that reached an engine. `usage` was read from the client's
+ * answer. */
 struct gv_spent gv_spent_of(const struct gv_usage *usage, const struct gv_spending *spending);
 
 /** Which counts are estimates: "", "prompt", "output" or "both"; static. */

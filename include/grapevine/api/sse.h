@@ -13,20 +13,20 @@
 /** Take the first complete event off the front of `*bytes`. false: there is none. */
 bool gv_sse_next(struct gv_slice *bytes, struct gv_slice *event);
 
-/** The length of `bytes` up to the end of their last complete event. None ends within the first
- * `searched` of them, which are not searched again. */
+/** Return the length of `bytes` up to the end of the last complete event, or 0. The caller knows
+ * that no event ends within the first `searched` bytes, so these are not searched again. */
 size_t gv_sse_whole_bytes(struct gv_slice bytes, size_t searched);
 
-/** The first line of data of an event, without blanks around it; empty: it has none. */
+/** Return the value of an event's first "data:" line, trimmed; empty if it has none. */
 struct gv_slice gv_sse_data(struct gv_slice event);
 
 /* A stream that arrives in reads of any size. */
 struct gv_sse {
-    struct gv_buf pending; /* owned: what was not reported yet. The caller may append to it */
-    size_t searched_bytes; /* of `pending` */
+    struct gv_buf pending; /* owned: bytes not yet reported as events; the caller may append */
+    size_t searched_bytes; /* leading bytes of `pending` in which no event ends */
 };
 
-/** `event` is borrowed. An error ends the call that reports it. */
+/** Called for each complete `event`, which is borrowed. An error ends gv_sse_feed(). */
 typedef enum gv_err (*gv_sse_fn)(void *owner, struct gv_slice event);
 
 /** `max_bytes` limits an incomplete event together with the next read. Allocates nothing. */

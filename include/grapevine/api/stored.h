@@ -1,5 +1,5 @@
 /*
- * stored.h - the ids of what engines store, such as responses: in requests, and in answers.
+ * stored.h - finds the ids of items that engines store, such as responses, in requests and answers.
  *
  * A POST to the `collection` of an API makes an item, which is then at COLLECTION/ID. Pure.
  */
@@ -12,9 +12,9 @@
 /* Limit of requests, in bytes: The id of a stored response. Beyond: The node does not look for the
  * engine that has it. */
 #define GV_STORED_ID_BYTES_MAX 128
-#define GV_STORED_SCAN_BYTES   4096u /* of an answer: its id is among the first */
+#define GV_STORED_SCAN_BYTES   4096u /* only so much of an answer is searched for its id */
 
-/* The id of a new item, while its answer arrives. All zero at the beginning. */
+/* Collects the id of a new item while its answer arrives. Zero it first. */
 struct gv_new_id {
     char text[GV_STORED_ID_BYTES_MAX];
     struct gv_scan scan;
@@ -22,19 +22,19 @@ struct gv_new_id {
     bool is_read;        /* nothing more is looked for */
 };
 
-/** Does a successful answer to this request begin with the id of something that is stored? */
+/** Does this request create a stored item, whose id a successful answer begins with? */
 bool gv_stored_is_made(enum gv_api api, const struct gv_head *head);
 
-/** Read the next bytes of such an answer. true, once at most: `*id` is set, borrowed from `new_id`.
- * It is the value of the first member "id", also in a stream. */
+/** Search the next `bytes` of an answer or stream for the first member "id". Returns true at most
+ * once, when the id is complete; `*id` then points into `new_id`. */
 bool gv_stored_read_id(struct gv_new_id *new_id, struct gv_slice bytes, struct gv_slice *id);
 
-/** The collection of the item `*id` that a request names: by `previous` (see gv_prompt), or by its
- * `path`. NULL: it names none. */
+/** Find the stored item that a request refers to by `previous` (see gv_prompt) or by its `path`.
+ * Sets `*id` and returns the path of the item's collection, or returns NULL if there is no item. */
 const char *gv_stored_find(enum gv_api api, struct gv_slice path, struct gv_slice previous,
                            struct gv_slice *id);
 
-/** Does the engine still work on the stored item that `json` is? */
+/** Is the status of the stored item `json` "queued" or "in_progress"? */
 bool gv_stored_is_running(struct gv_slice json);
 
 #endif

@@ -10,23 +10,24 @@
 
 #include "grapevine/api/api.h"
 
-#define GV_STREAM_NAME_BYTES_MAX 256u /* of an id or a model; a longer one counts as absent */
+#define GV_STREAM_NAME_BYTES_MAX 256u /* a longer id or model name is treated as absent */
 
-/* All zero: the client has got nothing. */
+/* Zero it before the first byte goes to the client. */
 struct gv_stream_position {
-    char *names;          /* owned: the JSON members "id", "created_at" and "model" of the answer,
-                             where events are numbered; NULL: the client has got none */
-    uint32_t next_number; /* of the next event, where they are numbered */
-    uint8_t tail[3];      /* the last bytes */
-    uint8_t number_at;    /* of the last number, from the end of its event */
+    /* Owned: the answer's "id", "created_at" and "model" as JSON members, for an error event. Kept
+     * only in APIs that number their events, and NULL until the client has received them. */
+    char *names;
+    uint32_t next_number; /* the sequence number that the next event must have */
+    uint8_t tail[3];      /* the last bytes sent, which show whether an event has ended */
+    uint8_t number_at;    /* bytes from the last sequence number to the end of its event */
     bool has_bytes;
 };
 
-/** The client gets `bytes` of a stream of `api`, which has an answer format. */
+/** Note that `bytes` are sent to the client. `api` must have an answer format. */
 void gv_stream_position_advance(struct gv_stream_position *position, enum gv_api api,
                                 struct gv_slice bytes);
 
-/** Has the client only whole events, so that another one may follow? */
+/** Has the client received only complete events, so that the router may insert one? */
 bool gv_stream_position_is_between_events(const struct gv_stream_position *position);
 
 /** Free the memory. Harmless when repeated. */

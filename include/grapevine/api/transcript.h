@@ -1,11 +1,11 @@
 /*
- * transcript.h - what the client has got of a streamed answer, kept so that another worker can
- * continue it.
+ * transcript.h - records what the client has received of a streamed answer, so that another worker
+ * can continue it.
  *
- * Events are passed on whole, and some wait for later ones (holdback.h). Most differ from the one
- * before only in their text, which is kept at once (event_pattern.h). Any other event is read as
- * JSON when the next one arrives. Where each may repeat the whole answer, they are read only when
- * GV_TRANSCRIPT_UNREAD_BYTES have gathered.
+ * Only complete events are passed on, and some wait for later ones (holdback.h). Most events differ
+ * from the previous one only in their text, which is recorded at once without parsing
+ * (event_pattern.h). Any other event is parsed when the next one arrives. Events that may be
+ * cumulative are parsed only when GV_TRANSCRIPT_UNREAD_BYTES have accumulated.
  *
  *     gv_transcript_add() ...   relaying; returns what the client gets
  *     gv_transcript_rewind()    the worker has failed: forget what the client did not get
@@ -22,46 +22,47 @@
 
 #define GV_TRANSCRIPT_UNREAD_BYTES (60u * 1024) /* with the next read, at most 64 KiB */
 
-/* The block that the client has in part. */
+/* The block that has been opened for the client, and not yet closed. */
 struct gv_open_block {
-    struct gv_buf events;       /* owned: those that opened it, and its first delta */
+    struct gv_buf events;       /* owned: the events that opened the block, and its first delta */
     enum gv_output_kind output; /* GV_OUTPUT_NONE: no block is open */
     uint64_t index;
-    size_t from_bytes; /* where its output begins in the reasoning or the text */
+    size_t from_bytes; /* offset of the block's output in the transcript's reasoning or text */
     bool has_delta;
 };
 
 struct gv_transcript {
     struct gv_buf unread;   /* owned: events; the last may be incomplete */
     size_t passed_bytes;    /* of `unread`: whole events, which the client has or gets now */
-    size_t held_bytes;      /* behind those: whole events that wait */
-    uint32_t release_count; /* changes whenever events pass that were not like the pattern */
-    size_t held_bytes_max;  /* set by the caller: a longer call passes as it arrives, and ends the
-                               transcript; 0: every call does */
+    size_t held_bytes;      /* bytes of `unread` after the passed ones: events that are held back */
+    uint32_t release_count; /* grows whenever the holdback lets events pass */
+    /* Set by the caller. A longer tool call is passed on as it arrives, and the answer can then no
+     * longer be continued. With 0, no call is held. */
+    size_t held_bytes_max;
     struct gv_holdback holdback;
     struct gv_event_pattern pattern;
-    const struct gv_stream_format *format; /* of the API */
+    const struct gv_stream_format *format; /* the stream format of `api` */
     enum gv_api api;
-    bool may_repeat;          /* as its stream format says */
+    bool may_repeat;          /* a copy of format->may_repeat */
     enum gv_cut_reason limit; /* why it cannot be continued; GV_CUT_NONE: it can */
 
     /* Valid after gv_transcript_read(): */
     struct gv_buf text;      /* owned: JSON text, the inside of a string */
     struct gv_buf reasoning; /* owned: the same of the reasoning, which precedes the text */
-    struct gv_buf ids;       /* owned: the ids of the tokens, if events have them, with commas */
-    /* Owned: the tool calls, which follow the text. In any API each is a comma and
-     * {"id":..,"type":"function" or
-     * "custom",["namespace":..,]"function":{"name":..,"arguments":..}} */
+    struct gv_buf ids;       /* owned: comma-separated token ids, if the events have them */
+    /* Owned: the tool calls, which follow the text. In every API each is stored as a comma and
+     * {"id":..,"type":"function" or "custom",["namespace":..,]
+     *  "function":{"name":..,"arguments":..}} */
     struct gv_buf calls;
     uint32_t call_count;
-    uint64_t call_key;   /* of the last call */
-    struct gv_buf items; /* owned: the closed blocks, with commas, if the last event repeats them */
+    uint64_t call_key;   /* gv_call_piece.key of the last call */
+    struct gv_buf items; /* owned: the closed blocks, comma-separated, for a FINAL event */
     struct gv_open_block block;
     uint64_t block_count;
-    uint64_t max_tokens;        /* the limit that the first event repeats; 0: none */
-    bool has_late_text;         /* behind a call */
-    bool has_output_after_call; /* it has reasoning or text behind a call */
-    uint64_t next_number;       /* where events are numbered: that of the next one */
+    uint64_t max_tokens; /* the request's token limit as the first event echoes it; 0: none */
+    bool has_late_text;  /* text has followed a tool call */
+    bool has_output_after_call; /* text or reasoning has followed one, so only a replay works */
+    uint64_t next_number;       /* the sequence number of the event after those that were read */
     size_t solid_bytes;         /* of `text`, without events of only white space at its end */
     struct gv_buf names; /* owned: raw JSON: the id, `created` and the model of the first event */
     size_t id_bytes;
@@ -71,8 +72,8 @@ struct gv_transcript {
     uint64_t total_tokens;   /* made in all, with those that left no text */
     uint64_t pending_tokens; /* without text so far; parts of a character, or a finish */
     uint64_t prompt_tokens;  /* 0: not known */
-    bool is_cumulative;      /* with `may_repeat`: each event repeats the text */
-    bool is_delta;           /* it does not; when neither is set, it is not known yet */
+    bool is_cumulative;      /* with `may_repeat`: each event has the whole text so far */
+    bool is_delta; /* each event has only new text; neither flag is set until that is known */
     bool has_finish;
     bool has_usage; /* the event with the token counts alone */
     bool is_done;   /* the event that ends the stream has come */
@@ -102,34 +103,35 @@ bool gv_transcript_add(struct gv_transcript *transcript, struct gv_slice bytes,
  */
 struct gv_buf *gv_transcript_open(struct gv_transcript *transcript);
 
-/** What the client gets now of the events that were appended. Valid until the next call. */
+/** Return those appended events that may go to the client now. Valid until the next call. */
 struct gv_slice gv_transcript_pass(struct gv_transcript *transcript);
 
-/** Is the beginning of a tool call waiting for its end? */
+/** Are events of a tool call being held back? */
 static inline bool gv_transcript_holds_call(const struct gv_transcript *transcript)
 {
     return transcript->held_bytes > 0 && transcript->holdback.has_call;
 }
 
-/** The stream has ended well: all that was not passed on. Valid until the next call. */
+/** Release and return all held bytes after the stream's normal end. Valid until the next call. */
 struct gv_slice gv_transcript_flush(struct gv_transcript *transcript);
 
 /** The bytes that were not passed on, because their events wait or are incomplete. */
 struct gv_slice gv_transcript_rest(const struct gv_transcript *transcript);
 
-/** Forget them, as the worker will not go on, and read the others. */
+/** After the worker has failed: discard the bytes that were not passed on, and read the rest. */
 void gv_transcript_rewind(struct gv_transcript *transcript);
 
 /** Read the events that were passed on. Can the answer be continued behind them? */
 bool gv_transcript_read(struct gv_transcript *transcript);
 
-/** After reading: the text that is continued. */
+/** Return the "solid" text: that without trailing events of only white space. It is what the next
+ * worker's prompt gets. Call gv_transcript_read() first. */
 static inline struct gv_slice gv_transcript_solid(const struct gv_transcript *transcript)
 {
     return gv_slice_of(gv_buf_slice(&transcript->text).data, transcript->solid_bytes);
 }
 
-/** After reading: the way of text, with the tokens as they were counted here. */
+/** Return a plan for GV_RESUME_TEXT with the transcript's token counts. It must have been read. */
 static inline struct gv_resume_plan gv_transcript_text_plan(const struct gv_transcript *transcript,
                                                             bool is_over)
 {
@@ -140,7 +142,7 @@ static inline struct gv_resume_plan gv_transcript_text_plan(const struct gv_tran
                                    .is_over = is_over};
 }
 
-/** After reading: does the answer end inside its reasoning? */
+/** Does the answer so far end inside its reasoning? Call gv_transcript_read() first. */
 bool gv_transcript_is_reasoning(const struct gv_transcript *transcript);
 
 /** An engine has counted `solid_tokens`: correct the counts, which assume one token an event. */

@@ -1,10 +1,11 @@
 /*
- * end_check.h - finds out whether a shutdown of vLLM has cut an answer that it calls complete.
+ * end_check.h - finds out whether vLLM's shutdown has cut an answer that it reports as complete.
  *
- * Nothing in a response tells, and /health still answers at that moment. But vLLM closes the thread
- * pool of its tokenizer before it tells its core to stop, so one small question clears almost every
- * answer. With --shutdown-timeout that pool is closed as well, while answers still end well. Only
- * an engine that has counted an abort, and that dies right afterwards, has cut the answer.
+ * The response does not show it, and /health still succeeds at that moment. But vLLM closes its
+ * tokenizer's thread pool before it stops its core, so a working /detokenize proves that the answer
+ * is whole. That settles almost every case. With --shutdown-timeout the pool is closed while
+ * answers still end normally. So an answer counts as cut only if /metrics has counted an abort
+ * (COUNT) and the engine dies right afterwards (HEALTH).
  *
  *     TOKENIZER --no answer, or a failure--> COUNT --not 0--> TOKENIZER_AGAIN --> HEALTH --> cut
  *         |                                    |              (unless it has        |
@@ -14,21 +15,21 @@
  *
  * An engine that is merely slow or silent has not cut the answer.
  *
- * These questions show nothing if another process answers them. That happens when the end is read
- * late, for a slow client or after a pause of the node, and the engine has been restarted. The last
- * two functions find that out.
+ * The check is meaningless if the engine has been restarted before the end is read, which can
+ * happen with a slow client or after a pause of the node. gv_end_check_has_restarted() detects
+ * that.
  *
- * Pure: the caller asks.
+ * Pure: the caller sends the requests.
  */
 #ifndef GV_ENGINES_END_CHECK_H
 #define GV_ENGINES_END_CHECK_H
 
 #include "grapevine/upstream/http_call.h"
 
-#define GV_END_CHECK_QUICK_MS 200u   /* for the first question, which long prompts can delay */
-#define GV_END_CHECK_SLOW_MS  10000u /* for each of the others */
-#define GV_END_CHECK_DEATH_MS 3000u  /* an engine that lives this much longer is draining */
-#define GV_END_CHECK_CLOCK_MS 1000u  /* by which an engine may report its start too early */
+#define GV_END_CHECK_QUICK_MS 200u   /* timeout of the first request */
+#define GV_END_CHECK_SLOW_MS  10000u /* timeout of each later request */
+#define GV_END_CHECK_DEATH_MS 3000u  /* an engine that survives this long is only draining */
+#define GV_END_CHECK_CLOCK_MS 1000u  /* how much too early a reported start time may be */
 
 enum gv_end_check_step {
     GV_END_CHECK_TOKENIZER = 0,
@@ -39,31 +40,31 @@ enum gv_end_check_step {
 
 enum gv_end_check_result {
     GV_END_CHECK_ASK = 0,
-    GV_END_CHECK_ASK_LATER, /* after a short pause */
+    GV_END_CHECK_ASK_LATER, /* send the next request after a short pause */
     GV_END_CHECK_WHOLE,
     GV_END_CHECK_CUT
 };
 
-/* All zero: nothing was asked yet. */
+/* Zero it before the first request. */
 struct gv_end_check {
     enum gv_end_check_step step;
-    bool is_stopping;     /* the tokenizer has said so */
-    uint64_t lives_at_ms; /* with HEALTH: from then on, the engine is taken to live on */
+    bool is_stopping;     /* the tokenizer's error has mentioned a shutdown */
+    uint64_t lives_at_ms; /* an engine that is still healthy at this time has not cut the answer */
 };
 
-/** The next question, without its worker and its callback. */
+/** Return the next request to send. The caller fills in the worker and the callback. */
 struct gv_http_call_request gv_end_check_question(const struct gv_end_check *check);
 
-/** Take the outcome of that question. */
+/** Process the response to gv_end_check_question(), and say what to do next. */
 enum gv_end_check_result gv_end_check_take(struct gv_end_check *check,
                                            const struct gv_http_call_response *response,
                                            uint64_t now_ms);
 
-/** The question when the engine's process has started, without its worker and its callback. */
+/** Return the request for the engine's start time. The caller fills in worker and callback. */
 struct gv_http_call_request gv_end_check_start_question(void);
 
-/** Does the outcome of that question show another process than the one that was sent a request at
- * `sent_wall_ms`? */
+/** Does the response to gv_end_check_start_question() show that the engine has restarted since the
+ * client's request was sent to it, at `sent_wall_ms`? */
 bool gv_end_check_has_restarted(const struct gv_http_call_response *response,
                                 uint64_t sent_wall_ms);
 

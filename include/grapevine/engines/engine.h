@@ -36,9 +36,10 @@ enum gv_engine_need {
     GV_ENGINE_ALWAYS = 0,
     GV_ENGINE_UNLESS_UNDERSTOOD, /* the answer to the question before it was not understood */
     GV_ENGINE_FOR_MODELS,        /* no model is known yet */
-    GV_ENGINE_FOR_RANK_COUNT,    /* the capacity of one rank is known */
-    GV_ENGINE_FOR_RUN,    /* neither a run id nor an uptime is known yet, and the question does
-not keep the engine from sleeping */
+    GV_ENGINE_FOR_RANK_COUNT,    /* one rank's capacity is known, so the ranks must be counted */
+    /* Neither a run id nor an uptime is known yet, and asking will not keep an idle engine
+     * awake. */
+    GV_ENGINE_FOR_RUN,
     GV_ENGINE_FOR_RUNTIME /* the kind is not known yet */
 };
 
@@ -50,7 +51,7 @@ typedef bool (*gv_engine_read_fn)(struct gv_engine_info *info, struct gv_slice b
 typedef uint32_t (*gv_engine_read_loads_fn)(struct gv_slice body, struct gv_engine_load *loads);
 
 struct gv_engine_question {
-    const char *path; /* of a GET, perhaps with "{model}" for the only one; NULL ends a list */
+    const char *path; /* for a GET; "{model}" stands for the only model; NULL ends a list */
     enum gv_engine_need need;
     gv_engine_read_fn read;
 };
@@ -67,32 +68,34 @@ struct gv_engine {
     gv_engine_read_fn read_metrics;             /* NULL without metric_prefix */
     const struct gv_engine_question *questions; /* asked in order, after /v1/models */
     struct gv_engine_load_question loads[GV_ENGINE_LOADS_MAX]; /* the first understood is kept */
-    const char *slow_paths[GV_ENGINE_SLOW_MAX]; /* of questions that wait for its scheduler */
-    const char *sleep_path;  /* of the question whether it sleeps; NULL: there is none */
-    const char *default_tag; /* a model's name may lack this end, and its case is ignored; NULL:
-                                names are exact */
-    bool lists_all_models;   /* with an empty list in /v1/models it serves nothing */
-    const char *abort_path;  /* of POST {"rid": ...}; NULL: closing the connection aborts */
-    const char *abort_check_path; /* of a GET that succeeds only where an abort can be an
-                                     operator's; NULL: the engine never aborts to shut down */
-    const char *tokenize_member;  /* has the text in POST /tokenize; NULL: there is no such path */
-    const char *template_path;    /* of a POST that renders a chat as a "prompt"; NULL: none */
-    bool lists_without_key;       /* /v1/models needs no API key, though the other paths do */
-    bool stops_with_its_port;     /* once it refuses connections, open requests may hang for good */
-    bool hides_aborts;            /* it may call an aborted answer complete; see end_check.h */
-    bool takes_any_model;         /* with one model, a request may name any */
-    bool continues_chat;          /* it understands "continue_final_message" */
-    bool continues_reasoning;     /* also when that message has only reasoning so far */
-    bool takes_prompt_ids; /* it may take them as "prompt_token_ids" in "kv_transfer_params" */
+    const char *slow_paths[GV_ENGINE_SLOW_MAX]; /* paths that wait for the engine's scheduler */
+    const char *sleep_path; /* the path that reports whether the engine sleeps, or NULL */
+    /* A suffix that requests may omit from a model name, such as ":latest". Letter case is then
+     * ignored too. NULL if names must match exactly. */
+    const char *default_tag;
+    bool lists_all_models;  /* an empty list in /v1/models means that the engine serves nothing */
+    const char *abort_path; /* of POST {"rid": ...}; NULL: closing the connection aborts */
+    /* A GET of this path succeeds if an abort may have come from an operator, and fails during a
+     * shutdown. NULL if the engine never aborts requests to shut down. */
+    const char *abort_check_path;
+    const char *tokenize_member; /* has the text in POST /tokenize; NULL: there is no such path */
+    const char *template_path;   /* a POST to it renders a chat as a "prompt"; may be NULL */
+    bool lists_without_key;      /* /v1/models needs no API key, though the other paths do */
+    bool stops_with_its_port;    /* once the engine refuses connections, open requests may hang */
+    bool hides_aborts;    /* the engine may report an aborted answer as complete (end_check.h) */
+    bool takes_any_model; /* with one model, a request may name any */
+    bool continues_chat;  /* it understands "continue_final_message" */
+    bool continues_reasoning; /* also when that message has only reasoning so far */
+    bool takes_prompt_ids;    /* it may accept "prompt_token_ids" in "kv_transfer_params" */
     bool takes_raw_answer; /* it may append a continued message to the prompt without a template */
     bool stores_nothing;   /* it never stores a response */
-    bool reveals_store;    /* an error shows whether it does, see inquiry.h */
+    bool reveals_store; /* a refused test request shows whether it stores responses (inquiry.h) */
     bool has_no_default_limit; /* a completion without "max_tokens" goes on beyond 16 tokens */
-    bool takes_stream_options; /* and then sends its token counts in an event of their own */
+    bool takes_stream_options; /* it accepts "stream_options", and then streams token counts */
     bool takes_response_id;    /* it stores a response under the "request_id" of its request */
-    bool ties_usage_options;   /* it has counts in every chunk only together with that event */
-    bool may_hide_cached;  /* without an option, it says 0 where an API requires cached tokens */
-    bool takes_rank_field; /* the rank is named in the body; the header goes to every kind */
+    bool ties_usage_options;   /* "continuous_usage_stats" works only with "include_usage" */
+    bool may_hide_cached;      /* it reports 0 cached tokens unless started with an option */
+    bool takes_rank_field;     /* it needs the rank in the body, besides the header that all get */
 };
 
 /** The row of a worker's runtime. For a name that is in no row, and "", the row of an unknown kind,
@@ -103,22 +106,22 @@ const struct gv_engine *gv_engine_find(const char *runtime);
  * the name; beside other models, the name chooses the worker. */
 bool gv_engines_take_any_model(const struct gv_registry_view *view);
 
-/** The name under which a worker lists the model that its engine also knows as `name`; NULL: there
- * is none. Borrowed from the view. */
+/** Resolve a short model name (see `default_tag`) to the name that a worker lists, such as "llama3"
+ * to "llama3:latest". The result is borrowed from the view, or NULL if none matches. */
 const char *gv_engines_find_listed_name(const struct gv_registry_view *view, struct gv_slice name);
 
-/** The question that tells `info` whether the engine sleeps; NULL: this kind has none. */
+/** Return the question for the engine's `sleep_path`, or NULL if this kind has none. */
 const struct gv_engine_question *gv_engine_sleep_question(const struct gv_engine *engine);
 
-/** Write the path of a question. false: it names a model, and the engine has not exactly one, or
- * the name is too long. */
+/** Write the question's path, with "{model}" replaced. Returns false if the path needs a model and
+ * the engine does not have exactly one, or if the result is too long. */
 bool gv_engine_question_path(const struct gv_engine_question *question,
                              const struct gv_engine_info *info, char path[GV_ENGINE_PATH_BYTES]);
 
 /** May a busy engine take minutes to answer this question? */
 bool gv_engine_is_slow(const struct gv_engine *engine, const struct gv_engine_question *question);
 
-/** Read the answer to /v1/models, which every kind has: the models and their context. */
+/** Read the models and their context length from /v1/models, which every kind of engine has. */
 bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body);
 
 /** Read the answer to /metrics of an engine whose kind may be any. */
@@ -134,11 +137,11 @@ bool gv_sglang_read_model_info(struct gv_engine_info *info, struct gv_slice body
 bool gv_vllm_read_version(struct gv_engine_info *info, struct gv_slice body);
 bool gv_ollama_read_version(struct gv_engine_info *info, struct gv_slice body);
 
-/* They complete what the metrics said that identified the kind. */
+/* These two count the ranks of a Dynamo frontend, after its metrics have identified it. */
 bool gv_dynamo_read_namespaces(struct gv_engine_info *info, struct gv_slice body);
 bool gv_dynamo_read_health(struct gv_engine_info *info, struct gv_slice body);
 
-/** Asked in place of /health where that path is missing. Only an engine of a kind without /health
+/** The probe for an engine that answers /health with 404. Only a kind that has no /health (Ollama)
  * gives an answer that is understood. */
 extern const struct gv_engine_question gv_engine_other_probe;
 

@@ -46,15 +46,15 @@ struct gv_engine_info {
     char **models;                /* owned, with the names */
     char runtime[16];             /* name of its kind; "": not known yet */
     uint64_t capacity_tokens;     /* of the KV cache, over all ranks; 0: unknown */
-    uint64_t rank_tokens;         /* of one rank, where another answer counts the ranks; else 0 */
-    uint32_t namespace_count;     /* of those whose ranks count; 0: all do */
-    uint64_t namespaces[GV_ENGINE_NAMESPACES_MAX]; /* hashes of their names */
-    uint32_t context_tokens;                       /* the longest one in /v1/models; 0: unknown */
-    uint32_t prompt_max_tokens;                    /* of a prompt, by another answer; 0: unknown */
+    uint64_t rank_tokens;     /* one rank's KV cache, if another answer counts the ranks; else 0 */
+    uint32_t namespace_count; /* Dynamo namespaces whose ranks are counted; 0: count all ranks */
+    uint64_t namespaces[GV_ENGINE_NAMESPACES_MAX]; /* hashes of those namespaces' names */
+    uint32_t context_tokens;    /* the longest context length in /v1/models; 0: unknown */
+    uint32_t prompt_max_tokens; /* the longest prompt, from /server_info or /props; 0: unknown */
     enum gv_engine_sleep sleep;
-    bool has_sleep_path;   /* it answers at the sleep_path of its kind */
-    bool sleeps_when_idle; /* it may, and then any question about its load counts as work */
-    bool has_more_ranks;   /* than GV_ENGINE_RANKS_MAX */
+    bool has_sleep_path;   /* the engine answers at gv_engine.sleep_path */
+    bool sleeps_when_idle; /* the engine may sleep when idle, and load polls would prevent that */
+    bool has_more_ranks;   /* the engine has more than GV_ENGINE_RANKS_MAX ranks */
     bool has_role;
     enum gv_pool role; /* meaningful when has_role */
     struct gv_engine_run run;
@@ -62,9 +62,9 @@ struct gv_engine_info {
     uint64_t host_tokens;    /* of the KV cache in the host's memory, of one rank; 0: unknown */
     enum gv_tier farthest;   /* the last tier of the KV cache that it is known to have */
     bool has_connector_hits; /* it has taken prefixes from a store, or from a prefill engine */
-    bool is_cache_off;       /* it keeps no prefix of a request that has ended */
-    uint16_t bootstrap_port; /* of a prefill engine; 0: unknown */
-    bool has_full_attention; /* it says that no layer has a window or a recurrent state */
+    bool is_cache_off;       /* prefix caching is disabled */
+    uint16_t bootstrap_port; /* where a prefill engine hands over KV caches; 0: unknown */
+    bool has_full_attention; /* no layer has a sliding window or a recurrent state */
     uint16_t block_tokens;   /* of a block of the KV cache; 0: unknown */
     struct gv_kv_ports kv_ports[GV_ENGINE_RANKS_MAX]; /* of KV cache events by rank; zeros: none */
 };
@@ -77,10 +77,11 @@ struct gv_engine_load {
     bool has_usage;
     double usage;         /* share of the KV cache in use, 0 to 1; meaningful when has_usage */
     uint64_t used_tokens; /* of the KV cache; 0: unknown */
-    bool seems_asleep;    /* a hint; a health check decides */
-    /* Tokens of prompts since its start, as in struct gv_load_report. Both 0: it counts none. */
+    bool seems_asleep;    /* the metrics suggest that the engine sleeps; a health check decides */
+    /* Prompt tokens looked up in the cache, and found there, since the engine started. Both are 0
+     * if it does not count them. */
     uint64_t queried_tokens, cached_tokens;
-    bool counts_only_named; /* they leave out the requests that have named no rank */
+    bool counts_only_named; /* the two counters omit requests that did not name a rank */
 };
 
 /** Add a model, unless it is there already. NULL, an empty or a too long name, and one beyond
@@ -100,7 +101,8 @@ void gv_engine_info_set_runtime(struct gv_engine_info *info, const char *runtime
 bool gv_engine_info_read_version(struct gv_engine_info *info, struct gv_slice body,
                                  const char *runtime);
 
-/** The tokens that a request may have at this engine, with its answer; 0: unknown. */
+/** Return the engine's context length in tokens, or its limit on prompts if that is clearly lower.
+ * 0: unknown. */
 uint32_t gv_engine_info_context(const struct gv_engine_info *info);
 
 /** What the engine tells of the cache of a worker: one of its ranks, or with -1 all. */
@@ -117,7 +119,7 @@ json_t *gv_json_parse(struct gv_slice text);
 /** The whole number in field `name` of an object; 0: it is missing, negative or something else. */
 uint64_t gv_json_uint(const json_t *object, const char *name);
 
-/** The same for the length of a context; 0 also above GV_WORKER_CONTEXT_MAX. */
+/** Like gv_json_uint(), for a context length. A value above GV_WORKER_CONTEXT_MAX also gives 0. */
 uint32_t gv_json_context(const json_t *object, const char *name);
 
 #endif

@@ -33,7 +33,7 @@
 
 struct gv_probe;
 
-/* What the checks share with the rest of the node. It is borrowed, with all that it points to. */
+/* What the health checks share with the rest of the node. All of it is borrowed. */
 struct gv_probe_shared {
     const struct gv_config *config; /* a reload may replace it, on the service loop */
     struct gv_registry *registry;

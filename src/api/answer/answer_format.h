@@ -1,6 +1,6 @@
 /*
- * answer_format.h - what the file of an API says about its answers, so that answer_reader.c finds
- * the verdict. Pure.
+ * answer_format.h - the functions with which each API tells output from errors and aborts, for
+ * answer_reader.c, and with which it writes an error event. Pure.
  */
 #ifndef GV_API_ANSWER_FORMAT_H
 #define GV_API_ANSWER_FORMAT_H
@@ -13,8 +13,8 @@ enum gv_event_role {
     GV_ROLE_KEEP_ALIVE,
     GV_ROLE_PREAMBLE, /* engines may send it before they have computed the prompt */
     GV_ROLE_OUTPUT,
-    GV_ROLE_FINISH, /* the answer is complete, and tokens were made */
-    GV_ROLE_END,    /* the same without a sign of tokens: an abort, unless output came before */
+    GV_ROLE_FINISH, /* the answer is complete, and tokens were generated */
+    GV_ROLE_END,    /* an end that shows no tokens; it is an abort unless output preceded it */
     GV_ROLE_FAILURE /* an error or an abort */
 };
 
@@ -26,39 +26,42 @@ struct gv_stream_error {
 };
 
 struct gv_answer_format {
-    /* Bytes that only events of plain output have, in two spellings at most. Such an event is not
-     * parsed once the answer has begun. Nothing else may have them: in a JSON string, quotes and
-     * line breaks are escaped. */
+    /* Up to two byte strings that occur only in events of ordinary output, such as
+     * "finish_reason":null. Once output has begun, an event with such a mark is not parsed. A mark
+     * must contain a quote or a line break, so that it cannot occur in generated text. */
     struct gv_slice token_marks[2];
-    /* `json` is the data of an event. `*trouble` is set with GV_ROLE_FAILURE. */
+    /* Classify the event whose data is `json`. Sets `*failure` if it returns GV_ROLE_FAILURE. */
     enum gv_event_role (*judge_event)(enum gv_api api, struct gv_slice json,
                                       struct gv_verdict *failure);
-    /* Is a whole body with a status of success an error or an abort? Then `*trouble` is set. */
+    /* Is this complete body an error or abort despite its 2xx status? Then `*failure` is set. */
     bool (*judge_body)(struct gv_slice json, struct gv_verdict *failure);
-    /* Could this last event, or this whole body, also be what an engine says of an answer that it
-     * has aborted? NULL: the API tells them apart. */
+    /* Could an engine also send this final event or body for an answer that it has aborted? NULL if
+     * aborts are always recognisable in this API. */
     bool (*may_hide_abort)(struct gv_slice json);
-    /* Errors: as gv_buf_append(). */
+    /* Append the events that report `error`. Errors: as gv_buf_append(). */
     enum gv_err (*write_error)(const struct gv_stream_error *error, struct gv_buf *out);
-    /* What precedes the number of an event, up to the colon; empty: events have none. */
+    /* The quoted name and the colon before an event's sequence number; empty if events have
+     * none. */
     struct gv_slice number_mark;
     bool ends_with_finish; /* no event follows the one of GV_ROLE_FINISH */
-    /* An event that clients ignore. NULL: the API has none, and a comment serves. */
+    /* An event that clients ignore. If NULL, an SSE comment is used. */
     const char *keep_alive;
 };
 
 #define GV_VERDICT_ABORT ((struct gv_verdict){GV_VERDICT_ABORTED, 200})
 
-/** The verdict on `error`, a raw JSON object with a code or a type, or a string. */
+/** Classify `error`, which is a raw JSON string, or an object with a code or a type. */
 struct gv_verdict gv_verdict_of_error_value(struct gv_slice error);
 
-/** Is the object `json` an error, or has it one as its member? Then `*trouble` is set. */
+/** Is the object `json` an error, or does it have a member "error"? Then `*failure` is set. */
 bool gv_verdict_find_error(struct gv_slice json, struct gv_verdict *failure);
 
-/** The same for a body that may be large. It is parsed only if it begins like an error. */
+/** Like gv_verdict_find_error(), for a large body: it is parsed only if "error" is near its
+ * start. */
 bool gv_verdict_begins_with_error(struct gv_slice json, struct gv_verdict *failure);
 
-/** The type that Anthropic gives an error of `status`. Other APIs have no list of their own. */
+/** Return Anthropic's error type for `status`. The other APIs define no types, and use these
+ * too. */
 const char *gv_verdict_error_type(uint16_t status);
 
 #endif

@@ -6,7 +6,8 @@ static bool is_word(const struct gv_answer_name *state, const char *word)
     return state->word_bytes == strlen(word) && memcmp(state->word, word, state->word_bytes) == 0;
 }
 
-/* A line break cannot be part of a JSON string. So it ends what a quote in a comment has begun. */
+/* A line break also ends a string. It cannot occur in valid JSON strings, so the opening quote must
+ * have been a stray one in an SSE comment. */
 static void read_in_string(struct gv_answer_name *state, uint8_t byte)
 {
     if (byte == '\n' || (byte == '"' && !state->is_escaped)) {
@@ -36,7 +37,7 @@ static void read_between_strings(struct gv_answer_name *state, uint8_t byte)
         state->is_at_name = is_word(state, "model") &&
                             (state->depth == 1 || (state->depth == 2 && state->is_in_envelope));
     } else if (byte > ' ') {
-        state->is_at_name = false; /* a value that is no string stays */
+        state->is_at_name = false; /* a "model" that is not a string is left alone */
         state->depth += byte == '{' ? 1 : 0;
         state->depth -= byte == '}' && state->depth > 0 ? 1 : 0;
     }

@@ -19,7 +19,8 @@ static void note_failure(struct gv_answer_reader *reader, struct gv_verdict fail
     reader->lacks_error = reader->form == GV_ANSWER_STREAM && failure.kind == GV_VERDICT_ABORTED;
 }
 
-/* `json` is the end of an answer. true: it is held, because it may be an abort. */
+/* Hold the final event or body `json` back if it could hide an abort. Returns whether it is
+ * held. */
 static bool hold_if_ambiguous(struct gv_answer_reader *reader, struct gv_slice json)
 {
     reader->is_end_unconfirmed = gv_api_get(reader->api)->answer->may_hide_abort(json);
@@ -73,6 +74,7 @@ void gv_answer_reader_reset(struct gv_answer_reader *reader)
 
 /* ---- held bytes ---- */
 
+/* Free the held bytes that the previous call has returned to the caller. */
 static void drop_passed(struct gv_answer_reader *reader)
 {
     if (reader->passed_bytes == reader->held.len && reader->held.room > 0) {
@@ -83,7 +85,8 @@ static void drop_passed(struct gv_answer_reader *reader)
     reader->passed_bytes = 0;
 }
 
-/* Return the first `len` of `all`, which are the held bytes or else a read, and hold the rest. */
+/* Set `*passed` to the first `len` bytes of `all`, and hold the rest. `all` is the content of
+ * reader->held or, if that is empty, the caller's read. */
 static enum gv_err split(struct gv_answer_reader *reader, struct gv_slice all, size_t len,
                          struct gv_slice *passed)
 {
@@ -106,8 +109,8 @@ static struct gv_slice pass_held(struct gv_answer_reader *reader)
 
 /* ---- events ---- */
 
-/* Most events are as long behind their mark, or before it, as the one before, which spares the
- * search. */
+/* Does the event have one of the format's token marks? The mark is usually as far from the end or
+ * the start as in the previous event, so these two offsets are tried before a search. */
 static bool is_token(struct gv_answer_reader *reader, const struct gv_answer_format *format,
                      struct gv_slice event)
 {
@@ -137,7 +140,7 @@ static enum gv_event_role role_of(struct gv_answer_reader *reader, struct gv_sli
 {
     const struct gv_answer_format *format = gv_api_get(reader->api)->answer;
     if (reader->has_output && is_token(reader, format, event)) {
-        return GV_ROLE_UNKNOWN; /* it changes nothing */
+        return GV_ROLE_UNKNOWN; /* ordinary output, which changes no state */
     }
     struct gv_slice json = gv_sse_data(event);
     if (json.len == 0) {
@@ -160,6 +163,7 @@ bool gv_answer_is_keep_alive(enum gv_api api, struct gv_slice events)
     return events.len == 0;
 }
 
+/* Classify one event, and update the verdict and the flags of the reader by it. */
 static enum gv_event_role judge_event(struct gv_answer_reader *reader, struct gv_slice event)
 {
     struct gv_verdict failure = GV_VERDICT_ABORT;
@@ -183,8 +187,8 @@ static enum gv_event_role judge_event(struct gv_answer_reader *reader, struct gv
     return role;
 }
 
-/* Take whole events off `*events`, up to one that is trouble. Returns the length of the last one if
- * it only keeps the connection alive, else 0. */
+/* Judge and consume the complete events of `*events`, stopping before one that must be held.
+ * Returns the length of the last event if that is a keep-alive, and otherwise 0. */
 static size_t judge_events(struct gv_answer_reader *reader, struct gv_slice *events)
 {
     struct gv_slice event;
@@ -200,12 +204,12 @@ static size_t judge_events(struct gv_answer_reader *reader, struct gv_slice *eve
     return alive_bytes;
 }
 
-/* The stream has ended with `tail`, which may be an event without its blank line. false: the tail
- * is not for the client yet. */
+/* Judge the end of a stream. `tail` follows the last complete event, and may be an event that lacks
+ * its blank line. Returns false if the tail must be held. */
 static bool judge_end(struct gv_answer_reader *reader, struct gv_slice tail)
 {
     struct gv_verdict failure;
-    /* Half an event of a known stream is no output. */
+    /* In a stream that follows its API, a truncated event must not count as output. */
     if (tail.len > 0 && (!reader->is_known || role_of(reader, tail, &failure) != GV_ROLE_UNKNOWN)) {
         (void)judge_event(reader, tail);
     }
@@ -218,7 +222,8 @@ static bool judge_end(struct gv_answer_reader *reader, struct gv_slice tail)
     return !reader->is_holding;
 }
 
-/* Could `tail` become an event? What cannot is never held for a blank line that may not come. */
+/* Could `tail` be the start of a server-sent event? Other bytes are not held, because the blank
+ * line that would release them may never come. */
 static bool begins_event(struct gv_slice tail)
 {
     static const char *const starts[] = {"data:", "event:", ":", "id:", "retry:", "\r", "\n"};
@@ -231,7 +236,7 @@ static bool begins_event(struct gv_slice tail)
     return false;
 }
 
-/* `all` ends with the `new_bytes` that have just arrived. */
+/* Judge a stream. `all` consists of the held bytes and the `new_bytes` that have just arrived. */
 static enum gv_err read_stream(struct gv_answer_reader *reader, struct gv_slice all,
                                size_t new_bytes, struct gv_slice *passed)
 {
@@ -252,7 +257,7 @@ static enum gv_err read_stream(struct gv_answer_reader *reader, struct gv_slice 
         return split(reader, all, all.len - held_bytes, passed);
     }
     enum gv_err err = split(reader, all, 0, passed);
-    if (err == GV_OK && rest.len == 0) { /* it is sent at once, and so leaves what is held */
+    if (err == GV_OK && rest.len == 0) { /* a final keep-alive is sent, not held */
         reader->held.len -= alive_bytes;
         *passed = gv_slice_of(all.data + all.len - alive_bytes, alive_bytes);
     }
@@ -262,6 +267,7 @@ static enum gv_err read_stream(struct gv_answer_reader *reader, struct gv_slice 
 
 /* ---- bodies ---- */
 
+/* Judge a body that is not read as a stream. A 503 with Retry-After is always a refusal. */
 static void judge_whole(struct gv_answer_reader *reader, struct gv_slice body)
 {
     const struct gv_answer_format *format = gv_api_get(reader->api)->answer;
@@ -288,13 +294,13 @@ static enum gv_err read_whole(struct gv_answer_reader *reader, struct gv_slice a
         judge_whole(reader, all);
     } else if (reader->held.len == 0 && gv_buf_fit(&reader->held, reader->whole_bytes) != GV_OK &&
                reader->form != GV_ANSWER_ERROR) {
-        note_output(reader); /* without memory, it is passed on as it arrives */
+        note_output(reader); /* there is no memory to hold the body, so it passes unread */
         reader->form = GV_ANSWER_UNREAD;
     }
     return split(reader, all, reader->has_output ? all.len : 0, passed);
 }
 
-/* ---- the calls ---- */
+/* ---- public functions ---- */
 
 enum gv_err gv_answer_reader_feed(struct gv_answer_reader *reader, struct gv_slice *bytes)
 {

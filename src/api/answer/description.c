@@ -10,7 +10,8 @@
 
 #define REDACTED "\"<redacted>\"" /* as SGLang writes it */
 
-/* Lists of names, each between spaces. One that begins with '_' is the end of a name. */
+/* The members whose strings are kept. Here and in `secrets`, each name stands between spaces, and
+ * one that begins with '_' matches as a suffix. */
 static const char harmless_texts[] =
     /* the model */
     " id object owned_by root parent aliases tags model model_path model_alias served_model_name"
@@ -24,10 +25,11 @@ static const char harmless_texts[] =
     " chat_template chat_template_tool_use media_marker samplers"
     /* the engine */
     " version build_info frontend status host device dtype log_level timestamp disagg_mode task"
-    /* one of several fixed words */
+    /* settings whose value is one of a few fixed words */
     " _algorithm _backend _dtype _format _method _mode _parser _policy _strategy ";
 
-/* Of numbers, only these can be secrets: vLLM's key for watermarks is one. */
+/* Under these names, numbers, objects and arrays are redacted too. For example, vLLM's key for
+ * watermarks is a number. */
 static const char secrets[] = " key keys secret password credentials _key _keys _secret _password ";
 
 static bool is_listed(const char *list, struct gv_slice name)
@@ -52,7 +54,7 @@ static bool is_url_with_credentials(struct gv_slice text)
            (memchr(text.data, '@', text.len) != NULL || memchr(text.data, '?', text.len) != NULL);
 }
 
-/* `value` is valid JSON without blanks before it, here and below. */
+/* Must the value of the member `name` be hidden? `value` is valid JSON without leading space. */
 static bool is_redacted(struct gv_slice name, struct gv_slice value, uint32_t depth)
 {
     switch (value.data[0]) {
@@ -71,8 +73,9 @@ static bool is_redacted(struct gv_slice name, struct gv_slice value, uint32_t de
     }
 }
 
-/* The items of an array are judged by the name of the array, and so is a member "value" by that of
- * its object: it may be a status, or a variable of the environment. */
+/* Append `value` with its secrets redacted. Array items are judged by the name of their array. A
+ * member named "value" is judged by the name of its parent, because it may be a harmless status or
+ * a secret environment variable. */
 static enum gv_err append_value(struct gv_slice name, struct gv_slice value, uint32_t depth,
                                 struct gv_buf *out)
 {
@@ -104,7 +107,7 @@ enum gv_err gv_description_filter(struct gv_slice json, struct gv_buf *out)
     if (json.len == 0 || gv_splice_error(json) != SIZE_MAX) {
         return GV_EINVAL;
     }
-    while (json.data[0] <= ' ') { /* of these, valid JSON has only blanks here */
+    while (json.data[0] <= ' ') { /* skip leading white space */
         json = gv_slice_of(json.data + 1, json.len - 1);
     }
     return append_value(gv_slice_text(""), json, 0, out);

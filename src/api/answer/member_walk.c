@@ -21,7 +21,7 @@ static void extend_path(struct gv_member_walk *walk, struct gv_slice piece)
     walk->path_bytes = (uint8_t)(walk->path_bytes + piece.len);
 }
 
-/* The place at which the walk stands; NULL: none. */
+/* Return the place that equals the current path, or NULL. */
 static const struct gv_walk_place *find_place(const struct gv_member_walk *walk,
                                               const struct gv_walk_place *place)
 {
@@ -72,6 +72,7 @@ static void open_level(struct gv_member_walk *walk, const struct gv_walk_place *
     walk->expects_name = !is_array;
 }
 
+/* Leave an object or array. Returns true if that ends a JSON text or an item, and is reported. */
 static bool close_level(struct gv_member_walk *walk, struct gv_walk_find *find)
 {
     bool was_object = !is_in_array(walk);
@@ -81,7 +82,7 @@ static bool close_level(struct gv_member_walk *walk, struct gv_walk_find *find)
     return walk->level_count == 0 || (was_object && is_in_array(walk));
 }
 
-/* Inside a value that leads to no place, only its end matters. */
+/* Skip through an object or array that contains no place, tracking only its nesting. */
 static void pass_skipped(struct gv_member_walk *walk, struct gv_slice *bytes)
 {
     size_t at = 0;
@@ -100,7 +101,7 @@ static void pass_skipped(struct gv_member_walk *walk, struct gv_slice *bytes)
 
 /* ---- strings and numbers ---- */
 
-/* Is the byte behind `text`, which is a part of a string, escaped? */
+/* Does the string fragment `text` end with a backslash that escapes the next byte? */
 static bool ends_in_escape(const struct gv_member_walk *walk, struct gv_slice text)
 {
     size_t count = 0;
@@ -136,7 +137,7 @@ static bool read_number(struct gv_member_walk *walk, struct gv_slice *bytes,
         }
     }
     if (bytes->len == 0) {
-        return false; /* the number may go on */
+        return false; /* more digits may come with the next read */
     }
     walk->state = BETWEEN;
     *find = (struct gv_walk_find){GV_WALK_NUMBER, walk->meaning, walk->number};
@@ -145,8 +146,8 @@ static bool read_number(struct gv_member_walk *walk, struct gv_slice *bytes,
 
 /* ---- the walk ---- */
 
-/* `c` is a byte of a value that is no string. A place is found only at the first one, because the
- * path is given up then. */
+/* Handle the byte `c` of a value that is not a string. Returns true if `*find` is set. Only the
+ * first byte of a value can match a place, because the path is invalidated after it. */
 static bool begin_value(struct gv_member_walk *walk, const struct gv_walk_place *places, uint8_t c,
                         struct gv_walk_find *find)
 {

@@ -2,7 +2,7 @@
 #include "grapevine/api/scan.h"
 #include "api/slices.h"
 
-/* Go on with a name that begins with what was read so far. false: `bytes` continue none. */
+/* Continue to match a name that the end of a read has split. Returns false if no name matches. */
 static bool read_name(struct gv_scan *scan, const struct gv_scan_names *names,
                       struct gv_slice *bytes)
 {
@@ -25,7 +25,7 @@ static bool read_name(struct gv_scan *scan, const struct gv_scan_names *names,
     return false;
 }
 
-/* Skip to behind the next whole name. false: there is none. */
+/* Advance `*bytes` past the next complete name. Returns false if there is none. */
 static bool find_name(struct gv_scan *scan, const struct gv_scan_names *names,
                       struct gv_slice *bytes)
 {
@@ -49,8 +49,8 @@ static bool find_name(struct gv_scan *scan, const struct gv_scan_names *names,
     return false;
 }
 
-/* `bytes` have no whole name, but one may begin at their last quote. An event ends with a line
- * break, so this is over at once for most reads of a stream. */
+/* `bytes` contain no complete name, but one may start at their last quote and continue in the next
+ * read. Most reads of a stream end with a line break, which ends this search at once. */
 static void note_cut_name(struct gv_scan *scan, const struct gv_scan_names *names,
                           struct gv_slice bytes)
 {

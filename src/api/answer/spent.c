@@ -3,16 +3,19 @@
 
 #include "grapevine/api/request_size.h"
 
-/* The end of the event that has the last count, and the event that closes the stream. */
+/* A count of output tokens is final if at most so many events end after it: its own event, and the
+ * stream's terminator. */
 #define CLOSING_EVENTS 2u
 
-/* Events of a whole stream that carry no token: those that open and close it and its one block. */
+/* Return how many events of a complete stream carry no token, but open and close the stream and its
+ * block. One block is assumed. */
 static uint64_t framing_events(enum gv_api api)
 {
     return api == GV_API_CHAT ? 2 : api == GV_API_MESSAGES ? 5 : api == GV_API_RESPONSES ? 8 : 1;
 }
 
-/* An engine makes an event for each token, besides those that open and close an answer. */
+/* Estimate the output tokens as one per event, without the framing events. An incomplete answer has
+ * only the opening half of those. */
 static uint64_t tokens_in(uint64_t events, const struct gv_spending *spending)
 {
     uint64_t answers = spending->answer_count > 1 ? spending->answer_count : 1;
@@ -35,10 +38,12 @@ static void count_prompt(struct gv_spent *spent, const struct gv_usage *usage,
     bool is_reported =
         usage->found[GV_USAGE_PROMPT] && (!may_be_partial(spending) || reported >= estimate);
     spent->prompt_tokens = is_reported ? reported : estimate;
-    /* A later worker counts the answer so far into the prompt, and may split it differently. */
+    /* A worker that continues an answer counts that answer as part of its prompt, and may tokenize
+     * it differently, so subtracting it gives only an estimate. */
     spent->is_prompt_estimated = !is_reported || may_be_partial(spending) ||
                                  (spending->is_continued && !spending->knows_prompt);
-    /* The cache of a later worker was filled by the router's own questions. */
+    /* After a continuation, cached tokens mean nothing: the inquiry has filled that worker's
+     * cache. */
     spent->has_cached = usage->found[GV_USAGE_CACHED] && !spending->is_continued;
     if (spent->has_cached) {
         uint64_t cached = usage->tokens[GV_USAGE_CACHED];
@@ -52,7 +57,7 @@ static void count_output(struct gv_spent *spent, const struct gv_usage *usage,
     bool is_reported = usage->found[GV_USAGE_OUTPUT];
     uint64_t reported = is_reported ? usage->tokens[GV_USAGE_OUTPUT] : 0;
     uint64_t later_events = usage->is_stream ? usage->event_count - usage->counted_events : 0;
-    /* An engine that reports a prompt alone in a whole body has generated nothing. */
+    /* A complete body that reports only prompt tokens shows that nothing was generated. */
     bool has_no_output = spending->work == GV_WORK_PROMPT ||
                          (!usage->is_stream && spending->is_whole && usage->found[GV_USAGE_PROMPT]);
     spent->output_tokens = reported;
@@ -71,7 +76,8 @@ static void count_output(struct gv_spent *spent, const struct gv_usage *usage,
 struct gv_spent gv_spent_of(const struct gv_usage *usage, const struct gv_spending *spending)
 {
     struct gv_spent spent = {.prompt_tokens = 0};
-    /* At an unknown path, only a prompt in the request or the answer shows that a model has run. */
+    /* A request to an unknown path is charged only if it has a prompt, or its answer reports
+     * one. */
     bool is_idle = spending->work == GV_WORK_UNKNOWN && spending->prompt_estimate == 0 &&
                    !usage->found[GV_USAGE_PROMPT];
     if (spending->work != GV_WORK_NONE && !is_idle) {

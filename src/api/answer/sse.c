@@ -1,7 +1,7 @@
 /* sse.c - see sse.h. */
 #include "grapevine/api/sse.h"
 
-/* Take the first line, with its end if it has one, off `*bytes`. */
+/* Remove the first line from `*bytes`, and return it with its line break, if any. */
 static struct gv_slice next_line(struct gv_slice *bytes)
 {
     const uint8_t *end = memchr(bytes->data, '\n', bytes->len);
@@ -11,7 +11,7 @@ static struct gv_slice next_line(struct gv_slice *bytes)
     return line;
 }
 
-/* Do the first `len` bytes end with a blank line behind another line? */
+/* Do the first `len` bytes end with a line break and an empty line? */
 static bool ends_event(const uint8_t *bytes, size_t len)
 {
     return len >= 2 && bytes[len - 1] == '\n' &&

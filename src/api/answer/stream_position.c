@@ -7,10 +7,11 @@
 #include "grapevine/http/splice.h"
 #include <stdio.h>
 
-#define DIGITS_MAX     9 /* of the number of an event */
+#define DIGITS_MAX     9 /* digits of a sequence number */
 #define TIME_MAX       12
-#define NEAR_END_BYTES 64u /* too few for a further event of an engine */
+#define NEAR_END_BYTES 64u /* no further event fits into so few bytes */
 
+/* Return the rest of `bytes` from `at` on, without leading spaces. */
 static struct gv_slice behind(struct gv_slice bytes, const uint8_t *at)
 {
     const uint8_t *end = bytes.data + bytes.len;
@@ -20,14 +21,15 @@ static struct gv_slice behind(struct gv_slice bytes, const uint8_t *at)
     return gv_slice_of(at, (size_t)(end - at));
 }
 
-/* What follows the first `name`, which has its quotes and its colon; empty: there is none. */
+/* Return the bytes after the first `name`, given with quotes and colon; empty if it is absent. */
 static struct gv_slice find_value(struct gv_slice bytes, const char *name)
 {
     const uint8_t *at = gv_slice_find(bytes, gv_slice_text(name));
     return at == NULL ? gv_slice_of(NULL, 0) : behind(bytes, at + strlen(name));
 }
 
-/* The number at the start of `value`. false: it has none of up to `digits_max` digits. */
+/* Parse the number at the start of `value`. Fails without digits, or with more than
+ * `digits_max`. */
 static bool read_number(struct gv_slice value, size_t digits_max, uint64_t *number)
 {
     size_t len = 0;
@@ -39,7 +41,8 @@ static bool read_number(struct gv_slice value, size_t digits_max, uint64_t *numb
     return len > 0 && len <= digits_max;
 }
 
-/* The JSON string at the start of `value`, with its quotes; an empty string if it has none. */
+/* Return the JSON string at the start of `value` with its quotes, or "" if there is no valid
+ * one. */
 static struct gv_slice read_string(struct gv_slice value)
 {
     size_t len = 1;
@@ -52,8 +55,9 @@ static struct gv_slice read_string(struct gv_slice value)
     return is_valid ? string : gv_slice_text("\"\"");
 }
 
-/* The first event repeats the tools and instructions of the request, so it is not parsed. Engines
- * write the id of the answer before any other. */
+/* Keep the answer's id, time and model. The first event repeats the request's tools and
+ * instructions and may be large, so it is searched, not parsed. Its first "id" is that of the
+ * answer. */
 static void read_names(struct gv_stream_position *position, struct gv_slice bytes)
 {
     struct gv_slice id = find_value(bytes, "\"id\":");
@@ -71,7 +75,7 @@ static void read_names(struct gv_stream_position *position, struct gv_slice byte
     position->names = gv_mem_copy_text(GV_MEM_REQUEST, text);
 }
 
-/* Take the number behind `mark`, if that ends `from_end` bytes before the end of `bytes`. */
+/* If `mark` ends `from_end` bytes before the end of `bytes`, read the sequence number after it. */
 static bool take_number(struct gv_stream_position *position, struct gv_slice mark,
                         struct gv_slice bytes, size_t from_end)
 {
@@ -86,8 +90,9 @@ static bool take_number(struct gv_stream_position *position, struct gv_slice mar
     return true;
 }
 
-/* The search goes backward, since the number is near the end of an event, and mostly as near as in
- * the one before. In a JSON string, the quotes of `mark` would be escaped. */
+/* Find the last sequence number in `bytes`. It is near the end, usually at the same distance as in
+ * the previous event, so that offset is tried before a backward search. Generated text cannot match
+ * `mark`, because its quotes are escaped. */
 static void read_last_number(struct gv_stream_position *position, struct gv_slice mark,
                              struct gv_slice bytes)
 {
@@ -112,7 +117,7 @@ void gv_stream_position_advance(struct gv_stream_position *position, enum gv_api
                                 struct gv_slice bytes)
 {
     if (is_comment_line(bytes) && gv_stream_position_is_between_events(position)) {
-        return; /* any event may follow it */
+        return; /* after a comment line, the client is still between events */
     }
     uint8_t *tail = position->tail;
     struct gv_slice mark = gv_api_get(api)->answer->number_mark;

@@ -54,8 +54,8 @@ enum gv_err gv_stream_options_put_asking(struct gv_buf *body, struct gv_slice op
 
 void gv_unasked_usage_init(struct gv_unasked_usage *unasked, enum gv_api api, bool only_at_end)
 {
-    /* The other paths that have to be asked send the chunks of a chat or a completion. Both have
-     * their counts and their finish reason in the same members. */
+    /* APIs without a stream format send chunks like those of a chat or completion. The chat format
+     * finds the counts and the finish reason in both. */
     const struct gv_stream_format *format = gv_api_get(api)->stream;
     *unasked = (struct gv_unasked_usage){.format = format != NULL ? format
                                                                   : gv_api_get(GV_API_CHAT)->stream,
@@ -72,7 +72,8 @@ void gv_unasked_usage_deinit(struct gv_unasked_usage *unasked)
     gv_buf_deinit(&unasked->out);
 }
 
-/* Pass the held chunk on, with what the engine has moved from it to the object `counts`. */
+/* Pass the held chunk on, and restore the members that the engine has moved from it to the usage
+ * event, whose data is `counts`. `counts` is empty if no such event has come. */
 static enum gv_err release(struct gv_unasked_usage *unasked, struct gv_slice counts)
 {
     static const char *const moved[] = {"system_fingerprint", "timings"};
@@ -99,7 +100,8 @@ static enum gv_err release(struct gv_unasked_usage *unasked, struct gv_slice cou
     return err;
 }
 
-/* Append `bytes` without the member whose value is `usage`, if it is written as Ollama does. */
+/* Append the event `bytes` without its member "usage", whose value is the slice `usage`. The member
+ * is removed only in Ollama's spelling, without white space. */
 static enum gv_err append_without(struct gv_slice bytes, struct gv_slice usage, struct gv_buf *out)
 {
     static const struct gv_slice name = GV_SLICE(",\"usage\":");
@@ -112,6 +114,7 @@ static enum gv_err append_without(struct gv_slice bytes, struct gv_slice usage, 
     return gv_splice_append(pieces, COUNT_OF(pieces), out);
 }
 
+/* Drop the usage event, hold a chunk with a finish reason, and pass all other events on. */
 static enum gv_err on_event(void *owner, struct gv_slice bytes)
 {
     struct gv_unasked_usage *unasked = owner;
@@ -142,7 +145,7 @@ enum gv_err gv_unasked_usage_feed(struct gv_unasked_usage *unasked, struct gv_sl
     enum gv_err err =
         bytes->len > 0 ? gv_sse_feed(&unasked->sse, *bytes, on_event, unasked) : GV_OK;
     if (err == GV_OK && keeping == GV_UNASKED_KEEP_NOTHING && pending->len > 0) {
-        err = on_event(unasked, gv_buf_slice(pending)); /* it lacks its blank line */
+        err = on_event(unasked, gv_buf_slice(pending)); /* an unterminated event */
         gv_buf_clear(pending);
     }
     if (err == GV_OK && keeping != GV_UNASKED_KEEP_FINISH) {

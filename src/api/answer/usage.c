@@ -3,8 +3,8 @@
 
 /* ---- counts ---- */
 
-/* Such a stream begins with counts of 0 for what the engine does not know yet. They must not pass
- * for a report when the stream ends early. */
+/* Store a count of an API that reports the prompt in parts. Its streams begin with zeros for what
+ * the engine does not know yet. These must not count as reported if the stream ends early. */
 static void take_part(struct gv_usage *usage, uint32_t name, uint64_t number)
 {
     if (name == GV_USAGE_WRITTEN) {
@@ -19,7 +19,7 @@ static void take_part(struct gv_usage *usage, uint32_t name, uint64_t number)
     usage->found[GV_USAGE_PROMPT] = usage->tokens[GV_USAGE_PROMPT] > 0;
 }
 
-/* Ollama has counts of 0 in each chunk of a completion. false: this is one of them. */
+/* Store a count. Returns false for the placeholder zeros in Ollama's completion chunks. */
 static bool take_count(struct gv_usage *usage, uint32_t name, uint64_t number)
 {
     if (name == GV_USAGE_PROMPT) {
@@ -33,7 +33,7 @@ static bool take_count(struct gv_usage *usage, uint32_t name, uint64_t number)
     return true;
 }
 
-/* true: the number is a count of the output. */
+/* Store a number that the walk has found. Returns true if it is a count of output tokens. */
 static bool take_number(struct gv_usage *usage, const struct gv_usage_format *format,
                         uint32_t meaning, uint64_t number)
 {
@@ -49,7 +49,7 @@ static bool take_number(struct gv_usage *usage, const struct gv_usage_format *fo
     return meaning == GV_USAGE_OUTPUT;
 }
 
-/* The counts that follow are those of another prompt of the batch. */
+/* One prompt of a batch has ended, so later counts add to the present ones. */
 static void end_item(struct gv_usage *usage)
 {
     memcpy(usage->ended, usage->tokens, sizeof usage->ended);
@@ -66,7 +66,8 @@ static void end_text(struct gv_usage *usage)
 
 /* ---- events ---- */
 
-/* An empty line ends an event. Reads are no measure: under load, one has many events. */
+/* Count the events that end in `bytes`. Counting reads would not do: under load, one read has many
+ * events. */
 static uint64_t count_events(struct gv_slice bytes, bool is_lines, bool *is_line_empty)
 {
     uint64_t count = 0;
@@ -110,7 +111,7 @@ void gv_usage_scan(struct gv_usage *usage, const struct gv_usage_format *format,
                    struct gv_slice bytes)
 {
     struct gv_walk_find find;
-    struct gv_slice behind = {NULL, 0}; /* the last count of the output */
+    struct gv_slice behind = {NULL, 0}; /* the bytes after the last count of output tokens */
     usage->piece_count += 1;
     if (is_without_counts(usage, format, bytes)) {
         return;

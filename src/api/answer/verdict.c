@@ -5,12 +5,10 @@
 #include <stdio.h>
 
 #define COUNT(array)      (sizeof(array) / sizeof(array)[0])
-#define ERROR_START_BYTES 32u /* of a body that is an error, up to the word "error" */
+#define ERROR_START_BYTES 32u /* an error body has "error" within so many bytes */
 
-/*
- * Causes that no status tells apart, by the words of the engines. A row holds for its status, and
- * for an error event that names none. Words that are not listed leave the verdict to the status.
- */
+/* Phrases in the engines' error messages that reveal a cause which the status does not. A row
+ * applies to errors with its status or without any. If no row matches, the status alone decides. */
 static const struct phrase {
     const char *words;
     struct gv_verdict verdict;
@@ -29,13 +27,15 @@ static const struct phrase {
     {"maximum allowed length", {GV_VERDICT_TOO_LONG, 400}}, /* SGLang */
     {"model's context length", {GV_VERDICT_TOO_LONG, 400}}, /* SGLang before 1.0 */
     {"available context size", {GV_VERDICT_TOO_LONG, 400}}, /* llama.cpp */
-    {"has never been loaded", {GV_VERDICT_NOT_FOUND, 400}}, /* SGLang, of an adapter */
+    {"has never been loaded", {GV_VERDICT_NOT_FOUND, 400}}, /* SGLang: a LoRA adapter */
     {"EngineCore encountered", {GV_VERDICT_STOPPED, 500}},  /* vLLM 0.32 */
-    /* vLLM 0.36. The quote ends the message: hosted APIs go on, and say this of any error. */
+    /* vLLM 0.36. The closing quote is part of the phrase, because hosted APIs begin a longer
+     * message with the same words for any error. */
     {"error while processing your request.\"", {GV_VERDICT_STOPPED, 500}},
 };
 
-/* The first row of a status is the type that the router gives to it. */
+/* Error types and their statuses. When the router writes an error, it uses the first row with that
+ * status. */
 static const struct error_type {
     const char *name;
     uint16_t status;
@@ -45,8 +45,8 @@ static const struct error_type {
     {"request_too_large", 413},     {"rate_limit_error", 429}, {"overloaded_error", 503},
 };
 
-/* SGLang's /v1/responses sends failures and refusals with status 400, and begins its message with
- * the true status. */
+/* Return an error's real status. SGLang's /v1/responses sends failures and refusals with status
+ * 400, and puts the real one at the start of the message: "message":"503: ...". */
 static uint16_t unwrap(uint16_t status, struct gv_slice text)
 {
     static const struct gv_slice mark = GV_SLICE("\"message\":\"5");
@@ -102,7 +102,8 @@ struct gv_verdict gv_verdict_of_error_value(struct gv_slice error)
     return gv_verdict_of_error(status_of(error), error);
 }
 
-/* The value that describes the error. false: `json` has none. */
+/* Set `*error` to the member "error" of `json`, or else to `json` itself. Returns false if `json`
+ * neither has nor is an error. */
 static bool find_error(struct gv_slice json, struct gv_slice *error)
 {
     struct gv_slice rest = json;
@@ -156,7 +157,7 @@ enum gv_err gv_verdict_write_error(enum gv_api api, uint16_t status, struct gv_s
     struct gv_slice message;
     (void)find_error(body, &message);
     (void)gv_splice_find_set(message, "message", &message);
-    /* Only a valid string goes into the event: it has no line break that could end it. */
+    /* Only a valid JSON string is copied, because a raw line break would end the event. */
     if (message.len == 0 || message.data[0] != '"' || gv_splice_error(message) != SIZE_MAX ||
         message.data[message.len - 1] != '"') {
         message = gv_slice_text("\"the worker has sent no stream, and no reason in JSON\"");
@@ -165,8 +166,8 @@ enum gv_err gv_verdict_write_error(enum gv_api api, uint16_t status, struct gv_s
                                                 out);
 }
 
-/* Qwen Code retries only after 429 and 503. opencode goes by the message, and knows the words
- * "retry your request". */
+/* Status and wording are chosen to make agents retry. Qwen Code retries only after 429 and 503, and
+ * opencode looks for the words "retry your request". */
 enum gv_err gv_verdict_write_cut(enum gv_api api, enum gv_cut_reason reason,
                                  const struct gv_stream_position *position, struct gv_buf *out)
 {

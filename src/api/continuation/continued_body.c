@@ -24,6 +24,7 @@ static enum gv_err join(struct gv_buf *options, struct gv_slice more)
     return err == GV_OK ? gv_buf_append(options, gv_slice_of(more.data + 1, more.len - 1)) : err;
 }
 
+/* Is the JSON number zero, in any spelling such as 0, -0.0 or 0e3? */
 static bool is_zero(struct gv_slice number)
 {
     size_t at = 0;
@@ -33,7 +34,7 @@ static bool is_zero(struct gv_slice number)
     return at > 0 && (at == number.len || (number.data[at] | ' ') == 'e');
 }
 
-/* What all APIs with a chat template call alike. */
+/* Read the members that have the same names in all APIs with a chat template. */
 static void read_base(struct gv_continued_body *continued)
 {
     struct gv_slice temperature;
@@ -73,7 +74,7 @@ void gv_continued_body_deinit(struct gv_continued_body *continued)
 
 /* ---- limits on tokens ---- */
 
-/* The object that has the limits. */
+/* Return the JSON object that holds the token limits. */
 static struct gv_slice limits_of(const struct gv_continued_body *continued)
 {
     const char *inside = continued->format->limits.inside;
@@ -145,7 +146,7 @@ static void set_number(struct fields *fields, const char *name, uint64_t value)
     set(fields, name, gv_slice_text(text));
 }
 
-/* Take the tokens that were `made` off the limits. */
+/* Add the token limits to `fields`, reduced by the `made` tokens that were already generated. */
 static void set_limits(const struct gv_continued_body *continued, uint64_t max_tokens,
                        uint64_t made, struct fields *fields)
 {
@@ -162,8 +163,9 @@ static void set_limits(const struct gv_continued_body *continued, uint64_t max_t
         if (fields->count == 0) {
             set_number(fields, limits->default_name, left);
         }
-        /* vLLM counts the reasoning in the prompt against a budget, so that stays. But it refuses
-         * one that is not below the limit. */
+        /* The reasoning budget is not reduced, because vLLM counts the reasoning in the prompt
+         * against it. But vLLM refuses a budget that is not below the token limit, so such a one is
+         * removed. */
         if (limits->budget != NULL && gv_splice_find_set(object, limits->budget, &value) &&
             gv_splice_number(value, "budget_tokens", 0) >= left) {
             set(fields, limits->budget, gv_slice_text("null"));
@@ -177,7 +179,7 @@ static void set_limits(const struct gv_continued_body *continued, uint64_t max_t
 
 /* ---- the request ---- */
 
-/* The options with the limits in `fields`, and with those of the insertion. */
+/* Append the object of options to `out`, with `fields` and the insertion's options set. */
 static enum gv_err write_options(const struct gv_continued_body *continued, struct fields *fields,
                                  const struct gv_insertion *insertion, struct gv_buf *out)
 {
@@ -232,7 +234,7 @@ enum gv_err gv_continued_body_change(const struct gv_continued_body *continued,
         err = out->len > 1 && has_members(base) ? gv_buf_append_text(out, ",") : GV_OK;
     }
     const uint8_t *brace = base.data != NULL ? memchr(base.data, '{', base.len) : NULL;
-    GV_ASSERT(brace != NULL); /* gv_splice_take() has found that it is an object */
+    GV_ASSERT(brace != NULL); /* gv_splice_take() has checked that the body is an object */
     struct gv_slice before = gv_slice_of(brace + 1, (size_t)(insertion.at - brace - 1));
     const uint8_t *rest = insertion.at + insertion.replaced_bytes;
     struct gv_slice after = gv_slice_of(rest, (size_t)(base.data + base.len - rest));

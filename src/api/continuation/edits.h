@@ -17,7 +17,7 @@ struct gv_edit {
     struct gv_slice second;
 };
 
-/* The changes of one event. All zero: none. */
+/* The changes to one event. A zeroed struct has none. */
 struct gv_edits {
     struct gv_edit edits[GV_EDITS_MAX]; /* in the order of `old` */
     size_t count;
@@ -27,21 +27,21 @@ struct gv_edits {
 
 /* How the answer so far is put into a request. */
 struct gv_insertion {
-    const uint8_t *at;                             /* in the base of gv_continued_body */
-    size_t replaced_bytes;                         /* from there on */
-    struct gv_slice parts[GV_INSERTION_PARTS_MAX]; /* what is written there */
-    const struct gv_splice_field *options;         /* what is set beside the limits on tokens */
+    const uint8_t *at;     /* the position, which points into gv_continued_body.base */
+    size_t replaced_bytes; /* bytes at `at` that are replaced */
+    struct gv_slice parts[GV_INSERTION_PARTS_MAX]; /* written at `at`, one after another */
+    const struct gv_splice_field *options;         /* further members to set in the request */
     size_t option_count;
 };
 
-/** An empty `old` is a place to insert at. */
+/** Replace `old`, a slice of the event, with `first` and `second`. An empty `old` inserts them. */
 void gv_edits_add(struct gv_edits *edits, struct gv_slice old, struct gv_slice first,
                   struct gv_slice second);
 
-/** Replace a value, unless either one is absent. */
+/** Replace the value `old` with `new`. Does nothing if either is empty. */
 void gv_edits_replace(struct gv_edits *edits, struct gv_slice old, struct gv_slice new);
 
-/** The same with a number. */
+/** Replace the value `old` with a number. Does nothing if `old` is empty. */
 void gv_edits_replace_number(struct gv_edits *edits, struct gv_slice old, uint64_t value);
 
 /** Replace the value of the member `name` of `object`, if it has one. */
@@ -52,8 +52,8 @@ void gv_edits_set_number(struct gv_edits *edits, struct gv_slice object, const c
 GV_MUST_USE enum gv_err gv_edits_write(const struct gv_edits *edits, struct gv_slice event,
                                        struct gv_buf *out);
 
-/** Insert `text` at the end of the string `value`, or of the only string of an array. false: it is
- * neither. */
+/** Make `insertion` append `text` to `value`, which must be a JSON string or an array of exactly
+ * one string. Returns false for any other value. */
 bool gv_insertion_extend(struct gv_insertion *insertion, struct gv_slice value,
                          struct gv_slice text);
 

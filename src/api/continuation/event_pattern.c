@@ -1,7 +1,8 @@
 /* event_pattern.c - see event_pattern.h. */
 #include "grapevine/api/event_pattern.h"
 
-/* A number that needs another digit starts again at zero, so the next event is read and learnt. */
+/* Increment the pattern's sequence number in place. 99 wraps to 00, so event 100 does not match, is
+ * parsed, and becomes the new pattern. */
 static void increment_number(struct gv_event_pattern *pattern)
 {
     uint8_t *bytes = pattern->bytes.data + pattern->bytes.start;

@@ -1,7 +1,8 @@
 /* holdback.c - see holdback.h. */
 #include "grapevine/api/holdback.h"
 
-/* `text` is JSON inside a JSON string, so its own quotes and backslashes are escaped. */
+/* Track the nesting through the next fragment of a call's arguments. `text` is JSON inside a JSON
+ * string, so one level of escapes is removed first. */
 static void follow_arguments(struct gv_json_depth *json, struct gv_slice text)
 {
     for (size_t i = 0; i < text.len; i++) {
@@ -21,7 +22,8 @@ static void follow_arguments(struct gv_json_depth *json, struct gv_slice text)
     }
 }
 
-/* A chunk has no event that closes a call, so the arguments must show that it is whole. */
+/* Judge a chunk with pieces of tool calls. No chunk marks the end of a call, so a call counts as
+ * complete when the JSON of its arguments is closed. */
 static enum gv_holdback_action judge_pieces(struct gv_holdback *holdback,
                                             const struct gv_stream_format *format,
                                             struct gv_stream_event *event)
@@ -43,7 +45,8 @@ static enum gv_holdback_action judge_pieces(struct gv_holdback *holdback,
     return is_next ? GV_HOLDBACK_NEXT_CALL : GV_HOLDBACK_HOLD;
 }
 
-/* White space behind a call only separates it from the next one, and waits with it. */
+/* Judge an event with text or reasoning. White space after a call only separates it from the next
+ * call, and is held with it. */
 static enum gv_holdback_action judge_output(const struct gv_holdback *holdback,
                                             const struct gv_stream_event *event)
 {
@@ -63,7 +66,8 @@ static enum gv_holdback_action judge_chunk(struct gv_holdback *holdback,
         return event->usage.len > 0 && event->output_tokens > 0 ? GV_HOLDBACK_PASS
                                                                 : GV_HOLDBACK_FOLLOW;
     }
-    /* The finish waits for the token counts: no other worker could tell those of a call. */
+    /* After a tool call, the finish reason is held until the token counts arrive, because no other
+     * worker could supply the counts of that call. */
     return holdback->has_call && event->finish.len > 0 ? GV_HOLDBACK_HOLD
                                                        : judge_output(holdback, event);
 }
@@ -126,7 +130,7 @@ enum gv_holdback_action gv_holdback_judge(struct gv_holdback *holdback,
         return holdback->has_call ? GV_HOLDBACK_DROP : GV_HOLDBACK_PASS;
     }
     if (read.kind != GV_EVENT_PART || read.limit != GV_CUT_NONE) {
-        return GV_HOLDBACK_PASS; /* nothing is continued behind it */
+        return GV_HOLDBACK_PASS; /* no continuation is possible after this event anyway */
     }
     return format->blocks != NULL ? judge_step(holdback, &read)
                                   : judge_chunk(holdback, format, &read);

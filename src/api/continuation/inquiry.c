@@ -1,4 +1,5 @@
-/* inquiry.c - see inquiry.h. Each step has a function that asks and one that hears. */
+/* inquiry.c - see inquiry.h. In each step, an ask_ function writes the question, and a read_
+ * function takes the answer and chooses the next step. The table `steps` pairs them. */
 #include "grapevine/api/inquiry.h"
 #include "grapevine/base/text.h"
 
@@ -6,8 +7,8 @@
 #include "api/continuation/raw_answer.h"
 #include "api/continuation/token_ids.h"
 
-#define TEXT_BYTES_MAX (64u * 1024 * 1024) /* of each buffer; answers and bodies have less */
-#define JOINT_TOKENS   2u /* that texts may lose when they are joined and trimmed */
+#define TEXT_BYTES_MAX (64u * 1024 * 1024) /* per buffer; above any answer or body */
+#define JOINT_TOKENS   2u                  /* tokens that joining and trimming texts may save */
 
 enum step {
     STEP_STORE,
@@ -42,8 +43,9 @@ static bool keep_ids(struct gv_inquiry *inquiry, struct gv_token_ids ids)
     return ids.count > 0 && gv_buf_append(&inquiry->ids, ids.inside) == GV_OK;
 }
 
-/* ---- choosing a way ---- */
+/* ---- choosing a method ---- */
 
+/* Settle on the text method, which needs no proof. */
 static void send_text(struct gv_inquiry *inquiry)
 {
     const struct gv_transcript *transcript = inquiry->transcript;
@@ -55,7 +57,7 @@ static void send_text(struct gv_inquiry *inquiry)
     inquiry->step = STEP_SEND;
 }
 
-/* A template adds marks to reasoning, or drops it. */
+/* Must the prompt be measured? A chat template adds markers to reasoning, or drops it. */
 static bool needs_measure(const struct gv_inquiry *inquiry)
 {
     return inquiry->transcript->reasoning.len > 0 && inquiry->abilities.answers_alone &&
@@ -79,9 +81,9 @@ static void begin_method(struct gv_inquiry *inquiry)
     }
 }
 
-/* A response that an engine stores must have all of the answer, and the id that the client has.
- * A replayed call is stored with another id than the one under which the client sends its result.
- */
+/* The engine stores responses, so it must generate the whole answer under the id that the client
+ * has: only a replay does that. Even a replay fails after a tool call, which would be stored under
+ * another call id than the one that the client will send its result for. */
 static void begin_stored(struct gv_inquiry *inquiry)
 {
     inquiry->methods &= inquiry->transcript->call_count == 0 ? GV_RESUME_BIT(GV_RESUME_REPLAY) : 0;
@@ -92,7 +94,7 @@ static void begin_stored(struct gv_inquiry *inquiry)
 
 static void ask_store(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
 {
-    /* Every engine refuses this, and for another reason if it has no store. */
+    /* Every engine refuses this request, but one without a store gives a different reason. */
     gv_pieces_text(pieces, "{\"input\":\"a\",\"background\":true,\"store\":true,"
                            "\"previous_response_id\":\"resp_gv_none\"");
     gv_pieces_member(pieces, "model", inquiry->continued->model);
@@ -111,10 +113,11 @@ static void read_store(struct gv_inquiry *inquiry, uint16_t status, struct gv_sl
     }
 }
 
-/* ---- the way of text ---- */
+/* ---- the text method ---- */
 
-/* Events do not tell how many tokens they have: vLLM merges tokens when it is busy, and llama.cpp
- * sends nothing for a part of a character. A line break stands for the end of the reasoning. */
+/* Tokenize the answer so far. Counting events is not exact: a busy vLLM merges tokens, and
+ * llama.cpp sends no event for part of a character. A line break stands in for the marker that ends
+ * the reasoning. */
 static void ask_count(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
 {
     const struct gv_transcript *transcript = inquiry->transcript;
@@ -152,7 +155,8 @@ static bool read_count(struct gv_inquiry *inquiry, struct gv_slice answer)
     return true;
 }
 
-/* llama.cpp streams the white space that ends a reasoning, and adds it again to a last message. */
+/* Render a sample to see which white space the template puts after reasoning. llama.cpp has already
+ * streamed that white space, and would add it a second time to a continued message. */
 static void ask_space(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
 {
     gv_pieces_text(pieces, "{\"messages\":");
@@ -196,7 +200,9 @@ static void ask_length(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
                                                  pieces->out);
 }
 
-/* If the template drops the reasoning, the model goes on without it: a replay is better. */
+/* Read the prompt length without the answer (LENGTH), then with it (GROWTH). If it grows too
+ * little, the template drops the reasoning and the model would resume without it, so a replay is
+ * preferred. */
 static bool read_length(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_token_probe probe = {.prompt_tokens = 0};
@@ -220,7 +226,7 @@ static bool read_length(struct gv_inquiry *inquiry, struct gv_slice answer)
     return true;
 }
 
-/* ---- the way of tokens: the answer ---- */
+/* ---- the token method: the ids of the answer ---- */
 
 static void ask_sample(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
 {
@@ -264,8 +270,8 @@ static bool read_text(struct gv_inquiry *inquiry, struct gv_slice answer)
                                &inquiry->raw) == GV_OK;
 }
 
-/* The answer is tokenized apart from the prompt, as it was made. Of its tokens, SGLang counts the
- * marks of the reasoning as reasoning, and vLLM does not. */
+/* Tokenize the raw answer or its reasoning, apart from the prompt, as the model generated it.
+ * SGLang counts the markers around reasoning as reasoning tokens, and vLLM does not. */
 static void ask_tokens(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
 {
     const struct gv_raw_answer *raw = &inquiry->raw;
@@ -301,10 +307,11 @@ static bool read_tokens(struct gv_inquiry *inquiry, struct gv_slice answer)
     return ids.count > 0;
 }
 
-/* ---- the way of tokens: the prompt ---- */
+/* ---- the token method: the ids of the prompt ---- */
 
-/* vLLM renders a last message with the template, which may drop reasoning and trim white space by
- * as many tokens as it adds elsewhere. */
+/* Switch from token ids to a last message with the raw answer; false if that is impossible or
+ * unsafe. vLLM passes such a message through the template, which may drop reasoning or trim white
+ * space. The proof would miss that if the template adds as many tokens elsewhere. */
 static bool fall_back_to_message(struct gv_inquiry *inquiry)
 {
     struct gv_slice text = gv_buf_slice(&inquiry->raw.text);
@@ -315,6 +322,7 @@ static bool fall_back_to_message(struct gv_inquiry *inquiry)
     return can;
 }
 
+/* Keep the prompt's length, and join its `ids` with those of the answer for the proof. */
 static bool take_prompt(struct gv_inquiry *inquiry, uint64_t count, struct gv_token_ids ids)
 {
     inquiry->plan.prompt_tokens = count;
@@ -331,7 +339,7 @@ static bool take_prompt(struct gv_inquiry *inquiry, uint64_t count, struct gv_to
     gv_pieces_text(&pieces, ",");
     gv_pieces_add(&pieces, gv_buf_slice(&inquiry->ids));
     gv_pieces_text(&pieces, "]}");
-    /* The marks of the sample's reasoning fit only behind a prompt that ends as the sample's. */
+    /* The reasoning markers come from the sample, so the real prompt must end like the sample's. */
     return pieces.err == GV_OK && (inquiry->transcript->reasoning.len == 0 ||
                                    memcmp(ids.last, inquiry->opening_last, sizeof ids.last) == 0);
 }
@@ -355,7 +363,9 @@ static bool read_prompt(struct gv_inquiry *inquiry, struct gv_slice answer)
     return take_prompt(inquiry, probe.prompt_tokens, gv_token_ids_read(probe.ids));
 }
 
-/* A translation counts only if it has as many tokens as the first worker has reported. */
+/* Tokenize the next variant of the request translated to a chat. A variant is accepted only if it
+ * has as many tokens as the first worker reported. If none is left, the engine's render path is
+ * asked. */
 static void ask_translation(struct gv_inquiry *inquiry, struct gv_pieces *pieces)
 {
     const struct gv_probing *probing = inquiry->continued->format->probing;
@@ -385,7 +395,7 @@ static bool read_render(struct gv_inquiry *inquiry, struct gv_slice answer)
     return take_prompt(inquiry, ids.count, ids);
 }
 
-/* ---- the way of tokens: the proof ---- */
+/* ---- the token method: the proof ---- */
 
 static enum gv_err write_tokens(const struct gv_inquiry *inquiry, struct gv_body_changes *changes,
                                 struct gv_buf *out)
@@ -425,8 +435,9 @@ static struct gv_token_probe read_events(const struct gv_inquiry *inquiry, struc
     return probe;
 }
 
-/* A parser that does not look at the prompt would pass the rest of the reasoning on as text. The
- * token that ends the reasoning is neither. */
+/* Check the prompt length, and the kind of the one generated token. An engine whose reasoning
+ * parser ignores the prompt would send the remaining reasoning as text. No output at all is
+ * accepted, because the token that closes the reasoning has none. */
 static bool read_proof(struct gv_inquiry *inquiry, struct gv_slice answer)
 {
     struct gv_transcript *transcript = inquiry->transcript;
@@ -477,7 +488,8 @@ static const struct {
     const char *name;
     const char *path;
     void (*write)(struct gv_inquiry *inquiry, struct gv_pieces *pieces);
-    bool (*read)(struct gv_inquiry *inquiry, struct gv_slice answer); /* false: the way fails */
+    /* Returns false if the method has failed. */
+    bool (*read)(struct gv_inquiry *inquiry, struct gv_slice answer);
 } steps[STEP_NONE] = {
     [STEP_STORE] = {"store", NULL, ask_store, NULL},
     [STEP_COUNT] = {"count", "/tokenize", ask_count, read_count},
@@ -524,7 +536,7 @@ enum gv_err gv_inquiry_detach(struct gv_inquiry *inquiry)
     struct gv_transcript *copy = &inquiry->copy;
     struct gv_buf *const bufs[] = {&copy->reasoning, &copy->text, &copy->calls, &copy->names};
     enum gv_err err = GV_OK;
-    *copy = *inquiry->transcript; /* its other buffers are neither read nor freed */
+    *copy = *inquiry->transcript; /* only the buffers in `bufs` are used and freed */
     for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
         struct gv_slice bytes = gv_buf_slice(bufs[i]);
         gv_buf_init(bufs[i], GV_MEM_BUFFER, bytes.len);

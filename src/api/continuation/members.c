@@ -70,7 +70,7 @@ void gv_pieces_member(struct gv_pieces *pieces, const char *name, struct gv_slic
     }
 }
 
-/* The only control characters in valid JSON are white space between its tokens. */
+/* Control characters become spaces, since valid JSON has them only as white space. */
 void gv_pieces_escape(struct gv_pieces *pieces, struct gv_slice json)
 {
     size_t from = 0;

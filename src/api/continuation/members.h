@@ -1,6 +1,7 @@
 /*
- * members.h - reads the members of a raw JSON object in one pass, and writes JSON in pieces. Bodies
- * have megabytes, and each gv_splice_find() reads all of them. Pure.
+ * members.h - reads several members of a raw JSON object in one pass, and writes JSON piece by
+ * piece. A body may have megabytes, and gv_splice_find() would scan it once per member. Unlike that
+ * function, these compare names without decoding escapes, and accept a truncated object. Pure.
  */
 #ifndef GV_API_MEMBERS_H
 #define GV_API_MEMBERS_H
@@ -14,7 +15,7 @@ struct gv_wanted_member {
 
 void gv_members_read(struct gv_slice object, const struct gv_wanted_member *members, size_t count);
 
-/** GV_MEMBERS(object, {"a", &a}, {"b", &b}) */
+/** Read the named members into slices: GV_MEMBERS(object, {"a", &a}, {"b", &b}). */
 #define GV_MEMBERS(object, ...)                                                                    \
     gv_members_read(object, (const struct gv_wanted_member[]){__VA_ARGS__},                        \
                     sizeof((const struct gv_wanted_member[]){__VA_ARGS__}) /                       \
@@ -26,29 +27,28 @@ struct gv_slice gv_member_of(struct gv_slice object, const char *name);
 /** The first element of `array`; empty: it has none. */
 struct gv_slice gv_first_of(struct gv_slice array);
 
-/** The inside of the string `value`; empty: it is no string. */
+/** Return the JSON string `value` without its quotes, still escaped; empty if it is no string. */
 struct gv_slice gv_inside_of(struct gv_slice value);
 
-/* Appends nothing after an error, so that only the end has to be checked. */
+/* A writer that stops appending after an error, so that the caller checks `err` only once. */
 struct gv_pieces {
     struct gv_buf *out; /* borrowed */
-    enum gv_err err;    /* the first one */
+    enum gv_err err;    /* the first error */
 };
 
 void gv_pieces_add(struct gv_pieces *pieces, struct gv_slice bytes);
 void gv_pieces_text(struct gv_pieces *pieces, const char *text);
 
-/** Append `text` as the beginning of an element or member: behind a comma, unless it is the first.
- */
+/** Begin an element or member with `text`, preceded by a comma unless it is the first. */
 void gv_pieces_next(struct gv_pieces *pieces, const char *text);
 
 /** Append a member, unless its raw `value` is empty. */
 void gv_pieces_member(struct gv_pieces *pieces, const char *name, struct gv_slice value);
 
-/** Append the inside of a string whose text is the JSON value `json`. */
+/** Append the JSON value `json`, escaped for use inside a string: {"a":1} becomes {\"a\":1}. */
 void gv_pieces_escape(struct gv_pieces *pieces, struct gv_slice json);
 
-/** Append a string whose text is the JSON value `json`. */
+/** Like gv_pieces_escape(), with quotes around the result. */
 void gv_pieces_quote(struct gv_pieces *pieces, struct gv_slice json);
 
 #endif

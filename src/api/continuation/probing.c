@@ -1,8 +1,8 @@
 /* probing.c - see probing.h. */
 #include "api/continuation/probing.h"
 
-/* vLLM's /tokenize does not know the effort, so it gets the arguments that a chat derives from it.
- */
+/* vLLM's /tokenize ignores "reasoning_effort". So the template arguments that its chat API derives
+ * from the effort are written out here. */
 void gv_probing_write_template(const struct gv_continued_body *continued, struct gv_slice effort,
                                struct gv_pieces *pieces)
 {

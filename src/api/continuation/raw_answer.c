@@ -1,7 +1,7 @@
 /* raw_answer.c - see raw_answer.h. */
 #include "api/continuation/raw_answer.h"
 
-/* The placeholders. No escape has a Z, so they are never found inside one. */
+/* The placeholders in the sample. No JSON escape contains a Z, so no match starts inside one. */
 #define ASK     "ZqAsk"
 #define THOUGHT "ZqThought"
 #define TEXT    "ZqText"
@@ -15,8 +15,9 @@
 
 #define TAG_BYTES_MAX 32u
 
-/* vLLM shows a model every tool as a function: one in a namespace has that in front of its name,
- * and a custom one has its text as the argument "input". */
+/* Append a call as vLLM presents it to the model, where every tool is a function. A namespace
+ * becomes a prefix, "namespace__name", and the text of a custom tool becomes the argument
+ * "input". */
 static void write_call(struct gv_slice call, struct gv_pieces *pieces)
 {
     struct gv_slice function = gv_member_of(call, "function");
@@ -39,7 +40,8 @@ static void write_call(struct gv_slice call, struct gv_pieces *pieces)
     gv_pieces_text(pieces, "}}");
 }
 
-/* Two calls before the client's show what is between calls, and one behind them where they end. */
+/* The client's calls are enclosed in dummy calls. The two before them show what the template puts
+ * between calls, and the one after them shows where they end. */
 void gv_raw_answer_write_sample(const struct gv_transcript *transcript, bool has_turn,
                                 struct gv_pieces *pieces)
 {
@@ -131,20 +133,20 @@ static bool is_whole(struct gv_slice text)
 
 /* ---- reading the sample ---- */
 
-/* What the model writes around its texts. */
+/* The markers that the model writes around its reasoning and tool calls. */
 struct frame {
     bool has_reasoning;
-    struct gv_slice opener; /* of the reasoning, as far as the prompt has not opened it */
+    struct gv_slice opener; /* opens the reasoning, as "<think>"; empty if the prompt does */
     struct gv_slice closer;
-    struct gv_slice gap;       /* the white space between the text and the first call */
-    struct gv_slice call_head; /* of a call, up to its name */
-    struct gv_slice calls;     /* the client's, from the first name on */
-    char guessed[TAG_BYTES_MAX + 2];
+    struct gv_slice gap;             /* the white space between the text and the first call */
+    struct gv_slice call_head;       /* the start of a call, up to the tool's name */
+    struct gv_slice calls;           /* the client's calls as rendered, from the first name on */
+    char guessed[TAG_BYTES_MAX + 2]; /* the memory of `closer` if that is a guess */
 };
 
-/* Templates of the kind of DeepSeek-R1 open the reasoning in the prompt, and drop it from every
- * message. If the guess of its end is wrong, the engine goes on reasoning, which the proof shows.
- */
+/* Templates like DeepSeek-R1's end the prompt with "<think>" and drop the reasoning from all
+ * messages, so the sample lacks the closing marker. It is guessed by adding a slash. After a wrong
+ * guess the engine keeps reasoning, and the inquiry's proof fails. */
 static void guess_closer(struct gv_slice prompt, struct frame *frame)
 {
     prompt = trim_end(prompt);
@@ -162,8 +164,9 @@ static void guess_closer(struct gv_slice prompt, struct frame *frame)
     }
 }
 
-/* `prompt` follows the question in the opening, and `head` in the turn, up to its text. false: the
- * template puts marks before a text that this cannot explain. */
+/* Find the markers around reasoning. `prompt` is what follows the user's question in the opening,
+ * and `head` is what lies between that question and the answer's text in the turn. Returns false if
+ * the template puts unknown markers before the text. */
 static bool read_reasoning(struct gv_slice prompt, struct gv_slice head, struct frame *frame)
 {
     struct gv_slice before;
@@ -181,8 +184,9 @@ static bool read_reasoning(struct gv_slice prompt, struct gv_slice head, struct 
     return true;
 }
 
-/* `rest` follows the text. A parser that begins behind a call understands the next one only if that
- * begins as a first one does, which it does not where a further mark encloses all calls. */
+/* Find the client's calls in `rest`, the part of the turn after the text. Returns false unless a
+ * later call starts like the first, which is not so if an outer marker encloses all calls. The
+ * engine's tool parser starts afresh, and would not recognise the next call then. */
 static bool read_calls(struct gv_slice rest, struct frame *frame)
 {
     struct gv_slice head;
@@ -194,7 +198,7 @@ static bool read_calls(struct gv_slice rest, struct frame *frame)
     }
     rest = behind(rest, between.len);
     struct gv_slice calls = gv_slice_of(rest.data, 0);
-    while (split(&rest, LAST, &more)) { /* the client's calls may have that word */
+    while (split(&rest, LAST, &more)) { /* take the last match: the calls may contain it */
         calls.len = (size_t)(more.data + more.len - calls.data);
     }
     frame->call_head = trim_start(head);
@@ -207,7 +211,9 @@ static bool read_calls(struct gv_slice rest, struct frame *frame)
            is_whole(frame->calls);
 }
 
-/* The parser of gpt-oss's channels begins every answer with a header, whatever the prompt has. */
+/* Derive the markers from the two renderings of the sample. The channels of gpt-oss are refused,
+ * because their parser expects every answer to start with a header, whatever the prompt ends
+ * with. */
 static bool read_frame(struct gv_slice opening, struct gv_slice turn,
                        const struct gv_transcript *transcript, struct frame *frame)
 {
@@ -220,6 +226,7 @@ static bool read_frame(struct gv_slice opening, struct gv_slice turn,
 
 /* ---- writing the answer ---- */
 
+/* Append the reasoning between its markers. It stays open if neither text nor a call follows. */
 static void add_reasoning(const struct frame *frame, const struct gv_transcript *transcript,
                           struct gv_raw_answer *raw, struct gv_pieces *pieces)
 {

@@ -32,7 +32,7 @@ bool gv_replay_is_behind(const struct gv_replay *replay)
                              replay->arguments.len > 0 || replay->calls_left > 0);
 }
 
-/* Take what both begin with off both. false: they differ before one of them ends. */
+/* Advance both slices by the length of the shorter one. Returns whether these bytes were equal. */
 static bool skip_same(struct gv_slice *known, struct gv_slice *made)
 {
     size_t len = known->len < made->len ? known->len : made->len;
@@ -50,7 +50,8 @@ bool gv_replay_skip_text(struct gv_replay *replay, struct gv_stream_event *event
     if (!replay->is_on) {
         return true;
     }
-    /* The client has got the white space behind each of its calls, though it was not kept. */
+    /* The transcript omits white space after calls, but the client has received it. So it is
+     * dropped after a known call without a comparison. */
     if (replay->call_key != 0 && !replay->has_late_text &&
         gv_json_trimmed_bytes(event->text) == 0) {
         event->text.len = replay->is_in_known_call ? 0 : event->text.len;
@@ -63,7 +64,7 @@ bool gv_replay_skip_text(struct gv_replay *replay, struct gv_stream_event *event
            (event->reasoning.len + event->text.len == 0 || !gv_replay_is_behind(replay));
 }
 
-/* The worker begins a call with `name`. false: the client's next call is another one. */
+/* Move to the client's next call. Returns false unless it has the `name` that the worker calls. */
 static bool open_known_call(struct gv_replay *replay, struct gv_slice name)
 {
     struct gv_slice call;

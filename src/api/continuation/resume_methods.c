@@ -1,17 +1,17 @@
 /*
  * resume_methods.c - see resume_methods.h.
  *
- * vLLM gets the way of tokens as ids in kv_transfer_params.prompt_token_ids; newer versions need
- * --enable-prompt-token-ids for that. SGLang gets a last message with the model's own marks. The
- * inquiry's questions for one token wait in the engine's queue, but with prefix caching the prompt
- * is computed only once.
+ * With the token method, vLLM gets ids in kv_transfer_params.prompt_token_ids; newer versions need
+ * --enable-prompt-token-ids for that. SGLang gets a last message with the model's own markers. The
+ * inquiry's one-token probes wait in the engine's queue, but with prefix caching the prompt is
+ * computed only once.
  *
- * The inquiry is known to fail for the way of tokens:
+ * The token method is known to fail:
  *
- * - where vLLM ignores the ids, without that flag or for a prompt with images. Chats and responses
- *   then try a last message, with the same proof;
- * - for reasoning that the template neither shows in a last message nor opens in the prompt;
- * - behind a call, if one mark encloses all calls of an answer, as with DeepSeek and Kimi;
+ * - if vLLM ignores the ids, as it does without that flag or for a prompt with images. Chat and
+ *   Responses then try a last message, with the same proof;
+ * - for reasoning that the template neither renders in a last message nor opens in the prompt;
+ * - after a tool call, if one marker encloses all calls of an answer, as with DeepSeek and Kimi;
  * - for the channels of gpt-oss.
  */
 #include "grapevine/api/resume_methods.h"
@@ -29,7 +29,7 @@ bool gv_transcript_has_output(const struct gv_transcript *transcript)
            transcript->call_count > 0 || transcript->has_output_after_call;
 }
 
-/* The ways in which a worker goes on where the client is. */
+/* Return the possible methods that append the answer to the prompt, which are text and tokens. */
 static unsigned find_appending_methods(const struct gv_continued_body *continued,
                                        const struct gv_transcript *transcript,
                                        const struct gv_abilities *abilities)
@@ -37,7 +37,7 @@ static unsigned find_appending_methods(const struct gv_continued_body *continued
     const struct gv_request_format *format = continued->format;
     bool has_calls = transcript->call_count > 0;
     if (!has_calls && transcript->reasoning.len == 0 && transcript->solid_bytes == 0) {
-        return GV_RESUME_BIT(GV_RESUME_TEXT); /* nothing is appended */
+        return GV_RESUME_BIT(GV_RESUME_TEXT); /* there is nothing to append */
     }
     bool takes_text = gv_transcript_is_reasoning(transcript) ? abilities->continues_reasoning
                                                              : abilities->continues_chat;
@@ -70,8 +70,9 @@ unsigned gv_resume_methods_find(const struct gv_continued_body *continued,
            (continued->is_greedy ? GV_RESUME_BIT(GV_RESUME_REPLAY) : 0);
 }
 
-/* Text needs the fewest questions, but templates may drop the reasoning of a message. A replay
- * takes as long as the answer has taken, and may differ from it. */
+/* Text is preferred because it needs the fewest questions, except with reasoning, which templates
+ * may drop. A replay comes last: it generates the whole answer again, and may turn out
+ * different. */
 enum gv_resume_method gv_resume_methods_best(unsigned methods,
                                              const struct gv_transcript *transcript)
 {

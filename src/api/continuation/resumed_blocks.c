@@ -17,7 +17,8 @@ enum gv_err gv_resumed_blocks_init(struct gv_resumed_blocks *blocks,
     for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
         gv_buf_init(bufs[i], GV_MEM_BUFFER, SIZE_MAX / 2);
     }
-    blocks->opening.max_bytes = transcript->text.max_bytes; /* the others grow with the output */
+    /* Only this buffer can grow without any output, so it needs a limit of its own. */
+    blocks->opening.max_bytes = transcript->text.max_bytes;
     enum gv_err err = gv_buf_append(&blocks->items, gv_buf_slice(&transcript->items));
     if (err != GV_OK || open->output == GV_OUTPUT_NONE) {
         return err;
@@ -59,7 +60,8 @@ static struct gv_slice output_of(const struct gv_stream_event *event)
     return event->output == GV_OUTPUT_TEXT ? event->text : event->reasoning;
 }
 
-/* The last event repeats all blocks, as the client got them. */
+/* Keep the block that the event `written` closes, because the FINAL event must list all blocks as
+ * the client received them. */
 static enum gv_err keep_item(struct gv_resumed_stream *resumed, struct gv_slice written)
 {
     struct gv_buf *items = &resumed->blocks.items;
@@ -69,7 +71,7 @@ static enum gv_err keep_item(struct gv_resumed_stream *resumed, struct gv_slice 
     return event.item.len > 0 ? gv_splice_append(parts, 2, items) : GV_OK;
 }
 
-/* Append the event with `edits`, as one of the client's block `index`. */
+/* Append the event with `edits`, the client's block `index`, and the next sequence number. */
 static enum gv_err write_event(struct gv_resumed_stream *resumed, struct gv_slice bytes,
                                const struct gv_stream_event *event, uint64_t index,
                                struct gv_edits *edits, struct gv_buf *out)
@@ -108,7 +110,8 @@ static enum gv_err close_open_block(struct gv_resumed_stream *resumed,
     return err;
 }
 
-/* The client's first delta is the model, so that the block stays as its first engine began it. */
+/* Send `output` as a delta of the client's open block. The event is a copy of that block's first
+ * delta, so that it keeps the ids and the form that the first engine used. */
 static enum gv_err extend_open_block(struct gv_resumed_stream *resumed, struct gv_slice output,
                                      struct gv_buf *out)
 {
@@ -125,9 +128,9 @@ static enum gv_err extend_open_block(struct gv_resumed_stream *resumed, struct g
                : err;
 }
 
-/* ---- the worker's own blocks ---- */
+/* ---- blocks that are new to the client ---- */
 
-/* `output` takes the place of that of a delta. */
+/* Pass on an event of a new block, renumbered. `output`, if set, replaces a delta's text. */
 static enum gv_err pass_new_block(struct gv_resumed_stream *resumed, struct gv_slice bytes,
                                   const struct gv_stream_event *event, struct gv_slice output,
                                   struct gv_buf *out)
@@ -135,7 +138,7 @@ static enum gv_err pass_new_block(struct gv_resumed_stream *resumed, struct gv_s
     struct gv_resumed_blocks *blocks = &resumed->blocks;
     struct gv_edits edits = {.count = 0};
     uint64_t index = gv_stream_event_index(event);
-    if (index < blocks->worker_index) { /* of a block that was closed here */
+    if (index < blocks->worker_index) { /* the router has already closed that block */
         return event->step == GV_STEP_DELTA ? GV_EINVAL : GV_OK;
     }
     if (output.data != NULL) {
@@ -145,7 +148,8 @@ static enum gv_err pass_new_block(struct gv_resumed_stream *resumed, struct gv_s
                        &edits, out);
 }
 
-/* The worker's present block has new output, and is not a part of the client's. */
+/* The worker's current block has output that does not belong in the client's open block. Close that
+ * one, and send the held events that open the new one. */
 static enum gv_err begin_new_blocks(struct gv_resumed_stream *resumed, struct gv_buf *out)
 {
     struct gv_resumed_blocks *blocks = &resumed->blocks;
@@ -162,9 +166,9 @@ static enum gv_err begin_new_blocks(struct gv_resumed_stream *resumed, struct gv
     return err;
 }
 
-/* ---- before that ---- */
+/* ---- events before the first new block ---- */
 
-/* A block is opened for the client only when it has something new. */
+/* Hold the event that opens a block, until it is known whether the block is new to the client. */
 static enum gv_err take_open(struct gv_resumed_stream *resumed, struct gv_slice bytes,
                              const struct gv_stream_event *event, struct gv_buf *out)
 {
@@ -183,6 +187,7 @@ static enum gv_err take_open(struct gv_resumed_stream *resumed, struct gv_slice 
                                        : GV_EINVAL;
 }
 
+/* Skip the output that the client has. The rest extends its open block, or begins a new one. */
 static enum gv_err take_delta(struct gv_resumed_stream *resumed, struct gv_slice bytes,
                               const struct gv_stream_event *event, struct gv_buf *out)
 {

@@ -1,9 +1,9 @@
 /*
- * resumed_blocks.h - the part of resumed_stream.h for a stream that is made of blocks.
+ * resumed_blocks.h - the part of resumed_stream.h for streams of blocks (Messages, Responses).
  *
- * The next worker opens its own blocks from index 0. If its first new output is of the kind of the
- * client's open block, it goes into that block, and the events that close it are written here,
- * since they must have the output of both workers. All later blocks only get other numbers.
+ * The next worker numbers its blocks from 0. If its first new output is of the same kind as the
+ * client's open block, it is added to that block. The router writes the events that close this
+ * block, because they must contain the output of both workers. Later blocks are only renumbered.
  *
  *     client has    OPEN 0  "Let"  CLOSE 0  OPEN 1  "Here"
  *     worker sends                          OPEN 0         " it is"  CLOSE 0  OPEN 1 ...
@@ -16,7 +16,7 @@
 
 #include "grapevine/api/resumed_stream.h"
 
-/* What the file of an API with blocks adds to its stream format. */
+/* The part of a stream format that only APIs with blocks have. */
 struct gv_block_format {
     /* Append the events that close the client's open block, each with gv_resumed_blocks_write().
      * `close` is the worker's event that closes its part of that block; NULL: it had none. */
@@ -24,7 +24,7 @@ struct gv_block_format {
                          struct gv_buf *out);
 };
 
-/** Errors: as gv_buf_append(). */
+/** Copy the client's open and closed blocks from `transcript`. Errors: as gv_buf_append(). */
 GV_MUST_USE enum gv_err gv_resumed_blocks_init(struct gv_resumed_blocks *blocks,
                                                const struct gv_transcript *transcript);
 void gv_resumed_blocks_deinit(struct gv_resumed_blocks *blocks);
@@ -36,7 +36,7 @@ GV_MUST_USE enum gv_err gv_resumed_blocks_pass(struct gv_resumed_stream *resumed
                                                const struct gv_stream_event *event,
                                                struct gv_buf *out);
 
-/** Find the event of `step` among those of the client's open block. false: it had none. */
+/** Find the stored event of the client's open block that has `step`. false: there is none. */
 bool gv_resumed_blocks_find(const struct gv_resumed_stream *resumed, enum gv_block_step step,
                             struct gv_slice *bytes, struct gv_stream_event *event);
 

@@ -6,11 +6,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+/* Fill `known` and `known_ids` from the transcript; see struct gv_resumed_stream. */
 static enum gv_err copy_known(struct gv_resumed_stream *resumed,
                               const struct gv_transcript *transcript, enum gv_resume_method method)
 {
     if (transcript->call_count > 0) {
-        return GV_OK; /* the prompt has all of the text */
+        return GV_OK; /* text before a call is not trimmed, so none is generated again */
     }
     struct gv_slice text = gv_buf_slice(&transcript->text);
     size_t from = transcript->may_repeat ? 0 : transcript->solid_bytes;
@@ -48,7 +49,7 @@ enum gv_err gv_resumed_stream_init(struct gv_resumed_stream *resumed,
 {
     const uint8_t *names = gv_buf_slice(&transcript->names).data;
     bool is_replay = plan->method == GV_RESUME_REPLAY;
-    /* In tokens, text of only white space is enough to end the reasoning. */
+    /* The token method closes the reasoning even if the text after it is only white space. */
     size_t text_bytes =
         plan->method == GV_RESUME_TOKENS ? transcript->text.len : transcript->solid_bytes;
     size_t before_model = transcript->id_bytes + transcript->created_bytes;

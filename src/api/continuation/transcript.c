@@ -82,8 +82,8 @@ static void release(struct gv_transcript *transcript)
     transcript->held_bytes = 0;
 }
 
-/* `event` follows what is held, and takes its place: also its number. Returns the bytes that it has
- * moved by. */
+/* Discard the held events, which `event` follows in the buffer. It takes the sequence number of the
+ * first of them, so that the client sees no gap. Returns the number of bytes removed. */
 static size_t drop_held(struct gv_transcript *transcript, struct gv_slice event)
 {
     struct gv_buf *unread = &transcript->unread;
@@ -108,7 +108,8 @@ static size_t drop_held(struct gv_transcript *transcript, struct gv_slice event)
     return len;
 }
 
-/* `event` follows what is held. Returns the bytes that were dropped before it. */
+/* Apply the holdback's decision to `event`, which follows the held events in the buffer. Returns
+ * the number of bytes that were removed before it. */
 static size_t hold_or_pass(struct gv_transcript *transcript, struct gv_slice event)
 {
     struct gv_holdback *holdback = &transcript->holdback;
@@ -132,8 +133,8 @@ static size_t hold_or_pass(struct gv_transcript *transcript, struct gv_slice eve
     return dropped;
 }
 
-/* Judge the whole events behind those that are held. None ends within their first `searched`
- * bytes. Returns what passes. */
+/* Judge the complete events after the held ones, and return the bytes that may go to the client. No
+ * event ends within the first `searched` bytes after the held ones. */
 static struct gv_slice pass_events(struct gv_transcript *transcript, size_t searched)
 {
     size_t from = transcript->passed_bytes;

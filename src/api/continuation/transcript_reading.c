@@ -4,13 +4,14 @@
 #include "grapevine/api/sse.h"
 #include "grapevine/http/splice.h"
 
-#define CALL_END "\"}}" /* behind the arguments of a call */
+#define CALL_END "\"}}" /* closes a stored call after its arguments */
 
 static void note_error(struct gv_transcript *transcript, enum gv_err err)
 {
     gv_cut_reason_note(&transcript->limit, gv_cut_reason_of(err));
 }
 
+/* Keep the id, creation time, model and token limit of the first event that has an id. */
 static void keep_names(struct gv_transcript *transcript, const struct gv_stream_event *event)
 {
     struct gv_buf *names = &transcript->names;
@@ -52,13 +53,13 @@ static void count_tokens(struct gv_transcript *transcript, const struct gv_strea
 
 /* ---- output ---- */
 
-/* New text, whose tokens are in total_tokens. */
+/* Append text or reasoning whose tokens have already been added to total_tokens. */
 static void add_text(struct gv_transcript *transcript, struct gv_slice text, bool is_reasoning)
 {
     size_t trimmed = gv_json_trimmed_bytes(text);
     bool is_late = transcript->call_count > 0;
     if (text.len == 0 || (is_late && !is_reasoning && trimmed == 0 && !transcript->has_late_text)) {
-        return; /* white space between calls belongs to neither them nor the text */
+        return; /* white space between calls is not part of the text */
     }
     enum gv_err err =
         gv_buf_append(is_reasoning ? &transcript->reasoning : &transcript->text, text);
@@ -68,7 +69,7 @@ static void add_text(struct gv_transcript *transcript, struct gv_slice text, boo
         transcript->has_late_text |= !is_reasoning;
         transcript->has_output_after_call = true;
     } else if (is_reasoning && transcript->solid_bytes > 0) {
-        /* A message has no reasoning behind its text. */
+        /* A continued message cannot express reasoning that follows text. */
         gv_cut_reason_note(&transcript->limit, GV_CUT_REASONING);
     } else if (is_reasoning) {
         transcript->reasoning_tokens = transcript->total_tokens;
@@ -80,6 +81,7 @@ static void add_text(struct gv_transcript *transcript, struct gv_slice text, boo
     }
 }
 
+/* Begin a new stored call, or extend the arguments of the last one. */
 static void add_call_piece(struct gv_transcript *transcript, const struct gv_call_piece *piece)
 {
     struct gv_buf *calls = &transcript->calls;
@@ -109,7 +111,8 @@ static void add_call_piece(struct gv_transcript *transcript, const struct gv_cal
 
 /* ---- blocks ---- */
 
-/* The events that open the present block, and its first delta, show how to go on with it. */
+/* Track which block is open. Its opening events and its first delta are kept, because a
+ * continuation writes the block's remaining events from them. */
 static void follow_block(struct gv_transcript *transcript, struct gv_slice bytes,
                          const struct gv_stream_event *event)
 {
@@ -117,7 +120,8 @@ static void follow_block(struct gv_transcript *transcript, struct gv_slice bytes
     bool is_of_block =
         block->output != GV_OUTPUT_NONE && gv_stream_event_index(event) == block->index;
     if (event->step == GV_STEP_OPEN && block->output != GV_OUTPUT_NONE) {
-        gv_cut_reason_note(&transcript->limit, GV_CUT_FORMAT); /* llama.cpp closes all at the end */
+        /* Overlapping blocks cannot be continued. llama.cpp closes all its blocks at the end. */
+        gv_cut_reason_note(&transcript->limit, GV_CUT_FORMAT);
     } else if (event->step == GV_STEP_OPEN) {
         gv_buf_clear(&block->events);
         block->output = event->output;
@@ -137,7 +141,7 @@ static void follow_block(struct gv_transcript *transcript, struct gv_slice bytes
     } else if (event->step == GV_STEP_OPEN_PART || event->step == GV_STEP_DELTA) {
         bool is_delta = event->step == GV_STEP_DELTA;
         if (!is_of_block || (is_delta ? event->output != block->output : block->has_delta)) {
-            gv_cut_reason_note(&transcript->limit, GV_CUT_FORMAT); /* two at once */
+            gv_cut_reason_note(&transcript->limit, GV_CUT_FORMAT); /* interleaved output */
         } else if (!block->has_delta) {
             block->has_delta = is_delta;
             note_error(transcript, gv_buf_append(&block->events, bytes));
@@ -218,7 +222,7 @@ static struct gv_slice skip_repeated(const struct gv_transcript *transcript, str
     if (gv_stream_event_read(transcript->format, last, &event) && event.text.data != NULL) {
         return last;
     }
-    return whole; /* such as the end */
+    return whole; /* the last event has no text; it may be [DONE] */
 }
 
 void gv_transcript_read_events(struct gv_transcript *transcript, struct gv_slice events)

@@ -1,9 +1,10 @@
-/* chat_events.c - reads the chunks of a streamed chat, and fits those of the next worker. */
+/* chat_events.c - parses the chunks of a streamed chat completion, and edits those of the next
+ * worker so that they continue the client's stream. */
 #include "api/formats/openai.h"
 
 /* ---- reading ---- */
 
-/* Engines and their versions have one name or the other, or both. */
+/* Depending on engine and version, reasoning has either of these names, or both. */
 static bool is_reasoning(struct gv_slice name)
 {
     return gv_slice_is(name, "reasoning_content") || gv_slice_is(name, "reasoning");
@@ -63,7 +64,7 @@ static void read_delta(struct gv_stream_event *event, struct gv_slice delta)
             event->calls = value;
             event->more_calls = value;
             (void)next_call(event);
-        } else if (gv_slice_is(name, "function_call")) { /* the form before "tools" */
+        } else if (gv_slice_is(name, "function_call")) { /* the legacy form of a tool call */
             gv_cut_reason_note(&event->limit, GV_CUT_TOOLS);
         }
     }
@@ -86,7 +87,7 @@ static void read_event(struct gv_stream_event *event)
     gv_openai_read(event, read_member);
 }
 
-/* SGLang has "tool_calls":null in every chunk. */
+/* Is the chunk free of tool calls? SGLang writes "tool_calls":null in every chunk. */
 static bool is_plain(struct gv_slice event)
 {
     const uint8_t *end = event.data + event.len;
@@ -101,7 +102,7 @@ static bool is_plain(struct gv_slice event)
 
 /* ---- the chunks of the next worker ---- */
 
-/* Append `,"name":"text"`, or the same as the first member of an object. */
+/* Append a member to the object in `out`, with `quote` on both sides of its value. */
 static enum gv_err write_member(struct gv_buf *out, struct gv_slice name, const char *quote,
                                 struct gv_slice value)
 {
@@ -114,7 +115,8 @@ static enum gv_err write_member(struct gv_buf *out, struct gv_slice name, const 
     return gv_splice_append(parts, sizeof parts / sizeof parts[0], out);
 }
 
-/* The worker counts its calls from 0, also if the client has some. */
+/* Append a piece of a call. The worker numbers its calls from 0, so the index is shifted past the
+ * calls that the client has. */
 static enum gv_err write_call(const struct gv_resumed_stream *resumed,
                               const struct gv_call_piece *piece, struct gv_buf *out)
 {
@@ -127,7 +129,7 @@ static enum gv_err write_call(const struct gv_resumed_stream *resumed,
     return gv_edits_write(&edits, piece->json, out);
 }
 
-/* Append the member "tool_calls" with the pieces that are new, if any is. */
+/* Append "tool_calls" with the pieces that are new to the client, or nothing if there are none. */
 static enum gv_err write_calls(struct gv_resumed_stream *resumed, struct gv_stream_event *event,
                                struct gv_buf *out)
 {
@@ -148,7 +150,8 @@ static enum gv_err write_calls(struct gv_resumed_stream *resumed, struct gv_stre
     return err == GV_OK && out->len > from ? gv_buf_append_text(out, "]") : err;
 }
 
-/* The delta with the output of `fresh`, and without the role, which the client has. */
+/* Write the chunk's "delta" into resumed->scratch, with only the new output in `fresh`. The role is
+ * left out, because the client has already received it. */
 static enum gv_err write_delta(struct gv_resumed_stream *resumed, struct gv_stream_event *fresh,
                                bool *has_new_call)
 {

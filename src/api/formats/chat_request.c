@@ -10,7 +10,8 @@
 static const struct gv_splice_field options[] = {{"continue_final_message", GV_SLICE("true")},
                                                  {"add_generation_prompt", GV_SLICE("false")}};
 
-/* The client's last message is the beginning of the answer. */
+/* The client has prefilled the answer in its last message, so `text` is appended to that
+ * message. */
 static bool extend_last(struct gv_slice messages, struct gv_slice text,
                         struct gv_insertion *insertion)
 {
@@ -33,7 +34,8 @@ static bool extend(const struct gv_continued_body *continued,
         gv_splice_find(gv_buf_slice(&continued->options), options[0].name, &value) &&
         gv_slice_is(value, "true");
     if (!is_prefilled && text.len == 0 && reasoning.len == 0) {
-        /* It is asked as the client did: templates render an empty message in different ways. */
+        /* The request stays unchanged, because templates differ in how they render an empty
+         * message. */
         insertion->at = base.data + base.len;
         return true;
     }

@@ -1,13 +1,13 @@
 /*
- * format.h - the rows in which the file of an API lists its paths and the members of its requests.
- * Each list ends with an empty row.
+ * format.h - the types and macros with which each API's file lists its paths and the members of its
+ * requests. Each list ends with an empty row.
  */
 #ifndef GV_API_FORMAT_H
 #define GV_API_FORMAT_H
 
 #include "grapevine/api/route.h"
 
-/* Sets of methods. With NO_QUERY, they count only for a request without a query. */
+/* Values of gv_api_path.tenant_methods. NO_QUERY allows the methods only without a query string. */
 #define NONE     0u
 #define GET      (1u << GV_METHOD_GET | 1u << GV_METHOD_HEAD)
 #define POST     (1u << GV_METHOD_POST)
@@ -19,7 +19,7 @@ extern const struct gv_usage_format gv_usage_openai, gv_usage_responses, gv_usag
     gv_usage_sglang, gv_usage_vertex, gv_usage_llamacpp, gv_usage_ollama, gv_usage_cohere_chat,
     gv_usage_cohere_embed, gv_usage_any;
 
-/* The last two members of a struct gv_api_path: what is computed, and where its counts stand. */
+/* Each of these fills in `work` and `usage` of a struct gv_api_path. */
 #define TEXT(usage)   GV_WORK_TEXT, &gv_usage_##usage
 #define PROMPT(usage) GV_WORK_PROMPT, &gv_usage_##usage
 #define MEDIA         GV_WORK_MEDIA, &gv_usage_any
@@ -37,11 +37,11 @@ enum gv_field_use {
     GV_FIELD_SYSTEM,    /* a system prompt beside the messages */
     GV_FIELD_REASONING, /* an object that has the reasoning effort */
     GV_FIELD_PREVIOUS,  /* see gv_prompt.previous */
-    GV_FIELD_THREAD,    /* may stand for earlier messages, which no engine has kept */
+    GV_FIELD_THREAD,    /* may refer to earlier messages, which engines do not keep */
     GV_FIELD_PROMPT,    /* a text or token ids, or a batch of them */
-    GV_FIELD_SUFFIX,    /* a text behind the prompt */
+    GV_FIELD_SUFFIX,    /* text that follows the prompt */
     GV_FIELD_MORE,      /* further input, which costs tokens but has no part in routing */
-    GV_FIELD_PAIRED,    /* the same for items, each of which is computed behind the whole prompt */
+    GV_FIELD_PAIRED,    /* like MORE, but the prompt is computed again with each item */
     GV_FIELD_BACKGROUND,
     GV_FIELD_N,
     GV_FIELD_MAX_TOKENS,
@@ -54,7 +54,7 @@ enum gv_field_use {
     GV_FIELD_ROUTED_EXPERTS,
     GV_FIELD_INDEXER_TOPK,
     GV_FIELD_HIDDEN_STATES,
-    GV_FIELD_IMAGES, /* this and the next two, in the order of enum gv_media, are beside a prompt */
+    GV_FIELD_IMAGES, /* this and the next two: media of a plain prompt, as in enum gv_media */
     GV_FIELD_AUDIO,
     GV_FIELD_VIDEO,
     /* The leading fields come before everything else in the canonical prompt, in this order. Each

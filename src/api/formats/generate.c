@@ -1,9 +1,9 @@
 /*
- * generate.c - SGLang's own API for a text or token ids.
+ * generate.c - SGLang's native /generate, which takes text or token ids.
  *
- * Engines repeat the whole answer in each event, or say only what is new. From the second event on,
- * the number of its ids tells which. An answer is continued as the end of "text", or of "input_ids"
- * with the ids of its tokens.
+ * Its events are either cumulative, each with the whole answer so far, or deltas. From the second
+ * event on, the ids distinguish them: a cumulative event has as many ids as output tokens. To
+ * continue an answer, its text is appended to "text", or its token ids to "input_ids".
  */
 #include "api/formats/openai.h"
 
@@ -61,7 +61,7 @@ static void read_event(struct gv_stream_event *event)
     gv_openai_read(event, read_member);
 }
 
-/* The inside of the array output_ids; its data is NULL when there is none. */
+/* Return "output_ids" without its brackets. The data is NULL if the event has no such array. */
 static struct gv_slice ids_of(const struct gv_stream_event *event)
 {
     bool is_array = event->ids.len >= 2 && event->ids.data[0] == '[';
@@ -69,6 +69,7 @@ static struct gv_slice ids_of(const struct gv_stream_event *event)
                     : gv_slice_of(NULL, 0);
 }
 
+/* Does the event have an id for every token of the answer, so that it is cumulative? */
 static bool has_all_ids(const struct gv_stream_event *event)
 {
     struct gv_slice ids = ids_of(event);
@@ -137,7 +138,7 @@ static enum gv_err edit(struct gv_resumed_stream *resumed, const struct gv_strea
                         struct gv_edits *edits)
 {
     gv_openai_edit_usage(resumed, event, edits);
-    if (event->finish.len > 0) { /* at the token limit, it repeats the length of the answer */
+    if (event->finish.len > 0) { /* a finish reason of the type "length" has the answer's length */
         gv_edits_set_number(edits, event->finish, "length",
                             gv_resumed_output_tokens(resumed, event->output_tokens));
     }
@@ -155,7 +156,7 @@ static enum gv_err edit(struct gv_resumed_stream *resumed, const struct gv_strea
         return GV_OK;
     }
     if (resumed->is_unknown && resumed->held_ids.len == 0 && event->finish.len == 0) {
-        edits->is_dropped = true; /* its text goes with the next one */
+        edits->is_dropped = true; /* held until the second event shows if they are cumulative */
         gv_buf_clear(&resumed->held);
         gv_buf_clear(&resumed->held_ids);
         enum gv_err err = gv_buf_append(&resumed->held, event->text);

@@ -1,4 +1,4 @@
-/* messages.c - Anthropic's messages. */
+/* messages.c - Anthropic's Messages API. */
 #include "api/formats/openai.h"
 
 static const struct gv_api_path paths[] = {{"/v1/messages", POST, TEXT(messages)}, {0}};
@@ -15,7 +15,8 @@ static const struct gv_api_field fields[] = {
     {.field = GV_FIELD_NONE},
 };
 
-/* vLLM has no stop reason for an abort, or calls it the end of a turn if it has made no token. */
+/* Judge the end of a message; `owner` is the object with "stop_reason". After an abort, vLLM gives
+ * no stop reason, or gives "end_turn" with zero output tokens. */
 static enum gv_event_role judge_stop(struct gv_slice json, struct gv_slice owner,
                                      struct gv_verdict *failure)
 {

@@ -1,4 +1,5 @@
-/* messages_events.c - reads the events of a streamed message, and fits those of the next worker. */
+/* messages_events.c - parses the events of the Messages API, and edits those of the next worker so
+ * that they continue the client's stream. */
 #include "api/continuation/resumed_blocks.h"
 #include "api/formats/openai.h"
 
@@ -7,7 +8,7 @@
 
 /* ---- reading ---- */
 
-/* "input_tokens" are only those that have nothing to do with the cache. */
+/* "input_tokens" excludes the tokens that were read from the cache or written to it. */
 uint64_t gv_messages_prompt_tokens(struct gv_slice usage)
 {
     return gv_splice_number(usage, "input_tokens", 0) + gv_splice_number(usage, CACHE_READ, 0) +
@@ -29,7 +30,7 @@ static bool is_empty(struct gv_slice block, const char *name)
     return !gv_splice_find_set(block, name, &value) || value.len <= 2;
 }
 
-/* A block that comes with output is not as engines stream it. */
+/* Read "content_block_start". Engines open blocks empty; one with content cannot be continued. */
 static void read_block(struct gv_stream_event *event, struct gv_slice block)
 {
     struct gv_slice type = {NULL, 0};
@@ -77,7 +78,7 @@ static void read_delta(struct gv_stream_event *event)
     }
 }
 
-/* vLLM has no stop reason for an abort. */
+/* Read "message_delta". A missing stop reason is vLLM's sign of an abort. */
 static void read_final(struct gv_stream_event *event)
 {
     event->step = GV_STEP_FINAL;
@@ -87,7 +88,7 @@ static void read_final(struct gv_stream_event *event)
     event->output_tokens = gv_splice_number(event->usage, "output_tokens", 0);
 }
 
-/* `object` is the message or the block that the event has. */
+/* `object` is the event's member "message" or "content_block". */
 static void read_by_type(struct gv_stream_event *event, struct gv_slice type,
                          struct gv_slice object)
 {
@@ -149,8 +150,9 @@ static bool is_plain(struct gv_slice event)
 
 /* ---- the events of the next worker ---- */
 
-/* Clients send reasoning back as such only if it has a signature. Engines do not check it, so the
- * id of the message will do where the worker has had no reasoning to sign. */
+/* Write the signature of the open thinking block; clients send reasoning back only if it has one.
+ * If the next worker has produced no thinking block to take it from, the message id is used.
+ * Engines do not verify signatures. */
 static enum gv_err sign(struct gv_resumed_stream *resumed, bool has_worker_block,
                         struct gv_buf *out)
 {
@@ -182,6 +184,8 @@ static uint64_t at_most(uint64_t value, uint64_t limit)
     return value < limit ? value : limit;
 }
 
+/* Make "message_delta" report the client's prompt, and the output and stop reason of the whole
+ * answer. The worker's cached tokens are capped, because they may include the answer so far. */
 static enum gv_err edit(struct gv_resumed_stream *resumed, const struct gv_stream_event *event,
                         struct gv_edits *edits)
 {

@@ -1,16 +1,16 @@
 /*
- * messages_request.c - the request that continues one of Anthropic's messages.
+ * messages_request.c - writes the request that continues an answer of the Messages API.
  *
- * Engines close a last assistant message, so only token ids continue it. No answer tells those of
- * the prompt, and a stock vLLM cannot render this API: so the request is translated to the chat
- * that vLLM makes of it, for /tokenize.
+ * Engines treat a last assistant message as finished, so only token ids can continue it. But this
+ * API never returns the prompt's ids, and a stock vLLM has no path that renders it. So this file
+ * translates the request to a chat exactly as vLLM does, and /tokenize gives the ids of that chat.
  */
 #include "api/formats/openai_request.h"
 
 #define BILLING_LINE "x-anthropic-billing-header"
 
-/* The bits of a variant. */
-#define MERGES_SYSTEM 1u /* the template takes a system message only as the first one */
+/* A variant of the translation is a combination of these bits. */
+#define MERGES_SYSTEM 1u /* all system messages are merged into a first one */
 #define ALWAYS_THINKS 2u /* disabled thinking becomes a low effort */
 
 static enum gv_err take_options(struct gv_buf *body, struct gv_buf *options)
@@ -63,8 +63,9 @@ static bool next_block(struct gv_slice *content, struct gv_slice *block)
     return content->len > 0 && content->data[0] != '"' && gv_splice_next(content, block);
 }
 
-/* `content` is a string or blocks. vLLM leaves the billing line out, unless it is all of "system".
- */
+/* Append the text of `content`, a string or an array of blocks. Like vLLM, skip a text that starts
+ * with the billing line, unless it is the top-level string "system". This matters only for a
+ * spelling that gv_billing_line_remove() has left in the body. */
 static void add_system_text(struct gv_slice content, bool is_inline, struct gv_pieces *pieces)
 {
     struct gv_slice block;
@@ -80,7 +81,8 @@ static void add_system_text(struct gv_slice content, bool is_inline, struct gv_p
     }
 }
 
-/* One message of `content` and of the system messages among `merged`, unless it would be empty. */
+/* Append one system message with the text of `content` and of all system messages in the array
+ * `merged`, unless it would be empty. `is_inline` says that `content` comes from "messages". */
 static void add_system(struct gv_slice content, bool is_inline, struct gv_slice merged,
                        struct gv_pieces *pieces)
 {
@@ -106,7 +108,7 @@ static void add_system(struct gv_slice content, bool is_inline, struct gv_slice 
 /* ---- other messages ---- */
 
 struct block {
-    struct gv_slice type; /* the inside of the string; the others are raw JSON */
+    struct gv_slice type; /* without quotes; the other fields are raw JSON */
     struct gv_slice text;
     struct gv_slice thinking;
     struct gv_slice id;
@@ -116,7 +118,7 @@ struct block {
     struct gv_slice content;
 };
 
-/* The next block of `type`; NULL: of any. */
+/* Advance `*content` to its next block of `type`, or of any type if that is NULL. */
 static bool find_block(struct gv_slice *content, const char *type, struct block *block)
 {
     struct gv_slice json;
@@ -133,7 +135,8 @@ static bool find_block(struct gv_slice *content, const char *type, struct block 
     return false;
 }
 
-/* false: it has an image, with which vLLM ignores ids. */
+/* Append a tool result as a message. Fails if it has an image, since vLLM then ignores token
+ * ids. */
 static bool add_result(const struct block *result, struct gv_pieces *pieces)
 {
     struct gv_slice content = result->content;
@@ -157,7 +160,7 @@ static bool add_result(const struct block *result, struct gv_pieces *pieces)
     return true;
 }
 
-/* One text is a string, and several are parts. */
+/* Append the `count` text blocks as "content": a string for one, an array of parts for more. */
 static void add_texts(struct gv_slice content, size_t count, struct gv_pieces *pieces)
 {
     struct block block;
@@ -201,7 +204,8 @@ static void add_calls(struct gv_slice content, struct gv_pieces *pieces)
     gv_pieces_text(pieces, "]");
 }
 
-/* The results of tools become messages of their own, before the rest of theirs. */
+/* Translate one message. Its tool results become separate messages, which come first. Returns false
+ * if it has an image. */
 static bool add_message(struct gv_slice role, struct gv_slice content, struct gv_pieces *pieces)
 {
     bool is_text = gv_slice_starts_with(content, "\"");
@@ -240,6 +244,7 @@ static bool add_message(struct gv_slice role, struct gv_slice content, struct gv
 
 /* ---- the chat ---- */
 
+/* Translate a tool to a function. As in vLLM, a schema without a type gets "type":"object". */
 static void add_tool(struct gv_slice tool, struct gv_pieces *pieces)
 {
     struct gv_slice name;

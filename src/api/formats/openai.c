@@ -89,7 +89,8 @@ void gv_openai_read_chunk(struct gv_stream_event *event, struct gv_slice name,
 
 /* ---- the events of the next worker ---- */
 
-/* Engines have these counts in the object `usage`, in a member of it, or in both. */
+/* Correct the cached and reasoning tokens in `object`. Engines put them directly in "usage", in its
+ * "..._details" objects, or in both. */
 static void edit_details(const struct gv_resumed_stream *resumed, struct gv_slice object,
                          uint64_t prompt, struct gv_edits *edits)
 {

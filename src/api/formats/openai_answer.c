@@ -1,16 +1,18 @@
-/* openai_answer.c - the verdict on chats, completions and answers of /generate; see openai.h. */
+/* openai_answer.c - detects errors and aborts in chats, completions and /generate; see openai.h. */
 #include "api/formats/openai.h"
 
 bool gv_openai_has_no_output(struct gv_slice json)
 {
     struct gv_slice usage;
+    /* Zeros for both counts would only mean that the engine does not count. */
     return gv_splice_find_set(json, "usage", &usage) &&
            gv_splice_number(usage, "output_tokens", 1) == 0 &&
-           gv_splice_number(usage, "input_tokens", 1) > 0; /* or else nothing was counted */
+           gv_splice_number(usage, "input_tokens", 1) > 0;
 }
 
-/* OpenAI's finish reason is a string. That of /generate is an object, which has a status when the
- * engine itself has given the request up. */
+/* Does the finish reason report an error or abort? OpenAI's is a string. That of /generate is an
+ * object, such as {"type":"abort","status_code":503}, with a status if the engine itself gave
+ * up. */
 static bool is_failure(struct gv_slice finish, struct gv_verdict *failure)
 {
     struct gv_slice type = finish;
@@ -26,8 +28,8 @@ static bool is_failure(struct gv_slice finish, struct gv_verdict *failure)
     return true;
 }
 
-/* A chunk with the role alone, or with no choice. llama.cpp tells in such chunks how much of the
- * prompt it has computed, which is of no use later. */
+/* Is this a chunk before the output, with only the role or without a choice? Such chunks are held
+ * back. llama.cpp's "prompt_progress" chunks are exempt, since they are useless if delayed. */
 static bool is_preamble(const struct gv_stream_event *event)
 {
     bool is_empty = event->text.len == 0 && event->reasoning.len == 0 && !event->call.is_there &&
@@ -48,7 +50,7 @@ static enum gv_event_role judge_event(enum gv_api api, struct gv_slice json,
         return is_failure(event.finish, failure) ? GV_ROLE_FAILURE : GV_ROLE_FINISH;
     }
     if (event.id.len == 0) {
-        return GV_ROLE_UNKNOWN; /* an engine this sparing may not mark its end either */
+        return GV_ROLE_UNKNOWN; /* an engine that omits the id may omit the end too */
     }
     return is_preamble(&event) ? GV_ROLE_PREAMBLE : GV_ROLE_OUTPUT;
 }
@@ -79,8 +81,8 @@ static bool judge_body(struct gv_slice json, struct gv_verdict *failure)
     return false;
 }
 
-/* A client that ignores the error must not take a part of an answer for all, so that gets no end.
- */
+/* After partial output, no [DONE] follows the error. A client that ignores the error would
+ * otherwise take the answer for complete. */
 static enum gv_err write_error(const struct gv_stream_error *error, struct gv_buf *out)
 {
     return gv_buf_append_format(

@@ -1,7 +1,6 @@
 /*
- * openai_request.h - the options that engines take for sampling in all APIs, as far as they matter
- * to the request that continues an answer. The functions are those of a struct gv_request_format.
- * Pure.
+ * openai_request.h - checks the sampling options of a request for what rules out a continuation.
+ * The functions are building blocks for a struct gv_request_format. Pure.
  */
 #ifndef GV_API_OPENAI_REQUEST_H
 #define GV_API_OPENAI_REQUEST_H
@@ -9,14 +8,14 @@
 #include "api/continuation/probing.h"
 
 /* clang-format off */
-/* The members of struct gv_token_limits that a chat and a completion have alike. */
+/* The members of struct gv_token_limits that chats and completions have in common. */
 #define GV_OPENAI_LIMITS \
     .max_names = {"max_completion_tokens", "max_tokens", "n_predict"}, \
     .default_name = "max_tokens", \
     .min_name = "min_tokens"
 /* clang-format on */
 
-/* Those that have a file of their own. */
+/* Defined in chat_request.c, messages_request.c and responses_request.c. */
 extern const struct gv_request_format gv_chat_request;
 extern const struct gv_request_format gv_messages_request;
 extern const struct gv_request_format gv_responses_request;

@@ -9,7 +9,7 @@
 #include "api/formats/format.h"
 
 static const struct gv_api_path paths[] = {
-    /* other ways to generate text */
+    /* other paths that generate text */
     {"/invocations", POST, TEXT(openai)},
     {"/vertex_generate", POST, TEXT(vertex)},
     {"/cohere/v2/chat", POST, TEXT(cohere_chat)},
@@ -61,7 +61,7 @@ static const struct gv_api_path paths[] = {
     {"/v1/videos/sync", POST, MEDIA},
     {"/v1/videos/generations", POST, MEDIA},
     {"/v1/meshes", POST, MEDIA},
-    /* what an engine has stored; only the client that asked for it knows its id */
+    /* stored items, whose ids only the client that created them knows */
     {"/v1/responses/{id}", GET | DELETE, NOTHING},
     {"/v1/responses/{id}/cancel", POST, NOTHING},
     {"/v1/images/{id}/content", GET, NOTHING},
@@ -87,10 +87,10 @@ static const struct gv_api_path paths[] = {
     {"/lora-adapters", GET, NOTHING},
     {"/is_sleeping", GET, NOTHING},
     {"/is_paused", GET, NOTHING},
-    /* the load, which tells of other clients */
+    /* the load, which reveals the activity of other clients */
     {"/load", NONE, NOTHING},
     {"/v1/loads", NONE, NOTHING},
-    /* folders */
+    /* wildcards for the remaining paths of these families */
     {"/v1/chat/completions/*", NONE, UNKNOWN_WORK},
     {"/v1/completions/*", NONE, UNKNOWN_WORK},
     {"/v1/responses/*", NONE, UNKNOWN_WORK},
@@ -111,7 +111,7 @@ static const struct gv_api_field fields[] = {
     {GV_SLICE("input_ids"), GV_FIELD_PROMPT},
     {GV_SLICE("input"), GV_FIELD_PROMPT},
     {GV_SLICE("query"), GV_FIELD_PROMPT},
-    {GV_SLICE("queries"), GV_FIELD_PROMPT}, /* this and the next two are of scores */
+    {GV_SLICE("queries"), GV_FIELD_PROMPT}, /* this and the next two: /score */
     {GV_SLICE("text_1"), GV_FIELD_PROMPT},
     {GV_SLICE("data_1"), GV_FIELD_PROMPT},
     {GV_SLICE("texts"), GV_FIELD_PROMPT},   /* /v2/embed */
@@ -121,9 +121,9 @@ static const struct gv_api_field fields[] = {
     {GV_SLICE("inputs"), GV_FIELD_MORE},    /* /v2/embed */
     {GV_SLICE("images"), GV_FIELD_MORE},
     {GV_SLICE("image_data"), GV_FIELD_MORE},
-    {GV_SLICE("suffix"), GV_FIELD_MORE}, /* this and the next are of /api/generate */
+    {GV_SLICE("suffix"), GV_FIELD_MORE}, /* this and the next: /api/generate */
     {GV_SLICE("context"), GV_FIELD_MORE},
-    {GV_SLICE("state"), GV_FIELD_MORE}, /* this and the next are of decisions */
+    {GV_SLICE("state"), GV_FIELD_MORE}, /* this and the next: /v1/decisions */
     {GV_SLICE("questions"), GV_FIELD_PAIRED},
     {GV_SLICE("documents"), GV_FIELD_PAIRED},
     {GV_SLICE("items"), GV_FIELD_PAIRED},

@@ -1,4 +1,4 @@
-/* responses.c - OpenAI's responses, which an engine stores for later requests. */
+/* responses.c - OpenAI's Responses API, whose answers an engine may store for later requests. */
 #include "api/formats/openai.h"
 
 static const struct gv_api_path paths[] = {
@@ -18,8 +18,9 @@ static const struct gv_api_field fields[] = {
     {.field = GV_FIELD_NONE},
 };
 
-/* The role of a response object. An abort is a failure with that word at SGLang. vLLM calls it
- * completed, so it shows only while there is no output; later the engine must be asked. */
+/* Judge a response object by its status. SGLang reports an abort as "failed", with "Abort" in the
+ * error. vLLM reports it as "completed", which is recognisable here only if there is no output.
+ * Otherwise the engine has to be asked (engines/end_check.h). */
 static enum gv_event_role judge_response(struct gv_slice response, struct gv_verdict *failure)
 {
     struct gv_slice status = {NULL, 0};
@@ -75,7 +76,7 @@ static bool may_hide_abort(struct gv_slice json)
            gv_slice_is(status, "\"completed\"");
 }
 
-/* The code of a failed response. Codex retries unless it says that the request is at fault. */
+/* Return the error code of a failed response. Codex retries unless the code blames the request. */
 static const char *code_of(const struct gv_stream_error *error)
 {
     enum gv_verdict_kind kind = gv_verdict_of_error(error->status, error->message).kind;
@@ -85,8 +86,9 @@ static const char *code_of(const struct gv_stream_error *error)
                                        : "server_error";
 }
 
-/* The API has the message beside the type, but OpenAI's SDKs raise only for a member "error".
- * Codex ignores that event, and reads the failed response that follows it. */
+/* Write two events, so that every client notices the error. The API puts "message" at the top level
+ * of the "error" event, but OpenAI's SDKs raise only for a nested "error", so it has both. Codex
+ * ignores that event, and reads the "response.failed" after it. */
 static enum gv_err write_error(const struct gv_stream_error *error, struct gv_buf *out)
 {
     const struct gv_stream_position *position = error->position;

@@ -1,8 +1,9 @@
 /*
- * responses_events.c - reads the events of a streamed response, and fits those of the next worker.
+ * responses_events.c - parses the events of the Responses API, and edits those of the next worker
+ * so that they continue the client's stream.
  *
- * A block is an item of the output here. The events that close it repeat its output, and the last
- * event repeats all items.
+ * What stream_event.h calls a block is an output item here. The events that close an item repeat
+ * its whole text, and the last event of the stream repeats all items.
  */
 #include "api/continuation/resumed_blocks.h"
 #include "api/formats/openai.h"
@@ -12,7 +13,7 @@
 /* ---- reading ---- */
 
 struct event_type {
-    struct gv_slice name; /* behind TYPE_PREFIX */
+    struct gv_slice name; /* the event's type without TYPE_PREFIX */
     enum gv_block_step step;
     enum gv_output_kind output;
 };
@@ -43,7 +44,7 @@ static const struct event_type types[] = {
     {GV_SLICE("incomplete"), GV_STEP_FINAL, GV_OUTPUT_NONE},
 };
 
-/* The row of the name that begins behind `prefix` in `text`, and ends with `end`. NULL: none. */
+/* Look up the event type that stands in `text` between `prefix` and `end`. NULL if unknown. */
 static const struct event_type *find_type(struct gv_slice text, const char *prefix, uint8_t end)
 {
     size_t at = strlen(prefix);
@@ -99,7 +100,7 @@ static void read_item(struct gv_stream_event *event)
         (void)gv_splice_find_set(event->item, "namespace", &event->call.name_space);
         if (event->call.is_there && gv_splice_find_set(event->item, "arguments", &value) &&
             value.len > 2) {
-            event->limit = GV_CUT_FORMAT; /* deltas may repeat them, or not */
+            event->limit = GV_CUT_FORMAT; /* deltas may or may not repeat these arguments */
         }
         (void)gv_splice_find_set(event->item, "call_id", &event->call.id);
         (void)gv_splice_find_set(event->item, "name", &event->call.name);
@@ -107,7 +108,7 @@ static void read_item(struct gv_stream_event *event)
         event->limit = GV_CUT_FORMAT; /* a tool that the engine runs itself */
     }
     if (event->index.len == 0) {
-        event->limit = GV_CUT_FORMAT; /* llama.cpp's items cannot be told apart by it */
+        event->limit = GV_CUT_FORMAT; /* llama.cpp gives its items no "output_index" */
     }
 }
 
@@ -175,7 +176,8 @@ static void read_event(struct gv_stream_event *event)
     read_by_type(event, type, response);
 }
 
-/* The first and the last events repeat the request's instructions and tools, so they are long. */
+/* Decide by the "event:" line alone. That also avoids parsing the first and last events, which
+ * repeat the request's instructions and tools and may be large. */
 static bool is_plain(struct gv_slice event)
 {
     const struct event_type *type = find_type(event, "event: " TYPE_PREFIX, '\n');
@@ -186,16 +188,17 @@ static bool is_plain(struct gv_slice event)
 
 /* ---- closing an item that two workers have made ---- */
 
-/* The JSON values that its last events have. */
+/* Buffers for the JSON values in the events that close the item. */
 struct closing {
     struct gv_buf text;
-    struct gv_buf parts; /* an array of one */
+    struct gv_buf parts; /* an array with the item's only part */
     struct gv_buf item;
-    struct gv_buf type; /* of the event that is being written */
+    struct gv_buf type; /* the type of the event that is being written */
     struct gv_buf json; /* the same */
 };
 
-/* Write the event that is to `model` as "done" is to "added" or "delta", with `member` set. */
+/* Write a ".done" event by copying `source`, the matching ".added" or ".delta" event, and setting
+ * `member`. For example, "response.output_text.delta" yields "response.output_text.done". */
 static enum gv_err write_done(struct gv_resumed_stream *resumed, struct closing *closing,
                               const struct gv_stream_event *source, struct gv_splice_field member,
                               struct gv_buf *out)
@@ -204,7 +207,7 @@ static enum gv_err write_done(struct gv_resumed_stream *resumed, struct closing 
     struct gv_slice type = {NULL, 0};
     (void)gv_splice_find(source->json, "type", &type);
     if (find_type(type, "\"" TYPE_PREFIX, '"') == NULL) {
-        return GV_EINVAL; /* the event is damaged behind the members that were read */
+        return GV_EINVAL; /* the event's JSON is invalid after the members that were parsed */
     }
     struct gv_slice stem = gv_slice_of(type.data + 1, type.len - (sizeof "\"added\"" - 1));
     struct gv_buf *event = &resumed->scratch;
@@ -223,7 +226,8 @@ static enum gv_err write_done(struct gv_resumed_stream *resumed, struct closing 
     return err == GV_OK ? gv_resumed_blocks_write(resumed, gv_buf_slice(event), out) : err;
 }
 
-/* The text and its part. SGLang has no events for the part of reasoning. */
+/* Write the ".done" events of the text and of its part. The second is left out if the part was
+ * never opened, as with SGLang's reasoning. */
 static enum gv_err close_part(struct gv_resumed_stream *resumed, struct closing *closing,
                               const struct gv_stream_event *delta, struct gv_buf *out)
 {
@@ -248,7 +252,8 @@ static enum gv_err close_part(struct gv_resumed_stream *resumed, struct closing 
     return err == GV_OK ? gv_buf_append_text(&closing->parts, "]") : err;
 }
 
-/* A worker that has repeated the item has all of it, also in members that are unknown here. */
+/* Write all events that close the item. After a replay, the worker's own finished item is the
+ * basis, because it is complete even in members that the router does not know. */
 static enum gv_err close_item(struct gv_resumed_stream *resumed, struct closing *closing,
                               const struct gv_stream_event *close, struct gv_buf *out)
 {
@@ -293,6 +298,7 @@ static enum gv_err close_block(struct gv_resumed_stream *resumed,
 
 /* ---- the last event ---- */
 
+/* Make the final event list the items, token limit and token counts of the whole answer. */
 static enum gv_err edit(struct gv_resumed_stream *resumed, const struct gv_stream_event *event,
                         struct gv_edits *edits)
 {

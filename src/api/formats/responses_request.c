@@ -1,8 +1,8 @@
 /*
- * responses_request.c - the request that continues one of OpenAI's responses.
+ * responses_request.c - writes the request that continues an answer of the Responses API.
  *
- * vLLM tells the ids of a prompt with "enable_response_messages". Where it ignores ids, it
- * continues a last message whose status is "incomplete".
+ * With "enable_response_messages", vLLM returns the token ids of the prompt. If it ignores ids in a
+ * request, it can still continue a last message whose status is "incomplete".
  */
 #include "api/formats/openai_request.h"
 
@@ -36,7 +36,8 @@ static bool is_structured(struct gv_slice options)
            gv_openai_forces_tool(options);
 }
 
-/* Only its own engine has a previous response, and goes on with one in the background. */
+/* A request with "previous_response_id" or "background" cannot move to another worker: only its own
+ * engine has the previous response, or keeps working on the background one. */
 static enum gv_cut_reason judge(struct gv_continued_body *continued)
 {
     struct gv_slice options = gv_buf_slice(&continued->options);

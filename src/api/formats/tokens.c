@@ -9,7 +9,7 @@ static const struct gv_api_field fields[] = {
     {GV_SLICE("stream"), GV_FIELD_STREAM},
     {GV_SLICE("stream_options"), GV_FIELD_STREAM_OPTIONS},
     {GV_SLICE("features"), GV_FIELD_IMAGES},
-    {GV_SLICE("content_parts"), GV_FIELD_VIDEO}, /* any media; a request has one of the two */
+    {GV_SLICE("content_parts"), GV_FIELD_VIDEO}, /* any media; used instead of "features" */
     {.field = GV_FIELD_NONE},
 };
 
@@ -19,7 +19,7 @@ const struct gv_api_spec gv_api_tokens = {
     .id_prefix = "req-",
     .paths = paths,
     .fields = fields,
-    .passes_other_methods = true, /* as version 0.2.0 did */
+    .passes_other_methods = true, /* for compatibility with version 0.2.0 */
     .is_cached = true,
     .is_model_optional = true,
     .pair_use = GV_PAIR_USE_BOTH,

@@ -1,8 +1,8 @@
 /*
- * usage_formats.c - the places at which the answers of engines have their token counts.
+ * usage_formats.c - the JSON paths at which engines report token counts (usage.h).
  *
- * Each lies directly in an object that the engine writes itself. A place inside something that a
- * client or a model can choose would let a client write its own bill.
+ * Every path must lead only through objects that the engine itself writes. If a client or model
+ * could choose their content, a client could forge the counts that it is charged for.
  */
 #include "api/formats/format.h"
 #include "grapevine/api/usage.h"
@@ -45,7 +45,8 @@ static const struct gv_walk_place openai[] = {OPENAI_PLACES, END};
 const struct gv_usage_format gv_usage_openai = {
     .places = openai, .mark = GV_SLICE("_tokens\""), .needs_asking = true};
 
-/* The events of the next two have many underscores, so their mark begins with a rarer byte. */
+/* Events of Responses and Messages have many underscores, so their mark starts with a rarer
+ * byte. */
 static const struct gv_walk_place responses[] = {RESPONSES_PLACES(""),
                                                  RESPONSES_PLACES("response."), END};
 const struct gv_usage_format gv_usage_responses = {.places = responses, .mark = GV_SLICE("kens\"")};
@@ -55,7 +56,7 @@ static const struct gv_walk_place messages[] = {MESSAGES_PLACES(""), MESSAGES_PL
 const struct gv_usage_format gv_usage_messages = {
     .places = messages, .mark = GV_SLICE("kens\""), .is_in_parts = true};
 
-/* Other engines serve the same paths with OpenAI's counts. */
+/* OpenAI's places are included because other engines serve SGLang's paths with those. */
 static const struct gv_walk_place sglang[] = {SGLANG_PLACES(""), OPENAI_PLACES, END};
 const struct gv_usage_format gv_usage_sglang = {.places = sglang};
 

@@ -36,8 +36,9 @@ struct gv_slice gv_cached_tokens_correct(struct gv_cached_tokens *tokens, struct
     struct gv_scan_part part;
     gv_buf_clear(copy);
     while (gv_scan_next(&tokens->scan, &cached_name, &rest, &part)) {
-        /* Of a number that is cut by the end of a read the length is not known. Decode counts all
-         * tokens, so its number is the larger one. */
+        /* The new number must fit into the digits of the old. If a read splits the old number, its
+         * length is unknown, but it is assumed to suffice: decode counts the whole prompt as
+         * cached. */
         bool is_too_short = part.offset == 0 && part.is_last && part.bytes.len < digit_count;
         if (is_too_short || (copy->len == 0 && gv_buf_append(copy, bytes) != GV_OK)) {
             continue;
@@ -51,8 +52,9 @@ struct gv_slice gv_cached_tokens_correct(struct gv_cached_tokens *tokens, struct
     return copy->len > 0 ? gv_buf_slice(copy) : bytes;
 }
 
-/* The number in place of decode's. vLLM writes the rest first. Where that is the whole prompt, as
- * at the beginning of a stream, no other part need follow, so nothing can be moved to one. */
+/* Return the value that replaces decode's `number` for the part `name`. vLLM writes "input_tokens"
+ * first. If that is the whole prompt, as at the start of a stream, the cached parts may be missing,
+ * and nothing is changed. */
 static uint64_t divided(struct gv_cached_tokens *tokens, uint32_t name, uint64_t number)
 {
     if (name == GV_USAGE_PROMPT) {

@@ -27,7 +27,7 @@ static bool is_list(struct gv_slice value)
     return value.len >= 2 && value.data[0] == '[';
 }
 
-/* `json` is one item, an array of them, or an object that has them as "choices". */
+/* Call `on_item` for each answer in `json`: a single one, an array, or an object with "choices". */
 static void visit_items(struct gv_slice json, item_fn on_item, void *owner)
 {
     struct gv_slice list = gv_slice_trim(json);
@@ -42,7 +42,7 @@ static void visit_items(struct gv_slice json, item_fn on_item, void *owner)
     }
 }
 
-/* Find the member `name` of `item`: an object that has the list `list_name`, or null for it. */
+/* Set `*part` to the member `name` of `item`. Succeeds if its `list_name` is an array or null. */
 static bool find_part(struct gv_slice item, const char *name, const char *list_name,
                       struct gv_slice *part)
 {
@@ -60,7 +60,7 @@ void gv_merge_prefill(struct gv_merge *merge, struct gv_slice bytes)
     }
 }
 
-/* NULL: there is no memory for it. */
+/* Return item `index`, growing the array if necessary. NULL: out of memory. */
 static struct gv_merge_item *find_item(struct gv_merge *merge, uint32_t index)
 {
     if (index >= merge->item_count) {
@@ -113,7 +113,7 @@ void gv_merge_prefill_end(struct gv_merge *merge)
 
 /* ---- joining ---- */
 
-/* Copies a text of decode from its beginning to its end, with changes on the way. */
+/* The state of copying decode's JSON to `out`, front to back, while parts of it are replaced. */
 struct copy {
     struct gv_merge *merge;
     struct gv_slice rest; /* not copied yet */
@@ -121,7 +121,7 @@ struct copy {
     enum gv_err err;
 };
 
-/* Copy all before `part`, and write `pieces` instead of it. */
+/* Copy everything before `part`, then write `pieces` in its place. */
 static void replace(struct copy *copy, struct gv_slice part, const struct gv_slice *pieces,
                     size_t count)
 {
@@ -170,8 +170,9 @@ static bool is_of_prompt(struct gv_slice name)
            gv_slice_starts_with(name, "input_top_logprobs");
 }
 
-/* Members with longer names, such as "input_top_logprobs_shape", describe a flat array as a whole.
- */
+/* Merge prefill's "meta_info" into decode's, which is `own`. Lists named "..._logprobs" are
+ * concatenated. Members such as "input_top_logprobs_shape" describe a flat array, and are taken
+ * from prefill. */
 static void join_meta(struct copy *copy, struct gv_slice prefill, struct gv_slice own)
 {
     struct gv_slice name;
@@ -197,7 +198,7 @@ static void join_meta(struct copy *copy, struct gv_slice prefill, struct gv_slic
     }
 }
 
-/* The elements of a list before its `*last` one; len 0: it is empty. */
+/* Set `*last` to the last element of `list`, and return those before it. Both may be empty. */
 static struct gv_slice split_last(struct gv_slice list, struct gv_slice *last)
 {
     struct gv_slice front = gv_slice_of(elements_of(list).data, 0);
@@ -210,7 +211,7 @@ static struct gv_slice split_last(struct gv_slice list, struct gv_slice *last)
     return front;
 }
 
-/* Does decode begin with the token that prefill ends with? It has none if none was asked for. */
+/* Is decode's first token the same as prefill's last? With a limit of 0 tokens, decode has none. */
 static bool do_overlap(struct gv_slice prefill, struct gv_slice own)
 {
     struct gv_slice tokens;
@@ -238,7 +239,7 @@ static void join_echo(struct copy *copy, struct gv_slice prefill, struct gv_slic
     }
 }
 
-/* No engine has both parts in one item. */
+/* Merge one item of decode. No engine has both echoed "logprobs" and "meta_info" in one item. */
 static void join_item(void *owner, struct gv_slice item, uint64_t index)
 {
     struct copy *copy = owner;
@@ -256,7 +257,7 @@ static void join_item(void *owner, struct gv_slice item, uint64_t index)
     }
 }
 
-/* Append `text`, with the items in `json`, which is a part of it, joined. */
+/* Append `text`, an event or a body, and merge the items in `json`, which is a slice of it. */
 static enum gv_err append_joined(struct gv_merge *merge, struct gv_slice text, struct gv_slice json,
                                  struct gv_buf *out)
 {

@@ -77,12 +77,12 @@ enum gv_err gv_pair_body(struct gv_slice body, const struct gv_pair_bootstrap *b
 #define EVERY    (~0u)
 #define IF_THERE 0u
 
-/* The members of the client's body that are different for prefill. The last ones would contradict
- * those before them. */
+/* The members that are changed in the body for prefill. Those with IF_THERE would otherwise
+ * contradict the request for one token that is neither streamed nor stored. */
 static const struct {
     const char *name;
     const char *value; /* NULL: given by the caller */
-    unsigned apis;     /* in which it is added; in others it is changed if the client has sent it */
+    unsigned apis;     /* the APIs in which it is added; in others it is only overwritten */
 } changes[] = {
     {"kv_transfer_params", NULL, EVERY},
     {"max_tokens", "1", ~(OF(GV_API_RESPONSES) | OF(GV_API_TOKENS))},
@@ -105,7 +105,8 @@ enum gv_err gv_pair_split(struct gv_buf *body, struct gv_buf *members)
     return gv_splice_take(body, names, sizeof names / sizeof names[0], members);
 }
 
-/* A request of token ids has its limits in an object. Any other value is the engine's to refuse. */
+/* Append "sampling_params", where vLLM's token API has its limits, changed to one token. A value
+ * that is not an object is left for the engine to refuse. */
 static enum gv_err limit_sampling(struct gv_slice body, struct gv_buf *out)
 {
     static const struct gv_splice_field limits[] = {
@@ -151,10 +152,10 @@ bool gv_pair_is_unfinished(struct gv_slice answer)
     struct gv_slice choices;
     struct gv_slice choice;
     struct gv_slice reason;
-    if (gv_splice_find(answer, "stop_reason", &reason)) { /* a message */
+    if (gv_splice_find(answer, "stop_reason", &reason)) { /* the Messages API */
         return gv_slice_is(reason, "\"max_tokens\"");
     }
-    if (gv_splice_find(answer, "status", &reason)) { /* a response */
+    if (gv_splice_find(answer, "status", &reason)) { /* the Responses API */
         return gv_slice_is(reason, "\"incomplete\"");
     }
     return gv_splice_find(answer, "choices", &choices) && gv_splice_next(&choices, &choice) &&

@@ -1,11 +1,9 @@
-/* pair_support.c - the requests that a pair cannot serve as a whole; see pair.h. */
+/* pair_support.c - finds the requests that a prefill/decode pair cannot serve; see pair.h. */
 #include "grapevine/api/pair.h"
 
-/*
- * Each worker has these for its own tokens only. They are packed arrays, and which rows decode
- * leaves out differs between versions of SGLang, so they are not joined. The other APIs give only
- * the last hidden state, which decode has.
- */
+/* Prefill and decode each return these outputs only for their own tokens. They cannot be merged:
+ * they are packed arrays, and SGLang's versions differ in which rows decode omits. Outside
+ * /generate, only the last hidden state is returned, and decode has that. */
 const char *gv_pair_find_refused(enum gv_api api, const struct gv_prompt *prompt)
 {
     if (prompt->extras.routed_experts) {
@@ -20,7 +18,7 @@ const char *gv_pair_find_refused(enum gv_api api, const struct gv_prompt *prompt
     return prompt->previous.len > 0 ? "previous_response_id" : NULL;
 }
 
-/* vLLM runs its own tools itself, and sends the same kv_transfer_params with each further turn. */
+/* vLLM runs built-in tools itself, and reuses the same kv_transfer_params in each further turn. */
 static bool has_builtin_tool(struct gv_slice body)
 {
     struct gv_slice tools;
@@ -38,11 +36,9 @@ static bool has_builtin_tool(struct gv_slice body)
     return false;
 }
 
-/*
- * Log-probabilities of the prompt need all of it computed by the worker that answers; a chat with
- * "echo" has them, too. A stored response is at one decode worker. Without a common store, prefill
- * frees a KV cache when it has been fetched once, so it cannot serve several sequences.
- */
+/* Log-probabilities of the prompt, which a chat with "echo" also has, require the answering worker
+ * to compute the whole prompt. A previous response is stored only at a decode worker. And without a
+ * shared KV store, prefill frees its cache after one fetch, so it can feed only one sequence. */
 bool gv_pair_can_hand_over(enum gv_api api, const struct gv_prompt *prompt, struct gv_slice body,
                            bool has_store)
 {

@@ -6,15 +6,15 @@
 
 #define NAME "x-anthropic-billing-header:"
 
-/* ---- the line; positions are in the inside of a JSON string ---- */
+/* ---- parsing the line, which is JSON-escaped text ---- */
 
 static bool is_line_end(const uint8_t *at, const uint8_t *end)
 {
     return at == end || (at[0] == '\\' && (at[1] == 'n' || at[1] == 'r'));
 }
 
-/* Behind the " name=value;" at `at`; the last one of a line may lack its semicolon. NULL: there is
- * none. */
+/* Return the position after the attribute " name=value;" at `at`, or NULL if there is none. The
+ * last attribute of a line may lack its semicolon. */
 static const uint8_t *skip_attribute(const uint8_t *at, const uint8_t *end)
 {
     bool has_value = false;
@@ -30,8 +30,8 @@ static const uint8_t *skip_attribute(const uint8_t *at, const uint8_t *end)
     return has_value && is_line_end(at, end) ? at : NULL;
 }
 
-/* Where the prompt begins behind the line at `line`. A client that joins the blocks may put nothing
- * between them, so a line with attributes ends with the last of them. */
+/* Return where the real prompt begins after the billing line at `line`. A client may join its
+ * blocks without a line break, so a line with attributes ends with its last attribute. */
 static const uint8_t *skip_line(const uint8_t *line, const uint8_t *end)
 {
     const uint8_t *first = line + strlen(NAME);
@@ -48,9 +48,9 @@ static const uint8_t *skip_line(const uint8_t *line, const uint8_t *end)
     return at;
 }
 
-/* ---- the places; `body` is the memory that the slices point into, and each is valid JSON ---- */
+/* ---- removing the line; each slice is valid JSON and points into the writable `body` ---- */
 
-/* true: the value had the line, and has no other text. */
+/* Remove the billing line from `value`. Returns true if it was there and no other text remains. */
 typedef bool (*clean_fn)(uint8_t *body, struct gv_slice value);
 
 static void blank(uint8_t *body, const uint8_t *from, const uint8_t *to)
@@ -63,7 +63,7 @@ static const uint8_t *find_name(struct gv_slice value)
     return gv_slice_find(value, gv_slice_text("\"" NAME));
 }
 
-/* The opening quote moves behind the line. */
+/* Blank the line at the start of the string `text`, and move the opening quote to just after it. */
 static bool clean_text(uint8_t *body, struct gv_slice text)
 {
     if (!gv_slice_starts_with(text, "\"" NAME)) {
@@ -79,10 +79,10 @@ static bool clean_text(uint8_t *body, struct gv_slice text)
     return rest == end;
 }
 
-/* Items that `clean` leaves empty go, each with a comma. true: all have gone. */
+/* Clean each item, and blank those left empty, with their commas. Returns true if none remains. */
 static bool clean_list(uint8_t *body, struct gv_slice list, clean_fn clean)
 {
-    const uint8_t *gap = list.data + 1; /* behind the item before */
+    const uint8_t *gap = list.data + 1; /* the end of the previous item */
     bool has_removed = false;
     bool has_kept = false;
     struct gv_slice item;
@@ -124,7 +124,7 @@ void gv_billing_line_remove(struct gv_buf *body)
     struct gv_slice rest = gv_buf_slice(body);
     struct gv_slice name;
     struct gv_slice value;
-    const uint8_t *next = find_name(rest); /* the members behind the last one are not read */
+    const uint8_t *next = find_name(rest); /* parsing stops after the last occurrence */
     while (next != NULL && gv_splice_next_member(&rest, &name, &value)) {
         if (next >= rest.data) {
             continue;

@@ -5,7 +5,7 @@
 #include "grapevine/http/escape.h"
 #include "grapevine/http/splice.h"
 
-/* The end of the marker that follows the brace or comma at `before`; NULL: none does. */
+/* If a marker follows the brace or comma at `before`, return its end, and otherwise NULL. */
 static const uint8_t *skip_marker(const uint8_t *before, const uint8_t *end)
 {
     struct gv_slice rest = gv_slice_between(before, end);
@@ -21,8 +21,8 @@ static const uint8_t *skip_marker(const uint8_t *before, const uint8_t *end)
     return is_marker ? rest.data : NULL;
 }
 
-/* The first marker of `raw` from `from` on, with one comma next to it; empty at the end of `raw` if
- * there is none. Inside a string a quote follows a backslash, so no text is taken for a name. */
+/* Return the first marker at or after `from`, with one adjacent comma. Without one, return an empty
+ * slice at the end of `raw`. Text inside a string cannot match, because its quotes are escaped. */
 static struct gv_slice find_marker(struct gv_slice raw, const uint8_t *from)
 {
     static const struct gv_slice name = GV_SLICE("\"cache_control\"");

@@ -10,9 +10,9 @@
 
 #include "grapevine/base/slice.h"
 
-#define GV_CACHE_MARKER_BYTES_MAX 1024 /* of a marker with its name; a longer member is none */
+#define GV_CACHE_MARKER_BYTES_MAX 1024 /* a longer member is not treated as a marker */
 
-/** As gv_escape_normalise_value(), of `raw` without its markers at any depth. */
+/** Like gv_escape_normalise_value(), but leave out the cache markers at any depth of `raw`. */
 size_t gv_cache_marker_normalise(struct gv_slice raw, uint8_t *out, size_t room);
 
 #endif

@@ -4,8 +4,9 @@
 #include "api/request/canonical.h"
 #include "grapevine/http/splice.h"
 
-/* A text has no other boundary that stays in place while it grows. A fixed length would end inside
- * a long system prompt, and put all traffic on one side of a split. */
+/* Return a plain prompt up to the chat template's marker for the first answer, the only boundary
+ * that stays fixed as a conversation grows. A prefix of fixed length could end inside a shared
+ * system prompt, and a traffic split would then send all conversations to the same model. */
 static struct gv_slice before_answer(struct gv_slice text)
 {
     static const char *const markers[] = {
@@ -27,7 +28,7 @@ struct gv_slice gv_conversation_find(const struct gv_prompt *prompt, struct gv_s
     if (prompt->canonical.len == 0) {
         return body;
     }
-    /* The search for the name is much faster than the scan of the members. */
+    /* Searching for the name first is much faster than parsing the members of every body. */
     if (gv_slice_find(body, gv_slice_text("\"prompt_cache_key\"")) != NULL &&
         gv_splice_find(body, "prompt_cache_key", &key) && key.data[0] == '"' && key.len > 2) {
         return key;

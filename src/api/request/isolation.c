@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* Stored responses outlive a release, so a new version must not change these or the digests. */
+/* Stored responses survive an upgrade, so the id format and the digest must never change. */
 #define ID_PREFIX     "resp_gv1"
 #define NUMBER_DIGITS 16
 #define DIGESTED      (sizeof ID_PREFIX - 1 + NUMBER_DIGITS) /* bytes of an id before its digest */
@@ -51,8 +51,8 @@ enum gv_err gv_isolation_add_id(struct gv_buf *body, uint64_t owner, uint64_t ra
     return add_member(body, "request_id", id);
 }
 
-/* SGLang appends the client's "extra_key" to the salt. All salts have one length, so that this
- * cannot make two of them equal. */
+/* SGLang appends the client's "extra_key" to the salt. All salts have the same length, so no
+ * "extra_key" can turn one tenant's salt into another's. */
 enum gv_err gv_isolation_add_salt(struct gv_buf *body, uint64_t owner)
 {
     struct gv_slice text = gv_buf_slice(body);
@@ -64,7 +64,7 @@ enum gv_err gv_isolation_add_salt(struct gv_buf *body, uint64_t owner)
     (void)snprintf(salt, sizeof salt, "\"%016" PRIx64 "%016" PRIx64 "\"", owner,
                    digest_of(owner, own));
     if (own.len == strlen(salt) && memcmp(own.data, salt, 1 + NUMBER_DIGITS) == 0) {
-        memcpy(salt, own.data, own.len); /* it is one of this tenant already */
+        memcpy(salt, own.data, own.len); /* the body already has a salt of this tenant */
     }
     return add_member(body, "cache_salt", salt);
 }

@@ -40,7 +40,7 @@ namespace
 /* A reader that needed more than this for one large text frees its memory afterwards. */
 constexpr size_t keep_bytes = size_t(8) << 20;
 constexpr size_t smallest_bytes = size_t(64) << 10;
-/* The parser's memory for a longer text is reserved with the limit of the process. */
+/* For a longer text, the parser's memory counts against the process's limit (mem_limit.h). */
 constexpr size_t unreserved_bytes = size_t(1) << 20;
 
 bool is_blank(uint8_t c)
@@ -71,9 +71,9 @@ size_t find_quote(std::string_view text, size_t at)
     return text.size();
 }
 
-/* simdjson allocates for the worst text of a length, which is almost six times as much, but only
- * what it writes becomes resident: four bytes for each token, and the names of members. Outside of
- * strings, every byte may be a token. */
+/* Return an upper bound on the memory that parsing `text` makes resident. simdjson allocates almost
+ * six times the text's length, but writes only four bytes per JSON token, and the member names.
+ * Every byte outside strings is counted as a token. */
 size_t most_bytes_written(std::string_view text)
 {
     size_t bytes = 0;
@@ -165,7 +165,7 @@ struct gv_json {
     const uint8_t *base = nullptr; /* the text being parsed: `text`, or memory of the caller */
     const char *trouble = "";      /* see gv_json_trouble() */
     size_t room = 0; /* length for which the parser, and `text` without padding, have memory */
-    size_t reserved_bytes = 0; /* for the parser, see mem_limit.h */
+    size_t reserved_bytes = 0; /* reserved for the parser with gv_mem_limit_reserve() */
 };
 
 static void shrink(gv_json *json)
@@ -178,7 +178,8 @@ static void shrink(gv_json *json)
     json->reserved_bytes = 0;
 }
 
-/* Errors: GV_ENOMEM; GV_ETOOBIG if the text and the parser's memory would never fit together. */
+/* Reserve the parser's memory for a large text. Errors: GV_ENOMEM; GV_ETOOBIG the text and that
+ * memory could never fit into the limit together. */
 static gv_err reserve(gv_json *json, gv_slice text)
 {
     if (text.len <= unreserved_bytes) {

@@ -1,21 +1,22 @@
 /*
- * loose_value.h - reads the flags and counts of a request in every spelling that engines take.
+ * loose_value.h - reads a request's booleans and integers in every spelling that engines accept.
  *
- * A value that is none of them gives false or 0; refusing it is left to the engine. The only error
- * is GV_EINVAL, for invalid JSON. Pure.
+ * Any other value yields false or 0, and is left for the engine to refuse. The only error is
+ * GV_EINVAL, for invalid JSON. Pure.
  */
 #ifndef GV_API_LOOSE_VALUE_H
 #define GV_API_LOOSE_VALUE_H
 
 #include "api/request/json.h"
 
-/** Engines take a number or a word for a boolean, too. */
+/** Read a boolean. Values such as 1, "yes" and "on" are true, too. */
 GV_MUST_USE enum gv_err gv_loose_flag(struct gv_json_value *value, bool *flag);
 
-/** A flag, or one for each prompt of a batch. */
+/** Read a boolean, or an array with one per prompt of a batch. `*is_any` says whether any is
+ * true. */
 GV_MUST_USE enum gv_err gv_loose_flags(struct gv_json_value *value, bool *is_any);
 
-/** Engines also take 3.0 and "3". */
+/** Read a non-negative integer, which may also be written as 3.0 or "3". */
 GV_MUST_USE enum gv_err gv_loose_count(struct gv_json_value *value, uint32_t *count);
 
 #endif

@@ -16,7 +16,7 @@ struct message {
     size_t from; /* where the message starts in the canonical prompt */
     struct gv_slice role;
     bool role_written;
-    bool has_text; /* of its own, and not only what tools have returned */
+    bool has_text; /* the message has text other than tool results */
     struct gv_slice name;
     struct gv_slice call_id;
     struct gv_slice reasoning;
@@ -40,7 +40,8 @@ static enum gv_err append_value(struct gv_buf *text, enum gv_tag tag, struct gv_
     return err == GV_OK ? gv_canonical_append(text, tag, raw) : err;
 }
 
-/* The address of a picture is short, but the picture costs as much as one that is in the body. */
+/* Append an image, audio or video. A URL is short, but costs the engine as much as inline data, so
+ * the difference is added to the request's size. */
 static enum gv_err append_media(struct gv_messages *messages, enum gv_tag tag,
                                 struct gv_json_value *value)
 {
@@ -52,7 +53,7 @@ static enum gv_err append_media(struct gv_messages *messages, enum gv_tag tag,
     return err == GV_OK ? gv_canonical_append_media(messages->text, tag, raw) : err;
 }
 
-/* Count a value that is no part of the canonical prompt. */
+/* Add a value to the request's size without writing it to the canonical prompt. */
 static enum gv_err count_unwritten(struct gv_messages *messages, struct gv_slice name,
                                    struct gv_json_value *value)
 {
@@ -209,8 +210,9 @@ static enum gv_err write_reasoning(struct message *message)
                                      GV_TAG_REASONING, message->reasoning);
 }
 
-/* An answer begins with a message of the assistant, or with an item without a role, such as a call.
- * A greeting before the first question is the same in all conversations, and does not count. */
+/* Set `opening_bytes` if `message` is the first answer: an assistant message, or an item without a
+ * role, such as a tool call. A greeting before the first user message does not count, because it is
+ * the same in all conversations. */
 static void find_opening(struct gv_messages *messages, const struct message *message)
 {
     if (!messages->has_question) {
@@ -301,8 +303,9 @@ enum gv_err gv_messages_read_input(struct gv_messages *messages, struct gv_json_
 
 /* ---- a system prompt beside the messages ---- */
 
-/* vLLM drops a block that begins with the line of billing_line.h, also one that is not taken out of
- * the body: with escapes in the name, or at another path. */
+/* Append a block of the system prompt, unless it starts with the billing line, as vLLM drops such a
+ * block. billing_line.h has usually removed the line, but not if its name has escapes, or outside
+ * /v1/messages. */
 static enum gv_err on_system_part(void *owner, struct gv_json_value *value)
 {
     static const char billing[] = "\x0ex-anthropic-billing-header";

@@ -21,7 +21,7 @@
 struct gv_prompt_reader {
     struct gv_json *json;                     /* owned */
     const uint8_t *padded;                    /* the body that has padding behind it; NULL: none */
-    bool skips_steering;                      /* in the next read */
+    bool skips_steering;                      /* see gv_prompt_reader_skip_steering() */
     uint8_t model[GV_PROMPT_MODEL_BYTES_MAX]; /* a model name whose escapes were decoded */
     char detail[GV_PROMPT_DETAIL_BYTES];
 };
@@ -31,8 +31,8 @@ struct reading {
     const struct gv_api_spec *spec;
     struct gv_prompt_reader *reader;
     enum gv_problem problem;
-    /* Values that are used at the end, in the text of the JSON parser; empty when absent. Media are
-     * those of all prompts of a batch. */
+    /* Raw values that are used after the pass. They point into the parser's text, and are empty if
+     * absent. A media value covers all prompts of a batch. */
     struct gv_slice raw[GV_FIELD_COUNT];
     bool stream;
     bool logprobs;
@@ -50,8 +50,8 @@ struct reading {
     size_t prompt_bytes;         /* of its normal form */
     uint32_t prompt_index;       /* in the batch */
     enum gv_tag prompt_tag;
-    size_t leading_bytes; /* of the canonical prompt, before the messages */
-    size_t written_bytes; /* of the canonical prompt: `prompt` with its media */
+    size_t leading_bytes; /* length of the leading fields in the canonical prompt */
+    size_t written_bytes; /* length of `prompt` and its media in the canonical prompt */
     bool is_background;
     bool is_nested; /* "sampling_params" was found inside "parameters" */
     struct gv_sizing sizing;
@@ -102,7 +102,8 @@ static enum gv_err read_prompt(struct reading *reading, struct gv_json_value *va
     if (kind == GV_JSON_NULL) {
         return GV_OK; /* clients send "text": null together with "input_ids" */
     }
-    if (reading->item_count == 0 && reading->prompt.len > 0) { /* the engine may take either */
+    /* The body has a second prompt member. The engine may use either, so both count as input. */
+    if (reading->item_count == 0 && reading->prompt.len > 0) {
         reading->sizing.prompts.text_bytes += reading->prompt.len;
     }
     reading->prompt = gv_slice_of(NULL, 0);
@@ -151,7 +152,7 @@ static enum gv_err on_sampling_member(void *owner, struct gv_slice name,
     }
     if (gv_slice_is(name, "sampling_params") && reading->spec->is_opaque && !reading->is_nested &&
         gv_json_kind(value) == GV_JSON_OBJECT) {
-        reading->is_nested = true; /* only once, or a body could choose the depth of the stack */
+        reading->is_nested = true; /* recurse only once, or a body could overflow the stack */
         return gv_json_members(value, on_sampling_member, reading);
     }
     if (gv_slice_is(name, "prompt_logprobs")) {
@@ -213,8 +214,8 @@ static enum gv_err on_thread_member(void *owner, struct gv_slice name, struct gv
     return err;
 }
 
-/* Engines ignore "thread", and would answer from the messages that the body has. Only the request
- * that creates a thread is known to have all of them. */
+/* A request that continues a "thread" may omit earlier messages. Engines ignore that member and
+ * would answer without them, so only a request that creates a thread is accepted. */
 static enum gv_err read_thread(struct reading *reading, struct gv_json_value *value)
 {
     enum gv_json_kind kind = gv_json_kind(value);
@@ -386,7 +387,8 @@ static enum gv_err write_prompt(struct reading *reading)
     enum gv_err err = gv_media_append_prompt(text, reading->prompt_tag, reading->prompt, media);
     reading->written_bytes = text->len - from;
     if (reading->item_count == 0 && reading->prompt.len > 0) {
-        /* What was written saves a second pass over the text, unless it includes media. */
+        /* Use the written length, which saves a second pass over the text, unless it includes
+         * media. */
         size_t bytes = reading->written_bytes <= reading->prompt.len ? reading->written_bytes
                                                                      : reading->prompt.len + 1;
         gv_sizing_add_prompt(&reading->sizing,

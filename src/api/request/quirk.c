@@ -1,14 +1,14 @@
 /* quirk.c - see quirk.h. */
 #include "grapevine/api/quirk.h"
 
-/* A request shows a quirk if all that one row has is true of it. */
+/* A quirk applies to a request that meets all conditions of one of its rows. */
 static const struct sign {
     enum gv_quirk quirk;
-    const char *path;   /* its path begins so */
-    const char *header; /* it has this header; NULL: any headers will do */
-    const char *words;  /* the value of that header has these; NULL: any value will do */
+    const char *path;   /* a prefix of the request's path */
+    const char *header; /* a header that must be present, or NULL */
+    const char *words;  /* a substring that the header's value must have, or NULL */
 } signs[] = {
-    /* Programs often replace the User-Agent of this SDK. */
+    /* Programs often replace the User-Agent of openai-go, so a second header identifies it. */
     {GV_QUIRK_FAILS_ON_EMPTY_EVENT, "", "x-stainless-lang", "go"},
     {GV_QUIRK_FAILS_ON_EMPTY_EVENT, "", "user-agent", "OpenAI/Go"},
     {GV_QUIRK_COMPARES_MODEL, "", "user-agent", "claude-cli/"},

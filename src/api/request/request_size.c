@@ -4,7 +4,7 @@
 
 #include "grapevine/http/escape.h"
 
-/* Are the strings of this member pictures, sounds or videos, or their addresses? */
+/* Do the strings in this member hold images, audio or video, or their URLs? */
 static bool holds_media(struct gv_slice name)
 {
     static const char *const names[] = {
@@ -36,7 +36,8 @@ static uint64_t count_ids(struct gv_slice array)
     return count;
 }
 
-/* Add the string that begins at `at`, unless it is a name. Returns the offset behind it. */
+/* Add the size of the string at offset `at`, and return the offset after it. A member name is not
+ * counted, but sets `*is_media` for the values that follow. */
 static size_t add_string(struct gv_input_size *size, struct gv_slice raw, size_t at, bool *is_media)
 {
     size_t len = gv_escape_string_len(gv_slice_of(raw.data + at, raw.len - at));

@@ -45,7 +45,8 @@ struct gv_request_size gv_sizing_total(const struct gv_sizing *sizing,
     uint64_t text_bytes = messages->text->len - added_bytes + messages->unwritten.text_bytes +
                           sizing->prompts.text_bytes;
     uint64_t tokens = messages->unwritten.tokens + sizing->prompts.tokens;
-    /* One query is computed with each item. Of several, each has one item. */
+    /* A single query is computed once per document. Several queries are paired one to one with
+     * them. */
     uint64_t times = prompt_count <= 1 && sizing->paired_count > 1 ? sizing->paired_count : 1;
     uint64_t answer_count = (prompt_count > 0 ? prompt_count : 1) *
                             (sizing->sample_count > 0 ? sizing->sample_count : 1);

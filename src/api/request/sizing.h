@@ -6,17 +6,17 @@
 
 #include "api/request/message.h"
 
-/* All zero at the beginning. */
+/* Zero it before the first member. */
 struct gv_sizing {
     struct gv_input_size prompts; /* plain prompts, their media, and further input */
-    struct gv_input_size paired;  /* items that are each computed behind the prompt */
+    struct gv_input_size paired;  /* items, such as documents, each computed with the prompt */
     uint32_t prompt_count;
     uint32_t paired_count;
     uint32_t sample_count; /* the largest "n" */
-    uint32_t max_tokens;   /* the largest limit of an answer */
+    uint32_t max_tokens;   /* the largest limit on output tokens */
 };
 
-/** Keep the largest value that a request gives, since engines differ in which one they take. */
+/** Keep the largest of several values for one option, since engines differ in which they use. */
 static inline void gv_sizing_note(uint32_t *largest, uint32_t value)
 {
     *largest = value > *largest ? value : *largest;
@@ -26,15 +26,15 @@ static inline void gv_sizing_note(uint32_t *largest, uint32_t value)
 void gv_sizing_add_prompt(struct gv_sizing *sizing, enum gv_json_kind kind, struct gv_slice raw,
                           size_t text_bytes);
 
-/** Add the media that stand beside plain prompts, as gv_message_value() has read them. */
+/** Add the media of plain prompts, such as "image_data", as gv_message_value() has read them. */
 void gv_sizing_add_media(struct gv_sizing *sizing, struct gv_slice raw);
 
-/** Add a member that has no part in routing. Errors: GV_EINVAL invalid JSON. */
+/** Add a GV_FIELD_MORE or GV_FIELD_PAIRED member. Errors: GV_EINVAL invalid JSON. */
 GV_MUST_USE enum gv_err gv_sizing_read(struct gv_sizing *sizing, struct gv_slice name,
                                        struct gv_json_value *value, bool is_paired);
 
-/** The size of the whole request. Of the canonical prompt in `messages`, `added_bytes` are those of
- * a plain prompt that was added here already. */
+/** Return the size of the whole request. `added_bytes` of the canonical prompt in `messages` were
+ * already counted by gv_sizing_add_prompt(), and are not counted twice. */
 struct gv_request_size gv_sizing_total(const struct gv_sizing *sizing,
                                        const struct gv_messages *messages, size_t added_bytes);
 

@@ -1,7 +1,7 @@
 /*
  * steering.c - see steering.h.
  *
- * The names come from the request types of the engines that the comments name.
+ * The names are taken from the engines' request types, and are grouped by engine.
  */
 #include "grapevine/api/steering.h"
 
@@ -9,15 +9,15 @@
 #include "grapevine/http/splice.h"
 
 #define NAME_BYTES_MAX 32 /* no name below is longer */
-#define ESCAPE_BYTES   6  /* the longest spelling of one letter */
+#define ESCAPE_BYTES   6  /* the longest escape of one letter, \uXXXX */
 #define NESTING_MAX    3  /* parameters.sampling_params.custom_params; no engine looks deeper */
 
 /* ---- headers ---- */
 
-/* Also as the beginning of a name. */
+/* A header is removed if its name starts with one of these. */
 static const struct gv_slice headers[] = {
     GV_SLICE("x-data-parallel-"),
-    /* these two would have an engine read another body than the router */
+    /* with these two, an engine would decode a different body than the router has checked */
     GV_SLICE("content-encoding"),
     GV_SLICE("x-body-compressed"),
     /* SGLang */
@@ -46,7 +46,8 @@ bool gv_steering_has_header(enum gv_steering steering, struct gv_slice name)
 
 struct field {
     struct gv_slice name;
-    enum gv_steering from; /* NONE: it stays, but engines look for the fields inside it */
+    /* The lowest level that removes the field. NONE marks an object that is kept and searched. */
+    enum gv_steering from;
 };
 
 static const struct field fields[] = {
@@ -73,14 +74,14 @@ static const struct field fields[] = {
     {GV_SLICE("encoder_handoff"), GV_STEERING_PAIRS},
     {GV_SLICE("need_wait_for_mm_inputs"), GV_STEERING_PAIRS},
     {GV_SLICE("num_items_assigned"), GV_STEERING_PAIRS},
-    {GV_SLICE("rid"), GV_STEERING_TENANT}, /* an abort ends all requests whose id begins with it */
+    {GV_SLICE("rid"), GV_STEERING_TENANT}, /* an abort matches request ids by prefix */
     {GV_SLICE("custom_params"), GV_STEERING_NONE},
     {GV_SLICE("parameters"), GV_STEERING_NONE}, /* of /vertex_generate */
     /* TensorRT-LLM */
     {GV_SLICE("disaggregated_params"), GV_STEERING_PAIRS},
-    /* llama.cpp: takes the slot that has the prompt of another client */
+    /* llama.cpp: could select the slot that holds another client's prompt */
     {GV_SLICE("id_slot"), GV_STEERING_TENANT},
-    /* Ollama: unloads the model */
+    /* Ollama: could unload the model */
     {GV_SLICE("keep_alive"), GV_STEERING_TENANT},
 };
 
@@ -132,7 +133,7 @@ struct removal {
 
 static bool is_removed(void *owner, struct gv_slice name, struct gv_slice value);
 
-/* `value` is valid JSON. A batch has an array with an object for each prompt. */
+/* Remove the steering fields inside `value`: a valid object, or for a batch an array of them. */
 static void remove_inside(struct removal outer, struct gv_slice value)
 {
     struct removal inner = {outer.steering, outer.body, outer.nesting + 1};
@@ -175,7 +176,7 @@ bool gv_steering_remove(enum gv_steering steering, struct gv_buf *body)
 bool gv_steering_may_be_object(struct gv_slice beginning)
 {
     static const char skipped[] = " \t\r\n\xef\xbb\xbf\xfe\xff"; /* blanks and byte-order marks */
-    size_t nul_count = 0; /* in a row; UTF-32 has three with each letter */
+    size_t nul_count = 0; /* consecutive NUL bytes; UTF-32 has three per ASCII letter */
     for (size_t at = 0; at < beginning.len; at++) {
         uint8_t c = beginning.data[at];
         nul_count = c == 0 ? nul_count + 1 : 0;
@@ -186,7 +187,7 @@ bool gv_steering_may_be_object(struct gv_slice beginning)
     return beginning.len > 0;
 }
 
-/* The first letter of the name is not in it again, so a mismatch can only begin a new match. */
+/* The name's first letter occurs only once in it, so a mismatch needs no backtracking. */
 bool gv_steering_is_in_form(struct gv_slice bytes, uint8_t *matched)
 {
     static const uint8_t name[] = GV_STEERING_FORM_FIELD;

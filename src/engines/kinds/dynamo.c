@@ -5,18 +5,19 @@
  * refuses a request with a field that it does not know. /health succeeds also without any engine,
  * but then it lists no model. Closing the connection aborts a request.
  *
- * The metrics tell the KV cache of one rank of each model. /health lists an endpoint for each rank
- * that publishes KV cache events, without its model. So the capacity is known for a frontend with
- * one model whose engines publish events. The list has the engines of all frontends that share a
- * discovery store, so only those count whose namespace serves the model at this one. The metrics
- * name just the first of these namespaces, and the model's readiness names all. Where that path is
- * missing, the capacity may be too large.
+ * The capacity is the KV cache of one rank, from the metrics, times the number of ranks. /health
+ * lists an endpoint for each rank that publishes KV cache events, but not its model. So the
+ * capacity is known only for a frontend with one model whose engines publish events.
+ *
+ * /health includes the engines of all frontends that share a discovery store. Only those in the
+ * namespaces that serve the model here are counted. /v1/models/{model}/ready lists these
+ * namespaces; the metrics name only the first. Without that path, the capacity may be too large.
  */
 #include "engines/kinds/scrape.h"
 #include "grapevine/base/map.h"
 #include "grapevine/engines/engine.h"
 
-/* 0: it is not told, or there are several models. */
+/* Return one rank's KV cache in tokens; 0 if it is not reported, or there are several models. */
 static uint64_t read_rank_tokens(struct gv_slice text)
 {
     uint32_t model_count = 0;
@@ -38,7 +39,7 @@ static uint64_t read_rank_tokens(struct gv_slice text)
 static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
 {
     info->rank_tokens = read_rank_tokens(body);
-    info->namespace_count = 0; /* until the next question is answered */
+    info->namespace_count = 0; /* gv_dynamo_read_namespaces() sets it again */
     return gv_scrape_run(body, NULL, &info->run) || info->rank_tokens > 0;
 }
 
@@ -102,7 +103,7 @@ bool gv_dynamo_read_health(struct gv_engine_info *info, struct gv_slice body)
     return is_understood;
 }
 
-/* Its gauge of queued requests includes those in prefill, so it does not tell who waits. */
+/* Only running requests are read. Dynamo's gauge of queued requests includes those in prefill. */
 static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
 {
     static const struct gv_scrape_gauge gauges[] = {

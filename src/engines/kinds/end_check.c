@@ -1,16 +1,15 @@
 /*
  * end_check.c - see end_check.h.
  *
- * The usual cost is one round trip, and one line in vLLM's access log. Four cases are judged
- * wrongly:
+ * The check usually costs one round trip, and one line in vLLM's access log. It errs in four cases:
  *
- * - An operator's abort leaves the tokenizer working, so the answer looks whole.
- * - So does an answer whose engine passes /health for more than GV_END_CHECK_DEATH_MS after the
- *   abort. On ROCm vLLM gives its core time to clean up, which was not tried.
- * - A whole answer counts as cut if it ends within that time before the end of a shutdown with
+ * - An answer that an operator has aborted counts as whole, because the tokenizer still works.
+ * - A cut answer counts as whole if /health succeeds for more than GV_END_CHECK_DEATH_MS after the
+ *   abort. That may happen on ROCm, where vLLM gives its core time to clean up (not tested).
+ * - A whole answer counts as cut if it ends in the last GV_END_CHECK_DEATH_MS of a shutdown with
  *   --shutdown-timeout, and the engine has aborted another request or keeps no statistics. The next
- *   worker only has to end it; without one the client gets an error.
- * - So does a whole answer that is read only after its engine has been restarted.
+ *   worker then only has to end it; without one, the client gets an error.
+ * - A whole answer counts as cut if it is read only after its engine has been restarted.
  */
 #include "grapevine/engines/end_check.h"
 
@@ -38,8 +37,8 @@ struct gv_http_call_request gv_end_check_question(const struct gv_end_check *che
     return question;
 }
 
-/* The counter has the aborts of the core, and not those of clients that have left. An engine with
- * --disable-log-stats lacks it. */
+/* Do the metrics prove that the engine has aborted nothing? The counter includes aborts by the
+ * engine's core, but not those for disconnected clients. It is missing with --disable-log-stats. */
 static bool has_never_aborted(struct gv_slice metrics)
 {
     struct gv_scrape_sample sample;
@@ -56,7 +55,8 @@ static bool has_never_aborted(struct gv_slice metrics)
     return has_counter;
 }
 
-/* A connection that breaks shows nothing yet: vLLM closes one without notice after an error. */
+/* Judge the response of /health. A closed connection does not prove that the engine has died,
+ * because vLLM closes connections without notice after an error, so the request is repeated. */
 static enum gv_end_check_result take_health(const struct gv_end_check *check,
                                             const struct gv_http_call_response *response,
                                             uint64_t now_ms)
@@ -105,8 +105,8 @@ struct gv_http_call_request gv_end_check_start_question(void)
     return gv_end_check_question(&(struct gv_end_check){.step = GV_END_CHECK_COUNT});
 }
 
-/* With several API processes, vLLM does not report its start. Then only a process that has computed
- * nothing yet is recognised. */
+/* With several API processes, vLLM reports no start time. A restart is then detected only while the
+ * counter of prompt tokens is still 0. */
 bool gv_end_check_has_restarted(const struct gv_http_call_response *response, uint64_t sent_wall_ms)
 {
     struct gv_engine_run run = {.started_wall_ms = 0};

@@ -140,7 +140,8 @@ static void identify_by_owner(struct gv_engine_info *info, const char *owner)
     }
 }
 
-/* The longer one of `tokens` and the context in an entry of /v1/models. Adapters name none. */
+/* Return the larger of `tokens` and the context length in an entry of /v1/models. Entries of LoRA
+ * adapters have no context length. */
 static uint32_t longer_context(uint32_t tokens, const json_t *entry)
 {
     static const char *const names[] = {"max_model_len", "context_window"};
@@ -155,7 +156,8 @@ bool gv_engine_read_models(struct gv_engine_info *info, struct gv_slice body)
 {
     json_t *json = gv_json_parse(body);
     json_t *data = json_object_get(json, "data");
-    bool is_understood = json_is_array(data) || json_is_null(data); /* Ollama's empty list */
+    /* Ollama writes null for an empty list. */
+    bool is_understood = json_is_array(data) || json_is_null(data);
     uint32_t context_tokens = 0;
     size_t i;
     json_t *item;

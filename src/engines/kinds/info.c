@@ -87,7 +87,8 @@ uint64_t gv_json_uint(const json_t *object, const char *name)
 
 /* ---- the context ---- */
 
-/* An engine keeps a few tokens of the context from the prompt. That makes no shorter context. */
+/* Engines limit the prompt to slightly less than the context. A difference of up to so many tokens
+ * is not treated as a shorter context. */
 #define RESERVED_TOKENS_MAX 64u
 
 uint32_t gv_json_context(const json_t *object, const char *name)

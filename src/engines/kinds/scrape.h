@@ -21,8 +21,8 @@ enum gv_scrape_measure {
     GV_SCRAPE_RUNNING = 0, /* requests */
     GV_SCRAPE_WAITING,     /* requests */
     GV_SCRAPE_USAGE,       /* share of the KV cache in use, 0 to 1 */
-    GV_SCRAPE_QUERIED,     /* tokens of prompts that were looked up in the cache */
-    GV_SCRAPE_CACHED       /* those that were found; the counters of several tiers are added */
+    GV_SCRAPE_QUERIED,     /* prompt tokens that were looked up in the cache */
+    GV_SCRAPE_CACHED       /* prompt tokens found in the cache, summed over its tiers */
 };
 
 struct gv_scrape_gauge {
@@ -37,7 +37,7 @@ bool gv_scrape_next(struct gv_slice *text, struct gv_scrape_sample *sample);
 /** The number in label `name`; false: it is missing or no number. */
 bool gv_scrape_label(const struct gv_scrape_sample *sample, const char *name, double *value);
 
-/** Has the sample this `label`, which is given with its value in quotes? */
+/** Does the sample have `label`, which is given with its value, as in sleep_state="awake"? */
 bool gv_scrape_has_label(const struct gv_scrape_sample *sample, const char *label);
 
 /** Read what tells restarts: the start time of the process, and the counter `prompt_tokens` (NULL:

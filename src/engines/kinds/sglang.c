@@ -171,7 +171,8 @@ bool gv_sglang_read_server_info(struct gv_engine_info *info, struct gv_slice bod
         uint64_t dp_size = gv_json_uint(json, "dp_size");
         info->dp_size = dp_size <= GV_ENGINE_RANKS_MAX ? (uint32_t)dp_size : 0;
         info->has_more_ranks = dp_size > GV_ENGINE_RANKS_MAX;
-        info->prompt_max_tokens = gv_json_context(json, "max_req_input_len"); /* by its KV cache */
+        /* A small KV cache limits the prompt to less than the context length. */
+        info->prompt_max_tokens = gv_json_context(json, "max_req_input_len");
         read_capacity(info, json);
         read_tiers(info, json);
         uint64_t page_size = gv_json_uint(json, "page_size");
@@ -207,12 +208,10 @@ static uint32_t read_count(const json_t *json, const char *name)
     return number < UINT32_MAX ? (uint32_t)number : UINT32_MAX;
 }
 
-/*
- * Its counters of hits exist only with --enable-metrics, and would take a second, much longer
- * answer. /v1/loads always has the tokens that it has received and those that it has computed.
- * What was received, and neither waits nor was computed, was found in some tier. The computed ones
- * are told one batch late, and again after a retraction.
- */
+/* Derive the cache hits from /v1/loads: tokens that were received, and neither wait nor were
+ * computed, were found in some tier of the cache. SGLang's own hit counters would need
+ * --enable-metrics and a second, much longer answer. The result is approximate, because computed
+ * tokens are reported one batch late, and are counted again after a retraction. */
 static void read_lookups(const json_t *json, struct gv_engine_load *load)
 {
     const char *computed_name = "total_prefill_uncached_tokens";
@@ -303,7 +302,8 @@ static const struct gv_engine_question questions[] = {
 
 const struct gv_engine gv_engine_sglang = {
     .name = "sglang",
-    /* Its --stream-response-default-include-usage cannot be told from an answer. */
+    /* With --stream-response-default-include-usage, SGLang sends token counts unasked. The router
+     * cannot detect that setting from an answer. */
     .takes_stream_options = true,
     .takes_response_id = true,
     .owned_by = {"sglang"}, /* NVIDIA's builds say "nvidia", and /server_info identifies them */

@@ -3,9 +3,9 @@
  *
  * The header X-Data-Parallel-Rank chooses the rank of a request. Closing the connection aborts it.
  *
- * After /sleep and /pause it answers /health and accepts requests, which then wait; 0.36 refuses
- * them after /pause. /is_sleeping tells of both. A gauge tells of /sleep only, and counts where
- * that path does not answer.
+ * After /sleep or /pause, vLLM still passes /health and accepts requests, which then wait; 0.36
+ * refuses them after /pause. /is_sleeping reports both states. Where that path is missing, the
+ * gauge vllm:engine_sleep_state is used, which shows only /sleep.
  */
 #include "engines/kinds/scrape.h"
 #include "grapevine/engines/engine.h"
@@ -86,12 +86,15 @@ static uint64_t read_capacity(struct gv_slice text, struct ranks *ranks)
 }
 
 /*
- * vLLM divides its blocks by those that a request of the longest context takes. That is
- * kv_cache_max_concurrency, and the capacity is that many contexts. With mixed layers a request
- * takes blocks in each group of layers, which may be only a few more if the window is small.
+ * Does the model mix full attention with other kinds of layers? vLLM reports
+ * kv_cache_max_concurrency, its blocks divided by the blocks of one request of full context, and a
+ * capacity of that many contexts. With mixed layers, a request takes blocks in each group of
+ * layers. The capacity is then lower than the blocks suggest, though only slightly if the window is
+ * small.
  *
- * A line has the capacity of the first rank and the blocks of all, and ranks differ a little. For
- * them the sign is that the concurrency is no whole number of blocks.
+ * With several ranks that comparison needs a tolerance, because a sample has the capacity of the
+ * first rank but the blocks of all, and ranks differ a little. So there is a second test: with full
+ * attention alone, the concurrency times the blocks of one context is a whole number.
  */
 static bool has_mixed_layers(const struct gv_engine_info *info,
                              const struct gv_scrape_sample *sample)
@@ -114,7 +117,8 @@ static bool has_mixed_layers(const struct gv_engine_info *info,
            fabs(remainder(concurrency * request_blocks, 1)) > float_error;
 }
 
-/* sliding_window is only set if all layers have one. */
+/* vLLM sets the label sliding_window only if all layers have a window, so mixed layers are
+ * inferred. */
 static void read_attention(struct gv_engine_info *info, const struct gv_scrape_sample *sample)
 {
     double number = 0;
@@ -126,9 +130,9 @@ static void read_attention(struct gv_engine_info *info, const struct gv_scrape_s
     }
 }
 
-/* --kv-offloading-size is in GiB. How many tokens these are follows only if the size on the device
- * was given in bytes, too. With tensor parallelism the result is too large, until answers correct
- * it. */
+/* Read the block size and the host tier. --kv-offloading-size is in GiB, and can be converted to
+ * tokens only if the device's cache was also configured in bytes. With tensor parallelism the
+ * result is too large, until the cached tokens in answers correct the estimate. */
 static void read_cache_config(struct gv_engine_info *info, const struct gv_scrape_sample *sample)
 {
     double host_gib = 0;
@@ -150,8 +154,8 @@ static void read_cache_config(struct gv_engine_info *info, const struct gv_scrap
     info->host_tokens = tokens <= GV_ENGINE_TOKENS_MAX ? (uint64_t)tokens : 0;
 }
 
-/* From 0.33 on, each rank reports the size of its host tier after its first step. Other connectors
- * that are set up by --kv-transfer-config show only in their hits. */
+/* Since vLLM 0.33, each rank reports the size of its host tier after its first step. Other
+ * connectors from --kv-transfer-config can be detected only by their cache hits. */
 static void read_tiers(struct gv_engine_info *info, struct gv_slice text)
 {
     struct gv_scrape_sample sample;
@@ -201,7 +205,7 @@ static bool read_is_sleeping(struct gv_engine_info *info, struct gv_slice body)
     return is_understood;
 }
 
-/* All ranks sleep together. */
+/* All ranks sleep together, so the first sample decides. */
 static bool is_asleep_by_gauge(struct gv_slice text)
 {
     struct gv_scrape_sample sample;
@@ -233,8 +237,9 @@ static bool read_metrics(struct gv_engine_info *info, struct gv_slice body)
     return has_run || tokens > 0;
 }
 
-/* A prompt is counted when it is first scheduled, and not again after a preemption. A connector is
- * asked only for what the device lacks, so its hits are added and its queries are not. */
+/* vLLM counts a prompt when it is first scheduled, and not again after a preemption. A KV connector
+ * is queried only for tokens that missed on the device. So its hits are added, but its queries
+ * would count these tokens twice. */
 static uint32_t read_loads(struct gv_slice body, struct gv_engine_load *loads)
 {
     static const struct gv_scrape_gauge gauges[] = {
@@ -277,7 +282,7 @@ const struct gv_engine gv_engine_vllm = {
     .continues_chat = true,
     .takes_prompt_ids = true,
     .reveals_store = true,
-    /* It exists only beside the paths that abort and pause, and fails during a shutdown. */
+    /* This path exists only if the operator's abort and pause paths do, and fails in a shutdown. */
     .abort_check_path = "/is_paused",
     .hides_aborts = true,
     .stops_with_its_port = true,
