@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 # Words as `wc -w` counts them, with code and tables. Generated pages and decision records are no part of the manual.
 PAGE_WORDS_MAX = 1_500
-OTHER_WORDS_MAX = {"docs/troubleshooting.md": 2_000, "docs/benchmarks.md": 1_300}
+OTHER_WORDS_MAX = {"docs/troubleshooting.md": 2_000}
 GENERATED = ("docs/reference/", "docs/options.md")
 DECISIONS = "docs/decisions/"
 TEMPLATES = ("tools/generators/paths.txt",)  # prose that a generator copies into its page; it counts
@@ -35,7 +35,7 @@ def links(name: str, text: str) -> Iterator[tuple[str, str]]:
 
 
 def failures(pages: Pages) -> Iterator[str]:
-    for name in ["README.md", *written_pages(pages), *TEMPLATES]:
+    for name in ["README.md", "ARCHITECTURE.md", *written_pages(pages), *TEMPLATES]:
         words, words_max = len(pages[name].split()), OTHER_WORDS_MAX.get(name, PAGE_WORDS_MAX)
         if words > words_max:
             yield f"{name} has {words} words, over {words_max}; give each task a page of its own"
